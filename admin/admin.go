@@ -91,6 +91,10 @@ type Status struct {
 
 	Hostname string `json:"hostname,omitempty"`
 	BrokerID string `json:"broker_id,omitempty"` // Kafka's node.id
+	// BrokerStopped is set if the directory is formatted for Kafka, and no broker has it open.
+	BrokerStopped bool `json:"broker_stopped,omitempty"`
+	// ConfigFile is the settings file that was named for the mount, if any.
+	ConfigFile string `json:"config_file,omitempty"`
 
 	Volume     string `json:"volume"` // the volume id
 	VolumeName string `json:"volume_name"`

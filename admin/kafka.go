@@ -5,7 +5,8 @@ import "time"
 // KafkaConnection describes a mount's connection to Kafka's Admin API.
 type KafkaConnection struct {
 	BootstrapServers string  `json:"bootstrap_servers"`
-	IntervalSeconds  float64 `json:"interval_seconds"` // between two reads of the cluster state
+	CommandConfig    string  `json:"command_config,omitempty"` // the path of that file
+	IntervalSeconds  float64 `json:"interval_seconds"`         // between two reads of the cluster state
 	// Captured is when the cluster state was last read, and Saved is when the state in the store was
 	// read. Each is the zero time if there is no such state.
 	Captured time.Time `json:"captured,omitzero"`

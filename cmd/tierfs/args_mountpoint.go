@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/cli/mountctl"
+	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -65,6 +66,14 @@ func (p *program) onMountPath(use, short string, f func(ctx context.Context, pat
 			}
 			return interruptible(cmd.Context(), func(ctx context.Context) error { return f(ctx, path) })
 		},
+	}
+}
+
+// adviseFor takes the values for suggested commands from a mount. If the daemon does not respond, the
+// placeholders remain.
+func (p *program) adviseFor(ctx context.Context, client *admin.Client) {
+	if s, err := client.Status(ctx, false); err == nil {
+		p.advice = health.Advice(&s)
 	}
 }
 

@@ -21,9 +21,9 @@ import (
 // textOutput returns where text goes: to standard error if standard output has JSON.
 func (r *attachRequest) textOutput() io.Writer {
 	if r.asJSON || r.generate && r.planFile == "" {
-		return r.p.stderr
+		return r.p.advice.Writer(r.p.stderr)
 	}
-	return r.p.stdout
+	return r.p.advice.Writer(r.p.stdout)
 }
 
 func quantity(n int, noun string) string { return human.Quantity(int64(n), noun) }

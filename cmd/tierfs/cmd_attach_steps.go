@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
@@ -21,9 +23,15 @@ func (r *attachRequest) attach(ctx context.Context) error {
 		return r.fromStore(ctx)
 	}
 	plan, err := attach.ReadPlan(r.planFile)
-	switch {
-	case err != nil:
+	if err != nil {
 		return exitcode.Usage(err)
+	}
+	r.p.advice = text.Advice{
+		Store: plan.Source.Store, StoreFlags: r.settings.storeFlags(), Plan: r.planFile,
+		BootstrapServers: cmp.Or(r.BootstrapServers, plan.Target.BootstrapServers),
+CommandConfig: cmp.Or(r.CommandConfig, plan.Target.CommandConfig),
+	}
+	switch {
 	case r.dryRun:
 		return r.showProposal(&attach.Proposal{Plan: plan})
 	case r.execute:
@@ -39,6 +47,7 @@ func (r *attachRequest) fromStore(ctx context.Context) error {
 		return err
 	}
 	r.p.advice.BootstrapServers = r.BootstrapServers
+	r.p.advice.CommandConfig = r.CommandConfig
 	if r.discardPlan != "" {
 		return r.discardByID(ctx, c)
 	}

@@ -115,8 +115,13 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 		Settings: func() (*config.Config, error) {
 			return flags.load(p, config.Setting{Path: "mount.source", Value: dir, Where: "DIR"})
 		},
-		Mounted: func(client *admin.Client) error { return p.checkMountedFlags(ctx, flags, client) },
+		Mounted: func(client *admin.Client) error {
+			p.adviseFor(ctx, client)
+			return p.checkMountedFlags(ctx, flags, client)
+		},
 		Report: func(f admin.Finding) {
+			f.Problem = p.advice.Complete(f.Problem)
+			f.Remedy = p.advice.Complete(f.Remedy)
 			printEither(admin.Line{Finding: &f}, fmt.Sprintf("%s: %s; %s", f.Path, f.Problem, f.Remedy))
 		},
 		Progress: func(at admin.Progress) { showProgress(bar, at.Done, at.Total) },
@@ -131,7 +136,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 	if show.json {
 		printLine(p.stdout, admin.Line{Checked: &result})
 	} else {
-		printChecked(p.stdout, result, show)
+		printChecked(p.advice.Writer(p.stdout), result, show)
 	}
 	if result.Findings > 0 {
 		return errFound
@@ -155,7 +160,7 @@ func printChecked(w io.Writer, r admin.CheckResult, show checkOptions) {
 		repairable = repairable || check.Repairable(check.Kind(g.Kind))
 	}
 	if repairable && !show.all && !show.repair {
-		fmt.Fprintln(w, "some findings may be repairable without data loss: unmount, and run `tierfs check --repair`")
+		fmt.Fprintln(w, "some findings may be repairable without data loss: unmount, and run `tierfs check --repair --from STORE DIR`")
 	}
 	fmt.Fprintf(w, "checked %s, %s, %s: %s\n", english.Plural(int(r.Partitions), "partition", ""),
 		english.Plural(int(r.Records), "uploaded segment", ""),
@@ -187,6 +192,7 @@ func (p *program) checkMountedFlags(ctx context.Context, flags *settingFlags, cl
 		if err != nil {
 			return err
 		}
+		p.advice.Dir = s.Source
 		if named := storeconn.URL(c); named != s.Store.Location {
 			return exitcode.Usage(fmt.Errorf("%s is mounted with the store %s, but the flags name %s: leave them out, or unmount first", s.Mountpoint, s.Store.Location, named))
 		}

@@ -67,7 +67,7 @@ func (p *program) checkStore(ctx context.Context, flags *settingFlags, o drill.O
 	if asJSON {
 		return errors.Join(err, printJSON(p.stdout, report))
 	}
-	printDrill(p.stdout, report)
+	printDrill(p.advice.Writer(p.stdout), report)
 	return err
 }
 

@@ -21,7 +21,7 @@ func TestPrintChecked(t *testing.T) {
 	const sum = "checked 3 partitions, 50 uploaded segments, 100 objects: 30 findings\n"
 	group := "12 files in 3 directories have no objects: is this the right bucket? (--all lists them)\n" +
 		"1 file has 4 findings of the kind \"gap\": restore them (--all lists them)\n"
-	const hint = "some findings may be repairable without data loss: unmount, and run `tierfs check --repair`\n"
+	const hint = "some findings may be repairable without data loss: unmount, and run `tierfs check --repair --from STORE DIR`\n"
 	for show, want := range map[checkOptions]string{{}: group + hint + sum, {repair: true}: group + sum, {all: true}: sum} {
 		var out bytes.Buffer
 		printChecked(&out, r, show)

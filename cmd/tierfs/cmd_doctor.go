@@ -50,7 +50,7 @@ deletes again. The exit status is 1 if there is an ERROR.`,
 func (p *program) doctor(ctx context.Context, c *config.Config, settingsErr error, bundle string) error {
 	found := doctor.Diagnose(ctx, c, settingsErr, p.runDir)
 	var report bytes.Buffer
-	printDiagnoses(io.MultiWriter(&report, p.stdout), found)
+	printDiagnoses(io.MultiWriter(&report, p.advice.Writer(p.stdout)), found)
 	if bundle != "" {
 		b := doctor.Bundle{Settings: c, RunDir: p.runDir, Report: report.Bytes(), Version: versionText}
 		if err := b.Write(ctx, bundle); err != nil {

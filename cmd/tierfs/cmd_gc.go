@@ -77,16 +77,16 @@ recovery points. Attach the topics that you need first. Drills and forked disks 
 	cmd.Flags().StringVar(&what.Cluster, "cluster", "", "select all volumes of the cluster with this `ID` instead of VOLUME")
 	cmd.Flags().StringVar(&what.clusterGone, "cluster-is-gone", "", "confirm, by repeating the cluster's `ID`, that all of its disks and machines are permanently gone")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		c, err := flags.load(p)
+		if err != nil {
+			return err
+		}
 		setTarget := what.setVolume
 		if cmd.Flags().Changed("cluster") || what.clusterGone != "" {
 			setTarget = what.checkCluster
 		}
 		if err := setTarget(args); err != nil {
 			return exitcode.Usage(err)
-		}
-		c, err := flags.load(p)
-		if err != nil {
-			return err
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return storeconn.With(ctx, c, storeconn.NoVolume, func(s objstore.Store, location string) error {

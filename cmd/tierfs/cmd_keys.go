@@ -116,7 +116,7 @@ it cannot read new data.`,
 		Args: recipientArgs,
 	}, func(ctx context.Context, ring *keystore.Ring, args []string) (string, error) {
 		n, err := ring.Remove(ctx, args...)
-		return "rewrote " + human.Quantity(int64(n), "key") + "; run `tierfs keys rotate` to protect new data", err
+		return "rewrote " + human.Quantity(int64(n), "key") + "; run `tierfs keys rotate --from STORE` to protect new data", err
 	})
 }
 
@@ -194,10 +194,10 @@ func (p *program) listKeys(ctx context.Context, ring *keystore.Ring, done string
 	case asJSON:
 		err = printJSON(p.stdout, map[string]any{"keys": keys})
 	default:
-		err = printKeys(p.stdout, keys, done)
+		err = printKeys(p.stdout, keys, p.advice.Complete(done))
 	}
 	if note := keystore.RecoveryNote(keys); note != "" {
-		fmt.Fprintln(p.stderr, "note: "+note)
+		fmt.Fprintln(p.stderr, "note: "+p.advice.Complete(note))
 	}
 	if i := slices.IndexFunc(keys, func(k keystore.Info) bool { return k.Error != "" }); i >= 0 && err == nil {
 		return fmt.Errorf("%w: cannot open the store key %s: %s", keyring.ErrKey, keys[i].Name, keys[i].Error)

@@ -22,7 +22,8 @@ func keysRescueCommand(p *program) *cobra.Command {
 			case asJSON:
 				return printJSON(p.stdout, result)
 			}
-			_, err = fmt.Fprint(p.stdout, rescueAdvice(result))
+			p.adviseFor(ctx, c)
+			_, err = fmt.Fprint(p.stdout, p.advice.Complete(rescueAdvice(result)))
 			return err
 		})
 	cmd.Long = `Use this command if a mount's identity file is lost while its daemon is still running. First create
@@ -47,7 +48,7 @@ func rescueAdvice(r admin.RescuedKeys) string {
 	}
 	text += "copy the identity to the other brokers, run `tierfs reload` there, and keep a copy on another machine\n"
 	if len(r.LostWriters) > 0 {
-		text += "then run `tierfs keys remove " + strings.Join(r.LostWriters, " ") + "`; until then, `tierfs keys add` and `tierfs keys rotate` refuse to run\n"
+		text += "then run `tierfs keys remove " + strings.Join(r.LostWriters, " ") + " --from STORE`; until then, `tierfs keys add` and `tierfs keys rotate` refuse to run\n"
 	}
 	return text
 }

@@ -137,6 +137,11 @@ func (r *restoreRequest) restore(ctx context.Context, c *config.Config) error {
 	if r.asJSON {
 		out = r.p.stderr
 	}
+	r.p.advice.Dir = r.Dir
+	if r.As != "" { // the settings name the original's cluster, which no command of a drill may change
+		r.p.advice.BootstrapServers, r.p.advice.CommandConfig = "", ""
+	}
+	out = r.p.advice.Writer(out)
 	printed := 0
 	r.Begin = func(notes []string) { // warn of possible data loss before the restore starts
 		printNotes(out, notes...)
@@ -164,6 +169,9 @@ func (r *restoreRequest) restore(ctx context.Context, c *config.Config) error {
 		r.p.warn("cannot save a local copy of the encryption keys; the next mount with the identity saves it: " + restored.KeyCopyErr.Error())
 	}
 	if r.asJSON && (restored.Finished || len(restored.Findings) > 0) {
+		for i, f := range restored.Findings {
+			restored.Findings[i].Text = r.p.advice.Complete(f.Text)
+		}
 		err = errors.Join(err, json.NewEncoder(r.p.stdout).Encode(restoreReport{restored.Result, r.DryRun}))
 	}
 	return err

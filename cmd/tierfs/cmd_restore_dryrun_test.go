@@ -58,3 +58,15 @@ func TestRestoreDryRun(t *testing.T) {
 		}
 	}
 }
+
+// The notes of a restore have commands for the brokers of the settings.
+func TestRestoreNamesTheBrokers(t *testing.T) {
+	w := newClusterWorld(t, 1)
+	w.mount()
+	w.must("evict", "--all", w.backingDir)
+	w.stop()
+	out := w.must("restore", "--from", "fs:"+w.store, "--kafka-bootstrap-servers", "127.0.0.1:1", "--dry-run", t.TempDir())
+	if !strings.Contains(out, "--bootstrap-server 127.0.0.1:1 ") || strings.Contains(out, "HOST:PORT") {
+		t.Errorf("restore prints:\n%s", out)
+	}
+}

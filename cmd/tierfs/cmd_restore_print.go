@@ -68,7 +68,7 @@ func (r *restoreRequest) printRestored(out io.Writer, result storectl.Restored, 
 		fmt.Fprintln(out, "dry run: nothing was changed")
 	case !complete:
 	case result.Drill:
-		fmt.Fprintf(out, "next: %s. The drill's broker needs its own cluster. After the drill, unmount the directory and run `tierfs gc --from %s %s`\n", mount, text.ShellQuote(result.Location), result.Volume)
+		fmt.Fprintf(out, "next: %s. The drill's broker needs its own cluster. After the drill, unmount the directory and run `tierfs gc --from STORE %s`\n", mount, result.Volume)
 	default:
 		fmt.Fprintf(out, "next: %s, follow the notes above, and then start the broker\n", mount)
 	}

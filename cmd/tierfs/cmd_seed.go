@@ -96,7 +96,11 @@ func (p *program) seed(ctx context.Context, point string, what mountctl.SeedSele
 	result, err := what.Seed(ctx, p.runDir, point, func(s admin.Progress) { showProgress(bar, s.Done, s.Total) })
 	err = errors.Join(err, bar.Exit())
 	if len(result.Partitions)+len(result.Present) > 0 {
-		return errors.Join(printSeeded(p.stdout, result, what.DryRun), err)
+		if client, err := mountctl.Connect(p.runDir, point); err == nil {
+			p.adviseFor(ctx, client)
+		}
+		p.advice.Plan = what.Plan
+		return errors.Join(printSeeded(p.advice.Writer(p.stdout), result, what.DryRun), err)
 	}
 	if err == nil {
 		fmt.Fprintln(p.stdout, "nothing to seed: the broker already has all partitions that this plan assigns to it")

@@ -33,8 +33,6 @@ func wantsCluster(flags *pflag.FlagSet, o statusOptions) (wanted bool, err error
 		})
 	case flags.NArg() > 0:
 		err = errors.New("give either MOUNTPOINT for one mount, or --from STORE for the cluster")
-	case o.topics:
-		err = errors.New("--topics cannot be used with --from; `tierfs topics --from STORE` lists the topics in a store")
 	case flags.Changed("cluster") && o.cluster == "":
 		err = errors.New("--cluster is empty; give a cluster id, or omit the flag to show all clusters")
 	}
@@ -49,6 +47,9 @@ func (p *program) clusterStatus(ctx context.Context, flags *settingFlags, o stat
 	c, err := flags.load(p)
 	if err != nil {
 		return err
+	}
+	if o.topics {
+		return exitcode.Usage(errors.New("--topics cannot be used with --from; `tierfs topics --from STORE` lists the topics in a store"))
 	}
 	return storeconn.With(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
 		show := func() error {

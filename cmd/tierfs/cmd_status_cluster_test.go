@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 	"unicode"
 
 	"github.com/tierfs/tierfs/admin"
@@ -43,7 +44,7 @@ func TestClusterStatus(t *testing.T) {
 		"--check --cluster C":        {0, "WARNING broker 2: not checked"},
 		"--cluster E":                {1, `no volume has the cluster id "E"`},
 		"--cluster=":                 {2, "--cluster is empty"},
-		"--topics":                   {2, "tierfs topics --from STORE"},
+		"--topics":                   {2, "tierfs topics --from |fs:/"},
 		"/var/lib/kafka":             {2, "either MOUNTPOINT"},
 		"--store-share-prefix=other": {0, "cluster C"},
 	} {
@@ -82,5 +83,17 @@ func TestClusterStatusEscapesControlCharacters(t *testing.T) {
 	out, err := runHere(t, nil, append([]string{"status"}, store...)...)
 	if err != nil || strings.ContainsFunc(out, func(r rune) bool { return r != '\n' && unicode.IsControl(r) }) || strings.Contains(out, "\nOK") {
 		t.Errorf("%v: %q", err, out)
+	}
+}
+
+func TestDeadBrokersNeedNoSetting(t *testing.T) {
+	c := &overview.Cluster{ID: "C"}
+	for _, v := range []overview.Volume{{Problems: []string{"broker-down"}}, {Health: overview.Silent}, {Health: overview.OK}} {
+		var out strings.Builder
+		c.Volumes = append(c.Volumes, v)
+		printClusterProblems(&out, c, time.Time{})
+		if strings.Contains(out.String(), "kafka.bootstrap_servers") != (v.Health == overview.OK) {
+			t.Errorf("%+v: %s", v, &out)
+		}
 	}
 }

@@ -22,7 +22,6 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/objstore"
@@ -34,7 +33,6 @@ type topicsRequest struct {
 	topics  topicfilter.Filter
 	history bool
 	json    bool
-	undo    clusterstate.Undo
 }
 
 func topicsCommand(p *program) *cobra.Command {
@@ -80,7 +78,6 @@ docs/backup.md.`,
 		if err != nil {
 			return err
 		}
-		what.undo = clusterstate.Undo{BootstrapServers: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, StoreFlags: flags.storeFlags()}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return storeconn.With(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
 				return p.listTopics(ctx, catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}, location, what)
@@ -94,8 +91,7 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	bar := p.progress("reading partitions", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
 	o := inventory.Options{Options: in, Cluster: what.cluster, Match: what.topics.Func(), Progress: func(done, total int64) { showProgress(bar, done, total) }}
 	o.History = what.history
-	o.Undo = what.undo
-	o.Undo.Store = location
+	o.Advice = p.advice
 	report, err := inventory.List(ctx, o)
 	err = errors.Join(err, bar.Clear())
 	switch {
@@ -108,7 +104,7 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	case what.json:
 		err = printJSON(p.stdout, report)
 	default:
-		err = printTopicReport(p.stdout, location, report)
+		err = printTopicReport(p.advice.Writer(p.stdout), location, report)
 	}
 	switch n := report.Problems(); {
 	case err != nil:

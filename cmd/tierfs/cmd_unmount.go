@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/cli/mountctl"
 )
 
@@ -47,7 +48,8 @@ func (p *program) unmount(ctx context.Context, point string, force bool) error {
 	fmt.Fprintf(p.stdout, "unmounted %s\n", u.Point)
 	if u.Evicted > 0 {
 		p.warn(fmt.Sprintf("%s stays locked until the next mount, because it has %s; "+
-			"to run without tierfs, mount it and run `tierfs rehydrate --off`", u.BackingDir, human.Quantity(u.Evicted, "evicted segment")))
+			"to run without tierfs, mount it and run `tierfs rehydrate --off %s`",
+			u.BackingDir, human.Quantity(u.Evicted, "evicted segment"), text.ShellQuote(u.Point)))
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func TestDecommissionRefused(t *testing.T) {
 	}
 	command, _, _ = strings.Cut(command, `"`)
 	disktest.Run(t, "mount", "-o", "remount,bind,rw", disk)
-	w.fails(1, []string{"volume kafka-1", "objects", "again after 15 minutes"}, strings.Fields("gc "+strings.Replace(command, "STORE", "fs:"+w.store, 1))...)
+	w.fails(1, []string{"volume kafka-1", "objects", "again after 15 minutes"}, strings.Fields("gc "+strings.ReplaceAll(command, "'", ""))...)
 	w.readBack()
 }
 

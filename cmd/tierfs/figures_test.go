@@ -87,6 +87,9 @@ func TestSizeAfterSeeding(t *testing.T) {
 	second.mount()
 	lock, err := os.Create(filepath.Join(second.backingDir, ".lock")) // as a running broker does
 	must(t, err)
+	if !first.status().BrokerStopped || second.status().BrokerStopped {
+		t.Error("the status does not show which broker is running")
+	}
 	second.must("seed", second.backingDir, "orders-0")
 	if s := second.status(); s.Stored.Bytes == 0 || s.Shared.SavedBytes != s.Stored.Bytes {
 		t.Errorf("the seeded replica has %+v and %+v", s.Stored, s.Shared)

@@ -141,7 +141,7 @@ func (f *settingFlags) load(p *program, extra ...config.Setting) (*config.Config
 	}
 	c, err := settings.Load(in)
 	if err == nil {
-		p.advice = text.Advice{Store: storeconn.URL(c), StoreFlags: f.storeFlags(), BootstrapServers: c.Kafka.BootstrapServers}
+		p.advice = storeconn.Advice(c, f.storeFlags())
 	}
 	return c, err
 }
@@ -161,9 +161,7 @@ func (f *settingFlags) input(p *program, extra ...config.Setting) config.Input {
 // store as this command does. Each is quoted for a shell, and follows a space.
 func (f *settingFlags) storeFlags() string {
 	var flags strings.Builder
-	if f.file != "" {
-		flags.WriteString(" --config " + text.ShellQuote(f.file))
-	}
+	flags.WriteString(text.Flag("--config", f.file))
 	for _, s := range f.settings {
 		inURL := s.Where == fromFlag || s.Where == storeFlag
 		hasPassword := s.Path == "store.proxy" && strings.Contains(s.Value, "@")

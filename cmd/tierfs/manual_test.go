@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -64,6 +65,11 @@ func TestManualSettingsLoad(t *testing.T) {
 // parseCommandLine parses the arguments of tierfs without running the command. A warning counts as
 // an error.
 func parseCommandLine(line string) error {
+	return parseCommandLineWith(line, func(*cobra.Command, []string) error { return nil })
+}
+
+// parseCommandLineWith calls run in place of the command.
+func parseCommandLineWith(line string, run func(*cobra.Command, []string) error) error {
 	var args []string
 	for _, word := range regexp.MustCompile(`'[^']*'|"[^"]*"|\S+`).FindAllString(line, -1) {
 		args = append(args, strings.Trim(word, `'"`))
@@ -71,8 +77,9 @@ func parseCommandLine(line string) error {
 	var stderr strings.Builder
 	root, _ := (&program{stderr: &stderr}).commands()
 	for _, c := range visibleCommands(root) {
-		c.RunE = func(*cobra.Command, []string) error { return nil }
+		c.RunE = run
 	}
+	root.SetOut(io.Discard)
 	root.SetArgs(args)
 	if err := root.Execute(); err != nil || stderr.Len() == 0 {
 		return err

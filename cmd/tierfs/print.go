@@ -21,7 +21,9 @@ func printJSON(w io.Writer, v any) error {
 }
 
 // warn prints a warning that does not change the exit status.
-func (p *program) warn(text string) { fmt.Fprintln(p.stderr, "tierfs: warning: "+text) }
+func (p *program) warn(text string) {
+	fmt.Fprintln(p.stderr, "tierfs: warning: "+p.advice.Complete(text))
+}
 
 // printable quotes a text with control characters, which would break a table. The directory names
 // of the generic layout can contain any.

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -54,9 +55,18 @@ func printClusterProblems(w io.Writer, c *overview.Cluster, now time.Time) {
 			out.line("", "details", printable(p.Detail))
 		}
 	}
-	if c.ID != "" && !c.BrokersChecked {
+	switch {
+	case c.ID == "" || c.BrokersChecked:
+	case !slices.ContainsFunc(c.Volumes, brokerMayRun):
+		out.line("", "not checked", "whether every broker has a mount: no mount reports a running broker, which could list the others")
+	default:
 		out.line("", "not checked", "whether every broker runs and has a mount: no mount reports a connection to Kafka (kafka.bootstrap_servers)")
 	}
+}
+
+func brokerMayRun(v overview.Volume) bool {
+	mountless := v.Health == overview.Silent || v.Health == overview.Unmounted || v.Health == overview.Replaced
+	return !v.Clone && !mountless && !slices.Contains(v.Problems, "broker-down")
 }
 
 func printClusterVolumes(w io.Writer, c *overview.Cluster, now time.Time) error {

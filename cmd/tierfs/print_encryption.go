@@ -5,6 +5,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/health"
 )
 
 // encryption prints the rows about encryption, if the volume or its store uses it.
@@ -19,6 +20,7 @@ func (t statusTable) encryption(s *admin.Status) {
 			when(d.Segments > 0 && len(d.Keys) > 0, ", with "+strings.Join(d.Keys, " or ")))
 	}
 	if e.NoRecoveryKey {
-		t.row("recovery key", "none, so the data is lost with its only identity; add one with `tierfs keys new` and `tierfs keys add`")
+		t.row("recovery key", "none, so the data is lost with its only identity; add one with `tierfs keys new FILE` and `tierfs keys add RECIPIENT %s`",
+			health.Advice(s).From())
 	}
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -10,7 +12,6 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/inventory"
 	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/mount/health"
 )
 
@@ -26,7 +27,7 @@ func (t statusTable) history(s *admin.Status) {
 		}
 	}
 	if s.MoreLostRecords > 0 {
-		t.row("lost records", "%d more, which `tierfs topics --from %s --history` lists", s.MoreLostRecords, text.ShellQuote(s.Store.Location))
+		t.row("lost records", "%d more, which `tierfs topics %s --history` lists", s.MoreLostRecords, health.Advice(s).From())
 	}
 }
 
@@ -35,8 +36,12 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tEARLIEST --at\tOLDEST RECORD\tREMOVED OFFSETS\tCHANGES\tSTATE")
 	var points, placeholder bool
+	latest := map[string]time.Time{} // by cluster
 	for _, t := range topics {
 		h := t.History
+		if !h.Latest.IsZero() {
+			latest[t.Cluster] = h.Latest
+		}
 		earliest := "-"
 		if !h.Earliest.IsZero() { // --at takes the last point before its time
 			earliest = h.Earliest.Add(time.Second - 1).UTC().Format(time.RFC3339)
@@ -50,7 +55,7 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 	}
 	printCommand := func(command string) {
 		fmt.Fprintf(w, "  %s\n", printable(command))
-		placeholder = placeholder || strings.Contains(command, inventory.UnknownBrokers)
+		placeholder = placeholder || strings.Contains(command, "HOST:PORT")
 	}
 	for _, t := range topics {
 		for _, c := range t.History.Changes {
@@ -63,11 +68,15 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 			}
 		}
 		for _, g := range t.History.SkippedGroups {
-			fmt.Fprintf(w, "\n%s.\nOnce the topic has them again (docs/recover.md#replace-the-topic), stop the group's consumers and run:\n", g.Describe(printable(t.Name)))
+			fmt.Fprintf(w, "\n%s.\nOnce the topic has those records again (docs/recover.md#replace-the-topic), stop the group's consumers and run:\n", g.Describe(printable(t.Name)))
 			printCommand(g.Command)
 		}
 	}
 	fmt.Fprintln(w, "\n`tierfs attach` and `tierfs cat` with --include-removed read from OLDEST RECORD up to now.")
+	for _, cluster := range slices.Sorted(maps.Keys(latest)) {
+		fmt.Fprintf(w, "The changes of cluster %s are known up to %s (%s). Later ones appear with its next recovery point.\n",
+			printable(cluster), human.Time(latest[cluster]), ago(latest[cluster]))
+	}
 	if placeholder {
 		fmt.Fprintln(w, "In a command, replace HOST:PORT with a broker, because neither the store nor kafka.bootstrap_servers names one.")
 	}

@@ -10,16 +10,19 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierfs/tierfs/internal/archive/inventory"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
 // A shell and the flags of attach read the printed command as it is meant.
 func TestUndoCommandParses(t *testing.T) {
-	undo := clusterstate.Undo{
-		Store: "fs:/my store?prefix=p", Cluster: "-it's $HOME; *", BootstrapServers: "a:9092,b:9092", CommandConfig: "/my client",
+	const cluster = "-it's $HOME; *"
+	advice := text.Advice{
+		Store: "fs:/my store?prefix=p", BootstrapServers: "a:9092,b:9092", CommandConfig: "/my client",
 	}
 	change := clusterstate.Change{Topic: "-orders", Before: time.Date(2026, 3, 1, 8, 0, 0, 999_999_999, time.UTC)}
-	words, err := exec.CommandContext(t.Context(), "sh", "-c", `printf '%s\n' `+undo.Command(change)).Output()
+	words, err := exec.CommandContext(t.Context(), "sh", "-c", `printf '%s\n' `+change.UndoCommand(advice, cluster)).Output()
 	must(t, err)
 	args := strings.Split(strings.TrimSpace(string(words)), "\n")
 
@@ -35,11 +38,11 @@ func TestUndoCommandParses(t *testing.T) {
 	for _, s := range r.settings.input(r.p).Flags {
 		settings[s.Path] = s.Value
 	}
-	got := clusterstate.Undo{
-		Store: "fs:" + settings["store.fs.path"] + "?prefix=" + settings["store.prefix"], Cluster: r.Cluster,
+	got := text.Advice{
+		Store:            "fs:" + settings["store.fs.path"] + "?prefix=" + settings["store.prefix"],
 		BootstrapServers: r.BootstrapServers, CommandConfig: r.CommandConfig,
 	}
-	if got != undo || len(r.Mountpoints) > 0 || !slices.Equal(args[:2], []string{"tierfs", "attach"}) || !r.Topics.Match("-orders") || r.Rename["-orders"] != "-orders-20260301-080000" {
+	if got != advice || r.Cluster != cluster || len(r.Mountpoints) > 0 || !slices.Equal(args[:2], []string{"tierfs", "attach"}) || !r.Topics.Match("-orders") || r.Rename["-orders"] != "-orders-20260301-080000" {
 		t.Errorf("%q is read as %+v and %+v", args, got, r.Selection)
 	}
 	// The key of a point has its time in whole milliseconds.
@@ -48,5 +51,14 @@ func TestUndoCommandParses(t *testing.T) {
 	}
 	if !maps.Equal(r.TopicConfigs, map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}) {
 		t.Errorf("the copy gets the settings %v", r.TopicConfigs)
+	}
+}
+
+func TestHistorySaysHowCurrentItIs(t *testing.T) {
+	var out strings.Builder
+	history := &inventory.History{Latest: time.Date(2026, 3, 1, 8, 0, 0, 0, time.UTC)}
+	must(t, printTopicHistory(&out, []inventory.Topic{{Cluster: "C", History: history}, {Cluster: "C", History: history}}))
+	if strings.Count(out.String(), "cluster C are known up to 2026-03-01T08:00:00Z") != 1 {
+		t.Errorf("got\n%s", &out)
 	}
 }

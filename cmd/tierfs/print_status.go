@@ -53,8 +53,8 @@ func (t statusTable) data(s *admin.Status) {
 		t.row("startup", "%s still to be read, and not included below", human.Quantity(s.Unread, "directory"))
 	}
 	t.row("log size", "%s", logSize(s.Bytes["local"], s.Bytes["remote"]))
-	if stored := s.Stored; stored.TailBytes+stored.RemovedBytes > 0 {
-		t.row("in the store", "%s%s", storedText(stored.Bytes, stored.TailBytes, stored.RemovedBytes), when(len(s.Shared.Others) > 0, "; shared objects count in full"))
+	if stored := s.Stored; stored.TailBytes+stored.RemovedBytes+stored.RepeatedBytes > 0 {
+		t.row("in the store", "%s%s", storedText(stored.Bytes-stored.RepeatedBytes, stored.TailBytes, stored.RemovedBytes), when(len(s.Shared.Others) > 0, "; shared objects count in full"))
 	}
 	t.compression(s)
 	t.row("segments", "%s", counts(s.Segments, metrics.States()))
@@ -117,7 +117,7 @@ func (t statusTable) daemon(s *admin.Status) {
 		t.row("sharing ratio", "%.2f bytes stored per byte of recent segments", s.Shared.Ratio)
 	}
 	for _, v := range s.SilentVolumes {
-		t.row("silent volume", "%s", silentText(v, s.Store.Location, time.Now()))
+		t.row("silent volume", "%s", silentText(v, health.Advice(s), time.Now()))
 	}
 	supervisor := s.Holder.Kind
 	if s.Holder.PID > 0 {
@@ -261,8 +261,8 @@ func costText(c *admin.Cost) string {
 }
 
 // silentText describes a silent volume in one line.
-func silentText(v admin.SilentVolume, store string, now time.Time) string {
-	gc := "tierfs gc --from " + text.ShellQuote(store) + " " + v.Name
+func silentText(v admin.SilentVolume, advice text.Advice, now time.Time) string {
+	gc := "tierfs gc " + advice.From() + " " + v.Name
 	state := "no heartbeat"
 	pins := "pinned bytes not counted"
 	if v.Unmounted {

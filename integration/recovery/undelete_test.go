@@ -3,15 +3,17 @@
 package recovery
 
 import (
+	"encoding/json"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 )
 
 // TestAttachDeletedTopic brings a deleted topic back in its own cluster, and then the result once
-// more, so that its oldest records are attached twice.
+// more, so that its oldest records are attached twice. A copy then uses the same objects a fourth time.
 func TestAttachDeletedTopic(t *testing.T) {
 	t.Parallel()
 	store := fixture.FSStore(t)
@@ -52,4 +54,19 @@ func TestAttachDeletedTopic(t *testing.T) {
 		s.Evict()
 		s.Matches("payments", payments)
 	}
+	s.Tierfs(s.AttachArgs(store, "own", "--topic", "payments", "--topic-id", "payments="+topicIDOf(s.Node, "payments-0"),
+		"--rename", "payments=copy", "--skip-groups", "--accept-loss", s.View())...)
+	s.Eventually("the status counts each object once", func() (bool, error) {
+		var status admin.Status
+		err := json.Unmarshal([]byte(s.Tierfs("status", "--json", s.View())), &status)
+		var listed int64
+		for key, size := range s.Objects("/_shared/") {
+			if strings.HasSuffix(key, ".log") {
+				listed += size
+			}
+		}
+		stored := status.Stored
+		t.Logf("the listing has %d bytes, and the status %+v", listed, stored)
+		return stored.RepeatedBytes > 0 && stored.Bytes-stored.RepeatedBytes+stored.RemovedBytes == listed, err
+	})
 }

@@ -200,7 +200,7 @@ func (o operator) undoRetention() {
 	o.Tierfs("resume", o.View())
 	o.Resumes(group, "orders", l, ends) // the jump
 	o.saved()
-	history := o.history("orders", fmt.Sprintf("group %q was 550 offsets behind", group))
+	history := o.history("orders", fmt.Sprintf("group %q may have skipped records of orders: Kafka removed 550 offsets", group))
 	o.only(history, "tierfs attach --from")
 	o.run("tierfs status --json " + o.View() + " | jq -er '.lost_records[0].command' | grep -e --config | sh")
 

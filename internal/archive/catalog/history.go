@@ -156,7 +156,7 @@ func (tl *timeline) compare(a, b *replica) {
 	}
 	conflict := func(why string) {
 		a.suspect, b.suspect = a != tl.own, b != tl.own
-		tl.add(Conflict, from, Unbounded, "volumes %s and %s may have different records from offset %d on: %s. If one of them is a drill or a copied disk, unmount it and remove it with `tierfs gc`",
+		tl.add(Conflict, from, Unbounded, "volumes %s and %s may have different records from offset %d on: %s. If one of them is a drill or a copied disk, unmount it and remove it with `tierfs gc --from STORE VOLUME`",
 			min(a.volume.Name, b.volume.Name), max(a.volume.Name, b.volume.Name), from, why)
 	}
 	twins := a.volume.sameNode(b.volume) && !a.future && !b.future

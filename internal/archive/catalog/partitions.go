@@ -39,7 +39,7 @@ func (c *Catalog) Partitions(ctx context.Context, v *Volume) (names []string, fi
 		if len(dirs) == 0 || !dirs[0].current {
 			findings = append(findings, PartitionFinding(LeftOut, name, "not restored: the broker had removed the partition by the time of its last manifest"))
 		} else if !v.Clone() && slices.Contains(deleted[name], dirs[0].topicID) {
-			findings = append(findings, PartitionFinding(LeftOut, name, "not restored: the topic was deleted; `tierfs topics` shows whether it can still be attached"))
+			findings = append(findings, PartitionFinding(LeftOut, name, "not restored: the topic was deleted; `tierfs topics --from STORE` shows whether it can still be attached"))
 		} else if other := c.movedTo(v, name); other != nil {
 			findings = append(findings, PartitionFinding(Moved, name, "not restored: the partition is in another log directory of this broker, volume %s", other.Name))
 		} else {

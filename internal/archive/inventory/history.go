@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -22,7 +23,9 @@ type History struct {
 	// one whose records the store still has, or zero.
 	Points   int       `json:"recovery_points"`
 	Earliest time.Time `json:"earliest_point,omitzero"`
-	Changes  []Change  `json:"changes"` // the oldest first
+	// Latest is the time of the newest usable point, or zero. Changes after it are unknown.
+	Latest  time.Time `json:"latest_point,omitzero"`
+	Changes []Change  `json:"changes"` // the oldest first
 
 	SkippedGroups []SkippedGroup `json:"skipped_groups,omitempty"`
 }
@@ -49,6 +52,27 @@ type pointReader struct {
 	last   *clusterstate.Point // the last result of read
 	key    string              // its key
 	newest *clusterstate.Point // the newest usable point of the current cluster, or nil
+}
+
+// newestLogs returns the logs in the newest recovery points of the topics' clusters, by topic id. A
+// point knows of a removal first, because a mount has to wait for Kafka's checkpoint of the log starts.
+func newestLogs(ctx context.Context, c *catalog.Catalog, topics []catalog.Topic) (map[string][]clusterstate.Log, error) {
+	logs := map[string][]clusterstate.Log{}
+	read := map[string]bool{"": true}
+	for _, t := range topics {
+		if read[t.Cluster] {
+			continue
+		}
+		read[t.Cluster] = true
+		choice, err := catalog.CompletePointBefore(ctx, c, t.Cluster, time.Time{}, nil)
+		if err != nil {
+			return nil, err
+		}
+		if choice.Point != nil {
+			maps.Copy(logs, choice.Point.Logs)
+		}
+	}
+	return logs, nil
 }
 
 // addHistory sets the history of the report's topics, whose logs are read.
@@ -111,6 +135,7 @@ func (r *pointReader) addCluster(ctx context.Context, points []clusterstate.Stor
 	}
 	var all []clusterstate.Change
 	for _, t := range topics {
+		t.History.Latest = r.newest.Ended
 		all = append(all, slices.Concat(changes[t.ID], removals[t.ID])...)
 	}
 	slices.SortStableFunc(all, func(a, b clusterstate.Change) int { return a.Before.Compare(b.Before) })
@@ -123,15 +148,11 @@ func (r *pointReader) addCluster(ctx context.Context, points []clusterstate.Stor
 	return r.addJumps(ctx, line, byID)
 }
 
-// UnknownBrokers takes the place of the brokers' addresses in a command if nothing records them.
-const UnknownBrokers = "HOST:PORT"
-
-// undo returns the arguments of the commands for a topic of the current cluster.
-func (r *pointReader) undo(t *Topic) clusterstate.Undo {
-	undo := r.Undo
-	undo.Cluster = t.Cluster
-	undo.BootstrapServers = cmp.Or(undo.BootstrapServers, r.newest.Bootstrap, UnknownBrokers)
-	return undo
+// advice returns the arguments of the commands for the current cluster.
+func (r *pointReader) advice() text.Advice {
+	advice := r.Advice
+	advice.BootstrapServers = cmp.Or(advice.BootstrapServers, r.newest.Bootstrap)
+	return advice
 }
 
 // read returns nil for a point that is unusable, and adds a finding unless it has just expired.
@@ -235,7 +256,7 @@ func (r *pointReader) addChange(ctx context.Context, points []clusterstate.Store
 		out.mayBeMistake = out.Removes && !c.Recurs()
 		if out.Removes && complete {
 			c.Before = p.Ended
-			out.Command = r.undo(t).Command(c)
+			out.Command = c.UndoCommand(r.advice(), t.Cluster)
 		}
 	}
 	t.History.Changes = append(t.History.Changes, out)

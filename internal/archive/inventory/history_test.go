@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/archive/inventory"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
@@ -45,7 +46,7 @@ func TestHistory(t *testing.T) {
 	}
 	check := func(problems int64) {
 		t.Helper()
-		_, r := list(t, b.Store, inventory.Options{History: true, Undo: clusterstate.Undo{Store: "s3://b/p"}})
+		_, r := list(t, b.Store, inventory.Options{History: true, Advice: text.Advice{Store: "s3://b/p"}})
 		h := r.Topics[0].History
 		if !h.Earliest.Equal(minute(20)) || h.RemovedOffsets != 20 || len(h.Changes) != 2 || r.Problems() != problems {
 			t.Fatalf("history %+v in %+v", h, r)

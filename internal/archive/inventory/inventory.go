@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -37,9 +38,9 @@ type Options struct {
 	// Match reports whether a topic name is wanted. If it is nil, all are.
 	Match func(topic string) bool
 	// History begins each log at the oldest record that backup.history keeps, and sets [Topic.History].
-	// Undo has the arguments for the commands in it. Its brokers default to those of the newest point.
+	// Advice has the arguments for the commands in it. Its brokers default to those of the newest point.
 	History bool
-	Undo    clusterstate.Undo
+	Advice  text.Advice
 	// Progress is called, one call at a time, with the number of partitions read. It may be nil.
 	Progress func(done, total int64)
 }
@@ -231,7 +232,14 @@ func describe(t catalog.Topic, state *clusterstate.State) Topic {
 
 // readLogs fills in the partitions and the extents of the report's topics, which correspond to
 // stored.
-func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []catalog.Topic, o Options) error {
+func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []catalog.Topic, o Options) (err error) {
+	var newest clusterstate.Point
+	if o.History {
+		newest.Logs, err = newestLogs(ctx, c, stored)
+		if err != nil {
+			return err
+		}
+	}
 	var mu sync.Mutex // guards done and the topics' extents
 	var done, total int64
 	for _, t := range stored {
@@ -242,7 +250,7 @@ func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []cata
 	for i, t := range stored {
 		for j, number := range t.Partitions {
 			g.Go(func() error {
-				p, err := readPartition(ctx, c, t, number, o.History)
+				p, err := readPartition(ctx, c, t, number, o.History, &newest)
 				mu.Lock()
 				defer mu.Unlock()
 				r.Topics[i].Partitions[j] = p
@@ -258,7 +266,7 @@ func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []cata
 	return g.Wait()
 }
 
-func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, number int32, history bool) (Partition, error) {
+func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, number int32, history bool, newest *clusterstate.Point) (Partition, error) {
 	q := t.Query(number)
 	q.Tails = true
 	q.IncludeRemoved = history && t.Iggy == nil
@@ -268,6 +276,9 @@ func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, num
 	}
 	p := Partition{Number: number, Start: l.Start, End: l.End(), Watermark: l.Watermark, Segments: len(l.Segments), Findings: []catalog.Finding{}}
 	p.removedBelow = l.RemovedBelow
+	if then, ok := newest.Log(t.ID, number); ok && t.Clone == nil {
+		p.removedBelow = max(p.removedBelow, uint64(then.Start))
+	}
 	if l.Compacted {
 		p.cleanedTo = min(l.CleanedTo, l.Next)
 	}
@@ -282,7 +293,7 @@ func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, num
 		return p, fmt.Errorf("%s: %w", l.Name, err)
 	}
 	if q.IncludeRemoved {
-		p.removed = removedSpans(l, p.Extent)
+		p.removed = p.removedSpans(l)
 	}
 	p.Findings = append(p.Findings, l.Findings()...)
 	return p, nil

@@ -29,7 +29,7 @@ func (r *pointReader) addJumps(ctx context.Context, line clusterstate.Timeline, 
 	jumps, err := line.Jumps(ctx, r.newest.State.Groups, kept)
 	for _, j := range jumps {
 		t := topics[j.TopicID]
-		t.History.SkippedGroups = append(t.History.SkippedGroups, SkippedGroup{j, r.undo(t).MoveBack(j, t.Name)})
+		t.History.SkippedGroups = append(t.History.SkippedGroups, SkippedGroup{j, j.MoveBack(r.advice(), t.Name)})
 	}
 	return err
 }

@@ -24,10 +24,10 @@ type span struct {
 }
 
 // removedSpans returns those of a log's segments and tail in which Kafka has removed records.
-func removedSpans(l *catalog.Log, e Extent) (spans []span) {
-	tail := span{start: l.Next, next: l.End(), first: e.Oldest, newest: e.Newest}
+func (p *Partition) removedSpans(l *catalog.Log) (spans []span) {
+	tail := span{start: l.Next, next: l.End(), first: p.Oldest, newest: p.Newest}
 	for _, s := range l.Segments {
-		if s.Start >= l.RemovedBelow {
+		if s.Start >= p.removedBelow {
 			return spans
 		}
 		if first, newest, known := s.Timestamps(); known {

@@ -15,6 +15,7 @@ import (
 // while a group is at offset 1.
 func TestRemovalsAndAdvice(t *testing.T) {
 	const id = catalogtest.TopicID
+	const beforeCheckpoint = "DeleteRecords that only the points know of"
 	began := time.Now().UTC().Truncate(time.Hour).Add(-2 * time.Hour)
 	minute := func(n int) time.Time { return began.Add(time.Duration(n) * time.Minute) }
 	change := func(n int, lost int64, cause clusterstate.Setting) clusterstate.Change {
@@ -34,6 +35,7 @@ func TestRemovalsAndAdvice(t *testing.T) {
 		want      string // for each change: the minute, the lost offsets, and whether it has a command
 	}{
 		"DeleteRecords":          {43, "2592000000", "-1", nil, "20 43 true;"},
+		beforeCheckpoint:         {43, "2592000000", "-1", nil, "20 43 true;"},
 		"two records":            {2, "-1", "1000000", nil, "20 2 true;"},
 		"retention by age":       {43, "86400000", "-1", nil, ""},
 		"retention by size":      {43, "-1", "1000", nil, ""},
@@ -48,8 +50,10 @@ func TestRemovalsAndAdvice(t *testing.T) {
 		log.Markers[0].FirstTimestamp = minute(-1500).UnixMicro()
 		log.Markers[0].MaxTimestamp = minute(-1440).UnixMicro()
 		replica.PutManifests()
-		keepRemoved(t, b, log, c.start)
-		replica.PutManifests()
+		if name != beforeCheckpoint {
+			keepRemoved(t, b, log, c.start)
+			replica.PutManifests()
+		}
 		settings := map[string]string{"cleanup.policy": "delete", "retention.ms": c.ms, "retention.bytes": c.bytes}
 		state := &clusterstate.State{
 			Cluster: catalogtest.Cluster, Topics: []clusterstate.Topic{{Name: "orders", ID: id, Effective: settings}},
@@ -67,6 +71,9 @@ func TestRemovalsAndAdvice(t *testing.T) {
 		}
 		_, r := list(t, b.Store, inventory.Options{History: true})
 		h := r.Topics[0].History
+		if !h.Latest.Equal(minute(39)) {
+			t.Errorf("%s: the latest point is from %s", name, h.Latest)
+		}
 		var got strings.Builder
 		for _, one := range h.Changes {
 			fmt.Fprintf(&got, "%.0f %d %t;", one.Before.Sub(began).Minutes(), one.LostOffsets, one.Command != "")

@@ -79,8 +79,10 @@ func (v *Volume) evaluate(now time.Time) {
 	default:
 		v.Health = OK
 		v.problems = slices.Clone(v.Summary.Problems)
-		if v.Summary.BrokerStopped {
-			v.add(brokerDown("the mount is running, but its broker is not"))
+		down := brokerDown("the mount is running, but its broker is not")
+		reported := slices.ContainsFunc(v.problems, func(p admin.Problem) bool { return p.Code == down.Code })
+		if v.Summary.BrokerStopped && !reported {
+			v.add(down)
 		}
 	}
 }

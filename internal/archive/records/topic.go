@@ -100,7 +100,7 @@ func (j *job) choose(all []catalog.Topic, r *Report) (catalog.Topic, error) {
 	case len(named) > 0:
 		return catalog.Topic{}, exitcode.Usage(fmt.Errorf("the flags select no topic named %s; use %s", j.Topic, choices(named)))
 	case len(all)+len(names) == 0 && slices.ContainsFunc(j.catalog.Volumes(), func(v *catalog.Volume) bool { return len(v.IggyPartitions()) > 0 }):
-		return catalog.Topic{}, fmt.Errorf("the store has no topic %q; name an Iggy topic as STREAM/TOPIC, as `tierfs topics` does", j.Topic)
+		return catalog.Topic{}, fmt.Errorf("the store has no topic %q; name an Iggy topic as STREAM/TOPIC, as `tierfs topics --from STORE` does", j.Topic)
 	}
 	for _, t := range all {
 		names = append(names, t.Name)

@@ -2,6 +2,7 @@ package text
 
 import (
 	"errors"
+	"strings"
 	"testing"
 )
 
@@ -13,6 +14,21 @@ func TestAdvice(t *testing.T) {
 	} {
 		if got := advice.CompleteError(cause); got.Error() != want || !errors.Is(got, cause) {
 			t.Errorf("%+v: %v", advice, got)
+		}
+	}
+}
+
+func TestAdviceWriter(t *testing.T) {
+	advice := Advice{Store: "fs:/s", BootstrapServers: "k:1", CommandConfig: "c", Dir: "/a b", Plan: "p"}
+	for message, want := range map[string]string{
+		"DIR: `a --from STORE DIR` or `b DIRECT`":                 "DIR: `a --from fs:/s '/a b'` or `b DIRECT`",
+		"`a --plan FILE` after `keys new FILE`":                   "`a --plan p` after `keys new FILE`",
+		"`a --bootstrap-server HOST:PORT`":                        "`a --bootstrap-server k:1 --command-config c`",
+		"`kafka-leader-election.sh --bootstrap-server HOST:PORT`": "`kafka-leader-election.sh --bootstrap-server k:1 --admin.config c`",
+	} {
+		var out strings.Builder
+		if n, err := advice.Writer(&out).Write([]byte(message)); n != len(message) || err != nil || out.String() != want {
+			t.Errorf("got %q, %d and %v; want %q", &out, n, err, want)
 		}
 	}
 }

@@ -206,7 +206,7 @@ func diagnoseStore(ctx context.Context, c *config.Config, runDir string) []Diagn
 	defer storeconn.Close(store)
 	report, err := objstore.Probe(ctx, store, c.Store.Prefix)
 	if err != nil {
-		return []Diagnosis{{Finding: fmt.Sprintf("the store %s cannot be used: %s", location, human.OneLine(err)), Fix: "docs/reference/stores.md lists the permissions and features that the store needs; `tierfs probe` repeats the test"}}
+		return []Diagnosis{{Finding: fmt.Sprintf("the store %s cannot be used: %s", location, human.OneLine(err)), Fix: "docs/reference/stores.md lists the permissions and features that the store needs; `tierfs probe --from STORE` repeats the test"}}
 	}
 	found := []Diagnosis{{Finding: "the store " + location + " works"}}
 	found = append(found, diagnoseBucket(ctx, c, runDir, report)...)

@@ -105,32 +105,16 @@ func (c Change) String() string {
 // maxTopicName is the length of the longest name that Kafka accepts.
 const maxTopicName = 249
 
-// Undo has the arguments of the printed commands that do not depend on the change. CommandConfig may
-// be empty.
-type Undo struct {
-	Store, Cluster, BootstrapServers, CommandConfig string
-	// StoreFlags are further flags that reach the store, quoted for a shell, each after a space.
-	StoreFlags string
-}
-
-// Command returns the shell command that brings a topic back as it was before a change, under another
+// UndoCommand returns the shell command that brings a topic back as it was before a change, under another
 // name. The copy has no retention: the point may have the wrong one already, and the right one would
 // delete the records that have aged since. It has no group offsets, which Kafka refuses while the
 // original's consumers run.
-func (u Undo) Command(c Change) string {
+func (c Change) UndoCommand(a text.Advice, cluster string) string {
 	before := c.Before.UTC()
 	suffix := before.Format("-20060102-150405")
 	name := c.Topic[:min(len(c.Topic), maxTopicName-len(suffix))] + suffix
 	quote := text.ShellQuote
-	return fmt.Sprintf("tierfs attach --from %s%s %s --cluster %s --topic %s --at %s --rename %s=%s "+
+	return fmt.Sprintf("tierfs attach %s %s --cluster %s --topic %s --at %s --rename %s=%s "+
 		"--topic-config retention.ms=-1 --topic-config retention.bytes=-1 --skip-groups",
-		quote(u.Store), u.StoreFlags, u.connection(), quote(u.Cluster), quote(c.Topic), before.Format("2006-01-02T15:04:05.000Z"), quote(c.Topic), quote(name))
-}
-
-func (u Undo) connection() string {
-	flags := "--bootstrap-server " + text.ShellQuote(u.BootstrapServers)
-	if u.CommandConfig != "" {
-		flags += " --command-config " + text.ShellQuote(u.CommandConfig)
-	}
-	return flags
+		a.From(), a.Brokers(), quote(cluster), quote(c.Topic), before.Format("2006-01-02T15:04:05.000Z"), quote(c.Topic), quote(name))
 }

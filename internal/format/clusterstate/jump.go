@@ -24,7 +24,7 @@ type Jump struct {
 type JumpOffset struct {
 	Partition int32 `json:"partition"`
 	Offset    int64 `json:"offset"`
-	Lag       int64 `json:"lag"` // the offsets from there to the end of the log at that time
+	Removed   int64 `json:"removed"` // the offsets from there to the log start after that jump
 }
 
 // Kept says which records of a topic a group could return to.
@@ -91,7 +91,6 @@ func (s jumpSearch) visit(in Interval, cursors []cursor) (suspects []cursor) {
 		if !exists && in.MayHave(c.topicID, kept.Existed) {
 			suspects = append(suspects, c)
 		}
-		last := in.From // the last point that shows the group before its jump
 		offset, known := before[c]
 		later, knownLater := after[c]
 		if _, reads := before[c.wholeTopic()]; reads && !known { // it has yet to commit in this partition
@@ -100,14 +99,13 @@ func (s jumpSearch) visit(in Interval, cursors []cursor) (suspects []cursor) {
 		}
 		_, readsLater := after[c.wholeTopic()]
 		if in.Adjacent && knownLater && later < log.Start {
-			last, offset, known = in.To, later, true
+			offset, known = later, true
 		}
 		offset = max(offset, kept.Starts[c.partition])
 		switch {
 		case offset >= log.Start:
 		case in.Adjacent && known:
-			lag := max(0, last.end(c.topicID, c.partition)-offset)
-			s.found[c] = JumpOffset{Partition: c.partition, Offset: offset, Lag: lag}
+			s.found[c] = JumpOffset{Partition: c.partition, Offset: offset, Removed: log.Start - offset}
 		case known || readsLater:
 			suspects = append(suspects, c)
 		}
@@ -131,16 +129,17 @@ func (s jumpSearch) offsetsAt(p *Point) map[cursor]int64 {
 
 // Describe returns a sentence about the jump in a topic of the given name.
 func (j Jump) Describe(topic string) string {
-	var lag int64
+	var removed int64
 	for _, o := range j.Offsets {
-		lag += o.Lag
+		removed += o.Removed
 	}
-	return fmt.Sprintf("group %q was %s behind when Kafka removed records of %s, and may have skipped them", j.Group, human.Quantity(lag, "offset"), topic)
+	return fmt.Sprintf("group %q may have skipped records of %s: Kafka removed %s that it had not committed at the recovery point before",
+		j.Group, topic, human.Quantity(removed, "offset"))
 }
 
 // MoveBack returns the shell command that returns a stopped group to its offsets before a jump, in a
 // topic of the given name. It returns a comment if the group's name cannot be printed.
-func (u Undo) MoveBack(j Jump, topic string) string {
+func (j Jump) MoveBack(a text.Advice, topic string) string {
 	var rows []string
 	for _, o := range j.Offsets {
 		rows = append(rows, text.ShellQuote(fmt.Sprintf("%s,%d,%d", topic, o.Partition, o.Offset)))
@@ -150,5 +149,5 @@ func (u Undo) MoveBack(j Jump, topic string) string {
 	}
 	// Kafka's tool finds no rows in a pipe, so they go through a file.
 	return fmt.Sprintf(`csv=$(mktemp) && printf '%%s\n' %s > "$csv" && kafka-consumer-groups.sh %s --group %s --reset-offsets --from-file "$csv" --execute`,
-		strings.Join(rows, " "), u.connection(), text.ShellQuote(j.Group))
+		strings.Join(rows, " "), a.Brokers(), text.ShellQuote(j.Group))
 }

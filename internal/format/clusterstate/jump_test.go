@@ -25,14 +25,14 @@ func TestJumps(t *testing.T) {
 		want           string
 	}{
 		"keeps up":            {offset: func(n int64) int64 { return 10 * n }, want: "[]"},
-		"jumps at once":       {offset: lagging(500), want: "[{g t [{0 499 4491}]}]"},
-		"jumps later":         {offset: lagging(600), want: "[{g t [{0 500 4500}]}]"},
-		"has yet to jump":     {offset: lagging(9999), want: "[{g t [{0 500 4500}]}]"},
-		"an unusable point":   {offset: lagging(500), unusable: 499, want: "[{g t [{0 498 4482}]}]"},
-		"some history left":   {offset: lagging(500), kept: 3000, want: "[{g t [{0 3000 1990}]}]"},
+		"jumps at once":       {offset: lagging(500), want: "[{g t [{0 499 3501}]}]"},
+		"jumps later":         {offset: lagging(600), want: "[{g t [{0 500 3500}]}]"},
+		"has yet to jump":     {offset: lagging(9999), want: "[{g t [{0 500 3500}]}]"},
+		"an unusable point":   {offset: lagging(500), unusable: 499, want: "[{g t [{0 498 3502}]}]"},
+		"some history left":   {offset: lagging(500), kept: 3000, want: "[{g t [{0 3000 1000}]}]"},
 		"the history is over": {offset: lagging(500), kept: 4000, want: "[]"},
 		"no commit in the partition": {
-			offset: func(n int64) int64 { return (n-550)*10000 - 1 }, others: []Offset{{TopicID: "t", Partition: 1}}, want: "[{g t [{0 0 4990}]}]",
+			offset: func(n int64) int64 { return (n-550)*10000 - 1 }, others: []Offset{{TopicID: "t", Partition: 1}}, want: "[{g t [{0 0 4000}]}]",
 		},
 		"begins afterwards": {offset: func(n int64) int64 { return (n-550)*10000 - 1 }, want: "[]"},
 	} {

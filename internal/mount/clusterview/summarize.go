@@ -2,6 +2,7 @@ package clusterview
 
 import (
 	"cmp"
+	"iter"
 	"net"
 	"net/url"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/marker"
 )
 
 // maxText bounds each text of a problem in a summary, in bytes.
@@ -20,7 +22,7 @@ const maxText = 2000
 func Summarize(s *admin.Status) *summary.Summary {
 	out := &summary.Summary{
 		Node: s.BrokerID, Host: s.Hostname, Mountpoint: s.Mountpoint, Version: s.Version, Starting: s.Unread > 0,
-		SharingRatio: s.Shared.Ratio, Cost: s.Cost,
+		SharingRatio: s.Shared.Ratio, Cost: s.Cost, BrokerStopped: s.BrokerStopped,
 		Sizes: summary.Sizes{
 			DiskSize: s.Disk.Size, DiskUsed: s.Disk.Used, Local: s.Bytes["local"], Remote: s.Bytes["remote"],
 			Stored: max(0, s.Stored.Bytes-s.Shared.SavedBytes), Saved: max(0, s.Shared.SavedBytes),
@@ -40,25 +42,33 @@ func Summarize(s *admin.Status) *summary.Summary {
 	return out
 }
 
-// SampleUploads samples the uploads of a volume. It visits every segment, and sends no request.
-func SampleUploads(v *segments.Volume) *summary.Uploads {
-	current := func(yield func(uint64, int64) bool) {
+// CurrentUploads returns the uploads of the broker's segments. It visits every segment, and repeats an
+// upload that several topics use.
+func CurrentUploads(v *segments.Volume) iter.Seq[marker.Marker] {
+	return func(yield func(marker.Marker) bool) {
 		for _, p := range v.Table.Partitions() {
 			for _, s := range p.Segments() {
-				if s.CountsAsUploaded() && !yield(uint64(s.Record.UploadID), remote.StoredSize(s.Record)) {
+				if s.CountsAsUploaded() && !yield(s.Record) {
 					return
 				}
 			}
 		}
 	}
-	removed := func(yield func(uint64, int64) bool) {
-		for rec := range v.Deleted.Removed() {
+}
+
+// SampleUploads samples the uploads of a volume. It visits every segment, and sends no request.
+func SampleUploads(v *segments.Volume) *summary.Uploads {
+	return &summary.Uploads{Current: sampleOf(CurrentUploads(v)), Removed: sampleOf(v.Deleted.Removed())}
+}
+
+func sampleOf(uploads iter.Seq[marker.Marker]) summary.Sample {
+	return summary.SampleOf(func(yield func(uint64, int64) bool) {
+		for rec := range uploads {
 			if !yield(uint64(rec.UploadID), remote.StoredSize(rec)) {
 				return
 			}
 		}
-	}
-	return &summary.Uploads{Current: summary.SampleOf(current), Removed: summary.SampleOf(removed)}
+	})
 }
 
 func truncate(text string) string {

@@ -61,7 +61,6 @@ func (d *daemon) newPublisher() *clusterview.Publisher {
 			meta := metaProperties(d.dir.FD)
 			s.Cluster = meta["cluster.id"]
 			s.Directory = meta["directory.id"]
-			s.BrokerStopped = s.Cluster != "" && !d.volume.Attached().BrokerRuns()
 			s.StoragePrice = float64(d.settings.current().Prices.StorageGiBMonth)
 			s.Page = clusterview.PageURL(d.settings.current().Admin.Listen, d.admin.Address(), s.Host)
 			s.Brokers = d.kafka.Brokers()

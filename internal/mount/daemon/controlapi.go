@@ -79,6 +79,6 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 		keeper: d.keeper, table: d.table, metrics: d.metrics, conn: d.conn, cache: d.cache, volume: d.volume,
 		background: d.background, backup: d.backup, kafka: d.kafka, autoSeeder: d.autoSeeder,
 		compressor: d.compressor, keys: api.keyMonitor, topics: d.topics, reloader: api.reloader, history: api.historyRecorder, health: health,
-		throughput: &d.throughput,
+		throughput: &d.throughput, configFile: configFileOf(d.keeper, d.options),
 	}
 }

@@ -75,7 +75,7 @@ func (r *statusReporter) kafkaStatus() *admin.KafkaConnection {
 	return &admin.KafkaConnection{
 		BootstrapServers: r.settings.initial.Kafka.BootstrapServers, IntervalSeconds: r.settings.initial.Backup.Interval.Std().Seconds(),
 		Captured: s.Captured, Saved: s.Saved, Topics: int64(s.Topics), Groups: int64(s.Groups),
-		Error: message(s.Err), Cause: string(s.Cause), Since: s.Since,
+		Error: message(s.Err), Cause: string(s.Cause), Since: s.Since, CommandConfig: r.settings.initial.Kafka.CommandConfig,
 		Writer: s.Writer, RecoveryPoint: s.Point, PointDelay: s.Delay, PointDelayed: s.Delayed,
 	}
 }

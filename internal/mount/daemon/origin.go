@@ -45,11 +45,17 @@ func (o settingsOrigin) memfd() (*os.File, error) {
 	return newMemfd(keptOrigin, text)
 }
 
-// origin returns where the settings of this mount come from.
-func (r *reloader) origin() (o settingsOrigin, err error) {
-	fd, ok := r.keeper.Take(keptOrigin)
+// configFileOf returns the settings file that was named for the mount, or "" if none is known.
+func configFileOf(keeper *holder.Keeper, options Options) string {
+	o, _ := readOrigin(keeper, options) // a reload reports the error
+	return o.File
+}
+
+// readOrigin returns where the settings of this mount come from.
+func readOrigin(keeper *holder.Keeper, options Options) (o settingsOrigin, err error) {
+	fd, ok := keeper.Take(keptOrigin)
 	if !ok {
-		return originFromSupervisor(r.keeper, r.options.ParseMountArgs)
+		return originFromSupervisor(keeper, options.ParseMountArgs)
 	}
 	f := os.NewFile(uintptr(fd), keptOrigin)
 	defer f.Close()

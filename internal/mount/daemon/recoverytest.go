@@ -103,7 +103,7 @@ func (t *recoveryTester) record(read int, err error) (done bool) {
 		t.risks.report(admin.Risk{
 			Code: recoveryFails, Detail: result.Why,
 			Problem: "a test could not read this volume's data from the store as `tierfs restore`, `attach` and `cat` would",
-			Fix: "`tierfs probe` with the settings of this mount tests the store, and `tierfs check " + text.ShellQuote(t.settings.initial.Mount.Mountpoint) +
+			Fix: "`tierfs probe --from STORE` with the settings of this mount tests the store, and `tierfs check " + text.ShellQuote(t.settings.initial.Mount.Mountpoint) +
 				"` finds missing objects; tierfs repeats the test every minute",
 		})
 	}

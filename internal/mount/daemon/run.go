@@ -8,11 +8,13 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
+	"sync/atomic"
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/mount/background"
 	"github.com/tierfs/tierfs/internal/mount/logging"
 	"github.com/tierfs/tierfs/internal/mount/settings"
@@ -38,6 +40,7 @@ type Options struct {
 type process struct {
 	Options
 	level      slog.LevelVar
+	advice     atomic.Pointer[text.Advice]
 	cores      int  // the CPU cores that the process may use, before serve raises GOMAXPROCS
 	handedOver bool // the previous daemon has executed this binary in place
 }
@@ -45,7 +48,7 @@ type process struct {
 func newProcess(o Options) (*process, *slog.Logger) {
 	nameThreads()
 	p := &process{Options: o, cores: min(runtime.GOMAXPROCS(0), runtime.NumCPU())}
-	return p, alert.Watch(logging.New(o.Stderr, &p.level))
+	return p, alert.Watch(logging.NewWithAdvice(o.Stderr, &p.level, &p.advice))
 }
 
 // Serve runs the daemon that a supervisor has started, and returns when the mount is gone.

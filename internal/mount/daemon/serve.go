@@ -16,8 +16,10 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/mount/background"
 	"github.com/tierfs/tierfs/internal/mount/logging"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -67,11 +69,13 @@ func (p *process) serve(ctx context.Context, keeper *holder.Keeper, c *config.Co
 		case <-started:
 		}
 	}()
+	advice := storeconn.Advice(c, text.Flag("--config", configFileOf(keeper, p.Options)))
+	p.advice.Store(&advice)
 	d, err := p.startDaemon(starting, keeper, c, log)
 	close(started)
 	<-watched
 	if err != nil {
-		return err
+		return advice.CompleteError(err)
 	}
 	d.reportStarted()
 	if err := p.Starter.Ready(keeper); err != nil {

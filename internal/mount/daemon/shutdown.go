@@ -8,7 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -68,7 +70,8 @@ func (d *daemon) decommission() {
 		byGC = "if no other copy of this directory needs them, run this command after 15 minutes, with the mount's store settings and credentials that allow deletion"
 	)
 	log := d.log.With("store", d.conn.Location)
-	gc := "tierfs gc --from STORE --yes " + d.volume.Identity().Name
+	advice := storeconn.Advice(d.cfg, text.Flag("--config", configFileOf(d.keeper, d.options)))
+	gc := "tierfs gc " + advice.From() + " --yes " + d.volume.Identity().Name
 	switch {
 	case err == nil && d.decommissioned:
 		log.Info("the volume was removed from the store; objects that it shared now belong to the remaining volumes")

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/archive/silent"
 	"github.com/tierfs/tierfs/internal/base/session"
@@ -19,7 +19,6 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/internal/volume/autoseed"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
@@ -31,6 +30,9 @@ type statusReporter struct {
 	settings *liveSettings
 	root     int // the backing directory
 	writes   writeMode
+
+	configFile string                  // see [admin.Status.ConfigFile]
+	overlap    atomic.Pointer[overlap] // the last result
 
 	keeper     *holder.Keeper
 	table      *session.Table
@@ -98,7 +100,7 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 		Volume:              id.ID,
 		VolumeName:          id.Name,
 		Owner:               b.Owner == nil,
-		OwnerWhy:            message(b.Owner),
+		ConfigFile:          r.configFile,
 		Store:               admin.Store{Backend: r.settings.initial.Store.Backend, Location: r.conn.Location, Reachable: unreachable == nil, Error: message(unreachable)},
 		Paused:              b.Paused,
 		Unread:              int64(b.Unread),
@@ -119,10 +121,11 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 	}
 	s.Encryption = r.keys.status(b.Encrypted)
 	s.Backup = r.backupStatus()
+	s.OwnerWhy = health.Advice(&s).Complete(message(b.Owner))
 	s.Kafka = r.kafkaStatus()
 	s.Seeding = r.autoSeeder.Status()
 	s.Compression = r.compressor.status()
-	s.Hostname, s.BrokerID = r.hostAndBroker()
+	r.addBroker(&s)
 	r.addCache(&s)
 	addAmounts(&s, b)
 	r.addDurability(&s, b)
@@ -184,11 +187,12 @@ func (r *statusReporter) addDurability(s *admin.Status, b *upload.Status) {
 	s.Verified = kept.Verified
 }
 
-// hostAndBroker returns the host name and the broker's ID. Either is empty if it is unknown.
-func (r *statusReporter) hostAndBroker() (host, broker string) {
-	host, _ = os.Hostname() // empty after an error
-	about := kafkaconf.Properties(layout.DescribeBroker(func(name string) ([]byte, error) { return durable.ReadFile(r.root, name, 4<<10) }))
-	return host, kafkaconf.NodeOf(about)
+// addBroker adds the host name, the broker's ID, and whether the broker has stopped.
+func (r *statusReporter) addBroker(s *admin.Status) {
+	s.Hostname, _ = os.Hostname() // empty after an error
+	meta := metaProperties(r.root)
+	s.BrokerID = kafkaconf.NodeOf(meta)
+	s.BrokerStopped = meta["cluster.id"] != "" && !r.volume.Attached().BrokerRuns()
 }
 
 // startupList converts the broker startups in progress for the status. It returns nil if there are

@@ -14,8 +14,15 @@ func (r *statusReporter) addStored(s *admin.Status, current upload.Stored) {
 	if r.backup != nil {
 		s.Stored.TailBytes = r.backup.Status().StoredBytes
 	}
-	s.Shared.SavedBytes = r.saved(current.SharedBytes)
-	s.Cost = costOf(r.settings.current().Prices, s, s.Shared.SavedBytes+r.saved(removed.SharedBytes))
+	twice := r.recentOverlap()
+	s.Stored.RepeatedBytes = min(twice.current, current.Bytes)
+	inUse := min(twice.removed, removed.Bytes)
+	// The estimated savings include the overlap once housekeeping has counted the references.
+	saved := r.saved(current.SharedBytes)
+	s.Shared.SavedBytes = max(saved, s.Stored.RepeatedBytes)
+	saved = max(saved+r.saved(removed.SharedBytes), s.Stored.RepeatedBytes+inUse)
+	s.Cost = costOf(r.settings.current().Prices, s, saved)
+	s.Stored.RemovedBytes -= inUse
 }
 
 // costOf estimates the costs and savings of the store from the configured prices. It returns nil if

@@ -5,8 +5,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 )
 
@@ -26,7 +25,6 @@ type historyFacts struct {
 	segmentBytes, pieceBytes int64
 	savedBytes               int64 // the part of segmentBytes that other volumes pay for
 	watcher                  clusterwatch.Status
-	storeFlags               string // see [clusterstate.Undo]
 }
 
 // addHistory adds the size and the cost of the history, and the losses that it can undo.
@@ -40,11 +38,6 @@ func (r *statusReporter) addHistory(s *admin.Status) {
 	if r.kafka != nil {
 		f.watcher = r.kafka.Status()
 	}
-	if len(f.watcher.Accidents) > 0 {
-		if origin, err := r.reloader.origin(); err == nil && origin.File != "" {
-			f.storeFlags = " --config " + text.ShellQuote(origin.File)
-		}
-	}
 	f.addTo(s, r.settings.current(), time.Now())
 }
 
@@ -53,10 +46,6 @@ func (f historyFacts) addTo(s *admin.Status, c *config.Config, now time.Time) {
 	if s.Cost != nil {
 		s.Cost.HistoryMonth = float64(s.Backup.HistoryBytes-f.savedBytes) / float64(config.GiB) * float64(c.Prices.StorageGiBMonth)
 	}
-	undo := clusterstate.Undo{
-		Store: s.Store.Location, Cluster: f.watcher.Cluster, StoreFlags: f.storeFlags,
-		BootstrapServers: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig,
-	}
 	for _, a := range f.watcher.Accidents {
 		if !a.IsReported(now) {
 			continue
@@ -64,7 +53,7 @@ func (f historyFacts) addTo(s *admin.Status, c *config.Config, now time.Time) {
 		lost := admin.LostRecords{Topic: a.Topic, Description: a.String(), Since: a.Seen}
 		if now.Before(a.Until) {
 			lost.RecoverableUntil = a.Until
-			lost.Command = undo.Command(a)
+			lost.Command = a.UndoCommand(health.Advice(s), f.watcher.Cluster)
 		}
 		s.LostRecords = append(s.LostRecords, lost)
 		s.MoreLostRecords = f.watcher.MoreAccidents

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/silent"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
+	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/upload"
 )
@@ -56,8 +57,6 @@ func TestCost(t *testing.T) {
 func TestHistoryInTheStatus(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	c := config.Default()
-	c.Kafka.BootstrapServers = "a:9092,b:9092"
-	c.Kafka.CommandConfig = "/etc/my client"
 	accident := func(topic string, age, history time.Duration) clusterstate.Change {
 		at := now.Add(-age)
 		return clusterstate.Change{Topic: topic, Lost: 9, Before: at, Seen: at, Until: at.Add(history)}
@@ -69,6 +68,7 @@ func TestHistoryInTheStatus(t *testing.T) {
 		accident("erased", time.Minute, 0), accident("orders", 2*time.Hour, 3*time.Hour), accident("late", 3*time.Hour, 2*time.Hour),
 	}
 	s := admin.Status{Store: admin.Store{Location: "fs:/s?prefix=p"}, Backup: &admin.Backup{}, Cost: &admin.Cost{StorageMonth: 5}}
+	s.Kafka = &admin.KafkaConnection{BootstrapServers: "a:9092,b:9092", CommandConfig: "/etc/my client"}
 	f.addTo(&s, c, now)
 	if s.Backup.HistoryBytes != 10<<30 || *s.Cost != (admin.Cost{StorageMonth: 5, HistoryMonth: 2}) || s.MoreLostRecords != 4 {
 		t.Errorf("%+v, %+v, and %d more losses", s.Backup, s.Cost, s.MoreLostRecords)
@@ -102,5 +102,19 @@ func TestSilentList(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+// Upload 1 is attached twice beside its source. The source of 2 is deleted, and so is the copy of 3.
+func TestOverlap(t *testing.T) {
+	source, copied := marker.NewIncarnation(), marker.NewIncarnation()
+	use := func(id marker.UploadID, by marker.Incarnation) marker.Marker {
+		return marker.Marker{UploadID: id, Incarnation: by, Size: 1 << (4 * id)}
+	}
+	current := []marker.Marker{use(1, source), use(1, copied), use(1, copied), use(2, copied), use(3, source), use(4, source)}
+	removed := []marker.Marker{use(2, source), use(2, source), use(3, copied), use(5, source)}
+	got := overlapOf(slices.Values(current), slices.Values(removed), map[marker.Incarnation]bool{copied: true})
+	if got != (overlap{current: 0x20, removed: 0x1100}) {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -15,7 +15,7 @@ func housekeepingFails(m mount) finding {
 			return finding{
 				problem: "housekeeping fails, so tierfs neither notices missing objects nor deletes unreferenced ones; " +
 					"if the store's listings are the cause, the recovery commands fail too",
-				fix: "correct the error in the details; `tierfs probe` with the settings of this mount tests each operation. " +
+				fix: "correct the error in the details; `tierfs probe --from STORE` with the settings of this mount tests each operation. " +
 					"This warning ends with the next successful pass",
 				detail: a.Message + ": " + a.Detail, since: a.Since,
 			}

@@ -113,15 +113,18 @@ const silentAfter = 24 * time.Hour
 // silentVolumes finds other volumes that have kept objects in the store for long without a mount.
 func silentVolumes(m mount) finding {
 	var (
-		f     finding
-		names []string
+		f      finding
+		names  []string
+		target string // the arguments of gc for one of the volumes
 	)
 	for _, v := range m.SilentVolumes {
 		pinsNothing := v.PinnedBytes == 0 && !v.Counted.IsZero()
 		if pinsNothing || m.now.Sub(v.Since) < silentAfter {
 			continue
 		}
+		target = text.ShellQuote(v.Name)
 		if v.Earlier {
+			target += " --earlier"
 			v.Name = "an earlier disk of " + v.Name + " (see --earlier)"
 		}
 		if v.PinnedBytes > 0 {
@@ -136,6 +139,6 @@ func silentVolumes(m mount) finding {
 		return finding{}
 	}
 	f.problem = fmt.Sprintf("the store has %s without a heartbeat for more than a day: %s", count(int64(len(names)), "volume", "volumes"), abbreviateNames(names))
-	f.fix = "if the broker or restore drill is permanently gone, `tierfs gc --from " + text.ShellQuote(m.Store.Location) + " VOLUME` shows what can be deleted; otherwise mount or restore the volume"
+	f.fix = "if the broker or restore drill is permanently gone, `tierfs gc --from STORE " + target + "` shows what can be deleted; otherwise mount or restore the volume"
 	return f
 }

@@ -80,6 +80,7 @@ var rules = []rule{
 	{"seeding-fails", admin.SeverityWarning, seedingFails},
 	{"bootstrap-local", admin.SeverityWarning, bootstrapLocal},
 	{"silent-volumes", admin.SeverityWarning, silentVolumes},
+	{"broker-down", admin.SeverityWarning, brokerDown},
 	{"kafka-connection", admin.SeverityWarning, kafkaConnection},
 	{"point-delayed", admin.SeverityWarning, pointDelayed},
 	{"encryption-settings", admin.SeverityWarning, encryptionSettings},
@@ -104,19 +105,26 @@ func Kinds() []admin.Problem {
 // Problems returns the problems that a status shows, most severe first. The result is never nil.
 func Problems(s *admin.Status, now time.Time) []admin.Problem {
 	found := []admin.Problem{}
-	advice := text.Advice{Store: s.Store.Location}
-	if s.Kafka != nil {
-		advice.BootstrapServers = s.Kafka.BootstrapServers
-	}
+	advice := Advice(s)
 	for _, r := range rules {
 		if f := r.find(mount{s, now}); f.problem != "" {
 			found = append(found, admin.Problem{
-				Code: r.code, Severity: r.severity, Problem: f.problem, Since: f.since,
+				Code: r.code, Severity: r.severity, Problem: advice.Complete(f.problem), Since: f.since,
 				Cure: advice.Complete(f.fix), Detail: advice.Complete(f.detail),
 			})
 		}
 	}
 	return found
+}
+
+// Advice returns the values that a status has for suggested commands.
+func Advice(s *admin.Status) text.Advice {
+	advice := text.Advice{Store: s.Store.Location, StoreFlags: text.Flag("--config", s.ConfigFile), Dir: s.Source}
+	if s.Kafka != nil {
+		advice.BootstrapServers = s.Kafka.BootstrapServers
+		advice.CommandConfig = s.Kafka.CommandConfig
+	}
+	return advice
 }
 
 // command formats a tierfs command line for this mount.

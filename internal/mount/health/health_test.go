@@ -93,7 +93,8 @@ var problemCases = map[string]struct {
 	}, "orders lost 9|until 2026-12-20T04:00Z|earlier losses: carts|`tierfs attach --at`|topics --from s3://logs/kafka-1 --history` lists 4 more"},
 	"point-delayed": {func(s *admin.Status) {
 		s.Kafka = &admin.KafkaConnection{Captured: now, PointDelay: "the transaction at offset 7 of out-0 is open", PointDelayed: now.Add(-time.Hour)}
-	}, "out-0|find-hanging"},
+	}, "out-0|find-hanging --topic out`"},
+	"broker-down": {func(s *admin.Status) { s.BrokerStopped = true }, "its broker is not|start the broker"},
 	"stray-partitions": {func(s *admin.Status) {
 		s.Strays = []admin.Stray{{Path: "a-0.1-stray", RemoteBytes: 1 << 30}, {Path: "a-1.2-stray", RemoteBytes: 2 << 30}}
 	}, "2 stray partition directories|a-0.1-stray, a-1.2-stray|3.0 GiB of that data are only in the store|removing it deletes its objects"},
@@ -108,7 +109,7 @@ var problemCases = map[string]struct {
 		"b-0: this broker's replica|c-0: the replica on volume kafka-3|DeleteRecords|tierfs seed|docs/reference/sharing.md"},
 	"silent-volumes": {func(s *admin.Status) {
 		s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-25 * time.Hour), PinnedBytes: 1 << 30}}
-	}, "1 volume |kafka-3 pins 1.0 GiB|tierfs gc --from s3://logs/kafka-1 VOLUME"},
+	}, "1 volume |kafka-3 pins 1.0 GiB|tierfs gc --from s3://logs/kafka-1 kafka-3`"},
 	"encryption-key": {func(s *admin.Status) {
 		s.Encryption = &admin.Encryption{State: "on", Error: "no such file"}
 	}, "missing or wrong|nothing is uploaded|encryption.identity_file|reload|no such file"},

@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"regexp"
 	"time"
 )
 
@@ -43,16 +44,35 @@ func kafkaConnection(m mount) finding {
 // default of transaction.max.timeout.ms.
 const pointGrace = 20 * time.Minute
 
+// openTransaction finds the topic in [admin.KafkaConnection.PointDelay].
+var openTransaction = regexp.MustCompile(`transaction .* of ([\w.-]+)-\d+ is open`)
+
 // pointDelayed finds recovery points that wait for a transaction, or that lack a partition.
 func pointDelayed(m mount) finding {
 	k := m.Kafka
 	if k == nil || !m.lasts(k.PointDelayed, pointGrace+time.Duration(k.IntervalSeconds*float64(time.Second))) {
 		return finding{}
 	}
+	fix := "start the partition's broker"
+	if open := openTransaction.FindStringSubmatch(k.PointDelay); open != nil {
+		fix = "end the transaction, which `kafka-transactions.sh --bootstrap-server HOST:PORT find-hanging --topic " +
+			open[1] + "` finds if its producer is gone"
+	}
 	return finding{
 		problem: "the recovery points are delayed, so after an attach the consumer groups would repeat everything since the delay began",
-		fix:     "end the transaction, which `kafka-transactions.sh --bootstrap-server HOST:PORT find-hanging --topic TOPIC` finds if its producer is gone, or start the partition's broker",
+		fix:     fix,
 		detail:  k.PointDelay,
 		since:   k.PointDelayed,
 	}
+}
+
+// brokerStartGrace is how long a new mount may be without its broker, which has to start second.
+const brokerStartGrace = time.Minute
+
+// brokerDown finds a mount whose broker is not running.
+func brokerDown(m mount) finding {
+	if !m.BrokerStopped || !m.lasts(m.Started, brokerStartGrace) {
+		return finding{}
+	}
+	return finding{problem: "the mount is running, but its broker is not", fix: "start the broker; its log says why it has stopped"}
 }

@@ -41,3 +41,12 @@ func TestPointDelayed(t *testing.T) {
 		}
 	}
 }
+
+func TestNewMountWaitsForItsBroker(t *testing.T) {
+	s := healthyStatus()
+	s.BrokerStopped = true
+	s.Started = now.Add(-time.Second)
+	if found := Problems(s, now); len(found) > 0 {
+		t.Errorf("got %+v", found)
+	}
+}

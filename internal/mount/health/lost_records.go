@@ -6,7 +6,6 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/text"
 )
 
 // lostWarning is how long a loss is a problem at most. The status lists it as long as it can be undone.
@@ -37,7 +36,7 @@ func recordsLost(m mount) finding {
 		f.problem += "; earlier losses: " + abbreviateNames(others)
 	}
 	if n := len(m.LostRecords) - 1 + m.MoreLostRecords; n > 0 {
-		f.detail = fmt.Sprintf("`tierfs topics --from %s --history` lists %d more", text.ShellQuote(m.Store.Location), n)
+		f.detail = fmt.Sprintf("`tierfs topics --from STORE --history` lists %d more", n)
 	}
 	return f
 }

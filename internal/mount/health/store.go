@@ -23,7 +23,7 @@ const (
 // storeCauses maps each admin.Store cause to a description and a fix.
 var storeCauses = map[string]struct{ does, fix string }{
 	"auth": {"rejects the credentials", "check the credentials, their expiry and their permissions (see docs/reference/stores.md); " +
-		"`tierfs probe` with the settings of this mount tests each operation"},
+		"`tierfs probe --from STORE` with the settings of this mount tests each operation"},
 	"settings":  {"does not match the settings", "correct the bucket, region or endpoint in the settings; `tierfs probe` with those settings tests each operation"},
 	"throttled": {"throttles requests", "raise the store's request limits, or lower upload.concurrency and fetch.concurrency"},
 	"unmounted": {"is not mounted", "mount the file system that contains the store (tierfs then resumes automatically), or correct the path"},
@@ -64,7 +64,7 @@ func uploadsFail(m mount) finding {
 	}
 	return finding{
 		problem: fmt.Sprintf("uploads fail, and %s are waiting to be uploaded", size(m.UploadLagBytes)), detail: m.UploadStalledWhy,
-		fix: "`tierfs probe` with the settings of this mount shows which operation " +
+		fix: "`tierfs probe --from STORE` with the settings of this mount shows which operation " +
 			"the store rejects; tierfs retries the uploads automatically",
 	}
 }

@@ -5,20 +5,34 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // New returns a log that writes to w and never blocks for long.
 func New(w io.Writer, level slog.Leveler) *slog.Logger {
+	return NewWithAdvice(w, level, new(atomic.Pointer[text.Advice]))
+}
+
+// NewWithAdvice is like [New], and completes the suggested commands as soon as advice is set.
+func NewWithAdvice(w io.Writer, level slog.Leveler, advice *atomic.Pointer[text.Advice]) *slog.Logger {
+	replace := func(groups []string, a slog.Attr) slog.Attr {
+		a = withoutCredentials(groups, a)
+		if known := advice.Load(); known != nil && a.Value.Kind() == slog.KindString {
+			a.Value = slog.StringValue(known.Complete(a.Value.String()))
+		}
+		return a
+	}
 	if f, ok := w.(*os.File); ok {
 		w = NonBlocking(f)
 	}
-	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: level, ReplaceAttr: withoutCredentials}))
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: level, ReplaceAttr: replace}))
 }
 
 // SetLevel applies the log level of valid settings.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -22,13 +23,13 @@ func (g *generator) planJumps(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", g.Source.URL, err)
 	}
-	undo := clusterstate.Undo{BootstrapServers: g.BootstrapServers, CommandConfig: g.CommandConfig}
+	advice := text.Advice{BootstrapServers: g.BootstrapServers, CommandConfig: g.CommandConfig}
 	for _, j := range jumps {
 		d := g.drafts[slices.IndexFunc(g.drafts, func(d *draft) bool { return d.SourceID == j.TopicID })]
 		resumes := g.resumeOffsets(j.Group, d)
 		j.Offsets = slices.DeleteFunc(j.Offsets, func(o clusterstate.JumpOffset) bool { return resumes[o.Partition] <= o.Offset })
 		if len(j.Offsets) > 0 {
-			line := fmt.Sprintf("%s; to move it back in %s, stop its consumers and run: %s", j.Describe(d.SourceName), d.Name, undo.MoveBack(j, d.Name))
+			line := fmt.Sprintf("%s; to move it back in %s, stop its consumers and run: %s", j.Describe(d.SourceName), d.Name, j.MoveBack(advice, d.Name))
 			g.plan.NotApplied = append(g.plan.NotApplied, line)
 		}
 	}

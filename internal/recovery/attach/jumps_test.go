@@ -11,7 +11,7 @@ func TestJumpedGroupIsNamed(t *testing.T) {
 		options Options
 		want    []string
 	}{
-		"with removed records": {Options{Selection: Selection{IncludeRemoved: true}}, []string{"billing copy-0 at 25", `"billing" was 23 offsets behind`, moveBack, "!--group mail"}},
+		"with removed records": {Options{Selection: Selection{IncludeRemoved: true}}, []string{"billing copy-0 at 25", `"billing" may have skipped records of orders: Kafka removed 18 offsets`, moveBack, "!--group mail"}},
 		"without them":         {Options{}, []string{"topic copy", "!behind"}},
 		"before the jump":      {at(25), []string{"billing copy-0 at 2\n", "!behind"}},
 		"without offsets":      {withoutGroups, []string{moveBack}},

@@ -103,7 +103,7 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	case w.index[0] != nil:
 		remedy := "stop the broker and delete the index: the broker rebuilds it"
 		if needsIndex(c.Rules) {
-			remedy = "stop the broker, unmount, and run `tierfs check --repair`; do " +
+			remedy = "stop the broker, unmount, and run `tierfs check --repair --from STORE DIR`; do " +
 				"not delete the index, because the broker does not start without it"
 		}
 		d.foundf(BadIndex, at+storefmt.IndexSuffix, remedy, "does not match its segment: %v", w.index[0])
@@ -202,7 +202,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 	case seen.index[1] != nil && c.stillReferenced(d, o):
 		remedy := "stop the broker, then restore the index from its object or delete the index"
 		if needsIndex(c.Rules) {
-			remedy = "stop the broker, unmount, and run `tierfs check --repair`"
+			remedy = "stop the broker, unmount, and run `tierfs check --repair --from STORE DIR`"
 		}
 		d.foundf(BadIndex, strings.TrimSuffix(d.at(o), backing.RemoteSuffix)+storefmt.IndexSuffix, remedy, "does not match its segment: %v", seen.index[1])
 	}

@@ -179,7 +179,7 @@ func (c *checker) checkIndex(l *dirScan, fd int, stem, at string, rec marker.Mar
 	if _, why := c.Rules.Classify(l.path); why != "" || sys.Stat(fd, stem+c.Rules.IndexSuffix(), &st) == nil {
 		return
 	}
-	l.found(MissingIndex, at, "has no index file, so the broker reads the whole segment at startup", "unmount, and run `tierfs check --repair` to download the index from the store")
+	l.found(MissingIndex, at, "has no index file, so the broker reads the whole segment at startup", "unmount, and run `tierfs check --repair --from STORE DIR` to download the index from the store")
 }
 
 // unreadable reports a marker that cannot be read. remote is set for an N.remote file, and uploaded

@@ -77,25 +77,25 @@ var summaries = map[Kind]struct{ problem, cause string }{
 
 	MissingIndex: {"have a missing or empty index file", "files may have been deleted, or the broker was started while the directory " +
 		"was unmounted. Kafka reads these segments in full at startup, and Iggy " +
-		"does not start; `tierfs check --repair` downloads or rebuilds the indexes"},
+		"does not start; `tierfs check --repair --from STORE DIR` downloads or rebuilds the indexes"},
 	FencedPartition: {"have the segments of partitions that the broker has fenced", "the store may have been unreachable, or a file missing, at broker startup. Move the " +
 		"files back, never the directories; `tierfs check --all` prints the commands for each"},
 
 	Gap:       {"have offsets without a usable copy in the store", "objects of other replicas may have been deleted; restore them from the bucket's earlier versions"},
-	Conflict:  {"have two conflicting histories in the store", "a copied disk or a restore drill may be using this store.prefix; unmount it, and remove it with `tierfs gc`"},
+	Conflict:  {"have two conflicting histories in the store", "a copied disk or a restore drill may be using this store.prefix; unmount it, and remove it with `tierfs gc --from STORE VOLUME`"},
 	Unchecked: {"were not compared with their other replicas", "allow this volume to list and read all of store.prefix"},
 
 	BadBackup: {"belong to a backup that cannot be restored completely", "a lifecycle rule or another program may have deleted or changed its objects; " + backupRemedy},
 
 	RemoteObjectSize: {"have objects of the wrong size", "another program may have written to the bucket; restore the objects from the bucket's earlier versions"},
 	ReferenceMissing: {"have shared objects without a reference, which other volumes may delete", "this volume may have been garbage-collected as lost, or the references were deleted; " +
-		"a mount recreates them within a day, and `tierfs check --repair` does so immediately"},
+		"a mount recreates them within a day, and `tierfs check --repair --from STORE DIR` does so immediately"},
 	LocalObjectSize:   {"are still local, and have objects of the wrong size", "another program may have written to the bucket"},
 	RemoteObjectBytes: {"have damaged objects", "another program may have written to the bucket; restore the objects from the bucket's earlier versions"},
 	LocalObjectBytes:  {"are still local, and have damaged objects", "another program may have written to the bucket"},
 	ChecksumMismatch:  {"do not match the checksums in their markers", "the broker may have run without tierfs, or the disk is failing; the objects in the store have the original content"},
 	Unverified:        {"fail verification", unverifiedRemedy},
-	BadIndex:          {"do not match their segments", "unmount, and run `tierfs check --repair`"},
+	BadIndex:          {"do not match their segments", "unmount, and run `tierfs check --repair --from STORE DIR`"},
 	BadIndexObject:    {"have index objects that do not match the segments", "restore the objects"},
 	Archived:          {"have objects in an archive storage class, which cannot be read", "restore the objects, and change the lifecycle rule that archives them"},
 }

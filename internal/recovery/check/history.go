@@ -195,7 +195,7 @@ func (d *directory) nameCopies(log *catalog.Log, findings []catalog.Finding) {
 		case other != nil:
 			d.findings[i].Problem += ", and " + other.Registration.Key(other.Marker, storefmt.LogSuffix) + " is another copy"
 			if r.Shared() && other.Marker.Shared() {
-				d.findings[i].Remedy = "a mount switches to that copy at the next failed read or within a day; `tierfs check --repair` switches immediately"
+				d.findings[i].Remedy = "a mount switches to that copy at the next failed read or within a day; `tierfs check --repair --from STORE DIR` switches immediately"
 			}
 		case slices.ContainsFunc(findings, inGap):
 			d.findings[i].Problem += fmt.Sprintf(", and offsets %d to %d have no other copy", r.Start, r.End)

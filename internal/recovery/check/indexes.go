@@ -38,7 +38,7 @@ func (c *checker) checkRequiredIndexes(l *dirScan, fd int) {
 	if _, why := c.Rules.Classify(l.path); why != "" {
 		return
 	}
-	const remedy = "stop the broker, unmount, and run `tierfs check --repair`"
+	const remedy = "stop the broker, unmount, and run `tierfs check --repair --from STORE DIR`"
 	starts := segmentStarts(l.files)
 	for i, start := range starts {
 		name := backing.SegmentName(start)

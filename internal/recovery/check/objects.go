@@ -101,7 +101,7 @@ func (c *checker) reportMarked(d *directory, o object) {
 // remedy returns the remedy for a marker whose upload is missing or damaged.
 func (r markerFile) remedy() string {
 	if r.Shared() && strings.HasSuffix(r.name, backing.RemoteSuffix) {
-		return "a mount or `tierfs check --repair` switches to another replica's " +
+		return "a mount or `tierfs check --repair --from STORE DIR` switches to another replica's " +
 			"copy as soon as the store has one; otherwise restore the object"
 	}
 	return "restore the object; a segment that is still local can be uploaded again"
@@ -211,7 +211,7 @@ func (c *checker) reportMissing(d *directory, o object) {
 	}
 	if o.Suffix == refSuffix {
 		d.found(ReferenceMissing, d.at(o), "other volumes may delete its shared object, because "+o.Key+" is not in the store",
-			"a mount recreates this reference within a day; `tierfs check --repair` does so immediately")
+			"a mount recreates this reference within a day; `tierfs check --repair --from STORE DIR` does so immediately")
 		return
 	}
 	d.found(o.markerFile.either(RemoteObjectMissing, LocalObjectMissing), d.at(o), "its object "+o.Key+" is not in the store", o.markerFile.remedy())

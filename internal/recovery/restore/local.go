@@ -77,7 +77,7 @@ func (r *run) checkSameVolume() error {
 	// without the file, no difference is found
 	meta, _ := durable.ReadFile(r.Root, metaFile, backing.MaxCheckpoint)
 	if own, other := r.volume.Differs(meta); own != "" {
-		return fmt.Errorf("volume %s has %s, but the directory's %s has %s; `tierfs restore` without a directory lists the volumes; nothing was changed", r.Volume, own, metaFile, other)
+		return fmt.Errorf("volume %s has %s, but the directory's %s has %s; `tierfs restore --from STORE` lists the volumes; nothing was changed", r.Volume, own, metaFile, other)
 	}
 	return nil
 }

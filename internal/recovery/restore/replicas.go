@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 )
 
 // noteOnlyReplicas adds a note on the partitions of which the broker must not become leader again.
@@ -21,12 +23,15 @@ func (r *run) noteOnlyReplicas() {
 	const (
 		harm = "it would become leader with a shorter log, and the followers would truncate their extra records"
 		fix  = "Before the broker starts, elect another leader with `kafka-leader-election.sh --bootstrap-server HOST:PORT " +
-			"--election-type unclean --topic TOPIC --partition N`"
+			"--election-type unclean"
 	)
 	if len(own) > 0 {
-		r.note("this broker was the only in-sync replica of %s: %s. %s", strings.Join(own, ", "), harm, fix)
+		topic := catalog.TopicOf(own[0])
+		r.note("this broker was the only in-sync replica of %s: %s. %s --topic %s --partition %s`, and likewise for any others",
+			strings.Join(own, ", "), harm, fix, topic, strings.TrimPrefix(own[0], topic+"-"))
 		return
 	}
 	r.note("if this broker was the only in-sync replica of a replicated partition, %s. "+
-		"`kafka-topics.sh --bootstrap-server HOST:PORT --describe --unavailable-partitions` lists such partitions. %s", harm, fix)
+		"`kafka-topics.sh --bootstrap-server HOST:PORT --describe --unavailable-partitions` lists such partitions. "+
+		"%s --topic TOPIC --partition N`", harm, fix)
 }

@@ -31,7 +31,7 @@ func OnlyVolume(ctx context.Context, o Options) (string, error) {
 		volumes = slices.DeleteFunc(volumes, func(v *catalog.Volume) bool { return v.Name == o.As })
 	}
 	if len(volumes) > 1 {
-		return "", exitcode.Usage(fmt.Errorf("%s has %d volumes; choose one with --volume; `tierfs restore` without a directory lists them", o.Location, len(volumes)))
+		return "", exitcode.Usage(fmt.Errorf("%s has %d volumes; choose one with --volume; `tierfs restore --from STORE` lists them", o.Location, len(volumes)))
 	}
 	return volumes[0].Name, nil
 }

@@ -71,7 +71,7 @@ func RecoveryNote(keys []Info) string {
 		return ""
 	}
 	return "the active key has no recovery key, so the data is lost with its only identity; " +
-		"add one with `tierfs keys new` and `tierfs keys add`"
+		"add one with `tierfs keys new FILE` and `tierfs keys add RECIPIENT --from STORE`"
 }
 
 func (e *entry) info(active bool) Info {
@@ -112,7 +112,7 @@ func (r *Ring) Remove(ctx context.Context, recipients ...string) (rewritten int,
 		}
 		for _, recipient := range recipients {
 			if !slices.ContainsFunc(list, func(e *entry) bool { return e.hasRecipient(recipient) }) {
-				return fmt.Errorf("%s is not a recipient of any key; `tierfs keys list` shows the recipients", recipient)
+				return fmt.Errorf("%s is not a recipient of any key; `tierfs keys list --from STORE` shows the recipients", recipient)
 			}
 		}
 		rewritten, err = r.rewrite(ctx, list, r.checkWriters, func(have []string) []string {
@@ -192,7 +192,7 @@ func (r *Ring) checkWriters(v *version, recipients []string) error {
 		return nil
 	}
 	return fmt.Errorf("the store key %s is also in use with the identity of %s, whose mounts could not encrypt after this change; "+
-		"add that identity to the identity file, or if it is lost or retired, run `tierfs keys remove %[2]s`", v.key.Name(), strings.Join(absent, " "))
+		"add that identity to the identity file, or if it is lost or retired, run `tierfs keys remove %[2]s --from STORE`", v.key.Name(), strings.Join(absent, " "))
 }
 
 // Rotate creates the key for new objects, with the recipients of the previous one.

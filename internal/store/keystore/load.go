@@ -148,7 +148,7 @@ func (r *Ring) decide(epoch int, volume *Volume, settings Settings, list entries
 		for _, e := range list {
 			if e.err != nil {
 				s.unreadable[e.name] = e.err
-				s.warning = fmt.Sprintf("the store key %s cannot be opened: %v; see `tierfs keys list`", e.name, e.err)
+				s.warning = fmt.Sprintf("the store key %s cannot be opened: %v; see `tierfs keys list --from STORE`", e.name, e.err)
 			}
 		}
 		if problem != nil {
@@ -164,7 +164,7 @@ func (r *Ring) decide(epoch int, volume *Volume, settings Settings, list entries
 		for _, recipient := range settings.Recipients {
 			if !slices.Contains(active.best.recipients, recipient) && r.restored == nil {
 				s.warning = fmt.Sprintf("encryption.recipients lists %s, which cannot open the store's keys; "+
-					"run `tierfs keys add %[1]s`, or remove it from the setting", recipient)
+					"run `tierfs keys add %[1]s --from STORE`, or remove it from the setting", recipient)
 			}
 		}
 	})
@@ -176,7 +176,7 @@ func restoredWarning(recipients []string) string {
 		return ""
 	}
 	return "missing key objects were restored from this volume's copy, with the recipients " + strings.Join(recipients, ", ") +
-		"; check `tierfs keys list`, because a recipient that was removed since the copy was made is back"
+		"; check `tierfs keys list --from STORE`, because a recipient that was removed since the copy was made is back"
 }
 
 // choose returns the key for new objects, or why the identity is the wrong one. It returns neither

@@ -88,7 +88,7 @@ func (r *Ring) Rescue(ctx context.Context) (result Rescued, err error) {
 	}
 	ids, err := readIdentities(ctx, s)
 	if err != nil {
-		return result, fmt.Errorf("%w; create the new identity with `tierfs keys new`", err)
+		return result, fmt.Errorf("%w; create the new identity with `tierfs keys new FILE`", err)
 	}
 	maps.Copy(earlier, ids)
 	both := r.withIdentities(earlier)
