@@ -117,7 +117,9 @@ func startWorker(s *fixture.Site) string {
 	s.Must(os.WriteFile(properties, fmt.Appendf(nil, workerProperties, s.Bootstrap(), url), 0o600))
 	output, err := child.NewOutput(filepath.Join(dir, "log"))
 	s.Must(err)
-	cmd := fixture.Install.Program(dir, "org.apache.kafka.connect.cli.ConnectDistributed")
+	previous, err := fixture.Install.Previous() // the version of the file connector in pom.xml
+	s.Must(err)
+	cmd := previous.Program(dir, "org.apache.kafka.connect.cli.ConnectDistributed")
 	cmd.Args = append(cmd.Args, properties)
 	cmd.Stdout, cmd.Stderr = output, output
 	worker, err := child.Start(cmd)
