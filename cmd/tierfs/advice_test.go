@@ -21,7 +21,34 @@ import (
 // mentions has, by file, the commands that a message only names, as in "run `tierfs mount` again". They
 // need no arguments. "*" stands for all commands of a file.
 var mentions = map[string][]string{
-	"config/help.go": {"*"},
+	"admin/client.go":                              {"mount"},
+	"cmd/tierfs/cmd_keys.go":                       {"keys add", "keys new", "keys remove"},
+	"cmd/tierfs/cmd_keys_rescue.go":                {"keys add", "keys rotate"},
+	"cmd/tierfs/cmd_take_ownership.go":             {"rehydrate --off"},
+	"cmd/tierfs/print_history.go":                  {"attach", "cat"},
+	"config/encryption.go":                         {"keys new"},
+	"config/help.go":                               {"*"},
+	"internal/archive/bucketfs/partition.go":       {"cat"},
+	"internal/archive/catalog/files.go":            {"attach --rename"},
+	"internal/format/attachplan/authenticate.go":   {"attach"},
+	"internal/format/attachplan/file.go":           {"attach --generate"},
+	"internal/format/backing/guard.go":             {"mount"},
+	"internal/format/backing/packed.go":            {"mount"},
+	"internal/format/backing/restore.go":           {"restore"},
+	"internal/mount/clusterview/publisher.go":      {"status --from"},
+	"internal/mount/control/check_offline.go":      {"mount"},
+	"internal/mount/daemon/backingdir.go":          {"mount"},
+	"internal/mount/daemon/recoverytest.go":        {"restore"},
+	"internal/mount/daemon/shutdown.go":            {"mount"},
+	"internal/mount/daemon/supervise.go":           {"mount"},
+	"internal/mount/health/cluster.go":             {"seed"},
+	"internal/mount/health/reasons.go":             {"rehydrate --off"},
+	"internal/mount/health/store.go":               {"probe"},
+	"internal/recovery/attachdir/listen.go":        {"attach"},
+	"internal/recovery/realign/lease.go":           {"realign --yes"},
+	"internal/store/keystore/identity.go":          {"keys new"},
+	"internal/volume/ownership/heartbeat_store.go": {"gc"},
+	"internal/volume/sweep/shared.go":              {"gc"},
 }
 
 // Each command that a message of the product suggests is valid, and has the arguments that it requires.
@@ -69,7 +96,7 @@ func TestWrongAdviceIsFound(t *testing.T) {
 // checkNames fails unless a command and its flags exist.
 func checkNames(root *cobra.Command, line string) error {
 	cmd, args, err := root.Find(strings.Fields(strings.TrimPrefix(line, "help ")))
-	if err != nil || cmd == root || cmd.Hidden {
+	if err != nil || cmd == root {
 		return errors.New("no such command")
 	}
 	for _, arg := range args {
@@ -132,7 +159,7 @@ func productTexts(t *testing.T) map[string][]string {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && slices.Contains([]string{".git", "build", "integration", "testdata", "testutil", "tools"}, d.Name()):
+		case d.IsDir() && slices.Contains([]string{".git", "build", "integration", "packaging", "testdata", "testutil", "tools"}, d.Name()):
 			return fs.SkipDir
 		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
 			return nil

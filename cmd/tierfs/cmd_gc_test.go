@@ -69,7 +69,7 @@ func TestGC(t *testing.T) {
 		deleted bool
 		says    string
 	}{
-		{"dry run", withHeartbeats, month, nil, 0, false, "volume kafka-1 (node 7, cluster C): 3 objects"},
+		{"dry run", withHeartbeats, month, nil, 0, false, "volume kafka-1 (node 7, cluster C): 133 B in 3 objects"},
 		{"gone", withHeartbeats, month, []string{"--yes"}, 0, true, "is deleted"},
 		{"in use", withHeartbeats, time.Minute, []string{"--yes", "--volume-is-gone", "kafka-1"}, 1, false, "in use"},
 		{"down since yesterday", withHeartbeats, 24 * time.Hour, []string{"--yes"}, 2, false, "--volume-is-gone kafka-1"},

@@ -146,7 +146,7 @@ func (h *mountCall) apply(options []string, sloppy bool) error {
 			return exitcode.Usage(errors.New("remount is not supported; change the settings and run `tierfs reload MOUNTPOINT`"))
 		case slices.Contains(ignoredOptions, name), strings.HasPrefix(name, "x-"), strings.HasPrefix(name, "X-"):
 		case flag == "read-only":
-			return exitcode.Usage(errors.New("mount(8) cannot start a read-only mount of a store; run `tierfs mount --read-only`"))
+			return exitcode.Usage(errors.New("mount(8) cannot start a read-only mount of a store; run `tierfs mount --read-only --from STORE MOUNTPOINT`"))
 		case known.Lookup(flag) != nil && flag != backgroundFlag && flag != "help":
 			if valued {
 				flag += "=" + value

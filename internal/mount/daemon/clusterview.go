@@ -103,8 +103,10 @@ func (d *daemon) deleteSummary(ctx context.Context) {
 	if parts := d.volume.Parts(); parts.Owner.Err() != nil || !parts.MayDecommission(ctx) {
 		return
 	}
-	key := summary.Key(d.cfg.Store.Prefix, d.volume.Identity().Name)
+	name := d.volume.Identity().Name
+	key := summary.Key(d.cfg.Store.Prefix, name)
 	if err := d.conn.Unobserved().Delete(ctx, key); err != nil {
-		d.log.Info("the volume's status summary stays in the store; `tierfs gc` can delete it", "object", key, "err", err)
+		d.log.Info("the volume's status summary stays in the store; `tierfs gc --from STORE "+name+" --yes` can delete it",
+			"object", key, "err", err)
 	}
 }
