@@ -24,8 +24,8 @@ func (inv *inventory) findPrivateDirs(ctx context.Context) (map[*privateDir]*Vol
 	owners := map[*privateDir]*Volume{}
 	var mu sync.Mutex
 	keyDir := path.Base(path.Dir(storefmt.PartitionKey("", "volume", inv.Name, marker.Incarnation{})))
-	candidates := filtered(inv.c.volumes, func(v *Volume) bool {
-		return !v.keyDirs.excludes(keyDir) || v.privateDirs != nil || inv.expectsPrivate(v) || inv.Layout != layout.Kafka
+	candidates := slices.DeleteFunc(slices.Clone(inv.c.volumes), func(v *Volume) bool {
+		return v.keyDirs.excludes(keyDir) && v.privateDirs == nil && !inv.expectsPrivate(v) && inv.Layout == layout.Kafka
 	})
 	err := each(ctx, candidates, func(ctx context.Context, v *Volume) error {
 		privateDirs, err := inv.privateDirsOf(ctx, v)

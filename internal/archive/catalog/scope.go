@@ -60,16 +60,6 @@ func (v *Volume) noteOmitted(omitted map[string]storefmt.Omitted) {
 	}
 }
 
-// filtered returns a new slice, which does not keep the original in memory.
-func filtered[T any](all []T, keep func(T) bool) (kept []T) {
-	for _, one := range all {
-		if keep(one) {
-			kept = append(kept, one)
-		}
-	}
-	return kept
-}
-
 // An omission is a directory outside the scope, while its volume is being read.
 type omission struct {
 	name, topicID string

@@ -45,8 +45,10 @@ func OpenReplicas(ctx context.Context, o Options) (*Catalog, error) {
 	if err != nil {
 		return nil, err
 	}
-	read := filtered(c.volumes, func(v *Volume) bool { return !v.Seen.IsZero() })
-	twins := filtered(c.volumes, func(v *Volume) bool { return v.Seen.IsZero() && slices.ContainsFunc(read, v.sameNode) })
+	read := slices.DeleteFunc(slices.Clone(c.volumes), func(v *Volume) bool { return v.Seen.IsZero() })
+	twins := slices.DeleteFunc(slices.Clone(c.volumes), func(v *Volume) bool {
+		return !v.Seen.IsZero() || !slices.ContainsFunc(read, v.sameNode)
+	})
 	return c, eachLimited(ctx, scopedVolumes, twins, c.readVolume)
 }
 
