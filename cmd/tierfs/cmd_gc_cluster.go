@@ -62,10 +62,10 @@ func printLostTopics(w io.Writer, lost []catalog.Range, plan *gc.Plan) {
 		}
 		delete(kept, p)
 	}
-	printByTopic(w, "deleted: the cluster had deleted these topics, and gc deletes what could undo that; a recovered topic has another id:", deleted)
 	printByTopic(w, "attached: another cluster has these topics at least up to their last sealed segments, and gc deletes the rest:", kept)
 	printByTopic(w, "PARTLY ATTACHED: these topics have later records than another cluster has attached, and gc deletes those:", partly)
 	printByTopic(w, "NOT ATTACHED, as far as this store shows: it has records of these topics only in objects of this cluster:", unattached)
+	printByTopic(w, "DELETED by this cluster: unless you have recovered these topics, which gave them new ids, gc deletes their last copy:", deleted)
 }
 
 func partitionsOf(ranges []catalog.Range) map[gc.Partition]bool {

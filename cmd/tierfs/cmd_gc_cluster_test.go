@@ -54,7 +54,7 @@ func TestGCSeparatesWhatIsLost(t *testing.T) {
 	plan.DeletedTopics = map[string]bool{"old": true}
 	for cluster, want := range map[string]string{
 		"":  `^the store has.*\n  a-0: offsets 10 to 19\n  b-0: .*\n  c-0: .*\n  d-0: .*\nhistory: .*\n  a: 1 partition\n$`,
-		"C": `^deleted: .*\n  d .*\nattached: .*\n  a: 1 partition\nPARTLY.*\n  c: 1 partition\nNOT ATTACHED.*\n  b: 1 partition\nhistory: .*\n  a: 1 partition\n$`,
+		"C": `^attached: .*\n  a: 1 partition\nPARTLY.*\n  c: 1 partition\nNOT ATTACHED.*\n  b: 1 partition\nDELETED.*\n  d .*\nhistory: .*\n  a: 1 partition\n$`,
 	} {
 		var out strings.Builder
 		plan.Cluster = cluster

@@ -16,7 +16,7 @@ type overlap struct {
 	expires time.Time
 }
 
-// overlapCostFactor is how many times as long an overlap is reused as it took to find.
+// overlapCostFactor is how many times as long an overlap is reused as it took to find, up to a minute.
 const overlapCostFactor = 200
 
 // recentOverlap returns the volume's overlap. Unlike the rest of a status, it visits every segment.
@@ -33,7 +33,7 @@ func (r *statusReporter) recentOverlap() overlap {
 	}
 	v := r.volume.Parts()
 	o := overlapOf(clusterview.CurrentUploads(v), v.Deleted.Removed(), attached)
-	o.expires = began.Add(overlapCostFactor * time.Since(began))
+	o.expires = began.Add(min(overlapCostFactor*time.Since(began), time.Minute))
 	r.overlap.Store(&o)
 	return o
 }
@@ -44,13 +44,15 @@ func overlapOf(current, removed iter.Seq[marker.Marker], attached map[marker.Inc
 	for rec := range removed {
 		used[rec.UploadID] = false
 	}
-	if len(used)+len(attached) == 0 {
-		return o
-	}
-	for rec := range current {
-		if attached[rec.Incarnation] {
-			used[rec.UploadID] = false
+	if len(attached) > 0 {
+		for rec := range current {
+			if attached[rec.Incarnation] {
+				used[rec.UploadID] = false
+			}
 		}
+	}
+	if len(used) == 0 {
+		return o
 	}
 	for rec := range current {
 		if counted, mayOverlap := used[rec.UploadID]; counted {

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -115,18 +116,19 @@ func silentVolumes(m mount) finding {
 	var (
 		f      finding
 		names  []string
-		target string // the arguments of gc for one of the volumes
+		target string // the arguments of gc for the first volume
 	)
 	for _, v := range m.SilentVolumes {
 		pinsNothing := v.PinnedBytes == 0 && !v.Counted.IsZero()
 		if pinsNothing || m.now.Sub(v.Since) < silentAfter {
 			continue
 		}
-		target = text.ShellQuote(v.Name)
+		arguments := text.ShellQuote(v.Name)
 		if v.Earlier {
-			target += " --earlier"
+			arguments += " --earlier"
 			v.Name = "an earlier disk of " + v.Name + " (see --earlier)"
 		}
+		target = cmp.Or(target, arguments)
 		if v.PinnedBytes > 0 {
 			v.Name += " pins " + size(v.PinnedBytes)
 		}

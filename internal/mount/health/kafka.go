@@ -53,7 +53,7 @@ func pointDelayed(m mount) finding {
 	if k == nil || !m.lasts(k.PointDelayed, pointGrace+time.Duration(k.IntervalSeconds*float64(time.Second))) {
 		return finding{}
 	}
-	fix := "start the partition's broker"
+	fix := "start the broker of the partition in the details, or end its transaction"
 	if open := openTransaction.FindStringSubmatch(k.PointDelay); open != nil {
 		fix = "end the transaction, which `kafka-transactions.sh --bootstrap-server HOST:PORT find-hanging --topic " +
 			open[1] + "` finds if its producer is gone"
@@ -74,5 +74,5 @@ func brokerDown(m mount) finding {
 	if !m.BrokerStopped || !m.lasts(m.Started, brokerStartGrace) {
 		return finding{}
 	}
-	return finding{problem: "the mount is running, but its broker is not", fix: "start the broker; its log says why it has stopped"}
+	return finding{problem: "the mount is running, but its broker is not", fix: "unless you have stopped it, read its log and start the broker"}
 }

@@ -36,7 +36,7 @@ func (e *execution) reviewACLs(ctx context.Context, state *clusterstate.State) (
 	}
 	saved := savedACLs(state)
 	var restored []attachplan.ACL
-	withheld := 0
+	var withheld []attachplan.ACL
 	e.plan.ACLs = nil
 	for _, acl := range slices.Concat(batches...) {
 		switch {
@@ -47,7 +47,7 @@ func (e *execution) reviewACLs(ctx context.Context, state *clusterstate.State) (
 				"and that is not created: %q; --skip-acls accepts that", e.plan.ID, acl))
 			withholds = withholds || acl.Permission == denyPermission // it may have limited the others
 		case withholds:
-			withheld++
+			withheld = append(withheld, acl)
 			e.report.NotApplied = append(e.report.NotApplied, aclCommand(e.plan.Target, acl))
 		default:
 			e.plan.ACLs = append(e.plan.ACLs, acl)
@@ -55,9 +55,11 @@ func (e *execution) reviewACLs(ctx context.Context, state *clusterstate.State) (
 		}
 	}
 	e.report.addACLs(restored)
-	if withheld > 0 {
-		e.report.Problems = append(e.report.Problems, fmt.Sprintf("ACLs of the earlier run that the target lacks, and that may have been revoked: %d; "+
-			"the `not applied:` lines have their commands, and --skip-acls accepts that", withheld))
+	if len(withheld) > 0 {
+		denials, _ := splitDenials(withheld)
+		e.report.Problems = append(e.report.Problems, fmt.Sprintf("ACLs of the earlier run that the target lacks, "+
+			"and that were never created or may have been revoked: %d, of which %d deny access; "+
+			"the `not applied:` lines have their commands, and --skip-acls accepts that", len(withheld), len(denials)))
 	}
 	return lines, nil
 }
