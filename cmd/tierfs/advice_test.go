@@ -22,6 +22,7 @@ import (
 // need no arguments. "*" stands for all commands of a file.
 var mentions = map[string][]string{
 	"admin/client.go":                              {"mount"},
+	"cmd/tierfs/cmd_cat_schemas.go":                {"cat --include-removed"},
 	"cmd/tierfs/cmd_keys.go":                       {"keys add", "keys new", "keys remove"},
 	"cmd/tierfs/cmd_keys_rescue.go":                {"keys add", "keys rotate"},
 	"cmd/tierfs/cmd_take_ownership.go":             {"rehydrate --off"},
@@ -41,6 +42,7 @@ var mentions = map[string][]string{
 	"internal/mount/daemon/recoverytest.go":        {"restore"},
 	"internal/mount/daemon/shutdown.go":            {"mount"},
 	"internal/mount/daemon/supervise.go":           {"mount"},
+	"internal/mount/health/broker.go":              {"restore --as"},
 	"internal/mount/health/cluster.go":             {"seed"},
 	"internal/mount/health/reasons.go":             {"rehydrate --off"},
 	"internal/mount/health/store.go":               {"probe"},
