@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -123,17 +124,16 @@ func (p *program) readSchemas(ctx context.Context, r *catRequest, of *records.Se
 		}
 		seen[record] = true
 	}
+	lacksHistory := false
 	if r.IncludeRemoved || r.past != nil {
 		report, err := visitSchemaTopic(ctx, r, of, true, add)
-		if err != nil {
-			return nil, report, err
-		}
-		if !report.Complete() {
-			p.warn(fmt.Sprintf("the history of %s is incomplete, so removed schemas may be missing; "+
-				"`tierfs cat --include-removed` of that topic says why", r.formats.topic))
-		}
+		lacksHistory = err != nil || !report.Complete()
 	}
 	report, err := visitSchemaTopic(ctx, r, of, false, add)
+	if err == nil && lacksHistory {
+		p.warn(fmt.Sprintf("the history of %s is incomplete or unreadable, so removed schemas may be missing; "+
+			"`tierfs cat --include-removed` of that topic says why", r.formats.topic))
+	}
 	return source, report, err
 }
 
@@ -147,7 +147,7 @@ func visitSchemaTopic(ctx context.Context, r *catRequest, of *records.Selection,
 		s, report, err = of.Sibling(ctx, o)
 	}
 	switch {
-	case errors.Is(err, records.ErrNoTopic):
+	case errors.Is(err, records.ErrNoTopic) && !history:
 		if err := foreignFormat(ctx, of); err != nil {
 			return report, fmt.Errorf("the store has no topic %s of this cluster; %w", name, err)
 		}
@@ -166,6 +166,8 @@ func visitSchemaTopic(ctx context.Context, r *catRequest, of *records.Selection,
 // foreignFormat returns an error if the first records of a topic seem to need another kind of registry,
 // which explains why the cluster has no topic with schemas. It uses up the selection.
 func foreignFormat(ctx context.Context, s *records.Selection) error {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second) // the first selected record can be far away
+	defer cancel()
 	s.Options.Count = 100
 	s.Options.Decoder = schemas.NewDecoder(schemas.NewTopic(schemas.DefaultTopic, ""), s.Options.Topic)
 	report, _ := s.Write(ctx, io.Discard) // the caller fails in any case

@@ -103,7 +103,7 @@ func TestCatSchemas(t *testing.T) {
 		{with, schema + "--key-format schema a", 0, 2, `"key":5,"key_schema_id":1,"value":5,"value_schema_id":1,"headers":[]}`},
 		{with, "--key-format schema windowed", 0, 1, `"key":5,"key_window_base64":"AAABnKhpUAA=","key_schema_id":1,`},
 		{with, schema + "glue", 1, 1, "probably in the format of AWS Glue"},
-		{without, schema + "glue", 1, 0, "in glue-0, the data is probably in the format of AWS Glue"},
+		{without, schema + "--include-removed glue", 1, 0, "in glue-0, the data is probably in the format of AWS Glue"},
 		{with, schema + "--format raw a", 0, 2, "5\n5\n"},
 		{with, schema + "a b", 1, 5, `"key":"k","value_base64":"cGxhaW4=","value_error":"the data does not begin`},
 		{with, schema + "b a", 1, 5, "tierfs: b-0: 1 record could not be decoded, so the output has base64 instead; the first is at offset 1: value: "},

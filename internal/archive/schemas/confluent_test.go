@@ -28,6 +28,9 @@ func TestConfluentJava(t *testing.T) {
 		}
 		must(0, json.Unmarshal(line, &tc))
 		t.Run(tc.Name, func(t *testing.T) {
+			if len(tc.Records) == 0 {
+				t.Fatal("the case has no records")
+			}
 			topic := topicWith()
 			for _, e := range tc.Schemas {
 				e.SchemaType = "PROTOBUF"

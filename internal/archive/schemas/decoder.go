@@ -134,7 +134,7 @@ func (d *Decoder) decode(ctx context.Context, dst []byte, f records.Field) ([]by
 	}
 	origin := c.origin
 	line, message, err := unanimous(c.candidates, dst, p)
-	if err != nil && f.IsKey && !errors.Is(err, errAmbiguous) {
+	if err != nil && f.IsKey && !errors.Is(err, errAmbiguous) && !errors.Is(err, errTooLarge) {
 		line, message, origin.WindowSize, err = decodeWindowed(c.candidates, dst, p, err)
 	}
 	if err != nil {
