@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -34,11 +35,11 @@ func readConfirmations(ctx context.Context, stores []Store, plan *attachplan.Pla
 	all := confirmations{map[replica][]prepared{}, map[int32]bool{}}
 	digest := plan.Digest()
 	for _, s := range stores {
-		volumes, err := s.catalog(ctx)
+		volumes, err := catalog.Survey(ctx, catalog.Options{Store: s.Store, Prefix: s.Prefix})
 		if err != nil {
 			return all, fmt.Errorf("%s: %w", s.URL, err)
 		}
-		for _, v := range volumes.Volumes() {
+		for _, v := range volumes {
 			if v.Unmounted || v.Clone() {
 				continue
 			}

@@ -28,8 +28,8 @@ type Store struct {
 // Unwrap implements storevalue.Wrapper.
 func (s Store) Unwrap() objstore.Store { return s.Store }
 
-func (s Store) catalog(ctx context.Context) (*catalog.Catalog, error) {
-	return catalog.Open(ctx, catalog.Options{Store: s.Store, Prefix: s.Prefix, SharePrefix: s.SharePrefix})
+func (s Store) catalog(ctx context.Context, scope catalog.Scope) (*catalog.Catalog, error) {
+	return catalog.Open(ctx, catalog.Options{Store: s.Store, Prefix: s.Prefix, SharePrefix: s.SharePrefix, Scope: scope})
 }
 
 // bucket returns the URL without the prefix.
@@ -316,7 +316,7 @@ func (g *generator) selectTopics(ctx context.Context, done map[string]string) er
 
 // readSource chooses the source cluster, loads its saved state, and returns its topics by name.
 func (g *generator) readSource(ctx context.Context, done map[string]string) (_ map[string][]*candidate, err error) {
-	g.catalog, err = g.Source.catalog(ctx)
+	g.catalog, err = g.Source.catalog(ctx, nil)
 	if err != nil {
 		return nil, err
 	}

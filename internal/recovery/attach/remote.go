@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -69,7 +70,8 @@ func (t Target) findMounts(ctx context.Context, local []Mount) (cluster *Cluster
 		return cluster, local, checkMounts(local, cluster)
 	}
 	for _, s := range t.Stores {
-		c, err := s.catalog(ctx)
+		// Only the manifest has the node id of a volume that was formatted after it was mounted.
+		c, err := s.catalog(ctx, catalog.OfPartitions())
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", s.URL, err)
 		}
