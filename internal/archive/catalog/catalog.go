@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
@@ -43,6 +44,8 @@ type Catalog struct {
 	groups  []string  // the names of the groups that have shared objects
 	long    longNames
 
+	manifestBytes *semaphore.Weighted // see scopedManifestBytes
+
 	omitting      sync.Mutex // guards omittedTopics while the volumes are read
 	omittedTopics map[topicKey]bool
 	states        sync.Map // caches a savedState for each cluster id
@@ -74,6 +77,7 @@ func findVolumes(ctx context.Context, o Options) (*Catalog, error) {
 		o.Now = time.Now()
 	}
 	c := &Catalog{opt: o, long: longNames{loading: make(chan struct{}, 1)}, omittedTopics: map[topicKey]bool{}}
+	c.manifestBytes = semaphore.NewWeighted(scopedManifestBytes)
 	var groups errgroup.Group
 	groups.Go(func() (err error) {
 		c.groups, err = listing.Below(o.Store, storefmt.JoinKey(o.SharePrefix, sharekey.Dir)).Directories(ctx)

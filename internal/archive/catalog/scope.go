@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // A Scope selects Kafka partitions by name. It is called in parallel.
@@ -39,16 +41,24 @@ func (s Scope) has(name string) bool {
 	return s == nil || s(name) || storefmt.Truncated(name) || LayoutOf(name) == layout.Iggy || TopicOf(name) == RemoteLogMetadata
 }
 
-// paths returns the test for the directories of a volume's manifest that must be decoded, or nil for
-// all. Each of the others has the name of a partition outside the scope.
-func (s Scope) paths() func(path string) bool {
-	if s == nil {
-		return nil
+// scopedManifestBytes is the stored size of the volume manifests that a catalog with a scope reads at a
+// time. A manifest grows with the leader epochs, and takes about ten times that size meanwhile.
+const scopedManifestBytes = 4 << 20
+
+// readExcerpt reads a volume's manifest. Each omitted path is the name of a partition outside the scope.
+func (c *Catalog) readExcerpt(ctx context.Context, o objstore.Info) (storefmt.Excerpt, error) {
+	if c.opt.Scope == nil {
+		return storefmt.ReadExcerpt(ctx, c.opt.Store, o, nil)
 	}
-	return func(path string) bool {
+	size := min(max(o.Size, 0), scopedManifestBytes)
+	if err := c.manifestBytes.Acquire(ctx, size); err != nil {
+		return storefmt.Excerpt{}, err
+	}
+	defer c.manifestBytes.Release(size)
+	return storefmt.ReadExcerpt(ctx, c.opt.Store, o, func(path string) bool {
 		name, _, _ := partitionName(path)
-		return name == "" || name != path || s.has(name)
-	}
+		return name == "" || name != path || c.opt.Scope.has(name)
+	})
 }
 
 // noteOmitted notes the directories that were left out of the volume's manifest.

@@ -5,7 +5,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
@@ -97,6 +100,30 @@ func TestOpenReplicasSkipsOnlyUnrelatedVolumes(t *testing.T) {
 	if v := c.Volume("unrelated"); v.Cluster != catalogtest.Cluster {
 		t.Errorf("the skipped volume is %+v", v)
 	}
+}
+
+func TestLargeManifestsAreReadOneAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := catalogtest.New(t)
+		for _, name := range []string{"a", "b"} {
+			b.Object(storefmt.VolumeManifestKey(catalogtest.Prefix, name), make([]byte, 5<<20), nil)
+		}
+		var reading atomic.Int64
+		b.SetHook(func(_ context.Context, op, _ string) error {
+			if op != "get" {
+				return nil
+			}
+			if reading.Add(1) > 1 {
+				t.Error("both manifests are being read")
+			}
+			time.Sleep(time.Second)
+			reading.Add(-1)
+			return nil
+		})
+		if c, err := catalog.Open(t.Context(), scopedTo(b)); err != nil || len(c.Volume("b").Findings) != 1 {
+			t.Errorf("the damaged manifest is not reported, or: %v", err)
+		}
+	})
 }
 
 // emptyDirectory lists a directory without keys, as a store on a file system can.

@@ -3,6 +3,7 @@ package catalog
 import (
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -15,9 +16,9 @@ import (
 const (
 	// screenedVolumes is the number of volumes that are searched at a time, while a broker waits.
 	screenedVolumes = 128
-	// searchedManifests of them have their manifest searched. That takes CPU time, and each response for
-	// a replica's volume waits behind the searches that have begun.
-	searchedManifests = 16
+	// searchesPerCPU limits how many of their manifests are downloaded and searched. It is enough to keep
+	// a CPU busy. With more, each response for a replica's volume would wait behind the searches.
+	searchesPerCPU = 8
 )
 
 // OpenReplicas is like [Open], but reads only the volumes whose manifest or tail index names a partition
@@ -32,7 +33,7 @@ func OpenReplicas(ctx context.Context, o Options) (*Catalog, error) {
 		return nil, err
 	}
 	reading := make(chan struct{}, scopedVolumes)
-	searching := make(chan struct{}, searchedManifests)
+	searching := make(chan struct{}, searchesPerCPU*runtime.GOMAXPROCS(0))
 	err = c.readVolumes(ctx, screenedVolumes, func(ctx context.Context, v *Volume) error {
 		unrelated, err := c.screen(ctx, v, searching)
 		if unrelated || err != nil {

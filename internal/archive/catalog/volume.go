@@ -206,9 +206,7 @@ func (c *Catalog) readState(ctx context.Context, v *Volume, state map[string]obj
 		return err
 	}
 	info := state[storefmt.VolumeManifestKey("", v.dir)]
-	m, problem, err := readUsable(info, func() (storefmt.Excerpt, error) {
-		return storefmt.ReadExcerpt(ctx, c.opt.Store, info, v.scope.paths())
-	})
+	m, problem, err := readUsable(info, func() (storefmt.Excerpt, error) { return c.readExcerpt(ctx, info) })
 	if err != nil {
 		return err
 	}

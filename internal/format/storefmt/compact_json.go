@@ -5,8 +5,8 @@ import (
 	"iter"
 )
 
-// A splitter finds the members of JSON objects that have neither white space nor escapes. It is many
-// times faster than package json, because it does not validate their values.
+// A splitter finds the members of JSON objects that have no white space. It is many times faster than
+// package json, because it does not validate their values.
 type splitter struct{ failed bool }
 
 // member is a member of an object. Its fields are parts of the object.
@@ -38,8 +38,11 @@ func (s *splitter) find(object []byte, name string) []byte {
 	return nil
 }
 
-// text returns the content of a string.
-func (s *splitter) text(value []byte) []byte { return s.inside(value, '"', '"') }
+// text returns the content of a string, which must have no escape.
+func (s *splitter) text(value []byte) []byte {
+	s.failed = s.failed || bytes.IndexByte(value, '\\') >= 0
+	return s.inside(value, '"', '"')
+}
 
 // inside returns a value without its delimiters. A nil value stands for a missing member.
 func (s *splitter) inside(value []byte, first, last byte) []byte {
@@ -56,7 +59,7 @@ func memberLength(b []byte) int {
 	for i := 0; i < len(b); i++ {
 		switch b[i] {
 		case '"':
-			i += 1 + bytes.IndexByte(b[i+1:], '"')
+			i += 1 + closingQuote(b[i+1:])
 		case '{', '[':
 			depth++
 		case '}', ']':
@@ -68,4 +71,19 @@ func memberLength(b []byte) int {
 		}
 	}
 	return len(b)
+}
+
+// closingQuote returns the index of the first quotation mark that is not escaped, or len(b).
+func closingQuote(b []byte) int {
+	for i := 0; ; i++ {
+		distance := bytes.IndexByte(b[i:], '"')
+		if distance < 0 {
+			return len(b)
+		}
+		i += distance
+		backslashes := i - len(bytes.TrimRight(b[:i], `\`))
+		if backslashes%2 == 0 {
+			return i
+		}
+	}
 }

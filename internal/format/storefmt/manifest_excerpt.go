@@ -25,7 +25,7 @@ type Omitted struct {
 }
 
 // ReadExcerpt is like [ReadManifest], but does not decode the directories that are not wanted. It omits
-// none if wanted is nil, or if the manifest is unusual, as one with an escaped character is.
+// none if wanted is nil, or if the manifest is unusual, as one with an escape in a path is.
 func ReadExcerpt(ctx context.Context, s objstore.Store, o objstore.Info, wanted func(path string) bool) (Excerpt, error) {
 	return envelope.Get(ctx, manifestFormat, s, o.Key, o.Size, func(b []byte) (Excerpt, error) {
 		if wanted != nil {
@@ -47,7 +47,7 @@ type excerptDecoder struct {
 }
 
 func decodeExcerpt(content []byte, wanted func(path string) bool) (e Excerpt, ok bool) {
-	if len(content) == 0 || bytes.IndexByte(content, '\\') >= 0 || !utf8.Valid(content) {
+	if len(content) == 0 || !utf8.Valid(content) {
 		return e, false
 	}
 	d := &excerptDecoder{wanted: wanted, Excerpt: Excerpt{Omitted: map[string]Omitted{}}}

@@ -17,7 +17,7 @@ import (
 func sampleVolume() VolumeManifest {
 	state := LogState{Start: 7, Files: map[string][]byte{LeaderEpochFile: []byte("0\n0\n"), TopicFile: []byte("id")}}
 	return VolumeManifest{
-		Volume: "v", Home: "p,{[:/v", AttachedCopies: true,
+		Volume: "v", Home: `p&",{[:/v\`, AttachedCopies: true,
 		Partitions: map[string]string{"1": "b-0", "2": "a-0"},
 		Logs:       map[string]LogState{"a-0": state, "b-0": state, "b-1": {}},
 		Files:      map[string][]byte{MetaFile: []byte("node.id=1"), "empty": {}, "nil": nil},
@@ -51,7 +51,7 @@ func TestReadExcerpt(t *testing.T) {
 		t.Errorf("%v\n%s", err, diff)
 	}
 	escaped := sampleVolume()
-	escaped.Home = `"&`
+	escaped.Partitions["3"] = "a&"
 	got, err = read(plainVersion, escaped, 0)
 	if diff := cmp.Diff(Excerpt{VolumeManifest: escaped}, got); diff != "" || err != nil {
 		t.Errorf("with an escape: %v\n%s", err, diff)

@@ -136,7 +136,7 @@ func TestAHundredVolumes(t *testing.T) {
 	}
 }
 
-// Allocations stand for CPU time. Decoding a manifest's entries takes more than ten for each replica.
+// Allocations stand for CPU time. A replica takes about 10, or 33 if its entries are decoded.
 func TestOtherPartitionsAreNotDecoded(t *testing.T) {
 	const volumes, replicas = 3, 1000
 	b := catalogtest.New(t)

@@ -93,7 +93,7 @@ func (s *Seeder) prepare(ctx context.Context, p *preparation) error {
 	if err != nil {
 		return err
 	}
-	if p.found.Segments > smallBuild {
+	if p.found.Segments > smallBuild { // it keeps its first slot, which limits the logs that wait in memory
 		releaseLarge, err := p.acquire(ctx, s.largeBuilds)
 		if err != nil {
 			return err

@@ -123,12 +123,21 @@ func TestManyPartitionsArePreparedTogether(t *testing.T) {
 	}
 }
 
-func TestSmallPartitionIsPreparedBesideLargeOnes(t *testing.T) {
-	w := newWorld(t)
-	for range maxLargeBuilds {
-		w.largeBuilds <- struct{}{}
+func TestOnlyLargePartitionsTakeALargeSlot(t *testing.T) {
+	for segments, want := range map[int]int64{smallBuild: 0, smallBuild + 1: 1} {
+		w := newWorldWith(t, segments)
+		var taken atomic.Int64
+		w.store.SetHook(func(_ context.Context, op, key string) error {
+			if op == "put" && strings.HasSuffix(key, ".ref") {
+				taken.Store(int64(len(w.largeBuilds)))
+			}
+			return nil
+		})
+		w.prepareAhead()
+		if taken.Load() != want || len(w.largeBuilds) > 0 {
+			t.Errorf("%d segments took %d slots, and kept %d", segments, taken.Load(), len(w.largeBuilds))
+		}
 	}
-	w.prepareAhead()
 }
 
 func TestNewTopicIsCheap(t *testing.T) {

@@ -62,6 +62,7 @@ type world struct {
 	target *replicatest.Broker
 	fake   *kfake.Cluster
 
+	segments      int // of t-0 in the store
 	storeRequests atomic.Int64
 	keepsLocal    atomic.Value // of string
 
@@ -75,10 +76,13 @@ type world struct {
 	requests        int // for metadata
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t *testing.T) *world { return newWorldWith(t, stored) }
+
+func newWorldWith(t *testing.T, segments int) *world {
 	w := &world{t: t, store: sim.New(sim.Options{}), described: map[string]*topic{"t": moving(1)}, deleteRetention: 24 * time.Hour}
 	w.keepsLocal.Store("")
-	w.source = replicatest.New(t, w.store, "source", stored)
+	w.segments = segments
+	w.source = replicatest.New(t, w.store, "source", segments)
 	w.do(os.WriteFile(w.snapshot(), kafkalog.EmptySnapshot(), 0o644))
 	w.source.Upload()
 	w.source.WriteManifests()
@@ -114,7 +118,7 @@ func (w *world) do(err error) {
 
 // snapshot returns the path of the source's last producer snapshot.
 func (w *world) snapshot() string {
-	return filepath.Join(w.source.Dir, replicatest.Partition, fmt.Sprintf("%020d.snapshot", stored*replicatest.PerSegment))
+	return filepath.Join(w.source.Dir, replicatest.Partition, fmt.Sprintf("%020d.snapshot", w.segments*replicatest.PerSegment))
 }
 
 // change changes what Kafka says.
