@@ -59,7 +59,7 @@ func TestAttachPlacement(t *testing.T) {
 			t.Error("a setting is not carried over within one cluster")
 		}
 		lines := strings.Split(strings.TrimSpace(output), "\n")
-		if !strings.HasPrefix(lines[len(lines)-1], "warning: "+name+": the replication factor is lowered from 3 to 2") {
+		if !strings.HasPrefix(lines[len(lines)-1], "warning: the replication factor is lowered from 3 to 2") {
 			t.Error("the report does not end with the warning")
 		}
 	}

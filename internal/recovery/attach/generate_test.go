@@ -105,7 +105,7 @@ func TestGenerate(t *testing.T) {
 		{name: "smaller cluster", change: func(_ *lostCluster, c *fakeCluster) {
 			c.brokers, c.settings = c.brokers[:1], map[string]string{minISR: "3", autoCreate: "true"}
 		}, want: []string{
-			"0 aborts, 1 replicas", "warning: orders, users: the replication factor is lowered from 2 to 1", "orders: min.insync.replicas is lowered from 2",
+			"0 aborts, 1 replicas", "topics: orders, users", "warning: the replication factor is lowered from 2 to 1", "orders: min.insync.replicas is lowered from 2",
 			"users: min.insync.replicas is lowered from 3", "!min.insync.replicas:2", "auto.create.topics.enable is on",
 		}},
 		{name: "no saved state", change: func(s *lostCluster, _ *fakeCluster) { s.state = nil }, want: []string{

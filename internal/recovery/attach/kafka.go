@@ -27,7 +27,7 @@ type Kafka interface {
 	TopicConfigs(ctx context.Context, topics []string) (map[string]map[string]string, error)
 	// CreateTopics creates topics with the plan's assignments and settings.
 	CreateTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (Creation, error)
-	// LogDirs returns a broker's log directories, of which it has at least one.
+	// LogDirs returns a broker's log directories, of which it has at least one. It is called in parallel.
 	LogDirs(ctx context.Context, node int32) (kafkaconn.LogDirs, error)
 	// PinLogDir makes a broker create future replicas of the partitions in a log directory.
 	PinLogDir(ctx context.Context, node int32, dir string, partitions []Partition) error

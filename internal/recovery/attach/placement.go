@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
@@ -14,6 +16,9 @@ import (
 
 // Released mounts refuse a plan with an unknown field, so a plan has the unusable log directories
 // and the warnings among its notes.
+
+// placeTimeout is how long the brokers may take to report their log directories for a plan.
+const placeTimeout = 30 * time.Second
 
 // placement says where Kafka would put new replicas.
 type placement struct {
@@ -24,8 +29,17 @@ type placement struct {
 // place asks the running brokers for their log directories. A broker that does not report them counts
 // as usable, because [execution.pinLogDirs] asks again before any topic is created.
 func (t Target) place(ctx context.Context, cluster *Cluster) (p placement) {
-	for _, b := range cluster.Brokers {
-		dirs, err := t.Kafka.LogDirs(ctx, b.Node)
+	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+	defer cancel()
+	reported := make([]kafkaconn.LogDirs, len(cluster.Brokers))
+	errs := make([]error, len(cluster.Brokers))
+	var requests sync.WaitGroup
+	for i, b := range cluster.Brokers {
+		requests.Go(func() { reported[i], errs[i] = t.Kafka.LogDirs(ctx, b.Node) })
+	}
+	requests.Wait()
+	for i, b := range cluster.Brokers {
+		dirs, err := reported[i], errs[i]
 		if err != nil {
 			p.notes = append(p.notes, "the plan may use an offline or cordoned log directory: "+human.OneLine(err))
 		}
@@ -41,7 +55,8 @@ func (t Target) place(ctx context.Context, cluster *Cluster) (p placement) {
 	return p
 }
 
-// unusablePrefix begins the note about a log directory that gets no replicas.
+// unusablePrefix begins the note about a log directory that gets no replicas. Other versions of tierfs
+// read it from plan files, so its text must not change.
 func unusablePrefix(node int32, path string) string {
 	return fmt.Sprintf("broker %d gets no replicas in %s, which is ", node, path)
 }
@@ -101,7 +116,7 @@ func (g *generator) warnOfFewerReplicas() {
 		topics[text] = append(topics[text], d.Name)
 	}
 	for _, text := range slices.Sorted(maps.Keys(topics)) {
-		g.note(WarningPrefix+"%s: %s; see docs/reference/attach.md#fewer-replicas", strings.Join(topics[text], ", "), text)
+		g.note(WarningPrefix+"%s (see docs/reference/attach.md#fewer-replicas); topics: %s", text, strings.Join(topics[text], ", "))
 	}
 }
 

@@ -98,19 +98,19 @@ func TestTooFewBrokers(t *testing.T) {
 		c.fault = nil
 		c.mounts[0].cordoned = true
 		c.mounts[1].cordoned = true
-		wantTexts(t, generate(0), "error: no running broker", "/nonexistent/target1, which is cordoned")
+		wantTexts(t, generate(0), "error: no running broker", "broker 12 gets no replicas in /nonexistent/target1, which is cordoned")
 		c.mounts[0].cordoned = false
 		wantTexts(t, generate(2), "error: --replication-factor 2: the target cluster has only 1 running broker with a log directory")
 		wantTexts(t, generate(1), "1 replicas", "!"+WarningPrefix)
 
 		c.brokers = c.brokers[:1]
 		c.addTopic("users", nil, []int32{11})
-		wantTexts(t, must(Preview(t.Context(), c.target(), nil, o)).Warnings, "users: the replication factor is lowered")
+		wantTexts(t, must(Preview(t.Context(), c.target(), nil, o)).Warnings, "is lowered", "topics: users")
 		clear(c.topics)
 		for range 2 { // a repeat warns again
 			wantTexts(t, must(c.run(t.Context(), o)).Warnings,
-				"orders: the replication factor is lowered from 2 to 1, because the target cluster has only 1 running broker, and",
-				"kafka-reassign-partitions.sh, and then set min.insync.replicas=2", "users: the replication factor")
+				"the replication factor is lowered from 2 to 1, because the target cluster has only 1 running broker, and",
+				"kafka-reassign-partitions.sh, and then set min.insync.replicas=2", "topics: orders", "topics: users")
 		}
 	})
 }

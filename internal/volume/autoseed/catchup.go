@@ -61,9 +61,10 @@ func (c *catchUp) check(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, tick)
 	defer cancel()
-	v, err := c.kafka.describeNew(ctx, slices.Sorted(maps.Keys(topics)), slices.Collect(maps.Keys(names))...)
+	// The broker's view is used even without the reassignments, which the mount may never be allowed to list.
+	v, _ := c.kafka.describeNew(ctx, slices.Sorted(maps.Keys(topics)), slices.Collect(maps.Keys(names))...)
 	for name := range names {
-		if err != nil {
+		if v == nil {
 			c.add(name, false)
 		} else if a, assigned := v.replicas[name]; assigned && !a.inSync {
 			c.add(name, a.lags())

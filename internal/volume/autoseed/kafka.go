@@ -63,6 +63,7 @@ type view struct {
 // An assignment is a partition of which the volume's broker is a replica.
 type assignment struct {
 	topic, topicID string
+	number         int32
 	inSync         bool // the broker leads it, or is in its ISR
 	leaderless     bool
 }
@@ -225,7 +226,7 @@ func viewOf(resp *kmsg.MetadataResponse, node int32, zooKeeper bool) *view {
 		id := kafkaconn.TopicID(t.TopicID)
 		for _, p := range t.Partitions {
 			inSync := p.Leader == node || slices.Contains(p.ISR, node)
-			a := assignment{topic: topic, topicID: id, inSync: inSync, leaderless: p.Leader < 0}
+			a := assignment{topic: topic, topicID: id, number: p.Partition, inSync: inSync, leaderless: p.Leader < 0}
 			if slices.Contains(p.Replicas, node) {
 				v.replicas[fmt.Sprint(topic, "-", p.Partition)] = a
 			} else if zooKeeper {

@@ -43,19 +43,24 @@ func (v *view) isElsewhere(name string) bool {
 }
 
 // describeNew is like describe for a broker that has just created the named directories. If its
-// metadata is older than one of them, the view also has the replicas that are being added to it.
+// metadata is older than one of them, the view also has the replicas that are being added to it. If
+// only the request for those fails, describeNew returns the broker's view with the error.
 func (c *connection) describeNew(ctx context.Context, topics []string, names ...string) (*view, error) {
 	v, err := c.describe(ctx, topics)
 	if err != nil || !slices.ContainsFunc(names, v.isElsewhere) {
 		return v, err
 	}
-	resp, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, c.client)
+	req := kmsg.NewPtrListPartitionReassignmentsRequest()
+	if topics != nil { // a rebalance may have thousands of other partitions
+		req.Topics = v.unconfirmed(names)
+	}
+	resp, err := req.RequestWith(ctx, c.client)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("with ZooKeeper, the mount must list the reassignments "+
-			"(give it Describe on the cluster, or run `tierfs seed` before each move): %w", err)
+		return v, fmt.Errorf("list the reassignments "+
+			"(give the mount Describe on the cluster, or run `tierfs seed` before each move): %w", err)
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
@@ -66,4 +71,18 @@ func (c *connection) describeNew(ctx context.Context, topics []string, names ...
 		}
 	}
 	return v, nil
+}
+
+// unconfirmed returns those of the named partitions that the broker does not know as its own.
+func (v *view) unconfirmed(names []string) (topics []kmsg.ListPartitionReassignmentsRequestTopic) {
+	numbers := map[string][]int32{}
+	for _, name := range names {
+		if a, ok := v.elsewhere[name]; ok {
+			numbers[a.topic] = append(numbers[a.topic], a.number)
+		}
+	}
+	for topic, partitions := range numbers {
+		topics = append(topics, kmsg.ListPartitionReassignmentsRequestTopic{Topic: topic, Partitions: partitions})
+	}
+	return topics
 }

@@ -25,12 +25,16 @@ func newZooKeeperWorld(t *testing.T, adding int32, code int16) *world {
 	w.control(kmsg.ListPartitionReassignments, func(req kmsg.Request) kmsg.Response {
 		resp := req.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)
 		resp.ErrorCode = code
-		resp.Topics = []kmsg.ListPartitionReassignmentsResponseTopic{{
-			Topic: "t",
-			Partitions: []kmsg.ListPartitionReassignmentsResponseTopicPartition{
-				{Partition: 0, AddingReplicas: []int32{adding}}, {Partition: 1, AddingReplicas: []int32{adding}},
-			},
-		}}
+		numbers := []int32{0, 1}
+		if asked := req.(*kmsg.ListPartitionReassignmentsRequest).Topics; asked != nil {
+			numbers = asked[0].Partitions
+		}
+		out := kmsg.ListPartitionReassignmentsResponseTopic{Topic: "t"}
+		for _, number := range numbers {
+			out.Partitions = append(out.Partitions,
+				kmsg.ListPartitionReassignmentsResponseTopicPartition{Partition: number, AddingReplicas: []int32{adding}})
+		}
+		resp.Topics = append(resp.Topics, out)
 		return resp
 	})
 	return w
@@ -62,6 +66,10 @@ func TestZooKeeperWithoutPermission(t *testing.T) {
 	w.wantCopied("t-0", reasonKafka)
 	if failure := w.Status().LastFailure; failure == nil || !strings.Contains(failure.Detail, "tierfs seed") {
 		t.Errorf("the last failure is %+v", failure)
+	}
+	w.catchUp.check(t.Context())
+	if !w.catchUp.idle() {
+		t.Error("a canceled move would be followed forever")
 	}
 }
 
