@@ -60,7 +60,7 @@ func (c *connection) describeNew(ctx context.Context, topics []string, names ...
 	}
 	if err != nil {
 		return v, fmt.Errorf("list the reassignments "+
-			"(give the mount Describe on the cluster, or run `tierfs seed` before each move): %w", err)
+			"(give the mount Describe on the cluster, or run `tierfs seed --reassignment FILE` before each move): %w", err)
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
