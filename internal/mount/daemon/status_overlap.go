@@ -25,13 +25,13 @@ func (r *statusReporter) recentOverlap() overlap {
 	if last := r.overlap.Load(); last != nil && began.Before(last.expires) {
 		return *last
 	}
+	v := r.volume.Parts()
 	attached := map[marker.Incarnation]bool{}
-	for incarnation, registration := range r.volume.Stored().Registry() {
+	for incarnation, registration := range v.Sweeper.View().Registry() {
 		if registration.Shift != 0 {
 			attached[incarnation] = true
 		}
 	}
-	v := r.volume.Parts()
 	o := overlapOf(clusterview.CurrentUploads(v), v.Deleted.Removed(), attached)
 	o.expires = began.Add(min(overlapCostFactor*time.Since(began), time.Minute))
 	r.overlap.Store(&o)
