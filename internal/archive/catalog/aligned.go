@@ -12,6 +12,10 @@ func (cb *chainBuilder) alignedWithReplicas(all []*Segment) []*Segment {
 	if cb.q.Group == "" {
 		return all
 	}
+	if aligned := cb.alignedWithLeader(all); aligned != nil {
+		all = aligned
+		cb.FollowsLeader = true
+	}
 	named := slices.DeleteFunc(slices.Clone(all), func(s *Segment) bool {
 		return !s.named || !slices.ContainsFunc(s.Copies, cb.preferred)
 	})
@@ -26,6 +30,45 @@ func (cb *chainBuilder) alignedWithReplicas(all []*Segment) []*Segment {
 		kept[s.End+1] = kept[s.End+1] || !remove
 		return remove
 	})
+}
+
+// alignedWithLeader returns the segments of the leader's manifest, and those that continue them. A
+// follower that begins with other boundaries than the leader's never shares an object with it. The
+// result is nil unless the leader's segments are usable from the log start on.
+func (cb *chainBuilder) alignedWithLeader(all []*Segment) (aligned []*Segment) {
+	i := slices.IndexFunc(cb.replicas, func(r *replica) bool {
+		return r.volume.Node == cb.q.Leader && r.volume.Running && r.serves() && !r.future && r.manifest != nil
+	})
+	if i < 0 || cb.q.Leader == "" {
+		return nil
+	}
+	m := cb.replicas[i].manifest
+	if firstBaseOffset(m) > cb.Start || m.Next <= cb.Start {
+		return nil
+	}
+	wanted := map[span]bool{}
+	for _, rec := range m.Records {
+		if rec.End >= cb.Start && rec.Start < m.Next {
+			wanted[span{rec.Start, rec.End + 1}] = true
+		}
+	}
+	reached := map[uint64]bool{m.Next: true}
+	for _, s := range all {
+		offsets := span{s.Start, s.End + 1}
+		switch {
+		case wanted[offsets] && slices.ContainsFunc(s.Copies, cb.preferred):
+			delete(wanted, offsets)
+		case reached[s.Start]:
+			reached[s.End+1] = true
+		default:
+			continue
+		}
+		aligned = append(aligned, s)
+	}
+	if len(wanted) > 0 {
+		return nil
+	}
+	return aligned
 }
 
 // referencedSinceManifest reports whether a volume has taken a reference on a segment that its

@@ -2,9 +2,11 @@ package catalog
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -54,6 +56,67 @@ func TestAlignedWithUploadAfterManifest(t *testing.T) {
 		}
 		if summary(got) != want {
 			t.Errorf("moved is %t: got %s, want %s", moved, summary(got), want)
+		}
+	}
+}
+
+// A new replica gets the leader's boundaries, although a follower's segments reach further.
+func TestAlignedWithLeader(t *testing.T) {
+	for lost, want := range map[bool]string{false: "start 0: 0-9 10-19 20-29", true: "start 0: 0-14 15-24 25-34"} {
+		b := catalogtest.New(t)
+		leader, follower := b.Replica("v", 1, running), b.Replica("w", 2, running)
+		follower.Log("t-0").Upload(0, 15, 25, 35)
+		follower.PutManifests()
+		l := leader.Log("t-0").Upload(0, 10, 20)
+		leader.PutManifests()
+		l.Upload(20, 30)
+		if lost {
+			if err := b.Delete(t.Context(), l.Key(l.Markers[1], storefmt.LogSuffix)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		got := logForReplica(t, b, "t-0")
+		if !strings.HasPrefix(summary(got), want) || got.FollowsLeader == lost {
+			t.Errorf("lost is %t: got %s, %t; want %s", lost, summary(got), got.FollowsLeader, want)
+		}
+	}
+}
+
+// logForReplica returns the log for a new follower of node 1.
+func logForReplica(t *testing.T, b *catalogtest.Bucket, name string) *Log {
+	t.Helper()
+	c, err := Open(t.Context(), Options{Store: b.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := c.Log(t.Context(), Query{Name: name, Group: catalogtest.Cluster, Leader: "1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+// Just after an attach, no manifest has the producer snapshot at the attached end.
+func TestSnapshotAfterAttach(t *testing.T) {
+	const shift = kafkalog.Shift(7)
+	open := []kafkalog.Transaction{{ProducerID: 3, ProducerEpoch: 2, CoordinatorEpoch: -1, FirstOffset: 15}}
+	want := slices.Clone(open)
+	want[0].ProducerID = shift.ProducerID(3)
+	for _, local := range [][]uint64{nil, {30, 33}} {
+		b := catalogtest.New(t)
+		source := b.Replica("source", 2, running).Log("t-0").Upload(0, 10, 20)
+		source.Store(20, 29, source.Batches(20, 30), map[string][]byte{snapshotSuffix: kafkalog.SnapshotOf(open)})
+		target := b.Replica("target", 1, running)
+		target.Topic = "BBBBBBBBBBBBBBBBBBBBBQ"
+		target.Log("u-0").Attach(source, shift).Upload(local...)
+		target.PutManifests()
+		l := logForReplica(t, b, "u-0")
+		if err := l.EndAtSnapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		got, err := kafkalog.OpenTransactions(l.Files()["00000000000000000020.snapshot"])
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("%s has the open transactions %v, %v; want %v", summary(l), got, err, want)
 		}
 	}
 }

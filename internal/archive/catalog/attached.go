@@ -82,6 +82,28 @@ func (l *Log) openAtStart(ctx context.Context, s *Segment) (open []kafkalog.Tran
 	return open, err == nil, nil
 }
 
+// endAtAttachedSegment ends a log before its last attached segment, with a producer snapshot that has
+// only the open transactions. The first snapshot of an attached topic is at the attached end, which
+// no manifest has until a replica has uploaded the few segments that the attach wrote locally.
+func (l *Log) endAtAttachedSegment(ctx context.Context) error {
+	if l.Compacted { // the log cleaner may have removed the marker of an open transaction
+		return nil
+	}
+	for _, s := range slices.Backward(l.Segments[max(1, len(l.Segments)-maxReplayed):]) {
+		if s.shift == 0 {
+			continue
+		}
+		open, known, err := l.openAtStart(ctx, s)
+		mayNeverEnd := len(open) > 0 && open[0].FirstOffset < l.Start // an attach need not abort it
+		if known && !mayNeverEnd {
+			l.snapshots[s.Start] = kafkalog.SnapshotOf(open)
+			l.EndBefore(s.Start)
+		}
+		return err
+	}
+	return nil
+}
+
 // withShift completes a registry entry that no manifest has with the shift of one of its markers.
 // The reference of a shared marker records the shift, and so does the metadata of a private copy.
 // ok is false if the store lacks that object under the entry's prefixes.

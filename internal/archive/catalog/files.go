@@ -72,6 +72,8 @@ func (l *Log) EndAtSnapshot(ctx context.Context) error {
 	if snapshot := files[snapshotSuffix]; len(snapshot) > 0 {
 		l.snapshots[last.Start] = snapshot
 		l.EndBefore(last.Start)
+	} else if err == nil {
+		err = l.endAtAttachedSegment(ctx)
 	}
 	if errors.Is(err, errSidecar) {
 		return nil

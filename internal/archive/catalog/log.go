@@ -61,6 +61,8 @@ type Query struct {
 	Alone bool
 	// Group uses only the shared objects of a group, on which a member can take a reference.
 	Group string
+	// Leader is the node id of the partition's leader, or "". With Group, its segments are preferred.
+	Leader string
 	// Tails adds what the backup has stored beyond the sealed segments; see [Log.Tail].
 	Tails bool
 	// Seek lets the log begin just before the first record that the caller reads.
@@ -104,6 +106,8 @@ type Log struct {
 	// Private is set if some segments are only in private objects, which a query for a group cannot
 	// use.
 	Private bool
+	// FollowsLeader is set if all segments in the manifest of [Query.Leader] are usable, and were chosen.
+	FollowsLeader bool
 	// Segments are ascending and do not overlap. They are contiguous unless a Gap says otherwise.
 	Segments []*Segment
 	// Compacted is set if the log cleaner has rewritten the log, or may do so. Segments then come

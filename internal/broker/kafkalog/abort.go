@@ -2,6 +2,7 @@ package kafkalog
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"hash/crc32"
 	"io"
@@ -45,9 +46,22 @@ func markerBatch(kind uint16, t Transaction, offset uint64, timestamp int64) []b
 }
 
 // EmptySnapshot returns the content of a producer .snapshot file without producers.
-func EmptySnapshot() []byte {
+func EmptySnapshot() []byte { return SnapshotOf(nil) }
+
+// SnapshotOf returns the content of a producer .snapshot file that has only these open transactions.
+// It has no sequence numbers, so their producers must not send again.
+func SnapshotOf(open []Transaction) []byte {
 	b := make([]byte, snapshotHeaderSize)
 	be.PutUint16(b, snapshotVersion)
+	be.PutUint32(b[snapshotCountAt:], uint32(len(open)))
+	for _, t := range open {
+		entry := bytes.Repeat([]byte{0xff}, entrySize) // a last offset of -1 stands for no batch
+		be.PutUint64(entry, uint64(t.ProducerID))
+		be.PutUint16(entry[entryEpochAt:], uint16(t.ProducerEpoch))
+		be.PutUint32(entry[entryCoordinatorAt:], uint32(t.CoordinatorEpoch))
+		be.PutUint64(entry[entryFirstOffsetAt:], t.FirstOffset)
+		b = append(b, entry...)
+	}
 	be.PutUint32(b[snapshotCRCAt:], crc32.Checksum(b[snapshotCountAt:], castagnoli))
 	return b
 }

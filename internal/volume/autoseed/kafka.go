@@ -66,6 +66,7 @@ type assignment struct {
 	number         int32
 	inSync         bool // the broker leads it, or is in its ISR
 	leaderless     bool
+	leader         int32
 }
 
 // lags reports whether the broker has to fetch the partition from another one.
@@ -226,7 +227,10 @@ func viewOf(resp *kmsg.MetadataResponse, node int32, zooKeeper bool) *view {
 		id := kafkaconn.TopicID(t.TopicID)
 		for _, p := range t.Partitions {
 			inSync := p.Leader == node || slices.Contains(p.ISR, node)
-			a := assignment{topic: topic, topicID: id, number: p.Partition, inSync: inSync, leaderless: p.Leader < 0}
+			a := assignment{
+				topic: topic, topicID: id, number: p.Partition,
+				inSync: inSync, leaderless: p.Leader < 0, leader: p.Leader,
+			}
 			if slices.Contains(p.Replicas, node) {
 				v.replicas[fmt.Sprint(topic, "-", p.Partition)] = a
 			} else if zooKeeper {

@@ -89,7 +89,7 @@ func (s *Seeder) prepare(ctx context.Context, p *preparation) error {
 	if err != nil {
 		return err
 	}
-	p.found, err = finder.Find(ctx, p.name, p.topicID)
+	p.found, err = finder.Find(ctx, p.name, p.topicID, p.leader)
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,8 @@ type Options struct {
 	// TopicIDs maps topic names to Kafka's topic ids, for topics on whose id the volumes disagree.
 	// It may be nil.
 	TopicIDs map[string]string
+
+	leader string // see [catalog.Query.Leader]
 }
 
 // Found describes the part of a partition that can be seeded from the store.
@@ -70,9 +72,11 @@ func NewFinder(ctx context.Context, o Options, names []string) (*Finder, error) 
 	return &Finder{o, c}, err
 }
 
-// Find is like [Find] for one partition of the topic with this id.
-func (f *Finder) Find(ctx context.Context, name, topicID string) (Found, error) {
+// Find is like [Find] for one partition of the topic with this id. It prefers the segments of the
+// leader, which is a node id.
+func (f *Finder) Find(ctx context.Context, name, topicID string, leader int32) (Found, error) {
 	o := f.opt
+	o.leader = fmt.Sprint(leader)
 	o.TopicIDs = map[string]string{catalog.TopicOf(name): topicID}
 	found, err := o.find(ctx, f.catalog, []string{name})
 	return found[0], err
@@ -132,10 +136,11 @@ func (o Options) find(ctx context.Context, c *catalog.Catalog, names []string) (
 		g.Go(func() error {
 			q := query
 			q.Name = name
+			q.Leader = o.leader
 			q.TopicID = o.TopicIDs[catalog.TopicOf(name)]
 			l, err := c.Log(ctx, q)
 			if err == nil {
-				out[i], err = evaluate(ctx, l, q.TopicID)
+				out[i], err = Evaluate(ctx, l, q.TopicID)
 			}
 			return err
 		})
@@ -151,9 +156,9 @@ func noReplica() string {
 		"If sharing is off on that broker (store.share), let Kafka replicate the partition", storefmt.HeartbeatTimeout)
 }
 
-// evaluate shortens a log to the part that can be seeded, or explains why no part can be. id is the
+// Evaluate shortens a log to the part that can be seeded, or explains why no part can be. id is the
 // topic id that the operator gave, if any.
-func evaluate(ctx context.Context, l *catalog.Log, id string) (Found, error) {
+func Evaluate(ctx context.Context, l *catalog.Log, id string) (Found, error) {
 	f := Found{Name: l.Name, Findings: l.Findings(), log: l}
 	fatal := slices.IndexFunc(f.Findings, func(f catalog.Finding) bool { return f.Kind.Severity() == catalog.Loss && f.Kind != catalog.Gap })
 	l.TruncateAtGap()

@@ -27,7 +27,7 @@ func (f *Found) SeedWith(ctx context.Context, v *segments.Volume, adjust func(co
 	_, err := v.Seeder.Build(ctx, f.log, seed.BuildOptions{
 		Adjust: adjust,
 		Review: func(l *catalog.Log) (_ *catalog.Log, err error) {
-			*f, err = evaluate(ctx, l, "")
+			*f, err = Evaluate(ctx, l, "")
 			if err == nil && f.Refused != "" {
 				err = errors.New(f.Refused)
 			}

@@ -180,9 +180,13 @@ func (u *Upload) restart(ctx context.Context) error {
 
 // StaggerDelay returns the stagger delay of a newly sealed segment: how long this volume leaves the
 // upload to the other volumes that have the partition, unless the upload is urgent. It is 0 for the
-// first volume in the order.
+// first volume in the order. It is also 0 for a segment that an attach has written: Kafka would not
+// roll at its end, so a new replica gets the same boundaries only from the store.
 func (tr *Transfers) StaggerDelay(p *Partition, s Segment) time.Duration {
-	if len(tr.group.Others()) == 0 {
+	p.table.mu.RLock()
+	attachedEnd := p.state.Attach.End
+	p.table.mu.RUnlock()
+	if len(tr.group.Others()) == 0 || s.Start < attachedEnd {
 		return 0
 	}
 	return tr.member.StaggerDelay(p.currentReplicaPath(), s.Start)
