@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -190,6 +192,31 @@ func TestStaggerFollowsPartitions(t *testing.T) {
 			if stagger := longestStagger(p, "new-0"); stagger != share.StaggerWindow/2 {
 				t.Errorf("one of two replicas waits for up to %v", stagger)
 			}
+		}
+	})
+}
+
+// A new replica can get the boundaries of the segments that an attach has written only from the store.
+func TestNoStaggerBelowAttachedEnd(t *testing.T) {
+	const end = 100
+	bubble(t, func(w *world) {
+		all := peers(w, 2, func(w *world) { w.fill("a-0", 0) })
+		dir, err := os.Open(filepath.Join(w.path, "a-0"))
+		w.do(err)
+		defer dir.Close()
+		state := backing.PartitionState{Incarnation: marker.NewIncarnation().String(), Attach: backing.Attachment{End: end}}
+		w.do(backing.WriteJSON(int(dir.Fd()), backing.PartitionFile, state))
+		for _, p := range all {
+			p.open()
+			defer p.close()
+		}
+		w.after(2 * announceChanges)
+		delays := map[bool]time.Duration{}
+		for start := range uint64(2 * end) {
+			delays[start < end] += w.v.Parts().Transfers.StaggerDelay(w.partition("a-0"), tier.Segment{Start: start})
+		}
+		if delays[true] != 0 || delays[false] == 0 {
+			t.Errorf("the delays total %v below the attached end, and %v from there on", delays[true], delays[false])
 		}
 	})
 }

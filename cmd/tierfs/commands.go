@@ -39,7 +39,7 @@ var commandGroups = []struct{ title, commands string }{
 	{"Mount", "mount unmount reload upgrade keys"},
 	{"Inspect", "status ls topics offsets cat check config version"},
 	{"Control tiering", "evict rehydrate cache pause resume"},
-	{"Recover and move data", "restore attach seed take-ownership gc"},
+	{"Recover and move data", "restore attach seed realign take-ownership gc"},
 }
 
 // commands returns the command tree. *started becomes true when a command starts to run. Any error
@@ -77,7 +77,7 @@ func (p *program) commands() (root *cobra.Command, started *bool) {
 		mountCommand(p), unmountCommand(p), reloadCommand(p), upgradeCommand(p), keysCommand(p),
 		statusCommand(p), lsCommand(p), topicsCommand(p), offsetsCommand(p), catCommand(p), checkCommand(p), configCommand(p), versionCommand(p),
 		evictCommand(p), rehydrateCommand(p), cacheCommand(p), pauseCommand(p), resumeCommand(p),
-		restoreCommand(p), attachCommand(p), seedCommand(p), takeOwnershipCommand(p), gcCommand(p),
+		restoreCommand(p), attachCommand(p), seedCommand(p), realignCommand(p), takeOwnershipCommand(p), gcCommand(p),
 		daemonCommand(p), supervisorCommand(p), flusherCommand(p), releaseCommand(p), textsCommand(), // hidden
 	)
 	groupCommands(root)

@@ -30,6 +30,7 @@ var commandSettings = map[string]string{
 	"attach":  readSettings + "encryption.decrypt_only",
 	"topics":  readSettings + "kafka.bootstrap_servers kafka.command_config",
 	"offsets": readSettings,
+	"realign": readSettings + "encryption.decrypt_only",
 	"status":  readSettings,
 	"restore": readSettings + "encryption.decrypt_only store.take_ownership",
 	"check":   readSettings + "encryption.decrypt_only store.share store.take_ownership mount.layout mount.generic_quiet_time",

@@ -20,6 +20,7 @@ func TestReportsShowTheirFlags(t *testing.T) {
 		"gc":      "cluster cluster-is-gone config earlier encryption-identity-file from volume-is-gone yes",
 		"topics":  "cluster config encryption-identity-file from history json topic",
 		"offsets": "at cluster config csv encryption-identity-file from group json topic",
+		"realign": "bootstrap-server command-config config encryption-identity-file from json topic yes",
 		"probe":   "config",
 	} {
 		help, err := runHere(t, nil, command, "--help")

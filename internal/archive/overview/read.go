@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/realignment"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/internal/store/listing"
@@ -37,6 +38,8 @@ func Read(ctx context.Context, store objstore.Store, prefix string) (*Report, er
 	if err != nil {
 		return nil, fmt.Errorf("list the volumes: %w", err)
 	}
+	realigning := slices.Contains(names, realignment.Dir)
+	names = slices.DeleteFunc(names, func(name string) bool { return !backing.ValidName(name) })
 	volumes := make([]*Volume, len(names))
 	err = each(ctx, len(names), func(ctx context.Context, i int) (err error) {
 		volumes[i], err = r.volume(ctx, names[i])
@@ -48,7 +51,13 @@ func Read(ctx context.Context, store objstore.Store, prefix string) (*Report, er
 	if err != nil {
 		return nil, err
 	}
-	return newReport(slices.DeleteFunc(volumes, func(v *Volume) bool { return v == nil })), nil
+	report := newReport(slices.DeleteFunc(volumes, func(v *Volume) bool { return v == nil }))
+	if realigning {
+		for i := range report.Clusters {
+			r.addRealignments(ctx, &report.Clusters[i])
+		}
+	}
+	return report, nil
 }
 
 type reader struct {
@@ -57,13 +66,12 @@ type reader struct {
 	summaries map[string]objstore.Info
 }
 
-// names returns the possible names of volumes.
+// names returns the possible names of volumes, and those of the other key directories.
 func (r reader) names(ctx context.Context) ([]string, error) {
 	names, err := listing.Below(r.store, r.prefix).Directories(ctx)
 	names = slices.AppendSeq(names, maps.Keys(r.summaries)) // a mount without its name has only a summary
 	slices.Sort(names)
-	names = slices.Compact(names)
-	return slices.DeleteFunc(names, func(name string) bool { return !backing.ValidName(name) }), err
+	return slices.Compact(names), err
 }
 
 // volume returns nil if the name is not that of a volume.
@@ -158,6 +166,7 @@ func (r reader) addSummary(ctx context.Context, v *Volume, owner storefmt.Owner)
 func (v *Volume) setSummary(s *summary.Summary, published time.Time) {
 	v.Summary = s
 	v.Published = published
+	v.SeedsFromLeader = len(s.Brokers) > 0 && s.Uploads != nil
 	v.Host = s.Host
 	v.cluster = cmp.Or(s.Cluster, v.cluster)
 	v.directory = cmp.Or(s.Directory, v.directory)

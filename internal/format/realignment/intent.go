@@ -1,0 +1,100 @@
+// Package realignment defines the objects in which `tierfs realign` notes its work in progress:
+//
+//	{prefix}/_realign/{cluster}/intent-{topic id}-{partition}  an [Intent], in an envelope
+//	{prefix}/_realign/{cluster}/lease-{random id}              rewritten while a command runs
+//
+// No mount and no recovery depends on them.
+package realignment
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/internal/format/envelope"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Dir is not a valid name of a volume, so versions without the command ignore it.
+const Dir = "_realign"
+
+var format = envelope.Format{
+	Version: 1, MaxStored: 64 << 10, MaxPlain: 64 << 10,
+	Corrupt: objread.Fault(errors.New("corrupt or truncated intent")),
+	Newer:   errors.New("the intent was written by a later version of tierfs"),
+}
+
+// Intent is in the store from before the first reassignment of a partition until after the last one.
+// It never changes.
+type Intent struct {
+	Topic     string  `json:"topic"`
+	TopicID   string  `json:"topic_id"`
+	Partition int32   `json:"partition"`
+	Replicas  []int32 `json:"replicas"` // the original brokers, in their order
+	Replace   []int32 `json:"replace"`  // those that are removed and added again, one at a time
+	// Spare is the broker that has an additional replica meanwhile, or nil.
+	Spare *int32 `json:"spare,omitempty"`
+}
+
+// Name returns the name of the partition's directory.
+func (in Intent) Name() string { return fmt.Sprint(in.Topic, "-", in.Partition) }
+
+// IsSpare reports whether a broker is the spare one.
+func (in Intent) IsSpare(broker int32) bool { return in.Spare != nil && *in.Spare == broker }
+
+func decode(b []byte) (in Intent, err error) {
+	if err := format.Decode(b, &in); err != nil {
+		return in, err
+	}
+	brokers := slices.Compact(slices.Sorted(slices.Values(in.Replicas)))
+	distinct := len(brokers) == len(in.Replicas) && !slices.ContainsFunc(brokers, in.IsSpare)
+	if in.Topic == "" || len(brokers) < 2 || !distinct {
+		return in, format.Corrupt
+	}
+	return in, nil
+}
+
+// Journal is the place of one cluster's objects.
+type Journal struct {
+	Store           objstore.Store
+	Prefix, Cluster string
+}
+
+func (j Journal) key(name string) string {
+	return storefmt.JoinKey(j.Prefix, Dir, fmt.Sprintf("%016x", xxh3.HashString(j.Cluster)), name)
+}
+
+// LeasePrefix returns the key prefix of the leases.
+func (j Journal) LeasePrefix() string { return j.key("lease-") }
+
+// Key returns the key of an intent.
+func (j Journal) Key(in Intent) string {
+	return j.key(fmt.Sprint("intent-", in.TopicID, "-", in.Partition))
+}
+
+// Put stores an intent.
+func (j Journal) Put(ctx context.Context, in Intent) error {
+	return format.Put(ctx, j.Store, j.Key(in), in)
+}
+
+// Intents returns all intents. It fails if one cannot be read.
+func (j Journal) Intents(ctx context.Context) (all []Intent, err error) {
+	err = objstore.EachPage(ctx, j.Store, j.key("intent-"), func(page []objstore.Info) error {
+		for _, o := range page {
+			switch in, err := envelope.Get(ctx, format, j.Store, o.Key, o.Size, decode); {
+			case errors.Is(err, objstore.ErrNotFound):
+			case err != nil:
+				return fmt.Errorf("read %s: %w", o.Key, err)
+			case j.Key(in) == o.Key: // a copy under another name would never be deleted
+				all = append(all, in)
+			}
+		}
+		return nil
+	})
+	return all, err
+}

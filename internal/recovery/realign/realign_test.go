@@ -1,0 +1,304 @@
+package realign
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/realignment"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/summary"
+)
+
+func TestAssignments(t *testing.T) {
+	for brokers, want := range map[int32]string{
+		3: "[2 3] [2 3 1] [2 1] [2 1 3] [1 2 3]",
+		4: "[2 1 3 4] [2 3 4] [2 3 4 1] [2 4 1] [2 4 1 3] [1 2 3]",
+	} {
+		inWorld(t, brokers, func(w *world) {
+			w.create([]int32{1, 2, 3}, 2, 1, 3)
+			w.finish()
+			w.finish()
+			w.wantAssignments(want)
+		})
+	}
+}
+
+func TestPreview(t *testing.T) {
+	inWorld(t, 9, func(w *world) {
+		w.brokers[2].rack, w.brokers[7].rack = "b", "b"
+		w.create([]int32{1, 2, 3}, 1, 2, 3)
+		w.create([]int32{1, 2, 3}, 1, 2)
+		w.create([]int32{1, 2, 3}, 1)
+		w.brokers[3].upload("t-1", []uint64{0, 3, 7, 14})
+		w.brokers[3].upload("t-2", keptBounds[:2]) // it only lags
+		w.brokers[3].PutManifests()
+		keys := w.Keys()
+		o := w.options()
+		r, err := Preview(w.t.Context(), o)
+		w.do(err)
+		var got []string
+		size := len(w.brokers[2].Logs["t-0"].Batches(0, 14))
+		for _, d := range r.Partitions {
+			got = append(got, fmt.Sprint(d.Name(), d.Replace, *d.Spare, d.WastedBytes, d.WastedMonth, d.Currency))
+		}
+		want := fmt.Sprintf("[t-1[2 3] 7 %d %[1]dUSD t-0[2 3] 7 %d %[2]dUSD]", 2*size, size)
+		if fmt.Sprint(got) != want || !slices.Equal(keys, w.Keys()) {
+			w.t.Errorf("got %s; want %s and an unchanged store", got, want)
+		}
+		o.Topics = []string{"u*"}
+		if _, err := Run(w.t.Context(), o); err == nil {
+			w.t.Error("a pattern without a match is accepted")
+		}
+		w.wantAssignments("")
+	})
+}
+
+func TestLeftOut(t *testing.T) {
+	set := func(id int32, key, value string) func(*world) {
+		return func(w *world) { w.brokers[id].values[key] = value }
+	}
+	mount := func(change func(*summary.Summary)) func(*world) { return func(w *world) { w.publish(3, change) } }
+	for want, arrange := range map[string]func(*world){
+		"set segment.jitter.ms":    set(1, "segment.jitter.ms", "5"),
+		"and 5 on broker 2":        set(2, "segment.bytes", "5"),
+		"compacted":                set(1, "cleanup.policy", "compact,delete"),
+		"remote.storage.enable":    set(1, "remote.storage.enable", "true"),
+		"before Kafka 3.9":         func(w *world) { w.brokers[3].before39 = true },
+		"broker 2 is not in sync":  func(w *world) { w.stop(2) },
+		"another reassignment":     func(w *world) { w.partitions["t-0"].removing = []int32{2} },
+		"another log directory":    func(w *world) { w.brokers[2].dirs["t-0"].future = true },
+		"cordoned":                 func(w *world) { w.brokers[3].cordoned = true },
+		"stay in sync, and 3 must": func(w *world) { w.minInSync = 3 },
+		"stay in sync, and 2 must": func(w *world) {
+			w.minInSync, w.partitions["t-0"].replicas = 1, []int32{1, 3}
+			w.stop(2)
+		},
+		"kafka.bootstrap_servers": mount(func(s *summary.Summary) { s.Brokers = nil }),
+		"after 0.4.0":             mount(func(s *summary.Summary) { s.Uploads = nil }),
+		"paused": mount(func(s *summary.Summary) {
+			s.Problems = []admin.Problem{{Code: "paused", Severity: admin.SeverityWarning}}
+		}),
+		"store.share": func(w *world) {
+			w.brokers[3].Private = true
+			w.brokers[3].upload("t-0", otherBounds)
+			w.brokers[3].PutManifests()
+		},
+		"`tierfs check` on broker 1": func(w *world) { // only the diverged replica has these records
+			l := w.brokers[1].Logs["t-0"]
+			w.do(w.Delete(w.t.Context(), l.Key(l.Markers[1], storefmt.LogSuffix)))
+		},
+		"no producer snapshot": func(w *world) {
+			for _, b := range w.brokers {
+				b.Logs["t-0"].Snapshot = nil
+				b.PutManifests()
+			}
+		},
+	} {
+		inWorld(t, 3, func(w *world) {
+			w.create([]int32{1, 2, 3}, 1, 3)
+			arrange(w)
+			r, err := Run(w.t.Context(), w.options())
+			w.do(err)
+			if got := r.Partitions[0].LeftOut; !strings.Contains(got, want) {
+				w.t.Errorf("the reason is %q; want %q", got, want)
+			}
+			w.wantAssignments("")
+		})
+	}
+}
+
+// atEveryStep runs the command with a fault from each of its requests on, with and without a spare
+// broker. The same command must then finish the work.
+func atEveryStep(t *testing.T, fault func(w *world, interrupt func()) error) {
+	for _, brokers := range []int32{3, 4} {
+		for step, reached := 1, true; reached && !t.Failed(); step++ {
+			inWorld(t, brokers, func(w *world) {
+				w.minInSync = int(brokers) - 1
+				w.create([]int32{1, 2, 3}, 2, 3)
+				ctx, interrupt := context.WithCancel(w.t.Context())
+				defer interrupt()
+				requests := 0
+				w.before = func() error {
+					requests++
+					if requests < step {
+						return nil
+					}
+					return fault(w, interrupt)
+				}
+				_, err := Run(ctx, w.options())
+				reached = requests >= step
+				p := w.partitions["t-0"]
+				if changed := !slices.Equal(p.replicas, w.originals["t-0"]); changed && (err == nil || !w.reported()) {
+					w.t.Errorf("step %d: the replicas %v are not reported: %v", step, p.replicas, err)
+				}
+				if !errors.Is(err, errKilled) && len(without(w.originals["t-0"], p.replicas...)) > 0 {
+					w.t.Errorf("step %d: the command leaves only the replicas %v: %v", step, p.replicas, err)
+				}
+				leader := p.leader
+				for _, b := range w.brokers {
+					b.down = false
+				}
+				w.finish()
+				if p.leader != leader {
+					w.t.Errorf("step %d: the leader has changed", step)
+				}
+			})
+		}
+	}
+}
+
+var errKilled = errors.New("the process was killed")
+
+func TestKilled(t *testing.T) { atEveryStep(t, func(*world, func()) error { return errKilled }) }
+
+func TestConcurrentCommands(t *testing.T) {
+	for delay := time.Duration(0); delay < 10*tick; delay += 2 * tick {
+		inWorld(t, 3, func(w *world) {
+			for range 4 {
+				w.create([]int32{1, 2, 3}, 1, 3)
+			}
+			results := make(chan error)
+			for range 2 {
+				go func() { results <- w.run() }()
+				time.Sleep(delay)
+			}
+			if first, second := <-results, <-results; !errors.Is(first, errBusy) || second != nil {
+				w.t.Errorf("the results are %v and %v", first, second)
+			}
+			w.wantAligned()
+			w.wantAssignments(strings.TrimSpace(strings.Repeat("[1 2] [1 2 3] [1 2 3] ", 4)))
+		})
+	}
+}
+
+func TestNoRemovalWithoutLease(t *testing.T) {
+	inWorld(t, 3, func(w *world) {
+		w.create([]int32{1, 2, 3}, 1, 3)
+		o := w.options()
+		o.Step = func(string) {
+			w.SetHook(func(_ context.Context, _, key string) error {
+				return map[bool]error{true: errors.New("outage")}[strings.Contains(key, "/lease-")]
+			})
+			time.Sleep(leaseTimeout)
+		}
+		if _, err := Run(w.t.Context(), o); !errors.Is(err, errLeaseLost) {
+			w.t.Error(err)
+		}
+		w.wantAssignments("")
+	})
+}
+
+func TestForeignReassignment(t *testing.T) {
+	for _, replicas := range [][]int32{{1, 2, 5}, {1, 5}} {
+		for n := 1; n <= 3; n++ {
+			inWorld(t, 5, func(w *world) {
+				w.brokers[5].rack = "other"
+				w.create([]int32{1, 2, 3}, 1, 3)
+				p := w.partitions["t-0"]
+				w.after(n, func() { p.replicas, p.isr, p.adding = replicas, without(replicas, 5), []int32{5} })
+				first, second := w.run(), w.run()
+				fewer := len(replicas) < 3
+				if !errors.Is(first, errForeign) || (second != nil) != fewer || w.reported() != fewer || len(w.assignments) != n {
+					w.t.Errorf("%v after %v: %v, and then %v", replicas, w.assignments, first, second)
+				}
+			})
+		}
+	}
+}
+
+func TestCanceledReassignment(t *testing.T) {
+	inWorld(t, 3, func(w *world) {
+		w.create([]int32{1, 2, 3}, 1, 3)
+		w.after(2, func() { w.partitions["t-0"].replicas, w.partitions["t-0"].adding = []int32{1, 2}, nil })
+		if err := w.run(); !errors.Is(err, errForeign) {
+			w.t.Error(err)
+		}
+		w.wantAligned()
+	})
+}
+
+func TestRecreatedTopic(t *testing.T) {
+	inWorld(t, 3, func(w *world) {
+		w.create([]int32{1, 2, 3}, 1, 3)
+		w.after(1, func() { w.partitions["t-0"].topicID = "new" })
+		if err := w.run(); !errors.Is(err, errDeleted) || w.reported() {
+			w.t.Error(err)
+		}
+		w.wantAssignments("[1 2]")
+	})
+}
+
+func TestStopsAtTheFirstCopy(t *testing.T) {
+	for _, c := range []struct {
+		last        int32 // the broker that does not seed
+		err         error
+		assignments string
+	}{
+		{3, errCopied, "[1 2] [1 2 3]"},
+		{3, errMisaligned, "[1 2] [1 2 3] [1 2 3]"},
+		{4, errCopied, "[1 2 3 4] [] [1 2 3]"},
+		{4, errMisaligned, "[1 2 3 4] [1 2 3]"},
+	} {
+		inWorld(t, c.last, func(w *world) {
+			w.create([]int32{1, 2, 3}, 1, 3)
+			w.create([]int32{1, 2, 3}, 1, 2)
+			b := w.brokers[c.last]
+			b.copies, b.bounds = errors.Is(c.err, errCopied), otherBounds
+			if err := w.run(); !errors.Is(err, c.err) {
+				w.t.Error(err)
+			}
+			w.wantAssignments(c.assignments)
+			b.copies, b.bounds = false, keptBounds
+			w.finish()
+		})
+	}
+}
+
+func TestAFewAtATime(t *testing.T) {
+	inWorld(t, 30, func(w *world) {
+		for i := range int32(24) {
+			w.create([]int32{i + 1, i + 2}, i+1, i+2)
+		}
+		most := 0
+		w.before = func() error {
+			var adding []int32
+			for _, p := range w.partitions {
+				adding = append(adding, p.adding...)
+			}
+			most = max(most, len(adding))
+			if len(slices.Compact(slices.Sorted(slices.Values(adding)))) < len(adding) {
+				return fmt.Errorf("a broker seeds two replicas: %v", adding)
+			}
+			return nil
+		}
+		w.do(w.run())
+		w.wantAligned()
+		if most != maxParallel {
+			w.t.Errorf("up to %d partitions move at a time", most)
+		}
+	})
+}
+
+func TestDamagedIntent(t *testing.T) {
+	inWorld(t, 3, func(w *world) {
+		w.create([]int32{1, 2, 3}, 1, 3)
+		j := w.options().journal(catalogtest.Cluster)
+		in := realignment.Intent{Topic: "t", TopicID: catalogtest.TopicID, Replicas: []int32{1, 1}}
+		w.do(j.Put(w.t.Context(), in))
+		invalid, _ := w.Bytes(j.Key(in))
+		for _, content := range [][]byte{invalid, invalid[:len(invalid)/2], nil} {
+			w.Object(j.Key(in), content, nil)
+			if err := w.run(); err == nil || !strings.Contains(err.Error(), j.Key(in)) {
+				w.t.Error(err)
+			}
+		}
+		w.wantAssignments("")
+	})
+}

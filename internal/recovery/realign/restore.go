@@ -1,0 +1,154 @@
+package realign
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// rollbackTimeout is how long a command that stops tries to restore the original replicas.
+const rollbackTimeout = time.Minute
+
+const (
+	errForeign refusal = "another reassignment has changed its replicas"
+	errDeleted refusal = "its topic was deleted"
+)
+
+// observe returns the partition as its leader and the controller see it. It also returns the partition
+// with errForeign, which means that no step of the intent leads to its replicas.
+func (m *move) observe(ctx context.Context) (p *partition, err error) {
+	broker := int32(anyBroker)
+	for range 2 {
+		described, err := m.Kafka.describe(ctx, broker, m.Topic)
+		if err != nil {
+			return nil, err
+		}
+		p = described.partitions[m.Name()]
+		if p == nil || p.topicID != m.TopicID {
+			return nil, errDeleted
+		}
+		broker = p.leader // anyBroker if it has none
+	}
+	missing := without(m.Replicas, without(p.replicas, p.removing...)...)
+	unknown := slices.DeleteFunc(without(p.replicas, m.Replicas...), m.IsSpare)
+	if len(unknown) > 0 || len(missing) > 1 || len(without(missing, m.Replace...)) > 0 {
+		return p, errForeign
+	}
+	return p, nil
+}
+
+// assignWithLease sends an assignment that may remove a replica.
+func (m *move) assignWithLease(ctx context.Context, p *partition, replicas []int32) error {
+	return m.lease.guard(ctx, func(ctx context.Context) error { return m.Kafka.assign(ctx, p, replicas) })
+}
+
+// resume gives the partition of an interrupted command its original replicas.
+func (m *move) resume(ctx context.Context) error {
+	m.step("finishing the work of an earlier command")
+	p, err := m.observe(ctx)
+	if err != nil {
+		return m.abandon(ctx, p, err)
+	}
+	m.Leader = p.leader
+	if missing := without(m.Replicas, p.replicas...); len(missing) > 0 && p.leader >= 0 {
+		m.expectSeed(ctx, p)
+		if _, err := m.add(ctx, missing[0]); err != nil {
+			return err
+		}
+	}
+	return m.restore(ctx)
+}
+
+// expectSeed finds the size of a seeded replica if it can. A missing replica is added in any case.
+func (m *move) expectSeed(ctx context.Context, p *partition) {
+	if c, err := m.view.openCatalog(ctx, m.Name()); err == nil {
+		if l, err := m.view.seedableLog(ctx, c, p); err == nil {
+			m.seedBytes, m.seedNext = l.Bytes(), l.Next
+		}
+	}
+}
+
+// restore leads from any state of the intent to the original replicas, and then deletes the intent. It
+// never sends an assignment while another is in progress, because Kafka would merge the two.
+func (m *move) restore(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, stepTimeout, errors.New("not all replicas are in sync"))
+	defer cancel()
+	sent := false // the original replicas are sent in any case, because the leader's view may be outdated
+	err := m.poll(ctx, func(p *partition) (bool, error) {
+		missing, lagging := without(m.Replicas, p.replicas...), without(m.Replicas, p.isr...)
+		removesOriginal := len(without(m.Replicas, p.removing...)) < len(m.Replicas)
+		needsSpare := len(lagging) > 0 && slices.ContainsFunc(p.isr, m.IsSpare)
+		switch {
+		case p.leader < 0: // the spare replica may be the only one that can be elected
+			return false, errors.New("it has no leader")
+		case removesOriginal || slices.ContainsFunc(p.adding, m.IsSpare):
+			return false, m.assignWithLease(ctx, p, nil)
+		case len(missing) > 0 && !p.moving():
+			return false, m.Kafka.assign(ctx, p, append(leaderFirst(p), missing...))
+		case p.moving() || needsSpare:
+			return false, checkRunning(p, lagging...)
+		case sent && slices.Equal(p.replicas, m.Replicas):
+			return true, nil
+		}
+		sent = true
+		return false, m.assignWithLease(ctx, p, m.Replicas)
+	})
+	if err != nil {
+		return err
+	}
+	m.step("has its original replicas %v", m.Replicas)
+	return m.deleteIntent(ctx)
+}
+
+func (m *move) deleteIntent(ctx context.Context) error {
+	key := m.journal(m.cluster).Key(m.Intent)
+	err := m.lease.guard(ctx, func(ctx context.Context) error { return m.Store.Delete(ctx, key) })
+	m.unfinished = err != nil
+	return err
+}
+
+// abandon deletes the intent if an error of observe shows that there is nothing left to restore, and
+// otherwise returns the error. Another tool may have mistaken the temporary number of replicas for the
+// replication factor, so a partition with fewer replicas than it had stays reported.
+func (m *move) abandon(ctx context.Context, p *partition, why error) error {
+	switch {
+	case errors.Is(why, errDeleted):
+		m.step("%v", why)
+	case !errors.Is(why, errForeign):
+		return why
+	case len(p.replicas)-len(p.removing) < len(m.Replicas):
+		return fmt.Errorf("%w, and it has fewer than before; assign it %d replicas, or delete the object %s",
+			why, len(m.Replicas), m.journal(m.cluster).Key(m.Intent))
+	default:
+		m.step("%v from %v to %v, which it keeps", why, m.Replicas, without(p.replicas, p.removing...))
+	}
+	return m.deleteIntent(ctx)
+}
+
+// rollBack tries to restore a partition after a failure, even if ctx has ended.
+func (m *move) rollBack(ctx context.Context) error {
+	if !m.unfinished {
+		return nil
+	}
+	m.step("stopping; restoring its replicas for up to %v", rollbackTimeout)
+	timedOut := errors.New("a replica is still catching up, or Kafka does not respond")
+	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), rollbackTimeout, timedOut)
+	defer cancel()
+	for {
+		p, err := m.observe(ctx)
+		if err == nil {
+			err = m.restore(ctx)
+		} else {
+			err = m.abandon(ctx, p, err)
+		}
+		if err == nil {
+			return nil
+		}
+		if _, refused := errors.AsType[refusal](err); refused || sleep(ctx, time.Second) != nil {
+			return fmt.Errorf("%s may not have its original replicas %v: %w; run the command again to finish",
+				m.Name(), m.Replicas, err)
+		}
+	}
+}

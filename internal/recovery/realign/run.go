@@ -1,0 +1,132 @@
+package realign
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// maxParallel is the number of partitions in a round.
+	maxParallel = 8
+	// restFactor times the duration of a seeding passes before the next round, or at most a minute. A
+	// mount then uses at most half of the default kafka.auto_seed_timeout.
+	restFactor = 12
+)
+
+// run is one call of [Run] that has the lease.
+type run struct {
+	Options
+	cluster string
+	lease   *lease
+}
+
+// Run finishes the work of interrupted commands, and then realigns the partitions of a new preview. It
+// stops at the first failure. The report is nil if it has not reached the preview.
+func Run(ctx context.Context, o Options) (*Report, error) {
+	m, err := o.Kafka.describe(ctx, anyBroker, "")
+	if err != nil {
+		return nil, err
+	}
+	v, err := o.openView(ctx, m.cluster)
+	if err != nil {
+		return nil, err
+	}
+	r := &run{Options: o, cluster: m.cluster}
+	if r.lease, err = o.acquireLease(ctx, o.journal(r.cluster).LeasePrefix()); err != nil {
+		return nil, err
+	}
+	var keeper sync.WaitGroup
+	defer keeper.Wait()
+	held, release := context.WithCancel(context.WithoutCancel(ctx)) // a rollback needs the lease too
+	defer release()
+	keeper.Go(func() { r.lease.keep(held) })
+
+	intents, err := o.unfinished(ctx, r.cluster)
+	if err != nil {
+		return nil, err
+	}
+	var moves []*move
+	for _, in := range intents {
+		moves = append(moves, &move{run: r, Diverged: &Diverged{Intent: in}, view: v, unfinished: true})
+	}
+	if err := inParallel(ctx, moves, (*move).resume); err != nil {
+		return nil, err
+	}
+	report, err := Preview(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	return report, r.execute(ctx, report)
+}
+
+// execute realigns the partitions in rounds. The first round has only one, so that a cluster whose
+// mounts do not seed copies only one replica.
+func (r *run) execute(ctx context.Context, report *Report) error {
+	waiting := slices.DeleteFunc(slices.Clone(report.Partitions), func(d *Diverged) bool { return d.LeftOut != "" })
+	total := len(waiting)
+	var rested time.Time
+	for limit := 1; len(waiting) > 0; {
+		if err := sleep(ctx, time.Until(rested)); err != nil {
+			return err
+		}
+		var moves []*move
+		moves, waiting = r.nextRound(waiting, limit)
+		err := inParallel(ctx, moves, (*move).realign)
+		for _, m := range moves {
+			if m.unfinished {
+				report.Unfinished = append(report.Unfinished, m.Intent)
+			}
+			if m.Realigned {
+				limit = maxParallel
+			}
+			if m.rested.After(rested) {
+				rested = m.rested
+			}
+		}
+		if err != nil {
+			return err
+		}
+		r.Step(fmt.Sprintf("%d of %d partitions are done", total-len(waiting), total))
+	}
+	return nil
+}
+
+// nextRound selects the first partitions for which no broker has to seed two replicas.
+func (r *run) nextRound(waiting []*Diverged, limit int) (moves []*move, rest []*Diverged) {
+	var busy []int32
+	for _, d := range waiting {
+		brokers := slices.Clone(d.Replace)
+		if d.Spare != nil {
+			brokers = append(brokers, *d.Spare)
+		}
+		if len(moves) == limit || len(without(brokers, busy...)) < len(brokers) {
+			rest = append(rest, d)
+			continue
+		}
+		busy = append(busy, brokers...)
+		moves = append(moves, &move{run: r, Diverged: d})
+	}
+	return moves, rest
+}
+
+// inParallel stops all moves at the first failure, and rolls back those that have not finished.
+func inParallel(ctx context.Context, moves []*move, do func(*move, context.Context) error) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var all sync.WaitGroup
+	rollbacks := make([]error, len(moves))
+	for i, m := range moves {
+		all.Go(func() {
+			if err := do(m, ctx); err != nil {
+				stop(fmt.Errorf("%s: %w", m.Name(), err))
+				rollbacks[i] = m.rollBack(ctx)
+			}
+		})
+	}
+	all.Wait()
+	return errors.Join(context.Cause(ctx), errors.Join(rollbacks...))
+}
