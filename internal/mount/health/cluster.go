@@ -72,8 +72,8 @@ func replicasDiverged(m mount) finding {
 		problem: fmt.Sprintf("the replicas of %s (%s) have different segment boundaries, so the store keeps up to %.1f copies of their new segments",
 			count(int64(len(names)), "partition", "partitions"), abbreviateNames(names), worst),
 		detail: strings.Join(causes, "; "),
-		fix: "set segment.jitter.ms (log.roll.jitter.ms) to 0, then realign each replica that differs: reassign the partition away from its broker, " +
-			"run `tierfs seed` there, and assign it back (docs/reference/sharing.md#realign-a-replica)",
+		fix: "run `tierfs realign --from STORE --bootstrap-server HOST:PORT`; after a realignment, this warning lasts " +
+			"until the old objects expire (docs/reference/sharing.md#realign-a-replica)",
 	}
 	if m.Layout != string(layout.Kafka) {
 		f.fix = "give all replicas the same segment size; docs/reference/sharing.md explains how replicas share objects"
@@ -83,23 +83,19 @@ func replicasDiverged(m mount) finding {
 
 // divergenceCause describes which replica differs, and why Kafka rolls it at other offsets.
 func (m mount) divergenceCause(d admin.Diverged) string {
-	const copied = "segment.bytes differs between brokers or changed while one was down, " +
-		"or Kafka copied a replica after DeleteRecords or a change of segment.bytes"
+	why := "retention emptied the partition, or a follower was down or not seeded after DeleteRecords, " +
+		"a change of segment.ms or segment.bytes, or (before Kafka 3.9) a roll by time"
 	subject := "the replicas differ"
-	why := "segment.jitter.ms is set, " + copied
 	switch cause := redundancy.Cause(d.Cause); {
 	case cause == redundancy.Jitter:
 		subject = "every replica differs"
-		why = "segment.jitter.ms is set"
+		why = "segment.jitter.ms is set, " + why
 	case cause == redundancy.Replica && d.Volume == m.VolumeName:
 		subject = "this broker's replica differs"
-		why = copied
 	case cause == redundancy.Replica && d.Volume != "":
 		subject = "the replica on volume " + d.Volume + " differs"
-		why = copied
 	case cause == redundancy.Replica:
 		subject = "another broker's replica differs"
-		why = copied
 	}
 	if m.Layout != string(layout.Kafka) {
 		return subject

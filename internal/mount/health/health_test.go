@@ -106,7 +106,7 @@ var problemCases = map[string]struct {
 			{Partition: "c-0", Ratio: 2, Cause: "replica", Volume: "kafka-3"},
 		}
 	}, "3 partitions (a-0, b-0, c-0)|3.0 copies|a-0: every replica differs, probably because segment.jitter.ms|" +
-		"b-0: this broker's replica|c-0: the replica on volume kafka-3|DeleteRecords|tierfs seed|docs/reference/sharing.md"},
+		"b-0: this broker's replica|c-0: the replica on volume kafka-3|retention emptied|DeleteRecords|Kafka 3.9|tierfs realign|docs/reference/sharing.md"},
 	"silent-volumes": {func(s *admin.Status) {
 		s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-25 * time.Hour), PinnedBytes: 1 << 30}}
 	}, "1 volume |kafka-3 pins 1.0 GiB|tierfs gc --from s3://logs/kafka-1 kafka-3`"},
