@@ -26,6 +26,7 @@ import (
 const realignHelp = `Realign lists the partitions whose replicas have different segment boundaries, and what their extra
 copies in the store cost. With --yes, it has Kafka remove and add each follower that differs from its
 leader, and the follower's mount seeds it. The partition keeps its brokers, their order and its leader.
+The cost needs prices.storage_gib_month on the mounts.
 
 After an interruption, run the command again, from any machine. With --yes, the exit status is 1 if a
 partition is left out. See docs/reference/sharing.md.`
