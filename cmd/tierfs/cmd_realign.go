@@ -115,7 +115,7 @@ func (p *program) realign(ctx context.Context, r realignRequest) error {
 		}
 	}
 	if report.Uncompared > 0 {
-		p.warn(quantity(report.Uncompared, "partition") + " could not be fully compared, because a replica has no manifest yet")
+		p.warn(quantity(report.Uncompared, "partition") + " could not be fully compared: a replica has no manifest")
 	}
 	if r.json {
 		return cmp.Or(err, printJSON(p.stdout, report), leftOut)
@@ -173,5 +173,6 @@ func realignAction(d *realign.Diverged, executed bool) string {
 	case d.Spare != nil:
 		return fmt.Sprintf("replace, with a temporary replica on broker %d%s", *d.Spare, large)
 	}
-	return fmt.Sprintf("replace without a spare broker: only %d replicas stay in sync meanwhile%s", len(d.Replicas)-1, large)
+	return fmt.Sprintf("replace without a spare broker: only %d replicas stay in sync meanwhile%s",
+		len(d.Replicas)-1, large)
 }

@@ -145,7 +145,9 @@ func (c *Client) addReassignments(ctx context.Context, m *metadata) error {
 func (c *Client) settings(ctx context.Context, broker int32, topic string) (settings, error) {
 	s := settings{values: map[string]string{}}
 	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}}
+	req.Resources = []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic},
+	}
 	resp, err := request[*kmsg.DescribeConfigsResponse](ctx, c, broker, req)
 	if err != nil {
 		return s, err

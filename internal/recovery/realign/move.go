@@ -195,14 +195,18 @@ func (m *move) checkAligned(ctx context.Context, broker int32, p *partition, old
 		return false, err
 	}
 	if segments, _ := misaligned(leader, follower); len(segments) > 0 {
-		return false, fmt.Errorf("%w; `tierfs status` on broker %d shows whether Kafka has copied it", errMisaligned, broker)
+		return false, fmt.Errorf("%w; `tierfs status` on broker %d shows whether it was seeded", errMisaligned, broker)
 	}
 	return follower.Next >= m.seedNext, nil
 }
 
+// A condition reports whether a wait is over.
+type condition func(*partition) (bool, error)
+
 // await polls until a broker has done something. It fails if that broker stops, or the leader changes.
-func (m *move) await(ctx context.Context, broker int32, what string, limit time.Duration, done func(*partition) (bool, error)) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("broker %d has not %s within %v", broker, what, limit))
+func (m *move) await(ctx context.Context, broker int32, what string, limit time.Duration, done condition) error {
+	timedOut := fmt.Errorf("broker %d has not %s within %v", broker, what, limit)
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, timedOut)
 	defer cancel()
 	return m.poll(ctx, func(p *partition) (bool, error) {
 		if err := cmp.Or(checkRunning(p, broker), m.checkLeader(p)); err != nil {
@@ -213,7 +217,7 @@ func (m *move) await(ctx context.Context, broker int32, what string, limit time.
 }
 
 // poll calls done with the partition's state until that returns true or an error.
-func (m *move) poll(ctx context.Context, done func(*partition) (bool, error)) error {
+func (m *move) poll(ctx context.Context, done condition) error {
 	for began := time.Now(); ; {
 		p, err := m.observe(ctx)
 		if err != nil {

@@ -128,7 +128,8 @@ func (v *view) seedableLog(ctx context.Context, c *catalog.Catalog, p *partition
 		return nil, err
 	}
 	found, err := replica.Evaluate(ctx, l, p.topicID)
-	damage := slices.IndexFunc(found.Findings, func(f catalog.Finding) bool { return f.Kind.Severity() != catalog.Notice })
+	isDamage := func(f catalog.Finding) bool { return f.Kind.Severity() != catalog.Notice }
+	damage := slices.IndexFunc(found.Findings, isDamage)
 	switch {
 	case err != nil:
 		return nil, err
@@ -137,7 +138,7 @@ func (v *view) seedableLog(ctx context.Context, c *catalog.Catalog, p *partition
 	case found.Refused != "":
 		return nil, refuse("it cannot be seeded: %s", found.Refused)
 	case !l.FollowsLeader:
-		return nil, refuse("not all segments of its leader are in shared objects; run `tierfs check` on broker %d", p.leader)
+		return nil, refuse("a segment of its leader has no shared object; run `tierfs check` on broker %d", p.leader)
 	case !l.HasSnapshot():
 		return nil, refuse("the store has no producer snapshot for the end of its log; try again after its next upload")
 	}
