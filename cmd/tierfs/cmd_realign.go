@@ -37,9 +37,6 @@ const realignExample = `  # Show the diverged partitions
   # Realign one topic
   tierfs realign --from s3://my-bucket/kafka --bootstrap-server kafka-1:9092 --topic orders --yes`
 
-// manySegments is about how many segments a mount seeds within the default kafka.auto_seed_timeout.
-const manySegments = 1000
-
 // realignRequest holds the arguments of `tierfs realign`.
 type realignRequest struct {
 	realign.Options
@@ -114,8 +111,9 @@ func (p *program) realign(ctx context.Context, r realignRequest) error {
 			leftOut = errFound
 		}
 	}
-	if report.Uncompared > 0 {
-		p.warn(quantity(report.Uncompared, "partition") + " could not be fully compared: a replica has no manifest")
+	if n := len(report.Uncompared); n > 0 {
+		p.warn(fmt.Sprintf("%s (%s%s) could not be fully compared, because a replica has no manifest",
+			quantity(n, "partition"), strings.Join(report.Uncompared[:min(n, 3)], ", "), when(n > 3, ", …")))
 	}
 	if r.json {
 		return cmp.Or(err, printJSON(p.stdout, report), leftOut)
@@ -126,10 +124,10 @@ func (p *program) realign(ctx context.Context, r realignRequest) error {
 func (p *program) printRealignment(r *realign.Report, executed bool) error {
 	w := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	for _, in := range r.Unfinished {
-		fmt.Fprintf(w, "%s is unfinished; --yes first restores its replicas %v.\n", printable(in.Name()), in.Replicas)
+		fmt.Fprintf(w, "%s is unfinished; --yes for its topic restores its replicas %v.\n", printable(in.Name()), in.Replicas)
 	}
 	if len(r.Partitions) == 0 {
-		fmt.Fprintf(w, "No %spartition has diverged.\n", when(len(r.Unfinished) > 0, "other "))
+		fmt.Fprintf(w, "No %spartition has diverged.\n", when(len(r.Unfinished)+len(r.Uncompared) > 0, "compared "))
 		return w.Flush()
 	}
 	fmt.Fprintln(w, "PARTITION\tWASTED\tPER MONTH\tKEEP\tREPLACE\tACTION")
@@ -161,8 +159,6 @@ func (p *program) printRealignment(r *realign.Report, executed bool) error {
 }
 
 func realignAction(d *realign.Diverged, executed bool) string {
-	large := when(d.Segments > manySegments,
-		fmt.Sprintf("; its %d segments may need a longer kafka.auto_seed_timeout", d.Segments))
 	switch {
 	case d.Realigned:
 		return "realigned"
@@ -171,8 +167,7 @@ func realignAction(d *realign.Diverged, executed bool) string {
 	case executed:
 		return "not done"
 	case d.Spare != nil:
-		return fmt.Sprintf("replace, with a temporary replica on broker %d%s", *d.Spare, large)
+		return fmt.Sprintf("replace, with a temporary replica on broker %d", *d.Spare)
 	}
-	return fmt.Sprintf("replace without a spare broker: only %d replicas stay in sync meanwhile%s",
-		len(d.Replicas)-1, large)
+	return fmt.Sprintf("replace without a spare broker: only %d replicas stay in sync meanwhile", len(d.Replicas)-1)
 }

@@ -25,7 +25,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// realignSite has one topic for each event that parts the segment boundaries. Broker 1 leads them,
+// realignSite has one topic for each event that makes replicas diverge. Broker 1 leads them,
 // and broker 3 diverges. Only "timed" has no spare broker.
 type realignSite struct {
 	*fixture.Site

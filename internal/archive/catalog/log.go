@@ -106,7 +106,8 @@ type Log struct {
 	// Private is set if some segments are only in private objects, which a query for a group cannot
 	// use.
 	Private bool
-	// FollowsLeader is set if all segments in the manifest of [Query.Leader] are usable, and were chosen.
+	// FollowsLeader is set if the log has all segments in the manifest of [Query.Leader], and the store
+	// has their index files.
 	FollowsLeader bool
 	// Segments are ascending and do not overlap. They are contiguous unless a Gap says otherwise.
 	Segments []*Segment

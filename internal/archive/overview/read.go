@@ -166,7 +166,6 @@ func (r reader) addSummary(ctx context.Context, v *Volume, owner storefmt.Owner)
 func (v *Volume) setSummary(s *summary.Summary, published time.Time) {
 	v.Summary = s
 	v.Published = published
-	v.SeedsFromLeader = len(s.Brokers) > 0 && s.Uploads != nil
 	v.Host = s.Host
 	v.cluster = cmp.Or(s.Cluster, v.cluster)
 	v.directory = cmp.Or(s.Directory, v.directory)

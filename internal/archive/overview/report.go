@@ -86,9 +86,6 @@ type Volume struct {
 	Heartbeat time.Time        `json:"heartbeat,omitzero"`
 	Published time.Time        `json:"published,omitzero"`
 	Summary   *summary.Summary `json:"summary,omitempty"` // without its list of brokers
-	// SeedsFromLeader is set if the mount reaches Kafka and is newer than 0.4.0. The summary does not show
-	// whether kafka.auto_seed is off.
-	SeedsFromLeader bool `json:"-"`
 
 	cluster    string
 	directory  string    // Kafka's directory id; empty if unknown

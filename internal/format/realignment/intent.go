@@ -37,6 +37,7 @@ type Intent struct {
 	Partition int32   `json:"partition"`
 	Replicas  []int32 `json:"replicas"` // the original brokers, in their order
 	Replace   []int32 `json:"replace"`  // those that are removed and added again, one at a time
+	Leader    int32   `json:"leader"`   // the broker whose replica is kept
 	// Spare is the broker that has an additional replica meanwhile, or nil.
 	Spare *int32 `json:"spare,omitempty"`
 }

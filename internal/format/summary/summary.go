@@ -60,6 +60,9 @@ type Summary struct {
 	StoragePrice     float64     `json:"storage_gib_month,omitempty"` // on which Cost is based
 	// Brokers are the running brokers as Kafka lists them. It is empty without a working connection.
 	Brokers []Broker `json:"brokers,omitempty"`
+	// AutoSeedSeconds is kafka.auto_seed_timeout. It is 0 unless the mount seeds automatically and reaches
+	// Kafka, and in a summary of version 0.4.0, which does not prefer the leader's segments.
+	AutoSeedSeconds float64 `json:"auto_seed_timeout_seconds,omitempty"`
 }
 
 // Sizes are numbers of bytes that can be summed over the volumes of a cluster.

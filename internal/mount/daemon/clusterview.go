@@ -64,6 +64,9 @@ func (d *daemon) newPublisher() *clusterview.Publisher {
 			s.StoragePrice = float64(d.settings.current().Prices.StorageGiBMonth)
 			s.Page = clusterview.PageURL(d.settings.current().Admin.Listen, d.admin.Address(), s.Host)
 			s.Brokers = d.kafka.Brokers()
+			if d.autoSeeder != nil && len(s.Brokers) > 0 {
+				s.AutoSeedSeconds = d.autoSeeder.Timeout().Seconds()
+			}
 			return s
 		},
 	}

@@ -31,6 +31,7 @@ type move struct {
 	*run
 	*Diverged
 	view       *view
+	leader     int32     // when this command began the move
 	seedBytes  int64     // the size of a seeded replica, or 0 if it is unknown
 	seedNext   uint64    // the offset at which it ends
 	unfinished bool      // the store may have the intent
@@ -76,7 +77,8 @@ func (m *move) realign(ctx context.Context) error {
 
 // recheck applies the rules of the preview to the current state, which must have these replicas.
 func (m *move) recheck(ctx context.Context, replicas []int32) (p *partition, err error) {
-	if m.view, err = m.openView(ctx, m.cluster); err != nil {
+	m.view, err = m.openView(ctx, m.cluster)
+	if err != nil {
 		return nil, err
 	}
 	c, err := m.view.openCatalog(ctx, m.Name())
@@ -86,7 +88,7 @@ func (m *move) recheck(ctx context.Context, replicas []int32) (p *partition, err
 	if p, err = m.observeStable(ctx, replicas); err != nil {
 		return nil, err
 	}
-	l, err := m.view.check(ctx, c, p, m.Intent)
+	l, err := m.view.check(ctx, c, p, m.Diverged)
 	if err != nil {
 		return nil, err
 	}
@@ -106,8 +108,8 @@ func (m *move) observeStable(ctx context.Context, replicas []int32) (*partition,
 }
 
 func (m *move) checkLeader(p *partition) error {
-	if p.leader != m.Leader {
-		return refuse("broker %d is no longer its leader; run the command again", m.Leader)
+	if p.leader != m.leader {
+		return refuse("broker %d is no longer its leader; run the command again", m.leader)
 	}
 	return nil
 }

@@ -42,17 +42,16 @@ type Options struct {
 // Report is the output of `tierfs realign --json`.
 type Report struct {
 	Cluster string `json:"cluster"`
-	// Unfinished has the partitions that may have other replicas than they had.
-	Unfinished []realignment.Intent `json:"unfinished"`
+	// Unfinished has the partitions of all topics that may have other replicas than they had.
+	Unfinished []realignment.Intent `json:"unfinished,omitempty"`
 	Partitions []*Diverged          `json:"partitions"` // the most wasteful first
-	// Uncompared counts the partitions of which only some replicas have a manifest.
-	Uncompared int `json:"uncompared"`
+	// Uncompared names the partitions of which only some replicas have a manifest.
+	Uncompared []string `json:"uncompared,omitempty"`
 }
 
 // Diverged is a partition with followers whose boundaries differ from the leader's.
 type Diverged struct {
 	realignment.Intent
-	Leader      int32 `json:"leader"`
 	WastedBytes int64 `json:"wasted_bytes"`
 	// WastedMonth is the monthly cost at the leader's prices, or 0 if its mount has none.
 	WastedMonth float64 `json:"wasted_month"`
@@ -73,10 +72,11 @@ func Preview(ctx context.Context, o Options) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Report{Cluster: m.cluster, Partitions: []*Diverged{}}
-	if r.Unfinished, err = o.unfinished(ctx, m.cluster); err != nil {
+	intents, err := o.journal(m.cluster).Intents(ctx)
+	if err != nil {
 		return nil, err
 	}
+	r := &Report{Cluster: m.cluster, Unfinished: intents, Partitions: []*Diverged{}}
 	topics := map[string]bool{}
 	var selected []*partition
 	for _, p := range m.partitions {
@@ -99,13 +99,6 @@ func (o Options) journal(cluster string) realignment.Journal {
 	return realignment.Journal{Store: o.Store, Prefix: o.Prefix, Cluster: cluster}
 }
 
-// unfinished returns the intents of the selected topics.
-func (o Options) unfinished(ctx context.Context, cluster string) ([]realignment.Intent, error) {
-	all, err := o.journal(cluster).Intents(ctx)
-	all = slices.DeleteFunc(all, func(in realignment.Intent) bool { return !o.Topics.Match(in.Topic) })
-	return append([]realignment.Intent{}, all...), err
-}
-
 // plan adds the diverged partitions to a report. Only those need the catalog and the brokers.
 func (v *view) plan(ctx context.Context, r *Report, selected []*partition, m *metadata) error {
 	var mu sync.Mutex // guards r and done
@@ -115,7 +108,7 @@ func (v *view) plan(ctx context.Context, r *Report, selected []*partition, m *me
 		mu.Lock()
 		defer mu.Unlock()
 		if !complete {
-			r.Uncompared++
+			r.Uncompared = append(r.Uncompared, p.name())
 		}
 		if d != nil {
 			r.Partitions = append(r.Partitions, d)
@@ -128,6 +121,7 @@ func (v *view) plan(ctx context.Context, r *Report, selected []*partition, m *me
 	if err != nil {
 		return err
 	}
+	slices.Sort(r.Uncompared)
 	slices.SortFunc(r.Partitions, func(a, b *Diverged) int {
 		return cmp.Or(cmp.Compare(b.WastedBytes, a.WastedBytes), cmp.Compare(a.Name(), b.Name()))
 	})
@@ -162,8 +156,9 @@ func (v *view) compare(ctx context.Context, p *partition) (d *Diverged, complete
 	if err != nil || (leader != nil && leader.Compacted) { // the replicas of a compacted log always differ
 		return nil, true, err
 	}
-	d = &Diverged{Leader: p.leader}
-	d.Intent = realignment.Intent{Topic: p.topic, TopicID: p.topicID, Partition: p.number, Replicas: p.replicas}
+	d = &Diverged{Intent: realignment.Intent{
+		Topic: p.topic, TopicID: p.topicID, Partition: p.number, Replicas: p.replicas, Leader: p.leader,
+	}}
 	wasted := map[marker.UploadID]int64{}
 	complete = true
 	for _, broker := range without(p.replicas, p.leader) {
@@ -205,10 +200,10 @@ func (v *view) compare(ctx context.Context, p *partition) (d *Diverged, complete
 func (v *view) decide(ctx context.Context, c *catalog.Catalog, p *partition, d *Diverged) (err error) {
 	err = checkStable(p)
 	if err == nil {
-		d.Spare, err = v.chooseSpare(ctx, p, d.Replace[0])
+		d.Spare, err = v.chooseSpare(ctx, p, d)
 	}
 	if err == nil {
-		_, err = v.check(ctx, c, p, d.Intent)
+		_, err = v.check(ctx, c, p, d)
 	}
 	if why, refused := errors.AsType[refusal](err); refused {
 		d.LeftOut = string(why)

@@ -80,8 +80,8 @@ func TestLeftOut(t *testing.T) {
 			w.minInSync, w.partitions["t-0"].replicas = 1, []int32{1, 3}
 			w.stop(2)
 		},
-		"kafka.bootstrap_servers": mount(func(s *summary.Summary) { s.Brokers = nil }),
-		"after 0.4.0":             mount(func(s *summary.Summary) { s.Uploads = nil }),
+		"kafka.bootstrap_servers":  mount(func(s *summary.Summary) { s.AutoSeedSeconds = 0 }),
+		"auto_seed_timeout of 1 s": mount(func(s *summary.Summary) { s.AutoSeedSeconds = 0.01 }),
 		"paused": mount(func(s *summary.Summary) {
 			s.Problems = []admin.Problem{{Code: "paused", Severity: admin.SeverityWarning}}
 		}),
@@ -89,10 +89,6 @@ func TestLeftOut(t *testing.T) {
 			w.brokers[3].Private = true
 			w.brokers[3].upload("t-0", otherBounds)
 			w.brokers[3].PutManifests()
-		},
-		"`tierfs check` on broker 1": func(w *world) { // only the diverged replica has these records
-			l := w.brokers[1].Logs["t-0"]
-			w.do(w.Delete(w.t.Context(), l.Key(l.Markers[1], storefmt.LogSuffix)))
 		},
 		"no producer snapshot": func(w *world) {
 			for _, b := range w.brokers {
@@ -299,6 +295,46 @@ func TestDamagedIntent(t *testing.T) {
 				w.t.Error(err)
 			}
 		}
+		w.wantAssignments("")
+	})
+}
+
+// The diverged follower may have the only intact copy of some records.
+func TestDamagedLeader(t *testing.T) {
+	for name, damage := range map[string]func(w *world, stem string){
+		"missing":    func(w *world, stem string) { w.do(w.Store.Delete(w.t.Context(), stem+storefmt.LogSuffix)) },
+		"no indexes": func(w *world, stem string) { w.do(w.Store.Delete(w.t.Context(), stem+storefmt.SidecarSuffix)) },
+		"short":      func(w *world, stem string) { w.Object(stem+storefmt.LogSuffix, []byte("x"), nil) },
+		"marked":     func(w *world, stem string) { w.Object(stem+".bad", []byte("{}"), nil) },
+	} {
+		for n, want := range []string{"", "[1 2 3 4] [1 2 3]"} { // before the preview, or before the removal
+			inWorld(t, 4, func(w *world) {
+				w.create([]int32{1, 2, 3}, 1, 3)
+				w.brokers[4].upload("t-0", keptBounds) // so that it does not upload the damaged segment again
+				spare, l := w.brokers[4].Logs["t-0"], w.brokers[1].Logs["t-0"]
+				w.after(n, func() {
+					w.brokers[4].Logs["t-0"] = spare
+					damage(w, l.Key(l.Markers[1], ""))
+				})
+				r, err := Run(w.t.Context(), w.options())
+				if got := fmt.Sprint(r.Partitions[0].LeftOut, err); !strings.Contains(got, "`tierfs check` on broker 1") {
+					w.t.Errorf("%s: %s", name, got)
+				}
+				w.wantAssignments(want)
+			})
+		}
+	}
+}
+
+func TestForeignReassignmentBeforeResume(t *testing.T) {
+	inWorld(t, 4, func(w *world) {
+		w.create([]int32{1, 3, 4}, 1)
+		in := realignment.Intent{Topic: "t", TopicID: catalogtest.TopicID, Replicas: []int32{1, 2}, Spare: new(int32(3))}
+		w.do(w.options().journal(catalogtest.Cluster).Put(w.t.Context(), in))
+		if err := w.run(); !strings.Contains(fmt.Sprint(err), "it keeps [1 3 4]") {
+			w.t.Error(err)
+		}
+		w.finish()
 		w.wantAssignments("")
 	})
 }

@@ -1,6 +1,7 @@
 package realign
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,10 +49,12 @@ func (m *move) assignWithLease(ctx context.Context, p *partition, replicas []int
 func (m *move) resume(ctx context.Context) error {
 	m.step("finishing the work of an earlier command")
 	p, err := m.observe(ctx)
-	if err != nil {
+	if errors.Is(err, errDeleted) {
 		return m.abandon(ctx, p, err)
+	} else if err != nil {
+		return err
 	}
-	m.Leader = p.leader
+	m.leader = p.leader
 	if missing := without(m.Replicas, p.replicas...); len(missing) > 0 && p.leader >= 0 {
 		m.expectSeed(ctx, p)
 		if _, err := m.add(ctx, missing[0]); err != nil {
@@ -90,6 +93,9 @@ func (m *move) restore(ctx context.Context) error {
 		case p.moving() || needsSpare:
 			return false, checkRunning(p, lagging...)
 		case sent && slices.Equal(p.replicas, m.Replicas):
+			if p.leader != m.Leader {
+				m.step("Kafka has meanwhile moved its leader from broker %d to broker %d", m.Leader, p.leader)
+			}
 			return true, nil
 		}
 		sent = true
@@ -109,22 +115,23 @@ func (m *move) deleteIntent(ctx context.Context) error {
 	return err
 }
 
-// abandon deletes the intent if an error of observe shows that there is nothing left to restore, and
-// otherwise returns the error. Another tool may have mistaken the temporary number of replicas for the
-// replication factor, so a partition with fewer replicas than it had stays reported.
+// abandon handles an error of observe. It deletes the intent if there is nothing left to restore.
+// Another tool may have mistaken the temporary number of replicas for the replication factor, so a
+// partition with fewer replicas than it had stays reported.
 func (m *move) abandon(ctx context.Context, p *partition, why error) error {
 	switch {
 	case errors.Is(why, errDeleted):
 		m.step("%v", why)
+		return m.deleteIntent(ctx)
 	case !errors.Is(why, errForeign):
 		return why
-	case len(p.replicas)-len(p.removing) < len(m.Replicas):
-		return fmt.Errorf("%w, and it has fewer than before; assign it %d replicas, or delete the object %s",
-			why, len(m.Replicas), m.journal(m.cluster).Key(m.Intent))
-	default:
-		m.step("%v from %v to %v, which it keeps", why, m.Replicas, without(p.replicas, p.removing...))
 	}
-	return m.deleteIntent(ctx)
+	target := without(p.replicas, p.removing...)
+	if len(target) < len(m.Replicas) {
+		return refuse("it has only %v; assign it %d replicas, or delete the object %s",
+			target, len(m.Replicas), m.journal(m.cluster).Key(m.Intent))
+	}
+	return cmp.Or(m.deleteIntent(ctx), refuse("it keeps %v, so check that you want all of these", target))
 }
 
 // rollBack tries to restore a partition after a failure, even if ctx has ended.

@@ -13,8 +13,10 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/overview"
-	"github.com/tierfs/tierfs/internal/format/realignment"
 )
+
+// segmentsPerSecond is about how fast a mount seeds a replica; see docs/reference/benchmarks.md.
+const segmentsPerSecond = 100
 
 // A refusal says why a partition must not be touched now.
 type refusal string
@@ -23,9 +25,9 @@ func (r refusal) Error() string { return string(r) }
 
 func refuse(format string, args ...any) error { return refusal(fmt.Sprintf(format, args...)) }
 
-// check returns the log of the new replicas, or a [refusal] unless an intent is safe and would last.
-func (v *view) check(ctx context.Context, c *catalog.Catalog, p *partition, in realignment.Intent) (*catalog.Log, error) {
-	if err := cmp.Or(checkStable(p), v.checkMounts(p.leader, false)); err != nil {
+// check returns the log of the new replicas, or a [refusal] unless a plan is safe and would last.
+func (v *view) check(ctx context.Context, c *catalog.Catalog, p *partition, d *Diverged) (*catalog.Log, error) {
+	if err := cmp.Or(checkStable(p), v.checkMounts(p.leader, 0)); err != nil {
 		return nil, err
 	}
 	topic, err := v.Kafka.settings(ctx, p.leader, p.topic)
@@ -35,13 +37,17 @@ func (v *view) check(ctx context.Context, c *catalog.Catalog, p *partition, in r
 	if err := checkTopic(topic); err != nil {
 		return nil, err
 	}
-	brokers := slices.Clone(in.Replicas)
-	if in.Spare != nil {
-		brokers = append(brokers, *in.Spare)
+	brokers := slices.Clone(d.Replicas)
+	if d.Spare != nil {
+		brokers = append(brokers, *d.Spare)
 	}
 	needed, before39 := int64(2), false
 	for _, broker := range brokers {
-		s, err := v.checkBroker(ctx, p, broker, topic, in.IsSpare(broker) || slices.Contains(in.Replace, broker))
+		seeds := 0
+		if d.IsSpare(broker) || slices.Contains(d.Replace, broker) {
+			seeds = d.Segments
+		}
+		s, err := v.checkBroker(ctx, p, broker, topic, seeds)
 		if err != nil {
 			return nil, err
 		}
@@ -50,7 +56,7 @@ func (v *view) check(ctx context.Context, c *catalog.Catalog, p *partition, in r
 	}
 	if left := int64(len(brokers) - 1); left < needed {
 		return nil, refuse("only %d of its replicas would stay in sync, and %d must (two, and min.insync.replicas); "+
-			"it needs a spare broker with automatic seeding and the same segment settings", left, needed)
+			"it needs a spare broker that can seed it, and has the same segment settings", left, needed)
 	}
 	l, err := v.seedableLog(ctx, c, p)
 	if err != nil {
@@ -77,7 +83,7 @@ func checkStable(p *partition) error {
 func checkRunning(p *partition, brokers ...int32) error {
 	for _, broker := range brokers {
 		if _, running := p.racks[broker]; !running {
-			return refuse("broker %d is not running", broker)
+			return refuse("broker %d is not running; try again when it is", broker)
 		}
 	}
 	return nil
@@ -95,12 +101,12 @@ func checkTopic(s settings) error {
 	return nil
 }
 
-// checkBroker returns a broker's settings of the topic. seeds is set if the broker gets a new replica.
-func (v *view) checkBroker(ctx context.Context, p *partition, broker int32, leader settings, seeds bool) (s settings, err error) {
+// checkBroker returns a broker's settings of the topic. seeds is how many segments it has to seed.
+func (v *view) checkBroker(ctx context.Context, p *partition, broker int32, leader settings, seeds int) (s settings, err error) {
 	if err := checkRunning(p, broker); err != nil {
 		return s, err
 	}
-	if err := v.checkMounts(broker, true); seeds && err != nil {
+	if err := v.checkMounts(broker, seeds); seeds > 0 && err != nil {
 		return s, err
 	}
 	if s, err = v.Kafka.settings(ctx, broker, p.topic); err != nil {
@@ -117,14 +123,14 @@ func (v *view) checkBroker(ctx context.Context, p *partition, broker int32, lead
 		return s, err
 	case dir.future:
 		return s, refuse("broker %d is moving it to another log directory; try again afterwards", broker)
-	case seeds && !dir.acceptsNew:
+	case seeds > 0 && !dir.acceptsNew:
 		return s, refuse("the log directories of broker %d are cordoned or offline", broker)
 	}
 	return s, nil
 }
 
 // checkMounts checks all mounts of a broker, because Kafka chooses the log directory of a new replica.
-func (v *view) checkMounts(broker int32, seeds bool) error {
+func (v *view) checkMounts(broker int32, seeds int) error {
 	volumes := v.volumes[fmt.Sprint(broker)]
 	if len(volumes) == 0 {
 		return refuse("broker %d has no volume under this prefix", broker)
@@ -138,8 +144,13 @@ func (v *view) checkMounts(broker int32, seeds bool) error {
 			state := cmp.Or(strings.Join(one.Problems, ", "), string(one.Health))
 			return refuse("the mount of broker %d is not ready (%s); see `tierfs status --from STORE`", broker, state)
 		}
-		if seeds && !one.SeedsFromLeader {
-			return refuse("the mount of broker %d needs a working kafka.bootstrap_servers, and a tierfs after 0.4.0", broker)
+		switch timeout := one.Summary.AutoSeedSeconds; {
+		case seeds > 0 && timeout == 0:
+			return refuse("the mount of broker %d does not seed; it needs kafka.auto_seed, "+
+				"a working kafka.bootstrap_servers, and a tierfs after 0.4.0", broker)
+		case float64(seeds) > timeout*segmentsPerSecond:
+			return refuse("its %d segments need a kafka.auto_seed_timeout of %d s on broker %d; beyond 60 s, "+
+				"move the replica away, and back with `tierfs seed`", seeds, seeds/segmentsPerSecond+1, broker)
 		}
 	}
 	return nil
@@ -147,14 +158,14 @@ func (v *view) checkMounts(broker int32, seeds bool) error {
 
 // chooseSpare returns a broker for a temporary replica, or nil. It prefers the rack of the replaced
 // broker, and spreads the partitions over the candidates.
-func (v *view) chooseSpare(ctx context.Context, p *partition, replaced int32) (*int32, error) {
+func (v *view) chooseSpare(ctx context.Context, p *partition, d *Diverged) (*int32, error) {
 	leader, err := v.Kafka.settings(ctx, p.leader, p.topic)
 	if err != nil {
 		return nil, err
 	}
 	rank := func(broker int32) uint64 {
 		n := xxh3.HashStringSeed(p.name(), uint64(broker)) >> 1
-		if p.racks[broker] != p.racks[replaced] {
+		if p.racks[broker] != p.racks[d.Replace[0]] {
 			n |= 1 << 63
 		}
 		return n
@@ -165,7 +176,7 @@ func (v *view) chooseSpare(ctx context.Context, p *partition, replaced int32) (*
 		if slices.ContainsFunc(v.volumes[fmt.Sprint(broker)], nearlyFull) {
 			continue
 		}
-		_, err := v.checkBroker(ctx, p, broker, leader, true)
+		_, err := v.checkBroker(ctx, p, broker, leader, d.Segments)
 		if _, refused := errors.AsType[refusal](err); !refused {
 			return &broker, err
 		}

@@ -36,7 +36,8 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		return nil, err
 	}
 	r := &run{Options: o, cluster: m.cluster}
-	if r.lease, err = o.acquireLease(ctx, o.journal(r.cluster).LeasePrefix()); err != nil {
+	r.lease, err = o.acquireLease(ctx, o.journal(r.cluster).LeasePrefix())
+	if err != nil {
 		return nil, err
 	}
 	var keeper sync.WaitGroup
@@ -45,13 +46,15 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	defer release()
 	keeper.Go(func() { r.lease.keep(held) })
 
-	intents, err := o.unfinished(ctx, r.cluster)
+	intents, err := o.journal(r.cluster).Intents(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var moves []*move
 	for _, in := range intents {
-		moves = append(moves, &move{run: r, Diverged: &Diverged{Intent: in}, view: v, unfinished: true})
+		if o.Topics.Match(in.Topic) {
+			moves = append(moves, &move{run: r, Diverged: &Diverged{Intent: in}, view: v, unfinished: true})
+		}
 	}
 	if err := inParallel(ctx, moves, (*move).resume); err != nil {
 		return nil, err
@@ -67,7 +70,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 // mounts do not seed copies only one replica.
 func (r *run) execute(ctx context.Context, report *Report) error {
 	waiting := slices.DeleteFunc(slices.Clone(report.Partitions), func(d *Diverged) bool { return d.LeftOut != "" })
-	total := len(waiting)
+	done, total := 0, len(waiting)
 	var rested time.Time
 	for limit := 1; len(waiting) > 0; {
 		if err := sleep(ctx, time.Until(rested)); err != nil {
@@ -81,6 +84,7 @@ func (r *run) execute(ctx context.Context, report *Report) error {
 				report.Unfinished = append(report.Unfinished, m.Intent)
 			}
 			if m.Realigned {
+				done++
 				limit = maxParallel
 			}
 			if m.rested.After(rested) {
@@ -90,7 +94,7 @@ func (r *run) execute(ctx context.Context, report *Report) error {
 		if err != nil {
 			return err
 		}
-		r.Step(fmt.Sprintf("%d of %d partitions are done", total-len(waiting), total))
+		r.Step(fmt.Sprintf("%d of %d partitions are realigned", done, total))
 	}
 	return nil
 }
@@ -108,7 +112,7 @@ func (r *run) nextRound(waiting []*Diverged, limit int) (moves []*move, rest []*
 			continue
 		}
 		busy = append(busy, brokers...)
-		moves = append(moves, &move{run: r, Diverged: d})
+		moves = append(moves, &move{run: r, Diverged: d, leader: d.Leader})
 	}
 	return moves, rest
 }

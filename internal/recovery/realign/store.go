@@ -138,7 +138,7 @@ func (v *view) seedableLog(ctx context.Context, c *catalog.Catalog, p *partition
 	case found.Refused != "":
 		return nil, refuse("it cannot be seeded: %s", found.Refused)
 	case !l.FollowsLeader:
-		return nil, refuse("a segment of its leader has no shared object; run `tierfs check` on broker %d", p.leader)
+		return nil, refuse("an object of its leader is missing or private; run `tierfs check` on broker %d", p.leader)
 	case !l.HasSnapshot():
 		return nil, refuse("the store has no producer snapshot for the end of its log; try again after its next upload")
 	}

@@ -82,7 +82,7 @@ func (w *world) do(err error) {
 func (w *world) publish(id int32, change func(*summary.Summary)) {
 	b := w.brokers[id]
 	s := &summary.Summary{
-		VolumeID: b.Owner.Volume, Epoch: b.Owner.Epoch, Uploads: &summary.Uploads{}, Brokers: []summary.Broker{{Node: "1"}},
+		VolumeID: b.Owner.Volume, Epoch: b.Owner.Epoch, AutoSeedSeconds: 10,
 		StoragePrice: 1 << 30, Cost: &admin.Cost{Currency: "USD"},
 	}
 	change(s)

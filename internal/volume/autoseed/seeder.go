@@ -93,6 +93,9 @@ func New(o Options) *Seeder {
 	return s
 }
 
+// Timeout returns [Options.Timeout].
+func (s *Seeder) Timeout() time.Duration { return s.opt.Timeout }
+
 // Run releases what is no longer used, and follows the new replicas until they are in sync. When
 // ctx ends, it discards all preparations and waits for that.
 func (s *Seeder) Run(ctx context.Context) {
