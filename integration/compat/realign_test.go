@@ -17,6 +17,7 @@ func TestOldBinaryIgnoresRealignment(t *testing.T) {
 	release := fixture.BinaryOfCommit(t, release040)
 	t.Parallel()
 	store := fixture.FSStore(t)
+	historyReplica(t, store, "new", 2, fixture.Binary).Stop() // gc would wait for minutes after a last reference
 	old := historyReplica(t, store, "old", 1, release)
 	old.Stop()
 	bucket, err := dirstore.Open(store.Root)
