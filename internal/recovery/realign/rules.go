@@ -150,7 +150,7 @@ func (v *view) checkMounts(broker int32, seeds int) error {
 				"a working kafka.bootstrap_servers, and a tierfs after 0.4.0", broker)
 		case float64(seeds) > timeout*segmentsPerSecond:
 			return refuse("its %d segments need a kafka.auto_seed_timeout of %d s on broker %d; beyond 60 s, "+
-				"move the replica away, and back with `tierfs seed`", seeds, seeds/segmentsPerSecond+1, broker)
+				"move the replica away, and seed it by hand", seeds, seeds/segmentsPerSecond+1, broker)
 		}
 	}
 	return nil
