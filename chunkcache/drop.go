@@ -50,7 +50,7 @@ func (c *Cache) Purge(ctx context.Context, keys []string, all bool) (int64, erro
 			return bytes, err
 		}
 		c.dispose(d.files)
-		bytes = bytes + d.bytes
+		bytes += d.bytes
 		inFlight = append(inFlight, d.inFlight...)
 	}
 	wait, cancel := context.WithTimeout(ctx, purgeTimeout)

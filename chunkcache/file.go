@@ -74,7 +74,12 @@ func parseHeader(b []byte) (header, error) {
 	if v, bs := le.Uint16(b[8:]), le.Uint32(b[12:]); v != fileVersion || bs != blockSize {
 		return header{}, fmt.Errorf("%w: version %d with blocks of %d", errBadChunk, v, bs)
 	}
-	h := header{start: int64(le.Uint64(b[16:])), length: int64(le.Uint64(b[24:])), object: hash(b[32:48]), nonce: le.Uint64(b[48:])}
+	h := header{
+		start:  int64(le.Uint64(b[16:])),
+		length: int64(le.Uint64(b[24:])),
+		object: hash(b[32:48]),
+		nonce:  le.Uint64(b[48:]),
+	}
 	if h.start < 0 || h.length <= 0 || h.length > maxLength || int64(len(b)) != headerSize(h.start, h.length) {
 		return header{}, fmt.Errorf("%w: header of %d bytes for [%d, +%d)", errBadChunk, len(b), h.start, h.length)
 	}
@@ -151,7 +156,7 @@ func (f *chunkFile) readAt(p []byte, pos int64, scratch *sync.Pool) error {
 			return err
 		}
 		p = p[n:]
-		pos = pos + n
+		pos += n
 	}
 	return nil
 }
@@ -181,7 +186,7 @@ func (f *chunkFile) readBlocks(p []byte, pos int64) error {
 			return fmt.Errorf("%w: at %d: checksum", errBadChunk, pos)
 		}
 		p = p[len(block):]
-		pos = pos + int64(len(block))
+		pos += int64(len(block))
 	}
 	return nil
 }
@@ -198,7 +203,7 @@ func pread(fd int, p []byte, off int64) error {
 			return io.ErrUnexpectedEOF
 		default:
 			p = p[n:]
-			off = off + int64(n)
+			off += int64(n)
 		}
 	}
 	return nil
@@ -214,7 +219,7 @@ func pwrite(fd int, p []byte, off int64) error {
 			return err
 		default:
 			p = p[n:]
-			off = off + int64(n)
+			off += int64(n)
 		}
 	}
 	return nil

@@ -267,7 +267,7 @@ func (f *fixture) consistent() {
 	var used, memoryBytes, aheadBytes, coldAheadBytes, coldBytes int64
 	var files, open int
 	for h, o := range f.objects {
-		if o.hash != h || o.users != 0 || o.loads != 0 || o.key != "" && f.byKey[o.key] != o || len(o.extents) == 0 {
+		if o.hash != h || o.users != 0 || o.loads != 0 || (o.key != "" && f.byKey[o.key] != o) || len(o.extents) == 0 {
 			f.t.Fatalf("object %+v", o)
 		}
 		end := int64(-1)

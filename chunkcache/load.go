@@ -239,7 +239,8 @@ func (c *Cache) stream(ctx context.Context, l *load) error {
 			c.mu.Unlock()
 		}
 		// GetFrom may fail at a damaged batch, and the batches before that one are usable.
-		if pos-checked >= checkStep || pos == l.end || err != nil && l.object.GetFrom != nil {
+		mayBeDamaged := err != nil && l.object.GetFrom != nil
+		if pos-checked >= checkStep || pos == l.end || mayBeDamaged {
 			checked = pos
 			if err := l.verify(pos); err != nil {
 				return err

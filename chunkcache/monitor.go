@@ -131,7 +131,8 @@ func (b *monitoredBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	b.left -= int64(n)
 	b.unreported += int64(n)
-	if b.unreported >= checkStep || n > 0 && b.left == 0 {
+	finished := n > 0 && b.left == 0
+	if b.unreported >= checkStep || finished {
 		b.unreported = 0
 		b.monitor.received(time.Now())
 	}

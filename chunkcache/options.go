@@ -169,7 +169,8 @@ func (o Options) validate() error {
 		return fmt.Errorf("chunk size %d is not a multiple of %d up to %d", o.ChunkSize, plainStep, maxChunkSize)
 	case o.SizePercent < 0 || o.SizePercent > 100 || o.LowWatermarkPercent < 0 || o.LowWatermarkPercent > 100:
 		return errors.New("a percentage is outside 1 to 100")
-	case o.Size < 0 || o.MaxObjects < 0 || o.FirstFetch < 0 || o.FirstAnswer < 0 || o.Concurrency < 0 || o.ReadaheadMax < 0 || o.Memory < 0 || o.Buffers < 0 || o.TrimMinInterval < 0 || o.Bandwidth < 0:
+	case o.Size < 0 || o.MaxObjects < 0 || o.FirstFetch < 0 || o.FirstAnswer < 0 || o.Concurrency < 0 ||
+		o.ReadaheadMax < 0 || o.Memory < 0 || o.Buffers < 0 || o.TrimMinInterval < 0 || o.Bandwidth < 0:
 		return errors.New("a limit is negative")
 	}
 	return nil

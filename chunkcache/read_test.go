@@ -256,7 +256,7 @@ func testFillOrder(t *testing.T) {
 		f.read(o, data, 100<<10, 20<<10)
 		f.waitForBackground()
 		gets := f.store.reset()
-		if len(gets) > 3 || files > 3 && (len(gets) < 3 || gets[1].off < gets[0].off || gets[2].off > 0) {
+		if len(gets) > 3 || (files > 3 && (len(gets) < 3 || gets[1].off < gets[0].off || gets[2].off > 0)) {
 			t.Errorf("space for %d files: %v; want the read, the part after it, and the part before it", files, gets)
 		}
 	}

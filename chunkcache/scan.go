@@ -90,7 +90,9 @@ func (c *Cache) moveScan(sc *scan, obj *object, o Object, off, n int64) {
 // enterObject moves a scan to another object. The caller holds c.mu.
 func (c *Cache) enterObject(sc *scan, obj *object, o Object) {
 	previous := sc.object
-	maps.DeleteFunc(sc.origins, func(h hash, origin int64) bool { return h != previous && sc.read-origin > c.space.budget })
+	maps.DeleteFunc(sc.origins, func(h hash, origin int64) bool {
+		return h != previous && sc.read-origin > c.space.budget
+	})
 	sc.object = obj.hash
 	sc.origins[obj.hash] = sc.read - sc.off
 	sc.following = max(0, sc.following-o.Size)

@@ -116,7 +116,8 @@ func (c *Cache) advance(g pinned, o Object, off, n int64) {
 func (c *Cache) fillWindow(obj *object, o Object, s *stream) {
 	size := c.opts.ChunkSize
 	goal := (s.next/size + s.scan.chunks()) * size
-	if beyond := wholeChunks(goal-o.Size, size); beyond > s.aheadNext && o.Next != nil && !obj.readingNext && !c.diskFailing() {
+	beyond := wholeChunks(goal-o.Size, size)
+	if beyond > s.aheadNext && o.Next != nil && !obj.readingNext && !c.diskFailing() {
 		s.aheadNext = beyond
 		c.readNextAhead(obj, o.Next, beyond, s.scan)
 	}

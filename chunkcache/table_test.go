@@ -66,7 +66,7 @@ func TestTableProperties(t *testing.T) {
 			t.Fatal("not a function of the index")
 		}
 		for k, start := range tb.chunks {
-			if k == 0 && start != 0 || k > 0 && start <= tb.chunks[k-1] || start >= size {
+			if (k == 0 && start != 0) || (k > 0 && start <= tb.chunks[k-1]) || start >= size {
 				t.Fatalf("chunks %d", tb.chunks)
 			}
 			if !tb.plain && !tb.isBatchStart(start) {
@@ -78,7 +78,7 @@ func TestTableProperties(t *testing.T) {
 		}
 		off := rapid.Int64Range(0, size-1).Draw(t, "off")
 		lo, hi := tb.floor(off), tb.ceil(off)
-		if lo > off || hi < off || hi > size || !tb.canBorder(lo) || !tb.canBorder(hi) || !tb.plain && !(tb.isBatchStart(lo) && tb.isBatchStart(hi)) {
+		if lo > off || hi < off || hi > size || !tb.canBorder(lo) || !tb.canBorder(hi) || (!tb.plain && !(tb.isBatchStart(lo) && tb.isBatchStart(hi))) {
 			t.Fatalf("%d is in [%d, %d]", off, lo, hi)
 		}
 	})

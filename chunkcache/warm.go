@@ -89,8 +89,8 @@ func (w *warmer) queue(ctx context.Context, group *errgroup.Group, targets []Pre
 		var skipped atomic.Bool
 		for k := t.chunkAt(p.Off); k < len(t.chunks) && !skipped.Load(); k++ {
 			lo, hi := t.chunk(k)
-			w.space = w.space - fileSize(lo, hi-lo)
-			w.files = w.files - 1
+			w.space -= fileSize(lo, hi-lo)
+			w.files--
 			if w.space < 0 || w.files < 0 || ctx.Err() != nil {
 				return context.Cause(ctx)
 			}

@@ -55,7 +55,8 @@ func (c *Config) entryKeys(i int) (keys []key) {
 	defaults.Name = ""
 	inherited := fields("", reflect.ValueOf(&defaults).Elem())
 	for n, k := range fields("", reflect.ValueOf(&c.Retention.Topic[i]).Elem()) {
-		if !k.field.Equal(inherited[n].field) || c.Origin(fmt.Sprintf("%s.%d.%s", topicPath, i, k.path)).Source != FromDefault {
+		origin := c.Origin(fmt.Sprintf("%s.%d.%s", topicPath, i, k.path))
+		if !k.field.Equal(inherited[n].field) || origin.Source != FromDefault {
 			keys = append(keys, k)
 		}
 	}

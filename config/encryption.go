@@ -30,7 +30,8 @@ func (v *validator) encryption() {
 	v.must(!keystore.IsRecipient(e.IdentityCommand), "encryption.identity_command", public, "give a command that prints the secret key")
 	v.must(e.IdentityFile == "" || e.IdentityCommand == "", "encryption.identity_command",
 		"is set together with encryption.identity_file", `set one of them to ""`)
-	v.must(!slices.ContainsFunc(e.Recipients, func(r string) bool { return !keystore.IsRecipient(r) }), "encryption.recipients",
+	invalid := func(r string) bool { return !keystore.IsRecipient(r) }
+	v.must(!slices.ContainsFunc(e.Recipients, invalid), "encryption.recipients",
 		"contains an item that is not an age X25519 recipient", "list public keys (age1…), as `tierfs keys new` prints them")
 	v.must(len(e.Recipients) == 0 || e.IdentityFile != "" || e.IdentityCommand != "", "encryption.recipients",
 		"does not turn encryption on", "set encryption.identity_file or encryption.identity_command too")

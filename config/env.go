@@ -148,7 +148,8 @@ func suggestion(name string, names []string) string {
 		return fmt.Sprintf("did you mean %s?", n)
 	}
 	leaf := name[strings.LastIndexByte(name, '.')+1:] // the key may be in the wrong table
-	if found := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return !strings.HasSuffix(n, "."+leaf) }); len(found) > 0 {
+	otherLeaf := func(n string) bool { return !strings.HasSuffix(n, "."+leaf) }
+	if found := slices.DeleteFunc(slices.Clone(names), otherLeaf); len(found) > 0 {
 		return fmt.Sprintf("did you mean %s?", strings.Join(found, " or "))
 	}
 	return "remove it; `tierfs config` lists all settings"

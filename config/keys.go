@@ -28,7 +28,8 @@ func (k key) flag() string { return strings.NewReplacer(".", "-", "_", "-").Repl
 func (k key) shown(value string) string {
 	switch {
 	case value == "" || value == `""`:
-	case k.secret == "whole", k.secret == "shown", hasSecretKey(value), k.secret == "user" && strings.ContainsAny(value, "@?"):
+	case k.secret == "whole", k.secret == "shown", hasSecretKey(value),
+		k.secret == "user" && strings.ContainsAny(value, "@?"):
 		return "***"
 	}
 	return location.Redact(value) // any value may contain a misplaced URL
@@ -52,7 +53,12 @@ func fields(prefix string, table reflect.Value) []key {
 			list = append(list, fields(prefix+name+".", table.Field(i))...)
 			continue
 		}
-		list = append(list, key{path: prefix + name, secret: f.Tag.Get("secret"), help: cmp.Or(f.Tag.Get("help"), help[prefix+name]), field: table.Field(i)})
+		list = append(list, key{
+			path:   prefix + name,
+			secret: f.Tag.Get("secret"),
+			help:   cmp.Or(f.Tag.Get("help"), help[prefix+name]),
+			field:  table.Field(i),
+		})
 	}
 	return list
 }

@@ -60,7 +60,7 @@ func unitLength(name string) (time.Duration, error) {
 }
 
 func isLetter(r rune) bool {
-	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r == 'µ' || r == 'μ'
+	return (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || r == 'µ' || r == 'μ'
 }
 
 // sizeUnits maps lowercase size units to their spelling in package humanize.

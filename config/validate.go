@@ -36,7 +36,8 @@ func (c *Config) Validate() error {
 	v.word("log.level", c.Log.Level)
 	if c.Admin.Listen != "" {
 		_, port, err := net.SplitHostPort(c.Admin.Listen)
-		v.must(err == nil && port != "", "admin.listen", "is not an address", `write it like "127.0.0.1:9464", or "" for none`)
+		v.must(err == nil && port != "", "admin.listen", "is not an address",
+			`write it like "127.0.0.1:9464", or "" for none`)
 	}
 	if v.err == nil {
 		return nil
@@ -111,7 +112,8 @@ func (v *validator) store() {
 	v.must(s.Volume == "" || backing.ValidName(s.Volume), "store.volume", "is not a valid name",
 		"use up to 63 letters, digits, dots, dashes and underscores, starting with a letter or digit")
 	v.must(backing.ValidGroup(s.Share), "store.share", "is not a valid name", `use "auto", "off", or up to 63 letters, digits, dots, dashes and underscores`)
-	v.must(s.SharePrefix == "" || objstore.CheckKey(s.SharePrefix) == nil, "store.share_prefix", "is not a valid key prefix",
+	v.must(s.SharePrefix == "" || objstore.CheckKey(s.SharePrefix) == nil, "store.share_prefix",
+		"is not a valid key prefix",
 		`use names joined by "/", without a leading or trailing slash`)
 	v.must(s.Prefix == "" || objstore.CheckKey(s.Prefix) == nil, "store.prefix", "is not a valid key prefix",
 		`use names joined by "/", without a leading or trailing slash`)
@@ -146,13 +148,16 @@ func (v *validator) transfers() {
 	v.rate("upload.bandwidth", u.Bandwidth)
 	v.between("fetch.concurrency", f.Concurrency, 1, 4096)
 	v.duration("fetch.timeout", f.Timeout, second, Duration(time.Hour), Auto, Block)
-	v.must(f.MaxBlocked == CountAuto || f.MaxBlocked >= 1, "fetch.max_blocked", "is out of range", `use 1 or more, or "auto"`)
+	v.must(f.MaxBlocked == CountAuto || f.MaxBlocked >= 1, "fetch.max_blocked", "is out of range",
+		`use 1 or more, or "auto"`)
 	v.duration("fetch.busy_timeout", f.BusyTimeout, Duration(time.Millisecond), Duration(time.Hour))
 	v.rate("fetch.bandwidth", f.Bandwidth)
 	isSize := Bytes(f.Memory) >= 8*MiB && f.Memory <= 1<<40
-	v.must(isSize || f.Memory == BytesAuto, "fetch.memory", "is out of range", `use "auto", or 8 MiB to 1 TiB with its unit, such as "512 MiB"`)
+	v.must(isSize || f.Memory == BytesAuto, "fetch.memory", "is out of range",
+		`use "auto", or 8 MiB to 1 TiB with its unit, such as "512 MiB"`)
 	for _, name := range f.Deny {
-		v.must(name != "" && strings.TrimSpace(name) == name, "fetch.deny", "contains a name that is empty or surrounded by spaces", "list names of processes")
+		v.must(name != "" && strings.TrimSpace(name) == name, "fetch.deny",
+			"contains a name that is empty or surrounded by spaces", "list names of processes")
 	}
 }
 
@@ -205,7 +210,8 @@ func (v *validator) kafka() {
 		_, err := StoreURL(strings.TrimSpace(url), "")
 		return err != nil
 	}
-	v.must(k.AcceptPlansFrom == "" || !slices.ContainsFunc(strings.Split(k.AcceptPlansFrom, ","), invalid), "kafka.accept_plans_from",
+	stores := strings.Split(k.AcceptPlansFrom, ",")
+	v.must(k.AcceptPlansFrom == "" || !slices.ContainsFunc(stores, invalid), "kafka.accept_plans_from",
 		"is not a list of stores", `write it like "s3://my-bucket/kafka,s3://other-bucket/kafka"`)
 }
 

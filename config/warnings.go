@@ -29,7 +29,9 @@ func (k key) warning(written string) *Error {
 		remedy := map[bool]string{true: `write "auto" to turn sharing on`, false: `write "off" to turn sharing off`}[on]
 		return &Error{Key: k.path, Value: fmt.Sprintf("%q", written), Problem: "is the name of a group that shares objects", Remedy: remedy}
 	}
-	if isSize && strings.HasSuffix(k.path, "local_retention_size") && size > 0 && size < smallestSegment && strings.Trim(written, " _0123456789") == "" {
+	tooSmall := size > 0 && size < smallestSegment
+	lacksUnit := strings.Trim(written, " _0123456789") == ""
+	if isSize && strings.HasSuffix(k.path, "local_retention_size") && tooSmall && lacksUnit {
 		return &Error{
 			Key: k.path, Value: written, Problem: fmt.Sprintf("is %d bytes, which is smaller than any segment", size),
 			Remedy: fmt.Sprintf(`write "%d GiB" if you mean that, or "0" to evict every evictable segment`, size),
@@ -67,5 +69,5 @@ func (c *Config) Warnings() []*Error {
 
 // covers reports whether the pattern general matches every name that special matches.
 func covers(general, special string) bool {
-	return match(general, special, func(g, s byte) bool { return g == s || g == '?' && s != '*' })
+	return match(general, special, func(g, s byte) bool { return g == s || (g == '?' && s != '*') })
 }

@@ -148,7 +148,8 @@ func (d disk) stat(fd int, st *unix.Stat_t) error {
 
 // checkName rejects names that are not a single path component, and names of temporary files.
 func checkName(op string, dir int, name string) error {
-	if name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00") || strings.HasPrefix(name, TempPrefix) {
+	isComponent := name != "" && name != "." && name != ".." && !strings.ContainsAny(name, "/\x00")
+	if !isComponent || strings.HasPrefix(name, TempPrefix) {
 		return &fs.PathError{Op: op, Path: pathOf(dir, name), Err: unix.EINVAL}
 	}
 	return nil

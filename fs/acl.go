@@ -114,7 +114,9 @@ func aclMode(acl []byte) (mode uint32, plain bool, err error) {
 
 // hiddenXAttr reports whether the mount hides an extended attribute.
 func (f *fileSystem) hiddenXAttr(n *node, attr string) bool {
-	return !f.acls && strings.HasPrefix(attr, aclPrefix) || n.isRoot() && strings.HasPrefix(attr, xfsACLPrefix)
+	isDisabledACL := !f.acls && strings.HasPrefix(attr, aclPrefix)
+	isRootXFSACL := n.isRoot() && strings.HasPrefix(attr, xfsACLPrefix)
+	return isDisabledACL || isRootXFSACL
 }
 
 // getACL reads an ACL. A backing file system without ACL support returns EOPNOTSUPP, which would

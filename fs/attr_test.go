@@ -151,7 +151,7 @@ func TestStatx(t *testing.T) {
 		t.Skip("this kernel does not request the birth time; Linux 6.6 does")
 	}
 	if got.Mask&unix.STATX_BTIME == 0 || got.Btime != backing.Btime || got.Size != 5 || got.Mode != backing.Mode ||
-		got.Ino != backing.Ino || got.Mtime != backing.Mtime && !m.cfg.writeback || got.Blocks != backing.Blocks {
+		got.Ino != backing.Ino || (got.Mtime != backing.Mtime && !m.cfg.writeback) || got.Blocks != backing.Blocks {
 		t.Errorf("got  %+v\nwant %+v", got, backing)
 	}
 }

@@ -89,7 +89,8 @@ func (l *coldLog) succeeded(r coldRead, now time.Time) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.failing.Load() || !r.overlaps(l.last) && now.Sub(l.lastAt) < coldLogInterval {
+	endsOutage := r.overlaps(l.last) || now.Sub(l.lastAt) >= coldLogInterval
+	if !l.failing.Load() || !endsOutage {
 		return
 	}
 	l.failing.Store(false)

@@ -112,7 +112,7 @@ func (p *pendingCtimes) dropLost() (some bool) {
 	threads := maps.Clone(p.byThread)
 	p.mu.Unlock()
 	for thread, c := range threads {
-		if age := time.Since(c.since); age < ctimePoll || age < ctimeLimit && !threadEnded(thread) {
+		if age := time.Since(c.since); age < ctimePoll || (age < ctimeLimit && !threadEnded(thread)) {
 			continue
 		}
 		p.mu.Lock()

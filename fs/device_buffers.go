@@ -173,7 +173,8 @@ func (b *buffers) put(p []byte) {
 		if len(p) != c.size {
 			continue
 		}
-		if many := c.inUse.Add(-1) >= fewReplies; many && b.lowMemory || !c.put(p) {
+		many := c.inUse.Add(-1) >= fewReplies
+		if (many && b.lowMemory) || !c.put(p) {
 			_ = unix.Munmap(p)
 		}
 		return

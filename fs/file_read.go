@@ -89,7 +89,8 @@ func (f *fileSystem) abortSend(tid uint32, r coldRead, err error) {
 // with a handle is never refused, because it precedes a read or a write. Neither is a GETATTR of a
 // segment that is local again, because the thread may be rolling that segment.
 func (f *fileSystem) refusesStat(in *fuse.GetAttrIn, n *node) bool {
-	return f.aborts.Pending(n.id) && in.Flags()&fuse.FUSE_GETATTR_FH == 0 && n.file.State() != segments.Local && f.aborts.Refuses(in.Pid, n.id)
+	return f.aborts.Pending(n.id) && in.Flags()&fuse.FUSE_GETATTR_FH == 0 &&
+		n.file.State() != segments.Local && f.aborts.Refuses(in.Pid, n.id)
 }
 
 // readFull reads from off until p is full or the file ends.

@@ -55,7 +55,9 @@ func (f *fileSystem) list(o *openFile, off uint64) ([]dirEntry, error) {
 		}
 		l.names = names
 	}
-	i, found := slices.BinarySearchFunc(l.names, off, func(e dirEntry, off uint64) int { return cmp.Compare(e.off, off) })
+	i, found := slices.BinarySearchFunc(l.names, off, func(e dirEntry, off uint64) int {
+		return cmp.Compare(e.off, off)
+	})
 	if found {
 		i++
 	}

@@ -25,7 +25,8 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *fuse.CreateIn, name stri
 			n, fd, err = f.create(dir, name, in.Flags, in.Mode, in.Owner, &out.EntryOut)
 			return err
 		})
-		if errors.Is(err, unix.EEXIST) && in.Flags&unix.O_EXCL == 0 || alreadyExists(&in.InHeader, err) {
+		mayOpen := errors.Is(err, unix.EEXIST) && in.Flags&unix.O_EXCL == 0
+		if mayOpen || alreadyExists(&in.InHeader, err) {
 			return f.openExisting(dir, name, in, out)
 		}
 		if err != nil {

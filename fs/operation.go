@@ -26,7 +26,8 @@ func (m message) describe(pathOf func(node uint64) string) []any {
 	code := int(m.opcode())
 	op := operations[min(code, len(operations)-1)]
 	caller, _ := statusOf(m.pid()) // fails if the caller has exited or is the kernel
-	what := []any{"operation", cmp.Or(op.name, strconv.Itoa(code)), "file", pathOf(m.node()), "pid", m.pid(), "program", caller["Name"]}
+	name := cmp.Or(op.name, strconv.Itoa(code))
+	what := []any{"operation", name, "file", pathOf(m.node()), "pid", m.pid(), "program", caller["Name"]}
 	if op.ranged {
 		r := m.byteRange()
 		what = append(what, "offset", r.offset, "bytes", r.size)

@@ -48,7 +48,7 @@ func TestRebuild(t *testing.T) {
 		}
 		var out fuse.AttrOut
 		l.ok("getattr", l.f.GetAttr(nil, &fuse.GetAttrIn{InHeader: l.request(dir)}, &out))
-		if out.Nlink != 0 && out.Nlink != 2 || out.Mode&unix.S_IFMT != unix.S_IFDIR {
+		if (out.Nlink != 0 && out.Nlink != 2) || out.Mode&unix.S_IFMT != unix.S_IFDIR {
 			t.Errorf("the removed directory: %+v", out.Attr)
 		}
 		list := fuse.NewDirEntryList(make([]byte, 4096), 0)

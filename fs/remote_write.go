@@ -90,7 +90,7 @@ func (r *request) forCaller(err error) error {
 	switch {
 	case errors.Is(err, errWaitTimeout) && r.writeback:
 		return fmt.Errorf("write-back to a remote segment failed and the written data is lost, because the store sent no data of the segment for %v: %w", r.fs.writebackTimeout, unix.EIO)
-	case errors.Is(err, errWaitTimeout) || err != nil && errors.Is(r.Err(), context.DeadlineExceeded):
+	case errors.Is(err, errWaitTimeout) || (err != nil && errors.Is(r.Err(), context.DeadlineExceeded)):
 		return unix.EINTR
 	}
 	return err
@@ -145,7 +145,8 @@ func (f *fileSystem) beforeWrite(cancel <-chan struct{}, in *fuse.GetAttrIn, n *
 		f.throttle(cancel, in, n)
 	}
 	full := !f.mayWrite(in.Fh(), in.Pid)
-	if !full && !f.mustRehydrate(n) || reading() {
+	mayProceed := !full && !f.mustRehydrate(n)
+	if mayProceed || reading() {
 		return nil
 	}
 	if full {

@@ -148,7 +148,8 @@ func (f *fileSystem) exchange(in *fuse.RenameIn, oldDir tier.Dir, oldName string
 		if isReplayed(in.Unique) && noted && e.Before == [2]handle.Handle{second, first} {
 			return nil
 		}
-		if err := f.sessionTable.NoteExchange(session.Exchange{Unique: originalUnique(in.Unique), Before: now}); err != nil {
+		exchange := session.Exchange{Unique: originalUnique(in.Unique), Before: now}
+		if err := f.sessionTable.NoteExchange(exchange); err != nil {
 			return err
 		}
 	}

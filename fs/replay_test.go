@@ -118,7 +118,7 @@ func TestReplayed(t *testing.T) {
 			nodes, handles := l.f.inodes.size(), l.f.handles.size()
 			l.ok("repeated", op.do(l, in))
 			op.done(l)
-			if handles > 0 && l.f.handles.size() != handles || nodes > 2 && l.f.inodes.size() != nodes {
+			if (handles > 0 && l.f.handles.size() != handles) || (nodes > 2 && l.f.inodes.size() != nodes) {
 				l.t.Errorf("%d handles, %d before; %d inodes, %d before", l.f.handles.size(), handles, l.f.inodes.size(), nodes)
 			}
 		}

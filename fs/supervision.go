@@ -37,7 +37,8 @@ func CanTakeOver(request, reply []byte) error {
 	}
 	opt := Options{Log: slog.New(slog.DiscardHandler)}
 	opt.setNegotiated(reply)
-	return newDevice(-1, fuse.NewProtocolServer(&fileSystem{}, mountOptions(opt)), opt.Log, nil).checkInitReply(request, reply)
+	server := fuse.NewProtocolServer(&fileSystem{}, mountOptions(opt))
+	return newDevice(-1, server, opt.Log, nil).checkInitReply(request, reply)
 }
 
 // checkInitSaved returns ErrCannotTakeOver if the mount's INIT request or its reply was not saved.

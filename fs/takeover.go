@@ -64,7 +64,10 @@ const refreshDelay = 2 * time.Second
 // mounted inside the mount, because the kernel would detach it. Stale names then last for at most
 // an hour.
 func (s *Server) refreshAfterTakeover() {
-	if s.fs.sessionTable.Takeovers() == 0 || !s.Writeback() && !s.inheritedV1 {
+	if s.fs.sessionTable.Takeovers() == 0 {
+		return
+	}
+	if !s.Writeback() && !s.inheritedV1 {
 		return
 	}
 	wait := time.NewTimer(refreshDelay)

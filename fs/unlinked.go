@@ -30,7 +30,8 @@ func (f *fileSystem) pinBeforeUnlink(dir tier.Dir, name string) handle.Handle {
 	}
 	isDir := e.Stat.Mode&unix.S_IFMT == unix.S_IFDIR
 	n := f.inodes.find(e.Handle)
-	if e.Stat.Nlink > 1 && !isDir || n == nil || !f.pinNode(n) {
+	hasOtherLinks := e.Stat.Nlink > 1 && !isDir
+	if hasOtherLinks || n == nil || !f.pinNode(n) {
 		return handle.Handle{}
 	}
 	return e.Handle

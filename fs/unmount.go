@@ -45,8 +45,10 @@ func (e *CopyError) Unwrap() error { return unix.EBUSY }
 // finds it. It is not an error if the file system has already been unmounted.
 func (s *Server) Unmount() error {
 	detached, err := s.detach()
-	for deadline := time.Now().Add(busyTimeout); errors.Is(err, unix.EBUSY) && time.Now().Before(deadline); detached, err = s.detach() {
+	deadline := time.Now().Add(busyTimeout)
+	for errors.Is(err, unix.EBUSY) && time.Now().Before(deadline) {
 		time.Sleep(busyTimeout / 100)
+		detached, err = s.detach()
 	}
 	if err == nil && detached {
 		err = s.reattach()

@@ -41,8 +41,10 @@ func (f *fileSystem) fullStatus() fuse.Status { return fuse.Status(f.volume.Disk
 
 // mayWrite reports whether thread tid may write to an open file now.
 func (f *fileSystem) mayWrite(handle uint64, tid uint32) bool {
-	return !f.full() || !f.handles.writes(handle) ||
-		!f.handles.get(handle).file.TakesRecords() && f.volume.Startups.AllowsSmallWrite(tid)
+	if !f.full() || !f.handles.writes(handle) {
+		return true
+	}
+	return !f.handles.get(handle).file.TakesRecords() && f.volume.Startups.AllowsSmallWrite(tid)
 }
 
 // writeThrough runs a WRITE that does not come from the write-back cache. It may still contain the
@@ -165,8 +167,8 @@ func (f *fileSystem) write(req *request, o *openFile, in *fuse.WriteIn, data [][
 	for _, p := range data {
 		n, err := writeFull(o.fd, p, off)
 		f.backingPages.Wrote(o.node.handle, off, n)
-		written = written + uint32(n)
-		off = off + int64(n)
+		written += uint32(n)
+		off += int64(n)
 		if err != nil {
 			return written, err
 		}

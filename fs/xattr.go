@@ -87,7 +87,8 @@ func (f *fileSystem) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, attr 
 	defer f.recordRequest(metrics.OpSetXAttr, time.Now())
 	return f.changeXAttr("setxattr", cancel, &in.InHeader, attr, func(n *node, fd int) error {
 		if strings.HasPrefix(attr, aclPrefix) {
-			return f.setACL(n, fd, attr, data, int(in.Flags), f.xattrFlags && in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0)
+			clearSetgid := f.xattrFlags && in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0
+			return f.setACL(n, fd, attr, data, int(in.Flags), clearSetgid)
 		}
 		path := procPath(fd)
 		err := unix.Setxattr(path, attr, data, int(in.Flags))

@@ -208,7 +208,7 @@ func roundsChild() int {
 		}
 	}
 	lives, err := getContent(k, "lives")
-	if err != nil || lives != strconv.Itoa(n) && n > 0 {
+	if err != nil || (lives != strconv.Itoa(n) && n > 0) {
 		return fail("lost: lives", lives, "but round", n, err)
 	}
 	if n == rounds {

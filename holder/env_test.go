@@ -159,7 +159,7 @@ func FuzzParseMessage(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if m.store != (fds == 1) || m.store && m.remove {
+		if m.store != (fds == 1) || (m.store && m.remove) {
 			t.Fatalf("%q with %d descriptors: %+v", b, fds, m)
 		}
 		if !m.store && !m.remove {

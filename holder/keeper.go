@@ -223,7 +223,8 @@ func (k *Keeper) checkCapacity(name string) (replaces bool, err error) {
 	for other := range k.kept {
 		length += len(other) + 1
 	}
-	if k.storeMax > 0 && len(k.kept) >= k.storeMax || length > maxNames {
+	storeFull := k.storeMax > 0 && len(k.kept) >= k.storeMax
+	if storeFull || length > maxNames {
 		return false, ErrFull
 	}
 	return false, nil

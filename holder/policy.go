@@ -167,7 +167,9 @@ func (p policy) silenceLimit() time.Duration {
 // afterTick starts a daemon or kills a hung daemon, if the time has come. A daemon that is blocked
 // in the kernel, for example on a disk, outlives SIGKILL, and is not replaced until it has exited.
 func (p policy) afterTick(now time.Time) (policy, decision) {
-	if due := p.due(); now.Before(due) || p.running && due.IsZero() {
+	due := p.due()
+	noDeadline := p.running && due.IsZero()
+	if now.Before(due) || noDeadline {
 		return p, decision{}
 	}
 	silent := now.Sub(p.lastMessage)

@@ -67,7 +67,7 @@ const (
 // knownEncoding reports whether this version of tierfs accepts the encoding in a marker. Only
 // test binaries accept the encodings that are reserved for tests.
 func knownEncoding(encoding uint32) bool {
-	return encoding <= lastEncoding || encoding >= firstTestEncoding && testing.Testing()
+	return encoding <= lastEncoding || (encoding >= firstTestEncoding && testing.Testing())
 }
 
 // Parse, Read and Validate return these sentinel errors.

@@ -41,7 +41,8 @@ func remainingCopy(namespaces []namespace, m Mount) (Copy, bool) {
 				continue
 			}
 			on, known := n.find(c.parent)
-			unmountedToo := ok && known && (groups[on.shared] || groups[on.master]) && on.Device == parent.Device && on.inside(c.Point) == at
+			propagates := ok && known && (groups[on.shared] || groups[on.master])
+			unmountedToo := propagates && on.Device == parent.Device && on.inside(c.Point) == at
 			if !unmountedToo {
 				return Copy{n.pid, c.Point}, true
 			}

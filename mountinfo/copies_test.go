@@ -95,7 +95,7 @@ func TestRemainingCopyByKernel(t *testing.T) {
 				t.Fatal(ok, err)
 			}
 			c, left, err := RemainingCopy(m)
-			if err != nil || left && c.PID != cmd.Process.Pid {
+			if err != nil || (left && c.PID != cmd.Process.Pid) {
 				t.Errorf("%+v, %v", c, err)
 			}
 			wait.Eventually(t, "the unmount", func() bool { return unix.Unmount(dir, 0) == nil })

@@ -23,7 +23,8 @@ func CheckKey(key string) error {
 		return fmt.Errorf("%w: key %q is not UTF-8", ErrInvalid, key)
 	}
 	for _, r := range key {
-		if r < 0x20 || r >= 0x7f && r < 0xa0 || r == 0xfffe || r == 0xffff {
+		isControl := r < 0x20 || (r >= 0x7f && r < 0xa0)
+		if isControl || r == 0xfffe || r == 0xffff {
 			return fmt.Errorf("%w: key %q has a control character", ErrInvalid, key)
 		}
 	}

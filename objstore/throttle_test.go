@@ -18,7 +18,7 @@ func throttleEverySecondRequest(t *testing.T, s *sim.Store, retryAfter time.Dura
 	var throttled bool
 	var until time.Time
 	s.SetHook(func(_ context.Context, op, key string) error {
-		if op == "read" || strings.HasSuffix(key, "-bad") && op == "delete" {
+		if op == "read" || (strings.HasSuffix(key, "-bad") && op == "delete") {
 			return nil // a later hook call of the same request
 		}
 		if time.Now().Before(until) {

@@ -237,7 +237,8 @@ func (u *uploader) sendObject(ctx context.Context, a *attempt, i int, features o
 	if o.Log {
 		body.R = flow.Count(body.R, &u.flow.sent, float64(a.upload.Record.Size)/float64(body.Size))
 	}
-	if err := objstore.PutVerified(ctx, a.activity.observe(opt.Store), o.Key, body, put, features, opt.VerifyAlways); err != nil {
+	store := a.activity.observe(opt.Store)
+	if err := objstore.PutVerified(ctx, store, o.Key, body, put, features, opt.VerifyAlways); err != nil {
 		if errors.Is(err, objstore.ErrTooLarge) { // the probe's object was too small to detect this limit
 			return fmt.Errorf("%w (it has %d bytes)", err, o.Body.Size)
 		}

@@ -101,7 +101,8 @@ func (e *evictor) tick(ctx context.Context) {
 	pass := e.pass()
 	var due []*tier.Partition
 	for p, state := range e.partitions {
-		if state.bySize || !state.due.IsZero() && !state.due.After(now) {
+		byAge := !state.due.IsZero() && !state.due.After(now)
+		if state.bySize || byAge {
 			due = append(due, p)
 		}
 	}
@@ -135,7 +136,9 @@ func (e *evictor) evictDue(ctx context.Context, p *tier.Partition, pass *pass) {
 		return
 	}
 	for i, s := range segs {
-		if stopped := s.State == segments.Evicting || s.State == segments.Rehydrating; s.State == segments.Remote || s.Empty || i >= n && !stopped {
+		stopped := s.State == segments.Evicting || s.State == segments.Rehydrating
+		retained := i >= n && !stopped
+		if s.State == segments.Remote || s.Empty || retained {
 			continue
 		}
 		if s.State == segments.Local {

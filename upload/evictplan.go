@@ -78,7 +78,9 @@ func (r *request) predict(t *target, pass *pass) {
 				why = ""
 			}
 		}
-		if why = cmp.Or(why, floor, pass.blockedByCheckpoint(t.p, s), r.b.riskReason(t.p), archived(s), r.b.unreachableReason(), behind); why == "" {
+		why = cmp.Or(why, floor, pass.blockedByCheckpoint(t.p, s), r.b.riskReason(t.p), archived(s),
+			r.b.unreachableReason(), behind)
+		if why == "" {
 			r.result.Evicted.add(w.bytes)
 			continue
 		}

@@ -119,7 +119,8 @@ func (k *housekeeper) waitForIdle(ctx context.Context, comparison *backing.Compa
 	if k.b.volume.Disk.Housekeeping.Read().Missing > 0 {
 		return true
 	}
-	for k.opt.Answered != nil && k.opt.IdleTimeout > 0 && !elapsed(time.Now(), comparison.Began, max(k.opt.SweepInterval, k.opt.VerifyInterval)) {
+	interval := max(k.opt.SweepInterval, k.opt.VerifyInterval)
+	for k.opt.Answered != nil && k.opt.IdleTimeout > 0 && !elapsed(time.Now(), comparison.Began, interval) {
 		before := k.opt.Answered()
 		if !sleep(ctx, k.opt.IdleTimeout) {
 			return false
@@ -166,7 +167,8 @@ func (k *housekeeper) pass(ctx context.Context, comparison backing.Comparison, o
 	if r.Complete && comparison.Verify {
 		k.opt.Metrics.Missing(comparison.Missing)
 	}
-	log.Info("housekeeping", "requests", r.Requests, "objects", r.Objects, "took", time.Since(began).Round(time.Millisecond), "whole", r.Complete,
+	took := time.Since(began).Round(time.Millisecond)
+	log.Info("housekeeping", "requests", r.Requests, "objects", r.Objects, "took", took, "whole", r.Complete,
 		"orphans", r.Orphans.Uploads, "orphan_bytes", r.Orphans.Bytes, "held_back", r.Orphans.Held, "not_ours", r.Orphans.Foreign,
 		"missing", r.Missing, "uploaded_again", r.Reuploads, "stale_references", r.StaleReferences)
 }

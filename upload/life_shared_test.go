@@ -167,7 +167,7 @@ func (l *sharedLife) check() {
 				copy(want[12:16], object[12:16])
 			}
 			local, err := os.ReadFile(filepath.Join(p.path, "a-0", s.Name()))
-			if !there || !bytes.Equal(object, want) || s.State == tier.Uploaded && (err != nil || !bytes.Equal(object, local)) {
+			if !there || !bytes.Equal(object, want) || (s.State == tier.Uploaded && (err != nil || !bytes.Equal(object, local))) {
 				l.note(p, "has lost "+s.Name()+", "+p.v.ObjectKey(s))
 				l.t.Error("an object is lost")
 				return

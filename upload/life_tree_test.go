@@ -112,7 +112,7 @@ func (f *lifeFile) truncate(size int) {
 	if len(f.batches) > 0 {
 		whole = f.batches[len(f.batches)-1].at
 	}
-	f.garbage = f.garbage && size > 0 || whole != size
+	f.garbage = (f.garbage && size > 0) || whole != size
 }
 
 func (d *lifeDir) add(name string, f *lifeFile) {

@@ -93,7 +93,7 @@ func TestSharingRatio(t *testing.T) {
 						t.Errorf("volume %d measures %.2f, want %v", i, got.Ratio, c.ratio)
 					}
 					want.Ratio = got.Ratio
-					if c.cause == "" && got.Diverged != nil || c.cause != "" && (len(got.Diverged) != 1 || got.Diverged[0] != want) {
+					if (c.cause == "" && got.Diverged != nil) || (c.cause != "" && (len(got.Diverged) != 1 || got.Diverged[0] != want)) {
 						t.Errorf("volume %d reports %+v, want %+v", i, got.Diverged, want)
 					}
 					if metric := p.b.Snapshot().SharingRatio; metric != got.Ratio {

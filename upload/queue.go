@@ -159,7 +159,9 @@ func (q *partitionQueue) toUpload(segs []tier.Segment) []tier.Segment {
 	if kept < len(q.rejected) {
 		q.prune(segs)
 	}
-	slices.SortStableFunc(postponed, func(a, b tier.Segment) int { return q.rejected[a.Start].until.Compare(q.rejected[b.Start].until) })
+	slices.SortStableFunc(postponed, func(a, b tier.Segment) int {
+		return q.rejected[a.Start].until.Compare(q.rejected[b.Start].until)
+	})
 	return append(out, postponed...)
 }
 

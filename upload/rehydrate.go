@@ -170,7 +170,7 @@ func (r *rehydration) rehydrateAll(ctx context.Context, segs []storedSegment) er
 // deleting.
 func (r *rehydration) partitions() []*tier.Partition {
 	return slices.DeleteFunc(r.b.volume.Table.Partitions(), func(p *tier.Partition) bool {
-		return p.Reason() == layout.Deleted || r.o.Topics != nil && !r.o.Topics(p.Name().Topic)
+		return p.Reason() == layout.Deleted || (r.o.Topics != nil && !r.o.Topics(p.Name().Topic))
 	})
 }
 
@@ -200,7 +200,11 @@ func (r *rehydration) collect(parts []*tier.Partition) (out []storedSegment) {
 		}
 	}
 	slices.SortStableFunc(out, func(a, b storedSegment) int {
-		return cmp.Or(cmp.Compare(a.p.Name().Topic, b.p.Name().Topic), cmp.Compare(a.Record.MaxTimestamp, b.Record.MaxTimestamp), cmp.Compare(a.Start, b.Start))
+		return cmp.Or(
+			cmp.Compare(a.p.Name().Topic, b.p.Name().Topic),
+			cmp.Compare(a.Record.MaxTimestamp, b.Record.MaxTimestamp),
+			cmp.Compare(a.Start, b.Start),
+		)
 	})
 	return out
 }

@@ -53,7 +53,7 @@ func timerAt(t time.Time) <-chan time.Time {
 
 // earlier returns the earlier of two times. The zero time means never.
 func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a

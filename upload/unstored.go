@@ -28,7 +28,8 @@ func (u Unstored) Age(now time.Time) time.Duration {
 
 // include replaces u with s if s is an older segment that has not been uploaded.
 func (u *Unstored) include(p *tier.Partition, s Segment) {
-	if s.State != segments.Local || s.Usage.Size == 0 || !u.Since.IsZero() && !s.Usage.Created.Before(u.Since) {
+	isOlder := u.Since.IsZero() || s.Usage.Created.Before(u.Since)
+	if s.State != segments.Local || s.Usage.Size == 0 || !isOlder {
 		return
 	}
 	*u = Unstored{s.Usage.Created, p.Path(), s.Active}

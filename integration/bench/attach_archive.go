@@ -182,7 +182,7 @@ func checkUnread(store rig.Store) error {
 	sidecars := 0
 	err := filepath.WalkDir(store.Root, func(path string, _ fs.DirEntry, err error) error {
 		suffix := filepath.Ext(path)
-		if err != nil || suffix != storefmt.LogSuffix && suffix != storefmt.SidecarSuffix {
+		if err != nil || (suffix != storefmt.LogSuffix && suffix != storefmt.SidecarSuffix) {
 			return err
 		}
 		var st unix.Stat_t

@@ -53,8 +53,8 @@ func jsonBatches(size, batchSize int, producer kgo.Compressor) (batches [][]byte
 			segmenttest.KafkaSeal(batch)
 		}
 		batches = append(batches, batch)
-		next = next + uint64(len(values))
-		size = size - len(batch)
+		next += uint64(len(values))
+		size -= len(batch)
 	}
 	return batches
 }

@@ -77,7 +77,7 @@ func (v *volume) storedAs(ctx context.Context, e encoding) error {
 	if err = joined(joined(err, storedErr), skippedErr); err != nil {
 		return err
 	}
-	if skipped > 0 || stored < segments != e.compressed || !e.compressed && stored > segments != e.encrypted {
+	if skipped > 0 || stored < segments != e.compressed || (!e.compressed && stored > segments != e.encrypted) {
 		return fmt.Errorf("%s: %.0f bytes of segments are stored as %.0f bytes, and compression was skipped %.0f times", e.name, segments, stored, skipped)
 	}
 	return nil

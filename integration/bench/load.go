@@ -72,7 +72,7 @@ func (w *watch) call(gate *sync.RWMutex, do func() error) {
 	defer w.mu.Unlock()
 	w.begun = begun
 	w.longest = max(w.longest, took)
-	w.calls = w.calls + 1
+	w.calls++
 	w.ended.Broadcast()
 }
 

@@ -94,7 +94,7 @@ func (b bench) cachedAfterAppends(ctx context.Context, partitions int, settle ti
 		n, err := demandedBytes(f) // closing a second descriptor would flush the mount's pages
 		for _, dir := range dirs[1:] {
 			more, moreErr := demandedBytesAt(name(dir, i))
-			n = n + more
+			n += more
 			err = joined(err, moreErr)
 		}
 		if err != nil {

@@ -56,7 +56,7 @@ func TestIntervalsAndVerdictsOfNoisyRounds(t *testing.T) {
 				found++
 			}
 		}
-		if covered < 9350 || covered > 9650 || falseAlarms > 300 || rounds > 2 && found < 9900 {
+		if covered < 9350 || covered > 9650 || falseAlarms > 300 || (rounds > 2 && found < 9900) {
 			t.Errorf("%d rounds, %d trials: %d intervals have the true ratio, %d false alarms, %d halved rates found", rounds, trials, covered, falseAlarms, found)
 		}
 	}

@@ -235,7 +235,7 @@ func (t *takeoverRun) kill(ctx context.Context) (err error) {
 	}
 	for {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(end), Events: unix.POLLIN}}, 100)
-		if n > 0 || err != nil && !errors.Is(err, unix.EINTR) {
+		if n > 0 || (err != nil && !errors.Is(err, unix.EINTR)) {
 			return err
 		}
 		if ctx.Err() != nil {

@@ -70,7 +70,7 @@ func mustPut(t *testing.T, s objstore.Store, key string, b objstore.Body) {
 // wantErr checks the kind of an error, and that it is a line without secrets.
 func wantErr(t *testing.T, got, want error) {
 	t.Helper()
-	if !errors.Is(got, want) || want == nil && got != nil {
+	if !errors.Is(got, want) || (want == nil && got != nil) {
 		t.Fatalf("got %v, want %v", got, want)
 	}
 	if got != nil {

@@ -159,7 +159,8 @@ func noToken(err error) error {
 	if e, ok := errors.AsType[*azidentity.AuthenticationFailedError](err); ok && e.RawResponse != nil {
 		status = e.RawResponse.StatusCode
 	}
-	if _, ok := errors.AsType[net.Error](err); ok || status >= 500 || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout {
+	_, isNetwork := errors.AsType[net.Error](err)
+	if isNetwork || status >= 500 || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout {
 		return fmt.Errorf("%w: the token service returned no token (status %d)", objstore.ErrTransient, status)
 	}
 	if status != 0 {

@@ -18,7 +18,8 @@ import (
 func (s *Store) Inspect(ctx context.Context, _ string) []string {
 	var warnings []string
 	isTrue := func(h http.Header, name string) bool { return h.Get(name) == "true" }
-	if a, _, err := s.properties(ctx, s.containerURL()+"?restype=account&comp=properties"); err == nil && isTrue(a.Header, "x-ms-is-hns-enabled") {
+	accountURL := s.containerURL() + "?restype=account&comp=properties"
+	if a, _, err := s.properties(ctx, accountURL); err == nil && isTrue(a.Header, "x-ms-is-hns-enabled") {
 		warnings = append(warnings, "the account has a hierarchical namespace: listings take more requests, and empty directories are left behind")
 	}
 	if c, _, err := s.properties(ctx, s.containerURL()+"?restype=container"); err == nil {

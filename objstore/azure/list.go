@@ -62,7 +62,7 @@ func (s *Store) list(ctx context.Context, prefix, after string) (objstore.Page, 
 		after = ""
 	}
 	page, err := s.scan(ctx, prefix, after)
-	if err != nil || s.flat.Load() && !s.hierarchical.Load() {
+	if err != nil || (s.flat.Load() && !s.hierarchical.Load()) {
 		return page, err
 	}
 	return s.inByteOrder(ctx, prefix, after, page)

@@ -45,7 +45,7 @@ func (h *hierarchy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	for _, name := range slices.SortedFunc(maps.Keys(kinds), comparePaths) {
 		rest, ok := strings.CutPrefix(name, q.Get("prefix"))
 		switch {
-		case !ok || q.Has("delimiter") && strings.Contains(rest, "/"):
+		case !ok || (q.Has("delimiter") && strings.Contains(rest, "/")):
 		case !h.ignoresStartFrom && comparePaths(name, q.Get("startFrom")) < 0:
 		case q.Has("delimiter") && kinds[name] == "directory":
 			entries = append(entries, "<BlobPrefix><Name>"+name+"/</Name></BlobPrefix>")

@@ -73,7 +73,8 @@ func (s *Store) upload(ctx context.Context, key string, body objstore.Body, r io
 	h := req.Header
 	h.Set("Content-Type", "application/octet-stream")
 	h.Set("x-ms-blob-type", "BlockBlob")
-	h.Set("x-ms-content-crc64", base64.StdEncoding.EncodeToString(binary.LittleEndian.AppendUint64(nil, body.CRC64NVME)))
+	checksum := binary.LittleEndian.AppendUint64(nil, body.CRC64NVME)
+	h.Set("x-ms-content-crc64", base64.StdEncoding.EncodeToString(checksum))
 	for name, value := range form.Metadata(opts.Metadata, body.CRC64NVME) {
 		h.Set(metaPrefix+name, *value)
 	}

@@ -107,7 +107,8 @@ func (l *lister) subdir(dir int, name, path string) error {
 	if !strings.HasPrefix(path, l.prefix) && !strings.HasPrefix(l.prefix, path) {
 		return nil
 	}
-	if path < l.after && !strings.HasPrefix(l.after, path) || path == tmpDir+"/" {
+	alreadyListed := path < l.after && !strings.HasPrefix(l.after, path)
+	if alreadyListed || path == tmpDir+"/" {
 		return nil
 	}
 	fd, err := unix.Openat(dir, name, readFlags|unix.O_DIRECTORY, 0)

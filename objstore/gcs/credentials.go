@@ -57,7 +57,8 @@ func findCredentials(cfg Config, pool *http.Transport) (*credentials, error) {
 		Client: &http.Client{Transport: pool, Timeout: tokenTimeout},
 		Logger: slog.New(slog.DiscardHandler), // the SDK's default logger would log tokens
 	}
-	c := &credentials{origin: originOf(cfg), find: func() (*auth.Credentials, error) { return detect(*opts, cfg.CredentialsFile) }}
+	find := func() (*auth.Credentials, error) { return detect(*opts, cfg.CredentialsFile) }
+	c := &credentials{origin: originOf(cfg), find: find}
 	c.renewable.Invalidate = c.forget
 	if cfg.CredentialsFile != "" {
 		found, err := c.find()

@@ -23,7 +23,9 @@ func (s *Store) Inspect(ctx context.Context, prefix string) []string {
 		return nil
 	}
 	var warnings []string
-	settled := slices.ContainsFunc(b.Lifecycle.Rules, func(rule lifecycleRule) bool { return deletesVersions(rule, prefix) })
+	settled := slices.ContainsFunc(b.Lifecycle.Rules, func(rule lifecycleRule) bool {
+		return deletesVersions(rule, prefix)
+	})
 	if b.Versioning.Enabled && !settled {
 		warnings = append(warnings, "the bucket is versioned: deleted objects are billed until a lifecycle rule deletes noncurrent versions")
 	}
@@ -104,7 +106,8 @@ func harmful(all []lifecycleRule) (rules []lifecycle.Rule) {
 
 func onlyNoncurrent(rule lifecycleRule) bool {
 	c := rule.Condition
-	return c.IsLive != nil && !*c.IsLive || c.NumNewerVersions > 0 || c.DaysSinceNoncurrentTime > 0 || c.NoncurrentTimeBefore != ""
+	notLive := c.IsLive != nil && !*c.IsLive
+	return notLive || c.NumNewerVersions > 0 || c.DaysSinceNoncurrentTime > 0 || c.NoncurrentTimeBefore != ""
 }
 
 // conditional reports whether a rule depends on more than an object's age and prefix.

@@ -99,7 +99,8 @@ func (s *Store) insert(ctx context.Context, p *upload, r io.Reader) (*http.Reque
 		q.Set("ifGenerationMatch", "0")
 	}
 	where := s.cfg.Endpoint + "/upload/storage/v1/b/" + escape(s.cfg.Bucket) + "/o?" + q.Encode()
-	req, err := s.request(ctx, http.MethodPost, where, io.MultiReader(strings.NewReader(head), r, strings.NewReader(tail)))
+	content := io.MultiReader(strings.NewReader(head), r, strings.NewReader(tail))
+	req, err := s.request(ctx, http.MethodPost, where, content)
 	if err != nil {
 		return nil, err
 	}

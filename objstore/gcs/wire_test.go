@@ -57,7 +57,7 @@ func TestWire(t *testing.T) {
 		if r.Method != "POST" || r.URL.Path != "/upload/storage/v1/b/"+bucket+"/o" || r.URL.Query().Get("uploadType") != "multipart" || r.URL.Query().Get("name") != "d/k.log" {
 			t.Errorf("%s %s", r.Method, r.URL)
 		}
-		if c := r.URL.Query().Get("ifGenerationMatch"); (c == "0") != opts.IfAbsent || c != "" && c != "0" {
+		if c := r.URL.Query().Get("ifGenerationMatch"); (c == "0") != opts.IfAbsent || (c != "" && c != "0") {
 			t.Errorf("condition %q", c)
 		}
 		if r.ContentLength < 3<<20 || len(r.TransferEncoding) > 0 {

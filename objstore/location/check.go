@@ -39,7 +39,8 @@ var words = map[string][]string{
 func Words(key string) []string { return slices.Clone(words[key]) }
 
 func (c *checks) word(key, value string) {
-	c.must(value == "" || slices.Contains(words[key], value), key, "is not a valid value", fmt.Sprintf("use one of %q", words[key]))
+	c.must(value == "" || slices.Contains(words[key], value), key, "is not a valid value",
+		fmt.Sprintf("use one of %q", words[key]))
 }
 
 // name rejects a URL where only a bucket or container name is expected.
@@ -67,12 +68,16 @@ func (s *S3) Check() *SettingError {
 	c.word("store.s3.url_style", s.URLStyle)
 	c.word("store.s3.credentials_source", s.CredentialsSource)
 	class := strings.ToUpper(s.StorageClass)
-	c.must(class != "GLACIER" && class != "DEEP_ARCHIVE", "store.s3.storage_class", "is an archive storage class: objects cannot be read until they are restored",
+	c.must(class != "GLACIER" && class != "DEEP_ARCHIVE", "store.s3.storage_class",
+		"is an archive storage class: objects cannot be read until they are restored",
 		`use a class with immediate access, such as "STANDARD_IA" (each object is billed for at least 30 days, and reads have a retrieval fee) or "GLACIER_IR" (90 days)`)
 	c.word("store.s3.sse", s.SSE)
-	c.must(s.SSEKMSKey == "" || s.SSE == "aws:kms", "store.s3.sse_kms_key", "has no effect", `set store.s3.sse = "aws:kms", or remove this setting`)
-	c.must(s.AccessKey != "" || s.SecretKey == "", "store.s3.access_key", "is missing", "set it together with store.s3.secret_key")
-	c.must(s.SecretKey != "" || s.AccessKey == "", "store.s3.secret_key", "is missing", "set it together with store.s3.access_key")
+	c.must(s.SSEKMSKey == "" || s.SSE == "aws:kms", "store.s3.sse_kms_key", "has no effect",
+		`set store.s3.sse = "aws:kms", or remove this setting`)
+	c.must(s.AccessKey != "" || s.SecretKey == "", "store.s3.access_key", "is missing",
+		"set it together with store.s3.secret_key")
+	c.must(s.SecretKey != "" || s.AccessKey == "", "store.s3.secret_key", "is missing",
+		"set it together with store.s3.access_key")
 	c.must(s.CredentialsSource != "static" || s.AccessKey != "", "store.s3.credentials_source", "needs keys",
 		`set store.s3.access_key and store.s3.secret_key, or use "auto"`)
 	return c.first
@@ -83,7 +88,8 @@ func (g *GCS) Check() *SettingError {
 	var c checks
 	c.name("store.gcs.bucket", g.Bucket)
 	c.url("store.gcs.endpoint", g.Endpoint, `use the form "https://host:443", or "" for storage.googleapis.com`)
-	c.must(g.CredentialsFile == "" || !strings.HasPrefix(g.Endpoint, "http:"), "store.gcs.credentials_file", "would be used without TLS",
+	c.must(g.CredentialsFile == "" || !strings.HasPrefix(g.Endpoint, "http:"), "store.gcs.credentials_file",
+		"would be used without TLS",
 		"use https in store.gcs.endpoint, or remove this setting")
 	return c.first
 }

@@ -45,7 +45,8 @@ type Row struct {
 
 // Refusal returns a row for an error response of the server with the given status and code.
 func (s Subject) Refusal(status int, code string, want error, class, ops string) Row {
-	return Row{Name: fmt.Sprint(status, "_", code), Do: FromHandler(s.Says(status, code)), Want: want, Class: class, Ops: ops}
+	name := fmt.Sprint(status, "_", code)
+	return Row{Name: name, Do: FromHandler(s.Says(status, code)), Want: want, Class: class, Ops: ops}
 }
 
 const (
@@ -131,7 +132,9 @@ func (s Subject) CheckFaults(t *testing.T, more ...Row) {
 	}
 	closed := s.Open(t, "http://"+ClosedPort(t))
 	for _, c := range calls {
-		t.Run("refused/"+c.name, func(t *testing.T) { checkErr(t, c.run(t.Context(), closed, intactKey), objstore.ErrTransient, "retry") })
+		t.Run("refused/"+c.name, func(t *testing.T) {
+			checkErr(t, c.run(t.Context(), closed, intactKey), objstore.ErrTransient, "retry")
+		})
 	}
 	for _, row := range append(s.rows(elsewhere.URL), more...) {
 		for _, c := range calls {
@@ -301,21 +304,25 @@ func (s Subject) CheckConditionalPut(t *testing.T, taken http.HandlerFunc) {
 			t.Fatal(err)
 		}
 		p.SetFault(Once(s.Put, p.LoseResponse))
-		if err := st.Put(t.Context(), "taken", objstore.BytesBody([]byte("2")), absent); !errors.Is(err, objstore.ErrExists) {
+		err := st.Put(t.Context(), "taken", objstore.BytesBody([]byte("2")), absent)
+		if !errors.Is(err, objstore.ErrExists) {
 			t.Errorf("%v", err)
 		}
 	})
 	t.Run("taken_by_ourselves", func(t *testing.T) {
-		lost, unknown := Once(s.Put, p.LoseResponse), Once(s.Head, func(w http.ResponseWriter, _ *http.Request) { Reset(w) })
+		lost := Once(s.Put, p.LoseResponse)
+		unknown := Once(s.Head, func(w http.ResponseWriter, _ *http.Request) { Reset(w) })
 		p.SetFault(func(w http.ResponseWriter, r *http.Request) bool { return lost(w, r) || unknown(w, r) })
 		retrying := objstore.WithRetry(s.Open(t, p.URL), objstore.RetryOptions{Base: time.Millisecond})
-		if err := retrying.Put(t.Context(), "own", objstore.BytesBody([]byte("1")), absent); err != nil || p.Count(s.Put) != 2 {
+		err := retrying.Put(t.Context(), "own", objstore.BytesBody([]byte("1")), absent)
+		if err != nil || p.Count(s.Put) != 2 {
 			t.Errorf("%v after %d requests", err, p.Count(s.Put))
 		}
 	})
 	t.Run("taken_and_gone", func(t *testing.T) {
 		p.SetFault(Once(s.Put, taken))
-		if err := s.Open(t, p.URL).Put(t.Context(), "gone", objstore.BytesBody([]byte("1")), absent); !errors.Is(err, objstore.ErrTransient) {
+		err := s.Open(t, p.URL).Put(t.Context(), "gone", objstore.BytesBody([]byte("1")), absent)
+		if !errors.Is(err, objstore.ErrTransient) {
 			t.Errorf("%v", err)
 		}
 		if _, err := s.Open(t, s.Server).Head(t.Context(), "gone"); !errors.Is(err, objstore.ErrNotFound) {

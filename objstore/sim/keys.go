@@ -31,7 +31,7 @@ func (s *Store) keysFrom(from string) iter.Seq[string] {
 		i, _ := slices.BinarySearch(s.sorted, from)
 		j, _ := slices.BinarySearch(s.added, from)
 		for a, b := s.sorted[i:], s.added[j:]; len(a)+len(b) > 0; a = a[1:] {
-			if len(a) == 0 || len(b) > 0 && b[0] < a[0] {
+			if len(a) == 0 || (len(b) > 0 && b[0] < a[0]) {
 				a, b = b, a
 			}
 			if !yield(a[0]) {

@@ -293,7 +293,13 @@ func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 	if err != nil {
 		return objstore.Info{}, err
 	}
-	info := objstore.Info{Key: key, Size: int64(len(o.data)), Modified: o.modified, Metadata: maps.Clone(o.metadata), Archived: o.archived}
+	info := objstore.Info{
+		Key:      key,
+		Size:     int64(len(o.data)),
+		Modified: o.modified,
+		Metadata: maps.Clone(o.metadata),
+		Archived: o.archived,
+	}
 	if !s.opts.HideChecksum {
 		info.CRC64NVME = o.sum
 		info.HasCRC = true

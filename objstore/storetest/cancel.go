@@ -207,7 +207,8 @@ func cancelPutSourceContinues(t *testing.T, s objstore.Store, at int64) {
 		}
 		return pattern(1).ReadAt(b, off)
 	})
-	if err := s.Put(ctx, "d/k", source(t, cancelSize, src), objstore.PutOptions{}); err != nil && !errors.Is(err, context.Canceled) {
+	err := s.Put(ctx, "d/k", source(t, cancelSize, src), objstore.PutOptions{})
+	if err != nil && !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
 	got, err := get(t.Context(), s, "d/k", 0, cancelSize)

@@ -37,7 +37,8 @@ func Deadlines(t *testing.T, open Open) {
 						}
 						return pattern(1).ReadAt(b, off)
 					})
-					check(t, "put", objstore.WithDeadline(s, objstore.DeadlineOptions{}).Put(t.Context(), "d/k", source(t, size, slow), opts))
+					limited := objstore.WithDeadline(s, objstore.DeadlineOptions{})
+					check(t, "put", limited.Put(t.Context(), "d/k", source(t, size, slow), opts))
 					if c.late {
 						wantMissing(t, s, "d/k")
 					} else {

@@ -118,7 +118,8 @@ func manyKeys(t *testing.T, s objstore.Store) {
 	t.Run("list_from_the_middle", func(t *testing.T) {
 		for _, from := range []int{10, 999, 1000, 1009, 1010} {
 			page, err := s.List(t.Context(), "p/", keys[from-1])
-			if err != nil || len(page.Objects) == 0 && from < len(keys) || page.More != (from+len(page.Objects) < len(keys)) {
+			endsEarly := len(page.Objects) == 0 && from < len(keys)
+			if err != nil || endsEarly || page.More != (from+len(page.Objects) < len(keys)) {
 				t.Errorf("after %d keys: %d objects, more %v, %v", from, len(page.Objects), page.More, err)
 			}
 			for i, o := range page.Objects {
@@ -155,7 +156,8 @@ func deleteDuringPuts(t *testing.T, s objstore.Store) {
 		wg.Go(func() {
 			key := fmt.Sprintf("a/b/c/k%d", w)
 			for i := range 15 {
-				if err := s.Put(t.Context(), key, objstore.BytesBody(data(i, 10)), objstore.PutOptions{IfAbsent: i%2 == 0}); err != nil {
+				err := s.Put(t.Context(), key, objstore.BytesBody(data(i, 10)), objstore.PutOptions{IfAbsent: i%2 == 0})
+				if err != nil {
 					t.Errorf("put: %v", err)
 					return
 				}

@@ -127,7 +127,8 @@ var getCases = []testCase{
 			t.Fatal(err)
 		}
 		rest, err := io.ReadAll(r)
-		if got := append(head, rest...); string(got) != string(data(3, 4<<20)[:len(got)]) || err == nil && len(got) != 4<<20 {
+		got := append(head, rest...)
+		if string(got) != string(data(3, 4<<20)[:len(got)]) || (err == nil && len(got) != 4<<20) {
 			t.Fatalf("%d bytes, %v", len(got), err)
 		}
 		wantMissing(t, s, "d/k")
@@ -142,7 +143,8 @@ var getCases = []testCase{
 				case <-stop:
 					return
 				default:
-					if err := s.Put(t.Context(), "k", objstore.BytesBody(data(1+i%2, 100_000)), objstore.PutOptions{}); err != nil {
+					err := s.Put(t.Context(), "k", objstore.BytesBody(data(1+i%2, 100_000)), objstore.PutOptions{})
+					if err != nil {
 						t.Error(err)
 						return
 					}
@@ -152,7 +154,7 @@ var getCases = []testCase{
 		a, b := data(1, 100_000), data(2, 100_000)
 		for range 20 {
 			got, err := get(t.Context(), s, "k", 0, 100_000)
-			if err != nil || string(got) != string(a) && string(got) != string(b) {
+			if err != nil || (string(got) != string(a) && string(got) != string(b)) {
 				t.Errorf("a mixture, or %v", err)
 				break
 			}
@@ -191,7 +193,8 @@ var headCases = []testCase{
 		}
 		mustPut(t, s, "d/k", data(2, 5000))
 		info, err := s.Head(t.Context(), "d/k")
-		if err != nil || info.Size != 5000 || info.CRC64NVME != objstore.BytesBody(data(2, 5000)).CRC64NVME || info.Modified.Before(old.Modified) {
+		checksum := objstore.BytesBody(data(2, 5000)).CRC64NVME
+		if err != nil || info.Size != 5000 || info.CRC64NVME != checksum || info.Modified.Before(old.Modified) {
 			t.Fatalf("%+v, %v; before: %+v", info, err, old)
 		}
 	}},
@@ -211,10 +214,11 @@ var headCases = []testCase{
 		mustPut(t, s, "k", data(1, 5000))
 		for _, f := range []objstore.Features{{}, enforced} {
 			for _, always := range []bool{false, true} {
-				if err := objstore.Verify(t.Context(), s, "k", objstore.BytesBody(data(1, 5000)), f, always); err != nil {
+				err := objstore.Verify(t.Context(), s, "k", objstore.BytesBody(data(1, 5000)), f, always)
+				if err != nil {
 					t.Fatal(err)
 				}
-				err := objstore.Verify(t.Context(), s, "k", objstore.BytesBody(data(2, 5000)), f, always)
+				err = objstore.Verify(t.Context(), s, "k", objstore.BytesBody(data(2, 5000)), f, always)
 				wantErr(t, "other bytes", err, objstore.ErrChecksum)
 				err = objstore.Verify(t.Context(), s, "k", objstore.BytesBody(data(1, 4999)), f, always)
 				wantErr(t, "other size", err, objstore.ErrChecksum)

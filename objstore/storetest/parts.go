@@ -76,7 +76,8 @@ func Memory(t *testing.T, s objstore.Store, size int64, most uint64) {
 // has restarted.
 func Outage(t *testing.T, s objstore.Store, stop, restart func() error) {
 	t.Helper()
-	if err := s.Put(t.Context(), "k", objstore.BytesBody([]byte("0123456789")), objstore.PutOptions{IfAbsent: true}); err != nil {
+	body := objstore.BytesBody([]byte("0123456789"))
+	if err := s.Put(t.Context(), "k", body, objstore.PutOptions{IfAbsent: true}); err != nil {
 		t.Fatal(err)
 	}
 	if err := stop(); err != nil {
@@ -85,7 +86,8 @@ func Outage(t *testing.T, s objstore.Store, stop, restart func() error) {
 	if _, err := s.Head(t.Context(), "k"); !errors.Is(err, objstore.ErrTransient) {
 		t.Fatalf("head: %v", err)
 	}
-	if err := s.Put(t.Context(), "l", objstore.BytesBody([]byte("0123456789")), objstore.PutOptions{IfAbsent: true}); !errors.Is(err, objstore.ErrTransient) {
+	err := s.Put(t.Context(), "l", body, objstore.PutOptions{IfAbsent: true})
+	if !errors.Is(err, objstore.ErrTransient) {
 		t.Fatalf("put: %v", err)
 	}
 	if err := restart(); err != nil {

@@ -113,7 +113,8 @@ var putCases = []testCase{
 	}},
 	{"put_metadata", func(t *testing.T, s objstore.Store) {
 		want := map[string]string{"start": "42", "endoffset": "99", "x": `a "b" <c> & d=e; f`, "long": strings.Repeat("v", 1000)}
-		if err := s.Put(t.Context(), "k", objstore.BytesBody([]byte("1")), objstore.PutOptions{Metadata: want}); err != nil {
+		body := objstore.BytesBody([]byte("1"))
+		if err := s.Put(t.Context(), "k", body, objstore.PutOptions{Metadata: want}); err != nil {
 			t.Fatal(err)
 		}
 		info, err := s.Head(t.Context(), "k")
@@ -134,7 +135,8 @@ var putCases = []testCase{
 			t.Fatalf("%d pairs, %v", len(info.Metadata), err)
 		}
 		want["c"] = ""
-		wantErr(t, "a byte more", s.Put(t.Context(), "l", objstore.BytesBody(nil), objstore.PutOptions{Metadata: want}), objstore.ErrInvalid)
+		tooLarge := objstore.PutOptions{Metadata: want}
+		wantErr(t, "a byte more", s.Put(t.Context(), "l", objstore.BytesBody(nil), tooLarge), objstore.ErrInvalid)
 		wantMissing(t, s, "l")
 	}},
 	{"put_bad_metadata", func(t *testing.T, s objstore.Store) {
@@ -167,7 +169,8 @@ func putReplacesConcurrently(t *testing.T, s objstore.Store) {
 	var wg sync.WaitGroup
 	for i := range 8 {
 		wg.Go(func() {
-			if err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(i, 300_000+i)), objstore.PutOptions{}); err != nil {
+			err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(i, 300_000+i)), objstore.PutOptions{})
+			if err != nil {
 				t.Error(err)
 			}
 		})

@@ -40,7 +40,8 @@ func RunLight(t *testing.T, name string, open Open) { run(t, name, open, heavy) 
 
 func run(t *testing.T, name string, open Open, without []string) {
 	t.Run(name, func(t *testing.T) {
-		for _, group := range [][]testCase{putCases, conditionalCases, getCases, headCases, deleteCases, listCases, cancelCases} {
+		groups := [][]testCase{putCases, conditionalCases, getCases, headCases, deleteCases, listCases, cancelCases}
+		for _, group := range groups {
 			for _, c := range group {
 				if slices.Contains(without, c.name) {
 					continue

@@ -53,7 +53,14 @@ func tarOf(list []file, made time.Time) ([]byte, error) {
 		if err := directory(path.Dir(f.path)); err != nil {
 			return nil, err
 		}
-		h := &tar.Header{Typeflag: tar.TypeReg, Name: f.path, Mode: int64(f.mode), Size: int64(len(f.data)), ModTime: made, Format: tar.FormatPAX}
+		h := &tar.Header{
+			Typeflag: tar.TypeReg,
+			Name:     f.path,
+			Mode:     int64(f.mode),
+			Size:     int64(len(f.data)),
+			ModTime:  made,
+			Format:   tar.FormatPAX,
+		}
 		if f.link != "" {
 			h.Typeflag, h.Linkname, h.Mode = tar.TypeSymlink, f.link, 0o777
 		}

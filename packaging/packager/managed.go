@@ -37,7 +37,8 @@ func (r release) managed(format, version string) ([]byte, error) {
 
 	contents := files.Contents{{Destination: "/etc/tierfs", Type: files.TypeDir, FileInfo: &files.ContentFileInfo{Mode: 0o755}}}
 	for i, f := range list {
-		c := &files.Content{Source: filepath.Join(stage, strconv.Itoa(i)), Destination: f.path, FileInfo: &files.ContentFileInfo{Mode: f.mode}}
+		staged := filepath.Join(stage, strconv.Itoa(i))
+		c := &files.Content{Source: staged, Destination: f.path, FileInfo: &files.ContentFileInfo{Mode: f.mode}}
 		if f.link != "" {
 			c.Source, c.Type = f.link, files.TypeSymlink
 		} else if err := os.WriteFile(c.Source, f.data, 0o600); err != nil {

@@ -24,7 +24,8 @@ func Disk(t testing.TB, size int64, percentRoot int) string {
 	dir := t.TempDir()
 	image := filepath.Join(dir, "image")
 	path := filepath.Join(dir, "disk")
-	if err := errors.Join(os.WriteFile(image, nil, 0o600), os.Truncate(image, size), os.Mkdir(path, 0o700)); err != nil {
+	err := errors.Join(os.WriteFile(image, nil, 0o600), os.Truncate(image, size), os.Mkdir(path, 0o700))
+	if err != nil {
 		t.Fatal(err)
 	}
 	disktest.Run(t, "mkfs.ext4", "-q", "-F", "-b", "4096", "-m", fmt.Sprint(percentRoot), "-N", "4096", image)

@@ -52,7 +52,8 @@ func Generate(root string, plan Plan) error {
 			return err
 		}
 	}
-	if err := os.WriteFile(filepath.Join(root, "meta.properties"), []byte("version=1\nnode.id=1\n"), 0o644); err != nil {
+	properties := []byte("version=1\nnode.id=1\n")
+	if err := os.WriteFile(filepath.Join(root, "meta.properties"), properties, 0o644); err != nil {
 		return err
 	}
 	if err := writeJSON(filepath.Join(root, ".tierfs/volume"), backing.Identity{ID: id, Name: id}); err != nil {
@@ -76,7 +77,8 @@ func (plan Plan) partition(root, name string) error {
 	if err := writeJSON(filepath.Join(root, ".tierfs/partitions", inc.String()), registration); err != nil {
 		return err
 	}
-	if err := writeJSON(filepath.Join(dir, backing.PartitionFile), backing.PartitionState{Incarnation: inc.String()}); err != nil {
+	state := backing.PartitionState{Incarnation: inc.String()}
+	if err := writeJSON(filepath.Join(dir, backing.PartitionFile), state); err != nil {
 		return err
 	}
 	o := objects{bucket: plan.Bucket, registration: registration, first: map[string]string{}}

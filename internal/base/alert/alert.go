@@ -73,7 +73,9 @@ type board struct {
 }
 
 func (b *board) expire(now time.Time) {
-	maps.DeleteFunc(b.alerts, func(_ string, a Alert) bool { return a.Condition == "" && now.Sub(a.Last) >= EventLifetime })
+	maps.DeleteFunc(b.alerts, func(_ string, a Alert) bool {
+		return a.Condition == "" && now.Sub(a.Last) >= EventLifetime
+	})
 }
 
 // note records a line if it is marked.

@@ -34,7 +34,8 @@ func stop(entry string, grace time.Duration, log *slog.Logger) error {
 		}
 	}()
 	log.Warn("stopping processes that must not run without the mount", "environment", entry, "processes", len(pidfds))
-	if grace > 0 && signal(pidfds, unix.SIGTERM, grace) || signal(pidfds, unix.SIGKILL, killTimeout) {
+	terminated := grace > 0 && signal(pidfds, unix.SIGTERM, grace)
+	if terminated || signal(pidfds, unix.SIGKILL, killTimeout) {
 		return nil
 	}
 	return fmt.Errorf("a process with %s has not exited within %v of SIGKILL", entry, killTimeout)
@@ -72,7 +73,8 @@ func signal(pidfds []int, s unix.Signal, timeout time.Duration) bool {
 	}
 	deadline := time.Now().Add(timeout)
 	for len(pidfds) > 0 {
-		n, err := unix.Poll([]unix.PollFd{{Fd: int32(pidfds[0]), Events: unix.POLLIN}}, int(max(0, time.Until(deadline).Milliseconds())))
+		millis := max(0, time.Until(deadline).Milliseconds())
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(pidfds[0]), Events: unix.POLLIN}}, int(millis))
 		switch {
 		case n > 0:
 			pidfds = pidfds[1:]

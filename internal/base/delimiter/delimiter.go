@@ -25,7 +25,9 @@ func Allowed(ctx context.Context, after string) bool { return after == "" && ctx
 // Sorted returns the entries of a complete response that have the prefix, in ascending order and each
 // once. It modifies its argument.
 func Sorted(prefix string, entries []objstore.Info) []objstore.Info {
-	entries = slices.DeleteFunc(entries, func(o objstore.Info) bool { return o.Key == "" || !strings.HasPrefix(o.Key, prefix) })
+	entries = slices.DeleteFunc(entries, func(o objstore.Info) bool {
+		return o.Key == "" || !strings.HasPrefix(o.Key, prefix)
+	})
 	slices.SortFunc(entries, func(a, b objstore.Info) int { return strings.Compare(a.Key, b.Key) })
 	return slices.CompactFunc(entries, func(a, b objstore.Info) bool { return a.Key == b.Key })
 }

@@ -61,7 +61,9 @@ func (w *Window) Add(s Sample, now time.Time) (Rates, bool) {
 	}
 	w.samples = slices.DeleteFunc(w.samples, func(old timedSample) bool { return now.Sub(old.at) > trendSpan })
 	w.samples = append(w.samples, timedSample{s, now})
-	recent := slices.IndexFunc(w.samples, func(old timedSample) bool { return now.Sub(old.at).Round(time.Second) < rateSpan })
+	recent := slices.IndexFunc(w.samples, func(old timedSample) bool {
+		return now.Sub(old.at).Round(time.Second) < rateSpan
+	})
 	if recent == 0 {
 		return Rates{}, false
 	}

@@ -74,7 +74,8 @@ func (f *Flusher) Flush(ctx context.Context, path string, inode uint64) error {
 // backing file, and so does not block the file's writers for that time. On some kernels the pages may
 // reach the backing file only after WriteBack has returned.
 func (f *Flusher) WriteBack(ctx context.Context, path string, inode uint64) error {
-	if err := f.run(ctx, request{Sync: &syncFile{Mountpoint: f.mountpoint, Path: path, Inode: inode, OnlyWriteBack: true}}); err != nil {
+	file := &syncFile{Mountpoint: f.mountpoint, Path: path, Inode: inode, OnlyWriteBack: true}
+	if err := f.run(ctx, request{Sync: file}); err != nil {
 		return fmt.Errorf("write back %s: %w", path, err)
 	}
 	return nil

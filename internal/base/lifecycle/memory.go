@@ -53,7 +53,8 @@ func SaveLoss(loss Finding, topics []Topic) (m SavedLoss) {
 // ApplyTo gives a topic its remembered retention, unless Kafka has reported the current one.
 func (m SavedLoss) ApplyTo(t Topic) Topic {
 	_, listed := slices.BinarySearch(m.Topics, t.Name)
-	if t.Known || m.Retention == 0 || !listed && len(m.Topics) > 0 {
+	applies := listed || len(m.Topics) == 0
+	if t.Known || m.Retention == 0 || !applies {
 		return t
 	}
 	return Topic{Name: t.Name, Retention: m.Retention, Known: true}

@@ -212,5 +212,6 @@ func OpenerOf(path string) (Process, bool, error) {
 	if err != nil {
 		return Process{}, false, nil
 	}
-	return findProcess(procDir, []string{"fd"}, func(id inode, kind uint16) bool { return kind == unix.S_IFREG && id == file })
+	isFile := func(id inode, kind uint16) bool { return kind == unix.S_IFREG && id == file }
+	return findProcess(procDir, []string{"fd"}, isFile)
 }

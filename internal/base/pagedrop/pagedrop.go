@@ -154,15 +154,17 @@ func (d *Dropper) takeVictims() (victims []region) {
 		}
 		return r.bytes
 	}
-	slices.SortFunc(all, func(a, b region) int { return cmp.Or(cmp.Compare(rank(b), rank(a)), a.since.Compare(b.since)) })
+	slices.SortFunc(all, func(a, b region) int {
+		return cmp.Or(cmp.Compare(rank(b), rank(a)), a.since.Compare(b.since))
+	})
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for taken := int64(0); taken <= d.budget/4 && len(victims) < len(all); {
 		r := d.regions[all[len(victims)].regionID] // it may have grown
 		delete(d.regions, r.regionID)
-		d.total = d.total - r.bytes
-		taken = taken + r.bytes
+		d.total -= r.bytes
+		taken += r.bytes
 		victims = append(victims, r)
 	}
 	d.wakeIfOverBudget()

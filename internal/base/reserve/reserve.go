@@ -158,7 +158,7 @@ func (r *Reserve) resize(starts int64) {
 	size := r.writeback + starts
 	switch {
 	case r.large.dir < 0:
-	case r.large.fd < 0 && (r.space().Available >= largeFactor*size || r.Full() && !r.lacks(size)):
+	case r.large.fd < 0 && (r.space().Available >= largeFactor*size || (r.Full() && !r.lacks(size))):
 		r.makeLarge(size)
 	case r.large.fd >= 0:
 		r.size = size

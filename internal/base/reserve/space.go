@@ -30,7 +30,7 @@ func SpaceOf(fd int) (Space, error) {
 		Free:      int64(st.Bfree) * st.Bsize,
 		Available: int64(st.Bavail) * st.Bsize,
 		// btrfs reports no inode counts
-		Full: st.Blocks > 0 && st.Bfree == 0 || st.Files > 0 && st.Ffree == 0,
+		Full: (st.Blocks > 0 && st.Bfree == 0) || (st.Files > 0 && st.Ffree == 0),
 	}, nil
 }
 

@@ -31,7 +31,11 @@ func (r *Reserve) WithSpace(ctx context.Context, starting func() bool, do func()
 	for starts := false; ; {
 		seen := r.releases.Load()
 		err := do()
-		if starts = starts || NoSpace(err) && starting(); !starts || !NoSpace(err) {
+		if !NoSpace(err) {
+			return err
+		}
+		starts = starts || starting()
+		if !starts {
 			return err
 		}
 		if !isSegmentSpaceError(err) && r.release(seen, r.partForWriteback()) {
@@ -64,7 +68,7 @@ func (r *Reserve) SpaceForStartup() (need, has int64) {
 // because btrfs would release all of it at once.
 func (r *Reserve) HasSpaceForSmallWrite() bool {
 	return r.spare(false) >= largestWrite ||
-		r.WhyFull() != unix.EDQUOT && r.spare(true) >= r.startupBytes()+largestWrite
+		(r.WhyFull() != unix.EDQUOT && r.spare(true) >= r.startupBytes()+largestWrite)
 }
 
 func (r *Reserve) startupBytes() int64 {

@@ -46,7 +46,7 @@ func (w *writer) anyNode() uint64 {
 
 func (w *writer) step() error {
 	switch op := w.rand.IntN(11); {
-	case len(w.nodes) == 0 || op < 2 && len(w.nodes) < 60:
+	case len(w.nodes) == 0 || (op < 2 && len(w.nodes) < 60):
 		return w.addNode()
 	case op < 4 && len(w.opens) < 60:
 		return w.addOpen()

@@ -81,7 +81,8 @@ func (t *Table) findStartup(s Startup) (at int, ok bool) {
 func (t *Table) checkStartups() error {
 	for i := range maxStartups {
 		at := startupsAt + i*startupSize
-		if pid, until, since := t.mem.get64(at), t.mem.get64(at+16), t.mem.get64(at+24); pid > math.MaxUint32 || until > math.MaxInt64 || since > math.MaxInt64 {
+		pid, until, since := t.mem.get64(at), t.mem.get64(at+16), t.mem.get64(at+24)
+		if pid > math.MaxUint32 || until > math.MaxInt64 || since > math.MaxInt64 {
 			return damaged("broker startup %d: process %d, until %d, since %d", i, pid, until, since)
 		}
 	}

@@ -42,7 +42,8 @@ func mappedPages(fd int, off int64, length int) (n int64, err error) {
 		return 0, os.NewSyscallError("mmap", err)
 	}
 	pages := make([]byte, (length-1)/os.Getpagesize()+1) // bit 0 is set if the page is resident
-	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapped[0])), uintptr(length), uintptr(unsafe.Pointer(&pages[0])))
+	_, _, errno := unix.Syscall(unix.SYS_MINCORE,
+		uintptr(unsafe.Pointer(&mapped[0])), uintptr(length), uintptr(unsafe.Pointer(&pages[0])))
 	if errno != 0 {
 		err = os.NewSyscallError("mincore", errno)
 	}

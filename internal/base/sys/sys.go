@@ -51,7 +51,8 @@ func Unlink(dir int, name string, flags int) error {
 
 // Rename renames a file; flags are as for renameat2(2).
 func Rename(oldDir int, oldName string, newDir int, newName string, flags uint) error {
-	return PathError("rename", oldName, Retry(func() error { return unix.Renameat2(oldDir, oldName, newDir, newName, flags) }))
+	err := Retry(func() error { return unix.Renameat2(oldDir, oldName, newDir, newName, flags) })
+	return PathError("rename", oldName, err)
 }
 
 // Link creates a hard link to an open inode.

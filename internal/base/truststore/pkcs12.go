@@ -89,7 +89,8 @@ func certificateBags(file []byte, password string) (encoded [][]byte) {
 		for _, bag := range bags {
 			var certificate typed
 			var der []byte
-			if bag.Type.String() == certBag && unmarshal(bag.Value.Bytes, &certificate) && unmarshal(certificate.Value.Bytes, &der) {
+			isCertificate := bag.Type.String() == certBag
+			if isCertificate && unmarshal(bag.Value.Bytes, &certificate) && unmarshal(certificate.Value.Bytes, &der) {
 				encoded = append(encoded, der)
 			}
 		}

@@ -143,7 +143,8 @@ func (r *run) cleanUp(ctx context.Context) (err error) {
 		err = r.volume.stop()
 	}
 	// A cancelled probe can leave its object behind.
-	written := r.volume != nil || r.store != nil && ctx.Err() != nil
+	mayHaveProbeObject := r.store != nil && ctx.Err() != nil
+	written := r.volume != nil || mayHaveProbeObject
 	if written && r.settings.Store.Backend != "fs" {
 		if failed := deletePrefix(context.WithoutCancel(ctx), r.store, r.settings.Store.Prefix); failed != nil {
 			err = errors.Join(err, fmt.Errorf("objects may remain under %s; delete them: %w", r.Store, failed))

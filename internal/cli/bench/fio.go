@@ -96,7 +96,8 @@ func parseFio(out []byte) (sample, error) {
 		return sample{}, fmt.Errorf("%w: the job failed: %w", errFioOutput, unix.Errno(errno))
 	}
 	read := report.Jobs[0].Read
-	s := sample{bytes: read.Bytes, elapsed: time.Duration(max(read.Millis, 1)) * time.Millisecond, latencies: read.Latency.Bins}
+	elapsed := time.Duration(max(read.Millis, 1)) * time.Millisecond
+	s := sample{bytes: read.Bytes, elapsed: elapsed, latencies: read.Latency.Bins}
 	if len(s.latencies) == 0 {
 		s.latencies = read.Completion.Bins
 	}

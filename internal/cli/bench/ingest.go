@@ -108,7 +108,8 @@ func (r *run) timePuts(ctx context.Context, body objstore.Body, connections int)
 		group.Go(func() error {
 			for range putsPerConnection {
 				key := path.Join(c.Prefix, "ingest-"+rand.Text())
-				if err := objstore.PutVerified(ctx, store, key, body, options, r.features, c.VerifyUploads == "always"); err != nil {
+				err := objstore.PutVerified(ctx, store, key, body, options, r.features, c.VerifyUploads == "always")
+				if err != nil {
 					return fmt.Errorf("ingest: %w", err)
 				}
 				sent.Add(body.Size)

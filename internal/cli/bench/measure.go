@@ -40,7 +40,8 @@ func (j job) download(d dataset) int64 {
 // jobsFor returns the jobs in the order of the report. The scan is first.
 func jobsFor(depths []int) []job {
 	jobs := []job{{name: scanJob, size: largeRead, passes: 1}}
-	for _, kind := range []job{{name: "4 KiB", size: smallRead, passes: 8}, {name: "1 MiB", size: largeRead, passes: 2}} {
+	kinds := []job{{name: "4 KiB", size: smallRead, passes: 8}, {name: "1 MiB", size: largeRead, passes: 2}}
+	for _, kind := range kinds {
 		for _, depth := range slices.Compact(slices.Sorted(slices.Values(depths))) {
 			jobs = append(jobs, job{fmt.Sprintf("random %s, depth %d", kind.name, depth), kind.size, depth, kind.passes})
 		}
@@ -122,7 +123,8 @@ func (r *run) fioPass(ctx context.Context, j job, location ReadLocation, limit t
 		return sample{}, err
 	}
 	s, err := r.fio(ctx, file, partition,
-		fmt.Sprint("BS=", j.size), fmt.Sprint("DEPTH=", j.depth), fmt.Sprintf("RUNTIME=%dms", max(limit.Milliseconds(), 1)),
+		fmt.Sprint("BS=", j.size), fmt.Sprint("DEPTH=", j.depth),
+		fmt.Sprintf("RUNTIME=%dms", max(limit.Milliseconds(), 1)),
 		fmt.Sprint("GAP=", r.data.stride-zoneSize), fmt.Sprint("READS=", r.data.coldReads()))
 	if err != nil {
 		return sample{}, err

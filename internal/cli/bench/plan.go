@@ -101,7 +101,8 @@ func applies(key string) bool {
 		return false
 	}
 	table, _, _ := strings.Cut(key, ".")
-	return key == "mount.read_ahead" || slices.Contains([]string{"store", "upload", "fetch", "cache", "encryption"}, table)
+	tables := []string{"store", "upload", "fetch", "cache", "encryption"}
+	return key == "mount.read_ahead" || slices.Contains(tables, table)
 }
 
 // tuning lists the changed settings that apply. It rejects a flag that would have no effect.

@@ -118,7 +118,8 @@ func (r Report) Print(w io.Writer) error {
 		if i == 0 || result.Job != r.Results[i-1].Job {
 			fmt.Fprintf(&out, "\n"+line+"\n", result.Job, "MB/s", "p50 ms", "p99 ms", "reads", "GETs", "MB/s, longer is faster")
 		}
-		fmt.Fprintf(&out, line+"\n", "  "+result.label(), figure(result.MBPerSec), figure(result.P50), figure(result.P99),
+		fmt.Fprintf(&out, line+"\n", "  "+result.label(),
+			figure(result.MBPerSec), figure(result.P50), figure(result.P99),
 			fmt.Sprint(result.Reads), fmt.Sprint(result.Gets), human.Bar(result.MBPerSec/fastest[result.Job]))
 		if result.Failed != "" {
 			fmt.Fprintf(&out, "    FAILED: %s\n", result.Failed)

@@ -59,7 +59,8 @@ func (r *run) rawPass(ctx context.Context, j job, limit time.Duration) (sample, 
 	group.SetLimit(depth)
 	began := time.Now()
 	for _, b := range ranges {
-		if ctx.Err() != nil || j.random() && time.Since(began) > limit {
+		timeIsUp := j.random() && time.Since(began) > limit
+		if ctx.Err() != nil || timeIsUp {
 			break
 		}
 		group.Go(func() error {

@@ -186,7 +186,8 @@ func dropPages(dir string) error {
 // detach unmounts by force, which fails the reads in flight and makes the daemon exit.
 func (v *volume) detach() error {
 	err := unix.Unmount(v.mountpoint, unix.MNT_FORCE|unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
-	if err == nil || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EPERM) && v.client == nil { // not mounted
+	notMounted := errors.Is(err, unix.EINVAL) || (errors.Is(err, unix.EPERM) && v.client == nil)
+	if err == nil || notMounted {
 		return nil
 	}
 	return fmt.Errorf("%s remains mounted; unmount it: %w", v.mountpoint, err)

@@ -218,7 +218,7 @@ func TestGuardComesFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 		names, err := sys.Names(fd)
-		if err != nil || len(names) != 2 || !IsGuard(names[0]) && !IsGuard(names[1]) {
+		if err != nil || len(names) != 2 || (!IsGuard(names[0]) && !IsGuard(names[1])) {
 			t.Fatal(names, err)
 		}
 		t.Log(names)

@@ -47,7 +47,8 @@ func Holes(rules layout.Rules, path string, names []string) []uint64 {
 // files, and symbolic links to files that an operator keeps elsewhere. A marker is never a link.
 func FileNames(entries []fs.DirEntry) (names []string) {
 	for _, e := range entries {
-		if e.Type().IsRegular() || e.Type()&fs.ModeSymlink != 0 && !Hidden(e.Name()) {
+		isVisibleLink := e.Type()&fs.ModeSymlink != 0 && !Hidden(e.Name())
+		if e.Type().IsRegular() || isVisibleLink {
 			names = append(names, e.Name())
 		}
 	}

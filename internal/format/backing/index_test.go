@@ -30,7 +30,7 @@ func TestIndexVerifier(t *testing.T) {
 		if _, err := segment.Walk(bytes.NewReader(log), int64(len(log)), 0, segment.Kafka, p.Visit); err != nil {
 			t.Fatal(err)
 		}
-		if err := p.Err(); (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {
+		if err := p.Err(); (err == nil) != (c.says == "") || (err != nil && !strings.Contains(err.Error(), c.says)) {
 			t.Errorf("an index %s: %v", what, err)
 		}
 	}

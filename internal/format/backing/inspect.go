@@ -22,7 +22,8 @@ func Incarnations(ctx context.Context, root int) (map[marker.Incarnation]string,
 		for _, e := range entries {
 			_, remote := VisibleOfRemote(e.Name())
 			_, uploaded := VisibleOfUploaded(e.Name())
-			if !e.Type().IsRegular() || !remote && !uploaded {
+			isMarker := remote || uploaded
+			if !e.Type().IsRegular() || !isMarker {
 				continue
 			}
 			rec, err := marker.Read(dir, e.Name())

@@ -50,7 +50,8 @@ func WriteKeyObject(root int, name string, object []byte) error {
 		return err
 	}
 	defer unix.Close(state)
-	if err = durable.WriteFile(state, KeyFilePrefix+name, object, 0o600); err != nil && writeUnsynced(state, KeyFilePrefix+name, nil) == nil {
+	err = durable.WriteFile(state, KeyFilePrefix+name, object, 0o600)
+	if err != nil && writeUnsynced(state, KeyFilePrefix+name, nil) == nil {
 		_ = durable.SyncDir(state) // the caller retries
 	}
 	return err

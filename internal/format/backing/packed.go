@@ -48,7 +48,9 @@ type packedState struct {
 
 func newPackedState(about string, files map[string][]byte) packedState {
 	p := packedState{about, packedVersion, maps.Clone(files), filesIn(files, storefmt.DeletedDir), filesIn(files, storefmt.HistoryDir)}
-	maps.DeleteFunc(p.Files, func(name string, _ []byte) bool { return slices.Contains(manifestDirs(), path.Dir(name)) })
+	maps.DeleteFunc(p.Files, func(name string, _ []byte) bool {
+		return slices.Contains(manifestDirs(), path.Dir(name))
+	})
 	return p
 }
 
@@ -92,8 +94,8 @@ func pack(root int, files map[string][]byte) error {
 	if err := removeLeftovers(root); err != nil {
 		return err
 	}
-	if err := sys.PathError("link", packedVolume, unix.Linkat(root, StateDir+"/"+VolumeFile, root, packedVolume, 0)); err != nil {
-		return err
+	if err := unix.Linkat(root, StateDir+"/"+VolumeFile, root, packedVolume, 0); err != nil {
+		return sys.PathError("link", packedVolume, err)
 	}
 	if err := durable.WriteFile(root, packingName, append(data, '\n'), 0o600); err != nil {
 		return errors.Join(err, removeLeftovers(root))

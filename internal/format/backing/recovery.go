@@ -35,7 +35,8 @@ func SaveRecoveryPoints(root int) error {
 
 func saveFile(root, to int, name, empty string) error {
 	b, err := durable.ReadFile(root, name, MaxCheckpoint)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && string(b) == empty {
+	isEmpty := err == nil && string(b) == empty
+	if errors.Is(err, fs.ErrNotExist) || isEmpty {
 		return nil
 	}
 	if err != nil {

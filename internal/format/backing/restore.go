@@ -108,7 +108,8 @@ func BeginRestore(root int, origin Origin, step Steps) (staging int, err error) 
 	if err := step.Do("begin:tidy", func() error { return removeAll(state, restoredDir) }); err != nil {
 		return -1, err
 	}
-	if err := step.Do("begin:refuse", func() error { return WriteJSON(state, VolumeFile, placeholder{unfinishedID, origin}) }); err != nil {
+	writePlaceholder := func() error { return WriteJSON(state, VolumeFile, placeholder{unfinishedID, origin}) }
+	if err := step.Do("begin:refuse", writePlaceholder); err != nil {
 		return -1, err
 	}
 	err = step.Do("begin:staging", func() (err error) {
@@ -129,7 +130,8 @@ func FinishRestore(root int, step Steps) error {
 	if _, complete, err := Restoring(root); err != nil {
 		return err
 	} else if !complete {
-		if err := step.Do("finish:complete", func() error { return durable.Rename(state, restoreDir, state, restoredDir) }); err != nil {
+		markComplete := func() error { return durable.Rename(state, restoreDir, state, restoredDir) }
+		if err := step.Do("finish:complete", markComplete); err != nil {
 			return err
 		}
 	}
@@ -186,15 +188,19 @@ func moveInto(from, to, replaced int, at string, step Steps) error {
 			} else if merged {
 				continue
 			}
-			if err := step.Do("finish:aside "+whole, func() error { return durable.Rename(to, name, replaced, flattenPath(whole)) }); err != nil {
+			moveAside := func() error { return durable.Rename(to, name, replaced, flattenPath(whole)) }
+			if err := step.Do("finish:aside "+whole, moveAside); err != nil {
 				return err
 			}
 		}
-		if err := step.Do("finish:move "+whole, func() error { return sys.Rename(from, name, to, name, 0) }); err != nil {
+		move := func() error { return sys.Rename(from, name, to, name, 0) }
+		if err := step.Do("finish:move "+whole, move); err != nil {
 			return err
 		}
 	}
-	return step.Do(strings.TrimSpace("finish:sync "+at), func() error { return errors.Join(durable.SyncDir(to), durable.SyncDir(from)) })
+	return step.Do(strings.TrimSpace("finish:sync "+at), func() error {
+		return errors.Join(durable.SyncDir(to), durable.SyncDir(from))
+	})
 }
 
 // mergeInto moves the content of a staged directory into the existing directory of the same name,
@@ -260,7 +266,8 @@ func moveState(from, to int, step Steps) error {
 		}
 	}
 	for _, name := range []string{EpochFile, RootFile, HousekeepingFile, StoppedFile} {
-		if err := step.Do("finish:state "+name, func() error { return durable.Rename(state, name, to, name) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		err := step.Do("finish:state "+name, func() error { return durable.Rename(state, name, to, name) })
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

@@ -130,7 +130,8 @@ func Unseal(ctx context.Context, store objstore.Store, objectKey string, stored 
 	if !IsEncrypted(stored) {
 		return stored, nil
 	}
-	d, err := OpenEncrypted(ctx, keyring.Of(store), ReadFrom(bytes.NewReader(stored)), int64(len(stored)), LabelOf(objectKey))
+	read := ReadFrom(bytes.NewReader(stored))
+	d, err := OpenEncrypted(ctx, keyring.Of(store), read, int64(len(stored)), LabelOf(objectKey))
 	if err != nil {
 		return nil, err
 	}

@@ -110,7 +110,7 @@ func (r *blockReader) Read(p []byte) (int, error) {
 	}
 	n := copy(p, r.rest)
 	r.rest = r.rest[n:]
-	r.pos = r.pos + int64(n)
+	r.pos += int64(n)
 	if r.pos == r.end {
 		r.rest = nil
 		r.err = io.EOF

@@ -200,7 +200,7 @@ func FuzzHeader(f *testing.F) {
 		if err == nil {
 			got, err = DecodeAll(d, object)
 		}
-		if err == nil && !bytes.Equal(got, content) || err != nil && !errors.Is(err, ErrCorrupt) && !errors.Is(err, keyring.ErrKey) {
+		if (err == nil && !bytes.Equal(got, content)) || (err != nil && !errors.Is(err, ErrCorrupt) && !errors.Is(err, keyring.ErrKey)) {
 			t.Fatalf("%d bytes, %v", len(got), err)
 		}
 	})

@@ -62,7 +62,8 @@ func (c *Compressor) compress(ctx context.Context, dst, content []byte, verify b
 	}
 	frame = w.encoder.EncodeAll(content, dst)
 	if verify {
-		if decoded, err := w.decoder.decode(frame); err != nil || !bytes.Equal(decoded, content) || len(frame) > maxStoredFrame {
+		decoded, err := w.decoder.decode(frame)
+		if err != nil || !bytes.Equal(decoded, content) || len(frame) > maxStoredFrame {
 			return nil, errors.Join(errors.New("a compressed frame does not decode to its content"), err)
 		}
 	}
@@ -87,7 +88,7 @@ func (c *Compressor) Sample(ctx context.Context, content io.ReaderAt, size int64
 		if err != nil {
 			return 0, err
 		}
-		before = before + len(block)
+		before += len(block)
 		after = after + len(frame) + entrySize
 	}
 	return float64(after+tailSize(0)) / float64(max(before, 1)), nil

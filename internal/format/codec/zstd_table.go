@@ -104,7 +104,9 @@ func parseEntries(entries []byte) (*seekTable, error) {
 		entry := entries[i*entrySize:]
 		stored := int64(le.Uint32(entry))
 		size := int64(le.Uint32(entry[4:]))
-		if stored < minStoredFrame || stored > maxStoredFrame || size == 0 || size > FrameSize || size < FrameSize && i < frames-1 {
+		badStoredSize := stored < minStoredFrame || stored > maxStoredFrame
+		endsEarly := size < FrameSize && i < frames-1
+		if badStoredSize || size == 0 || size > FrameSize || endsEarly {
 			return nil, fmt.Errorf("%w: frame %d claims %d bytes of content in %d stored bytes", ErrCorrupt, i, size, stored)
 		}
 		t.size += size

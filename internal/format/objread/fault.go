@@ -22,7 +22,8 @@ func IsObjectFault(err error) bool {
 // IsUnreadable reports whether the store has responded that an object is missing, archived or too
 // short.
 func IsUnreadable(err error) bool {
-	return errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived) || errors.Is(err, objstore.ErrRange)
+	return errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived) ||
+		errors.Is(err, objstore.ErrRange)
 }
 
 // IsDamaged reports whether the bytes from the store did not match a checksum, or could not be

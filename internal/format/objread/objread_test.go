@@ -38,7 +38,7 @@ func TestRange(t *testing.T) {
 		{"short body", truncatingStore{store}, "there", 0, "", io.ErrUnexpectedEOF},
 	} {
 		got, err := Range(t.Context(), c.store, c.key, c.off, 4)
-		if string(got) != c.want || !errors.Is(err, c.err) || err != nil && !strings.Contains(err.Error(), c.key) {
+		if string(got) != c.want || !errors.Is(err, c.err) || (err != nil && !strings.Contains(err.Error(), c.key)) {
 			t.Errorf("%s: %q, %v; want %q, %v", c.name, got, err, c.want, c.err)
 		}
 	}

@@ -69,7 +69,8 @@ func StemOf(key string) Stem {
 	slash := strings.LastIndexByte(key, '/') + 1
 	name, _, dotted := strings.Cut(key[slash:], ".")
 	_, err := marker.ParseUploadID(name[strings.LastIndexByte(name, '-')+1:])
-	if !dotted || err != nil && name+"." != ClaimPrefix {
+	isUploadOrClaim := err == nil || name+"." == ClaimPrefix
+	if !dotted || !isUploadOrClaim {
 		return ""
 	}
 	return Stem(key[:slash+len(name)])

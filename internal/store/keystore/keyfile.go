@@ -86,7 +86,9 @@ func (f *keyFile) authenticate(ids identities) {
 
 // authentic reports whether the file has a valid MAC of one of the identities.
 func (f *keyFile) authentic(ids identities) bool {
-	return slices.ContainsFunc(f.writers(), func(r string) bool { return ids.has(r) && hmac.Equal(f.macs[r], f.mac(ids[r])) })
+	return slices.ContainsFunc(f.writers(), func(r string) bool {
+		return ids.has(r) && hmac.Equal(f.macs[r], f.mac(ids[r]))
+	})
 }
 
 // parseKeyFile accepts only what encode writes. Its errors never quote the input.

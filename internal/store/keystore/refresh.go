@@ -28,7 +28,8 @@ func (r *Ring) await(ctx context.Context, decided func() bool) (bool, error) {
 		r.mu.Lock()
 		ok := decided()
 		changed := r.changed
-		if !ok && (f == nil || finished && epoch != r.epoch) { // a reload discards a refresh's result
+		discarded := finished && epoch != r.epoch // a reload discards a refresh's result
+		if !ok && (f == nil || discarded) {
 			f = r.schedule()
 			finished = false
 			epoch = r.epoch
@@ -76,7 +77,8 @@ func (r *Ring) schedule() *refresh {
 			r.next = nil
 			r.mu.Unlock()
 			timeout := fmt.Errorf("%w: reading the encryption keys timed out", objstore.ErrTransient)
-			ctx, cancel := context.WithTimeoutCause(objstore.WithPriority(r.life, objstore.DiskPressure), refreshTimeout, timeout)
+			urgent := objstore.WithPriority(r.life, objstore.DiskPressure)
+			ctx, cancel := context.WithTimeoutCause(urgent, refreshTimeout, timeout)
 			defer cancel()
 			_, err := r.load(ctx)
 			return err

@@ -71,7 +71,8 @@ type state struct {
 // New returns a ring without sending a request. The caller must close it.
 func New(o Options) *Ring {
 	r := &Ring{
-		log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)), semaphore: make(chan struct{}, 1), changed: make(chan struct{}),
+		log:       cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
+		semaphore: make(chan struct{}, 1), changed: make(chan struct{}),
 		settings: o.Settings, epoch: 1, keys: map[string]*keyring.Key{}, missed: map[string]miss{},
 		verifying: make(chan struct{}, 1), opened: map[string][]byte{}, openers: identities{},
 		bucket: bucket{store: o.Store, cache: map[string]cachedObject{}},

@@ -37,7 +37,8 @@ func (p *Pager) Uploads(ctx context.Context) iter.Seq2[Upload, error] {
 				yield(Upload{}, err)
 				return
 			}
-			if suffix, ok := strings.CutPrefix(o.Key, string(u.Stem)); u.Stem == "" || !ok || !strings.HasPrefix(suffix, ".") {
+			suffix, ok := strings.CutPrefix(o.Key, string(u.Stem))
+			if u.Stem == "" || !ok || !strings.HasPrefix(suffix, ".") {
 				if len(u.Objects) > 0 && !yield(u, nil) {
 					return
 				}

@@ -81,7 +81,7 @@ func (c Copies) Listed(listing share.Listing, rec marker.Marker) (own Condition,
 	own = Missing
 	for _, l := range listing.Copies(c.Partition.Folder(rec)) {
 		if l.ID != rec.UploadID {
-			replaceable = replaceable || !l.Bad && !l.Deleting
+			replaceable = replaceable || (!l.Bad && !l.Deleting)
 		} else if l.Log == StoredSize(rec) {
 			own = c.listedCondition(l, rec)
 		}
@@ -93,7 +93,8 @@ func (c Copies) listedCondition(l share.Copy, rec marker.Marker) Condition {
 	if l.Bad {
 		return Damaged
 	}
-	if objects := Of(c.Partition, rec).Objects(); len(objects) > 1 && objects[1].Suffix == storefmt.SidecarSuffix && !objects[1].Fits(l.Sidecar) {
+	objects := Of(c.Partition, rec).Objects()
+	if len(objects) > 1 && objects[1].Suffix == storefmt.SidecarSuffix && !objects[1].Fits(l.Sidecar) {
 		return BadSidecar
 	}
 	return Usable

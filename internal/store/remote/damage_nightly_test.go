@@ -34,13 +34,13 @@ func TestFlippedBits(t *testing.T) {
 				flip := func(b []byte) []byte { b[i] ^= 1 << (i % 8); return b }
 				bare.Corrupt(o.Key, flip)
 				intact, err := verify(ctx, store)
-				if err != nil || intact && encoding != remote.Compressed {
+				if err != nil || (intact && encoding != remote.Compressed) {
 					t.Fatalf("%s, byte %d: intact is %v, %v", o.Key, i, intact, err)
 				} else if intact {
 					ignored++
 				}
 				got, err := s.Reader(store).ReadRange(ctx, 0, s.Marker.Size)
-				if err == nil && !bytes.Equal(got, log) || err != nil && (!errors.Is(err, remote.ErrCorrupt) || o != s.Log() || intact) {
+				if (err == nil && !bytes.Equal(got, log)) || (err != nil && (!errors.Is(err, remote.ErrCorrupt) || o != s.Log() || intact)) {
 					t.Fatalf("%s, byte %d: a read of the segment returned %d bytes, %v", o.Key, i, len(got), err)
 				}
 				bare.Corrupt(o.Key, flip)

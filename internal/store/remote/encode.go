@@ -96,7 +96,8 @@ func Encode(ctx context.Context, store objstore.Store, rec marker.Marker, c Cont
 			compressed := rec
 			compressed.Encoding |= Compressed
 			var e *Encoded
-			if e, err = (encoder{store: store, content: c, compression: compression}).encode(ctx, compressed); err == nil {
+			e, err = (encoder{store: store, content: c, compression: compression}).encode(ctx, compressed)
+			if err == nil {
 				return e, nil
 			}
 		}
@@ -181,7 +182,8 @@ func (c Content) sidecarFiles(rec marker.Marker) (files []SidecarFile) {
 	}
 	if c.BlockChecksums != nil {
 		raw := c.BlockChecksums.Marshal(rec.LogHash)
-		files = append(files, SidecarFile{Suffix: storefmt.ChecksumsSuffix, Size: int64(len(raw)), R: bytes.NewReader(raw)})
+		size := int64(len(raw))
+		files = append(files, SidecarFile{Suffix: storefmt.ChecksumsSuffix, Size: size, R: bytes.NewReader(raw)})
 	}
 	return append(files, c.Others...)
 }

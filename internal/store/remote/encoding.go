@@ -154,7 +154,8 @@ func (o encodedObject) openLayers(ctx context.Context, read func(outer codec.Dec
 		if i < len(o.layers)-1 {
 			size = 0
 		}
-		d, err := open(ctx, func(off, n int64) ([]byte, error) { return read(outer, off, n) }, storedSize, size, o.label)
+		readOuter := func(off, n int64) ([]byte, error) { return read(outer, off, n) }
+		d, err := open(ctx, readOuter, storedSize, size, o.label)
 		if err != nil {
 			return nil, err
 		}

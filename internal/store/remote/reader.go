@@ -81,7 +81,8 @@ func (r *Reader) open(ctx context.Context, store objstore.Store) (codec.Decoder,
 	if errors.Is(err, ErrCorrupt) {
 		var table []byte
 		decoder, table, err = o.open(ctx, readFunc(ctx, store, s.Key()))
-		if (errors.Is(err, ErrCorrupt) || err == nil && r.suspect.Load()) && !r.strict {
+		tableIsSuspect := errors.Is(err, ErrCorrupt) || (err == nil && r.suspect.Load())
+		if tableIsSuspect && !r.strict {
 			second := s.sidecarTable(ctx, r.store, store)
 			if d, invalid := o.openTable(ctx, second); invalid == nil {
 				decoder = d

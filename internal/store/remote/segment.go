@@ -38,7 +38,7 @@ type Object struct {
 // Fits reports whether a HEAD or a listing may show size bytes for the object. An object whose size
 // the marker does not record has at most MaxSidecarSize bytes, so that it can be read into memory.
 func (o Object) Fits(size int64) bool {
-	return size == o.Size || o.AtLeast && size > o.Size && size <= MaxSidecarSize
+	return size == o.Size || (o.AtLeast && size > o.Size && size <= MaxSidecarSize)
 }
 
 // Key returns the key of the object that contains the segment.

@@ -125,7 +125,10 @@ func (s Segment) IsLocalCopy(store objstore.Store, r io.Reader) (bool, error) {
 	}
 	in := &watchedReader{r: io.LimitReader(r, s.Marker.Size)}
 	found, err := segment.Walk(in, s.Marker.Size, s.Marker.Start, segment.Kafka, nil)
-	return err == nil && !s.hasBlockChecksums() && found.End == s.Marker.End && found.MaxTimestamp == s.Marker.MaxTimestamp, in.err
+	if err != nil || s.hasBlockChecksums() {
+		return false, in.err
+	}
+	return found.End == s.Marker.End && found.MaxTimestamp == s.Marker.MaxTimestamp, in.err
 }
 
 // watchedReader records the error of a reader, to tell it from an error about the data.

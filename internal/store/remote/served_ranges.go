@@ -71,7 +71,8 @@ func (r *servedRanges) find(ctx context.Context, store objstore.Store, batch, of
 	var window []byte // the content from start on
 	for next := int64(minWindow); ; {
 		if int64(len(window)) < min(kafkalog.HeaderSize, r.Marker.Size-start) {
-			if window, err = r.read(ctx, store, start, min(next, off+kafkalog.HeaderSize-start, r.Marker.Size-start)); err != nil {
+			window, err = r.read(ctx, store, start, min(next, off+kafkalog.HeaderSize-start, r.Marker.Size-start))
+			if err != nil {
 				return 0, 0, err
 			}
 			next = min(2*next, maxWindow)
@@ -90,7 +91,7 @@ func (r *servedRanges) find(ctx context.Context, store objstore.Store, batch, of
 		if size > maxWindow {
 			next = minWindow
 		}
-		start = start + size
+		start += size
 		window = window[min(size, int64(len(window))):]
 	}
 }

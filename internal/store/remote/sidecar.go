@@ -130,8 +130,9 @@ func parseSidecar(b []byte) ([]parsedSidecar, error) {
 		end := sidecarEntry + int(directory[sidecarEntry-1])
 		suffix := string(directory[sidecarEntry:end])
 		directory = directory[end:]
+		duplicate := slices.ContainsFunc(files, func(f parsedSidecar) bool { return f.suffix == suffix })
 		switch {
-		case !sidecarSuffix.MatchString(suffix), slices.ContainsFunc(files, func(f parsedSidecar) bool { return f.suffix == suffix }):
+		case !sidecarSuffix.MatchString(suffix), duplicate:
 			return nil, fmt.Errorf("%w: file %d has the suffix %q", ErrSidecar, len(files), suffix)
 		case size > uint64(len(rest)):
 			return nil, fmt.Errorf("%w: %s has %d bytes, %d are left", ErrSidecar, suffix, size, len(rest))

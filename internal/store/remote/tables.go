@@ -62,7 +62,8 @@ func (t *Tables) save(rec marker.Marker, table []byte) {
 		return
 	}
 	_ = unix.Mkdirat(t.StateDir, tablesDir, 0o700)
-	fd, err := sys.Open(t.StateDir, tableFile(rec), unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
+	flags := unix.O_WRONLY | unix.O_CREAT | unix.O_TRUNC | unix.O_NOFOLLOW | unix.O_CLOEXEC
+	fd, err := sys.Open(t.StateDir, tableFile(rec), flags, 0o600)
 	if err != nil {
 		return
 	}

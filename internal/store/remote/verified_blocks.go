@@ -94,7 +94,7 @@ func (b *blockReader) Read(p []byte) (int, error) {
 			return 0, fmt.Errorf("%w: %v", objstore.ErrChecksum, err)
 		}
 		b.ready = block[max(0, b.from-b.at):]
-		b.at = b.at + int64(len(block))
+		b.at += int64(len(block))
 	}
 	n := copy(p, b.ready)
 	b.ready = b.ready[n:]

@@ -134,10 +134,11 @@ func (s Segment) CheckSidecar(suffix string, content []byte) error {
 	if err != nil || !s.hasBlockChecksums() {
 		return err
 	}
-	if _, err := segment.ParseBlockChecksums(files[storefmt.ChecksumsSuffix], s.Marker.Size, s.Marker.LogHash); err != nil {
+	checksums := files[storefmt.ChecksumsSuffix]
+	if _, err := segment.ParseBlockChecksums(checksums, s.Marker.Size, s.Marker.LogHash); err != nil {
 		return err
 	}
-	if at := s.blockChecksums().offset; at > int64(len(content)) || !bytes.HasPrefix(content[at:], files[storefmt.ChecksumsSuffix]) {
+	if at := s.blockChecksums().offset; at > int64(len(content)) || !bytes.HasPrefix(content[at:], checksums) {
 		return errors.New("the block checksums are not at the offset that the marker records")
 	}
 	return nil

@@ -81,7 +81,8 @@ func (g *Group) claim(ctx context.Context, f sharekey.Folder, last claim) (bool,
 		}
 	}
 	n := last.number + 1
-	err := g.Store.Put(ctx, fmt.Sprintf("%s/%s%d", f, sharekey.ClaimPrefix, n), g.body(nonce()), objstore.PutOptions{IfAbsent: true})
+	key := fmt.Sprintf("%s/%s%d", f, sharekey.ClaimPrefix, n)
+	err := g.Store.Put(ctx, key, g.body(nonce()), objstore.PutOptions{IfAbsent: true})
 	switch {
 	case errors.Is(err, objstore.ErrExists):
 		return false, &ClaimedError{Until: g.time().Add(g.claimTTL())}

@@ -34,7 +34,8 @@ func (g *Group) Leave(ctx context.Context, dir string) (last bool, err error) {
 		return err == nil, err
 	}
 	now, err := g.storeTime(ctx, dir)
-	return err == nil && !slices.ContainsFunc(others, func(o objstore.Info) bool { return now.Sub(o.Modified) <= memberTimeout }), err
+	isActive := func(o objstore.Info) bool { return now.Sub(o.Modified) <= memberTimeout }
+	return err == nil && !slices.ContainsFunc(others, isActive), err
 }
 
 // CleanUp deletes the remaining claims of a group. The last volume to leave calls it after

@@ -153,7 +153,7 @@ func failOnce(t *testing.T, n int, effect, needed bool) (failed bool) {
 		}
 	}
 	keys := strings.Join(s.Keys(), " ")
-	if needed != strings.Contains(keys, ".log") || r.Deleted == needed || strings.Contains(keys, sharekey.NoticeSuffix) || !needed && keys != "" {
+	if needed != strings.Contains(keys, ".log") || r.Deleted == needed || strings.Contains(keys, sharekey.NoticeSuffix) || (!needed && keys != "") {
 		t.Errorf("call %d failed (effect %v, needed %v): left %s", n, effect, needed, keys)
 	}
 	return failed

@@ -185,7 +185,7 @@ func (w *world) independentUpload() (one sharekey.Stem) {
 		r := &w.all[i]
 		switch {
 		case r.phase == rests:
-		case r.left > 1 || r.phase != has && r.phase != uploads:
+		case r.left > 1 || (r.phase != has && r.phase != uploads):
 			return ""
 		default:
 			one = folder.Upload(r.use.upload)

@@ -170,7 +170,7 @@ func (a *Aborts) Refuses(tid uint32, file uint64) bool {
 		return false
 	}
 	c := settledCall(tid, settleTime)
-	return c.kind == unknownCall || c.kind != hiddenCall && !c.readsFile() && c.hasDescriptor()
+	return c.kind == unknownCall || (c.kind != hiddenCall && !c.readsFile() && c.hasDescriptor())
 }
 
 // Wait returns when all aborts have ended or have been left to the next daemon.

@@ -198,7 +198,11 @@ func (s *startups) hasOpened(tid uint32, segment *Segment, now time.Time) bool {
 	defer s.mu.Unlock()
 	p, ok := s.processOf(tid, now)
 	b := s.brokers[p]
-	return ok && b != nil && (segment.openedBy.Load() == p.key() || b.opensUnknown && b.phase == over)
+	if !ok || b == nil {
+		return false
+	}
+	mayHaveOpenedEarlier := b.opensUnknown && b.phase == over
+	return segment.openedBy.Load() == p.key() || mayHaveOpenedEarlier
 }
 
 // openIdleTime is how long a starting broker must have opened no segment before its read of an
@@ -210,7 +214,8 @@ const openIdleTime = 10 * time.Second
 func (s *startups) endIfConsuming(tid uint32, segment *Segment, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p, b := s.startupOf(tid, now); b != nil && segment.openedBy.Load() == p.key() && now.Sub(b.lastOpened) > openIdleTime {
+	p, b := s.startupOf(tid, now)
+	if b != nil && segment.openedBy.Load() == p.key() && now.Sub(b.lastOpened) > openIdleTime {
 		s.end(p, b)
 	}
 }

@@ -44,7 +44,8 @@ func (b *budgets) begin(tid uint32, size time.Duration) (left time.Duration, end
 	defer b.mu.Unlock()
 	now := time.Now()
 	t := b.of(tid, now)
-	if t.waited >= size || size <= t.usedUp && now.Before(t.until) {
+	stillUsedUp := size <= t.usedUp && now.Before(t.until)
+	if t.waited >= size || stillUsedUp {
 		return 0, func() {}
 	}
 	left = size - t.waited

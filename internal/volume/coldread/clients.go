@@ -45,7 +45,7 @@ func (r *coldRead) forClient() (serves, isLookup bool) {
 		p.threads.refresh(time.Now())
 		isLookup = r.inspect()
 	}
-	if r.call.kind == hiddenCall || r.tid == 0 && p.readsForFetches(r.tid) {
+	if r.call.kind == hiddenCall || (r.tid == 0 && p.readsForFetches(r.tid)) {
 		p.warnHidden.Do(func() {
 			p.opt.Log.Warn("tierfs cannot inspect the threads that read evicted data, so a slow store can stall Kafka's producers; "+
 				"run tierfs in the broker's PID namespace, with the capability SYS_PTRACE", alert.Event())

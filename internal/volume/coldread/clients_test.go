@@ -141,7 +141,7 @@ func TestSendsEarnTime(t *testing.T) {
 			for i := 0; i < 100 && err == nil; i++ {
 				_, err = k.read(sendfile(segmentFD), int64(i*size), size)
 			}
-			if (err != nil) != wantFailure || err != nil && time.Since(began) > firstBudget+time.Millisecond {
+			if (err != nil) != wantFailure || (err != nil && time.Since(began) > firstBudget+time.Millisecond) {
 				t.Errorf("%d bytes every 20 ms: %v after %v", size, err, time.Since(began))
 			}
 		})

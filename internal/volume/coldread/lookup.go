@@ -51,7 +51,7 @@ func (r *coldRead) lookup(ctx context.Context) error {
 func (r *coldRead) awaitBytes(ctx context.Context, a *admission) error {
 	p := r.p
 	err := r.Segment.recentError(r.Off, len(r.Buf))
-	if IsFinal(err) || err != nil && !p.storeResponds() {
+	if IsFinal(err) || (err != nil && !p.storeResponds()) {
 		return err
 	}
 	r.isUrgent = true
@@ -130,7 +130,7 @@ func (r *coldRead) awaitSend(ctx context.Context, a *admission) error {
 func (p *Policy) sendMayBeLate(tid uint32, r Request) bool {
 	// Every cached read comes here, so read the clock only if a send has failed.
 	isRetry := r.Segment.failedSend.Load() != nil && r.Segment.failedSendAfter(r.Off, time.Now()) != nil
-	late := isRetry || p.mayBeHeader(r) && p.opt.Cache.Throttled()
+	late := isRetry || (p.mayBeHeader(r) && p.opt.Cache.Throttled())
 	return late && p.threads.roleOf(tid) != networkThread
 }
 

@@ -50,7 +50,7 @@ func (r *coldRead) run(ctx context.Context) error {
 	p := r.p
 	tid := r.tid
 	backfill := r.Backfill
-	r.Object.Cold = func() bool { return p.readsOnce(tid) || backfill != nil && backfill() }
+	r.Object.Cold = func() bool { return p.readsOnce(tid) || (backfill != nil && backfill()) }
 	serves, isLookup := r.forClient()
 	if serves && !(isLookup && p.mustNotFail(r.Segment, tid, true)) {
 		return r.serveClient(ctx, isLookup)
@@ -84,7 +84,8 @@ func (r *coldRead) serveOther(ctx context.Context) error {
 		wait, stop = watch(ctx, samplePeriod, r.yieldCheck(time.Now()))
 		defer stop()
 	}
-	if maxWaiting := p.maxWorkers(); maxWaiting > 0 && tid != 0 && !isQueued(ctx) && !p.mustNotFail(r.Segment, tid, true) {
+	maxWaiting := p.maxWorkers()
+	if maxWaiting > 0 && tid != 0 && !isQueued(ctx) && !p.mustNotFail(r.Segment, tid, true) {
 		owner := ringOf(tid)
 		limit, done := p.workers.wait(owner, tid, r.Segment, maxWaiting, time.Now())
 		defer done()
@@ -184,8 +185,10 @@ func (r *coldRead) takeSlot(ctx context.Context) (free func()) {
 
 // tryWhileHealthy continues a read that has no slot for as long as the store responds.
 func (r *coldRead) tryWhileHealthy(ctx context.Context, rest time.Duration, err error) error {
-	for slice := r.p.shortTimeout(); rest > 0 && canKeepWaiting(ctx, err) && r.p.opt.Cache.StoreResponds(unavailableAfter); rest -= slice {
+	slice := r.p.shortTimeout()
+	for rest > 0 && canKeepWaiting(ctx, err) && r.p.opt.Cache.StoreResponds(unavailableAfter) {
 		err = r.try(ctx, min(slice, rest))
+		rest -= slice
 	}
 	return err
 }

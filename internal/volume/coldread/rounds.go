@@ -78,7 +78,9 @@ func (s *fetchRounds) wait(tid uint32, r Request, now time.Time) *fetchRound {
 	round := s.byThread[tid]
 	if round == nil || !round.includes(r, now) {
 		if len(s.byThread) >= maxRounds {
-			maps.DeleteFunc(s.byThread, func(_ uint32, round *fetchRound) bool { return now.Sub(round.at) > roundTimeout })
+			maps.DeleteFunc(s.byThread, func(_ uint32, round *fetchRound) bool {
+				return now.Sub(round.at) > roundTimeout
+			})
 		}
 		if s.byThread == nil {
 			s.byThread = map[uint32]*fetchRound{}

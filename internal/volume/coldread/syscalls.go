@@ -42,7 +42,7 @@ func (c call) readsFile() bool { return c.kind >= lookupCall }
 // role returns what the call shows about its thread.
 func (c call) role() role {
 	switch {
-	case c.kind == pollCall || c.kind == sendCall && c.off < 0:
+	case c.kind == pollCall || (c.kind == sendCall && c.off < 0):
 		return networkThread
 	case c.kind == lookupCall:
 		return requestHandler
@@ -54,7 +54,7 @@ func (c call) role() role {
 
 // overlaps reports whether the call reads, or may read, any of the n bytes at off of its file.
 func (c call) overlaps(off int64, n int) bool {
-	return c.off < 0 || c.off < off+int64(n) && off < c.off+c.size
+	return c.off < 0 || (c.off < off+int64(n) && off < c.off+c.size)
 }
 
 // hasDescriptor reports whether fd is a descriptor, and not an address or AT_FDCWD.
@@ -93,7 +93,8 @@ func parseCall(line string) call {
 	case unix.SYS_FUTEX:
 		return call{kind: parkedCall, fd: args[0]}
 	}
-	if number == unix.SYS_EPOLL_PWAIT || runtime.GOARCH == "amd64" && number == sysEpollWait {
+	isEpollWait := runtime.GOARCH == "amd64" && number == sysEpollWait
+	if number == unix.SYS_EPOLL_PWAIT || isEpollWait {
 		return call{kind: pollCall, fd: args[0]}
 	}
 	return call{kind: otherCall, fd: args[0]}

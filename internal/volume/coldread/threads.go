@@ -128,7 +128,7 @@ func (t *threads) stuckHandlers() (n int) {
 
 func (t *threads) isHandlersCall(tid uint32, c call) bool {
 	role := t.roleOf(tid)
-	return role == requestHandler || role != networkThread && c.kind == lookupCall
+	return role == requestHandler || (role != networkThread && c.kind == lookupCall)
 }
 
 func (t *threads) hasRead(tid uint32) bool {

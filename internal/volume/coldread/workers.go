@@ -115,7 +115,8 @@ func (r *ring) isFull(segment *Segment, maxWaiting int, now time.Time) bool {
 	if now.UnixNano()-segment.served.Load() < int64(slowResponse) {
 		others--
 	}
-	return len(r.segments) >= maxWaiting || others >= maxWaiting && now.Sub(r.counted) < 2*slowResponse
+	recentlyFull := others >= maxWaiting && now.Sub(r.counted) < 2*slowResponse
+	return len(r.segments) >= maxWaiting || recentlyFull
 }
 
 func (r *ring) isSlow(now time.Time) bool { return now.Sub(r.slow) < slowFor }
@@ -187,7 +188,10 @@ func blockedWorkers(owner uint32, readers map[uint32]int) (blocked int) {
 		tid, _ := strconv.ParseUint(thread.Name(), 10, 32)
 		if readers[uint32(tid)] > 0 {
 			blocked++
-		} else if stat, err := os.ReadFile(filepath.Join(tasks, thread.Name(), "stat")); err == nil && strings.Contains(string(stat), waiting) {
+			continue
+		}
+		stat, err := os.ReadFile(filepath.Join(tasks, thread.Name(), "stat"))
+		if err == nil && strings.Contains(string(stat), waiting) {
 			blocked++
 		}
 	}

@@ -180,7 +180,8 @@ func (c *Collector) deleteAll(ctx context.Context, all []candidate) (deleted []c
 	}
 	refused := 0
 	for _, d := range all {
-		if ctx.Err() != nil || !isRefusal(err) || len(deleted) == 0 && refused == MaxRefused {
+		refusesAll := len(deleted) == 0 && refused == MaxRefused
+		if ctx.Err() != nil || !isRefusal(err) || refusesAll {
 			return deleted, err
 		}
 		single := c.deleteKeys(ctx, d.keys)

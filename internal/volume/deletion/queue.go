@@ -142,7 +142,10 @@ func (q *Queue) Due(now time.Time, limit int) (due []Tombstone, next time.Time) 
 		}
 	}
 	slices.SortFunc(due, func(a, b Tombstone) int { // so that a run can be repeated
-		return cmp.Or(cmp.Compare(a.Record.Start, b.Record.Start), slices.Compare(a.Record.LogHash[:], b.Record.LogHash[:]))
+		return cmp.Or(
+			cmp.Compare(a.Record.Start, b.Record.Start),
+			slices.Compare(a.Record.LogHash[:], b.Record.LogHash[:]),
+		)
 	})
 	return due, next
 }

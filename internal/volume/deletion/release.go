@@ -108,7 +108,8 @@ func (c *Collector) release(ctx context.Context, t Tombstone) (complete bool, er
 	if err != nil {
 		return false, err
 	}
-	r := c.opt.Queue.beginRelease(t.name, share.Release{Upload: sharekey.Stem(reg.Stem(t.Record)), RefID: t.Record.Hold})
+	stem := sharekey.Stem(reg.Stem(t.Record))
+	r := c.opt.Queue.beginRelease(t.name, share.Release{Upload: stem, RefID: t.Record.Hold})
 	if r == nil {
 		return false, nil
 	}

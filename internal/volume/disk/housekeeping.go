@@ -43,5 +43,7 @@ func (k *Housekeeping) Update(change func(*backing.Housekeeping)) error {
 	defer k.mu.Unlock()
 	h := k.readLocked()
 	change(&h)
-	return k.step("housekeeping:note", func() error { return backing.WriteJSON(k.stateDir, backing.HousekeepingFile, h) })
+	return k.step("housekeeping:note", func() error {
+		return backing.WriteJSON(k.stateDir, backing.HousekeepingFile, h)
+	})
 }

@@ -42,7 +42,9 @@ func keyOf(m *storefmt.FinalManifest) historyKey {
 // validate checks what the keeper relies on in a manifest that it has read.
 func validate(id name, m *storefmt.FinalManifest) error {
 	h := m.History
-	if (h != nil) != (id.dir == storefmt.HistoryDir) || h != nil && !h.Cleaned && len(h.Times) != len(m.Manifest.Records) {
+	wrongDir := (h != nil) != (id.dir == storefmt.HistoryDir)
+	wrongTimes := h != nil && !h.Cleaned && len(h.Times) != len(m.Manifest.Records)
+	if wrongDir || wrongTimes {
 		return fmt.Errorf("%w: the times of its removals do not match its kind", storefmt.ErrManifest)
 	}
 	return nil
@@ -124,8 +126,10 @@ func (k *Keeper) describe(r Removal, period time.Duration) *storefmt.FinalManife
 // manifest's uploads early, and the other replicas may never have had the deleted records.
 func (k *Keeper) moveToHistory(m *storefmt.FinalManifest) {
 	all := m.Manifest
-	m.Manifest.Records = slices.DeleteFunc(slices.Clone(all.Records), func(rec marker.Marker) bool { return rec.End < m.LogStart })
-	deleted := slices.DeleteFunc(slices.Clone(all.Records), func(rec marker.Marker) bool { return rec.Start >= m.LogStart })
+	endsBelow := func(rec marker.Marker) bool { return rec.End < m.LogStart }
+	m.Manifest.Records = slices.DeleteFunc(slices.Clone(all.Records), endsBelow)
+	startsInLog := func(rec marker.Marker) bool { return rec.Start >= m.LogStart }
+	deleted := slices.DeleteFunc(slices.Clone(all.Records), startsInLog)
 	if len(deleted) == 0 || !k.KeepsHistory(catalog.TopicOf(all.Path)) {
 		return
 	}

@@ -24,7 +24,11 @@ func (k *Keeper) groups() (groups [][]*entry) {
 	for _, group := range history {
 		slices.SortFunc(group, func(a, b *entry) int {
 			x, y := a.manifest.History, b.manifest.History
-			return cmp.Or(x.Began.Compare(y.Began), cmp.Compare(x.CleanedEnd, y.CleanedEnd), slices.Compare(a.id.id[:], b.id.id[:]))
+			return cmp.Or(
+				x.Began.Compare(y.Began),
+				cmp.Compare(x.CleanedEnd, y.CleanedEnd),
+				slices.Compare(a.id.id[:], b.id.id[:]),
+			)
 		})
 		groups = append(groups, group)
 	}
@@ -74,8 +78,11 @@ func absorb(m, later *storefmt.FinalManifest) (added []marker.Marker) {
 	h := m.History
 	for i, rec := range later.Manifest.Records {
 		same := func(other marker.Marker) bool { return deletion.KeyOf(other) == deletion.KeyOf(rec) }
-		at, _ := slices.BinarySearchFunc(m.Manifest.Records, rec.Start, func(r marker.Marker, start uint64) int { return cmp.Compare(r.Start, start) })
-		if h.Cleaned && rec.Start < max(h.CleanedEnd, m.Manifest.Next) || slices.ContainsFunc(m.Manifest.Records[at:], same) {
+		at, _ := slices.BinarySearchFunc(m.Manifest.Records, rec.Start, func(r marker.Marker, start uint64) int {
+			return cmp.Compare(r.Start, start)
+		})
+		cleanedBefore := h.Cleaned && rec.Start < max(h.CleanedEnd, m.Manifest.Next)
+		if cleanedBefore || slices.ContainsFunc(m.Manifest.Records[at:], same) {
 			continue
 		}
 		if m.Manifest.Registry == nil {

@@ -16,7 +16,8 @@ import (
 func (k *Keeper) EachUpload(ctx context.Context, visit func(deletion.UploadKey)) (complete bool, err error) {
 	volume := k.opt.Volume.Identity().Name
 	var stored []name
-	err = listing.Below(k.opt.Store, storefmt.JoinKey(k.opt.Prefix, volume, backing.StateDir)).Each(ctx, func(o objstore.Info) {
+	stateDir := storefmt.JoinKey(k.opt.Prefix, volume, backing.StateDir)
+	err = listing.Below(k.opt.Store, stateDir).Each(ctx, func(o objstore.Info) {
 		if id, ok := storefmt.ParseFinalManifestKey(k.opt.Prefix, volume, o.Key); ok {
 			stored = append(stored, name{storefmt.DeletedDir, id})
 		} else if id, ok := storefmt.ParseHistoryKey(k.opt.Prefix, volume, o.Key); ok {

@@ -36,7 +36,7 @@ func (m *Member) GroupName() string {
 		return s.Group
 	}
 	broker := m.opt.Broker()
-	if broker == nil || !s.Asked && !m.opt.Owner.SharesByDefault() {
+	if broker == nil || (!s.Asked && !m.opt.Owner.SharesByDefault()) {
 		return ""
 	}
 	cluster := broker.Cluster(func(name string) ([]byte, error) { return disk.ReadSmallFile(m.opt.Root, name) })

@@ -17,7 +17,8 @@ import (
 // this volume is known to be of the same Kafka cluster. The next owner overwrites the volume manifest
 // and the saved cluster state, and an attach of the lost cluster's topics needs both.
 func (m *Manager) protectBackup(ctx context.Context, owner storefmt.Owner) error {
-	page, err := objstore.NextPage(ctx, m.opt.Store, tail.IndexPrefix(storefmt.JoinKey(m.opt.Location.Prefix, m.name)), "")
+	prefix := tail.IndexPrefix(storefmt.JoinKey(m.opt.Location.Prefix, m.name))
+	page, err := objstore.NextPage(ctx, m.opt.Store, prefix, "")
 	if err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func TestNameWithBackup(t *testing.T) {
 			before := store.Keys()
 			err := m.Take(t.Context(), false)
 			refused := errors.Is(err, ErrNotOwner) && strings.Contains(err.Error(), want) && slices.Equal(before, store.Keys())
-			if want == "" && err != nil || want != "" && !refused {
+			if (want == "" && err != nil) || (want != "" && !refused) {
 				t.Errorf("cluster %q: got %v, and the keys %v", cluster, err, store.Keys())
 			}
 		})

@@ -53,7 +53,7 @@ func (m *Manager) decide(ctx context.Context, f force) error {
 	defer release()
 	// The setting applies only to a mount's first claim. A later check, or the next daemon after a
 	// takeover, would take the volume back from a mount that an operator has chosen since.
-	spent := m.claimed || m.opt.Takeover && m.snapshot().saved.Claimed
+	spent := m.claimed || (m.opt.Takeover && m.snapshot().saved.Claimed)
 	if f == forceNone && m.opt.TakeOwnership && !spent {
 		f = forceSetting
 	}

@@ -94,7 +94,8 @@ func (h *fingerprint) sameDisk(was instance, uuid string) bool {
 	if uuid != "" && h.Disk != "" {
 		return uuid == h.Disk
 	}
-	return was.fsid == h.fsid || h.fsidIsDevice && strings.HasSuffix(was.fsid, "00000000")
+	bothAreDevices := h.fsidIsDevice && strings.HasSuffix(was.fsid, "00000000")
+	return was.fsid == h.fsid || bothAreDevices
 }
 
 // takeFingerprint inspects the host, and the disk with the given backing directory and .tierfs.

@@ -24,7 +24,7 @@ func (m *Manager) IsClone() bool { return m.clone.Load() }
 // Inherited reports whether a registration's objects and references belong to another volume. A
 // clone does not rely on the Apart flag alone, which a repair or a backup of the entry can lose.
 func (m *Manager) Inherited(reg storefmt.Registration) bool {
-	return reg.Apart || m.IsClone() && !m.OwnsKeys(reg)
+	return reg.Apart || (m.IsClone() && !m.OwnsKeys(reg))
 }
 
 // OwnIncarnation returns an incarnation of this volume for a shared marker. That is the marker's
@@ -75,7 +75,8 @@ func (m *Manager) fork(ctx context.Context, expected backing.Location, f force) 
 	if err := m.opt.Volume.RequireFormat(backing.CloneFormat); err != nil {
 		return err
 	}
-	if err := m.opt.Step("fork:decide", func() error { return backing.WriteJSON(m.opt.StateDir, backing.ForkFile, plan) }); err != nil {
+	savePlan := func() error { return backing.WriteJSON(m.opt.StateDir, backing.ForkFile, plan) }
+	if err := m.opt.Step("fork:decide", savePlan); err != nil {
 		return fmt.Errorf("fork the volume: %w", err)
 	}
 	m.opt.Log.Warn("forking the volume", "original", s.ID, "from", expected.String(), "fork", plan.Identity.ID, "to", plan.Location.String())
@@ -131,7 +132,9 @@ func (m *Manager) resumeFork(ctx context.Context) error {
 // finishFork runs the steps of a fork. Each step can be repeated, and none writes to the store. The
 // volume is not claimed, and therefore registers nothing, until all steps are done.
 func (m *Manager) finishFork(ctx context.Context, plan backing.Fork) error {
-	err := m.opt.Step("fork:identity", func() error { return backing.ReplaceIdentity(m.opt.StateDir, plan.Identity, backing.CloneFormat) })
+	err := m.opt.Step("fork:identity", func() error {
+		return backing.ReplaceIdentity(m.opt.StateDir, plan.Identity, backing.CloneFormat)
+	})
 	if err != nil {
 		return err
 	}

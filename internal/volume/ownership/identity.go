@@ -101,7 +101,9 @@ func (m *Manager) generateIdentity() (id backing.Identity, err error) {
 	if !id.Valid() {
 		return id, fmt.Errorf("store.volume %q: use up to 63 letters, digits, '.', '_' and '-', starting with a letter or digit", id.Name)
 	}
-	return id, m.opt.Step("mint:volume", func() error { return backing.CreateJSON(m.opt.StateDir, backing.VolumeFile, id) })
+	return id, m.opt.Step("mint:volume", func() error {
+		return backing.CreateJSON(m.opt.StateDir, backing.VolumeFile, id)
+	})
 }
 
 // loadEpoch reads .tierfs/epoch and chooses the next epoch for this mount. Only a claim persists

@@ -64,7 +64,8 @@ func (m *Manager) relocate(ctx context.Context, from backing.Location, f force) 
 		return true, nil
 	}
 	remounted := from.IsDirectory() && now.IsDirectory() && from.SameShared(now)
-	if from.Prefix != now.Prefix || f == forceNone && !remounted {
+	mayMove := f != forceNone || remounted
+	if from.Prefix != now.Prefix || !mayMove {
 		return false, nil
 	}
 	owner, err := m.readOwner(ctx, m.OwnerKey())

@@ -17,7 +17,9 @@ func (r *Reader) IsLocalCopy(ctx context.Context, fd int, rec marker.Marker) (bo
 	if err != nil {
 		return false, err
 	}
-	return compareFile(ctx, fd, rec.Size, func(file io.Reader) (bool, error) { return stored.IsLocalCopy(r.opt.Store, file) })
+	return compareFile(ctx, fd, rec.Size, func(file io.Reader) (bool, error) {
+		return stored.IsLocalCopy(r.opt.Store, file)
+	})
 }
 
 // EqualsObject is like IsLocalCopy, but guarantees that reads from the store would return exactly

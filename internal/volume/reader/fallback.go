@@ -100,7 +100,8 @@ func (r *Reader) nextCopy(ctx context.Context, waiting waitingRead, rec marker.M
 		return next, false
 	}
 	var others []remote.Copy
-	if r.runRequest(ctx, waiting, func(ctx context.Context) { others, err = copies.Others(ctx, rec, tried...) }) != nil {
+	listOthers := func(ctx context.Context) { others, err = copies.Others(ctx, rec, tried...) }
+	if r.runRequest(ctx, waiting, listOthers) != nil {
 		return next, false // the next read tries again
 	}
 	if err != nil {

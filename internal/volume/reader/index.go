@@ -57,7 +57,8 @@ func (r *Reader) localBoundaries(rec marker.Marker, b Sidecars, format segment.F
 	}
 	defer unix.Close(dir)
 	raw, err := durable.ReadFile(dir, segment.FormatBaseOffset(rec.Start)+r.opt.Broker().IndexSuffix(), maxIndex)
-	if err != nil || int64(len(raw)) != rec.IndexSize && !rec.Shared() {
+	wrongSize := int64(len(raw)) != rec.IndexSize && !rec.Shared()
+	if err != nil || wrongSize {
 		return nil
 	}
 	starts, _ := segment.Boundaries(raw, rec.Size, format)

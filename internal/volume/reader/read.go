@@ -26,7 +26,9 @@ func (r *Reader) ReadAt(ctx context.Context, s Segment, p []byte, off int64) (in
 	if r.opt.Cache == nil {
 		return 0, fmt.Errorf("%w: no store is configured", coldread.ErrUnavailable)
 	}
-	err := r.withAnyCopy(ctx, s.File, s.Marker, waitingRead{s.File, p, off}, func(from marker.Marker) error { return r.readUpload(ctx, s, from, p, off) })
+	err := r.withAnyCopy(ctx, s.File, s.Marker, waitingRead{s.File, p, off}, func(from marker.Marker) error {
+		return r.readUpload(ctx, s, from, p, off)
+	})
 	if err != nil {
 		return 0, err
 	}
@@ -38,7 +40,8 @@ func (r *Reader) ReadAt(ctx context.Context, s Segment, p []byte, off int64) (in
 func (r *Reader) readUpload(ctx context.Context, s Segment, from marker.Marker, p []byte, off int64) error {
 	s = s.trustedFor(from)
 	err := r.read(ctx, s, from, p, off)
-	if s.Sidecars.OK && errors.Is(err, chunkcache.ErrBadObject) && r.useUploadedIndex(ctx, s, from, waitingRead{s.File, p, off}, err) {
+	indexMayBeWrong := s.Sidecars.OK && errors.Is(err, chunkcache.ErrBadObject)
+	if indexMayBeWrong && r.useUploadedIndex(ctx, s, from, waitingRead{s.File, p, off}, err) {
 		s.Sidecars.OK = false
 		err = r.read(ctx, s, from, p, off)
 	}

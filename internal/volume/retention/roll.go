@@ -28,7 +28,9 @@ func RollAdvice(savings []RollSaving) string {
 	if len(savings) == 0 {
 		return ""
 	}
-	slices.SortFunc(savings, func(a, b RollSaving) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Topic, b.Topic)) })
+	slices.SortFunc(savings, func(a, b RollSaving) int {
+		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Topic, b.Topic))
+	})
 	var parts []string
 	var rest int64
 	for i, s := range savings {
@@ -39,7 +41,8 @@ func RollAdvice(savings []RollSaving) string {
 		}
 	}
 	if rest > 0 {
-		parts = append(parts, fmt.Sprintf("%s on %s", human.Size(rest), human.Quantity(int64(len(savings)-maxTopics), "other topic")))
+		others := human.Quantity(int64(len(savings)-maxTopics), "other topic")
+		parts = append(parts, fmt.Sprintf("%s on %s", human.Size(rest), others))
 	}
 	return "a shorter segment.ms would save about " + strings.Join(parts, ", ")
 }

@@ -80,7 +80,8 @@ func (ct *compactionTracker) ruleOf(p *Partition) retention.Compaction {
 
 // isCleaned reports whether the cleaner may rewrite the partition now. The caller holds Table.mu.
 func (p *Partition) isCleaned(rule retention.Compaction) bool {
-	return rule.Policy == retention.PolicyCompact || rule.Policy == retention.PolicyUnknown && p.state.Never == layout.Compaction
+	inferred := rule.Policy == retention.PolicyUnknown && p.state.Never == layout.Compaction
+	return rule.Policy == retention.PolicyCompact || inferred
 }
 
 // classify is the last step of Partition.classify. The caller holds Table.mu exclusively.
@@ -93,7 +94,8 @@ func (ct *compactionTracker) classify(p *Partition) {
 	}
 	// The stored manifest of a stray must stay usable.
 	stray := p.reason == layout.Stray && p.state.Compacted && p.state.Never != ReasonTieringOff
-	ct.setUploadedCompacted(p, !excluded && (cleaned || p.state.Never == layout.Compaction) && (p.reason == "" || stray))
+	everCleaned := cleaned || p.state.Never == layout.Compaction
+	ct.setUploadedCompacted(p, !excluded && everCleaned && (p.reason == "" || stray))
 }
 
 // Compacted reports whether the partition's uploads are those of a compacted log. Offsets may then
@@ -165,7 +167,8 @@ func (p *Partition) TopicID() string {
 		return ""
 	}
 	defer unix.Close(dir)
-	id = broker.SegmentMetadata(func(name string) ([]byte, error) { return disk.ReadSmallFile(dir, name) }, 0, 0)[layout.TopicIDKey]
+	readFile := func(name string) ([]byte, error) { return disk.ReadSmallFile(dir, name) }
+	id = broker.SegmentMetadata(readFile, 0, 0)[layout.TopicIDKey]
 	p.table.mu.Lock()
 	defer p.table.mu.Unlock()
 	p.cleaner.topicID = cmp.Or(p.cleaner.topicID, id)
@@ -340,7 +343,8 @@ func (ct *compactionTracker) loadCompacted() {
 // readOffsets reads a checkpoint in the root. A missing or empty one has no offsets.
 func (ct *compactionTracker) readOffsets(name string) (map[layout.Partition]uint64, error) {
 	b, err := ct.disk.ReadCheckpoint(name)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(b) == 0 {
+	isEmpty := err == nil && len(b) == 0
+	if errors.Is(err, fs.ErrNotExist) || isEmpty {
 		return nil, nil
 	} else if err != nil {
 		return nil, err

@@ -39,7 +39,8 @@ func (v *Volume) Decommission(ctx context.Context) (bool, error) {
 	if err := v.Collector.LeaveAsGuest(ctx, guestIn); err != nil {
 		return false, err
 	}
-	left, err := v.Collector.Drain(ctx, slices.DeleteFunc(groups, func(dir string) bool { return slices.Contains(guestIn, dir) }))
+	isGuest := func(dir string) bool { return slices.Contains(guestIn, dir) }
+	left, err := v.Collector.Drain(ctx, slices.DeleteFunc(groups, isGuest))
 	if err != nil {
 		return false, err
 	}
@@ -67,7 +68,10 @@ func (v *Volume) Decommission(ctx context.Context) (bool, error) {
 // MayDecommission reports whether [Volume.Decommission] would begin. It sends no request.
 func (v *Volume) MayDecommission(ctx context.Context) bool {
 	tiered := func(p *Partition) bool { return p.Reason() == "" }
-	return v.opt.Store != nil && !slices.ContainsFunc(v.Table.Partitions(), tiered) && v.Scanner.Wait(ctx) == nil && v.tieringEnded()
+	if v.opt.Store == nil || slices.ContainsFunc(v.Table.Partitions(), tiered) {
+		return false
+	}
+	return v.Scanner.Wait(ctx) == nil && v.tieringEnded()
 }
 
 // tieringEnded reports whether tiering was turned off, and no partition, marker or intent of the

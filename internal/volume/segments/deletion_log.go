@@ -15,7 +15,8 @@ const deletedSuffix = ".deleted"
 // ignores other files.
 func (ns *Namespace) logBrokerDeletion(d Dir, name string, bytes int64, was State) {
 	_, suffix, ok := segment.ParseBaseOffset(name)
-	if !ok || suffix != storefmt.LogSuffix && suffix != storefmt.LogSuffix+deletedSuffix {
+	isLog := suffix == storefmt.LogSuffix || suffix == storefmt.LogSuffix+deletedSuffix
+	if !ok || !isLog {
 		return
 	}
 	ns.metrics.BrokerDeleted()

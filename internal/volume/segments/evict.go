@@ -62,7 +62,8 @@ func (tr *Transfers) Evict(ctx context.Context, p *Partition, s Segment) error {
 	state := f.state
 	interrupted := f.isInterrupted()
 	f.mu.RUnlock()
-	if state == Remote || (state == Evicting || state == Rehydrating) && !interrupted {
+	inFlight := (state == Evicting || state == Rehydrating) && !interrupted
+	if state == Remote || inFlight {
 		return refuse(ReasonRemote)
 	}
 	if err := tr.storeCheck.backoffErr(); err != nil && !interrupted {
@@ -163,7 +164,7 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 	if errors.Is(err, objstore.ErrArchived) {
 		e.storeCheck.noteArchived(f, rec)
 	}
-	if err != nil || stored && !found {
+	if err != nil || (stored && !found) {
 		return err // renameToRemote checks the file again
 	}
 	if !same {
@@ -285,7 +286,9 @@ func (e *eviction) drainDirtyPages(ctx context.Context) error {
 	if !e.writeback.mayBeDirty(f) {
 		return nil
 	}
-	return e.disk.Point("evict:flush", func() error { return e.writeback.drain(ctx, f, e.fd, join(e.p.Path(), e.name)) })
+	return e.disk.Point("evict:flush", func() error {
+		return e.writeback.drain(ctx, f, e.fd, join(e.p.Path(), e.name))
+	})
 }
 
 // freeLocalData truncates a file that is being evicted, and writes the marker into it. Taking the

@@ -138,7 +138,13 @@ func (f *File) endTransfer() { f.transferState = nil }
 // isInterrupted reports whether the file is between local and remote although no eviction or
 // rehydration is in flight. The caller holds mu.
 func (f *File) isInterrupted() bool {
-	return f.state == Evicting && !f.transferInfo().evicting || f.state == Rehydrating && f.transferInfo().rehydration == nil
+	switch f.state {
+	case Evicting:
+		return !f.transferInfo().evicting
+	case Rehydrating:
+		return f.transferInfo().rehydration == nil
+	}
+	return false
 }
 
 // needsCompare reports whether the scan found the file with its marker, and the two have not been

@@ -26,7 +26,11 @@ func (f *File) OnlySentBy(tid uint32) bool {
 	name, _ := f.primaryLink()
 	f.mu.RUnlock()
 	start, isSegment := backing.SegmentBaseOffset(name.name)
-	return sole && isSegment && len(f.table.partitionByDir(name.dir).filesAfter(start, 1)) > 0 && f.table.cold.ServesClients(tid)
+	if !sole || !isSegment {
+		return false
+	}
+	hasSuccessor := len(f.table.partitionByDir(name.dir).filesAfter(start, 1)) > 0
+	return hasSuccessor && f.table.cold.ServesClients(tid)
 }
 
 // Moving reports whether the file is a segment of a partition that is moving here. See

@@ -273,7 +273,7 @@ func TestEvictionLosesItsBlock(t *testing.T) {
 	}()
 	for _, start := range w.starts[:3] {
 		err := w.evict("t-0", start)
-		if state := w.segment("t-0", start).State; err == nil && state != Remote || err != nil && (state != Rehydrating || !errors.Is(err, unix.ENOSPC)) {
+		if state := w.segment("t-0", start).State; (err == nil && state != Remote) || (err != nil && (state != Rehydrating || !errors.Is(err, unix.ENOSPC))) {
 			t.Errorf("segment %d is %v after %v", start, state, err)
 		}
 	}

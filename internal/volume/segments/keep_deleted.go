@@ -123,7 +123,8 @@ func (dt *deletedTopics) tombstoneRegistered(rec marker.Marker, reg storefmt.Reg
 		have = reg
 		have.Shift = 0 // nothing is read through this entry, so it needs no later format version
 	}
-	if !exists || rec.Shared() && have.Shared == "" {
+	lacksSharedKey := rec.Shared() && have.Shared == ""
+	if !exists || lacksSharedKey {
 		have.Shared = reg.Shared
 		if err := dt.registry.Put("keep:registry", rec.Incarnation, have); err != nil {
 			return err

@@ -50,8 +50,11 @@ func (ns *Namespace) resolve(d Dir, name string) (backingEntry, handle.Handle, e
 func (ns *Namespace) statBacking(d Dir, name string) (e backingEntry, err error) {
 	for _, e.backingName = range [...]string{name, backing.RemoteName(name), name} {
 		err = sys.Stat(d.FD, e.backingName, &e.stat)
-		if e.backingName != name && err == nil && (!e.regular() || !backing.HasBaseOffset(name) && !ns.hasMarker(d.FD, name)) {
-			err = unix.ENOENT // not a marker
+		if e.backingName != name && err == nil {
+			isMarker := e.regular() && (backing.HasBaseOffset(name) || ns.hasMarker(d.FD, name))
+			if !isMarker {
+				err = unix.ENOENT
+			}
 		}
 		if e.backingName != name && errors.Is(err, unix.ENAMETOOLONG) {
 			err = unix.ENOENT // the name itself is valid, and only too long with the suffix

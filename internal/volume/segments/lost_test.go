@@ -37,7 +37,7 @@ func TestCheckState(t *testing.T) {
 				w.do(os.RemoveAll(filepath.Join(w.path, c.lose)))
 			}
 			err := backing.CheckState(t.Context(), w.root)
-			if c.says == "" && err != nil || c.says != "" && (!errors.Is(err, backing.ErrLostState) || !strings.Contains(err.Error(), c.says)) {
+			if (c.says == "" && err != nil) || (c.says != "" && (!errors.Is(err, backing.ErrLostState) || !strings.Contains(err.Error(), c.says))) {
 				t.Errorf("got %v, want %q", err, c.says)
 			}
 		})

@@ -67,7 +67,11 @@ func manifestSegments(entries []segmentEntry) iter.Seq[manifest.Segment] {
 	return func(yield func(manifest.Segment) bool) {
 		for i := range entries {
 			s := withNext(entries, i).snapshot()
-			if !yield(manifest.Segment{Start: s.Start, Next: s.Next, Active: s.Active, Empty: s.Empty, Uploaded: hasObject(s.State), Marker: s.Record}) {
+			described := manifest.Segment{
+				Start: s.Start, Next: s.Next, Active: s.Active, Empty: s.Empty,
+				Uploaded: hasObject(s.State), Marker: s.Record,
+			}
+			if !yield(described) {
 				return
 			}
 		}

@@ -160,7 +160,9 @@ func (ms *markerSteps) removeUploadedMarker(step string, f *File) error {
 		return err
 	}
 	defer unix.Close(dir)
-	return ms.disk.Step(step, func() error { return durable.Unlink(dir, backing.UploadedName(f.transferInfo().markerLink.name)) })
+	return ms.disk.Step(step, func() error {
+		return durable.Unlink(dir, backing.UploadedName(f.transferInfo().markerLink.name))
+	})
 }
 
 // copyMarkerOut saves the marker of a remote file outside of the file's inode, which is about to be
@@ -177,7 +179,8 @@ func (ms *markerSteps) copyMarkerOut(step string, f *File, fd int) error {
 			return err
 		}
 		defer unix.Close(dir)
-		if err := ms.disk.Step(step, func() error { return writeUploadedMarker(dir, l.name, f.rec, sys.TimesOf(&st)) }); err != nil {
+		write := func() error { return writeUploadedMarker(dir, l.name, f.rec, sys.TimesOf(&st)) }
+		if err := ms.disk.Step(step, write); err != nil {
 			return err
 		}
 		f.ensureTransfer().markerLink = l

@@ -63,7 +63,8 @@ func (ms *markerSteps) replaceMarker(f *File, rec, next marker.Marker) (replaced
 		return false, err
 	}
 	defer unix.Close(dir)
-	if err := ms.disk.Step("renew:record", func() error { return writeUploadedMarker(dir, at.name, next, sys.TimesOf(&st)) }); err != nil {
+	write := func() error { return writeUploadedMarker(dir, at.name, next, sys.TimesOf(&st)) }
+	if err := ms.disk.Step("renew:record", write); err != nil {
 		return false, err
 	}
 	emptied, err := ms.writeInodeMarker("renew:mark", fd, next, sys.TimesOf(&st))
@@ -89,7 +90,8 @@ func (ms *markerSteps) rebindStartFile(f *File, rec, next marker.Marker) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	at, ok := f.primaryLink()
-	if !ok || f.rec != next || next.Incarnation == rec.Incarnation && next.UploadID == rec.UploadID {
+	sameUpload := next.Incarnation == rec.Incarnation && next.UploadID == rec.UploadID
+	if !ok || f.rec != next || sameUpload {
 		return nil
 	}
 	dir, err := ms.disk.OpenDir(at.dir)

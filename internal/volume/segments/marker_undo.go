@@ -21,7 +21,8 @@ func (ms *markerSteps) tombstoneUpload(step string, f *File) error {
 		return err
 	}
 	defer unix.Close(dir)
-	if err := ms.deletions.MoveMarker(step, dir, backing.UploadedName(f.transferInfo().markerLink.name), f.rec); err != nil {
+	name := backing.UploadedName(f.transferInfo().markerLink.name)
+	if err := ms.deletions.MoveMarker(step, dir, name, f.rec); err != nil {
 		return err
 	}
 	f.setState(Local, byOperation)

@@ -77,7 +77,9 @@ func (f *File) doneFuncs() *mutationDoneFuncs {
 	if have := use.doneFuncs.Load(); have != nil {
 		return have
 	}
-	return loadOrInit(&use.doneFuncs, func() *mutationDoneFuncs { return &mutationDoneFuncs{f.endMutation, f.endAttrMutation} })
+	return loadOrInit(&use.doneFuncs, func() *mutationDoneFuncs {
+		return &mutationDoneFuncs{f.endMutation, f.endAttrMutation}
+	})
 }
 
 // endMutation ends a mutation of the data.
@@ -212,7 +214,8 @@ func (tr *Transfers) rehydrateForWrite(ctx context.Context, f *File) error {
 		if err == nil {
 			tr.metrics.Rehydrated()
 		}
-		if _, isStoreErr := errors.AsType[*storeError](err); !isStoreErr || coldread.IsFinal(err) || objread.IsDamaged(err) {
+		_, isStoreErr := errors.AsType[*storeError](err)
+		if !isStoreErr || coldread.IsFinal(err) || objread.IsDamaged(err) {
 			return err
 		}
 		tr.log.Warn("a write to a remote segment is waiting for the store", "segment", name, "err", err)

@@ -207,7 +207,8 @@ func (p *orphanPass) register(u storefmt.Upload) (verdict, error) {
 	id := p.owner.Identity()
 	root := storefmt.JoinKey(p.prefix, id.Name) + "/"
 	rules := p.table.Broker()
-	if id.Name != id.ID || rules == nil || !strings.HasPrefix(u.Prefix, root) || !knownSuffixes(rules.Kind(), u.Suffixes) {
+	inOwnPrefix := strings.HasPrefix(u.Prefix, root)
+	if id.Name != id.ID || rules == nil || !inOwnPrefix || !knownSuffixes(rules.Kind(), u.Suffixes) {
 		return isForeign, nil
 	}
 	if p.usage.AnyBlocked() { // a missing segment may belong to any incarnation
@@ -247,7 +248,8 @@ func (sw *Sweeper) readMarkers(inc marker.Incarnation) dirMarkers {
 	found := dirMarkers{uploads: map[uploadKey]bool{}}
 	for _, name := range names {
 		segment, uploaded := backing.VisibleOfUploaded(name)
-		if !backing.Reserved(dir, false, name) || !uploaded && !strings.HasSuffix(name, backing.RemoteSuffix) {
+		isMarker := uploaded || strings.HasSuffix(name, backing.RemoteSuffix)
+		if !backing.Reserved(dir, false, name) || !isMarker {
 			continue
 		}
 		rec, err := marker.Read(dir, name)

@@ -31,7 +31,7 @@ func (o *ownedVolume) FindSegments(ctx context.Context, evictedOnly bool) (owner
 
 func (o *ownedVolume) ConfirmsStore(ctx context.Context) bool {
 	found, _, checked, _ := o.sampleScannedObjects(ctx, false) // after an error, found is false and checked is not 0
-	return found || checked == 0 && o.scanner.Remaining() == 0
+	return found || (checked == 0 && o.scanner.Remaining() == 0)
 }
 
 func (o *ownedVolume) RequireFormat(need backing.FormatVersion) error {

@@ -61,7 +61,7 @@ func (w *world) resident(path string) (out []uint64) {
 func (w *world) wantResident(path string, before []uint64) {
 	w.t.Helper()
 	for i, n := range w.resident(path) {
-		if before[i] == 0 && n != 0 || n < before[i] {
+		if (before[i] == 0 && n != 0) || n < before[i] {
 			w.t.Errorf("stretch %d: %d pages were in memory, now %d", i, before[i], n)
 		}
 	}

@@ -143,7 +143,11 @@ func (p *Partition) Moving() bool {
 
 // isMovingLocked is Moving for callers that hold Table.mu.
 func (p *Partition) isMovingLocked() bool {
-	return p.table.broker != nil && p.reason == "" && (p.table.broker.Moving(p.path) || p.table.copying[p.path]) && p.reasonLocal() == ""
+	if p.table.broker == nil || p.reason != "" {
+		return false
+	}
+	moving := p.table.broker.Moving(p.path) || p.table.copying[p.path]
+	return moving && p.reasonLocal() == ""
 }
 
 // replicaPath returns the path that the partition's directory has on every replica, without the

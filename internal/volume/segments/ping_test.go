@@ -84,7 +84,7 @@ func blocksPing(t *testing.T, v *Volume, locks ...sync.Locker) (blocked bool) {
 		}
 		for stack := range strings.SplitSeq(string(dump[:runtime.Stack(dump, true)]), "\n\n") {
 			state, _, _ := strings.Cut(stack, "\n")
-			blocked = blocked || strings.Contains(state, "Mutex.") && strings.Contains(stack, "(*Volume).Ping")
+			blocked = blocked || (strings.Contains(state, "Mutex.") && strings.Contains(stack, "(*Volume).Ping"))
 		}
 		return blocked
 	})

@@ -147,7 +147,8 @@ func (rf *referenceFinder) blockDeletionsForHoles(u *deletion.Usage, candidates 
 	rf.table.mu.RLock()
 	for _, p := range rf.table.partitions {
 		inc := p.state.ID()
-		if p.stateUnreadable || !inc.IsZero() && (wanted[inc] || len(p.holes) > 0) {
+		mayUseCandidate := !inc.IsZero() && (wanted[inc] || len(p.holes) > 0)
+		if p.stateUnreadable || mayUseCandidate {
 			toScan[p] = inc
 		}
 	}

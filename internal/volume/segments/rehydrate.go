@@ -167,7 +167,9 @@ func (tr *Transfers) download(ctx context.Context, w *rehydration) error {
 		return fmt.Errorf("%w: no store is configured", coldread.ErrUnavailable)
 	}
 	return tr.disk.Point("rehydrate:fill", func() error {
-		return tr.reader.WithAnyCopy(ctx, readerFile{w.f}, w.rec, func(from marker.Marker) error { return tr.downloadUpload(ctx, w, from) })
+		return tr.reader.WithAnyCopy(ctx, readerFile{w.f}, w.rec, func(from marker.Marker) error {
+			return tr.downloadUpload(ctx, w, from)
+		})
 	})
 }
 
@@ -226,7 +228,9 @@ func (w *rehydration) copyRest(ctx context.Context, key string, from *remote.Rea
 	limit := downloadBaseTimeout + time.Duration(float64(rest)/minDownloadRate*float64(time.Second))
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timer := time.AfterFunc(limit, func() { cancel(fmt.Errorf("%w: %d bytes of %s within %v", context.DeadlineExceeded, rest, key, limit)) })
+	timer := time.AfterFunc(limit, func() {
+		cancel(fmt.Errorf("%w: %d bytes of %s within %v", context.DeadlineExceeded, rest, key, limit))
+	})
 	defer timer.Stop()
 	body, err := from.Stream(ctx, w.read, rest)
 	if err == nil {

@@ -98,7 +98,8 @@ func (rs *Removals) before(from, to nameIn) *removal {
 	}
 	// Only a manifest makes the cleaner's output usable, so retention keeps a version too.
 	unswapped := r.segment.Cleaned && rs.table.compaction.takeUnswapped(p)
-	if unswapped || !r.segment.Cleaned && !r.truncated && p.Compacted() && !rs.isDeleting(p) {
+	byRetention := !r.segment.Cleaned && !r.truncated
+	if unswapped || (byRetention && p.Compacted() && !rs.isDeleting(p)) {
 		r.release = rs.keeper.RetainAll()
 		var err error
 		r.version, err = rs.table.compaction.version(p, unswapped)
@@ -123,7 +124,7 @@ func (r *removal) locate(start uint64) bool {
 		Inode: e.file.handle, Start: start, Next: e.next, at: time.Now(),
 		Cleaned: len(r.p.cleaner.swaps) > 0, Original: start >= r.table.compaction.checkpoint[r.p.name],
 	}
-	r.truncated = e.active || i > 0 && !r.segment.Cleaned
+	r.truncated = e.active || (i > 0 && !r.segment.Cleaned)
 	return true
 }
 
@@ -138,7 +139,7 @@ func (r *removal) renamed() {
 	if r == nil {
 		return
 	}
-	rec, uploaded := uploadOf(r.file)
+	rec, uploaded := r.file.uploadMarker()
 	r.segment.Uploaded = uploaded
 	if r.segment.Cleaned {
 		r.noteReplaced()
@@ -197,8 +198,8 @@ func (rs *Removals) ReplacedBelow(p *Partition) uint64 {
 	return replaced.end
 }
 
-// uploadOf returns the marker of a file, if it has one. The caller holds no lock.
-func uploadOf(f *File) (rec marker.Marker, ok bool) {
+// uploadMarker returns the marker of the file, if it has one. The caller holds no lock.
+func (f *File) uploadMarker() (rec marker.Marker, ok bool) {
 	s := entryWithNext{segmentEntry: segmentEntry{file: f}}.snapshot()
 	return s.Record, hasObject(s.State)
 }
@@ -256,9 +257,9 @@ func (rs *Removals) beforeUnlink(d Dir, name string) {
 func (rs *Removals) noteAgain(p *Partition, d Dir, start uint64, inode handle.Handle) {
 	f := rs.table.FileOf(inode)
 	defer f.Release()
-	rec, uploaded := uploadOf(f)
+	rec, uploaded := f.uploadMarker()
 	cleaned := rec.End >= p.FirstOffset()
-	if !uploaded || cleaned && !p.Compacted() {
+	if !uploaded || (cleaned && !p.Compacted()) {
 		return
 	}
 	r := &removal{Removals: rs, p: p, dir: d, segment: RemovedSegment{Start: start, Next: rec.End + 1, Uploaded: true, Cleaned: cleaned}}

@@ -178,7 +178,9 @@ func (ns *Namespace) renameDir(src, dst *lockedName, to nameIn, flags uint32) er
 		return unix.EXDEV
 	}
 	err = ns.deletedTopics.renameKeeping(src.handle, join(newPath, to.name), func() error {
-		return ns.disk.Step("rename:dir", func() error { return sys.Rename(src.dir.FD, src.name, to.dir.FD, to.name, uint(flags)) })
+		return ns.disk.Step("rename:dir", func() error {
+			return sys.Rename(src.dir.FD, src.name, to.dir.FD, to.name, uint(flags))
+		})
 	})
 	if err != nil {
 		return err
@@ -221,7 +223,9 @@ func (ns *Namespace) renameFile(src, dst *lockedName, to nameIn, flags uint32) e
 		}
 	}
 	linked := f.state.remoteNamed() && ns.startFiles.Link(src.dir.FD, src.name, to.dir.FD, to.name)
-	err := ns.disk.Step("rename:name", func() error { return sys.Rename(src.dir.FD, src.backingName, to.dir.FD, newBacking, uint(flags)) })
+	err := ns.disk.Step("rename:name", func() error {
+		return sys.Rename(src.dir.FD, src.backingName, to.dir.FD, newBacking, uint(flags))
+	})
 	if err != nil {
 		ns.cancelReplace(dst)
 		return err

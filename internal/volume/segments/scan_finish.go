@@ -77,7 +77,9 @@ func (s *Scanner) resolveIntents() error {
 			continue
 		}
 		if named[keyOf(rec)] || s.holeUploads[keyOf(rec)] {
-			err = s.disk.Step("boot:intent", func() error { return disk.IgnoreENOENT(durable.Unlink(s.disk.Intents, name)) })
+			err = s.disk.Step("boot:intent", func() error {
+				return disk.IgnoreENOENT(durable.Unlink(s.disk.Intents, name))
+			})
 		} else {
 			err = s.deletions.MoveMarker("boot:tombstone", s.disk.Intents, name, rec)
 		}
@@ -99,5 +101,6 @@ func (s *Scanner) pruneRegistry() {
 	if missedMarkers {
 		return
 	}
-	s.references.forgetIncarnations(slices.DeleteFunc(s.registered, func(inc marker.Incarnation) bool { return inUse[inc] }))
+	isInUse := func(inc marker.Incarnation) bool { return inUse[inc] }
+	s.references.forgetIncarnations(slices.DeleteFunc(s.registered, isInUse))
 }

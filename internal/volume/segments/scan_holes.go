@@ -56,7 +56,9 @@ func (s *dirScan) addHoles(p *Partition, d Dir, loneIndexes []uint64) {
 // hasLiveLeftover reports whether a missing segment has left a marker whose upload has no
 // tombstone.
 func (s *dirScan) hasLiveLeftover(d Dir, start uint64) bool {
-	return slices.ContainsFunc(s.leftovers, func(l leftover) bool { return l.belongsTo(d, start) && !s.tombstoned[keyOf(l.rec)] })
+	return slices.ContainsFunc(s.leftovers, func(l leftover) bool {
+		return l.belongsTo(d, start) && !s.tombstoned[keyOf(l.rec)]
+	})
 }
 
 // belongsTo reports whether the leftover is the N.uploaded of the segment with this base offset.

@@ -224,7 +224,8 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 	}
 	if whole && err == nil {
 		s.log.Info("rolled back an interrupted eviction: the local copy is intact", "segment", join(path, name))
-		if err := s.markers.restoreLocalNames("boot:back", f, Uploaded, byRecovery); err != nil || !s.tombstoned[keyOf(rec)] {
+		err := s.markers.restoreLocalNames("boot:back", f, Uploaded, byRecovery)
+		if err != nil || !s.tombstoned[keyOf(rec)] {
 			return err
 		}
 		return s.markers.tombstoneUpload("boot:tombstone", f)

@@ -46,9 +46,10 @@ func (s *dirScan) recoverUnmarkedFile(d Dir, u unmarked) error {
 	defer unlock()
 	f.addLink(link{d.Handle, u.name})
 	ofSegment := slices.ContainsFunc(f.links, func(l link) bool { return backing.HasBaseOffset(l.name) })
+	isLinkedLocal := f.state == Local && len(f.links) > 1
 	switch {
 	case f.state == Remote, f.state == Rehydrating:
-	case ofSegment && (f.state == Uploaded || f.state == Local && len(f.links) > 1):
+	case ofSegment && (f.state == Uploaded || isLinkedLocal):
 		// another hard link is already named N.log
 		err = s.markers.restoreLocalNames("boot:back", f, f.state, byRecovery)
 	case !ofSegment && !backing.HasMarker(d.FD, u.name):
@@ -87,7 +88,8 @@ func (s *dirScan) addLeftover(d Dir, name string) error {
 func (s *dirScan) moveLeftoversToIntents(d Dir) error {
 	for _, l := range s.leftovers {
 		name := backing.UploadFile(l.rec)
-		if err := s.disk.Step("boot:aside", func() error { return durable.Rename(d.FD, l.name, s.disk.Intents, name) }); err != nil {
+		moveAside := func() error { return durable.Rename(d.FD, l.name, s.disk.Intents, name) }
+		if err := s.disk.Step("boot:aside", moveAside); err != nil {
 			return err
 		}
 		s.mu.Lock()

@@ -103,7 +103,9 @@ type tallyEntry struct {
 
 // find returns the index at which a base offset is or would be inserted, and whether it exists.
 func (l *segmentList) find(start uint64) (int, bool) {
-	return slices.BinarySearchFunc(l.entries, start, func(e segmentEntry, s uint64) int { return cmp.Compare(e.start, s) })
+	return slices.BinarySearchFunc(l.entries, start, func(e segmentEntry, s uint64) int {
+		return cmp.Compare(e.start, s)
+	})
 }
 
 // activeStart returns the base offset of the last segment, or 0.
@@ -150,7 +152,8 @@ func (l *segmentList) addToTally(i int, sign int64) {
 		l.tally.Shared += sign
 		l.tally.SharedBytes += sign * c.size
 	}
-	if c.hasChecksums || i+1 < len(l.entries) && c.end >= l.entries[i+1].start {
+	overlapsNext := i+1 < len(l.entries) && c.end >= l.entries[i+1].start
+	if c.hasChecksums || overlapsNext {
 		l.tally.Odd += sign
 	}
 }

@@ -31,7 +31,7 @@ func (e *eviction) writeStartFile() (pending []byte, err error) {
 	broker := e.table.Broker()
 	name, ok := backing.StartName(e.name)
 	rec, uploaded := f.Record()
-	if !ok || !uploaded || !broker.HasBootRanges() && broker.Kind() != layout.Kafka {
+	if !ok || !uploaded || (!broker.HasBootRanges() && broker.Kind() != layout.Kafka) {
 		return nil, nil
 	}
 	dir, err := e.disk.OpenDir(e.p.dir)

@@ -56,7 +56,9 @@ func (su *Startups) admit(f *File, tid uint32) error {
 	if err := su.tracker.BeforeOpen(f.handle, f.dirs); err != nil {
 		return err
 	}
-	if kind := f.startupRole(); kind != firstSegment && kind != laterSegment || !su.cold.Starting(tid) {
+	kind := f.startupRole()
+	isSegment := kind == firstSegment || kind == laterSegment
+	if !isSegment || !su.cold.Starting(tid) {
 		return nil
 	}
 	admitted := su.cold.Admit(tid, func(pid uint32, inherited bool) bool {

@@ -83,7 +83,11 @@ func (o *ownedVolume) sortedMarkers(evicted bool) []marker.Marker {
 		}
 	}
 	slices.SortFunc(all, func(a, b marker.Marker) int {
-		return cmp.Or(cmp.Compare(a.MaxTimestamp, b.MaxTimestamp), cmp.Compare(a.Start, b.Start), cmp.Compare(a.UploadID, b.UploadID))
+		return cmp.Or(
+			cmp.Compare(a.MaxTimestamp, b.MaxTimestamp),
+			cmp.Compare(a.Start, b.Start),
+			cmp.Compare(a.UploadID, b.UploadID),
+		)
 	})
 	return all
 }

@@ -125,7 +125,7 @@ func (s *stress) grow(m *model) error {
 
 // allocate zeroes a range of the file.
 func (s *stress) allocate(m *model, at, n int, change func(int) error) error {
-	if at > len(m.bytes) || at < len(m.bytes) && at+n > len(m.bytes) {
+	if at > len(m.bytes) || (at < len(m.bytes) && at+n > len(m.bytes)) {
 		return s.rewrite(m)
 	}
 	err := s.w.mutate(s.d, m.name, Mutation{Kind: Allocate}, change)

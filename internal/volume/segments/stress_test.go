@@ -37,7 +37,7 @@ func TestStress(t *testing.T) {
 	begin := time.Now()
 	over := func() bool {
 		late := time.Since(begin) - length
-		return t.Failed() || late > 0 && s.rare() == "" || late > wait.Timeout()
+		return t.Failed() || (late > 0 && s.rare() == "") || late > wait.Timeout()
 	}
 	var all sync.WaitGroup
 	for i, hand := range []func(*rand.Rand) error{

@@ -54,11 +54,11 @@ func (s *SweepView) Named(inc marker.Incarnation) []storefmt.KnownMarker {
 		s.findMoved()
 		return s.moved[inc]
 	}
-	out := namedUploads(p)
+	out := p.namedUploads()
 	return slices.DeleteFunc(out, func(n storefmt.KnownMarker) bool { return n.Incarnation != inc })
 }
 
-func namedUploads(p *Partition) (out []storefmt.KnownMarker) {
+func (p *Partition) namedUploads() (out []storefmt.KnownMarker) {
 	for _, seg := range p.Segments() {
 		if hasObject(seg.State) {
 			out = append(out, storefmt.KnownMarker{Record: seg.Record, Local: seg.State == Uploaded})
@@ -75,7 +75,7 @@ func (s *SweepView) findMoved() {
 	}
 	s.moved = map[marker.Incarnation][]storefmt.KnownMarker{}
 	for _, p := range s.sweeper.table.Partitions() {
-		for _, n := range namedUploads(p) {
+		for _, n := range p.namedUploads() {
 			if s.partitions[n.Incarnation] == nil {
 				s.moved[n.Incarnation] = append(s.moved[n.Incarnation], n)
 			}

@@ -75,7 +75,8 @@ func (s *SweepView) ReplaceUploads(ctx context.Context, key string) (repaired in
 		rec := seg.Record
 		copies := remote.Copies{Group: s.sweeper.group, Partition: s.registry[rec.Incarnation]}
 		own, replaceable := copies.Listed(listing, rec)
-		if replaceable || own == remote.Damaged && seg.State == Uploaded {
+		canUploadAgain := own == remote.Damaged && seg.State == Uploaded
+		if replaceable || canUploadAgain {
 			if own, err = copies.Condition(ctx, rec); err != nil { // the listing may be stale
 				return repaired, damaged, err
 			}
@@ -114,7 +115,8 @@ func (s *SweepView) sharedUnder(key string) (found []Segment) {
 			continue
 		}
 		for _, seg := range p.Segments() {
-			if (seg.State == Uploaded || seg.State == Remote) && seg.Record.Shared() && s.registry[seg.Record.Incarnation].Shared == key {
+			stored := seg.State == Uploaded || seg.State == Remote
+			if stored && seg.Record.Shared() && s.registry[seg.Record.Incarnation].Shared == key {
 				found = append(found, seg)
 			}
 		}

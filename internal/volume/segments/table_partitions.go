@@ -103,7 +103,8 @@ func (t *Table) renamePartitions(oldPath, newPath string) {
 	defer t.mu.Unlock()
 	for _, p := range t.partitions {
 		rest, ok := strings.CutPrefix(p.path, oldPath)
-		if !ok || rest != "" && rest[0] != '/' {
+		isWithin := ok && (rest == "" || rest[0] == '/')
+		if !isWithin {
 			continue
 		}
 		p.path = newPath + rest

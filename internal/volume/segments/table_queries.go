@@ -120,7 +120,9 @@ func (t *Table) hasUploadsUnder(path string) bool {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	for _, p := range t.partitions {
-		if rest, ok := strings.CutPrefix(p.path, path); ok && (rest == "" || rest[0] == '/') && (p.stateUnreadable || p.state.Incarnation != "") {
+		rest, ok := strings.CutPrefix(p.path, path)
+		isWithin := ok && (rest == "" || rest[0] == '/')
+		if isWithin && (p.stateUnreadable || p.state.Incarnation != "") {
 			return true
 		}
 	}

@@ -145,7 +145,7 @@ func (c *traceChecker) rename(e event) {
 		c.requireDurableNames(e)
 	}
 	back := strings.HasSuffix(from, backing.RemoteSuffix) && !strings.HasSuffix(to, backing.RemoteSuffix)
-	if back && path.Dir(from) == path.Dir(to) && (c.rehydrating[from] || c.found && !c.synced[from]) {
+	if back && path.Dir(from) == path.Dir(to) && (c.rehydrating[from] || (c.found && !c.synced[from])) {
 		c.problem("%s before the fsync of %s", e, from)
 	}
 	c.named(path.Dir(to), e)

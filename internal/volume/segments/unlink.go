@@ -135,7 +135,8 @@ func (ns *Namespace) unlinkLocked(l *lockedName) error {
 		return ns.unlinkRehydrating(l)
 	}
 	if !gone {
-		if err := ns.disk.Step("unlink:name", func() error { return sys.Unlink(l.dir.FD, l.backingName, 0) }); err != nil {
+		unlink := func() error { return sys.Unlink(l.dir.FD, l.backingName, 0) }
+		if err := ns.disk.Step("unlink:name", unlink); err != nil {
 			return err
 		}
 	}
@@ -283,7 +284,8 @@ func (ns *Namespace) tombstoneHoleMarker(d Dir, name string) {
 	if !ok {
 		return
 	}
-	if err := ns.tombstoneLeftover(d.FD, backing.UploadedName(backing.SegmentName(start))); err != nil && !errors.Is(err, unix.ENOENT) {
+	markerName := backing.UploadedName(backing.SegmentName(start))
+	if err := ns.tombstoneLeftover(d.FD, markerName); err != nil && !errors.Is(err, unix.ENOENT) {
 		ns.log.Error("cannot remove the marker of a deleted segment; it remains until the next mount", "segment", backing.SegmentName(start), "err", err)
 	}
 }

@@ -152,7 +152,8 @@ func (u *unlinkedFiles) unretain(f *File) {
 // is about to be overwritten, is the tombstone. The caller holds the file's lock exclusively.
 func (u *unlinkedFiles) detachTombstone(step string, f *File) error {
 	h, err := u.deletions.Inode(f.rec)
-	if errors.Is(err, unix.ENOENT) || err == nil && h != f.handle {
+	isOtherInode := err == nil && h != f.handle
+	if errors.Is(err, unix.ENOENT) || isOtherInode {
 		return nil
 	}
 	if err != nil {

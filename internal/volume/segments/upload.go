@@ -264,7 +264,8 @@ func (u *Upload) Abort() error {
 	if u.share.aborted {
 		return nil
 	}
-	err := u.transfers.deletions.MoveMarker("upload:abort", u.transfers.disk.Intents, backing.UploadFile(u.Record), u.Record)
+	intent := backing.UploadFile(u.Record)
+	err := u.transfers.deletions.MoveMarker("upload:abort", u.transfers.disk.Intents, intent, u.Record)
 	u.share.aborted = err == nil
 	return err
 }
@@ -299,7 +300,8 @@ func (tr *Transfers) DiscardUpload(f *File) error {
 		return err
 	}
 	defer unix.Close(fd)
-	if err := tr.disk.Point("leave:fsync", func() error { return sys.PathError("fsync", "", unix.Fsync(fd)) }); err != nil {
+	syncFile := func() error { return sys.PathError("fsync", "", unix.Fsync(fd)) }
+	if err := tr.disk.Point("leave:fsync", syncFile); err != nil {
 		return err
 	}
 	f.mu.Lock()
@@ -308,7 +310,8 @@ func (tr *Transfers) DiscardUpload(f *File) error {
 		return nil
 	}
 	// The rename back to N.log may not be durable, because the fsync after it may have failed.
-	if err := tr.disk.Point("leave:dirsync", func() error { return tr.disk.SyncDir(f.transferInfo().markerLink.dir) }); err != nil {
+	syncDir := func() error { return tr.disk.SyncDir(f.transferInfo().markerLink.dir) }
+	if err := tr.disk.Point("leave:dirsync", syncDir); err != nil {
 		return err
 	}
 	return tr.markers.tombstoneUpload("leave:tombstone", f)

@@ -127,7 +127,8 @@ func (u *Upload) flushDirtyPages(ctx context.Context, s Segment) error {
 	}
 	defer unix.Close(dir)
 	for _, suffix := range u.broker.SideSuffixes() {
-		if err := u.transfers.writeback.flushSidecar(ctx, u.p, s, dir, segment.FormatBaseOffset(s.Start)+suffix); err != nil {
+		name := segment.FormatBaseOffset(s.Start) + suffix
+		if err := u.transfers.writeback.flushSidecar(ctx, u.p, s, dir, name); err != nil {
 			return err
 		}
 	}
@@ -155,7 +156,9 @@ func (u *Upload) openLog() (int, error) {
 		return -1, err
 	}
 	u.fds = append(u.fds, fd)
-	return fd, u.transfers.disk.Point("upload:fsync", func() error { return sys.PathError("fsync", u.logLink.name, unix.Fsync(fd)) })
+	return fd, u.transfers.disk.Point("upload:fsync", func() error {
+		return sys.PathError("fsync", u.logLink.name, unix.Fsync(fd))
+	})
 }
 
 // verify reads the segment once, checks its batches and its index, and computes the marker.

@@ -59,7 +59,8 @@ func (f *File) Usage() (Usage, error) {
 // unknown or later, as for a copy of an older file.
 func creationTime(fd int, modified time.Time) time.Time {
 	var st unix.Statx_t
-	if err := unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_BTIME, &st); err != nil || st.Mask&unix.STATX_BTIME == 0 {
+	err := unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_BTIME, &st)
+	if err != nil || st.Mask&unix.STATX_BTIME == 0 {
 		return modified
 	}
 	if made := time.Unix(st.Btime.Sec, int64(st.Btime.Nsec)); made.Before(modified) {

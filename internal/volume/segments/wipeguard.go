@@ -15,7 +15,10 @@ import (
 // and could not remove the directory for the broker.
 func (ns *Namespace) restoreWipeGuard(d Dir, name string) {
 	broker := ns.table.Broker()
-	if broker == nil || broker.WipedDir() == "" || name != path.Base(broker.ServingFile()) || ns.disk.Format.Version() == backing.BaseFormat {
+	if broker == nil || broker.WipedDir() == "" {
+		return
+	}
+	if name != path.Base(broker.ServingFile()) || ns.disk.Format.Version() == backing.BaseFormat {
 		return
 	}
 	if at, err := ns.disk.PathOf(d.FD); err != nil || at != broker.WipedDir() {

@@ -96,7 +96,10 @@ func (s Sync) Done(ok bool) {
 		return
 	}
 	f := s.f
-	for synced, have := &f.ensureUse().synced, int64(0); have < s.tick && !synced.CompareAndSwap(have, s.tick); have = synced.Load() {
+	synced := &f.ensureUse().synced
+	have := int64(0)
+	for have < s.tick && !synced.CompareAndSwap(have, s.tick) {
+		have = synced.Load()
 	}
 	if f.dirty.Swap(false) || s.f.table.writeback.enabled { // an upload or eviction may be waiting for the fsync
 		s.f.table.fileChanged(f)
@@ -147,7 +150,7 @@ func (w *writeback) flushSidecar(ctx context.Context, p *Partition, s Segment, d
 		return refuse(reason)
 	}
 	return w.flush(ctx, f, fd, join(p.Path(), name), func() bool {
-		return f.mayHaveDirtyPages(sealed) || f.dirty.Load() && f.ensureUse().reopened.Load()
+		return f.mayHaveDirtyPages(sealed) || (f.dirty.Load() && f.ensureUse().reopened.Load())
 	})
 }
 

@@ -117,13 +117,17 @@ func (p *pass) relist(ctx context.Context, of part, lost []storefmt.KnownMarker)
 	if found := uploads - len(want); found > maxHeads {
 		return nil, fmt.Errorf("%w: a second listing has more uploads (%d), starting at %s", objstore.ErrListing, found, first)
 	}
-	return slices.DeleteFunc(lost, func(n storefmt.KnownMarker) bool { _, missing := want[n.UploadID]; return !missing }), nil
+	return slices.DeleteFunc(lost, func(n storefmt.KnownMarker) bool {
+		_, missing := want[n.UploadID]
+		return !missing
+	}), nil
 }
 
 // dirOf returns the directory that contains the keys of a part.
 func (p *pass) dirOf(of part) directory {
 	dirs := p.directories()
-	return dirs[slices.IndexFunc(dirs, func(dir directory) bool { return dir.shared == of.shared && within(of.key, dir.name) })]
+	containsPart := func(dir directory) bool { return dir.shared == of.shared && within(of.key, dir.name) }
+	return dirs[slices.IndexFunc(dirs, containsPart)]
 }
 
 // stillReferenced returns the markers of lost whose uploads are still in now.

@@ -44,7 +44,11 @@ func (p part) named(v Volume) []storefmt.KnownMarker {
 
 // compareUploads orders the markers of a shared part by their keys.
 func compareUploads(a, b storefmt.KnownMarker) int {
-	return cmp.Or(cmp.Compare(a.Start, b.Start), bytes.Compare(a.LogHash[:], b.LogHash[:]), cmp.Compare(a.UploadID, b.UploadID))
+	return cmp.Or(
+		cmp.Compare(a.Start, b.Start),
+		bytes.Compare(a.LogHash[:], b.LogHash[:]),
+		cmp.Compare(a.UploadID, b.UploadID),
+	)
 }
 
 // markersAfter returns an iterator over the markers whose keys are in dir and sort after the key

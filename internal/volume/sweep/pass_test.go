@@ -273,7 +273,7 @@ func TestRequestBudget(t *testing.T) {
 			at, whole = r.At, r.Complete
 			missing += r.Missing
 		}
-		if missing != 7 || len(w.tombstoned) != 7 || passes < 2 && quota < 5 {
+		if missing != 7 || len(w.tombstoned) != 7 || (passes < 2 && quota < 5) {
 			t.Errorf("quota %d: %d missing, %d orphans in %d passes", quota, missing, len(w.tombstoned), passes)
 		}
 	}

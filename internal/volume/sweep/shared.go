@@ -46,10 +46,11 @@ type missingRef struct {
 // noteOrphan decides what to do with an upload that no marker of the volume refers to.
 func (p *pass) noteOrphan(u storefmt.Upload, listed listing.Upload, shared bool) {
 	member := p.Shared != nil && !p.Shared.Clone
-	if !p.DeleteOrphans || shared && !member || listed.Has(sharekey.Ref) {
+	mayDelete := p.DeleteOrphans && (member || !shared)
+	if !mayDelete || listed.Has(sharekey.Ref) {
 		return
 	}
-	if shared || member && listed.Has(sharekey.DeletionNotice) {
+	if shared || (member && listed.Has(sharekey.DeletionNotice)) {
 		p.unreferenced = append(p.unreferenced, u)
 	} else {
 		p.orphans = append(p.orphans, u)

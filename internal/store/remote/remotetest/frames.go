@@ -133,7 +133,7 @@ func (r *frameReader) Read(p []byte) (int, error) {
 	}
 	n := copy(p, r.rest)
 	r.rest = r.rest[n:]
-	r.pos = r.pos + int64(n)
+	r.pos += int64(n)
 	return n, nil
 }
 
