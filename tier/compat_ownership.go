@@ -66,7 +66,7 @@ func (v *Volume) GiveSign(ctx context.Context) error { return v.parts.Owner.Hear
 // Identity returns the volume's identity. See [ownership.Manager.Identity].
 func (v *Volume) Identity() Identity { return v.parts.Owner.Identity() }
 
-// IsClone reports whether the volume is a separate history: a fork, or a restore drill. See
+// IsClone reports whether the volume is a fork or the rehearsal of a restore. See
 // [ownership.Manager.IsClone].
 func (v *Volume) IsClone() bool { return v.parts.Owner.IsClone() }
 

@@ -34,7 +34,7 @@ type tableModel struct {
 	replicas []*table
 	outage   atomic.Bool
 	reached  uint64 // the highest end of a recovered log so far
-	history  []string
+	actions  []string
 }
 
 // Two replicas compact a partition at different times, with crashes inside swaps, outages, and no
@@ -93,7 +93,7 @@ func (m *tableModel) run() {
 
 func (m *tableModel) fail(format string, args ...any) {
 	m.t.Helper()
-	m.t.Fatalf("%s\n%s", fmt.Sprintf(format, args...), strings.Join(m.history, "\n"))
+	m.t.Fatalf("%s\n%s", fmt.Sprintf(format, args...), strings.Join(m.actions, "\n"))
 }
 
 func (m *tableModel) step() {
@@ -123,7 +123,7 @@ func (m *tableModel) step() {
 		m.outage.Store(!m.outage.Load() && n == 19)
 		action = fmt.Sprint("outage ", m.outage.Load())
 	}
-	m.history = append(m.history, fmt.Sprintf("%s replica %d: %s", time.Now().Format(time.TimeOnly), i, action))
+	m.actions = append(m.actions, fmt.Sprintf("%s replica %d: %s", time.Now().Format(time.TimeOnly), i, action))
 }
 
 // survivors returns which records the next pass keeps: the last one of each key, unless that is a

@@ -10,11 +10,11 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestLifeRestores runs fixed histories that TestLife rarely draws, and restores the volume after
+// TestLifeRestores runs fixed scenarios that TestLife rarely draws, and restores the volume after
 // each. Partition a-0 begins with the sealed segments 0-5, 6-11 and 12-17, of two batches each.
 func TestLifeRestores(t *testing.T) {
 	for name, c := range map[string]struct {
-		history func(m *life)
+		scenario func(m *life)
 		// how many offsets of the current segments come from former ones, and how many are missing
 		former, missing int
 	}{
@@ -32,7 +32,7 @@ func TestLifeRestores(t *testing.T) {
 					m := newLife(t, map[string]int{})
 					defer m.end()
 					m.uploadAll()
-					c.history(m)
+					c.scenario(m)
 					m.quiesce()
 					if !m.loseDisk() {
 						t.Fatal("nothing was uploaded")

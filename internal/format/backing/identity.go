@@ -98,8 +98,8 @@ type Identity struct {
 	Name string `json:"name"` // part of keys; the id, unless a name was configured at the first mount
 	// Shares is set if the volume was created by a version that shares objects by default.
 	Shares bool `json:"shares,omitempty"`
-	// CloneOf is the id of the volume that this one was cloned from: by a drill, or by taking
-	// ownership of a copied disk. A clone is a separate history. It is never a source for another
+	// CloneOf is the id of the volume that this one was cloned from: by a rehearsal, or by taking
+	// ownership of a copied disk. A clone has its own logs. It is never a source for another
 	// volume, and it shares no new upload. CloneOf is empty for an original.
 	CloneOf string `json:"clone_of,omitempty"`
 }

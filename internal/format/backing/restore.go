@@ -152,17 +152,22 @@ func FinishRestore(root int, step Steps) error {
 // moveVisible moves the files that the broker sees into root. An existing directory of the same
 // name is outdated, and is first moved to replacedDir.
 func moveVisible(from, root int, step Steps) error {
-	state, err := openDir(from, StateDir)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(state)
-	replaced, err := durable.Mkdir(state, replacedDir, 0o700)
+	replaced, err := openReplaced(from)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(replaced)
 	return moveInto(from, root, replaced, "", step)
+}
+
+// openReplaced opens replacedDir in the .tierfs of a staged volume, and creates it if necessary.
+func openReplaced(staged int) (int, error) {
+	state, err := openDir(staged, StateDir)
+	if err != nil {
+		return -1, err
+	}
+	defer unix.Close(state)
+	return durable.Mkdir(state, replacedDir, 0o700)
 }
 
 // moveInto implements moveVisible for the directory with the path at. It merges the directories
@@ -238,12 +243,7 @@ func Discard(root, staging int, at string) error {
 		return err
 	}
 	defer unix.Close(parent)
-	state, err := openDir(staging, StateDir)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(state)
-	replaced, err := durable.Mkdir(state, replacedDir, 0o700)
+	replaced, err := openReplaced(staging)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,8 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // SysReadOnly reports whether /sys is read-only or missing. A mount's read-ahead and its limit on
@@ -17,13 +19,7 @@ func SysReadOnly() bool {
 }
 
 // KernelRelease returns the release of the running kernel, or "unknown".
-func KernelRelease() string {
-	var u unix.Utsname
-	if err := unix.Uname(&u); err != nil {
-		return "unknown"
-	}
-	return unix.ByteSliceToString(u.Release[:])
-}
+func KernelRelease() string { return sys.KernelRelease() }
 
 // Offsets of the protocol version in INIT, the first request of a session (linux/fuse.h). The major
 // and the minor version are 32-bit integers that follow a header of 40 bytes.

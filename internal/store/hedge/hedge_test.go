@@ -103,11 +103,11 @@ func get(t *testing.T, s objstore.Store) (time.Duration, error) {
 func trained(t *testing.T) (objstore.Store, *fakeStore) {
 	fake := &fakeStore{next: func() response { return response{after: usual} }}
 	s := Wrap(fake, fake.overloaded.Load)
-	for range history {
+	for range samples {
 		_, _ = get(t, s)
 	}
-	if fake.gets != history {
-		t.Fatalf("%d requests for %d punctual GETs", fake.gets, history)
+	if fake.gets != samples {
+		t.Fatalf("%d requests for %d punctual GETs", fake.gets, samples)
 	}
 	fake.gets = 0
 	return s, fake

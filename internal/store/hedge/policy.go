@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// history is the number of recent GETs that determine the delay, and updateEvery is the number
+	// samples is the number of recent GETs that determine the delay, and updateEvery is the number
 	// of GETs after which the delay is computed again. No GET is repeated before the first update.
-	history     = 256
+	samples     = 256
 	updateEvery = 32
 	// latePercentile is the share of recent GETs, in percent, that do not count as late.
 	latePercentile = 97
@@ -25,7 +25,7 @@ const (
 // policy decides when a GET is repeated. Its zero value is ready for concurrent use.
 type policy struct {
 	mu       sync.Mutex
-	recent   [history]time.Duration // a ring of the times to the response
+	recent   [samples]time.Duration // a ring of the times to the response
 	observed int
 	late     time.Duration // 0 before the first update
 	credit   int           // in GETs
@@ -45,13 +45,13 @@ func (p *policy) delay() time.Duration {
 func (p *policy) observe(took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.recent[p.observed%history] = took
+	p.recent[p.observed%samples] = took
 	p.observed++
 	p.credit = min(p.credit+1, burst*cost)
 	if p.observed%updateEvery != 0 {
 		return
 	}
-	sorted := slices.Sorted(slices.Values(p.recent[:min(p.observed, history)]))
+	sorted := slices.Sorted(slices.Values(p.recent[:min(p.observed, samples)]))
 	median := sorted[len(sorted)/2]
 	high := sorted[(len(sorted)-1)*latePercentile/100]
 	p.late = max(high, median+median/4, minDelay)

@@ -44,7 +44,7 @@ func (s Segment) Served(content io.Reader) io.Reader {
 
 // ServedSidecars returns the sidecar files that the broker may see, given the uploaded ones by
 // suffix. An attached segment has no producer snapshot, because the uploaded one describes the
-// producers of another history. It fails with ErrSidecar if the transaction index is invalid.
+// producers of the original topic. It fails with ErrSidecar if the transaction index is invalid.
 func (s Segment) ServedSidecars(files map[string][]byte) (map[string][]byte, error) {
 	if s.Shift == 0 {
 		return files, nil

@@ -11,7 +11,7 @@ import (
 type Referrer struct {
 	Volume string // its [Group.Volume]; empty if the reference is unreadable
 	ID     string // its id; empty if the reference does not record it
-	// Shift is not zero if the volume has the segment attached to another history. Without it, a
+	// Shift is not zero if the volume has the segment attached to another topic. Without it, a
 	// recovery that has no manifest would take the volume for a replica of the original topic.
 	Shift kafkalog.Shift
 }

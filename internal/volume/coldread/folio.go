@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"golang.org/x/sys/unix"
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // The kernel does not say whether a READ is read-ahead, whose failure the reader never sees. After such
@@ -17,11 +17,8 @@ import (
 // hasLargeFolios reports whether the kernel is Linux 7.4 or later. On earlier ones, no READ counts as a
 // large folio, because read-ahead that happens to be aligned would then block the broker's threads.
 func hasLargeFolios() bool {
-	var kernel unix.Utsname
 	var major, minor int
-	if unix.Uname(&kernel) == nil {
-		_, _ = fmt.Sscanf(unix.ByteSliceToString(kernel.Release[:]), "%d.%d", &major, &minor)
-	}
+	_, _ = fmt.Sscanf(sys.KernelRelease(), "%d.%d", &major, &minor)
 	return slices.Compare([]int{major, minor}, []int{7, 4}) >= 0
 }
 
@@ -59,5 +56,5 @@ func (r Request) mayBeFailedFolio() bool {
 	size := int64(len(r.Buf))
 	folio := int64(1) << bits.Len64(uint64(max(size, 1)-1))
 	isWhole := size == folio || r.Off+size == r.Object.Size
-	return isWhole && r.Off%folio == 0 && r.Segment.failed.contains(r.Off, len(r.Buf))
+	return isWhole && r.Off%folio == 0 && r.Segment.failedFolios.contains(r.Off, len(r.Buf))
 }

@@ -171,7 +171,7 @@ func (p *Policy) Read(ctx context.Context, r Request) error {
 		read.get = read.getBytes
 		if err := read.run(ctx); err != nil {
 			if p.largeFolios && len(r.Buf) > p.pageSize {
-				r.Segment.failed.add(r.Off, len(r.Buf))
+				r.Segment.failedFolios.add(r.Off, len(r.Buf))
 			}
 			return err
 		}
@@ -188,7 +188,7 @@ func (p *Policy) Wait(ctx context.Context, r Request, do func(context.Context) e
 	isFolio := r.mayBeFailedFolio()
 	r.Segment = new(Segment) // omits the remembered failure, which do is meant to repair
 	if isFolio {
-		r.Segment.failed.add(r.Off, len(r.Buf))
+		r.Segment.failedFolios.add(r.Off, len(r.Buf))
 	}
 	r.Segment.openedBy.Store(openedBy)
 	read := &coldRead{Request: r, p: p, tid: Caller(ctx), timeout: p.timeout(), get: do}

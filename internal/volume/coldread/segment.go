@@ -21,7 +21,7 @@ type Segment struct {
 	openedBy   atomic.Uint64              // key of the last process to open the segment for writing, or 0
 
 	failedReadAhead atomic.Pointer[failure] // the latest read-ahead of a send that timed out, or nil
-	failed          failedReads
+	failedFolios    failedReads             // only with large folios; these do not expire
 }
 
 // failure describes a failed cold read. It is immutable.

@@ -51,7 +51,7 @@ type Ownership struct {
 	Check func(context.Context) error
 	// Inherited reports whether a registration's objects belong to another volume.
 	Inherited func(storefmt.Registration) bool
-	// IsClone reports whether the volume is a fork or a drill.
+	// IsClone reports whether the volume is a fork or the rehearsal of a restore.
 	IsClone func() bool
 	// Sharing reports whether the volume is currently in a sharing group.
 	Sharing func() bool

@@ -114,7 +114,7 @@ func (m *Manager) check(ctx context.Context, f force) error {
 // operator's request, or if the object stays missing while the store has the volume's segments.
 //
 // A known copy needs that request. Shared segments outlive a volume that gc has removed, and the
-// copy's own records would then enter the cluster's history.
+// copy's own records would then enter the cluster's logs.
 func (m *Manager) claimMissing(ctx context.Context, f force) error {
 	s := m.snapshot()
 	if !s.saved.Claimed && !m.claimed {

@@ -18,7 +18,7 @@ import (
 // incarnations. New uploads get new incarnations. So do the evicted shared segments, when the clone
 // renews their references.
 
-// IsClone reports whether the volume is a fork or a restore drill. It takes no lock.
+// IsClone reports whether the volume is a fork or the rehearsal of a restore. It takes no lock.
 func (m *Manager) IsClone() bool { return m.clone.Load() }
 
 // Inherited reports whether a registration's objects and references belong to another volume. A

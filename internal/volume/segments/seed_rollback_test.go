@@ -14,7 +14,7 @@ import (
 // Only the seeded directory itself is rolled back, never one that the broker has created under the
 // same name.
 func TestRollbackSparesBrokersOwn(t *testing.T) {
-	histories := map[string]func(*seedWorld){
+	scenarios := map[string]func(*seedWorld){
 		"the daemon died before the rename": func(p *seedWorld) {
 			p.crashIn("plant:rename", func() { _ = p.v.Seeder.Seed(p.t.Context(), p.request("u-1")) })
 			p.takeOver(nil)
@@ -29,9 +29,9 @@ func TestRollbackSparesBrokersOwn(t *testing.T) {
 			p.do(p.v.Tracker.Remove(p.root, "u-1"))
 		},
 	}
-	for history, leaveNote := range histories {
+	for scenario, leaveNote := range scenarios {
 		for event, start := range map[string]func(*seedWorld){"start": (*seedWorld).startBroker, "mount": (*seedWorld).reopen} {
-			runInBubble(t, history+", "+event, func(t *testing.T) {
+			runInBubble(t, scenario+", "+event, func(t *testing.T) {
 				p := newSeedWorld(t)
 				leaveNote(p)
 				p.mkdir("u-1")

@@ -48,7 +48,7 @@ type traceChecker struct {
 	unsynced         map[string]string // directories with unsynced name changes, and the event of each
 	unsyncedByBroker map[string]string // the same for name changes that the broker must sync
 	synced           map[string]bool   // files that were synced in this trace
-	history          []string          // requests to the store, and files that were renamed into place
+	effects          []string          // requests to the store, and files that were renamed into place
 }
 
 func (c *traceChecker) problem(format string, args ...any) {
@@ -154,12 +154,12 @@ func (c *traceChecker) rename(e event) {
 	}
 	switch {
 	case path.Base(path.Dir(to)) == "intents":
-		c.history = append(c.history, "intent "+to)
+		c.effects = append(c.effects, "intent "+to)
 	case strings.HasSuffix(to, backing.UploadedSuffix) && (strings.HasPrefix(c.step, "upload:") || strings.HasPrefix(c.step, "renew:")):
 		if !c.after("head ", ".log") {
 			c.problem("%s: the object was not checked in the store", e)
 		}
-		c.history = append(c.history, "record "+to)
+		c.effects = append(c.effects, "record "+to)
 	}
 	if c.rehydrating[from] {
 		delete(c.rehydrating, from)
@@ -182,7 +182,7 @@ func (c *traceChecker) store(e event) {
 			c.problem("%s: the volume's owner was not checked", e)
 		}
 	}
-	c.history = append(c.history, op+" "+key)
+	c.effects = append(c.effects, op+" "+key)
 }
 
 // announced reports whether an object may be PUT. A private object needs an intent. A shared object
@@ -216,7 +216,7 @@ func uploadIn(path string) string {
 // after reports whether an earlier event starts with begin and contains within. A marker's file
 // name does not identify its upload.
 func (c *traceChecker) after(begin, within string) bool {
-	return slices.ContainsFunc(c.history, func(s string) bool {
+	return slices.ContainsFunc(c.effects, func(s string) bool {
 		return strings.HasPrefix(s, begin) && (begin == "record " || strings.Contains(s, within))
 	})
 }
