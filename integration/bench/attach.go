@@ -134,7 +134,8 @@ func (a *attachBench) useStore(ctx context.Context) error {
 	if err := archive(ctx, a.bench, store, a.partitions); err != nil {
 		return err
 	}
-	if err := a.withBroker(ctx, a.binary, store, func(r *rig.Rig) error { return a.attachArchive(ctx, r, store) }); err != nil {
+	attach := func(r *rig.Rig) error { return a.attachArchive(ctx, r, store) }
+	if err := a.withBroker(ctx, a.binary, store, attach); err != nil {
 		return err
 	}
 	if err := checkUnread(store); err != nil {

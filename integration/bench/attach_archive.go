@@ -70,7 +70,8 @@ func uploadFirstPartition(ctx context.Context, b bench, store rig.Store) (state 
 	checkpoint := fmt.Appendf(nil, "0\n1\n%s 0 %d\n", archiveTopic, attachSegments)
 	files := archivedPartition()
 	files[storefmt.TopicFile] = []byte("version: 0\ntopic_id: dG9waWMtdG9waWMtdG9waQ")
-	err = errors.Join(writeFiles(filepath.Join(v.backingDir, archiveDir(0)), files), writeFiles(v.backingDir, map[string][]byte{
+	partition := filepath.Join(v.backingDir, archiveDir(0))
+	err = errors.Join(writeFiles(partition, files), writeFiles(v.backingDir, map[string][]byte{
 		storefmt.MetaFile:                  []byte("version=1\nnode.id=1\ncluster.id=YXJjaGl2ZS1hcmNoaXZlLQ\n"),
 		"recovery-point-offset-checkpoint": checkpoint, storefmt.WatermarkFile: checkpoint,
 	}))

@@ -59,7 +59,8 @@ func referenceAll(ctx context.Context, s objstore.Store, sidecars map[string]int
 	for key, size := range sidecars {
 		g.Go(func() error {
 			stem := strings.TrimSuffix(key, storefmt.SidecarSuffix)
-			put := s.Put(ctx, stem+".0000000000000001.ref", objstore.BytesBody([]byte(`{"volume":"floor"}`)), objstore.PutOptions{})
+			reference := objstore.BytesBody([]byte(`{"volume":"floor"}`))
+			put := s.Put(ctx, stem+".0000000000000001.ref", reference, objstore.PutOptions{})
 			_, list := s.List(ctx, stem+".", "")
 			_, head := s.Head(ctx, stem+storefmt.LogSuffix)
 			_, get := objread.All(ctx, s, key, size)

@@ -8,10 +8,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
@@ -31,48 +29,10 @@ type seedTopic struct {
 type autoSeedRun struct {
 	*rig.Cluster
 	source, target *rig.Rig
-	link           *proxy.Link // to the store
 }
 
 // autoSeedRows measures moves of a long partition and of many short ones, with the default budget.
-func autoSeedRows(ctx context.Context, b bench) ([]row, error) {
-	return b.withAutoSeeding(ctx, func(r *autoSeedRun) (rows []row, err error) {
-		topics := []seedTopic{{"long", 1, b.scaled(1000), 64 << 20 / 1000}, {"several", b.scaled(100), 10, 1 << 10}}
-		if err := r.fill(ctx, topics...); err != nil {
-			return nil, err
-		}
-		r.link.Latency(seedLatency)
-		for _, t := range topics {
-			more, err := r.move(ctx, t)
-			if err != nil {
-				return nil, err
-			}
-			rows = append(rows, more...)
-		}
-		return rows, nil
-	})
-}
-
-// autoSeedWideRows measures the creation of a topic with very many partitions, and the return of
-// one of its brokers with an empty disk.
-func autoSeedWideRows(ctx context.Context, b bench) ([]row, error) {
-	return b.withAutoSeeding(ctx, func(r *autoSeedRun) ([]row, error) {
-		wide := seedTopic{"wide", b.scaled(1000), 2, 1 << 10}
-		created, err := r.create(ctx, wide)
-		if err != nil {
-			return nil, err
-		}
-		if err := errors.Join(r.wipeTarget(), r.write(ctx, wide)); err != nil {
-			return nil, err
-		}
-		r.link.Latency(seedLatency)
-		returned, err := r.bringBack(ctx, wide)
-		return append(created, returned...), err
-	})
-}
-
-// withAutoSeeding starts a store and a cluster, and calls measure.
-func (b bench) withAutoSeeding(ctx context.Context, measure func(*autoSeedRun) ([]row, error)) (_ []row, err error) {
+func autoSeedRows(ctx context.Context, b bench) (rows []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
 		return nil, err
@@ -82,14 +42,25 @@ func (b bench) withAutoSeeding(ctx context.Context, measure func(*autoSeedRun) (
 	if err != nil {
 		return nil, err
 	}
-	r.link = link
 	defer func() { // a clean shutdown would fsync every segment
 		err = errors.Join(err, r.Each(func(r *rig.Rig) error { return r.Broker.Kill() }), r.Close())
 	}()
 	if err := r.Up(ctx); err != nil {
 		return nil, err
 	}
-	return measure(r)
+	topics := []seedTopic{{"long", 1, b.scaled(1000), 64 << 20 / 1000}, {"several", b.scaled(100), 10, 1 << 10}}
+	if err := r.fill(ctx, topics...); err != nil {
+		return nil, err
+	}
+	link.Latency(seedLatency)
+	for _, t := range topics {
+		more, err := r.move(ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, more...)
+	}
+	return rows, nil
 }
 
 func newAutoSeedRun(b bench, store rig.Store) (*autoSeedRun, error) {
@@ -108,7 +79,8 @@ func newAutoSeedRun(b bench, store rig.Store) (*autoSeedRun, error) {
 	}
 	err = c.Each(func(r *rig.Rig) error {
 		settings, err := os.ReadFile(r.Daemon.Config())
-		return joined(err, os.WriteFile(r.Daemon.Config(), bytes.ReplaceAll(settings, []byte("SERVERS"), []byte(r.Bootstrap())), 0o600))
+		replaced := bytes.ReplaceAll(settings, []byte("SERVERS"), []byte(r.Bootstrap()))
+		return joined(err, os.WriteFile(r.Daemon.Config(), replaced, 0o600))
 	})
 	if err != nil {
 		return nil, joined(err, c.Close())
@@ -119,7 +91,8 @@ func newAutoSeedRun(b bench, store rig.Store) (*autoSeedRun, error) {
 // fill creates topics on the first broker, and writes their segments.
 func (r *autoSeedRun) fill(ctx context.Context, topics ...seedTopic) error {
 	for _, t := range topics {
-		if _, err := r.source.Do(ctx, "create", "topic="+t.name, fmt.Sprint("partitions=", t.partitions), "brokers=1"); err != nil {
+		_, err := r.source.Do(ctx, "create", "topic="+t.name, fmt.Sprint("partitions=", t.partitions), "brokers=1")
+		if err != nil {
 			return err
 		}
 	}
@@ -176,9 +149,11 @@ func (t seedTopic) files() map[string][]byte {
 		for range t.indexBytes / entryBytes { // as with index.interval.bytes=0
 			at := first.Add(time.Duration(next) * time.Millisecond)
 			if len(log) > 0 {
-				index = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(index, uint32(next-base)), uint32(len(log)))
+				index = binary.BigEndian.AppendUint32(index, uint32(next-base))
+				index = binary.BigEndian.AppendUint32(index, uint32(len(log)))
 			}
-			timeIndex = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(timeIndex, uint64(at.UnixMilli())), uint32(next-base))
+			timeIndex = binary.BigEndian.AppendUint64(timeIndex, uint64(at.UnixMilli()))
+			timeIndex = binary.BigEndian.AppendUint32(timeIndex, uint32(next-base))
 			log = append(log, kafkabatch.Encode(next, at, [][]byte{{1}})...)
 			next++
 		}
@@ -201,7 +176,7 @@ func (r *autoSeedRun) move(ctx context.Context, t seedTopic) ([]row, error) {
 		return nil, err
 	}
 	what := fmt.Sprintf("reassignment of %d partition(s) with %d segments and %d KiB of index files each", t.partitions, t.segments, t.segments*t.indexBytes>>10)
-	rows, err := r.untilInSync(ctx, what, t, "", "at most 10 s", func() error {
+	rows, err := r.untilInSync(ctx, what, t, func() error {
 		_, err := r.source.Do(ctx, "reassign", "topic="+t.name, "brokers=1,2")
 		return err
 	})
@@ -218,7 +193,7 @@ func (r *autoSeedRun) move(ctx context.Context, t seedTopic) ([]row, error) {
 }
 
 // untilInSync measures a step after which all replicas are in sync.
-func (r *autoSeedRun) untilInSync(ctx context.Context, what string, t seedTopic, totalGoal, waitGoal string, step func() error) ([]row, error) {
+func (r *autoSeedRun) untilInSync(ctx context.Context, what string, t seedTopic, step func() error) ([]row, error) {
 	fetched, err := r.source.Daemon.Metric(ctx, "tierfs_fetched_bytes_total")
 	if err != nil {
 		return nil, err
@@ -232,68 +207,9 @@ func (r *autoSeedRun) untilInSync(ctx context.Context, what string, t seedTopic,
 	seeded, err2 := r.target.Daemon.Metric(ctx, "tierfs_new_replicas_total", "result", "seeded")
 	after, err3 := r.source.Daemon.Metric(ctx, "tierfs_fetched_bytes_total")
 	return []row{
-		{what: what + ": until in sync", unit: "s", goal: totalGoal, lefts: []float64{took}},
-		{what: what + ": time that the broker waited", unit: "s", goal: waitGoal, lefts: []float64{waited}},
+		{what: what + ": until in sync", unit: "s", lefts: []float64{took}},
+		{what: what + ": time that the broker waited", unit: "s", goal: "at most 10 s", lefts: []float64{waited}},
 		{what: what + ": not seeded", unit: "partitions", goal: "0", lefts: []float64{float64(t.partitions) - seeded}},
 		{what: what + ": downloaded by the leader", unit: "KiB", goal: "0", lefts: []float64{(after - fetched) / 1024}},
 	}, errors.Join(err1, err2, err3)
-}
-
-// create creates a topic on both brokers, and counts the second mount's requests for seeding. A
-// seeding begins with a listing of the store; the manifests of the new topic need none.
-func (r *autoSeedRun) create(ctx context.Context, t seedTopic) ([]row, error) {
-	if err := awaitQuiet(ctx, r.target); err != nil {
-		return nil, err
-	}
-	count := func() (lists, metadata, waited float64, err error) {
-		lists, err1 := r.target.Daemon.Metric(ctx, "tierfs_store_requests_total", "op", "list")
-		waited, err2 := r.target.Daemon.Metric(ctx, "tierfs_seed_wait_seconds_total")
-		return lists, float64(strings.Count(r.target.Daemon.Log().Text(), "requesting metadata for automatic seeding")), waited, errors.Join(err1, err2)
-	}
-	lists, metadata, waited, err := count()
-	if err == nil {
-		_, err = r.source.Do(ctx, "create", "topic="+t.name, fmt.Sprint("partitions=", t.partitions), "brokers=1,2")
-	}
-	if err == nil {
-		err = until(ctx, 200*time.Millisecond, func() (bool, error) {
-			created, err := filepath.Glob(filepath.Join(r.target.BackingPath(), t.name+"-*", "partition.metadata"))
-			return len(created) == t.partitions, err
-		})
-	}
-	if err != nil {
-		return nil, err
-	}
-	listsAfter, metadataAfter, waitedAfter, err := count()
-	what := fmt.Sprintf("a new topic of %d partitions: ", t.partitions)
-	return []row{
-		{what: what + "listings of the store by one mount", unit: "requests", goal: "0", lefts: []float64{listsAfter - lists}},
-		{what: what + "metadata requests of one mount", unit: "requests", goal: "at most 3", lefts: []float64{metadataAfter - metadata}},
-		{what: what + "time that the broker waited", unit: "s", lefts: []float64{waitedAfter - waited}},
-	}, err
-}
-
-// wipeTarget stops the second broker, and gives it an empty disk.
-func (r *autoSeedRun) wipeTarget() error {
-	if err := errors.Join(r.target.Broker.Stop(), r.target.Daemon.Stop()); err != nil {
-		return err
-	}
-	entries, err := os.ReadDir(r.target.BackingDir)
-	for _, e := range entries {
-		err = joined(err, os.RemoveAll(filepath.Join(r.target.BackingDir, e.Name())))
-	}
-	return err
-}
-
-// bringBack mounts the empty disk and starts its broker.
-func (r *autoSeedRun) bringBack(ctx context.Context, t seedTopic) ([]row, error) {
-	what := fmt.Sprintf("replacement of a disk with %d partitions of %d segments each", t.partitions, t.segments)
-	return r.untilInSync(ctx, what, t, "at most 180 s", "", func() error {
-		if err := r.target.Up(ctx); err != nil {
-			return err
-		}
-		return until(ctx, 500*time.Millisecond, func() (bool, error) {
-			reply, err := r.source.Do(ctx, "replicas")
-			return err == nil && reply.Int("under") == 0, err
-		})
-	})
 }

@@ -39,7 +39,8 @@ func backfillRows(ctx context.Context, b bench) (rows []row, err error) {
 	defer func() { err = joined(err, stop()) }()
 	slow.Latency(scanLatency)
 	settings := fmt.Sprintf("%s[fetch]\nbandwidth = \"%d MiB/s\"\n", localTopics, backfillRate)
-	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "backfill"), b.binary, server.at(slow.Endpoint), "", settings)
+	root := filepath.Join(b.root, "backfill")
+	r, err := brokerRig(ctx, b.install, root, b.binary, server.at(slow.Endpoint), "", settings)
 	if err != nil {
 		return nil, err
 	}

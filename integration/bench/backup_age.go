@@ -56,7 +56,8 @@ func backupAge(ctx context.Context, b bench, partitions int) (rows []row, err er
 	if err != nil {
 		return nil, err
 	}
-	if err := os.WriteFile(filepath.Join(v.backingDir, "meta.properties"), []byte("version=1\nnode.id=1\ncluster.id=c\n"), 0o644); err != nil {
+	properties := []byte("version=1\nnode.id=1\ncluster.id=c\n")
+	if err := os.WriteFile(filepath.Join(v.backingDir, "meta.properties"), properties, 0o644); err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, v.unmount()) }()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"time"
@@ -30,9 +29,8 @@ const (
 // bulkRun is a volume with one evicted partition, whose store limits the rate of each request.
 type bulkRun struct {
 	bench
-	server   *s3Server
-	link     *proxy.Link
-	settings string // tables besides [store], for all mounts and commands
+	server *s3Server
+	link   *proxy.Link
 
 	store   rig.Store
 	v       *volume
@@ -42,25 +40,13 @@ type bulkRun struct {
 
 // bulkRows compares rehydrate, cat and an attach into another bucket with one connection.
 func bulkRows(ctx context.Context, b bench) ([]row, error) {
-	return (&bulkRun{bench: b}).rows(ctx, "plain")
-}
-
-// bulkEncryptedRows is bulkRows with encrypted objects.
-func bulkEncryptedRows(ctx context.Context, b bench) ([]row, error) {
-	identity := filepath.Join(b.root, "identity.key")
-	if err := runSilently(exec.CommandContext(ctx, b.binary, "keys", "new", identity)); err != nil {
-		return nil, err
-	}
-	return (&bulkRun{bench: b, settings: fmt.Sprintf("[encryption]\nidentity_file = %q\n", identity)}).rows(ctx, "encrypted")
-}
-
-func (r *bulkRun) rows(ctx context.Context, kind string) ([]row, error) {
-	downloads, err := r.compare(ctx, "One "+kind+" segment", 1, downloadedSize,
+	r := &bulkRun{bench: b}
+	downloads, err := r.compare(ctx, "One segment", 1, downloadedSize,
 		side{"`rehydrate`", bulkGoal, r.rehydrate}, side{"`cat --format raw`", bulkGoal, r.cat})
 	if err != nil {
 		return nil, err
 	}
-	copies, err := r.compare(ctx, fmt.Sprintf("One partition of %d %s segments", copiedSegments, kind), copiedSegments, copiedSize,
+	copies, err := r.compare(ctx, fmt.Sprintf("One partition of %d segments", copiedSegments), copiedSegments, copiedSize,
 		side{"attach into another bucket", bulkGoal, r.attach})
 	return append(downloads, copies...), err
 }
@@ -74,7 +60,6 @@ func (r *bulkRun) compare(ctx context.Context, what string, segments, size int, 
 	}
 	defer func() { err = joined(err, stop()) }()
 	r.store = r.server.at(r.link.Endpoint)
-	r.store.Settings += r.settings
 	r.v, err = r.clusterVolume("source")
 	if err != nil {
 		return nil, err
@@ -180,7 +165,7 @@ func (r *bulkRun) attach(ctx context.Context) (_ float64, err error) {
 	}
 	store := (&s3Server{r.server.Server, bucket}).at(r.link.Endpoint)
 	defer func() { err = errors.Join(err, target.unmount(), os.RemoveAll(store.Root)) }()
-	if err := target.mount(ctx, r.bench, store, "", r.settings); err != nil {
+	if err := target.mount(ctx, r.bench, store, "", ""); err != nil {
 		return 0, err
 	}
 	lock, err := os.Create(filepath.Join(target.backingDir, ".lock")) // as a running broker does

@@ -46,7 +46,8 @@ func (c *cachedRun) prepare(ctx context.Context) error {
 		c.cached = append(c.cached, filepath.Join(c.v.backingDir, name))
 		c.localCopies = append(c.localCopies, filepath.Join(c.v.backingDir, local))
 		c.native = append(c.native, filepath.Join(c.b.root, local))
-		if err := errors.Join(copyFile(c.localCopies[i], c.cached[i]), os.Link(c.localCopies[i], c.native[i])); err != nil {
+		err := errors.Join(copyFile(c.localCopies[i], c.cached[i]), os.Link(c.localCopies[i], c.native[i]))
+		if err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/objstore"
@@ -59,13 +61,7 @@ type coldRun struct {
 	objects map[string]int64 // sizes by key
 }
 
-// withColdRun returns the rows that are measured on a volume of the given number of evicted
-// segments.
-func (b bench) withColdRun(ctx context.Context, name string, segments int, rows func(*coldRun) ([]row, error)) ([]row, error) {
-	return b.withColdSegments(ctx, name, segments, 1, rows)
-}
-
-// withColdSegments is withColdRun for segments of the given number of pieces.
+// withColdSegments calls rows with a new coldRun, whose segments have the given number of pieces.
 func (b bench) withColdSegments(ctx context.Context, name string, segments, pieces int, rows func(*coldRun) ([]row, error)) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
@@ -121,11 +117,15 @@ func inChunk(k int) int64 {
 
 // timed calls do n times and returns the median time in milliseconds.
 func timed(n int, do func(n int) error) (float64, error) {
-	return timedBy(n, func(i int) (time.Duration, error) {
+	var took []float64
+	for i := range n {
 		began := time.Now()
-		err := do(i)
-		return time.Since(began), err
-	})
+		if err := do(i); err != nil {
+			return 0, err
+		}
+		took = append(took, milliseconds(time.Since(began)))
+	}
+	return median(took), nil
 }
 
 // get sends one ranged GET, and discards the response.
@@ -167,4 +167,18 @@ func readAll(paths []string) (float64, error) {
 		}
 	}
 	return float64(size) / (1 << 20) / time.Since(began).Seconds(), nil
+}
+
+// readBlock reads randomRead bytes of a file with one READ request.
+func readBlock(path string, off int64) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM); err != nil {
+		return err
+	}
+	_, err = f.ReadAt(make([]byte, randomRead), off)
+	return err
 }

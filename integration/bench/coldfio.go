@@ -26,7 +26,9 @@ const (
 // coldFioRows compares cold random reads through a mount with raw GETs, with other programs that mount
 // the store, and with the last release. It uses the job files of `tierfs bench`.
 func coldFioRows(ctx context.Context, b bench) ([]row, error) {
-	return b.withColdPair(ctx, scanned, fioPieces, func(c, released *coldRun) ([]row, error) { return c.compareReads(ctx, released) })
+	return b.withColdPair(ctx, scanned, fioPieces, func(c, released *coldRun) ([]row, error) {
+		return c.compareReads(ctx, released)
+	})
 }
 
 // withColdPair is withColdSegments for this version and the last release, on stores of the usual speed.
@@ -52,7 +54,8 @@ type readJob func(ctx context.Context, paths []string) (float64, error)
 
 func (c *coldRun) compareReads(ctx context.Context, released *coldRun) ([]row, error) {
 	rows, err := compareFirst(ctx, c.b.rounds, "Cold random read, 64 KiB", "ms",
-		c.side("tierfs", readEach), c.peer("rclone", c.rclone(rcloneRandomFlags), readEach), c.peer("s3fs", c.s3fs, readEach),
+		c.side("tierfs", readEach), c.peer("rclone", c.rclone(rcloneRandomFlags), readEach),
+		c.peer("s3fs", c.s3fs, readEach),
 		released.side(lastRelease, readEach))
 	if err != nil {
 		return nil, err
@@ -84,7 +87,8 @@ func jobFile(ctx context.Context, name string, paths []string, variables ...stri
 	if err != nil {
 		return 0, err
 	}
-	cmd := exec.CommandContext(ctx, "fio", "--readonly", "--output-format=json", filepath.Join(root, "internal/cli/bench/fio", name))
+	jobFile := filepath.Join(root, "internal/cli/bench/fio", name)
+	cmd := exec.CommandContext(ctx, "fio", "--readonly", "--output-format=json", jobFile)
 	cmd.Env = append(append(os.Environ(), variables...), "FILES="+strings.Join(paths, ":"))
 	return fioRate(cmd)
 }

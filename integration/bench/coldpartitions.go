@@ -20,7 +20,8 @@ func coldPartitionsRows(ctx context.Context, b bench) (_ []row, err error) {
 		return nil, err
 	}
 	defer func() { err = joined(err, stop()) }()
-	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "partitions"), b.binary, server.at(link.Endpoint), "", localTopics)
+	root := filepath.Join(b.root, "partitions")
+	r, err := brokerRig(ctx, b.install, root, b.binary, server.at(link.Endpoint), "", localTopics)
 	if err != nil {
 		return nil, err
 	}
@@ -29,10 +30,13 @@ func coldPartitionsRows(ctx context.Context, b bench) (_ []row, err error) {
 	var sides []side
 	for _, name := range []string{"evicted", "local"} {
 		topic := "topic=" + name
-		if _, err := r.Do(ctx, "create", topic, "min=1024", "max=1024", fmt.Sprint("partitions=", partitions), fmt.Sprint("config.segment.bytes=", manySegment)); err != nil {
+		_, err := r.Do(ctx, "create", topic, "min=1024", "max=1024",
+			fmt.Sprint("partitions=", partitions), fmt.Sprint("config.segment.bytes=", manySegment))
+		if err != nil {
 			return nil, err
 		}
-		if _, err := r.Do(ctx, "produce", topic, fmt.Sprint("records=", partitions*manyRecords), "batch=65536", "linger=100"); err != nil {
+		records := fmt.Sprint("records=", partitions*manyRecords)
+		if _, err := r.Do(ctx, "produce", topic, records, "batch=65536", "linger=100"); err != nil {
 			return nil, err
 		}
 		sides = append(sides, side{name: name, run: func(ctx context.Context) (float64, error) {

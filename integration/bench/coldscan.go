@@ -27,7 +27,8 @@ const (
 func coldScanRows(ctx context.Context, b bench) ([]row, error) {
 	return b.withColdPair(ctx, 1, b.scaled(scanPieces), func(c, released *coldRun) ([]row, error) {
 		rows, err := compareFirst(ctx, b.rounds, fmt.Sprint("fio, 1 cold reader, ", usualSpeed()), "MiB/s",
-			c.side("tierfs", scanJob), c.peer("rclone", c.rclone(rcloneScanFlags), scanJob), c.peer("s3fs", c.s3fs, scanJob),
+			c.side("tierfs", scanJob), c.peer("rclone", c.rclone(rcloneScanFlags), scanJob),
+			c.peer("s3fs", c.s3fs, scanJob),
 			rawGETs(c.raw, c.objects, scanWorkers), released.side(lastRelease, scanJob))
 		if err != nil {
 			return nil, err
@@ -41,8 +42,10 @@ func coldScanRows(ctx context.Context, b bench) ([]row, error) {
 func coldFloorRows(ctx context.Context, b bench) ([]row, error) {
 	return b.withColdSegments(ctx, "cold-floor", 1, b.scaled(scanPieces), func(c *coldRun) ([]row, error) {
 		usualSpeed().apply(c.link)
-		sides := []side{c.side("tierfs", scanJob), {name: "floor", run: c.scanFloor}, c.peer("rclone", c.rclone(rcloneScanFlags), scanJob)}
-		results, err := measureWithControl(ctx, b.rounds, fmt.Sprint("1 cold reader, ", usualSpeed()), "MiB/s", 0, sides)
+		rclone := c.peer("rclone", c.rclone(rcloneScanFlags), scanJob)
+		sides := []side{c.side("tierfs", scanJob), {name: "floor", run: c.scanFloor}, rclone}
+		what := fmt.Sprint("1 cold reader, ", usualSpeed())
+		results, err := measureWithControl(ctx, b.rounds, what, "MiB/s", 0, sides)
 		if err != nil {
 			return nil, err
 		}
@@ -79,13 +82,16 @@ func (c *coldRun) scanFloor(ctx context.Context) (_ float64, err error) {
 func coldParallelRows(ctx context.Context, b bench) ([]row, error) {
 	const readers, rawWorkers = 8, 32
 	one, err := b.withColdSegments(ctx, "one-reader", 1, b.scaled(scanPieces), func(c *coldRun) ([]row, error) {
-		return c.compareAt(ctx, storeSpeed{60 * time.Millisecond, 30}, "1 cold reader", "1.3", c.peer("rclone", c.rclone(rcloneScanFlags), scanEach))
+		rclone := c.peer("rclone", c.rclone(rcloneScanFlags), scanEach)
+		return c.compareAt(ctx, storeSpeed{60 * time.Millisecond, 30}, "1 cold reader", "1.3", rclone)
 	})
 	if err != nil {
 		return nil, err
 	}
 	many, err := b.withColdSegments(ctx, "many-readers", readers, scanPieces/readers, func(c *coldRun) ([]row, error) {
-		return c.compareAt(ctx, storeSpeed{100 * time.Millisecond, 10}, fmt.Sprint(readers, " cold readers"), "0.85", rawGETs(c.raw, c.objects, rawWorkers))
+		raw := rawGETs(c.raw, c.objects, rawWorkers)
+		speed := storeSpeed{100 * time.Millisecond, 10}
+		return c.compareAt(ctx, speed, fmt.Sprint(readers, " cold readers"), "0.85", raw)
 	})
 	return append(one, many...), err
 }

@@ -82,7 +82,8 @@ func fillTopics(ctx context.Context, topics ...consumerTopic) error {
 		if err := t.broker.create(ctx, t.dir, t.name, "min=1024", "max=1024"); err != nil {
 			return err
 		}
-		if _, err := t.broker.Do(ctx, "produce", "topic="+t.name, fmt.Sprint("records=", consumedRecords), "batch=262144"); err != nil {
+		records := fmt.Sprint("records=", consumedRecords)
+		if _, err := t.broker.Do(ctx, "produce", "topic="+t.name, records, "batch=262144"); err != nil {
 			return err
 		}
 	}
@@ -146,7 +147,8 @@ func (t consumerTopic) seek(ctx context.Context) (float64, error) {
 	const perSegment = segmentBytes >> 10
 	var took []float64
 	for n := range seeks {
-		reply, err := t.broker.Do(ctx, "first", "topic="+t.name, "compare=no", fmt.Sprint("offset=", 2*(seeks-n)*perSegment-perSegment/2))
+		offset := 2*(seeks-n)*perSegment - perSegment/2
+		reply, err := t.broker.Do(ctx, "first", "topic="+t.name, "compare=no", fmt.Sprint("offset=", offset))
 		if err != nil {
 			return 0, err
 		}

@@ -126,7 +126,8 @@ func (r *encodedRun) sizes(ctx context.Context) (rows []row, err error) {
 			return nil, err
 		}
 		rows = append(rows, row{what: what, unit: "MiB", left: v.name, right: plain.name, lefts: stored, rights: segments},
-			row{what: what, unit: "MiB", goal: "at most 1.15", left: v.name, right: "`zstd -1`", lefts: stored, rights: []float64{float64(len(whole)) / (1 << 20)}})
+			row{what: what, unit: "MiB", goal: "at most 1.15", left: v.name, right: "`zstd -1`",
+				lefts: stored, rights: []float64{float64(len(whole)) / (1 << 20)}})
 	}
 	return rows, nil
 }

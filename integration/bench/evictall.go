@@ -14,35 +14,21 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
-// evictAllRows shows how time and memory of `tierfs evict --all` grow with the number of local
-// segments.
-func evictAllRows(ctx context.Context, b bench) ([]row, error) {
-	return evictBacklogs(ctx, b, b.scaled(4_000), b.scaled(40_000))
-}
-
 // largeRows has the rows of scaleRows, and those of a backlog of a fifth as many segments.
 func largeRows(ctx context.Context, b bench) ([]row, error) {
 	rows, err := scaleRows(ctx, b)
 	if err != nil {
 		return rows, err
 	}
-	more, err := evictBacklogs(ctx, b, b.segments/20*4) // the same number in each of four partitions
-	return append(rows, more...), err
-}
-
-// evictBacklogs measures backlogs of the given sizes, in segments.
-func evictBacklogs(ctx context.Context, b bench, sizes ...int) (rows []row, err error) {
-	for _, segments := range sizes {
-		took, peak, err := evictAll(ctx, b, segments)
-		if err != nil {
-			return nil, err
-		}
-		what := fmt.Sprintf("`evict --all` of %d local segments of 16 KiB: ", segments)
-		rows = append(rows,
-			row{what: what + "time per segment", unit: "ms", lefts: []float64{1000 * took.Seconds() / float64(segments)}},
-			row{what: what + "peak RSS", unit: "MiB", lefts: []float64{peak}})
+	segments := b.segments / 20 * 4 // the same number in each of four partitions
+	took, peak, err := evictAll(ctx, b, segments)
+	if err != nil {
+		return rows, err
 	}
-	return rows, nil
+	what := fmt.Sprintf("`evict --all` of %d local segments of 16 KiB: ", segments)
+	return append(rows,
+		row{what: what + "time per segment", unit: "ms", lefts: []float64{1000 * took.Seconds() / float64(segments)}},
+		row{what: what + "peak RSS", unit: "MiB", lefts: []float64{peak}}), nil
 }
 
 // evictAll uploads and evicts the given number of segments in four partitions. peak is in MiB.

@@ -98,9 +98,14 @@ func fioRows(ctx context.Context, b bench) (rows []row, err error) {
 		return nil, err
 	}
 	const segment = "read-0/00000000000000000000.log"
-	for _, job := range []struct{ what, rw, bs string }{{"sequential reads of 128 KiB", "read", "128k"}, {"random reads of 4 KiB", "randread", "4k"}} {
+	jobs := []struct{ what, rw, bs string }{
+		{"sequential reads of 128 KiB", "read", "128k"},
+		{"random reads of 4 KiB", "randread", "4k"},
+	}
+	for _, job := range jobs {
 		more, err := compareFirst(ctx, b.rounds, "fio, "+job.what+" from the page cache", "MiB/s",
-			warmRead("tierfs", filepath.Join(d.Mountpoint(), segment), job.rw, job.bs), warmRead("native", filepath.Join(native, segment), job.rw, job.bs),
+			warmRead("tierfs", filepath.Join(d.Mountpoint(), segment), job.rw, job.bs),
+			warmRead("native", filepath.Join(native, segment), job.rw, job.bs),
 			warmRead("tmpfs", filepath.Join(memory, "file"), job.rw, job.bs))
 		if err != nil {
 			return nil, err

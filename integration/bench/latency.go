@@ -110,11 +110,13 @@ func (t *producerTopic) latency(ctx context.Context, records int) (float64, erro
 // the rate.
 func pacedP99(ctx context.Context, r *rig.Rig, topic string, perSecond, leadIn, timed int) (float64, error) {
 	records := leadIn + timed
-	reply, err := r.Do(ctx, "produce", "topic="+topic, fmt.Sprint("records=", records), fmt.Sprint("rate=", perSecond), fmt.Sprint("warmup=", leadIn))
+	reply, err := r.Do(ctx, "produce", "topic="+topic,
+		fmt.Sprint("records=", records), fmt.Sprint("rate=", perSecond), fmt.Sprint("warmup=", leadIn))
 	if err != nil {
 		return 0, err
 	}
-	if reached := float64(records) / reply.Duration("ms").Seconds(); reply.Int("acked") != int64(records) || reached < 0.8*float64(perSecond) {
+	reached := float64(records) / reply.Duration("ms").Seconds()
+	if reply.Int("acked") != int64(records) || reached < 0.8*float64(perSecond) {
 		return 0, fmt.Errorf("%.0f records/s instead of %d: %v", reached, perSecond, reply)
 	}
 	return float64(reply.Int("p99_us")), nil

@@ -10,14 +10,12 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // describe is one paragraph on where and when the numbers were taken.
 func describe(ctx context.Context) (string, error) {
-	var uts unix.Utsname
-	if err := unix.Uname(&uts); err != nil {
-		return "", err
-	}
 	var info unix.Sysinfo_t
 	if err := unix.Sysinfo(&info); err != nil {
 		return "", err
@@ -39,11 +37,11 @@ func describe(ctx context.Context) (string, error) {
 	}
 	commit, err := exec.CommandContext(ctx, "git", "describe", "--always", "--dirty").Output()
 	if err != nil {
-		commit = []byte("unknown") // a source tree without its history
+		commit = []byte("unknown") // a source tree that is no Git clone
 	}
 	return fmt.Sprintf("Measured on %s: %d cores (%s), %d GiB of memory, Linux %s, %s, %s, commit %s.",
 		time.Now().UTC().Format("2006-01-02"), runtime.NumCPU(), model, info.Totalram*uint64(info.Unit)>>30,
-		unix.ByteSliceToString(uts.Release[:]), fsName(int64(disk.Type)), runtime.Version(), strings.TrimSpace(string(commit))), nil
+		sys.KernelRelease(), fsName(int64(disk.Type)), runtime.Version(), strings.TrimSpace(string(commit))), nil
 }
 
 func fsName(magic int64) string {

@@ -22,7 +22,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/binaries"
-	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/integration/internal/kafka"
 )
 
@@ -61,31 +60,48 @@ type group struct {
 	rows func(context.Context, bench) ([]row, error)
 }
 
+// groups back the statements of the manual, which names each one that no make target selects.
 var groups = []group{
-	{"producer", producerRows}, {"cold-consumer", coldConsumerRows}, {"cold-scan", coldScanRows}, {"cold-fio", coldFioRows},
-	{"producer-uploads", producerUploadsRows}, {"producer-floor", producerFloorRows}, {"producer-modes", producerModesRows},
-	{"fio", fioRows}, {"appends", appendRows}, {"append-cost", appendCostRows}, {"page-cache", pageCacheRows},
-	{"upload", uploadRows}, {"upload-backlog", uploadBacklogRows}, {"upload-cost", uploadCostRows}, {"metadata-fsync", metadataFsyncRows},
-	{"cold-floor", coldFloorRows}, {"cold-parallel", coldParallelRows}, {"cold-cost", coldCostRows}, {"cold-saturated", saturatedRows},
-	{"cold-cached", cachedRows}, {"cold-realistic", realisticRows}, {"read-only", readOnlyRows},
-	{"cold-partitions", coldPartitionsRows}, {"cold-backfill", backfillRows}, {"cold-outage", outageRows},
-	{"cold-crawl", crawlRows}, {"cold-many-consumers", manyConsumersRows},
-	{"hot", hotRows}, {"takeover", takeoverRows}, {"memory", memoryRows}, {"broker-start", brokerStartRows},
-	{"evict-all", evictAllRows}, {"rehydrate", rehydrateRows}, {"replica", replicaRows}, {"iggy", iggyRows},
-	{"auto-seed", autoSeedRows}, {"auto-seed-wide", autoSeedWideRows}, {"attach-memory", attachMemoryRows},
-	{"backup", backupCostRows}, {"backup-producer", backupProducerRows}, {"backup-sustained", backupSustainedRows}, {"attach", attachRows},
-	{"cat", catRows}, {"cat-json", catJSONRows}, {"cat-schema", catSchemaRows}, {"cat-since", catSinceRows},
-	{"encoded-read", encodedReadRows}, {"encoded-upload", encodedUploadRows},
-	{"bulk", bulkRows}, {"bulk-encrypted", bulkEncryptedRows},
+	{"producer", producerRows},
+	{"cold-consumer", coldConsumerRows},
+	{"cold-scan", coldScanRows},
+	{"cold-fio", coldFioRows},
+	{"producer-floor", producerFloorRows},
+	{"producer-modes", producerModesRows},
+	{"fio", fioRows},
+	{"page-cache", pageCacheRows},
+	{"upload-backlog", uploadBacklogRows},
+	{"upload-cost", uploadCostRows},
+	{"metadata-fsync", metadataFsyncRows},
+	{"cold-floor", coldFloorRows},
+	{"cold-parallel", coldParallelRows},
+	{"cold-cost", coldCostRows},
+	{"cold-saturated", saturatedRows},
+	{"cold-cached", cachedRows},
+	{"cold-partitions", coldPartitionsRows},
+	{"cold-backfill", backfillRows},
+	{"cold-outage", outageRows},
+	{"cold-crawl", crawlRows},
+	{"cold-many-consumers", manyConsumersRows},
+	{"memory", memoryRows},
+	{"auto-seed", autoSeedRows},
+	{"attach-memory", attachMemoryRows},
+	{"backup", backupCostRows},
+	{"backup-sustained", backupSustainedRows},
+	{"attach", attachRows},
+	{"cat-json", catJSONRows},
+	{"encoded-read", encodedReadRows},
+	{"bulk", bulkRows},
 	{"backup-age", backupAgeRows},
-	{"scale", largeRows}, {"cluster-size", clusterSizeRows}, {"cluster-recovery", clusterRecoveryRows},
+	{"scale", largeRows},
+	{"cluster-size", clusterSizeRows},
+	{"cluster-recovery", clusterRecoveryRows},
 }
 
 // helpers are the subcommands that this program runs as child processes, by first argument.
-var helpers = map[string]func(args []string) error{"reader": reader, "sink": runSink, "load": runLoad}
+var helpers = map[string]func(args []string) error{"reader": reader, "sink": runSink}
 
 func main() {
-	iggyserver.Main()
 	if len(os.Args) > 1 && helpers[os.Args[1]] != nil {
 		if err := helpers[os.Args[1]](os.Args[2:]); err != nil {
 			fmt.Fprintf(os.Stderr, "bench %s: %v\n", os.Args[1], err)
@@ -207,8 +223,8 @@ func (b bench) measure(ctx context.Context, selected []group) (all []row, failed
 	return all, failed
 }
 
-// removeData deletes the files that a group has written. The data of all groups together exceeds
-// 70 GiB, and a full disk spoils the measurements of later groups.
+// removeData deletes the files that a group has written. The data of all groups together takes tens
+// of GiB, and a full disk spoils the measurements of later groups.
 func (b bench) removeData() error {
 	entries, err := os.ReadDir(b.root)
 	for _, entry := range entries {

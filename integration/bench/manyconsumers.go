@@ -51,11 +51,13 @@ func (o *outageRun) evictConsumerTopics(ctx context.Context) error {
 	for i := range manyConsumers {
 		topic := fmt.Sprint("topic=cold-", i)
 		// The timestamps of a partition's records are a millisecond apart.
-		_, err := o.r.Do(ctx, "create", topic, fmt.Sprint("partitions=", consumerPartitions), "min=1024", "max=1024", "config.segment.ms=1024")
+		_, err := o.r.Do(ctx, "create", topic, fmt.Sprint("partitions=", consumerPartitions),
+			"min=1024", "max=1024", "config.segment.ms=1024")
 		if err != nil {
 			return err
 		}
-		_, err = o.r.Do(ctx, "produce", topic, fmt.Sprint("records=", consumerRecords*consumerPartitions), "batch=65536")
+		records := fmt.Sprint("records=", consumerRecords*consumerPartitions)
+		_, err = o.r.Do(ctx, "produce", topic, records, "batch=65536")
 		if err != nil {
 			return err
 		}

@@ -49,7 +49,7 @@ func memoryRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err := v.mount(ctx, b, server.at(link.Endpoint), mount, settings); err != nil {
 		return nil, err
 	}
-	readers, err := coldReaders(memoryReaders, true, cold)
+	readers, err := coldReaders(memoryReaders, cold)
 	if err != nil {
 		return nil, err
 	}

@@ -50,7 +50,8 @@ func metadataFsyncRows(ctx context.Context, b bench) (rows []row, err error) {
 			return side{name: name, run: func(ctx context.Context) (float64, error) { return c.run(roll, ctx) }}
 		}
 		what := fmt.Sprintf("Longest fsync of Kafka's metadata log while another partition's segment of %d MiB is %s", mib, c.phase)
-		r, err := compare(ctx, b.rounds, what, "ms", c.goal, in("tierfs", d.Mountpoint()), in("native", filepath.Join(root, "native")))
+		native := in("native", filepath.Join(root, "native"))
+		r, err := compare(ctx, b.rounds, what, "ms", c.goal, in("tierfs", d.Mountpoint()), native)
 		if err != nil {
 			return rows, err
 		}

@@ -74,7 +74,8 @@ func (o *outageRun) prepare(ctx context.Context) error {
 		return err
 	}
 	for i := range outageProducers {
-		if _, err := o.clients.Do(ctx, "create", "bootstrap="+o.r.Broker.Bootstrap(), fmt.Sprint("topic=local-", i)); err != nil {
+		topic := fmt.Sprint("topic=local-", i)
+		if _, err := o.clients.Do(ctx, "create", "bootstrap="+o.r.Broker.Bootstrap(), topic); err != nil {
 			return err
 		}
 	}

@@ -63,7 +63,8 @@ func (b bench) cachedByMount(ctx context.Context, partitions int) (mib float64, 
 	if err != nil {
 		return 0, err
 	}
-	return b.cachedAfterAppends(ctx, partitions, settleTime, d.Mountpoint(), fmt.Sprintf("/proc/self/fd/%d", backing.Fd()))
+	backingPath := fmt.Sprintf("/proc/self/fd/%d", backing.Fd())
+	return b.cachedAfterAppends(ctx, partitions, settleTime, d.Mountpoint(), backingPath)
 }
 
 // cachedAfterAppends appends to one segment per partition in dirs[0], in turn. After the time

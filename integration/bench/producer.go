@@ -68,16 +68,7 @@ func producerRows(ctx context.Context, b bench) ([]row, error) {
 	})
 }
 
-// producerUploadsRows measures only what uploads cost a producer.
-func producerUploadsRows(ctx context.Context, b bench) ([]row, error) {
-	mount := b.mount()
-	return b.compareProducers(ctx, largeBatchesRow, largeBatches, []producerSide{
-		{name: withoutUploads, mount: mount},
-		{name: withUploads, mount: mount, uploads: true},
-	}, pairing{withUploads, withoutUploads, uploadsGoal})
-}
-
-// producerFloorRows is producerUploadsRows with the cost of the work that no uploader can avoid.
+// producerFloorRows compares what uploads cost a producer with the work that no uploader can avoid.
 func producerFloorRows(ctx context.Context, b bench) ([]row, error) {
 	mount := b.mount()
 	return b.compareProducers(ctx, largeBatchesRow, largeBatches, []producerSide{
@@ -97,27 +88,17 @@ func producerModesRows(ctx context.Context, b bench) ([]row, error) {
 	}, pairing{writeback, nativeDir, ""}, pairing{through, nativeDir, ""})
 }
 
-// backupProducerRows compares a producer with the backup and without it, in the worst case: the
-// interval is the shortest possible, so that many records are uploaded twice.
-func backupProducerRows(ctx context.Context, b bench) ([]row, error) {
-	return b.compareBackup(ctx, "2 s", largeBatches, "")
-}
-
-// backupSustainedRows is backupProducerRows with the default interval, and rounds of 8 GiB.
+// backupSustainedRows compares a producer with the backup and without it, in rounds of 8 GiB.
 func backupSustainedRows(ctx context.Context, b bench) ([]row, error) {
 	long := largeBatches
 	long.segments = b.scaled(128)
-	return b.compareBackup(ctx, "1 m", long, "0.95")
-}
-
-func (b bench) compareBackup(ctx context.Context, interval string, w workload, goal string) ([]row, error) {
-	const with, without = "backup every ", "no backup"
+	const with, without = "backup every 1 m", "no backup"
 	mount := b.mount()
-	mount.settings = fmt.Sprintf("[backup]\nenabled = true\ninterval = %q\nkeep_deleted = \"0 s\"\n", interval)
-	return b.compareProducers(ctx, "Producer with uploads, 256 KiB batches", w, []producerSide{
+	mount.settings = "[backup]\nenabled = true\ninterval = \"1 m\"\nkeep_deleted = \"0 s\"\n"
+	return b.compareProducers(ctx, "Producer with uploads, 256 KiB batches", long, []producerSide{
 		{name: without, mount: b.mount(), uploads: true},
-		{name: with + interval, mount: mount, uploads: true},
-	}, pairing{with + interval, without, goal})
+		{name: with, mount: mount, uploads: true},
+	}, pairing{with, without, "0.95"})
 }
 
 // mount describes a mount in the default write mode.

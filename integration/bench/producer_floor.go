@@ -82,7 +82,8 @@ func (t *producerTopic) uploadSegment(ctx context.Context, store objstore.Store,
 	}
 	baseOffset, _, _ := segment.ParseBaseOffset(info.Name())
 	crc := crc64nvme.New()
-	if _, err := segment.Walk(io.TeeReader(f, io.MultiWriter(crc, xxh3.New())), info.Size(), baseOffset, segment.Kafka, nil); err != nil {
+	hashed := io.TeeReader(f, io.MultiWriter(crc, xxh3.New()))
+	if _, err := segment.Walk(hashed, info.Size(), baseOffset, segment.Kafka, nil); err != nil {
 		return 0, err
 	}
 	err = store.Put(ctx, key, objstore.Body{R: f, Size: info.Size(), CRC64NVME: crc.Sum64()}, objstore.PutOptions{})

@@ -56,14 +56,17 @@ func (s sharedBroker) topic(ctx context.Context, name string, of producerSide, w
 	if of.uploads {
 		t.name = name
 		t.sink = t.dir.sink
-		t.completed = func(ctx context.Context) (float64, error) { return t.dir.d.Metric(ctx, "tierfs_upload_bytes_total") }
+		t.completed = func(ctx context.Context) (float64, error) {
+			return t.dir.d.Metric(ctx, "tierfs_upload_bytes_total")
+		}
 		ofOtherTopics, err := t.completed(ctx)
 		if err != nil {
 			return nil, err
 		}
 		t.due = int64(ofOtherTopics)
 	}
-	return t, s.create(ctx, t.dir, t.name, fmt.Sprint("min=", w.record), fmt.Sprint("max=", w.record), fmt.Sprint("config.segment.bytes=", w.segment))
+	return t, s.create(ctx, t.dir, t.name,
+		fmt.Sprint("min=", w.record), fmt.Sprint("max=", w.record), fmt.Sprint("config.segment.bytes=", w.segment))
 }
 
 // warmUp produces until the JIT compilers have settled. They count calls, so many tiny requests

@@ -40,7 +40,8 @@ func (h hotReads) run(ctx context.Context) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	cmd := exec.CommandContext(ctx, self, "reader", "-hot", "-size", fmt.Sprint(h.size), "-count", fmt.Sprint(h.count), fmt.Sprint("-warm=", h.warm), h.path)
+	cmd := exec.CommandContext(ctx, self, "reader", "-hot",
+		"-size", fmt.Sprint(h.size), "-count", fmt.Sprint(h.count), fmt.Sprint("-warm=", h.warm), h.path)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
@@ -50,14 +51,13 @@ func (h hotReads) run(ctx context.Context) (float64, error) {
 	return report.P99, json.Unmarshal(out, &report)
 }
 
-// coldReaders starts a process whose threads read segments until it is killed, either sequentially
-// or at random offsets.
-func coldReaders(threads int, sequential bool, paths []string) (*child.Process, error) {
+// coldReaders starts a process whose threads read segments until it is killed.
+func coldReaders(threads int, paths []string) (*child.Process, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.Command(self, append([]string{"reader", "-threads", fmt.Sprint(threads), fmt.Sprint("-sequential=", sequential)}, paths...)...)
+	cmd := exec.Command(self, append([]string{"reader", "-threads", fmt.Sprint(threads)}, paths...)...)
 	cmd.Stderr = os.Stderr
 	return child.Start(cmd)
 }
@@ -70,7 +70,6 @@ func reader(args []string) error {
 	count := flags.Int("count", 1, "reads to time")
 	warm := flags.Bool("warm", false, "the file is in the page cache")
 	threads := flags.Int("threads", 1, "readers that are not timed")
-	sequential := flags.Bool("sequential", false, "those read to the end of each file")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -81,7 +80,7 @@ func reader(args []string) error {
 	for n := range *threads {
 		all.Go(func() {
 			for i := n; ; i++ {
-				if err := coldRead(flags.Arg(i%flags.NArg()), *sequential); err != nil {
+				if err := coldRead(flags.Arg(i % flags.NArg())); err != nil {
 					time.Sleep(retryPause)
 				}
 			}
@@ -91,8 +90,8 @@ func reader(args []string) error {
 	return nil
 }
 
-// coldRead reads from a random offset of a file, to its end or for 4 KiB.
-func coldRead(path string, sequential bool) error {
+// coldRead reads from a random offset of a file to its end.
+func coldRead(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -100,13 +99,6 @@ func coldRead(path string, sequential bool) error {
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
-		return err
-	}
-	if !sequential {
-		if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM); err != nil { // one READ for one read
-			return err
-		}
-		_, err = f.ReadAt(make([]byte, 4096), rand.Int64N(info.Size()/4096)*4096)
 		return err
 	}
 	if _, err := f.Seek(rand.Int64N(info.Size()), io.SeekStart); err != nil { // or readers would share their READs

@@ -31,7 +31,11 @@ func saturatedRows(ctx context.Context, b bench) ([]row, error) {
 				backfilled: consumerTopic{broker, m, fmt.Sprint("backfilled", i)},
 				produced:   fmt.Sprint("local", i),
 			}
-			if err := joined(fillTopics(ctx, s.sought, s.backfilled), broker.create(ctx, m, s.produced, "min=1024", "max=1024")); err != nil {
+			err := joined(
+				fillTopics(ctx, s.sought, s.backfilled),
+				broker.create(ctx, m, s.produced, "min=1024", "max=1024"),
+			)
+			if err != nil {
 				return nil, err
 			}
 			sides = append(sides, s)
@@ -94,5 +98,6 @@ func (s saturatedSide) measure(ctx context.Context) ([]float64, error) {
 		err = errors.New("the backfill ended before what was measured beside it")
 	}
 	_, waitErr := backfill.Wait(ctx)
-	return []float64{download, first, p99}, errors.Join(err, seekErr, produceErr, waitErr, s.sought.makeCold(ctx), s.backfilled.makeCold(ctx))
+	err = errors.Join(err, seekErr, produceErr, waitErr, s.sought.makeCold(ctx), s.backfilled.makeCold(ctx))
+	return []float64{download, first, p99}, err
 }

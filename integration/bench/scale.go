@@ -158,7 +158,8 @@ func (d *coldDisk) mount(ctx context.Context) error {
 		return err
 	}
 	defer f.Close()
-	if err := errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED), os.MkdirAll(d.path, 0o755)); err != nil {
+	err = errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED), os.MkdirAll(d.path, 0o755))
+	if err != nil {
 		return err
 	}
 	return succeeds(ctx, "mount", "-o", "loop", d.image, d.path)

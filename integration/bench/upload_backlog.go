@@ -3,11 +3,17 @@ package main
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/internal/store/backend"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/location"
+	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
 // The store and the segments of the group upload-backlog. The rate is a tenth of a real store's, so
@@ -131,4 +137,54 @@ func (bb backlogBench) putFirst(ctx context.Context, backlog sealedBacklog) (flo
 	began := time.Now()
 	err = put(ctx, raw, backlog.paths[0])
 	return backlog.mib / time.Since(began).Seconds(), err
+}
+
+// rawS3 opens a bucket at an endpoint for raw requests.
+func rawS3(ctx context.Context, endpoint, bucket string) (objstore.Store, error) {
+	raw, _, err := backend.Open(ctx, location.Config{Backend: "s3", ConnectionIdleTimeout: 5 * time.Second, S3: location.S3{
+		Bucket: bucket, Region: s3test.Region, Endpoint: endpoint, URLStyle: "path", CredentialsSource: "static",
+		AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey,
+	}}, slog.New(slog.DiscardHandler))
+	return raw, err
+}
+
+func put(ctx context.Context, store objstore.Store, path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	body, err := objstore.NewBody(f, info.Size())
+	if err != nil {
+		return err
+	}
+	return store.Put(ctx, filepath.Base(path), body, objstore.PutOptions{IfAbsent: true})
+}
+
+// forget removes tierfs' state from an unmounted backing directory whose segments are all local.
+func forget(backingDir string) error {
+	return filepath.Walk(backingDir, func(path string, info os.FileInfo, err error) error {
+		if os.IsNotExist(err) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		name := info.Name()
+		if strings.HasSuffix(name, ".remote") {
+			return fmt.Errorf("%s was evicted", path)
+		}
+		if strings.HasPrefix(name, ".tierfs") || strings.HasSuffix(name, ".uploaded") {
+			if err := os.RemoveAll(path); err != nil {
+				return err
+			}
+			if info.IsDir() {
+				return filepath.SkipDir
+			}
+		}
+		return nil
+	})
 }

@@ -60,7 +60,8 @@ func verifiedBody(f *os.File) (objstore.Body, error) {
 		return objstore.Body{}, err
 	}
 	crc := crc64nvme.New()
-	if _, err := segment.Walk(io.TeeReader(f, io.MultiWriter(crc, xxh3.New())), info.Size(), 0, segment.Kafka, nil); err != nil {
+	hashed := io.TeeReader(f, io.MultiWriter(crc, xxh3.New()))
+	if _, err := segment.Walk(hashed, info.Size(), 0, segment.Kafka, nil); err != nil {
 		return objstore.Body{}, fmt.Errorf("%s: %w", f.Name(), err)
 	}
 	return objstore.Body{R: f, Size: info.Size(), CRC64NVME: crc.Sum64()}, nil

@@ -76,7 +76,8 @@ func (b bench) coldVolume(name string) (v *volume, cold []string, err error) {
 	if v, err = newVolume(filepath.Join(b.root, name)); err != nil {
 		return nil, nil, err
 	}
-	names, err := v.fill("cold-0", b.scaled(coldPieces), 1, piece)
+	const segments = 24
+	names, err := v.fill("cold-0", b.scaled(segments), 1, piece)
 	for _, name := range names {
 		cold = append(cold, filepath.Join(v.backingDir, name))
 	}
@@ -97,7 +98,8 @@ func (v *volume) fill(partition string, segments, pieces, batches int) (names []
 		}
 		names = append(names, name+".log")
 	}
-	return names, os.WriteFile(filepath.Join(v.backingDir, partition, segment.FormatBaseOffset(next)+".log"), nil, 0o644)
+	active := filepath.Join(v.backingDir, partition, segment.FormatBaseOffset(next)+".log")
+	return names, os.WriteFile(active, nil, 0o644)
 }
 
 // writeSegment writes a segment and its index, and returns what offset comes next.

@@ -21,11 +21,10 @@ type Link struct {
 
 	upstream   string // host:port
 	listener   net.Listener
-	latency    atomic.Int64          // nanoseconds that each request waits before it is passed on
-	perRequest atomic.Int64          // bytes per second; 0 if there is no limit
-	total      atomic.Int64          // the same for all requests together, in each direction
-	up, down   pacer                 // apply the total limit
-	model      atomic.Pointer[model] // nil for a constant latency
+	latency    atomic.Int64 // nanoseconds that each request waits before it is passed on
+	perRequest atomic.Int64 // bytes per second; 0 if there is no limit
+	total      atomic.Int64 // the same for all requests together, in each direction
+	up, down   pacer        // apply the total limit
 	ctx        context.Context
 	cancel     context.CancelFunc // ends all connections
 	conns      sync.WaitGroup
@@ -136,7 +135,7 @@ func (l *Link) passRequests(server io.Writer, client io.Reader, request *pacer) 
 		n, err := client.Read(b[:l.step()])
 		for _, m := range methods {
 			if bytes.HasPrefix(b[:n], m) {
-				l.wait()
+				l.sleep(time.Duration(l.latency.Load()))
 				request.restart()
 			}
 		}
@@ -150,14 +149,6 @@ func (l *Link) passRequests(server io.Writer, client io.Reader, request *pacer) 
 		}
 		l.pace(int64(n), request, &l.up)
 	}
-}
-
-func (l *Link) wait() {
-	latency := time.Duration(l.latency.Load())
-	if m := l.model.Load(); m != nil {
-		latency = m.latency()
-	}
-	l.sleep(latency)
 }
 
 func (l *Link) sleep(d time.Duration) {
