@@ -246,7 +246,8 @@ publish:
 	@git tag --points-at HEAD | grep -qxF 'v$(VERSION)' && [ -z "$$(git status --porcelain)" ] || { \
 		echo "make publish needs a clean checkout of the tag v$(VERSION); see CONTRIBUTING.md" >&2; exit 2; }
 	$(MAKE) release
-	gh release create v$(VERSION) --verify-tag --notes-file build/dist/NOTES.md build/dist/tierfs* build/dist/SHA256SUMS
+	gh release create v$(VERSION) --verify-tag $(if $(findstring -,$(VERSION)),--prerelease) \
+		--notes-file build/dist/NOTES.md build/dist/tierfs* build/dist/SHA256SUMS
 
 # Installs, upgrades and removes the packages on copies of this machine, runs the arm64 binaries, and
 # tests `go install`.

@@ -9,9 +9,12 @@ permissions:
 
 jobs:
   test:
+    strategy:
+      matrix:
+        target: [ci, test-packages]
     uses: ./.github/workflows/suite.yml
     with:
-      target: ci
+      target: ${{ matrix.target }}
 
   publish:
     needs: test
