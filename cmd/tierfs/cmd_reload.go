@@ -69,6 +69,9 @@ func (p *program) reload(ctx context.Context, c *admin.Client, restart, asJSON b
 
 // restartDaemon starts a new daemon, and records in result which settings that has applied.
 func (p *program) restartDaemon(ctx context.Context, c *admin.Client, result *admin.Reloaded) error {
+	if result.KeyError != "" {
+		return errors.New("the daemon was not restarted, because it may have the last copy of an encryption key")
+	}
 	restarted, err := mountctl.Restart(ctx, c)
 	if err != nil {
 		return fmt.Errorf("the settings were reloaded, but the restart failed: %w", err)

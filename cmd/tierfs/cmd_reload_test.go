@@ -80,6 +80,9 @@ changed: admin.listen = "127.0.0.1:0" (was "")
 		t.Errorf("after a restart: got\n%s", out)
 	}
 
+	write("[kafka]\nbootstrap_servers = \"127.0.0.1:1\"\ncommand_config = \"/no/such/file\"\n")
+	w.wantOutput(1, "nothing was changed: kafka.command_config", "reload", "--restart", w.backingDir)
+
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer taken.Close()

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/mount/logging"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
@@ -59,6 +60,11 @@ func (r *reloader) Reload(ctx context.Context) (result admin.Reloaded, err error
 	}
 	if err := checkIdentityFile(now); err != nil {
 		return admin.Reloaded{}, fmt.Errorf("nothing was changed: %w", err)
+	}
+	if file := later.Kafka.CommandConfig; file != before.Kafka.CommandConfig {
+		if err := kafkaconn.Check(file); err != nil {
+			return admin.Reloaded{}, fmt.Errorf("nothing was changed: kafka.command_config: %w", err)
+		}
 	}
 	listening := r.relisten(now.Admin.Listen)
 	if listening != nil { // usually another mount has the address; the other settings still change
