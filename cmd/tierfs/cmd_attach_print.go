@@ -32,7 +32,7 @@ func quantity(n int, noun string) string { return human.Quantity(int64(n), noun)
 func printPlan(w io.Writer, plan *attachplan.Plan) {
 	fmt.Fprintf(w, "plan %s: from cluster %s in %s to cluster %s%s%s%s\n", plan.ID, plan.Source.Cluster, plan.Source.Store, plan.Target.Cluster,
 		when(!plan.Until.IsZero(), ", until "+human.Time(plan.Until)),
-		when(!plan.At.IsZero(), ", as of "+human.Time(plan.At)), when(plan.IncludeRemoved, ", with removed records"))
+		when(!plan.At.IsZero(), ", as of "+pointTime(plan.At)), when(plan.IncludeRemoved, ", with removed records"))
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "TOPIC\tPARTITIONS\tREPLICAS\tOFFSETS\tREFERENCED\tCOPIED PER REPLICA\tPOLICY\tRETENTION.MS")
 	for _, t := range plan.Topics {
@@ -68,7 +68,7 @@ func printPlan(w io.Writer, plan *attachplan.Plan) {
 	}
 }
 
-func savedAt(t time.Time) string { return fmt.Sprintf("%s (%s)", ago(t), human.Time(t)) }
+func savedAt(t time.Time) string { return fmt.Sprintf("%s (%s)", ago(t), pointTime(t)) }
 
 func sumPartitions(partitions []attach.PartitionResult) (missing, aborted, findings int64) {
 	for _, p := range partitions {

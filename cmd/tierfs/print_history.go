@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
-	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/inventory"
@@ -44,7 +43,7 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 		}
 		earliest := "-"
 		if !h.Earliest.IsZero() { // --at takes the last point before its time
-			earliest = h.Earliest.Add(time.Second - 1).UTC().Format(time.RFC3339)
+			earliest = pointTime(h.Earliest)
 		}
 		points = points || h.Points > 0
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", printable(orElse(t.Cluster, "-")), printable(t.Name), printable(orElse(t.ID, "-")),

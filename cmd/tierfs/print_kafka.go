@@ -25,7 +25,7 @@ func (t statusTable) kafka(k *admin.KafkaConnection) {
 	}
 	text = "none yet"
 	if !k.RecoveryPoint.IsZero() {
-		text = "as of " + human.Time(k.RecoveryPoint) + when(k.Writer != "", ", by volume "+k.Writer)
+		text = "as of " + pointTime(k.RecoveryPoint) + when(k.Writer != "", ", by volume "+k.Writer)
 	}
 	t.row("recovery point", "%s%s", text, when(k.PointDelay != "", "; delayed: "+k.PointDelay))
 }
