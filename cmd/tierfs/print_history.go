@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/inventory"

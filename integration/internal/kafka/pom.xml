@@ -24,7 +24,7 @@
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>connect-file</artifactId>
-      <!-- This version of the connector runs in the workers of both versions under test. -->
+      <!-- The tests run this connector in a worker of the same version. -->
       <version>3.9.1</version>
       <exclusions>
         <exclusion>
