@@ -21,6 +21,9 @@ const keptOrigin = "origin"
 type settingsOrigin struct {
 	File  string           `json:"file"`
 	Flags []config.Setting `json:"flags"`
+	// Values repeats the values of Flags, because a JSON string cannot contain a path that is not
+	// UTF-8. It is nil for a mount of 0.4.0 or earlier.
+	Values [][]byte `json:"values"`
 	// Fixed has the settings that only a new mount can change. It is nil if they are unknown.
 	Fixed map[string]string `json:"fixed"`
 }
@@ -38,6 +41,9 @@ func originOf(in config.Input, c *config.Config) (settingsOrigin, error) {
 
 // memfd returns a memfd that contains the origin as JSON.
 func (o settingsOrigin) memfd() (*os.File, error) {
+	for _, flag := range o.Flags {
+		o.Values = append(o.Values, []byte(flag.Value))
+	}
 	text, err := json.Marshal(o)
 	if err != nil {
 		return nil, err
@@ -59,7 +65,11 @@ func readOrigin(keeper *holder.Keeper, options Options) (o settingsOrigin, err e
 	}
 	f := os.NewFile(uintptr(fd), keptOrigin)
 	defer f.Close()
-	return o, json.NewDecoder(io.NewSectionReader(f, 0, 1<<20)).Decode(&o)
+	err = json.NewDecoder(io.NewSectionReader(f, 0, 1<<20)).Decode(&o)
+	for i := range min(len(o.Flags), len(o.Values)) {
+		o.Flags[i].Value = string(o.Values[i])
+	}
+	return o, err
 }
 
 // originFromSupervisor recovers the origin of the settings from the supervisor's command line. It
