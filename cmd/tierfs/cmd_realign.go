@@ -74,6 +74,8 @@ func realignCommand(p *program) *cobra.Command {
 		}
 		defer client.Close()
 		r.Kafka = client
+		p.advice.BootstrapServers = r.bootstrap
+		p.advice.CommandConfig = r.commandConfig
 		access := storeconn.ReadOnly
 		if r.yes {
 			access = storeconn.NoVolume
