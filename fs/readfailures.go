@@ -9,6 +9,8 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/wire"
 )
 
 // ReadFailures summarizes the reads of evicted data that have failed since the daemon started.
@@ -37,8 +39,9 @@ type readFailures struct {
 }
 
 type failureSeries struct {
-	ReadFailures        // without File
-	node         uint64 // inode number of the last failure
+	ReadFailures           // without File
+	node         uint64    // inode number of the last failure
+	refused      time.Time // when the store last refused a read
 }
 
 // add counts a failure. Since restarts if the previous failure was at least gap ago.
@@ -48,6 +51,11 @@ func (s *failureSeries) add(n *node, err error, now time.Time, gap time.Duration
 	}
 	s.Reads++
 	s.Last = now
+	if errors.Is(err, wire.ErrRefused) || errors.Is(err, objstore.ErrAuth) || errors.Is(err, objstore.ErrConfig) {
+		s.refused = now
+	} else if errors.Is(err, coldread.ErrUnavailable) && now.Sub(s.refused) < unavailableMaxGap {
+		return // a timeout must not hide the refusal that probably caused it
+	}
 	s.Err = err
 	if n != nil {
 		s.node = n.id

@@ -1,12 +1,14 @@
 package fs
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/objstore/wire"
 )
 
 // Timeouts neither count as damage nor hide it, and a denied reader is neither.
@@ -23,5 +25,17 @@ func TestReadFailuresByCause(t *testing.T) {
 	}
 	if u := r.unavailable; u.Reads != 3 || u.Last.Sub(u.Since) != 10*time.Second {
 		t.Errorf("unavailable: %+v", u)
+	}
+}
+
+func TestTimeoutDoesNotHideRefusal(t *testing.T) {
+	var r readFailures
+	start := time.Now()
+	r.record(nil, errors.Join(coldread.ErrUnavailable, wire.ErrRefused), start)
+	for _, after := range []time.Duration{time.Second, unavailableMaxGap} {
+		r.record(nil, coldread.ErrUnavailable, start.Add(after))
+		if errors.Is(r.unavailable.Err, wire.ErrRefused) != (after < unavailableMaxGap) {
+			t.Errorf("after %v, the error is %v", after, r.unavailable.Err)
+		}
 	}
 }

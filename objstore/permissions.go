@@ -61,6 +61,10 @@ func (d *denials) err(s Store) error {
 	if d.has(PermissionPut) && !d.has(PermissionGet) {
 		what = "the credentials may read but not write: they lack " + strings.Join(names, ", ")
 	}
+	var denial interface{ MayNeedHeader() bool }
+	if len(names) == 1 && errors.As(d.first, &denial) && denial.MayNeedHeader() {
+		what = "only " + names[0] + " is denied"
+	}
 	return fmt.Errorf("%w (%s)", d.first, what)
 }
 

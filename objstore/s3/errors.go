@@ -60,6 +60,7 @@ var codes = map[string]struct {
 	"SlowDownWrite":               {objstore.ErrThrottled, ""},
 	"Throttling":                  {objstore.ErrThrottled, ""},
 	"ThrottlingException":         {objstore.ErrThrottled, ""},
+	"KMS.ThrottlingException":     {objstore.ErrThrottled, ""},
 	"RequestLimitExceeded":        {objstore.ErrThrottled, ""},
 	"RequestThrottled":            {objstore.ErrThrottled, ""},
 	"TooManyRequests":             {objstore.ErrThrottled, ""},
@@ -140,6 +141,9 @@ func (s *Store) classifyRefusal(r refusal) (text string, kind error) {
 		if c.kind == objstore.ErrConfig && strings.HasPrefix(c.hint, "store.s3.bucket") {
 			c.hint += fmt.Sprintf(" %q", s.cfg.Bucket)
 		}
+		if r.MayNeedHeader() {
+			c.hint = s.deniedPutHint()
+		}
 		if c.hint != "" {
 			text = c.hint + ": " + text
 		}
@@ -169,6 +173,20 @@ func (s *Store) classifyRefusal(r refusal) (text string, kind error) {
 		return "store.s3.endpoint: the response is not an S3 response: " + text, objstore.ErrConfig
 	}
 	return text, wire.ErrRefused
+}
+
+// MayNeedHeader reports whether a policy may have denied the request for its encryption headers. The
+// response does not distinguish that from a missing permission. [objstore.Probe] also calls it.
+func (r refusal) MayNeedHeader() bool {
+	return r.op == "put" && r.code == "AccessDenied" && !strings.Contains(r.message, "perform: kms:")
+}
+
+func (s *Store) deniedPutHint() string {
+	required := "server-side encryption (store.s3.sse is not set)"
+	if s.cfg.SSE != "" {
+		required = fmt.Sprintf("another store.s3.sse than %q or another store.s3.sse_kms_key", s.cfg.SSE)
+	}
+	return "either the bucket's policy requires " + required + ", or the credentials may not write"
 }
 
 // broken reports whether a connection ended before its response was complete.

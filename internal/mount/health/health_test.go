@@ -44,7 +44,7 @@ var problemCases = map[string]struct {
 	"reads-fail": {func(s *admin.Status) {
 		s.FailedReads.Unreadable = admin.ReadSeries{Reads: 3, Last: now, File: "/var/lib/kafka/a-0/0.log", Error: "bad object"}
 	}, "a-0/0.log|bad object|tierfs check --deep|ends five minutes after"},
-	"reads-slow":          {timeouts(time.Minute, 0, "not available after 300ms"), "store is slow|not available after 300ms|latency"},
+	"reads-slow":          {timeouts(time.Minute, 0, "remote data is unavailable after 300ms"), "store is slow|unavailable after 300ms|latency"},
 	"few-handlers":        {func(s *admin.Status) { s.BusyHandlers = 8 }, "all 8 request handlers|num.io.threads=16"},
 	"startup-needs-store": {func(s *admin.Status) { s.StartupError = "a-0/0.log: timeout" }, "a-0/0.log: timeout|restart"},
 	"segments-lost":       {func(s *admin.Status) { s.Quarantined = 1 }, "1 segment:|tierfs check /var/lib/kafka"},

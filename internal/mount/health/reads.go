@@ -2,16 +2,20 @@ package health
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/wire"
 )
 
 // readCause returns why a read with this error has failed, and the fix.
 func (m mount) readCause(message string) (cause, fix string) {
+	if is, found := encryptionCause(message); found {
+		return "the store " + is.does, is.fix
+	}
+	const refused = "correct the cause that the store names in the details"
 	check := m.command("check --deep") + " finds damaged or missing objects"
 	for _, c := range []struct {
 		err        error
@@ -25,9 +29,11 @@ func (m mount) readCause(message string) (cause, fix string) {
 		{objstore.ErrArchived, "an object is in an archive storage class", "restore the objects to a storage class with immediate access"},
 		{objstore.ErrNotFound, "an object is missing", check},
 		{chunkcache.ErrBadObject, "an object is damaged", check},
+		{wire.ErrRefused, "the store refused the request", refused},
+		{objstore.ErrUnsupported, "the store does not support the request", refused},
 		{coldread.ErrUnavailable, "the store was slow or unreachable", "check the latency and the bandwidth of the store and the network"},
 	} {
-		if strings.Contains(message, c.err.Error()) {
+		if mentions(message, c.err) {
 			return c.cause, c.fix
 		}
 	}

@@ -2,11 +2,14 @@ package health
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/wire"
 )
 
 const (
@@ -20,14 +23,39 @@ const (
 	behindAfter = time.Hour
 )
 
-// storeCauses maps each admin.Store cause to a description and a fix.
-var storeCauses = map[string]struct{ does, fix string }{
+// A storeCause is what the store does wrong, and the fix.
+type storeCause struct{ does, fix string }
+
+// storeCauses has an entry for each admin.Store cause.
+var storeCauses = map[string]storeCause{
 	"auth": {"rejects the credentials", "check the credentials, their expiry and their permissions (see docs/reference/stores.md); " +
 		"`tierfs probe --from STORE` with the settings of this mount tests each operation"},
 	"settings":  {"does not match the settings", "correct the bucket, region or endpoint in the settings; `tierfs probe` with those settings tests each operation"},
 	"throttled": {"throttles requests", "raise the store's request limits, or lower upload.concurrency and fetch.concurrency"},
 	"unmounted": {"is not mounted", "mount the file system that contains the store (tierfs then resumes automatically), or correct the path"},
 	"away":      {"is unreachable", "check the network and the store; tierfs resumes automatically when the store responds"},
+}
+
+// keyServiceError matches the errors of the key services of Amazon S3, MinIO, Google and Azure.
+var keyServiceError = regexp.MustCompile(`KMS\.\w+Exception|\bkms:[A-Z]|Cloud KMS|cloudKms|\d KeyVault`)
+
+// encryptionCause returns the cause of a store's error that concerns server-side encryption.
+func encryptionCause(message string) (_ storeCause, found bool) {
+	switch {
+	case mentions(message, objstore.ErrThrottled):
+	case keyServiceError.MatchString(message):
+		return storeCause{"cannot use its KMS key", "enable the key of the bucket's server-side encryption, " +
+			"and check that the key's policy allows its use (see docs/reference/stores.md)"}, true
+	case strings.Contains(message, "store.s3.sse"):
+		return storeCause{"denies uploads", "set store.s3.sse and store.s3.sse_kms_key as the bucket's policy " +
+			"requires, or else " + storeCauses["auth"].fix}, true
+	}
+	return storeCause{}, false
+}
+
+// mentions reports whether a message contains that of one of the errors.
+func mentions(message string, errs ...error) bool {
+	return slices.ContainsFunc(errs, func(err error) bool { return strings.Contains(message, err.Error()) })
 }
 
 // unreachable reports whether the store's failures are a problem. There is no grace period if
@@ -46,6 +74,9 @@ func storeUnreachable(m mount) finding {
 	if !ok {
 		is = storeCauses["away"]
 	}
+	if specific, found := encryptionCause(m.Store.Error); found {
+		is = specific
+	}
 	f := finding{since: m.Store.Since, fix: is.fix, detail: m.Store.Error}
 	f.problem = fmt.Sprintf("the store %s %s: local data is still served, evicted data is served only from the cache, and the disk fills up", m.Store.Location, is.does)
 	if m.FailedReads.Reads > 0 && !m.FailedReads.Last.Before(m.Store.Since) {
@@ -62,10 +93,13 @@ func uploadsFail(m mount) finding {
 	if !m.UploadStalled || m.unreachable() || m.Disowned || m.Paused {
 		return finding{}
 	}
+	fix := "`tierfs probe --from STORE` with the settings of this mount shows which operation the store rejects"
+	if is, found := encryptionCause(m.UploadStalledWhy); found {
+		fix = is.fix
+	}
 	return finding{
 		problem: fmt.Sprintf("uploads fail, and %s are waiting to be uploaded", size(m.UploadLagBytes)), detail: m.UploadStalledWhy,
-		fix: "`tierfs probe --from STORE` with the settings of this mount shows which operation " +
-			"the store rejects; tierfs retries the uploads automatically",
+		fix: fix + "; tierfs retries the uploads automatically",
 	}
 }
 
@@ -100,7 +134,9 @@ func (m mount) unavailableReads() *admin.ReadSeries {
 }
 
 // denied reports whether the store denies the reads. The store may still accept other requests.
-func denied(r *admin.ReadSeries) bool { return strings.Contains(r.Error, objstore.ErrAuth.Error()) }
+func denied(r *admin.ReadSeries) bool {
+	return mentions(r.Error, objstore.ErrAuth, objstore.ErrConfig, objstore.ErrUnsupported, wire.ErrRefused)
+}
 
 func readsFail(m mount) finding {
 	if r := m.FailedReads.Unreadable; r.Reads > 0 && m.now.Sub(r.Last) < unreadableOver {
@@ -112,7 +148,8 @@ func readsFail(m mount) finding {
 		}
 	}
 	if r := m.unavailableReads(); r != nil && denied(r) {
-		return finding{problem: "the store denies reads of evicted data, most recently for " + r.File, detail: r.Error, since: r.Since, fix: storeCauses["auth"].fix}
+		_, fix := m.readCause(r.Error)
+		return finding{problem: "the store denies reads of evicted data, most recently for " + r.File, detail: r.Error, since: r.Since, fix: fix}
 	}
 	return finding{}
 }
@@ -123,9 +160,10 @@ func readsSlow(m mount) finding {
 		return finding{}
 	}
 	result, retry := m.failedRead()
+	_, fix := m.readCause(r.Error)
 	return finding{
 		problem: "reads of evicted data time out because the store is slow or failing, most recently for " + r.File, detail: r.Error, since: r.Since,
-		fix: "check the latency and the bandwidth of the store and the network; this warning ends when the store keeps up, and until then consumers get " + result + ", and " + retry,
+		fix: fix + "; this warning ends when the store keeps up, and until then consumers get " + result + ", and " + retry,
 	}
 }
 

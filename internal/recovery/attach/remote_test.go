@@ -278,6 +278,10 @@ func TestMistakesAreReportedAtOnce(t *testing.T) {
 			c.brokers = append(c.brokers, Broker{Node: 13})
 			c.bucket.Replica("of-another-cluster", 13, 0)
 		},
+		"use the same store.s3.sse": func(c *fakeCluster, _ *Target) {
+			denied := fmt.Errorf("%w: store.s3.sse is not set", objstore.ErrAuth)
+			c.bucket.SetHook(func(_ context.Context, op, _ string) error { return map[string]error{"put": denied}[op] })
+		},
 		"use credentials that may write": func(c *fakeCluster, _ *Target) {
 			c.bucket.SetHook(func(_ context.Context, op, _ string) error { return map[string]error{"put": objstore.ErrAuth}[op] })
 		},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/attachplan"
@@ -158,6 +159,8 @@ func (m mailbox) explain(err error) error {
 	remedy := "use credentials that may write to the store of the target's mounts"
 	if errors.Is(err, keyring.ErrKey) {
 		remedy = "use the identity of the target's mounts, add --encryption-decrypt-only if they do not encrypt"
+	} else if strings.Contains(err.Error(), "store.s3.sse") {
+		remedy = "use the same store.s3.sse, store.s3.sse_kms_key and permissions as the target's mounts"
 	} else if objstore.Retryable(err) {
 		return fmt.Errorf("%s: %w; repeat the command", m.url, err)
 	}

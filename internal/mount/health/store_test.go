@@ -1,0 +1,50 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/wire"
+)
+
+func TestReadAdviceFollowsError(t *testing.T) {
+	for _, c := range []struct {
+		kind                error
+		response, code, fix string
+	}{
+		{wire.ErrRefused, "400 KMS.DisabledException", "reads-fail", "enable the key"},
+		{objstore.ErrAuth, "403 AccessDenied: not authorized to perform: kms:Decrypt", "reads-fail", "the key's policy"},
+		{objstore.ErrAuth, "403 KeyVaultEncryptionKeyNotFound", "reads-fail", "enable the key"},
+		{wire.ErrRefused, "400 InvalidRequest", "reads-fail", "that the store names"},
+		{objstore.ErrConfig, "404 NoSuchBucket", "reads-fail", "correct the bucket"},
+		{objstore.ErrThrottled, "400 KMS.ThrottlingException", "reads-slow", "request limits"},
+		{objstore.ErrTransient, "504", "reads-slow", "latency"},
+	} {
+		message := fmt.Sprintf("%v: get kms-0/0.log: %v: the host returned %s", coldread.ErrUnavailable, c.kind, c.response)
+		for since, code := range map[time.Duration]string{time.Second: "reads-failed", time.Minute: c.code} {
+			s := healthyStatus()
+			timeouts(since, 0, message)(s)
+			s.FailedReads.Error = message
+			if got := Problems(s, now); len(got) != 1 || got[0].Code != code || !strings.Contains(got[0].Cure, c.fix) {
+				t.Errorf("%s for %v: %+v", c.response, since, got)
+			}
+		}
+	}
+}
+
+func TestUploadAdviceFollowsError(t *testing.T) {
+	for message, fix := range map[string]string{"KMS.DisabledException": "enable the key", "store.s3.sse is not set": "set store.s3.sse"} {
+		for _, code := range []string{"store-away", "uploads-fail"} {
+			s := healthyStatus()
+			problemCases[code].change(s)
+			s.Store.Error, s.UploadStalledWhy = message, message
+			if got := Problems(s, now); len(got) != 1 || !strings.Contains(got[0].Cure, fix) {
+				t.Errorf("%s: %+v", message, got)
+			}
+		}
+	}
+}
