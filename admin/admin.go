@@ -149,6 +149,8 @@ type Status struct {
 	BusyHandlers int `json:"busy_handlers,omitempty"`
 	// StartupError says why data that the broker reads at startup could not be downloaded, or is empty.
 	StartupError string `json:"startup_error,omitempty"`
+	// UntestedFormat describes the broker's storage format if tierfs has not been tested with it.
+	UntestedFormat string `json:"untested_format,omitempty"`
 	// FailedReads describes the reads of evicted data that returned an error.
 	FailedReads FailedReads `json:"failed_reads"`
 	Tombstones  int64       `json:"tombstones"`

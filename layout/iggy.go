@@ -42,7 +42,7 @@ var iggy = Broker{
 	ownsDirectory: func(dir string, names []string) bool { return decimal(dir) && slices.Contains(names, "topics") },
 	rootOf:        iggyRootOf,
 	contents:      []string{"streams"},
-	rootSetting:   "system.path",
+	rootSetting:   "path",
 	program:       "iggy-server",
 	wipedDir:      "runtime",
 
@@ -109,10 +109,9 @@ func classifyIggy(path string) (Partition, Reason) {
 }
 
 // iggyBootRanges returns the pages of the batch headers from the last complete index entry to the
-// end of the segment, which Iggy 0.9 reads one by one at startup. Later versions read all bytes
-// from that entry on, so the whole tail is returned if it is small. The function fails if the index
-// has no complete entry: Iggy then reads the whole segment at every startup, and never rebuilds the
-// index.
+// end of the segment, which Iggy 0.9.0-edge.5 reads one by one at startup. Later versions read all
+// bytes from that entry on if the durability is "persisted", so the whole tail is returned if it is
+// small. The function fails if the index has no complete entry: Iggy then reads the whole segment.
 func iggyBootRanges(index []byte, log io.ReaderAt, size int64) ([]Range, error) {
 	index = index[:len(index)-len(index)%iggyIndexEntry]
 	if len(index) == 0 {

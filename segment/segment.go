@@ -42,7 +42,7 @@
 //	16 u64 base timestamp, µs      48 u32 message count
 //	24 u64 origin timestamp, µs    52 zeros, or the producer section
 //
-// From release 0.11.1 on, a batch of an idempotent producer has this section, and zeros elsewhere:
+// From protocol 0.11.1 on, a batch of an idempotent producer has this section, and zeros elsewhere:
 //
 //	52 u8  1                       64 u16 producer epoch
 //	56 u64 producer id             68 u32 base sequence

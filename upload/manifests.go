@@ -352,9 +352,9 @@ func (m *Manifests) recordLogStartTimes(manifest *storefmt.VolumeManifest) {
 // the high watermarks and recovery points, which change with every record.
 func summaryOf(m *storefmt.VolumeManifest) uint64 {
 	if m.Layout == layout.Iggy {
-		return digestOf([]any{m.Partitions, m.Logs, m.Files})
+		return digestOf([]any{m.Partitions, m.Logs, m.Unknown, m.Files})
 	}
-	return digestOf([]any{m.Partitions, m.Logs, m.Files[storefmt.LogStartFile]})
+	return digestOf([]any{m.Partitions, m.Logs, m.Unknown, m.Files[storefmt.LogStartFile]})
 }
 
 func put[M storefmt.Manifest | storefmt.VolumeManifest](ctx context.Context, s objstore.Store, key string, m M) error {

@@ -31,3 +31,14 @@ func TestIggyMetadataChangesSummary(t *testing.T) {
 		t.Error("a change of the metadata alone would not reach the store")
 	}
 }
+
+func TestUnknownFileChangesSummary(t *testing.T) {
+	for _, kind := range []layout.Kind{layout.Kafka, layout.Iggy} {
+		m := &storefmt.VolumeManifest{Layout: kind}
+		before := summaryOf(m)
+		m.Unknown = map[string]storefmt.UnknownFiles{".": {"new": {}}}
+		if summaryOf(m) == before {
+			t.Errorf("a new file of %s would not reach the store", kind)
+		}
+	}
+}

@@ -14,7 +14,7 @@ import (
 
 // Config is that of a server.
 type Config struct {
-	Dir         string // system.path
+	Dir         string // the data directory
 	SegmentSize int64  // bytes; 0: 1 MiB
 	MessageSize int    // bytes; 0: 1000
 	User        uint32 // the server's user and group id; 0: those of the caller
@@ -27,7 +27,7 @@ type Config struct {
 	// ReadsAll makes a startup read every segment completely, as releases after 0.9 do without
 	// Persisted.
 	ReadsAll bool
-	// Idempotent makes each batch one of an idempotent producer, which releases from 0.11.1 on record
+	// Idempotent makes each batch one of an idempotent producer, which protocols from 0.11.1 on record
 	// in the batch header.
 	Idempotent bool
 }

@@ -122,6 +122,7 @@ func rank(a, b bool) int {
 // addListed records the directories that the volume's own manifest lists.
 func (v *Volume) addListed(m *storefmt.VolumeManifest) {
 	v.Files = m.Files
+	v.Unknown = m.Unknown
 	v.Layout = m.Layout
 	if m.Layout == layout.Iggy {
 		v.logs = m.Logs

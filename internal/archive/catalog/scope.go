@@ -98,6 +98,7 @@ func (c *Catalog) dropOmitted(v *Volume) {
 		c.omittedTopics[topicKey{cluster: v.Cluster, name: TopicOf(o.name)}] = true
 	}
 	v.omitted = nil
+	v.Unknown = nil
 	v.manifests = maps.Collect(maps.All(v.manifests)) // a map does not shrink
 	v.history = maps.Collect(maps.All(v.history))
 	maps.DeleteFunc(v.Files, func(name string, _ []byte) bool { return name != storefmt.MetaFile })

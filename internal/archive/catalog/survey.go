@@ -88,6 +88,7 @@ func (c *Catalog) readTopicIDs(ctx context.Context, v *Volume) (err error) {
 // dropPartitions frees everything that grows with the number of the volume's partitions.
 func (v *Volume) dropPartitions() {
 	v.Files = nil
+	v.Unknown = nil
 	v.backups = nil
 	v.manifests = nil
 	v.dirs = nil

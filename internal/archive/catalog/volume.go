@@ -43,6 +43,8 @@ type Volume struct {
 	Running bool
 	// Files are the broker's small files in the root; nil if the volume has no usable manifest.
 	Files map[string][]byte
+	// Unknown is [storefmt.VolumeManifest.Unknown]; nil in a catalog with a scope.
+	Unknown map[string]storefmt.UnknownFiles
 	// Findings concern the whole volume.
 	Findings []Finding
 

@@ -81,3 +81,23 @@ func FuzzBuildIndex(f *testing.F) {
 		}
 	})
 }
+
+func TestUntestedFormat(t *testing.T) {
+	for want, files := range map[string]fstest.MapFS{
+		"":                          {journalFile: {}, "state/log": {}},
+		"Iggy 0.8 or earlier":       {"state/info": {}},
+		`storage-format "A\x1b"`:    {formatFile: {Data: []byte("A\x1b\r\n")}},
+		`storage-format ""`:         {formatFile: {}},
+		"unreadable storage-format": {formatFile + "/x": {}},
+	} {
+		dir := t.TempDir()
+		root, err := os.Open(dir)
+		if err := errors.Join(err, os.CopyFS(dir, files)); err != nil {
+			t.Fatal(err)
+		}
+		if got := UntestedFormat(int(root.Fd())); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		root.Close()
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"io"
 	"io/fs"
+	"strings"
 
 	"github.com/tierfs/tierfs/segment"
 )
@@ -40,6 +41,16 @@ func PartitionFiles(dir int) (map[string][]byte, error) {
 func IsPartitionFile(name string) bool {
 	_, anchor := AnchorOf(name)
 	return anchor || name == purgeFile || fs.ValidPath(name) && IsOffsetFile(name)
+}
+
+// InitializationDir is the directory in the root in which servers after 0.9 record the partitions that
+// have a write-ahead log. A single server does not serve such a partition without that log.
+const InitializationDir = "partition-initialization"
+
+// IsConsensusState reports whether an entry of a partition is a superblock, a write-ahead log, or the
+// backup of a state transfer. They describe messages that a restored log may lack.
+func IsConsensusState(name string) bool {
+	return strings.HasPrefix(name, "superblock.") || strings.HasPrefix(name, "prepares-") || strings.HasPrefix(name, ".install-")
 }
 
 // AnchorName returns the name of the anchor of the segment with this base offset.

@@ -17,9 +17,12 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/broker/iggylog"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -122,14 +125,31 @@ func diagnoseDirectory(ctx context.Context, runDir string, c *config.Config) []D
 	dir, err := preflight.Open(c, slog.New(slog.DiscardHandler))
 	if used, ok := errors.AsType[*preflight.OpenFilesError](err); ok {
 		what := fmt.Sprintf("%s can be mounted when process %d (%s) has been stopped", backingDir, used.By.PID, used.By.Command)
-		return []Diagnosis{{Finding: what, Fix: "stop the process just before you mount, and start it again afterwards", Warning: true}}
+		fix := "stop the process just before you mount, and start it again afterwards"
+		return append(diagnoseFormat(backingDir), Diagnosis{Finding: what, Fix: fix, Warning: true})
 	}
 	if err != nil {
 		return []Diagnosis{{Finding: backingDir + " cannot be mounted now", Fix: human.OneLine(err)}}
 	}
 	defer unix.Close(dir.FD)
 	found := []Diagnosis{{Finding: backingDir + " can be mounted"}, diagnoseFileSystem(dir.FD, backingDir)}
-	return slices.Concat(found, diagnoseLocation(c, dir.FD), diagnoseKeyless(ctx, c, dir.FD))
+	return slices.Concat(found, diagnoseFormat(backingDir), diagnoseLocation(c, dir.FD), diagnoseKeyless(ctx, c, dir.FD))
+}
+
+// diagnoseFormat warns if a directory that is not mounted has an untested storage format.
+func diagnoseFormat(backingDir string) []Diagnosis {
+	root, err := unix.Open(backingDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return []Diagnosis{{Finding: "the storage format of " + backingDir + ": " + err.Error(), NotChecked: true}}
+	}
+	defer unix.Close(root)
+	format := iggylog.UntestedFormat(root)
+	broker, _ := backing.BrokerOf(root, "", 0) // nil after an error
+	if format == "" || broker == nil || broker.Kind() != layout.Iggy {
+		return nil
+	}
+	problem, fix := health.UntestedFormat(format)
+	return []Diagnosis{{Finding: problem, Fix: fix, Warning: true}}
 }
 
 // diagnoseMount returns the problems of an existing mount.

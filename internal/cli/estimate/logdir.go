@@ -98,7 +98,7 @@ func (d *logDir) checkUnmanaged() error {
 
 var errUnmounted = fmt.Errorf("%w, but not mounted; mount the log directory and run `tierfs status`", ErrManaged)
 
-const whichDirectory = "name the directory from log.dirs (Kafka) or system.path (Iggy)"
+const whichDirectory = "name the directory from log.dirs (Kafka) or path (Iggy)"
 
 func (d *logDir) stat() error {
 	f, err := open(d.path, unix.O_DIRECTORY)

@@ -68,10 +68,23 @@ type VolumeManifest struct {
 	// Files contains the broker's small files in the root, by path. These are Kafka's
 	// meta.properties and checkpoints, or Iggy's metadata directory.
 	Files map[string][]byte `json:"files,omitempty"`
+	// Unknown contains the files for which tierfs has no rule, by the path of their partition, or "."
+	// for all others. It is nil if the writer did not record it.
+	Unknown map[string]UnknownFiles `json:"unknown,omitzero"`
 	// AttachedCopies is set if the volume has copies of attached segments under its own keys.
 	// Partitions does not list their incarnations, so tierfs 0.2.0 would leave them out of a restore
 	// without reading their partition's manifest, and the restored volume would sweep them.
 	AttachedCopies bool `json:"attached_copies,omitempty"`
+}
+
+// UnknownFiles maps relative paths to files. The path DIR/* stands for several omitted files.
+type UnknownFiles map[string]UnknownFile
+
+// An UnknownFile is the copy of a file, or the reason why there is none.
+type UnknownFile struct {
+	Content []byte `json:"content,omitempty"`
+	Mode    uint32 `json:"mode,omitempty"` // the permission bits
+	Omitted string `json:"omitted,omitempty"`
 }
 
 // LogState is where a replica's log begins and which history it has. It outlives the partition's

@@ -15,9 +15,11 @@ import (
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 	"github.com/tierfs/tierfs/objstore/location"
@@ -73,6 +75,9 @@ func (h *healthReporter) addTo(s *admin.Status, b *upload.Status) {
 	s.Lifecycle = h.lifecycle.status.Load()
 	s.Host = h.hostStatus()
 	s.StartupError = message(h.background.BrokerReadsError())
+	if s.Layout == string(layout.Iggy) {
+		s.UntestedFormat = iggylog.UntestedFormat(h.volume.Parts().Disk.Root)
+	}
 	s.BusyHandlers = h.volume.BusyHandlers()
 	if r := h.server.ReadFailures(); r.Reads > 0 {
 		s.FailedReads = admin.FailedReads{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}

@@ -85,6 +85,7 @@ var rules = []rule{
 	{"point-delayed", admin.SeverityWarning, pointDelayed},
 	{"encryption-settings", admin.SeverityWarning, encryptionSettings},
 	{"settings-not-applied", admin.SeverityWarning, settingsNotApplied},
+	{"format-untested", admin.SeverityWarning, formatUntested},
 	{"rule-idle", admin.SeverityWarning, ruleIdle},
 	{"cache-disk", admin.SeverityWarning, cacheDisk},
 	{"cache-small", admin.SeverityWarning, cacheSmall},

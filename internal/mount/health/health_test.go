@@ -46,6 +46,7 @@ var problemCases = map[string]struct {
 	}, "a-0/0.log|bad object|tierfs check --deep|ends five minutes after"},
 	"reads-slow":          {timeouts(time.Minute, 0, "remote data is unavailable after 300ms"), "store is slow|unavailable after 300ms|latency"},
 	"few-handlers":        {func(s *admin.Status) { s.BusyHandlers = 8 }, "all 8 request handlers|num.io.threads=16"},
+	"format-untested":     {func(s *admin.Status) { s.UntestedFormat = "IGGY-9" }, "IGGY-9|not been tested|docs/iggy.md"},
 	"startup-needs-store": {func(s *admin.Status) { s.StartupError = "a-0/0.log: timeout" }, "a-0/0.log: timeout|restart"},
 	"segments-lost":       {func(s *admin.Status) { s.Quarantined = 1 }, "1 segment:|tierfs check /var/lib/kafka"},
 	"reads-failed":        {oneFailedRead(time.Minute, objstore.ErrNotFound), "an object is missing|a-0/0.log|tierfs check"},

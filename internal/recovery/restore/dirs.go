@@ -62,7 +62,7 @@ func (r *run) writeFiles(parent int, dirs []string, files map[string][]byte) err
 		_ = unix.Close(dir) // only opened for reading
 	}
 	for name, content := range files {
-		if err := inDir(parent, path.Dir(name), func(dir int) error { return r.writeFile(dir, path.Base(name), content) }); err != nil {
+		if err := inDir(parent, path.Dir(name), func(dir int) error { return r.writeFile(dir, path.Base(name), content, 0o644) }); err != nil {
 			return err
 		}
 	}
@@ -70,8 +70,8 @@ func (r *run) writeFiles(parent int, dirs []string, files map[string][]byte) err
 }
 
 // writeFile durably writes a file that belongs to the broker.
-func (r *run) writeFile(dir int, name string, content []byte) error {
-	if err := durable.WriteFile(dir, name, content, 0o644); err != nil {
+func (r *run) writeFile(dir int, name string, content []byte, mode uint32) error {
+	if err := durable.WriteFile(dir, name, content, mode); err != nil {
 		return err
 	}
 	fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
@@ -79,5 +79,5 @@ func (r *run) writeFile(dir int, name string, content []byte) error {
 		return err
 	}
 	defer unix.Close(fd)
-	return r.seedOptions().SetOwner(fd, name, 0o644)
+	return r.seedOptions().SetOwner(fd, name, mode)
 }

@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -12,11 +13,13 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -46,7 +49,7 @@ func newIggy(r *run) (rules, error) {
 	}
 	b.hasMetadata = len(local) > 0
 	b.order = iggylog.CompareMetadata(local, b.metadata)
-	return b, err
+	return b, errors.Join(err, r.findUnknown(layout.Iggy, b.keepsNewerMetadata()))
 }
 
 // writesMetadata reports whether the store's metadata is written to the directory.
@@ -73,6 +76,34 @@ func (b *iggy) finalize(_ context.Context, l *catalog.Log) (bool, error) {
 		l.Start, l.Next = 0, 0
 	}
 	return l.Listed != nil || l.Next > 0 || len(catalog.Losses(l.Findings())) > 0, nil
+}
+
+// ownsUnknown is strict, because the server deletes a directory that has the created.revision of an
+// earlier topic, but adopts one without that file.
+func (b *iggy) ownsUnknown(l *catalog.Log) bool {
+	if b.unknownFiles.local {
+		return len(b.metadata) > 0 && b.order >= 0
+	}
+	isConflict := func(f catalog.Finding) bool { return f.Kind == catalog.Conflict }
+	if l.Listed == nil || slices.ContainsFunc(l.Findings(), isConflict) {
+		return false
+	}
+	// The recreation of an empty topic causes no conflict, and metadata outside the volume may have it.
+	return len(b.metadata) > 0 || l.Listed.FirstTimestamp != 0 || len(l.Segments) == 0
+}
+
+// noteOmitted names the server's files that no restore from this manifest brings back.
+func (b *iggy) noteOmitted() {
+	b.note("the partitions' consensus state is not restored (superblock.*, prepares-*, .install-* and %s/), "+
+		"because it describes messages that may not be in the store", iggylog.InitializationDir)
+	if len(b.journal.Planned) > 0 && !b.Absent && sys.Stat(b.Root, iggylog.InitializationDir, new(unix.Stat_t)) == nil {
+		b.note("a single server does not serve the restored partitions until you move %s/ out of the directory; "+
+			"in a cluster, leave it, and the node copies them from the other nodes", iggylog.InitializationDir)
+	}
+	if b.volume.Unknown == nil && !b.inUse() {
+		b.note("no manifest records the server's other files. Iggy 0.10 does not start without " +
+			"storage-format: copy that file from a server of the version that wrote the data")
+	}
 }
 
 func (b *iggy) advise() {
@@ -104,6 +135,7 @@ func (b *iggy) advise() {
 			b.note("%s is removed: the server had deleted it by the time of the volume's last manifest", name)
 		}
 	}
+	b.noteOmitted()
 	if b.As != "" {
 		b.note("the server of a drill must not be able to reach the original's cluster: it has the same replica id")
 	}
@@ -127,6 +159,9 @@ func (b *iggy) seed(ctx context.Context, l *catalog.Log, m *storefmt.Manifest, o
 	}
 	o.Finish = func(dir int) error {
 		if err := b.writeFiles(dir, dirs, files); err != nil {
+			return err
+		}
+		if err := b.writeUnknownOf(l, dir); err != nil {
 			return err
 		}
 		return writeStartFiles(ctx, dir, l, m, o)
@@ -161,8 +196,8 @@ func (b *iggy) partitionFiles(l *catalog.Log) (files map[string][]byte, err erro
 	maps.Copy(files, b.lowerOffsets(l.Name, files, l.Next))
 	maps.DeleteFunc(files, func(name string, content []byte) bool {
 		start, anchor := iggylog.AnchorOf(name)
-		seeded := start == l.Next || slices.ContainsFunc(l.Segments, func(s *catalog.Segment) bool { return anchor && s.Start == start })
-		return !iggylog.IsPartitionFile(name) || len(content) == 0 || anchor && !seeded
+		strayAnchor := anchor && !hasSegment(l, start)
+		return !iggylog.IsPartitionFile(name) || len(content) == 0 || strayAnchor
 	})
 	return files, err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
 // Incomplete is the state that a restore saves when it leaves partitions out, for the later run
@@ -28,6 +29,8 @@ type stopped struct {
 	Start        *uint64         `json:"start,omitempty"` // the log start offset, if it is known
 	Listed       *catalog.Listed `json:"listed,omitempty"`
 	CreatedAfter int64           `json:"created_after,omitempty"` // see [catalog.Log.CreatedAfter]
+
+	Unknown storefmt.UnknownFiles `json:"unknown,omitempty"`
 }
 
 // ReadIncomplete returns the partitions that a restore into the directory has left out, except for
@@ -59,7 +62,9 @@ func (r *run) incomplete() Incomplete {
 	in := Incomplete{Volume: r.Volume, As: r.As, NoMetadata: r.result.NoMetadata, Partitions: map[string]stopped{}}
 	for _, name := range r.journal.Stopped {
 		if _, local := r.local[name]; !local { // a local partition is retried with --older instead
-			in.Partitions[name] = r.journal.Known[name]
+			known := r.journal.Known[name]
+			known.Unknown = r.unknownFiles.byPartition[name]
+			in.Partitions[name] = known
 		}
 	}
 	return in

@@ -166,7 +166,9 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 		})
 		return nil, nil
 	}
+	_, omitted := r.unknownOf(l)
 	r.updateJournal(l, func(j *journal) {
+		j.Findings = append(j.Findings, omitted...)
 		j.Planned[l.Name] = planned{Segments: int64(len(l.Segments)), Bytes: l.Bytes(), Watermark: l.Watermark, Stored: stored, Tail: tailOf(l)}
 		if end := l.End(); end < stored {
 			j.Findings = append(j.Findings, catalog.Finding{Kind: catalog.Cut, Partition: l.Name, From: end, To: stored - 1, Text: fmt.Sprintf(

@@ -117,6 +117,8 @@ type run struct {
 	// content of meta.properties; nil if the file is not written
 	meta []byte
 
+	unknownFiles unknownFiles
+
 	mu      sync.Mutex // guards journal and empty while partitions are planned or seeded
 	journal journal
 	empty   map[string]uint64 // the high watermarks of the partitions that have nothing to restore
@@ -229,6 +231,7 @@ func (r *run) check(ctx context.Context) error {
 		return err
 	}
 	if r.restoresPartitions() {
+		r.reportUnknown()
 		r.noteFindings()
 	}
 	r.noteUnusedFlags()
@@ -265,6 +268,9 @@ func (r *run) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	if err := r.rules.writeRoot(); err != nil {
+		return err
+	}
+	if err := r.writeUnknownRoot(); err != nil {
 		return err
 	}
 	if err := r.Step.Do("housekeeping", func() error { return r.writeHousekeeping(ctx) }); err != nil {

@@ -55,7 +55,7 @@ func (r kafka) writeRoot() error {
 		files[metaFile] = r.meta
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		if err := r.Step.Do("root:"+name, func() error { return r.writeFile(r.staging, name, files[name]) }); err != nil {
+		if err := r.Step.Do("root:"+name, func() error { return r.writeFile(r.staging, name, files[name], 0o644) }); err != nil {
 			return err
 		}
 	}

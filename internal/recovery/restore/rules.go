@@ -20,6 +20,8 @@ type rules interface {
 	accepts(kind catalog.Kind) bool
 	// finalize makes the last changes to a log, and reports whether there is anything to seed.
 	finalize(ctx context.Context, l *catalog.Log) (bool, error)
+	// ownsUnknown reports whether the unknown files of a partition are known to belong to this log.
+	ownsUnknown(l *catalog.Log) bool
 	// advise adds notes for the operator. It runs after planning, before anything is changed.
 	advise()
 	// seed creates a partition in the staging directory.
@@ -46,7 +48,7 @@ func (r *run) chooseRules(names []string) (rules, error) {
 			"recreated: tierfs does not know which other files the application needs. "+
 			"The objects in the store are exact copies of the segments; nothing was changed", r.Volume)
 	}
-	return kafka{r}, nil
+	return kafka{r}, r.findUnknown(layout.Kafka, false)
 }
 
 // kafka implements rules for Apache Kafka.
@@ -67,6 +69,10 @@ func (k kafka) finalize(ctx context.Context, l *catalog.Log) (bool, error) {
 	return true, l.FindOpenTransactions(ctx)
 }
 
+func (k kafka) ownsUnknown(l *catalog.Log) bool {
+	return !k.unknownFiles.local && k.volume.OtherTopic(l.Name, l.TopicID) == ""
+}
+
 func (k kafka) advise() {
 	if k.restoresPartitions() {
 		k.noteOnlyReplicas()
@@ -85,6 +91,7 @@ func (k kafka) advise() {
 
 func (k kafka) seed(ctx context.Context, l *catalog.Log, m *storefmt.Manifest, o seed.Options) error {
 	o.Parent = k.staging
+	o.Finish = func(dir int) error { return k.writeUnknownOf(l, dir) }
 	if l.Tail != nil {
 		o.Active = func(dir int) error { return k.writeTail(ctx, l, o, dir) }
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/unknownfiles"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/marker"
@@ -23,10 +24,13 @@ type Options struct {
 }
 
 // A Builder builds the manifests of one volume. Its methods may be called in parallel.
-type Builder struct{ opt Options }
+type Builder struct {
+	opt     Options
+	unknown unknownfiles.Scanner
+}
 
 // New returns the Builder of a volume.
-func New(opt Options) *Builder { return &Builder{opt} }
+func New(opt Options) *Builder { return &Builder{opt: opt} }
 
 // Key returns the key of an incarnation's manifest. It takes no lock.
 func (b *Builder) Key(inc marker.Incarnation) string {

@@ -1,13 +1,16 @@
 package manifest
 
 import (
+	"bytes"
 	"errors"
+	"path"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -52,4 +55,19 @@ func (b *Builder) addIggyPartition(m *storefmt.VolumeManifest, p Snapshot, snaps
 	}
 	m.Logs[p.Path] = state
 	return nil
+}
+
+// omitChangedRevisions leaves out the revision of each partition that was recreated while the manifest
+// was built. The server deletes a directory whose revision is older than that in its metadata.
+func (b *Builder) omitChangedRevisions(m *storefmt.VolumeManifest) {
+	const name = "created.revision"
+	for partition, files := range m.Unknown {
+		if files[name].Content == nil {
+			continue
+		}
+		now, err := disk.ReadSmallFile(b.opt.Disk.Root, path.Join(partition, name))
+		if err != nil || !bytes.Equal(now, files[name].Content) {
+			files[name] = storefmt.UnknownFile{Omitted: "changed while it was copied"}
+		}
+	}
 }

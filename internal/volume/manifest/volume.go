@@ -24,6 +24,7 @@ func (b *Builder) Volume(broker *layout.Broker, partitions []func() Snapshot) (m
 	}
 	m.Layout = broker.Kind()
 	m.Logs = map[string]storefmt.LogState{}
+	m.Unknown = b.unknown.Scan(b.opt.Disk.Root, broker)
 	for _, snapshot := range partitions {
 		if err := b.addPartition(m, snapshot, broker); err != nil {
 			return nil, key, err
@@ -35,6 +36,7 @@ func (b *Builder) Volume(broker *layout.Broker, partitions []func() Snapshot) (m
 	// Read last, so that the log start offsets are no older than the partitions' own files.
 	if m.Layout == layout.Iggy {
 		m.Files, err = iggylog.Metadata(b.opt.Disk.Root)
+		b.omitChangedRevisions(m)
 	} else {
 		m.Files, err = disk.ReadSmallFiles(b.opt.Disk.Root, broker.RootFiles())
 	}

@@ -1,0 +1,152 @@
+package restore
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/broker/iggylog"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/unknownfiles"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// unknownFiles are the broker's files for which tierfs has no rule; see package unknownfiles.
+type unknownFiles struct {
+	broker      *layout.Broker
+	byPartition map[string]storefmt.UnknownFiles
+	local       bool // they are the target directory's own
+}
+
+// findUnknown takes the unknown files from the volume's manifest. It takes them from an older state
+// if that is newer in this respect, or if the manifest does not record them.
+func (r *run) findUnknown(kind layout.Kind, localIsNewer bool) (err error) {
+	u := &r.unknownFiles
+	u.broker, err = layout.Find(kind, 0)
+	if err != nil {
+		return err
+	}
+	u.local = r.Older && r.inUse() && (localIsNewer || r.volume.Unknown == nil)
+	u.byPartition = map[string]storefmt.UnknownFiles{}
+	if u.local {
+		u.byPartition = new(unknownfiles.Scanner).Scan(r.Root, u.broker)
+		delete(u.byPartition, unknownfiles.Root) // these files stay where they are
+	} else if r.Older || !r.inUse() {
+		maps.Copy(u.byPartition, r.volume.Unknown)
+	}
+	for name, was := range r.earlier.Partitions {
+		u.byPartition[name] = was.Unknown
+	}
+	return nil
+}
+
+// choose returns those files of a partition that are restored, and a finding that names the others.
+// objection returns the reason against a file, or "".
+func (u *unknownFiles) choose(partition string, objection func(name string) string) (storefmt.UnknownFiles, []catalog.Finding) {
+	files := maps.Clone(u.byPartition[partition])
+	var omitted []string
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		why := cmp.Or(files[name].Omitted, objection(name))
+		if why == "" && !unknownfiles.Valid(u.broker, partition, name) {
+			why = "a reserved or invalid name"
+		}
+		if why != "" {
+			delete(files, name)
+			omitted = append(omitted, fmt.Sprintf("%q (%s)", name, why))
+		}
+	}
+	if len(omitted) == 0 {
+		return files, nil
+	}
+	if partition == unknownfiles.Root {
+		partition = ""
+	}
+	f := catalog.PartitionFinding(catalog.LeftOut, partition, "files that are not restored: %s", strings.Join(omitted, ", "))
+	return files, []catalog.Finding{f}
+}
+
+// ofRoot is [unknownFiles.choose] for the files outside the partitions.
+func (u *unknownFiles) ofRoot() (storefmt.UnknownFiles, []catalog.Finding) {
+	return u.choose(unknownfiles.Root, func(string) string { return "" })
+}
+
+// unknownOf is [unknownFiles.choose] for a log that is seeded.
+func (r *run) unknownOf(l *catalog.Log) (storefmt.UnknownFiles, []catalog.Finding) {
+	return r.unknownFiles.choose(l.Name, func(name string) string {
+		if !r.rules.ownsUnknown(l) {
+			return "may belong to an earlier log"
+		}
+		if start, _, ofSegment := segment.ParseBaseOffset(name); ofSegment && !hasSegment(l, start) {
+			return "its segment is not restored"
+		}
+		return ""
+	})
+}
+
+// hasSegment reports whether a seeded log has a segment with this base offset.
+func hasSegment(l *catalog.Log, start uint64) bool {
+	return start == l.Next || slices.ContainsFunc(l.Segments, func(s *catalog.Segment) bool { return s.Start == start })
+}
+
+// reportUnknown names the omitted files that belong to no partition of the restored directory.
+func (r *run) reportUnknown() {
+	_, findings := r.unknownFiles.ofRoot()
+	for name := range r.unknownFiles.byPartition {
+		_, planned := r.journal.Planned[name]
+		_, local := r.local[name]
+		if name != unknownfiles.Root && !planned && !local && !r.journal.leftOut(name) {
+			_, omitted := r.unknownFiles.choose(name, func(string) string { return "its directory is not restored" })
+			findings = append(findings, omitted...)
+		}
+	}
+	r.journal.Findings = append(r.journal.Findings, findings...)
+}
+
+// writeUnknownRoot writes the files outside the partitions. A staged directory that contains a file
+// replaces the existing one as a whole, so only the files below a staged metadata directory are staged.
+func (r *run) writeUnknownRoot() error {
+	files, _ := r.unknownFiles.ofRoot()
+	metadataStaged := unix.Fstatat(r.staging, iggylog.MetadataDir, new(unix.Stat_t), 0) == nil
+	for name, f := range files {
+		parent := r.Root
+		if metadataStaged && strings.HasPrefix(name, iggylog.MetadataDir+"/") {
+			parent = r.staging
+		}
+		if err := r.Step.Do("root:unknown", func() error { return r.writeUnknown(parent, name, f) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeUnknownOf writes the files of a log into its new directory.
+func (r *run) writeUnknownOf(l *catalog.Log, dir int) error {
+	files, _ := r.unknownOf(l)
+	for name, f := range files {
+		if err := r.writeUnknown(dir, name, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeUnknown writes a file below dir, and creates the directories that lead to it.
+func (r *run) writeUnknown(dir int, name string, f storefmt.UnknownFile) (err error) {
+	if at := path.Dir(name); at != "." {
+		dir, err = r.makeDirs(dir, at)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(dir)
+	}
+	// A broker that may write to the data directory without owning it must be able to read the file.
+	readers := (r.owner.Mode & 0o022) << 1
+	return r.writeFile(dir, path.Base(name), f.Content, f.Mode&0o777|readers)
+}

@@ -1,0 +1,157 @@
+package restore
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/segment"
+)
+
+type unknownByPartition = map[string]storefmt.UnknownFiles
+
+// setUnknown adds unknown files to the volume's stored manifest.
+func setUnknown(t *testing.T, b *catalogtest.Bucket, files unknownByPartition) {
+	t.Helper()
+	key := storefmt.VolumeManifestKey(catalogtest.Prefix, catalogtest.Volume)
+	info, errHead := b.Head(t.Context(), key)
+	m, errRead := storefmt.ReadManifest[storefmt.VolumeManifest](t.Context(), b, info)
+	m.Unknown = files
+	encoded, err := storefmt.EncodeManifest(m)
+	if err := errors.Join(errHead, errRead, err); err != nil {
+		t.Fatal(err)
+	}
+	b.Object(key, encoded, nil)
+}
+
+func privateFile(content string) storefmt.UnknownFile {
+	return storefmt.UnknownFile{Content: []byte(content), Mode: 0o600}
+}
+
+func (n *node) describeWithUnknown(content string) {
+	n.describe(false)
+	f := privateFile(content)
+	setUnknown(n.t, n.Bucket, unknownByPartition{
+		".":           {"storage-format": f, "streams/0/new": f, "metadata/new/x": f},
+		iggyPartition: {"created.revision": f, "offsets/new/1": f},
+	})
+}
+
+func wantUnknown(t *testing.T, dir, want string) {
+	t.Helper()
+	for _, name := range []string{"storage-format", "streams/0/new", "metadata/new/x", iggyPartition + "/created.revision", iggyPartition + "/offsets/new/1"} {
+		if got := content(t, dir, name); got != want {
+			t.Errorf("%s has %q, want %q", name, got, want)
+		}
+	}
+}
+
+// wantOmitted checks that a file is missing, and that the result names it.
+func wantOmitted(t *testing.T, r Result, dir, partition, name string) {
+	t.Helper()
+	_, err := os.Lstat(filepath.Join(dir, partition, name))
+	if !os.IsNotExist(err) || !strings.Contains(strings.Join(r.Notes, "\n"), `"`+name+`" (`) {
+		t.Errorf("%s: %v, with the notes %q", name, err, r.Notes)
+	}
+}
+
+func TestUnknownFilesOfIggy(t *testing.T) {
+	n, dir := newNode(t), t.TempDir()
+	n.create(iggyOther)
+	n.upload(iggyOther, 1)
+	n.upload(iggyPartition, 1)
+	n.describeWithUnknown("first")
+	o := n.options(t, dir)
+	crashAt(t, o, "root:unknown:done")
+	mustRun(t, o)
+	wantUnknown(t, dir, "first")
+
+	// The file in streams/0 must not make --older replace the partition that it keeps.
+	n.create(iggyPartition)
+	n.upload(iggyPartition, 2)
+	n.describeWithUnknown("second")
+	o.Older = true
+	mustRun(t, o)
+	wantUnknown(t, dir, "second")
+	n.wantAll(t, dir)
+
+	// The directory's own files match its newer metadata.
+	n.revision--
+	n.upload(iggyPartition, 1)
+	n.describeWithUnknown("outdated")
+	mustRun(t, o)
+	wantUnknown(t, dir, "second")
+
+	// An earlier version of tierfs has recorded the topic's recreation, but not its revision.
+	n.revision++
+	n.create(iggyPartition)
+	n.upload(iggyPartition, 1)
+	n.describe(false)
+	if err := os.Mkdir(filepath.Join(dir, "partition-initialization"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	got := mustRun(t, o)
+	wantOmitted(t, got, dir, iggyPartition, "created.revision")
+	if !strings.Contains(strings.Join(got.Notes, "\n"), "move partition-initialization/") {
+		t.Errorf("the notes are %q", got.Notes)
+	}
+}
+
+// The server would delete the new topic's messages for the old topic's revision.
+func TestUnknownFilesOfRecreatedTopic(t *testing.T) {
+	for _, gaps := range []Gaps{KeepGaps, TruncateAtGaps, RefuseGaps} {
+		n, dir := newNode(t), t.TempDir()
+		n.streamsOnly = gaps == RefuseGaps // the earlier topic is empty, so there is no conflict
+		if !n.streamsOnly {
+			n.upload(iggyPartition, 2)
+		}
+		n.describeWithUnknown("first")
+		n.create(iggyPartition)
+		n.upload(iggyPartition, 1)
+		o := n.options(t, dir)
+		o.Gaps = gaps
+		wantOmitted(t, mustRun(t, o), dir, iggyPartition, "created.revision")
+	}
+}
+
+// A mount between two runs replaces the manifest that had the files of a stopped partition.
+func TestUnknownFilesOfStoppedPartition(t *testing.T) {
+	n, dir := newNode(t), t.TempDir()
+	n.create(iggyOther)
+	n.upload(iggyPartition, 3)
+	n.describeWithUnknown("first")
+	n.remove(n.key(iggyPartition, 1, ".log"))
+	o := n.options(t, dir)
+	if _, err := Run(t.Context(), o); !errors.Is(err, ErrIncomplete) {
+		t.Fatal(err)
+	}
+	setUnknown(t, n.Bucket, unknownByPartition{})
+	o.Gaps = TruncateAtGaps
+	mustRun(t, o)
+	wantUnknown(t, dir, "first")
+}
+
+func TestUnknownFilesOfKafka(t *testing.T) {
+	b, v, o, dir := group(t)
+	v.Log("t-0").Upload(0, 10)
+	v.PutManifests()
+	f, sealed, lost := privateFile("x"), segment.FormatBaseOffset(0)+".new", segment.FormatBaseOffset(99)+".new"
+	setUnknown(t, b, unknownByPartition{
+		".":   {"new": f, "large": {Omitted: "too large"}, "../outside": f, cleanFile: f},
+		"t-0": {"empty": privateFile(""), sealed: f, lost: f},
+		"u-0": {"untiered": f},
+	})
+	got := mustRun(t, o)
+	for _, name := range []string{"new", "t-0/empty", "t-0/" + sealed} {
+		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode().Perm()&0o707 != 0o600 {
+			t.Errorf("%s: %v, %v", name, info, err)
+		}
+	}
+	for name, partition := range map[string]string{"large": ".", "../outside": ".", cleanFile: ".", lost: "t-0", "untiered": "u-0"} {
+		wantOmitted(t, got, dir, partition, name)
+	}
+}
