@@ -176,9 +176,10 @@ func (s *Store) classifyRefusal(r refusal) (text string, kind error) {
 }
 
 // MayNeedHeader reports whether a policy may have denied the request for its encryption headers. The
-// response does not distinguish that from a missing permission. [objstore.Probe] also calls it.
+// response seldom distinguishes that from a missing permission. [objstore.Probe] also calls it.
 func (r refusal) MayNeedHeader() bool {
-	return r.op == "put" && r.code == "AccessDenied" && !strings.Contains(r.message, "perform: kms:")
+	lacksPermission := strings.Contains(r.message, "perform: kms:") || strings.Contains(r.message, "no identity-based policy")
+	return r.op == "put" && r.code == "AccessDenied" && !lacksPermission
 }
 
 func (s *Store) deniedPutHint() string {

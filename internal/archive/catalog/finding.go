@@ -48,7 +48,8 @@ const (
 	RemoteStorage Kind = "remote_storage"
 	// OpenTransaction means that the log ends inside a transaction.
 	OpenTransaction Kind = "open_transaction"
-	// LeftOut means that the store has objects of a directory that the volume no longer had.
+	// LeftOut means that the store has objects of a directory that the volume no longer had, or that
+	// a restore omits some files.
 	LeftOut Kind = "left_out"
 	// Moved means that the partition is in another log directory of the same broker.
 	Moved Kind = "moved"

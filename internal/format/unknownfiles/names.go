@@ -75,6 +75,17 @@ func (l location) isKnownToIggy(isDir bool) bool {
 	return isMetadata || slices.Contains([]string{"runtime", "logs", iggylog.InitializationDir}, l.name)
 }
 
+// mayBePrivate reports whether an entry is more likely the operator's than the broker's. The data
+// directory is often the home of the broker's account, and Kafka needs no unknown file in its root.
+func (l location) mayBePrivate(broker *layout.Broker) bool {
+	if l.partition != Root {
+		return false
+	}
+	suffixes := []string{".pem", ".key", ".crt", ".p12", ".pfx", ".jks", ".keytab", ".toml", ".conf", ".env", ".sh"}
+	hidden := strings.HasPrefix(path.Base(l.name), ".")
+	return broker.Kind() == layout.Kafka || hidden || slices.Contains(suffixes, strings.ToLower(path.Ext(l.name)))
+}
+
 // aboveIggyPartitions matches the directories between the root and Iggy's partitions.
 var aboveIggyPartitions = regexp.MustCompile(`^(streams|(streams/)?[0-9]+(/topics(/[0-9]+(/partitions)?)?)?)$`)
 
@@ -90,7 +101,8 @@ func Valid(broker *layout.Broker, partition, name string) bool {
 	for i, element := range elements {
 		isDir := i < len(elements)-1
 		l = l.child(broker, element, isDir)
-		if l.partition != partition || l.isKnown(broker, isDir) || isSegmentFile(broker, element) {
+		excluded := l.isKnown(broker, isDir) || l.mayBePrivate(broker) || isSegmentFile(broker, element)
+		if excluded || l.partition != partition {
 			return false
 		}
 	}

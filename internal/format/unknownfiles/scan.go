@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -100,6 +101,8 @@ func (c *scan) visit(at location) error {
 			c.omit(at.all(), "segments outside a log")
 		case !c.reserve(at, len(e.path())+entryCost):
 			c.omit(at.all(), "over the total size limit")
+		case e.mayBePrivate(c.broker):
+			c.omit(e.location, "may contain secrets")
 		case !utf8.ValidString(e.name):
 			c.omit(e.location, "the name is not UTF-8")
 		case e.kind.IsDir():
@@ -148,6 +151,8 @@ func (c *scan) copy(dir int, l location) error {
 		return err
 	case st.Mode&unix.S_IFMT != unix.S_IFREG:
 		c.omit(l, "not a regular file")
+	case c.isOnlyForRoot(&st):
+		c.omit(l, "only root may read it")
 	case st.Size > maxFile:
 		c.omit(l, "larger than 64 KiB")
 	case !c.reserve(l, int(st.Size)):
@@ -157,9 +162,18 @@ func (c *scan) copy(dir int, l location) error {
 		if err != nil {
 			return err
 		}
-		c.record(l, storefmt.UnknownFile{Content: content, Mode: st.Mode & 0o777})
+		c.record(l, storefmt.UnknownFile{Content: content, Mode: st.Mode & 0o666})
 	}
 	return nil
+}
+
+// isOnlyForRoot reports whether a file is private to root, although the broker has its own user.
+func (c *scan) isOnlyForRoot(st *unix.Stat_t) bool {
+	if st.Uid != 0 || st.Mode&0o004 != 0 {
+		return false
+	}
+	owner, _, err := backing.BrokerRootAttr(c.root)
+	return err != nil || owner.UID != 0
 }
 
 // reserve counts bytes against the limit for a location, if they fit.

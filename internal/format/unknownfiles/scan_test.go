@@ -105,7 +105,7 @@ func TestKafka(t *testing.T) {
 		d.write("t-0", base+suffix, "known")
 	}
 	d.write(".", "format-2 t-0/new __consumer_offsets-1/new", "")
-	d.want(map[string]string{".:format-2": "", "t-0:new": "", "__consumer_offsets-1:new": ""})
+	d.want(map[string]string{".:format-2": "may contain secrets", "t-0:new": "", "__consumer_offsets-1:new": ""})
 }
 
 func TestOmitted(t *testing.T) {
@@ -115,6 +115,15 @@ func TestOmitted(t *testing.T) {
 	d.must(unix.Mkfifo(path.Join(d.root.Name(), "pipe"), 0o600))
 	d.want(map[string]string{
 		".:large": "larger than 64 KiB", ".:\xff": "the name is not UTF-8", ".:link": "not a regular file", ".:pipe": "not a regular file",
+	})
+}
+
+func TestSecretsAreOnlyNamed(t *testing.T) {
+	d := newDirectory(t, layout.Iggy)
+	d.write(".", ".aws/credentials certs/server.PEM identity", "secret")
+	d.must(d.root.Chown(1234, 1234))
+	d.want(map[string]string{
+		".:.aws": "may contain secrets", ".:certs/server.PEM": "may contain secrets", ".:identity": "only root may read it",
 	})
 }
 
@@ -165,8 +174,8 @@ func TestChangesAfterScan(t *testing.T) {
 }
 
 func TestInvalidNames(t *testing.T) {
-	d := newDirectory(t, layout.Kafka)
-	for _, name := range []string{"", ".", "..", "../x", "/x", "a/../x", "a/", ".tierfs/volume", "meta.properties", "t-0/x", base + ".log"} {
+	d := newDirectory(t, layout.Iggy)
+	for _, name := range []string{"", ".", "..", "../x", "/x", "a/../x", "a/", ".tierfs/volume", ".ssh/authorized_keys", partition + "/x", base + ".log"} {
 		if Valid(d.broker, Root, name) {
 			t.Errorf("a restore would write %q", name)
 		}

@@ -61,7 +61,7 @@ func partitionFenced(m mount) finding {
 // UntestedFormat returns the problem and the fix for a storage format that tierfs is not tested with.
 func UntestedFormat(format string) (problem, fix string) {
 	return "tierfs has not been tested with the broker's storage format (" + format + "), so tiering or a restore may not work",
-		"see the versions in docs/iggy.md; before you rely on the store, start a server on a drill (`tierfs restore --as`)"
+		"see the versions in docs/iggy.md; before you rely on the store, rehearse a restore and start a server on it"
 }
 
 func formatUntested(m mount) (f finding) {

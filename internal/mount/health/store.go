@@ -47,8 +47,8 @@ func encryptionCause(message string) (_ storeCause, found bool) {
 		return storeCause{"cannot use its KMS key", "enable the key of the bucket's server-side encryption, " +
 			"and check that the key's policy allows its use (see docs/reference/stores.md)"}, true
 	case strings.Contains(message, "store.s3.sse"):
-		return storeCause{"denies uploads", "set store.s3.sse and store.s3.sse_kms_key as the bucket's policy " +
-			"requires, or else " + storeCauses["auth"].fix}, true
+		return storeCause{"denies uploads", storeCauses["auth"].fix +
+			"; if the bucket's policy requires server-side encryption, set store.s3.sse and store.s3.sse_kms_key"}, true
 	}
 	return storeCause{}, false
 }

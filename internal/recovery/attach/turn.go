@@ -160,7 +160,7 @@ func (m mailbox) explain(err error) error {
 	if errors.Is(err, keyring.ErrKey) {
 		remedy = "use the identity of the target's mounts, add --encryption-decrypt-only if they do not encrypt"
 	} else if strings.Contains(err.Error(), "store.s3.sse") {
-		remedy = "use the same store.s3.sse, store.s3.sse_kms_key and permissions as the target's mounts"
+		remedy += ", use the same store.s3.sse and store.s3.sse_kms_key as those mounts"
 	} else if objstore.Retryable(err) {
 		return fmt.Errorf("%s: %w; repeat the command", m.url, err)
 	}

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/unknownfiles"
+	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -95,9 +97,15 @@ func hasSegment(l *catalog.Log, start uint64) bool {
 	return start == l.Next || slices.ContainsFunc(l.Segments, func(s *catalog.Segment) bool { return s.Start == start })
 }
 
-// reportUnknown names the omitted files that belong to no partition of the restored directory.
+// reportUnknown names the replaced and the omitted files outside the restored partitions.
 func (r *run) reportUnknown() {
-	_, findings := r.unknownFiles.ofRoot()
+	files, findings := r.unknownFiles.ofRoot()
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		own, err := disk.ReadSmallFile(r.Root, name)
+		if !r.Absent && err == nil && !bytes.Equal(own, files[name].Content) {
+			r.note("%q is replaced by the copy in the volume's last manifest", name)
+		}
+	}
 	for name := range r.unknownFiles.byPartition {
 		_, planned := r.journal.Planned[name]
 		_, local := r.local[name]
@@ -146,7 +154,9 @@ func (r *run) writeUnknown(dir int, name string, f storefmt.UnknownFile) (err er
 		}
 		defer unix.Close(dir)
 	}
-	// A broker that may write to the data directory without owning it must be able to read the file.
-	readers := (r.owner.Mode & 0o022) << 1
-	return r.writeFile(dir, path.Base(name), f.Content, f.Mode&0o777|readers)
+	mode := f.Mode & 0o666
+	if r.owner.UID == 0 || r.owner.Mode&unix.S_ISGID != 0 {
+		mode |= (r.owner.Mode & 0o022) << 1 // the broker may not own the directory, so its writers may read
+	}
+	return r.writeFile(dir, path.Base(name), f.Content, mode)
 }

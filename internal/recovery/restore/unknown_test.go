@@ -29,7 +29,7 @@ func setUnknown(t *testing.T, b *catalogtest.Bucket, files unknownByPartition) {
 }
 
 func privateFile(content string) storefmt.UnknownFile {
-	return storefmt.UnknownFile{Content: []byte(content), Mode: 0o600}
+	return storefmt.UnknownFile{Content: []byte(content), Mode: 0o4700}
 }
 
 func (n *node) describeWithUnknown(content string) {
@@ -75,7 +75,9 @@ func TestUnknownFilesOfIggy(t *testing.T) {
 	n.upload(iggyPartition, 2)
 	n.describeWithUnknown("second")
 	o.Older = true
-	mustRun(t, o)
+	if got := mustRun(t, o); !strings.Contains(strings.Join(got.Notes, "\n"), `"storage-format" is replaced`) {
+		t.Errorf("the notes are %q", got.Notes)
+	}
 	wantUnknown(t, dir, "second")
 	n.wantAll(t, dir)
 
@@ -146,12 +148,12 @@ func TestUnknownFilesOfKafka(t *testing.T) {
 		"u-0": {"untiered": f},
 	})
 	got := mustRun(t, o)
-	for _, name := range []string{"new", "t-0/empty", "t-0/" + sealed} {
+	for _, name := range []string{"t-0/empty", "t-0/" + sealed} {
 		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode().Perm()&0o707 != 0o600 {
 			t.Errorf("%s: %v, %v", name, info, err)
 		}
 	}
-	for name, partition := range map[string]string{"large": ".", "../outside": ".", cleanFile: ".", lost: "t-0", "untiered": "u-0"} {
+	for name, partition := range map[string]string{"new": ".", "large": ".", "../outside": ".", cleanFile: ".", lost: "t-0", "untiered": "u-0"} {
 		wantOmitted(t, got, dir, partition, name)
 	}
 }
