@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
@@ -33,7 +34,7 @@ func (inv *inventory) noteAttached(s *Segment, reg *storefmt.Registration) {
 	if s.shift == 0 {
 		s.shift = reg.Shift
 		s.epoch = 0
-		inv.historyParts = append(inv.historyParts, []Epoch{{0, s.Start}})
+		inv.lineageParts = append(inv.lineageParts, tail.Epochs{{Epoch: 0, Start: s.Start}})
 	}
 }
 

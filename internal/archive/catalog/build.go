@@ -12,10 +12,9 @@ import (
 // A query builds its log in stages. Each stage has a type, which embeds the stages whose results it
 // reads:
 //
-//   - sources selects the replicas.
-//   - inventory finds their segments, and the copies of each.
-//   - timeline decides the history and the log start offset of a Kafka log, and iggyBuilder those
-//     of an Iggy log.
+//   - replicaSet selects the replicas.
+//   - inventory finds their segments and the copies of each, and decides the lineage and the log
+//     start offset.
 //   - chainBuilder picks the segments and the tail.
 
 // Log returns the log of a partition. It may be called in parallel.
@@ -32,9 +31,9 @@ func (c *Catalog) Log(ctx context.Context, q Query) (*Log, error) {
 	inv := newInventory(&Log{Name: q.Name, Layout: LayoutOf(q.Name), Limit: q.End, c: c, q: q, snapshots: map[uint64][]byte{}})
 	var err error
 	if inv.Layout == layout.Iggy {
-		err = (&iggyBuilder{inv}).build(ctx)
+		err = inv.buildIggyLog(ctx)
 	} else {
-		err = buildKafkaLog(ctx, inv)
+		err = inv.buildKafkaLog(ctx)
 	}
 	if errors.Is(err, errSkipped) {
 		q.readsAll = true
@@ -53,7 +52,7 @@ func (c *Catalog) Log(ctx context.Context, q Query) (*Log, error) {
 }
 
 // buildKafkaLog fills in the log of a Kafka partition.
-func buildKafkaLog(ctx context.Context, inv *inventory) error {
+func (inv *inventory) buildKafkaLog(ctx context.Context) error {
 	if err := inv.findReplicas(ctx); err != nil {
 		return err
 	}
@@ -78,14 +77,13 @@ func buildKafkaLog(ctx context.Context, inv *inventory) error {
 			"the id with --topic-id %s=ID, or with --topic-id @FILE and the output of `kafka-topics.sh --bootstrap-server HOST:PORT --describe`", TopicOf(l.Name))
 	}
 
-	tl := &timeline{inv}
-	tl.decideHistory()
-	tl.decideStart()
+	inv.decideLineage()
+	inv.decideStart()
 	if inv.skippedEnd > l.Start {
 		return errSkipped
 	}
-	tl.findRemoteStorage()
-	tl.dateStart()
+	inv.findRemoteStorage()
+	inv.dateStart()
 	l.Start = max(l.Start, sought)
 	l.Compacted = inv.isCompacted()
 

@@ -27,8 +27,8 @@ type hole struct{ from, to uint64 }
 
 // decideChain picks the log's segments, and reports what is missing among and after them.
 func (cb *chainBuilder) decideChain() {
-	cb.readManifestsOnHistory()
-	all := cb.alignedWithReplicas(cb.onHistory())
+	cb.readManifestsOnLineage()
+	all := cb.alignedWithReplicas(cb.onLineage())
 	chain, holes := cb.longest(all, cb.preferred)
 	if len(holes) > 0 && cb.q.Group == "" {
 		enough := cb.end(chain)
@@ -77,9 +77,9 @@ func (cb *chainBuilder) preferred(c *Copy) bool {
 	return c.Owner == nil || !c.Owner.Running || cb.q.Volume == nil || len(cb.Running) == 0
 }
 
-// readManifestsOnHistory collects the skipped offsets, the empty segments and the producer
+// readManifestsOnLineage collects the skipped offsets, the empty segments and the producer
 // snapshots from the parts of the manifests that are on the history.
-func (cb *chainBuilder) readManifestsOnHistory() {
+func (cb *chainBuilder) readManifestsOnLineage() {
 	for _, r := range cb.replicas {
 		if r.manifest == nil {
 			continue
@@ -91,7 +91,7 @@ func (cb *chainBuilder) readManifestsOnHistory() {
 			if rec.Start >= r.manifest.Next {
 				break
 			}
-			if diverged = !cb.history.has(cb.segment(rec).epoch, rec.End); diverged {
+			if diverged = !cb.lineage.MayHave(cb.segment(rec).epoch, rec.End); diverged {
 				break
 			}
 			if from < rec.Start {
@@ -113,7 +113,7 @@ func (cb *chainBuilder) readManifestsOnHistory() {
 	// A replica that was restored with a gap skips offsets that others have.
 	starts := map[uint64]bool{}
 	for _, s := range cb.segments {
-		starts[s.Start] = starts[s.Start] || cb.history.has(s.epoch, s.End)
+		starts[s.Start] = starts[s.Start] || cb.lineage.MayHave(s.epoch, s.End)
 	}
 	cb.skips = slices.DeleteFunc(cb.skips, func(s skip) bool { return starts[s.from] || !cb.maySkipTo(s.next) })
 	slices.SortFunc(cb.skips, func(a, b skip) int { return cmp.Or(cmp.Compare(a.from, b.from), rank(a.by == cb.own, b.by == cb.own)) })
@@ -157,11 +157,11 @@ func (cb *chainBuilder) end(chain []*Segment) uint64 {
 	return cb.advance(chain[len(chain)-1].End + 1)
 }
 
-// onHistory returns the segments on the history that have records at or above the log start,
+// onLineage returns the segments on the history that have records at or above the log start,
 // ascending. Of two with the same offsets and different bytes it keeps one.
-func (cb *chainBuilder) onHistory() (all []*Segment) {
+func (cb *chainBuilder) onLineage() (all []*Segment) {
 	for _, s := range cb.segments {
-		if s.End >= cb.Start && cb.history.has(s.epoch, s.End) {
+		if s.End >= cb.Start && cb.lineage.MayHave(s.epoch, s.End) {
 			slices.SortFunc(s.Copies, compareCopies)
 			all = append(all, s)
 		}

@@ -120,7 +120,7 @@ func (cb *chainBuilder) everyGeneration() (all []*Segment) {
 		return cmp.Or(cmp.Compare(a.start, b.start), slices.Compare(a.digest[:], b.digest[:]))
 	}
 	for _, key := range slices.SortedFunc(maps.Keys(cb.segments), order) {
-		if s := cb.segments[key]; s.End >= cb.Start && cb.history.has(s.epoch, s.End) {
+		if s := cb.segments[key]; s.End >= cb.Start && cb.lineage.MayHave(s.epoch, s.End) {
 			slices.SortFunc(s.Copies, compareCopies)
 			all = append(all, s)
 		}
@@ -146,7 +146,7 @@ func (cb *chainBuilder) generationOf(r *replica) *generation {
 		switch {
 		case rec.End < cb.Start || rec.Start >= manifest.Next:
 			continue
-		case !cb.history.has(s.epoch, s.End):
+		case !cb.lineage.MayHave(s.epoch, s.End):
 			return g
 		case cb.usable(s):
 			g.segments = append(g.segments, s)
@@ -160,8 +160,8 @@ func (cb *chainBuilder) generationOf(r *replica) *generation {
 		g.next = s.End + 1
 	}
 	last := manifest.Next - 1
-	epochs := history(epochsIn(manifest.Files))
-	if manifest.Next < g.next || manifest.Next > g.next && !cb.history.has(epochs.at(last), last) {
+	epochs := epochsIn(manifest.Files)
+	if manifest.Next < g.next || manifest.Next > g.next && !cb.lineage.MayHave(epochs.At(last), last) {
 		return g
 	}
 	g.next = manifest.Next

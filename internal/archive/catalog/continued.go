@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
 // Continued reports whether the partition of a replica that volume v has removed continued on a
@@ -17,7 +18,7 @@ import (
 // same broker.
 func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.FinalManifest, needsHistory bool) (moved bool, uploaded uint64, err error) {
 	topicID := topicIn(final.Manifest.Files)
-	epoch := history(epochsIn(final.Manifest.Files)).last().Epoch
+	epoch := epochsIn(final.Manifest.Files).Last().Epoch
 	kept := Unbounded
 	if needsHistory {
 		kept, err = c.historyEnd(ctx, final)
@@ -33,7 +34,7 @@ func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.Fina
 			if !d.current || d.stray || d.future || d.topicID != topicID || d.state == nil {
 				continue
 			}
-			later := epoch != unknownEpoch && history(d.state.epochs).last().Epoch > epoch
+			later := epoch != tail.NoEpoch && d.state.epochs.Last().Epoch > epoch
 			moved = moved || later || other.sameNode(v) && !other.sameLogDir(v)
 			m, _, err := readManifest[storefmt.Manifest](ctx, c.opt.Store, other.manifests[d.inc])
 			if err != nil {

@@ -105,7 +105,7 @@ func (set *replicaSet) findRemovals() {
 		for _, r := range v.removals[set.Name] {
 			if r.topicID == set.TopicID && r.inCluster(set.q.Cluster) {
 				set.removed = append(set.removed, r.state)
-				set.historyParts = append(set.historyParts, r.state.epochs)
+				set.lineageParts = append(set.lineageParts, r.state.epochs)
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -192,7 +193,7 @@ func TopicID(metadata []byte) string {
 }
 
 // epochsIn returns the leader epochs among a partition's small files, or nil.
-func epochsIn(files map[string][]byte) []Epoch {
+func epochsIn(files map[string][]byte) tail.Epochs {
 	epochs, _ := ParseEpochs(files[storefmt.LeaderEpochFile]) // the batches have the same epochs
 	return epochs
 }

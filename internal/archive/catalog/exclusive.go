@@ -73,7 +73,7 @@ func (c *Catalog) Exclusive(ctx context.Context, volumes []*Volume, deletions []
 		if err != nil {
 			return err
 		}
-		removed, err := exclusiveHistory(ctx, c, volumes, q, deleted, referrers)
+		removed, err := c.exclusiveHistory(ctx, volumes, q, deleted, referrers)
 		if err != nil {
 			return err
 		}

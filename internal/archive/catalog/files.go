@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -41,10 +42,10 @@ func (l *Log) Files() map[string][]byte {
 	if l.remote != nil {
 		from = l.remote.epochsFrom
 	}
-	var epochs []Epoch
-	for i, e := range l.history {
-		if ended := i+1 < len(l.history) && l.history[i+1].Start <= from; !ended && e.Start < l.End() && from < l.End() {
-			epochs = append(epochs, Epoch{e.Epoch, max(e.Start, from)})
+	var epochs tail.Epochs
+	for i, e := range l.lineage {
+		if ended := i+1 < len(l.lineage) && l.lineage[i+1].Start <= from; !ended && e.Start < l.End() && from < l.End() {
+			epochs = append(epochs, tail.Epoch{Epoch: e.Epoch, Start: max(e.Start, from)})
 		}
 	}
 	files := map[string][]byte{

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -320,19 +321,23 @@ func TestReleasable(t *testing.T) {
 	}
 }
 
-func TestMergeHistories(t *testing.T) {
-	for want, parts := range map[string][][]Epoch{
-		"[]":                        {nil},
-		"[{1 0} {3 15}]":            {{{1, 0}, {2, 20}}, {{1, 0}, {3, 15}}},
-		"[{0 0} {1 5} {4 30}]":      {{{1, 12}, {4, 30}}, {{0, 0}, {1, 5}, {2, 25}}},
-		"[{1 0} {2 10} {5 20}]":     {{{5, 20}}, {{1, 0}, {2, 10}, {3, 20}}},
-		"[{2147483647 9}]":          {{{2147483647, 9}}},
-		"[{0 0} {7 3} {8 4}]":       {{{8, 4}}, {{7, 3}}, {{0, 0}}},
-		"[{1 0} {6 10} {9 40}]":     {{{6, 30}, {9, 40}}, {{1, 0}, {6, 10}}, {{1, 0}, {7, 12}}},
-		"[{3 0}]":                   {{{3, 0}}, {{1, 0}, {2, 10}}},
-		"[{0 0} {2 1000} {3 2000}]": {{{0, 0}, {2, 1000}, {3, 2000}}, {{3, 2500}}},
+func TestMergeEpochs(t *testing.T) {
+	for want, lists := range map[string][]string{
+		"[]":                        {""},
+		"[{1 0} {3 15}]":            {"1:0,2:20", "1:0,3:15"},
+		"[{0 0} {1 5} {4 30}]":      {"1:12,4:30", "0:0,1:5,2:25"},
+		"[{1 0} {2 10} {5 20}]":     {"5:20", "1:0,2:10,3:20"},
+		"[{2147483647 9}]":          {"2147483647:9"},
+		"[{0 0} {7 3} {8 4}]":       {"8:4", "7:3", "0:0"},
+		"[{1 0} {6 10} {9 40}]":     {"6:30,9:40", "1:0,6:10", "1:0,7:12"},
+		"[{3 0}]":                   {"3:0", "1:0,2:10"},
+		"[{0 0} {2 1000} {3 2000}]": {"0:0,2:1000,3:2000", "3:2500"},
 	} {
-		if got := fmt.Sprint(mergeHistories(parts)); got != want {
+		var parts []tail.Epochs
+		for _, list := range lists {
+			parts = append(parts, parseEpochList(list))
+		}
+		if got := fmt.Sprint(mergeEpochs(parts)); got != want {
 			t.Errorf("%v: got %s, want %s", parts, got, want)
 		}
 	}
@@ -351,7 +356,7 @@ func FuzzParseEpochs(f *testing.F) {
 		if again, err := ParseEpochs(FormatEpochs(epochs)); err != nil || !slices.Equal(again, epochs) {
 			t.Errorf("%v became %v, %v", epochs, again, err)
 		}
-		if got := mergeHistories([][]Epoch{epochs}).last(); got != history(epochs).last() {
+		if got := mergeEpochs([]tail.Epochs{epochs}).Last(); got != epochs.Last() {
 			t.Errorf("%v ends in %v", epochs, got)
 		}
 	})

@@ -56,40 +56,37 @@ func (v *Volume) Lists(name string) bool {
 	return ok
 }
 
-// iggyBuilder decides the history and the log start offset of an Iggy log.
-type iggyBuilder struct{ *inventory }
-
-// build fills in the log of an Iggy partition.
-func (ib *iggyBuilder) build(ctx context.Context) error {
-	if err := ib.findIggyReplicas(ctx); err != nil || ib.own == nil {
+// buildIggyLog fills in the log of an Iggy partition.
+func (inv *inventory) buildIggyLog(ctx context.Context) error {
+	if err := inv.findIggyReplicas(ctx); err != nil || inv.own == nil {
 		return err
 	}
-	owners, err := ib.listCandidates(ctx)
+	owners, err := inv.listCandidates(ctx)
 	if err != nil {
 		return err
 	}
-	for _, r := range ib.replicas {
-		if err := ib.addNamed(ctx, r); err != nil {
+	for _, r := range inv.replicas {
+		if err := inv.addNamed(ctx, r); err != nil {
 			return err
 		}
 	}
-	probes, err := ib.probeUnnamed(ctx, func(u *upload) bool { return owners[u.private] != nil || u.private == nil && ib.inPrefix(u) })
+	probes, err := inv.probeUnnamed(ctx, func(u *upload) bool { return owners[u.private] != nil || u.private == nil && inv.inPrefix(u) })
 	if err != nil {
 		return err
 	}
 	for _, p := range probes {
-		if p.private != nil || slices.ContainsFunc(p.refs, ib.byReplica) {
-			ib.addProbed(p, owners[p.private])
+		if p.private != nil || slices.ContainsFunc(p.refs, inv.byReplica) {
+			inv.addProbed(p, owners[p.private])
 		}
 	}
-	ib.decideIggyHistory()
-	if err := ib.rescueMarked(ctx); err != nil {
+	inv.decideIggyLineage()
+	if err := inv.rescueMarked(ctx); err != nil {
 		return err
 	}
-	ib.joinEncryptedCopies()
-	cb := &chainBuilder{inventory: ib.inventory}
+	inv.joinEncryptedCopies()
+	cb := &chainBuilder{inventory: inv}
 	cb.decideChain()
-	ib.Empty = nil // the server fences a log with an empty sealed segment
+	inv.Empty = nil // the server fences a log with an empty sealed segment
 	return cb.endAtUnfinishedUpload(ctx)
 }
 
@@ -99,43 +96,43 @@ func (set *replicaSet) byReplica(reference ref) bool {
 
 // findIggyReplicas reads the own manifest, and those of the other volumes. Nothing names an Iggy
 // cluster, so another volume is a replica only if both manifests have a segment with the same bytes.
-func (ib *iggyBuilder) findIggyReplicas(ctx context.Context) error {
+func (inv *inventory) findIggyReplicas(ctx context.Context) error {
 	var all []*replica
-	for _, v := range ib.c.volumes {
-		if dirs := v.dirs[ib.Name]; len(dirs) > 0 && (v == ib.q.Volume || dirs[0].current && ib.mayUse(v)) {
+	for _, v := range inv.c.volumes {
+		if dirs := v.dirs[inv.Name]; len(dirs) > 0 && (v == inv.q.Volume || dirs[0].current && inv.mayUse(v)) {
 			all = append(all, &replica{volume: v, directory: dirs[0]})
-		} else if v == ib.q.Volume { // a mount has replaced the manifests since a restore left the partition out
+		} else if v == inv.q.Volume { // a mount has replaced the manifests since a restore left the partition out
 			all = append(all, &replica{volume: v, directory: &directory{}})
 		}
 	}
-	if err := each(ctx, all, ib.c.readReplica); err != nil {
+	if err := each(ctx, all, inv.c.readReplica); err != nil {
 		return err
 	}
-	ib.own = ib.ownReplica(all)
-	if ib.own == nil {
+	inv.own = inv.ownReplica(all)
+	if inv.own == nil {
 		return nil
 	}
-	ib.Incarnation = ib.own.inc
-	ib.beginIggyLog()
+	inv.Incarnation = inv.own.inc
+	inv.beginIggyLog()
 	digests := map[marker.Digest]bool{}
-	for _, rec := range ib.own.markers() {
-		for _, d := range ib.c.digestVariants(rec.LogHash) {
+	for _, rec := range inv.own.markers() {
+		for _, d := range inv.c.digestVariants(rec.LogHash) {
 			digests[d] = true
 		}
 	}
 	common := func(rec marker.Marker) bool {
-		return slices.ContainsFunc(ib.c.digestVariants(rec.LogHash), func(d marker.Digest) bool { return digests[d] })
+		return slices.ContainsFunc(inv.c.digestVariants(rec.LogHash), func(d marker.Digest) bool { return digests[d] })
 	}
 	for _, r := range all {
-		if r != ib.own && !slices.ContainsFunc(r.markers(), common) {
+		if r != inv.own && !slices.ContainsFunc(r.markers(), common) {
 			continue
 		}
-		ib.replicas = append(ib.replicas, r)
+		inv.replicas = append(inv.replicas, r)
 		if r.problem != nil {
-			ib.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
+			inv.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
 		}
-		if r.volume.Running && r != ib.own {
-			ib.Running = append(ib.Running, r.volume)
+		if r.volume.Running && r != inv.own {
+			inv.Running = append(inv.Running, r.volume)
 		}
 	}
 	return nil
@@ -150,97 +147,97 @@ func (r *replica) markers() storefmt.Markers {
 
 // beginIggyLog sets the offset and the time at which the own volume last saw the log begin. It drops
 // a partition manifest that is of an earlier history.
-func (ib *iggyBuilder) beginIggyLog() {
-	v := ib.own.volume
-	markers := ib.own.markers()
-	ib.Listed = ib.q.Listed
-	if ib.Listed == nil && v.Lists(ib.Name) {
-		ib.Listed = &Listed{v.logs[ib.Name], v.manifestStamp.written}
+func (inv *inventory) beginIggyLog() {
+	v := inv.own.volume
+	markers := inv.own.markers()
+	inv.Listed = inv.q.Listed
+	if inv.Listed == nil && v.Lists(inv.Name) {
+		inv.Listed = &Listed{v.logs[inv.Name], v.manifestStamp.written}
 	}
 	switch {
-	case ib.Listed != nil:
-		ib.Start = ib.Listed.Start
-		ib.StartKnown = true
-		ib.Watermark = ib.Listed.Active
-		ib.startDate = cmp.Or(ib.Listed.StartSeen, ib.Listed.Written)
-		ib.Since = cmp.Or(ib.Listed.FirstTimestamp, ib.Listed.Written.UnixMicro())
+	case inv.Listed != nil:
+		inv.Start = inv.Listed.Start
+		inv.StartKnown = true
+		inv.Watermark = inv.Listed.Active
+		inv.startDate = cmp.Or(inv.Listed.StartSeen, inv.Listed.Written)
+		inv.Since = cmp.Or(inv.Listed.FirstTimestamp, inv.Listed.Written.UnixMicro())
 	case v.ListsIggy():
-		ib.Since = cmp.Or(ib.q.CreatedAfter, v.manifestStamp.written.UnixMicro())
+		inv.Since = cmp.Or(inv.q.CreatedAfter, v.manifestStamp.written.UnixMicro())
 	case len(markers) > 0:
-		ib.Start = firstBaseOffset(ib.own.manifest)
-		ib.StartKnown = true
-		ib.Since = markers[0].FirstTimestamp
+		inv.Start = firstBaseOffset(inv.own.manifest)
+		inv.StartKnown = true
+		inv.Since = markers[0].FirstTimestamp
 	}
-	if !slices.ContainsFunc(markers, func(rec marker.Marker) bool { return rec.MaxTimestamp == 0 || rec.MaxTimestamp >= ib.Since }) {
-		ib.own.manifest = nil
+	if !slices.ContainsFunc(markers, func(rec marker.Marker) bool { return rec.MaxTimestamp == 0 || rec.MaxTimestamp >= inv.Since }) {
+		inv.own.manifest = nil
 	}
 }
 
-// decideIggyHistory keeps the segments of the newest history, and sets the log start offset.
-func (ib *iggyBuilder) decideIggyHistory() {
+// decideIggyLineage keeps the segments of the newest history, and sets the log start offset.
+func (inv *inventory) decideIggyLineage() {
 	// The own manifest has one history, even if the server's clock was set back.
 	own := map[*Segment]bool{}
-	for _, rec := range ib.own.markers() {
-		own[ib.segment(rec)] = true
+	for _, rec := range inv.own.markers() {
+		own[inv.segment(rec)] = true
 	}
-	ib.dropSegments(func(s *Segment) bool { return !own[s] && (s.last < ib.Since || ib.rewritten(s)) })
-	ib.dropReplacedLog(own)
-	if restart := ib.lastRestart(own); restart != nil {
-		ib.dropSegments(func(s *Segment) bool { return s.first < restart.first })
-		ib.Start = restart.Start
-		ib.Since = restart.first
-		ib.Watermark = 0
-		ib.KeepsObjects = true
-		if ib.Listed != nil {
-			ib.dropConsumerOffsets()
-			ib.addMetadataConflict("the partition was purged or fenced, or its topic was recreated, after the last copy of the server's metadata. " +
+	inv.dropSegments(func(s *Segment) bool { return !own[s] && (s.last < inv.Since || inv.rewritten(s)) })
+	inv.dropReplacedLog(own)
+	if restart := inv.lastRestart(own); restart != nil {
+		inv.dropSegments(func(s *Segment) bool { return s.first < restart.first })
+		inv.Start = restart.Start
+		inv.Since = restart.first
+		inv.Watermark = 0
+		inv.KeepsObjects = true
+		if inv.Listed != nil {
+			inv.dropConsumerOffsets()
+			inv.addMetadataConflict("the partition was purged or fenced, or its topic was recreated, after the last copy of the server's metadata. " +
 				"The earlier messages and their consumer offsets are not restored")
 		} else {
-			ib.add(LeftOut, 0, Unbounded, "the segments from before a purge, a fence or a recreation of the topic are not restored")
+			inv.add(LeftOut, 0, Unbounded, "the segments from before a purge, a fence or a recreation of the topic are not restored")
 		}
 	}
-	dropped := func(rec marker.Marker) bool { return ib.segments[segmentKey{rec.Start, rec.LogHash}] == nil }
-	for _, r := range ib.replicas {
+	dropped := func(rec marker.Marker) bool { return inv.segments[segmentKey{rec.Start, rec.LogHash}] == nil }
+	for _, r := range inv.replicas {
 		if markers := r.markers(); len(markers) > 0 && !dropped(markers[0]) {
-			ib.Start = max(ib.Start, firstBaseOffset(r.manifest))
+			inv.Start = max(inv.Start, firstBaseOffset(r.manifest))
 		}
 		if slices.ContainsFunc(r.markers(), dropped) {
 			r.manifest = nil // otherwise the dropped segments would count as missing
 		}
 	}
-	if len(ib.segments) == 0 {
+	if len(inv.segments) == 0 {
 		return
 	}
-	if !ib.StartKnown {
-		ib.Start = slices.MinFunc(slices.Collect(maps.Keys(ib.segments)), func(a, b segmentKey) int { return cmp.Compare(a.start, b.start) }).start
+	if !inv.StartKnown {
+		inv.Start = slices.MinFunc(slices.Collect(maps.Keys(inv.segments)), func(a, b segmentKey) int { return cmp.Compare(a.start, b.start) }).start
 	}
 	switch {
-	case ib.Listed == nil && ib.own.volume.ListsIggy():
-		ib.CreatedAfter = cmp.Or(ib.q.CreatedAfter, ib.own.volume.manifestStamp.written.UnixMicro())
-		ib.addMetadataConflict("the partition was created after the volume's last manifest, so the server's metadata may lack it")
-	case !ib.StartKnown:
-		ib.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the server's log start offset: the messages may have been deleted since", ib.Start)
+	case inv.Listed == nil && inv.own.volume.ListsIggy():
+		inv.CreatedAfter = cmp.Or(inv.q.CreatedAfter, inv.own.volume.manifestStamp.written.UnixMicro())
+		inv.addMetadataConflict("the partition was created after the volume's last manifest, so the server's metadata may lack it")
+	case !inv.StartKnown:
+		inv.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the server's log start offset: the messages may have been deleted since", inv.Start)
 	}
 }
 
 // addMetadataConflict reports that the log is newer than the server's metadata in the store.
-func (ib *iggyBuilder) addMetadataConflict(text string) {
-	if !ib.q.MessagesOnly {
-		ib.add(Conflict, 0, Unbounded, "%s", text)
+func (inv *inventory) addMetadataConflict(text string) {
+	if !inv.q.MessagesOnly {
+		inv.add(Conflict, 0, Unbounded, "%s", text)
 	}
 }
 
 // dropConsumerOffsets removes the offsets of an earlier history from a copy of the manifest's entry.
-func (ib *iggyBuilder) dropConsumerOffsets() {
-	ib.Listed = new(*ib.Listed)
-	ib.Listed.Files = maps.Clone(ib.Listed.Files)
-	maps.DeleteFunc(ib.Listed.Files, func(name string, _ []byte) bool { return iggylog.IsOffsetFile(name) })
+func (inv *inventory) dropConsumerOffsets() {
+	inv.Listed = new(*inv.Listed)
+	inv.Listed.Files = maps.Clone(inv.Listed.Files)
+	maps.DeleteFunc(inv.Listed.Files, func(name string, _ []byte) bool { return iggylog.IsOffsetFile(name) })
 }
 
 // rewritten reports whether the own manifest has later messages at or below a segment's offsets. A
 // restore that ends a log early leaves such segments in the store.
-func (ib *iggyBuilder) rewritten(s *Segment) bool {
-	markers := ib.own.markers()
+func (inv *inventory) rewritten(s *Segment) bool {
+	markers := inv.own.markers()
 	i := sort.Search(len(markers), func(i int) bool { return markers[i].Start > s.End })
 	return i > 0 && s.last < markers[i-1].FirstTimestamp
 }
@@ -248,41 +245,41 @@ func (ib *iggyBuilder) rewritten(s *Segment) bool {
 // dropReplacedLog removes the log that the server began at a fence, if the operator has since moved
 // the fenced segments back. Its messages are later than the first one of the restored log, but the
 // volume's manifest is later still, and says that the log begins with that earlier message.
-func (ib *iggyBuilder) dropReplacedLog(own map[*Segment]bool) {
-	if ib.Listed == nil || ib.Listed.FirstTimestamp == 0 {
+func (inv *inventory) dropReplacedLog(own map[*Segment]bool) {
+	if inv.Listed == nil || inv.Listed.FirstTimestamp == 0 {
 		return
 	}
 	replaced := map[*Segment]bool{}
 	next := map[uint64]bool{} // the offsets that follow those segments
-	for _, s := range ib.segmentsByTime() {
-		begins := s.Start <= ib.Start && s.first > ib.Since
-		if !own[s] && s.last < ib.Listed.Written.UnixMicro() && (begins || next[s.Start]) {
+	for _, s := range inv.segmentsByTime() {
+		begins := s.Start <= inv.Start && s.first > inv.Since
+		if !own[s] && s.last < inv.Listed.Written.UnixMicro() && (begins || next[s.Start]) {
 			replaced[s], next[s.End+1] = true, true
 		}
 	}
 	if len(replaced) > 0 {
-		ib.dropSegments(func(s *Segment) bool { return replaced[s] })
-		ib.KeepsObjects = true
-		ib.add(LeftOut, 0, Unbounded, "the segments that the server wrote between a fence and the return of the fenced files are not restored")
+		inv.dropSegments(func(s *Segment) bool { return replaced[s] })
+		inv.KeepsObjects = true
+		inv.add(LeftOut, 0, Unbounded, "the segments that the server wrote between a fence and the return of the fenced files are not restored")
 	}
 }
 
-func (ib *iggyBuilder) segmentsByTime() []*Segment {
-	return slices.SortedFunc(maps.Values(ib.segments), func(a, b *Segment) int {
+func (inv *inventory) segmentsByTime() []*Segment {
+	return slices.SortedFunc(maps.Values(inv.segments), func(a, b *Segment) int {
 		return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(a.Start, b.Start))
 	})
 }
 
 // lastRestart returns the last segment, by time, at which the offsets go back. It returns nil if
 // they never do.
-func (ib *iggyBuilder) lastRestart(own map[*Segment]bool) (restart *Segment) {
+func (inv *inventory) lastRestart(own map[*Segment]bool) (restart *Segment) {
 	var highest *Segment
-	for _, s := range ib.segmentsByTime() {
+	for _, s := range inv.segmentsByTime() {
 		if s.last == 0 { // it did not verify, so its timestamps are unknown
 			continue
 		}
-		hadFirst := ib.Listed != nil && ib.Listed.FirstTimestamp != 0
-		replacesFirst := restart == nil && s.first > ib.Since && (s.Start < ib.Start || s.Start == ib.Start && hadFirst)
+		hadFirst := inv.Listed != nil && inv.Listed.FirstTimestamp != 0
+		replacesFirst := restart == nil && s.first > inv.Since && (s.Start < inv.Start || s.Start == inv.Start && hadFirst)
 		goesBack := highest != nil && s.Start <= highest.End && s.first > highest.last && !(own[s] && own[highest])
 		if replacesFirst || goesBack {
 			restart, highest = s, s
@@ -295,10 +292,10 @@ func (ib *iggyBuilder) lastRestart(own map[*Segment]bool) (restart *Segment) {
 
 // dropSegments removes segments of another history. The references on their uploads are not released,
 // because a fenced directory may need them.
-func (ib *iggyBuilder) dropSegments(other func(*Segment) bool) {
-	maps.DeleteFunc(ib.segments, func(_ segmentKey, s *Segment) bool { return other(s) })
-	maps.DeleteFunc(ib.of, func(_ *upload, s *Segment) bool { return other(s) })
-	ib.marked = slices.DeleteFunc(ib.marked, func(c *Copy) bool { return ib.of[c.upload] == nil })
+func (inv *inventory) dropSegments(other func(*Segment) bool) {
+	maps.DeleteFunc(inv.segments, func(_ segmentKey, s *Segment) bool { return other(s) })
+	maps.DeleteFunc(inv.of, func(_ *upload, s *Segment) bool { return other(s) })
+	inv.marked = slices.DeleteFunc(inv.marked, func(c *Copy) bool { return inv.of[c.upload] == nil })
 }
 
 // maySkipTo reports whether the broker accepts missing offsets before a segment.

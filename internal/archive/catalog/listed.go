@@ -22,7 +22,7 @@ func (s *Segment) SidecarMemory() int64 {
 // TailPacks returns the keys of the packs that [Log.ReadTail] reads. ok is false if their existence
 // does not show that the tail is readable: it is partly in sealed segments, or a pack needs an
 // encryption key that its index lacks.
-func TailPacks(l *Log) (keys []string, ok bool) {
+func (l *Log) TailPacks() (keys []string, ok bool) {
 	if l.Tail == nil {
 		return nil, true
 	}

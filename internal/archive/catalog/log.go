@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -153,7 +154,7 @@ type Log struct {
 
 	c              *Catalog
 	q              Query
-	history        history
+	lineage        tail.Epochs       // the leader epochs of the log
 	remote         *remoteSigns      // nil for an ordinary log
 	startHasEntry  bool              // a replica's checkpoint of log start offsets has RemovedBelow
 	snapshots      map[uint64][]byte // producer snapshots from manifests, by offset
@@ -188,9 +189,9 @@ type Segment struct {
 
 	// trimmedEpochs are the epochs in an upload's metadata, if they begin inside the segment. Kafka
 	// trims them at the log start offset, so only the batches have the earlier ones.
-	trimmedEpochs history
+	trimmedEpochs tail.Epochs
 
-	epoch    int32  // of its last batch; unknownEpoch if it has none or it is unknown
+	epoch    int32  // of its last batch; tail.NoEpoch if it has none or it is unknown
 	named    bool   // by a manifest
 	lost     string // why an upload of it is unusable
 	complete bool   // it is known to have all its records; only a compacted log uses this

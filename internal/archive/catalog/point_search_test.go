@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
 const searchedPoints = 600
@@ -24,7 +25,7 @@ func newSearchStore(t *testing.T, change func(n int, p *clusterstate.Point)) sea
 	for n := range searchedPoints {
 		p := &clusterstate.Point{
 			State: &clusterstate.State{Cluster: "c", OffsetsTopic: "o", Topics: []clusterstate.Topic{{ID: "id"}}},
-			Ended: pointTime(n), Logs: map[string][]clusterstate.Log{"id": {{End: int64(n) + 1, Epoch: unknownEpoch}}},
+			Ended: pointTime(n), Logs: map[string][]clusterstate.Log{"id": {{End: int64(n) + 1, Epoch: tail.NoEpoch}}},
 		}
 		change(n, p)
 		if err := clusterstate.WritePoint(t.Context(), b.Store, "", "a", p); err != nil {
@@ -39,7 +40,8 @@ func (s searchStore) search(stuck, want, maxGets int) PointChoice {
 	s.t.Helper()
 	before := s.Count("get")
 	logs := []Extent{{TopicID: "id", Name: "t-0", End: uint64(stuck + 1)}}
-	choice, err := CompletePointBefore(s.t.Context(), &Catalog{opt: Options{Store: s.Store}}, "c", time.Time{}, logs)
+	c := &Catalog{opt: Options{Store: s.Store}}
+	choice, err := c.CompletePointBefore(s.t.Context(), "c", time.Time{}, logs)
 	if err != nil {
 		s.t.Fatal(err)
 	}

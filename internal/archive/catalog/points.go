@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -18,7 +19,7 @@ type Extent struct {
 	End       uint64    // the offset after the last recovered record
 	Deleted   time.Time // see [Topic.Deleted]
 
-	history  history
+	lineage  tail.Epochs // the leader epochs of the log
 	gaps     []Finding
 	unlinked []uint64 // as in [Log]
 }
@@ -29,7 +30,7 @@ func (t Topic) Extent(number int32, l *Log) Extent {
 	e := Extent{TopicID: t.ID, Partition: number, Name: t.PartitionName(number), Deleted: t.Deleted}
 	if l != nil {
 		e.End = max(l.Start, l.End())
-		e.history = l.history
+		e.lineage = l.lineage
 		if l.q.IncludeRemoved {
 			e.unlinked = l.unlinked
 			e.gaps = slices.DeleteFunc(l.Findings(), func(f Finding) bool {
@@ -66,12 +67,12 @@ func (c *Catalog) NewestCompletePoint(ctx context.Context, cluster string, logs 
 	if len(logs) == 0 {
 		return PointChoice{}, nil
 	}
-	return CompletePointBefore(ctx, c, cluster, time.Time{}, logs)
+	return c.CompletePointBefore(ctx, cluster, time.Time{}, logs)
 }
 
 // CompletePointBefore is like [Catalog.NewestCompletePoint], but ignores the points after a time,
 // unless that is zero. Without logs, it returns the last point that it can read.
-func CompletePointBefore(ctx context.Context, c *Catalog, cluster string, at time.Time, logs []Extent) (PointChoice, error) {
+func (c *Catalog) CompletePointBefore(ctx context.Context, cluster string, at time.Time, logs []Extent) (PointChoice, error) {
 	listed, _, err := clusterstate.ListPoints(ctx, c.opt.Store, c.opt.Prefix, cluster)
 	if err != nil {
 		return PointChoice{}, err
@@ -135,15 +136,15 @@ func (e Extent) lacks(p *clusterstate.Point, existed bool) string {
 // below the start of its epoch, so the record at the end has at least that epoch. Without such a
 // record, a lower epoch proves nothing: the partition may have been idle since a clean election.
 func (e Extent) diverges(l clusterstate.Log) bool {
-	if l.Epoch == unknownEpoch {
+	if l.Epoch == tail.NoEpoch {
 		return false
 	}
 	end := uint64(l.End)
-	next := e.history.at(end)
+	next := e.lineage.At(end)
 	if l.Epoch >= next && slices.Contains(e.unlinked, end) { // that epoch may have begun earlier
 		return true
 	}
-	return e.history.at(end-1) > l.Epoch || e.End > end && next != unknownEpoch && next < l.Epoch
+	return e.lineage.At(end-1) > l.Epoch || e.End > end && next != tail.NoEpoch && next < l.Epoch
 }
 
 // Replaced returns the offset from which on an unclean election may have replaced the records that
@@ -158,11 +159,11 @@ func (e Extent) Replaced(p *clusterstate.Point) (from uint64, ok bool) {
 		return 0, false
 	}
 	// Only the point's own epoch shows which records both logs have.
-	i := slices.IndexFunc(e.history, func(one Epoch) bool { return one.Epoch == l.Epoch })
-	if i < 0 || i+1 == len(e.history) || e.history[i+1].Start >= uint64(l.End) {
+	i := slices.IndexFunc(e.lineage, func(one tail.Epoch) bool { return one.Epoch == l.Epoch })
+	if i < 0 || i+1 == len(e.lineage) || e.lineage[i+1].Start >= uint64(l.End) {
 		return 0, true
 	}
-	return e.history[i+1].Start, true
+	return e.lineage[i+1].Start, true
 }
 
 // UnusedPoints lists the recovery points and the leases of the clusters that only the removed

@@ -30,10 +30,10 @@ func (inv *inventory) findReferences(ctx context.Context) error {
 		return err
 	}
 	// One volume may have a topic and an attached clone of it, each with its own references.
-	ofHistory := func(u *upload, r ref) bool { return r.named || r.shift == inv.of[u].shift }
+	ofLineage := func(u *upload, r ref) bool { return r.named || r.shift == inv.of[u].shift }
 	// Partitions in one folder may share an upload, each with its own references.
 	ofPartition := func(r ref) bool { return cmp.Or(inv.namesByID[r.id.String()], inv.Name) == inv.Name }
-	own := func(u *upload, r ref) bool { return r.volume == inv.q.Volume && ofHistory(u, r) && ofPartition(r) }
+	own := func(u *upload, r ref) bool { return r.volume == inv.q.Volume && ofLineage(u, r) && ofPartition(r) }
 	var uploads, unknown []*upload
 	for u := range inv.of {
 		if u.private != nil || inv.q.Volume == nil || !inv.inPrefix(u) {
@@ -60,7 +60,7 @@ func (inv *inventory) findReferences(ctx context.Context) error {
 			one := reference{Reference: Reference{Shared: u.root, Shift: s.shift, Marker: marker.Marker{
 				Flags: marker.FlagShared, Start: s.Start, End: s.End, Size: s.Size, UploadID: u.id, LogHash: u.digest, Hold: r.id,
 			}}}
-			if s.End >= inv.Start && inv.history.has(s.epoch, s.End) && !slices.ContainsFunc(u.refs, func(r ref) bool { return r.volume != nil && ofHistory(u, r) && !own(u, r) }) {
+			if s.End >= inv.Start && inv.lineage.MayHave(s.epoch, s.End) && !slices.ContainsFunc(u.refs, func(r ref) bool { return r.volume != nil && ofLineage(u, r) && !own(u, r) }) {
 				one.last = s
 			}
 			inv.references = append(inv.references, one)

@@ -33,40 +33,40 @@ type remoteSigns struct {
 
 // findRemoteStorage decides whether the log continues below its first local segment in Kafka's own
 // remote storage.
-func (tl *timeline) findRemoteStorage() {
-	local := tl.RemovedBelow
+func (inv *inventory) findRemoteStorage() {
+	local := inv.RemovedBelow
 	var entries []uint64
 	redundant := false // an entry is not inside its replica's segments, as that of an ordinary log is
-	for _, r := range tl.replicas {
+	for _, r := range inv.replicas {
 		if r.checkpointed != nil && *r.checkpointed <= local { // a higher one is of another history
 			entries = append(entries, *r.checkpointed)
 			redundant = redundant || r.state != nil && *r.checkpointed <= r.state.start
 		}
 	}
-	tl.startHasEntry = slices.Contains(entries, local)
-	latest := tl.latestWithEpochs(local)
-	if latest == nil || latest.epochs[0].Start >= latest.start || tl.startHasEntry {
+	inv.startHasEntry = slices.Contains(entries, local)
+	latest := inv.latestWithEpochs(local)
+	if latest == nil || latest.epochs[0].Start >= latest.start || inv.startHasEntry {
 		return
 	}
 	start := latest.epochs[0].Start
 	switch {
 	case len(entries) > 0:
 		start = slices.Max(entries)
-		tl.remote = &remoteSigns{epochsFrom: start, hasEntry: true, protected: true}
-	case tl.clusterHasRemoteStorage():
-		tl.remote = &remoteSigns{epochsFrom: min(start, tl.history.first()), protected: true}
+		inv.remote = &remoteSigns{epochsFrom: start, hasEntry: true, protected: true}
+	case inv.clusterHasRemoteStorage():
+		inv.remote = &remoteSigns{epochsFrom: min(start, inv.lineage.FirstOffset()), protected: true}
 	default:
-		tl.remote = &remoteSigns{epochsFrom: start}
+		inv.remote = &remoteSigns{epochsFrom: start}
 	}
-	if tl.remote.protected && (!latest.atRemoval || redundant) {
-		tl.RemoteStart = &start
+	if inv.remote.protected && (!latest.atRemoval || redundant) {
+		inv.RemoteStart = &start
 	}
 }
 
 // latestWithEpochs returns the report with leader epochs whose start is closest to the first local
 // offset, or nil. It prefers one whose epochs are unlikely to lag, and then the earliest epochs.
-func (tl *timeline) latestWithEpochs(local uint64) *report {
-	reports := slices.DeleteFunc(tl.reports(), func(r *report) bool { return len(r.epochs) == 0 || r.start > local })
+func (inv *inventory) latestWithEpochs(local uint64) *report {
+	reports := slices.DeleteFunc(inv.reports(), func(r *report) bool { return len(r.epochs) == 0 || r.start > local })
 	if len(reports) == 0 {
 		return nil
 	}
@@ -76,15 +76,15 @@ func (tl *timeline) latestWithEpochs(local uint64) *report {
 }
 
 // clusterHasRemoteStorage reports whether the log's cluster uses Kafka's remote storage.
-func (tl *timeline) clusterHasRemoteStorage() bool {
-	for _, v := range tl.c.volumes {
+func (inv *inventory) clusterHasRemoteStorage() bool {
+	for _, v := range inv.c.volumes {
 		sameCluster := func(r *replica) bool {
 			if r.removal != nil {
 				return r.removal.inCluster(v.Cluster)
 			}
 			return r.volume.Cluster == v.Cluster
 		}
-		if v.hasRemoteStorage && slices.ContainsFunc(tl.replicas, sameCluster) {
+		if v.hasRemoteStorage && slices.ContainsFunc(inv.replicas, sameCluster) {
 			return true
 		}
 	}

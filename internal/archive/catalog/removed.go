@@ -95,7 +95,7 @@ func (inv *inventory) findHistory(ctx context.Context) error {
 		if !h.History.Cleaned {
 			state := &report{at: stamp{h.Removed, h.object.Modified}, start: h.LogStart, epochs: epochsIn(h.Manifest.Files), atRemoval: true}
 			inv.removed = append(inv.removed, state)
-			inv.historyParts = append(inv.historyParts, state.epochs)
+			inv.lineageParts = append(inv.lineageParts, state.epochs)
 		}
 	}
 	return err
@@ -199,7 +199,7 @@ func (inv *inventory) skipsRemoved(u *upload) bool {
 func (inv *inventory) readRemovedEpochs(ctx context.Context) error {
 	var trimmed uint64
 	for _, one := range inv.reports() {
-		trimmed = max(trimmed, one.start, history(one.epochs).first())
+		trimmed = max(trimmed, one.start, one.epochs.FirstOffset())
 	}
 	wanted := span{inv.q.floor(), trimmed}
 	if err := inv.readPieceEpochs(ctx, wanted); err != nil {
@@ -253,7 +253,7 @@ func (inv *inventory) readPieceEpochs(ctx context.Context, wanted span) error {
 				continue
 			}
 			if piece.From != previous.Next || previous.Size == 0 {
-				inv.historyParts = append(inv.historyParts, found.found)
+				inv.lineageParts = append(inv.lineageParts, found.found)
 				found = epochScan{}
 			} else if piece.Epoch == previous.Epoch && len(found.found) > 0 {
 				previous = piece
@@ -268,7 +268,7 @@ func (inv *inventory) readPieceEpochs(ctx context.Context, wanted span) error {
 			}
 			found.seeBatches(data)
 		}
-		inv.historyParts = append(inv.historyParts, found.found)
+		inv.lineageParts = append(inv.lineageParts, found.found)
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -19,7 +20,7 @@ func (inv *inventory) findBelowStart() {
 	for _, rec := range slices.Concat(named, inv.unnamedPrivate(named)) {
 		s := inv.segment(rec)
 		i := slices.IndexFunc(s.Copies, func(c *Copy) bool { return c.own && c.id == rec.UploadID && !c.Registration.Apart })
-		if rec.End >= inv.Start || i < 0 || !inv.history.has(s.epoch, s.End) {
+		if rec.End >= inv.Start || i < 0 || !inv.lineage.MayHave(s.epoch, s.End) {
 			continue
 		}
 		m.Records = append(m.Records, rec)
@@ -37,7 +38,7 @@ func (inv *inventory) findBelowStart() {
 	})
 	// The epochs show on which history these records were deleted, so they must include the last one.
 	last := m.Records[len(m.Records)-1]
-	epochs := FormatEpochs([]Epoch{{inv.segment(last).epoch, last.End}})
+	epochs := FormatEpochs(tail.Epochs{{Epoch: inv.segment(last).epoch, Start: last.End}})
 	if slices.Contains(named, last) {
 		epochs = own.manifest.Files[storefmt.LeaderEpochFile]
 	}
@@ -55,7 +56,7 @@ func (inv *inventory) unnamedPrivate(named []marker.Marker) (markers []marker.Ma
 	}
 	for _, s := range inv.segments {
 		for _, c := range s.Copies {
-			if c.own && !c.Marker.Shared() && !isNamed[c.id] && s.epoch != unknownEpoch {
+			if c.own && !c.Marker.Shared() && !isNamed[c.id] && s.epoch != tail.NoEpoch {
 				markers = append(markers, c.Marker)
 			}
 		}

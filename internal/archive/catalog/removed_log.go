@@ -20,7 +20,7 @@ func (cb *chainBuilder) lowerStart() {
 	}
 	parts := cb.allParts()
 	for _, s := range cb.segments {
-		if len(s.Copies) > 0 && cb.history.has(s.epoch, s.End) {
+		if len(s.Copies) > 0 && cb.lineage.MayHave(s.epoch, s.End) {
 			parts = append(parts, segmentPart(s))
 		}
 	}
@@ -77,10 +77,10 @@ func (set *replicaSet) firstUnreported() uint64 {
 }
 
 // reportUnlinked reports, for a query with IncludeRemoved, the records before a leader epoch whose
-// beginning is unknown; see [timeline.unlinkedEpoch]. They are a loss if Kafka has removed them, and
+// beginning is unknown; see [inventory.unlinkedEpoch]. They are a loss if Kafka has removed them, and
 // the store shows that the epoch has replaced records. An unknown part of them was then truncated too.
 func (cb *chainBuilder) reportUnlinked() {
-	for i, e := range cb.history {
+	for i, e := range cb.lineage {
 		switch {
 		case !cb.q.IncludeRemoved || i == 0 || e.Start <= cb.Start || e.Start >= cmp.Or(cb.Limit, Unbounded) || cb.isLinked(e):
 		case e.Start <= cb.RemovedBelow && cb.hasReplacedRecords(e):
@@ -93,9 +93,9 @@ func (cb *chainBuilder) reportUnlinked() {
 }
 
 // hasReplacedRecords reports whether the store has a record of an earlier epoch among an epoch's offsets.
-func (inv *inventory) hasReplacedRecords(e Epoch) bool {
+func (inv *inventory) hasReplacedRecords(e tail.Epoch) bool {
 	replaced := func(epoch int32, last uint64) bool {
-		return epoch != unknownEpoch && epoch < e.Epoch && last >= e.Start
+		return epoch != tail.NoEpoch && epoch < e.Epoch && last >= e.Start
 	}
 	for _, s := range inv.segments {
 		if replaced(s.epoch, s.End) {
@@ -204,7 +204,7 @@ func haveHistory(volumes []*Volume, q Query) bool {
 
 // exclusiveHistory returns the removed offsets that a log has within their period, and would lack
 // without some objects of the volumes. It does not compare the versions of a compacted log.
-func exclusiveHistory(ctx context.Context, c *Catalog, volumes []*Volume, q Query, deleted map[string]string, referrers map[string][]*Volume) ([]Range, error) {
+func (c *Catalog) exclusiveHistory(ctx context.Context, volumes []*Volume, q Query, deleted map[string]string, referrers map[string][]*Volume) ([]Range, error) {
 	if q.Volume != nil || !haveHistory(volumes, q) {
 		return nil, nil
 	}

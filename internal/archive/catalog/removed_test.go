@@ -166,7 +166,7 @@ func TestUnnamedUploadBelowStart(t *testing.T) {
 	if m == nil || len(m.Records) != 1 || m.Records[0].Start != 10 || m.Registry[m.Records[0].Incarnation.String()].Prefix == "" {
 		t.Fatalf("below the start: %+v", m)
 	}
-	if epochs := history(epochsIn(m.Files)); epochs.at(19) != 0 {
+	if epochs := epochsIn(m.Files); epochs.At(19) != 0 {
 		t.Errorf("the epochs are %v", epochs)
 	}
 }

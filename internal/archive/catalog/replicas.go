@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -21,7 +22,7 @@ type replicaSet struct {
 	removed      []*report        // from the final manifests
 	own          *replica         // of the query's volume; it may be nil
 	clones       map[*Volume]bool // volumes that this partition's manifests reveal as clones
-	historyParts [][]Epoch        // parts of the replicas' histories; later stages add to them
+	lineageParts []tail.Epochs    // parts of the replicas' histories; later stages add to them
 }
 
 // replica is one volume's directory of the partition.
@@ -39,9 +40,9 @@ type replica struct {
 // report is what one manifest says about a replica's log.
 type report struct {
 	at        stamp
-	start     uint64    // base offset of the first segment
-	startSeen time.Time // see [storefmt.LogState.StartSeen]
-	epochs    []Epoch   // empty if unknown
+	start     uint64      // base offset of the first segment
+	startSeen time.Time   // see [storefmt.LogState.StartSeen]
+	epochs    tail.Epochs // empty if unknown
 	compacted bool
 	atRemoval bool // the epochs were read while Kafka removed a segment, when their file may lag
 }

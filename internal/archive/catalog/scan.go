@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -22,7 +23,7 @@ func (inv *inventory) scanEpochs(ctx context.Context) error {
 	var unknown, others []*Segment
 	needed := min(inv.highestStart(), inv.q.floor())
 	for _, s := range inv.segments {
-		incomplete := s.epoch == unknownEpoch || s.trimmedEpochs != nil
+		incomplete := s.epoch == tail.NoEpoch || s.trimmedEpochs != nil
 		switch {
 		case !incomplete || len(s.Copies) == 0 || !s.Copies[0].verified():
 			others = append(others, s)
@@ -109,9 +110,9 @@ func (inv *inventory) scanRun(ctx context.Context, run []*Segment) error {
 		}
 		return nil
 	}
-	inv.historyParts = append(inv.historyParts, epochs)
+	inv.lineageParts = append(inv.lineageParts, epochs)
 	for _, s := range run {
-		s.epoch = history(epochs).at(s.End)
+		s.epoch = epochs.At(s.End)
 	}
 	return nil
 }
@@ -157,17 +158,17 @@ func (s logObject) header(at int64) (header, error) {
 }
 
 // epochScan collects the first offset of each epoch.
-type epochScan struct{ found []Epoch }
+type epochScan struct{ found tail.Epochs }
 
 func (e *epochScan) see(h header) {
 	if h.epoch >= 0 && (len(e.found) == 0 || h.epoch > e.found[len(e.found)-1].Epoch) {
-		e.found = append(e.found, Epoch{h.epoch, h.base})
+		e.found = append(e.found, tail.Epoch{Epoch: h.epoch, Start: h.base})
 	}
 }
 
 // epochsOf returns the epochs of consecutive segments. Only a few headers have to be read, because
 // epochs never decrease: all batches between two batches with the same epoch have that epoch too.
-func epochsOf(segments []logObject) ([]Epoch, error) {
+func epochsOf(segments []logObject) (tail.Epochs, error) {
 	e := &epochScan{}
 	if len(segments) == 0 {
 		return nil, nil

@@ -106,7 +106,7 @@ func (c *Catalog) dropOmitted(v *Volume) {
 
 // OmittedTopics returns the sorted names of the topics with a partition outside the catalog's scope,
 // from which a message can suggest one. An empty cluster id stands for any.
-func OmittedTopics(c *Catalog, cluster string) (names []string) {
+func (c *Catalog) OmittedTopics(cluster string) (names []string) {
 	for t := range c.omittedTopics {
 		if cluster == "" || cluster == t.cluster {
 			names = append(names, t.name)
@@ -118,7 +118,7 @@ func OmittedTopics(c *Catalog, cluster string) (names []string) {
 
 // EarlierClusters returns the ids of the clusters whose volume names others have taken, if a scope may
 // have hidden their topics. An id can occur more than once.
-func EarlierClusters(c *Catalog) (ids []string) {
+func (c *Catalog) EarlierClusters() (ids []string) {
 	if c.opt.Scope == nil {
 		return nil
 	}

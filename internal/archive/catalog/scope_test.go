@@ -38,10 +38,10 @@ func TestQueryOutsideTheScope(t *testing.T) {
 	if _, err := c.Log(t.Context(), catalog.Query{Name: "u-0"}); err == nil {
 		t.Error("the query for u-0 has succeeded")
 	}
-	if got := catalog.OmittedTopics(c, catalogtest.Cluster); !slices.Equal(got, []string{"u"}) {
+	if got := c.OmittedTopics(catalogtest.Cluster); !slices.Equal(got, []string{"u"}) {
 		t.Errorf("the omitted topics are %v", got)
 	}
-	if got := catalog.OmittedTopics(c, "another"); len(got) > 0 {
+	if got := c.OmittedTopics("another"); len(got) > 0 {
 		t.Errorf("the omitted topics of another cluster are %v", got)
 	}
 }

@@ -1,12 +1,14 @@
 package catalog
 
 import (
+	"math"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -104,17 +106,17 @@ func TestPrivateCopyOfNewPartition(t *testing.T) {
 
 // A replica's epochs begin at its log start offset, but its pieces may begin earlier.
 func TestDivergenceAmongDeletedRecords(t *testing.T) {
-	trimmed := history{{1, 7}}
+	trimmed := tail.Epochs{{Epoch: 1, Start: 7}}
 	for _, tc := range []struct {
-		other history
+		other tail.Epochs
 		want  uint64
 	}{
-		{history{{0, 0}, {2, 3}}, 3},
-		{history{{0, 0}, {2, 7}}, 7},
-		{history{{0, 0}, {1, 3}}, Unbounded},
+		{tail.Epochs{{Epoch: 0, Start: 0}, {Epoch: 2, Start: 3}}, 3},
+		{tail.Epochs{{Epoch: 0, Start: 0}, {Epoch: 2, Start: 7}}, 7},
+		{tail.Epochs{{Epoch: 0, Start: 0}, {Epoch: 1, Start: 3}}, math.MaxUint64},
 	} {
-		forward, _ := trimmed.divergesAt(tc.other)
-		backward, _ := tc.other.divergesAt(trimmed)
+		forward := trimmed.DivergesAt(tc.other)
+		backward := tc.other.DivergesAt(trimmed)
 		if forward != tc.want || backward != tc.want {
 			t.Errorf("%v: got %d and %d, want %d", tc.other, forward, backward, tc.want)
 		}

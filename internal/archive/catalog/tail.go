@@ -85,10 +85,10 @@ func (cb *chainBuilder) decideTail() {
 // findParts collects the parts that are on the history and have records from an offset on.
 func (cb *chainBuilder) findParts(from uint64) {
 	for _, t := range slices.Concat(cb.tails, cb.removedTails) {
-		diverges, _ := cb.history.divergesAt(t.epochs)
+		diverges := min(cb.lineage.DivergesAt(t.epochs), Unbounded)
 		for _, piece := range t.Pieces {
 			p := &part{span: span{piece.From, min(piece.Next, diverges)}, size: piece.Size, maxTimestamp: piece.MaxTimestamp, piece: piece, of: t}
-			if p.next <= max(from, p.from) || p.next == piece.Next && !cb.history.has(piece.Epoch, piece.Next-1) {
+			if p.next <= max(from, p.from) || p.next == piece.Next && !cb.lineage.MayHave(piece.Epoch, piece.Next-1) {
 				continue
 			}
 			p.lost = cmp.Or(cb.q.unusable[p.pack()], cb.q.unusable[p.name()], cb.whyLeftoverTail(t))
@@ -101,7 +101,7 @@ func (cb *chainBuilder) findParts(from uint64) {
 	for _, s := range cb.segments {
 		// A restored broker fetches what only a running replica's private objects have.
 		usable := func(c *Copy) bool { return c.verified() && (cb.q.Volume == nil || cb.preferred(c)) }
-		if s.End >= from && (s.complete || !cb.Compacted) && cb.history.has(s.epoch, s.End) && slices.ContainsFunc(s.Copies, usable) {
+		if s.End >= from && (s.complete || !cb.Compacted) && cb.lineage.MayHave(s.epoch, s.End) && slices.ContainsFunc(s.Copies, usable) {
 			cb.parts = append(cb.parts, segmentPart(s))
 		}
 	}
@@ -256,7 +256,7 @@ func (cb *chainBuilder) reportReplaced() {
 		}
 	}
 	for _, s := range cb.segments {
-		if s.damaged && cb.history.has(s.epoch, s.End) {
+		if s.damaged && cb.lineage.MayHave(s.epoch, s.End) {
 			report(span{s.Start, s.End + 1}, s.lost)
 		}
 	}

@@ -171,7 +171,7 @@ type tailReplica struct {
 	*tail.Partition
 	backup *backup
 	view   *backupView
-	epochs history
+	epochs tail.Epochs
 
 	replaced bool // the pieces are those of [tail.Partition.Replaced]
 }
@@ -190,12 +190,9 @@ func (set *replicaSet) findTails() {
 				if p.TopicID != set.TopicID || p.TopicID == "" || !set.mayUseBackup(b, view) {
 					continue
 				}
-				t := &tailReplica{Partition: p, backup: b, view: view}
-				for _, e := range p.Epochs {
-					t.epochs = append(t.epochs, Epoch(e))
-				}
+				t := &tailReplica{Partition: p, backup: b, view: view, epochs: p.Epochs}
 				set.tails = append(set.tails, t)
-				set.historyParts = append(set.historyParts, t.epochs)
+				set.lineageParts = append(set.lineageParts, t.epochs)
 				if i >= 0 && !b.earlier && p.Removed.IsZero() {
 					set.replicas[i].indexed = &report{at: view.at, start: p.Start, epochs: t.epochs}
 				}
@@ -217,14 +214,14 @@ func (set *replicaSet) mayUseBackup(b *backup, view *backupView) bool {
 
 // raiseStartFromTails raises the log start offset and the high watermark to those in the tail
 // indexes. It reports whether one of them has a log start offset on the history.
-func (tl *timeline) raiseStartFromTails() (known bool) {
-	for _, t := range tl.tails {
-		if slices.ContainsFunc(tl.replicas, func(r *replica) bool { return r.suspect && r.volume == t.backup.volume }) {
+func (inv *inventory) raiseStartFromTails() (known bool) {
+	for _, t := range inv.tails {
+		if slices.ContainsFunc(inv.replicas, func(r *replica) bool { return r.suspect && r.volume == t.backup.volume }) {
 			continue
 		}
-		known = tl.raiseStart(t.Start, t.epochs) || known
-		if t.Watermark > 0 && tl.history.has(t.epochs.at(t.Watermark-1), t.Watermark-1) {
-			tl.Watermark = max(tl.Watermark, t.Watermark)
+		known = inv.raiseStart(t.Start, t.epochs) || known
+		if t.Watermark > 0 && inv.lineage.MayHave(t.epochs.At(t.Watermark-1), t.Watermark-1) {
+			inv.Watermark = max(inv.Watermark, t.Watermark)
 		}
 	}
 	return known

@@ -155,8 +155,8 @@ func (r *tailReader) copyBatches(from io.Reader, p *part) error {
 			continue
 		case h.First < r.written:
 			return fmt.Errorf("%w: the batch at offset %d overlaps the previous one", kafkalog.ErrCorrupt, h.First)
-		case !r.log.history.has(h.Epoch, h.Last):
-			return fmt.Errorf("%w: the batch at offset %d has leader epoch %d instead of %d", kafkalog.ErrCorrupt, h.First, h.Epoch, r.log.history.at(h.Last))
+		case !r.log.lineage.MayHave(h.Epoch, h.Last):
+			return fmt.Errorf("%w: the batch at offset %d has leader epoch %d instead of %d", kafkalog.ErrCorrupt, h.First, h.Epoch, r.log.lineage.At(h.Last))
 		}
 		_, r.failed = r.out.Write(r.batch.Bytes())
 		if r.failed != nil {

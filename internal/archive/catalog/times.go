@@ -46,12 +46,12 @@ func (l *Log) DeletedSince(t time.Time) bool {
 }
 
 // dateStart sets startDate.
-func (tl *timeline) dateStart() {
-	for _, r := range tl.replicas {
+func (inv *inventory) dateStart() {
+	for _, r := range inv.replicas {
 		for _, one := range r.reports {
 			seen := one.since()
-			if one.start == tl.Start && (tl.startDate.IsZero() || seen.Before(tl.startDate)) {
-				tl.startDate = seen
+			if one.start == inv.Start && (inv.startDate.IsZero() || seen.Before(inv.startDate)) {
+				inv.startDate = seen
 			}
 		}
 	}

@@ -83,7 +83,7 @@ func (inv *inventory) addReleasedEpochs(p *probe) {
 	if !deleting && !adopted || p.info.Metadata[layout.TopicIDKey] != inv.TopicID {
 		return
 	}
-	inv.historyParts = append(inv.historyParts, parseEpochList(p.info.Metadata[layout.LeaderEpochKey]))
+	inv.lineageParts = append(inv.lineageParts, parseEpochList(p.info.Metadata[layout.LeaderEpochKey]))
 }
 
 // probeUnnamed reads the metadata of the wanted uploads that no manifest names. It returns those
@@ -265,8 +265,8 @@ func (inv *inventory) noteEpochs(s *Segment, metadata map[string]string) {
 	if len(epochs) == 0 {
 		return
 	}
-	inv.historyParts = append(inv.historyParts, epochs)
-	s.epoch = history(epochs).at(s.End)
+	inv.lineageParts = append(inv.lineageParts, epochs)
+	s.epoch = epochs.At(s.End)
 	if epochs[0].Start > s.Start {
 		s.trimmedEpochs = epochs
 	}

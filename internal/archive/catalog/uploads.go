@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -199,13 +200,13 @@ func (inv *inventory) addNamed(ctx context.Context, r *replica) error {
 	if r.manifest == nil {
 		return nil
 	}
-	epochs := history(r.reports[len(r.reports)-1].epochs)
+	epochs := r.reports[len(r.reports)-1].epochs
 	locations := inv.locationsOf(r)
 	for _, rec := range r.manifest.Records {
 		s := inv.segment(rec)
 		s.named = true
-		if s.epoch == unknownEpoch {
-			s.epoch = epochs.at(rec.End)
+		if s.epoch == tail.NoEpoch {
+			s.epoch = epochs.At(rec.End)
 		}
 		for i, reg := range locations[rec.Incarnation] {
 			if reg.Shift != 0 {
@@ -245,7 +246,7 @@ func (inv *inventory) addNamed(ctx context.Context, r *replica) error {
 func (inv *inventory) segment(rec marker.Marker) *Segment {
 	key := segmentKey{rec.Start, rec.LogHash}
 	if inv.segments[key] == nil {
-		inv.segments[key] = &Segment{Start: rec.Start, End: rec.End, Size: rec.Size, first: rec.FirstTimestamp, last: rec.MaxTimestamp, epoch: unknownEpoch}
+		inv.segments[key] = &Segment{Start: rec.Start, End: rec.End, Size: rec.Size, first: rec.FirstTimestamp, last: rec.MaxTimestamp, epoch: tail.NoEpoch}
 	}
 	return inv.segments[key]
 }

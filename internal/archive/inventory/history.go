@@ -64,7 +64,7 @@ func newestLogs(ctx context.Context, c *catalog.Catalog, topics []catalog.Topic)
 			continue
 		}
 		read[t.Cluster] = true
-		choice, err := catalog.CompletePointBefore(ctx, c, t.Cluster, time.Time{}, nil)
+		choice, err := c.CompletePointBefore(ctx, t.Cluster, time.Time{}, nil)
 		if err != nil {
 			return nil, err
 		}

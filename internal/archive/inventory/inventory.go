@@ -155,7 +155,7 @@ func (r *Report) find(ctx context.Context, c *catalog.Catalog, o Options) ([]cat
 		return nil, nil, err
 	}
 	all = append(all, iggy...)
-	r.Clusters = catalog.EarlierClusters(c)
+	r.Clusters = c.EarlierClusters()
 	known := map[[2]string]bool{}
 	for _, t := range all {
 		r.Clusters = append(r.Clusters, t.Cluster)
@@ -185,7 +185,7 @@ func (r *Report) find(ctx context.Context, c *catalog.Catalog, o Options) ([]cat
 		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name))
 	})
 	all = slices.DeleteFunc(all, func(t catalog.Topic) bool { return o.Cluster != "" && t.Cluster != o.Cluster })
-	r.Names = catalog.OmittedTopics(c, o.Cluster)
+	r.Names = c.OmittedTopics(o.Cluster)
 	for _, t := range all {
 		r.Names = append(r.Names, t.Name)
 	}

@@ -127,7 +127,7 @@ func onlyCluster(ids []string) (string, error) {
 
 // choosePoint uses the saved cluster state if the store has no points and the query has no time.
 func (q OffsetQuery) choosePoint(ctx context.Context, c *catalog.Catalog) (catalog.PointChoice, error) {
-	choice, err := catalog.CompletePointBefore(ctx, c, q.Cluster, q.At, nil)
+	choice, err := c.CompletePointBefore(ctx, q.Cluster, q.At, nil)
 	switch {
 	case err != nil || choice.Point != nil:
 		return choice, err

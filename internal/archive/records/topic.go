@@ -83,7 +83,7 @@ func (j *job) choose(all []catalog.Topic, r *Report) (catalog.Topic, error) {
 	chosen := slices.DeleteFunc(slices.Clone(named), func(t catalog.Topic) bool {
 		return cmp.Or(j.Cluster, t.Cluster) != t.Cluster || cmp.Or(j.TopicID, t.ID) != t.ID || j.Volume != cmp.Or(t.Clone, &catalog.Volume{}).Name
 	})
-	names := catalog.OmittedTopics(j.catalog, "")
+	names := j.catalog.OmittedTopics("")
 	exists := func(t catalog.Topic) bool { return t.Deleted.IsZero() }
 	deleted := slices.DeleteFunc(slices.Clone(chosen), exists)
 	oneCluster := !slices.ContainsFunc(chosen, func(t catalog.Topic) bool { return t.Cluster != chosen[0].Cluster })

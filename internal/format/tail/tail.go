@@ -8,9 +8,6 @@ package tail
 
 import (
 	"errors"
-	"math"
-	"slices"
-	"sort"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/codec"
@@ -143,44 +140,4 @@ type Piece struct {
 	Epoch        int32 // leader epoch of the last batch, or [NoEpoch]
 	MaxTimestamp int64 // in microseconds, a multiple of 1,000; 0 if no batch has a timestamp
 	Level        uint8 // how many merges have rewritten its oldest bytes
-}
-
-// NoEpoch stands for an unknown leader epoch.
-const NoEpoch = -1
-
-// Epoch is one entry of Kafka's leader-epoch-checkpoint: the first offset of a leader epoch.
-type Epoch struct {
-	Epoch int32
-	Start uint64
-}
-
-// Epochs is the history of a log, ascending in both fields. Two logs that have the same epoch at an
-// offset have the same records up to there.
-type Epochs []Epoch
-
-// At returns the epoch of an offset, or [NoEpoch] for an offset before the first entry.
-func (h Epochs) At(offset uint64) int32 {
-	i := sort.Search(len(h), func(i int) bool { return h[i].Start > offset })
-	if i == 0 {
-		return NoEpoch
-	}
-	return h[i-1].Epoch
-}
-
-// DivergesAt returns the first offset for which two histories have different epochs, or
-// math.MaxUint64 if there is none.
-func (h Epochs) DivergesAt(other Epochs) uint64 {
-	offset := uint64(math.MaxUint64)
-	for _, e := range slices.Concat(h, other) {
-		if a, b := h.At(e.Start), other.At(e.Start); a != b && a != NoEpoch && b != NoEpoch || h.excludes(e) || other.excludes(e) {
-			offset = min(offset, e.Start)
-		}
-	}
-	return offset
-}
-
-// excludes reports whether an epoch begins among the deleted records of a history, and is too high
-// for them.
-func (h Epochs) excludes(e Epoch) bool {
-	return len(h) > 0 && e.Start < h[0].Start && e.Epoch > h[0].Epoch
 }

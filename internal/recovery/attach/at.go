@@ -26,7 +26,7 @@ var errNoCompletePoint = errors.New("no recovery point")
 // returnToPoint makes the last complete point before --at the source, and returns its topics by name.
 func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (map[string][]*candidate, error) {
 	cluster := g.plan.Source.Cluster
-	last, err := catalog.CompletePointBefore(ctx, g.catalog, cluster, g.At, nil)
+	last, err := g.catalog.CompletePointBefore(ctx, cluster, g.At, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (
 	if err != nil {
 		return nil, err
 	}
-	choice, err := catalog.CompletePointBefore(ctx, g.catalog, cluster, g.At, logs)
+	choice, err := g.catalog.CompletePointBefore(ctx, cluster, g.At, logs)
 	if err != nil {
 		return nil, err
 	}

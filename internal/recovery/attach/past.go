@@ -40,7 +40,7 @@ func LogsAt(ctx context.Context, c *catalog.Catalog, s Selection) (*Past, error)
 	}
 	topics = slices.DeleteFunc(topics, func(t catalog.Topic) bool { return t.Clone != nil })
 	if len(topics) == 0 {
-		return nil, s.noMatch(catalog.OmittedTopics(c, s.Cluster))
+		return nil, s.noMatch(c.OmittedTopics(s.Cluster))
 	}
 	g.plan.Source.Cluster, err = s.chooseCluster(topics, nil, "")
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/layout"
@@ -129,7 +130,7 @@ func (d *directory) adjust(ctx context.Context, _ *catalog.Log, r *seed.Request)
 	m.Next = uint64(d.Partition.AttachedEnd())
 	m.Empty = slices.DeleteFunc(slices.Clone(m.Empty), func(start uint64) bool { return start <= d.start || start >= d.end })
 	m.Files = map[string][]byte{
-		storefmt.LeaderEpochFile:                          catalog.FormatEpochs([]catalog.Epoch{{Epoch: 0, Start: d.start}}),
+		storefmt.LeaderEpochFile:                          catalog.FormatEpochs(tail.Epochs{{Epoch: 0, Start: d.start}}),
 		segment.FormatBaseOffset(m.Next) + snapshotSuffix: kafkalog.EmptySnapshot(),
 	}
 	records := make(storefmt.Markers, len(d.whole))

@@ -17,7 +17,6 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
@@ -278,12 +277,9 @@ func (t *Tiered) History(name string) (h History, err error) {
 	if b, err = readOptional(dir, storefmt.LeaderEpochFile); err != nil || len(b) == 0 {
 		return h, err
 	}
-	epochs, err := catalog.ParseEpochs(b)
+	h.Epochs, err = catalog.ParseEpochs(b)
 	if err != nil {
 		return h, fmt.Errorf("%s: %w", storefmt.LeaderEpochFile, err)
-	}
-	for _, e := range epochs {
-		h.Epochs = append(h.Epochs, tail.Epoch{Epoch: e.Epoch, Start: e.Start})
 	}
 	return h, nil
 }

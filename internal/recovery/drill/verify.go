@@ -81,7 +81,7 @@ func (v *verifier) resolve(ctx context.Context, l *catalog.Log, until time.Time)
 // hasPacks reports whether the store has a log's tail in packs that can be read. Otherwise only a
 // read of the tail shows whether other objects have its records.
 func (v *verifier) hasPacks(ctx context.Context, l *catalog.Log) bool {
-	keys, ok := catalog.TailPacks(l)
+	keys, ok := l.TailPacks()
 	for _, key := range keys {
 		if _, passed := v.passed.Load(key); passed {
 			continue
