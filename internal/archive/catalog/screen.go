@@ -1,16 +1,20 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"runtime"
 	"slices"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/listing"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 const (
@@ -18,7 +22,7 @@ const (
 	screenedVolumes = 128
 	// searchesPerCPU limits how many of their manifests are downloaded and searched. It is enough to keep
 	// a CPU busy. With more, each response for a replica's volume would wait behind the searches.
-	searchesPerCPU = 8
+	searchesPerCPU = 16
 )
 
 // OpenReplicas is like [Open], but reads only the volumes whose manifest or tail index names a partition
@@ -27,11 +31,17 @@ const (
 // has evidence. That is acceptable only for a new follower, which the partition's leader corrects.
 //
 // A clone is in doubt, and so is a volume of a replica's node, because their uploads must be recognized.
+// OpenReplicas ignores o.Now, and calls [objstore.Clock] while it searches.
 func OpenReplicas(ctx context.Context, o Options) (*Catalog, error) {
 	c, err := findVolumes(ctx, o)
 	if err != nil {
 		return nil, err
 	}
+	var clock errgroup.Group
+	clock.Go(func() (err error) {
+		c.opt.Now, err = objstore.Clock(ctx, o.Store, o.Prefix)
+		return err
+	})
 	reading := make(chan struct{}, scopedVolumes)
 	searching := make(chan struct{}, searchesPerCPU*runtime.GOMAXPROCS(0))
 	err = c.readVolumes(ctx, screenedVolumes, func(ctx context.Context, v *Volume) error {
@@ -39,11 +49,14 @@ func OpenReplicas(ctx context.Context, o Options) (*Catalog, error) {
 		if unrelated || err != nil {
 			return err
 		}
+		if err := clock.Wait(); err != nil {
+			return err
+		}
 		reading <- struct{}{} // each reader ends with ctx
 		defer func() { <-reading }()
 		return c.readVolume(ctx, v)
 	})
-	if err != nil {
+	if err = cmp.Or(clock.Wait(), err); err != nil {
 		return nil, err
 	}
 	read := slices.DeleteFunc(slices.Clone(c.volumes), func(v *Volume) bool { return v.Seen.IsZero() })

@@ -17,7 +17,7 @@ func ManifestMayList(ctx context.Context, s objstore.Store, key string, wanted f
 		var found, hasLogs bool
 		err := manifestFormat.Scan(b, func(text []byte) bool {
 			hasLogs = hasLogs || string(text) == "logs"
-			found = bytes.IndexByte(text, '-') >= 0 && wanted(string(text))
+			found = bytes.IndexByte(text, '-') >= 0 && string(text) != LeaderEpochFile && wanted(string(text))
 			return !found
 		})
 		if err != nil {

@@ -52,7 +52,7 @@ const readers = 16
 
 // Find looks up partitions by their directory names. It changes nothing.
 func Find(ctx context.Context, o Options, names []string) ([]Found, error) {
-	c, err := o.open(ctx, catalog.Open, catalog.OfPartitions(names...))
+	c, err := o.open(ctx, catalog.OfPartitions(names...))
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,8 @@ type Finder struct {
 // NewFinder reads the volumes that have the named partitions, each of which must have a leader; see
 // [catalog.OpenReplicas].
 func NewFinder(ctx context.Context, o Options, names []string) (*Finder, error) {
-	c, err := o.open(ctx, catalog.OpenReplicas, catalog.OfPartitions(names...))
+	scope := catalog.OfPartitions(names...)
+	c, err := catalog.OpenReplicas(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix, Scope: scope})
 	return &Finder{o, c}, err
 }
 
@@ -90,7 +91,7 @@ func FindMatching(ctx context.Context, o Options, wanted func(layout.Partition) 
 		p, why := o.Volume.Table.Broker().Classify(name)
 		return why == "" && wanted(p)
 	}
-	c, err := o.open(ctx, catalog.Open, selected)
+	c, err := o.open(ctx, selected)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -110,15 +111,12 @@ func FindMatching(ctx context.Context, o Options, wanted func(layout.Partition) 
 	return slices.DeleteFunc(found, func(f Found) bool { return f.Refused == nothingStored || f.Refused == noReplica() }), present, err
 }
 
-// An opener is [catalog.Open] or [catalog.OpenReplicas].
-type opener func(context.Context, catalog.Options) (*catalog.Catalog, error)
-
-func (o Options) open(ctx context.Context, open opener, scope catalog.Scope) (*catalog.Catalog, error) {
+func (o Options) open(ctx context.Context, scope catalog.Scope) (*catalog.Catalog, error) {
 	now, err := objstore.Clock(ctx, o.Store, o.Prefix)
 	if err != nil {
 		return nil, err
 	}
-	return open(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix, Now: now, Scope: scope})
+	return catalog.Open(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix, Now: now, Scope: scope})
 }
 
 func (o Options) find(ctx context.Context, c *catalog.Catalog, names []string) ([]Found, error) {
