@@ -28,7 +28,8 @@ func (cb *chainBuilder) alignedWithReplicas(all []*Segment) []*Segment {
 		}
 		continuesKept, continues := kept[s.Start]
 		overlaps := len(named) > 0 && named[0].Start <= s.End
-		remove := !s.named && (overlaps || continues && !continuesKept) && !cb.referencedSinceManifest(s)
+		continuesRemoved := continues && !continuesKept
+		remove := !s.named && (overlaps || continuesRemoved) && !cb.referencedSinceManifest(s)
 		kept[s.End+1] = kept[s.End+1] || !remove
 		return remove
 	})

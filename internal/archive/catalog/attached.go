@@ -16,10 +16,10 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// An attached segment is served with a shift, and its object belongs to another history: the key
+// An attached segment is served with a shift, and its object belongs to another lineage: the key
 // has the source's group and partition name, and the metadata has the source's topic id and leader
 // epochs. Only a manifest can therefore add such a segment to a log. In the other direction, a
-// reference with a shift says nothing about the source's history.
+// reference with a shift says nothing about the source's lineage.
 
 // noteAttached records that a manifest names the segment under a registration with a shift. It
 // must be called before the registration's objects are listed.
@@ -59,7 +59,8 @@ func (inv *inventory) joinServedCopies() {
 		s := inv.segments[key]
 		at := extent{s.Start, s.End, s.Size}
 		// Two digests with one shift are different bytes, which remains a conflict.
-		if s.epoch <= 0 && !slices.ContainsFunc(same[at], func(other *Segment) bool { return other.shift == s.shift && !shareCopies(s, other) }) {
+		differs := func(other *Segment) bool { return other.shift == s.shift && !shareCopies(s, other) }
+		if s.epoch <= 0 && !slices.ContainsFunc(same[at], differs) {
 			same[at] = append(same[at], s)
 		}
 	}

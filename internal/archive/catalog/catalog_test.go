@@ -17,7 +17,8 @@ import (
 
 func put(t testing.TB, s objstore.Store, key string, content []byte, metadata map[string]string) {
 	t.Helper()
-	if err := s.Put(context.Background(), key, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata}); err != nil {
+	err := s.Put(context.Background(), key, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata})
+	if err != nil {
 		t.Fatal(err)
 	}
 }
@@ -62,7 +63,8 @@ func TestVolumes(t *testing.T) {
 	got := c.Volumes()
 	var lines []string
 	for _, v := range got {
-		lines = append(lines, fmt.Sprintf("%s %d %d %d %s", v.Name, usage[v.Name].Partitions, usage[v.Name].Segments, usage[v.Name].Bytes, v.Owner.Volume))
+		u := usage[v.Name]
+		lines = append(lines, fmt.Sprintf("%s %d %d %d %s", v.Name, u.Partitions, u.Segments, u.Bytes, v.Owner.Volume))
 	}
 	if want := []string{"v 2 600 1800 id-v", "v-1 1 2 6 id-v-1", "v0 3 3 9 id-v0"}; !slices.Equal(lines, want) {
 		t.Errorf("got %q, want %q", lines, want)

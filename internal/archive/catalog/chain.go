@@ -9,7 +9,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// chainBuilder picks the segments and the tail of a log whose history and start are decided.
+// chainBuilder picks the segments and the tail of a log whose lineage and start are decided.
 type chainBuilder struct {
 	*inventory
 	skips       []skip
@@ -72,13 +72,16 @@ func (s *Segment) overlaps(h hole) bool { return s.Start <= h.to && s.End >= h.f
 // its replica.
 func (cb *chainBuilder) preferred(c *Copy) bool {
 	if cb.q.Group != "" {
-		return c.Marker.Shared() && (c.Registration.Shift != 0 || c.root == storefmt.SharedKey(cb.c.opt.SharePrefix, cb.q.Group, cb.Name))
+		if !c.Marker.Shared() {
+			return false
+		}
+		return c.Registration.Shift != 0 || c.root == storefmt.SharedKey(cb.c.opt.SharePrefix, cb.q.Group, cb.Name)
 	}
 	return c.Owner == nil || !c.Owner.Running || cb.q.Volume == nil || len(cb.Running) == 0
 }
 
 // readManifestsOnLineage collects the skipped offsets, the empty segments and the producer
-// snapshots from the parts of the manifests that are on the history.
+// snapshots from the parts of the manifests that are on the lineage.
 func (cb *chainBuilder) readManifestsOnLineage() {
 	for _, r := range cb.replicas {
 		if r.manifest == nil {
@@ -116,7 +119,9 @@ func (cb *chainBuilder) readManifestsOnLineage() {
 		starts[s.Start] = starts[s.Start] || cb.lineage.MayHave(s.epoch, s.End)
 	}
 	cb.skips = slices.DeleteFunc(cb.skips, func(s skip) bool { return starts[s.from] || !cb.maySkipTo(s.next) })
-	slices.SortFunc(cb.skips, func(a, b skip) int { return cmp.Or(cmp.Compare(a.from, b.from), rank(a.by == cb.own, b.by == cb.own)) })
+	slices.SortFunc(cb.skips, func(a, b skip) int {
+		return cmp.Or(cmp.Compare(a.from, b.from), rank(a.by == cb.own, b.by == cb.own))
+	})
 	cb.skips = slices.CompactFunc(cb.skips, func(a, b skip) bool { return a.from == b.from && a.next == b.next })
 }
 
@@ -133,7 +138,9 @@ func (cb *chainBuilder) reportSkips() {
 // covers reports whether segments of the log contain both offsets.
 func (l *Log) covers(first, last uint64) bool {
 	contains := func(offset uint64) bool {
-		i, _ := slices.BinarySearchFunc(l.Segments, offset, func(s *Segment, offset uint64) int { return cmp.Compare(s.End, offset) })
+		i, _ := slices.BinarySearchFunc(l.Segments, offset, func(s *Segment, offset uint64) int {
+			return cmp.Compare(s.End, offset)
+		})
 		return i < len(l.Segments) && l.Segments[i].Start <= offset
 	}
 	return contains(first) && contains(last)
@@ -157,7 +164,7 @@ func (cb *chainBuilder) end(chain []*Segment) uint64 {
 	return cb.advance(chain[len(chain)-1].End + 1)
 }
 
-// onLineage returns the segments on the history that have records at or above the log start,
+// onLineage returns the segments on the lineage that have records at or above the log start,
 // ascending. Of two with the same offsets and different bytes it keeps one.
 func (cb *chainBuilder) onLineage() (all []*Segment) {
 	for _, s := range cb.segments {
@@ -167,11 +174,22 @@ func (cb *chainBuilder) onLineage() (all []*Segment) {
 		}
 	}
 	slices.SortFunc(all, func(a, b *Segment) int {
-		if c := cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.End, b.End), rank(len(a.Copies) > 0, len(b.Copies) > 0)); c != 0 || len(a.Copies) == 0 {
+		c := cmp.Or(
+			cmp.Compare(a.Start, b.Start),
+			cmp.Compare(a.End, b.End),
+			rank(len(a.Copies) > 0, len(b.Copies) > 0),
+		)
+		if c != 0 || len(a.Copies) == 0 {
 			return c
 		}
 		x, y := a.Copies[0], b.Copies[0]
-		return cmp.Or(rank(x.verified(), y.verified()), rank(x.own, y.own), y.stored.Compare(x.stored), rank(a.named, b.named), cmp.Compare(x.stem, y.stem))
+		return cmp.Or(
+			rank(x.verified(), y.verified()),
+			rank(x.own, y.own),
+			y.stored.Compare(x.stored),
+			rank(a.named, b.named),
+			cmp.Compare(x.stem, y.stem),
+		)
 	})
 	return slices.CompactFunc(all, func(b, a *Segment) bool {
 		if a.Start != b.Start || a.End != b.End {
@@ -207,8 +225,14 @@ func (c *Copy) cost() int {
 }
 
 func compareCopies(a, b *Copy) int {
-	return cmp.Or(rank(a.Owner == nil, b.Owner == nil), rank(!a.pendingDeletion, !b.pendingDeletion), rank(len(a.sidecars) > 0, len(b.sidecars) > 0),
-		cmp.Compare(a.cost(), b.cost()), cmp.Compare(len(b.refs), len(a.refs)), cmp.Compare(a.stem, b.stem))
+	return cmp.Or(
+		rank(a.Owner == nil, b.Owner == nil),
+		rank(!a.pendingDeletion, !b.pendingDeletion),
+		rank(len(a.sidecars) > 0, len(b.sidecars) > 0),
+		cmp.Compare(a.cost(), b.cost()),
+		cmp.Compare(len(b.refs), len(a.refs)),
+		cmp.Compare(a.stem, b.stem),
+	)
 }
 
 // route is the best way to continue a log with a segment.
@@ -238,7 +262,7 @@ func (cb *chainBuilder) longest(all []*Segment, usable func(*Copy) bool) (chain 
 		r.then = best[r.reach]
 		if r.then != nil {
 			r.reach = r.then.reach
-			r.cost = r.cost + r.then.cost
+			r.cost += r.then.cost
 		}
 		routes = append(routes, r)
 		if r.beats(best[s.Start]) {

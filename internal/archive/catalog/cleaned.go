@@ -138,6 +138,8 @@ func hasRecords(in *bufio.Reader, producerID int64, within span) (found bool, er
 		} else if err != nil {
 			return false, err
 		}
-		found = found || h.Role == kafkalog.Member && h.ProducerID == producerID && within.overlaps(hole{h.First, h.Last})
+		if h.Role == kafkalog.Member && h.ProducerID == producerID && within.overlaps(hole{h.First, h.Last}) {
+			found = true
+		}
 	}
 }

@@ -29,7 +29,8 @@ func TestAbortAdviceDuringCleanerPass(t *testing.T) {
 			stored.Upload(0, 10, 20)
 			v.PutManifests()
 			l := read(t, b).Logs[0]
-			if err := l.ReportOpen(t.Context(), []kafkalog.Transaction{{ProducerID: 9, FirstOffset: tc.first}}); err != nil {
+			err := l.ReportOpen(t.Context(), []kafkalog.Transaction{{ProducerID: 9, FirstOffset: tc.first}})
+			if err != nil {
 				t.Fatal(err)
 			}
 			findings := l.Findings()

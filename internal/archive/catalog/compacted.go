@@ -48,7 +48,9 @@ func (g *generation) reach(parts []*part) uint64 {
 // isCompacted reports whether a manifest or the metadata of an upload says that the log is compacted.
 func (set *replicaSet) isCompacted() bool {
 	return set.Compacted || slices.ContainsFunc(set.replicas, func(r *replica) bool {
-		return r.manifest != nil && r.manifest.Compacted || r.state != nil && r.state.compacted
+		inManifest := r.manifest != nil && r.manifest.Compacted
+		inState := r.state != nil && r.state.compacted
+		return inManifest || inState
 	})
 }
 
@@ -57,7 +59,8 @@ func (set *replicaSet) isCompacted() bool {
 func (inv *inventory) noteCompaction(s *Segment, metadata map[string]string) {
 	value, compacted := metadata[storefmt.CompactedKey]
 	inv.Compacted = inv.Compacted || compacted
-	s.complete = s.complete || value == storefmt.CompactedComplete || !compacted && !s.named && s.shift == 0
+	beforeCompaction := !compacted && !s.named && s.shift == 0
+	s.complete = s.complete || value == storefmt.CompactedComplete || beforeCompaction
 }
 
 // decideCompactedChain is decideChain for a compacted log.
@@ -87,7 +90,8 @@ func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
 	if cb.q.IncludeRemoved {
 		g = cb.leastCleaned(generations)
 		cb.CleanedTo = cb.cleanedTo(g)
-		cb.versionsEnd = slices.MaxFunc(generations, func(a, b *generation) int { return cmp.Compare(a.next, b.next) }).next
+		byNext := func(a, b *generation) int { return cmp.Compare(a.next, b.next) }
+		cb.versionsEnd = slices.MaxFunc(generations, byNext).next
 	}
 	cb.Segments = g.segments
 	cb.Next = g.next
@@ -113,7 +117,7 @@ func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
 	return nil
 }
 
-// everyGeneration returns all segments on the history that have records at or above the log start,
+// everyGeneration returns all segments on the lineage that have records at or above the log start,
 // ascending. They may overlap.
 func (cb *chainBuilder) everyGeneration() (all []*Segment) {
 	order := func(a, b segmentKey) int {
@@ -133,11 +137,12 @@ func (cb *chainBuilder) usable(s *Segment) bool {
 	return slices.ContainsFunc(s.Copies, func(c *Copy) bool { return cb.q.Group == "" || cb.preferred(c) })
 }
 
-// generationOf returns the part of a replica's manifest that is on the history, and that the query
+// generationOf returns the part of a replica's manifest that is on the lineage, and that the query
 // can use.
 func (cb *chainBuilder) generationOf(r *replica) *generation {
 	manifest := r.manifest
-	g := &generation{by: r, next: max(cb.Start, firstBaseOffset(manifest)), empty: slices.Clone(manifest.Empty), cleaning: cleaningOf(r)}
+	next := max(cb.Start, firstBaseOffset(manifest))
+	g := &generation{by: r, next: next, empty: slices.Clone(manifest.Empty), cleaning: cleaningOf(r)}
 	if g.next > cb.Start {
 		g.holes = append(g.holes, hole{cb.Start, g.next - 1})
 	}
@@ -161,7 +166,8 @@ func (cb *chainBuilder) generationOf(r *replica) *generation {
 	}
 	last := manifest.Next - 1
 	epochs := epochsIn(manifest.Files)
-	if manifest.Next < g.next || manifest.Next > g.next && !cb.lineage.MayHave(epochs.At(last), last) {
+	divergesAtEnd := manifest.Next > g.next && !cb.lineage.MayHave(epochs.At(last), last)
+	if manifest.Next < g.next || divergesAtEnd {
 		return g
 	}
 	g.next = manifest.Next
@@ -202,7 +208,8 @@ func (l *Log) compactedValue(ctx context.Context, s *Segment) (string, error) {
 // continueGeneration ends a generation before its trailing holes, and appends the complete segments
 // that follow.
 func (cb *chainBuilder) continueGeneration(g *generation, all []*Segment) {
-	for n := len(g.holes); n > 0 && (len(g.segments) == 0 || g.holes[n-1].from > g.segments[len(g.segments)-1].End); n-- {
+	trailing := func(h hole) bool { return len(g.segments) == 0 || h.from > g.segments[len(g.segments)-1].End }
+	for n := len(g.holes); n > 0 && trailing(g.holes[n-1]); n-- {
 		g.next = g.holes[n-1].from
 		g.holes = g.holes[:n-1]
 	}
@@ -212,7 +219,8 @@ func (cb *chainBuilder) continueGeneration(g *generation, all []*Segment) {
 		for ; len(all) > 0 && all[0].Start <= g.next; all = all[1:] {
 			s := all[0]
 			// Only the first segment may begin earlier, with records that are deleted.
-			follows := s.Start == g.next || g.next == cb.Start && len(g.segments) == 0
+			isFirst := g.next == cb.Start && len(g.segments) == 0
+			follows := s.Start == g.next || isFirst
 			if follows && s.complete && cb.usable(s) && (longest == nil || s.End > longest.End) {
 				longest = s
 			}
@@ -228,14 +236,24 @@ func (cb *chainBuilder) continueGeneration(g *generation, all []*Segment) {
 // that takes downloads of records that a running replica will supply anyway.
 func (cb *chainBuilder) compareGenerations(a, b *generation) int {
 	local := func(g *generation) bool {
+		lacksPreferred := func(s *Segment) bool { return !slices.ContainsFunc(s.Copies, cb.preferred) }
 		return cb.q.Volume != nil && len(cb.Running) > 0 && len(g.holes) == 0 && len(g.segments) > 0 &&
-			!slices.ContainsFunc(g.segments, func(s *Segment) bool { return !slices.ContainsFunc(s.Copies, cb.preferred) })
+			!slices.ContainsFunc(g.segments, lacksPreferred)
 	}
-	order := cmp.Or(rank(local(a), local(b)), cmp.Compare(b.intact(), a.intact()), cmp.Compare(b.next, a.next), rank(a.by != nil, b.by != nil))
+	order := cmp.Or(
+		rank(local(a), local(b)),
+		cmp.Compare(b.intact(), a.intact()),
+		cmp.Compare(b.next, a.next),
+		rank(a.by != nil, b.by != nil),
+	)
 	if order != 0 || a.by == nil {
 		return order
 	}
-	return cmp.Or(rank(a.by == cb.own, b.by == cb.own), b.by.manifest.Written.Compare(a.by.manifest.Written), cmp.Compare(a.by.volume.Name, b.by.volume.Name))
+	return cmp.Or(
+		rank(a.by == cb.own, b.by == cb.own),
+		b.by.manifest.Written.Compare(a.by.manifest.Written),
+		cmp.Compare(a.by.volume.Name, b.by.volume.Name),
+	)
 }
 
 // strandedAfterChain returns the hole, if any, between the chain and the end of the last segment that
@@ -243,8 +261,11 @@ func (cb *chainBuilder) compareGenerations(a, b *generation) int {
 func (cb *chainBuilder) strandedAfterChain(all []*Segment) []hole {
 	next := cb.Next
 	for _, s := range all {
-		cb.Private = cb.Private || len(s.Copies) > 0 && !cb.usable(s)
-		if len(cb.Running) == 0 || len(s.Copies) == 0 && s.named {
+		if len(s.Copies) > 0 && !cb.usable(s) {
+			cb.Private = true
+		}
+		lost := len(s.Copies) == 0 && s.named
+		if len(cb.Running) == 0 || lost {
 			next = max(next, s.End+1)
 		}
 	}

@@ -35,7 +35,8 @@ func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.Fina
 				continue
 			}
 			later := epoch != tail.NoEpoch && d.state.epochs.Last().Epoch > epoch
-			moved = moved || later || other.sameNode(v) && !other.sameLogDir(v)
+			otherLogDir := other.sameNode(v) && !other.sameLogDir(v)
+			moved = moved || later || otherLogDir
 			m, _, err := readManifest[storefmt.Manifest](ctx, c.opt.Store, other.manifests[d.inc])
 			if err != nil {
 				return false, 0, err

@@ -124,13 +124,15 @@ func (set *replicaSet) addRemovedReplicas(ctx context.Context) error {
 	var removed []*replica
 	for _, v := range set.c.volumes {
 		for _, r := range v.removals[set.Name] {
-			if r.topicID == set.q.TopicID && r.inCluster(set.q.Cluster) && !v.Clone() && v != set.q.Except && set.q.unusable[r.object.Key] == "" {
+			sameTopic := r.topicID == set.q.TopicID && r.inCluster(set.q.Cluster)
+			if sameTopic && !v.Clone() && v != set.q.Except && set.q.unusable[r.object.Key] == "" {
 				at := stamp{r.at, r.object.Modified}
 				removed = append(removed, &replica{volume: v, topic: r.topicID, directory: &directory{inc: r.inc, topicID: r.topicID, at: at, removal: r}})
 			}
 		}
 	}
-	if len(set.replicas) == 0 && len(removed) > 0 && !slices.ContainsFunc(removed, func(r *replica) bool { return set.c.keeps(r.removal) }) {
+	kept := func(r *replica) bool { return set.c.keeps(r.removal) }
+	if len(set.replicas) == 0 && len(removed) > 0 && !slices.ContainsFunc(removed, kept) {
 		set.add(UnknownStart, 0, Unbounded, "the replicas in the store have moved away, or their backup.keep_deleted is over: records may have been deleted since")
 	}
 	if err := each(ctx, removed, set.c.readRemovedReplica); err != nil {

@@ -60,7 +60,8 @@ func partitionName(path string) (name string, future, stray bool) {
 		return "", false, false
 	}
 	p, reason := kafka.Classify(path)
-	if p.Topic == "" || reason != "" && reason != layout.Stray {
+	excluded := reason != "" && reason != layout.Stray
+	if p.Topic == "" || excluded {
 		return "", false, false
 	}
 	name = p.Topic + "-" + p.Number
@@ -80,7 +81,13 @@ func (v *Volume) add(path string, d *directory) {
 	}
 	dirs := append(v.dirs[name], d)
 	order := func(a, b *directory) int {
-		return cmp.Or(rank(a.current, b.current), rank(!a.stray, !b.stray), b.at.compare(a.at), rank(a == d, b == d), compareIncarnations(a.inc, b.inc))
+		return cmp.Or(
+			rank(a.current, b.current),
+			rank(!a.stray, !b.stray),
+			b.at.compare(a.at),
+			rank(a == d, b == d),
+			compareIncarnations(a.inc, b.inc),
+		)
 	}
 	slices.SortFunc(dirs, order)
 	if len(dirs) > 1 && dirs[1].current && !dirs[1].stray { // a log directory has each partition once

@@ -76,7 +76,10 @@ func (inv *inventory) sameContent(a, b segmentKey) bool {
 	encryptedX := remote.IsEncrypted(x.Copies[0].Marker)
 	encryptedY := remote.IsEncrypted(y.Copies[0].Marker)
 	digestKeys := len(variants) - 1
-	return digestKeys == 0 && (encryptedX || encryptedY) || digestKeys > 1 && encryptedX && encryptedY
+	if digestKeys == 0 {
+		return encryptedX || encryptedY
+	}
+	return digestKeys > 1 && encryptedX && encryptedY
 }
 
 // joinCopies gives each segment of a group the copies of all.

@@ -93,7 +93,8 @@ func (c *Catalog) Exclusive(ctx context.Context, volumes []*Volume, deletions []
 	})
 	// Uploads without a log belong to a broker other than Kafka, or their metadata is lost.
 	for name, uploads := range byName {
-		if uploads = slices.DeleteFunc(uploads, func(d Deletion) bool { return inLog[d.Stem] }); !hasLog[name] && len(uploads) > 0 {
+		uploads = slices.DeleteFunc(uploads, func(d Deletion) bool { return inLog[d.Stem] })
+		if !hasLog[name] && len(uploads) > 0 {
 			first := slices.MinFunc(uploads, func(a, b Deletion) int { return cmp.Compare(a.Start, b.Start) })
 			all = append(all, Range{Partition: name, From: first.Start, To: Unbounded})
 		}
@@ -138,7 +139,8 @@ func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName ma
 			q := t.Query(number)
 			q.Tails = true
 			// The history stays with a volume after its replica has moved.
-			if had || t.Clone == nil && (byName[q.Name] != nil || haveHistory(volumes, q)) {
+			hasObjects := t.Clone == nil && (byName[q.Name] != nil || haveHistory(volumes, q))
+			if had || hasObjects {
 				queries = append(queries, q)
 			}
 		}
@@ -266,7 +268,9 @@ func compareRanges(a, b Range) int {
 func joinRanges(ranges []Range) (joined []Range) {
 	slices.SortFunc(ranges, compareRanges)
 	for _, r := range ranges {
-		if n := len(joined) - 1; n >= 0 && joined[n].Partition == r.Partition && joined[n].TopicID == r.TopicID && r.From <= joined[n].To+1 {
+		n := len(joined) - 1
+		sameLog := n >= 0 && joined[n].Partition == r.Partition && joined[n].TopicID == r.TopicID
+		if sameLog && r.From <= joined[n].To+1 {
 			joined[n].To = max(joined[n].To, r.To)
 		} else {
 			joined = append(joined, r)

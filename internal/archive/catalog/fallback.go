@@ -42,7 +42,9 @@ func (inv *inventory) mayFallBack() bool {
 	}
 	end := inv.intact()
 	beyond := func(p tail.Piece) bool { return p.Next > end }
-	hasReplaced := slices.ContainsFunc(inv.replacedTails(), func(t *tailReplica) bool { return slices.ContainsFunc(t.Pieces, beyond) })
+	hasReplaced := slices.ContainsFunc(inv.replacedTails(), func(t *tailReplica) bool {
+		return slices.ContainsFunc(t.Pieces, beyond)
+	})
 	brokenVersion := inv.Compacted && inv.firstStop() != nil
 	return end < cmp.Or(inv.Limit, Unbounded) && (hasReplaced || brokenVersion)
 }
@@ -103,7 +105,11 @@ func (cb *chainBuilder) fallbackGeneration(all []*generation) *generation {
 	parts := cb.allParts()
 	current := func(g *generation) bool { return slices.Contains(cb.replicas, g.by) }
 	g := slices.MinFunc(cb.wholeGenerations(all, parts), func(a, b *generation) int {
-		return cmp.Or(cmp.Compare(b.reach(parts), a.reach(parts)), rank(current(a), current(b)), cb.compareGenerations(a, b))
+		return cmp.Or(
+			cmp.Compare(b.reach(parts), a.reach(parts)),
+			rank(current(a), current(b)),
+			cb.compareGenerations(a, b),
+		)
 	})
 	cb.earlierVersion = !current(g) && len(g.segments) > 0
 	cb.downloadKept(g)
@@ -114,9 +120,11 @@ func (cb *chainBuilder) fallbackGeneration(all []*generation) *generation {
 func (l *Log) hasSegmentsOf(other *Log) bool {
 	end := l.intact()
 	before := func(of *Log) []*Segment {
-		return slices.DeleteFunc(slices.Clone(of.Segments), func(s *Segment) bool { return s.Start >= end || s.End < l.Start })
+		outside := func(s *Segment) bool { return s.Start >= end || s.End < l.Start }
+		return slices.DeleteFunc(slices.Clone(of.Segments), outside)
 	}
-	return slices.EqualFunc(before(l), before(other), func(a, b *Segment) bool { return a.Start == b.Start && a.Size == b.Size })
+	same := func(a, b *Segment) bool { return a.Start == b.Start && a.Size == b.Size }
+	return slices.EqualFunc(before(l), before(other), same)
 }
 
 // wholeGenerations returns the generations that have a value for each key, or all if there is none.

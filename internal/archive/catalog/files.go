@@ -44,7 +44,8 @@ func (l *Log) Files() map[string][]byte {
 	}
 	var epochs tail.Epochs
 	for i, e := range l.lineage {
-		if ended := i+1 < len(l.lineage) && l.lineage[i+1].Start <= from; !ended && e.Start < l.End() && from < l.End() {
+		ended := i+1 < len(l.lineage) && l.lineage[i+1].Start <= from
+		if !ended && e.Start < l.End() && from < l.End() {
 			epochs = append(epochs, tail.Epoch{Epoch: e.Epoch, Start: max(e.Start, from)})
 		}
 	}
@@ -156,7 +157,8 @@ func (l *Log) readSidecars(ctx context.Context, c *Copy) (map[string][]byte, err
 	}
 	files := map[string][]byte{}
 	for _, s := range sidecars {
-		if (s.suffix == storefmt.SidecarSuffix) != (needed[0] == storefmt.SidecarSuffix) || !slices.Contains(sidecarSuffixes(), s.suffix) {
+		sameFormat := (s.suffix == storefmt.SidecarSuffix) == (needed[0] == storefmt.SidecarSuffix)
+		if !sameFormat || !slices.Contains(sidecarSuffixes(), s.suffix) {
 			continue
 		}
 		if s.size > remote.MaxSidecarSize {
@@ -248,7 +250,8 @@ func (l *Log) openBefore(ctx context.Context, i, limit int) (open []kafkalog.Tra
 			return nil, err
 		}
 		// A segment that did not verify at its upload is usable, but cannot be replayed.
-		if known || from == 0 || i-from >= limit && !damaged || !l.Segments[from-1].Copies[0].verified() {
+		atLimit := i-from >= limit && !damaged
+		if known || from == 0 || atLimit || !l.Segments[from-1].Copies[0].verified() {
 			break
 		}
 	}

@@ -13,7 +13,7 @@ type Kind string
 const (
 	// Gap means that records at or above the log start have no usable copy.
 	Gap Kind = "gap"
-	// Conflict means that the store has two histories from some offset on, and epochs cannot
+	// Conflict means that the store has two lineages from some offset on, and epochs cannot
 	// decide.
 	Conflict Kind = "conflict"
 	// WrongTopic means that the topic id is unknown, or is not the one that the caller asked for.

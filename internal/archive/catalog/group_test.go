@@ -37,7 +37,8 @@ func summary(l *Log) string {
 		words = append(words, word)
 	}
 	for _, f := range l.Findings() {
-		words = append(words, strings.TrimSuffix(fmt.Sprintf("[%s %d-%d", f.Kind, f.From, f.To), fmt.Sprint(Unbounded))+"]")
+		word := fmt.Sprintf("[%s %d-%d", f.Kind, f.From, f.To)
+		words = append(words, strings.TrimSuffix(word, fmt.Sprint(Unbounded))+"]")
 	}
 	return strings.Join(words, " ")
 }
@@ -144,7 +145,7 @@ func TestGroup(t *testing.T) {
 			lose(g.T, g.b, g.v.Log("t-0").Upload(0, 10, 20, 30), 1)
 			lose(g.T, g.b, g.w.Log("t-0").Upload(0, 5, 25), 0)
 		}, "start 0: 0-9 20-29 [bad_object 0-4] [gap 10-19]"},
-		"a drill is no source": {func(g group) {
+		"a clone is no source": {func(g group) {
 			g.v.Log("t-0").Upload(0, 10)
 			g.w.Owner.CloneOf = g.v.Owner.Volume
 			g.w.Claim(running)
@@ -269,7 +270,8 @@ func TestMovedPartition(t *testing.T) {
 		}
 		sibling.Log("t-0").Upload(0, 10)
 		sibling.PutManifests()
-		if c := read(t, b); c.String() != "stays-0 next 10: 0-9" || len(c.Findings) != 1 || c.Findings[0].Partition != "t-0" {
+		c := read(t, b)
+		if c.String() != "stays-0 next 10: 0-9" || len(c.Findings) != 1 || c.Findings[0].Partition != "t-0" {
 			t.Errorf("stale manifest %v: %v; %v", stale, c, c.Findings)
 		}
 	}
@@ -343,7 +345,7 @@ func TestMergeEpochs(t *testing.T) {
 	}
 }
 
-// Whatever parses is ascending, survives a round trip, and merges to a history that ends in it.
+// Whatever parses is ascending, survives a round trip, and merges to a lineage that ends in it.
 func FuzzParseEpochs(f *testing.F) {
 	for _, seed := range []string{"", "0\n0\n", "0\n2\n0 0\n3 17\n", "0\n2\n3 0\n1 5\n", "0\n1\n-1 0\n"} {
 		f.Add([]byte(seed))

@@ -16,8 +16,8 @@ import (
 
 // Iggy has neither topic ids nor leader epochs on its disk. A purge, a fence and a new topic with a
 // reused number all restart the offsets in the same directory, while the earlier uploads are still in
-// the store. The server's timestamps tell these histories apart: offsets and timestamps rise together
-// within one history.
+// the store. The server's timestamps tell these lineages apart: offsets and timestamps rise together
+// within one lineage.
 
 // Listed is what a volume's manifest says about an Iggy partition. It matches the server's metadata
 // in the same manifest.
@@ -70,7 +70,10 @@ func (inv *inventory) buildIggyLog(ctx context.Context) error {
 			return err
 		}
 	}
-	probes, err := inv.probeUnnamed(ctx, func(u *upload) bool { return owners[u.private] != nil || u.private == nil && inv.inPrefix(u) })
+	probes, err := inv.probeUnnamed(ctx, func(u *upload) bool {
+		shared := u.private == nil && inv.inPrefix(u)
+		return owners[u.private] != nil || shared
+	})
 	if err != nil {
 		return err
 	}
@@ -99,7 +102,10 @@ func (set *replicaSet) byReplica(reference ref) bool {
 func (inv *inventory) findIggyReplicas(ctx context.Context) error {
 	var all []*replica
 	for _, v := range inv.c.volumes {
-		if dirs := v.dirs[inv.Name]; len(dirs) > 0 && (v == inv.q.Volume || dirs[0].current && inv.mayUse(v)) {
+		dirs := v.dirs[inv.Name]
+		isOwn := len(dirs) > 0 && v == inv.q.Volume
+		isReplica := len(dirs) > 0 && dirs[0].current && inv.mayUse(v)
+		if isOwn || isReplica {
 			all = append(all, &replica{volume: v, directory: dirs[0]})
 		} else if v == inv.q.Volume { // a mount has replaced the manifests since a restore left the partition out
 			all = append(all, &replica{volume: v, directory: &directory{}})
@@ -146,7 +152,7 @@ func (r *replica) markers() storefmt.Markers {
 }
 
 // beginIggyLog sets the offset and the time at which the own volume last saw the log begin. It drops
-// a partition manifest that is of an earlier history.
+// a partition manifest that is of an earlier lineage.
 func (inv *inventory) beginIggyLog() {
 	v := inv.own.volume
 	markers := inv.own.markers()
@@ -168,14 +174,15 @@ func (inv *inventory) beginIggyLog() {
 		inv.StartKnown = true
 		inv.Since = markers[0].FirstTimestamp
 	}
-	if !slices.ContainsFunc(markers, func(rec marker.Marker) bool { return rec.MaxTimestamp == 0 || rec.MaxTimestamp >= inv.Since }) {
+	mayBeCurrent := func(rec marker.Marker) bool { return rec.MaxTimestamp == 0 || rec.MaxTimestamp >= inv.Since }
+	if !slices.ContainsFunc(markers, mayBeCurrent) {
 		inv.own.manifest = nil
 	}
 }
 
-// decideIggyLineage keeps the segments of the newest history, and sets the log start offset.
+// decideIggyLineage keeps the segments of the newest lineage, and sets the log start offset.
 func (inv *inventory) decideIggyLineage() {
-	// The own manifest has one history, even if the server's clock was set back.
+	// The own manifest has one lineage, even if the server's clock was set back.
 	own := map[*Segment]bool{}
 	for _, rec := range inv.own.markers() {
 		own[inv.segment(rec)] = true
@@ -209,7 +216,8 @@ func (inv *inventory) decideIggyLineage() {
 		return
 	}
 	if !inv.StartKnown {
-		inv.Start = slices.MinFunc(slices.Collect(maps.Keys(inv.segments)), func(a, b segmentKey) int { return cmp.Compare(a.start, b.start) }).start
+		byStart := func(a, b segmentKey) int { return cmp.Compare(a.start, b.start) }
+		inv.Start = slices.MinFunc(slices.Collect(maps.Keys(inv.segments)), byStart).start
 	}
 	switch {
 	case inv.Listed == nil && inv.own.volume.ListsIggy():
@@ -227,7 +235,7 @@ func (inv *inventory) addMetadataConflict(text string) {
 	}
 }
 
-// dropConsumerOffsets removes the offsets of an earlier history from a copy of the manifest's entry.
+// dropConsumerOffsets removes the offsets of an earlier lineage from a copy of the manifest's entry.
 func (inv *inventory) dropConsumerOffsets() {
 	inv.Listed = new(*inv.Listed)
 	inv.Listed.Files = maps.Clone(inv.Listed.Files)
@@ -279,7 +287,8 @@ func (inv *inventory) lastRestart(own map[*Segment]bool) (restart *Segment) {
 			continue
 		}
 		hadFirst := inv.Listed != nil && inv.Listed.FirstTimestamp != 0
-		replacesFirst := restart == nil && s.first > inv.Since && (s.Start < inv.Start || s.Start == inv.Start && hadFirst)
+		sameStart := s.Start == inv.Start && hadFirst
+		replacesFirst := restart == nil && s.first > inv.Since && (s.Start < inv.Start || sameStart)
 		goesBack := highest != nil && s.Start <= highest.End && s.first > highest.last && !(own[s] && own[highest])
 		if replacesFirst || goesBack {
 			restart, highest = s, s
@@ -290,7 +299,7 @@ func (inv *inventory) lastRestart(own map[*Segment]bool) (restart *Segment) {
 	return restart
 }
 
-// dropSegments removes segments of another history. The references on their uploads are not released,
+// dropSegments removes segments of another lineage. The references on their uploads are not released,
 // because a fenced directory may need them.
 func (inv *inventory) dropSegments(other func(*Segment) bool) {
 	maps.DeleteFunc(inv.segments, func(_ segmentKey, s *Segment) bool { return other(s) })
@@ -300,7 +309,8 @@ func (inv *inventory) dropSegments(other func(*Segment) bool) {
 
 // maySkipTo reports whether the broker accepts missing offsets before a segment.
 func (l *Log) maySkipTo(start uint64) bool {
-	return l.Layout != layout.Iggy || l.Listed != nil && l.Listed.Files[iggylog.AnchorName(start)] != nil
+	hasAnchor := l.Listed != nil && l.Listed.Files[iggylog.AnchorName(start)] != nil
+	return l.Layout != layout.Iggy || hasAnchor
 }
 
 // StartAfterGaps removes the segments before the last gap that has segments after it. Iggy fences a

@@ -43,7 +43,8 @@ func (l *Log) iggySidecars(ctx context.Context, s *Segment) (map[string][]byte, 
 
 // damaged reports whether an error is about a segment's bytes, and not about reading them.
 func damaged(err error) bool {
-	return errors.Is(err, segment.ErrTorn) || errors.Is(err, segment.ErrNotBatch) || errors.Is(err, segment.ErrChecksum) || errors.Is(err, segment.ErrOrder)
+	return errors.Is(err, segment.ErrTorn) || errors.Is(err, segment.ErrNotBatch) ||
+		errors.Is(err, segment.ErrChecksum) || errors.Is(err, segment.ErrOrder)
 }
 
 // StartFile returns the start file of a segment: the pages that the broker reads at startup, taken
@@ -64,7 +65,7 @@ func (l *Log) StartFile(ctx context.Context, s *Segment, rec marker.Marker, inde
 	switch {
 	case err == nil:
 		return content, nil
-	case objread.IsObjectFault(log.failed) || log.failed == nil && damaged(err) && c.verified():
+	case objread.IsObjectFault(log.failed), log.failed == nil && damaged(err) && c.verified():
 		l.reject(c, err)
 		return nil, fmt.Errorf("offsets %d to %d: %w", s.Start, s.End, ErrUnusable)
 	case log.failed != nil:

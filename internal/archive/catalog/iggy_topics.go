@@ -17,7 +17,8 @@ import (
 func (c *Catalog) IggyTopics(ctx context.Context, listObjects bool) (all []Topic, err error) {
 	iggy, _ := layout.Find(layout.Iggy, 0) // a built-in layout
 	for _, v := range c.Volumes() {
-		if listObjects && (v.Layout == layout.Iggy || v.Layout == "" && v.Cluster == "") {
+		unidentified := v.Layout == "" && v.Cluster == ""
+		if listObjects && (v.Layout == layout.Iggy || unidentified) {
 			if _, _, err := c.Partitions(ctx, v); err != nil {
 				return nil, err
 			}

@@ -31,7 +31,8 @@ func (inv *inventory) whyLeftover(u *upload, id marker.UploadID, by *Volume) str
 	}
 	hasReplica := func(v *Volume) bool { return !l.volumes[v] }
 	keeps := func(h *historyManifest) bool {
-		return !h.History.Cleaned && slices.ContainsFunc(h.Manifest.Records, func(rec marker.Marker) bool { return rec.UploadID == id })
+		isUpload := func(rec marker.Marker) bool { return rec.UploadID == id }
+		return !h.History.Cleaned && slices.ContainsFunc(h.Manifest.Records, isUpload)
 	}
 	if len(users) == 0 || slices.ContainsFunc(users, hasReplica) || slices.ContainsFunc(inv.histories, keeps) {
 		return ""
@@ -51,12 +52,15 @@ func (c *Catalog) formerReplicas(name, topicID string) map[*Volume]bool {
 		return nil
 	}
 	lists := func(v *Volume) bool {
-		return slices.ContainsFunc(v.dirs[name], func(d *directory) bool { return d.current && cmp.Or(d.topicID, topicID) == topicID })
+		return slices.ContainsFunc(v.dirs[name], func(d *directory) bool {
+			return d.current && cmp.Or(d.topicID, topicID) == topicID
+		})
 	}
 	exists := slices.ContainsFunc(c.volumes, func(v *Volume) bool { return !v.Clone() && lists(v) })
 	former := map[*Volume]bool{}
 	for _, v := range c.volumes {
-		keeps := !exists && slices.ContainsFunc(v.removals[name], func(r *removal) bool { return r.topicID == topicID && c.keeps(r) })
+		kept := func(r *removal) bool { return r.topicID == topicID && c.keeps(r) }
+		keeps := !exists && slices.ContainsFunc(v.removals[name], kept)
 		former[v] = !v.manifestStamp.stored.IsZero() && !lists(v) && !keeps
 	}
 	return former

@@ -11,8 +11,9 @@ import (
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
-// mergeEpochs returns the history that ends in the highest epoch. Each part comes from one
-// replica's history; those of diverged replicas drop out because no later epoch builds on theirs.
+// mergeEpochs returns the lineage that ends in the highest epoch. Each part comes from one
+// replica's lineage; those of diverged replicas drop out because no later epoch builds on theirs.
+// For example, [1:0 2:20] and [1:0 3:15] merge to [1:0 3:15].
 func mergeEpochs(parts []tail.Epochs) tail.Epochs {
 	// A replica raises the start of its first entry when it deletes records, so the lowest counts.
 	starts := map[int32]uint64{}
@@ -99,12 +100,15 @@ func (inv *inventory) reportConflict(a, b *replica) {
 	twins := a.volume.sameNode(b.volume) && !a.future && !b.future
 	moved := !a.volume.sameLogDir(b.volume) && lower.Last() == higher.Last()
 	replaced := a.volume.succeeds(b.volume) || b.volume.succeeds(a.volume)
+	hasDivergedRecords := parted && a.manifest != nil && a.manifest.Next > from
+	lowerIsNewer := x.at.compare(y.at) > 0 && a.volume.Seen.After(b.volume.Seen)
+	beginsElsewhere := func(e tail.Epoch) bool { return e.Epoch == lower.Last().Epoch && e.Start != lower.Last().Start }
 	switch {
 	case twins && a.volume.Running && b.volume.Running && !moved && !replaced:
 		conflict("both are running as node " + a.volume.Node)
-	case twins && parted && a.manifest != nil && a.manifest.Next > from && x.at.compare(y.at) > 0 && a.volume.Seen.After(b.volume.Seen):
+	case twins && hasDivergedRecords && lowerIsNewer:
 		conflict("node " + a.volume.Node + " continued an older leader epoch after it had seen a newer one")
-	case len(lower) > 1 && slices.ContainsFunc(higher[1:], func(e tail.Epoch) bool { return e.Epoch == lower.Last().Epoch && e.Start != lower.Last().Start }):
+	case len(lower) > 1 && slices.ContainsFunc(higher[1:], beginsElsewhere):
 		conflict(fmt.Sprintf("leader epoch %d begins at different offsets", lower.Last().Epoch))
 	}
 }
@@ -117,7 +121,7 @@ func (v *Volume) succeeds(old *Volume) bool {
 	return formatted && v.claimed.After(old.claimed) && !old.Seen.After(v.claimed)
 }
 
-// DivergesAt compares the log's history with a replica's leader-epoch-checkpoint. It returns the
+// DivergesAt compares the log's lineage with a replica's leader-epoch-checkpoint. It returns the
 // first offset at which they differ, or Unbounded, and whether the replica has seen the later
 // epoch.
 func (l *Log) DivergesAt(checkpoint []byte) (offset uint64, newer bool) {
@@ -151,7 +155,9 @@ func parseEntries(entries []string, separator string) (out tail.Epochs, err erro
 		left, right, _ := strings.Cut(entry, separator)
 		epoch, errEpoch := strconv.ParseUint(left, 10, 31)
 		start, errStart := strconv.ParseUint(right, 10, 63)
-		if last := out.Last(); errEpoch != nil || errStart != nil || int32(epoch) <= last.Epoch || start < last.Start {
+		last := out.Last()
+		ascends := int32(epoch) > last.Epoch && start >= last.Start
+		if errEpoch != nil || errStart != nil || !ascends {
 			return nil, fmt.Errorf("%w: %q", ErrEpochs, entry)
 		}
 		out = append(out, tail.Epoch{Epoch: int32(epoch), Start: start})

@@ -60,7 +60,7 @@ type ref struct {
 	// wrote the reference.
 	volume *Volume
 	known  bool
-	// named is set if a manifest of the queried history names the reference. Otherwise shift is that
+	// named is set if a manifest of the queried lineage names the reference. Otherwise shift is that
 	// of an attached segment's reference, once known is set.
 	named bool
 	shift kafkalog.Shift
@@ -207,7 +207,8 @@ func (c *Catalog) readWriter(ctx context.Context, o objstore.Info, r *ref) error
 		}
 	}
 	r.nameOwner = cmp.Or(r.volume, r.nameOwner)
-	r.foreign = r.known && r.volume == nil && by.ID == "" && path.Dir(by.Volume) != path.Dir(storefmt.JoinKey(c.opt.Prefix, "volume"))
+	unmatched := r.known && r.volume == nil && by.ID == ""
+	r.foreign = unmatched && path.Dir(by.Volume) != path.Dir(storefmt.JoinKey(c.opt.Prefix, "volume"))
 	return nil
 }
 

@@ -146,7 +146,7 @@ type Log struct {
 
 	// Listed is nil if the manifest of the query's volume does not describe the partition.
 	Listed *Listed
-	// Since is the time, in microseconds, before which all messages are deleted or of another history.
+	// Since is the time, in microseconds, before which all messages are deleted or of another lineage.
 	Since int64
 	// CreatedAfter is the time, in microseconds, of a copy of the server's metadata that does not have
 	// the partition yet. It is 0 if the last copy has the partition, or if that is unknown.
@@ -205,7 +205,7 @@ type Copy struct {
 	// Marker describes the upload. Its incarnation and reference are those of any volume that has it.
 	Marker marker.Marker
 	// Registration says where the objects are: Shared for a shared upload, Prefix for a private one.
-	// Its Shift is that with which the queried history serves this copy. The copies of a segment may
+	// Its Shift is that with which the queried lineage serves this copy. The copies of a segment may
 	// differ in shift and digest, but all have the same served bytes.
 	Registration *storefmt.Registration
 	// Owner is the other volume whose private object this is; nil for a shared or an own one. The

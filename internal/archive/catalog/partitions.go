@@ -72,11 +72,13 @@ func (c *Catalog) movedTo(v *Volume, name string) *Volume {
 	for _, other := range c.volumes {
 		// A volume that wrote manifests long after this one ended, and has ended too, only replaced it.
 		together := other.Running || other.manifestStamp.stored.Sub(v.Seen) <= storefmt.HeartbeatTimeout
-		if v.Clone() || other.Clone() || !v.sameNode(other) || v.sameLogDir(other) || !together || len(other.dirs[name]) == 0 {
+		otherLogDir := v.sameNode(other) && !v.sameLogDir(other)
+		if v.Clone() || other.Clone() || !otherLogDir || !together || len(other.dirs[name]) == 0 {
 			continue
 		}
 		d := other.dirs[name][0]
-		if d.current && !d.stray && cmp.Or(rank(!d.future, !own.future), own.at.compare(d.at), cmp.Compare(other.Name, v.Name)) < 0 {
+		order := cmp.Or(rank(!d.future, !own.future), own.at.compare(d.at), cmp.Compare(other.Name, v.Name))
+		if d.current && !d.stray && order < 0 {
 			return other
 		}
 	}
@@ -178,7 +180,8 @@ func (c *Catalog) findShared(ctx context.Context, v *Volume) (findings []Finding
 		if v.hasTopic(topic) { // the logs of its partitions report what they may lack
 			kind = LeftOut
 		}
-		findings = append(findings, PartitionFinding(kind, dir, "not restored: %s%s: %s", u.stem, storefmt.LogSuffix, whyUnattributed))
+		finding := PartitionFinding(kind, dir, "not restored: %s%s: %s", u.stem, storefmt.LogSuffix, whyUnattributed)
+		findings = append(findings, finding)
 		return err
 	}
 	for _, group := range c.groupsOf(v.Cluster) {
@@ -233,10 +236,12 @@ func (c *Catalog) newestReferenced(ctx context.Context, v *Volume, uploads []*up
 	}
 	slices.SortStableFunc(recent, func(a, b reference) int { return b.ref.stored.Compare(a.ref.stored) })
 	for batch := range slices.Chunk(recent, parallel) {
-		if err := each(ctx, batch, func(ctx context.Context, h reference) error { return c.identify(ctx, h.upload, h.ref) }); err != nil {
+		identify := func(ctx context.Context, h reference) error { return c.identify(ctx, h.upload, h.ref) }
+		if err := each(ctx, batch, identify); err != nil {
 			return nil, err
 		}
-		if i := slices.IndexFunc(batch, func(h reference) bool { return h.ref.volume == v && h.ref.shift == 0 }); i >= 0 {
+		i := slices.IndexFunc(batch, func(h reference) bool { return h.ref.volume == v && h.ref.shift == 0 })
+		if i >= 0 {
 			found := *batch[i].upload
 			found.stored = batch[i].ref.stored
 			return &found, nil
@@ -270,7 +275,9 @@ func (c *Catalog) addUploaded(ctx context.Context, v *Volume, name string, u *up
 				known.topicID = topicIn(m.Files)
 			}
 		}
-		if d.topicID == known.topicID && (d.topicID != "" || d.inc.IsZero()) || d.topicID == "" && known.state != nil {
+		sameTopic := d.topicID == known.topicID && (d.topicID != "" || d.inc.IsZero())
+		assumedSame := d.topicID == "" && known.state != nil
+		if sameTopic || assumedSame {
 			known.shared = cmp.Or(known.shared, d.shared)
 			if known.inc.IsZero() {
 				known.inc = d.inc

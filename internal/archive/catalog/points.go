@@ -34,7 +34,8 @@ func (t Topic) Extent(number int32, l *Log) Extent {
 		if l.q.IncludeRemoved {
 			e.unlinked = l.unlinked
 			e.gaps = slices.DeleteFunc(l.Findings(), func(f Finding) bool {
-				return f.Kind != Gap || f.From == l.Start && slices.Contains(l.unlinked, f.To+1)
+				beforeUnlinked := f.From == l.Start && slices.Contains(l.unlinked, f.To+1)
+				return f.Kind != Gap || beforeUnlinked
 			})
 		}
 	}
@@ -83,7 +84,9 @@ func (c *Catalog) CompletePointBefore(ctx context.Context, cluster string, at ti
 			s.choice.Next = stored.Ended
 			continue
 		}
-		deleted := slices.IndexFunc(logs, func(e Extent) bool { return !e.Deleted.IsZero() && stored.Ended.Sub(e.Deleted) > clockSkew })
+		deleted := slices.IndexFunc(logs, func(e Extent) bool {
+			return !e.Deleted.IsZero() && stored.Ended.Sub(e.Deleted) > clockSkew
+		})
 		if deleted < 0 {
 			s.points = listed[:i+1]
 			break
@@ -92,7 +95,8 @@ func (c *Catalog) CompletePointBefore(ctx context.Context, cluster string, at ti
 		s.choice.Reason = topicDeleted
 	}
 	err = s.run(ctx)
-	if s.choice.Point != nil && s.choice.Reason == topicDeleted && !slices.ContainsFunc(logs, func(e Extent) bool { return e.Deleted.IsZero() }) {
+	exists := func(e Extent) bool { return e.Deleted.IsZero() }
+	if s.choice.Point != nil && s.choice.Reason == topicDeleted && !slices.ContainsFunc(logs, exists) {
 		s.choice.HeldBackBy = ""
 		s.choice.Reason = ""
 	}
@@ -144,7 +148,9 @@ func (e Extent) diverges(l clusterstate.Log) bool {
 	if l.Epoch >= next && slices.Contains(e.unlinked, end) { // that epoch may have begun earlier
 		return true
 	}
-	return e.lineage.At(end-1) > l.Epoch || e.End > end && next != tail.NoEpoch && next < l.Epoch
+	laterEpochBefore := e.lineage.At(end-1) > l.Epoch
+	earlierEpochAfter := e.End > end && next != tail.NoEpoch && next < l.Epoch
+	return laterEpochBefore || earlierEpochAfter
 }
 
 // Replaced returns the offset from which on an unclean election may have replaced the records that

@@ -25,7 +25,8 @@ func (inv *inventory) findPrivateDirs(ctx context.Context) (map[*privateDir]*Vol
 	var mu sync.Mutex
 	keyDir := path.Base(path.Dir(storefmt.PartitionKey("", "volume", inv.Name, marker.Incarnation{})))
 	candidates := slices.DeleteFunc(slices.Clone(inv.c.volumes), func(v *Volume) bool {
-		return v.keyDirs.excludes(keyDir) && v.privateDirs == nil && !inv.expectsPrivate(v) && inv.Layout == layout.Kafka
+		hasNone := v.keyDirs.excludes(keyDir) && v.privateDirs == nil
+		return hasNone && !inv.expectsPrivate(v) && inv.Layout == layout.Kafka
 	})
 	err := each(ctx, candidates, func(ctx context.Context, v *Volume) error {
 		privateDirs, err := inv.privateDirsOf(ctx, v)
@@ -68,7 +69,8 @@ func (set *replicaSet) expectsPrivate(v *Volume) bool {
 	}
 	i := slices.IndexFunc(set.replicas, func(r *replica) bool { return r.volume == v })
 	if i < 0 {
-		return set.mayBeReplica(v) && slices.ContainsFunc(set.tails, func(t *tailReplica) bool { return t.backup.volume == v })
+		ofVolume := func(t *tailReplica) bool { return t.backup.volume == v }
+		return set.mayBeReplica(v) && slices.ContainsFunc(set.tails, ofVolume)
 	}
 	markers := set.replicas[i].markers()
 	return len(markers) == 0 || !markers[len(markers)-1].Shared()

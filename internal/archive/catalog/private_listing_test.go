@@ -48,16 +48,16 @@ func TestUnexpectedPrivateUploads(t *testing.T) {
 	}
 }
 
-// A drill of 0.2.0 is not marked as a clone, and its election must not truncate the original's log.
+// A clone of 0.2.0 is not marked as one, and its election must not truncate the original's log.
 func TestPrivateUploadOfLegacyClone(t *testing.T) {
 	b := catalogtest.New(t)
 	v := b.Replica("v", 1, running)
 	v.Log("t-0").Upload(0, 10, 20, 30)
 	v.PutManifests()
-	drill := b.Replica("drill", 1, running)
-	drill.Private = true
-	drill.PutManifests()
-	drill.Log("t-0", epoch{0, 0}, epoch{9, 15}).Upload(10, 20)
+	clone := b.Replica("clone", 1, running)
+	clone.Private = true
+	clone.PutManifests()
+	clone.Log("t-0", epoch{0, 0}, epoch{9, 15}).Upload(10, 20)
 	if got, want := summary(read(t, b).Logs[0]), "start 0: 0-9 10-19 20-29"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -123,7 +123,7 @@ func TestKeyDirs(t *testing.T) {
 			}
 			exists := sizes[names[i]] > 0
 			lastRound := call >= 9*len(names)
-			if absent && exists || lastRound && !absent && !exists {
+			if (absent && exists) || (lastRound && !absent && !exists) {
 				t.Fatalf("seed %d: call %d says that %s is absent: %v", seed, call, names[i], absent)
 			}
 		}

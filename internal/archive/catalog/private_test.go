@@ -84,7 +84,8 @@ func (c *contents) has(kind Kind) bool {
 func TestReadListing(t *testing.T) {
 	b, inc := catalogtest.New(t), marker.NewIncarnation()
 	epochOf := func(offset uint64) int32 {
-		return int32(len(slices.DeleteFunc([]uint64{12, 200, 204, 360}, func(from uint64) bool { return from > offset })))
+		later := func(from uint64) bool { return from > offset }
+		return int32(len(slices.DeleteFunc([]uint64{12, 200, 204, 360}, later)))
 	}
 	for i := range 10 {
 		b.Segment("t-0", inc, uint64(i*catalogtest.PerSegment), epochOf)
@@ -98,7 +99,8 @@ func TestReadListing(t *testing.T) {
 		t.Errorf("epochs:\n%swant\n%s", got, want)
 	}
 	files, err := p.Sidecars(t.Context(), 3)
-	if err != nil || len(files) != 2 || string(files[".timeindex"]) != "times" || int64(len(files[".index"])) != p.Segments[3].Copies[0].Marker.IndexSize {
+	if err != nil || len(files) != 2 || string(files[".timeindex"]) != "times" ||
+		int64(len(files[".index"])) != p.Segments[3].Copies[0].Marker.IndexSize {
 		t.Errorf("beside: %d files, %v", len(files), err)
 	}
 }
@@ -128,7 +130,8 @@ func TestReadMetadata(t *testing.T) {
 	b.Metadata["leaderepochs"] = "3:0,5:60"
 	b.Segment("t-0", inc, 40, catalogtest.First)
 	p := read(t, b).Logs[0]
-	if got := string(p.Files()[storefmt.LeaderEpochFile]); got != "0\n2\n3 0\n5 60\n" || p.TopicID != "T" || b.Count("get") > 0 {
+	if got := string(p.Files()[storefmt.LeaderEpochFile]); got != "0\n2\n3 0\n5 60\n" ||
+		p.TopicID != "T" || b.Count("get") > 0 {
 		t.Errorf("epochs %q, topic %s, %d GETs", got, p.TopicID, b.Count("get"))
 	}
 }
@@ -174,7 +177,8 @@ func TestReadIncarnations(t *testing.T) {
 	if got := c.String(); got != "again-0 next 40: 0-39\ngoes-on-0 next 80: 0-39 40-79" {
 		t.Error(got)
 	}
-	if notes := fmt.Sprint(c.Findings); !strings.Contains(notes, "again-0: the restore leaves out 3 segments of an earlier directory") {
+	notes := fmt.Sprint(c.Findings)
+	if !strings.Contains(notes, "again-0: the restore leaves out 3 segments of an earlier directory") {
 		t.Errorf("notes: %s", notes)
 	}
 }
@@ -193,7 +197,8 @@ func TestReadManifest(t *testing.T) {
 	putManifest(t, b, inc, m)
 	var heads atomic.Int64
 	b.SetHook(func(_ context.Context, op, key string) error {
-		if op == "head" && strings.HasSuffix(key, storefmt.LogSuffix) && !strings.Contains(key, deleted.UploadID.String()) {
+		isLog := strings.HasSuffix(key, storefmt.LogSuffix)
+		if op == "head" && isLog && !strings.Contains(key, deleted.UploadID.String()) {
 			heads.Add(1)
 		}
 		return nil
@@ -214,7 +219,8 @@ func TestReadManifest(t *testing.T) {
 		t.Errorf("files: %q", p.Files())
 	}
 	b.Corrupt(storefmt.ManifestKey("p", "v", inc), func(raw []byte) []byte { return raw[:len(raw)/2] })
-	if got := read(t, b); got.String() != "t-0 next 160: 0-39 40-79 80-119 120-159" || !got.has(BadObject) || !got.has(UnknownStart) {
+	if got := read(t, b); got.String() != "t-0 next 160: 0-39 40-79 80-119 120-159" ||
+		!got.has(BadObject) || !got.has(UnknownStart) {
 		t.Errorf("with a damaged manifest: %s, %q", got, got.Findings)
 	}
 }

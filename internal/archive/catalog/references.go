@@ -20,7 +20,7 @@ type Reference struct {
 
 type reference struct {
 	Reference
-	// last is the segment, if it is on the history and no other volume is known to keep the upload.
+	// last is the segment, if it is on the lineage and no other volume is known to keep the upload.
 	last *Segment
 }
 
@@ -60,7 +60,8 @@ func (inv *inventory) findReferences(ctx context.Context) error {
 			one := reference{Reference: Reference{Shared: u.root, Shift: s.shift, Marker: marker.Marker{
 				Flags: marker.FlagShared, Start: s.Start, End: s.End, Size: s.Size, UploadID: u.id, LogHash: u.digest, Hold: r.id,
 			}}}
-			if s.End >= inv.Start && inv.lineage.MayHave(s.epoch, s.End) && !slices.ContainsFunc(u.refs, func(r ref) bool { return r.volume != nil && ofLineage(u, r) && !own(u, r) }) {
+			byOther := func(r ref) bool { return r.volume != nil && ofLineage(u, r) && !own(u, r) }
+			if s.End >= inv.Start && inv.lineage.MayHave(s.epoch, s.End) && !slices.ContainsFunc(u.refs, byOther) {
 				one.last = s
 			}
 			inv.references = append(inv.references, one)
@@ -77,8 +78,11 @@ func (l *Log) Releasable() (out []Reference) {
 	losses := Losses(l.Findings())
 	conflict := slices.ContainsFunc(losses, func(f Finding) bool { return f.Kind != Gap })
 	for _, r := range l.references {
-		inLog := l.covers(max(r.Marker.Start, l.Start), r.Marker.End) && !slices.ContainsFunc(losses, func(f Finding) bool { return f.From <= r.Marker.End && f.To >= r.Marker.Start })
-		if inLog && r.Marker.End >= l.Start || !conflict && r.last == nil {
+		overlaps := func(f Finding) bool { return f.From <= r.Marker.End && f.To >= r.Marker.Start }
+		inLog := l.covers(max(r.Marker.Start, l.Start), r.Marker.End) && !slices.ContainsFunc(losses, overlaps)
+		superseded := inLog && r.Marker.End >= l.Start
+		unneeded := !conflict && r.last == nil
+		if superseded || unneeded {
 			out = append(out, r.Reference)
 		}
 	}

@@ -38,9 +38,11 @@ func (inv *inventory) findRemoteStorage() {
 	var entries []uint64
 	redundant := false // an entry is not inside its replica's segments, as that of an ordinary log is
 	for _, r := range inv.replicas {
-		if r.checkpointed != nil && *r.checkpointed <= local { // a higher one is of another history
+		if r.checkpointed != nil && *r.checkpointed <= local { // a higher one is of another lineage
 			entries = append(entries, *r.checkpointed)
-			redundant = redundant || r.state != nil && *r.checkpointed <= r.state.start
+			if r.state != nil && *r.checkpointed <= r.state.start {
+				redundant = true
+			}
 		}
 	}
 	inv.startHasEntry = slices.Contains(entries, local)
@@ -71,7 +73,11 @@ func (inv *inventory) latestWithEpochs(local uint64) *report {
 		return nil
 	}
 	return slices.MinFunc(reports, func(a, b *report) int {
-		return cmp.Or(cmp.Compare(b.start, a.start), rank(!a.atRemoval, !b.atRemoval), cmp.Compare(a.epochs[0].Start, b.epochs[0].Start))
+		return cmp.Or(
+			cmp.Compare(b.start, a.start),
+			rank(!a.atRemoval, !b.atRemoval),
+			cmp.Compare(a.epochs[0].Start, b.epochs[0].Start),
+		)
 	})
 }
 
@@ -114,7 +120,8 @@ func (cb *chainBuilder) reportRemoteStorage() {
 func (l *Log) CheckpointEntry(first uint64) (offset uint64, needed bool) {
 	switch {
 	case l.remote == nil || !l.remote.protected:
-		return l.Start, l.Start > first || l.Start > 0 && l.startHasEntry
+		hadEntry := l.Start > 0 && l.startHasEntry
+		return l.Start, l.Start > first || hadEntry
 	case l.remote.hasEntry:
 		return l.remote.epochsFrom, true
 	}

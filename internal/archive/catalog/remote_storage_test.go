@@ -41,14 +41,17 @@ func TestRemoteStorageWithHistory(t *testing.T) {
 		g.publish()
 		plain := g.past(Query{})
 		g.wantRemote(plain, 30)
-		if text := plain.Findings()[0].Text; !strings.Contains(text, "--include-removed") || strings.Contains(text, "only") {
+		text := plain.Findings()[0].Text
+		if !strings.Contains(text, "--include-removed") || strings.Contains(text, "only") {
 			t.Errorf("the finding hides the history: %s", text)
 		}
 		g.wantRemote(g.past(Query{IncludeRemoved: true}), first)
 		g.wantRemote(g.past(Query{Start: &first, KeepStart: true}), first)
 
 		losses := Losses(g.past(Query{Start: new(uint64(0)), KeepStart: true}).Findings())
-		explained := slices.ContainsFunc(losses, func(f Finding) bool { return strings.Contains(f.Text, "own remote storage") })
+		explained := slices.ContainsFunc(losses, func(f Finding) bool {
+			return strings.Contains(f.Text, "own remote storage")
+		})
 		if explained != (first > 0) {
 			t.Errorf("the history begins at %d, and the whole log has the losses %v", first, losses)
 		}

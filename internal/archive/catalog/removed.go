@@ -74,7 +74,8 @@ func (inv *inventory) findHistory(ctx context.Context) error {
 	for _, v := range inv.c.volumes {
 		inv.findRemovedPieces(v)
 		for _, o := range v.history[storefmt.HashPartition(inv.TopicID, inv.Name)] {
-			if (v == inv.q.Volume || inv.mayUse(v) && !inv.clones[v]) && inv.q.unusable[o.Key] == "" {
+			isReplica := inv.mayUse(v) && !inv.clones[v]
+			if (v == inv.q.Volume || isReplica) && inv.q.unusable[o.Key] == "" {
 				all = append(all, &historyManifest{volume: v, object: o})
 				inv.setHistoryHint()
 			}
@@ -88,7 +89,10 @@ func (inv *inventory) findHistory(ctx context.Context) error {
 		if h.problem != nil && inv.q.IncludeRemoved {
 			inv.add(h.problem.Kind, 0, Unbounded, "%s", h.problem.Text)
 		}
-		if h.FinalManifest == nil || h.History == nil || topicIn(h.Manifest.Files) != inv.TopicID || !(&removal{cluster: h.Cluster}).inCluster(inv.q.Cluster) {
+		if h.FinalManifest == nil || h.History == nil {
+			continue
+		}
+		if topicIn(h.Manifest.Files) != inv.TopicID || !(&removal{cluster: h.Cluster}).inCluster(inv.q.Cluster) {
 			continue
 		}
 		inv.histories = append(inv.histories, h)
@@ -178,7 +182,9 @@ func (inv *inventory) addRemoved(ctx context.Context) error {
 
 // hasReplaced reports whether a volume's current manifest of a compacted log covers a segment's offsets.
 func (set *replicaSet) hasReplaced(v *Volume, rec marker.Marker) bool {
-	return slices.ContainsFunc(set.replicas, func(r *replica) bool { return r.volume == v && r.manifest != nil && rec.End < r.manifest.Next })
+	return slices.ContainsFunc(set.replicas, func(r *replica) bool {
+		return r.volume == v && r.manifest != nil && rec.End < r.manifest.Next
+	})
 }
 
 // skipsRemoved reports whether an upload that no other manifest names is unwanted, and notes that.
@@ -231,7 +237,8 @@ func (inv *inventory) readRemovedEpochs(ctx context.Context) error {
 		s := inv.of[p.upload]
 		value, compacted := p.info.Metadata[storefmt.CompactedKey]
 		s.compacted.Store(&value)
-		s.complete = s.complete || value == storefmt.CompactedComplete || (!compacted && s.shift == 0 && inv.q.usesVersions())
+		beforeCompaction := !compacted && s.shift == 0 && inv.q.usesVersions()
+		s.complete = s.complete || value == storefmt.CompactedComplete || beforeCompaction
 		if s.shift == 0 {
 			inv.noteEpochs(s, p.info.Metadata)
 		}

@@ -19,7 +19,9 @@ func (inv *inventory) findBelowStart() {
 	m := &storefmt.Manifest{Path: inv.Name, Layout: inv.Layout, Registry: map[string]storefmt.Registration{}}
 	for _, rec := range slices.Concat(named, inv.unnamedPrivate(named)) {
 		s := inv.segment(rec)
-		i := slices.IndexFunc(s.Copies, func(c *Copy) bool { return c.own && c.id == rec.UploadID && !c.Registration.Apart })
+		i := slices.IndexFunc(s.Copies, func(c *Copy) bool {
+			return c.own && c.id == rec.UploadID && !c.Registration.Apart
+		})
 		if rec.End >= inv.Start || i < 0 || !inv.lineage.MayHave(s.epoch, s.End) {
 			continue
 		}
@@ -36,7 +38,7 @@ func (inv *inventory) findBelowStart() {
 	slices.SortFunc(m.Records, func(a, b marker.Marker) int {
 		return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.UploadID, b.UploadID))
 	})
-	// The epochs show on which history these records were deleted, so they must include the last one.
+	// The epochs show on which lineage these records were deleted, so they must include the last one.
 	last := m.Records[len(m.Records)-1]
 	epochs := FormatEpochs(tail.Epochs{{Epoch: inv.segment(last).epoch, Start: last.End}})
 	if slices.Contains(named, last) {

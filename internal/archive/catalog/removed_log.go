@@ -81,8 +81,9 @@ func (set *replicaSet) firstUnreported() uint64 {
 // the store shows that the epoch has replaced records. An unknown part of them was then truncated too.
 func (cb *chainBuilder) reportUnlinked() {
 	for i, e := range cb.lineage {
+		outside := e.Start <= cb.Start || e.Start >= cmp.Or(cb.Limit, Unbounded)
 		switch {
-		case !cb.q.IncludeRemoved || i == 0 || e.Start <= cb.Start || e.Start >= cmp.Or(cb.Limit, Unbounded) || cb.isLinked(e):
+		case !cb.q.IncludeRemoved || i == 0 || outside || cb.isLinked(e):
 		case e.Start <= cb.RemovedBelow && cb.hasReplacedRecords(e):
 			cb.unlinked = append(cb.unlinked, e.Start)
 			cb.add(Gap, cb.Start, e.Start-1, "offsets %d to %d cannot be used, because an unclean election may have truncated them: %s", cb.Start, e.Start-1, whyUnlinked(e))
@@ -121,7 +122,11 @@ func (cb *chainBuilder) leastCleaned(generations []*generation) *generation {
 	parts := cb.allParts()
 	limit := cmp.Or(cb.Limit, Unbounded)
 	return slices.MinFunc(generations, func(a, b *generation) int {
-		return cmp.Or(cmp.Compare(min(b.reach(parts), limit), min(a.reach(parts), limit)), cmp.Compare(cb.cleanedTo(a), cb.cleanedTo(b)), cb.compareGenerations(a, b))
+		return cmp.Or(
+			cmp.Compare(min(b.reach(parts), limit), min(a.reach(parts), limit)),
+			cmp.Compare(cb.cleanedTo(a), cb.cleanedTo(b)),
+			cb.compareGenerations(a, b),
+		)
 	})
 }
 
@@ -198,7 +203,8 @@ func (cb *chainBuilder) reportOtherVersions() {
 func haveHistory(volumes []*Volume, q Query) bool {
 	hasPieces := func(b *backup) bool { return len(b.view.Load().removals[q.Name]) > 0 }
 	return slices.ContainsFunc(volumes, func(v *Volume) bool {
-		return len(v.history[storefmt.HashPartition(q.TopicID, q.Name)]) > 0 || slices.ContainsFunc(v.backups, hasPieces)
+		manifests := v.history[storefmt.HashPartition(q.TopicID, q.Name)]
+		return len(manifests) > 0 || slices.ContainsFunc(v.backups, hasPieces)
 	})
 }
 

@@ -33,8 +33,8 @@ func TestKeptUploadsAreSkipped(t *testing.T) {
 		g := newBackedUp(t)
 		g.v.Private = private
 		g.v.Log("t-0").Upload(0, 10, 20, 30).Remove(20, 0)
-		if !private { // the references of a drill do not change that
-			g.b.Replica("drill", 9, dead).Log("t-0").Upload(0, 10, 20)
+		if !private { // the references of a clone do not change that
+			g.b.Replica("clone", 9, dead).Log("t-0").Upload(0, 10, 20)
 		}
 		g.publish()
 		var requests atomic.Int64
@@ -48,7 +48,8 @@ func TestKeptUploadsAreSkipped(t *testing.T) {
 			if got, want := strings.TrimSuffix(summary(l), "<v"), "start 20: 20-29"; got != want {
 				t.Errorf("got %s, want %s", got, want)
 			}
-			if released := l.Releasable(); slices.ContainsFunc(released, func(r Reference) bool { return r.Marker.Start < 20 }) {
+			released := l.Releasable()
+			if slices.ContainsFunc(released, func(r Reference) bool { return r.Marker.Start < 20 }) {
 				t.Errorf("a restore would release the references of the history: %v", released)
 			}
 		}
@@ -97,7 +98,8 @@ func TestAttachedSegmentInTheHistory(t *testing.T) {
 	g.v.Log("t-0").Attach(source, 5).Upload(10, 20, 30).Remove(20, 0)
 	g.publish()
 	l := g.past(Query{IncludeRemoved: true})
-	if got, want := summary(l), "start 0: 0-9 10-19 20-29"; got != want || l.Segments[0].Copies[0].Registration.Shift != 5 {
+	if got, want := summary(l), "start 0: 0-9 10-19 20-29"; got != want ||
+		l.Segments[0].Copies[0].Registration.Shift != 5 {
 		t.Errorf("got %s, want %s with a shift\n%v", got, want, l.Findings())
 	}
 	if got, want := summary(g.past(Query{})), "start 20: 20-29"; got != want {
@@ -132,7 +134,9 @@ func TestExclusiveHistory(t *testing.T) {
 			for _, rec := range own.Markers {
 				deletions = append(deletions, Deletion{Stem: own.Key(rec, ""), Path: "t-0", Start: rec.Start})
 			}
-			keys := slices.DeleteFunc(g.b.Keys(), func(key string) bool { return !strings.HasPrefix(key, storefmt.HistoryPrefix(catalogtest.Prefix, "v")) })
+			keys := slices.DeleteFunc(g.b.Keys(), func(key string) bool {
+				return !strings.HasPrefix(key, storefmt.HistoryPrefix(catalogtest.Prefix, "v"))
+			})
 			c, err := Open(t.Context(), Options{Store: g.b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 			g.must(err)
 			lost, err := c.Exclusive(t.Context(), []*Volume{c.Volume("v")}, deletions, keys, nil)
@@ -163,7 +167,8 @@ func TestUnnamedUploadBelowStart(t *testing.T) {
 	g.v.Log("t-0").Upload(0, 10, 20).Remove(10, 0).Start = 20
 	g.publish()
 	m := g.log().BelowStart
-	if m == nil || len(m.Records) != 1 || m.Records[0].Start != 10 || m.Registry[m.Records[0].Incarnation.String()].Prefix == "" {
+	if m == nil || len(m.Records) != 1 || m.Records[0].Start != 10 ||
+		m.Registry[m.Records[0].Incarnation.String()].Prefix == "" {
 		t.Fatalf("below the start: %+v", m)
 	}
 	if epochs := epochsIn(m.Files); epochs.At(19) != 0 {

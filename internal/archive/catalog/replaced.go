@@ -38,7 +38,8 @@ func (p Predecessor) Later(other Predecessor) Predecessor {
 // Predecessor reports whether a heartbeat under a volume's name is that of an earlier volume. A higher
 // epoch is that of a volume that is taking the name just now.
 func (v *Volume) Predecessor(heartbeat storefmt.Heartbeat, stored time.Time) (p Predecessor, ok bool) {
-	if v.Owner.Volume == "" || heartbeat.Volume == "" || heartbeat.Volume == v.Owner.Volume || heartbeat.Epoch > v.Owner.Epoch {
+	unidentified := v.Owner.Volume == "" || heartbeat.Volume == ""
+	if unidentified || heartbeat.Volume == v.Owner.Volume || heartbeat.Epoch > v.Owner.Epoch {
 		return Predecessor{}, false
 	}
 	p = Predecessor{ID: heartbeat.Volume, Seen: stored, Until: stored, epoch: heartbeat.Epoch}
@@ -52,7 +53,8 @@ func (v *Volume) Predecessor(heartbeat storefmt.Heartbeat, stored time.Time) (p 
 // own disk, so an earlier volume's last one stays.
 func (c *Catalog) findPredecessor(ctx context.Context, v *Volume, state map[string]objstore.Info) error {
 	for key, o := range state {
-		if !strings.HasPrefix(key, storefmt.HeartbeatPrefix("", v.dir)) || key == storefmt.HeartbeatKey("", v.dir, v.Owner.Epoch) {
+		isHeartbeat := strings.HasPrefix(key, storefmt.HeartbeatPrefix("", v.dir))
+		if !isHeartbeat || key == storefmt.HeartbeatKey("", v.dir, v.Owner.Epoch) {
 			continue
 		}
 		b, err := readSmall(ctx, c.opt.Store, o, storefmt.MaxOwnerSize)
@@ -79,8 +81,9 @@ func (set *replicaSet) predecessorReplicas() (found []*replica) {
 	}
 	had := func(b *backup) bool {
 		view := b.view.Load()
+		current := func(p *tail.Partition) bool { return p.TopicID == set.q.TopicID && p.Removed.IsZero() }
 		return b.earlier && set.mayUseBackup(b, view) &&
-			slices.ContainsFunc(view.byName[set.Name], func(p *tail.Partition) bool { return p.TopicID == set.q.TopicID && p.Removed.IsZero() })
+			slices.ContainsFunc(view.byName[set.Name], current)
 	}
 	for _, v := range set.c.volumes {
 		i := slices.IndexFunc(v.dirs[set.Name], func(d *directory) bool { return d.topicID == set.q.TopicID })

@@ -22,7 +22,7 @@ type replicaSet struct {
 	removed      []*report        // from the final manifests
 	own          *replica         // of the query's volume; it may be nil
 	clones       map[*Volume]bool // volumes that this partition's manifests reveal as clones
-	lineageParts []tail.Epochs    // parts of the replicas' histories; later stages add to them
+	lineageParts []tail.Epochs    // parts of the replicas' lineages; later stages add to them
 }
 
 // replica is one volume's directory of the partition.
@@ -54,11 +54,13 @@ func (r *report) since() time.Time { return cmp.Or(r.startSeen, r.at.written) }
 func (set *replicaSet) findReplicas(ctx context.Context) error {
 	var all []*replica
 	for _, v := range set.c.volumes {
-		if i := slices.IndexFunc(v.Findings, func(f Finding) bool { return f.Kind == Unsupported }); i >= 0 && v != set.q.Volume && set.mayUse(v) {
+		i := slices.IndexFunc(v.Findings, func(f Finding) bool { return f.Kind == Unsupported })
+		if i >= 0 && v != set.q.Volume && set.mayUse(v) {
 			set.add(Unsupported, 0, Unbounded, "volume %s may be a replica, and %s", v.Name, v.Findings[i].Text)
 		}
 		for _, d := range v.dirs[set.Name] {
-			if v == set.q.Volume || d.current && set.mayUse(v) {
+			isReplica := d.current && set.mayUse(v)
+			if v == set.q.Volume || isReplica {
 				all = append(all, &replica{volume: v, directory: d, topic: d.topicID})
 			}
 		}
@@ -95,7 +97,7 @@ func (set *replicaSet) findReplicas(ctx context.Context) error {
 	return set.addRemovedReplicas(ctx)
 }
 
-// highestWatermark returns the highest high watermark that a replica has recorded, on any history.
+// highestWatermark returns the highest high watermark that a replica has recorded, on any lineage.
 func (set *replicaSet) highestWatermark() (watermark uint64) {
 	for _, r := range set.replicas {
 		watermark = max(watermark, r.watermark)
@@ -139,7 +141,7 @@ func firstBaseOffset(m *storefmt.Manifest) uint64 {
 	return begin
 }
 
-// isLegacyClone recognizes a drill whose owner object is in the old format, and so does not mark it
+// isLegacyClone recognizes a clone whose owner object is in the old format, and so does not mark it
 // as a clone. Its manifest names segments under an incarnation that never was one of its
 // directories.
 func isLegacyClone(v *Volume, m *storefmt.Manifest) bool {
@@ -212,7 +214,8 @@ func (set *replicaSet) decideTopic(ctx context.Context, all []*replica) error {
 
 func (set *replicaSet) decideOwnTopic(ctx context.Context, all []*replica) error {
 	own := set.own
-	if l := own.volume.privateByIncarnation[own.inc]; own.topic == "" && own.manifest == nil && l != nil && l.newest != nil {
+	l := own.volume.privateByIncarnation[own.inc]
+	if own.topic == "" && own.manifest == nil && l != nil && l.newest != nil {
 		var err error
 		own.topic, err = set.c.topicOf(ctx, new(*l.newest)) // parallel queries share the original
 		if err != nil {
@@ -239,7 +242,10 @@ func (set *replicaSet) decideOwnTopic(ctx context.Context, all []*replica) error
 			set.add(LeftOut, 0, Unbounded, "a second directory of the partition (a stray, or another topic of that name) is not restored, and its objects stay in the store; --topic-id with its id selects it")
 		}
 	}
-	if i := slices.IndexFunc(all, func(r *replica) bool { return r.volume.Running && !r.stray && r.topic != "" && r.topic != set.TopicID }); i >= 0 && set.q.TopicID == "" && set.TopicID != "" {
+	i := slices.IndexFunc(all, func(r *replica) bool {
+		return r.volume.Running && !r.stray && r.topic != "" && r.topic != set.TopicID
+	})
+	if i >= 0 && set.q.TopicID == "" && set.TopicID != "" {
 		set.add(Stray, 0, Unbounded, "this volume had the topic id %s, and the running volume %s has %s. If the topic was recreated, the broker will set the restored partition aside as a stray; --topic-id selects the id",
 			set.TopicID, all[i].volume.Name, all[i].topic)
 	}

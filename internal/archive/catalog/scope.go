@@ -38,7 +38,10 @@ var errOutOfScope = errors.New("the catalog was opened without this partition")
 // truncated in keys, because their manifests tell the uploads in a common folder apart. It also
 // keeps those that show that a cluster uses Kafka's remote storage.
 func (s Scope) has(name string) bool {
-	return s == nil || s(name) || storefmt.Truncated(name) || LayoutOf(name) == layout.Iggy || TopicOf(name) == RemoteLogMetadata
+	if s == nil || s(name) {
+		return true
+	}
+	return storefmt.Truncated(name) || LayoutOf(name) == layout.Iggy || TopicOf(name) == RemoteLogMetadata
 }
 
 // scopedManifestBytes is the stored size of the volume manifests that a catalog with a scope reads at a

@@ -39,7 +39,8 @@ func (s Seek) wants(rec marker.Marker) bool {
 // applySeek decides which segments to leave out: those that precede the position according to the
 // manifests of all replicas. It returns the offset at which the log then begins.
 func (inv *inventory) applySeek() (start uint64) {
-	if inv.q.Seek.Offset == 0 && inv.q.Seek.Time == 0 || len(inv.replicas) == 0 {
+	fromStart := inv.q.Seek.Offset == 0 && inv.q.Seek.Time == 0
+	if fromStart || len(inv.replicas) == 0 {
 		return 0
 	}
 	start = Unbounded
@@ -81,8 +82,9 @@ func (inv *inventory) trustManifests() {
 			}
 			last = rec.Start
 			next = rec.End + 1
-			n = n + 1
-			if rec.Start >= r.manifest.Next || rec.Flags&(marker.FlagSidecar|marker.FlagBlockChecksums) != marker.FlagSidecar {
+			n++
+			flags := rec.Flags & (marker.FlagSidecar | marker.FlagBlockChecksums)
+			if rec.Start >= r.manifest.Next || flags != marker.FlagSidecar {
 				break
 			}
 		}
@@ -138,7 +140,8 @@ func (inv *inventory) pager(dir string, flat bool) *listing.Pager {
 	list.Skip = func(key string) string {
 		at := len(list.Prefix)
 		for name := range strings.SplitSeq(key[at:], "/") {
-			if offset, _, _ := strings.Cut(name, "-"); len(offset) == len(from) && offset < from && strings.Trim(offset, "0123456789") == "" {
+			offset, _, _ := strings.Cut(name, "-")
+			if len(offset) == len(from) && offset < from && strings.Trim(offset, "0123456789") == "" {
 				return key[:at] + from
 			}
 			at += len(name) + 1

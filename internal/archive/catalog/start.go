@@ -8,7 +8,11 @@ import (
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
-// decideStart sets the log start offset: the highest that a replica recorded on the history.
+// When Kafka raises the log start offset, it trims the leader epochs there. With entries written as
+// epoch:offset, a log start offset of 20 turns [0:0 1:12] into [1:20]. The inferences in this file
+// deal with that loss of information. In their examples, v and w are replicas.
+
+// decideStart sets the log start offset: the highest that a replica recorded on the lineage.
 func (inv *inventory) decideStart() {
 	known, exact := inv.q.Start != nil, inv.q.Start != nil
 	if known {
@@ -23,7 +27,9 @@ func (inv *inventory) decideStart() {
 			if i == 0 && r.listed { // the checkpoints are of this directory
 				raised := inv.raiseStart(max(one.start, r.logStart), one.epochs)
 				known = known || raised
-				exact = exact || raised && !r.stray
+				if raised && !r.stray {
+					exact = true
+				}
 				if r.watermark > 0 && inv.lineage.MayHave(one.epochs.At(r.watermark-1), r.watermark-1) {
 					inv.Watermark = max(inv.Watermark, r.watermark)
 				}
@@ -50,7 +56,7 @@ func (inv *inventory) decideStart() {
 	}
 }
 
-// firstStoredOffset returns the lowest base offset of a segment on the history, or 0 if there is none.
+// firstStoredOffset returns the lowest base offset of a segment on the lineage, or 0 if there is none.
 func (inv *inventory) firstStoredOffset() uint64 {
 	first := uint64(Unbounded)
 	for _, s := range inv.segments {
@@ -99,9 +105,12 @@ func whyUnlinked(e tail.Epoch) string {
 	return fmt.Sprintf("the store does not show whether leader epoch %d began at offset %d or earlier", e.Epoch, e.Start)
 }
 
-// unlinkedEpoch returns the history's last epoch that follows another one although no replica has
-// recorded the two in a row, or zero. Such an epoch may have begun earlier, because Kafka trims the
-// epochs at the log start offset.
+// unlinkedEpoch returns the lineage's last epoch that may have begun earlier than it seems, or zero.
+//
+// For example, w has uploaded 0-19 with [0:0], and v has uploaded 20-29 with [1:20]. The lineage is
+// [0:0 1:20], but no replica has recorded these two entries together, so the result is 1:20. v may
+// have won an unclean election at 12 and then deleted its records below 20, in which case w's 12-19
+// are truncated records. A manifest with [0:0 1:20] rules that out, and the result is then zero.
 func (inv *inventory) unlinkedEpoch() tail.Epoch {
 	for i, e := range slices.Backward(inv.lineage) {
 		if i > 0 && !inv.isLinked(e) {
@@ -116,10 +125,13 @@ func (set *replicaSet) isLinked(e tail.Epoch) bool {
 	return slices.ContainsFunc(set.lineageParts, func(part tail.Epochs) bool { return slices.Index(part, e) > 0 })
 }
 
-// hintedStart returns the highest offset at which the epochs of an upload or of a partition manifest
-// begin, unless the volume's own manifest has those epochs too. Kafka advances that offset with the
-// log start, while the volume manifest, which has the checkpoint, may be older, lost or in the old
-// format. The offset is only a hint, because deleting the epoch file has the same effect.
+// hintedStart returns the highest log start offset that only trimmed leader epochs suggest, or 0.
+//
+// For example, v has 0-19, and its volume manifest has the log start offset 0 and [0:0]. After
+// DeleteRecords up to 6, v stores a partition manifest or an upload with [0:6], and fails before its
+// next volume manifest. The result is 6. Deleting the epoch file can also lead to [0:6], so the log
+// keeps 0-5, with a finding. If the volume manifest has [0:6] too, its log start offset is up to
+// date, and the partition manifest is no hint.
 func (inv *inventory) hintedStart() (start uint64) {
 	for _, epochs := range inv.hints() {
 		if inv.startsOnLineage(epochs.FirstOffset(), epochs) {
@@ -161,7 +173,7 @@ func (inv *inventory) unlistedVolume() *Volume {
 	return nil
 }
 
-// raiseStart raises the log start to a replica's, and reports whether that was on the history.
+// raiseStart raises the log start to a replica's, and reports whether that was on the lineage.
 func (inv *inventory) raiseStart(start uint64, epochs tail.Epochs) bool {
 	if !inv.startsOnLineage(start, epochs) {
 		return false
@@ -170,7 +182,7 @@ func (inv *inventory) raiseStart(start uint64, epochs tail.Epochs) bool {
 	return true
 }
 
-// startsOnLineage reports whether the records that a replica has deleted may be those of the history.
+// startsOnLineage reports whether the records that a replica has deleted may be those of the lineage.
 func (inv *inventory) startsOnLineage(start uint64, epochs tail.Epochs) bool {
 	if start == 0 {
 		return true
@@ -183,14 +195,21 @@ func (inv *inventory) startsOnLineage(start uint64, epochs tail.Epochs) bool {
 	}
 	// The replica has dropped the entry of the last deleted record, and kept only the next.
 	next := epochs[0]
-	return inv.lineage.MayHave(next.Epoch, start-1) || inv.lineage.MayHave(next.Epoch, max(start, next.Start)) || inv.mayEndAt(next.Epoch, start)
+	return inv.lineage.MayHave(next.Epoch, start-1) ||
+		inv.lineage.MayHave(next.Epoch, max(start, next.Start)) ||
+		inv.mayEndAt(next.Epoch, start)
 }
 
-// mayEndAt reports whether an epoch that the history lacks may have ended at an offset. A replica
-// that has deleted all records of its last epoch no longer shows where that epoch began, so the
-// history omits it, unless a part of a history says which epoch came before the next one.
-// Such a part also omits an epoch without records, so it does not count if the history's own epochs
-// are trimmed there.
+// mayEndAt reports whether an epoch that the lineage lacks may have ended at an offset.
+//
+// For example, w has deleted all its records in epoch 1, and has the log start offset 15 and [1:15].
+// v continues at 15 in epoch 2, so the lineage is [0:0 2:15]. The result of mayEndAt(1, 15), and so
+// whether the log starts at 15, depends on what the store has:
+//
+//   - Only [0:0] and [2:15], separately: true. Epoch 1 may have had 10-14, for instance.
+//   - [0:0 2:15] in one list: false. v has no record of epoch 1, so w may have diverged.
+//   - That list, and the hint [2:15] (see hintedStart): true. v has trimmed its epochs at 15 too,
+//     and epoch 1 may have had no records.
 func (inv *inventory) mayEndAt(epoch int32, offset uint64) bool {
 	following := inv.lineage.At(offset)
 	if !inv.lineage.OmitsAt(epoch, offset) {
@@ -221,10 +240,17 @@ func (set *replicaSet) reports() []*report {
 	return all
 }
 
-// rewoundBelow reports whether the history may have been written below the start of an empty replica,
-// after an unclean election. Such a replica has no leader epochs, so only the order of the reports
-// and the uploads can tell: the epoch before its start first appears later, and with records below
-// that start.
+// rewoundBelow reports whether an unclean election may have led to new records below the start of an
+// empty replica. Such a replica has no leader epochs, so only times can tell.
+//
+// For example, w has been empty with the log start offset 20 since 10:00. v has [0:0 1:12], so
+// offset 19 is in epoch 1.
+//
+//   - If epoch 1 is first reported at 10:05, the result is true: v may have been elected with only
+//     0-11, and have written 12-19 after w's deletion. An upload of 12-19 that was written and stored
+//     after 10:00 counts like a report.
+//   - If a report of 09:55 already has epoch 1 or a later one, the result is false: the election
+//     came before the deletion, and the log starts at 20.
 func (inv *inventory) rewoundBelow(start uint64) (rewound bool) {
 	reports := inv.reports()
 	var since time.Time
@@ -249,20 +275,31 @@ func (inv *inventory) rewoundBelow(start uint64) (rewound bool) {
 	}
 	for _, s := range inv.segments { // no report may have the epoch yet
 		if s.epoch == epoch && s.End < start && len(s.Copies) > 0 {
-			rewound = rewound || timeOf(s.last).After(since) && s.Copies[0].stored.After(since)
+			writtenLater := timeOf(s.last).After(since) && s.Copies[0].stored.After(since)
+			rewound = rewound || writtenLater
 		}
 	}
 	return rewound
 }
 
-// doubtfulStart returns the highest start of a replica that is not known to be on the history, nor
-// known to be off it. It returns 0 if there is none.
+// doubtfulStart returns the highest start of a replica that may or may not be on the lineage, or 0.
+// The log keeps the records below it, with a finding.
+//
+// For example, v has recorded [0:0 2:15], and w has one of these:
+//
+//   - The start 15 and [1:15], for which mayEndAt is false. The result is 15, because w may have
+//     deleted either v's 0-14 or diverged records of epoch 1.
+//   - The start 20 and no epochs, for which rewoundBelow is true. The result is 20.
+//   - The start 18 and [1:18]. The result is 0: v has epoch 2 at 17 and 18, so w has diverged.
+//   - The start 18 and [2:18]. The result is 0: w is on the lineage, and the log starts at 18.
 func (inv *inventory) doubtfulStart() (start uint64) {
 	for _, one := range inv.reports() {
 		if one.start <= start || inv.startsOnLineage(one.start, one.epochs) {
 			continue
 		}
-		if len(one.epochs) == 0 || one.epochs[0].Start >= one.start && inv.lineage.OmitsAt(one.epochs[0].Epoch, one.start) {
+		trimmed := len(one.epochs) > 0 && one.epochs[0].Start >= one.start
+		omitted := trimmed && inv.lineage.OmitsAt(one.epochs[0].Epoch, one.start)
+		if len(one.epochs) == 0 || omitted {
 			start = one.start
 		}
 	}

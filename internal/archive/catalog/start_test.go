@@ -70,7 +70,10 @@ func TestEpochsTrimmedInsideUpload(t *testing.T) {
 // Retention has deleted the new leader's first records, so its upload has its epoch only from its own
 // base offset on. The old leader's truncated records end exactly there.
 func TestEpochsTrimmedBeforeUpload(t *testing.T) {
-	for described, want := range map[bool]string{false: "start 0: 0-9 10-19 20-29@1 [unknown_start 0-19]", true: "start 0: 0-9 10-19 20-29@1"} {
+	for described, want := range map[bool]string{
+		false: "start 0: 0-9 10-19 20-29@1 [unknown_start 0-19]",
+		true:  "start 0: 0-9 10-19 20-29@1",
+	} {
 		b := catalogtest.New(t)
 		v, w := b.Replica("v", 1, dead), b.Replica("w", 2, dead)
 		w.Log("t-0").Upload(0, 10, 20)
@@ -126,7 +129,10 @@ func TestDivergenceAmongDeletedRecords(t *testing.T) {
 // A leader deletes records before it has written any in its epoch, and the next leader continues at
 // the same offset. The deleted records may also have been those of a diverged log.
 func TestStartInEpochWithoutRecords(t *testing.T) {
-	for trimmed, want := range map[bool]string{false: "start 0: 0-9 10-19@2 [unknown_start 0-14]", true: "start 15: 10-19@2"} {
+	for trimmed, want := range map[bool]string{
+		false: "start 0: 0-9 10-19@2 [unknown_start 0-14]",
+		true:  "start 15: 10-19@2",
+	} {
 		b := catalogtest.New(t)
 		v, w := b.Replica("v", 1, dead), b.Replica("w", 2, dead)
 		deleted := w.Log("t-0", epoch{1, 15})

@@ -34,7 +34,7 @@ type span struct{ from, next uint64 }
 // part is an object from which batches of a tail can be read: a piece, or a sealed segment that the
 // chain cannot use because it follows a piece or overlaps the chain.
 type part struct {
-	span                     // the offsets that are on the history
+	span                     // the offsets that are on the lineage
 	size, maxTimestamp int64 // in bytes and microseconds
 
 	segment *Segment // nil for a piece
@@ -76,19 +76,21 @@ func (cb *chainBuilder) decideTail() {
 	}
 	gaps = slices.DeleteFunc(gaps, func(f Finding) bool { return f.From < cb.Next })
 	cb.findings = slices.DeleteFunc(cb.findings, func(f Finding) bool {
-		return slices.Contains(gaps, f) || f.Kind == Pending && reach(cb.parts, cb.Next) > cb.Next
+		supplied := f.Kind == Pending && reach(cb.parts, cb.Next) > cb.Next
+		return slices.Contains(gaps, f) || supplied
 	})
 	cb.setTail(cb.findSpans(gaps))
 	cb.reportReplaced()
 }
 
-// findParts collects the parts that are on the history and have records from an offset on.
+// findParts collects the parts that are on the lineage and have records from an offset on.
 func (cb *chainBuilder) findParts(from uint64) {
 	for _, t := range slices.Concat(cb.tails, cb.removedTails) {
 		diverges := min(cb.lineage.DivergesAt(t.epochs), Unbounded)
 		for _, piece := range t.Pieces {
 			p := &part{span: span{piece.From, min(piece.Next, diverges)}, size: piece.Size, maxTimestamp: piece.MaxTimestamp, piece: piece, of: t}
-			if p.next <= max(from, p.from) || p.next == piece.Next && !cb.lineage.MayHave(piece.Epoch, piece.Next-1) {
+			diverged := p.next == piece.Next && !cb.lineage.MayHave(piece.Epoch, piece.Next-1)
+			if p.next <= max(from, p.from) || diverged {
 				continue
 			}
 			p.lost = cmp.Or(cb.q.unusable[p.pack()], cb.q.unusable[p.name()], cb.whyLeftoverTail(t))
@@ -101,7 +103,8 @@ func (cb *chainBuilder) findParts(from uint64) {
 	for _, s := range cb.segments {
 		// A restored broker fetches what only a running replica's private objects have.
 		usable := func(c *Copy) bool { return c.verified() && (cb.q.Volume == nil || cb.preferred(c)) }
-		if s.End >= from && (s.complete || !cb.Compacted) && cb.lineage.MayHave(s.epoch, s.End) && slices.ContainsFunc(s.Copies, usable) {
+		wanted := s.End >= from && (s.complete || !cb.Compacted)
+		if wanted && cb.lineage.MayHave(s.epoch, s.End) && slices.ContainsFunc(s.Copies, usable) {
 			cb.parts = append(cb.parts, segmentPart(s))
 		}
 	}
@@ -132,8 +135,15 @@ func best(parts []*part, offset uint64) (found *part) {
 		if p.from > offset {
 			break
 		}
-		if p.next > offset && p.lost == "" &&
-			(found == nil || cmp.Or(rank(p.segment == nil, found.segment == nil), cmp.Compare(found.next, p.next), cmp.Compare(p.size, found.size)) < 0) {
+		if p.next <= offset || p.lost != "" {
+			continue
+		}
+		better := found == nil || cmp.Or(
+			rank(p.segment == nil, found.segment == nil),
+			cmp.Compare(found.next, p.next),
+			cmp.Compare(p.size, found.size),
+		) < 0
+		if better {
 			found = p
 		}
 	}
@@ -208,12 +218,13 @@ func (l *Log) setTail(spans []span) {
 		t.Boundaries = append(t.Boundaries, s.from)
 		for at := s.from; at < s.next; {
 			p := best(l.parts, at)
-			t.Size = t.Size + p.size
+			t.Size += p.size
 			t.MaxTimestamp = max(t.MaxTimestamp, p.maxTimestamp/1000)
 			at = p.next
 		}
 	}
-	if i := slices.IndexFunc(l.parts, func(p *part) bool { return p.segment != nil && p.next > t.From }); i >= 0 && !l.Compacted {
+	isTailSegment := func(p *part) bool { return p.segment != nil && p.next > t.From }
+	if i := slices.IndexFunc(l.parts, isTailSegment); i >= 0 && !l.Compacted {
 		// Only consecutive segments count, because replicas may roll at different offsets.
 		next := l.parts[i].segment.Start
 		for _, p := range l.parts[i:] {
@@ -224,7 +235,8 @@ func (l *Log) setTail(spans []span) {
 		}
 	}
 	slices.Sort(t.Boundaries)
-	t.Boundaries = slices.DeleteFunc(slices.Compact(t.Boundaries), func(offset uint64) bool { return offset <= t.From || offset > t.Next })
+	outside := func(offset uint64) bool { return offset <= t.From || offset > t.Next }
+	t.Boundaries = slices.DeleteFunc(slices.Compact(t.Boundaries), outside)
 	l.Tail = t
 }
 
@@ -246,7 +258,8 @@ func (l *Log) endTailBefore(offset uint64) {
 func (cb *chainBuilder) reportReplaced() {
 	report := func(s span, why string) {
 		s.from = max(s.from, cb.Next)
-		if cb.Tail != nil && s.from < s.next && slices.ContainsFunc(cb.Tail.spans, func(t span) bool { return t.from <= s.from && s.next <= t.next }) {
+		covers := func(t span) bool { return t.from <= s.from && s.next <= t.next }
+		if cb.Tail != nil && s.from < s.next && slices.ContainsFunc(cb.Tail.spans, covers) {
 			cb.add(BadObject, s.from, s.next-1, "offsets %d to %d come from another copy: %s", s.from, s.next-1, why)
 		}
 	}

@@ -62,7 +62,8 @@ func (c *Catalog) readBackups(ctx context.Context, v *Volume, listed tailKeys) e
 		case errors.Is(err, objstore.ErrNotFound):
 			continue
 		case errors.Is(err, tail.ErrNewer):
-			v.Findings = append(v.Findings, PartitionFinding(Unsupported, "", "%s cannot be used: %v", key, tail.ErrNewer))
+			finding := PartitionFinding(Unsupported, "", "%s cannot be used: %v", key, tail.ErrNewer)
+			v.Findings = append(v.Findings, finding)
 			continue
 		case objread.IsObjectFault(err):
 			v.damagedIndex = PartitionFinding(BadObject, "", "the backup of volume %s cannot be used, so the newest records may be missing: %v", v.Name, err)
@@ -151,7 +152,9 @@ func (b *backup) reload(ctx context.Context, s objstore.Store, stale *backupView
 func (v *Volume) addIndexed(view *backupView) {
 	v.Cluster = cmp.Or(v.Cluster, view.Cluster)
 	v.Node = cmp.Or(v.Node, view.Node)
-	v.legacyClone = v.legacyClone || view.Clone && v.Owner.Volume == ""
+	if view.Clone && v.Owner.Volume == "" {
+		v.legacyClone = true
+	}
 	newer := view.at.compare(v.manifestStamp) >= 0
 	for _, p := range view.Partitions {
 		if !p.Removed.IsZero() || LayoutOf(p.Name) != layout.Kafka {
@@ -213,10 +216,11 @@ func (set *replicaSet) mayUseBackup(b *backup, view *backupView) bool {
 }
 
 // raiseStartFromTails raises the log start offset and the high watermark to those in the tail
-// indexes. It reports whether one of them has a log start offset on the history.
+// indexes. It reports whether one of them has a log start offset on the lineage.
 func (inv *inventory) raiseStartFromTails() (known bool) {
 	for _, t := range inv.tails {
-		if slices.ContainsFunc(inv.replicas, func(r *replica) bool { return r.suspect && r.volume == t.backup.volume }) {
+		suspect := func(r *replica) bool { return r.suspect && r.volume == t.backup.volume }
+		if slices.ContainsFunc(inv.replicas, suspect) {
 			continue
 		}
 		known = inv.raiseStart(t.Start, t.epochs) || known

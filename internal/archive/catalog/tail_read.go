@@ -16,7 +16,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// ReadTail writes the verified batches of the tail to w, in order, as the queried history serves
+// ReadTail writes the verified batches of the tail to w, in order, as the queried lineage serves
 // them. Each call of w.Write has one whole batch. It writes nothing if the log has no tail. If some
 // batches have no intact copy, the error wraps [ErrUnusable], and [Log.Retry] returns a log that
 // reports the loss.

@@ -273,10 +273,11 @@ func TestOpenTransactionInTheTail(t *testing.T) {
 	}
 }
 
-// A piece that overlaps the chain in the middle of a batch is of another history.
+// A piece that overlaps the chain in the middle of a batch is of another lineage.
 func TestPiecesJoinOnlyAtBatchBoundaries(t *testing.T) {
 	g := newBackedUp(t)
-	g.v.Log("t-0").Upload(0, 10).Pieces = [][]byte{segmenttest.KafkaBatch(9, segmenttest.Time(9), [][]byte{{1}, {2}, {3}})}
+	batch := segmenttest.KafkaBatch(9, segmenttest.Time(9), [][]byte{{1}, {2}, {3}})
+	g.v.Log("t-0").Upload(0, 10).Pieces = [][]byte{batch}
 	g.publish()
 	var got bytes.Buffer
 	if err := g.log().ReadTail(t.Context(), &got); !errors.Is(err, ErrUnusable) || got.Len() > 0 {

@@ -29,7 +29,7 @@ type Topic struct {
 	// the store. It is zero if no volume keeps the topic for a period: the store then has only what
 	// a dead volume or a stray directory has left.
 	Deleted, KeptUntil time.Time
-	// Clone is the drill or forked disk whose separate history this is. It is nil for a cluster's own
+	// Clone is the volume whose separate lineage this is. It is nil for a cluster's own
 	// topics, which include attached ones. A clone's topic has the ids of its original.
 	Clone *Volume
 	// Volumes have or had a replica of one of the partitions. They are sorted by name.
@@ -72,8 +72,14 @@ func storedTopics(gathered []*topicEvidence) (all []Topic) {
 	}
 	cloneName := func(t Topic) string { return cmp.Or(t.Clone, &Volume{}).Name }
 	slices.SortFunc(all, func(a, b Topic) int {
-		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name), cmp.Compare(cloneName(a), cloneName(b)),
-			rank(a.Deleted.IsZero(), b.Deleted.IsZero()), b.Deleted.Compare(a.Deleted), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(
+			cmp.Compare(a.Cluster, b.Cluster),
+			cmp.Compare(a.Name, b.Name),
+			cmp.Compare(cloneName(a), cloneName(b)),
+			rank(a.Deleted.IsZero(), b.Deleted.IsZero()),
+			b.Deleted.Compare(a.Deleted),
+			cmp.Compare(a.ID, b.ID),
+		)
 	})
 	return all
 }
@@ -277,7 +283,10 @@ func (s *topicSet) addEarlierBackups(v *Volume) {
 	for _, b := range v.backups {
 		view := b.view.Load()
 		for _, p := range view.Partitions {
-			if name, _, _ := partitionName(p.Name); !b.earlier || view.Clone || !p.Removed.IsZero() || p.TopicID == "" || name != p.Name || LayoutOf(name) != layout.Kafka {
+			if !b.earlier || view.Clone || !p.Removed.IsZero() || p.TopicID == "" {
+				continue
+			}
+			if name, _, _ := partitionName(p.Name); name != p.Name || LayoutOf(name) != layout.Kafka {
 				continue
 			}
 			t, number := s.topic(nil, view.Cluster, p.TopicID, p.Name)

@@ -170,7 +170,10 @@ func (inv *inventory) dropOtherPartitions(ctx context.Context) (unknown map[*upl
 // reportUnattributed reports the first upload of an unknown partition that could extend the log. A
 // seeded replica needs no such finding, because it fetches the rest from the leader.
 func (inv *inventory) reportUnattributed() {
-	i := slices.IndexFunc(inv.unattributed, func(p *probe) bool { return p.rec.End >= inv.End() || !inv.StartKnown && p.start < inv.Start })
+	i := slices.IndexFunc(inv.unattributed, func(p *probe) bool {
+		mayPrecede := !inv.StartKnown && p.start < inv.Start
+		return p.rec.End >= inv.End() || mayPrecede
+	})
 	if i < 0 || inv.q.Group != "" {
 		return
 	}

@@ -38,7 +38,9 @@ func (cb *chainBuilder) endAtUnfinishedUpload(ctx context.Context) error {
 		if !overtaken {
 			continue
 		}
-		cb.findings = slices.DeleteFunc(cb.findings, func(later Finding) bool { return isHole(later) && later.From >= f.From })
+		cb.findings = slices.DeleteFunc(cb.findings, func(later Finding) bool {
+			return isHole(later) && later.From >= f.From
+		})
 		cb.add(NotUploaded, f.From, Unbounded, "the log ends before offset %d, whose upload had not finished; "+
 			"later segments up to offset %d were uploaded first; they are left out, and stay in the store", f.From, cb.End()-1)
 		cb.EndBefore(f.From)

@@ -38,8 +38,12 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 		return err
 	}
 	probes, err := inv.probeUnnamed(ctx, func(u *upload) bool {
-		mayBelong := wanted[u.private] || u.private == nil && inv.inPrefix(u) && !inv.sourceRoots[u.root]
-		return inv.shiftOf(u) != 0 || mayBelong && !inv.superseded(u) && !inv.skipsRemoved(u)
+		if inv.shiftOf(u) != 0 {
+			return true
+		}
+		shared := u.private == nil && inv.inPrefix(u) && !inv.sourceRoots[u.root]
+		mayBelong := wanted[u.private] || shared
+		return mayBelong && !inv.superseded(u) && !inv.skipsRemoved(u)
 	})
 	if err != nil {
 		return err
@@ -51,7 +55,7 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 		switch {
 		case inv.shiftOf(p.upload) != 0:
 			inv.addProbed(p, nil)
-		case remote.ShiftOf(p.info.Metadata) != 0: // only a manifest says which history has this copy
+		case remote.ShiftOf(p.info.Metadata) != 0: // only a manifest says which lineage has this copy
 		case inv.attached && inv.TopicID == "": // Kafka has not created the topic, so this is the source's
 		case topic != "" && inv.TopicID != "" && topic != inv.TopicID:
 		case p.private == nil && !inv.referencedByReplica(p):
@@ -80,7 +84,8 @@ func (inv *inventory) addReleasedEpochs(p *probe) {
 	v := p.releasedBy.volume
 	deleting := v != nil && !inv.clones[v] && (v == inv.q.Volume || inv.mayUse(v))
 	adopted := p.onlyAdopted() && !inv.q.Alone
-	if !deleting && !adopted || p.info.Metadata[layout.TopicIDKey] != inv.TopicID {
+	counts := deleting || adopted
+	if !counts || p.info.Metadata[layout.TopicIDKey] != inv.TopicID {
 		return
 	}
 	inv.lineageParts = append(inv.lineageParts, parseEpochList(p.info.Metadata[layout.LeaderEpochKey]))
@@ -123,7 +128,8 @@ func (inv *inventory) isOwnDir(l *privateDir) bool {
 	if inv.own == nil {
 		return false
 	}
-	return l.inc == inv.own.inc || inv.own.manifest != nil && inv.own.manifest.Registry[l.inc.String()].Prefix != ""
+	registered := inv.own.manifest != nil && inv.own.manifest.Registry[l.inc.String()].Prefix != ""
+	return l.inc == inv.own.inc || registered
 }
 
 // wantedDirs returns the private uploads that may be of this topic. One HEAD decides for all
@@ -131,7 +137,8 @@ func (inv *inventory) isOwnDir(l *privateDir) bool {
 func (inv *inventory) wantedDirs(ctx context.Context, owners map[*privateDir]*Volume) (map[*privateDir]bool, error) {
 	wanted := map[*privateDir]bool{}
 	for l, v := range owners {
-		wanted[l] = inv.isOwnDir(l) || slices.ContainsFunc(inv.replicas, func(r *replica) bool { return r.inc == l.inc })
+		hasDir := func(r *replica) bool { return r.inc == l.inc }
+		wanted[l] = inv.isOwnDir(l) || slices.ContainsFunc(inv.replicas, hasDir)
 		if wanted[l] || l.newest == nil {
 			continue
 		}
@@ -143,7 +150,9 @@ func (inv *inventory) wantedDirs(ctx context.Context, owners map[*privateDir]*Vo
 		if newest.copiedWith != 0 {
 			continue
 		}
-		wanted[l] = topic != "" && topic == inv.TopicID || topic == "" && v == inv.q.Volume
+		sameTopic := topic != "" && topic == inv.TopicID
+		assumedSame := topic == "" && v == inv.q.Volume
+		wanted[l] = sameTopic || assumedSame
 		if !wanted[l] && v == inv.q.Volume && v.manifestStamp.stored.IsZero() {
 			inv.leaveOut(len(l.uploads))
 		}
@@ -184,7 +193,9 @@ func (inv *inventory) head(ctx context.Context, p *probe) (err error) {
 	if p.err != nil {
 		return nil
 	}
-	if p.rec.Start != p.start || p.rec.UploadID != p.id || p.private == nil && p.rec.LogHash != p.digest || p.private != nil && p.rec.Incarnation != p.private.inc {
+	otherDigest := p.private == nil && p.rec.LogHash != p.digest
+	otherDir := p.private != nil && p.rec.Incarnation != p.private.inc
+	if p.rec.Start != p.start || p.rec.UploadID != p.id || otherDigest || otherDir {
 		p.err = fmt.Errorf("%w: it describes another upload", remote.ErrMetadata)
 	}
 	if p.released() {
@@ -198,7 +209,7 @@ func (inv *inventory) head(ctx context.Context, p *probe) (err error) {
 	return nil
 }
 
-// referencedByReplica reports whether a shared upload may belong to this history. A legacy clone
+// referencedByReplica reports whether a shared upload may belong to this lineage. A legacy clone
 // (see isLegacyClone) uploads into the original's group, and only the references tell its uploads
 // apart.
 func (inv *inventory) referencedByReplica(p *probe) bool {
@@ -210,14 +221,20 @@ func (inv *inventory) referencedByReplica(p *probe) bool {
 		return slices.ContainsFunc(refs, func(r ref) bool { return r.volume == inv.q.Volume })
 	}
 	if len(refs) < len(p.refs) && p.onlyAdopted() {
-		return !p.pendingDeletion // an attached topic keeps the upload, whether or not a drill has adopted it
+		return !p.pendingDeletion // an attached topic keeps the upload, whether or not a clone has adopted it
 	}
-	return len(refs) == 0 && !p.pendingDeletion || slices.ContainsFunc(refs, func(r ref) bool {
+	if len(refs) == 0 {
+		return !p.pendingDeletion
+	}
+	return slices.ContainsFunc(refs, func(r ref) bool {
 		v := r.volume
 		if v == nil {
 			return !r.foreign
 		}
-		return v == inv.q.Volume || !v.Clone() && !inv.clones[v] && !inv.mayBeLegacyClone(v)
+		if v == inv.q.Volume {
+			return true
+		}
+		return !v.Clone() && !inv.clones[v] && !inv.mayBeLegacyClone(v)
 	})
 }
 
@@ -255,7 +272,8 @@ func (inv *inventory) addProbed(p *probe, owner *Volume) {
 		return
 	}
 	if c := inv.addCopy(s, p.upload, p.rec, reg, owner); c != nil && inv.q.Volume != nil {
-		c.own = c.own || slices.ContainsFunc(p.refs, func(r ref) bool { return r.volume == inv.q.Volume && r.shift == reg.Shift })
+		isOwn := func(r ref) bool { return r.volume == inv.q.Volume && r.shift == reg.Shift }
+		c.own = c.own || slices.ContainsFunc(p.refs, isOwn)
 	}
 }
 

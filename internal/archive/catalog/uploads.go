@@ -227,7 +227,8 @@ func (inv *inventory) addNamed(ctx context.Context, r *replica) error {
 				break
 			}
 			c := inv.addCopy(s, u, rec, reg, r.volume)
-			if i := slices.IndexFunc(u.refs, func(one ref) bool { return one.id == rec.Hold }); i >= 0 && r.volume.OwnsReferences() {
+			isNamed := func(one ref) bool { return one.id == rec.Hold }
+			if i := slices.IndexFunc(u.refs, isNamed); i >= 0 && r.volume.OwnsReferences() {
 				u.refs[i].volume = r.volume
 				u.refs[i].known = true
 				u.refs[i].named = true

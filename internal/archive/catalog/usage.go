@@ -42,7 +42,8 @@ func (c *Catalog) Usage(ctx context.Context) (map[string]Usage, error) {
 		for _, u := range uploads {
 			referrers := u.referrers()
 			for _, v := range referrers {
-				t.add(v, partition, u.id, u.size, !slices.ContainsFunc(referrers, func(other *Volume) bool { return other != v && other.Running }))
+				otherRunning := func(other *Volume) bool { return other != v && other.Running }
+				t.add(v, partition, u.id, u.size, !slices.ContainsFunc(referrers, otherRunning))
 				t.addEarlier(v, u, u.pinnedByPredecessor(v))
 			}
 		}
@@ -52,7 +53,8 @@ func (c *Catalog) Usage(ctx context.Context) (map[string]Usage, error) {
 		if err == nil && v.Clone() {
 			_, err = c.EachNamed(ctx, v, func(n Named) {
 				if n.Current {
-					t.add(v, path.Base(path.Dir(path.Dir(n.Stem))), n.Marker.UploadID, remote.StoredSize(n.Marker), false)
+					partition := path.Base(path.Dir(path.Dir(n.Stem)))
+					t.add(v, partition, n.Marker.UploadID, remote.StoredSize(n.Marker), false)
 				}
 			})
 		}

@@ -97,7 +97,7 @@ func (s stamp) compare(other stamp) int {
 	return s.written.Compare(other.written)
 }
 
-// Clone reports whether the volume is a separate history: a drill, or a forked disk.
+// Clone reports whether the volume has a separate lineage, after `restore --as` or a fork of its disk.
 func (v *Volume) Clone() bool { return v.Owner.CloneOf != "" || v.legacyClone }
 
 // Broker describes the volume's broker for messages, such as "node 1, cluster C".
@@ -112,7 +112,10 @@ func (v *Volume) Broker() string {
 // setting that both have and that differs, as "key=value" of the volume and of the file.
 func (v *Volume) Differs(meta []byte) (own, other string) {
 	about := kafkaconf.Properties(string(meta))
-	for _, one := range [][2]string{{"cluster.id", v.Cluster}, {"node.id", v.Node}, {"broker.id", v.Node}, {"directory.id", v.logDir}} {
+	settings := [][2]string{
+		{"cluster.id", v.Cluster}, {"node.id", v.Node}, {"broker.id", v.Node}, {"directory.id", v.logDir},
+	}
+	for _, one := range settings {
 		if key, value := one[0], one[1]; value != "" && about[key] != "" && about[key] != value {
 			return key + "=" + value, key + "=" + about[key]
 		}
@@ -129,18 +132,24 @@ func (v *Volume) OwnsReferences() bool {
 
 // Has reports whether the volume's newest manifests list a partition, by its directory name.
 func (v *Volume) Has(partition string) bool {
-	return v.checkpointOnly[partition] || slices.ContainsFunc(v.dirs[partition], func(d *directory) bool { return d.current && !d.stray })
+	listed := func(d *directory) bool { return d.current && !d.stray }
+	return v.checkpointOnly[partition] || slices.ContainsFunc(v.dirs[partition], listed)
 }
 
 // copied reports whether the store's time of a manifest is that of a copy of the bucket. Times of
 // objects then say nothing about their order.
 func (v *Volume) copied(at stamp) bool {
-	return v.originalDir != "" && v.originalDir != v.dir || !at.written.IsZero() && at.stored.Sub(at.written) > storefmt.HeartbeatTimeout
+	moved := v.originalDir != "" && v.originalDir != v.dir
+	storedLate := !at.written.IsZero() && at.stored.Sub(at.written) > storefmt.HeartbeatTimeout
+	return moved || storedLate
 }
 
 // later reports whether an object is known to be no older than a manifest, or there is no manifest.
 func (v *Volume) later(stored time.Time, than stamp) bool {
-	return than.stored.IsZero() || !v.copied(than) && !stored.Before(than.stored)
+	if than.stored.IsZero() {
+		return true
+	}
+	return !v.copied(than) && !stored.Before(than.stored)
 }
 
 func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
@@ -316,7 +325,9 @@ func (c *Catalog) addUnlisted(ctx context.Context, v *Volume) error {
 		if m == nil {
 			return err
 		}
-		v.legacyClone = v.legacyClone || listed[inc] && isLegacyClone(v, m)
+		if listed[inc] && isLegacyClone(v, m) {
+			v.legacyClone = true
+		}
 		if originalDir := originalDirOf(m); originalDir != "" && v.originalDir != v.dir {
 			v.originalDir = originalDir
 		}

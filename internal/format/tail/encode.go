@@ -201,7 +201,8 @@ func (x *Index) validate() error {
 	}
 	for _, p := range x.Entries() {
 		for i, e := range p.Epochs {
-			if e.Epoch < 0 || i > 0 && (e.Epoch <= p.Epochs[i-1].Epoch || e.Start < p.Epochs[i-1].Start) {
+			outOfOrder := i > 0 && (e.Epoch <= p.Epochs[i-1].Epoch || e.Start < p.Epochs[i-1].Start)
+			if e.Epoch < 0 || outOfOrder {
 				return fmt.Errorf("%s: the leader epochs do not ascend", p.Name)
 			}
 		}
@@ -211,7 +212,8 @@ func (x *Index) validate() error {
 				return fmt.Errorf("%s: the pieces do not ascend at offset %d", p.Name, piece.From)
 			}
 			size := x.Pack(piece.Pack).contentSize()
-			if size <= 0 || piece.Size <= 0 || piece.Size > maxBatch || piece.Position < 0 || piece.Position > size-piece.Size-TrailerSize {
+			badSize := size <= 0 || piece.Size <= 0 || piece.Size > maxBatch
+			if badSize || piece.Position < 0 || piece.Position > size-piece.Size-TrailerSize {
 				return fmt.Errorf("%s: the piece at offset %d is not inside a pack", p.Name, piece.From)
 			}
 		}

@@ -90,14 +90,16 @@ func TestPlainIndexHasNoKeys(t *testing.T) {
 	if err != nil || x.Pack(e.piece.Pack).Key != nil || e.index.Pack(e.piece.Pack).Key == nil {
 		t.Fatalf("the plain index has a key, or the writer has lost it: %v", err)
 	}
-	if _, err := e.ReadPiece(t.Context(), e.bucket, x, e.piece); !errors.Is(err, keyring.ErrKey) || errors.Is(err, tail.ErrCorrupt) {
+	if _, err := e.ReadPiece(t.Context(), e.bucket, x, e.piece); !errors.Is(err, keyring.ErrKey) ||
+		errors.Is(err, tail.ErrCorrupt) {
 		t.Errorf("without a key: %v", err)
 	}
 }
 
 func TestDamageIsNotAMissingKey(t *testing.T) {
 	e := newEncryptedTail(t)
-	if _, err := e.ReadIndex(t.Context(), e.bucket, 0); !errors.Is(err, keyring.ErrKey) || errors.Is(err, tail.ErrCorrupt) {
+	if _, err := e.ReadIndex(t.Context(), e.bucket, 0); !errors.Is(err, keyring.ErrKey) ||
+		errors.Is(err, tail.ErrCorrupt) {
 		t.Errorf("without a key: %v", err)
 	}
 	for _, key := range e.bucket.Keys() {

@@ -50,7 +50,8 @@ func (x *Index) addEntry(p Partition) {
 	topicID, rest, _ := strings.Cut(p.TopicID, ":")
 	kind, digits, _ := strings.Cut(rest, ":")
 	until, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || kind != removedKind && kind != cleanedKind {
+	otherKind := kind != removedKind && kind != cleanedKind
+	if err != nil || otherKind {
 		x.Partitions = append(x.Partitions, p)
 		return
 	}

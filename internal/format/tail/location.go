@@ -133,7 +133,9 @@ func (l Location) ReadIndex(ctx context.Context, s objstore.Store, size int64) (
 // false, unless that is nil.
 func (l Location) ReadPartitions(ctx context.Context, s objstore.Store, size int64, wanted func(name string) bool) (*Index, error) {
 	format := envelope.Format{MaxStored: maxIndexSize, Corrupt: ErrCorrupt}
-	x, err := envelope.Get(ctx, format, s, l.IndexKey(), size, func(b []byte) (*Index, error) { return decode(b, wanted) })
+	x, err := envelope.Get(ctx, format, s, l.IndexKey(), size, func(b []byte) (*Index, error) {
+		return decode(b, wanted)
+	})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", l.IndexKey(), err)
 	}

@@ -78,7 +78,10 @@ func (p *Pack) literal(b []byte) {
 // checksum binds the hash of a piece to its place, so that a misplaced object or range is detected.
 func checksum(piece uint64, id PackID, position int64) uint64 {
 	le := binary.LittleEndian
-	return xxh3.Hash(le.AppendUint64(le.AppendUint64(le.AppendUint64(make([]byte, 0, 24), piece), uint64(id)), uint64(position)))
+	b := le.AppendUint64(make([]byte, 0, 24), piece)
+	b = le.AppendUint64(b, uint64(id))
+	b = le.AppendUint64(b, uint64(position))
+	return xxh3.Hash(b)
 }
 
 // Size returns the size of the pack in bytes, including the piece that is being written.

@@ -17,7 +17,8 @@ func TestReadPartitions(t *testing.T) {
 	store, at := sim.New(sim.Options{}), tail.Location{Dir: "v", ID: tail.IDOf("v", "c")}
 	for seed := range uint64(40) {
 		want := randomIndex(seed, int(seed))
-		if err := store.Put(t.Context(), at.IndexKey(), objstore.BytesBody(encode(t, want)), objstore.PutOptions{}); err != nil {
+		body := objstore.BytesBody(encode(t, want))
+		if err := store.Put(t.Context(), at.IndexKey(), body, objstore.PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		wanted := func(name string) bool { return xxh3.HashStringSeed(name, seed)%2 == 0 }

@@ -27,7 +27,8 @@ func TestSummaryForManyReaders(t *testing.T) {
 		}
 		info, _ := store.Head(ctx, at.IndexKey())
 		for slot, want := range sections {
-			if got, err := at.ReadSection(ctx, store, tail.SummaryOf(info), slot); err != nil || !bytes.Equal(got, want) {
+			got, err := at.ReadSection(ctx, store, tail.SummaryOf(info), slot)
+			if err != nil || !bytes.Equal(got, want) {
 				t.Fatalf("%d readers, slot %d: %d bytes, %v", readers, slot, len(got), err)
 			}
 		}

@@ -27,7 +27,7 @@ type Index struct {
 	Volume  string // the volume's id
 	Cluster string // Kafka's cluster id
 	Node    string // Kafka's node id
-	// Clone is set if the volume is a separate history, whose pieces are no source for any other.
+	// Clone is set if the volume has a separate lineage, whose pieces are no source for any other.
 	Clone   bool
 	State   State
 	Written time.Time // by the writer's clock
@@ -105,7 +105,7 @@ const (
 type Partition struct {
 	Name    string // of the directory, such as "orders-0"
 	TopicID string
-	Epochs  Epochs // the history that all pieces are on
+	Epochs  Epochs // the leader epochs, with which all pieces agree
 	Start   uint64 // the log start offset; the first piece may begin before it
 	// Uploaded is the offset up to which the volume's segments are uploaded without a gap. It may be
 	// lower for a compacted log, to make the other replicas store their records.

@@ -171,7 +171,8 @@ func TestReadPiece(t *testing.T) {
 	log, _, _ := segmenttest.Kafka(10, 3, 2, 20)
 	at, x := tailtest.Write(t, store, "p/v", tail.Index{}, tailtest.Partition{Data: [][]byte{log}})
 	piece := x.Partitions[0].Pieces[0]
-	if got, err := at.ReadPiece(t.Context(), store, x, piece); err != nil || !bytes.Equal(got, log) || piece.From != 10 || piece.Next != 16 {
+	if got, err := at.ReadPiece(t.Context(), store, x, piece); err != nil || !bytes.Equal(got, log) ||
+		piece.From != 10 || piece.Next != 16 {
 		t.Fatalf("got %+v, %v", piece, err)
 	}
 	for _, damage := range []func([]byte) []byte{

@@ -60,7 +60,8 @@ func New(t testing.TB) *Bucket {
 // Object stores an object.
 func (b *Bucket) Object(key string, content []byte, metadata map[string]string) {
 	b.t.Helper()
-	if err := b.Put(context.Background(), key, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata}); err != nil {
+	err := b.Put(context.Background(), key, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata})
+	if err != nil {
 		b.t.Fatal(err)
 	}
 }
@@ -175,7 +176,8 @@ func (b *Bucket) PutManifests(files map[string][]byte) {
 // EmptySnapshot returns a producer snapshot without producers.
 func EmptySnapshot() []byte {
 	count := make([]byte, 4)
-	return append(binary.BigEndian.AppendUint32([]byte{0, 1}, crc32.Checksum(count, crc32.MakeTable(crc32.Castagnoli))), count...)
+	crc := crc32.Checksum(count, crc32.MakeTable(crc32.Castagnoli))
+	return append(binary.BigEndian.AppendUint32([]byte{0, 1}, crc), count...)
 }
 
 // Next stores the segment that follows the last one of a partition.

@@ -85,7 +85,11 @@ func (b *Bucket) Replica(name string, node int, heartbeat time.Duration) *Replic
 
 // Claim stores the owner object and a heartbeat of the given age.
 func (r *Replica) Claim(heartbeat time.Duration) {
-	for key, content := range map[string][]byte{storefmt.OwnerKey(Prefix, r.Name): r.b.must(json.Marshal(r.Owner)), storefmt.HeartbeatKey(Prefix, r.Name, 1): []byte("{}")} {
+	objects := map[string][]byte{
+		storefmt.OwnerKey(Prefix, r.Name):        r.b.must(json.Marshal(r.Owner)),
+		storefmt.HeartbeatKey(Prefix, r.Name, 1): []byte("{}"),
+	}
+	for key, content := range objects {
 		r.b.Object(key, content, nil)
 		r.b.Touch(key, time.Now().Add(-heartbeat))
 	}
@@ -123,7 +127,8 @@ func (l *Log) Batches(from, next uint64) (content []byte) {
 				epoch = e[0]
 			}
 		}
-		batch := segmenttest.KafkaBatch(offset, segmenttest.Time(offset), [][]byte{fmt.Append(nil, l.topic, offset, epoch)})
+		value := fmt.Append(nil, l.topic, offset, epoch)
+		batch := segmenttest.KafkaBatch(offset, segmenttest.Time(offset), [][]byte{value})
 		binary.BigEndian.PutUint32(batch[12:], uint32(epoch))
 		content = append(content, batch...)
 	}
@@ -135,17 +140,19 @@ func (l *Log) Batches(from, next uint64) (content []byte) {
 func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) marker.Marker {
 	b := l.r.b
 	rec := marker.Marker{
-		Flags: marker.FlagSidecar, Start: start, End: end, Size: int64(len(content)), Incarnation: l.inc, UploadID: marker.NewUploadID(), LogHash: xxh3.Hash128(content).Bytes(),
+		Flags: marker.FlagSidecar, Start: start, End: end, Size: int64(len(content)),
+		Incarnation: l.inc, UploadID: marker.NewUploadID(), LogHash: xxh3.Hash128(content).Bytes(),
 	}
 	if !l.r.Private {
-		rec.Flags = rec.Flags | marker.FlagShared
+		rec.Flags |= marker.FlagShared
 		rec.Hold = marker.NewRefID()
 		folder := l.reg.Folder(rec)
 		if _, there := b.Bytes(folder.Upload(b.uploads[folder]).Log()); there {
 			rec.UploadID = b.uploads[folder]
 		}
 		b.uploads[folder] = rec.UploadID
-		b.Object(sharekey.Stem(l.reg.Stem(rec)).Ref(rec.Hold), fmt.Appendf(nil, `{"volume":"%s/%s"}`, Prefix, l.r.Name), nil)
+		referrer := fmt.Appendf(nil, `{"volume":"%s/%s"}`, Prefix, l.r.Name)
+		b.Object(sharekey.Stem(l.reg.Stem(rec)).Ref(rec.Hold), referrer, nil)
 	}
 	l.Markers = append(l.Markers, rec)
 	if _, there := b.Bytes(l.Key(rec, storefmt.LogSuffix)); there {
@@ -154,7 +161,9 @@ func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) 
 	var sidecars []remote.SidecarFile
 	for _, suffix := range append([]string{".index", ".timeindex"}, slices.Sorted(maps.Keys(files))...) {
 		if !slices.ContainsFunc(sidecars, func(f remote.SidecarFile) bool { return f.Suffix == suffix }) {
-			sidecars = append(sidecars, remote.SidecarFile{Suffix: suffix, Size: int64(len(files[suffix])), R: bytes.NewReader(files[suffix])})
+			data := files[suffix]
+			file := remote.SidecarFile{Suffix: suffix, Size: int64(len(data)), R: bytes.NewReader(data)}
+			sidecars = append(sidecars, file)
 		}
 	}
 	object, size, err := remote.NewSidecar(sidecars)
@@ -163,7 +172,8 @@ func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) 
 	metadata := MetadataOf(rec)
 	maps.Copy(metadata, b.Metadata)
 	kafka, _ := layout.Find(layout.Kafka, 0)
-	maps.Copy(metadata, kafka.SegmentMetadata(func(name string) ([]byte, error) { return l.files()[name], nil }, start, end))
+	readFile := func(name string) ([]byte, error) { return l.files()[name], nil }
+	maps.Copy(metadata, kafka.SegmentMetadata(readFile, start, end))
 	if l.Sparse {
 		metadata[storefmt.CompactedKey] = storefmt.CompactedSparse
 	}
@@ -196,7 +206,9 @@ func (r *Replica) putPartitionManifests() storefmt.VolumeManifest {
 		volume.Logs[path] = storefmt.LogState{Start: l.Start, Files: l.files()}
 		m := storefmt.Manifest{
 			Written: volume.Written, Path: path, Incarnation: l.inc.String(), Registry: l.registry(), Next: l.Start, Files: l.files(),
-			Records: slices.DeleteFunc(slices.Clone(l.Markers), func(rec marker.Marker) bool { return rec.Start < l.Start }),
+			Records: slices.DeleteFunc(slices.Clone(l.Markers), func(rec marker.Marker) bool {
+				return rec.Start < l.Start
+			}),
 		}
 		m.Compacted = l.Compacted
 		m.Cleaner = l.Cleaner

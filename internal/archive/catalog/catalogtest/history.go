@@ -16,7 +16,9 @@ const History = 24 * time.Hour
 // Remove moves the log start offset to a segment boundary, as retention did some time ago. It trims
 // the leader epochs, and stores a history manifest for the removed uploads.
 func (l *Log) Remove(start uint64, age time.Duration) *Log {
-	removed := slices.DeleteFunc(slices.Clone(l.Markers), func(rec marker.Marker) bool { return rec.Start < l.Start || rec.Start >= start })
+	removed := slices.DeleteFunc(slices.Clone(l.Markers), func(rec marker.Marker) bool {
+		return rec.Start < l.Start || rec.Start >= start
+	})
 	l.Start = start
 	if !l.RemoteStorage {
 		l.trimEpochs()

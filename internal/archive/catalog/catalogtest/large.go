@@ -123,7 +123,8 @@ func (v *largeVolume) fillReadable(l *Log, p *tail.Partition, withPieces bool) {
 	if withPieces {
 		data := l.Batches(p.Uploaded, p.Watermark)
 		v.pack.Write(data)
-		p.Pieces = []tail.Piece{v.pack.EndPiece(tail.Piece{From: p.Uploaded, Next: p.Watermark}, bytes.NewReader(data), 0)}
+		piece := tail.Piece{From: p.Uploaded, Next: p.Watermark}
+		p.Pieces = []tail.Piece{v.pack.EndPiece(piece, bytes.NewReader(data), 0)}
 	}
 }
 
