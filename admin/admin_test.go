@@ -162,7 +162,7 @@ func TestUpgrade(t *testing.T) {
 			f := &fake{upgrade: tc.commit}
 			_, c := start(t, f, nil)
 			err := c.Upgrade(t.Context(), UpgradeRequest{tc.binary})
-			if got := fmt.Sprint(err); err != nil && got != tc.err || err == nil && tc.err != "" {
+			if got := fmt.Sprint(err); (err != nil && got != tc.err) || (err == nil && tc.err != "") {
 				t.Errorf("got %v", err)
 			}
 			if got := strings.Join(f.calls, ","); got != tc.calls {

@@ -42,7 +42,9 @@ func (c *Client) bounded(ctx context.Context, what string) (context.Context, con
 // NewClient returns a client of a volume's daemon. It does not connect yet.
 func NewClient(runDir, volume string) *Client {
 	// A running daemon creates its socket again if the directory was cleaned up.
-	return newClient(SocketPath(runDir, volume), responseTimeout, func(err error) bool { return errors.Is(err, unix.ENOENT) })
+	return newClient(SocketPath(runDir, volume), responseTimeout, func(err error) bool {
+		return errors.Is(err, unix.ENOENT)
+	})
 }
 
 // newClient returns a client that keeps connecting for renewGrace while the error is transient.
@@ -245,7 +247,8 @@ func (c *Client) stream(ctx context.Context, path string, what any, each func(Li
 			return Line{}, fmt.Errorf("%s: lost the connection to the daemon: %w", c.socket, err)
 		case l.Error != "":
 			return l, errors.New(l.Error)
-		case l.Evicted != nil || l.Checked != nil || l.Rehydrated != nil || l.Planted != nil || l.Warmed != nil || l.Attached != nil:
+		case l.Evicted != nil || l.Checked != nil || l.Rehydrated != nil ||
+			l.Planted != nil || l.Warmed != nil || l.Attached != nil:
 			return l, nil
 		}
 		each(l)

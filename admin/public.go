@@ -11,7 +11,8 @@ import (
 // have separate rate limits, and the health checks have none.
 func public(o Options) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", rateLimited(metricsPerSecond, promhttp.HandlerFor(o.Metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4})))
+	metrics := promhttp.HandlerFor(o.Metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4})
+	mux.Handle("GET /metrics", rateLimited(metricsPerSecond, metrics))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = w.Write([]byte("ok\n")) // an error means that the client is gone
 	})

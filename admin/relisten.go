@@ -27,7 +27,8 @@ func (s *Server) Relisten(address string, put func(fd int) error, drop func() er
 	}
 	next, err := net.Listen("tcp", address)
 	// The old listener may be the user of the port.
-	if errors.Is(err, syscall.EADDRINUSE) && s.monitoring != nil && portOf(address) == portOf(s.monitoring.Addr().String()) {
+	if errors.Is(err, syscall.EADDRINUSE) && s.monitoring != nil &&
+		portOf(address) == portOf(s.monitoring.Addr().String()) {
 		before := s.o.Listen
 		s.warn(errors.Join(s.stopPage(), drop()))
 		if next, err = listenFreed(address); err != nil {

@@ -44,7 +44,8 @@ func listenSocket(runDir, volume string) (*net.UnixListener, error) {
 	}
 	name := volume
 	for n := range maxCopies {
-		if !slices.ContainsFunc(mounts, func(m mountinfo.Mount) bool { return m.Type == mountinfo.FSType && m.Source == name }) {
+		hasName := func(m mountinfo.Mount) bool { return m.Type == mountinfo.FSType && m.Source == name }
+		if !slices.ContainsFunc(mounts, hasName) {
 			l, err := listenAt(SocketPath(runDir, name))
 			if !errors.Is(err, errSocketInUse) {
 				return l, err

@@ -120,7 +120,7 @@ func TestRootOf(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if root, ok := b.RootOf(c.path); ok != (c.want != "") || ok && root != c.want {
+		if root, ok := b.RootOf(c.path); ok != (c.want != "") || (ok && root != c.want) {
 			t.Errorf("%s, %s: %q, %v", c.kind, c.path, root, ok)
 		}
 	}

@@ -55,7 +55,7 @@ func detectBelow(root []string, list func(string) []string) (Kind, bool) {
 			if b.ownsDirectory != nil && b.ownsDirectory(dir, names) {
 				return b.kind, true
 			}
-			ambiguous = ambiguous || hasLog && b.mayOwnDirectory != nil && b.mayOwnDirectory(dir)
+			ambiguous = ambiguous || (hasLog && b.mayOwnDirectory != nil && b.mayOwnDirectory(dir))
 		}
 		segments = segments || hasLog
 	}

@@ -76,7 +76,8 @@ func ownsIggyRoot(root []string, list func(dir string) []string) bool {
 	if slices.ContainsFunc(streams, func(name string) bool { return !decimal(name) }) {
 		return false
 	}
-	return len(streams) > 0 || slices.Contains(root, "metadata") || slices.Contains(root, "state") || slices.Contains(root, "runtime")
+	return len(streams) > 0 || slices.Contains(root, "metadata") ||
+		slices.Contains(root, "state") || slices.Contains(root, "runtime")
 }
 
 // insideIggy matches the paths that Iggy creates and removes in its data directory.

@@ -159,7 +159,7 @@ func kafkaPartition(name string) (Partition, bool) {
 // partitionNumber reports whether s is a non-negative int32.
 func partitionNumber(s string) bool {
 	const highest = "2147483647"
-	return decimal(s) && (len(s) < len(highest) || len(s) == len(highest) && s <= highest)
+	return decimal(s) && (len(s) < len(highest) || (len(s) == len(highest) && s <= highest))
 }
 
 // topicName reports whether s is a legal topic name.
@@ -250,7 +250,7 @@ func kafkaCompacted(read ReadFile) ([]Partition, error) {
 // checkpoint as an empty file at startup, and writes it only when there is an entry.
 func readCheckpoint(read ReadFile, name string) (map[Partition]uint64, error) {
 	b, err := read(name)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(b) == 0 {
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(b) == 0) {
 		return nil, nil
 	}
 	if err != nil {

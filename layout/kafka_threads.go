@@ -28,7 +28,8 @@ func kafkaGivesUp(thread string) bool {
 func kafkaServesClients(thread string) bool {
 	const name = "data-plane-kafka"
 	head, _, shortened := strings.Cut(thread, "..")
-	return strings.HasPrefix(thread, name[:threadNameLen]) || shortened && len(head) >= 6 && strings.HasPrefix(name, head)
+	matchesShortened := shortened && len(head) >= 6 && strings.HasPrefix(name, head)
+	return strings.HasPrefix(thread, name[:threadNameLen]) || matchesShortened
 }
 
 // appliesMetadata reports whether the thread is kafka-N-metadata-loader-event-handler. A long node
@@ -48,7 +49,8 @@ func appliesMetadata(thread string) bool {
 // Kafka before 3.1 does not name these threads.
 func loadsLogs(thread string) bool {
 	const name = "log-recovery-/" // followed by the directory's path
-	return strings.HasPrefix(thread, name) || strings.HasPrefix(thread, name[:6]) && strings.Contains(thread, "..")
+	matchesShortened := strings.HasPrefix(thread, name[:6]) && strings.Contains(thread, "..")
+	return strings.HasPrefix(thread, name) || matchesShortened
 }
 
 // hasName reports whether thread is the shortened form of full followed by a number. The kernel
@@ -59,5 +61,6 @@ func hasName(thread, full string) bool {
 		return true
 	}
 	head, tail, shortened := strings.Cut(thread, "..")
-	return shortened && len(head) >= 6 && strings.HasPrefix(full, head) && strings.HasSuffix(full, strings.TrimRight(tail, "-0123456789"))
+	return shortened && len(head) >= 6 && strings.HasPrefix(full, head) &&
+		strings.HasSuffix(full, strings.TrimRight(tail, "-0123456789"))
 }

@@ -46,7 +46,7 @@ func (d *denials) has(r Permission) bool { return slices.Contains(d.permissions,
 // operation was denied, the credentials themselves are wrong, and the first denial is returned
 // alone.
 func (d *denials) err(s Store) error {
-	if d.first == nil || d.has(PermissionPut) && d.has(PermissionList) && d.has(PermissionDelete) {
+	if d.first == nil || (d.has(PermissionPut) && d.has(PermissionList) && d.has(PermissionDelete)) {
 		return d.first
 	}
 	var names []string

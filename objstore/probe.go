@@ -86,7 +86,9 @@ func Probe(ctx context.Context, s Store, prefix string) (Report, error) {
 		{"conditional put", p.conditional, ""}, {"wrong checksum", p.wrongChecksum, ""}, {"delete", p.delete, PermissionDelete},
 	}
 	for _, step := range steps {
-		if step.right == "" && (p.denied.first != nil || p.undeletable != nil) || step.right == PermissionGet && p.denied.has(PermissionPut) {
+		followsFailure := step.right == "" && (p.denied.first != nil || p.undeletable != nil)
+		nothingToGet := step.right == PermissionGet && p.denied.has(PermissionPut)
+		if followsFailure || nothingToGet {
 			continue
 		}
 		start := time.Now()

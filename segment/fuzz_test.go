@@ -99,7 +99,7 @@ func FuzzHeaders(f *testing.F) {
 			at += b.Size
 			return nil
 		})
-		if err == nil && at != int64(len(data)) || err != nil && !known(err) {
+		if (err == nil && at != int64(len(data))) || (err != nil && !known(err)) {
 			t.Fatalf("ends at %d of %d: %v", at, len(data), err)
 		}
 	})

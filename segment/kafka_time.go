@@ -23,23 +23,31 @@ type KafkaTimes struct {
 
 // TimeAt returns the timestamp, in milliseconds, of the records at a position.
 func (k KafkaTimes) TimeAt(position int64) (int64, error) {
-	entry, err := lastEntry(k.Offsets, k.OffsetsSize, offsetEntry, func(b []byte) bool { return int64(binary.BigEndian.Uint32(b[4:])) <= position })
+	entry, err := lastEntry(k.Offsets, k.OffsetsSize, offsetEntry, func(b []byte) bool {
+		return int64(binary.BigEndian.Uint32(b[4:])) <= position
+	})
 	if err != nil {
 		return 0, err
 	}
 	relative := binary.BigEndian.Uint32(entry)
-	entry, err = lastEntry(k.Times, k.TimesSize, timeEntry, func(b []byte) bool { return binary.BigEndian.Uint32(b[8:]) <= relative })
+	entry, err = lastEntry(k.Times, k.TimesSize, timeEntry, func(b []byte) bool {
+		return binary.BigEndian.Uint32(b[8:]) <= relative
+	})
 	return int64(binary.BigEndian.Uint64(entry)), err
 }
 
 // PositionAt returns the position of the first records that can have the given timestamp.
 func (k KafkaTimes) PositionAt(timestamp int64) (int64, error) {
-	entry, err := lastEntry(k.Times, k.TimesSize, timeEntry, func(b []byte) bool { return int64(binary.BigEndian.Uint64(b)) < timestamp })
+	entry, err := lastEntry(k.Times, k.TimesSize, timeEntry, func(b []byte) bool {
+		return int64(binary.BigEndian.Uint64(b)) < timestamp
+	})
 	if err != nil {
 		return 0, err
 	}
 	relative := binary.BigEndian.Uint32(entry[8:])
-	entry, err = lastEntry(k.Offsets, k.OffsetsSize, offsetEntry, func(b []byte) bool { return binary.BigEndian.Uint32(b) <= relative })
+	entry, err = lastEntry(k.Offsets, k.OffsetsSize, offsetEntry, func(b []byte) bool {
+		return binary.BigEndian.Uint32(b) <= relative
+	})
 	return int64(binary.BigEndian.Uint32(entry[4:])), err
 }
 

@@ -252,7 +252,9 @@ func (m *Manifests) partition(ctx context.Context, p *tier.Partition, manifest *
 	if manifest != nil {
 		now.next = manifest.Next
 	}
-	if known && now == before || manifest == nil && !ever {
+	unchanged := known && now == before
+	neverNeeded := manifest == nil && !ever
+	if unchanged || neverNeeded {
 		return false, nil
 	}
 	if err := confirmed(); err != nil {

@@ -122,7 +122,7 @@ func kindOf(arg string, mustExist bool) argumentKind {
 	}
 	entries, err := os.ReadDir(arg)
 	switch {
-	case err == nil && (len(entries) == 0 || len(entries) == 1 && entries[0].Name() == "lost+found"):
+	case err == nil && (len(entries) == 0 || (len(entries) == 1 && entries[0].Name() == "lost+found")):
 		return emptyDirectory
 	case !errors.Is(err, fs.ErrNotExist) || !mustExist:
 		return ""

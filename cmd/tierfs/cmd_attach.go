@@ -185,8 +185,11 @@ func (r *attachRequest) checkUsage(f *pflag.FlagSet) error {
 		return fmt.Errorf("--discard-plan %q: a plan's id has 16 hexadecimal digits", r.discardPlan)
 	case r.discardPlan != "":
 		syntax = "--discard-plan"
-		unused = slices.DeleteFunc(slices.Clone(planningFlags), func(name string) bool { return name == "from" || name == "store" })
-		unused = slices.Concat([]string{"plan", "generate", "execute", "discard", "dry-run"}, unused, strings.Fields(when(hasMounts, "target-store")))
+		unused = slices.DeleteFunc(slices.Clone(planningFlags), func(name string) bool {
+			return name == "from" || name == "store"
+		})
+		unused = slices.Concat([]string{"plan", "generate", "execute", "discard", "dry-run"},
+			unused, strings.Fields(when(hasMounts, "target-store")))
 	case r.planFile == "" && (r.execute || r.discard):
 		return errors.New("--execute and --discard need --plan FILE")
 	case hasMounts && (r.generate || r.execute):

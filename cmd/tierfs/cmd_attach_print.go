@@ -20,7 +20,8 @@ import (
 
 // textOutput returns where text goes: to standard error if standard output has JSON.
 func (r *attachRequest) textOutput() io.Writer {
-	if r.asJSON || r.generate && r.planFile == "" {
+	printsPlan := r.generate && r.planFile == ""
+	if r.asJSON || printsPlan {
 		return r.p.advice.Writer(r.p.stderr)
 	}
 	return r.p.advice.Writer(r.p.stdout)
@@ -39,8 +40,8 @@ func printPlan(w io.Writer, plan *attachplan.Plan) {
 		var offsets, referenced, copied int64
 		for _, p := range t.Partitions {
 			offsets = offsets + p.End - p.Start
-			referenced = referenced + p.ReferencedBytes
-			copied = copied + p.CopiedBytes
+			referenced += p.ReferencedBytes
+			copied += p.CopiedBytes
 		}
 		fmt.Fprintf(table, "%s%s\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n", t.Name, when(t.Name != t.SourceName, " (was "+t.SourceName+")"), len(t.Partitions),
 			len(t.Partitions[0].Replicas), offsets, human.Size(referenced), human.Size(copied), orElse(t.Configs["cleanup.policy"], "-"), orElse(t.Configs["retention.ms"], "-"))
@@ -72,9 +73,9 @@ func savedAt(t time.Time) string { return fmt.Sprintf("%s (%s)", ago(t), pointTi
 
 func sumPartitions(partitions []attach.PartitionResult) (missing, aborted, findings int64) {
 	for _, p := range partitions {
-		missing = missing + p.Missing
-		aborted = aborted + int64(len(p.Aborted))
-		findings = findings + int64(len(p.Findings))
+		missing += p.Missing
+		aborted += int64(len(p.Aborted))
+		findings += int64(len(p.Findings))
 	}
 	return missing, aborted, findings
 }
@@ -212,7 +213,8 @@ func (r *attachRequest) printPrepared(plan *attachplan.Plan, mounts []attach.Mou
 	others := plan.Nodes()
 	unopened := false
 	for _, m := range results {
-		unopened = unopened || slices.ContainsFunc(m.Partitions, func(p admin.AttachedPartition) bool { return !p.Opened })
+		unopened = unopened ||
+			slices.ContainsFunc(m.Partitions, func(p admin.AttachedPartition) bool { return !p.Opened })
 		fmt.Fprintf(w, "%s: prepared %s for broker %d\n", m.Mountpoint, quantity(len(m.Partitions), "partition"), m.Node)
 		others = slices.DeleteFunc(others, func(node int32) bool { return node == m.Node })
 	}
@@ -224,7 +226,8 @@ func (r *attachRequest) printPrepared(plan *attachplan.Plan, mounts []attach.Mou
 	for _, m := range mounts {
 		stores = append(stores, m.Store)
 	}
-	if stores = slices.Compact(slices.Sorted(slices.Values(stores))); !slices.Equal(stores, []string{plan.Source.Store}) {
+	stores = slices.Compact(slices.Sorted(slices.Values(stores)))
+	if !slices.Equal(stores, []string{plan.Source.Store}) {
 		for _, url := range stores {
 			next += " --target-store " + text.ShellQuote(url)
 		}

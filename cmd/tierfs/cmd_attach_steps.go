@@ -29,13 +29,15 @@ func (r *attachRequest) attach(ctx context.Context) error {
 	r.p.advice = text.Advice{
 		Store: plan.Source.Store, StoreFlags: r.settings.storeFlags(), Plan: r.planFile,
 		BootstrapServers: cmp.Or(r.BootstrapServers, plan.Target.BootstrapServers),
-CommandConfig: cmp.Or(r.CommandConfig, plan.Target.CommandConfig),
+		CommandConfig:    cmp.Or(r.CommandConfig, plan.Target.CommandConfig),
 	}
 	switch {
 	case r.dryRun:
 		return r.showProposal(&attach.Proposal{Plan: plan})
 	case r.execute:
-		return r.showRun(func(announce func(*attachplan.Plan)) (*attach.Report, error) { return r.Execute(ctx, plan, announce) })
+		return r.showRun(func(announce func(*attachplan.Plan)) (*attach.Report, error) {
+			return r.Execute(ctx, plan, announce)
+		})
 	}
 	return r.onMounts(ctx, plan)
 }
@@ -52,7 +54,9 @@ func (r *attachRequest) fromStore(ctx context.Context) error {
 		return r.discardByID(ctx, c)
 	}
 	if !r.generate && !r.dryRun {
-		return r.showRun(func(announce func(*attachplan.Plan)) (*attach.Report, error) { return r.Run(ctx, c, announce) })
+		return r.showRun(func(announce func(*attachplan.Plan)) (*attach.Report, error) {
+			return r.Run(ctx, c, announce)
+		})
 	}
 	bar := r.showSteps()
 	proposal, err := r.Propose(ctx, c, r.dryRun)
@@ -94,7 +98,9 @@ func (r *attachRequest) onMounts(ctx context.Context, plan *attachplan.Plan) err
 		return errors.Join(err, r.printDiscarded(results))
 	}
 	bar := r.p.progress("preparing the directories", progressbar.OptionShowBytes(false))
-	results, err := attach.PrepareOrDiscard(ctx, plan, mounts, func(done, total int64) { showProgress(bar, done, total) })
+	results, err := attach.PrepareOrDiscard(ctx, plan, mounts, func(done, total int64) {
+		showProgress(bar, done, total)
+	})
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		return err
 	}

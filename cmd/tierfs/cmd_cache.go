@@ -64,7 +64,9 @@ The exit status is 1 if data remains cached because a process is reading it or h
 				}
 				paths = []string{point}
 			}
-			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.dropCache(ctx, paths, asJSON) })
+			return interruptible(cmd.Context(), func(ctx context.Context) error {
+				return p.dropCache(ctx, paths, asJSON)
+			})
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
@@ -126,7 +128,9 @@ command again to continue.`,
 					return exitcode.Usage(fmt.Errorf("--since: %w", err))
 				}
 			}
-			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.warmCache(ctx, paths, from, asJSON) })
+			return interruptible(cmd.Context(), func(ctx context.Context) error {
+				return p.warmCache(ctx, paths, from, asJSON)
+			})
 		},
 	}
 	cmd.Flags().StringVar(&since, "since", "", "load only the records at or after `TIME`: a time with its zone, a date, or a duration such as 6h")
@@ -151,7 +155,8 @@ func (p *program) warmCache(ctx context.Context, paths []string, since time.Time
 		fmt.Fprintf(p.stdout, "nothing to load: there are no evicted segments%s\n", when(!since.IsZero(), " with records since "+human.Time(since)))
 	} else {
 		fmt.Fprintf(p.stdout, "cached %s of %s in %s; fetched %s from the store\n",
-			human.Size(r.CachedBytes), human.Size(r.Bytes), english.Plural(int(r.Segments), "evicted segment", ""), human.Size(r.FetchedBytes))
+			human.Size(r.CachedBytes), human.Size(r.Bytes),
+			english.Plural(int(r.Segments), "evicted segment", ""), human.Size(r.FetchedBytes))
 	}
 	if r.LocalSegments > 0 {
 		fmt.Fprintf(p.stdout, "skipped %s\n", english.Plural(int(r.LocalSegments), "local segment", ""))

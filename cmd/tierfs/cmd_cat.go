@@ -181,7 +181,8 @@ func (r *catRequest) parseTopics() (err error) {
 	}
 	// A file must have every topic. Otherwise one id that has an effect is enough.
 	named := kafkaconf.NamedTopics(r.topicIDs)
-	needsAll := len(named) < len(r.topicIDs) || len(named) > 0 && !slices.ContainsFunc(named, r.reads)
+	readsNoneNamed := len(named) > 0 && !slices.ContainsFunc(named, r.reads)
+	needsAll := len(named) < len(r.topicIDs) || readsNoneNamed
 	for _, name := range r.topics {
 		if needsAll && r.ids[name] == "" {
 			return fmt.Errorf("--topic-id %s has no id for the topic %s", strings.Join(r.topicIDs, " "), name)
@@ -192,7 +193,8 @@ func (r *catRequest) parseTopics() (err error) {
 
 // reads reports whether a topic is printed, or is the source of the schemas.
 func (r *catRequest) reads(topic string) bool {
-	return slices.Contains(r.topics, topic) || needsSchemas(r.Options) && r.formats.registry == nil && topic == r.formats.topic
+	hasSchemas := needsSchemas(r.Options) && r.formats.registry == nil && topic == r.formats.topic
+	return slices.Contains(r.topics, topic) || hasSchemas
 }
 
 func (r *catRequest) parseTimes(f *pflag.FlagSet) (err error) {
@@ -235,7 +237,9 @@ func (p *program) cat(ctx context.Context, r *catRequest, location string) error
 
 // catTopics finds all topics and their schemas before it prints a record.
 func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, err error) {
-	r.Scope = catalog.OfTopics(func(topic string) bool { return topic == r.formats.topic || slices.Contains(r.topics, topic) })
+	r.Scope = catalog.OfTopics(func(topic string) bool {
+		return topic == r.formats.topic || slices.Contains(r.topics, topic)
+	})
 	c, err := catalog.Open(ctx, r.Options.Options)
 	if err != nil {
 		return false, err
@@ -277,7 +281,8 @@ func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, 
 		p.printCatProblems(report)
 		complete = complete && report.Complete()
 		left -= report.Counted
-		if err != nil || r.Count > 0 && left == 0 {
+		reachedCount := r.Count > 0 && left == 0
+		if err != nil || reachedCount {
 			return complete, err
 		}
 	}

@@ -91,7 +91,9 @@ exit status is 1 unless all selected topics could be attached completely. See do
 		if err != nil {
 			return err
 		}
-		return interruptible(cmd.Context(), func(ctx context.Context) error { return p.check(ctx, flags, dir, what, show) })
+		return interruptible(cmd.Context(), func(ctx context.Context) error {
+			return p.check(ctx, flags, dir, what, show)
+		})
 	}
 	return cmd
 }
@@ -173,7 +175,8 @@ func groupSummary(g admin.FindingGroup) string {
 	if g.Files == 1 {
 		return fmt.Sprintf("1 file has %d findings of the kind %q: %s", g.Findings, g.Kind, g.Cause)
 	}
-	return fmt.Sprintf("%s in %s %s: %s", human.Quantity(g.Files, "file"), english.Plural(int(g.Partitions), "directory", ""), g.Problem, g.Cause)
+	return fmt.Sprintf("%s in %s %s: %s",
+		human.Quantity(g.Files, "file"), english.Plural(int(g.Partitions), "directory", ""), g.Problem, g.Cause)
 }
 
 // checkMountedFlags handles the setting flags of a command that the daemon carries out with the
@@ -187,7 +190,8 @@ func (p *program) checkMountedFlags(ctx context.Context, flags *settingFlags, cl
 		return err
 	}
 	own, _ := buildVersion() // other versions format the store's location differently
-	if s.Version == own && slices.ContainsFunc(flags.settings, func(f config.Setting) bool { return f.Path == "store.backend" }) {
+	setsBackend := func(f config.Setting) bool { return f.Path == "store.backend" }
+	if s.Version == own && slices.ContainsFunc(flags.settings, setsBackend) {
 		c, err := flags.load(p)
 		if err != nil {
 			return err

@@ -33,7 +33,8 @@ func (p *program) runDrill(cmd *cobra.Command, flags *settingFlags, o drill.Opti
 func refuseDirectoryFlags(flags *pflag.FlagSet) (err error) {
 	flags.Visit(func(f *pflag.Flag) {
 		setting, isSetting := f.Value.(*settingFlag)
-		if f.Name == "all" || f.Name == "repair" || isSetting && !affects(setting.key, "attach") {
+		unusedSetting := isSetting && !affects(setting.key, "attach")
+		if f.Name == "all" || f.Name == "repair" || unusedSetting {
 			err = exitcode.Usage(fmt.Errorf("--%s cannot be used with --from and without DIR, which only reads the store", f.Name))
 		}
 	})
@@ -110,7 +111,8 @@ func printDrilledCluster(w io.Writer, c drill.Cluster) {
 		if t.Result == drill.Attachable {
 			extent = fmt.Sprintf("%d\t%s", len(t.Partitions), human.Size(t.Bytes))
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", t.Name, strings.ReplaceAll(string(t.Result), "_", " "), extent, orElse(upTo, "-"), recordAge(t.Newest))
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n",
+			t.Name, strings.ReplaceAll(string(t.Result), "_", " "), extent, orElse(upTo, "-"), recordAge(t.Newest))
 	}
 	_ = table.Flush() // an error means that the output is closed
 	for _, t := range c.Topics {

@@ -61,7 +61,9 @@ the same retention rules and settings file as a mount. See docs/reference/measur
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, dirs []string) error {
-			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.estimate(ctx, flags, dirs, asJSON) })
+			return interruptible(cmd.Context(), func(ctx context.Context) error {
+				return p.estimate(ctx, flags, dirs, asJSON)
+			})
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the estimate as JSON")
@@ -78,7 +80,9 @@ func (p *program) estimate(ctx context.Context, flags *settingFlags, dirs []stri
 		return err
 	}
 	bar := p.progress("reading segments", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
-	result, err := estimate.ForSettings(ctx, dirs, c, warnings, func(done, total int64) { showProgress(bar, done, total) })
+	result, err := estimate.ForSettings(ctx, dirs, c, warnings, func(done, total int64) {
+		showProgress(bar, done, total)
+	})
 	_ = bar.Finish() // an error means that the terminal is gone
 	if err != nil {
 		return err
@@ -122,7 +126,8 @@ func printEstimatedTopics(w io.Writer, topics []estimate.Topic, c *config.Config
 	}
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "TOPIC\tPARTITIONS\tLOCAL RETENTION\tSIZE\tMOVES\tSTAYS\tPEAK\tWHY IT STAYS")
-	for _, t := range slices.SortedStableFunc(slices.Values(topics), func(a, b estimate.Topic) int { return cmp.Compare(b.Bytes, a.Bytes) }) {
+	largestFirst := func(a, b estimate.Topic) int { return cmp.Compare(b.Bytes, a.Bytes) }
+	for _, t := range slices.SortedStableFunc(slices.Values(topics), largestFirst) {
 		reasons := slices.SortedFunc(maps.Keys(t.StayBytes), func(a, b estimate.Reason) int {
 			return cmp.Or(cmp.Compare(t.StayBytes[b], t.StayBytes[a]), cmp.Compare(a, b))
 		})

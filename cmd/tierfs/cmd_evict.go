@@ -102,11 +102,13 @@ func (p *program) printEvicted(r evictReport) {
 	if r.DryRun && r.Uploaded > 0 {
 		uploaded += " at most" // another replica may have uploaded them
 	}
-	fmt.Fprintf(p.stdout, "%s %s%s\n", uploaded, human.Segments(r.Uploaded, r.UploadedBytes), already("in the store", r.UploadedBefore, r.UploadedBeforeBytes))
+	fmt.Fprintf(p.stdout, "%s %s%s\n", uploaded, human.Segments(r.Uploaded, r.UploadedBytes),
+		already("in the store", r.UploadedBefore, r.UploadedBeforeBytes))
 	if r.Shared > 0 {
 		fmt.Fprintf(p.stdout, "%s %s (uploaded by other replicas)\n", shared, human.Segments(r.Shared, r.SharedBytes))
 	}
-	fmt.Fprintf(p.stdout, "%s %s%s\n", evicted, human.Segments(r.Evicted, r.EvictedBytes), already("evicted", r.EvictedBefore, r.EvictedBeforeBytes))
+	fmt.Fprintf(p.stdout, "%s %s%s\n", evicted, human.Segments(r.Evicted, r.EvictedBytes),
+		already("evicted", r.EvictedBefore, r.EvictedBeforeBytes))
 	for _, s := range r.Stayed {
 		fmt.Fprintf(p.stdout, "\n%s local: %s (%s)\n  %s\n", stayed, human.Segments(s.Segments, s.Bytes), health.ReasonLabel(s.Reason), s.Explanation)
 	}

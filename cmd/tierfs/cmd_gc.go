@@ -179,7 +179,8 @@ func (r *gcRequest) remove(ctx context.Context, o gc.Options, location string) e
 		return nil
 	}
 	fmt.Fprintf(r.p.stdout, "%s is deleted: %s, %s, and %s\n",
-		plan.Subject(), human.Quantity(plan.Objects, "object"), human.Size(plan.Bytes), human.Quantity(int64(shared), "shared segment"))
+		plan.Subject(), human.Quantity(plan.Objects, "object"), human.Size(plan.Bytes),
+		human.Quantity(int64(shared), "shared segment"))
 	return nil
 }
 

@@ -38,7 +38,8 @@ If all identities are lost, the data is lost. See docs/reference/encryption.md.`
 			return exitcode.Usage(errors.New("no command given; use `tierfs keys` with new, list, add, remove, rotate or rescue"))
 		},
 	}
-	cmd.AddCommand(keysNewCommand(p), keysListCommand(p), keysAddCommand(p), keysRemoveCommand(p), keysRotateCommand(p), keysRescueCommand(p))
+	cmd.AddCommand(keysNewCommand(p), keysListCommand(p), keysAddCommand(p),
+		keysRemoveCommand(p), keysRotateCommand(p), keysRescueCommand(p))
 	return cmd
 }
 

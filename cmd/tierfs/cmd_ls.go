@@ -72,11 +72,12 @@ func printPartitions(w io.Writer, list []admin.TopicPartition) error {
 	var segments, local, remote int64
 	for _, t := range list {
 		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", printable(t.Path), printable(t.Topic), t.Segments, human.Size(t.LocalBytes), human.Size(t.RemoteBytes), human.Size(t.LagBytes))
-		segments = segments + t.Segments
-		local = local + t.LocalBytes
-		remote = remote + t.RemoteBytes
+		segments += t.Segments
+		local += t.LocalBytes
+		remote += t.RemoteBytes
 	}
-	fmt.Fprintf(table, "\n%s, %s, %s\n%s", human.Quantity(int64(len(list)), "partition"), human.Quantity(segments, "segment"), logSize(local, remote), sizeLegend)
+	fmt.Fprintf(table, "\n%s, %s, %s\n%s", human.Quantity(int64(len(list)), "partition"),
+		human.Quantity(segments, "segment"), logSize(local, remote), sizeLegend)
 	return table.Flush()
 }
 
@@ -96,7 +97,8 @@ func printSegments(w io.Writer, list []admin.Segment) error {
 			end = strconv.FormatUint(*s.End, 10)
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s%s\t%s\t%s\t%s\t%s\t%s%s\n", s.Stem, end, human.Size(s.Size), when(compressed, stored+"\t"), human.Size(s.Allocated), s.State,
-			human.Minute(s.First), human.Minute(s.Last), human.Minute(s.Until), health.ReasonLabel(orElse(s.Why, s.Kept)), when(unverified, "\t"+s.Odd))
+			human.Minute(s.First), human.Minute(s.Last), human.Minute(s.Until),
+			health.ReasonLabel(orElse(s.Why, s.Kept)), when(unverified, "\t"+s.Odd))
 	}
 	return table.Flush()
 }

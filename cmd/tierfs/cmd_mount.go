@@ -118,7 +118,9 @@ func (p *program) mountInBackground(ctx context.Context, in config.Input) error 
 	}
 	m := background.Mount{
 		Command: p.inBackground(), RunDir: p.runDir, ForMount8: p.forMount8, Warn: p.warn,
-		Mounted: func(point string) { fmt.Fprintf(p.stdout, "mounted %s with the store %s\n", point, storeconn.URL(c)) },
+		Mounted: func(point string) {
+			fmt.Fprintf(p.stdout, "mounted %s with the store %s\n", point, storeconn.URL(c))
+		},
 	}
 	return interruptible(ctx, func(ctx context.Context) error { return m.Run(ctx, c) })
 }

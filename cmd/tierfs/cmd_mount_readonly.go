@@ -78,7 +78,8 @@ func (p *program) mountReadOnly(ctx context.Context, flags *settingFlags, what *
 	if len(points) != 1 {
 		return exitcode.Usage(errors.New("a read-only mount takes one directory; usage: tierfs mount --read-only --from STORE MOUNTPOINT"))
 	}
-	if err := flags.addMountArguments(slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == points[0] })); err != nil {
+	isPoint := func(arg string) bool { return arg == points[0] }
+	if err := flags.addMountArguments(slices.DeleteFunc(slices.Clone(args), isPoint)); err != nil {
 		return exitcode.Usage(err)
 	}
 	c, err := flags.load(p)

@@ -37,7 +37,9 @@ The exit status is 1 if an operation fails. docs/reference/stores.md lists the r
 		if err != nil {
 			return err
 		}
-		return interruptible(cmd.Context(), func(ctx context.Context) error { return storeconn.Probe(ctx, c, p.printProbe) })
+		return interruptible(cmd.Context(), func(ctx context.Context) error {
+			return storeconn.Probe(ctx, c, p.printProbe)
+		})
 	}
 	return cmd
 }

@@ -119,7 +119,8 @@ func printSeeded(w io.Writer, result admin.SeedResult, dryRun bool) error {
 			refused++
 			continue
 		}
-		fmt.Fprintf(table, "%s\t%d\t%s\t%d\t%s\n", one.Partition, one.Segments, human.Size(one.Bytes), one.Next, one.Volume)
+		fmt.Fprintf(table, "%s\t%d\t%s\t%d\t%s\n",
+			one.Partition, one.Segments, human.Size(one.Bytes), one.Next, one.Volume)
 	}
 	if refused < len(result.Partitions) {
 		if err := table.Flush(); err != nil {

@@ -93,7 +93,7 @@ func TestSeed(t *testing.T) {
 		seeded = append(seeded, step.plants...)
 		for _, name := range others {
 			got, err := os.ReadFile(filepath.Join(w.backingDir, name+first))
-			if want := slices.Contains(seeded, name); want != (err == nil) || want && !bytes.Equal(got, from.logs["orders-0"+first]) {
+			if want := slices.Contains(seeded, name); want != (err == nil) || (want && !bytes.Equal(got, from.logs["orders-0"+first])) {
 				t.Fatalf("%q: %s has %d bytes, %v; planted should be %q", step.args, name, len(got), err, seeded)
 			}
 		}

@@ -94,7 +94,8 @@ func (p *program) showClusters(r *overview.Report, location string, o statusOpti
 	default:
 		err = printClusters(p.stdout, r, location, o.check)
 	}
-	if o.check && err == nil && slices.ContainsFunc(problems, func(p overview.Problem) bool { return p.Severity == admin.SeverityError }) {
+	isError := func(p overview.Problem) bool { return p.Severity == admin.SeverityError }
+	if o.check && err == nil && slices.ContainsFunc(problems, isError) {
 		return errFound
 	}
 	return err

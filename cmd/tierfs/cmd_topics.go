@@ -89,7 +89,8 @@ docs/backup.md.`,
 
 func (p *program) listTopics(ctx context.Context, in catalog.Options, location string, what topicsRequest) error {
 	bar := p.progress("reading partitions", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
-	o := inventory.Options{Options: in, Cluster: what.cluster, Match: what.topics.Func(), Progress: func(done, total int64) { showProgress(bar, done, total) }}
+	progress := func(done, total int64) { showProgress(bar, done, total) }
+	o := inventory.Options{Options: in, Cluster: what.cluster, Match: what.topics.Func(), Progress: progress}
 	o.History = what.history
 	o.Advice = p.advice
 	report, err := inventory.List(ctx, o)
@@ -156,7 +157,9 @@ func printTopicReport(w io.Writer, location string, r *inventory.Report) error {
 	}
 	for _, t := range r.Topics {
 		findings := t.AllFindings()
-		slices.SortStableFunc(findings, func(a, b catalog.Finding) int { return cmp.Compare(b.Kind.Severity(), a.Kind.Severity()) })
+		slices.SortStableFunc(findings, func(a, b catalog.Finding) int {
+			return cmp.Compare(b.Kind.Severity(), a.Kind.Severity())
+		})
 		for _, f := range findings[:min(len(findings), maxTopicFindings)] {
 			which := when(!t.Deleted.IsZero() || t.Clone != "", " (topic id "+t.ID+")")
 			if t.Volume != "" {

@@ -55,7 +55,9 @@ func (c completer) complete(cmd *cobra.Command, args []string, typed string) ([]
 		values = c.values(ctx, cmd, args)
 	}
 	values = slices.Compact(slices.Sorted(slices.Values(values)))
-	return slices.DeleteFunc(values, func(value string) bool { return value == "" || !strings.HasPrefix(value, typed) }), directive
+	return slices.DeleteFunc(values, func(value string) bool {
+		return value == "" || !strings.HasPrefix(value, typed)
+	}), directive
 }
 
 // values returns the valid values of the flag, as far as they can be listed.

@@ -78,7 +78,8 @@ func showFromFlag(cmd *cobra.Command, what string) {
 func checkOneStore(settings []config.Setting) error {
 	for _, from := range settings {
 		for _, other := range settings {
-			if (from.Where == fromFlag || from.Where == storeArgument) && other.Path == from.Path && path.Clean(other.Value) != path.Clean(from.Value) {
+			namesStore := from.Where == fromFlag || from.Where == storeArgument
+			if namesStore && other.Path == from.Path && path.Clean(other.Value) != path.Clean(from.Value) {
 				return fmt.Errorf("%s sets %s to %q, but %s sets it to %q; name the store only once, with %[1]s",
 					from.Where, from.Path, from.Value, other.Where, other.Value)
 			}
@@ -119,7 +120,9 @@ func addSettingFlagsOf(cmd *cobra.Command, command string) *settingFlags {
 		usage := strings.ReplaceAll(k.Help, "`", `"`) + " Sets " + k.Path + "."
 		for i, name := range names {
 			flag := flags.VarPF(&settingFlag{&f.settings, k, name}, name, "", usage)
-			flag.Hidden = i == 0 && k.Path != "encryption.identity_file" || k.Path == "mount.sidecar" && command != "mount"
+			longForm := i == 0 && k.Path != "encryption.identity_file"
+			onlyForMount := k.Path == "mount.sidecar" && command != "mount"
+			flag.Hidden = longForm || onlyForMount
 			if !affects(k, command) {
 				flag.Hidden = true
 				annotate(flag, noEffect, "")

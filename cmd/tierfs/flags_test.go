@@ -111,7 +111,7 @@ func TestCompletedValues(t *testing.T) {
 func TestStoreAndFrom(t *testing.T) {
 	root, _ := new(program).commands()
 	eachFlag(root, func(cmd *cobra.Command, f *pflag.Flag) {
-		if f.Name == "store" && cmd.Flags().Lookup("from") == nil || f.Name == "from" && cmd.Flags().Lookup("store") == nil {
+		if (f.Name == "store" && cmd.Flags().Lookup("from") == nil) || (f.Name == "from" && cmd.Flags().Lookup("store") == nil) {
 			t.Errorf("%s has only --%s", cmd.CommandPath(), f.Name)
 		}
 	})

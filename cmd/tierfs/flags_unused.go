@@ -45,7 +45,8 @@ var commandSettings = map[string]string{
 func affects(k config.Key, command string) bool {
 	used, limited := commandSettings[command]
 	return !k.Unused && (!limited || slices.ContainsFunc(strings.Fields(used), func(path string) bool {
-		return k.Path == path || strings.HasSuffix(path, ".") && strings.HasPrefix(k.Path, path)
+		inSection := strings.HasSuffix(path, ".") && strings.HasPrefix(k.Path, path)
+		return k.Path == path || inSection
 	}))
 }
 

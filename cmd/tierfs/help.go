@@ -69,7 +69,9 @@ func printCommands(w io.Writer, parent *cobra.Command, group *cobra.Group) {
 
 // subcommands returns the subcommands that help lists.
 func subcommands(cmd *cobra.Command) []*cobra.Command {
-	return slices.DeleteFunc(slices.Clone(cmd.Commands()), func(c *cobra.Command) bool { return !c.IsAvailableCommand() })
+	return slices.DeleteFunc(slices.Clone(cmd.Commands()), func(c *cobra.Command) bool {
+		return !c.IsAvailableCommand()
+	})
 }
 
 func visibleFlags(cmd *cobra.Command) (flags []*pflag.Flag) {

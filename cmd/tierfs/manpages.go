@@ -64,7 +64,8 @@ func pageName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath
 func commandPage(c *cobra.Command) *manpage.Page {
 	m := newPage(pageName(c), 8, c.Short)
 	m.Macro("SH", "SYNOPSIS")
-	m.Line(`\fB` + manpage.Escape(c.CommandPath()) + `\fR` + manpage.Escape(strings.TrimPrefix(synopsis(c), c.CommandPath())))
+	arguments := strings.TrimPrefix(synopsis(c), c.CommandPath())
+	m.Line(`\fB` + manpage.Escape(c.CommandPath()) + `\fR` + manpage.Escape(arguments))
 	m.Macro("SH", "DESCRIPTION")
 	m.Prose(c.Long)
 	related := manpage.Reference(pageName(c.Parent()), 8)

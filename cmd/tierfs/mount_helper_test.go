@@ -37,7 +37,7 @@ func TestMountArgs(t *testing.T) {
 		{"/a /b -x", "", 0, "-x"},
 	} {
 		h, err := parseMountArgs(strings.Fields(tc.args))
-		if (err != nil) != (tc.wrong != "") || err != nil && !strings.Contains(err.Error(), tc.wrong) {
+		if (err != nil) != (tc.wrong != "") || (err != nil && !strings.Contains(err.Error(), tc.wrong)) {
 			t.Errorf("%s: %v, want %q", tc.args, err, tc.wrong)
 		}
 		if err != nil {

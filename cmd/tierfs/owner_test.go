@@ -177,7 +177,7 @@ func twoAtOnce(t *testing.T, c *claims) {
 		switch {
 		case err == nil && errs[i] == nil:
 			owners++
-		case !errors.Is(err, tier.ErrNotOwner) || errs[i] != nil && !errors.Is(errs[i], tier.ErrNotOwner):
+		case !errors.Is(err, tier.ErrNotOwner) || (errs[i] != nil && !errors.Is(errs[i], tier.ErrNotOwner)):
 			t.Errorf("%v, then %v", errs[i], err)
 		case !strings.Contains(err.Error(), "instance") && !strings.Contains(err.Error(), "copy"):
 			t.Errorf("it does not say why: %v", err)

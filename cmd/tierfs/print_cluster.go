@@ -46,7 +46,8 @@ func printClusterProblems(w io.Writer, c *overview.Cluster, now time.Time) {
 		if p.Severity == admin.SeverityError {
 			colour = red
 		}
-		out.line(colour, strings.ToUpper(string(p.Severity)), printable(p.Affects[0]+": "+p.Problem.Problem)+since(p.Since, now))
+		out.line(colour, strings.ToUpper(string(p.Severity)),
+			printable(p.Affects[0]+": "+p.Problem.Problem)+since(p.Since, now))
 		if len(p.Affects) > 1 {
 			out.line("", "also on", printable(strings.Join(p.Affects[1:], ", ")))
 		}
@@ -129,7 +130,8 @@ func printClusterTotals(w io.Writer, totals *overview.Totals) error {
 		t.row("sharing ratio", "not measured")
 	}
 	for _, c := range totals.Costs {
-		t.row("cost", "%s%s", costText(&c.Cost), when(c.Volumes < totals.Volumes, fmt.Sprintf(" (%d of %d volumes)", c.Volumes, totals.Volumes)))
+		t.row("cost", "%s%s", costText(&c.Cost),
+			when(c.Volumes < totals.Volumes, fmt.Sprintf(" (%d of %d volumes)", c.Volumes, totals.Volumes)))
 	}
 	if len(totals.Costs) == 0 {
 		t.row("cost", "unknown: set [prices] in the mounts' settings")

@@ -18,7 +18,8 @@ func (t statusTable) compression(s *admin.Status) {
 	c := s.Compression
 	segments := s.Stored.SegmentBytes
 	stored := s.Stored.Bytes
-	if stored < segments || c.Mode != "" && c.Mode != "off" {
+	enabled := c.Mode != "" && c.Mode != "off"
+	if stored < segments || enabled {
 		t.row("compression", "%s of segments stored as %s: %s; store.compression = %s", human.Size(segments), human.Size(stored), sizeChange(segments, stored), c.Mode)
 	}
 	if c.Skipped > 0 {
@@ -50,7 +51,8 @@ func printEstimatedCompression(w io.Writer, r estimate.Result, c *config.Config)
 	for _, t := range topics {
 		before := t.Compression.UncompressedBytes
 		after := t.Compression.CompressedBytes
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", printable(t.Name), cmp.Or(c.Retention.For(t.Name).Compression, c.Store.Compression),
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n",
+			printable(t.Name), cmp.Or(c.Retention.For(t.Name).Compression, c.Store.Compression),
 			human.Size(before), human.Size(after), sizeChange(before, after))
 	}
 	_ = table.Flush() // the caller's Flush reports the error

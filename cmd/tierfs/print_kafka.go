@@ -16,7 +16,8 @@ func (t statusTable) kafka(k *admin.KafkaConnection) {
 	text := "not read yet"
 	if !k.Captured.IsZero() {
 		text = fmt.Sprintf("%s%s, read %s ago", human.Quantity(k.Topics, "topic"),
-			when(k.Groups > 0, " and "+human.Quantity(k.Groups, "group")), max(0, time.Since(k.Captured)).Round(time.Second))
+			when(k.Groups > 0, " and "+human.Quantity(k.Groups, "group")),
+			max(0, time.Since(k.Captured)).Round(time.Second))
 	}
 	text += when(!k.Saved.IsZero(), ", saved as of "+human.Time(k.Saved))
 	t.row("cluster state", "%s%s", text, when(k.Error != "", "; "+printable(k.Error)))

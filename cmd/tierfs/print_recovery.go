@@ -12,7 +12,8 @@ func (t statusTable) recoveryTest(r *admin.RecoveryTest) {
 	switch {
 	case r == nil:
 	case r.State == "passed":
-		t.row("recovery test", "passed at %s, for %s", human.Time(r.Time), human.Quantity(int64(r.Partitions), "partition"))
+		t.row("recovery test", "passed at %s, for %s",
+			human.Time(r.Time), human.Quantity(int64(r.Partitions), "partition"))
 	default:
 		t.row("recovery test", "%s: %s", strings.ReplaceAll(r.State, "_", " "), r.Why)
 	}

@@ -14,7 +14,7 @@ const shownCopies = 5
 
 // seeding prints the rows about new replicas, if there were any.
 func (t statusTable) seeding(s *admin.Seeding) {
-	if s == nil || s.Seeded == 0 && len(s.Copied) == 0 {
+	if s == nil || (s.Seeded == 0 && len(s.Copied) == 0) {
 		return
 	}
 	var copied int64

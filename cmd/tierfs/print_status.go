@@ -45,7 +45,8 @@ func printStatus(w io.Writer, s *admin.Status) error {
 
 // data prints the rows about local and remote data.
 func (t statusTable) data(s *admin.Status) {
-	t.row("mount", "%s%s, layout %s", s.Mountpoint, when(s.Source != s.Mountpoint, ", backing directory "+s.Source), orElse(s.Layout, "not detected yet"))
+	t.row("mount", "%s%s, layout %s", s.Mountpoint, when(s.Source != s.Mountpoint, ", backing directory "+s.Source),
+		orElse(s.Layout, "not detected yet"))
 	t.row("store", "%s, %s", s.Store.Location, because(reachable(s.Store.Reachable), s.Store.Error))
 	t.lifecycle(s.Lifecycle)
 	t.encryption(s)
@@ -133,7 +134,8 @@ func logSize(local, remote int64) string {
 		return human.Size(0)
 	}
 	return fmt.Sprintf("%s: %s local, %s remote (%s evicted)",
-		human.Size(local+remote), human.Size(local), human.Size(remote), human.Percent(float64(remote), float64(local+remote)))
+		human.Size(local+remote), human.Size(local), human.Size(remote),
+		human.Percent(float64(remote), float64(local+remote)))
 }
 
 // storedText splits a size in the store by the kind of the objects.
@@ -146,7 +148,8 @@ func storedText(segments, tails, removed int64) string {
 func coldReads(s *admin.Status) string {
 	text := fmt.Sprintf("%d waiting for the store", s.ColdReadsWaiting)
 	if reads := s.Cache.Hits + s.Cache.Misses; reads > 0 {
-		text += fmt.Sprintf("; %s of %s had to wait", humanize.Comma(int64(s.Cache.Misses)), human.Quantity(int64(reads), "read"))
+		text += fmt.Sprintf("; %s of %s had to wait",
+			humanize.Comma(int64(s.Cache.Misses)), human.Quantity(int64(reads), "read"))
 	}
 	return text
 }
@@ -199,7 +202,9 @@ func reachable(b bool) string {
 
 // counts lists values by name: first those in order, then the others alphabetically.
 func counts(values map[string]int64, order []string) (text string) {
-	others := slices.DeleteFunc(slices.Sorted(maps.Keys(values)), func(name string) bool { return slices.Contains(order, name) })
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(values)), func(name string) bool {
+		return slices.Contains(order, name)
+	})
 	for i, name := range slices.Concat(order, others) {
 		text += when(i > 0, ", ") + humanize.Comma(values[name]) + " " + name
 	}
@@ -248,7 +253,8 @@ func sharedWith(s *admin.Shared) string {
 	case n == 0:
 		return text + ", with no other volume yet"
 	case n > maxNamedVolumes:
-		return text + fmt.Sprintf(", with %s and %s", strings.Join(s.Others[:maxNamedVolumes], ", "), human.Quantity(int64(n-maxNamedVolumes), "other volume"))
+		return text + fmt.Sprintf(", with %s and %s", strings.Join(s.Others[:maxNamedVolumes], ", "),
+			human.Quantity(int64(n-maxNamedVolumes), "other volume"))
 	}
 	return text + ", with " + strings.Join(s.Others, ", ")
 }
@@ -275,5 +281,6 @@ func silentText(v admin.SilentVolume, advice text.Advice, now time.Time) string 
 		return fmt.Sprintf("an earlier disk of %s: replaced, no heartbeat for %s, %s; see `%s --earlier`", v.Name, duration(now.Sub(v.Since)), pins, gc)
 	}
 	return fmt.Sprintf("%s%s%s: %s for %s, %s; if it is permanently gone, see `%s`",
-		v.Name, when(v.Node != "", ", node "+v.Node), when(v.Clone, ", a clone"), state, duration(now.Sub(v.Since)), pins, gc)
+		v.Name, when(v.Node != "", ", node "+v.Node), when(v.Clone, ", a clone"),
+		state, duration(now.Sub(v.Since)), pins, gc)
 }

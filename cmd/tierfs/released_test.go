@@ -200,7 +200,7 @@ func routeNames(t *testing.T) (list []string) {
 				t.Fatal(err)
 			}
 			response.Body.Close()
-			if response.StatusCode >= 500 || response.StatusCode == http.StatusMethodNotAllowed || response.StatusCode == http.StatusNotFound && !strings.HasPrefix(string(body), `{"error":`) {
+			if response.StatusCode >= 500 || response.StatusCode == http.StatusMethodNotAllowed || (response.StatusCode == http.StatusNotFound && !strings.HasPrefix(string(body), `{"error":`)) {
 				t.Errorf("%s: %s", route, response.Status)
 			}
 			list = append(list, fmt.Sprintf("route of %s: %s answers %d, %s", network, route, response.StatusCode, response.Header.Get("Content-Type")))

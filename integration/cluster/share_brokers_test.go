@@ -74,7 +74,7 @@ func readAll(c *fixture.Cluster, topic string) {
 		before := f.ColdReads()
 		c.MustDo("lead", "topic="+topic, fmt.Sprint("broker=", c.ID(f)))
 		n := c.MustDo("consume", "topic="+topic, "from=start").Int("records")
-		if i > 0 && int(n) != records || n == 0 || f.ColdReads() == before || f.Metric("tierfs_batch_checksum_failures_total") != 0 {
+		if (i > 0 && int(n) != records) || n == 0 || f.ColdReads() == before || f.Metric("tierfs_batch_checksum_failures_total") != 0 {
 			c.T.Errorf("broker %d has %d records, the one before it %d; %v cold reads", c.ID(f), n, records, f.ColdReads()-before)
 		}
 		records = int(n)

@@ -203,7 +203,7 @@ func follow(t *testing.T, out io.Reader, plan []command) (ended bool) {
 			})
 			done++
 		}
-		ended = ended || line == "guest: end" && done == len(plan)
+		ended = ended || (line == "guest: end" && done == len(plan))
 	}
 	if err := lines.Err(); err != nil {
 		t.Errorf("reading what the guest says: %v", err)

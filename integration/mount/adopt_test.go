@@ -128,7 +128,7 @@ func snapshotInUse(f *fixture.Node, dir string) map[string]string {
 		}
 		f.Must(err)
 		// the rest changes under a running broker
-		if fixture.SegmentName.MatchString(e.Name()) || e.IsDir() && filepath.Dir(path) == "." {
+		if fixture.SegmentName.MatchString(e.Name()) || (e.IsDir() && filepath.Dir(path) == ".") {
 			all[path] = info.Mode().String()
 		}
 		if strings.HasPrefix(e.Name(), ".tierfs") {

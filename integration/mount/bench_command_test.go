@@ -103,7 +103,7 @@ func TestBenchCommand(t *testing.T) {
 	for i, r := range report.Results {
 		cold := r.Source == "cold" && strings.HasPrefix(r.Job, "random")
 		if r.Source != []string{"raw", "cold", "cached", "local"}[i%4] || r.Failed != "" ||
-			r.Reads == 0 || r.Rate <= 0 || r.P50 <= 0 || r.P99 < r.P50 || cold && r.Gets < r.Reads {
+			r.Reads == 0 || r.Rate <= 0 || r.P50 <= 0 || r.P99 < r.P50 || (cold && r.Gets < r.Reads) {
 			t.Errorf("result %d: %+v", i, r)
 		}
 	}

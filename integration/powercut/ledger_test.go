@@ -33,7 +33,7 @@ func (f *file) allows(b []byte) bool {
 	for i := range b {
 		ok := i >= least && b[i] == 0
 		for _, s := range f.states {
-			ok = ok || i < len(s) && s[i] == b[i]
+			ok = ok || (i < len(s) && s[i] == b[i])
 		}
 		if !ok {
 			return false
@@ -113,7 +113,7 @@ func (l *ledger) move(from, to string) {
 	defer l.mu.Unlock()
 	for name, n := range maps.Clone(l.names) {
 		rest, below := strings.CutPrefix(name, from)
-		if f := n.latest(); f != nil && (name == from || below && strings.HasSuffix(from, "/")) {
+		if f := n.latest(); f != nil && (name == from || (below && strings.HasSuffix(from, "/"))) {
 			l.setBy(to+rest, f, parent(to))
 			l.setBy(name, nil, parent(from))
 		}
@@ -345,5 +345,5 @@ func (n *named) promised() string {
 // open reports whether a name has unsynced changes.
 func (l *ledger) open(name string) bool {
 	n := l.names[name]
-	return n != nil && (len(n.pending) > 0 || n.durable != nil && len(n.durable.states) > 1)
+	return n != nil && (len(n.pending) > 0 || (n.durable != nil && len(n.durable.states) > 1))
 }

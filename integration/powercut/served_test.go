@@ -117,7 +117,7 @@ func (s *served) note(e entry, data []byte) error {
 		return err
 	}
 	s.entries++
-	if s.due(atEntry) || e.kind == loopdisk.Flush && s.due(withFlush) {
+	if s.due(atEntry) || (e.kind == loopdisk.Flush && s.due(withFlush)) {
 		return s.awaitThaw()
 	}
 	return nil

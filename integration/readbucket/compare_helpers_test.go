@@ -60,7 +60,7 @@ func (b *readBucket) comparePartition(t *testing.T, point, partition string) {
 			name := filepath.Join(partition, e.Name())
 			want, missing := os.ReadFile(filepath.Join(b.View(), name))
 			optional := strings.HasSuffix(name, ".snapshot") || strings.HasSuffix(name, ".deleted") || strings.HasPrefix(e.Name(), active)
-			if optional && (root != point || missing != nil) || name == "trimmed-0/log-start-offset-checkpoint" {
+			if (optional && (root != point || missing != nil)) || name == "trimmed-0/log-start-offset-checkpoint" {
 				continue
 			}
 			if got, err := os.ReadFile(filepath.Join(point, name)); err != nil || missing != nil || !bytes.Equal(got, want) {

@@ -249,7 +249,7 @@ func (m *mishaps) checkCat() {
 		maps.DeleteFunc(live, func(p ledger.Position, _ string) bool { return p.Offset < starts[p.Partition] })
 		m.Eventually("cat prints no removed record of "+name, func() (bool, error) {
 			got := m.cat(name)
-			return isCompacted(name) && len(got) <= maxCompacted || maps.Equal(got, live), nil
+			return (isCompacted(name) && len(got) <= maxCompacted) || maps.Equal(got, live), nil
 		})
 		if name == "erased" {
 			all = live

@@ -112,7 +112,7 @@ func TestRecoveryWithRemoteStorage(t *testing.T) {
 		r, err := first.Daemon.Run(c.Ctx, append(tc.command, "--config", first.Daemon.Config())...)
 		first.Must(err)
 		lines, warns := strings.Count(r.Stdout, "\n"), strings.Contains(r.Stdout+r.Stderr, "Kafka's own remote storage")
-		if r.Code != tc.code || warns != tc.warns || tc.lines >= 0 && lines != tc.lines {
+		if r.Code != tc.code || warns != tc.warns || (tc.lines >= 0 && lines != tc.lines) {
 			t.Errorf("%v printed %d lines and exited with %d: %s", tc.command, lines, r.Code, r.Stderr)
 		}
 	}

@@ -60,7 +60,7 @@ func TestSeededReplicas(t *testing.T) {
 		fixture.Unchanged(t, seeded, fixture.Restrict(target.Remote(), seeded))
 		target.Must(target.Broker.Kill())
 		points, err := os.ReadFile(filepath.Join(target.View(), "recovery-point-offset-checkpoint"))
-		if err != nil || round == 0 && bytes.Contains(points, []byte("main")) {
+		if err != nil || (round == 0 && bytes.Contains(points, []byte("main"))) {
 			t.Fatalf("the kill was to come before the checkpoint: %q, %v", points, err)
 		}
 		before := target.ColdReads()

@@ -58,7 +58,7 @@ func failTakeover(p *fixture.Plain, wantOutput string, damage func(supervisor in
 	p.Must(unix.Kill(serves, unix.SIGKILL))
 	p.Eventually("the daemon is dead", func() bool {
 		tasks, err := os.ReadDir(fixture.ProcOf(serves, "task"))
-		return err != nil || len(tasks) == 1 && zombie(serves)
+		return err != nil || (len(tasks) == 1 && zombie(serves))
 	})
 	damage(supervisor)
 	waiting := make(chan error, 1)

@@ -41,7 +41,7 @@ func countUploaded(f *fixture.Node, topic string) map[string]int {
 		hole := false
 		for _, stem := range slices.Compact(stems) {
 			// A listing may miss files that are created concurrently.
-			switch has := records[dir+stem] || stem < newest[dir] && hasMarker(f, dir+stem); {
+			switch has := records[dir+stem] || (stem < newest[dir] && hasMarker(f, dir+stem)); {
 			case has && hole:
 				f.T.Errorf("%s%s has a marker, but an earlier segment has none", dir, stem)
 			case has:

@@ -54,7 +54,8 @@ func awsConfig(ctx context.Context, cfg Config, pool *http.Transport) (aws.Confi
 		}),
 	}
 	if cfg.AccessKey != "" {
-		opts = append(opts, config.WithCredentialsProvider(credentials.NewStaticCredentialsProvider(cfg.AccessKey, cfg.SecretKey, "")))
+		static := credentials.NewStaticCredentialsProvider(cfg.AccessKey, cfg.SecretKey, "")
+		opts = append(opts, config.WithCredentialsProvider(static))
 	}
 	base, err := config.LoadDefaultConfig(ctx, opts...)
 	if err != nil {
@@ -132,7 +133,7 @@ func (e credentialsError) Classify() error {
 	} else if cause := wire.Cause(e.error); cause != "" {
 		text += ": " + cause
 	}
-	if status >= 500 || status == http.StatusTooManyRequests || status == 0 && e.had && broken(e.error) {
+	if status >= 500 || status == http.StatusTooManyRequests || (status == 0 && e.had && broken(e.error)) {
 		return fmt.Errorf("%w: the credentials provider is unreachable: %s", objstore.ErrTransient, text)
 	}
 	return fmt.Errorf("%w: no credentials found (store.s3.access_key is not set): %s; for details, run aws sts get-caller-identity as the same user",

@@ -146,7 +146,8 @@ func namesChecksum(r refusal) bool {
 // maybeUnknownHeader reports whether a store may have rejected a request because of an unknown
 // header.
 func maybeUnknownHeader(r refusal) bool {
-	return errors.Is(r, wire.ErrRefused) && r.status == http.StatusBadRequest || r.status == http.StatusNotImplemented
+	badRequest := errors.Is(r, wire.ErrRefused) && r.status == http.StatusBadRequest
+	return badRequest || r.status == http.StatusNotImplemented
 }
 
 // crcKey is the metadata key of the checksum, for stores that do not keep it. The value has 16

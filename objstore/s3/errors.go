@@ -95,7 +95,7 @@ func (s *Store) classify(op string, err error) error {
 		return s.classifyUnexpected(e)
 	}
 	status, header := response(err)
-	if status == 0 || status < 300 && broken(err) {
+	if status == 0 || (status < 300 && broken(err)) {
 		return s.network(err)
 	}
 	r := refusal{op: op, status: status}
@@ -131,7 +131,8 @@ func (s *Store) classifyRefusal(r refusal) (text string, kind error) {
 	if message != "" {
 		text += ": " + message
 	}
-	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable && throttleMessage.MatchString(message) {
+	saysThrottled := status == http.StatusServiceUnavailable && throttleMessage.MatchString(message)
+	if status == http.StatusTooManyRequests || saysThrottled {
 		return text, objstore.ErrThrottled
 	}
 	if c, ok := codes[code]; ok {
@@ -178,7 +179,8 @@ func (s *Store) classifyRefusal(r refusal) (text string, kind error) {
 // MayNeedHeader reports whether a policy may have denied the request for its encryption headers. The
 // response seldom distinguishes that from a missing permission. [objstore.Probe] also calls it.
 func (r refusal) MayNeedHeader() bool {
-	lacksPermission := strings.Contains(r.message, "perform: kms:") || strings.Contains(r.message, "no identity-based policy")
+	lacksPermission := strings.Contains(r.message, "perform: kms:") ||
+		strings.Contains(r.message, "no identity-based policy")
 	return r.op == "put" && r.code == "AccessDenied" && !lacksPermission
 }
 

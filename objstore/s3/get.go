@@ -53,7 +53,7 @@ func (s *Store) unlessMissing(ctx context.Context, d *dialect, key string, err e
 		return err
 	}
 	page, lerr := s.listOnce(ctx, d, key, "", 1)
-	if lerr != nil || len(page.Objects) > 0 && page.Objects[0].Key == key {
+	if lerr != nil || (len(page.Objects) > 0 && page.Objects[0].Key == key) {
 		return err
 	}
 	return fmt.Errorf("get %s: %w: a listing does not show it, and %s denies access", key, objstore.ErrNotFound, s.where)
@@ -116,7 +116,8 @@ func archived(out *s3.HeadObjectOutput) bool {
 // explain sends a GET to find out why a HEAD failed.
 func (s *Store) explain(ctx context.Context, d *dialect, key string, headErr error) error {
 	status, _ := response(headErr)
-	if status == 0 || status >= 500 && status != http.StatusServiceUnavailable && status != http.StatusNotImplemented || ctx.Err() != nil {
+	serverError := status >= 500 && status != http.StatusServiceUnavailable && status != http.StatusNotImplemented
+	if status == 0 || serverError || ctx.Err() != nil {
 		return s.failure(ctx, "head", key, headErr)
 	}
 	out, err := s.get.GetObject(ctx, &s3.GetObjectInput{Bucket: &s.cfg.Bucket, Key: &key, Range: aws.String("bytes=0-0")}, d.options)

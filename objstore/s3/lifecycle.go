@@ -43,7 +43,7 @@ func (s *Store) enabledRules(ctx context.Context) (rules []types.LifecycleRule, 
 	}
 	for _, rule := range out.Rules {
 		f := rule.Filter
-		tagged := f != nil && (f.Tag != nil && aws.ToString(f.Tag.Key) != "" || f.And != nil && len(f.And.Tags) > 0)
+		tagged := f != nil && ((f.Tag != nil && aws.ToString(f.Tag.Key) != "") || (f.And != nil && len(f.And.Tags) > 0))
 		if rule.Status == types.ExpirationStatusEnabled && !tagged {
 			rules = append(rules, rule)
 		}

@@ -23,7 +23,8 @@ const maxPlainListing = 4 << 20
 // listObjects sends one ListObjectsV2 request. The entries have at least a key, a size and a time.
 func (s *Store) listObjects(ctx context.Context, d *dialect, in *s3.ListObjectsV2Input) (*s3.ListObjectsV2Output, error) {
 	var plain plainEntries
-	out, err := s.put.ListObjectsV2(ctx, in, d.options, s3.WithAPIOptions(plain.register), expectRoot("ListBucketResult"))
+	out, err := s.put.ListObjectsV2(ctx, in, d.options,
+		s3.WithAPIOptions(plain.register), expectRoot("ListBucketResult"))
 	if err == nil && plain.objects != nil {
 		out.Contents = plain.objects
 	}

@@ -39,7 +39,9 @@ func (s *Store) putOnce(ctx context.Context, d *dialect, key string, body objsto
 		announcePut(ctx, out, time.Since(began))
 		named, ok := wire.ParseCRC64(aws.ToString(out.ChecksumCRC64NVME))
 		// With md5Checked, the Content-MD5 matched the body, or no request would have been sent.
-		if ok && named == body.CRC64NVME || !ok && d.md5 == md5Checked {
+		crcMatches := ok && named == body.CRC64NVME
+		md5Matches := !ok && d.md5 == md5Checked
+		if crcMatches || md5Matches {
 			objstore.Confirm(ctx)
 		}
 	}
@@ -95,7 +97,8 @@ func (s *Store) send(ctx context.Context, d *dialect, key string, body objstore.
 	if s.cfg.SSEKMSKey != "" {
 		in.SSEKMSKeyId = &s.cfg.SSEKMSKey
 	}
-	out, err := s.put.PutObject(ctx, in, d.options, expectNoDocument(), s3.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware))
+	out, err := s.put.PutObject(ctx, in, d.options, expectNoDocument(),
+		s3.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware))
 	if err == nil && out.ETag == nil {
 		return nil, fmt.Errorf("put %s: %w: the response of %s does not confirm what was stored", key, objstore.ErrTransient, s.where)
 	}

@@ -63,7 +63,7 @@ func TestWire(t *testing.T) {
 				t.Errorf("accept-encoding is signed: %s", h.Get("Authorization"))
 			}
 			for k := range h.Header {
-				if strings.HasPrefix(k, "X-Amz-Checksum-") && k != "X-Amz-Checksum-Crc64nvme" || k == "X-Amz-Trailer" || k == "X-Amz-Sdk-Checksum-Algorithm" {
+				if (strings.HasPrefix(k, "X-Amz-Checksum-") && k != "X-Amz-Checksum-Crc64nvme") || k == "X-Amz-Trailer" || k == "X-Amz-Sdk-Checksum-Algorithm" {
 					t.Errorf("the SDK added %s", k)
 				}
 			}

@@ -40,7 +40,7 @@ func TestDeleteEach(t *testing.T) {
 				gone = append(gone, key)
 				return nil
 			})
-			if failed != c.most || (err != nil) != (c.most > 0) || err != nil && !errors.Is(err, objstore.ErrTransient) {
+			if failed != c.most || (err != nil) != (c.most > 0) || (err != nil && !errors.Is(err, objstore.ErrTransient)) {
 				t.Errorf("%v, %d failures", err, failed)
 			}
 			if err != nil {

@@ -36,7 +36,7 @@ func CheckURL(setting, raw string) error {
 		return nil
 	}
 	u, err := url.Parse(raw)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 		return fmt.Errorf("%s is not a URL of the form https://host:port", setting)
 	}
 	if u.User != nil || u.RawQuery != "" {
@@ -100,7 +100,8 @@ func (e Endpoint) Failure(err error) error {
 		reason := truststore.Explain(cert.UnverifiedCertificates, cert.Err)
 		return fmt.Errorf("%w: store.ca_file: the certificate of %s is not trusted: %s", objstore.ErrConfig, e.Where, shortLine(reason.Error(), 1000))
 	}
-	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok || strings.Contains(err.Error(), "HTTP response to HTTPS client") {
+	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok ||
+		strings.Contains(err.Error(), "HTTP response to HTTPS client") {
 		return fmt.Errorf("%w: %s: %s does not support TLS (https)", objstore.ErrConfig, e.Setting, e.Where)
 	}
 	if _, ok := errors.AsType[x509.HostnameError](err); ok {

@@ -19,7 +19,7 @@ func FuzzResponse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, contentRange string, length int64, retryAfter string) {
 		err := Range{Key: "k", Len: 10}.CheckResponse(contentRange, length)
 		var first, last int64
-		if _, serr := fmt.Sscanf(contentRange, "bytes %d-%d/", &first, &last); err == nil && (serr != nil || first != 0 || last != 9 || length >= 0 && length != 10) {
+		if _, serr := fmt.Sscanf(contentRange, "bytes %d-%d/", &first, &last); err == nil && (serr != nil || first != 0 || last != 9 || (length >= 0 && length != 10)) {
 			t.Errorf("%q, %d bytes, was taken for the first ten bytes", contentRange, length)
 		}
 		if err != nil && !errors.Is(err, objstore.ErrTransient) && !errors.Is(err, objstore.ErrRange) {

@@ -31,7 +31,8 @@ func (r Range) CheckResponse(contentRange string, length int64) error {
 	if total < r.Off+r.Len {
 		return fmt.Errorf("get %s: %w: %d bytes at %d of %d", r.Key, objstore.ErrRange, r.Len, r.Off, total)
 	}
-	if first != r.Off || last != r.Off+r.Len-1 || length >= 0 && length != r.Len {
+	wrongLength := length >= 0 && length != r.Len
+	if first != r.Off || last != r.Off+r.Len-1 || wrongLength {
 		return fmt.Errorf("get %s: %w: Content-Range %q for %d bytes at %d", r.Key, objstore.ErrTransient, OneLine(contentRange), r.Len, r.Off)
 	}
 	return nil

@@ -75,7 +75,7 @@ func Try[T any](r *Renewable, call func() (T, error)) (result T, err error) {
 func (r *Renewable) Try(call func() error) error {
 	generation := r.Generation()
 	err := call()
-	if errors.Is(err, ErrSkew) || errors.Is(err, objstore.ErrAuth) && r.Renew(generation) {
+	if errors.Is(err, ErrSkew) || (errors.Is(err, objstore.ErrAuth) && r.Renew(generation)) {
 		return call()
 	}
 	return err

@@ -28,7 +28,7 @@ const (
 // PID returns the id of the process that currently has the role.
 func (d *Daemon) PID(role string) (int, error) {
 	for pid, command := range d.Processes() {
-		if command == role || role == Supervisor && command == "holder" {
+		if command == role || (role == Supervisor && command == "holder") {
 			return pid, nil
 		}
 	}

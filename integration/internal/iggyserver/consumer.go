@@ -77,7 +77,7 @@ func (p *partition) consume(r Request, reply *Reply) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.consumed = reply.Next
-	if stored, ok, err := p.storedOffset(); err != nil || ok && stored >= reply.Next {
+	if stored, ok, err := p.storedOffset(); err != nil || (ok && stored >= reply.Next) {
 		return err
 	}
 	return os.WriteFile(filepath.Join(p.dir, ConsumerFile), EncodeOffset(reply.Next-1), 0o644)

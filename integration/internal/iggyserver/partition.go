@@ -189,7 +189,7 @@ func (p *partition) flush(s *segmentFiles, counts []int, now uint64) (written in
 		err = errors.Join(p.ring.sync(log), p.ring.sync(index))
 	}
 	if err == nil {
-		s.size = s.size + int64(len(batches))
+		s.size += int64(len(batches))
 		s.next = next
 		s.index = append(s.index, entry...)
 	}
@@ -210,7 +210,7 @@ func (p *partition) poll(r Request, reply *Reply) error {
 		if err != nil || count == 0 {
 			return err
 		}
-		reply.Count = reply.Count + count
+		reply.Count += count
 		reply.Next = next
 	}
 	return nil

@@ -135,7 +135,7 @@ func (p *partition) walk(s *segmentFiles, size int64) error {
 			fmt.Fprintf(os.Stderr, "topic %d, segment %d ends at %d of %d bytes: %v\n", p.topic, s.start, s.size, size, err)
 			return nil
 		}
-		s.size = s.size + b.Size
+		s.size += b.Size
 		s.next = b.Last + 1
 	}
 	return nil

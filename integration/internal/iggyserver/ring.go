@@ -218,7 +218,7 @@ func (r *ring) all(opcode byte, f *os.File, buf []byte, off int64) error {
 			return io.ErrUnexpectedEOF
 		}
 		buf = buf[n:]
-		off = off + int64(n)
+		off += int64(n)
 	}
 	return nil
 }

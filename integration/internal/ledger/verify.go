@@ -160,7 +160,7 @@ func (r *reading) complete(o Offsets) error {
 	for serial, e := range r.entries {
 		// The abort markers that attach appends take the offsets of records that were never stored.
 		partition := int32(serial) % r.partitions
-		expected := e.required || e.present && !r.markers[Position{partition, e.offset}]
+		expected := e.required || (e.present && !r.markers[Position{partition, e.offset}])
 		if r.readCommitted {
 			expected = e.required && e.outcome == committed
 		}

@@ -135,7 +135,7 @@ func TestModes(t *testing.T) {
 				t.Errorf("PUT: %d, %v", status, err)
 			}
 			status, n, err := w.send(t.Context(), "GET", "/a")
-			if (c.get == 0) != (err != nil) || n != c.bytes || err == nil && status != c.get {
+			if (c.get == 0) != (err != nil) || n != c.bytes || (err == nil && status != c.get) {
 				t.Errorf("GET: %d, %d bytes, %v", status, n, err)
 			}
 			if refused := errors.Is(err, syscall.ECONNREFUSED); refused != (c.mode == Refuse) {

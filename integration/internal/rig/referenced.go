@@ -27,7 +27,7 @@ func ReadReferenced(backingDir string) (Referenced, error) {
 		return n, err
 	}
 	err = filepath.WalkDir(backingDir+"/.", func(path string, e fs.DirEntry, err error) error {
-		if err != nil || !e.Type().IsRegular() || !strings.HasSuffix(path, ".remote") && !strings.HasSuffix(path, ".uploaded") {
+		if err != nil || !e.Type().IsRegular() || (!strings.HasSuffix(path, ".remote") && !strings.HasSuffix(path, ".uploaded")) {
 			return skipGone(err)
 		}
 		rec, err := readMarker(path)

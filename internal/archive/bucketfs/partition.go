@@ -159,7 +159,9 @@ func readMemory(content []byte) readFunc {
 // brokenFile returns a file that cannot be opened. Its size is not zero, because many programs skip
 // empty files.
 func brokenFile(err error, modified time.Time) *entry {
-	return &entry{id: "broken", size: 1, modified: modified, open: func(context.Context) (readFunc, error) { return nil, err }}
+	return &entry{id: "broken", size: 1, modified: modified, open: func(context.Context) (readFunc, error) {
+		return nil, err
+	}}
 }
 
 // find returns the entry with a name, or nil.

@@ -38,7 +38,8 @@ func (p *problems) fail(key string, err error) {
 // note logs a finding of the catalog.
 func (p *problems) note(f catalog.Finding) {
 	level := slog.LevelWarn
-	if f.Kind.Severity() == catalog.Notice && f.Kind != catalog.Pending && f.Kind != catalog.LeftOut && f.Kind != catalog.RemoteStorage {
+	if f.Kind.Severity() == catalog.Notice && f.Kind != catalog.Pending &&
+		f.Kind != catalog.LeftOut && f.Kind != catalog.RemoteStorage {
 		level = slog.LevelInfo
 	}
 	if p.isDue(f.String()) {

@@ -57,7 +57,8 @@ func (s *segmentFile) open(context.Context) (readFunc, error) {
 		err := c.read(ctx, p, off)
 		if objread.IsObjectFault(err) {
 			// If the lookup fails, the error of the read is the one to report.
-			if e, _ := s.bucket.find(ctx, path.Join(s.path, backing.SegmentName(s.Start))); e != nil && e.id == s.id && e.segment != c.of {
+			e, _ := s.bucket.find(ctx, path.Join(s.path, backing.SegmentName(s.Start)))
+			if e != nil && e.id == s.id && e.segment != c.of {
 				c = e.segment.copies()
 				current.Store(c)
 				err = c.read(ctx, p, off)

@@ -161,7 +161,8 @@ func (b *bucket) checkSelection(t *tree, c *catalog.Catalog, topics []catalog.To
 		clusters = append(clusters, topic.Cluster)
 		names = append(names, topic.Name)
 	}
-	clusters = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(clusters))), func(id string) bool { return id == "" })
+	distinct := slices.Compact(slices.Sorted(slices.Values(clusters)))
+	clusters = slices.DeleteFunc(distinct, func(id string) bool { return id == "" })
 	switch {
 	case b.Cluster != "" && !slices.Contains(clusters, b.Cluster):
 		return fmt.Errorf("no cluster has the id %q; the store has %s", b.Cluster, cmp.Or(strings.Join(clusters, ", "), "no cluster id"))
@@ -183,7 +184,8 @@ func (b *bucket) checkSelection(t *tree, c *catalog.Catalog, topics []catalog.To
 // newer topic of its cluster has replaced, goes below deletedDir.
 func (b *bucket) addTopics(ctx context.Context, t *tree, c *catalog.Catalog, all []catalog.Topic) error {
 	topics := slices.DeleteFunc(slices.Clone(all), func(topic catalog.Topic) bool {
-		return cmp.Or(topic.Clone, &catalog.Volume{}).Name != b.Volume || b.Cluster != "" && topic.Cluster != b.Cluster || !b.Topics.Match(topic.Name)
+		otherCluster := b.Cluster != "" && topic.Cluster != b.Cluster
+		return cmp.Or(topic.Clone, &catalog.Volume{}).Name != b.Volume || otherCluster || !b.Topics.Match(topic.Name)
 	})
 	slices.SortStableFunc(topics, func(x, y catalog.Topic) int { return lastSeen(y).Compare(lastSeen(x)) })
 	clusters := map[string][]string{}

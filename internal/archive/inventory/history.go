@@ -213,7 +213,8 @@ func (r *pointReader) bisect(ctx context.Context, points []clusterstate.StoredPo
 		if complete && (t.History.Earliest.IsZero() || points[middle].Ended.Before(t.History.Earliest)) {
 			t.History.Earliest = points[middle].Ended
 		}
-		if reaches || !t.Deleted.IsZero() && p.Ended.After(t.Deleted) {
+		endsAfterDeletion := !t.Deleted.IsZero() && p.Ended.After(t.Deleted)
+		if reaches || endsAfterDeletion {
 			earlier = append(earlier, t)
 		} else {
 			later = append(later, t)
@@ -232,13 +233,15 @@ func (t *Topic) compare(point *clusterstate.Point) (reaches, complete bool) {
 	complete = reaches && len(t.Partitions) > 0
 	for number, l := range logs {
 		var p Partition
-		if i, ok := slices.BinarySearchFunc(t.Partitions, int32(number), func(p Partition, n int32) int { return cmp.Compare(p.Number, n) }); ok {
+		byNumber := func(p Partition, n int32) int { return cmp.Compare(p.Number, n) }
+		if i, ok := slices.BinarySearchFunc(t.Partitions, int32(number), byNumber); ok {
 			p = t.Partitions[i]
 		}
 		start, end := uint64(l.Start), uint64(l.End)
 		missing := func(f catalog.Finding) bool { return f.From < end && f.To >= start }
 		reaches = reaches && start >= p.Start && end >= p.cleanedTo
-		complete = complete && l.End != clusterstate.UnknownEnd && (start == end || end <= p.End && !slices.ContainsFunc(catalog.Losses(p.Findings), missing))
+		complete = complete && l.End != clusterstate.UnknownEnd &&
+			(start == end || (end <= p.End && !slices.ContainsFunc(catalog.Losses(p.Findings), missing)))
 	}
 	return reaches, reaches && complete
 }

@@ -164,7 +164,8 @@ func (r *Report) find(ctx context.Context, c *catalog.Catalog, o Options) ([]cat
 	for _, v := range c.Volumes() {
 		r.Clusters = append(r.Clusters, v.Cluster)
 	}
-	r.Clusters = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(r.Clusters))), func(id string) bool { return id == "" })
+	distinct := slices.Compact(slices.Sorted(slices.Values(r.Clusters)))
+	r.Clusters = slices.DeleteFunc(distinct, func(id string) bool { return id == "" })
 	states := map[string]*clusterstate.State{}
 	for _, cluster := range r.Clusters {
 		state, problems, err := c.ClusterState(ctx, cluster)
@@ -300,9 +301,10 @@ func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, num
 }
 
 func (e *Extent) add(other Extent) {
-	e.Offsets = e.Offsets + other.Offsets
-	e.Bytes = e.Bytes + other.Bytes
-	if e.Oldest.IsZero() || !other.Oldest.IsZero() && other.Oldest.Before(e.Oldest) {
+	e.Offsets += other.Offsets
+	e.Bytes += other.Bytes
+	otherIsOlder := !other.Oldest.IsZero() && other.Oldest.Before(e.Oldest)
+	if e.Oldest.IsZero() || otherIsOlder {
 		e.Oldest = other.Oldest
 	}
 	if other.Newest.After(e.Newest) {

@@ -18,7 +18,8 @@ type SkippedGroup struct {
 func (r *pointReader) addJumps(ctx context.Context, line clusterstate.Timeline, topics map[string]*Topic) error {
 	kept := map[string]clusterstate.Kept{}
 	for id, t := range topics {
-		if !t.Deleted.IsZero() || !slices.ContainsFunc(t.History.Changes, func(c Change) bool { return c.mayBeMistake }) {
+		mayBeMistake := func(c Change) bool { return c.mayBeMistake }
+		if !t.Deleted.IsZero() || !slices.ContainsFunc(t.History.Changes, mayBeMistake) {
 			continue
 		}
 		kept[id] = clusterstate.Kept{Starts: map[int32]int64{}}

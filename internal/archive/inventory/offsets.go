@@ -170,7 +170,10 @@ func (q OffsetQuery) selectFrom(p *clusterstate.Point) (offsets []GroupOffset) {
 		}
 	}
 	slices.SortFunc(offsets, func(a, b GroupOffset) int {
-		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+		return cmp.Or(
+			cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic),
+			cmp.Compare(a.Partition, b.Partition),
+		)
 	})
 	return offsets
 }

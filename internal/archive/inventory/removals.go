@@ -68,7 +68,8 @@ type removalSearch struct {
 // findRemovals returns the losses that are not among the recorded changes. Both are by topic id.
 func findRemovals(ctx context.Context, line clusterstate.Timeline, topics []*Topic, recorded map[string][]clusterstate.Change) (map[string][]clusterstate.Change, error) {
 	topics = slices.DeleteFunc(slices.Clone(topics), func(t *Topic) bool {
-		purgedRegularly := clusterstate.IsRepartition(t.Name) || slices.ContainsFunc(recorded[t.ID], clusterstate.Change.Recurs)
+		purgedRegularly := clusterstate.IsRepartition(t.Name) ||
+			slices.ContainsFunc(recorded[t.ID], clusterstate.Change.Recurs)
 		return t.History.RemovedOffsets == 0 || purgedRegularly
 	})
 	s := removalSearch{recorded: recorded, found: map[string][]clusterstate.Change{}}

@@ -119,7 +119,9 @@ func (c *Cluster) compareVersions() {
 	for _, v := range c.reporting() {
 		mounts[v.Summary.Version]++
 	}
-	versions := slices.SortedFunc(maps.Keys(mounts), func(a, b string) int { return cmp.Or(cmp.Compare(mounts[b], mounts[a]), cmp.Compare(b, a)) })
+	versions := slices.SortedFunc(maps.Keys(mounts), func(a, b string) int {
+		return cmp.Or(cmp.Compare(mounts[b], mounts[a]), cmp.Compare(b, a))
+	})
 	var counts []string
 	for _, version := range versions {
 		counts = append(counts, fmt.Sprintf("%s on %s", version, human.Quantity(mounts[version], "mount")))
@@ -141,7 +143,8 @@ func (c *Cluster) compareBrokers() {
 		return
 	}
 	c.BrokersChecked = true
-	brokers := slices.MaxFunc(connected, func(a, b *Volume) int { return a.Published.Compare(b.Published) }).Summary.Brokers
+	byPublished := func(a, b *Volume) int { return a.Published.Compare(b.Published) }
+	brokers := slices.MaxFunc(connected, byPublished).Summary.Brokers
 	hosts := map[string]string{}
 	for _, b := range brokers {
 		hosts[b.Node] = b.Host
@@ -201,7 +204,9 @@ func (c *Cluster) addProblems(v *Volume) {
 		label = "broker " + v.Node
 	}
 	for _, p := range v.problems {
-		i := slices.IndexFunc(c.Problems, func(known Problem) bool { return known.Code == p.Code && known.Severity == p.Severity })
+		i := slices.IndexFunc(c.Problems, func(known Problem) bool {
+			return known.Code == p.Code && known.Severity == p.Severity
+		})
 		if i < 0 || v.Health == Replaced { // each replaced volume has its own command
 			c.Problems = append(c.Problems, Problem{Problem: p, Cluster: c.ID, Affects: []string{label}})
 		} else if !slices.Contains(c.Problems[i].Affects, label) {

@@ -134,7 +134,8 @@ func (v *Volume) identify(meta string) {
 }
 
 func (r reader) addHeartbeat(ctx context.Context, v *Volume, owner storefmt.Owner) error {
-	info, b, err := objread.Small(ctx, r.store, storefmt.HeartbeatKey(r.prefix, v.Name, owner.Epoch), storefmt.MaxOwnerSize)
+	info, b, err := objread.Small(ctx, r.store,
+		storefmt.HeartbeatKey(r.prefix, v.Name, owner.Epoch), storefmt.MaxOwnerSize)
 	if err != nil && !objread.IsObjectFault(err) {
 		return err
 	}

@@ -57,7 +57,7 @@ func (r *partitionReader) checkOpenCompacted(ctx context.Context, open uint64) e
 func (r *partitionReader) warnUntilCompacted(end uint64) {
 	cleanedLater := end < min(r.log.Next, r.log.CleanedTo)
 	cleanedTail := r.sparse.end > r.log.Next // nothing records how far that cleaner had read
-	if !r.compactedBelow(end) || !cleanedLater && !cleanedTail {
+	if !r.compactedBelow(end) || (!cleanedLater && !cleanedTail) {
 		return
 	}
 	text := catalog.CompactedAfterUntil + r.log.HistoryHint

@@ -63,7 +63,8 @@ func newInflater(limit int) (*inflater, error) {
 	// Only a client builds a decompressor with a limit. This one cannot connect.
 	noDial := func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
 	f := &inflater{limit: limit}
-	client, err := kgo.NewClient(kgo.MaxDecompressBatchBytes(limit), kgo.WithPools(f), kgo.Dialer(noDial), kgo.DisableClientMetrics())
+	client, err := kgo.NewClient(kgo.MaxDecompressBatchBytes(limit),
+		kgo.WithPools(f), kgo.Dialer(noDial), kgo.DisableClientMetrics())
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +115,9 @@ func (f *inflater) decodeKafka(data []byte, take func(*record) error) error {
 	if b.Attributes&controlBatch != 0 || b.NumRecords == 0 {
 		return nil
 	}
-	return f.inflate(b.Records, int(b.Attributes&codecMask), func(plain []byte) error { return decodeRecords(&b, plain, take) })
+	return f.inflate(b.Records, int(b.Attributes&codecMask), func(plain []byte) error {
+		return decodeRecords(&b, plain, take)
+	})
 }
 
 func decodeRecords(b *kmsg.RecordBatch, plain []byte, take func(*record) error) error {

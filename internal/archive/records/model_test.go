@@ -123,7 +123,7 @@ func (m *model) check(t *testing.T, b *catalogtest.Bucket, o Options, from uint6
 		}
 	}
 	if len(lines) > 0 && slices.ContainsFunc(m.records, func(r writtenRecord) bool {
-		return isOpen(r) && (r.offset > lines[0].Offset || o.Since.IsZero() && r.offset >= from) && r.offset < lines[len(lines)-1].Offset
+		return isOpen(r) && (r.offset > lines[0].Offset || (o.Since.IsZero() && r.offset >= from)) && r.offset < lines[len(lines)-1].Offset
 	}) {
 		t.Fatalf("%+v from %d: the output has passed an open transaction", o, from)
 	}

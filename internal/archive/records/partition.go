@@ -33,7 +33,10 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 		return Partition{}, ctx.Err()
 	}
 	var undecoded Undecoded
-	r := &partitionReader{job: j, printer: j.newPrinter(ctx, number, &undecoded), since: max(ceilMillis(j.Since), 0), until: ceilMillis(j.Until)}
+	r := &partitionReader{
+		job: j, printer: j.newPrinter(ctx, number, &undecoded),
+		since: max(ceilMillis(j.Since), 0), until: ceilMillis(j.Until),
+	}
 	q.Tails = true
 	q.KeepHoles = j.EndOffset > 0 // a hole in a range that the user has named is a failure
 	if j.Past == nil {            // otherwise the query must find the version of the log that attach would
@@ -57,7 +60,9 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 	// An error of the output comes first: the lines before a failure are then incomplete as well.
 	err = cmp.Or(r.printer.finish(), err)
 	p.Undecoded = undecoded
-	p.Findings = slices.DeleteFunc(l.Findings(), func(f catalog.Finding) bool { return f.To < r.from || j.beyondEnd(f.From) || stops(f) })
+	p.Findings = slices.DeleteFunc(l.Findings(), func(f catalog.Finding) bool {
+		return f.To < r.from || j.beyondEnd(f.From) || stops(f)
+	})
 	p.Findings = slices.Concat(r.remote, p.Findings, slices.Compact(r.notices))
 	switch {
 	case errors.As(err, new(partitionError)):
@@ -195,7 +200,7 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 // wantedRemote returns the finding about the records before the log, unless none of them is wanted.
 func (r *partitionReader) wantedRemote(ctx context.Context) []catalog.Finding {
 	l := r.log
-	if l.RemoteStart == nil || r.job.Offset != nil && *r.job.Offset >= l.Start {
+	if l.RemoteStart == nil || (r.job.Offset != nil && *r.job.Offset >= l.Start) {
 		return nil
 	}
 	// After an error the time is zero, and the read of the records reports it.
@@ -258,7 +263,9 @@ func (r *partitionReader) noteBadCopy(s *catalog.Segment, cause error) {
 func (r *partitionReader) lookAhead(ctx context.Context, l *catalog.Log) error {
 	if scanned := r.transactions.scanned; r.lookAheadStream == nil || r.lookAheadOffset < scanned {
 		r.stopLookAhead()
-		r.lookAheadStream, r.stopLookAhead = iter.Pull2((&stream{job: r.job, log: l, next: scanned, end: r.end}).chunks(ctx))
+		r.lookAheadStream, r.stopLookAhead = iter.Pull2((&stream{
+			job: r.job, log: l, next: scanned, end: r.end,
+		}).chunks(ctx))
 	}
 	c, err, ok := r.lookAheadStream()
 	if !ok {

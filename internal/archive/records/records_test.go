@@ -190,7 +190,7 @@ func TestPartitions(t *testing.T) {
 		}
 	}
 	for i, p := range report.Partitions {
-		if failed := i == 3 || i == 7; int(p.Number) != i || (p.Err != nil) != failed || !failed && next[p.Number] != 30 {
+		if failed := i == 3 || i == 7; int(p.Number) != i || (p.Err != nil) != failed || (!failed && next[p.Number] != 30) {
 			t.Errorf("%+v printed %d records", p, next[p.Number])
 		}
 	}
@@ -270,7 +270,7 @@ func TestSeekIsCheap(t *testing.T) {
 			if _, err := writeTopic(t.Context(), &out, o); err != nil || !strings.Contains(out.String(), `"offset":1955,`) {
 				t.Errorf("got %.80s, %v", &out, err)
 			}
-			if listed := store.listed.Load(); listed > objstore.PageSize+10 || !private && listed > 10 || store.fetched.Load() > firstBlockSize {
+			if listed := store.listed.Load(); listed > objstore.PageSize+10 || (!private && listed > 10) || store.fetched.Load() > firstBlockSize {
 				t.Errorf("private=%v: listed %d objects and fetched %d bytes", private, listed, store.fetched.Load())
 			}
 		}

@@ -53,7 +53,8 @@ func (s *stream) seek(ctx context.Context) (cursor, error) {
 	}
 	at := cursor{segments: all[i:n]}
 	first := all[i]
-	if first.Size <= firstBlockSize || s.next <= first.Start && s.since == 0 {
+	fromStart := s.next <= first.Start && s.since == 0
+	if first.Size <= firstBlockSize || fromStart {
 		return at, nil
 	}
 	files, err := s.log.Sidecars(ctx, i)

@@ -34,7 +34,7 @@ func TestSeekIntoLongLog(t *testing.T) {
 		if _, err := writeTopic(t.Context(), &out, o); err != nil || !strings.Contains(out.String(), `"offset":18,`) {
 			t.Errorf("got %.80s, %v", &out, err)
 		}
-		if listed, fetched := store.listed.Load(), store.fetched.Load(); !private && listed > 20 || fetched >= int64(len(large)) {
+		if listed, fetched := store.listed.Load(), store.fetched.Load(); (!private && listed > 20) || fetched >= int64(len(large)) {
 			t.Errorf("private=%v: listed %d objects and fetched %d bytes", private, listed, fetched)
 		}
 		expect(t, b, Options{Offset: new(uint64(18))}, 18, 402, "")

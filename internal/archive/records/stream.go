@@ -119,7 +119,8 @@ func (s *stream) readSegments(ctx context.Context) error {
 			return err
 		}
 		loss := firstLoss(other, s.next)
-		if other.Compacted || other.Start > s.next || other.End() < s.end || loss != nil && loss.From < s.end {
+		hasLoss := loss != nil && loss.From < s.end
+		if other.Compacted || other.Start > s.next || other.End() < s.end || hasLoss {
 			return failure
 		}
 		s.log = other
@@ -212,7 +213,7 @@ func (s *stream) readFrom(ctx context.Context, at *cursor) error {
 		}
 		used, damage := s.verify(c, at)
 		rest = append(rest[:0], c.data[used:]...)
-		at.position = at.position + used
+		at.position += used
 		at.indexed = at.indexed && used == 0
 		if err := s.deliver(c); err != nil {
 			return err
@@ -245,7 +246,7 @@ func (s *stream) verify(c *chunk, at *cursor) (used int64, err error) {
 		err = fmt.Errorf("%w: the segment ends inside the batch at byte %d", errDamaged, at.position+used)
 	case s.declaredSize(rest) > int64(s.job.MaxBatchSize):
 		err = objread.Fault(tooLargeError{s.job.MaxBatchSize}) // its size field may be damaged
-	case n == 1 || n > 1 && c.batches[n-1].Base != c.batches[n-2].Last+1:
+	case n == 1 || (n > 1 && c.batches[n-1].Base != c.batches[n-2].Last+1):
 		// No CRC covers a base offset. The last batch waits until the next one confirms their order.
 		used = c.batches[n-1].Position
 		c.batches = c.batches[:n-1]

@@ -59,9 +59,12 @@ func (j *job) findTopic(ctx context.Context, r *Report, known *topicList) (topic
 		known = &topicList{topics, findings}
 	}
 	all := known.topics
-	r.Findings = slices.DeleteFunc(slices.Clone(known.findings), func(f catalog.Finding) bool { return f.Partition != "" && catalog.TopicOf(f.Partition) != j.Topic })
+	r.Findings = slices.DeleteFunc(slices.Clone(known.findings), func(f catalog.Finding) bool {
+		return f.Partition != "" && catalog.TopicOf(f.Partition) != j.Topic
+	})
 	t, err := j.choose(all, r)
-	if !slices.ContainsFunc(all, func(t catalog.Topic) bool { return t.Name == j.Topic && cmp.Or(j.Cluster, t.Cluster) == t.Cluster }) {
+	isWanted := func(t catalog.Topic) bool { return t.Name == j.Topic && cmp.Or(j.Cluster, t.Cluster) == t.Cluster }
+	if !slices.ContainsFunc(all, isWanted) {
 		return topic{}, noTopicError{err}
 	}
 	if err != nil {
@@ -69,7 +72,10 @@ func (j *job) findTopic(ctx context.Context, r *Report, known *topicList) (topic
 	}
 	r.Deleted = t.Deleted
 	found := topic{cluster: t.Cluster, numbers: t.Partitions, query: t.Query}
-	found.siblings = &topicList{slices.DeleteFunc(slices.Clone(all), func(other catalog.Topic) bool { return other.Cluster != t.Cluster }), known.findings}
+	siblings := slices.DeleteFunc(slices.Clone(all), func(other catalog.Topic) bool {
+		return other.Cluster != t.Cluster
+	})
+	found.siblings = &topicList{siblings, known.findings}
 	if t.Clone == nil { // a clone has only the partitions of one broker
 		found.missing = func(ctx context.Context) ([]int32, error) { return j.missingPartitions(ctx, t) }
 	}
@@ -81,7 +87,8 @@ func (j *job) findTopic(ctx context.Context, r *Report, known *topicList) (topic
 func (j *job) choose(all []catalog.Topic, r *Report) (catalog.Topic, error) {
 	named := slices.DeleteFunc(slices.Clone(all), func(t catalog.Topic) bool { return t.Name != j.Topic })
 	chosen := slices.DeleteFunc(slices.Clone(named), func(t catalog.Topic) bool {
-		return cmp.Or(j.Cluster, t.Cluster) != t.Cluster || cmp.Or(j.TopicID, t.ID) != t.ID || j.Volume != cmp.Or(t.Clone, &catalog.Volume{}).Name
+		return cmp.Or(j.Cluster, t.Cluster) != t.Cluster || cmp.Or(j.TopicID, t.ID) != t.ID ||
+			j.Volume != cmp.Or(t.Clone, &catalog.Volume{}).Name
 	})
 	names := j.catalog.OmittedTopics("")
 	exists := func(t catalog.Topic) bool { return t.Deleted.IsZero() }
@@ -95,11 +102,13 @@ func (j *job) choose(all []catalog.Topic, r *Report) (catalog.Topic, error) {
 		return chosen[slices.IndexFunc(chosen, exists)], nil
 	case len(chosen) > 1:
 		return catalog.Topic{}, exitcode.Usage(fmt.Errorf("the store has %d topics named %s; choose one with %s", len(chosen), j.Topic, choices(chosen)))
-	case len(named) > 0 && j.Volume != "" && !slices.ContainsFunc(named, func(t catalog.Topic) bool { return t.Clone != nil }):
+	case len(named) > 0 && j.Volume != "" &&
+		!slices.ContainsFunc(named, func(t catalog.Topic) bool { return t.Clone != nil }):
 		return catalog.Topic{}, exitcode.Usage(fmt.Errorf("%s is a Kafka topic, which is read from all its replicas; omit --volume, which selects an Iggy server or a clone", j.Topic))
 	case len(named) > 0:
 		return catalog.Topic{}, exitcode.Usage(fmt.Errorf("the flags select no topic named %s; use %s", j.Topic, choices(named)))
-	case len(all)+len(names) == 0 && slices.ContainsFunc(j.catalog.Volumes(), func(v *catalog.Volume) bool { return len(v.IggyPartitions()) > 0 }):
+	case len(all)+len(names) == 0 &&
+		slices.ContainsFunc(j.catalog.Volumes(), func(v *catalog.Volume) bool { return len(v.IggyPartitions()) > 0 }):
 		return catalog.Topic{}, fmt.Errorf("the store has no topic %q; name an Iggy topic as STREAM/TOPIC, as `tierfs topics --from STORE` does", j.Topic)
 	}
 	for _, t := range all {
@@ -161,7 +170,8 @@ func (j *job) findIggyTopic(ctx context.Context, r *Report) (topic, error) {
 			continue
 		}
 		volumes = append(volumes, t.Iggy.Name)
-		if t.Iggy.Name == j.Volume || j.Volume == "" && t.Clone == nil {
+		isDefault := j.Volume == "" && t.Clone == nil
+		if t.Iggy.Name == j.Volume || isDefault {
 			chosen = append(chosen, t)
 		}
 	}

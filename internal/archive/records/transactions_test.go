@@ -64,7 +64,7 @@ func TestLongTransaction(t *testing.T) {
 			return nil
 		})
 		lines, report := cat(t, b, Options{})
-		if open := report.Partitions[0].Open; aborted && (len(lines) != 9 || open != nil || gets.Load() <= 10) || !aborted && (len(lines) != 0 || open == nil || *open != 0) {
+		if open := report.Partitions[0].Open; (aborted && (len(lines) != 9 || open != nil || gets.Load() <= 10)) || (!aborted && (len(lines) != 0 || open == nil || *open != 0)) {
 			t.Errorf("aborted=%v: got %d records with %d requests, and %+v", aborted, len(lines), gets.Load(), report)
 		}
 	}

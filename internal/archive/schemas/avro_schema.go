@@ -89,7 +89,8 @@ func replaceRepeats(tree any, namespace string, defined map[string]string) any {
 			node[i] = replaceRepeats(node[i], namespace, defined)
 		}
 	case map[string]any:
-		if name, ok := node["name"].(string); ok && slices.Contains([]any{"record", "error", "enum", "fixed"}, node["type"]) {
+		name, ok := node["name"].(string)
+		if ok && slices.Contains([]any{"record", "error", "enum", "fixed"}, node["type"]) {
 			own, explicit := node["namespace"].(string)
 			if !explicit {
 				own = namespace

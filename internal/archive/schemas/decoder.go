@@ -192,7 +192,8 @@ func unanimous(candidates []codec, dst []byte, p payload) (_ []byte, message str
 	for _, decode := range candidates {
 		text, name, failure := decode(nil, p)
 		switch {
-		case errors.Is(failure, errAmbiguous), failure == nil && result != nil && (!bytes.Equal(text, result) || name != message):
+		case errors.Is(failure, errAmbiguous),
+			failure == nil && result != nil && (!bytes.Equal(text, result) || name != message):
 			return dst, "", errAmbiguous
 		case failure != nil:
 			err = failure

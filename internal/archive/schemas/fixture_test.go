@@ -73,7 +73,7 @@ func decode(d *Decoder, f records.Field) (string, error) {
 func expect(t *testing.T, d *Decoder, f records.Field, want string) {
 	t.Helper()
 	got, err := decode(d, f)
-	if reason, fails := strings.CutPrefix(want, "!"); fails && (err == nil || !strings.Contains(err.Error(), reason)) || !fails && got != want {
+	if reason, fails := strings.CutPrefix(want, "!"); (fails && (err == nil || !strings.Contains(err.Error(), reason))) || (!fails && got != want) {
 		t.Errorf("%.60q: got %.500s and the error %v, want %.500s", f.Data, got, err, want)
 	}
 }

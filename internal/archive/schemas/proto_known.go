@@ -141,7 +141,8 @@ func (r *protoReader) protoTimestamp(seconds int64, nanos int) {
 }
 
 func (r *protoReader) duration(seconds int64, nanos int) {
-	if nanos <= -1e9 || nanos >= 1e9 || seconds > 0 && nanos < 0 || seconds < 0 && nanos > 0 {
+	signsDiffer := (seconds > 0 && nanos < 0) || (seconds < 0 && nanos > 0)
+	if nanos <= -1e9 || nanos >= 1e9 || signsDiffer {
 		r.fail(errors.New("a duration is out of range"))
 		return
 	}

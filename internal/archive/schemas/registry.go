@@ -67,7 +67,7 @@ type response struct {
 // caller must call [Registry.Connect] before the first lookup, and [Registry.Close] at the end.
 func NewRegistry(o RegistryOptions) (*Registry, error) {
 	u, err := url.Parse(o.URL)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || strings.Contains(u.Host, ",") ||
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || strings.Contains(u.Host, ",") ||
 		u.RawQuery != "" || u.Fragment != "" || strings.Contains(u.Path, "@") || strings.Contains(u.Path, "://") {
 		return nil, errors.New("--schema-registry takes one URL, such as https://registry:8081; percent-encode a password in it")
 	}
@@ -135,7 +135,7 @@ func (r *Registry) Connect(ctx context.Context) error {
 	err := r.client.Do(ctx, http.MethodGet, "/contexts", nil, &contexts)
 	switch status := statusOf(err); {
 	case err == nil:
-		r.hasContexts = len(contexts) > 1 || len(contexts) == 1 && contexts[0] != DefaultContext
+		r.hasContexts = len(contexts) > 1 || (len(contexts) == 1 && contexts[0] != DefaultContext)
 	case status == http.StatusNotFound: // Karapace, or Confluent's before version 7
 	case status == 0, status == http.StatusUnauthorized:
 		return r.unavailable(err)

@@ -120,7 +120,8 @@ func (t *Topic) byID(_ context.Context, id schemaID, subject string) ([]*definit
 func (t *Topic) byVersion(_ context.Context, subject string, version int, referrer *definition) (*definition, error) {
 	var found *definition
 	for _, def := range t.versions[subjectVersion{subject, version}] {
-		if def.position < referrer.position || found == nil && def.ID < referrer.ID {
+		isFallback := found == nil && def.ID < referrer.ID
+		if def.position < referrer.position || isFallback {
 			found = def
 		}
 	}

@@ -43,7 +43,9 @@ func (f Filter) Func() func(topic string) bool {
 
 // Unmatched returns the patterns that match none of the topics.
 func (f Filter) Unmatched(topics []string) Filter {
-	return slices.DeleteFunc(slices.Clone(f), func(pattern string) bool { return slices.ContainsFunc(topics, Filter{pattern}.Match) })
+	return slices.DeleteFunc(slices.Clone(f), func(pattern string) bool {
+		return slices.ContainsFunc(topics, Filter{pattern}.Match)
+	})
 }
 
 // String returns the filter as flags, for messages.

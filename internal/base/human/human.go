@@ -55,5 +55,6 @@ func WithAdvice(problem, advice string) string {
 
 // OneLine formats an error as a single line, with the credentials of URLs removed.
 func OneLine(err error) string {
-	return location.Redact(strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }), "; "))
+	lines := strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' })
+	return location.Redact(strings.Join(lines, "; "))
 }

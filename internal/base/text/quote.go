@@ -5,7 +5,9 @@ import "strings"
 // ShellQuote quotes a path so that a shell reads it as one word.
 func ShellQuote(path string) string {
 	plain := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-+,:@%", r)
+		isLetter := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z')
+		isDigit := r >= '0' && r <= '9'
+		return isLetter || isDigit || strings.ContainsRune("/._-+,:@%", r)
 	}
 	if path != "" && strings.TrimFunc(path, plain) == "" {
 		return path

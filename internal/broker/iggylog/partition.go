@@ -40,7 +40,7 @@ func PartitionFiles(dir int) (map[string][]byte, error) {
 // IsPartitionFile reports whether [PartitionFiles] would copy the file with this path.
 func IsPartitionFile(name string) bool {
 	_, anchor := AnchorOf(name)
-	return anchor || name == purgeFile || fs.ValidPath(name) && IsOffsetFile(name)
+	return anchor || name == purgeFile || (fs.ValidPath(name) && IsOffsetFile(name))
 }
 
 // InitializationDir is the directory in the root in which servers after 0.9 record the partitions that
@@ -50,7 +50,8 @@ const InitializationDir = "partition-initialization"
 // IsConsensusState reports whether an entry of a partition is a superblock, a write-ahead log, or the
 // backup of a state transfer. They describe messages that a restored log may lack.
 func IsConsensusState(name string) bool {
-	return strings.HasPrefix(name, "superblock.") || strings.HasPrefix(name, "prepares-") || strings.HasPrefix(name, ".install-")
+	return strings.HasPrefix(name, "superblock.") || strings.HasPrefix(name, "prepares-") ||
+		strings.HasPrefix(name, ".install-")
 }
 
 // AnchorName returns the name of the anchor of the segment with this base offset.

@@ -68,7 +68,8 @@ func logDirs(point string) ([]string, error) {
 			continue
 		}
 		// The broker may be in a container.
-		if _, err := os.Lstat(filepath.Join("/proc", strconv.Itoa(broker.PID), "root", dir, recoveryPoints)); err == nil {
+		checkpoint := filepath.Join("/proc", strconv.Itoa(broker.PID), "root", dir, recoveryPoints)
+		if _, err := os.Lstat(checkpoint); err == nil {
 			dirs = append(dirs, dir)
 		}
 	}

@@ -28,7 +28,9 @@ func SuggestBootstrap(ctx context.Context, bootstrap, node string, brokers map[s
 	if err != nil || !listed || len(brokers) == 1 {
 		return ""
 	}
-	others := slices.DeleteFunc(slices.Sorted(maps.Values(brokers)), func(address string) bool { return address == own })
+	others := slices.DeleteFunc(slices.Sorted(maps.Values(brokers)), func(address string) bool {
+		return address == own
+	})
 	for _, address := range addresses {
 		if slices.Contains(others, address) || !leadsTo(ctx, address, own, others) {
 			return ""

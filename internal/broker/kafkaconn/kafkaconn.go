@@ -145,7 +145,7 @@ func (p *properties) checkKeys(useTLS, useSASL bool) error {
 	}
 	for _, key := range slices.Sorted(maps.Keys(p.entries)) {
 		layer, _, _ := strings.Cut(strings.ToLower(key), ".")
-		relevant := layer == "security" || layer == "ssl" && useTLS || layer == "sasl" && useSASL
+		relevant := layer == "security" || (layer == "ssl" && useTLS) || (layer == "sasl" && useSASL)
 		if relevant && p.get(key) != "" && !slices.Contains(known, key) && !hasAnyPrefix(key, harmless) {
 			return p.errorf(key, "is not supported; remove it, or "+seeReference)
 		}

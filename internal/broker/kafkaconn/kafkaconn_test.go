@@ -152,7 +152,7 @@ func TestBrokerCertificate(t *testing.T) {
 		anyHost:                                `issued by "CN=ca"`,
 		anyHost + "ssl.truststore.location=client.pem": "not trusted",
 	} {
-		if err := request(t, address, "security.protocol=SSL\n"+text); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := request(t, address, "security.protocol=SSL\n"+text); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
 	}

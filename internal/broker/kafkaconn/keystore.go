@@ -205,7 +205,9 @@ func chainOf(key crypto.PrivateKey, certificates []*x509.Certificate) (chain [][
 		last := rest[next]
 		chain = append(chain, last.Raw)
 		rest = slices.DeleteFunc(rest, last.Equal)
-		next = slices.IndexFunc(rest, func(c *x509.Certificate) bool { return bytes.Equal(c.RawSubject, last.RawIssuer) })
+		next = slices.IndexFunc(rest, func(c *x509.Certificate) bool {
+			return bytes.Equal(c.RawSubject, last.RawIssuer)
+		})
 	}
 	return chain
 }

@@ -65,7 +65,8 @@ func (p *properties) kafkaLogin(options *properties) (l oauthLogin, err error) {
 			return l, p.errorf(key, onlyClientSecret)
 		}
 	}
-	if !slices.Contains([]string{"", oauthPackage + "DefaultJwtRetriever", oauthPackage + "ClientCredentialsJwtRetriever"}, p.get(keyRetriever)) {
+	retrievers := []string{"", oauthPackage + "DefaultJwtRetriever", oauthPackage + "ClientCredentialsJwtRetriever"}
+	if !slices.Contains(retrievers, p.get(keyRetriever)) {
 		return l, p.errorf(keyRetriever, "has a class that "+onlyClientSecret)
 	}
 	encode := url.QueryEscape
@@ -121,7 +122,8 @@ func strimziLogin(options *properties) (l oauthLogin, err error) {
 	l.request = tokenRequest{
 		id:     encoded("client.id"),
 		secret: encoded("client.secret"),
-		form:   "grant_type=" + grant + parameter("scope", encoded("scope")) + parameter("audience", encoded("audience")),
+		form: "grant_type=" + grant + parameter("scope", encoded("scope")) +
+			parameter("audience", encoded("audience")),
 	}
 	l.request.url, err = options.tokenURL("token.endpoint.uri")
 	switch {
@@ -145,7 +147,8 @@ func (p *properties) tokenURL(key string) (string, error) {
 		return "", p.errorf(key, "is missing; set it to the URL of the token endpoint")
 	case err == nil && u.Scheme == "file":
 		return "", p.errorf(key, "names a file, which "+onlyClientSecret)
-	case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || strings.Contains(p.get(key), " "):
+	case err != nil || (u.Scheme != "https" && u.Scheme != "http") ||
+		u.Hostname() == "" || strings.Contains(p.get(key), " "):
 		return "", p.errorf(key, "is not a URL such as https://login.example.com/token")
 	}
 	return p.get(key), nil

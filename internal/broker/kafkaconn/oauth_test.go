@@ -102,7 +102,7 @@ func TestTokenEndpointTLS(t *testing.T) {
 		strimziOAuth + ";": "not trusted (see sasl.jaas.config option oauth.ssl.truststore.location)",
 	} {
 		_, err := authenticate(t.Context(), write(t, strings.Replace(text, "URL", address, 1)), &tokenCache{})
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
 		}
 	}

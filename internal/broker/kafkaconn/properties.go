@@ -145,7 +145,7 @@ func parseProperties(file string, raw []byte) (*properties, error) {
 		for continues(line) {
 			joined.WriteString(line[:len(line)-1])
 			line = ""
-			i = i + 1
+			i++
 			if i < len(lines) {
 				line = strings.TrimLeft(lines[i], blank)
 			}

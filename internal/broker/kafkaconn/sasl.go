@@ -161,7 +161,8 @@ func checkLoginModule(tokens []string) error {
 	switch {
 	case len(tokens) == 0 || !loginModule.MatchString(tokens[0]):
 		return errors.New("does not begin with the name of a login module")
-	case len(tokens) < 2 || !slices.Contains([]string{"required", "requisite", "sufficient", "optional"}, strings.ToLower(tokens[1])):
+	case len(tokens) < 2 ||
+		!slices.Contains([]string{"required", "requisite", "sufficient", "optional"}, strings.ToLower(tokens[1])):
 		return errors.New(`lacks the word "required" after the login module`)
 	}
 	return nil

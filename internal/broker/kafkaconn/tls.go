@@ -64,7 +64,8 @@ func (p *properties) tlsDialer() (_ *dialer, err error) {
 		{keyStoreType, []string{"JKS", "PKCS12", "PEM"}},
 	} {
 		value := p.get(choice.key)
-		if value != "" && !slices.ContainsFunc(choice.values, func(v string) bool { return strings.EqualFold(v, value) }) {
+		matches := func(v string) bool { return strings.EqualFold(v, value) }
+		if value != "" && !slices.ContainsFunc(choice.values, matches) {
 			return nil, p.unsupported(choice.key, strings.Join(choice.values, ", ")+" or an empty value")
 		}
 	}
@@ -92,7 +93,8 @@ func (p *properties) tlsVersions() (lowest, highest uint16, err error) {
 	if enabled != "" && !strings.Contains(enabled, "tlsv1.2") {
 		lowest = tls.VersionTLS13
 	}
-	if enabled != "" && !strings.Contains(enabled, "tlsv1.3") || strings.EqualFold(p.get(keyTLSProtocol), "TLSv1.2") {
+	excludesTLS13 := enabled != "" && !strings.Contains(enabled, "tlsv1.3")
+	if excludesTLS13 || strings.EqualFold(p.get(keyTLSProtocol), "TLSv1.2") {
 		highest = tls.VersionTLS12
 	}
 	if lowest > highest {

@@ -76,7 +76,7 @@ func (s *replay) apply(b batch) error {
 		s.indexedPosition = s.position
 		s.indexTime()
 	}
-	s.position = s.position + b.size
+	s.position += b.size
 	s.next = b.last + 1
 	if b.transactional || b.ends {
 		s.track(b)

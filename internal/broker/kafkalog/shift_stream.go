@@ -59,8 +59,8 @@ func (r *ShiftReader) Read(p []byte) (n int, err error) {
 			want = min(want, r.left)
 		}
 		got, err := r.in.Read(p[n : n+int(want)])
-		n = n + got
-		r.left = r.left - int64(got)
+		n += got
+		r.left -= int64(got)
 		if err != nil {
 			r.err = err
 			return n, err

@@ -94,7 +94,7 @@ func FuzzShift(f *testing.F) {
 	f.Fuzz(func(t *testing.T, log []byte, shift uint16, piece uint8) {
 		s, inPlace := kafkalog.Shift(shift)&kafkalog.MaxShift, slices.Clone(log)
 		read, written := streamed(t, s, log, 1+int(piece))
-		if len(read) != len(log) || !bytes.Equal(read, written) || s.Batches(inPlace) == nil && !bytes.Equal(read, inPlace) {
+		if len(read) != len(log) || !bytes.Equal(read, written) || (s.Batches(inPlace) == nil && !bytes.Equal(read, inPlace)) {
 			t.Fatalf("read %x, written %x, in place %x", read, written, inPlace)
 		}
 		_, _ = s.TxnIndex(log)

@@ -94,10 +94,12 @@ func (b Bundle) files() []bundleFile {
 		return out.Bytes(), nil
 	}})
 	if c.Mount.Source != "" {
-		parts = append(parts, bundleFile{"status.json", func(ctx context.Context) ([]byte, error) { return statusText(ctx, b.RunDir, c.Mount.Source) }})
+		status := func(ctx context.Context) ([]byte, error) { return statusText(ctx, b.RunDir, c.Mount.Source) }
+		parts = append(parts, bundleFile{"status.json", status})
 	}
 	if c.Admin.Listen != "" {
-		parts = append(parts, bundleFile{"metrics.txt", func(ctx context.Context) ([]byte, error) { return scrape(ctx, c.Admin.Listen) }})
+		metrics := func(ctx context.Context) ([]byte, error) { return scrape(ctx, c.Admin.Listen) }
+		parts = append(parts, bundleFile{"metrics.txt", metrics})
 	}
 	return parts
 }
@@ -120,7 +122,7 @@ func scrape(ctx context.Context, listen string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+	if ip := net.ParseIP(host); host == "" || (ip != nil && ip.IsUnspecified()) {
 		host = "127.0.0.1"
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(host, port)+"/metrics", http.NoBody)

@@ -53,7 +53,8 @@ func Diagnose(ctx context.Context, c *config.Config, settingsErr error, runDir s
 	}
 	sys := health.ReadOnlySys()
 	// a mount may have reported it already
-	if d := (Diagnosis{Finding: sys.Problem, Fix: sys.Cure, Warning: true}); preflight.SysReadOnly() && !slices.Contains(found, d) {
+	if d := (Diagnosis{Finding: sys.Problem, Fix: sys.Cure, Warning: true}); preflight.SysReadOnly() &&
+		!slices.Contains(found, d) {
 		found = append(found, d)
 	}
 	return found
@@ -75,7 +76,8 @@ func diagnoseHost() (found []Diagnosis) {
 	}
 	var major, minor int
 	release := preflight.KernelRelease()
-	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err == nil && (major < minKernel[0] || major == minKernel[0] && minor < minKernel[1]) {
+	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err == nil &&
+		(major < minKernel[0] || (major == minKernel[0] && minor < minKernel[1])) {
 		add("Linux "+release, fmt.Sprintf("upgrade the kernel: tierfs needs Linux %d.%d or later", minKernel[0], minKernel[1]), false)
 	} else {
 		add("Linux "+release, "", false)
@@ -89,7 +91,8 @@ func diagnoseHost() (found []Diagnosis) {
 	default:
 		add(fmt.Sprintf("FUSE 7.%d", minor), "", false)
 	}
-	if moves, err := os.ReadFile("/proc/sys/vm/compact_unevictable_allowed"); err == nil && string(bytes.TrimSpace(moves)) != "0" {
+	if moves, err := os.ReadFile("/proc/sys/vm/compact_unevictable_allowed"); err == nil &&
+		string(bytes.TrimSpace(moves)) != "0" {
 		add("memory compaction may move locked pages: if the daemon is killed "+
 			"at that moment, a system call of the broker may fail with EIO",
 			"add `vm.compact_unevictable_allowed = 0` to /etc/sysctl.d/60-tierfs.conf, "+
@@ -133,7 +136,8 @@ func diagnoseDirectory(ctx context.Context, runDir string, c *config.Config) []D
 	}
 	defer unix.Close(dir.FD)
 	found := []Diagnosis{{Finding: backingDir + " can be mounted"}, diagnoseFileSystem(dir.FD, backingDir)}
-	return slices.Concat(found, diagnoseFormat(backingDir), diagnoseLocation(c, dir.FD), diagnoseKeyless(ctx, c, dir.FD))
+	return slices.Concat(found, diagnoseFormat(backingDir),
+		diagnoseLocation(c, dir.FD), diagnoseKeyless(ctx, c, dir.FD))
 }
 
 // diagnoseFormat warns if a directory that is not mounted has an untested storage format.

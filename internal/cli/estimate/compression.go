@@ -39,7 +39,10 @@ type upload struct {
 // only if ctx ends.
 func (t *totals) addCompression(ctx context.Context, o Options) error {
 	names := slices.SortedFunc(maps.Keys(t.uploads), func(a, b string) int {
-		return cmp.Or(cmp.Compare(t.topics[b].Compression.UncompressedBytes, t.topics[a].Compression.UncompressedBytes), cmp.Compare(a, b))
+		return cmp.Or(
+			cmp.Compare(t.topics[b].Compression.UncompressedBytes, t.topics[a].Compression.UncompressedBytes),
+			cmp.Compare(a, b),
+		)
 	})
 	sampler := remote.NewSampler()
 	each := min(max(maxSamples/max(len(names), 1), 1), samplesPerTopic)
@@ -114,7 +117,7 @@ func (c *Compression) sample(ctx context.Context, sampler remote.Sampler, mode r
 			continue
 		}
 		c.Samples++
-		sum = sum + ratio*float64(part-first)
+		sum += ratio * float64(part-first)
 		weights = weights + part - first
 	}
 	if weights == 0 {

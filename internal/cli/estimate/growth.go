@@ -102,7 +102,8 @@ func (p *partition) findPeak(rule retention.Rule) {
 	peak := peakWith(g.full)
 	p.riseWith = max(0, int64(peak-size)+p.moveSize)
 	p.riseWithout = int64(max(atRoll, peak) - size)
-	if shorter := g.rate * rule.AdvisedRoll().Seconds(); p.root.broker.SealSetting() != "" && g.rate > 0 && g.full >= 1.5*shorter {
+	shorter := g.rate * rule.AdvisedRoll().Seconds()
+	if p.root.broker.SealSetting() != "" && g.rate > 0 && g.full >= 1.5*shorter {
 		p.rollSaving = int64(peak - peakWith(shorter))
 	}
 }

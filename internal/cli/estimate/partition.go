@@ -109,7 +109,9 @@ func (p *partition) measure(ctx context.Context, o Options) error {
 		p.riseWithout = p.riseWith
 	}
 	if p.uploaded {
-		p.uploads = slices.DeleteFunc(slices.Clone(p.segments[:len(p.segments)-1]), func(s logSegment) bool { return s.size == 0 })
+		p.uploads = slices.DeleteFunc(slices.Clone(p.segments[:len(p.segments)-1]), func(s logSegment) bool {
+			return s.size == 0
+		})
 		p.overhead = int64(len(p.uploads)) * p.block // their markers
 	}
 	if why != "" || len(p.segments) == 0 {
@@ -144,7 +146,8 @@ func (p *partition) statFiles() error {
 			return err
 		}
 		p.bytes += allocated(&st)
-		if start, suffix, ok := segment.ParseBaseOffset(name); ok && slices.Contains(p.root.broker.SideSuffixes(), suffix) {
+		if start, suffix, ok := segment.ParseBaseOffset(name); ok &&
+			slices.Contains(p.root.broker.SideSuffixes(), suffix) {
 			sidecars[start] += st.Size
 		}
 	}

@@ -35,7 +35,8 @@ func Only(table []mountinfo.Mount) (string, error) {
 func Points(table []mountinfo.Mount) (points []string) {
 	seen := make(map[string]bool)
 	for _, m := range table {
-		if m.Type == mountinfo.FSType && !bench.IsScratchMount(m.Point) && !seen[m.Source] && !slices.Contains(points, m.Point) {
+		if m.Type == mountinfo.FSType && !bench.IsScratchMount(m.Point) &&
+			!seen[m.Source] && !slices.Contains(points, m.Point) {
 			points = append(points, m.Point)
 			seen[m.Source] = true
 		}

@@ -37,7 +37,7 @@ func (s SeedSelection) Seed(ctx context.Context, runDir, point string, progress 
 		return admin.SeedResult{}, err
 	}
 	request, err := s.request(point)
-	if err != nil || request.Topic == "" && len(request.Partitions) == 0 {
+	if err != nil || (request.Topic == "" && len(request.Partitions) == 0) {
 		return admin.SeedResult{}, err
 	}
 	result, err := client.Seed(ctx, request, progress)

@@ -24,7 +24,8 @@ func (t *Topic) ExceededRetention(now time.Time) (keys []string) {
 	check := func(key string, exceeds func(p Partition, limit int64) bool) {
 		// Kafka refuses a value that is not a number.
 		limit, err := strconv.ParseInt(strings.TrimSpace(t.Configs[key]), 10, 64)
-		if err == nil && limit >= 0 && slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.End > p.Start && exceeds(p, limit) }) {
+		isAffected := func(p Partition) bool { return p.End > p.Start && exceeds(p, limit) }
+		if err == nil && limit >= 0 && slices.ContainsFunc(t.Partitions, isAffected) {
 			keys = append(keys, key)
 		}
 	}

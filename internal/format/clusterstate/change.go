@@ -73,7 +73,7 @@ func (c Change) Recurs() bool { return c.Repeats >= 2 }
 
 // IsAccident reports whether the change has removed records in a way that needs the operator's
 // attention.
-func (c Change) IsAccident() bool { return c.Compacts || c.Lost > 0 && !c.Recurs() }
+func (c Change) IsAccident() bool { return c.Compacts || (c.Lost > 0 && !c.Recurs()) }
 
 // IsReported reports whether the change is an accident that can still be undone, or that is less
 // than an hour old.
@@ -85,7 +85,8 @@ func (c Change) IsReported(now time.Time) bool {
 func (c Change) String() string {
 	var parts []string
 	if c.Lost > 0 {
-		parts = append(parts, fmt.Sprintf("lost %s of its %s", humanize.Comma(c.Lost), human.Quantity(max(c.Had, c.Lost), "offset")))
+		parts = append(parts,
+			fmt.Sprintf("lost %s of its %s", humanize.Comma(c.Lost), human.Quantity(max(c.Had, c.Lost), "offset")))
 	}
 	if c.Compacts {
 		parts = append(parts, "loses all but the last record of each key")

@@ -9,7 +9,9 @@ import "slices"
 // Replaces reports whether s is the state of a later incarnation of the cluster than older. That is
 // the case if the two have no topic in common, and a deletion of all topics does not explain it.
 func (s *State) Replaces(older *State) bool {
-	if older.OffsetsTopic != "" && older.OffsetsTopic == s.OffsetsTopic || older.OffsetsTopic == "" && older.Directory == s.Directory {
+	sameOffsetsTopic := older.OffsetsTopic != "" && older.OffsetsTopic == s.OffsetsTopic
+	sameDirectory := older.OffsetsTopic == "" && older.Directory == s.Directory
+	if sameOffsetsTopic || sameDirectory {
 		return false
 	}
 	ids := make(map[string]bool, len(s.Topics))
@@ -25,7 +27,9 @@ func (s *State) Incarnations() []*State {
 	if s == nil {
 		return nil
 	}
-	return slices.DeleteFunc(append([]*State{s}, s.Earlier...), func(one *State) bool { return one.Cluster != s.Cluster })
+	return slices.DeleteFunc(append([]*State{s}, s.Earlier...), func(one *State) bool {
+		return one.Cluster != s.Cluster
+	})
 }
 
 // mergeAll merges the states of each incarnation of a cluster, and returns the newest result with

@@ -131,7 +131,9 @@ func Load(ctx context.Context, store objstore.Store, prefix string, volumes []st
 		if len(states) > 0 {
 			merged = mergeAll(states)
 		}
-		pending = slices.DeleteFunc(pending[len(batch):], func(s saved) bool { return used[s.coverage] >= statesPerCoverage })
+		pending = slices.DeleteFunc(pending[len(batch):], func(s saved) bool {
+			return used[s.coverage] >= statesPerCoverage
+		})
 	}
 	if merged == nil {
 		return nil, errors.Join(unusable...)

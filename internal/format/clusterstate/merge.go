@@ -73,7 +73,8 @@ func (s *State) mergeTopics(newer, older *State) (fromOlder map[string]bool) {
 		var deleted time.Time
 		if known {
 			t := s.Topics[i]
-			if old.Effective == nil || t.Effective != nil && !old.Read.After(cmp.Or(t.Read, newer.Captured)) {
+			upToDate := t.Effective != nil && !old.Read.After(cmp.Or(t.Read, newer.Captured))
+			if old.Effective == nil || upToDate {
 				continue
 			}
 			deleted = t.Deleted
@@ -82,7 +83,8 @@ func (s *State) mergeTopics(newer, older *State) (fromOlder map[string]bool) {
 			i = len(s.Topics)
 			s.Topics = append(s.Topics, Topic{})
 			fromOlder[old.ID] = true
-			if !old.Deleted.IsZero() || names[old.Name] || newer.Complete(PartTopics).Sub(older.Captured) > captureOverlap {
+			if !old.Deleted.IsZero() || names[old.Name] ||
+				newer.Complete(PartTopics).Sub(older.Captured) > captureOverlap {
 				deleted = newer.Captured
 			}
 		}
@@ -126,7 +128,7 @@ func (s *State) mergeGroups(newer, older *State, fromOlder map[string]bool) {
 		for _, o := range old.Offsets {
 			key := partition{old.Name, o.TopicID, o.Partition}
 			_, present := offsets[key]
-			if sawLast, decided := fromOlder[o.TopicID]; sawLast || later && (!decided || !present) {
+			if sawLast, decided := fromOlder[o.TopicID]; sawLast || (later && (!decided || !present)) {
 				offsets[key] = o
 			}
 		}

@@ -199,13 +199,15 @@ func (d *pointDocument) point() (*Point, error) {
 // readTopics sets the settings and the logs of the point's topics.
 func (d *pointDocument) readTopics(p *Point) error {
 	topics := p.State.Topics
-	if len(d.TopicSettings) != len(topics) || len(d.TopicLogs) != len(topics) || len(d.Lengths) != len(d.Starts) || len(d.Epochs) != len(d.Starts) {
+	if len(d.TopicSettings) != len(topics) || len(d.TopicLogs) != len(topics) ||
+		len(d.Lengths) != len(d.Starts) || len(d.Epochs) != len(d.Starts) {
 		return errColumns
 	}
 	logs := make([]Log, len(d.Starts))
 	for i, start := range d.Starts {
 		logs[i] = Log{Start: start, End: start + d.Lengths[i], Epoch: d.Epochs[i]}
-		if start < 0 || logs[i].End < start && logs[i].End != UnknownEnd {
+		endsBeforeStart := logs[i].End < start && logs[i].End != UnknownEnd
+		if start < 0 || endsBeforeStart {
 			return fmt.Errorf("%d to %d is not a range of offsets", start, logs[i].End)
 		}
 	}

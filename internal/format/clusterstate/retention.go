@@ -44,6 +44,7 @@ func (t Topic) Retention() Retention {
 // subscription topics belong to foreign-key joins.
 func IsRepartition(topic string) bool {
 	name := strings.ToLower(topic)
-	isSubscription := strings.Contains(name, "-subscription-registration-") || strings.Contains(name, "-subscription-response-")
+	isSubscription := strings.Contains(name, "-subscription-registration-") ||
+		strings.Contains(name, "-subscription-response-")
 	return strings.HasSuffix(name, "-repartition") || (isSubscription && strings.HasSuffix(name, "-topic"))
 }

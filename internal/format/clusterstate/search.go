@@ -62,7 +62,8 @@ func searchWithin[T any](ctx context.Context, t Timeline, in Interval, items []T
 	if middle == nil {
 		return searchWithin(ctx, Timeline{slices.Concat(earlier, later), t.Read}, in, items, visit)
 	}
-	if err := searchWithin(ctx, Timeline{earlier, t.Read}, Interval{From: in.From, To: middle}, items, visit); err != nil {
+	firstHalf := Interval{From: in.From, To: middle}
+	if err := searchWithin(ctx, Timeline{earlier, t.Read}, firstHalf, items, visit); err != nil {
 		return err
 	}
 	return searchWithin(ctx, Timeline{later, t.Read}, Interval{From: middle, To: in.To}, items, visit)

@@ -74,7 +74,7 @@ func TestGet(t *testing.T) {
 			return nil
 		})
 		got, err := Get(t.Context(), format, store, "key", c.size, decode)
-		if !errors.Is(err, c.want) || err == nil && got != "a" || gets != c.gets {
+		if !errors.Is(err, c.want) || (err == nil && got != "a") || gets != c.gets {
 			t.Errorf("%s: got %q and %v with %d GETs", name, got, err, gets)
 		}
 	}

@@ -37,7 +37,7 @@ func FuzzDecodeFinalManifest(f *testing.F) {
 		}
 		again, err := DecodeManifest[FinalManifest](b)
 		if err != nil || again.LogStart != m.LogStart || !again.Removed.Equal(m.Removed) ||
-			len(m.Manifest.Records) > 0 && !reflect.DeepEqual(again.Manifest.Records, m.Manifest.Records) {
+			(len(m.Manifest.Records) > 0 && !reflect.DeepEqual(again.Manifest.Records, m.Manifest.Records)) {
 			t.Fatalf("%+v became %+v, %v", m, again, err)
 		}
 	})

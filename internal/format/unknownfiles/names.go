@@ -39,7 +39,8 @@ func (l location) child(broker *layout.Broker, name string, isDir bool) location
 
 // isTransient reports whether a name is that of a lock, or of a file that is being replaced.
 func isTransient(name string) bool {
-	return slices.Contains([]string{".tmp", ".lock", ".pid", ".staging", ".deleted", ".cleaned", ".swap"}, path.Ext(name))
+	return slices.Contains([]string{".tmp", ".lock", ".pid", ".staging", ".deleted", ".cleaned", ".swap"},
+		path.Ext(name))
 }
 
 // isSegmentFile reports whether a name is that of a segment or one of its known sidecar files.

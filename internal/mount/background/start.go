@@ -22,7 +22,8 @@ import (
 // checkPaths returns an error if the settings name a file by a relative path, because a
 // background mount changes its working directory.
 func checkPaths(c *config.Config) error {
-	for path, value := range map[string]string{"store.ca_file": c.Store.CAFile, "store.gcs.credentials_file": c.Store.GCS.CredentialsFile} {
+	files := map[string]string{"store.ca_file": c.Store.CAFile, "store.gcs.credentials_file": c.Store.GCS.CredentialsFile}
+	for path, value := range files {
 		if value != "" && !strings.HasPrefix(value, "/") {
 			return &config.Error{Where: c.Origin(path).Where, Key: path, Value: value, Problem: "is not an absolute path", Remedy: "use a path that starts with /"}
 		}

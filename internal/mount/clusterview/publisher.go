@@ -133,7 +133,8 @@ func (p *Publisher) check(ctx context.Context) time.Duration {
 func (p *Publisher) sizesOutdated(s *summary.Summary) bool {
 	differs := func(a, b int64) bool { return max(a-b, b-a) > a/20 }
 	old := p.published
-	changed := differs(s.Stored+s.Saved, old.Stored+old.Saved) || differs(s.Tails, old.Tails) || differs(s.Removed, old.Removed)
+	changed := differs(s.Stored+s.Saved, old.Stored+old.Saved) ||
+		differs(s.Tails, old.Tails) || differs(s.Removed, old.Removed)
 	return changed && time.Since(p.written) >= changeInterval
 }
 
@@ -161,7 +162,8 @@ func (p *Publisher) write(ctx context.Context, s *summary.Summary) error {
 // missing key.
 func (p *Publisher) report(err error) {
 	const message = "cannot publish the status summary, so `tierfs status --from` does not show this mount's health"
-	if p.failing || p.StoreFails() || objread.IsOutage(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, keyring.ErrKey) {
+	if p.failing || p.StoreFails() || objread.IsOutage(err) ||
+		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, keyring.ErrKey) {
 		p.Log.Debug(message, "err", err)
 		return
 	}

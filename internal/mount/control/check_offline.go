@@ -118,7 +118,9 @@ func sharedDir(c *config.Config, rules layout.Rules, root int) string {
 		if !ok {
 			return ""
 		}
-		group = broker.Cluster(func(name string) ([]byte, error) { return os.ReadFile(fmt.Sprintf("/proc/self/fd/%d/%s", root, name)) })
+		group = broker.Cluster(func(name string) ([]byte, error) {
+			return os.ReadFile(fmt.Sprintf("/proc/self/fd/%d/%s", root, name))
+		})
 	}
 	if group == "" {
 		return ""

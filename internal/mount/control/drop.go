@@ -123,7 +123,7 @@ func (d *Dropped) dropFiles(ctx context.Context, dir string, files []string, pro
 		}
 		if before > 0 {
 			cached = append(cached, name)
-			found = found + before
+			found += before
 			d.PageCacheBytes += max(before-after, 0)
 		}
 		progress(admin.Progress{Done: int64(i + 1), Total: int64(len(files))})

@@ -26,7 +26,9 @@ func WarmCache(
 	if err != nil {
 		return result, err
 	}
-	slices.SortStableFunc(list, func(a, b selected) int { return cmp.Compare(a.Record.FirstTimestamp, b.Record.FirstTimestamp) })
+	slices.SortStableFunc(list, func(a, b selected) int {
+		return cmp.Compare(a.Record.FirstTimestamp, b.Record.FirstTimestamp)
+	})
 	var places []chunkcache.PrefetchTarget
 	var unreadable error // error of the first unreadable segment; the others are still loaded
 	for _, s := range list {
@@ -44,7 +46,9 @@ func WarmCache(
 			result.LocalSegments++
 		}
 	}
-	warmed, err := cache.Warm(ctx, places, func(done int64) { progress(admin.Progress{Done: done, Total: result.Bytes}) })
+	warmed, err := cache.Warm(ctx, places, func(done int64) {
+		progress(admin.Progress{Done: done, Total: result.Bytes})
+	})
 	result.CachedBytes, result.FetchedBytes = warmed.Cached, warmed.Fetched
 	if err == nil && result.CachedBytes < result.Bytes {
 		err = shortfall(result, warmed.Capacity, cache.Stats().Budget, settings)

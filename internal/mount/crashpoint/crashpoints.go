@@ -45,7 +45,8 @@ type directives struct {
 // Hook returns the function to call at each step, or nil if environ names no file with directives.
 // supervisor is the supervisor's process id, or 0.
 func Hook(environ []string, stderr io.Writer, supervisor int) func(step string) {
-	o := &directives{supervisor: supervisor, stderr: func(format string, args ...any) { fmt.Fprintf(stderr, format, args...) }}
+	printf := func(format string, args ...any) { fmt.Fprintf(stderr, format, args...) }
+	o := &directives{supervisor: supervisor, stderr: printf}
 	for _, entry := range environ {
 		if path, ok := strings.CutPrefix(entry, crashVariable+"="); ok {
 			o.path = path
@@ -115,8 +116,8 @@ func (o *directives) pass(point string, again bool) (crash, die, hold bool) {
 			}
 			n, err := strconv.Atoi(count)
 			now := err == nil && o.passed[point] == n
-			crash = crash || now && verb == "crash"
-			die = die || now && verb == "die"
+			crash = crash || (now && verb == "crash")
+			die = die || (now && verb == "die")
 		case "panic":
 			panic("ordered at " + point)
 		case "hold":

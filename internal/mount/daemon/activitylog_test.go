@@ -22,7 +22,7 @@ func TestMovedLog(t *testing.T) {
 		total.Uploads += more
 		now = now.Add(10 * time.Second)
 		l.observe(total, now)
-		if want == "" && out.Len() > 0 || !strings.Contains(out.String(), want) {
+		if (want == "" && out.Len() > 0) || !strings.Contains(out.String(), want) {
 			t.Errorf("got %q, want %q", out.String(), want)
 		}
 	}

@@ -52,7 +52,8 @@ func (a *attachCommands) PrepareAttach(ctx context.Context, what admin.AttachReq
 	if err != nil {
 		return admin.AttachResult{}, err
 	}
-	return attachResult(a.dirs.Prepare(ctx, plan, what.Partitions, func(done, total int64) { progress(admin.Progress{Done: done, Total: total}) }))
+	report := func(done, total int64) { progress(admin.Progress{Done: done, Total: total}) }
+	return attachResult(a.dirs.Prepare(ctx, plan, what.Partitions, report))
 }
 
 // DiscardAttach removes the unused directories of an attach that has failed.
@@ -99,7 +100,8 @@ func (a *attachCommands) openSource(ctx context.Context, url string) (attachdir.
 	if err != nil {
 		return attachdir.Source{}, err
 	}
-	s := attachdir.Source{Store: readOnly{storeconn.FailFast(store, nil, nil)}, Close: func() error { return storeconn.Close(store) }}
+	closeStore := func() error { return storeconn.Close(store) }
+	s := attachdir.Source{Store: readOnly{storeconn.FailFast(store, nil, nil)}, Close: closeStore}
 	s.Store = readahead.With(s.Store, a.conn.ReadAhead)
 	return a.withSourceKeys(s, url), nil
 }

@@ -51,7 +51,8 @@ func checkPlanSource(c *config.Config, source attachplan.Source) error {
 	shared.Store.Prefix = source.SharePrefix
 	own := *c
 	own.Store.Prefix = settings.SharePrefix(c)
-	if !slices.ContainsFunc(append(allowed, &own), func(one *config.Config) bool { return storeconn.URL(one) == storeconn.URL(&shared) }) {
+	isShared := func(one *config.Config) bool { return storeconn.URL(one) == storeconn.URL(&shared) }
+	if !slices.ContainsFunc(append(allowed, &own), isShared) {
 		return fmt.Errorf("the mount accepts no plan from the store that reads the shared objects in %q; %s", storeconn.URL(&shared), remedy)
 	}
 	return nil

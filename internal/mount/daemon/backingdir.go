@@ -129,7 +129,8 @@ to the broker automatically, and removes this guard directory.
 			lines = append(lines, b.UnmountedErrors(d.cfg.Mount.Source)...)
 		}
 	}
-	return fmt.Sprintf(text, d.cfg.Mount.Source, point, d.location, strings.Join(brokers, " and "), strings.Join(lines, "\n    "))
+	return fmt.Sprintf(text, d.cfg.Mount.Source, point, d.location,
+		strings.Join(brokers, " and "), strings.Join(lines, "\n    "))
 }
 
 // misplaced reports whether the volume was claimed in another bucket or prefix.

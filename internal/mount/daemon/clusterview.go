@@ -24,7 +24,8 @@ func (v *clusterViewer) ClusterView() any { return v.views.View() }
 
 func (d *daemon) newClusterViewer() *clusterViewer {
 	store := catalog.Options{Store: d.conn.Unobserved(), Prefix: d.cfg.Store.Prefix, SharePrefix: settings.SharePrefix(d.cfg)}
-	return &clusterViewer{clusterview.NewCache(store, d.volume.Identity().Name, func() string { return clusterIDOf(d.dir.FD) })}
+	clusterID := func() string { return clusterIDOf(d.dir.FD) }
+	return &clusterViewer{clusterview.NewCache(store, d.volume.Identity().Name, clusterID)}
 }
 
 // clusterIDOf returns the cluster id in a backing directory's meta.properties, or "".

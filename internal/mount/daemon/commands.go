@@ -133,10 +133,13 @@ const evictManifestTimeout = time.Minute
 // the store do not find a new partition.
 func (c *volumeCommands) Evict(ctx context.Context, what admin.EvictRequest, progress func(admin.EvictStep)) (admin.EvictResult, error) {
 	_ = c.keys.checkIdentity(ctx) // an error becomes the reason why segments stay local
-	r, err := c.background.EvictNow(ctx, topicfilter.Decode(what.Topic).Func(), what.All, func(s upload.Step) { progress(admin.EvictStep(s)) })
+	r, err := c.background.EvictNow(ctx, topicfilter.Decode(what.Topic).Func(), what.All, func(s upload.Step) {
+		progress(admin.EvictStep(s))
+	})
 	result := evictResult(r)
 	// A command that has achieved nothing but a failure does not wait for the store again.
-	if err == nil && (r.Evicted.Segments > 0 || r.EvictedBefore.Segments > 0 && r.Cause == nil) {
+	hasEvicted := r.Evicted.Segments > 0 || (r.EvictedBefore.Segments > 0 && r.Cause == nil)
+	if err == nil && hasEvicted {
 		ctx, cancel := context.WithTimeout(ctx, evictManifestTimeout)
 		defer cancel()
 		result.ManifestsPending = !c.manifests.Flush(ctx)

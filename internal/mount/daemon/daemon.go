@@ -98,7 +98,8 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 	d.sysWasReadOnly = preflight.SysReadOnly()
 	d.flusher = flusher.New(c.Mount.Mountpoint, p.Environ, d.log)
 	d.closers.push(d.flusher.Close)
-	d.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	d.registry.MustRegister(collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	d.metrics = metrics.New(d.registry)
 	defer func() {
 		if err != nil {

@@ -99,7 +99,8 @@ func (m *keyMonitor) problem(s keystore.Status, encrypted upload.Amount) error {
 func (m *keyMonitor) status(encrypted upload.Amount) *admin.Encryption {
 	s := m.ring.Status()
 	e := &admin.Encryption{
-		State: "off", Key: s.Key, Error: message(m.problem(s, encrypted)), Since: s.Since, Warning: s.Warning, NoRecoveryKey: s.NoRecoveryKey,
+		State: "off", Key: s.Key, Error: message(m.problem(s, encrypted)),
+		Since: s.Since, Warning: s.Warning, NoRecoveryKey: s.NoRecoveryKey,
 		Data: &admin.EncryptedData{Segments: encrypted.Segments, Bytes: encrypted.Bytes, Keys: append([]string{}, m.ring.Names()...)},
 	}
 	switch {

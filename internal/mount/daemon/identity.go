@@ -66,7 +66,8 @@ func (m *keyMonitor) checkIdentity(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if err == nil || !m.ring.MustEncrypt() && m.volume.Unread() == 0 && m.background.Status().Encrypted.Segments == 0 {
+	if err == nil ||
+		(!m.ring.MustEncrypt() && m.volume.Unread() == 0 && m.background.Status().Encrypted.Segments == 0) {
 		m.risks.clear(identityLost)
 		return nil
 	}

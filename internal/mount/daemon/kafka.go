@@ -40,12 +40,16 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 	o := clusterwatch.Options{
 		Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Interval: c.Backup.Interval.Std(), Log: d.log,
 		Identity: func() (cluster, directory string) {
-			about := layout.DescribeBroker(func(name string) ([]byte, error) { return durable.ReadFile(d.dir.FD, name, 4<<10) })
+			about := layout.DescribeBroker(func(name string) ([]byte, error) {
+				return durable.ReadFile(d.dir.FD, name, 4<<10)
+			})
 			meta := kafkaconf.Properties(about)
 			return meta["cluster.id"], d.volume.Identity().ID + "/" + meta["directory.id"]
 		},
 		LocalTopics: func() []string {
-			return slices.DeleteFunc(topicNames(d.volume), func(name string) bool { return name == "" || strings.HasPrefix(name, "__") })
+			return slices.DeleteFunc(topicNames(d.volume), func(name string) bool {
+				return name == "" || strings.HasPrefix(name, "__")
+			})
 		},
 	}
 	if c.Backup.Enabled {

@@ -81,7 +81,8 @@ func (l *lifecycleMonitor) run(ctx context.Context) {
 func (l *lifecycleMonitor) checkDue(sinceLast time.Duration) bool {
 	_, unread := l.conn.Lifecycle.Rules(nil)
 	recovered := objstore.Retryable(unread) && l.conn.Reachable() == nil
-	return sinceLast >= lifecycleInterval || recovered && sinceLast >= time.Minute
+	retryDue := recovered && sinceLast >= time.Minute
+	return sinceLast >= lifecycleInterval || retryDue
 }
 
 // recheck checks the rules at once, so that a reload shows the effect of a fix.

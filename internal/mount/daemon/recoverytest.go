@@ -140,7 +140,8 @@ func (t *recoveryTester) testOnce(ctx context.Context, samples []check.Sample) (
 	if err == nil || errors.Is(err, check.ErrNotChecked) {
 		return read, err
 	}
-	if _, headErr := store.Head(ctx, storefmt.OwnerKey(test.Prefix, test.Volume)); objstore.Retryable(headErr) || errors.Is(headErr, context.DeadlineExceeded) {
+	_, headErr := store.Head(ctx, storefmt.OwnerKey(test.Prefix, test.Volume))
+	if objstore.Retryable(headErr) || errors.Is(headErr, context.DeadlineExceeded) {
 		return 0, fmt.Errorf("%w until the store responds: %w", errPostponed, err)
 	}
 	return 0, err

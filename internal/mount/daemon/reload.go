@@ -107,7 +107,8 @@ func reloaded(changes []config.Change) (r admin.Reloaded) {
 // first.
 func (r *reloader) apply(ctx context.Context, c *config.Config, changes []config.Change) error {
 	for _, change := range changes {
-		if change.Effect == config.AtOnce && strings.HasPrefix(change.Path, "store.") && change.Path != "store.compression" {
+		if change.Effect == config.AtOnce && strings.HasPrefix(change.Path, "store.") &&
+			change.Path != "store.compression" {
 			if err := r.conn.Renew(ctx, c); err != nil {
 				return fmt.Errorf("%s: %w; the old settings stay in use until a reload succeeds", change.Path, err)
 			}
@@ -156,7 +157,9 @@ func (r *reloader) reloadAlert() slog.Attr {
 func (r *reloader) relisten(address string) error {
 	before := r.admin.Address()
 	err := r.admin.Relisten(address,
-		func(fd int) error { return r.keeper.Put(keptMonitoring, fd) }, func() error { return r.keeper.Drop(keptMonitoring) })
+		func(fd int) error {
+			return r.keeper.Put(keptMonitoring, fd)
+		}, func() error { return r.keeper.Drop(keptMonitoring) })
 	if now := r.admin.Address(); now != before {
 		r.log.Info("the HTTP listener has a new address", "monitoring", now)
 	}

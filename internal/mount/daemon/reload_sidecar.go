@@ -37,7 +37,8 @@ func (r *reloader) watchSettings(ctx context.Context) {
 			seen = now
 		}
 		failure, _ := r.unappliedSettings() // `tierfs reload` may have failed too
-		if now != seen || (failed || failure != "") && n%settingsRetryChecks == 0 {
+		retryDue := (failed || failure != "") && n%settingsRetryChecks == 0
+		if now != seen || retryDue {
 			seen = now
 			failed = !r.reloadAndLog(ctx)
 		}

@@ -35,7 +35,8 @@ func (p *process) resume(ctx context.Context, keeper *holder.Keeper, log *slog.L
 		err = fmt.Errorf("%d daemons in a row died before they had taken the mount over", maxStarts)
 	default:
 		err = p.serveKept(ctx, keeper, log)
-		if !errors.Is(err, fs.ErrCannotTakeOver) && !errors.Is(err, session.ErrVersion) && !errors.Is(err, session.ErrDamaged) {
+		if !errors.Is(err, fs.ErrCannotTakeOver) && !errors.Is(err, session.ErrVersion) &&
+			!errors.Is(err, session.ErrDamaged) {
 			return false, err
 		}
 	}

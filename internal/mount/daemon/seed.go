@@ -68,7 +68,9 @@ func (c *volumeCommands) findReplicas(ctx context.Context, what admin.SeedReques
 		return found, nil, err
 	}
 	filter := topicfilter.Decode(what.Topic)
-	found, present, err = replica.FindMatching(ctx, o, func(p layout.Partition) bool { return settings.PartitionMatches(p, filter, what.Number) })
+	found, present, err = replica.FindMatching(ctx, o, func(p layout.Partition) bool {
+		return settings.PartitionMatches(p, filter, what.Number)
+	})
 	if limit := int(cmp.Or(what.Limit, MaxSeeded)); err == nil && len(found) > limit {
 		err = fmt.Errorf("%s matches %d partitions that the broker does not have, and the limit is %d; "+
 			"nothing was seeded. Narrow the pattern, give the plan with --reassignment, or raise --limit", filter, len(found), limit)

@@ -63,7 +63,8 @@ func (f historyFacts) addTo(s *admin.Status, c *config.Config, now time.Time) {
 // recoverableUntil returns the first time at which one of the losses can no longer be undone, or zero.
 func recoverableUntil(list []admin.LostRecords) (first time.Time) {
 	for _, l := range list {
-		if first.IsZero() || !l.RecoverableUntil.IsZero() && l.RecoverableUntil.Before(first) {
+		expiresEarlier := !l.RecoverableUntil.IsZero() && l.RecoverableUntil.Before(first)
+		if first.IsZero() || expiresEarlier {
 			first = l.RecoverableUntil
 		}
 	}

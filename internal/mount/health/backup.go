@@ -46,7 +46,8 @@ func backupFails(m mount) finding {
 			fix:     "turn backup.enabled off, and run " + m.command("reload --restart"),
 			detail:  b.Error,
 		}
-	case !b.LastRound.IsZero() || m.Paused || !m.Store.Reachable || !m.Owner || backupBehind(m).problem != "" || !m.lasts(m.Started, 5*time.Minute):
+	case !b.LastRound.IsZero() || m.Paused || !m.Store.Reachable || !m.Owner ||
+		backupBehind(m).problem != "" || !m.lasts(m.Started, 5*time.Minute):
 		return finding{} // these have problems of their own
 	}
 	return finding{problem: "the backup has not completed a round since the daemon started", fix: "correct the error in the details", detail: b.Error}

@@ -25,7 +25,9 @@ type Risks struct {
 // and Since from the first report, and returns whether the risk is new.
 func (r *Risks) Report(risk admin.Risk) (isNew bool) {
 	risk.Topics = slices.Sorted(slices.Values(risk.Topics))
-	risk.Loss = slices.ContainsFunc(rules, func(k rule) bool { return k.code == risk.Code && k.severity == admin.SeverityError })
+	risk.Loss = slices.ContainsFunc(rules, func(k rule) bool {
+		return k.code == risk.Code && k.severity == admin.SeverityError
+	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before, known := r.byCode[risk.Code]

@@ -38,7 +38,8 @@ type candidate struct {
 func (s *BackingDir) checkPath(c *config.Config, log *slog.Logger) error {
 	d := candidate{path: c.Mount.Source, fd: s.FD, fixed: settings.Layout(c)}
 	var err error
-	for _, check := range []func() error{d.refuseSystemDir, func() error { return refuseMountsBelow(c) }, d.refusePart, d.refuseWithoutLog} {
+	refuseMounts := func() error { return refuseMountsBelow(c) }
+	for _, check := range []func() error{d.refuseSystemDir, refuseMounts, d.refusePart, d.refuseWithoutLog} {
 		if err = check(); err != nil {
 			break
 		}
@@ -123,7 +124,8 @@ func (d candidate) refusePart() error {
 // would be tiered.
 func (d candidate) refuseWithoutLog() error {
 	names := d.names(".")
-	if !slices.ContainsFunc(names, func(name string) bool { return !strings.HasPrefix(name, ".") && name != "lost+found" }) {
+	isData := func(name string) bool { return !strings.HasPrefix(name, ".") && name != "lost+found" }
+	if !slices.ContainsFunc(names, isData) {
 		return nil // the broker has not started yet
 	}
 	if d.fixed == layout.Generic || d.hasPartitions(names) {

@@ -22,7 +22,8 @@ const (
 // quotas work differently: the write-back reserve counts against the same quota.
 func QuotaRefuses(fd int) bool {
 	var state [quotaStateBytes]byte
-	_, _, errno := unix.Syscall6(unix.SYS_QUOTACTL_FD, uintptr(fd), quotaState, 0, uintptr(unsafe.Pointer(&state[0])), 0, 0)
+	_, _, errno := unix.Syscall6(unix.SYS_QUOTACTL_FD, uintptr(fd),
+		quotaState, 0, uintptr(unsafe.Pointer(&state[0])), 0, 0)
 	var disk unix.Statfs_t
 	if errno != 0 || unix.Fstatfs(fd, &disk) != nil { // the file system has no quotas
 		return false

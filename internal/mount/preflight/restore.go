@@ -24,7 +24,7 @@ func OpenRestoreTarget(ctx context.Context, dir string, o *restore.Options) (int
 	if err := CheckDirectory(dir); err != nil {
 		return -1, err
 	}
-	if m, ok, err := mountinfo.At(dir); err != nil || ok && m.Type == mountinfo.FSType {
+	if m, ok, err := mountinfo.At(dir); err != nil || (ok && m.Type == mountinfo.FSType) {
 		return -1, cmp.Or(err, fmt.Errorf("%s is mounted by tierfs, and restore works only on a directory that is out of service", dir))
 	}
 	root, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -55,7 +55,7 @@ func checkRestoreTarget(ctx context.Context, root int, dir string, o *restore.Op
 	names := slices.DeleteFunc(target.names("."), func(name string) bool {
 		// A restore creates Iggy's wipe guard before it records that it has begun.
 		wiped := slices.ContainsFunc(layout.Brokers(), func(b *layout.Broker) bool { return b.WipedDir() == name })
-		return name == "lost+found" || wiped && len(target.names(name)) == 0
+		return name == "lost+found" || (wiped && len(target.names(name)) == 0)
 	})
 	known, err := tier.Known(root)
 	earlier, errStopped := restore.ReadIncomplete(root)

@@ -95,7 +95,9 @@ func reportTimeout(c *config.Config) time.Duration {
 
 // hasPolicy reports whether a topic's cleanup.policy includes a value.
 func hasPolicy(t *clusterstate.Topic, value string) bool {
-	return slices.ContainsFunc(strings.Split(t.Effective["cleanup.policy"], ","), func(one string) bool { return strings.TrimSpace(one) == value })
+	return slices.ContainsFunc(strings.Split(t.Effective["cleanup.policy"], ","), func(one string) bool {
+		return strings.TrimSpace(one) == value
+	})
 }
 
 // Compaction returns whether a topic is compacted, and how far it is tiered in that case. id may be
@@ -191,12 +193,13 @@ func localRetention(t *clusterstate.Topic, unit string, ruleSets bool) (limit in
 		text = t.Effective["local.retention."+unit]
 	}
 	limit, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
-	if err != nil || !own && (ruleSets || limit == kafkaAsRetention) {
+	if err != nil || (!own && (ruleSets || limit == kafkaAsRetention)) {
 		return 0, false
 	}
 	if limit == kafkaAsRetention {
 		// Kafka deletes no segment of a topic that is only compacted.
-		if limit, err = strconv.ParseInt(t.Effective["retention."+unit], 10, 64); err != nil || !hasPolicy(t, "delete") {
+		if limit, err = strconv.ParseInt(t.Effective["retention."+unit], 10, 64); err != nil ||
+			!hasPolicy(t, "delete") {
 			limit = kafkaUnlimited
 		}
 	}

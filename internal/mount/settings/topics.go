@@ -19,7 +19,8 @@ func IdleRules(broker *layout.Broker, rules []config.Topic, topics []string) (na
 			continue
 		}
 		advice := config.SuggestPattern(rule.Name, topics)
-		if broker.TopicNumbers() && (strings.Trim(rule.Name, "0123456789/*?") != "" || !strings.ContainsAny(rule.Name, "/*?")) {
+		if broker.TopicNumbers() &&
+			(strings.Trim(rule.Name, "0123456789/*?") != "" || !strings.ContainsAny(rule.Name, "/*?")) {
 			advice = `this broker's topics are numbered on disk: write STREAM/TOPIC, such as "0/3" or "0/*"`
 		}
 		if len(topics) > 0 || advice != "" {

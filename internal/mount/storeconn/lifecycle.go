@@ -143,7 +143,9 @@ func (l *Lifecycle) Evidence(dirs []string) lifecycle.Evidence {
 	for _, w := range l.ruleSamples {
 		e.Observed = append(e.Observed, lifecycle.ObservedRule{Key: w.key, Rule: w.rule})
 	}
-	slices.SortFunc(e.Observed, func(a, b lifecycle.ObservedRule) int { return strings.Compare(a.Rule.String(), b.Rule.String()) })
+	slices.SortFunc(e.Observed, func(a, b lifecycle.ObservedRule) int {
+		return strings.Compare(a.Rule.String(), b.Rule.String())
+	})
 	return e
 }
 
@@ -159,7 +161,9 @@ func (l *Lifecycle) Restore(e lifecycle.Evidence) {
 
 // readFor returns the bucket's rules that match keys in any of dirs. The caller holds l.mu.
 func (l *Lifecycle) readFor(dirs []string) []lifecycle.Rule {
-	return slices.DeleteFunc(slices.Clone(l.read), func(r lifecycle.Rule) bool { return !slices.ContainsFunc(dirs, r.Touches) })
+	return slices.DeleteFunc(slices.Clone(l.read), func(r lifecycle.Rule) bool {
+		return !slices.ContainsFunc(dirs, r.Touches)
+	})
 }
 
 // Rules returns the known rules that match keys in any of the directories dirs. If the bucket's

@@ -93,7 +93,7 @@ func (s *aclSet) canKeep(acl clusterstate.ACL) bool {
 		return false
 	case acl.ResourceType == groupResource, acl.ResourceType == transactionResource:
 		matches := func(name string) bool { return acl.Matches(acl.ResourceType, name) }
-		return unused || acl.ResourceName != wildcard && !slices.ContainsFunc(s.clients[acl.ResourceType], matches)
+		return unused || (acl.ResourceName != wildcard && !slices.ContainsFunc(s.clients[acl.ResourceType], matches))
 	case acl.ResourceType != topicResource, !isPattern(acl) && s.targetName(acl.ResourceName) != acl.ResourceName:
 		return false
 	}
@@ -136,7 +136,8 @@ func (s *aclSet) addUnchanged() {
 	for _, grant := range grants {
 		includes := func(denial clusterstate.ACL) bool { return covers(grant, denial) }
 		losesLimit := func(denial clusterstate.ACL) bool {
-			return !canSend(denial) && grant.Operation == allOperations && (covers(grant, denial) || covers(denial, grant))
+			return !canSend(denial) && grant.Operation == allOperations &&
+				(covers(grant, denial) || covers(denial, grant))
 		}
 		if !s.canKeep(grant) || slices.ContainsFunc(misplaced, includes) || slices.ContainsFunc(denials, losesLimit) {
 			continue
@@ -220,7 +221,9 @@ func (g *generator) planACLs(ctx context.Context) error {
 		g.note("prefixed and wildcard ACLs become literal ones for the attached topics and their groups where they could affect other resources")
 	}
 	g.plan.ACLs = set.list
-	omitted := slices.DeleteFunc(slices.Clone(g.state.ACLs), func(acl clusterstate.ACL) bool { return set.present[acl] || set.renamed[acl] })
+	omitted := slices.DeleteFunc(slices.Clone(g.state.ACLs), func(acl clusterstate.ACL) bool {
+		return set.present[acl] || set.renamed[acl]
+	})
 	for _, acl := range slices.Concat(splitDenials(omitted)) {
 		g.plan.NotApplied = append(g.plan.NotApplied, aclCommand(g.plan.Target, attachplan.ACL(acl)))
 	}

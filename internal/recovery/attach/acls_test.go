@@ -26,7 +26,7 @@ func permits[T clusterstate.ACL | attachplan.ACL](acls []T, principal, resourceT
 	found := map[string]bool{}
 	for _, one := range acls {
 		acl := attachplan.ACL(one)
-		named := acl.ResourceName == name || acl.ResourceName == "*" || acl.PatternType == "PREFIXED" && strings.HasPrefix(name, acl.ResourceName)
+		named := acl.ResourceName == name || acl.ResourceName == "*" || (acl.PatternType == "PREFIXED" && strings.HasPrefix(name, acl.ResourceName))
 		if named && acl.ResourceType == resourceType && (acl.Principal == principal || acl.Principal == "User:*") {
 			found[acl.Permission] = true
 		}
@@ -79,7 +79,7 @@ func TestACLsGrantWhatTheSourceGranted(t *testing.T) {
 				for _, name := range append(names, "_schemas", "ordeal") {
 					source := attached[kind+" "+name]
 					before, after := permits(s.state.ACLs, principal, kind, cmp.Or(source, name)), permits(plan.ACLs, principal, kind, name)
-					if after && (!before || kind == "TOPIC" && name == own) || before && !after && source != "" {
+					if (after && (!before || (kind == "TOPIC" && name == own))) || (before && !after && source != "") {
 						fail("%s on %s %s: %t in the source, %t in the target", principal, kind, name, before, after)
 					}
 				}

@@ -54,7 +54,8 @@ func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (
 	g.point = choice.Point
 	g.state = choice.Point.State
 	byName := candidatesAt(topics, g.point)
-	g.notePointAt(choice, slices.DeleteFunc(slices.Sorted(maps.Keys(wanted)), func(name string) bool { return byName[name] != nil }))
+	absent := slices.DeleteFunc(slices.Sorted(maps.Keys(wanted)), func(name string) bool { return byName[name] != nil })
+	g.notePointAt(choice, absent)
 	return byName, nil
 }
 
@@ -112,7 +113,9 @@ func candidatesAt(topics []catalog.Topic, p *clusterstate.Point) map[string][]*c
 		}
 		c := all[i]
 		c.Deleted = time.Time{}
-		c.Partitions = slices.DeleteFunc(slices.Clone(c.Partitions), func(number int32) bool { return number >= c.saved.Partitions })
+		c.Partitions = slices.DeleteFunc(slices.Clone(c.Partitions), func(number int32) bool {
+			return number >= c.saved.Partitions
+		})
 		byName[name] = []*candidate{c}
 	}
 	return byName
@@ -214,7 +217,8 @@ func (g *generator) firstReplaced(name string, start, end uint64) (from uint64, 
 // readRange returns what the store has of the offsets from start to before end.
 func (g *generator) readRange(ctx context.Context, c *candidate, number int32, start, end uint64) (resolved, error) {
 	empty := resolved{Range: attachdir.Range{Start: end, First: end, End: end}}
-	if end == 0 || start == end && !g.IncludeRemoved {
+	wasEmpty := start == end && !g.IncludeRemoved
+	if end == 0 || wasEmpty {
 		return empty, nil
 	}
 	q := c.logQuery(number)
@@ -223,7 +227,7 @@ func (g *generator) readRange(ctx context.Context, c *candidate, number int32, s
 	var earlier []string
 	if g.IncludeRemoved {
 		r, err := g.query(ctx, c, number, q)
-		if err != nil || r.Start <= start && r.End >= start {
+		if err != nil || (r.Start <= start && r.End >= start) {
 			return r, err
 		}
 		if r.Start < start { // a gap must not cost the point's own records

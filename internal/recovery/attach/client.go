@@ -92,7 +92,9 @@ func (c *Client) Describe(ctx context.Context, topics []string) (*Cluster, error
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil && !kerr.IsRetriable(err) {
 			return nil, fmt.Errorf("describe topic %s: %w", kafkaconn.String(t.Topic), err)
 		}
-		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
+		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int {
+			return cmp.Compare(a.Partition, b.Partition)
+		})
 		partitions := make([]Replicas, len(t.Partitions))
 		for i, p := range t.Partitions {
 			partitions[i] = Replicas{p.Leader, p.Replicas, p.ISR}
@@ -322,7 +324,8 @@ func (c *Client) CommitOffsets(ctx context.Context, group string, offsets []atta
 	}
 	// The coordinator accepts a commit without a member id only for a group without members.
 	err := c.admin.CommitAllOffsets(ctx, group, commit)
-	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration) {
+	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.RebalanceInProgress) ||
+		errors.Is(err, kerr.IllegalGeneration) {
 		return ErrGroupActive
 	}
 	return classify(err)

@@ -51,7 +51,8 @@ func aclCommand(target attachplan.Target, acl attachplan.ACL) string {
 // planQuotas lists the saved quotas. They are not applied: they belong to clients rather than to
 // topics, and were chosen for the capacity of another cluster.
 func (g *generator) planQuotas() {
-	if g.state == nil || len(g.state.Quotas) == 0 || len(g.drafts) == 0 || g.state.Cluster == g.cluster.ID && !g.earlier {
+	if g.state == nil || len(g.state.Quotas) == 0 || len(g.drafts) == 0 ||
+		(g.state.Cluster == g.cluster.ID && !g.earlier) {
 		return
 	}
 	for _, q := range g.state.Quotas {

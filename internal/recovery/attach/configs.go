@@ -130,7 +130,8 @@ func (g *generator) savedConfigs(d *draft) map[string]string {
 		}
 		report(d.Name, "no settings are saved; the topic gets cleanup.policy=delete, unlimited retention and otherwise the target's defaults, "+
 			"and --topic-config sets others")
-		if slices.ContainsFunc(d.logs, func(r resolved) bool { return r.compacted }) && g.overrides(&d.Topic)[cleanupPolicy] == "" {
+		isCompacted := func(r resolved) bool { return r.compacted }
+		if slices.ContainsFunc(d.logs, isCompacted) && g.overrides(&d.Topic)[cleanupPolicy] == "" {
 			g.remark(d.Name, "the log was compacted; use --topic-config cleanup.policy=compact to continue that")
 		}
 		return configs
@@ -172,7 +173,8 @@ func protectsRecords(key string) bool {
 
 // belongsToSource reports whether a setting refers to the source's brokers or its remote storage.
 func belongsToSource(key string) bool {
-	return strings.HasSuffix(key, ".replication.throttled.replicas") || strings.HasPrefix(key, "remote.") || key == "confluent.placement.constraints"
+	return strings.HasSuffix(key, ".replication.throttled.replicas") ||
+		strings.HasPrefix(key, "remote.") || key == "confluent.placement.constraints"
 }
 
 // checkCompaction finds out whether compaction keeps a topic from being attached as the source had it.

@@ -80,7 +80,7 @@ func (c confirmations) check(t *attachplan.Topic, exists bool) error {
 			case len(dirs) > 1:
 				return fmt.Errorf("broker %d has %s in both %s and %s; discard the plan there, and name all mounts of the broker in one command",
 					node, t.Dir(p.Number), dirs[0].logDir, dirs[1].logDir)
-			case dirs[0].End != p.AttachedEnd() || dirs[0].Start > p.Start && !exists:
+			case dirs[0].End != p.AttachedEnd() || (dirs[0].Start > p.Start && !exists):
 				return fmt.Errorf("broker %d has prepared %s from offset %d to %d, but the plan has %d to %d",
 					node, t.Dir(p.Number), dirs[0].Start, dirs[0].End, p.Start, p.AttachedEnd())
 			}
@@ -111,7 +111,8 @@ func earlierPlans(ctx context.Context, stores []Store, mounts []Mount, wanted fu
 				continue
 			}
 			c, err := attachplan.Read(ctx, s.Store, s.Prefix, m.Volume, id)
-			if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, attachplan.ErrInvalid) || errors.Is(err, attachplan.ErrNewer) {
+			if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, attachplan.ErrInvalid) ||
+				errors.Is(err, attachplan.ErrNewer) {
 				continue // the names of its topics are refused if they exist
 			}
 			if err != nil {

@@ -72,7 +72,8 @@ func (g *generator) trial() *generator {
 // planRegardless takes all drafts through all steps, and then sets leftOut to their problems.
 func (g *generator) planRegardless(ctx context.Context) error {
 	var problems []Problem
-	for _, step := range []func(context.Context) error{g.readLogs, g.checkBrokers, g.configure, g.assignRefused, g.validate, g.planResumption} {
+	steps := []func(context.Context) error{g.readLogs, g.checkBrokers, g.configure, g.assignRefused, g.validate, g.planResumption}
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
 		}

@@ -129,7 +129,8 @@ func (x *exchange) collect(ctx context.Context) error {
 
 func (x *exchange) receive(r *attachplan.Response) {
 	for _, m := range x.mounts {
-		if m.is(r.Node, r.LogDir) && !m.finished() && (m.last == nil || r.Finished || !r.Written.Equal(m.last.Written)) {
+		if m.is(r.Node, r.LogDir) && !m.finished() &&
+			(m.last == nil || r.Finished || !r.Written.Equal(m.last.Written)) {
 			m.last = r
 			m.heard = time.Now()
 		}
@@ -157,7 +158,7 @@ func (x *exchange) assess() (over bool) {
 	if len(pending) > 0 {
 		x.progress("waiting for "+listSome(pending, ", "), int64(len(x.mounts)-len(pending)), int64(len(x.mounts)))
 	}
-	return len(pending) == 0 || failed && !unknown && x.request.Plan != nil
+	return len(pending) == 0 || (failed && !unknown && x.request.Plan != nil)
 }
 
 // stateOf describes a mount. The text changes only a few times, and is at first empty.

@@ -154,7 +154,9 @@ func (e *execution) attached(topic string) bool { return e.active[topic] != nil 
 
 // activeTopics returns the topics that have not failed, by name.
 func (e *execution) activeTopics() []*attachplan.Topic {
-	return slices.SortedFunc(maps.Values(e.active), func(a, b *attachplan.Topic) int { return strings.Compare(a.Name, b.Name) })
+	return slices.SortedFunc(maps.Values(e.active), func(a, b *attachplan.Topic) int {
+		return strings.Compare(a.Name, b.Name)
+	})
 }
 
 // fail gives up on a topic.

@@ -13,9 +13,10 @@ import (
 // isPlanned reports whether an existing topic has the plan's replicas, and so may have opened its
 // directories. An automatically created topic differs in that it has no settings.
 func isPlanned(t *attachplan.Topic, partitions []Replicas, configs map[string]string) bool {
-	return (len(t.Configs) == 0 || len(configs) > 0) && slices.EqualFunc(t.Partitions, partitions, func(p attachplan.Partition, r Replicas) bool {
-		return slices.Equal(distinct(p.Replicas), distinct(r.Assigned))
-	})
+	return (len(t.Configs) == 0 || len(configs) > 0) &&
+		slices.EqualFunc(t.Partitions, partitions, func(p attachplan.Partition, r Replicas) bool {
+			return slices.Equal(distinct(p.Replicas), distinct(r.Assigned))
+		})
 }
 
 // checkSettings fails an existing topic unless it has all planned settings. Kafka does not record
@@ -53,5 +54,6 @@ func sameValue(a, b string) bool {
 	b = strings.ReplaceAll(b, " ", "")
 	x, errA := strconv.ParseFloat(a, 64)
 	y, errB := strconv.ParseFloat(b, 64)
-	return strings.EqualFold(a, b) || errA == nil && errB == nil && x == y
+	sameNumber := errA == nil && errB == nil && x == y
+	return strings.EqualFold(a, b) || sameNumber
 }

@@ -177,7 +177,8 @@ func generate(ctx context.Context, target Target, o Options, done map[string]str
 	if err := g.selectTopics(ctx, done); err != nil {
 		return nil, err
 	}
-	for _, step := range []func(context.Context) error{g.chooseState, g.readLogs, g.checkBrokers, g.configure, g.validate} {
+	steps := []func(context.Context) error{g.chooseState, g.readLogs, g.checkBrokers, g.configure, g.validate}
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
@@ -236,7 +237,8 @@ func (g *generator) topicShortfall(topic, format string, args ...any) {
 
 // addRemarks adds the remarks to the plan, except for the topics that are left out.
 func (g *generator) addRemarks() {
-	for _, r := range slices.SortedFunc(maps.Keys(g.remarks), func(a, b remark) int { return strings.Compare(a.text, b.text) }) {
+	byText := func(a, b remark) int { return strings.Compare(a.text, b.text) }
+	for _, r := range slices.SortedFunc(maps.Keys(g.remarks), byText) {
 		switch topics := slices.DeleteFunc(distinct(g.remarks[r]), g.isLeftOut); {
 		case len(topics) == 0:
 		case r.shortfall:
@@ -376,7 +378,9 @@ func (g *generator) chooseState(context.Context) error {
 	}
 	g.plan.Source.StateCaptured = g.state.Captured
 	for _, f := range g.state.Failures {
-		needed := f.Part == clusterstate.PartTopics || f.Part == clusterstate.PartGroups && !g.SkipGroups || f.Part == clusterstate.PartACLs && !g.SkipACLs
+		needsGroups := f.Part == clusterstate.PartGroups && !g.SkipGroups
+		needsACLs := f.Part == clusterstate.PartACLs && !g.SkipACLs
+		needed := f.Part == clusterstate.PartTopics || needsGroups || needsACLs
 		if needed && g.state.Captured.Sub(f.Complete) > maxStaleness {
 			g.shortfall("the saved cluster state is incomplete: %s", f)
 		} else if f.Part != clusterstate.PartObject { // the catalog has reported that one

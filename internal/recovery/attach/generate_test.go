@@ -314,7 +314,7 @@ func TestAssignment(t *testing.T) {
 				replicas[node]++
 				used[brokers[node].Rack] = true
 			}
-			if len(distinct(nodes)) != factor || named && len(used) != min(factor, racks) {
+			if len(distinct(nodes)) != factor || (named && len(used) != min(factor, racks)) {
 				t.Fatalf("seed %d: replicas %v in the racks %v", seed, nodes, slices.Collect(maps.Keys(used)))
 			}
 		}

@@ -64,7 +64,8 @@ func (g *generator) planGroups(point *pointOffsets) {
 				o = point.resume(saved.Name, o, d)
 			}
 			group.Offsets = append(group.Offsets, attachplan.GroupOffset{
-				Topic: d.Name, Partition: o.Partition, Offset: min(max(o.Offset, p.Start), p.End), Saved: o.Offset, Metadata: o.Metadata,
+				Topic: d.Name, Partition: o.Partition, Offset: min(max(o.Offset, p.Start), p.End),
+				Saved: o.Offset, Metadata: o.Metadata,
 			})
 		}
 		if group.Offsets != nil && !g.SkipGroups {
@@ -88,7 +89,9 @@ func (e *execution) commitGroups(ctx context.Context) error {
 		})
 	}
 	err := group.Wait()
-	e.report.Groups = slices.DeleteFunc(results, func(r GroupResult) bool { return r.Committed+r.Kept == 0 && r.Problem == "" })
+	e.report.Groups = slices.DeleteFunc(results, func(r GroupResult) bool {
+		return r.Committed+r.Kept == 0 && r.Problem == ""
+	})
 	if len(e.report.Groups) > 0 {
 		e.report.RecoveryPoint = e.plan.RecoveryPoint()
 		e.report.Skipped = slices.DeleteFunc(Skips(e.plan), func(s Skip) bool { return !e.attached(s.Topic) })
@@ -99,7 +102,9 @@ func (e *execution) commitGroups(ctx context.Context) error {
 // commitGroup commits a group's offsets in the partitions in which it has none. It never moves an
 // offset, because consumers may have advanced it since an earlier run.
 func (e *execution) commitGroup(ctx context.Context, g attachplan.Group) (result GroupResult) {
-	offsets := slices.DeleteFunc(slices.Clone(g.Offsets), func(o attachplan.GroupOffset) bool { return !e.attached(o.Topic) })
+	offsets := slices.DeleteFunc(slices.Clone(g.Offsets), func(o attachplan.GroupOffset) bool {
+		return !e.attached(o.Topic)
+	})
 	if len(offsets) == 0 {
 		return result
 	}

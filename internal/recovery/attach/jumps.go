@@ -27,7 +27,9 @@ func (g *generator) planJumps(ctx context.Context) error {
 	for _, j := range jumps {
 		d := g.drafts[slices.IndexFunc(g.drafts, func(d *draft) bool { return d.SourceID == j.TopicID })]
 		resumes := g.resumeOffsets(j.Group, d)
-		j.Offsets = slices.DeleteFunc(j.Offsets, func(o clusterstate.JumpOffset) bool { return resumes[o.Partition] <= o.Offset })
+		j.Offsets = slices.DeleteFunc(j.Offsets, func(o clusterstate.JumpOffset) bool {
+			return resumes[o.Partition] <= o.Offset
+		})
 		if len(j.Offsets) > 0 {
 			line := fmt.Sprintf("%s; to move it back in %s, stop its consumers and run: %s", j.Describe(d.SourceName), d.Name, j.MoveBack(advice, d.Name))
 			g.plan.NotApplied = append(g.plan.NotApplied, line)

@@ -79,7 +79,8 @@ func (g *generator) readLogs(ctx context.Context) error {
 	for _, d := range g.drafts {
 		slices.Sort(d.problems)
 		g.planPartitions(d)
-		if encrypts && g.references() && slices.ContainsFunc(d.logs, func(r resolved) bool { return r.Unencrypted > 0 }) {
+		hasUnencrypted := func(r resolved) bool { return r.Unencrypted > 0 }
+		if encrypts && g.references() && slices.ContainsFunc(d.logs, hasUnencrypted) {
 			g.remark(d.Name, "segments that were uploaded without encryption are referenced, and stay unencrypted; "+
 				"only an attach to another bucket encrypts them")
 		}
@@ -157,7 +158,8 @@ func (g *generator) resolve(ctx context.Context, l *catalog.Log) (r resolved, er
 	if entry, ok := l.CheckpointEntry(l.Start); ok {
 		r.checkpointed = entry
 	}
-	if losses := catalog.Losses(l.Findings()); len(losses) > 0 && losses[0].Kind == catalog.Gap && losses[0].From <= l.Start {
+	losses := catalog.Losses(l.Findings())
+	if len(losses) > 0 && losses[0].Kind == catalog.Gap && losses[0].From <= l.Start {
 		r.leadingGap = losses[0]
 	}
 	l.TruncateAtGap()
@@ -236,7 +238,8 @@ func (g *generator) checkUntil(d *draft) {
 			oldest = r.Excluded
 		}
 	}
-	switch text := "--until excludes all records, because the oldest batch is from " + oldest.UTC().Format(time.RFC3339Nano); {
+	text := "--until excludes all records, because the oldest batch is from " + oldest.UTC().Format(time.RFC3339Nano)
+	switch {
 	case oldest.IsZero():
 	case g.acceptsLoss(d.Name):
 		g.remark(d.Name, "%s", text)

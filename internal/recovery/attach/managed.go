@@ -14,7 +14,9 @@ const copyPrefix = "copy "
 // managedNotes returns those notes of a plan. Each report repeats them, because the output of an
 // earlier run may be gone.
 func managedNotes(plan *attachplan.Plan) []string {
-	return slices.DeleteFunc(slices.Clone(plan.Notes), func(note string) bool { return !strings.HasPrefix(note, copyPrefix) })
+	return slices.DeleteFunc(slices.Clone(plan.Notes), func(note string) bool {
+		return !strings.HasPrefix(note, copyPrefix)
+	})
 }
 
 // noteManagedSettings lists the settings that a manager of topics would undo. Strimzi's Topic Operator,

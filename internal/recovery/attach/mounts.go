@@ -189,7 +189,8 @@ func Discard(ctx context.Context, plan *attachplan.Plan, mounts []Mount) (result
 		result, err := m.DiscardAttach(ctx, content)
 		if err == nil {
 			unused := result
-			unused.Partitions = slices.DeleteFunc(slices.Clone(result.Partitions), func(p admin.AttachedPartition) bool { return p.Opened })
+			unused.Partitions = slices.DeleteFunc(slices.Clone(result.Partitions),
+				func(p admin.AttachedPartition) bool { return p.Opened })
 			err = refusals(unused)
 		}
 		results = append(results, MountResult{m.Path, result})

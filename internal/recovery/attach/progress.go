@@ -197,5 +197,7 @@ func (g *generator) readProgress(ctx context.Context, d *draft, number int32, th
 
 // lossesBeyond returns the losses that another range of the same log does not have.
 func (r resolved) lossesBeyond(other resolved) []string {
-	return slices.DeleteFunc(slices.Clone(r.Losses), func(loss string) bool { return slices.Contains(other.Losses, loss) })
+	return slices.DeleteFunc(slices.Clone(r.Losses), func(loss string) bool {
+		return slices.Contains(other.Losses, loss)
+	})
 }

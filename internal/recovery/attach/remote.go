@@ -103,7 +103,9 @@ type localMounts struct {
 }
 
 func (l localMounts) prepare(ctx context.Context, plan *attachplan.Plan) error {
-	_, err := Prepare(ctx, plan, l.mounts, func(done, total int64) { l.progress("preparing the directories", done, total) })
+	_, err := Prepare(ctx, plan, l.mounts, func(done, total int64) {
+		l.progress("preparing the directories", done, total)
+	})
 	return err
 }
 

@@ -42,7 +42,8 @@ func (g *generator) addRepartitionOffsets() {
 			for _, p := range d.Partitions {
 				saved := func(o clusterstate.Offset) bool { return o.TopicID == d.SourceID && o.Partition == p.Number }
 				if p.Start > 0 && !slices.ContainsFunc(group.Offsets, saved) {
-					group.Offsets = append(slices.Clip(group.Offsets), clusterstate.Offset{TopicID: d.SourceID, Partition: p.Number, Offset: p.Start})
+					group.Offsets = append(slices.Clip(group.Offsets),
+						clusterstate.Offset{TopicID: d.SourceID, Partition: p.Number, Offset: p.Start})
 				}
 			}
 		}
@@ -61,7 +62,8 @@ func (g *generator) repartitions() (all []repartition) {
 				continue
 			}
 			for _, o := range group.Offsets {
-				stored := o.TopicID == d.SourceID && o.Partition >= 0 && int(o.Partition) < len(d.logs) && !d.logs[o.Partition].absent
+				stored := o.TopicID == d.SourceID && o.Partition >= 0 &&
+					int(o.Partition) < len(d.logs) && !d.logs[o.Partition].absent
 				if stored && o.Offset >= 0 && !seen[o.Partition] {
 					seen[o.Partition] = true
 					all = append(all, repartition{d, group.Name, o})

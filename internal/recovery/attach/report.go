@@ -134,5 +134,6 @@ func (r *Report) pruneNotApplied(target attachplan.Target) {
 }
 
 func (r *Report) conclude() {
-	r.Complete = len(r.Failed)+len(r.Problems) == 0 && !slices.ContainsFunc(r.Groups, func(g GroupResult) bool { return g.Problem != "" })
+	hasProblem := func(g GroupResult) bool { return g.Problem != "" }
+	r.Complete = len(r.Failed)+len(r.Problems) == 0 && !slices.ContainsFunc(r.Groups, hasProblem)
 }

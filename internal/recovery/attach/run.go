@@ -103,7 +103,8 @@ func Preview(ctx context.Context, target Target, mounts []Mount, o Options) (*Pr
 // no earlier run has created, and the executions that finish the others.
 func decide(ctx context.Context, target Target, mounts []Mount, o Options) (*Proposal, []*execution, error) {
 	earlier, err := earlierPlans(ctx, target.Stores, mounts, func(p *attachplan.Plan) bool {
-		return p.Source.Store == o.Source.URL && p.Selection == o.Selection.String() && (o.Cluster == "" || o.Cluster == p.Source.Cluster)
+		return p.Source.Store == o.Source.URL && p.Selection == o.Selection.String() &&
+			(o.Cluster == "" || o.Cluster == p.Source.Cluster)
 	})
 	if err != nil {
 		return nil, nil, err
@@ -139,7 +140,9 @@ func (o Options) applyTo(plan *attachplan.Plan) {
 	if o.SkipGroups {
 		plan.Groups = nil
 	}
-	plan.Incomplete = slices.DeleteFunc(plan.Incomplete, func(line string) bool { return o.acceptsShortfall(plan, line) })
+	plan.Incomplete = slices.DeleteFunc(plan.Incomplete, func(line string) bool {
+		return o.acceptsShortfall(plan, line)
+	})
 	if o.SkipACLs {
 		plan.ACLs = nil
 	}
@@ -161,7 +164,8 @@ func checkMounts(mounts []Mount, cluster *Cluster) error {
 // discardUnused removes the directories of the topics that were not created. It removes nothing
 // while a broker may be about to open a directory; a later run then does.
 func (e *execution) discardUnused(ctx context.Context, set mountSet) error {
-	if len(e.unsettled) > 0 || len(e.active) == len(e.plan.Topics) && len(e.report.Topics) > 0 {
+	allUsed := len(e.active) == len(e.plan.Topics) && len(e.report.Topics) > 0
+	if len(e.unsettled) > 0 || allUsed {
 		return nil
 	}
 	return set.discard(ctx, e.plan)

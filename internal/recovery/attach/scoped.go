@@ -26,7 +26,9 @@ type ScopedConfig struct{ Pattern, Key, Value string }
 // checkScopes fails if the pattern of a flag matches none of the selected topics.
 func (o Options) checkScopes(selected []string) error {
 	s := o.Scoped
-	progress := slices.DeleteFunc(slices.Clone(o.ProgressTopics), func(pattern string) bool { return pattern == noRecognition })
+	progress := slices.DeleteFunc(slices.Clone(o.ProgressTopics), func(pattern string) bool {
+		return pattern == noRecognition
+	})
 	patterns := map[string][]string{
 		"--accept-loss-for": s.AcceptLoss, "--accept-retention-for": s.AcceptRetention, "--progress-topic": progress,
 	}

@@ -243,7 +243,8 @@ const maxListed = 5
 // listSome joins the first items, and counts the others.
 func listSome(items []string, separator string) string {
 	if len(items) > maxListed {
-		return fmt.Sprintf("%s%sand %d more", strings.Join(items[:maxListed], separator), separator, len(items)-maxListed)
+		return fmt.Sprintf("%s%sand %d more",
+			strings.Join(items[:maxListed], separator), separator, len(items)-maxListed)
 	}
 	return strings.Join(items, separator)
 }

@@ -44,7 +44,8 @@ func (g *generator) noteTransactions(ctx context.Context, p *clusterstate.Point)
 	if later := g.transactionsAfter(p); len(later) > 0 {
 		g.noteOffsets("transactions follow the recovery point in %s: any of them can be committed in only some of its partitions, "+
 			"and exactly-once applications repeat their results; to avoid that, use %s, which gives up %s after %s; even then, %s",
-			listSome(later, ", "), flag, human.Quantity(g.offsetsAfter(p), "offset"), timestamp(p.Ended), remainsAtPoint)
+			listSome(later, ", "), flag, human.Quantity(g.offsetsAfter(p), "offset"),
+			timestamp(p.Ended), remainsAtPoint)
 	}
 	return nil
 }

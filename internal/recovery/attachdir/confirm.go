@@ -104,7 +104,7 @@ func (c *confirmations) begin(ctx context.Context, empty attachplan.Confirmation
 		}
 	}
 	err = c.inNotes("plant:plan", func(dir int) error { return durable.WriteFile(dir, id, nil, 0o600) })
-	if _, ok := noted[id]; err != nil || ok && slices.Contains(stored, id) {
+	if _, ok := noted[id]; err != nil || (ok && slices.Contains(stored, id)) {
 		return err
 	}
 	return c.write(ctx, &empty)
@@ -166,7 +166,8 @@ func (c *confirmations) update(ctx context.Context) (remain bool, err error) {
 	all := c.Volume.Attached().Dirs()
 	for id, written := range noted {
 		dirs := dirsOf(all, id)
-		if idle := preparing == nil || *preparing != id; idle && (len(dirs) == 0 || time.Since(written) > confirmationTTL) {
+		idle := preparing == nil || *preparing != id
+		if idle && (len(dirs) == 0 || time.Since(written) > confirmationTTL) {
 			err = errors.Join(err, c.delete(ctx, id))
 			continue
 		}
@@ -197,7 +198,9 @@ func (c *confirmations) limitTo(ctx context.Context, id string, dirs map[string]
 	}
 	confirmed := len(stored.Partitions)
 	digest := stored.Plan.Digest()
-	stored.Partitions = slices.DeleteFunc(stored.Partitions, func(p attachplan.Confirmed) bool { return dirs[p.Name].Digest != digest })
+	stored.Partitions = slices.DeleteFunc(stored.Partitions, func(p attachplan.Confirmed) bool {
+		return dirs[p.Name].Digest != digest
+	})
 	if len(stored.Partitions) == confirmed {
 		return nil
 	}

@@ -73,7 +73,9 @@ func (d *directory) load(ctx context.Context, c *catalog.Catalog, clone *catalog
 // use makes l the directory's log. It fails unless l has the plan's whole range.
 func (d *directory) use(ctx context.Context, l *catalog.Log) error {
 	for _, f := range catalog.Losses(l.Findings()) {
-		accepted := slices.ContainsFunc(d.Partition.Findings, func(text string) bool { return strings.Contains(text, f.Text) })
+		accepted := slices.ContainsFunc(d.Partition.Findings, func(text string) bool {
+			return strings.Contains(text, f.Text)
+		})
 		if f.From < d.end && f.To >= d.start && !accepted {
 			return fmt.Errorf("%s: %w", f.Text, errChanged)
 		}
@@ -128,7 +130,9 @@ func (d *directory) adjust(ctx context.Context, _ *catalog.Log, r *seed.Request)
 	}
 	m := r.Manifest
 	m.Next = uint64(d.Partition.AttachedEnd())
-	m.Empty = slices.DeleteFunc(slices.Clone(m.Empty), func(start uint64) bool { return start <= d.start || start >= d.end })
+	m.Empty = slices.DeleteFunc(slices.Clone(m.Empty), func(start uint64) bool {
+		return start <= d.start || start >= d.end
+	})
 	m.Files = map[string][]byte{
 		storefmt.LeaderEpochFile:                          catalog.FormatEpochs(tail.Epochs{{Epoch: 0, Start: d.start}}),
 		segment.FormatBaseOffset(m.Next) + snapshotSuffix: kafkalog.EmptySnapshot(),
@@ -273,7 +277,8 @@ func (d *directory) ended() (all []kafkalog.Transaction) {
 func (d *directory) checkEnded(open []kafkalog.Transaction) error {
 	ended := d.ended()
 	for _, t := range open {
-		if t.FirstOffset >= d.start && !slices.ContainsFunc(ended, func(a kafkalog.Transaction) bool { return a.ProducerID == t.ProducerID }) {
+		sameProducer := func(a kafkalog.Transaction) bool { return a.ProducerID == t.ProducerID }
+		if t.FirstOffset >= d.start && !slices.ContainsFunc(ended, sameProducer) {
 			return fmt.Errorf("the plan does not abort the transaction that began at offset %d and is open at its end; generate a new plan", t.FirstOffset)
 		}
 	}

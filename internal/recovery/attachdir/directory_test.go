@@ -109,7 +109,7 @@ func TestRandomRanges(t *testing.T) {
 			src := newSource(t, seed%4 == 1, h, sealed, start)
 			plan, resolved := src.plan("old", oldTopicID, "fresh", until)
 			selected := h.within(start, limit)
-			if resolved.Start != start || len(selected) > 0 && resolved.First != min(start, selected[0].first) {
+			if resolved.Start != start || (len(selected) > 0 && resolved.First != min(start, selected[0].first)) {
 				t.Fatalf("resolved %+v for the log start %d", resolved, start)
 			}
 			want := attachedAs(t, plan, selected)

@@ -42,7 +42,9 @@ func (d *directory) prepareKeys(ctx context.Context) (err error) {
 		return err
 	}
 	missing := slices.DeleteFunc(slices.Clone(keyring.Of(d.source.Store).Loaded()), func(k *keyring.Key) bool {
-		return slices.ContainsFunc(keyring.Of(d.Store).Loaded(), func(have *keyring.Key) bool { return have.Name() == k.Name() })
+		return slices.ContainsFunc(keyring.Of(d.Store).Loaded(), func(have *keyring.Key) bool {
+			return have.Name() == k.Name()
+		})
 	})
 	switch {
 	case len(missing) == 0:
@@ -79,7 +81,8 @@ func (d *directory) encryptSegment(ctx context.Context, p piece, from, to remote
 	if err := d.addSidecars(ctx, p, from, &content); err != nil {
 		return err
 	}
-	if hasChecksums := from.Marker.Flags&marker.FlagBlockChecksums != 0; hasChecksums || !info.HasCRC || from.Marker.Encoding != remote.Plain {
+	if hasChecksums := from.Marker.Flags&marker.FlagBlockChecksums != 0; hasChecksums ||
+		!info.HasCRC || from.Marker.Encoding != remote.Plain {
 		hasher := remote.NewHasher(d.Store)
 		var w io.Writer = hasher
 		if hasChecksums { // the uploaded block checksums are bound to the plain digest
@@ -141,7 +144,7 @@ func (d *directory) uploadedSidecars(ctx context.Context, from remote.Segment) (
 			continue
 		}
 		info, err := d.source.Store.Head(ctx, from.Stem+suffix)
-		required := suffix == storefmt.SidecarSuffix || suffix == storefmt.IndexSuffix && from.Marker.IndexSize > 0
+		required := suffix == storefmt.SidecarSuffix || (suffix == storefmt.IndexSuffix && from.Marker.IndexSize > 0)
 		switch {
 		case errors.Is(err, objstore.ErrNotFound) && !required:
 		case err != nil:

@@ -154,7 +154,7 @@ func (h history) within(start uint64, until int64) (out history) {
 func (h history) committed() (offsets []uint64) {
 	for i, b := range h {
 		end := slices.IndexFunc(h[i:], func(m batch) bool { return m.producer == b.producer && m.kind >= commit })
-		if b.kind == plain || b.kind == inTransaction && end >= 0 && h[i+end].kind == commit {
+		if b.kind == plain || (b.kind == inTransaction && end >= 0 && h[i+end].kind == commit) {
 			offsets = append(offsets, b.first)
 		}
 	}
@@ -168,12 +168,12 @@ func (h history) readCommitted(indexesFrom func(offset uint64) []byte) (offsets 
 		aborted := false
 		for entry := range slices.Chunk(indexesFrom(b.first), 34) {
 			producer, first, last, stable := int64(be.Uint64(entry[2:])), be.Uint64(entry[10:]), be.Uint64(entry[18:]), be.Uint64(entry[26:])
-			aborted = aborted || producer == b.producer && first <= b.last && last >= b.first
+			aborted = aborted || (producer == b.producer && first <= b.last && last >= b.first)
 			if stable > b.last {
 				break
 			}
 		}
-		if b.kind == plain || b.kind == inTransaction && !aborted {
+		if b.kind == plain || (b.kind == inTransaction && !aborted) {
 			offsets = append(offsets, b.first)
 		}
 	}

@@ -175,7 +175,7 @@ func (s *selection) nextBatch() error {
 	}
 	s.left = h.Size
 	s.next = h.Last + 1
-	s.size = s.size + h.Size
+	s.size += h.Size
 	s.maxTimestamp = max(s.maxTimestamp, h.MaxTimestamp)
 	return nil
 }

@@ -98,11 +98,12 @@ func (r *request) inOtherLogDirs(ctx context.Context) (map[string]string, error)
 	found := map[string]string{}
 	node := strconv.Itoa(int(r.node))
 	for _, v := range volumes {
-		if !v.Running || v.Name == r.Volume.Identity().Name || v.Node != "" && v.Node != node {
+		otherNode := v.Node != "" && v.Node != node
+		if !v.Running || v.Name == r.Volume.Identity().Name || otherNode {
 			continue
 		}
 		confirmed, err := attachplan.Read(ctx, r.Store, r.Prefix, v.Name, r.plan.ID)
-		if errors.Is(err, objstore.ErrNotFound) || err == nil && confirmed.Node != r.node {
+		if errors.Is(err, objstore.ErrNotFound) || (err == nil && confirmed.Node != r.node) {
 			continue
 		} else if err != nil {
 			return nil, err
@@ -141,7 +142,9 @@ func (r *request) buildAll(ctx context.Context, jobs []job) (err error) {
 		if err := r.buildRound(ctx, jobs); err != nil {
 			return err
 		}
-		jobs = slices.DeleteFunc(jobs, func(j job) bool { return j.outcome.Err == nil || errors.Is(j.outcome.Err, seed.ErrExists) })
+		jobs = slices.DeleteFunc(jobs, func(j job) bool {
+			return j.outcome.Err == nil || errors.Is(j.outcome.Err, seed.ErrExists)
+		})
 	}
 	r.progress.finish()
 	return nil
@@ -158,7 +161,8 @@ func (r *request) buildRound(ctx context.Context, jobs []job) error {
 	if err != nil {
 		return fmt.Errorf("read %s: %w", r.plan.Source.Store, err)
 	}
-	if err := each(ctx, jobs, func(j job) { j.outcome.Err = j.dir.load(ctx, c, clones[j.dir.Topic.SourceID]) }); err != nil {
+	load := func(j job) { j.outcome.Err = j.dir.load(ctx, c, clones[j.dir.Topic.SourceID]) }
+	if err := each(ctx, jobs, load); err != nil {
 		return err
 	}
 	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j job) bool { return j.outcome.Err != nil })

@@ -185,7 +185,7 @@ func (r *Range) addLocal(ctx context.Context, p piece, b bounds) (late bool, err
 	}
 	if read.size > 0 {
 		r.First = min(r.First, read.first)
-		r.Local = r.Local + read.size
+		r.Local += read.size
 		r.addTimestamp(read.maxTimestamp)
 		r.TransactionsEnd = max(r.TransactionsEnd, read.transactionsEnd)
 	}

@@ -86,7 +86,7 @@ func (r *batchReader) peek() (batch, error) {
 
 // skip advances past the batch that peek has returned.
 func (r *batchReader) skip(b batch) {
-	r.position = r.position + b.Size
+	r.position += b.Size
 	r.lowest = b.Last + 1
 	r.window = r.window[b.Size:]
 }
@@ -157,7 +157,7 @@ func rewritten(ctx context.Context, r *replica) bool {
 	}
 	last := r.Pieces[len(r.Pieces)-1].Next - 1
 	i := l.segmentOf(last)
-	if last >= l.Watermark || i < 0 || l.Segments[i].Uploaded || l.Compacted && i+1 < len(l.Segments) {
+	if last >= l.Watermark || i < 0 || l.Segments[i].Uploaded || (l.Compacted && i+1 < len(l.Segments)) {
 		r.verified = 0
 		return false
 	}

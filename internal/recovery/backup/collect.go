@@ -25,7 +25,8 @@ const (
 // It also has the index written again, because an idle volume would never notice its loss.
 func (r *round) listPacks(ctx context.Context) error {
 	s := r.state
-	if r.last || !s.listed.IsZero() && r.now.Sub(s.listed) < listInterval {
+	listedRecently := !s.listed.IsZero() && r.now.Sub(s.listed) < listInterval
+	if r.last || listedRecently {
 		return nil
 	}
 	found, err := r.storedPacks(ctx)

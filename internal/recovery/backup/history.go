@@ -71,7 +71,7 @@ func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, before tail.
 	kept := slices.DeleteFunc(obsolete, func(p tail.Piece) bool {
 		offsets := span{p.From, p.Next}
 		// In the middle of a pass, the cleaner's checkpoint does not show what it has replaced.
-		mayBeRemoved := p.From < max(l.First, l.Cleaned) || l.Compacted && p.Next <= rep.loadedEnd
+		mayBeRemoved := p.From < max(l.First, l.Cleaned) || (l.Compacted && p.Next <= rep.loadedEnd)
 		return !local.covers(offsets) && (!mayBeRemoved || uploaded.covers(offsets))
 	})
 	if len(kept) == 0 {
@@ -144,7 +144,7 @@ func (r *round) markStarts() {
 	}
 	for _, rep := range s.sorted() {
 		mark := last[rep.key()]
-		if rep.log == nil || rep.Start <= rep.Uploaded || mark != nil && mark.Start == rep.Start {
+		if rep.log == nil || rep.Start <= rep.Uploaded || (mark != nil && mark.Start == rep.Start) {
 			continue
 		}
 		if at := r.markTime(rep.Name); mark == nil || !mark.Removed.Equal(at) {

@@ -56,7 +56,8 @@ func (r *round) mergePieces(ctx context.Context) error {
 			break
 		}
 		// After an error the old pieces stay, and they are as valid as before.
-		if s, err := p.read(limited, w.rep, w.span); err == nil && len(s.pieces) > 0 && s.pieces[len(s.pieces)-1].Next == w.next {
+		if s, err := p.read(limited, w.rep, w.span); err == nil &&
+			len(s.pieces) > 0 && s.pieces[len(s.pieces)-1].Next == w.next {
 			for i := range s.pieces {
 				s.pieces[i].Level = w.level
 			}
@@ -131,7 +132,8 @@ func (r *replica) isLocal(p tail.Piece) bool {
 	l := r.log
 	first := max(l.segmentOf(p.From), 0)
 	last := l.segmentOf(p.Next - 1)
-	return p.From >= l.Cleaned && p.Next <= l.Watermark && last >= 0 && !slices.ContainsFunc(l.Segments[first:last+1], func(s Segment) bool { return s.Uploaded })
+	return p.From >= l.Cleaned && p.Next <= l.Watermark && last >= 0 &&
+		!slices.ContainsFunc(l.Segments[first:last+1], func(s Segment) bool { return s.Uploaded })
 }
 
 // merge returns the merge that is due, with about budget bytes at most.
@@ -151,7 +153,7 @@ func (r *replica) merge(budget int64) (rewrite, bool) {
 	}
 	w := rewrite{rep: r, span: span{small[i].From, small[n-1].Next}}
 	for _, p := range small[i:] {
-		w.size = w.size + p.Size
+		w.size += p.Size
 		w.level = max(w.level, min(p.Level, math.MaxUint8-1)+1)
 	}
 	return w, true

@@ -49,7 +49,7 @@ func TestBackupLeavesPagesToUpload(t *testing.T) {
 			}
 			tiered := &backup.Tiered{Volume: v.Volume, Root: v.Root, Prefix: replicatest.Prefix}
 			w.must(backup.New(backup.Options{Volume: tiered, Store: w.store, Interval: time.Minute}).Round(t.Context()))
-			if n := cached(); uploading && n < len(log) || !uploading && n > len(log)/2 {
+			if n := cached(); (uploading && n < len(log)) || (!uploading && n > len(log)/2) {
 				t.Errorf("%d of %d bytes are cached after a round", n, len(log))
 			}
 			verified.Close()

@@ -272,7 +272,8 @@ func (p peerReplica) sharesRecords(r *replica) bool {
 	if r.log == nil || !r.log.KeepsHistory {
 		return true
 	}
-	return len(p.epochs) > 0 && len(r.Epochs) > 0 && p.epochs.DivergesAt(r.Epochs) > max(p.epochs[0].Start, r.Epochs[0].Start)
+	return len(p.epochs) > 0 && len(r.Epochs) > 0 &&
+		p.epochs.DivergesAt(r.Epochs) > max(p.epochs[0].Start, r.Epochs[0].Start)
 }
 
 // firstStored returns the offset from which on the peer's uploads and deletions count for a replica.
@@ -314,7 +315,8 @@ func (ps *peers) markDead(r *replica, watermark uint64, old time.Time) {
 func (ps *peers) isFirst(r *replica, volume string, watermark uint64) bool {
 	rank := func(volume string) uint64 { return xxh3.HashString(r.TopicID + "/" + r.Name + "/" + volume) }
 	for _, p := range ps.having[r.key()] {
-		if other := p.replicas[r.key()]; p.running && !p.dead && other.reached(r, watermark) && rank(p.volume) < rank(volume) {
+		other := p.replicas[r.key()]
+		if p.running && !p.dead && other.reached(r, watermark) && rank(p.volume) < rank(volume) {
 			return false
 		}
 	}

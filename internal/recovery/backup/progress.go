@@ -41,7 +41,7 @@ func (p *progress) observe(watermarks map[string]uint64, now time.Time) {
 }
 
 func (m *marks) raise(watermark uint64, now time.Time) {
-	if n := len(m.list); watermark <= m.pruned || n > 0 && watermark <= m.list[n-1].next {
+	if n := len(m.list); watermark <= m.pruned || (n > 0 && watermark <= m.list[n-1].next) {
 		return
 	}
 	for len(m.list) == maxMarks && m.list[0].next <= m.stored {
@@ -76,7 +76,7 @@ func (p *progress) track(logs []Log, now time.Time) {
 			continue
 		}
 		m := p.logs[l.Name]
-		if m == nil || l.Err == nil && m.topicID != l.TopicID {
+		if m == nil || (l.Err == nil && m.topicID != l.TopicID) {
 			m = &marks{topicID: l.TopicID}
 			p.logs[l.Name] = m
 		}
@@ -137,7 +137,7 @@ func (p *progress) oldest() (since time.Time, name string) {
 		if i < 0 {
 			continue
 		}
-		if at := m.list[i].at; name == "" || at.Before(since) || at.Equal(since) && one < name {
+		if at := m.list[i].at; name == "" || at.Before(since) || (at.Equal(since) && one < name) {
 			since = at
 			name = one
 		}

@@ -36,7 +36,8 @@ func (r *round) planRescues() (rescues []rescue) {
 			continue
 		}
 		rep.needsNoRescue = slices.Concat(rep.needsNoRescue, kept[rep.key()], s.peers.history(rep)).joined()
-		stored := slices.Concat(rep.needsNoRescue, spansOf(rep.Pieces), spans{{0, rep.expiredBelow}}, s.peers.coverage(rep)).joined()
+		stored := slices.Concat(rep.needsNoRescue, spansOf(rep.Pieces),
+			spans{{0, rep.expiredBelow}}, s.peers.coverage(rep)).joined()
 		for _, one := range slices.Backward(rep.log.Removed) {
 			if one.Uploaded || one.Open == nil {
 				continue

@@ -190,7 +190,9 @@ func (r *round) plan() (tasks []task) {
 		t := &tasks[i]
 		t.first = t.rep.refill || s.peers.isFirst(t.rep, s.id.ID, settled[t.rep])
 	}
-	tasks = slices.DeleteFunc(tasks, func(t task) bool { return !t.first && !r.last && t.gaps[0].from >= settled[t.rep] })
+	tasks = slices.DeleteFunc(tasks, func(t task) bool {
+		return !t.first && !r.last && t.gaps[0].from >= settled[t.rep]
+	})
 	weight := func(t task) uint64 {
 		n := min(t.gaps[len(t.gaps)-1].next-t.gaps[0].from, 1<<62)
 		if !t.first {

@@ -111,7 +111,9 @@ func (s *state) follow(logs []Log, now time.Time) (added bool) {
 
 // sorted returns the replicas by name and topic id.
 func (s *state) sorted() []*replica {
-	return slices.SortedFunc(maps.Values(s.replicas), func(a, b *replica) int { return compareEntries(a.Partition, b.Partition) })
+	return slices.SortedFunc(maps.Values(s.replicas), func(a, b *replica) int {
+		return compareEntries(a.Partition, b.Partition)
+	})
 }
 
 // compareEntries is the order of the partitions in an index.

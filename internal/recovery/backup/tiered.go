@@ -194,7 +194,7 @@ func (t *Tiered) Logs() ([]Log, error) {
 		if excluded != "" || broker.Moving(l.Name) {
 			continue
 		}
-		l.Off = p.Reason() == segments.ReasonTieringOff || t.Off != nil && t.Off(name.Topic)
+		l.Off = p.Reason() == segments.ReasonTieringOff || (t.Off != nil && t.Off(name.Topic))
 		if !l.Off {
 			l.History, l.Err = t.History(l.Name)
 			created := modified(t.Root, l.Name+"/"+storefmt.TopicFile)
@@ -244,7 +244,7 @@ func (t *Tiered) addSegments(l *Log, p *tier.Partition) error {
 	for _, s := range segments[max(first, 0):] {
 		local := s.State == tier.Local || s.State == tier.Uploaded
 		l.Segments = append(l.Segments, Segment{
-			Base: s.Start, Uploaded: !local || s.State == tier.Uploaded && findable,
+			Base: s.Start, Uploaded: !local || (s.State == tier.Uploaded && findable),
 			Open: func(ctx context.Context) (File, error) { return t.open(ctx, p, s) },
 		})
 	}

@@ -71,7 +71,8 @@ func (r *repairer) registerFromManifest(dirs []string, inc marker.Incarnation) (
 		if reg.Check(inc.String()) != nil {
 			continue
 		}
-		if err := r.step("registry", func() error { return backing.WriteJSON(r.partitions, inc.String(), reg) }); err != nil {
+		write := func() error { return backing.WriteJSON(r.partitions, inc.String(), reg) }
+		if err := r.step("registry", write); err != nil {
 			return false, err
 		}
 		r.c.registry[inc] = reg

@@ -180,7 +180,8 @@ func (c *checker) advance(n int) {
 	p := &c.progress
 	p.Done += int64(n)
 	p.Total = max(p.Total, p.Done) // files may have been added since they were counted
-	if now := time.Now(); n > 0 && p.Done == p.Total || now.Sub(c.lastProgress) >= progressInterval {
+	finished := n > 0 && p.Done == p.Total
+	if now := time.Now(); finished || now.Sub(c.lastProgress) >= progressInterval {
 		c.lastProgress = now
 		c.Progress(*p)
 	}

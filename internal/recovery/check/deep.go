@@ -85,7 +85,8 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	rec, recErr := marker.Read(dir, stem+backing.UploadedSuffix)
 	// Compare the ctime too, because a segment that was evicted and rehydrated has its old size and
 	// mtime.
-	if err := unix.Fstat(fd, &after); err != nil || after.Size != before.Size || after.Mtim != before.Mtim || after.Ctim != before.Ctim {
+	if err := unix.Fstat(fd, &after); err != nil || after.Size != before.Size ||
+		after.Mtim != before.Mtim || after.Ctim != before.Ctim {
 		return err
 	}
 	differs := false

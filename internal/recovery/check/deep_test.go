@@ -220,7 +220,7 @@ func TestDeepCheckDuringDeletion(t *testing.T) {
 				t.Fatal(err)
 			}
 			lost := slices.ContainsFunc(found, func(f string) bool { return strings.Contains(f, ".log is not in the store") })
-			if lost == deleted || deleted && len(found) > 0 {
+			if lost == deleted || (deleted && len(found) > 0) {
 				t.Errorf("found %q", found)
 			}
 		})

@@ -36,10 +36,12 @@ func (c *checker) directories(ctx context.Context) (paths []string, err error) {
 		for _, e := range entries {
 			switch suffix := path.Ext(e.Name()); {
 			case e.IsDir() && !backing.Reserved(fd, at == "", e.Name()):
-				if err := inDir(fd, e.Name(), func(dir int) error { return visit(dir, path.Join(at, e.Name())) }); err != nil {
+				visitChild := func(dir int) error { return visit(dir, path.Join(at, e.Name())) }
+				if err := inDir(fd, e.Name(), visitChild); err != nil {
 					return err
 				}
-			case suffix == backing.RemoteSuffix, suffix == backing.UploadedSuffix, c.Deep && suffix == storefmt.LogSuffix:
+			case suffix == backing.RemoteSuffix, suffix == backing.UploadedSuffix,
+				c.Deep && suffix == storefmt.LogSuffix:
 				c.progress.Total++
 			}
 		}
@@ -172,7 +174,8 @@ func (c *checker) checkIndex(l *dirScan, fd int, stem, at string, rec marker.Mar
 	if _, rest, ok := segment.ParseBaseOffset(stem); !ok || rest != "" {
 		return
 	}
-	if c.Rules == nil || needsIndex(c.Rules) || c.Rules.IndexSuffix() == "" || rec.IndexSize == 0 || l.files[stem+c.Rules.IndexSuffix()] {
+	if c.Rules == nil || needsIndex(c.Rules) || c.Rules.IndexSuffix() == "" ||
+		rec.IndexSize == 0 || l.files[stem+c.Rules.IndexSuffix()] {
 		return
 	}
 	var st unix.Stat_t

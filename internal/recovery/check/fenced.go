@@ -33,7 +33,8 @@ func (c *checker) checkFenced(l *dirScan) {
 		return
 	}
 	name := path.Base(l.path)
-	remedy := fmt.Sprintf(unfence, path.Dir(l.path), partition.Number, name, strings.Replace(name, ".fenced.", ".replaced.", 1))
+	remedy := fmt.Sprintf(unfence, path.Dir(l.path), partition.Number,
+		name, strings.Replace(name, ".fenced.", ".replaced.", 1))
 	if from, to, ok := l.gap(); ok {
 		remedy = fmt.Sprintf("offsets %d to %d are not in this directory, and the broker fences a log with a gap again: "+
 			"put %s into it, or move the segments before the gap out of it. After that, %s", from, to, backing.SegmentName(from), remedy)
@@ -56,7 +57,8 @@ func (l *dirScan) gap() (from, to uint64, ok bool) {
 // segmentStarts returns the base offsets of the local and remote segments, ascending.
 func segmentStarts(files map[string]bool) (starts []uint64) {
 	for name := range files {
-		if start, suffix, ok := segment.ParseBaseOffset(name); ok && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) {
+		if start, suffix, ok := segment.ParseBaseOffset(name); ok &&
+			(suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) {
 			starts = append(starts, start)
 		}
 	}

@@ -90,7 +90,9 @@ func (c *checker) historyOf(fd int, at string) *historyQuery {
 	if name, why := broker.Classify(at); why != "" || at != name.Topic+"-"+name.Number {
 		return nil
 	}
-	about := broker.SegmentMetadata(func(name string) ([]byte, error) { return durable.ReadFile(fd, name, maxMetadata) }, 0, 0)
+	about := broker.SegmentMetadata(func(name string) ([]byte, error) {
+		return durable.ReadFile(fd, name, maxMetadata)
+	}, 0, 0)
 	state, err := backing.ReadPartition(fd)
 	if err != nil || state.ID().IsZero() || about[layout.TopicIDKey] == "" {
 		return nil

@@ -31,7 +31,8 @@ func (l *dirScan) checkNames(fd int, at string, entries []os.DirEntry) {
 			var into map[string]any
 			l.checkReadable(BadPartition, backing.ReadJSON(fd, name, &into), where, "restore the file from a backup; without it, the partition is uploaded under a new name")
 		}
-		if stem, ok := strings.CutSuffix(name, backing.RemoteSuffix); ok && l.files[name] && l.files[stem+storefmt.LogSuffix] {
+		if stem, ok := strings.CutSuffix(name, backing.RemoteSuffix); ok &&
+			l.files[name] && l.files[stem+storefmt.LogSuffix] {
 			l.found(DuplicateSegment, where, "marks the segment as evicted, but "+stem+storefmt.LogSuffix+" also exists, so the segment has two copies", "check which copy is correct, and move the other one elsewhere")
 		}
 	}
@@ -41,7 +42,8 @@ func (l *dirScan) checkNames(fd int, at string, entries []os.DirEntry) {
 func isRegularFileName(name string) bool {
 	_, suffix, ok := segment.ParseBaseOffset(name)
 	files := []string{storefmt.LogSuffix, storefmt.IndexSuffix, backing.RemoteSuffix, backing.UploadedSuffix}
-	return ok && slices.Contains(files, suffix) || name == backing.PartitionFile
+	isSegmentFile := ok && slices.Contains(files, suffix)
+	return isSegmentFile || name == backing.PartitionFile
 }
 
 // kindOf describes the type of a file that is not a regular file.

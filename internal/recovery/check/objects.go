@@ -182,7 +182,9 @@ func (c *checker) checkMissing(ctx context.Context, d *directory, objects []obje
 	for _, o := range objects {
 		c.reportMissing(d, o)
 	}
-	d.lost = lossPatternOf(d.markerFiles, slices.DeleteFunc(objects, func(o object) bool { return o.Suffix == refSuffix }))
+	d.lost = lossPatternOf(d.markerFiles, slices.DeleteFunc(objects, func(o object) bool {
+		return o.Suffix == refSuffix
+	}))
 	return nil
 }
 
@@ -214,7 +216,8 @@ func (c *checker) reportMissing(d *directory, o object) {
 			"a mount recreates this reference within a day; `tierfs check --repair --from STORE DIR` does so immediately")
 		return
 	}
-	d.found(o.markerFile.either(RemoteObjectMissing, LocalObjectMissing), d.at(o), "its object "+o.Key+" is not in the store", o.markerFile.remedy())
+	d.found(o.markerFile.either(RemoteObjectMissing, LocalObjectMissing), d.at(o),
+		"its object "+o.Key+" is not in the store", o.markerFile.remedy())
 }
 
 // at returns the path of the marker that refers to o.

@@ -80,7 +80,9 @@ func (r Recovery) read(ctx context.Context, c *catalog.Catalog, sample Sample) (
 	if err != nil {
 		return false, err
 	}
-	i := slices.IndexFunc(log.Segments, func(s *catalog.Segment) bool { return s.Start <= sample.End && s.End >= sample.Start })
+	i := slices.IndexFunc(log.Segments, func(s *catalog.Segment) bool {
+		return s.Start <= sample.End && s.End >= sample.Start
+	})
 	losses := catalog.Losses(log.Findings())
 	switch {
 	case i >= 0:
@@ -89,7 +91,8 @@ func (r Recovery) read(ctx context.Context, c *catalog.Catalog, sample Sample) (
 	default:
 		return false, fmt.Errorf("%s: a recovery would not find the evicted offsets %d to %d: %v", sample.Path, sample.Start, sample.End, losses)
 	}
-	err = remote.TryEach(log.Segments[i].Copies, func(stored *catalog.Copy) error { return r.decodeBatch(ctx, log, stored) }, nil)
+	decode := func(stored *catalog.Copy) error { return r.decodeBatch(ctx, log, stored) }
+	err = remote.TryEach(log.Segments[i].Copies, decode, nil)
 	if err != nil {
 		return false, fmt.Errorf("%s: the segment with the base offset %d: %w", sample.Path, log.Segments[i].Start, err)
 	}

@@ -37,7 +37,8 @@ func (r *repairer) verifyAdoptable() error {
 		if _, excluded := r.Rules.Classify(at); excluded != "" {
 			continue
 		}
-		if err := inDir(r.Root, path.Join(".", at), func(dir int) error { return r.verifyAdoptableIn(dir, at) }); err != nil {
+		verify := func(dir int) error { return r.verifyAdoptableIn(dir, at) }
+		if err := inDir(r.Root, path.Join(".", at), verify); err != nil {
 			return fmt.Errorf("verify the other replicas' uploads of %s: %w", at, err)
 		}
 	}

@@ -53,7 +53,9 @@ func (r *repairer) repairSharedUpload(dir int, f Finding) (done string, repaired
 	copies := r.copies(partition)
 	inspect := copies.Condition
 	if content {
-		inspect = func(context.Context, marker.Marker) (remote.Condition, error) { return r.verify(f.Path, copies, rec) }
+		inspect = func(context.Context, marker.Marker) (remote.Condition, error) {
+			return r.verify(f.Path, copies, rec)
+		}
 	}
 	condition, err := inspect(r.ctx, rec)
 	switch _, evicted := backing.VisibleOfRemote(name); {
@@ -121,7 +123,8 @@ func MarkDamaged(ctx context.Context, o RepairOptions) (Result, error) {
 		if r.err != nil || !slices.Contains(contentKinds, f.Kind) {
 			return false
 		}
-		if err := inDir(r.Root, path.Join(".", path.Dir(f.Path)), func(dir int) error { return r.mark(dir, f.Path) }); err != nil {
+		mark := func(dir int) error { return r.mark(dir, f.Path) }
+		if err := inDir(r.Root, path.Join(".", path.Dir(f.Path)), mark); err != nil {
 			r.err = fmt.Errorf("repair of %s: %w", f.Path, err)
 		}
 		return false
@@ -202,7 +205,8 @@ func (r *repairer) switchCopy(dir int, name string, copies remote.Copies, rec ma
 		Intents: r.intents, Step: r.step, IntentStep: "switch:intent", RemoveStep: "switch:intent-gone",
 		Adopt: func() error { return r.step("switch:adopt", func() error { return copies.Adopt(r.ctx, next) }) },
 		Replace: func() (bool, error) {
-			if err := r.step("switch:tombstone", func() error { return marker.Write(r.tombstones, backing.UploadFile(rec), rec) }); err != nil {
+			writeTombstone := func() error { return marker.Write(r.tombstones, backing.UploadFile(rec), rec) }
+			if err := r.step("switch:tombstone", writeTombstone); err != nil {
 				return false, err
 			}
 			if err := r.step("switch:marker", func() error { return overwrite(dir, name, next, &st) }); err != nil {
@@ -210,7 +214,9 @@ func (r *repairer) switchCopy(dir int, name string, copies remote.Copies, rec ma
 			}
 			switched = true
 			visible, _ := backing.VisibleOfRemote(name)
-			return true, r.step("switch:start", func() error { return backing.RebindStartFile(dir, visible, rec, next) })
+			return true, r.step("switch:start", func() error {
+				return backing.RebindStartFile(dir, visible, rec, next)
+			})
 		},
 		Abort: func(intent string, cause error) error {
 			if errors.Is(cause, share.ErrNotAdoptable) {

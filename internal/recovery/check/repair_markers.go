@@ -40,7 +40,8 @@ func (r *repairer) dropDamaged(dir int, l *dirScan, name string) (string, error)
 	if !ok || !l.files[visible] || l.files[backing.RemoteName(visible)] {
 		return "", nil
 	}
-	return "removed this damaged marker" + uploadedAgain, r.step("drop", func() error { return durable.Unlink(dir, name) })
+	unlink := func() error { return durable.Unlink(dir, name) }
+	return "removed this damaged marker" + uploadedAgain, r.step("drop", unlink)
 }
 
 // repairGrown writes the tombstone for a local segment that has grown since its upload, provided
@@ -167,7 +168,8 @@ func (r *repairer) closeHole(dir int, l *dirScan, index string) (string, error) 
 	}
 	partition, ok := r.c.registry[rec.Incarnation]
 	var st unix.Stat_t
-	if !ok || segment.FormatBaseOffset(rec.Start) != stem || l.files[stem+backing.RemoteSuffix] || sys.Stat(r.tombstones, backing.UploadFile(rec), &st) == nil {
+	if !ok || segment.FormatBaseOffset(rec.Start) != stem || l.files[stem+backing.RemoteSuffix] ||
+		sys.Stat(r.tombstones, backing.UploadFile(rec), &st) == nil {
 		return "", nil
 	}
 	if exists, err := r.objectExists(r.ctx, remote.Of(partition, rec).Log()); !exists || err != nil {

@@ -136,7 +136,8 @@ func (r *repairer) withoutOtherPartitions(at string, own marker.Incarnation, can
 			return nil, fmt.Errorf("look for %s: %w", reg.Key(rec, storefmt.LogSuffix), err)
 		}
 		named := slices.ContainsFunc(m.Records, func(one marker.Marker) bool { return one.UploadID == rec.UploadID })
-		if named || info.Metadata[remote.IncarnationKey] == own.String() || info.Metadata[storefmt.PartitionNameKey] == r.replicaPath(at) {
+		if named || info.Metadata[remote.IncarnationKey] == own.String() ||
+			info.Metadata[storefmt.PartitionNameKey] == r.replicaPath(at) {
 			kept = append(kept, rec)
 		}
 	}
@@ -160,7 +161,8 @@ func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Inc
 	rec.Incarnation = inc
 	rec.Hold = refID
 	var st unix.Stat_t
-	return rec, partition.Key(rec, storefmt.LogSuffix) == key && remote.StoredSize(rec) == info.Size && sys.Stat(r.tombstones, backing.UploadFile(rec), &st) != nil, nil
+	return rec, partition.Key(rec, storefmt.LogSuffix) == key && remote.StoredSize(rec) == info.Size &&
+		sys.Stat(r.tombstones, backing.UploadFile(rec), &st) != nil, nil
 }
 
 // recreateReference writes the volume's reference to the shared object of a marker again.

@@ -57,10 +57,12 @@ func (r *repairer) fetchSidecars(dir int, name string, replace bool) (string, er
 	for _, suffix := range append(without(r.Rules.SideSuffixes(), index), index) {
 		var st unix.Stat_t
 		exists := sys.Stat(dir, stem+suffix, &st) == nil
-		if files[suffix] == nil || exists && (!replace || suffix != index) {
+		keep := exists && (!replace || suffix != index)
+		if files[suffix] == nil || keep {
 			continue
 		}
-		if err := r.step("beside", func() error { return createLike(dir, stem+suffix, files[suffix], &like) }); err != nil {
+		create := func() error { return createLike(dir, stem+suffix, files[suffix], &like) }
+		if err := r.step("beside", create); err != nil {
 			return "", err
 		}
 		done = append(done, suffix)
@@ -89,7 +91,8 @@ func (r *repairer) uploadedSidecars(partition storefmt.Registration, rec marker.
 			return nil, fmt.Errorf("list %s: %w", stem, err)
 		}
 		suffix := strings.TrimPrefix(o.Key, stem)
-		if kind, _, _ := sharekey.ParseSuffix(suffix); kind == sharekey.Ref || kind == sharekey.DeletionNotice || kind == sharekey.Bad {
+		kind, _, _ := sharekey.ParseSuffix(suffix)
+		if kind == sharekey.Ref || kind == sharekey.DeletionNotice || kind == sharekey.Bad {
 			continue
 		}
 		if suffix == storefmt.LogSuffix || o.Size == 0 || o.Size > remote.MaxSidecarSize {
@@ -149,7 +152,8 @@ func (r *repairer) repairIndex(dir int, index string) (string, error) {
 	case needsIndex(r.Rules):
 		return r.restoreIndex(dir, stem+storefmt.LogSuffix, true)
 	}
-	return "removed this index, which did not match its segment; the broker rebuilds it", r.step("index", func() error { return durable.Unlink(dir, index) })
+	unlink := func() error { return durable.Unlink(dir, index) }
+	return "removed this index, which did not match its segment; the broker rebuilds it", r.step("index", unlink)
 }
 
 // findLeftovers collects the markers of a directory whose segments the broker has deleted. It skips
@@ -158,7 +162,8 @@ func (r *repairer) findLeftovers(l *dirScan) {
 	starts := segmentStarts(l.files)
 	for _, rec := range l.markerFiles {
 		visible, ok := backing.VisibleOfUploaded(rec.name)
-		if !ok || l.files[visible] || l.files[backing.RemoteName(visible)] || len(starts) == 0 || rec.Start >= starts[0] && rec.Start <= starts[len(starts)-1] {
+		if !ok || l.files[visible] || l.files[backing.RemoteName(visible)] || len(starts) == 0 ||
+			(rec.Start >= starts[0] && rec.Start <= starts[len(starts)-1]) {
 			continue
 		}
 		if l.files[segment.FormatBaseOffset(rec.Start)+storefmt.IndexSuffix] { // a hole

@@ -46,7 +46,7 @@ func (r *repairer) register(inc marker.Incarnation, at string, shared bool) (boo
 			reg.Prefix = storefmt.PartitionKey("", dirs[0], at, inc)
 			reg.Path = at
 		}
-		if reg.Prefix == "" || shared && reg.Shared == "" {
+		if reg.Prefix == "" || (shared && reg.Shared == "") {
 			continue
 		}
 		if r.Rules != nil {
@@ -96,11 +96,12 @@ func (r *repairer) keysOf(dir string, inc marker.Incarnation, at string) (reg st
 // rebuildPartitionFile recreates .tierfs-partition if all markers in the directory have the same
 // incarnation.
 func (r *repairer) rebuildPartitionFile(dir int, l *dirScan) (string, error) {
-	if len(l.markerFiles) == 0 || slices.ContainsFunc(l.markerFiles, func(rec markerFile) bool { return rec.Incarnation != l.markerFiles[0].Incarnation }) {
+	otherIncarnation := func(rec markerFile) bool { return rec.Incarnation != l.markerFiles[0].Incarnation }
+	if len(l.markerFiles) == 0 || slices.ContainsFunc(l.markerFiles, otherIncarnation) {
 		return "", nil
 	}
 	state := backing.PartitionState{Incarnation: l.markerFiles[0].Incarnation.String()}
-	if reg, err := r.c.registration(l.markerFiles[0].Incarnation); reg.Shift != 0 || err != nil && r.hasAttached() {
+	if reg, err := r.c.registration(l.markerFiles[0].Incarnation); reg.Shift != 0 || (err != nil && r.hasAttached()) {
 		state.Incarnation = "" // new uploads need an incarnation without a shift, which a mount generates
 	}
 	return "rebuilt this damaged file from the partition's markers",
@@ -172,7 +173,8 @@ func (r *repairer) requireFormat(rec marker.Marker) error {
 func fits(l *dirScan, rec marker.Marker) bool {
 	for name := range l.files {
 		start, suffix, ok := segment.ParseBaseOffset(name)
-		if ok && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) && start > rec.Start && start <= rec.End {
+		if ok && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) &&
+			start > rec.Start && start <= rec.End {
 			return false
 		}
 	}
@@ -204,7 +206,8 @@ func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []mark
 		}
 		rec, err := remote.MarkerOf(r.Store, info.Metadata)
 		var st unix.Stat_t
-		if err == nil && partition.Key(rec, storefmt.LogSuffix) == key && rec.Incarnation == inc && remote.StoredSize(rec) == info.Size &&
+		if err == nil && partition.Key(rec, storefmt.LogSuffix) == key &&
+			rec.Incarnation == inc && remote.StoredSize(rec) == info.Size &&
 			sys.Stat(r.tombstones, backing.UploadFile(rec), &st) != nil {
 			found = append(found, rec)
 		}

@@ -139,7 +139,7 @@ func TestRepair(t *testing.T) {
 			b.damage(d)
 			result, found, repaired, err := d.repair(func(name string) error { steps = append(steps, name); return nil })
 			// whose batches overlap the next segment's
-			if err != nil || result.Findings > 0 && name != "a segment that has grown" {
+			if err != nil || (result.Findings > 0 && name != "a segment that has grown") {
 				t.Fatalf("found %q, repaired %q, %v", found, repaired, err)
 			}
 			if (len(repaired) == 0) != (name == "nothing") || (len(steps) == 0) != (name == "nothing") {
@@ -160,7 +160,7 @@ func TestRepair(t *testing.T) {
 				if !errors.Is(err, errKilled) {
 					t.Fatalf("killed at %s: %v", steps[kill], err)
 				}
-				if result, found, _, err := d.repair(nil); err != nil || result.Findings > 0 && name != "a segment that has grown" {
+				if result, found, _, err := d.repair(nil); err != nil || (result.Findings > 0 && name != "a segment that has grown") {
 					t.Errorf("after a kill at %s: found %q, %v", steps[kill], found, err)
 				}
 				d.wantFiles(b)

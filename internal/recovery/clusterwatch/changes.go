@@ -41,7 +41,8 @@ func (w *Watcher) addChanges(ctx context.Context, p *clusterstate.Point) error {
 		backup: w.opt.Backup, previous: w.previous, next: p,
 		last: map[string]int{}, causes: map[string]clusterstate.Change{}, read: map[string]*clusterstate.Point{},
 	}
-	if c.previous == nil || c.previous.State.Cluster != p.State.Cluster || w.progress.Load().Point.After(c.previous.State.Captured) {
+	if c.previous == nil || c.previous.State.Cluster != p.State.Cluster ||
+		w.progress.Load().Point.After(c.previous.State.Captured) {
 		c.previous = c.pointSince(ctx, time.Time{})
 	}
 	if c.previous != nil {
@@ -58,7 +59,9 @@ func (w *Watcher) addChanges(ctx context.Context, p *clusterstate.Point) error {
 func (c *comparison) run(ctx context.Context) {
 	p := c.next
 	maxAge := max(minMaxAge, c.backup.History())
-	p.Changes = slices.DeleteFunc(slices.Clone(c.previous.Changes), func(one clusterstate.Change) bool { return p.Ended.Sub(one.Seen) > maxAge })
+	p.Changes = slices.DeleteFunc(slices.Clone(c.previous.Changes), func(one clusterstate.Change) bool {
+		return p.Ended.Sub(one.Seen) > maxAge
+	})
 	for i, one := range p.Changes {
 		c.last[one.TopicID] = i
 		if !one.Compacts && slices.Contains(one.Settings, one.Cause) {

@@ -54,7 +54,9 @@ func expired(points []clusterstate.StoredPoint, state *clusterstate.State, now t
 // ofSeries returns the points that may belong to a state's incarnation of the cluster.
 func ofSeries(points []clusterstate.StoredPoint, state *clusterstate.State) []clusterstate.StoredPoint {
 	series := state.Series()
-	return slices.DeleteFunc(slices.Clone(points), func(p clusterstate.StoredPoint) bool { return p.Series != 0 && p.Series != series })
+	return slices.DeleteFunc(slices.Clone(points), func(p clusterstate.StoredPoint) bool {
+		return p.Series != 0 && p.Series != series
+	})
 }
 
 // thinningStep returns the milliseconds in which one point of an age is kept. It is a power of two.

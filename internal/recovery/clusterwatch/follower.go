@@ -97,7 +97,7 @@ func (w *Watcher) copyState(ctx context.Context, l *clusterstate.Lease, current 
 	if info, err := b.Store.Head(ctx, storefmt.ClusterStateKey(b.Prefix, l.Volume)); err == nil {
 		w.nextCopy = time.Now().Add(w.opt.Interval / CopyRate * time.Duration(info.Size))
 	}
-	if other == nil || other.Cluster != current.Cluster || !valid && current.Replaces(other) {
+	if other == nil || other.Cluster != current.Cluster || (!valid && current.Replaces(other)) {
 		return nil
 	}
 	other.Directory = current.Directory

@@ -141,7 +141,9 @@ func (c *capture) listTopics(ctx context.Context, names []string) (listing, erro
 }
 
 func topicOf(t kmsg.MetadataResponseTopic) clusterstate.Topic {
-	topic := clusterstate.Topic{Name: kafkaconn.String(t.Topic), ID: kafkaconn.TopicID(t.TopicID), Partitions: int32(len(t.Partitions))}
+	topic := clusterstate.Topic{
+		Name: kafkaconn.String(t.Topic), ID: kafkaconn.TopicID(t.TopicID), Partitions: int32(len(t.Partitions)),
+	}
 	for i, p := range t.Partitions {
 		// A partition has additional replicas during a reassignment.
 		if n := int16(len(p.Replicas)); i == 0 || n < topic.Replicas {
@@ -357,7 +359,9 @@ func (c *capture) readQuotas(ctx context.Context) (quotas []clusterstate.Quota, 
 		}
 		quotas = append(quotas, q)
 	}
-	slices.SortFunc(quotas, func(a, b clusterstate.Quota) int { return slices.CompareFunc(a.Entity, b.Entity, compareEntities) })
+	slices.SortFunc(quotas, func(a, b clusterstate.Quota) int {
+		return slices.CompareFunc(a.Entity, b.Entity, compareEntities)
+	})
 	return quotas, nil
 }
 

@@ -225,7 +225,8 @@ func (d *draft) log(p partition, end position) (clusterstate.Log, error) {
 	log.End = end.offset
 	log.Epoch = end.epoch
 	log.Growth = end.offset - d.watermarks[p].offset
-	if start := d.starts[p]; start.err == nil && start.offset <= end.offset && d.before.topics[p.topic].ID == d.topics.topics[p.topic].ID {
+	start := d.starts[p]
+	if start.err == nil && start.offset <= end.offset && d.before.topics[p.topic].ID == d.topics.topics[p.topic].ID {
 		log.Start = start.offset
 	}
 	return log, nil
@@ -246,7 +247,8 @@ func (d *draft) pointState() *clusterstate.State {
 	}
 	slices.SortFunc(s.Topics, clusterstate.CompareTopics)
 	if err := firstError("topic", d.topics.errors); err != nil && s.Failure(clusterstate.PartTopics) == nil {
-		s.Failures = append(slices.Clone(s.Failures), clusterstate.Failure{Part: clusterstate.PartTopics, Error: err.Error(), Complete: s.Captured})
+		s.Failures = append(slices.Clone(s.Failures),
+			clusterstate.Failure{Part: clusterstate.PartTopics, Error: err.Error(), Complete: s.Captured})
 	}
 	return &s
 }

@@ -109,7 +109,9 @@ type condition struct {
 }
 
 func newCondition(log *slog.Logger, failing, recovered string) *condition {
-	return &condition{log: log, failing: failing, recovered: recovered, limit: rate.NewLimiter(rate.Every(15*time.Minute), 5)}
+	return &condition{
+		log: log, failing: failing, recovered: recovered, limit: rate.NewLimiter(rate.Every(15*time.Minute), 5),
+	}
 }
 
 func (c *condition) get() (since time.Time, err error) {

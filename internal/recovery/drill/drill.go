@@ -67,7 +67,9 @@ const maxRounds = 4
 // until two rounds agree.
 func checkCluster(ctx context.Context, o Options, id string, names []string) Cluster {
 	unmatched := o.Topics.Unmatched(names) // attach refuses a pattern for another cluster's topics
-	patterns := slices.DeleteFunc(slices.Clone(o.Topics), func(pattern string) bool { return slices.Contains(unmatched, pattern) })
+	patterns := slices.DeleteFunc(slices.Clone(o.Topics), func(pattern string) bool {
+		return slices.Contains(unmatched, pattern)
+	})
 	// The first segment of a running topic is often past its retention, without any loss.
 	options := attach.Options{Source: o.Source, Selection: attach.Selection{Cluster: id, Topics: patterns}, AcceptRetention: true}
 	v := newVerifier(o)

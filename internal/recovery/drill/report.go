@@ -111,7 +111,8 @@ func (c *Cluster) add(proposal *attach.Proposal, newest map[string]time.Time) {
 		c.StateCaptured = captured.UTC()
 		c.StateAgeSeconds = new(int64(time.Since(captured).Seconds()))
 	}
-	if point := plan.RecoveryPoint(); len(plan.Groups) > 0 && (c.RecoveryPoint == nil || point.Captured.Before(c.RecoveryPoint.Captured)) {
+	point := plan.RecoveryPoint()
+	if len(plan.Groups) > 0 && (c.RecoveryPoint == nil || point.Captured.Before(c.RecoveryPoint.Captured)) {
 		c.RecoveryPoint = &RecoveryPoint{point, attach.PointNotes(plan)}
 	}
 	c.Incomplete = slices.Compact(slices.Sorted(slices.Values(append(c.Incomplete, plan.Incomplete...))))

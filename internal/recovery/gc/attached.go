@@ -53,7 +53,8 @@ func (s *survey) addConfirmed(ctx context.Context, attached map[Partition]uint64
 	ids, err := attachplan.List(ctx, s.Store, "", dir)
 	for _, id := range ids {
 		c, err := attachplan.Read(ctx, s.Store, "", dir, id)
-		undecodable := errors.Is(err, attachplan.ErrInvalid) || errors.Is(err, attachplan.ErrNewer) || errors.Is(err, keyring.ErrKey)
+		undecodable := errors.Is(err, attachplan.ErrInvalid) ||
+			errors.Is(err, attachplan.ErrNewer) || errors.Is(err, keyring.ErrKey)
 		if undecodable || objread.IsObjectFault(err) {
 			continue
 		} else if err != nil {

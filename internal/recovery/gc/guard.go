@@ -59,7 +59,8 @@ func (g *guard) check(ctx context.Context, keys ...string) error {
 	dir := path.Dir(keys[0])
 	oneDir := !slices.ContainsFunc(keys, func(key string) bool { return path.Dir(key) != dir })
 	began := time.Now()
-	if last := g.checkedAll.Load(); oneDir && g.users[dir] != nil && last != nil && began.Sub(*last) < checkAllInterval {
+	last := g.checkedAll.Load()
+	if oneDir && g.users[dir] != nil && last != nil && began.Sub(*last) < checkAllInterval {
 		return g.checkClaims(ctx, g.users[dir])
 	}
 	if err := g.checkClaims(ctx, g.all); err != nil {
@@ -109,11 +110,13 @@ func readClaim(ctx context.Context, s objstore.Store, dir string, v *catalog.Vol
 	c.heartbeatKey = storefmt.HeartbeatKey("", dir, v.Owner.Epoch)
 	var heartbeat storefmt.Heartbeat
 	c.heartbeat, heartbeat, err = readHeartbeat(ctx, s, c.heartbeatKey)
-	return c, v.Unmounted && !heartbeat.Unmounted || c.heartbeat.Modified.Sub(v.Heartbeat) > inFlight, err
+	remounted := v.Unmounted && !heartbeat.Unmounted
+	return c, remounted || c.heartbeat.Modified.Sub(v.Heartbeat) > inFlight, err
 }
 
 func (c *claim) check(ctx context.Context, s objstore.Store) error {
-	if err := unchanged(ctx, s, c.ownerKey, c.owner, "a mount has just claimed the volume"); err != nil || c.heartbeatKey == "" {
+	if err := unchanged(ctx, s, c.ownerKey, c.owner, "a mount has just claimed the volume"); err != nil ||
+		c.heartbeatKey == "" {
 		return err
 	}
 	return unchanged(ctx, s, c.heartbeatKey, c.heartbeat, "its mount has just written a heartbeat")

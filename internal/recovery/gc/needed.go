@@ -47,7 +47,7 @@ func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) 
 	names := 0
 	namesOurs := false
 	damaged, err := s.catalog.EachNamed(ctx, v, func(n catalog.Named) {
-		if current && s.earlier.directories[n.Manifest] || !current && !n.Current {
+		if (current && s.earlier.directories[n.Manifest]) || (!current && !n.Current) {
 			return
 		}
 		names++
@@ -56,8 +56,8 @@ func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) 
 			if u != nil {
 				u.noteNamed(n.Marker.Hold)
 			}
-			namesOurs = namesOurs || s.private[stem] || u != nil && !u.outside
-			if s.private[stem] || u != nil && s.endangers(u, n) {
+			namesOurs = namesOurs || s.private[stem] || (u != nil && !u.outside)
+			if s.private[stem] || (u != nil && s.endangers(u, n)) {
 				s.needed[stem] = v
 			}
 		}
@@ -73,10 +73,12 @@ func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) 
 	for _, removed := range s.volumes {
 		switch id := removed.Owner.Volume; {
 		case id == "" || s.earlier != nil:
-		case outside && v.Owner.Volume == id && (namesOurs || names == 0 && v.Running && v.Owner.Epoch > removed.Owner.Epoch && len(removed.origins) == 0):
+		case outside && v.Owner.Volume == id &&
+			(namesOurs || (names == 0 && v.Running &&
+				v.Owner.Epoch > removed.Owner.Epoch && len(removed.origins) == 0)):
 			s.refuseFor(removed, fmt.Errorf("%w: its disk, or a copy of the disk, was mounted with the prefix %q and may still use the "+
 				"objects under this prefix; if that volume is gone too, remove it under that prefix first", ErrInUse, prefixOf(v.Name)))
-		case v.Owner.CloneOf == id && (len(damaged) > 0 || v.Files == nil && names == 0):
+		case v.Owner.CloneOf == id && (len(damaged) > 0 || (v.Files == nil && names == 0)):
 			for stem := range s.private { // the clone may read any of them
 				s.needed[stem] = v
 			}
@@ -89,7 +91,8 @@ func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) 
 // the volume relies on a reference that is removed, or its own is missing and no other one remains.
 func (s *survey) endangers(u *upload, n catalog.Named) bool {
 	_, others := u.count()
-	return others == 0 || slices.ContainsFunc(u.refs, func(r *reference) bool { return r.of != nil && r.id == n.Marker.Hold })
+	return others == 0 ||
+		slices.ContainsFunc(u.refs, func(r *reference) bool { return r.of != nil && r.id == n.Marker.Hold })
 }
 
 // outsideVolumes returns the volumes under other prefixes of the bucket that may need objects under
@@ -147,7 +150,8 @@ func (s *survey) readOutside(ctx context.Context, dirs []string) ([]*catalog.Vol
 // under ours: no mount has claimed it there. Its manifests name our keys, but stand for its own.
 func (s *survey) isBucketCopy(v *catalog.Volume) bool {
 	ours := s.catalog.Volume(path.Base(v.Name))
-	return ours != nil && v.Owner.Volume == ours.Owner.Volume && v.Owner.Instance == ours.Owner.Instance && v.Owner.Epoch <= ours.Owner.Epoch
+	return ours != nil && v.Owner.Volume == ours.Owner.Volume &&
+		v.Owner.Instance == ours.Owner.Instance && v.Owner.Epoch <= ours.Owner.Epoch
 }
 
 // maxPrefixRequests bounds [subDirectories], because a bucket may also contain unrelated data.

@@ -125,7 +125,9 @@ func knownSuffix(suffix string) bool {
 	if kind, _, _ := sharekey.ParseSuffix(suffix); kind == sharekey.DeletionNotice {
 		return true
 	}
-	return slices.ContainsFunc(layout.Brokers(), func(b *layout.Broker) bool { return slices.Contains(b.SideSuffixes(), suffix) })
+	return slices.ContainsFunc(layout.Brokers(), func(b *layout.Broker) bool {
+		return slices.Contains(b.SideSuffixes(), suffix)
+	})
 }
 
 // parse returns the stem of a private object, and what its key says.

@@ -38,8 +38,9 @@ func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 		// interrupted run may have left, and all of them if no member remains.
 		unswept := last && !inUse[sharekey.DirOf(stem)]
 		mayDelete := !u.outside && (!p.Clone || unswept)
-		orphan := len(u.refs) == 0 && mayDelete && (u.pendingDeletion || unswept || s.earlier == nil && len(users) > 0)
-		if ours == 0 && !orphan || p.keeps(s, stem, ours > 0) {
+		orphan := len(u.refs) == 0 && mayDelete &&
+			(u.pendingDeletion || unswept || (s.earlier == nil && len(users) > 0))
+		if (ours == 0 && !orphan) || p.keeps(s, stem, ours > 0) {
 			continue
 		}
 		if u.newerVersionKey != "" {

@@ -161,7 +161,8 @@ func (s *survey) guessOrigin(removed *removal) {
 			if r.by.Volume == "" {
 				continue
 			}
-			if v := s.catalog.Volume(path.Base(r.by.Volume)); v != nil && v.Owner.Volume != cmp.Or(r.by.ID, v.Owner.Volume) && prefixOf(r.by.Volume) != s.Prefix {
+			v := s.catalog.Volume(path.Base(r.by.Volume))
+			if v != nil && v.Owner.Volume != cmp.Or(r.by.ID, v.Owner.Volume) && prefixOf(r.by.Volume) != s.Prefix {
 				continue // a fork's
 			}
 			prefixes[prefixOf(r.by.Volume)] = true
@@ -186,7 +187,7 @@ func (v *removal) wrote(u *upload, r *reference) bool {
 
 // isName reports whether a reference or a member object under our share prefix means the volume.
 func (v *removal) isName(dir string) bool {
-	return dir == v.own.dir || len(v.origins) > 0 && path.Base(dir) == v.Name && v.origins[prefixOf(dir)]
+	return dir == v.own.dir || (len(v.origins) > 0 && path.Base(dir) == v.Name && v.origins[prefixOf(dir)])
 }
 
 // users returns the removed volumes that have a reference on an upload, or whose manifests name it.
@@ -239,7 +240,8 @@ func (s *survey) referrers() map[string][]*catalog.Volume {
 func (s *survey) lastOfCluster() bool {
 	removed := s.removed()
 	return s.earlier == nil && !slices.ContainsFunc(s.catalog.Volumes(), func(v *catalog.Volume) bool {
-		return !slices.Contains(removed, v) && !v.Clone() && (v.Cluster == s.cluster || v.Cluster == "" || s.cluster == "")
+		return !slices.Contains(removed, v) && !v.Clone() &&
+			(v.Cluster == s.cluster || v.Cluster == "" || s.cluster == "")
 	})
 }
 

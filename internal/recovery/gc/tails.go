@@ -28,12 +28,14 @@ func (e *earlier) narrowTails(v *removal) {
 	earlier := v.EarlierBackups()
 	own.indexes = slices.DeleteFunc(own.indexes, func(o object) bool {
 		at, _ := tail.ParseIndexKey(o.key)
-		current[at] = !slices.Contains(earlier, at) && (o.stored.After(e.last.Until) || at.ID == tail.IDOf(v.Owner.Volume, v.Cluster))
+		current[at] = !slices.Contains(earlier, at) &&
+			(o.stored.After(e.last.Until) || at.ID == tail.IDOf(v.Owner.Volume, v.Cluster))
 		return current[at]
 	})
 	own.packs = slices.DeleteFunc(own.packs, func(o object) bool {
 		at, _, _ := tail.ParsePackKey(o.key)
-		return current[at] || !slices.Contains(earlier, at) && o.stored.After(e.last.Until)
+		storedLater := !slices.Contains(earlier, at) && o.stored.After(e.last.Until)
+		return current[at] || storedLater
 	})
 }
 

@@ -62,7 +62,8 @@ func (f indexFormat) readLast(dir int, base uint64) ([]byte, error) {
 // inspect returns the gap after a segment, or nil. For a complete segment it reads only the offset
 // index and the batch headers after the last index entry.
 func inspect(ctx context.Context, dir int, s span) (*gap, error) {
-	fd, err := sys.Open(dir, backing.SegmentName(s.base), unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	fd, err := sys.Open(dir, backing.SegmentName(s.base),
+		unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -81,7 +81,9 @@ func Preview(ctx context.Context, o Options) (*Report, error) {
 	var selected []*partition
 	for _, p := range m.partitions {
 		topics[p.topic] = true
-		unfinished := slices.ContainsFunc(r.Unfinished, func(in realignment.Intent) bool { return in.Name() == p.name() })
+		unfinished := slices.ContainsFunc(r.Unfinished, func(in realignment.Intent) bool {
+			return in.Name() == p.name()
+		})
 		if o.Topics.Match(p.topic) && len(p.replicas) > 1 && !unfinished {
 			selected = append(selected, p)
 		}

@@ -48,7 +48,9 @@ const strayWarning = "a newly formatted cluster does not know the topics, and it
 // metaProperties returns the content of meta.properties, or nil if the file must not be restored or
 // its content is unknown. In that case it adds a note that tells the operator what to do.
 func (r *run) metaProperties() []byte {
-	lines := slices.DeleteFunc(strings.Fields(r.journal.Broker), func(word string) bool { return !strings.Contains(word, "=") || strings.HasPrefix(word, "#") })
+	lines := slices.DeleteFunc(strings.Fields(r.journal.Broker), func(word string) bool {
+		return !strings.Contains(word, "=") || strings.HasPrefix(word, "#")
+	})
 	value := func(key string) (value string) {
 		for _, line := range lines {
 			if rest, ok := strings.CutPrefix(line, key+"="); ok {

@@ -41,7 +41,8 @@ func (r *run) guard() error {
 // volume is only the streams directory, the directory that the server wipes is outside it.
 func (r *run) needsWipeGuard() bool {
 	names := slices.AppendSeq(slices.Collect(maps.Keys(r.journal.Planned)), maps.Keys(r.local))
-	return r.restoresPartitions() && slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "streams/") })
+	return r.restoresPartitions() &&
+		slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "streams/") })
 }
 
 func (r *run) createWipeGuard() error {
@@ -82,7 +83,7 @@ func (r *run) readOrigin() (complete bool, err error) {
 // checkNoNewPartitions fails if a broker has created partitions that would make a resumed run
 // restore less than the first run had planned.
 func (r *run) checkNoNewPartitions() error {
-	if len(r.local) > 0 && (r.origin.Empty || len(r.journal.Planned) > 0 && !r.restoresPartitions()) {
+	if len(r.local) > 0 && (r.origin.Empty || (len(r.journal.Planned) > 0 && !r.restoresPartitions())) {
 		return fmt.Errorf("%w, and has created partitions such as %s; %s", errBrokerRan, slices.Min(slices.Collect(maps.Keys(r.local))), restartAdvice)
 	}
 	return nil

@@ -239,7 +239,8 @@ func (b *iggy) writeRoot() error {
 	b.reportNotUploaded()
 	b.reportAside(setAside(b.staging))
 	if b.writesMetadata() {
-		if err := b.Step.Do("root:metadata", func() error { return b.writeFiles(b.staging, []string{iggylog.MetadataDir}, b.metadata) }); err != nil {
+		write := func() error { return b.writeFiles(b.staging, []string{iggylog.MetadataDir}, b.metadata) }
+		if err := b.Step.Do("root:metadata", write); err != nil {
 			return err
 		}
 	}

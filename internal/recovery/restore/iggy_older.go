@@ -42,7 +42,7 @@ func (b *iggy) compareLocal(l *catalog.Log) (*localLog, error) {
 	switch {
 	case (s.until == 0 || s.until < l.Since) && !b.keepsNewerMetadata() && !unflushed:
 		return nil, nil
-	case s.since > max(l.Since, l.Until()) || s.until == 0 && !local.ahead:
+	case s.since > max(l.Since, l.Until()) || (s.until == 0 && !local.ahead):
 		local.newer = "its log began after the last message in the store"
 		local.ahead = true
 	}
@@ -101,7 +101,9 @@ func (b *iggy) updateLocal() error {
 		case b.deleted(name) || aside[name] != "":
 			err = backing.Discard(b.Root, b.staging, name)
 		case b.keeps(name):
-			err = inDir(b.Root, name, func(dir int) error { return b.updateKept(name, dir, b.journal.Starts[name], active) })
+			err = inDir(b.Root, name, func(dir int) error {
+				return b.updateKept(name, dir, b.journal.Starts[name], active)
+			})
 		}
 		if err != nil {
 			return err

@@ -132,13 +132,18 @@ func (j *journal) leftOut(name string) bool {
 }
 
 func (j *journal) moved(name string) bool {
-	return slices.ContainsFunc(j.Findings, func(f catalog.Finding) bool { return f.Partition == name && f.Kind == catalog.Moved })
+	return slices.ContainsFunc(j.Findings, func(f catalog.Finding) bool {
+		return f.Partition == name && f.Kind == catalog.Moved
+	})
 }
 
 // broker returns the lost broker's identity. The owner object no longer has it once a restore has
 // claimed the volume.
 func (r *run) broker() string {
-	return cmp.Or(r.volume.Owner.Broker, r.journal.Broker, strings.Join(strings.Fields(string(r.volume.Files[metaFile])), " "))
+	return cmp.Or(
+		r.volume.Owner.Broker, r.journal.Broker,
+		strings.Join(strings.Fields(string(r.volume.Files[metaFile])), " "),
+	)
 }
 
 func (r *run) note(format string, args ...any) {
@@ -185,7 +190,8 @@ func (r *run) completeResult() {
 	slices.SortFunc(r.result.Tails, func(a, b Tail) int { return cmp.Compare(a.Partition, b.Partition) })
 	r.noteFindings()
 	r.result.Stopped = slices.Sorted(slices.Values(r.journal.Stopped))
-	r.result.Findings = slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(r.result.Findings, r.journal.Findings)), func(a, b catalog.Finding) int {
+	findings := slices.Concat(r.result.Findings, r.journal.Findings)
+	r.result.Findings = slices.Compact(slices.SortedFunc(slices.Values(findings), func(a, b catalog.Finding) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.From, b.From), cmp.Compare(a.Text, b.Text))
 	}))
 	r.journal.Result = r.result

@@ -32,7 +32,8 @@ func (r *run) scanLocal(ctx context.Context) (err error) {
 	if err := r.readEarlier(); err != nil {
 		return err
 	}
-	staging, err := sys.Open(r.Root, path.Join(backing.StateDir, "restore"), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	staging, err := sys.Open(r.Root, path.Join(backing.StateDir, "restore"),
+		unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) {
 		return nil
 	}
@@ -111,7 +112,7 @@ func (r *run) recoverRegistry(ctx context.Context) error {
 			r.registry[inc] = reg
 		case !r.Older || !identified || reg.Layout != layout.Iggy:
 			// otherwise the topic has since been deleted or purged
-			missing = missing + 1
+			missing++
 			one = at
 		}
 	}
@@ -195,7 +196,7 @@ func (r *run) writeHousekeeping(ctx context.Context) error {
 	}
 	defer unix.Close(state)
 	h := backing.Housekeeping{Renew: r.inUse()}
-	if r.journal.Partial || len(r.journal.Stopped) > 0 || r.inUse() && !r.Older {
+	if r.journal.Partial || len(r.journal.Stopped) > 0 || (r.inUse() && !r.Older) {
 		h.Taken, err = objstore.Clock(ctx, r.Store, r.Prefix)
 		if err != nil {
 			return err

@@ -54,7 +54,10 @@ func (r kafka) compareLocal(l *catalog.Log) (*localLog, error) {
 	// Without these files the topic and the epochs are unknown.
 	metadata, _ := durable.ReadFile(dir, storefmt.TopicFile, backing.MaxCheckpoint)
 	epochs, _ := durable.ReadFile(dir, storefmt.LeaderEpochFile, backing.MaxCheckpoint)
-	local := &localLog{topicID: catalog.TopicID(metadata), first: slices.Min(append(starts, active)), end: active, unknownTopicID: l.TopicID == ""}
+	local := &localLog{
+		topicID: catalog.TopicID(metadata), first: slices.Min(append(starts, active)),
+		end: active, unknownTopicID: l.TopicID == "",
+	}
 	if local.otherTopic(l) {
 		local.ahead = l.End() <= active
 		return local, nil
@@ -110,7 +113,9 @@ func (local *localLog) covers(f catalog.Finding) bool {
 	if local == nil || !local.ahead {
 		return false
 	}
-	return f.Kind == catalog.Gap && f.To < local.end || f.Kind == catalog.WrongTopic && local.unknownTopicID
+	gapIsLocal := f.Kind == catalog.Gap && f.To < local.end
+	topicUnverified := f.Kind == catalog.WrongTopic && local.unknownTopicID
+	return gapIsLocal || topicUnverified
 }
 
 // hasMissing reports whether the local directory has records that fall into a gap in the store.

@@ -76,7 +76,7 @@ func TestOlderStateAgainstTheStore(t *testing.T) {
 				v.PutManifests()
 			}
 			result, err := Run(t.Context(), o)
-			if errors.Is(err, ErrIncomplete) != tc.stops || err != nil && !tc.stops || tc.finding != "" && len(findings(result, tc.finding)) != 1 {
+			if errors.Is(err, ErrIncomplete) != tc.stops || (err != nil && !tc.stops) || (tc.finding != "" && len(findings(result, tc.finding)) != 1) {
 				t.Fatalf("%+v, %v", result, err)
 			}
 			if got := starts(t, mounted(t, o.Root, b), "t-0"); !slices.Equal(got, tc.starts) {

@@ -58,7 +58,7 @@ func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volu
 		return err
 	}
 	defer v.Close() // the volume has no unsaved state
-	mayTake := (r.As == "" || len(r.completing) > 0) && (!r.claims.ownerChanged || r.TakeOver && r.Explicit)
+	mayTake := (r.As == "" || len(r.completing) > 0) && (!r.claims.ownerChanged || (r.TakeOver && r.Explicit))
 	if err = v.CheckOwner(ctx); errors.Is(err, tier.ErrNotOwner) && mayTake {
 		err = v.TakeOwnership(ctx, false)
 	}

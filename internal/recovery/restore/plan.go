@@ -22,7 +22,8 @@ func (r *run) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(catalog.Losses(findings), func(f catalog.Finding) bool { return f.Partition == "" }); i >= 0 {
+	ofVolume := func(f catalog.Finding) bool { return f.Partition == "" }
+	if i := slices.IndexFunc(catalog.Losses(findings), ofVolume); i >= 0 {
 		return fmt.Errorf("%s; nothing was changed", catalog.Losses(findings)[i])
 	}
 	r.rules, err = r.chooseRules(names)
@@ -37,7 +38,8 @@ func (r *run) plan(ctx context.Context) error {
 		findings = nil
 	}
 	for _, topic := range r.NamedTopics {
-		if !slices.ContainsFunc(slices.Concat(names, slices.Collect(maps.Keys(r.local))), func(name string) bool { return catalog.TopicOf(name) == topic }) {
+		inTopic := func(name string) bool { return catalog.TopicOf(name) == topic }
+		if !slices.ContainsFunc(slices.Concat(names, slices.Collect(maps.Keys(r.local))), inTopic) {
 			return fmt.Errorf("--topic-id names the topic %s, but volume %s has no partition of that topic in the store; nothing was changed", topic, r.Volume)
 		}
 	}
@@ -97,7 +99,9 @@ func (r *run) resume(names []string, findings []catalog.Finding) []string {
 	j := &r.journal
 	unseeded := func(name string) bool { _, ok := r.seeded[name]; return !ok }
 	names = slices.DeleteFunc(names, func(name string) bool { return !unseeded(name) || j.moved(name) })
-	j.Findings = slices.DeleteFunc(j.Findings, func(f catalog.Finding) bool { return unseeded(f.Partition) && f.Kind != catalog.Moved })
+	j.Findings = slices.DeleteFunc(j.Findings, func(f catalog.Finding) bool {
+		return unseeded(f.Partition) && f.Kind != catalog.Moved
+	})
 	earlier := j.Planned
 	starts := j.Starts
 	j.Planned = map[string]planned{}
@@ -169,7 +173,10 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 	_, omitted := r.unknownOf(l)
 	r.updateJournal(l, func(j *journal) {
 		j.Findings = append(j.Findings, omitted...)
-		j.Planned[l.Name] = planned{Segments: int64(len(l.Segments)), Bytes: l.Bytes(), Watermark: l.Watermark, Stored: stored, Tail: tailOf(l)}
+		j.Planned[l.Name] = planned{
+			Segments: int64(len(l.Segments)), Bytes: l.Bytes(),
+			Watermark: l.Watermark, Stored: stored, Tail: tailOf(l),
+		}
 		if end := l.End(); end < stored {
 			j.Findings = append(j.Findings, catalog.Finding{Kind: catalog.Cut, Partition: l.Name, From: end, To: stored - 1, Text: fmt.Sprintf(
 				"--gaps cut leaves out offsets %d to %d. Their objects stay in the "+
@@ -185,7 +192,7 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 }
 
 func (g Gaps) accepts(kind catalog.Kind) bool {
-	return kind == catalog.Gap && g != RefuseGaps || kind == catalog.Conflict && g == TruncateAtGaps
+	return (kind == catalog.Gap && g != RefuseGaps) || (kind == catalog.Conflict && g == TruncateAtGaps)
 }
 
 // updateJournal replaces a partition's entries in the journal.
@@ -246,7 +253,9 @@ func (r *run) noteUnusedFlags() {
 
 // whyStopped explains why partitions were left out, and which options would restore them.
 func whyStopped(stopped []string, findings []catalog.Finding) string {
-	losses := slices.DeleteFunc(catalog.Losses(findings), func(f catalog.Finding) bool { return !slices.Contains(stopped, f.Partition) })
+	losses := slices.DeleteFunc(catalog.Losses(findings), func(f catalog.Finding) bool {
+		return !slices.Contains(stopped, f.Partition)
+	})
 	slices.SortStableFunc(losses, func(a, b catalog.Finding) int { return cmp.Compare(a.Partition, b.Partition) })
 	text := fmt.Sprintf("%d partitions cannot be restored", len(stopped))
 	if len(stopped) == 1 {

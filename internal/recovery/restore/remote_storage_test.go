@@ -30,7 +30,7 @@ func wantLogStart(t *testing.T, dir, epochs, entry string) {
 		t.Errorf("the epochs are %q, want %q", got, epochs)
 	}
 	got, err := os.ReadFile(filepath.Join(dir, logStartFile))
-	if entry == "" && !os.IsNotExist(err) || entry != "" && string(got) != string(checkpointOf(entry)) {
+	if (entry == "" && !os.IsNotExist(err)) || (entry != "" && string(got) != string(checkpointOf(entry))) {
 		t.Errorf("the logs start at %q (%v), want %q", got, err, entry)
 	}
 }

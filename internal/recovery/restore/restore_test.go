@@ -201,7 +201,7 @@ func TestRestoreOfRunningVolume(t *testing.T) {
 			o := options(open(t, dir), b)
 			o.Explicit, o.TakeOver = tc.typed, tc.takeOver
 			_, err := Run(t.Context(), o)
-			if tc.want == "" && err != nil || tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)) {
+			if (tc.want == "" && err != nil) || (tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want))) {
 				t.Fatalf("got %v, want %q", err, tc.want)
 			}
 			after, _ := b.Bytes(storefmt.OwnerKey(catalogtest.Prefix, catalogtest.Volume))
@@ -223,7 +223,7 @@ func TestHeartbeatAgeWithWrongClock(t *testing.T) {
 			b := lost(t, 1, heartbeatAge)
 			o := options(open(t, t.TempDir()), b)
 			o.Store = sim.WithFaults(o.Store, sim.Faults{Skew: skew})
-			if _, err := Run(t.Context(), o); running && (err == nil || !strings.Contains(err.Error(), "in use")) || !running && err != nil {
+			if _, err := Run(t.Context(), o); (running && (err == nil || !strings.Contains(err.Error(), "in use"))) || (!running && err != nil) {
 				t.Errorf("the store's clock is %v ahead, the sign %v old: %v", skew, heartbeatAge, err)
 			}
 		}

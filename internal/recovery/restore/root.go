@@ -36,7 +36,8 @@ func (r kafka) writeRoot() error {
 	}
 	ends, recoveryPoints := r.logEnds(next)
 	if r.Older || len(r.completing) > 0 {
-		if err := r.Step.Do("unclean", func() error { return durable.Unlink(r.Root, cleanFile) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		unlink := func() error { return durable.Unlink(r.Root, cleanFile) }
+		if err := r.Step.Do("unclean", unlink); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

@@ -41,7 +41,7 @@ type rules interface {
 func (r *run) chooseRules(names []string) (rules, error) {
 	isIggy := func(name string) bool { return catalog.LayoutOf(name) == layout.Iggy }
 	switch kind := r.volume.Layout; {
-	case kind == layout.Iggy || kind == "" && slices.ContainsFunc(names, isIggy):
+	case kind == layout.Iggy || (kind == "" && slices.ContainsFunc(names, isIggy)):
 		return newIggy(r)
 	case kind == layout.Generic && r.restoresPartitions() && (len(names) == 0 || slices.ContainsFunc(names, isIggy)):
 		return nil, fmt.Errorf("volume %s has the generic layout, for which only a lost .tierfs can be "+
@@ -77,7 +77,8 @@ func (k kafka) advise() {
 	if k.restoresPartitions() {
 		k.noteOnlyReplicas()
 	}
-	if slices.ContainsFunc(k.journal.Findings, func(f catalog.Finding) bool { return f.Kind == catalog.RemoteStorage }) {
+	isRemoteStorage := func(f catalog.Finding) bool { return f.Kind == catalog.RemoteStorage }
+	if slices.ContainsFunc(k.journal.Findings, isRemoteStorage) {
 		k.note("Kafka finds the segments in its own remote storage through the topic __remote_log_metadata. " +
 			"If no other replica has that topic's records that were not in the store, consumers cannot read those segments")
 	}

@@ -42,7 +42,7 @@ func (r *run) writeTail(ctx context.Context, l *catalog.Log, o seed.Options, dir
 		err = o.WriteEmpty(dir, l.Tail.Next)
 	}
 	insideBatch := len(written.Starts) > 0 && written.Starts[0] < l.Start
-	if err != nil || len(written.Open) == 0 && !insideBatch {
+	if err != nil || (len(written.Open) == 0 && !insideBatch) {
 		return err
 	}
 	// A run that resumes after a crash does not read a seeded partition again.

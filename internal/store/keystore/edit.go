@@ -94,7 +94,9 @@ func (e *entry) info(active bool) Info {
 // Add gives further recipients access to all keys. It returns the number of rewritten keys.
 func (r *Ring) Add(ctx context.Context, recipients ...string) (rewritten int, err error) {
 	err = r.edit(ctx, true, func(_ Settings, list entries) error {
-		rewritten, err = r.rewrite(ctx, list, r.checkWriters, func(have []string) []string { return union(have, recipients...) })
+		rewritten, err = r.rewrite(ctx, list, r.checkWriters, func(have []string) []string {
+			return union(have, recipients...)
+		})
 		return err
 	})
 	return rewritten, err
@@ -187,7 +189,9 @@ func (r *Ring) rewrite(ctx context.Context, list entries, check func(v *version,
 // checkWriters fails if a key for these recipients would lack the MAC of one that v has. The mounts
 // with that identity could not use such a key.
 func (r *Ring) checkWriters(v *version, recipients []string) error {
-	absent := slices.DeleteFunc(v.writers(), func(w string) bool { return r.ids.has(w) || !slices.Contains(recipients, w) })
+	absent := slices.DeleteFunc(v.writers(), func(w string) bool {
+		return r.ids.has(w) || !slices.Contains(recipients, w)
+	})
 	if len(absent) == 0 {
 		return nil
 	}

@@ -47,7 +47,8 @@ func (r *Ring) load(ctx context.Context) (entries, error) {
 	if epoch != r.idsEpoch {
 		r.restored = nil
 	}
-	if epoch != r.idsEpoch || failing && time.Since(r.idsRead) >= identityRetry {
+	retryDue := failing && time.Since(r.idsRead) >= identityRetry
+	if epoch != r.idsEpoch || retryDue {
 		ids, err := readIdentities(ctx, s)
 		if r.life.Err() != nil {
 			return nil, r.life.Err()

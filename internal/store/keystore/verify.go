@@ -104,7 +104,9 @@ func (r *Ring) Rescue(ctx context.Context) (result Rescued, err error) {
 		return nil
 	}
 	err = both.edit(ctx, true, func(_ Settings, list entries) (err error) {
-		result.Keys, err = both.rewrite(ctx, list, noteWriters, func(have []string) []string { return union(have, ids.recipients()...) })
+		result.Keys, err = both.rewrite(ctx, list, noteWriters, func(have []string) []string {
+			return union(have, ids.recipients()...)
+		})
 		return err
 	})
 	return result, err

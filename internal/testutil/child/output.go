@@ -37,7 +37,7 @@ func (o *Output) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.writes = append(o.writes, string(p))
-	o.size = o.size + len(p)
+	o.size += len(p)
 	close(o.changed)
 	o.changed = make(chan struct{})
 	return o.file.Write(p)

@@ -191,7 +191,7 @@ func TestDeletedTopicWithRemoteStorage(t *testing.T) {
 				w.must(err)
 				f := l.Findings()
 				reported := len(f) == 1 && f[0].Kind == catalog.RemoteStorage && f[0].From == 0 && f[0].To == 9
-				if l.Start != 10 || l.Next != 30 || tc.want && !reported || !tc.want && len(f) > 0 {
+				if l.Start != 10 || l.Next != 30 || (tc.want && !reported) || (!tc.want && len(f) > 0) {
 					t.Errorf("the log has the offsets %d to %d, and the findings %v", l.Start, l.Next-1, f)
 				}
 			})

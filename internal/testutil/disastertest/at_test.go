@@ -195,7 +195,7 @@ func (j *judge) judgeAt(e *evidence, r *pastAttach) {
 	case r.refusal != nil && owed && !r.includeRemoved:
 		j.fault(lostHistory, e, nil, "%s: %v", r, r.refusal)
 	case r.log == nil:
-	case r.point.time.After(r.at) || owed && r.point != last:
+	case r.point.time.After(r.at) || (owed && r.point != last):
 		j.fault(lostHistory, e, r.log, "%s has chosen the point of %s", r, r.point.time.Format(time.TimeOnly))
 	default:
 		j.judgePoint(e, r, r.point.logs[r.p], owed)
@@ -222,7 +222,7 @@ func (j *judge) judgePoint(e *evidence, r *pastAttach, l pointLog, owed bool) {
 	mayDiffer := r.p.forked && consecutive(r.log.batches())
 	certain := func(b *batch) bool { return !mayDiffer || b.base >= l.start || !r.warnsOfTruncation(b) }
 	switch {
-	case end > l.tip.end() || start < l.start && !r.includeRemoved:
+	case end > l.tip.end() || (start < l.start && !r.includeRemoved):
 		j.fault(wrongRecords, e, r.log, "%s: the log was [%d,%d)", r, l.start, l.tip.end())
 	case !slices.Equal(filter(r.log.batches(), certain), filter(want, certain)) && !e.misled:
 		j.fault(wrongRecords, e, r.log, "%s has other batches than the log had", r)
@@ -255,7 +255,7 @@ func (j *judge) judgeRemoved(e *evidence, r *pastAttach) {
 		return
 	}
 	for _, b := range r.log.batches() {
-		if !r.p.tip.contains(b) && (!r.p.forked || e.refuted(b) && !r.warnsOfTruncation(b)) {
+		if !r.p.tip.contains(b) && (!r.p.forked || (e.refuted(b) && !r.warnsOfTruncation(b))) {
 			j.fault(wrongRecords, e, r.log, "%s: offset %d of epoch %d is not in the true log", r, b.base, b.epoch)
 			return
 		}

@@ -63,7 +63,7 @@ func (j *judge) pieces(index *object, topicID string) (pieces []*object) {
 	for _, p := range index.index.Partitions {
 		for _, piece := range filter(p.Pieces, func(tail.Piece) bool { return p.TopicID == topicID }) {
 			pack := j.ledger[at.PackKey(piece.Pack)]
-			if pack == nil || pack.deletedBy != nil && index.damage == intact {
+			if pack == nil || (pack.deletedBy != nil && index.damage == intact) {
 				j.w.fault(neededDeleted, "%s names the missing pack %s", index.key, at.PackKey(piece.Pack))
 				continue
 			}

@@ -266,7 +266,7 @@ func (l ledger) siblings(upload *object, extension string) (objects []*object) {
 // or from another upload in the same folder of shared objects.
 func (l ledger) readable(key string) bool {
 	for _, o := range l {
-		same := o.key == key || isShared(key) && o.batches != nil && path.Dir(o.key) == path.Dir(key) && !l.pendingDeletion(o)
+		same := o.key == key || (isShared(key) && o.batches != nil && path.Dir(o.key) == path.Dir(key) && !l.pendingDeletion(o))
 		if same && o.exists() && o.damage == intact {
 			return true
 		}
@@ -279,7 +279,7 @@ func (k *bucket) damageObject(ctx context.Context, key string, how damage, posit
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	o := k.objects[key]
-	if o == nil || !o.exists() || o.damage != intact || how == stale && o.previous == nil {
+	if o == nil || !o.exists() || o.damage != intact || (how == stale && o.previous == nil) {
 		return nil
 	}
 	k.damaged = true

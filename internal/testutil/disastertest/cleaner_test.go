@@ -101,7 +101,7 @@ func (t *table) add(kind batchKind, producer int64) {
 // committed reports whether a batch has a record that the true log has committed below an offset.
 func (t *table) committed(b *batch, end uint64) bool {
 	marker := t.markers[b.base]
-	return b.kind == plainData || marker != nil && marker.kind == commitMarker && marker.base < end
+	return b.kind == plainData || (marker != nil && marker.kind == commitMarker && marker.base < end)
 }
 
 // clean runs one pass of the cleaner over the segments below the last stable offset. It calls inPass
@@ -129,7 +129,7 @@ func (t *table) clean(inPass func()) {
 		merged := segment{base: t.segments[i].base}
 		for _, s := range t.segments[i : last+1] {
 			for _, b := range s.batches {
-				if b.kind >= commitMarker || t.committed(b, t.tip.next) && latest[t.keys[b.base]] == b.base {
+				if b.kind >= commitMarker || (t.committed(b, t.tip.next) && latest[t.keys[b.base]] == b.base) {
 					merged.batches = append(merged.batches, b)
 				} else if b.next == end || t.chance(20) { // Kafka keeps the header of a producer's last batch
 					merged.batches = append(merged.batches, t.emptied(b))

@@ -25,7 +25,7 @@ func (w *world) damageAny() {
 		b, how, which := pick(w, w.brokers), pick(w, []damage{lost, stale}), pick(w, []string{"all", "volume", w.names[0], w.secondName()})
 		w.note("damage: manifests of %s (%s) %s", b.name, which, how)
 		for _, o := range l.all(func(o *object) bool { return o.writer == b }) {
-			if o.volume != nil && (which == "all" || which == "volume") || o.manifest != nil && (which == "all" || which == o.manifest.Path) {
+			if (o.volume != nil && (which == "all" || which == "volume")) || (o.manifest != nil && (which == "all" || which == o.manifest.Path)) {
 				w.must(w.bucket.damageObject(w.t.Context(), o.key, how, 0))
 			}
 		}

@@ -43,7 +43,7 @@ func (x witness) epoch() int { return x.epochs[len(x.epochs)-1].epoch }
 func (x witness) truthful(p *partition) bool {
 	last := x.epochs[len(x.epochs)-1]
 	rest := p.tip.since(last.first)
-	if len(rest) == 0 || last.first == x.tip.end() && rest[0].epochFirst == last.first && rest[0].epoch >= last.epoch {
+	if len(rest) == 0 || (last.first == x.tip.end() && rest[0].epochFirst == last.first && rest[0].epoch >= last.epoch) {
 		return p.tip.contains(x.tip) // an epoch that has no records, or none yet
 	}
 	return rest[0].epoch == last.epoch && p.tip.contains(x.tip)
@@ -68,7 +68,7 @@ func (j *judge) collectEvidence(p *partition) *evidence {
 		case j.seeding && o.writer == j.volume: // the broker no longer has the partition
 		case o.describes(p.name) && !j.superseded(o):
 			e.addManifest(o)
-			e.offered = e.offered || e.counts(o.state.replicas[p.name]) && o.writer.running() && !j.revoked(o, p)
+			e.offered = e.offered || (e.counts(o.state.replicas[p.name]) && o.writer.running() && !j.revoked(o, p))
 		}
 	}
 	e.start, e.hintedStart = min(e.start, p.start), min(e.hintedStart, p.start)
@@ -83,7 +83,7 @@ func (j *judge) collectEvidence(p *partition) *evidence {
 // describes reports whether an object is a manifest of a partition, or a manifest or a tail index of a
 // volume that had it.
 func (o *object) describes(name string) bool {
-	return o.state != nil && o.state.replicas[name].replica != nil && (o.volume != nil || o.usableIndex() || o.manifest != nil && o.manifest.Path == name)
+	return o.state != nil && o.state.replicas[name].replica != nil && (o.volume != nil || o.usableIndex() || (o.manifest != nil && o.manifest.Path == name))
 }
 
 // superseded reports whether a partition's manifest is of a directory that its volume's newer

@@ -50,7 +50,7 @@ func (o *object) mustBeGone() bool {
 // judgeExpired checks that no manifest and no tail index names removed records.
 func (w *world) judgeExpired(l ledger) {
 	for _, o := range l.all((*object).mustBeGone) {
-		if o.isHistory() || o.index != nil && len(o.index.History) > 0 {
+		if o.isHistory() || (o.index != nil && len(o.index.History) > 0) {
 			w.fault(endlessHistory, "%s still has a history", o.key)
 		}
 		if o.index == nil {

@@ -33,7 +33,7 @@ func (b *broker) ended() bool {
 // collectVolume runs gc for a volume whose last heartbeat is old.
 func (w *world) collectVolume(b *broker) {
 	for _, other := range w.brokers { // the removal of a name includes the volumes that had it before
-		if other == b || other.replaced && other.name == b.name {
+		if other == b || (other.replaced && other.name == b.name) {
 			other.giveUpDeleted()
 			other.needs, other.leftOut, other.replicas, other.collected = nil, nil, nil, true
 		}
@@ -42,7 +42,7 @@ func (w *world) collectVolume(b *broker) {
 	w.note("gc of %s: %v", b.name, err)
 	b.gcErr = err
 	left := w.bucket.ledger().all(func(o *object) bool {
-		own := !isShared(o.key) && strings.HasPrefix(o.key, w.prefix+"/"+b.name+"/") || path.Ext(o.key) == ".ref"
+		own := (!isShared(o.key) && strings.HasPrefix(o.key, w.prefix+"/"+b.name+"/")) || path.Ext(o.key) == ".ref"
 		return own && o.writer == b && o.exists() && !b.inherited
 	})
 	switch {
@@ -80,7 +80,7 @@ func (w *world) checkNeeds() {
 				if o == nil || o.deletedBy == nil || w.bucket.object(key).damage != intact {
 					continue
 				}
-				if !b.clone || o.writer == b || isShared(key) && strings.HasPrefix(b.name, "drill") || b.attached != "" {
+				if !b.clone || o.writer == b || (isShared(key) && strings.HasPrefix(b.name, "drill")) || b.attached != "" {
 					w.fault(neededDeleted, "%s under %s has deleted %s, which %s needs", o.deletedBy.name, o.deletedBy.prefix, o.key, b.name)
 					w.t.FailNow()
 				}

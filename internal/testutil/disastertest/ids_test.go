@@ -80,7 +80,7 @@ func drawingFunction() string {
 	frames := runtime.CallersFrames(callers[:runtime.Callers(3, callers[:])])
 	for {
 		frame, more := frames.Next()
-		if !more || !strings.HasPrefix(frame.Function, "crypto/") && !strings.HasPrefix(frame.Function, "io.") {
+		if !more || (!strings.HasPrefix(frame.Function, "crypto/") && !strings.HasPrefix(frame.Function, "io.")) {
 			return frame.Function
 		}
 	}

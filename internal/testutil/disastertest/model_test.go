@@ -75,7 +75,7 @@ func prepareSeeds(t *testing.T) *seededIDs {
 func runSeed(t *testing.T, ids *seededIDs, seed uint64, configure func(*world)) *world {
 	return runWorld(t, ids, seed, func(w *world) {
 		configure(w)
-		w.inspects = w.inspects || *inspectFlag && w.backup
+		w.inspects = w.inspects || (*inspectFlag && w.backup)
 		if w.period > 0 {
 			w.runWithRemovals()
 		} else {

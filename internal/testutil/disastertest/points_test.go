@@ -43,7 +43,7 @@ func (w *world) writePoint() {
 	}
 	writers := w.runningBrokers()
 	last := w.pointBefore(now.time)
-	if len(writers) == 0 || last != nil && (last.time.Equal(now.time) || maps.Equal(last.logs, now.logs) && time.Since(last.time) < pointInterval) {
+	if len(writers) == 0 || (last != nil && (last.time.Equal(now.time) || (maps.Equal(last.logs, now.logs) && time.Since(last.time) < pointInterval))) {
 		return
 	}
 	state := &clusterstate.State{Cluster: clusterID, Captured: now.time}

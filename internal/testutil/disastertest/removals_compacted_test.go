@@ -120,7 +120,7 @@ func (t *table) attachPast() {
 	batches := filter(r.log.batches(), func(b *batch) bool { return b.base >= start })
 	if r.point != nil {
 		l := r.point.logs[p]
-		if end != l.tip.end() || start > l.start || start < l.start && !r.includeRemoved {
+		if end != l.tip.end() || start > l.start || (start < l.start && !r.includeRemoved) {
 			t.fault(wrongRecords, "%s has %s, and the log was [%d,%d)", r, r.log, l.start, l.tip.end())
 		}
 		if !l.compacted && !slices.Equal(filter(batches, func(b *batch) bool { return b.base >= l.start }), l.batches()) {

@@ -75,7 +75,7 @@ func (w *world) shortenRetention() {
 func (w *world) damageHistory() {
 	how, position := pick(w, []damage{lost, flipped, archived}), w.random.IntN(1<<20)
 	o := pick(w, w.bucket.ledger().all(func(o *object) bool {
-		return o.exists() && (o.isHistory() || o.batches != nil && !o.batches[0].removed.IsZero())
+		return o.exists() && (o.isHistory() || (o.batches != nil && !o.batches[0].removed.IsZero()))
 	}))
 	if o != nil {
 		w.note("damage: %s %s", o.key, how)

@@ -77,7 +77,8 @@ func registerFacts(a *analysis.Analyzer) {
 
 func all() []*analysis.Analyzer {
 	checks := append(slices.Clone(vet.Suite), packedSteps, ownDeprecated)
-	for _, a := range slices.Concat(simple.Analyzers, staticcheck.Analyzers, stylecheck.Analyzers, []*lint.Analyzer{unusedCode}) {
+	analyzers := slices.Concat(simple.Analyzers, staticcheck.Analyzers, stylecheck.Analyzers, []*lint.Analyzer{unusedCode})
+	for _, a := range analyzers {
 		if !a.Doc.NonDefault {
 			obeyIgnore(a.Analyzer)
 			checks = append(checks, a.Analyzer)

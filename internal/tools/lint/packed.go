@@ -37,7 +37,7 @@ func headerOf(node ast.Node) ast.Stmt {
 
 func setsVariables(step ast.Stmt) bool {
 	assignment, ok := step.(*ast.AssignStmt)
-	if !ok || assignment.Tok != token.DEFINE && assignment.Tok != token.ASSIGN {
+	if !ok || (assignment.Tok != token.DEFINE && assignment.Tok != token.ASSIGN) {
 		return false
 	}
 	return !slices.ContainsFunc(assignment.Lhs, func(target ast.Expr) bool {

@@ -87,7 +87,7 @@ func TestLinksFromCode(t *testing.T) {
 		for _, m := range link.FindAllStringSubmatch(read(t, project, name), -1) {
 			links++
 			page, found := texts[m[1]]
-			if !found || m[2] != "" && !slices.Contains(anchors(page), m[2]) {
+			if !found || (m[2] != "" && !slices.Contains(anchors(page), m[2])) {
 				t.Errorf("%s: %s does not exist", name, m[0])
 			}
 		}

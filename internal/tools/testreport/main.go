@@ -112,7 +112,8 @@ func isProgress(line string) bool {
 
 func (r *reporter) endTest(e event, t *test) {
 	delete(r.running[e.Package], e.Test)
-	fmt.Fprintf(r.times, "%.2f %s %s %s\n", e.Time.Sub(t.began).Seconds(), e.Action, strings.TrimPrefix(e.Package, module), e.Test)
+	fmt.Fprintf(r.times, "%.2f %s %s %s\n", e.Time.Sub(t.began).Seconds(),
+		e.Action, strings.TrimPrefix(e.Package, module), e.Test)
 	if e.Action == "fail" {
 		fmt.Fprint(r.out, t.output.String())
 	}

@@ -33,7 +33,7 @@ func broken(node ast.Node) string {
 	switch n := node.(type) {
 	case *ast.ForStmt:
 		timed := n.Cond != nil && strings.Contains(types.ExprString(n.Cond), "time.") // observes for a period
-		if !timed && (sleeps(n.Post) || len(n.Body.List) == 1 && sleeps(n.Body.List[0])) {
+		if !timed && (sleeps(n.Post) || (len(n.Body.List) == 1 && sleeps(n.Body.List[0]))) {
 			return usePolling
 		}
 	case *ast.BasicLit:

@@ -84,7 +84,7 @@ func (w *brokerWait) missing(v *view) (missing map[string]assignment, needed boo
 	missing = map[string]assignment{}
 	for name, a := range v.replicas {
 		exists := name != w.Name && w.exists(name)
-		needed = needed || exists && a.leaderless
+		needed = needed || (exists && a.leaderless)
 		prepared := slices.ContainsFunc(w.batches, func(b *batch) bool { return b.unused[name] != nil })
 		if _, tiered := topicOf(name); tiered && a.lags() && !exists && !prepared {
 			missing[name] = a

@@ -180,7 +180,8 @@ func (c *connection) close() {
 
 // metadata sends one request, which never creates a topic.
 func (c *connection) metadata(ctx context.Context, client *kgo.Client, topics []string) (*view, error) {
-	meta := kafkaconf.Properties(layout.DescribeBroker(func(name string) ([]byte, error) { return disk.ReadSmallFile(c.root, name) }))
+	read := func(name string) ([]byte, error) { return disk.ReadSmallFile(c.root, name) }
+	meta := kafkaconf.Properties(layout.DescribeBroker(read))
 	node, err := strconv.ParseInt(kafkaconf.NodeOf(meta), 10, 32)
 	if err != nil {
 		return nil, errors.New("the directory has no meta.properties with a node id")

@@ -67,7 +67,8 @@ func (s *Seeder) copied(name string, err error) {
 	why := refusal{reason: reasonError}
 	_ = errors.As(err, &why) // any other error keeps reasonError
 	c := admin.CopiedReplica{
-		Partition: name, Time: time.Now(), Reason: string(why.reason), Detail: location.Redact(strings.Join(strings.Fields(err.Error()), " ")),
+		Partition: name, Time: time.Now(), Reason: string(why.reason),
+		Detail: location.Redact(strings.Join(strings.Fields(err.Error()), " ")),
 	}
 	s.opt.Log.Info("a new replica is not seeded, so Kafka copies its log", "partition", name, "reason", c.Reason, "details", c.Detail)
 	s.opt.Metrics.Replicas(c.Reason, 1)

@@ -160,7 +160,8 @@ func (s *Seeder) Created(dir seed.Entry, thread uint32) {
 // created: a starting broker has already read its recovery points, and would download the whole log.
 func (s *Seeder) Opening(ctx context.Context, dir disk.Dir, thread uint32) {
 	created := s.created.Load()
-	if created == nil || created.Handle != dir.Handle || created.thread != thread || !s.created.CompareAndSwap(created, nil) {
+	if created == nil || created.Handle != dir.Handle || created.thread != thread ||
+		!s.created.CompareAndSwap(created, nil) {
 		return
 	}
 	if thread == 0 && time.Since(created.at) > openTimeout { // the broker is in another PID namespace

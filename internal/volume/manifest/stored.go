@@ -28,7 +28,9 @@ func NewStored(m *storefmt.Manifest, first uint64) Stored {
 	if m == nil {
 		return Stored{next: first, current: true}
 	}
-	s := Stored{manifest: m, next: m.Next, uploads: make(map[deletion.UploadKey]struct{}, len(m.Records)), current: true}
+	s := Stored{
+		manifest: m, next: m.Next, uploads: make(map[deletion.UploadKey]struct{}, len(m.Records)), current: true,
+	}
 	for _, rec := range m.Records {
 		s.uploads[deletion.KeyOf(rec)] = struct{}{}
 	}
@@ -45,5 +47,6 @@ func (s *Stored) Supersede() { s.current = false }
 // the partition's incarnation.
 func (s *Stored) Retains(rec marker.Marker, own marker.Incarnation) bool {
 	_, named := s.uploads[deletion.KeyOf(rec)]
-	return named || !s.current || rec.Start >= s.next && rec.Incarnation == own
+	uploadedLater := rec.Start >= s.next && rec.Incarnation == own
+	return named || !s.current || uploadedLater
 }

@@ -31,7 +31,7 @@ func (b *Builder) Volume(broker *layout.Broker, partitions []func() Snapshot) (m
 		}
 	}
 	for _, reg := range b.opt.Registry.All() {
-		m.AttachedCopies = m.AttachedCopies || reg.Shift != 0 && reg.Shared == ""
+		m.AttachedCopies = m.AttachedCopies || (reg.Shift != 0 && reg.Shared == "")
 	}
 	// Read last, so that the log start offsets are no older than the partitions' own files.
 	if m.Layout == layout.Iggy {

@@ -140,7 +140,7 @@ func withoutTwins(ctx context.Context, heads *lastHead, uploads []upload) (rest 
 	for _, u := range uploads {
 		if u.start == u.within.Start {
 			twins = append(twins, u)
-			size = size + u.log.Size
+			size += u.log.Size
 		} else {
 			rest = append(rest, u)
 		}
@@ -155,7 +155,8 @@ func withoutTwins(ctx context.Context, heads *lastHead, uploads []upload) (rest 
 	}
 	ours := newest.within.Marker
 	rec, err := remote.MarkerOf(heads.store, info.Metadata)
-	if err != nil || !remote.IsEncrypted(rec) && !remote.IsEncrypted(ours) || rec.End != ours.End || rec.MaxTimestamp != ours.MaxTimestamp {
+	if err != nil || (!remote.IsEncrypted(rec) && !remote.IsEncrypted(ours)) ||
+		rec.End != ours.End || rec.MaxTimestamp != ours.MaxTimestamp {
 		return uploads, 0, nil
 	}
 	return rest, size, nil

@@ -133,7 +133,9 @@ func (m *Monitor) rotate(partitions []*segments.Partition) {
 		results[p] = m.results[p]
 	}
 	m.results = results
-	slices.SortStableFunc(partitions, func(a, b *segments.Partition) int { return cmp.Compare(results[a].pass, results[b].pass) })
+	slices.SortStableFunc(partitions, func(a, b *segments.Partition) int {
+		return cmp.Compare(results[a].pass, results[b].pass)
+	})
 }
 
 // summarize publishes the results.

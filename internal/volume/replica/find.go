@@ -108,7 +108,8 @@ func FindMatching(ctx context.Context, o Options, wanted func(layout.Partition) 
 	}
 	found, err = o.find(ctx, c, missing)
 	// A partition that has nothing in the store yet does not match.
-	return slices.DeleteFunc(found, func(f Found) bool { return f.Refused == nothingStored || f.Refused == noReplica() }), present, err
+	isAbsent := func(f Found) bool { return f.Refused == nothingStored || f.Refused == noReplica() }
+	return slices.DeleteFunc(found, isAbsent), present, err
 }
 
 func (o Options) open(ctx context.Context, scope catalog.Scope) (*catalog.Catalog, error) {
@@ -124,7 +125,8 @@ func (o Options) find(ctx context.Context, c *catalog.Catalog, names []string) (
 	if query.Except != nil {
 		query.Cluster = query.Except.Cluster
 	}
-	if query.Cluster == "" && slices.ContainsFunc(c.Volumes(), func(v *catalog.Volume) bool { return v.Cluster == query.Group }) {
+	inGroup := func(v *catalog.Volume) bool { return v.Cluster == query.Group }
+	if query.Cluster == "" && slices.ContainsFunc(c.Volumes(), inGroup) {
 		query.Cluster = query.Group // the volume was formatted after its claim
 	}
 	out := make([]Found, len(names))
@@ -158,7 +160,9 @@ func noReplica() string {
 // topic id that the operator gave, if any.
 func Evaluate(ctx context.Context, l *catalog.Log, id string) (Found, error) {
 	f := Found{Name: l.Name, Findings: l.Findings(), log: l}
-	fatal := slices.IndexFunc(f.Findings, func(f catalog.Finding) bool { return f.Kind.Severity() == catalog.Loss && f.Kind != catalog.Gap })
+	fatal := slices.IndexFunc(f.Findings, func(f catalog.Finding) bool {
+		return f.Kind.Severity() == catalog.Loss && f.Kind != catalog.Gap
+	})
 	l.TruncateAtGap()
 	switch {
 	case fatal >= 0:
@@ -169,7 +173,10 @@ func Evaluate(ctx context.Context, l *catalog.Log, id string) (Found, error) {
 		f.Refused = noReplica()
 	case !l.StartKnown:
 		f.Refused = "no volume has recorded its log start offset; try again after housekeeping.manifest_upload_interval"
-	case len(l.Segments) == 0 && slices.ContainsFunc(f.Findings, func(f catalog.Finding) bool { return f.Kind == catalog.Gap || f.Kind == catalog.Pending }):
+	case len(l.Segments) == 0 &&
+		slices.ContainsFunc(f.Findings, func(f catalog.Finding) bool {
+			return f.Kind == catalog.Gap || f.Kind == catalog.Pending
+		}):
 		f.Refused = fmt.Sprintf("the log starts at offset %d, but the shared objects do not: "+
 			"a replica with a later start offset could make the other replicas delete their older records; let Kafka replicate it", l.Start)
 	case len(l.Segments) == 0 && l.Private:

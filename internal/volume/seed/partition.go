@@ -294,7 +294,8 @@ func (o Options) create(dir int, name string, modified time.Time, write func(*os
 	}
 	if err == nil {
 		at := unix.NsecToTimespec(modified.UnixNano())
-		err = sys.PathError("set times", name, unix.UtimesNanoAt(dir, name, []unix.Timespec{at, at}, unix.AT_SYMLINK_NOFOLLOW))
+		err = sys.PathError("set times", name,
+			unix.UtimesNanoAt(dir, name, []unix.Timespec{at, at}, unix.AT_SYMLINK_NOFOLLOW))
 	}
 	return errors.Join(err, f.Close())
 }

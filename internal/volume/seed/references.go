@@ -62,7 +62,8 @@ func (s *Seeder) reference(ctx context.Context, markers []marker.Marker, paralle
 	if err := s.opt.Disk.Format.Require(backing.SharedFormat); err != nil {
 		return nil, err
 	}
-	if err := s.opt.Disk.Step("hold:intents", func() error { return writeMarkers(&s.syncs, s.opt.Disk.Intents, r.shared()) }); err != nil {
+	writeIntents := func() error { return writeMarkers(&s.syncs, s.opt.Disk.Intents, r.shared()) }
+	if err := s.opt.Disk.Step("hold:intents", writeIntents); err != nil {
 		return nil, errors.Join(err, r.Abort())
 	}
 	if err := r.adopt(ctx, parallel); err != nil {
@@ -150,7 +151,8 @@ func (r *References) Abort() error {
 
 // abandon turns an intent into a tombstone, if the intent exists.
 func (r *References) abandon(rec marker.Marker) error {
-	return disk.IgnoreENOENT(r.seeder.opt.Deletions.MoveMarker("hold:abort", r.seeder.opt.Disk.Intents, backing.UploadFile(rec), rec))
+	return disk.IgnoreENOENT(r.seeder.opt.Deletions.MoveMarker("hold:abort",
+		r.seeder.opt.Disk.Intents, backing.UploadFile(rec), rec))
 }
 
 // intend durably writes the intent of one more marker. It may be called in parallel.
@@ -161,7 +163,9 @@ func (r *References) intend(rec marker.Marker) error {
 	r.mu.Lock()
 	r.copies = append(r.copies, rec)
 	r.mu.Unlock()
-	return r.seeder.opt.Disk.Step("plant:copy-intent", func() error { return marker.Write(r.seeder.opt.Disk.Intents, backing.UploadFile(rec), rec) })
+	return r.seeder.opt.Disk.Step("plant:copy-intent", func() error {
+		return marker.Write(r.seeder.opt.Disk.Intents, backing.UploadFile(rec), rec)
+	})
 }
 
 // Release releases, after the grace period, references that the volume took before it was restored.
@@ -170,7 +174,8 @@ func (s *Seeder) Release(markers []marker.Marker) error {
 	if len(shared) == 0 {
 		return nil
 	}
-	if err := s.opt.Disk.Step("hold:tombstones", func() error { return writeMarkers(&s.syncs, s.opt.Disk.Tombstones, shared) }); err != nil {
+	writeTombstones := func() error { return writeMarkers(&s.syncs, s.opt.Disk.Tombstones, shared) }
+	if err := s.opt.Disk.Step("hold:tombstones", writeTombstones); err != nil {
 		return err
 	}
 	for _, rec := range shared {

@@ -105,7 +105,9 @@ func (c *copying) adopt(ctx context.Context, id marker.UploadID) error {
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(found, func(other remote.Copy) bool { return other.UploadID == id && other.Condition == remote.Usable })
+	i := slices.IndexFunc(found, func(other remote.Copy) bool {
+		return other.UploadID == id && other.Condition == remote.Usable
+	})
 	if i < 0 {
 		return share.ErrNotAdoptable
 	}

@@ -55,7 +55,8 @@ func (s *seeding) saveLogStart(ctx context.Context) error {
 	}
 	first := s.manifest.Records[0]
 	local, err := LocalStarts(s.dir.FD, ".")
-	if err != nil || first.Flags&marker.FlagBlockChecksums != 0 || slices.ContainsFunc(local, func(start uint64) bool { return start < first.Start }) {
+	isEarlier := func(start uint64) bool { return start < first.Start }
+	if err != nil || first.Flags&marker.FlagBlockChecksums != 0 || slices.ContainsFunc(local, isEarlier) {
 		return err
 	}
 	if err := s.saveLookupRanges(ctx, first, []uint64{first.Start}); err != nil {

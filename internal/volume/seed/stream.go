@@ -99,10 +99,12 @@ func (w *streamWriter) writeSegment(first kafkalog.Header) error {
 		return fmt.Errorf("%w: offset %d follows offset %d", kafkalog.ErrCorrupt, base, w.written.Next-1)
 	case len(w.written.Starts) > 0 && first.Legacy: // a compressed message has only its last offset
 		base = w.written.Next
-	case len(w.written.Starts) == 0 && (w.Compacted || first.Legacy) && w.Base < base && first.Last-w.Base <= math.MaxInt32:
+	case len(w.written.Starts) == 0 && (w.Compacted || first.Legacy) &&
+		w.Base < base && first.Last-w.Base <= math.MaxInt32:
 		base = w.Base
 	}
-	if err := w.create(w.dir, backing.SegmentName(base), time.Now(), func(f *os.File) error { return w.copyBatches(f, base) }); err != nil {
+	write := func(f *os.File) error { return w.copyBatches(f, base) }
+	if err := w.create(w.dir, backing.SegmentName(base), time.Now(), write); err != nil {
 		return err
 	}
 	w.written.Starts = append(w.written.Starts, base)
@@ -123,14 +125,14 @@ func (w *streamWriter) copyBatches(f *os.File, base uint64) error {
 			roll = true
 			w.Boundaries = w.Boundaries[1:]
 		}
-		if err == io.EOF || size > 0 && (roll || size+b.Size > limit || b.Last-base > math.MaxInt32) {
+		if err == io.EOF || (size > 0 && (roll || size+b.Size > limit || b.Last-base > math.MaxInt32)) {
 			return out.Flush()
 		}
 		if err := copyBatch(out, w.in, b); err != nil {
 			return err
 		}
-		size = size + b.Size
-		w.written.Bytes = w.written.Bytes + b.Size
+		size += b.Size
+		w.written.Bytes += b.Size
 		w.written.Next = b.Last + 1
 	}
 }

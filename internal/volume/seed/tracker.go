@@ -116,7 +116,8 @@ func (t *Tracker) publish(staging int, from, to Entry) error {
 	if err := t.noteFresh(name); err != nil {
 		return err
 	}
-	if err := t.disk.Step("plant:note", func() error { return durable.WriteFile(t.notes, name, []byte(dir.String()), 0o600) }); err != nil {
+	write := func() error { return durable.WriteFile(t.notes, name, []byte(dir.String()), 0o600) }
+	if err := t.disk.Step("plant:note", write); err != nil {
 		return err
 	}
 	t.mu.Lock()

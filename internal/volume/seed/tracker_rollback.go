@@ -116,7 +116,9 @@ func (t *Tracker) hide(name string) (hidden string, err error) {
 	}
 	defer unix.Close(staging)
 	hidden = fmt.Sprintf("%s.%08x", name, rand.Uint32())
-	err = t.disk.Step("plant:uproot", func() error { return sys.Rename(t.disk.Root, name, staging, hidden, unix.RENAME_NOREPLACE) })
+	err = t.disk.Step("plant:uproot", func() error {
+		return sys.Rename(t.disk.Root, name, staging, hidden, unix.RENAME_NOREPLACE)
+	})
 	if err != nil {
 		return "", err
 	}

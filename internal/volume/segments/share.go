@@ -147,7 +147,8 @@ func (u *Upload) takeReference(ctx context.Context, verify func(context.Context,
 		log := UploadObject{Key: stem.Log(), Body: u.content.Log, Log: true}
 		compare = func() error { return verify(ctx, log) }
 	}
-	own, err := remote.Of(reg, u.Record).AdoptFound(ctx, u.transfers.group, kafkaName(u.p.Name()), u.content.Log, compare)
+	own, err := remote.Of(reg, u.Record).AdoptFound(ctx, u.transfers.group,
+		kafkaName(u.p.Name()), u.content.Log, compare)
 	if errors.Is(err, share.ErrNotAdoptable) && errors.Is(err, objstore.ErrChecksum) {
 		u.transfers.repairer.suspect(u.file, own, own, true)
 	}

@@ -209,7 +209,7 @@ func (o *object) send(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	for name, values := range o.header {
-		if name != crcHeader || r.Header.Get("X-Amz-Checksum-Mode") != "" && r.Method == http.MethodHead {
+		if name != crcHeader || (r.Header.Get("X-Amz-Checksum-Mode") != "" && r.Method == http.MethodHead) {
 			w.Header()[name] = values
 		}
 	}

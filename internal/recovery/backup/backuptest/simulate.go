@@ -165,7 +165,7 @@ func (m *meter) Put(ctx context.Context, key string, body objstore.Body, o objst
 		if err != nil {
 			return err
 		}
-		m.indexed = m.indexed + body.Size
+		m.indexed += body.Size
 		m.merging = true
 	case m.merging:
 		m.merged += body.Size
