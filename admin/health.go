@@ -97,7 +97,7 @@ type SilentVolume struct {
 	Node      string    `json:"node,omitempty"`      // the broker's node id
 	Since     time.Time `json:"since"`               // of its last write to the store
 	Unmounted bool      `json:"unmounted,omitempty"` // its mount ended cleanly
-	Clone     bool      `json:"clone,omitempty"`     // it is a drill or a forked disk
+	Clone     bool      `json:"clone,omitempty"`     // it comes from `restore --as` or a forked disk
 	Earlier   bool      `json:"earlier,omitempty"`   // another volume has since taken its name
 	// PinnedBytes is the size of the segments that it references and no running volume needs, as of
 	// Counted. Counted is the zero time until the bytes have been counted, which a mount does only

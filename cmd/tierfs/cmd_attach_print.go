@@ -39,7 +39,7 @@ func printPlan(w io.Writer, plan *attachplan.Plan) {
 	for _, t := range plan.Topics {
 		var offsets, referenced, copied int64
 		for _, p := range t.Partitions {
-			offsets = offsets + p.End - p.Start
+			offsets += p.End - p.Start
 			referenced += p.ReferencedBytes
 			copied += p.CopiedBytes
 		}

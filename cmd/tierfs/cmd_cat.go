@@ -117,7 +117,7 @@ func (r *catRequest) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&r.isolation, "isolation", "read_committed", "the isolation `LEVEL`: read_committed, or read_uncommitted to include aborted and open transactions")
 	f.StringVar(&r.Cluster, "cluster", "", "the `ID` of the cluster, if several have the topic")
 	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "choose among topics of the same name with `TOPIC=ID`, or with @FILE for the saved output of kafka-topics.sh --describe")
-	f.StringVar(&r.Volume, "volume", "", "read the topic from the volume with this `NAME`: an Iggy server, or a restore drill")
+	f.StringVar(&r.Volume, "volume", "", "read the topic from the volume with this `NAME`: an Iggy server, or a clone")
 	f.StringVar(&r.maxBatch, "max-batch-size", human.Size(records.DefaultMaxBatchSize), "refuse a Kafka batch that is larger than `SIZE`, compressed or decompressed")
 	r.formats.addFlags(f)
 	setChoices(f, "format", "json", "raw")

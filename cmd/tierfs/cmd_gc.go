@@ -43,7 +43,7 @@ func gcCommand(p *program) *cobra.Command {
 	what := gcRequest{p: p, in: os.Stdin}
 	cmd := &cobra.Command{
 		Use:   "gc --from STORE [VOLUME | --cluster ID]",
-		Short: "Delete the objects of a removed broker, a lost cluster or a drill from a store",
+		Short: "Delete the objects of a removed broker, a lost cluster or a clone from a store",
 		Long: `A volume is one log directory as the store knows it. Without VOLUME, gc lists the volumes in the
 store, their state, and how many bytes each inactive volume keeps from being deleted (PINS).
 
@@ -55,7 +55,7 @@ gc refuses to delete a volume that is in use. Unless the volume's last heartbeat
 old, you must confirm its name at the prompt or with --volume-is-gone. See docs/operate.md#remove-a-broker.
 
 With --cluster, gc does the same for all volumes of a lost cluster in one run, and also deletes its
-recovery points. Attach the topics that you need first. Drills and forked disks are not deleted.`,
+recovery points. Attach the topics that you need first. Clones and forked disks are not deleted.`,
 		Example: `  # List the volumes in the store
   tierfs gc --from s3://my-bucket/kafka
 

@@ -34,7 +34,7 @@ func printGCVolumes(w io.Writer, plan *gc.Plan) {
 			when(v.Earlier, "; includes the objects of an earlier disk with this name"))
 	}
 	if len(plan.Clones) > 0 {
-		fmt.Fprintf(w, "not deleted: the cluster's drills and forked disks, which you can remove by name: %s\n", strings.Join(plan.Clones, ", "))
+		fmt.Fprintf(w, "not deleted: the cluster's clones and forked disks, which you can remove by name: %s\n", strings.Join(plan.Clones, ", "))
 	}
 	if len(plan.Unidentified) > 0 {
 		fmt.Fprintf(w, "not deleted: the volumes without a cluster id, which you can remove by name: %s\n", strings.Join(plan.Unidentified, ", "))

@@ -35,7 +35,7 @@ not test the permission to write, and it uses this machine's clock to decide whe
 use.
 
 Restore takes ownership of the volume if the volume's previous mount is known to have stopped. With
---as, restore runs a drill instead: it creates a new volume and never changes the original, whose
+--as, restore runs a rehearsal instead: it creates a clone and never changes the original, whose
 broker can keep running. See docs/recover.md.`
 
 const restoreExample = `  # List the volumes in the store
@@ -48,7 +48,7 @@ const restoreExample = `  # List the volumes in the store
   tierfs restore --from s3://my-bucket/kafka --volume kafka-1 /var/lib/kafka
 
   # Rehearse the restore while the broker keeps running
-  tierfs restore --from s3://my-bucket/kafka --volume kafka-1 --as drill /mnt/drill`
+  tierfs restore --from s3://my-bucket/kafka --volume kafka-1 --as clone /mnt/clone`
 
 // restoreRequest has the arguments and flags of `tierfs restore`.
 type restoreRequest struct {
@@ -92,7 +92,7 @@ func restoreCommand(p *program) *cobra.Command {
 
 func (r *restoreRequest) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&r.Volume, "volume", "", "the `NAME` of the volume to restore; run the command without DIR to list the volumes")
-	f.StringVar(&r.As, "as", "", "run a drill: restore into a new volume `NAME`, and leave the original untouched")
+	f.StringVar(&r.As, "as", "", "rehearse: restore into a clone named `NAME`, and leave the original untouched")
 	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "give `TOPIC=ID` for a topic with no id or several ids in the store, or @FILE for the saved output "+
 		"of kafka-topics.sh --describe, which also shows where this broker was the only in-sync replica; can be repeated")
 	f.StringVar(&r.gaps, "gaps", "", "the `MODE` for partitions with missing segments: cut truncates the log before the gap, and keep also restores the later segments")
@@ -138,7 +138,7 @@ func (r *restoreRequest) restore(ctx context.Context, c *config.Config) error {
 		out = r.p.stderr
 	}
 	r.p.advice.Dir = r.Dir
-	if r.As != "" { // the settings name the original's cluster, which no command of a drill may change
+	if r.As != "" { // the settings name the original's cluster, which no command for a clone may change
 		r.p.advice.BootstrapServers, r.p.advice.CommandConfig = "", ""
 	}
 	out = r.p.advice.Writer(out)

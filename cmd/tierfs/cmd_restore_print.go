@@ -67,8 +67,8 @@ func (r *restoreRequest) printRestored(out io.Writer, result storectl.Restored, 
 	case r.DryRun:
 		fmt.Fprintln(out, "dry run: nothing was changed")
 	case !complete:
-	case result.Drill:
-		fmt.Fprintf(out, "next: %s. The drill's broker needs its own cluster. After the drill, unmount the directory and run `tierfs gc --from STORE %s`\n", mount, result.Volume)
+	case result.Clone:
+		fmt.Fprintf(out, "next: %s. The clone's broker needs its own cluster. After the rehearsal, unmount the directory and run `tierfs gc --from STORE %s`\n", mount, result.Volume)
 	default:
 		fmt.Fprintf(out, "next: %s, follow the notes above, and then start the broker\n", mount)
 	}

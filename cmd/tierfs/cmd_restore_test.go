@@ -46,29 +46,29 @@ func TestRestoreList(t *testing.T) {
 	}
 }
 
-// TestRestoreAs checks that a drill of a volume that is still mounted serves the uploaded data,
+// TestRestoreAs checks that a clone of a volume that is still mounted serves the uploaded data,
 // cannot join the cluster, and does not take ownership of the volume.
 func TestRestoreAs(t *testing.T) {
 	w := newClusterWorld(t, 1)
 	w.mountWithManifests()
-	drill := &world{t: t, backingDir: w.backingDir + "-drill", store: w.store, logs: maps.Clone(w.logs)}
-	delete(drill.logs, slices.Max(slices.Collect(maps.Keys(w.logs)))) // the active segment is not uploaded
-	if err := os.Mkdir(drill.backingDir, 0o755); err != nil {
+	clone := &world{t: t, backingDir: w.backingDir + "-clone", store: w.store, logs: maps.Clone(w.logs)}
+	delete(clone.logs, slices.Max(slices.Collect(maps.Keys(w.logs)))) // the active segment is not uploaded
+	if err := os.Mkdir(clone.backingDir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(drill.detach)
-	w.fails(2, []string{"--as", "letters"}, "restore", "--from", "fs:"+w.store, "--as", "a/b", drill.backingDir)
-	w.must("restore", "--from", "fs:"+w.store, "--as", "drill", drill.backingDir)
-	drill.mount()
-	drill.readBack()
-	if _, err := os.Stat(filepath.Join(drill.backingDir, "meta.properties")); !os.IsNotExist(err) {
-		t.Errorf("the drill has the broker's identity: %v", err)
+	t.Cleanup(clone.detach)
+	w.fails(2, []string{"--as", "letters"}, "restore", "--from", "fs:"+w.store, "--as", "a/b", clone.backingDir)
+	w.must("restore", "--from", "fs:"+w.store, "--as", "clone", clone.backingDir)
+	clone.mount()
+	clone.readBack()
+	if _, err := os.Stat(filepath.Join(clone.backingDir, "meta.properties")); !os.IsNotExist(err) {
+		t.Errorf("the clone has the broker's identity: %v", err)
 	}
-	drill.must("evict", "--all", drill.backingDir)
-	if s := drill.status(); s.VolumeName != "drill" || !s.Owner {
-		t.Errorf("the drill: %+v", s)
+	clone.must("evict", "--all", clone.backingDir)
+	if s := clone.status(); s.VolumeName != "clone" || !s.Owner {
+		t.Errorf("the clone: %+v", s)
 	}
-	drill.stop()
+	clone.stop()
 
 	w.stop()
 	w.mount() // checks the owner in the store again
@@ -85,11 +85,11 @@ func TestRestoreAs(t *testing.T) {
 func TestRestoreKeepsWipeGuard(t *testing.T) {
 	w := newClusterWorld(t, 1)
 	w.mountWithManifests()
-	dir := w.backingDir + "-drill"
+	dir := w.backingDir + "-clone"
 	must(t, os.MkdirAll(filepath.Join(dir, "runtime"), 0o755))
 	guard := filepath.Join(dir, "runtime", backing.WipeGuard)
 	must(t, os.WriteFile(guard, nil, 0o644))
-	w.must("restore", "--from", "fs:"+w.store, "--as", "drill", dir)
+	w.must("restore", "--from", "fs:"+w.store, "--as", "clone", dir)
 	must(t, os.WriteFile(filepath.Join(dir, backing.StateDir, backing.RootFile), []byte("damaged"), 0o600))
 	if r := w.run("mount", "--store", "fs:"+w.store, dir); !strings.Contains(r.stderr, ".tierfs/root cannot be read") {
 		t.Fatalf("the mount: %+v", r)

@@ -35,7 +35,7 @@ func TestStatusPrintsSilentVolumes(t *testing.T) {
 	since := time.Now().Add(-75 * time.Hour)
 	s := admin.Status{Store: admin.Store{Location: "s3://logs/kafka"}, SilentVolumes: []admin.SilentVolume{
 		{Name: "kafka-3", Node: "3", Since: since, PinnedBytes: 5 << 30, Counted: since},
-		{Name: "drill", Since: since, Unmounted: true, Clone: true},
+		{Name: "clone", Since: since, Unmounted: true, Clone: true},
 	}}
 	var out strings.Builder
 	if err := printStatus(&out, &s); err != nil {
@@ -43,7 +43,7 @@ func TestStatusPrintsSilentVolumes(t *testing.T) {
 	}
 	for _, want := range []string{
 		"kafka-3, node 3: no heartbeat for 3 days, pins 5.0 GiB; if it is permanently gone, see `tierfs gc --from s3://logs/kafka kafka-3`",
-		"drill, a clone: unmounted for 3 days, pinned bytes not counted",
+		"clone, a clone: unmounted for 3 days, pinned bytes not counted",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the status lacks %q:\n%s", want, out.String())

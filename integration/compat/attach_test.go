@@ -67,15 +67,15 @@ func TestAttachOldBinaries(t *testing.T) {
 	seeded.FailsWith(old, "later version", "plant", seeded.BackingDir, "u-0")
 	_, err := seeded.Daemon.Do(seeded.Ctx, "plant", seeded.BackingDir, "t-0")
 	seeded.Must(err)
-	drill := fixture.NamedPlain(t, store, "drill", "c", 3, "")
-	drill.Daemon.SetBinary(old)
+	clone := fixture.NamedPlain(t, store, "clone", "c", 3, "")
+	clone.Daemon.SetBinary(old)
 	for _, name := range []string{"meta.properties", "recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
-		drill.Must(os.Remove(drill.Path(name)))
+		clone.Must(os.Remove(clone.Path(name)))
 	}
-	_, err = drill.Daemon.Do(drill.Ctx, "restore", "--config", drill.Daemon.Config(), "--volume", "source", "--as", "drill", drill.BackingDir)
-	drill.Must(err)
-	drill.Mount()
-	for _, p := range []*fixture.Plain{seeded, drill} {
+	_, err = clone.Daemon.Do(clone.Ctx, "restore", "--config", clone.Daemon.Config(), "--volume", "source", "--as", "clone", clone.BackingDir)
+	clone.Must(err)
+	clone.Mount()
+	for _, p := range []*fixture.Plain{seeded, clone} {
 		maps.Copy(p.Logs, original)
 		p.VerifyAll()
 	}

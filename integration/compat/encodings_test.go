@@ -50,7 +50,7 @@ func TestEncodedOldBinaries(t *testing.T) {
 			if _, err := os.Stat(seeded.Path("t-0")); err == nil {
 				t.Error("0.2.0 has seeded the partition")
 			}
-			seeded.FailsWith(old, "later version", "restore", config, "--volume", "new", "--as", "drill", t.TempDir())
+			seeded.FailsWith(old, "later version", "restore", config, "--volume", "new", "--as", "clone", t.TempDir())
 
 			ageObjects(e)
 			before := e.StoredFiles("/new/", "/_keys/", ".log", ".side", ".ref")

@@ -146,16 +146,16 @@ func checkHistory(p *fixture.Plain, when string) {
 
 // checkOldRestore restores a volume with a release, and compares the segments.
 func checkOldRestore(p *fixture.Plain, release string) {
-	drill := fixture.NamedPlain(p.T, rig.FS(p.Store.Root), "drill", "c", 3, "")
-	drill.Daemon.SetBinary(release)
-	(&fixture.Encoded{Plain: drill}).Empty()
-	_, err := drill.Daemon.Do(drill.Ctx, "restore", "--config", drill.Daemon.Config(), "--volume", "new", "--as", "drill", drill.BackingDir)
-	drill.Must(err)
-	drill.Mount()
-	maps.Copy(drill.Logs, p.Logs)
-	drill.VerifyAll()
+	clone := fixture.NamedPlain(p.T, rig.FS(p.Store.Root), "clone", "c", 3, "")
+	clone.Daemon.SetBinary(release)
+	(&fixture.Encoded{Plain: clone}).Empty()
+	_, err := clone.Daemon.Do(clone.Ctx, "restore", "--config", clone.Daemon.Config(), "--volume", "new", "--as", "clone", clone.BackingDir)
+	clone.Must(err)
+	clone.Mount()
+	maps.Copy(clone.Logs, p.Logs)
+	clone.VerifyAll()
 	for _, dir := range []string{"t-0", "brief-0"} {
-		if _, err := os.Stat(drill.View(dir + fixture.BaseName(0) + ".log")); err == nil {
+		if _, err := os.Stat(clone.View(dir + fixture.BaseName(0) + ".log")); err == nil {
 			p.T.Errorf("0.3.0 has restored removed records of %s", dir)
 		}
 	}

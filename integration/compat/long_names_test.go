@@ -38,11 +38,11 @@ func TestAttachLongNames(t *testing.T) {
 				s.Tierfs("upgrade", s.BackingDir)
 			}
 		}
-		drill := t.TempDir()
-		s.Tierfs("restore", "--from", store.URL(), "--volume", s.Status().Volume, "--as", "drill", drill)
+		clone := t.TempDir()
+		s.Tierfs("restore", "--from", store.URL(), "--volume", s.Status().Volume, "--as", "clone", clone)
 		for partition := range 3 {
 			name := fmt.Sprintf("%s-%d/%020d.index", topic, partition, 0)
-			restored, err := os.ReadFile(filepath.Join(drill, name))
+			restored, err := os.ReadFile(filepath.Join(clone, name))
 			s.Must(err)
 			original, err := os.ReadFile(filepath.Join(s.View(), name))
 			s.Must(err)

@@ -38,16 +38,16 @@ func TestOldBinaryAfterOutOfOrderUploads(t *testing.T) {
 
 	// This version ends the log before the hole, unless the operator wants the later segments.
 	for gaps, want := range map[string]int{"cut": 1, "keep": 2} {
-		drill := fixture.NewPlain(t, store, "")
+		clone := fixture.NewPlain(t, store, "")
 		if gaps == "keep" {
-			drill.ExpectedFindings = []string{"offsets 40 to 79 have no usable copy"}
+			clone.ExpectedFindings = []string{"offsets 40 to 79 have no usable copy"}
 		}
 		for _, name := range []string{"meta.properties", "recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
-			p.Must(os.Remove(drill.Path(name)))
+			p.Must(os.Remove(clone.Path(name)))
 		}
-		out, err := p.Daemon.Do(p.Ctx, "restore", config, "--volume", volume, "--as", gaps, "--gaps", gaps, drill.BackingDir)
+		out, err := p.Daemon.Do(p.Ctx, "restore", config, "--volume", volume, "--as", gaps, "--gaps", gaps, clone.BackingDir)
 		p.Must(err)
-		restored, err := filepath.Glob(drill.Path("orders-0/*.remote"))
+		restored, err := filepath.Glob(clone.Path("orders-0/*.remote"))
 		if err != nil || len(restored) != want {
 			t.Errorf("--gaps %s has restored %v: %v\n%s", gaps, restored, err, out)
 		}

@@ -48,12 +48,12 @@ func TestOldBinaryContinuesParallelPacks(t *testing.T) {
 		}
 	}
 	p.Logs["t-0"+fixture.BaseName(0)+".log"] = log
-	drill := fixture.NamedPlain(t, store, "drill", "c", 2, "")
-	drill.Daemon.SetBinary(release)
-	(&fixture.Encoded{Plain: drill}).Empty()
-	_, err := drill.Daemon.Do(drill.Ctx, "restore", "--config", drill.Daemon.Config(), "--volume", "v", "--as", "drill", drill.BackingDir)
-	drill.Must(err)
-	drill.Mount()
-	drill.Logs = p.Logs
-	drill.VerifyAll()
+	clone := fixture.NamedPlain(t, store, "clone", "c", 2, "")
+	clone.Daemon.SetBinary(release)
+	(&fixture.Encoded{Plain: clone}).Empty()
+	_, err := clone.Daemon.Do(clone.Ctx, "restore", "--config", clone.Daemon.Config(), "--volume", "v", "--as", "clone", clone.BackingDir)
+	clone.Must(err)
+	clone.Mount()
+	clone.Logs = p.Logs
+	clone.VerifyAll()
 }

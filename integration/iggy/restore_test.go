@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 )
 
-// changeTopics gives each of the topics 0 to 5 another history, and evicts all that may go. The
+// changeTopics gives each of the topics 0 to 5 another scenario, and evicts all that may go. The
 // objects of the deleted messages stay in the store. It returns the sealed offsets of each topic.
 func (m *mounted) changeTopics() map[int][2]uint64 {
 	m.t.Helper()

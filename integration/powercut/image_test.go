@@ -77,8 +77,8 @@ func (e entry) applySome(image *os.File, data []byte, keep func() bool) error {
 	return nil
 }
 
-// history replays a disk's log into images. Cuts have to come in their order.
-type history struct {
+// replayer replays a disk's log into images. Cuts have to come in their order.
+type replayer struct {
 	dir                string
 	log                *os.File
 	from               *bufio.Reader
@@ -93,8 +93,8 @@ type change struct {
 	data []byte
 }
 
-func newHistory(dir string) (*history, error) {
-	h := &history{dir: dir}
+func newReplayer(dir string) (*replayer, error) {
+	h := &replayer{dir: dir}
 	path := filepath.Join(dir, "safe")
 	err := clone(filepath.Join(dir, baseFile), path)
 	if err == nil {
@@ -110,7 +110,7 @@ func newHistory(dir string) (*history, error) {
 	return h, nil
 }
 
-func (h *history) close() error {
+func (h *replayer) close() error {
 	var errs []error
 	for _, f := range []*os.File{h.log, h.safe} {
 		if f != nil {
@@ -121,7 +121,7 @@ func (h *history) close() error {
 }
 
 // goTo advances until the given number of entries have been read.
-func (h *history) goTo(entries int) error {
+func (h *replayer) goTo(entries int) error {
 	for ; h.entries < entries; h.entries++ {
 		e, data, err := readEntry(h.from)
 		if err != nil {
@@ -146,7 +146,7 @@ func (h *history) goTo(entries int) error {
 
 // image writes the image of a cut at the current position to path. It has all flushed writes, and
 // each other block with probability kept. The selection depends only on the seed.
-func (h *history) image(path string, seed uint64, kept float64) error {
+func (h *replayer) image(path string, seed uint64, kept float64) error {
 	if err := clone(h.safe.Name(), path); err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func (f *file) allows(b []byte) bool {
 	return true
 }
 
-// named is the history of a name. A nil file means that the name does not exist.
+// named lists the successive files of a name. A nil file means that the name does not exist.
 type named struct {
 	durable *file
 	pending []renamed // what may have been lost, in order

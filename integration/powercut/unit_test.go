@@ -101,8 +101,8 @@ func TestLedgerAwaits(t *testing.T) {
 	}
 }
 
-// TestHistory replays a log of three blocks: a flush between the first two writes.
-func TestHistory(t *testing.T) {
+// TestReplayer replays a log of three blocks: a flush between the first two writes.
+func TestReplayer(t *testing.T) {
 	dir := t.TempDir()
 	fill := func(c byte, blocks int) []byte { return bytes.Repeat([]byte{c}, blocks*blockSize) }
 	if err := os.WriteFile(filepath.Join(dir, baseFile), fill('-', 4), 0o600); err != nil {
@@ -139,7 +139,7 @@ func TestHistory(t *testing.T) {
 		{5, 0, 0, "0bb-"},
 		{5, 3, 0, "a---"},
 	} {
-		h, err := newHistory(dir)
+		h, err := newReplayer(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -176,7 +176,7 @@ func TestSomeBlocks(t *testing.T) {
 		t.Fatal(err)
 	}
 	image := func(seed uint64) []byte {
-		h, err := newHistory(dir)
+		h, err := newReplayer(dir)
 		if err != nil {
 			t.Fatal(err)
 		}

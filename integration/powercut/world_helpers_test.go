@@ -139,7 +139,7 @@ var shares = []float64{0.5, 0, 1, 0.9, 0.1}
 // reports whether to continue.
 func (w *world) replay(t *testing.T, images int, deaf bool, f func(name string, wrong []string) bool) {
 	t.Helper()
-	h, err := newHistory(w.path("disk"))
+	h, err := newReplayer(w.path("disk"))
 	if err != nil {
 		t.Fatal(err)
 	}

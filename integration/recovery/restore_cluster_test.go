@@ -37,7 +37,7 @@ const (
 )
 
 // TestRecoveryWithBrokers restores one broker and seeds another from a bucket with a troubled
-// history. The cases share a cluster, and each has a topic of its own. The client compares every
+// past. The cases share a cluster, and each has a topic of its own. The client compares every
 // record that it reads with what it produced.
 func TestRecoveryWithBrokers(t *testing.T) {
 	t.Parallel()
@@ -48,7 +48,7 @@ func TestRecoveryWithBrokers(t *testing.T) {
 	c := fixture.NewCluster(t, 3, rig.Options{Store: store, Settings: settings, Broker: broker})
 	c.Nodes[0].Must(c.Up(c.Ctx))
 	// Seeding comes first, while the cluster is intact.
-	t.Run("seed during a drill", func(t *testing.T) { seedDuringDrill(c.In(t), settings) })
+	t.Run("seed during a rehearsal", func(t *testing.T) { seedDuringRehearsal(c.In(t), settings) })
 	t.Run("seed an open transaction", func(t *testing.T) { seedOpenTransaction(c.In(t), network) })
 	t.Run("restore", func(t *testing.T) { restoreFromGroup(c.In(t)) })
 }
@@ -119,7 +119,7 @@ type lostBroker struct {
 	produced int64              // the records of topic "load"
 }
 
-// loseBroker builds the history of each topic, and then destroys the disk of broker 1 under load.
+// loseBroker builds the scenario of each topic, and then destroys the disk of broker 1 under load.
 func loseBroker(c *fixture.Cluster) *lostBroker {
 	lost, other := c.Nodes[0], c.Nodes[1]
 	l := &lostBroker{Cluster: c, volume: lost.Status().Volume, bases: map[string][]int64{}}
@@ -215,43 +215,43 @@ func (l *lostBroker) abortsOpenTransaction(output string) {
 	wantRecords(l.Cluster, f, "open", 2*transactionRecords, "isolation=read_committed", "compare=no")
 }
 
-// seedDuringDrill seeds a replica while a drill has more of the partition than production: it
+// seedDuringRehearsal seeds a replica while a clone has more of the partition than production: it
 // begins earlier, and its test records reach further.
-func seedDuringDrill(c *fixture.Cluster, settings string) {
+func seedDuringRehearsal(c *fixture.Cluster, settings string) {
 	from, target := c.Nodes[1], c.Nodes[2]
-	createFilledTopic(c, "drilled", "2")
-	archiveTopics(from, "drilled")
-	bases := basesOf(from, "drilled")
-	drill := mountDrill(from, settings)
-	defer func() { from.Must(drill.Close()) }()
-	awaitManifest(from, "drill", "drilled", writeTestRecords(from, drill, "drilled", bases))
+	createFilledTopic(c, "rehearsed", "2")
+	archiveTopics(from, "rehearsed")
+	bases := basesOf(from, "rehearsed")
+	clone := mountClone(from, settings)
+	defer func() { from.Must(clone.Close()) }()
+	awaitManifest(from, "clone", "rehearsed", writeTestRecords(from, clone, "rehearsed", bases))
 
-	c.MustDo("produce", "topic=drilled", "records=1000", "batch=65536")
-	deleteRecords(from, "drilled", bases[2])
-	archiveTopics(from, "drilled")
+	c.MustDo("produce", "topic=rehearsed", "records=1000", "batch=65536")
+	deleteRecords(from, "rehearsed", bases[2])
+	archiveTopics(from, "rehearsed")
 
-	output := target.Tierfs("plant", "--topic", "drilled", target.View())
+	output := target.Tierfs("plant", "--topic", "rehearsed", target.View())
 	c.T.Log(output)
 	if !strings.Contains(output, from.Status().Volume) {
 		c.T.Error("seeding does not name the volume that it has used")
 	}
-	if got, want := basesOf(target, "drilled"), basesOf(from, "drilled"); !slices.Equal(got, want) {
+	if got, want := basesOf(target, "rehearsed"), basesOf(from, "rehearsed"); !slices.Equal(got, want) {
 		c.T.Fatalf("seeded the segments %v, production has %v", got, want)
 	}
-	c.MustDo("reassign", "topic=drilled", "brokers=2,3")
-	wantRecords(c, target, "drilled", recoveryRecords+1000-bases[2])
+	c.MustDo("reassign", "topic=rehearsed", "brokers=2,3")
+	wantRecords(c, target, "rehearsed", recoveryRecords+1000-bases[2])
 }
 
-// mountDrill restores the volume under the name "drill" and mounts it.
-func mountDrill(f *fixture.Node, settings string) *daemon.Daemon {
+// mountClone restores the volume under the name "clone" and mounts it.
+func mountClone(f *fixture.Node, settings string) *daemon.Daemon {
 	f.T.Helper()
 	dir := f.T.TempDir()
 	d, err := daemon.New(daemon.Options{
 		Binary: fixture.Binary, Dir: f.T.TempDir(), BackingDir: dir, Settings: f.Store.Settings + settings, Env: f.Store.Env,
 	})
 	f.Must(err)
-	f.Tierfs("restore", "--config", d.Config(), "--volume", f.Status().Volume, "--as", "drill", dir)
-	// The broker of a drill runs on a copy of the metadata log, so it has production's cluster id.
+	f.Tierfs("restore", "--config", d.Config(), "--volume", f.Status().Volume, "--as", "clone", dir)
+	// The broker of a clone runs on a copy of the metadata log, so it has production's cluster id.
 	about, err := os.ReadFile(filepath.Join(f.View(), "meta.properties"))
 	f.Must(err)
 	f.Must(os.WriteFile(filepath.Join(dir, "meta.properties"), about, 0o644))
@@ -261,14 +261,14 @@ func mountDrill(f *fixture.Node, settings string) *daemon.Daemon {
 	return d
 }
 
-// writeTestRecords does what the broker of a drill would: it fills the active segment and rolls it.
-// It then uploads that segment, and returns the base offsets that the drill has.
-func writeTestRecords(f *fixture.Node, drill *daemon.Daemon, topic string, bases []int64) []int64 {
+// writeTestRecords does what the broker of a clone would: it fills the active segment and rolls it.
+// It then uploads that segment, and returns the base offsets that the clone has.
+func writeTestRecords(f *fixture.Node, clone *daemon.Daemon, topic string, bases []int64) []int64 {
 	f.T.Helper()
 	active := bases[len(bases)-1]
 	log, index, next := segmenttest.Kafka(uint64(active), 50, 100, 100)
 	write := func(name string, content []byte) {
-		file, err := os.OpenFile(filepath.Join(drill.Mountpoint(), name), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+		file, err := os.OpenFile(filepath.Join(clone.Mountpoint(), name), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
 		f.Must(err)
 		defer file.Close()
 		_, err = file.Write(content)
@@ -283,7 +283,7 @@ func writeTestRecords(f *fixture.Node, drill *daemon.Daemon, topic string, bases
 	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
 		write(name, fmt.Appendf(nil, "0\n1\n%s 0 %d\n", topic, next))
 	}
-	_, err := drill.Do(f.Ctx, "evict", "--all", drill.Mountpoint())
+	_, err := clone.Do(f.Ctx, "evict", "--all", clone.Mountpoint())
 	f.Must(err)
 	return append(slices.Clone(bases), int64(next))
 }

@@ -23,7 +23,7 @@ default_local_retention_size = "16 MiB"
 // rounds is the number of points in the page's charts.
 const rounds = 6
 
-// work starts the broker, and produces and consumes for some intervals of the page's history.
+// work starts the broker, and produces and consumes for some intervals of the page's charts.
 func work(ctx context.Context, r *rig.Rig) error {
 	topics := []struct {
 		name                string
@@ -38,7 +38,7 @@ func work(ctx context.Context, r *rig.Rig) error {
 		}
 	}
 	for round := range rounds {
-		next := time.After(health.HistoryInterval)
+		next := time.After(health.SampleInterval)
 		for _, t := range topics {
 			if _, err := r.Do(ctx, "produce", "topic="+t.name, fmt.Sprint("records=", t.records*(3+round%3)/4), "batch=65536"); err != nil {
 				return err

@@ -18,5 +18,5 @@
 //
 // All other lines are the library's log. `make setup` installs the libraries into build/clients.
 //
-// [Serdes] is a separate program, which writes and reads topics in Confluent's wire format.
+// [Serdes] is a separate program, which writes topics in Confluent's wire format.
 package clients

@@ -1,10 +1,8 @@
-"""Writes and reads topics with confluent-kafka's serializers for Avro, Protobuf and JSON Schema.
+"""Writes topics with confluent-kafka's serializers for Avro, Protobuf and JSON Schema.
 
-    produce BOOTSTRAP COUNT          writes COUNT records to each topic, and prints what the deserializers make of them
-    fill BOOTSTRAP COUNT             writes COUNT records to each topic quickly, by repeating a thousand of them
-    consume BOOTSTRAP TOPIC SECONDS  deserializes the values that fill has written, and prints the records per second
+    produce BOOTSTRAP COUNT  writes COUNT records to each topic, and prints what the deserializers make of them
 
-The registry is confluent-kafka's mock. produce and fill copy its schemas to the topic _schemas.
+The registry is confluent-kafka's mock. produce copies its schemas to the topic _schemas.
 """
 
 import base64
@@ -14,7 +12,6 @@ import json
 import pathlib
 import sys
 import tempfile
-import time
 import uuid
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -261,18 +258,15 @@ def plain(value: object) -> object:
     return value
 
 
-def write(registry: SchemaRegistryClient, bootstrap: str, records: dict[str, list[Record]], count: int) -> None:
-    """Write count records to each topic, repeating them if necessary."""
+def write(registry: SchemaRegistryClient, bootstrap: str, records: dict[str, list[Record]]) -> None:
+    """Write the schemas and the records."""
     failures: list[Any] = []
     config = {"bootstrap.servers": bootstrap, "enable.idempotence": True, "delivery.report.only.error": True}
     producer = confluent_kafka.Producer(config | {"on_delivery": lambda error, _: failures.append(error)})
     write_schemas(registry, producer)
-    for topic, distinct in records.items():
-        for i in range(count):
-            record = distinct[i % len(distinct)]
+    for topic, written in records.items():
+        for record in written:
             producer.produce(topic, record.value, record.key, headers=record.headers)
-            if i % 50_000 == 0:
-                producer.flush()
         producer.flush()
     if failures:
         sys.exit(f"a record was not delivered: {failures[0]}")
@@ -288,40 +282,14 @@ def print_expected(registry: SchemaRegistryClient, records: dict[str, list[Recor
             print(json.dumps({"topic": topic, "offset": offset, "key": key, "value": plain(value)}))
 
 
-def consume(bootstrap: str, topic: str, codec: Codec, seconds: float) -> float:
-    """Return the records per second from the first fetch on. The values are not printed."""
-    consumer = confluent_kafka.Consumer({"bootstrap.servers": bootstrap, "group.id": "unused", "enable.auto.commit": False})
-    consumer.assign([confluent_kafka.TopicPartition(topic, 0, 0)])
-    end = consumer.get_watermark_offsets(confluent_kafka.TopicPartition(topic, 0))[1]
-    context = SerializationContext(topic, MessageField.VALUE)
-    consumer.consume(1)
-    began = time.monotonic()
-    count = 1
-    while count < end and time.monotonic() - began < seconds:
-        for message in consumer.consume(min(1000, end - count)):
-            if message.error():
-                sys.exit(str(message.error()))
-            codec.deserialize(message.value(), context)
-            count += 1
-    rate = count / (time.monotonic() - began)
-    consumer.close()
-    return rate
-
-
 def main() -> None:
     """Run a command."""
     registry = SchemaRegistryClient.new_client({"url": "mock://"})
     match sys.argv[1:]:
         case ["produce", bootstrap, count]:
             records = serialize_all(registry, int(count))
-            write(registry, bootstrap, records, int(count))
+            write(registry, bootstrap, records)
             print_expected(registry, records)
-        case ["fill", bootstrap, count]:
-            records = serialize_all(registry, 1000)
-            del records["mixed"]
-            write(registry, bootstrap, records, int(count))
-        case ["consume", bootstrap, topic, seconds]:  # serializing registers the same ids as in fill
-            print(consume(bootstrap, topic, serialize_all(registry, 20)[topic][0].codec, float(seconds)))
         case _:
             sys.exit(__doc__)
 

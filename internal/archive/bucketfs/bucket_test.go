@@ -114,13 +114,13 @@ func flipLast(data []byte) []byte {
 
 // Two replicas upload, delete and recreate a topic, and one of them loses or damages objects. The
 // files always equal the true log, and an inode never has two contents.
-func TestFollowsRandomHistories(t *testing.T) {
+func TestFollowsRandomScenarios(t *testing.T) {
 	for seed := range uint64(12) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { followRandomHistory(t, rand.New(rand.NewPCG(seed, 1))) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { followRandomScenario(t, rand.New(rand.NewPCG(seed, 1))) })
 	}
 }
 
-func followRandomHistory(t *testing.T, random *rand.Rand) {
+func followRandomScenario(t *testing.T, random *rand.Rand) {
 	b := catalogtest.New(t)
 	replicas := []*catalogtest.Replica{b.Replica("a", 1, 0), b.Replica("b", 2, 0)}
 	v, inodes, bounds := newView(t, b, Options{}), map[uint64]string{}, []uint64{0}

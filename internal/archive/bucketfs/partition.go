@@ -77,7 +77,7 @@ func (p *partition) newListing(log *catalog.Log) *listing {
 	findings := log.Findings()
 	losses := catalog.Losses(findings)
 	for _, f := range losses {
-		if f.Kind != catalog.Gap { // what follows may be of another history
+		if f.Kind != catalog.Gap { // what follows may be of another lineage
 			log.EndBefore(f.From)
 		}
 	}

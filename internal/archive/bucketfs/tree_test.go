@@ -67,12 +67,12 @@ func TestTwoClustersWithOneTopicName(t *testing.T) {
 
 func TestCloneIsShownOnRequest(t *testing.T) {
 	b := catalogtest.New(t)
-	r := b.Replica("drill", 1, 0)
+	r := b.Replica("clone", 1, 0)
 	r.Private, r.Owner.CloneOf = true, "a"
 	r.Claim(0)
 	l := r.Log("orders-1").Upload(0, 5)
 	r.PutManifests()
-	v := newView(t, b, Options{Volume: "drill"}).polled()
+	v := newView(t, b, Options{Volume: "clone"}).polled()
 	v.has("orders-1/"+backing.SegmentName(0), l.Batches(0, 5))
 	if own, all := v.names(".", ""), newView(t, b, Options{}).polled().names(".", ""); len(own) != 1 || len(all) != 0 {
 		t.Errorf("got %v with the option, and %v without it", own, all)

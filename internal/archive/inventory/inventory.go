@@ -64,7 +64,7 @@ type Topic struct {
 	ID      string `json:"id"`
 	// Volume names the volume that has an Iggy topic. Such a topic has no cluster and no id.
 	Volume string `json:"volume,omitempty"`
-	// Clone names the drill or forked disk whose topic this is.
+	// Clone names the clone whose topic this is.
 	Clone string `json:"clone,omitempty"`
 	// Deleted and KeptUntil are as in [catalog.Topic].
 	Deleted   time.Time `json:"deleted,omitzero"`

@@ -95,15 +95,15 @@ func TestList(t *testing.T) {
 
 func TestCloneIsListedApart(t *testing.T) {
 	b := catalogtest.New(t)
-	original, drill := b.Replica("a", 1, 0), b.Replica("drill", 1, 0)
-	original.Private, drill.Private, drill.Owner.CloneOf = true, true, original.Owner.Volume
-	drill.Claim(0)
+	original, clone := b.Replica("a", 1, 0), b.Replica("clone", 1, 0)
+	original.Private, clone.Private, clone.Owner.CloneOf = true, true, original.Owner.Volume
+	clone.Claim(0)
 	original.Log("t-0").Upload(0, 5)
-	drill.Log("t-0").Upload(0, 5, 9)
+	clone.Log("t-0").Upload(0, 5, 9)
 	original.PutManifests()
-	drill.PutManifests()
+	clone.PutManifests()
 	got, r := list(t, b.Store, inventory.Options{})
-	want(t, got, r, 0, catalogtest.Cluster+" t: 1 of 1, 5 offsets", catalogtest.Cluster+" tdrill: 1 of 1, 9 offsets")
+	want(t, got, r, 0, catalogtest.Cluster+" t: 1 of 1, 5 offsets", catalogtest.Cluster+" tclone: 1 of 1, 9 offsets")
 }
 
 func TestEmptyStore(t *testing.T) {

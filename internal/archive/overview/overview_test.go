@@ -146,7 +146,7 @@ func withBrokers(nodes ...string) func(*summary.Summary) {
 	}
 }
 
-// The newest list of brokers counts. A drill is no mount of its broker, and adds no problem.
+// The newest list of brokers counts. A clone is no mount of its broker, and adds no problem.
 func TestComparesVolumes(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.mount(1, withBrokers("1", "2", "3", "4", "5"))
@@ -154,9 +154,9 @@ func TestComparesVolumes(t *testing.T) {
 		w.mount(2, withBrokers("1", "2", "3", "10", "11"))
 		w.mount(3, func(s *summary.Summary) { s.Version = "0.4.1" })
 		w.mount(4, nil)
-		drill := w.mount(10, func(s *summary.Summary) { s.Version = "0.5.0" })
-		drill.Owner.CloneOf = "original"
-		drill.Claim(time.Hour)
+		clone := w.mount(10, func(s *summary.Summary) { s.Version = "0.5.0" })
+		clone.Owner.CloneOf = "original"
+		clone.Claim(time.Hour)
 		c := w.expect("1 ok; 2 ok; 3 warning mixed-versions; 4 warning broker-down; 10 no-mount no-mount; 10 silent silent; 11 no-mount no-mount")
 		var problems []string
 		for _, p := range c.Problems {

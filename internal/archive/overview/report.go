@@ -75,7 +75,7 @@ type Volume struct {
 	Name string `json:"name"` // empty for [NoMount]
 	Node string `json:"node"`
 	Host string `json:"host"`
-	// Clone is set for a drill or a forked disk, which counts for neither totals nor problems.
+	// Clone is set for `restore --as` or a fork. A clone counts for neither totals nor problems.
 	Clone  bool   `json:"clone,omitempty"`
 	Health Health `json:"health"`
 	// Problems has the codes of its problems, and Severity the highest severity among them.

@@ -211,7 +211,7 @@ func TestChooseTopic(t *testing.T) {
 	b := catalogtest.New(t)
 	replica(b, "a", 0, 10)
 	const otherID = "AAAAAAAAAAAAAAAAAAAAAg"
-	for name, clone := range map[string]string{"b": "", "drill": "a"} {
+	for name, clone := range map[string]string{"b": "", "clone": "a"} {
 		r := b.Replica(name, len(name), time.Hour)
 		r.Private, r.Topic, r.Owner.CloneOf = true, otherID, clone
 		r.Claim(time.Hour)
@@ -220,8 +220,8 @@ func TestChooseTopic(t *testing.T) {
 	}
 	expect(t, b, Options{TopicID: catalogtest.TopicID}, 0, 10, "")
 	expect(t, b, Options{TopicID: otherID, Cluster: catalogtest.Cluster}, 0, 1, "")
-	expect(t, b, Options{Volume: "drill"}, 0, 5, "")
-	for want, o := range map[string]Options{"2 topics named t": {}, "--volume drill": {Cluster: "x"}, "did you mean t?": {Topic: "tt"}, "no topic": {Topic: "1/2"}} {
+	expect(t, b, Options{Volume: "clone"}, 0, 5, "")
+	for want, o := range map[string]Options{"2 topics named t": {}, "--volume clone": {Cluster: "x"}, "did you mean t?": {Topic: "tt"}, "no topic": {Topic: "1/2"}} {
 		if _, err := writeTopic(t.Context(), io.Discard, options(b, o)); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}

@@ -278,20 +278,18 @@ func (s *stream) readTail(ctx context.Context) error {
 	if s.next >= s.end {
 		return nil
 	}
-	err := s.log.ReadTailFrom(ctx, s.next, tailWriter{s})
+	err := s.log.ReadTailFrom(ctx, s.next, s)
 	if errors.Is(err, catalog.ErrUnusable) {
 		return partitionErrorf("offsets %d to %d cannot be read, because the backup of the first one is damaged or was deleted: %w", s.next, s.end-1, err)
 	}
 	return err
 }
 
-// tailWriter delivers each verified batch that is written to it.
-type tailWriter struct{ *stream }
-
-func (w tailWriter) Write(batch []byte) (int, error) {
+// Write delivers one verified batch of the tail.
+func (s *stream) Write(batch []byte) (int, error) {
 	c := &chunk{data: slices.Clone(batch)}
 	if err := c.index(int64(len(batch)), segment.Kafka); err != nil {
 		return 0, err
 	}
-	return len(batch), w.deliver(c)
+	return len(batch), s.deliver(c)
 }

@@ -1,5 +1,5 @@
 // Package silent finds the volumes of a store that no mount serves, and how many bytes they keep
-// from being deleted. A removed broker or a finished drill leaves such a volume behind until
+// from being deleted. A removed broker or a finished rehearsal leaves such a volume behind until
 // `tierfs gc` removes it. The package only reads.
 package silent
 
@@ -30,7 +30,7 @@ type Volume struct {
 	Node      string    // the broker's node id; empty if unknown
 	Since     time.Time // of its last write to the store, by this machine's clock
 	Unmounted bool      // its mount ended cleanly
-	Clone     bool      // it is a drill or a forked disk
+	Clone     bool      // it comes from `restore --as` or a forked disk
 	Earlier   bool      // another volume has since taken its name
 	// Pinned is the size of the segments that it references and no running volume needs, as of
 	// Counted. Counted is zero until a count has succeeded, and in a large store.

@@ -35,9 +35,9 @@ func TestCompareMetadata(t *testing.T) {
 		superblock[8] = sequence
 		return map[string][]byte{"metadata/superblock.b": superblock, snapshotFile: []byte(snapshot), journalFile: []byte(journal)}
 	}
-	history := []map[string][]byte{nil, state(1, "a", ""), state(1, "a", "op"), state(2, "b", "")}
-	for i, local := range history {
-		for j, stored := range history {
+	states := []map[string][]byte{nil, state(1, "a", ""), state(1, "a", "op"), state(2, "b", "")}
+	for i, local := range states {
+		for j, stored := range states {
 			if got := CompareMetadata(local, stored); (got > 0) != (i > j) || (got == 0) != (i == j) {
 				t.Errorf("state %d against %d: %d", i, j, got)
 			}

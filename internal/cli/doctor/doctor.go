@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/mount/health"
@@ -51,10 +52,10 @@ func Diagnose(ctx context.Context, c *config.Config, settingsErr error, runDir s
 		found = append(found, diagnoseStore(ctx, c, runDir)...)
 		found = append(found, diagnoseBackup(ctx, c)...)
 	}
-	sys := health.ReadOnlySys()
+	readOnly := health.ReadOnlySys()
+	d := Diagnosis{Finding: readOnly.Problem, Fix: readOnly.Cure, Warning: true}
 	// a mount may have reported it already
-	if d := (Diagnosis{Finding: sys.Problem, Fix: sys.Cure, Warning: true}); preflight.SysReadOnly() &&
-		!slices.Contains(found, d) {
+	if preflight.SysReadOnly() && !slices.Contains(found, d) {
 		found = append(found, d)
 	}
 	return found
@@ -75,7 +76,7 @@ func diagnoseHost() (found []Diagnosis) {
 		add("tierfs is not running as root", "run the command as root: only root can mount", false)
 	}
 	var major, minor int
-	release := preflight.KernelRelease()
+	release := sys.KernelRelease()
 	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err == nil &&
 		(major < minKernel[0] || (major == minKernel[0] && minor < minKernel[1])) {
 		add("Linux "+release, fmt.Sprintf("upgrade the kernel: tierfs needs Linux %d.%d or later", minKernel[0], minKernel[1]), false)

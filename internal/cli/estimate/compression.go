@@ -118,7 +118,7 @@ func (c *Compression) sample(ctx context.Context, sampler remote.Sampler, mode r
 		}
 		c.Samples++
 		sum += ratio * float64(part-first)
-		weights = weights + part - first
+		weights += part - first
 	}
 	if weights == 0 {
 		return failed

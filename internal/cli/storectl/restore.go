@@ -38,7 +38,7 @@ type Restored struct {
 	// only the findings are valid.
 	Finished bool
 	Location string // the URL of the store
-	Drill    bool
+	Clone    bool
 	Keys     keystore.Status // of the identity that the restore has used
 	// KeyCopyErr is why the directory has no local copy of the encryption keys.
 	KeyCopyErr error
@@ -127,7 +127,7 @@ func restoreInto(ctx context.Context, dir string, o restore.Options) (_ Restored
 	if err != nil && ctx.Err() != nil {
 		return Restored{}, fmt.Errorf("%s: interrupted; run the command again to continue", dir)
 	}
-	restored := Restored{Result: result, Location: o.Location, Drill: o.As != ""}
+	restored := Restored{Result: result, Location: o.Location, Clone: o.As != ""}
 	if err == nil || errors.Is(err, restore.ErrIncomplete) {
 		restored.Finished = true
 		restored.Keys = keyring.Of(o.Store).(*keystore.Ring).Status()

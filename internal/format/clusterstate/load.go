@@ -101,7 +101,7 @@ type saved struct {
 // Load returns the newest state of a cluster that the named volumes have saved, or nil if they have
 // none. It completes that state from the older ones: with topics that have been deleted since, and
 // with parts that the newest writer could not read. Do not name clones, whose cluster has the same
-// id but another history.
+// id but another lineage.
 //
 // An unusable object that Load needs is reported in [State.Failures], or as an error if there is no
 // usable one.

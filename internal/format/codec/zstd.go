@@ -89,7 +89,7 @@ func (c *Compressor) Sample(ctx context.Context, content io.ReaderAt, size int64
 			return 0, err
 		}
 		before += len(block)
-		after = after + len(frame) + entrySize
+		after += len(frame) + entrySize
 	}
 	return float64(after+tailSize(0)) / float64(max(before, 1)), nil
 }

@@ -87,7 +87,7 @@ type UnknownFile struct {
 	Omitted string `json:"omitted,omitempty"`
 }
 
-// LogState is where a replica's log begins and which history it has. It outlives the partition's
+// LogState is where a replica's log begins and which lineage it has. It outlives the partition's
 // [Manifest], which is deleted with the last uploaded segment: without it, another replica's stale
 // manifest would bring the deleted records back.
 type LogState struct {

@@ -20,7 +20,7 @@ type Registration struct {
 	// no segment was ever shared.
 	Shared string `json:"shared,omitempty"`
 	// Shift is set if the incarnation's segments are attached: their objects belong to another
-	// history, and are served rewritten. Such an incarnation never gets a new upload.
+	// lineage, and are served rewritten. Such an incarnation never gets a new upload.
 	Shift kafkalog.Shift `json:"shift,omitempty"`
 }
 

@@ -10,7 +10,7 @@ import (
 // controlAPI serves the control socket. Each part implements some of the requests.
 type controlAPI struct {
 	*statusReporter
-	*historyRecorder
+	*sampler
 	*volumeCommands
 	*attachCommands
 	*pauseSwitch
@@ -66,19 +66,19 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 		settings: d.settings, options: d.options, keeper: d.keeper, log: d.log,
 		level: d.level, conn: d.conn, cache: d.cache, admin: d.admin, rules: d.topics, keys: api.keyMonitor, lifecycle: d.lifecycle,
 	}
-	api.historyRecorder = &historyRecorder{
+	api.sampler = &sampler{
 		started: started, settings: d.settings, metrics: d.metrics, cache: d.cache, volume: d.volume, server: d.server, log: d.log,
 	}
 	health := &healthReporter{
 		settings: d.settings, conn: d.conn, volume: d.volume, background: d.background, server: d.server, log: d.log,
-		history: api.historyRecorder, pause: api.pauseSwitch, recovery: d.recovery, risks: d.risks, lifecycle: d.lifecycle, setAside: d.setAside,
+		sampler: api.sampler, pause: api.pauseSwitch, recovery: d.recovery, risks: d.risks, lifecycle: d.lifecycle, setAside: d.setAside,
 		memory: d.memory, maxDirty: d.maxDirty, sysWasReadOnly: d.sysWasReadOnly,
 	}
 	api.statusReporter = &statusReporter{
 		version: d.options.Version, settings: d.settings, root: d.dir.FD, writes: d.writes,
 		keeper: d.keeper, table: d.table, metrics: d.metrics, conn: d.conn, cache: d.cache, volume: d.volume,
 		background: d.background, backup: d.backup, kafka: d.kafka, autoSeeder: d.autoSeeder,
-		compressor: d.compressor, keys: api.keyMonitor, topics: d.topics, reloader: api.reloader, history: api.historyRecorder, health: health,
+		compressor: d.compressor, keys: api.keyMonitor, topics: d.topics, reloader: api.reloader, sampler: api.sampler, health: health,
 		throughput: &d.throughput, configFile: configFileOf(d.keeper, d.options),
 	}
 }

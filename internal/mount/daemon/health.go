@@ -36,7 +36,7 @@ type healthReporter struct {
 	server     *fs.Server
 	log        *slog.Logger // has the alerts
 
-	history   *historyRecorder
+	sampler   *sampler
 	pause     *pauseSwitch
 	recovery  *recoveryTester
 	risks     *riskTracker
@@ -52,7 +52,7 @@ type healthReporter struct {
 // the complete status.
 func (h *healthReporter) addTo(s *admin.Status, b *upload.Status) {
 	now := time.Now()
-	s.Started = h.history.started
+	s.Started = h.sampler.started
 	s.SetAside = h.setAside()
 	s.Fenced = b.Fenced
 	s.SilentVolumes = silentList(b.Silent)
@@ -69,7 +69,7 @@ func (h *healthReporter) addTo(s *admin.Status, b *upload.Status) {
 	}
 	s.Alerts = h.alerts()
 	s.Disk = diskStatus(h.volume, h.settings.current())
-	s.Disk.Growth = h.history.samples.DiskGrowth()
+	s.Disk.Growth = h.sampler.samples.DiskGrowth()
 	s.RecoveryTest = h.recovery.status()
 	s.Risks = h.risks.list()
 	s.Lifecycle = h.lifecycle.status.Load()

@@ -156,10 +156,9 @@ func (r *reloader) reloadAlert() slog.Attr {
 // address.
 func (r *reloader) relisten(address string) error {
 	before := r.admin.Address()
-	err := r.admin.Relisten(address,
-		func(fd int) error {
-			return r.keeper.Put(keptMonitoring, fd)
-		}, func() error { return r.keeper.Drop(keptMonitoring) })
+	keep := func(fd int) error { return r.keeper.Put(keptMonitoring, fd) }
+	drop := func() error { return r.keeper.Drop(keptMonitoring) }
+	err := r.admin.Relisten(address, keep, drop)
 	if now := r.admin.Address(); now != before {
 		r.log.Info("the HTTP listener has a new address", "monitoring", now)
 	}

@@ -50,7 +50,7 @@ type statusReporter struct {
 	keys       *keyMonitor
 	topics     *topicRules
 	reloader   *reloader
-	history    *historyRecorder
+	sampler    *sampler
 	health     *healthReporter
 }
 
@@ -139,7 +139,7 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 	if topics {
 		s.Topics = r.topicList(b.Topics)
 	}
-	s.Today = r.history.samples.Today(r.history.requests())
+	s.Today = r.sampler.samples.Today(r.sampler.requests())
 	r.addStored(&s, b.Stored)
 	r.addHistory(&s)
 	r.health.addTo(&s, b)

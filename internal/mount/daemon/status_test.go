@@ -94,11 +94,11 @@ func TestSilentList(t *testing.T) {
 	since, counted := time.Unix(1, 0), time.Unix(2, 0)
 	got := silentList([]silent.Volume{
 		{Name: "kafka-3", Node: "3", Since: since, Pinned: 5 << 30, Counted: counted},
-		{Name: "drill", Unmounted: true, Clone: true},
+		{Name: "clone", Unmounted: true, Clone: true},
 	})
 	want := []admin.SilentVolume{
 		{Name: "kafka-3", Node: "3", Since: since, PinnedBytes: 5 << 30, Counted: counted},
-		{Name: "drill", Unmounted: true, Clone: true},
+		{Name: "clone", Unmounted: true, Clone: true},
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)

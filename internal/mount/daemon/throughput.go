@@ -19,7 +19,7 @@ type throughput struct {
 
 // measureThroughput updates d.throughput until ctx ends.
 func (d *daemon) measureThroughput(ctx context.Context) {
-	tick := time.NewTicker(health.HistoryInterval)
+	tick := time.NewTicker(health.SampleInterval)
 	defer tick.Stop()
 	var uploads, backup flow.Window
 	for {

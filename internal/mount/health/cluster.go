@@ -137,6 +137,6 @@ func silentVolumes(m mount) finding {
 		return finding{}
 	}
 	f.problem = fmt.Sprintf("the store has %s without a heartbeat for more than a day: %s", count(int64(len(names)), "volume", "volumes"), abbreviateNames(names))
-	f.fix = "if the broker or restore drill is permanently gone, `tierfs gc --from STORE " + target + "` shows what can be deleted; otherwise mount or restore the volume"
+	f.fix = "if the broker or clone is permanently gone, `tierfs gc --from STORE " + target + "` shows what can be deleted; otherwise mount or restore the volume"
 	return f
 }

@@ -7,8 +7,8 @@
 //     within seconds is not a problem.
 //   - A problem's code never changes, and docs/reference/problems.md has a section with that name.
 //
-// The package also has the texts that say why a segment stays local, and the [History] of a mount's
-// activity, which is only in memory and restarts with each daemon.
+// The package also has the texts that say why a segment stays local, and the samples of a mount's
+// [Activity], which are only in memory and restart with each daemon.
 package health
 
 import (

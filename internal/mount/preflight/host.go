@@ -7,8 +7,6 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // SysReadOnly reports whether /sys is read-only or missing. A mount's read-ahead and its limit on
@@ -17,9 +15,6 @@ func SysReadOnly() bool {
 	err := unix.Access("/sys/class/bdi", unix.W_OK)
 	return errors.Is(err, unix.EROFS) || errors.Is(err, unix.ENOENT)
 }
-
-// KernelRelease returns the release of the running kernel, or "unknown".
-func KernelRelease() string { return sys.KernelRelease() }
 
 // Offsets of the protocol version in INIT, the first request of a session (linux/fuse.h). The major
 // and the minor version are 32-bit integers that follow a header of 40 bytes.

@@ -79,7 +79,7 @@ func Preview(ctx context.Context, target Target, mounts []Mount, o Options) (*Pr
 		return nil, err
 	}
 	if err := target.checkMounted(cluster, mounts); err != nil {
-		// This does not fail the dry run, which also serves as a drill against a cluster without tierfs.
+		// This does not fail the dry run, which also serves as a rehearsal against a cluster without tierfs.
 		proposal.Warnings = append(proposal.Warnings, "attach would fail now: "+err.Error())
 	}
 	for _, e := range resumed {

@@ -198,7 +198,7 @@ func (b *broker) collect() {
 
 // writeLog writes a partition whose first sealed batches are in sealed segments, and whose log
 // starts at start. The volume must not be mounted.
-func (b *broker) writeLog(name string, h history, sealed int, start uint64) {
+func (b *broker) writeLog(name string, h modelLog, sealed int, start uint64) {
 	b.t.Helper()
 	must(b.t, os.MkdirAll(filepath.Join(b.dir, name), 0o755))
 	b.write(name+"/partition.metadata", []byte("version: 0\ntopic_id: "+oldTopicID))
@@ -226,7 +226,7 @@ func (b *broker) writeLog(name string, h history, sealed int, start uint64) {
 }
 
 // writeTail stores batches as the volume's tail of a partition.
-func (b *broker) writeTail(name string, h history, from int, start uint64) {
+func (b *broker) writeTail(name string, h modelLog, from int, start uint64) {
 	b.t.Helper()
 	p := tailtest.Partition{Partition: tail.Partition{Name: name, TopicID: oldTopicID, Epochs: tail.Epochs{{Epoch: sourceEpoch, Start: start}}, Start: start}}
 	if from < len(h) {

@@ -108,7 +108,7 @@ func TestSegmentsOfAPartitionAreCopiedInParallel(t *testing.T) {
 func checkCopiesInFlight(t *testing.T, concurrency int, want int32) {
 	synctest.Test(t, func(t *testing.T) {
 		const segments = 20
-		h := randomHistory(rand.New(rand.NewPCG(1, 2)), segments*perFile+4, false)
+		h := randomLog(rand.New(rand.NewPCG(1, 2)), segments*perFile+4, false)
 		src := newSource(t, false, h, segments*perFile, 0)
 		plan, _ := src.plan("old", oldTopicID, "fresh", time.Time{})
 		b := (&broker{store: sim.New(sim.Options{}), from: src.store, name: "a", cluster: "fresh", node: 1}).format(t).start()

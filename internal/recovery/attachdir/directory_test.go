@@ -18,8 +18,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// newSource returns a broker of the cluster "old" that has published a history as old-0.
-func newSource(t *testing.T, private bool, h history, sealed int, start uint64) *broker {
+// newSource returns a broker of the cluster "old" that has published a log as old-0.
+func newSource(t *testing.T, private bool, h modelLog, sealed int, start uint64) *broker {
 	t.Helper()
 	b := (&broker{store: sim.New(sim.Options{}), name: "src", cluster: "old", node: 1, private: private}).format(t)
 	b.writeLog("old-0", h, sealed, start)
@@ -28,10 +28,10 @@ func newSource(t *testing.T, private bool, h history, sealed int, start uint64) 
 	return b
 }
 
-func fixedHistory() history { return randomHistory(rand.New(rand.NewPCG(1, 2)), 3*perFile+4, false) }
+func fixedLog() modelLog { return randomLog(rand.New(rand.NewPCG(1, 2)), 3*perFile+4, false) }
 
-// attachedAs returns the history that a plan must make of the selected batches.
-func attachedAs(t *testing.T, plan *attachplan.Plan, selected history) history {
+// attachedAs returns the log that a plan must make of the selected batches.
+func attachedAs(t *testing.T, plan *attachplan.Plan, selected modelLog) modelLog {
 	t.Helper()
 	p, want := plan.Topics[0].Partitions[0], slices.Clone(selected)
 	for i, a := range p.Aborts {
@@ -46,8 +46,8 @@ func attachedAs(t *testing.T, plan *attachplan.Plan, selected history) history {
 	return want.shifted(plan.Shift)
 }
 
-// verify compares the directory of a plan's first partition with the history that it must have.
-func (b *broker) verify(plan *attachplan.Plan, want history) {
+// verify compares the directory of a plan's first partition with the log that it must have.
+func (b *broker) verify(plan *attachplan.Plan, want modelLog) {
 	t := b.t
 	t.Helper()
 	name, p := plan.Topics[0].Dir(0), plan.Topics[0].Partitions[0]
@@ -73,7 +73,7 @@ func (b *broker) verify(plan *attachplan.Plan, want history) {
 		t.Errorf("a consumer sees the batches %v, not %v", seen, want.committed())
 	}
 	snapshots, _ := filepath.Glob(filepath.Join(b.dir, name, "*.snapshot"))
-	if len(snapshots) != 1 || !bytes.Equal(b.read(name+"/"+segment.FormatBaseOffset(uint64(p.AttachedEnd()))+".snapshot"), history{}.snapshot()) {
+	if len(snapshots) != 1 || !bytes.Equal(b.read(name+"/"+segment.FormatBaseOffset(uint64(p.AttachedEnd()))+".snapshot"), modelLog{}.snapshot()) {
 		t.Errorf("producer snapshots: %v", snapshots)
 	}
 	for _, suffix := range []string{"*.index", "*.timeindex"} {
@@ -86,17 +86,17 @@ func (b *broker) verify(plan *attachplan.Plan, want history) {
 	}
 }
 
-// Any range of any history is attached with exactly the expected bytes, from shared and private
+// Any range of any log is attached with exactly the expected bytes, from shared and private
 // objects and from another bucket. The attached topic is tiered, and can be attached again.
 func TestRandomRanges(t *testing.T) {
 	for seed := range uint64(24) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			sealed := r.IntN(5) * perFile
-			h := randomHistory(r, sealed+1+r.IntN(6), seed%6 == 5)
+			h := randomLog(r, sealed+1+r.IntN(6), seed%6 == 5)
 			if seed%6 == 5 { // only segments, because the test's tails are not those of a compacted log
 				sealed += perFile
-				h = randomHistory(r, sealed, true)
+				h = randomLog(r, sealed, true)
 			}
 			start, until, limit := uint64(0), time.Time{}, int64(math.MaxInt64)
 			if r.IntN(2) == 0 {
@@ -134,7 +134,7 @@ func TestRandomRanges(t *testing.T) {
 // Only the first batch of a partition is fetched, for the broker's lookup of the log start. The
 // source's own keys never change.
 func TestRequests(t *testing.T) {
-	h := fixedHistory()
+	h := fixedLog()
 	src := newSource(t, false, h, 3*perFile, 0)
 	target := (&broker{store: src.store, name: "a", cluster: "fresh", node: 1}).format(t).start()
 	src.store.SetHook(func(_ context.Context, op, key string) error {
@@ -166,7 +166,7 @@ func TestRequests(t *testing.T) {
 
 // Replicas that are built before and after a running source has moved on have the same batches.
 func TestSourceMovesOn(t *testing.T) {
-	h := randomHistory(rand.New(rand.NewPCG(3, 4)), 5*perFile, false)
+	h := randomLog(rand.New(rand.NewPCG(3, 4)), 5*perFile, false)
 	src := newSource(t, false, h[:2*perFile+3], 2*perFile, 0)
 	plan, _ := src.plan("old", oldTopicID, "fresh", time.Time{})
 	want := attachedAs(t, plan, h[:2*perFile+3])
@@ -202,7 +202,7 @@ func TestSourceMovesOn(t *testing.T) {
 
 // Replicas share one copy of each object of another bucket, and that bucket is only read.
 func TestCopiesOnce(t *testing.T) {
-	h := fixedHistory()
+	h := fixedLog()
 	src := newSource(t, false, h, 3*perFile, 0)
 	plan, _ := src.plan("old", oldTopicID, "fresh", time.Time{})
 	changes, store := src.store.Count("put")+src.store.Count("delete"), sim.New(sim.Options{})
@@ -228,7 +228,7 @@ func TestCopiesOnce(t *testing.T) {
 func TestDamagedSource(t *testing.T) {
 	for name, start := range map[string]uint64{"copied": 0, "at the log start": 4} {
 		t.Run(name, func(t *testing.T) {
-			src := newSource(t, true, fixedHistory(), 3*perFile, start)
+			src := newSource(t, true, fixedLog(), 3*perFile, start)
 			plan, _ := src.plan("old", oldTopicID, "fresh", time.Time{})
 			src.store.Corrupt(keys(src.store, segment.FormatBaseOffset(0), ".log")[0], func(b []byte) []byte {
 				b[15] ^= 1 // in the leader epoch, which no CRC covers
@@ -251,7 +251,7 @@ func TestDamagedSource(t *testing.T) {
 
 // A referenced object whose first batch is damaged counts as unusable, so the log is built without it.
 func TestDamagedFirstBatch(t *testing.T) {
-	src := newSource(t, false, fixedHistory(), 3*perFile, 0)
+	src := newSource(t, false, fixedLog(), 3*perFile, 0)
 	plan, _ := src.plan("old", oldTopicID, "fresh", time.Time{})
 	src.store.Corrupt(keys(src.store, segment.FormatBaseOffset(0), ".log")[0], func(b []byte) []byte {
 		b[30] ^= 1
@@ -265,7 +265,7 @@ func TestDamagedFirstBatch(t *testing.T) {
 
 // A plan that does not fit the log is refused.
 func TestEditedPlan(t *testing.T) {
-	h := fixedHistory()
+	h := fixedLog()
 	src := newSource(t, false, h, 3*perFile, 0)
 	target := (&broker{store: src.store, name: "a", cluster: "fresh", node: 1}).format(t).start()
 	wide := h[slices.IndexFunc(h, func(b batch) bool { return b.last > b.first })]
@@ -285,7 +285,7 @@ func TestEditedPlan(t *testing.T) {
 // An attached partition is in no manifest, and has no uploads, until it has a topic id. A broker
 // that crashes before its next checkpoint recovers nothing below the attached end.
 func TestFirstUse(t *testing.T) {
-	src := newSource(t, false, fixedHistory(), 3*perFile, 4)
+	src := newSource(t, false, fixedLog(), 3*perFile, 4)
 	plan, _ := src.plan("old", oldTopicID, "fresh", time.Time{})
 	b := (&broker{store: src.store, name: "a", cluster: "fresh", node: 1}).format(t).start()
 	b.prepare(plan)

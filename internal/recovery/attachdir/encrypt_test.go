@@ -66,9 +66,9 @@ func (b *broker) keyed() objstore.Store {
 	return remote.WithCompression(s, remote.NewCompression(remote.CompressionOptions{Mode: func(string) remote.Mode { return remote.CompressAlways }}))
 }
 
-// newEncodedSource publishes a history from src, and returns its plan and the attached history.
-func newEncodedSource(t *testing.T, src *broker) (*attachplan.Plan, Range, history) {
-	h := fixedHistory()
+// newEncodedSource publishes a log from src, and returns its plan and the attached log.
+func newEncodedSource(t *testing.T, src *broker) (*attachplan.Plan, Range, modelLog) {
+	h := fixedLog()
 	src.store, src.name, src.cluster, src.node = sim.New(sim.Options{}), "src", "old", 1
 	src.format(t).writeLog("old-0", h, 3*perFile, 0)
 	src.start().publish()

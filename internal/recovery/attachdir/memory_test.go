@@ -22,7 +22,7 @@ func TestIndexFilesStayWithinTheBudget(t *testing.T) {
 	for _, mode := range []string{"referenced", "encrypted copies"} {
 		synctest.Test(t, func(t *testing.T) {
 			src := (&broker{store: sim.New(sim.Options{}), name: "src", cluster: "old", node: 1}).format(t)
-			src.writeLog("old-0", fixedHistory(), 3*perFile, 0)
+			src.writeLog("old-0", fixedLog(), 3*perFile, 0)
 			indexes, err := filepath.Glob(src.dir + "/old-0/*.timeindex")
 			must(t, err)
 			for _, name := range indexes {

@@ -35,12 +35,12 @@ type batch struct {
 	time          int64 // of the last record, in milliseconds
 }
 
-// history is a sequence of batches.
-type history []batch
+// modelLog is a sequence of batches.
+type modelLog []batch
 
-// randomHistory returns batches of three transactional producers and of others. Their timestamps
+// randomLog returns batches of three transactional producers and of others. Their timestamps
 // mostly ascend. If compacted is set, some of the other producers' batches are missing.
-func randomHistory(r *rand.Rand, n int, compacted bool) (h history) {
+func randomLog(r *rand.Rand, n int, compacted bool) (h modelLog) {
 	next, open := uint64(0), map[int64]bool{}
 	for len(h) < n {
 		b := batch{first: next, last: next + r.Uint64N(3), producer: r.Int64N(5) - 1, producerEpoch: 2, time: firstTimestamp + int64(len(h))*100 + r.Int64N(150)}
@@ -59,7 +59,7 @@ func randomHistory(r *rand.Rand, n int, compacted bool) (h history) {
 	return h
 }
 
-func (h history) next() uint64 { return h[len(h)-1].last + 1 }
+func (h modelLog) next() uint64 { return h[len(h)-1].last + 1 }
 
 func (b batch) encode(leaderEpoch uint32) []byte {
 	values := make([][]byte, b.last-b.first+1)
@@ -80,15 +80,15 @@ func (b batch) encode(leaderEpoch uint32) []byte {
 	return out
 }
 
-func (h history) encode(leaderEpoch uint32) (out []byte) {
+func (h modelLog) encode(leaderEpoch uint32) (out []byte) {
 	for _, b := range h {
 		out = append(out, b.encode(leaderEpoch)...)
 	}
 	return out
 }
 
-// shifted returns the history with other producer ids.
-func (h history) shifted(shift uint16) history {
+// shifted returns the log with other producer ids.
+func (h modelLog) shifted(shift uint16) modelLog {
 	out := slices.Clone(h)
 	for i := range out {
 		if out[i].producer >= 0 {
@@ -99,7 +99,7 @@ func (h history) shifted(shift uint16) history {
 }
 
 // open returns the first offset of each transaction that is open at the end, by producer.
-func (h history) open() map[int64]uint64 {
+func (h modelLog) open() map[int64]uint64 {
 	open := map[int64]uint64{}
 	for _, b := range h {
 		if _, ok := open[b.producer]; b.kind == inTransaction && !ok {
@@ -111,8 +111,8 @@ func (h history) open() map[int64]uint64 {
 	return open
 }
 
-// snapshot returns the producer snapshot at the end of the history.
-func (h history) snapshot() []byte {
+// snapshot returns the producer snapshot at the end of the log.
+func (h modelLog) snapshot() []byte {
 	open := h.open()
 	body := be.AppendUint32(nil, uint32(len(open)))
 	for _, producer := range slices.Sorted(maps.Keys(open)) {
@@ -123,7 +123,7 @@ func (h history) snapshot() []byte {
 }
 
 // txnIndex returns the transaction index of the batches from the index from on.
-func (h history) txnIndex(from int) (out []byte) {
+func (h modelLog) txnIndex(from int) (out []byte) {
 	for i := from; i < len(h); i++ {
 		if b := h[i]; b.kind == abort {
 			stable := slices.Min(append(slices.Collect(maps.Values(h[:i+1].open())), b.last+1))
@@ -137,7 +137,7 @@ func (h history) txnIndex(from int) (out []byte) {
 }
 
 // within returns the longest prefix of the batches from start on that are not later than until.
-func (h history) within(start uint64, until int64) (out history) {
+func (h modelLog) within(start uint64, until int64) (out modelLog) {
 	for _, b := range h {
 		if b.last < start {
 			continue
@@ -151,7 +151,7 @@ func (h history) within(start uint64, until int64) (out history) {
 }
 
 // committed returns the base offsets of the batches that a read_committed consumer may see.
-func (h history) committed() (offsets []uint64) {
+func (h modelLog) committed() (offsets []uint64) {
 	for i, b := range h {
 		end := slices.IndexFunc(h[i:], func(m batch) bool { return m.producer == b.producer && m.kind >= commit })
 		if b.kind == plain || (b.kind == inTransaction && end >= 0 && h[i+end].kind == commit) {
@@ -163,7 +163,7 @@ func (h history) committed() (offsets []uint64) {
 
 // readCommitted returns what a consumer sees that fetches one batch at a time. It filters as Kafka
 // does, by the transaction indexes of the batch's segment and of later ones.
-func (h history) readCommitted(indexesFrom func(offset uint64) []byte) (offsets []uint64) {
+func (h modelLog) readCommitted(indexesFrom func(offset uint64) []byte) (offsets []uint64) {
 	for _, b := range h {
 		aborted := false
 		for entry := range slices.Chunk(indexesFrom(b.first), 34) {

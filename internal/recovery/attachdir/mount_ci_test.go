@@ -13,7 +13,7 @@ import (
 // After a crash at any step, the next mount has nothing of the directory, in the store or on the
 // disk, and the plan can be repeated.
 func TestCrash(t *testing.T) {
-	h := fixedHistory()[:perFile+3]
+	h := fixedLog()[:perFile+3]
 	for name, c := range map[string]struct{ privateSource, privateTarget bool }{
 		"referenced": {}, "copied": {privateSource: true}, "copied privately": {true, true},
 	} {

@@ -25,7 +25,7 @@ import (
 // twoTopics returns a target broker, and a plan for the directories new-0 and other-0.
 func twoTopics(t *testing.T, prefix string) (*broker, *attachplan.Plan) {
 	t.Helper()
-	src := newSource(t, false, fixedHistory(), 3*perFile, 0)
+	src := newSource(t, false, fixedLog(), 3*perFile, 0)
 	plan, _ := src.plan("old", oldTopicID, "fresh", time.Time{})
 	plan.Topics = append(plan.Topics, plan.Topics[0])
 	plan.Topics[1].Name = "other"

@@ -127,7 +127,7 @@ func TestTruncation(t *testing.T) {
 	}
 }
 
-// A replica that has lost committed records keeps their pieces until its history differs.
+// A replica that has lost committed records keeps their pieces until its lineage differs.
 func TestLostRecordsStayInTheTail(t *testing.T) {
 	w := newWorld(t, 1)
 	w.run(2)

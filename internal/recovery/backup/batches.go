@@ -150,7 +150,7 @@ func (r *batchReader) fill(n int64) error {
 
 // rewritten reports whether the log no longer has the batch with which the replica's last piece
 // ends. It reads the log only if the high watermark has changed since the last call.
-func rewritten(ctx context.Context, r *replica) bool {
+func (r *replica) rewritten(ctx context.Context) bool {
 	l := r.log
 	if len(r.Pieces) == 0 || r.LastCRC == 0 || r.verified == l.Watermark {
 		return false

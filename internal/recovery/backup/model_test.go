@@ -147,7 +147,7 @@ func (m *model) round(n *node) {
 	for _, p := range m.index(n).Partitions {
 		for base, b := range m.batches(n, p) {
 			if !m.committed[string(b)] || (base >= p.Start && p.Epochs.At(base) != int32(binary.BigEndian.Uint32(b[12:]))) {
-				m.Fatalf("%s: the batch at offset %d was not committed, or is not on the history %v", n.ID.Name, base, p.Epochs)
+				m.Fatalf("%s: the batch at offset %d was not committed, or is not on the lineage %v", n.ID.Name, base, p.Epochs)
 			}
 		}
 	}

@@ -105,7 +105,7 @@ func (p *packer) read(ctx context.Context, rep *replica, want span) (s stretch, 
 	if len(s.pieces) == 0 {
 		return s, err
 	}
-	switch now, failed := p.opt.Volume.History(l.Name); {
+	switch now, failed := p.opt.Volume.Lineage(l.Name); {
 	case failed != nil:
 		return stretch{}, failed
 	case now.TopicID != l.TopicID || now.Epochs.DivergesAt(rep.Epochs) < s.pieces[len(s.pieces)-1].Next:

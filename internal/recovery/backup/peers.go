@@ -236,7 +236,7 @@ func currentReplicas(x *tail.Index, wanted func(replicaKey) bool) map[replicaKey
 	return replicas
 }
 
-// coverage returns the offsets of a replica's history that the peers have stored. The pieces of a
+// coverage returns the offsets of a replica's lineage that the peers have stored. The pieces of a
 // removed replica do not count, because their volume deletes them once another has the records.
 func (ps *peers) coverage(r *replica) (out spans) {
 	for _, p := range ps.having[r.key()] {
@@ -247,7 +247,7 @@ func (ps *peers) coverage(r *replica) (out spans) {
 		diverges := other.epochs.DivergesAt(r.Epochs)
 		if !p.stale && other.uploaded <= diverges { // beyond that, its last usable segment is unknown
 			from := other.start
-			// The peer's deleted offsets count only if its remaining epochs show the same history.
+			// The peer's deleted offsets count only if its remaining epochs show the same lineage.
 			if len(other.epochs) > 0 && other.epochs[0].Start < diverges {
 				from = other.firstStored(r)
 				for _, s := range other.removed {

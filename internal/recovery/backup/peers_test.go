@@ -122,7 +122,7 @@ func TestWhoseTailsDoNotCount(t *testing.T) {
 	}
 }
 
-// After an unclean election, the dead leader's pieces count only up to where the histories differ.
+// After an unclean election, the dead leader's pieces count only up to where the logs differ.
 func TestDivergedPeer(t *testing.T) {
 	w, first, others := settled(t)
 	first.down = true

@@ -49,7 +49,7 @@ func (r *replica) dropReplaced(invalid func(tail.Piece) bool) {
 }
 
 // dropTruncated removes the replaced pieces that a new snapshot of the log may no longer have. The
-// histories differ from an offset on.
+// logs differ from an offset on.
 func (r *replica) dropTruncated(l *Log, from uint64) {
 	if l.Watermark > 0 {
 		from = min(from, l.Watermark)

@@ -44,7 +44,7 @@ type cursor struct {
 
 func (r *replica) key() replicaKey { return replicaKey{r.Name, r.TopicID} }
 
-// follow adopts a snapshot of the log. It drops the pieces that are no longer on the log's history,
+// follow adopts a snapshot of the log. It drops the pieces that are no longer on the log's lineage,
 // and those that are deleted or in uploaded segments. It returns the latter.
 func (r *replica) follow(l *Log) (obsolete []tail.Piece) {
 	at := r.Epochs.DivergesAt(l.Epochs)

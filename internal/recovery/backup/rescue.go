@@ -59,7 +59,7 @@ func (r *round) rescue(ctx context.Context, p *packer, rescues []rescue) error {
 		if one.rep.needsNoRescue.covers(one.span) {
 			continue
 		}
-		l := &Log{Name: one.rep.Name, History: one.rep.log.History, Segments: []Segment{one.segment.Segment, {Base: one.segment.Next}}}
+		l := &Log{Name: one.rep.Name, Lineage: one.rep.log.Lineage, Segments: []Segment{one.segment.Segment, {Base: one.segment.Next}}}
 		removed := newRemoval(tail.Removal{Name: l.Name, TopicID: l.TopicID, Removed: r.now, Cleaned: one.segment.Cleaned})
 		removed.log = l
 		s, err := p.read(ctx, &removed.replica, one.span)

@@ -117,7 +117,7 @@ func (r *round) checkLogs(ctx context.Context, logs []Log) {
 			}
 		default:
 			rep := r.state.replicas[replicaKey{l.Name, l.TopicID}]
-			if rewritten(ctx, rep) {
+			if rep.rewritten(ctx) {
 				r.opt.Log.Info("a log differs from its stored tail, which is uploaded again", "partition", l.Name)
 				rep.drop(func(tail.Piece) bool { return true })
 				rep.refill = true

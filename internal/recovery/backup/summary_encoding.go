@@ -116,14 +116,14 @@ func decodeReplica(in *tail.Varints) (p peerReplica, omitted uint64) {
 	return p, omitted
 }
 
-// restoreEpochs inserts the omitted epochs from one of the known histories, and reports whether it could.
+// restoreEpochs inserts the omitted epochs from one of the known lists, and reports whether it could.
 func (p *peerReplica) restoreEpochs(omitted uint64, known ...tail.Epochs) bool {
 	if omitted == 0 || len(p.epochs) < 2 {
 		return omitted == 0
 	}
 	outside := func(e tail.Epoch) bool { return e.Epoch <= p.epochs[0].Epoch || e.Epoch >= p.epochs[1].Epoch }
-	for _, history := range known {
-		between := slices.DeleteFunc(slices.Clone(history), outside)
+	for _, candidate := range known {
+		between := slices.DeleteFunc(slices.Clone(candidate), outside)
 		if hashEpochs(between) == omitted {
 			p.epochs = slices.Concat(p.epochs[:1], between, p.epochs[1:])
 			return true

@@ -196,7 +196,7 @@ func (t *Tiered) Logs() ([]Log, error) {
 		}
 		l.Off = p.Reason() == segments.ReasonTieringOff || (t.Off != nil && t.Off(name.Topic))
 		if !l.Off {
-			l.History, l.Err = t.History(l.Name)
+			l.Lineage, l.Err = t.Lineage(l.Name)
 			created := modified(t.Root, l.Name+"/"+storefmt.TopicFile)
 			l.Watermark, l.Start = watermarks.offset(l.Name, created), starts.offset(l.Name, created)
 			l.Compacted, l.Cleaned = p.Compacted(), cleaned.offset(l.Name, created)
@@ -262,8 +262,8 @@ func (t *Tiered) addRemoved(l *Log, p *tier.Partition) {
 	}
 }
 
-// History implements [Volume].
-func (t *Tiered) History(name string) (h History, err error) {
+// Lineage implements [Volume].
+func (t *Tiered) Lineage(name string) (h Lineage, err error) {
 	dir, err := sys.Open(t.Root, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return h, err

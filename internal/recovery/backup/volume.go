@@ -28,8 +28,8 @@ type Volume interface {
 	CheckOwner(ctx context.Context) error
 	// Logs returns the current replicas of all topics other than Kafka's internal ones.
 	Logs() ([]Log, error)
-	// History reads a partition's topic id and leader epochs again.
-	History(name string) (History, error)
+	// Lineage reads a partition's topic id and leader epochs again.
+	Lineage(name string) (Lineage, error)
 	// Watermarks returns the high watermarks in Kafka's checkpoint, by partition name.
 	Watermarks() (map[string]uint64, error)
 	// SetHasTails records on the local disk whether the store may have tails of the volume.
@@ -44,8 +44,8 @@ type Identity struct {
 	Clone         bool
 }
 
-// History identifies the records of a log.
-type History struct {
+// Lineage identifies the records of a log.
+type Lineage struct {
 	TopicID string // empty if the broker has not written it
 	Epochs  tail.Epochs
 }
@@ -53,7 +53,7 @@ type History struct {
 // Log is a snapshot of one replica.
 type Log struct {
 	Name string // of the directory
-	History
+	Lineage
 	Off bool  // tiering is off for the topic; only Name is valid
 	Err error // why the directory cannot be read; only Name and Watermark are valid
 

@@ -139,7 +139,7 @@ func (c *checker) checkDirectories(ctx context.Context, dirs []string) error {
 				if err := c.checkObjects(ctx, d); err != nil {
 					return err
 				}
-				return c.checkHistory(ctx, d)
+				return c.checkStoredLog(ctx, d)
 			})
 		}
 		return nil
@@ -195,7 +195,7 @@ type directory struct {
 	markersRead int64        // number of markers read
 	objects     int64        // number of objects looked up
 	lost        lossPattern
-	history     *historyQuery // nil if the catalog has no log for the directory
+	query       *logQuery // nil if the catalog has no log for the directory
 	done        chan struct{}
 }
 

@@ -76,7 +76,7 @@ func (c *checker) checkLocal(ctx context.Context, at string) (*directory, error)
 			return err
 		}
 		d = &scanned.directory
-		d.history = c.historyOf(fd, at)
+		d.query = c.logQueryOf(fd, at)
 		if c.Deep {
 			return c.deepPartition(ctx, fd, d, scanned.files)
 		}

@@ -39,7 +39,7 @@ const (
 	// The catalog finds these in the log of a Kafka partition.
 
 	Gap       Kind = "gap"       // offsets have no usable copy in the store, and no segment here has them
-	Conflict  Kind = "conflict"  // the store has two histories, and leader epochs cannot decide
+	Conflict  Kind = "conflict"  // the store has two diverged logs, and leader epochs cannot decide
 	Unchecked Kind = "unchecked" // the store denies access to the other replicas
 
 	// A deep check also finds these.
@@ -82,7 +82,7 @@ var summaries = map[Kind]struct{ problem, cause string }{
 		"files back, never the directories; `tierfs check --all` prints the commands for each"},
 
 	Gap:       {"have offsets without a usable copy in the store", "objects of other replicas may have been deleted; restore them from the bucket's earlier versions"},
-	Conflict:  {"have two conflicting histories in the store", "a copied disk or a restore drill may be using this store.prefix; unmount it, and remove it with `tierfs gc --from STORE VOLUME`"},
+	Conflict:  {"have two conflicting logs in the store", "a copied disk or a clone may be using this store.prefix; unmount it, and remove it with `tierfs gc --from STORE VOLUME`"},
 	Unchecked: {"were not compared with their other replicas", "allow this volume to list and read all of store.prefix"},
 
 	BadBackup: {"belong to a backup that cannot be restored completely", "a lifecycle rule or another program may have deleted or changed its objects; " + backupRemedy},

@@ -344,11 +344,11 @@ func TestWriterGivesWay(t *testing.T) {
 
 func TestCloneWritesNoPoints(t *testing.T) {
 	inWorld(t, func(w *world) {
-		drill := w.mount("drill")
-		w.rounds(drill)
+		clone := w.mount("clone")
+		w.rounds(clone)
 		_, err := clusterstate.ReadLease(w.t.Context(), w.store, "", "c")
-		w.rounds(w.Watcher, drill)
-		if s := drill.Status(); !errors.Is(err, objstore.ErrNotFound) || len(w.points()) != 1 || s.Writer != "" || s.Saved.IsZero() {
+		w.rounds(w.Watcher, clone)
+		if s := clone.Status(); !errors.Is(err, objstore.ErrNotFound) || len(w.points()) != 1 || s.Writer != "" || s.Saved.IsZero() {
 			w.t.Errorf("lease: %v; points %v; status %+v", err, w.points(), s)
 		}
 	})

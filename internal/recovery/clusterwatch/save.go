@@ -26,7 +26,7 @@ type Backup struct {
 	Suspended func() bool
 	// CheckOwner verifies in the store that the mount owns the volume.
 	CheckOwner func(context.Context) error
-	// Clone reports whether the volume is a drill or a forked disk. Its cluster has the id of the
+	// Clone reports whether the volume comes from `restore --as` or a forked disk. Its cluster has the id of the
 	// original, so it reads its own state, and writes no recovery points.
 	Clone func() bool
 	// Excluded reports whether a topic is outside this mount's backup. It does not delay a point.

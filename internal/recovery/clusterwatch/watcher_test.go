@@ -343,7 +343,7 @@ func TestOmitsSensitiveSettings(t *testing.T) {
 
 // Through random changes, failures and restarts, each topic has the offset that the last successful
 // request for it returned.
-func TestRandomHistories(t *testing.T) {
+func TestRandomScenarios(t *testing.T) {
 	for seed := range uint64(5) {
 		inWorld(t, func(w *world) {
 			random := rand.New(rand.NewPCG(seed, 0))

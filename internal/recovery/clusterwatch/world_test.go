@@ -98,7 +98,7 @@ func (w *world) mount(volume string) *Watcher {
 			Store: w.store, Volume: func() string { return volume }, KeepDeleted: keepDeleted, History: func() time.Duration { return w.history },
 			HistoryOf: func(string) time.Duration { return w.history },
 			Suspended: func() bool { return w.suspended }, CheckOwner: func(context.Context) error { return w.notOwner },
-			Clone: func() bool { return volume == "drill" }, Excluded: func(topic string) bool { return topic == "untiered" },
+			Clone: func() bool { return volume == "clone" }, Excluded: func(topic string) bool { return topic == "untiered" },
 		},
 	})
 	m.client = append(m.client, kgo.Dialer(w.network.DialContext))

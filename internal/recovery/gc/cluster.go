@@ -48,7 +48,7 @@ func (s *survey) addSummary(o objstore.Info) {
 }
 
 // selectCluster selects the cluster's own volumes, and the summaries that its removed volumes have
-// left. A clone has the cluster's id, but is a separate history.
+// left. A clone has the cluster's id, but is a separate lineage.
 func (p *Plan) selectCluster(ctx context.Context, s *survey, listed map[string]objstore.Info) error {
 	s.cluster = p.Cluster
 	for _, v := range s.catalog.Volumes() {

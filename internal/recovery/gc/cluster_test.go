@@ -243,20 +243,20 @@ func TestClusterKeepsAttachedSegments(t *testing.T) {
 	})
 }
 
-// A drill is not removed, and keeps what it reads. The next run finds the volumes by their summaries
+// A clone is not removed, and keeps what it reads. The next run finds the volumes by their summaries
 // if only their manifests had the cluster id.
-func TestClusterKeepsWhatADrillNeeds(t *testing.T) {
+func TestClusterKeepsWhatACloneNeeds(t *testing.T) {
 	withLostCluster(t, 3, func(w *lostCluster) {
-		w.derive("p/drill", "p/k-0", storefmt.Owner{Volume: "drill", Epoch: 1, CloneOf: w.replicas[0].Owner.Volume, Broker: "cluster.id=C"}, false)
+		w.derive("p/clone", "p/k-0", storefmt.Owner{Volume: "clone", Epoch: 1, CloneOf: w.replicas[0].Owner.Volume, Broker: "cluster.id=C"}, false)
 		w.replicas[1].Owner.Broker = ""
 		w.replicas[1].Claim(0)
 		time.Sleep(time.Hour)
 		p := w.prepare(w.target)
-		w.same("plan", []any{len(p.Volumes), p.Clones, p.Kept}, "[3 [drill] map[drill:5]]")
+		w.same("plan", []any{len(p.Volumes), p.Clones, p.Kept}, "[3 [clone] map[clone:5]]")
 		if err := w.run(p); !errors.Is(err, gc.ErrNeeded) || len(w.keys(".log")) != 5 {
 			t.Errorf("%v; the store has %v", err, w.keys(".log"))
 		}
-		w.do(w.run(w.plan("drill")))
+		w.do(w.run(w.plan("clone")))
 		w.do(w.run(w.prepare(w.target)))
 		w.same("keys", w.Keys(), none)
 	})

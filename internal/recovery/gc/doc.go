@@ -1,4 +1,4 @@
-// Package gc removes from a store what a volume has left there: a decommissioned broker, a drill,
+// Package gc removes from a store what a volume has left there: a decommissioned broker, a clone,
 // or an earlier disk whose name another volume has taken. It can also remove all volumes of a lost
 // cluster with one plan, which waits only as long as that of one volume.
 //

@@ -105,7 +105,7 @@ type Volume struct {
 	Node  string    // the broker's node id; empty if unknown
 	Seen  time.Time // when tierfs last wrote an object of it, by the store's clock
 	State State
-	Clone bool // it is a drill or a forked disk
+	Clone bool // it comes from `restore --as` or a forked disk
 	// Earlier is set if another volume had this name before. That volume's objects are included in
 	// this entry.
 	Earlier bool

@@ -38,26 +38,26 @@ func (w *world) private(segments int) *catalogtest.Bucket {
 func TestList(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.lost("a", 3)
-		w.clone("p/drill", "p/a", true)
+		w.clone("p/clone", "p/a", true)
 		time.Sleep(time.Hour)
 		w.broker("b", 2)
 		all := w.list()
-		a, b, drill := all["a"], all["b"], all["drill"]
-		w.same("segments", []any{a.Segments, b.Segments, drill.Segments}, "[3 2 3]")
-		w.same("states", []any{a.State, b.State, a.Clone, drill.Clone}, "[may be in use in use false true]")
-		if a.Bytes == 0 || drill.Bytes != a.Bytes || a.Pinned != a.Bytes-b.Bytes || drill.Pinned != a.Pinned {
+		a, b, clone := all["a"], all["b"], all["clone"]
+		w.same("segments", []any{a.Segments, b.Segments, clone.Segments}, "[3 2 3]")
+		w.same("states", []any{a.State, b.State, a.Clone, clone.Clone}, "[may be in use in use false true]")
+		if a.Bytes == 0 || clone.Bytes != a.Bytes || a.Pinned != a.Bytes-b.Bytes || clone.Pinned != a.Pinned {
 			t.Errorf("%+v", all)
 		}
 	})
 }
 
-// A drill has the segments that it reads from its original, and pins none of them.
-func TestListDrillOfPrivateSegments(t *testing.T) {
+// A clone has the segments that it reads from its original, and pins none of them.
+func TestListCloneOfPrivateSegments(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.private(3)
-		w.clone("p/drill", "p/v", false)
+		w.clone("p/clone", "p/v", false)
 		all := w.list()
-		w.same("drill", []any{all["drill"].Segments, all["drill"].Bytes, all["drill"].Pinned}, []any{3, all["v"].Bytes, 0})
+		w.same("clone", []any{all["clone"].Segments, all["clone"].Bytes, all["clone"].Pinned}, []any{3, all["v"].Bytes, 0})
 	})
 }
 

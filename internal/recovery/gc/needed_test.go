@@ -33,19 +33,19 @@ func (w *world) refuses(t gc.Target, want error) {
 	w.same("keys", w.Keys(), before)
 }
 
-// The private objects that a drill reads stay until the drill is removed, which deletes none of them.
-func TestDrillReadsPrivateObjects(t *testing.T) {
+// The private objects that a clone reads stay until the clone is removed, which deletes none of them.
+func TestCloneReadsPrivateObjects(t *testing.T) {
 	for _, manifests := range []bool{true, false} {
 		inWorld(t, func(w *world) {
 			w.private(2)
-			w.clone("p/drill", "p/v", false)
+			w.clone("p/clone", "p/v", false)
 			if !manifests {
-				w.do(w.Delete(w.t.Context(), w.keys("p/drill/", "manifest")...))
+				w.do(w.Delete(w.t.Context(), w.keys("p/clone/", "manifest")...))
 			}
 			time.Sleep(time.Hour)
 			segments := w.keys("p/v/t-0/")
-			w.keeps("v", "map[drill:2]")
-			w.remove("drill")
+			w.keeps("v", "map[clone:2]")
+			w.remove("clone")
 			w.same("segments", w.keys("p/v/t-0/"), segments)
 			w.remove("v", "t-0: offsets 0 to 79")
 			w.same("keys", w.Keys(), none)
@@ -79,15 +79,15 @@ func TestReplicaWithoutReference(t *testing.T) {
 	})
 }
 
-// A drill that has yet to take references of its own relies on those of its original.
-func TestDrillReliesOnReferences(t *testing.T) {
+// A clone that has yet to take references of its own relies on those of its original.
+func TestCloneReliesOnReferences(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.lost("a", 2)
 		w.lost("b", 2)
-		w.clone("p/drill", "p/a", false)
+		w.clone("p/clone", "p/a", false)
 		time.Sleep(time.Hour)
-		w.keeps("a", "map[drill:2]")
-		w.remove("drill")
+		w.keeps("a", "map[clone:2]")
+		w.remove("clone")
 		w.same("references", len(w.refs("p/a")), 2)
 	})
 }
@@ -172,7 +172,7 @@ func TestCopyWithOriginalSharePrefix(t *testing.T) {
 
 // The removal of a clone deletes its own objects and references, and nothing else.
 func TestRemoveClone(t *testing.T) {
-	for _, tc := range []struct{ prefix, name string }{{"p", "drill"}, {"staging", "a"}} {
+	for _, tc := range []struct{ prefix, name string }{{"p", "clone"}, {"staging", "a"}} {
 		t.Run(tc.prefix, func(t *testing.T) {
 			inWorld(t, func(w *world) {
 				w.lost("a", 3)
@@ -194,11 +194,11 @@ func TestRemoveClone(t *testing.T) {
 func TestCloneIsLast(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.lost("a", 2)
-		w.clone("p/drill", "p/a", true)
+		w.clone("p/clone", "p/a", true)
 		time.Sleep(time.Hour)
-		w.remove("a", "t-0: offsets 0 to 79") // only a restore of the drill would return them
+		w.remove("a", "t-0: offsets 0 to 79") // only a restore of the clone would return them
 		w.same("segments", len(w.keys(".log")), 2)
-		w.remove("drill", "t-0: offsets 0 to 79")
+		w.remove("clone", "t-0: offsets 0 to 79")
 		w.same("keys", w.Keys(), none)
 	})
 }

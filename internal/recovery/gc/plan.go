@@ -26,11 +26,11 @@ type Target struct {
 type Plan struct {
 	Target
 	Broker string    // as [catalog.Volume.Broker]; empty for an earlier volume
-	Clone  bool      // the volume is a drill or a forked disk
+	Clone  bool      // the volume comes from `restore --as` or a forked disk
 	Seen   time.Time // when tierfs last wrote an object of it, by the store's clock
 	State  State     // of a cluster: that of the volume that is most likely in use
 	// Volumes are those of the cluster, without their usage. The following are not removed: Clones
-	// names its drills and forked disks, Unidentified the volumes whose cluster is unknown, and Reused
+	// names its clones, Unidentified the volumes whose cluster is unknown, and Reused
 	// the other volumes under whose names an earlier disk of an unknown cluster has left objects.
 	Volumes                      []Volume
 	Clones, Unidentified, Reused []string

@@ -20,7 +20,7 @@ func (p *Plan) keeps(s *survey, stem string, count bool) bool {
 }
 
 // addShared plans the removal of the volumes' references, and returns the uploads that leave their
-// history.
+// logs.
 func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 	last := s.lastOfCluster()
 	inUse := s.groupsOfOthers()
@@ -55,7 +55,7 @@ func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 			p.counted[u.stem] = true
 			p.SharedSegments, p.SharedBytes = p.SharedSegments+1, p.SharedBytes+u.size
 		}
-		if u.size > 0 && s.leavesHistory(u) {
+		if u.size > 0 && s.leavesLogs(u) {
 			deletions = append(deletions, catalog.Deletion{Stem: stem, Path: u.partition, Start: u.start})
 		}
 	}

@@ -15,44 +15,44 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// drill runs `restore --as drill`, and does not mount the result.
-func (w *world) drill(of string) *replicatest.Broker {
+// rehearse runs `restore --as clone`, and does not mount the result.
+func (w *world) rehearse(of string) *replicatest.Broker {
 	w.t.Helper()
-	b := replicatest.Empty(w.t, w.Store, "drill")
+	b := replicatest.Empty(w.t, w.Store, "clone")
 	_, err := restore.Run(w.t.Context(), restore.Options{
-		Root: b.Root, Store: w.Store, Prefix: w.opt.Prefix, SharePrefix: w.opt.SharePrefix, Volume: of, As: "drill",
+		Root: b.Root, Store: w.Store, Prefix: w.opt.Prefix, SharePrefix: w.opt.SharePrefix, Volume: of, As: "clone",
 		TopicIDs: map[string]string{"t": replicatest.TopicID}, Log: slog.New(slog.DiscardHandler),
 	})
 	w.do(err)
 	return b
 }
 
-// A drill is listed with its segments, and its removal leaves the store as it was before the drill.
-func TestEndDrill(t *testing.T) {
+// A clone is listed with its segments, and its removal leaves the store as it was before the rehearsal.
+func TestEndRehearsal(t *testing.T) {
 	for _, mounted := range []bool{true, false} {
 		inWorld(t, func(w *world) {
 			w.broker("a", 3).WriteManifests()
 			before := w.Keys()
-			if b := w.drill("a"); mounted {
+			if b := w.rehearse("a"); mounted {
 				b.Open()
 				b.WriteManifests()
 				w.do(b.Parts().Owner.FinalHeartbeat(w.t.Context()))
 			} else {
 				time.Sleep(time.Hour)
 			}
-			v := w.list()["drill"]
-			w.same("drill", []any{v.Clone, v.Segments, v.Partitions}, "[true 3 1]")
-			w.remove("drill")
+			v := w.list()["clone"]
+			w.same("clone", []any{v.Clone, v.Segments, v.Partitions}, "[true 3 1]")
+			w.remove("clone")
 			w.same("keys", w.Keys(), before)
 		})
 	}
 }
 
-func TestRestoredDrillKeepsPrivateObjects(t *testing.T) {
+func TestRestoredCloneKeepsPrivateObjects(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.private(2)
-		w.drill("v")
-		w.keeps("v", "map[drill:2]")
+		w.rehearse("v")
+		w.keeps("v", "map[clone:2]")
 	})
 }
 

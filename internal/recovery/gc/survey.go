@@ -200,9 +200,9 @@ func (s *survey) users(u *upload) (users []*removal) {
 	return users
 }
 
-// leavesHistory reports whether an upload is no longer part of the volumes' history once their
+// leavesLogs reports whether an upload is no longer part of the volumes' logs once their
 // references are deleted. A clone's references keep the objects, but no original is restored from them.
-func (s *survey) leavesHistory(u *upload) bool {
+func (s *survey) leavesLogs(u *upload) bool {
 	return !slices.ContainsFunc(u.refs, func(r *reference) bool {
 		if r.of != nil {
 			return false

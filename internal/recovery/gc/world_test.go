@@ -139,7 +139,7 @@ func (w *world) derive(dir, from string, owner storefmt.Owner, references bool) 
 	}
 }
 
-// clone is [world.derive] for a drill or a fork.
+// clone is [world.derive] for `restore --as` or a fork.
 func (w *world) clone(dir, of string, references bool) {
 	w.t.Helper()
 	w.derive(dir, of, storefmt.Owner{Volume: "id of " + dir, Epoch: 1, WritesHeartbeats: true, CloneOf: w.owner(of).Volume}, references)

@@ -107,9 +107,9 @@ func TestDryRunDuringAnotherRestore(t *testing.T) {
 	v.Log("t-0").Upload(0, 10)
 	v.PutManifests()
 	crashAt(t, o, "journal:plan")
-	o.As = "drill"
+	o.As = "clone"
 	if _, err := runAsPredicted(t, o); err == nil {
-		t.Error("a drill has continued a restore")
+		t.Error("a rehearsal has continued a restore")
 	}
 }
 

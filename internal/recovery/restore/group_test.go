@@ -195,10 +195,10 @@ func TestOpenTransaction(t *testing.T) {
 	w := b.Replica("w", 2, time.Minute)
 	w.Log("my-topic-3")
 	w.PutManifests()
-	_, _, drill, _ := group(t)
-	drill.Store, drill.As = b, "drill"
-	if got := findings(mustRun(t, drill), catalog.OpenTransaction); !slices.Equal(got, open) {
-		t.Errorf("a drill beside a running replica finds %+v", got)
+	_, _, clone, _ := group(t)
+	clone.Store, clone.As = b, "clone"
+	if got := findings(mustRun(t, clone), catalog.OpenTransaction); !slices.Equal(got, open) {
+		t.Errorf("a clone beside a running replica finds %+v", got)
 	}
 	if len(open) != 1 || !strings.Contains(open[0].Text, "producer 7") || !strings.Contains(open[0].Text, "abort --topic my-topic --partition 3 --start-offset 1`") {
 		t.Errorf("findings: %+v", open)

@@ -61,7 +61,7 @@ func (b *iggy) writesMetadata() bool {
 // store's.
 func (b *iggy) keepsNewerMetadata() bool { return b.Older && len(b.metadata) > 0 && b.order > 0 }
 
-// accepts lets either value of --gaps accept a conflict. The log then follows the later history.
+// accepts lets either value of --gaps accept a conflict. The log then follows the later lineage.
 func (b *iggy) accepts(kind catalog.Kind) bool {
 	return b.Gaps != RefuseGaps && (kind == catalog.Gap || kind == catalog.Conflict)
 }
@@ -137,7 +137,7 @@ func (b *iggy) advise() {
 	}
 	b.noteOmitted()
 	if b.As != "" {
-		b.note("the server of a drill must not be able to reach the original's cluster: it has the same replica id")
+		b.note("the server of a clone must not be able to reach the original's cluster: it has the same replica id")
 	}
 }
 

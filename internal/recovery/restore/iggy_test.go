@@ -20,11 +20,11 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// Each history leaves objects in the store that are not of the final log, or lacks some in its
+// Each scenario leaves objects in the store that are not of the final log, or lacks some in its
 // manifests. The restore gives exactly the final log.
-func TestIggyHistories(t *testing.T) {
+func TestIggyScenarios(t *testing.T) {
 	const at = iggyPartition
-	for name, history := range map[string]func(n *node){
+	for name, scenario := range map[string]func(n *node){
 		"uploads after the manifest":       func(n *node) { n.describe(false); n.upload(at, 2) },
 		"purged":                           func(n *node) { n.describe(false); n.purge(at); n.describe(false) },
 		"purged, then a shorter log":       func(n *node) { n.purge(at); n.upload(at, 1); n.describe(false) },
@@ -69,7 +69,7 @@ func TestIggyHistories(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n, dir := newNode(t), t.TempDir()
 			n.upload(at, 3)
-			history(n)
+			scenario(n)
 			mustRun(t, n.options(t, dir))
 			n.wantAll(t, dir)
 		})
@@ -79,7 +79,7 @@ func TestIggyHistories(t *testing.T) {
 			n.describe(false)
 			o := n.options(t, dir)
 			mustRun(t, o)
-			history(n)
+			scenario(n)
 			o.Older = true
 			mustRun(t, o)
 			n.wantAll(t, dir)

@@ -23,7 +23,7 @@ import (
 type localLog struct {
 	topicID string
 	first   uint64 // base offset of the first segment that is not evicted
-	end     uint64 // the offset after the last record that agrees with the store's history
+	end     uint64 // the offset after the last record that agrees with the store's log
 	// truncated is set if a leader election has since removed the records from end on.
 	truncated bool
 	// newer explains why the local log is not older than the store's log. It is empty if the local

@@ -36,9 +36,9 @@ func runUntilRequest(t *testing.T, b *catalogtest.Bucket, o Options, matches fun
 	return err != nil
 }
 
-// The same command completes a restore or a drill that was interrupted at any request.
+// The same command completes a restore or a rehearsal that was interrupted at any request.
 func TestInterruptedAtEveryRequest(t *testing.T) {
-	for _, as := range []string{"", "drill"} {
+	for _, as := range []string{"", "clone"} {
 		interrupted := true
 		for n := int64(1); interrupted && !t.Failed(); n++ {
 			t.Run(fmt.Sprint(as, n), func(t *testing.T) {

@@ -128,12 +128,12 @@ func (r *run) identity() backing.Identity {
 	if r.As != "" {
 		id.ID = ""
 		id.CloneOf = cmp.Or(owner.Volume, r.Volume)
-		if drill := r.catalog.Volume(r.As); drill != nil && len(r.completing) > 0 {
-			id.ID = drill.Owner.Volume
+		if clone := r.catalog.Volume(r.As); clone != nil && len(r.completing) > 0 {
+			id.ID = clone.Owner.Volume
 		}
 	}
 	if r.volume.Clone() && id.CloneOf == "" {
-		id.CloneOf = "unknown" // a drill that did not record its original
+		id.CloneOf = "unknown" // a clone that did not record its original
 	}
 	id.Shares = id.CloneOf == "" && (r.formatVersion >= backing.SharedFormat || hasMarker(r.logs, marker.Marker.Shared))
 	if !id.Valid() {

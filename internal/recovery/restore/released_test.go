@@ -14,7 +14,7 @@ import (
 )
 
 // releasedBucket loads a bucket that commit 1cef9b6 wrote. Volume a has the offsets 0 to 119 of t-0
-// in three shared segments, and b has adopted the last two. A drill of a has deleted the first
+// in three shared segments, and b has adopted the last two. A clone of a has deleted the first
 // segment, and has uploaded the offsets 120 to 159 in a higher leader epoch into the same group.
 func releasedBucket(t *testing.T) *catalogtest.Bucket {
 	f, err := os.Open("testdata/bucket-1cef9b6.json.gz")
@@ -43,8 +43,8 @@ func releasedBucket(t *testing.T) *catalogtest.Bucket {
 	return b
 }
 
-// A released version did not mark a drill as a clone. Its records and its log start stay out of the
-// original's log all the same, and a restored drill is marked from then on.
+// A released version did not mark a clone as such. Its records and its log start stay out of the
+// original's log all the same, and a restored clone is marked from then on.
 func TestReleasedBucket(t *testing.T) {
 	for volume, want := range map[string][]uint64{"a": {0, 40, 80, 120}, "b": {0, 40, 80, 120}, "drill": {40, 80, 120, 160}} {
 		b := releasedBucket(t)

@@ -11,7 +11,7 @@ import (
 // noteOnlyReplicas adds a note on the partitions of which the broker must not become leader again.
 // Only the cluster knows which partitions those are.
 func (r *run) noteOnlyReplicas() {
-	if r.As != "" { // a drill never becomes leader
+	if r.As != "" { // a clone never becomes leader
 		return
 	}
 	own := slices.Concat(slices.Collect(maps.Keys(r.journal.Planned)), r.journal.Stopped)

@@ -27,7 +27,7 @@ type Options struct {
 	SharePrefix string
 	Location    string // as in [tier.Options]
 	Volume      string // the name of the volume in the store
-	// As is the name of a new volume for a drill. The drill has the same records, and does not
+	// As is the name of a new volume for a rehearsal. This clone has the same records, and does not
 	// claim the original volume. If As is empty, the restore claims Volume itself.
 	As string
 	// Explicit is set if the operator has given the volume's name. That is required if the store
@@ -144,7 +144,7 @@ func Run(ctx context.Context, o Options) (result Result, err error) {
 		return r.result, err
 	}
 	if o.As != "" && r.inUse() && len(r.completing) == 0 {
-		return r.result, errors.New("a drill (--as) needs an empty directory: the existing partitions would " +
+		return r.result, errors.New("a clone (--as) needs an empty directory: the existing partitions would " +
 			"upload and delete objects of the original volume; nothing was changed")
 	}
 	if err := r.check(ctx); err != nil {

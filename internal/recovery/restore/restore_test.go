@@ -282,7 +282,7 @@ func TestGapStopsOnePartition(t *testing.T) {
 	}{
 		{"cut", "", TruncateAtGaps, []uint64{0, 40}},
 		{"keep", "", KeepGaps, []uint64{0, 80, 120}},
-		{"drill", "drill", KeepGaps, []uint64{0, 80, 120}},
+		{"clone", "clone", KeepGaps, []uint64{0, 80, 120}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			b, dir := lost(t, 3, time.Hour), t.TempDir()

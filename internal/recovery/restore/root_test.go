@@ -43,7 +43,7 @@ func TestMetaProperties(t *testing.T) {
 
 // A broker that becomes leader with a shorter log makes the other replicas truncate their extra
 // records. The restore names the partitions of which the broker was the only in-sync replica if it
-// knows them, and otherwise explains how to find them. A drill never becomes leader.
+// knows them, and otherwise explains how to find them. A clone never becomes leader.
 func TestOnlyReplicas(t *testing.T) {
 	j := journal{Broker: broker, Planned: map[string]planned{"t-0": {}, "t-1": {}}, Stopped: []string{"t-2"}}
 	for _, tc := range []struct {
@@ -55,7 +55,7 @@ func TestOnlyReplicas(t *testing.T) {
 		{"nothing is known", "", nil, "lists such partitions"},
 		{"two partitions", "", map[string]string{"t-0": "7", "t-1": "8", "t-2": "7"}, "of t-0, t-2:"},
 		{"others' partitions", "", map[string]string{"t-1": "8"}, "lists such partitions"},
-		{"a drill", "drill", map[string]string{"t-0": "7"}, ""},
+		{"a clone", "clone", map[string]string{"t-0": "7"}, ""},
 	} {
 		r := &run{Options: Options{As: tc.as, OnlyInSync: tc.only}, journal: j}
 		r.noteOnlyReplicas()

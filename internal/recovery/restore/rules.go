@@ -60,7 +60,7 @@ func (k kafka) finalize(ctx context.Context, l *catalog.Log) (bool, error) {
 	if l.End() == 0 && len(catalog.Losses(l.Findings())) == 0 {
 		return false, nil
 	}
-	if k.As != "" { // a drill cannot fetch from the original's replicas
+	if k.As != "" { // a clone cannot fetch from the original's replicas
 		l.Running = nil
 	}
 	if l.Tail != nil { // its open transactions are found while it is downloaded
@@ -83,7 +83,7 @@ func (k kafka) advise() {
 			"If no other replica has that topic's records that were not in the store, consumers cannot read those segments")
 	}
 	if k.BrokerOnly && (k.inUse() || k.As != "") {
-		k.note("--broker-only has no effect: meta.properties is written only into an empty directory, and not for a drill")
+		k.note("--broker-only has no effect: meta.properties is written only into an empty directory, and not for a clone")
 	}
 	if !k.inUse() {
 		k.meta = k.metaProperties()

@@ -28,7 +28,7 @@ func TestRestoreShared(t *testing.T) {
 		as   string
 		when int // the manifests are written after so many segments; negative: never
 	}{
-		{"described", "", 4}, {"described in part", "", 2}, {"not described", "", -1}, {"a drill", "drill", 4},
+		{"described", "", 4}, {"described in part", "", 2}, {"not described", "", -1}, {"a clone", "clone", 4},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := sim.New(sim.Options{})

@@ -19,7 +19,7 @@ func openCatalog(ctx context.Context, o Options) (*catalog.Catalog, error) {
 	return c, err
 }
 
-// OnlyVolume returns the name of the only volume in a store. The drill that o.As names does not
+// OnlyVolume returns the name of the only volume in a store. The clone that o.As names does not
 // count if there are other volumes.
 func OnlyVolume(ctx context.Context, o Options) (string, error) {
 	c, err := openCatalog(ctx, o)

@@ -119,7 +119,7 @@ func TestReadFallsBackToAnotherCopy(t *testing.T) {
 	})
 }
 
-func TestHistoriesStaySeparate(t *testing.T) {
+func TestLogsStaySeparate(t *testing.T) {
 	eachTarget(t, func(w *world, b *broker, name string) {
 		original := w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0)
 		if len(original.Running) != 1 || len(original.Findings()) > 0 {

@@ -233,7 +233,7 @@ func (j *judge) judgePoint(e *evidence, r *pastAttach, l pointLog, owed bool) {
 	}
 }
 
-// consecutive reports whether each batch begins where the previous one ends, on any history.
+// consecutive reports whether each batch begins where the previous one ends, on any lineage.
 func consecutive(batches []*batch) bool {
 	for i := 1; i < len(batches); i++ {
 		if batches[i].base != batches[i-1].next {
@@ -261,7 +261,7 @@ func (j *judge) judgeRemoved(e *evidence, r *pastAttach) {
 		}
 	}
 	if len(r.log.batches()) > 0 && !r.log.contiguous() && !e.misled && len(r.planned.Findings) == 0 {
-		j.fault(unacceptedLoss, e, r.log, "%s has a hole, or joins two histories", r)
+		j.fault(unacceptedLoss, e, r.log, "%s has a hole, or joins two lineages", r)
 	}
 	for _, b := range filter(all, w.owes) {
 		accepted := b.base >= uint64(r.planned.End) && r.names(uint64(r.planned.End)) && !w.isGapless(r.p)

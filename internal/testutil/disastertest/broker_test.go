@@ -44,7 +44,7 @@ type broker struct {
 	prefix  string
 	shares  bool
 	evicts  bool
-	clone   bool // a drill, a copied disk or a broker with an attached topic, which is not part of the cluster
+	clone   bool // a rehearsal, a copied disk or a broker with an attached topic, which is not part of the cluster
 
 	compacts bool // all its topics are compacted
 

@@ -20,14 +20,14 @@ import (
 // bucket is the store, and a ledger of who wrote each object in which state.
 type bucket struct {
 	store   *sim.Store
-	damaged bool // the history has damaged something
+	damaged bool // the scenario has damaged something
 
 	mu      sync.Mutex // guards the fields below and the objects
 	objects map[string]*object
 	batches map[string]*batch // by their bytes
 }
 
-// brokerState is a broker's state after a step of the history. It is immutable.
+// brokerState is a broker's state after a step of the scenario. It is immutable.
 type brokerState struct {
 	replicas map[string]replicaState
 	removed  map[replicaKey]replicaState // the last states of the directories that it has removed

@@ -292,7 +292,7 @@ func (t *table) judgeCat(options catalog.Options, r attachdir.Range) {
 	case p.Err == nil:
 		t.judgeValues("cat", offsets, 0, *cmp.Or(p.Open, &r.End))
 	}
-	excluded := t.tip.before(1 + hashOf(t.seed, len(t.history))%r.End)
+	excluded := t.tip.before(1 + hashOf(t.seed, len(t.scenario))%r.End)
 	offsets, p = t.cat(c, records.Options{Options: options, Topic: "a", Until: excluded.time})
 	if p.Err == nil && !strings.Contains(fmt.Sprint(p.Findings), "written again after --until") {
 		t.judgeValues(fmt.Sprint("cat until offset ", excluded.base), offsets, 0, min(excluded.base, *cmp.Or(p.Open, &r.End)))

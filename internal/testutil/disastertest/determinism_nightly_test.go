@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestSeedRepeats runs each seed twice, and compares the histories and all changes to the store.
+// TestSeedRepeats runs each seed twice, and compares the scenarios and all changes to the store.
 func TestSeedRepeats(t *testing.T) {
 	disasters := func(w *world) {
 		w.backup = w.seed%2 == 1

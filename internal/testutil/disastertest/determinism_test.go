@@ -17,10 +17,10 @@ func (c client) noteChange(operation, key string) {
 	w.changes = append(w.changes, fmt.Sprintf("%12.6f %s: %s %s", time.Since(w.began).Seconds(), c.user.name, operation, key))
 }
 
-// trace returns the changes to the store, sorted by time, and then the history. The last line occurs
+// trace returns the changes to the store, sorted by time, and then the scenario. The last line occurs
 // only once, so no trace is a prefix of another one.
 func (w *world) trace() (lines []string) {
-	for _, line := range slices.Concat(w.changes, w.history, []string{"end"}) {
+	for _, line := range slices.Concat(w.changes, w.scenario, []string{"end"}) {
 		lines = append(lines, withoutIDs(line))
 	}
 	slices.Sort(lines[:len(w.changes)])

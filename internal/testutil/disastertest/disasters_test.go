@@ -75,7 +75,7 @@ func (w *world) restoreLost() {
 }
 
 // rehearse restores a broker as if its disk were lost now. It uses a copy of the bucket, so the
-// history continues undisturbed.
+// scenario continues undisturbed.
 func (w *world) rehearse() {
 	from := pick(w, w.members())
 	if from == nil {
@@ -113,8 +113,8 @@ func (w *world) restoreMovedBucket() {
 	w.restoreAndStart(b, b)
 }
 
-// drill restores a volume under another name, and experiments with the result.
-func (w *world) drill() {
+// restoreClone restores a volume under another name, and experiments with the result.
+func (w *world) restoreClone() {
 	original := pick(w, w.members())
 	if original == nil {
 		return

@@ -1,7 +1,7 @@
 // Package disastertest is a seeded model test of disaster recovery. It contains only tests.
 //
 // Each seed runs a small simulated Kafka cluster on real volumes, with their real uploaders,
-// against one in-memory store. It applies a random history and random damage to the store, and runs
+// against one in-memory store. It applies a random scenario and random damage to the store, and runs
 // restore, plant, check --repair and gc. Some seeds have the backup, and also attach existing and
 // deleted topics to another cluster. In some, the brokers compress and encrypt, with settings that
 // differ and change. An oracle that knows the true log of each partition, and nothing of the
@@ -9,7 +9,7 @@
 //
 //   - The result equals the true log, or every difference was reported with its offsets.
 //   - All data in a usable copy is recovered.
-//   - An undamaged history has no findings.
+//   - An undamaged scenario has no findings.
 //   - No object that a volume still needs was deleted.
 //   - With the backup, an undamaged store has every record that is a few intervals old.
 //
@@ -21,13 +21,13 @@
 // The oracle excuses only what no reader of the bucket could know, such as an election that never
 // reached the store. It decides that from its own ledger of the writes to the store.
 //
-// A failing seed prints its history. To run seed 1234 alone:
+// A failing seed prints its scenario. To run seed 1234 alone:
 //
 //	go test -tags ci,nightly ./internal/testutil/disastertest -first 1234 -seeds 1
 //
 // With -inspect, the seeds with the backup also judge every log in the store after each event.
 //
-// A seed fixes the history, the random ids (ids_test.go) and the order of concurrent store requests
+// A seed fixes the scenario, the random ids (ids_test.go) and the order of concurrent store requests
 // (scheduler_test.go). Time is simulated. New code must wait with the scheduler, not with
 // synctest.Wait.
 package disastertest

@@ -12,7 +12,7 @@ type evidence struct {
 	p *partition
 
 	witnesses []witness
-	// agreed is the offset up to which the store's newest history is the true one. It is below the
+	// agreed is the offset up to which the store's newest lineage is the true one. It is below the
 	// end of the log if an election has not reached the store.
 	agreed uint64
 	misled bool
@@ -30,7 +30,7 @@ type evidence struct {
 	backedUp    uint64    // the end of the last batch of the true log in any piece
 }
 
-// witness is an object that shows a history: a segment, or a manifest with its leader epochs.
+// witness is an object that shows a lineage: a segment, or a manifest with its leader epochs.
 type witness struct {
 	tip      *batch
 	epochs   []epochEntry
@@ -108,7 +108,7 @@ func (j *judge) hasManifest(r *replica) bool {
 	return len(j.ledger.all(func(o *object) bool { return o.exists() && o.describes(name) && o.state.replicas[name].replica == r })) > 0
 }
 
-// counts reports whether a replica was on the true history of the partition.
+// counts reports whether a replica was on the true lineage of the partition.
 func (e *evidence) counts(r replicaState) bool {
 	return r.replica != nil && r.replica.partition == e.p && e.p.tip.contains(r.tip)
 }
@@ -201,7 +201,7 @@ func (j *judge) addSegment(e *evidence, o *object) {
 	}
 }
 
-// outdated reports whether a manifest shows that a later epoch has replaced a witness's history.
+// outdated reports whether a manifest shows that a later epoch has replaced a witness's lineage.
 func (e *evidence) outdated(x witness) bool {
 	return slices.ContainsFunc(e.witnesses, func(later witness) bool {
 		return later.manifest && later.truthful(e.p) && later.epoch() > x.epoch()

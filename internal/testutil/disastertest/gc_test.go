@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// collect runs gc for a removed broker or a drill, or for a running volume, which it must refuse.
+// collect runs gc for a removed broker or a clone, or for a running volume, which it must refuse.
 func (w *world) collect() {
 	if b := pick(w, w.runningBrokers()); b != nil && w.chance(15) {
 		w.note("gc of the running %s: %v", b.name, w.gc(b))

@@ -13,14 +13,14 @@ import (
 var inspectFlag = flag.Bool("inspect", false, "also judge all logs in the store after every event")
 
 // inspect judges the log of every partition as an attach would find it now. It has
-// its own random numbers, so the history continues with the same events.
+// its own random numbers, so the scenario continues with the same events.
 func (w *world) inspect() {
 	if !w.inspects || w.over || w.t.Failed() {
 		return
 	}
 	random, serial := w.random, w.serial
 	defer func() { w.random, w.serial = random, serial }()
-	w.random = rand.New(rand.NewPCG(w.seed, uint64(len(w.history))))
+	w.random = rand.New(rand.NewPCG(w.seed, uint64(len(w.scenario))))
 	ctx := w.t.Context()
 	reader := &broker{w: w, name: "reader", clone: true}
 	c, err := catalog.Open(ctx, catalog.Options{Store: reader.store(), Prefix: w.prefix, SharePrefix: w.prefix})

@@ -71,7 +71,7 @@ func prepareSeeds(t *testing.T) *seededIDs {
 	return seedIDs(t)
 }
 
-// runSeed runs the history of a cluster with the given configuration.
+// runSeed runs the scenario of a cluster with the given configuration.
 func runSeed(t *testing.T, ids *seededIDs, seed uint64, configure func(*world)) *world {
 	return runWorld(t, ids, seed, func(w *world) {
 		configure(w)
@@ -149,8 +149,8 @@ type world struct {
 	brokers    []*broker    // all that there ever were, with the clones
 	partitions []*partition // with those of deleted topics
 	serial     int          // for unique names and bytes
-	history    []string
-	over       bool // the history cannot continue
+	scenario   []string
+	over       bool // the scenario cannot continue
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
@@ -163,7 +163,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	}
 }
 
-// end stops all mounts, and prints the history of a run that has failed.
+// end stops all mounts, and prints the scenario of a run that has failed.
 func (w *world) end() {
 	for _, b := range w.brokers {
 		b.stop(false)
@@ -172,12 +172,12 @@ func (w *world) end() {
 	if !w.t.Failed() {
 		return
 	}
-	w.t.Logf("rerun with -tags ci,nightly -first %d -seeds 1; the history:\n%s", w.seed, strings.Join(w.history, "\n"))
+	w.t.Logf("rerun with -tags ci,nightly -first %d -seeds 1; the scenario:\n%s", w.seed, strings.Join(w.scenario, "\n"))
 }
 
-// note adds a line to the history.
+// note adds a line to the scenario.
 func (w *world) note(format string, args ...any) {
-	w.history = append(w.history, fmt.Sprintf("%8s  ", time.Since(w.began).Round(time.Second))+fmt.Sprintf(format, args...))
+	w.scenario = append(w.scenario, fmt.Sprintf("%8s  ", time.Since(w.began).Round(time.Second))+fmt.Sprintf(format, args...))
 }
 
 // fault reports a violated property. The run ends after the current event.

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// This file has the events of a history that an operator causes.
+// This file has the events of a scenario that an operator causes.
 
 func (w *world) stop(b *broker) {
 	w.settle()

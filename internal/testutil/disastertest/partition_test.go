@@ -17,7 +17,7 @@ const (
 )
 
 // batch is a record batch. Batches form a tree, because unclean elections and clones branch off,
-// and a history is the path to one batch, its tip. A nil tip is the empty history.
+// and a lineage is the path to one batch, its tip. A nil tip is the empty lineage.
 type batch struct {
 	prev       *batch
 	topicID    string
@@ -52,7 +52,7 @@ func (b *batch) openTransactions() map[int64]uint64 {
 	return b.open
 }
 
-// before returns the last batch of the history that ends at or before an offset.
+// before returns the last batch of the lineage that ends at or before an offset.
 func (b *batch) before(offset uint64) *batch {
 	for b != nil && b.next > offset {
 		b = b.prev
@@ -60,10 +60,10 @@ func (b *batch) before(offset uint64) *batch {
 	return b
 }
 
-// contains reports whether the history of other is a prefix of b's.
+// contains reports whether the lineage of other is a prefix of b's.
 func (b *batch) contains(other *batch) bool { return b.before(other.end()) == other }
 
-// common returns the tip of the longest prefix that two histories share.
+// common returns the tip of the longest prefix that two lineages share.
 func (b *batch) common(other *batch) *batch {
 	for !other.contains(b) {
 		b = b.prev
@@ -71,7 +71,7 @@ func (b *batch) common(other *batch) *batch {
 	return b
 }
 
-// since returns the batches of the history that have records at or above an offset.
+// since returns the batches of the lineage that have records at or above an offset.
 func (b *batch) since(offset uint64) (batches []*batch) {
 	for ; b != nil && b.next > offset; b = b.prev {
 		batches = append(batches, b)
@@ -121,11 +121,11 @@ func (p *partition) newBatch(kind batchKind, producer int64, records int) *batch
 	return b
 }
 
-// everDeleted is the highest log start offset that the present history has had. It is above
+// everDeleted is the highest log start offset that the present lineage has had. It is above
 // p.start after the election of a replica that had missed a deletion.
 func (p *partition) everDeleted() uint64 { return max(p.start, p.tip.everDeleted()) }
 
-// everDeleted is the highest log start offset that has reached into the history.
+// everDeleted is the highest log start offset that has reached into the lineage.
 func (b *batch) everDeleted() (offset uint64) {
 	for ; b != nil; b = b.prev {
 		offset = max(offset, b.deletedBelow)

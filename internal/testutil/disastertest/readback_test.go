@@ -40,7 +40,7 @@ func (l *recoveredLog) tip() *batch {
 	return all[len(all)-1]
 }
 
-// contiguous reports whether the log has records, and all of them are one history without a hole.
+// contiguous reports whether the log has records, and all of them are one lineage without a hole.
 func (l *recoveredLog) contiguous() bool {
 	all := l.batches()
 	return len(all) > 0 && l.tip().next == l.end() && slices.Equal(all, l.tip().since(l.first()))

@@ -9,7 +9,7 @@ import (
 )
 
 // TestRegressions runs the seeds that have failed. A change of the generator gives them other
-// histories, so it needs new seeds for these cases.
+// scenarios, so it needs new seeds for these cases.
 func TestRegressions(t *testing.T) {
 	plain := func(*world) {}
 	backup := func(w *world) { w.backup = true }
@@ -42,10 +42,10 @@ func TestRegressions(t *testing.T) {
 		{7001042, backup, "another replica's log starts in a leader epoch without records"},
 		{7000228, backup, "only a final manifest shows an election"},
 		{7000565, backup, "a final manifest shows an election that its tail index lacks"},
-		{7100005, backup, "a peer has deleted the offsets of another history"},
+		{7100005, backup, "a peer has deleted the offsets of another lineage"},
 		{8000741, useLongNames, "only a replica whose leader epoch has no records shows the log start"},
 		{8000605, useLongNames, "retention has removed the only evidence of where an epoch began"},
-		{8000686, backup, "a drill adopts an upload that only an attached topic keeps"},
+		{8000686, backup, "a clone adopts an upload that only an attached topic keeps"},
 		{8001229, backup, "a volume is lost after its first upload of a recreated topic"},
 		{7000556, backup, "an attach reads a log that was restored with a gap"},
 		{7000798, backup, "the only described replica has moved away before a seed"},
@@ -56,8 +56,8 @@ func TestRegressions(t *testing.T) {
 		{24000170, useLongNames, "the store shows an unclean election, but not the one that has undone it"},
 		{25000108, backup, "only a replica that has moved away and a new one have a segment"},
 		{30001083, backup, "the grace period ends while the volume cannot write its manifests"},
-		{34001087, backup, "the history damages an attached copy that has no sidecar"},
-		{38003208, plain, "only uploads that a drill has adopted show an unclean election"},
+		{34001087, backup, "the scenario damages an attached copy that has no sidecar"},
+		{38003208, plain, "only uploads that a clone has adopted show an unclean election"},
 		{39001100, backup, "a replica without uploads is created again, and its manifest does not change"},
 		{40000601, backup, "only an attached topic keeps deleted records, and gc removes the evidence of their deletion"},
 		{42004984, plain, "a diverged replica has a producer snapshot where the log begins"},
@@ -70,7 +70,7 @@ func TestRegressions(t *testing.T) {
 		{57003747, plain, "only the private uploads of a replica that no manifest lists yet show an election"},
 		{57003096, plain, "only the private uploads of a replica that no manifest lists any more show an election"},
 		{58010021, encoded, "an open transaction of a seeded log begins in a damaged copy"},
-		{59004227, plain, "an upload has a deletion notice and the reference of a drill"},
+		{59004227, plain, "an upload has a deletion notice and the reference of a clone"},
 		{60001493, plain, "only the batches of an archived object show where an epoch began"},
 		{61002272, plain, "gc removes a volume while a copy of its disk is mounted"},
 		{63000324, backup, "an unclean election rewinds an empty log seconds before an attach with --until"},

@@ -29,7 +29,7 @@ func (w *world) runWithRemovals() {
 	events := []event{{10, w.produceAny}, {7, w.waitAny}, {3, w.applyRetention}, {3, w.deleteRecords}, {2, w.shortenRetention}}
 	optional := []event{
 		{2, w.changeLeader}, {2, w.electUnclean}, {2, w.partBoundaries}, {3, w.stopOrStart}, {2, w.reassign}, {1, w.recreateTopic},
-		{1, w.replaceBroker}, {1, w.replaceDisk}, {1, w.copyDisk}, {1, w.drill}, {2, w.restoreLost}, {1, w.seedReplica}, {1, w.collect},
+		{1, w.replaceBroker}, {1, w.replaceDisk}, {1, w.copyDisk}, {1, w.restoreClone}, {2, w.restoreLost}, {1, w.seedReplica}, {1, w.collect},
 		{1, w.attachAny}, {2, w.rehearse},
 	}
 	events = append(events, filter(optional, func(event) bool { return w.chance(35) })...)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestDisastersWithReorderedUploads runs histories in which the PUTs of segments and packs finish or
+// TestDisastersWithReorderedUploads runs scenarios in which the PUTs of segments and packs finish or
 // fail out of order. With enough seeds, it fails unless they reach each of those states.
 func TestDisastersWithReorderedUploads(t *testing.T) {
 	const enough = 100

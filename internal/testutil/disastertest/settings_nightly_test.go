@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestDisastersWithCompressionAndEncryption runs histories in which the brokers have different
+// TestDisastersWithCompressionAndEncryption runs scenarios in which the brokers have different
 // settings, which change at any time. The odd seeds have the backup. In every third seed all brokers
 // always encrypt, and no data may reach the store in the clear.
 func TestDisastersWithCompressionAndEncryption(t *testing.T) {

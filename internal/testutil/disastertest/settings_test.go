@@ -35,7 +35,7 @@ type settings struct {
 	uploads       *[4]atomic.Int64 // of segments, by encoding
 
 	mu           sync.Mutex     // guards the fields below
-	random       *rand.Rand     // separate from the history's, so that a seed keeps its history
+	random       *rand.Rand     // separate from the scenario's, so that a seed keeps its scenario
 	keys         keyring.Static // newest first
 	encodings    map[string]uint32
 	compressions map[string]*remote.Compression

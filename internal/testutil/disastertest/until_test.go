@@ -29,7 +29,7 @@ func (w *world) judgeUntil(p *partition, l *catalog.Log) {
 }
 
 // hidesRewind reports whether a batch was never deleted, but written after an unclean election of which
-// the store has no trace yet. The stored log start offset is then that of the earlier history.
+// the store has no trace yet. The stored log start offset is then that of the earlier lineage.
 func (w *world) hidesRewind(p *partition, b *batch) bool {
 	e := w.newJudge(&broker{}, refuseGaps).collectEvidence(p)
 	shown := slices.ContainsFunc(e.witnesses, func(x witness) bool { return x.epoch() >= b.epoch })

@@ -83,16 +83,16 @@ func (s *spreadCluster) addPartitions(count, epochs int) {
 			topicID = randomTopicID(s.random)
 		}
 		name := partitionName(s.partitions)
-		var history tail.Epochs
+		var leaderEpochs tail.Epochs
 		start := s.random.Uint64N(1 << 30)
 		end := start
 		for epoch := range int32(epochs) {
-			history = append(history, tail.Epoch{Epoch: epoch, Start: end})
+			leaderEpochs = append(leaderEpochs, tail.Epoch{Epoch: epoch, Start: end})
 			end += 1 + s.random.Uint64N(1<<24)
 		}
 		brokers := s.random.Perm(len(s.volumes))
 		p := s.volumes[brokers[0]].Create(name, topicID, end)
-		p.Epochs = history
+		p.Epochs = leaderEpochs
 		p.Start = start
 		p.Uploaded = end
 		for _, other := range brokers[1:3] {

@@ -49,7 +49,7 @@ func (v *Volume) Location() tail.Location {
 
 // Partition is one replica.
 type Partition struct {
-	backup.History
+	backup.Lineage
 	Start, Uploaded, Watermark uint64
 	End                        uint64 // the log end offset
 	Off                        bool
@@ -71,7 +71,7 @@ type indexEntry struct {
 
 // Create adds an empty replica that begins at an offset.
 func (v *Volume) Create(name, topicID string, start uint64) *Partition {
-	p := &Partition{History: backup.History{TopicID: topicID}, Start: start, End: start, Segments: []*Segment{{Base: start}}}
+	p := &Partition{Lineage: backup.Lineage{TopicID: topicID}, Start: start, End: start, Segments: []*Segment{{Base: start}}}
 	v.Partitions[name] = p
 	return p
 }
@@ -79,7 +79,7 @@ func (v *Volume) Create(name, topicID string, start uint64) *Partition {
 // Active returns the last segment.
 func (p *Partition) Active() *Segment { return p.Segments[len(p.Segments)-1] }
 
-// Append adds a record batch of version 2 to the log, and its leader epoch to the history.
+// Append adds a record batch of version 2 to the log, and notes its leader epoch.
 func (p *Partition) Append(batch []byte) {
 	be := binary.BigEndian
 	s := p.Active()
@@ -135,14 +135,14 @@ func (v *Volume) SetHasTails(has bool) error {
 	return nil
 }
 
-// History implements backup.Volume.
-func (v *Volume) History(name string) (backup.History, error) {
+// Lineage implements backup.Volume.
+func (v *Volume) Lineage(name string) (backup.Lineage, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if p := v.Partitions[name]; p != nil {
-		return p.History, nil
+		return p.Lineage, nil
 	}
-	return backup.History{}, errors.New("no such partition")
+	return backup.Lineage{}, errors.New("no such partition")
 }
 
 // Watermarks implements backup.Volume.
@@ -162,7 +162,7 @@ func (v *Volume) Logs() (logs []backup.Log, err error) {
 	defer v.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(v.Partitions)) {
 		p := v.Partitions[name]
-		l := backup.Log{Name: name, History: p.History, Off: p.Off, Start: p.Start, Watermark: p.Watermark, Uploaded: max(p.Start, p.Uploaded)}
+		l := backup.Log{Name: name, Lineage: p.Lineage, Off: p.Off, Start: p.Start, Watermark: p.Watermark, Uploaded: max(p.Start, p.Uploaded)}
 		for i, s := range p.Segments {
 			if i+1 == len(p.Segments) || p.Segments[i+1].Base > l.Uploaded {
 				l.Segments = append(l.Segments, backup.Segment{Base: s.Base, Open: func(context.Context) (backup.File, error) { return v.open(s), nil }})

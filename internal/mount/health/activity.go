@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	// HistoryInterval is the time between two samples.
-	HistoryInterval = 10 * time.Second
+	// SampleInterval is the time between two samples.
+	SampleInterval = 10 * time.Second
 	// maxSamples is the number of samples in an hour.
-	maxSamples = int(time.Hour/HistoryInterval) + 1
+	maxSamples = int(time.Hour/SampleInterval) + 1
 )
 
-// History contains samples and running totals. Its methods are safe for concurrent use. The zero
+// Activity contains samples and running totals. Its methods are safe for concurrent use. The zero
 // value is ready to use.
-type History struct {
+type Activity struct {
 	mu      sync.Mutex // guards the fields below
 	samples []admin.Sample
 	last    admin.Requests // running totals since the daemon started
@@ -26,19 +26,19 @@ type History struct {
 }
 
 // Add records a sample and the current totals. totals.Since is when the daemon started.
-func (h *History) Add(s admin.Sample, totals admin.Requests) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.midnight.Since.IsZero() {
-		h.midnight.Since = totals.Since
+func (a *Activity) Add(s admin.Sample, totals admin.Requests) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.midnight.Since.IsZero() {
+		a.midnight.Since = totals.Since
 	}
-	if day := dayOf(s.At); day.After(h.midnight.Since) {
-		h.midnight, h.midnight.Since = h.last, day
+	if day := dayOf(s.At); day.After(a.midnight.Since) {
+		a.midnight, a.midnight.Since = a.last, day
 	}
-	h.last = totals
-	h.samples = append(h.samples, s)
-	if len(h.samples) > maxSamples {
-		h.samples = append(h.samples[:0], h.samples[1:]...)
+	a.last = totals
+	a.samples = append(a.samples, s)
+	if len(a.samples) > maxSamples {
+		a.samples = append(a.samples[:0], a.samples[1:]...)
 	}
 }
 
@@ -49,17 +49,17 @@ func dayOf(t time.Time) time.Time {
 }
 
 // Samples returns the samples of the last hour.
-func (h *History) Samples() admin.History {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return admin.History{Every: HistoryInterval.Seconds(), Samples: append([]admin.Sample{}, h.samples...)}
+func (a *Activity) Samples() admin.History {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return admin.History{Every: SampleInterval.Seconds(), Samples: append([]admin.Sample{}, a.samples...)}
 }
 
 // Today returns the requests since midnight, or since the daemon started, given the current totals.
-func (h *History) Today(totals admin.Requests) admin.Requests {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	from := h.midnight
+func (a *Activity) Today(totals admin.Requests) admin.Requests {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	from := a.midnight
 	if from.Since.IsZero() {
 		from.Since = totals.Since
 	}
@@ -71,14 +71,14 @@ func (h *History) Today(totals admin.Requests) admin.Requests {
 }
 
 // growthSamples is the number of samples that DiskGrowth uses.
-const growthSamples = int(10*time.Minute/HistoryInterval) + 1
+const growthSamples = int(10*time.Minute/SampleInterval) + 1
 
 // DiskGrowth returns by how many bytes per second the disk usage has grown recently. It ignores the
 // intervals in which the usage fell, so that it predicts the growth without eviction.
-func (h *History) DiskGrowth() int64 {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	recent := h.samples[max(0, len(h.samples)-growthSamples):]
+func (a *Activity) DiskGrowth() int64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	recent := a.samples[max(0, len(a.samples)-growthSamples):]
 	var grown int64
 	var elapsed time.Duration
 	for i := 1; i < len(recent); i++ {

@@ -13,8 +13,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// historyRecorder samples the mount's counters for the status and its web page.
-type historyRecorder struct {
+// sampler samples the mount's counters for the status and its web page.
+type sampler struct {
 	started  time.Time // when this process began to serve
 	settings *liveSettings
 	metrics  *metrics.Metrics
@@ -22,21 +22,21 @@ type historyRecorder struct {
 	volume   *tier.Volume
 	server   *fs.Server
 	log      *slog.Logger
-	samples  health.History
+	samples  health.Activity
 }
 
 // requests returns the totals of store requests since the daemon started.
-func (h *historyRecorder) requests() admin.Requests {
+func (h *sampler) requests() admin.Requests {
 	t := h.metrics.Store.Totals()
 	return admin.Requests{
 		Since: h.started, Put: t.Put, Get: t.Get, Head: t.Head, Delete: t.Delete, List: t.List, Sent: t.Sent, Received: t.Received,
 	}
 }
 
-// run adds a sample to the history at each health.HistoryInterval, and logs the tiering activity,
+// run adds a sample at each health.SampleInterval, and logs the tiering activity,
 // until ctx ends.
-func (h *historyRecorder) run(ctx context.Context) {
-	tick := time.NewTicker(health.HistoryInterval)
+func (h *sampler) run(ctx context.Context) {
+	tick := time.NewTicker(health.SampleInterval)
 	defer tick.Stop()
 	moved := activityLog{log: h.log, logged: time.Now()}
 	for {
@@ -57,4 +57,4 @@ func (h *historyRecorder) run(ctx context.Context) {
 }
 
 // History implements admin.Viewer.
-func (h *historyRecorder) History() admin.History { return h.samples.Samples() }
+func (h *sampler) History() admin.History { return h.samples.Samples() }

@@ -13,7 +13,7 @@ type event struct {
 	happen func()
 }
 
-// run applies one random history. Each seed leaves out some kinds of events, so that the others
+// run applies one random scenario. Each seed leaves out some kinds of events, so that the others
 // meet more often.
 func (w *world) run() {
 	w.createCluster()
@@ -21,7 +21,7 @@ func (w *world) run() {
 	optional := []event{
 		{2, w.applyRetention}, {2, w.deleteRecords}, {2, w.changeLeader}, {2, w.electUnclean}, {1, w.partBoundaries},
 		{3, w.stopOrStart}, {1, w.reassign}, {1, w.recreateTopic}, {1, w.replaceBroker}, {1, w.replaceDisk},
-		{1, w.copyDisk}, {1, w.changePrefix}, {1, w.drill}, {1, w.restoreLost}, {1, w.seedReplica}, {1, w.collect},
+		{1, w.copyDisk}, {1, w.changePrefix}, {1, w.restoreClone}, {1, w.restoreLost}, {1, w.seedReplica}, {1, w.collect},
 	}
 	events = append(events, filter(optional, func(event) bool { return w.chance(50) })...)
 	rehearsals := 15  // percent of the events after which a restore is tried
@@ -50,14 +50,14 @@ func (w *world) run() {
 		w.apply([]event{{1, w.rehearse}})
 	}
 	if w.chance(15) { // the clone ends up with more of the log than the cluster has
-		w.apply([]event{{3, w.drill}, {1, w.copyDisk}})
+		w.apply([]event{{3, w.restoreClone}, {1, w.copyDisk}})
 		w.apply([]event{{1, w.applyRetention}})
 		w.apply([]event{{1, w.waitAny}})
 	}
 	if w.backup && w.chance(50) {
 		w.apply([]event{{1, w.attachAny}})
 	}
-	w.apply([]event{{6, w.restoreLost}, {2, w.drill}, {4, w.seedReplica}, {2, w.repair}, {1, w.collect}, {1, w.restoreMovedBucket}})
+	w.apply([]event{{6, w.restoreLost}, {2, w.restoreClone}, {4, w.seedReplica}, {2, w.repair}, {1, w.collect}, {1, w.restoreMovedBucket}})
 	if w.chance(30) {
 		w.apply([]event{{1, func() { w.wait(pick(w, []time.Duration{1, 1, 1, 3}) * (deleteGrace + 3*shareWait)) }}})
 	}

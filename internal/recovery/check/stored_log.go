@@ -52,7 +52,7 @@ type openCatalog struct {
 
 // get returns a catalog with the partition of d, and the others in the backing directory root.
 func (cs *catalogs) get(ctx context.Context, store objstore.Store, root int, d *directory) (*catalog.Catalog, error) {
-	p := d.history.storePrefixes
+	p := d.query.storePrefixes
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if c, ok := cs.open[p]; ok && time.Since(c.at) < catalogAge && c.scope(d.path) {
@@ -74,15 +74,15 @@ func (cs *catalogs) get(ctx context.Context, store objstore.Store, root int, d *
 	return c, nil
 }
 
-// historyQuery identifies the log of a Kafka partition in the store.
-type historyQuery struct {
+// logQuery identifies the log of a Kafka partition in the store.
+type logQuery struct {
 	storePrefixes
 	volume, topicID string
 }
 
-// historyOf returns the catalog query for a directory. It returns nil unless the directory is a
+// logQueryOf returns the catalog query for a directory. It returns nil unless the directory is a
 // Kafka partition that has a topic id and that the volume has uploaded from.
-func (c *checker) historyOf(fd int, at string) *historyQuery {
+func (c *checker) logQueryOf(fd int, at string) *logQuery {
 	broker, ok := c.Rules.(*layout.Broker)
 	if !ok || broker.Kind() != layout.Kafka {
 		return nil
@@ -105,17 +105,17 @@ func (c *checker) historyOf(fd int, at string) *historyQuery {
 	// incarnation.
 	prefix, volume := path.Split(path.Dir(path.Dir(reg.Prefix)))
 	prefix = strings.TrimSuffix(prefix, "/")
-	q := &historyQuery{storePrefixes{prefix, prefix}, volume, about[layout.TopicIDKey]}
+	q := &logQuery{storePrefixes{prefix, prefix}, volume, about[layout.TopicIDKey]}
 	if group := sharekey.DirOf(reg.Shared); group != "" {
 		q.sharePrefix = strings.TrimSuffix(strings.TrimSuffix(path.Dir(group), sharekey.Dir), "/")
 	}
 	return q
 }
 
-// checkHistory compares a partition's directory with its log according to all replicas in the
+// checkStoredLog compares a partition's directory with its log according to all replicas in the
 // store.
-func (c *checker) checkHistory(ctx context.Context, d *directory) error {
-	if d.history == nil {
+func (c *checker) checkStoredLog(ctx context.Context, d *directory) error {
+	if d.query == nil {
 		return nil
 	}
 	log, err := c.readLog(ctx, d)
@@ -157,12 +157,12 @@ func (c *checker) readLog(ctx context.Context, d *directory) (*catalog.Log, erro
 	if err != nil {
 		return nil, fmt.Errorf("read the volumes in the store: %w", err)
 	}
-	volume := bucket.Volume(d.history.volume)
+	volume := bucket.Volume(d.query.volume)
 	if volume == nil {
 		return nil, nil
 	}
 	// The directory shows more exactly than the store whether a hole is an unfinished upload.
-	return bucket.Log(ctx, catalog.Query{Name: d.path, TopicID: d.history.topicID, Volume: volume, KeepHoles: true})
+	return bucket.Log(ctx, catalog.Query{Name: d.path, TopicID: d.query.topicID, Volume: volume, KeepHoles: true})
 }
 
 // reportDenied reports, once per check, that the credentials or keys do not cover the other replicas.

@@ -15,15 +15,15 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// A drill neither claims a running broker's volume nor deletes its objects, whatever the drill's
-// own broker deletes. Versions that would delete them refuse the drill's format.
-func TestDrill(t *testing.T) {
+// A clone neither claims a running broker's volume nor deletes its objects, whatever the clone's
+// own broker deletes. Versions that would delete them refuse the clone's format.
+func TestClone(t *testing.T) {
 	b, dir := lost(t, 2, time.Minute), t.TempDir()
 	before := b.Keys()
 	owner, _ := b.Bytes(storefmt.OwnerKey(catalogtest.Prefix, catalogtest.Volume))
 	root := open(t, dir)
 	o := options(root, b)
-	o.As = "drill"
+	o.As = "clone"
 	if _, err := Run(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestDrill(t *testing.T) {
 		}
 	}
 	for _, key := range after {
-		if !slices.Contains(before, key) && !strings.HasPrefix(key, "p/drill/") {
+		if !slices.Contains(before, key) && !strings.HasPrefix(key, "p/clone/") {
 			t.Errorf("%s is new", key)
 		}
 	}
@@ -61,17 +61,17 @@ func TestDrill(t *testing.T) {
 	}
 	o.Root = open(t, t.TempDir())
 	if _, err := Run(t.Context(), o); err == nil || errors.Is(err, tier.ErrNotOwner) {
-		t.Errorf("a second drill of the same name: %v", err)
+		t.Errorf("a second clone of the same name: %v", err)
 	}
 }
 
-// A drill on a copy of the broker's disk is refused, because its markers would cause the deletion
+// A rehearsal on a copy of the broker's disk is refused, because its markers would cause the deletion
 // of the original's objects.
-func TestDrillOnCopy(t *testing.T) {
+func TestCloneOnCopy(t *testing.T) {
 	b := lost(t, 1, time.Hour)
 	root, _ := restored(t, b, 1)
 	o := options(root, b)
-	o.As, o.Older = "drill", true
+	o.As, o.Older = "clone", true
 	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "empty directory") {
 		t.Errorf("got %v", err)
 	}

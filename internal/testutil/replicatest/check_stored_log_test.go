@@ -41,7 +41,7 @@ func (c *checked) finds(kind check.Kind, text string) {
 }
 
 // Replicas take turns uploading, delete segments at different times, and write manifests late.
-func TestUndamagedHistoryHasNoFindings(t *testing.T) {
+func TestUndamagedLogHasNoFindings(t *testing.T) {
 	store := sim.New(sim.Options{})
 	a, b := newChecked(t, store, "a"), newChecked(t, store, "b")
 	for i, step := range []func(){
