@@ -99,8 +99,8 @@ func ParseBlockChecksums(b []byte, size int64, hash [16]byte) (*BlockChecksums, 
 	if size <= 0 || int64(len(b)) != BlockChecksumsSize(size) || string(b[:len(checksumsMagic)]) != checksumsMagic {
 		return nil, fmt.Errorf("%w: %d bytes for a segment of %d", ErrBlockChecksums, len(b), size)
 	}
-	if v, unused, block := le.Uint16(b[8:]), le.Uint16(b[10:]), le.Uint32(b[12:]); v != checksumsVersion ||
-		unused != 0 || block != checksumBlockSize {
+	v, unused, block := le.Uint16(b[8:]), le.Uint16(b[10:]), le.Uint32(b[12:])
+	if v != checksumsVersion || unused != 0 || block != checksumBlockSize {
 		return nil, fmt.Errorf("%w: version %d with blocks of %d", ErrBlockChecksums, v, block)
 	}
 	body := b[:len(b)-checksumsTrailer]

@@ -41,10 +41,11 @@ func awsConfig(ctx context.Context, cfg Config, pool *http.Transport) (aws.Confi
 		keys := credentials.NewStaticCredentialsProvider(cfg.AccessKey, cfg.SecretKey, "")
 		return aws.Config{Region: cfg.Region, Credentials: keys}, &wire.Renewable{}, nil
 	}
+	httpClient := awshttp.NewBuildableClient().WithTimeout(cfg.CredentialsTimeout)
 	opts := []func(*config.LoadOptions) error{
 		config.WithRegion(cfg.Region),
 		withCABundle,
-		config.WithHTTPClient(awshttp.NewBuildableClient().WithTimeout(cfg.CredentialsTimeout).WithTransportOptions(func(t *http.Transport) {
+		config.WithHTTPClient(httpClient.WithTransportOptions(func(t *http.Transport) {
 			t.Proxy = wire.BypassLocalServices(pool.Proxy)
 			t.TLSClientConfig.RootCAs = pool.TLSClientConfig.RootCAs
 		})),

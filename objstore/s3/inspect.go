@@ -23,7 +23,8 @@ func (s *Store) Inspect(ctx context.Context, prefix string) []string {
 	if err == nil && v.Status == types.BucketVersioningStatusEnabled {
 		warnings = versioningWarnings(covering(rules, prefix), unread, isSeaweedFS(v.ResultMetadata))
 	}
-	if l, err := bucketSetting(ctx, s, s.get.GetObjectLockConfiguration, &s3.GetObjectLockConfigurationInput{Bucket: &s.cfg.Bucket}); err == nil &&
+	lockRequest := &s3.GetObjectLockConfigurationInput{Bucket: &s.cfg.Bucket}
+	if l, err := bucketSetting(ctx, s, s.get.GetObjectLockConfiguration, lockRequest); err == nil &&
 		l.ObjectLockConfiguration != nil && l.ObjectLockConfiguration.Rule != nil {
 		warnings = append(warnings, "the bucket has object lock with a default retention: objects cannot be deleted until the retention ends")
 	}

@@ -139,8 +139,8 @@ func (s *Store) deleteBatch(ctx context.Context, keys []string) error {
 		_, err := withDialect(s, func(d *dialect) (struct{}, error) {
 			return struct{}{}, s.creds.Try(func() error { return s.deleteMany(ctx, d, keys) })
 		})
-		if r, ok := errors.AsType[refusal](err); !ok ||
-			(!maybeUnknownHeader(r) && r.status != http.StatusMethodNotAllowed) {
+		r, ok := errors.AsType[refusal](err)
+		if !ok || (!maybeUnknownHeader(r) && r.status != http.StatusMethodNotAllowed) {
 			return err
 		}
 		s.cfg.Log.Info("the store does not support DeleteObjects; deleting objects one by one", "err", err)

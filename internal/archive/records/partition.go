@@ -263,9 +263,8 @@ func (r *partitionReader) noteBadCopy(s *catalog.Segment, cause error) {
 func (r *partitionReader) lookAhead(ctx context.Context, l *catalog.Log) error {
 	if scanned := r.transactions.scanned; r.lookAheadStream == nil || r.lookAheadOffset < scanned {
 		r.stopLookAhead()
-		r.lookAheadStream, r.stopLookAhead = iter.Pull2((&stream{
-			job: r.job, log: l, next: scanned, end: r.end,
-		}).chunks(ctx))
+		ahead := &stream{job: r.job, log: l, next: scanned, end: r.end}
+		r.lookAheadStream, r.stopLookAhead = iter.Pull2(ahead.chunks(ctx))
 	}
 	c, err, ok := r.lookAheadStream()
 	if !ok {

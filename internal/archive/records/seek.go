@@ -83,8 +83,9 @@ func kafkaPosition(offsets, times []byte, relative uint64, since int64) (positio
 	for ; since > 0 && len(times) >= kafkaTimeEntry && int64(be.Uint64(times)) < since; times = times[kafkaTimeEntry:] {
 		relative = max(relative, uint64(be.Uint32(times[8:])))
 	}
-	for ; len(offsets) >= kafkaOffsetEntry && uint64(be.Uint32(offsets)) <= relative; offsets = offsets[kafkaOffsetEntry:] {
+	for len(offsets) >= kafkaOffsetEntry && uint64(be.Uint32(offsets)) <= relative {
 		position = max(position, uint64(be.Uint32(offsets[4:])))
+		offsets = offsets[kafkaOffsetEntry:]
 	}
 	return position
 }
@@ -92,8 +93,9 @@ func kafkaPosition(offsets, times []byte, relative uint64, since int64) (positio
 // iggyPosition is kafkaPosition for Iggy's index, with an absolute offset.
 func iggyPosition(index []byte, offset uint64, since int64) (position uint64) {
 	le := binary.LittleEndian
-	for ; len(index) >= iggyEntry && (le.Uint64(index) <= offset || le.Uint64(index[8:])/1000 < uint64(since)); index = index[iggyEntry:] {
+	for len(index) >= iggyEntry && (le.Uint64(index) <= offset || le.Uint64(index[8:])/1000 < uint64(since)) {
 		position = le.Uint64(index[16:])
+		index = index[iggyEntry:]
 	}
 	return position
 }

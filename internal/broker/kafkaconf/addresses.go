@@ -24,8 +24,8 @@ func ParseAddresses(list string) ([]string, error) {
 			address = rest
 		}
 		host, port, err := net.SplitHostPort(address)
-		if n, _ := strconv.Atoi(port); err != nil || host == "" ||
-			strings.ContainsAny(host, " \t@/") || n < 1 || n > 65535 {
+		n, _ := strconv.Atoi(port)
+		if err != nil || host == "" || strings.ContainsAny(host, " \t@/") || n < 1 || n > 65535 {
 			return nil, fmt.Errorf("%q is %w", entry, ErrAddress)
 		}
 		addresses = append(addresses, address)

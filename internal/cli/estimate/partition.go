@@ -146,8 +146,8 @@ func (p *partition) statFiles() error {
 			return err
 		}
 		p.bytes += allocated(&st)
-		if start, suffix, ok := segment.ParseBaseOffset(name); ok &&
-			slices.Contains(p.root.broker.SideSuffixes(), suffix) {
+		start, suffix, ok := segment.ParseBaseOffset(name)
+		if ok && slices.Contains(p.root.broker.SideSuffixes(), suffix) {
 			sidecars[start] += st.Size
 		}
 	}

@@ -66,8 +66,8 @@ func stopDaemon(ctx context.Context, runDir, point string, force bool) (admin.St
 			"--force unmounts and discards the key; see docs/reference/problems.md#identity-lost", s.Mountpoint, errLastKey)
 	}
 	if err := c.Unmount(ctx); err != nil {
-		if m, _, findErr := mountinfo.Find("."); errors.Is(err, admin.ErrBusy) &&
-			findErr == nil && m.Point == s.Mountpoint {
+		m, _, findErr := mountinfo.Find(".")
+		if errors.Is(err, admin.ErrBusy) && findErr == nil && m.Point == s.Mountpoint {
 			return s, fmt.Errorf("%s: %w: your current directory is inside the mount; cd out of it first", s.Mountpoint, admin.ErrBusy)
 		}
 		return s, err

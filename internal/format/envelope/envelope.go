@@ -48,8 +48,8 @@ func (f Format) Encode(version int, content any) ([]byte, error) {
 	defer compressors.Put(w)
 	w.Reset(&out)
 	_, err = w.Write(plain)
-	if err = errors.Join(err, w.Close()); err == nil &&
-		(int64(len(plain)) > f.MaxPlain || int64(out.Len()) > f.MaxStored) {
+	err = errors.Join(err, w.Close())
+	if err == nil && (int64(len(plain)) > f.MaxPlain || int64(out.Len()) > f.MaxStored) {
 		err = fmt.Errorf("the object is too large to store: %d bytes, or %d after compression", len(plain), out.Len())
 	}
 	return out.Bytes(), err

@@ -34,8 +34,8 @@ func (s *Starter) TakeFromEnv(environ []string) []string {
 			continue
 		}
 		var st unix.Stat_t
-		if fd, err := strconv.Atoi(value); err == nil &&
-			unix.Fstat(fd, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFIFO {
+		fd, err := strconv.Atoi(value)
+		if err == nil && unix.Fstat(fd, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFIFO {
 			unix.CloseOnExec(fd)
 			s.pipe = os.NewFile(uintptr(fd), KeptName)
 		}

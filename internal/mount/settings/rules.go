@@ -198,8 +198,8 @@ func localRetention(t *clusterstate.Topic, unit string, ruleSets bool) (limit in
 	}
 	if limit == kafkaAsRetention {
 		// Kafka deletes no segment of a topic that is only compacted.
-		if limit, err = strconv.ParseInt(t.Effective["retention."+unit], 10, 64); err != nil ||
-			!hasPolicy(t, "delete") {
+		limit, err = strconv.ParseInt(t.Effective["retention."+unit], 10, 64)
+		if err != nil || !hasPolicy(t, "delete") {
 			limit = kafkaUnlimited
 		}
 	}

@@ -81,8 +81,8 @@ func (d *directory) encryptSegment(ctx context.Context, p piece, from, to remote
 	if err := d.addSidecars(ctx, p, from, &content); err != nil {
 		return err
 	}
-	if hasChecksums := from.Marker.Flags&marker.FlagBlockChecksums != 0; hasChecksums ||
-		!info.HasCRC || from.Marker.Encoding != remote.Plain {
+	hasChecksums := from.Marker.Flags&marker.FlagBlockChecksums != 0
+	if hasChecksums || !info.HasCRC || from.Marker.Encoding != remote.Plain {
 		hasher := remote.NewHasher(d.Store)
 		var w io.Writer = hasher
 		if hasChecksums { // the uploaded block checksums are bound to the plain digest

@@ -56,8 +56,8 @@ func (r *round) mergePieces(ctx context.Context) error {
 			break
 		}
 		// After an error the old pieces stay, and they are as valid as before.
-		if s, err := p.read(limited, w.rep, w.span); err == nil &&
-			len(s.pieces) > 0 && s.pieces[len(s.pieces)-1].Next == w.next {
+		s, err := p.read(limited, w.rep, w.span)
+		if err == nil && len(s.pieces) > 0 && s.pieces[len(s.pieces)-1].Next == w.next {
 			for i := range s.pieces {
 				s.pieces[i].Level = w.level
 			}

@@ -91,7 +91,8 @@ var (
 func (p *packer) read(ctx context.Context, rep *replica, want span) (s stretch, err error) {
 	s.rep = rep
 	l := rep.log
-	for i := max(l.segmentOf(want.from), 0); i < len(l.Segments) && l.Segments[i].Base < want.next && err == nil && !p.full(); i++ {
+	firstSegment := max(l.segmentOf(want.from), 0)
+	for i := firstSegment; i < len(l.Segments) && l.Segments[i].Base < want.next && err == nil && !p.full(); i++ {
 		if n := len(s.pieces); n > 0 {
 			want.from = s.pieces[n-1].Next
 		}

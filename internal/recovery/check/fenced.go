@@ -57,8 +57,8 @@ func (l *dirScan) gap() (from, to uint64, ok bool) {
 // segmentStarts returns the base offsets of the local and remote segments, ascending.
 func segmentStarts(files map[string]bool) (starts []uint64) {
 	for name := range files {
-		if start, suffix, ok := segment.ParseBaseOffset(name); ok &&
-			(suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) {
+		start, suffix, ok := segment.ParseBaseOffset(name)
+		if ok && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) {
 			starts = append(starts, start)
 		}
 	}

@@ -31,8 +31,8 @@ func (l *dirScan) checkNames(fd int, at string, entries []os.DirEntry) {
 			var into map[string]any
 			l.checkReadable(BadPartition, backing.ReadJSON(fd, name, &into), where, "restore the file from a backup; without it, the partition is uploaded under a new name")
 		}
-		if stem, ok := strings.CutSuffix(name, backing.RemoteSuffix); ok &&
-			l.files[name] && l.files[stem+storefmt.LogSuffix] {
+		stem, ok := strings.CutSuffix(name, backing.RemoteSuffix)
+		if ok && l.files[name] && l.files[stem+storefmt.LogSuffix] {
 			l.found(DuplicateSegment, where, "marks the segment as evicted, but "+stem+storefmt.LogSuffix+" also exists, so the segment has two copies", "check which copy is correct, and move the other one elsewhere")
 		}
 	}

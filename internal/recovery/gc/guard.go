@@ -115,8 +115,8 @@ func readClaim(ctx context.Context, s objstore.Store, dir string, v *catalog.Vol
 }
 
 func (c *claim) check(ctx context.Context, s objstore.Store) error {
-	if err := unchanged(ctx, s, c.ownerKey, c.owner, "a mount has just claimed the volume"); err != nil ||
-		c.heartbeatKey == "" {
+	err := unchanged(ctx, s, c.ownerKey, c.owner, "a mount has just claimed the volume")
+	if err != nil || c.heartbeatKey == "" {
 		return err
 	}
 	return unchanged(ctx, s, c.heartbeatKey, c.heartbeat, "its mount has just written a heartbeat")

@@ -62,7 +62,8 @@ func (r *run) writeFiles(parent int, dirs []string, files map[string][]byte) err
 		_ = unix.Close(dir) // only opened for reading
 	}
 	for name, content := range files {
-		if err := inDir(parent, path.Dir(name), func(dir int) error { return r.writeFile(dir, path.Base(name), content, 0o644) }); err != nil {
+		write := func(dir int) error { return r.writeFile(dir, path.Base(name), content, 0o644) }
+		if err := inDir(parent, path.Dir(name), write); err != nil {
 			return err
 		}
 	}

@@ -56,7 +56,8 @@ func (r kafka) writeRoot() error {
 		files[metaFile] = r.meta
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		if err := r.Step.Do("root:"+name, func() error { return r.writeFile(r.staging, name, files[name], 0o644) }); err != nil {
+		write := func() error { return r.writeFile(r.staging, name, files[name], 0o644) }
+		if err := r.Step.Do("root:"+name, write); err != nil {
 			return err
 		}
 	}
