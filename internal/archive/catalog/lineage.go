@@ -94,7 +94,7 @@ func (inv *inventory) reportConflict(a, b *replica) {
 	}
 	conflict := func(why string) {
 		a.suspect, b.suspect = a != inv.own, b != inv.own
-		inv.add(Conflict, from, Unbounded, "volumes %s and %s may have different records from offset %d on: %s. If one of them is a drill or a copied disk, unmount it and remove it with `tierfs gc --from STORE VOLUME`",
+		inv.add(Conflict, from, Unbounded, "volumes %s and %s may have different records from offset %d on: %s. If one of them is a clone or a copied disk, unmount it and remove it with `tierfs gc --from STORE VOLUME`",
 			min(a.volume.Name, b.volume.Name), max(a.volume.Name, b.volume.Name), from, why)
 	}
 	twins := a.volume.sameNode(b.volume) && !a.future && !b.future
