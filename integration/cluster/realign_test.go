@@ -72,7 +72,8 @@ func TestRealign(t *testing.T) {
 func newRealignSite(t *testing.T) *realignSite {
 	s := &realignSite{orders: filepath.Join(t.TempDir(), "orders"), topics: map[string]*ledger.Ledger{}}
 	o := fixture.BackupOptions(fixture.FSStore(t), "realign")
-	o.Store.Env = append(o.Store.Env, "TIERFS_CRASHPOINTS="+s.orders)
+	o.Store.Identity = fixture.NewIdentity(t).File
+	o.Store.Env = append(o.Store.Env, "TIERFS_CRASHPOINTS="+s.orders, "TIERFS_ENCRYPTION_IDENTITY_FILE="+o.Store.Identity)
 	o.Settings += "history = \"1 h\"\nkeep_deleted = \"10 s\"\n" + fixture.PromptManifests + "interval = \"2 s\"\n[kafka]\n" + longTimeout + "\n"
 	o.Broker["transaction.state.log.replication.factor"] = "3"
 	o.Broker["replica.lag.time.max.ms"] = "30000"

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -99,7 +100,7 @@ func (l *lease) guard(ctx context.Context, do func(context.Context) error) error
 func (l *lease) renew(ctx context.Context) error {
 	began := time.Now()
 	err := l.guard(ctx, func(ctx context.Context) error {
-		return l.store.Put(ctx, l.key, objstore.BytesBody([]byte("{}")), objstore.PutOptions{})
+		return envelope.Put(ctx, l.store, l.key, []byte("{}")) // a store with encryption refuses plain objects
 	})
 	if err == nil {
 		l.until.Store(began.Add(leaseValid).UnixNano())
