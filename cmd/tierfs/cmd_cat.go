@@ -86,6 +86,9 @@ func catCommand(p *program) *cobra.Command {
 		if r.formats.registry != nil {
 			defer r.formats.registry.Close()
 		}
+		if time.Until(r.Since) > time.Minute { // no error, because a record's timestamp can be in the future
+			p.warn("--since " + human.Time(r.Since) + " is in the future; check the time zone")
+		}
 		for _, name := range kafkaconf.NamedTopics(r.topicIDs) {
 			if !r.reads(name) {
 				p.warn(fmt.Sprintf("--topic-id has no effect for %s, which is not among the topics", name))

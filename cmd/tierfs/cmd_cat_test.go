@@ -55,6 +55,7 @@ func TestCatCommand(t *testing.T) {
 		{intact, "--format csv orders", 2, 0, "use json or raw"},
 		{intact, "--isolation none orders", 2, 0, "use read_committed"},
 		{intact, "--since soon orders", 2, 0, "--since: "},
+		{intact, "--since 2200-01-01 orders", 0, 0, "2200-01-01T00:00:00Z is in the future"},
 		{intact, "--since 1h --until 2h orders", 2, 0, "not after --since"},
 		{intact, "--max-batch-size 4GiB orders", 2, 0, "1MiB to 2047MiB"},
 		{damaged, "orders", 1, 5, "tierfs: orders-0: offsets 5 to 9 are missing"},

@@ -167,7 +167,7 @@ func realignAction(d *realign.Diverged, executed bool) string {
 	case d.LeftOut != "":
 		return "left out: " + printable(d.LeftOut)
 	case executed:
-		return "not done"
+		return "not finished; run the command again"
 	case d.Spare != nil:
 		return fmt.Sprintf("replace, with a temporary replica on broker %d", *d.Spare)
 	}

@@ -62,7 +62,7 @@ func (p *program) reload(ctx context.Context, c *admin.Client, restart, asJSON b
 		return errFound
 	}
 	if restart && len(result.AtMount) > 0 {
-		return errors.New("some settings need a new mount; stop the broker, unmount, and mount again")
+		return errors.New("not all settings were applied; check those that change with the next mount")
 	}
 	return nil
 }
@@ -76,7 +76,8 @@ func (p *program) restartDaemon(ctx context.Context, c *admin.Client, result *ad
 	if err != nil {
 		return fmt.Errorf("the settings were reloaded, but the restart failed: %w", err)
 	}
-	fmt.Fprintf(p.stderr, "restarted the daemon in %s\n", restarted.Took.Round(time.Millisecond))
+	took := restarted.Took.Round(time.Millisecond)
+	fmt.Fprintf(p.stderr, "restarted the daemon in %s, with the same binary (%s)\n", took, restarted.After.Version)
 	result.Applied = append(result.Applied, result.AtUpgrade...)
 	result.AtUpgrade = nil
 	return nil

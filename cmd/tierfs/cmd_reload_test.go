@@ -73,7 +73,7 @@ changed: admin.listen = "127.0.0.1:0" (was "")
 
 	w.fails(1, []string{`no topic matches "clcks"`, "tierfs status --topics"}, "evict", "--topic", "clcks", w.backingDir)
 
-	w.wantOutput(1, "changed: cache.memory|restarted the daemon|need a new mount", "reload", "--restart", w.backingDir)
+	w.wantOutput(1, "changed: cache.memory|restarted the daemon|not all settings were applied", "reload", "--restart", w.backingDir)
 	high(99)
 	wantHealthy()
 	if out := w.must("reload", w.backingDir); out != last {

@@ -76,7 +76,7 @@ func SavedOffsets(ctx context.Context, o catalog.Options, q OffsetQuery) (*Offse
 		}
 	}
 	if missing := q.unmatched(result.Offsets, state); missing != "" {
-		reasons := append(result.Problems, "check the names, or choose an earlier time with --at")
+		reasons := append(result.Problems, "check the names, or choose another time with --at")
 		return nil, fmt.Errorf("no offsets of %s were saved at %s; %s", missing, state.Captured.UTC().Format(time.RFC3339), strings.Join(reasons, "; "))
 	}
 	// A time after the last point is no surprise if the cluster is lost.

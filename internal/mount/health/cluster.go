@@ -69,7 +69,7 @@ func replicasDiverged(m mount) finding {
 		causes = append(causes, abbreviateNames(byCause[cause])+": "+cause)
 	}
 	f := finding{
-		problem: fmt.Sprintf("the replicas of %s (%s) have different segment boundaries, so the store keeps up to %.1f copies of their new segments",
+		problem: fmt.Sprintf("the replicas of %s (%s) have uploads with different segment boundaries, so the store keeps up to %.1f copies of their records",
 			count(int64(len(names)), "partition", "partitions"), abbreviateNames(names), worst),
 		detail: strings.Join(causes, "; "),
 		fix: "run `tierfs realign --from STORE --bootstrap-server HOST:PORT`; after a realignment, this warning lasts " +
