@@ -38,7 +38,7 @@ type move struct {
 	rested     time.Time // see restFactor
 }
 
-func (m *move) step(format string, args ...any) {
+func (m *move) report(format string, args ...any) {
 	m.Step(m.Name() + ": " + fmt.Sprintf(format, args...))
 }
 
@@ -125,13 +125,13 @@ func (m *move) remove(ctx context.Context, broker int32, replicas []int32) error
 	if err != nil {
 		return err
 	}
-	m.step("removing the replica on broker %d", broker)
+	m.report("removing the replica on broker %d", broker)
 	return m.assignWithLease(ctx, p, without(leaderFirst(p), broker))
 }
 
 // add gives a broker a seeded replica, and verifies it. It returns the new assignment.
 func (m *move) add(ctx context.Context, broker int32) (replicas []int32, err error) {
-	m.step("adding a seeded replica on broker %d", broker)
+	m.report("adding a seeded replica on broker %d", broker)
 	old, err := m.view.manifest(ctx, broker, &partition{topic: m.Topic, topicID: m.TopicID, number: m.Partition})
 	if err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ func (m *move) verify(ctx context.Context, broker int32, old *storefmt.Manifest)
 			}
 			opened = true
 			m.rested = time.Now().Add(min(restFactor*time.Since(began), time.Minute))
-			m.step("waiting for broker %d to catch up, and for its next manifest", broker)
+			m.report("waiting for broker %d to catch up, and for its next manifest", broker)
 			return false, m.checkSeeded(ctx, broker, p, dir.size)
 		}
 		if p.moving() || !slices.Contains(p.isr, broker) {

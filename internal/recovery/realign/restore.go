@@ -47,7 +47,7 @@ func (m *move) assignWithLease(ctx context.Context, p *partition, replicas []int
 
 // resume gives the partition of an interrupted command its original replicas.
 func (m *move) resume(ctx context.Context) error {
-	m.step("finishing the work of an earlier command")
+	m.report("finishing the work of an earlier command")
 	p, err := m.observe(ctx)
 	if errors.Is(err, errDeleted) {
 		return m.abandon(ctx, p, err)
@@ -94,7 +94,7 @@ func (m *move) restore(ctx context.Context) error {
 			return false, checkRunning(p, lagging...)
 		case sent && slices.Equal(p.replicas, m.Replicas):
 			if p.leader != m.Leader {
-				m.step("Kafka has meanwhile moved its leader from broker %d to broker %d", m.Leader, p.leader)
+				m.report("Kafka has meanwhile moved its leader from broker %d to broker %d", m.Leader, p.leader)
 			}
 			return true, nil
 		}
@@ -104,7 +104,7 @@ func (m *move) restore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	m.step("has its original replicas %v", m.Replicas)
+	m.report("has its original replicas %v", m.Replicas)
 	return m.deleteIntent(ctx)
 }
 
@@ -121,7 +121,7 @@ func (m *move) deleteIntent(ctx context.Context) error {
 func (m *move) abandon(ctx context.Context, p *partition, why error) error {
 	switch {
 	case errors.Is(why, errDeleted):
-		m.step("%v", why)
+		m.report("%v", why)
 		return m.deleteIntent(ctx)
 	case !errors.Is(why, errForeign):
 		return why
@@ -139,7 +139,7 @@ func (m *move) rollBack(ctx context.Context) error {
 	if !m.unfinished {
 		return nil
 	}
-	m.step("stopping; restoring its replicas for up to %v", rollbackTimeout)
+	m.report("stopping; restoring its replicas for up to %v", rollbackTimeout)
 	timedOut := errors.New("a replica is still catching up, or Kafka does not respond")
 	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), rollbackTimeout, timedOut)
 	defer cancel()
