@@ -218,7 +218,7 @@ tierfs_segments{state="uploaded"} 0
 # HELP tierfs_upload_oldest_seconds Age of the oldest sealed segment that is not uploaded yet.
 # TYPE tierfs_upload_oldest_seconds gauge
 tierfs_upload_oldest_seconds 90
-# HELP tierfs_upload_stalled 1 if pending uploads have been failing for at least 60 seconds, or the store's circuit breaker is open.
+# HELP tierfs_upload_stalled 1 if pending uploads have been failing for at least 60 seconds, or requests are suspended after repeated failures.
 # TYPE tierfs_upload_stalled gauge
 tierfs_upload_stalled 1
 # HELP tierfs_uploads_total Segment uploads by result.

@@ -43,7 +43,7 @@ var (
 	descUploadRunning  = desc{"tierfs_upload_running", "Uploads in flight.", nil}
 	descUploadQueue    = desc{"tierfs_upload_queued_segments", "Sealed segments queued for upload.", nil}
 	descUploadRejected = desc{"tierfs_upload_rejected_segments_total", "Sealed segments that failed verification and were uploaded unverified, or that are too large for the store, by reason.", []string{"reason"}}
-	descUncompressed   = desc{"tierfs_compression_skipped_total", "Upload attempts without the configured compression, because the disk had no space for a spool file or the file failed.", nil}
+	descUncompressed   = desc{"tierfs_compression_skipped_total", "Upload attempts without the configured compression, because the disk had no space for a temporary file, or writing it failed.", nil}
 	descEvictions      = desc{"tierfs_evictions_total", "Segments evicted from the local disk.", nil}
 	descEvictedBytes   = desc{"tierfs_evicted_bytes_total", "Bytes of segments evicted from the local disk.", nil}
 	descCollected      = desc{"tierfs_retired_total", "Segments garbage-collected from the store.", nil}
@@ -59,7 +59,7 @@ var (
 
 // Automatic seeding.
 var (
-	descNewReplicas = desc{"tierfs_new_replicas_total", "New replicas of existing partitions, by result: seeded from the store, or copied by Kafka. A copy has a reason.", []string{"result", "reason"}}
+	descNewReplicas = desc{"tierfs_new_replicas_total", "New replicas of existing partitions, by result: seeded from the store, or copied by Kafka. The label reason says why Kafka copied.", []string{"result", "reason"}}
 	descSeedWait    = desc{"tierfs_seed_wait_seconds_total", "Time that the broker waited for automatic seeding.", nil}
 )
 
@@ -70,20 +70,20 @@ var (
 	descStoredBytes     = desc{"tierfs_stored_bytes", "Bytes of the objects of uploaded and remote segments, after compression and encryption. A shared object counts in full.", nil}
 	descStoredSegments  = desc{"tierfs_stored_segment_bytes", "Bytes of uploaded and remote segments, as the broker sees them.", nil}
 	descNotEvictable    = desc{"tierfs_not_evictable_bytes", "Local bytes that cannot be evicted, by reason.", []string{"reason"}}
-	descStalled         = desc{"tierfs_upload_stalled", "1 if pending uploads have been failing for at least 60 seconds, or the store's circuit breaker is open.", nil}
+	descStalled         = desc{"tierfs_upload_stalled", "1 if pending uploads have been failing for at least 60 seconds, or requests are suspended after repeated failures.", nil}
 	descLag             = desc{"tierfs_upload_lag_bytes", "Bytes of sealed segments that are not uploaded yet.", nil}
 	descOldest          = desc{"tierfs_upload_oldest_seconds", "Age of the oldest sealed segment that is not uploaded yet.", nil}
 	descUnstored        = desc{"tierfs_unstored_oldest_seconds", "Time since the creation of the oldest segment that is not in the store, including active segments. 0 if there is none.", nil}
-	descBackupAge       = desc{"tierfs_backup_age_seconds", "Age of the oldest committed record that is in no store. 0 if there is none. Absent without backup.enabled.", nil}
+	descBackupAge       = desc{"tierfs_backup_age_seconds", "Age of the oldest committed record that is not backed up yet. 0 if there is none. Absent without backup.enabled.", nil}
 	descBackupInterval  = desc{"tierfs_backup_interval_seconds", "The setting backup.interval. Absent without backup.enabled.", nil}
 	descHistoryBytes    = desc{"tierfs_history_bytes", "Bytes that the store has only because of backup.history. Other volumes may count the same shared objects. Absent without backup.enabled.", nil}
-	descRecoverable     = desc{"tierfs_recoverable_until_seconds", "The Unix time until which all records that topics have suddenly lost can be recovered. 0 if the history has none. Absent without backup.enabled.", nil}
-	descTombstones      = desc{"tierfs_tombstones", "Uploads pending deletion from the store.", nil}
-	descDeletionRefused = desc{"tierfs_retire_refused_total", "Deletions of uploads that the store refused.", nil}
+	descRecoverable     = desc{"tierfs_recoverable_until_seconds", "The Unix time by which a sudden loss of records must be undone. 0 if the history has no such loss. Absent without backup.enabled.", nil}
+	descTombstones      = desc{"tierfs_tombstones", "Uploaded segments that wait for their deletion from the store.", nil}
+	descDeletionRefused = desc{"tierfs_retire_refused_total", "Uploads that the store refused to delete.", nil}
 	descDeletions       = desc{"tierfs_broker_deletions_total", "Segments that the broker deleted.", nil}
 	descRehydrations    = desc{"tierfs_rehydrations_total", "Remote segments rehydrated to the local disk.", nil}
 	descOwner           = desc{"tierfs_owner", "1 if the mount has confirmed that it owns its volume. Otherwise the mount does not upload, evict or delete.", nil}
-	descSharingRatio    = desc{"tierfs_sharing_ratio", "Bytes stored per byte of log, for recent shared segments. 1 if all replicas use the same objects, 0 if nothing was measured.", nil}
+	descSharingRatio    = desc{"tierfs_sharing_ratio", "Bytes stored per byte of log, for recent shared segments. Lower is better: 1 if all replicas use the same objects, 0 if nothing was measured.", nil}
 	descQuarantined     = desc{"tierfs_quarantined_segments", "Quarantined segments: the segment file is missing, or its marker is invalid.", nil}
 )
 
@@ -104,7 +104,7 @@ var (
 // FUSE requests.
 var (
 	descFuseRequests  = desc{"tierfs_fuse_requests_total", "FUSE requests from the kernel, by operation.", []string{"op"}}
-	descDeferredSends = desc{"tierfs_deferred_sends_total", "Reads that failed so that a Kafka network thread need not wait for a download.", nil}
+	descDeferredSends = desc{"tierfs_deferred_sends_total", "Reads that tierfs failed on purpose to free a Kafka network thread. The consumer reconnects.", nil}
 	descFuseSeconds   = desc{"tierfs_fuse_request_seconds", "Latency of FUSE requests, by operation.", []string{"op"}}
 	descTakeovers     = desc{"tierfs_takeovers_total", "Takeovers of the mount by a new daemon.", nil}
 )

@@ -32,7 +32,7 @@ clients stopped until attach has finished.
 Attach never deletes a topic, and refuses a name that exists. It can be interrupted and repeated. The
 exit status is 1 if a topic, a setting, a group's offsets or an ACL cannot be restored. Records that
 never reached the store are reported, but do not affect the exit status. The same applies to the
-quotas and ACLs that attach does not create; it prints the commands that create them. See docs/recover.md.`
+quotas and ACLs that attach skips on purpose; it prints the commands that create them. See docs/recover.md.`
 
 const attachExample = `  # Show what would be attached
   tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --dry-run
@@ -106,11 +106,11 @@ func (r *attachRequest) addFlags(f *pflag.FlagSet) {
 	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "choose among topics of the same name with `TOPIC=ID`, or with @FILE for the saved output of kafka-topics.sh --describe; can be repeated")
 	f.StringArrayVar(&r.renames, "rename", nil, "`OLD=NEW` gives a topic another name in the target cluster; can be repeated")
 	f.StringVar(&r.UntilText, "until", "", "end each log before its first batch with a timestamp after `TIME`: a time with its zone, a date (00:00 UTC), or a duration such as 6h")
-	f.StringVar(&r.AtText, "at", "", "attach the topics as they were at the last complete recovery point before `TIME`, which is as for --until, or latest")
+	f.StringVar(&r.AtText, "at", "", "attach the topics as they were at the last complete recovery point before `TIME`; the value latest selects the newest point")
 	f.BoolVar(&r.IncludeRemoved, "include-removed", false, "begin each log at the oldest record that backup.history keeps, instead of the log start offset")
-	f.StringArrayVar(&r.ProgressTopics, "progress-topic", nil, "end the source's topics that match `GLOB` at the recovery point, like the offsets topic of Kafka Connect; can be repeated")
+	f.StringArrayVar(&r.ProgressTopics, "progress-topic", nil, "attach the topics that match `GLOB` only up to the recovery point, like the offsets topic of Kafka Connect; can be repeated")
 	f.IntVar(&r.ReplicationFactor, "replication-factor", 0, "create `N` replicas of each partition instead of as many as the source had")
-	f.StringArrayVar(&r.topicConfigs, "topic-config", nil, "`KEY=VALUE` overrides a setting of all attached topics, such as retention.ms=-1, and GLOB:KEY=VALUE one of the source's topics that match; can be repeated")
+	f.StringArrayVar(&r.topicConfigs, "topic-config", nil, "`KEY=VALUE` overrides a setting of all attached topics, such as retention.ms=-1, and GLOB:KEY=VALUE overrides it for the matching topics; can be repeated")
 	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "attach what the store has, even if records, settings, group offsets or ACLs are lost; each log ends before its first gap or conflict")
 	f.BoolVar(&r.AcceptRetention, "accept-retention", false, "also attach topics whose retention would delete attached records immediately")
 	f.BoolVar(&r.SkipGroups, "skip-groups", false, "do not commit the saved consumer group offsets")

@@ -50,7 +50,7 @@ func benchCommand(p *program) *cobra.Command {
 	hideUnusedFlags(cmd, "store", "layout", "take-ownership")
 	o := bench.Options{Binary: "/proc/self/exe", Environ: p.environ}
 	amount := cmd.Flags().String("size", human.Size(bench.DefaultSize), "`SIZE` of the data to upload")
-	cmd.Flags().StringVar(&o.Dir, "dir", "", "`DIR` for the scratch directory; its disk decides the cached and local figures (default $TMPDIR or /var/tmp)")
+	cmd.Flags().StringVar(&o.Dir, "dir", "", "`DIR` for the scratch directory; the cached and local rows measure its disk (default $TMPDIR or /var/tmp)")
 	cmd.Flags().IntSliceVar(&o.Depths, "iodepth", bench.DefaultDepths(), "queue `DEPTHS` of the random jobs")
 	cmd.Flags().DurationVar(&o.Runtime, "runtime", bench.DefaultRuntime, "maximum `DURATION` of each cold random job")
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")

@@ -32,7 +32,7 @@ timestamp (in milliseconds), key, value and headers. By default, bytes that are 
 key_base64 or value_base64. Cat needs no broker and no mount, and only reads the store. An Iggy topic
 is named STREAM/TOPIC, with the numeric ids.
 
-With --value-format or --key-format, all records have the same shape. The format schema decodes Avro,
+With --value-format or --key-format, all records use that format. The format schema decodes Avro,
 Protobuf and JSON Schema, with the schemas from the store's copy of the topic _schemas. A key or a
 value that cannot be decoded is printed in base64 with the reason, and the exit status is 1.
 
@@ -113,8 +113,8 @@ func (r *catRequest) addFlags(f *pflag.FlagSet) {
 	f.Int64Var(&r.endOffset, "end-offset", 0, "end each partition before the offset `N`")
 	f.StringVar(&r.since, "since", "", "begin each partition with its first record at or after `TIME`: a time with its zone, a date (00:00 UTC), or a duration such as 6h")
 	f.BoolVar(&r.IncludeRemoved, "include-removed", false, "begin each partition at the oldest record that backup.history keeps, instead of the log start offset; Kafka only")
-	f.StringVar(&r.until, "until", "", "end each partition before its first record at or after `TIME`")
-	f.StringVar(&r.atText, "at", "", "print the logs as they were at the last complete recovery point before `TIME`, or at latest, as attach --at would bring them")
+	f.StringVar(&r.until, "until", "", "end each partition before its first record at or after `TIME`; attach --until keeps whole batches instead")
+	f.StringVar(&r.atText, "at", "", "print the logs as they were at the last complete recovery point before `TIME`, like attach --at; the value latest selects the newest point")
 	f.Int64Var(&r.Count, "count", 0, "stop after `N` records in total")
 	f.StringVar(&r.format, "format", "json", "the output `FORMAT`: json, or raw for each value followed by a newline")
 	f.StringVar(&r.isolation, "isolation", "read_committed", "the isolation `LEVEL`: read_committed, or read_uncommitted to include aborted and open transactions")

@@ -31,9 +31,9 @@ the same in the background; this command waits for the result. With --all, reten
 The output lists the segments that stayed local, with the reason and the fix.
 
 The exit status is 1 if an upload or an eviction failed, if the store is unreachable, if the
-encryption key is missing or wrong, if the copy in the store is at risk or in doubt, or if the
-broker's checkpoints or a partition's .tierfs-partition file cannot be read. Status 0 means that none
-of these errors kept a segment local. Segments may still have stayed local for the listed reasons,
+encryption key is missing or wrong, if a problem in the status restricts eviction, or if the
+broker's checkpoints or a partition's .tierfs-partition file cannot be read. Status 0 does not mean
+that everything was evicted: segments can stay local for the other reasons in the output,
 including damage. With --dry-run, predicted failures do not change the exit status.`
 	cmd.Example = `  # Show what could be evicted, without changing anything
   tierfs evict --all --dry-run

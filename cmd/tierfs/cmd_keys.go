@@ -91,8 +91,8 @@ func keysAddCommand(p *program) *cobra.Command {
 		Use:   "add RECIPIENT...",
 		Short: "Give additional identities access to the store keys",
 		Long: `Rewrite the store keys so that each RECIPIENT, an age public key, can open them. No data is
-rewritten. A recipient can read and restore. It can encrypt only if its identity is in the identity
-file while this command runs.`,
+rewritten. A recipient can read and restore. A mount can also encrypt with it only if its private
+key is in this command's identity file.`,
 		Example: `  # Add a recovery key
   tierfs keys add --from s3://my-bucket/kafka "$(age-keygen -y recovery.key)"`,
 		Args: recipientArgs,
@@ -106,11 +106,11 @@ func keysRemoveCommand(p *program) *cobra.Command {
 	return p.onKeys(&cobra.Command{
 		Use:   "remove RECIPIENT...",
 		Short: "Revoke the access of identities to the store keys",
-		Long: `Rewrite the store keys so that no RECIPIENT can open them. The identity that the command uses cannot
+		Long: `Rewrite the store keys without the named recipients. The identity that the command uses cannot
 be removed. A mount that has only a removed identity stops uploading.
 
-The removed identity may have a copy of the store keys. Run "tierfs keys rotate" afterwards, so that
-it cannot read new data.`,
+The holder of a removed identity may have copied the store keys. Run "tierfs keys rotate"
+afterwards to protect new data.`,
 		Example: `  # Remove a leaked identity, and protect new data
   tierfs keys remove --from s3://my-bucket/kafka "$(age-keygen -y old.key)"
   tierfs keys rotate --from s3://my-bucket/kafka`,

@@ -31,8 +31,8 @@ a new identity where the mount's settings expect it. The daemon then uses the ol
 has in memory, to rewrite the store keys so that the new identity can decrypt and encrypt.
 
 No data is rewritten, and the earlier recipients stay. "tierfs keys add" and "tierfs keys rotate"
-refuse to run until you have removed the lost recipient. Any other writer whose identity the daemon
-has never read can only decrypt afterwards; the output lists those writers.`
+refuse to run until you have removed the lost recipient. Identities that this daemon has never read
+lose the ability to encrypt, so their mounts stop uploading. The output lists them.`
 	cmd.Example = `  # Replace a deleted identity file
   tierfs keys new /etc/tierfs/identity.key
   tierfs keys rescue /var/lib/kafka`

@@ -48,7 +48,7 @@ func rehydrateCommand(p *program) *cobra.Command {
 read and write. If the disk lacks space for all segments, nothing is changed. An interrupted
 command continues when it is run again.
 
-Rehydrated segments stay local for at least a day, unless disk usage exceeds
+Rehydrated segments stay local for at least a day, unless the daemon restarts or disk usage exceeds
 retention.disk_high_percent. To keep them longer, first raise retention.default_local_retention_age.
 
 With --off, tiering is turned off for the topics, also after a restart: tierfs no longer uploads or

@@ -33,7 +33,7 @@ status is 1, and the mount uploads and evicts nothing until that is fixed.`
 
   # Also apply those that need a new daemon, such as backup.enabled
   tierfs reload --restart /var/lib/kafka`
-	cmd.Flags().BoolVar(&restart, "restart", false, "then start a new daemon of the same binary, while the broker keeps running")
+	cmd.Flags().BoolVar(&restart, "restart", false, "after the reload, start a new daemon of the same binary, while the broker keeps running")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
 	return cmd
 }

@@ -27,8 +27,8 @@ have uploaded. The segment data stays in the store and is read on demand. Afterw
 start the broker. An interrupted restore continues when you run it again.
 
 A partition that would lose records is left out, and the exit status is 1. Run the command again
-with --gaps to add it. If DIR has its partitions but .tierfs is lost or damaged, restore recreates
-only .tierfs.
+with --gaps to accept that loss. If DIR has its partitions but .tierfs is lost or damaged, restore
+recreates only .tierfs.
 
 With --dry-run, restore reads the same data from the store, but writes nothing. It therefore does
 not test the permission to write, and it uses this machine's clock to decide whether a volume is in
@@ -98,7 +98,7 @@ func (r *restoreRequest) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&r.gaps, "gaps", "", "the `MODE` for partitions with missing segments: cut truncates the log before the gap, and keep also restores the later segments")
 	setChoices(f, "gaps", "cut", "keep")
 	f.BoolVar(&r.Older, "older", false, "DIR is an older state of the volume, from a snapshot or a backup: add the segments uploaded since")
-	f.BoolVar(&r.BrokerOnly, "broker-only", false, "confirm that the lost directory had no controller metadata log")
+	f.BoolVar(&r.BrokerOnly, "broker-only", false, "confirm that the lost directory had no controller metadata log, so that meta.properties is restored")
 	f.BoolVar(&r.Alone, "alone", false, "use only this volume's own objects, not those of other replicas")
 	f.BoolVar(&r.Create, "create", false, "create DIR if it is missing, with the owner and mode of its parent")
 	f.BoolVar(&r.DryRun, "dry-run", false, "report what the restore would do, with the same findings and exit status, and change nothing")

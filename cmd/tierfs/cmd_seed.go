@@ -34,7 +34,7 @@ the same store, with shared objects (store.share). MOUNTPOINT can be omitted if 
 mount and no partition is named.
 
 --topic selects among the partitions that other brokers share in the store, or among those of the
-plan. Partitions that the broker already has are left unchanged.
+reassignment. Partitions that the broker already has are left unchanged.
 
 Execute the reassignment right after this command. If the broker restarts before it has opened a
 seeded partition, tierfs removes that partition again. See docs/operate.md#move-partitions.

@@ -24,7 +24,8 @@ store knows it. A mount that does not own its volume serves reads and writes, bu
 evict or delete; "tierfs status" says why.
 
 The previous owner stops uploading, so make sure that it is permanently gone. If the mount has a
-different prefix than the volume, this command forks the volume instead, which cannot be undone.
+different prefix than the volume, this command forks the volume instead: the directory becomes a
+new volume, separate from the original. That cannot be undone.
 
 To confirm, type the volume's name or pass it with --volume.`
 	cmd.Example = `  # Take ownership after moving the disk to another machine
