@@ -133,14 +133,14 @@ func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName ma
 	if err != nil {
 		return nil, err
 	}
+	// The history stays with a volume after its replica has moved.
+	hasObjects := func(q Query) bool { return byName[q.Name] != nil || haveHistory(volumes, q) }
 	for _, t := range topics {
 		had := slices.ContainsFunc(t.Volumes, func(v *Volume) bool { return slices.Contains(volumes, v) })
 		for _, number := range t.Partitions {
 			q := t.Query(number)
 			q.Tails = true
-			// The history stays with a volume after its replica has moved.
-			hasObjects := t.Clone == nil && (byName[q.Name] != nil || haveHistory(volumes, q))
-			if had || hasObjects {
+			if had || (t.Clone == nil && hasObjects(q)) {
 				queries = append(queries, q)
 			}
 		}

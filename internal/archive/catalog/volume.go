@@ -325,7 +325,7 @@ func (c *Catalog) addUnlisted(ctx context.Context, v *Volume) error {
 		if m == nil {
 			return err
 		}
-		if listed[inc] && isLegacyClone(v, m) {
+		if !v.legacyClone && listed[inc] && isLegacyClone(v, m) {
 			v.legacyClone = true
 		}
 		if originalDir := originalDirOf(m); originalDir != "" && v.originalDir != v.dir {

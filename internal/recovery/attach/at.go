@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
@@ -74,7 +75,7 @@ func (g *generator) noPoint(c catalog.PointChoice) error {
 	case c.Unusable != nil:
 		return fmt.Errorf("no recovery point before --at %s can be used: %w", g.AtText, c.Unusable)
 	case !c.Next.IsZero():
-		return fmt.Errorf("--at %s is before the oldest recovery point, which is from %s", g.AtText, timestamp(c.Next.Add(time.Second)))
+		return fmt.Errorf("--at %s is before the oldest recovery point, which is from %s", g.AtText, human.Time(c.Next.Add(time.Second)))
 	}
 	return errors.New("--at needs recovery points, which the mounts write with kafka.bootstrap_servers, and the store has none; " +
 		"--include-removed with --until works without them")
@@ -90,7 +91,7 @@ func (g *generator) notePointAt(choice catalog.PointChoice, later []string) {
 	// A time after the last point is no surprise if the cluster is lost.
 	age := g.At.Sub(g.plan.At)
 	if !g.At.IsZero() && age > maxStaleness && (!choice.Next.IsZero() || choice.HeldBackBy != "") {
-		g.shortfall("the last complete recovery point is from %s, which is %s before --at", timestamp(g.plan.At), age.Round(time.Minute))
+		g.shortfall("the last complete recovery point is from %s, which is %s before --at", human.Time(g.plan.At), age.Round(time.Minute))
 	}
 	for _, c := range choice.Point.Changes {
 		if c.IsAccident() && g.matches(c.Topic) && g.state.Topic(c.TopicID) != nil {

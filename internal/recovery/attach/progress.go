@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/archive/records"
+	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
@@ -131,7 +132,7 @@ func (g *generator) rewindProgress(ctx context.Context, p *clusterstate.Point) e
 	if len(rewound) > 0 {
 		g.noteOffsets("progress topics end at the recovery point of %s, so connectors that write only to the topics of this attach "+
 			"repeat what followed it: %s",
-			timestamp(p.Ended), strings.Join(rewound, ", "))
+			human.Time(p.Ended), strings.Join(rewound, ", "))
 	}
 	return nil
 }

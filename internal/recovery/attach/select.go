@@ -186,7 +186,7 @@ func (s Selection) choose(name string, all []*candidate) (*candidate, error) {
 		if c.Deleted.IsZero() {
 			ids = append(ids, c.ID)
 		} else {
-			ids = append(ids, fmt.Sprintf("%s (deleted at %s)", c.ID, timestamp(c.Deleted)))
+			ids = append(ids, fmt.Sprintf("%s (deleted at %s)", c.ID, human.Time(c.Deleted)))
 		}
 	}
 	if id != "" {
@@ -234,8 +234,6 @@ func (s Selection) sourceName(targetName string) string {
 func distinct[T cmp.Ordered](values []T) []T {
 	return slices.Compact(slices.Sorted(slices.Values(values)))
 }
-
-func timestamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // maxListed is how many items a message lists.
 const maxListed = 5

@@ -45,7 +45,7 @@ func (g *generator) noteTransactions(ctx context.Context, p *clusterstate.Point)
 		g.noteOffsets("transactions follow the recovery point in %s: any of them can be committed in only some of its partitions, "+
 			"and exactly-once applications repeat their results; to avoid that, use %s, which gives up %s after %s; even then, %s",
 			listSome(later, ", "), flag, human.Quantity(g.offsetsAfter(p), "offset"),
-			timestamp(p.Ended), remainsAtPoint)
+			human.Time(p.Ended), remainsAtPoint)
 	}
 	return nil
 }

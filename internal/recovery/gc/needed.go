@@ -71,11 +71,13 @@ func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) 
 		}
 	}
 	for _, removed := range s.volumes {
-		switch id := removed.Owner.Volume; {
+		id := removed.Owner.Volume
+		sameDisk := outside && v.Owner.Volume == id
+		isSuccessor := v.Running && v.Owner.Epoch > removed.Owner.Epoch
+		mayNameOursLater := names == 0 && isSuccessor && len(removed.origins) == 0
+		switch {
 		case id == "" || s.earlier != nil:
-		case outside && v.Owner.Volume == id &&
-			(namesOurs || (names == 0 && v.Running &&
-				v.Owner.Epoch > removed.Owner.Epoch && len(removed.origins) == 0)):
+		case sameDisk && (namesOurs || mayNameOursLater):
 			s.refuseFor(removed, fmt.Errorf("%w: its disk, or a copy of the disk, was mounted with the prefix %q and may still use the "+
 				"objects under this prefix; if that volume is gone too, remove it under that prefix first", ErrInUse, prefixOf(v.Name)))
 		case v.Owner.CloneOf == id && (len(damaged) > 0 || (v.Files == nil && names == 0)):
