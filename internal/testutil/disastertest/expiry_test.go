@@ -1,6 +1,7 @@
 package disastertest
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -34,8 +35,9 @@ func (w *world) outlive(period time.Duration) {
 		}
 	}
 	w.judgeExpired(w.bucket.ledger())
+	inHandover := w.bucket.ledger().packsOfRemovedReplicas()
 	w.wait(backup.GracePeriod + 2*time.Minute)
-	w.judgeDeleted(w.bucket.ledger())
+	w.judgeDeleted(w.bucket.ledger(), inHandover)
 	if w.t.Failed() && *verbose {
 		w.t.Log(w.bucket.ledger())
 	}
@@ -65,10 +67,31 @@ func (w *world) judgeExpired(l ledger) {
 	}
 }
 
+// packsOfRemovedReplicas returns the keys of the packs that an index names for a removed replica. The
+// handover of a moved replica can outlast a short history, and the grace period begins only after it.
+func (l ledger) packsOfRemovedReplicas() map[string]bool {
+	keys := map[string]bool{}
+	for _, o := range l.all((*object).exists) {
+		at, isIndex := tail.ParseIndexKey(o.key)
+		if !isIndex {
+			continue
+		}
+		for _, entry := range o.index.Partitions {
+			if entry.Removed.IsZero() {
+				continue
+			}
+			for _, piece := range entry.Pieces {
+				keys[at.PackKey(piece.Pack)] = true
+			}
+		}
+	}
+	return keys
+}
+
 // judgeDeleted checks that the store has no pack that no index names, and no removed segment that is
-// neither in use nor kept for backup.keep_deleted.
-func (w *world) judgeDeleted(l ledger) {
-	used := map[string]bool{}
+// neither in use nor kept for backup.keep_deleted. It ignores the keys in exempt.
+func (w *world) judgeDeleted(l ledger, exempt map[string]bool) {
+	used := maps.Clone(exempt)
 	for _, b := range w.brokers {
 		for key := range b.needs {
 			used[key] = true
