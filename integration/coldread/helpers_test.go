@@ -13,6 +13,7 @@ import (
 func cachedOn(t *testing.T, disk string) (p *fixture.Plain, known, fresh []string) {
 	t.Helper()
 	settings := fmt.Sprintf("[cache]\npath = %q\nchunk_size = \"1 MiB\"\nsize_percent = 100\n", filepath.Join(disk, "cache"))
+	settings += "[fetch]\nmemory = \"128 MiB\"\n" // by default, memory could keep all that the disk refuses
 	p = fixture.NewPlain(t, fixture.FSStore(t), settings, "large", "larger")
 	p.Mount()
 	p.Evict()

@@ -274,7 +274,9 @@ func TestListTopics(t *testing.T) {
 	m.do(iggyserver.Request{Do: "purge", Topic: 0})
 	m.send(0, 2500)
 	m.do(iggyserver.Request{Do: "create", Topic: 2})
-	m.send(2, 3500)
+	m.send(2, 2500)
+	m.awaitUploads(2 + 2) // so that the next upload records that the store has had these
+	m.send(2, 1000)
 	m.awaitUploads(2 + 3)
 	want := map[string]uint64{"0/0": 2000, "0/1": 0, "0/2": 3000}
 	m.wantListed(0, want)

@@ -37,6 +37,9 @@ func TestRecoveryOfDynamicVoter(t *testing.T) {
 	f.Must(f.Daemon.Start(f.Ctx))
 	_, err = fixture.Install.Tool(f.Ctx, storageTool, "format", "--standalone", "--cluster-id", "dGllcmZzLXRpZXJmcy0wMQ", "--config", f.Broker.Properties())
 	f.Must(err)
+	if !hasVoters(f) {
+		t.Fatal("--standalone has written no set of voters")
+	}
 	f.Must(f.Broker.Start(f.Ctx))
 	f.MustDo("create", "topic=orders", "min=1000", "max=3000", "config.segment.bytes=1048576")
 	f.MustDo("produce", "topic=orders", "records=1000", "batch=65536")
@@ -58,7 +61,18 @@ func TestRecoveryOfDynamicVoter(t *testing.T) {
 	f.Must(err)
 	_, err = os.Stat(filepath.Join(f.View(), "meta.properties"))
 	f.Must(err)
-	if voters, err := filepath.Glob(filepath.Join(f.View(), "__cluster_metadata-0", "*.checkpoint")); len(voters) > 0 || err != nil {
-		t.Errorf("the command has written a set of voters: %v, %v", voters, err)
+	if hasVoters(f) {
+		t.Error("the command has written a set of voters")
 	}
+}
+
+// hasVoters reports whether a snapshot of the metadata log names the voters of a quorum.
+func hasVoters(f *fixture.Node) bool {
+	snapshots, err := filepath.Glob(filepath.Join(f.View(), "__cluster_metadata-0", "*.checkpoint"))
+	f.Must(err)
+	return slices.ContainsFunc(snapshots, func(path string) bool {
+		data, err := os.ReadFile(path)
+		f.Must(err)
+		return strings.Contains(string(data), "CONTROLLER") // the name of a voter's listener
+	})
 }

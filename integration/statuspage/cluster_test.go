@@ -92,8 +92,9 @@ func render(s *fixture.Site, address string) string {
 		err = json.NewDecoder(resp.Body).Decode(&view)
 		return !view.DeletedRead.IsZero(), err
 	})
-	dom, err := exec.CommandContext(s.Ctx, "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking",
-		"--disable-component-update", "--user-data-dir="+s.T.TempDir(), "--virtual-time-budget=2000", "--dump-dom", "http://"+address+"/").Output()
+	dom, err := exec.CommandContext(s.Ctx, "chromium-headless-shell", "--no-sandbox", "--disable-gpu",
+		"--disable-background-networking", "--disable-component-update", "--user-data-dir="+s.T.TempDir(),
+		"--virtual-time-budget=2000", "--dump-dom", "http://"+address+"/").Output()
 	s.Must(err)
 	_, body, _ := strings.Cut(string(dom), "<main>")
 	body, _, _ = strings.Cut(body, "</main>")

@@ -21,7 +21,7 @@ func TestIngestBeatsUpload(t *testing.T) {
 	p.Bandwidth(64 << 10) // 16 s for a segment
 	f.Must(p.Set(f.Ctx, proxy.Slow))
 	f.MustDo("create", "topic=burst", "config.segment.bytes=1048576", "config.retention.bytes=2097152")
-	r := f.MustDo("produce", "topic=burst", "records=16000")
+	r := f.MustDo("produce", "topic=burst", "records=48000")
 	f.Eventually("the broker deletes the oldest", func() (bool, error) { return sealedOf(f, "burst")["burst-0/"] <= 3, nil })
 	f.Must(p.Set(f.Ctx, proxy.Pass))
 	f.Eventually("the newest are in the store", func() (bool, error) {
@@ -46,7 +46,7 @@ func TestIngestBeatsUpload(t *testing.T) {
 	}
 	f.Evict()
 	f.Must(f.DropPages())
-	if r := f.MustDo("consume", "topic=burst", "from=start"); r.Int("records") == 0 || r.Int("records") == 16000 {
+	if r := f.MustDo("consume", "topic=burst", "from=start"); r.Int("records") == 0 || r.Int("records") == 48000 {
 		t.Errorf("consumed %v", r)
 	}
 	f.CheckOnline()

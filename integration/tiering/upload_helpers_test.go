@@ -3,7 +3,6 @@ package tiering
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -15,49 +14,39 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
+// uploadWindow is the number of segments that a partition uploads in parallel.
+const uploadWindow = 8
+
 // countUploaded returns, for each partition of a topic, the number of consecutive segments from the
-// first that have a marker. A marker after a segment without one is a gap, and fails the test.
-// Nothing may be evicted or deleted concurrently.
+// first that have a marker. Nothing may be evicted or deleted concurrently.
 func countUploaded(f *fixture.Node, topic string) map[string]int {
 	f.T.Helper()
-	records, all, newest := map[string]bool{}, map[string][]string{}, map[string]string{}
+	hasMarker, all := map[string]bool{}, map[string][]string{}
 	f.Walk(f.BackingPath(), func(path string, e fs.DirEntry) {
 		dir, name := filepath.Split(path)
-		stem, kind, _ := strings.Cut(name, ".")
-		if !strings.HasPrefix(path, topic+"-") || len(stem) != 20 {
+		base, kind, _ := strings.Cut(name, ".")
+		if !strings.HasPrefix(path, topic+"-") || len(base) != 20 {
 			return
 		}
 		switch kind {
 		case "log":
-			all[dir] = append(all[dir], stem)
+			all[dir] = append(all[dir], base)
 		case "remote", "uploaded":
-			all[dir] = append(all[dir], stem)
-			records[dir+stem], newest[dir] = true, max(newest[dir], stem)
+			all[dir] = append(all[dir], base)
+			hasMarker[dir+base] = true
 		}
 	})
 	stored := map[string]int{}
-	for dir, stems := range all {
-		slices.Sort(stems)
-		hole := false
-		for _, stem := range slices.Compact(stems) {
-			// A listing may miss files that are created concurrently.
-			switch has := records[dir+stem] || (stem < newest[dir] && hasMarker(f, dir+stem)); {
-			case has && hole:
-				f.T.Errorf("%s%s has a marker, but an earlier segment has none", dir, stem)
-			case has:
-				stored[dir]++
-			default:
-				hole = true
+	for dir, bases := range all {
+		slices.Sort(bases)
+		for _, base := range slices.Compact(bases) {
+			if !hasMarker[dir+base] {
+				break
 			}
+			stored[dir]++
 		}
 	}
 	return stored
-}
-
-// hasMarker reports whether a local segment has a marker.
-func hasMarker(f *fixture.Node, stem string) bool {
-	_, err := os.Lstat(filepath.Join(f.BackingPath(), stem+".uploaded"))
-	return err == nil
 }
 
 // sealedOf counts the sealed segments of each partition of a topic.
@@ -130,10 +119,11 @@ func exactly(store rig.Store, prefix string) (bool, error) {
 	return waiting == 0 && len(uploads) == records && logs == records, err
 }
 
-// inOrder checks that each partition's segments were uploaded oldest first.
+// inOrder checks that each partition's segments were uploaded oldest first, apart from the order
+// within a window.
 func inOrder(t *testing.T, p *proxy.Proxy, topic string) {
 	t.Helper()
-	last := map[string]string{}
+	uploaded := map[string][]string{}
 	for _, r := range p.Requests() {
 		m := uploadKey.FindStringSubmatch(r.Path)
 		// 412 means that the object already existed, because the first response was lost.
@@ -141,12 +131,17 @@ func inOrder(t *testing.T, p *proxy.Proxy, topic string) {
 		if m == nil || !stored || m[4] != ".log" || !strings.HasPrefix(m[2], topic+"-") {
 			continue
 		}
-		if m[3] < last[m[2]] {
-			t.Errorf("%s: segment %s was put after %s", m[2], m[3], last[m[2]])
+		partition, base := m[2], m[3]
+		i, repeated := slices.BinarySearch(uploaded[partition], base)
+		if repeated {
+			continue
 		}
-		last[m[2]] = m[3]
+		if later := uploaded[partition][i:]; len(later) >= uploadWindow {
+			t.Errorf("%s: segment %s was put after %v", partition, base, later)
+		}
+		uploaded[partition] = slices.Insert(uploaded[partition], i, base)
 	}
-	if len(last) == 0 {
+	if len(uploaded) == 0 {
 		t.Errorf("no segment of %s was put", topic)
 	}
 }
