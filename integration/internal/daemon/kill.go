@@ -52,7 +52,8 @@ func (d *Daemon) Processes() map[int]string {
 			continue
 		}
 		environ, err := os.ReadFile(dir + "/environ") // empty for a zombie
-		if err != nil || !slices.ContainsFunc(bytes.Split(environ, []byte{0}), func(v []byte) bool { return bytes.Equal(v, mark) }) {
+		isMark := func(v []byte) bool { return bytes.Equal(v, mark) }
+		if err != nil || !slices.ContainsFunc(bytes.Split(environ, []byte{0}), isMark) {
 			continue
 		}
 		line, err := os.ReadFile(dir + "/cmdline")

@@ -143,7 +143,9 @@ func (p *partition) link(from, to string) error {
 	if err != nil {
 		return err
 	}
-	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.IsDir() || strings.HasSuffix(e.Name(), ".tmp") })
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
+		return e.IsDir() || strings.HasSuffix(e.Name(), ".tmp")
+	})
 	for _, e := range entries {
 		if !e.Type().IsRegular() {
 			return &fs.PathError{Op: "scan", Path: filepath.Join(from, e.Name()), Err: errors.New("neither a file nor a directory")}

@@ -280,7 +280,8 @@ func (p *partition) open(s *segmentFiles) (*os.File, error) {
 		}
 		s.reader = f
 	}
-	p.readers = append(slices.DeleteFunc(p.readers, func(other *segmentFiles) bool { return other == s || other.reader == nil }), s)
+	p.readers = slices.DeleteFunc(p.readers, func(other *segmentFiles) bool { return other == s || other.reader == nil })
+	p.readers = append(p.readers, s)
 	if len(p.readers) > openReaders {
 		old := p.readers[0]
 		p.readers = p.readers[1:]

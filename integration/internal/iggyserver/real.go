@@ -267,7 +267,9 @@ func (t httpTopic) poll(ctx context.Context, r Request, reply *Reply) error {
 			return err
 		}
 		for _, m := range polled.Messages {
-			if !bytes.Equal(m.Payload, message(life*generationLength+m.Header.Offset, messageSize)) || (reply.Count > 0 && m.Header.Offset != reply.Next) {
+			sent := message(life*generationLength+m.Header.Offset, messageSize)
+			followsGap := reply.Count > 0 && m.Header.Offset != reply.Next
+			if !bytes.Equal(m.Payload, sent) || followsGap {
 				return fmt.Errorf("message %d is not the one that was sent, or follows a gap", m.Header.Offset)
 			}
 			reply.Count++

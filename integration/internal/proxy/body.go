@@ -19,7 +19,8 @@ type slowBody struct {
 func (b *slowBody) Read(buf []byte) (int, error) {
 	n, err := b.ReadCloser.Read(buf[:min(len(buf), piece)])
 	if n > 0 {
-		if r := b.p.limiter.ReserveN(time.Now(), n); !b.p.sleep(b.ctx, r.Delay()) || !b.p.wait(b.ctx, &b.p.pace, float64(n)/piece) {
+		delay := b.p.limiter.ReserveN(time.Now(), n).Delay()
+		if !b.p.sleep(b.ctx, delay) || !b.p.wait(b.ctx, &b.p.pace, float64(n)/piece) {
 			return n, context.Canceled
 		}
 	}

@@ -27,7 +27,8 @@ func ReadReferenced(backingDir string) (Referenced, error) {
 		return n, err
 	}
 	err = filepath.WalkDir(backingDir+"/.", func(path string, e fs.DirEntry, err error) error {
-		if err != nil || !e.Type().IsRegular() || (!strings.HasSuffix(path, ".remote") && !strings.HasSuffix(path, ".uploaded")) {
+		isMarker := strings.HasSuffix(path, ".remote") || strings.HasSuffix(path, ".uploaded")
+		if err != nil || !e.Type().IsRegular() || !isMarker {
 			return skipGone(err)
 		}
 		rec, err := readMarker(path)
@@ -103,7 +104,9 @@ func (s Store) Uploads(part string) (map[string]bool, error) {
 	}
 	all := map[string]bool{}
 	for key := range objects {
-		if dir, name := filepath.Split(key); name != "owner" && !strings.HasSuffix(dir, "/.tierfs/") && !strings.HasSuffix(dir, "/_status/") {
+		dir, name := filepath.Split(key)
+		isMetadata := name == "owner" || strings.HasSuffix(dir, "/.tierfs/") || strings.HasSuffix(dir, "/_status/")
+		if !isMetadata {
 			stem, _, _ := strings.Cut(name, ".")
 			all[dir+stem] = true
 		}

@@ -40,7 +40,8 @@ func (s Store) Objects(part, suffix string) (map[string]int64, error) {
 			return err
 		}
 		key, err := filepath.Rel(s.Root, path)
-		if err != nil || !e.Type().IsRegular() || strings.HasPrefix(key, ".tierfs") || !strings.Contains(key, part) || !strings.HasSuffix(key, suffix) {
+		matches := strings.Contains(key, part) && strings.HasSuffix(key, suffix)
+		if err != nil || !e.Type().IsRegular() || strings.HasPrefix(key, ".tierfs") || !matches {
 			return err
 		}
 		info, err := e.Info()
