@@ -49,6 +49,7 @@ func plan(accelerator string) []command {
 		{"kills", []string{"/bin/kernels.test", "-test.run=TestWriterUnderKills", "-test.v"}, own, 3600},
 		{"memory limit", []string{"/bin/kernels.test", "-test.run=TestMemoryLimit", "-test.v"}, own, 1800},
 		{"OOM kill", []string{"/bin/kernels.test", "-test.run=TestOOMKill", "-test.v"}, append(own, groupKillVar+"=1"), 300},
+		{"signals", []string{"/bin/session.test", "-test.run=TestAllocationUnderSignals"}, nil, 300},
 		{"posixtest", []string{"/bin/fs.test", "-test.run=TestPosix$|TestLocks"}, slow, 1200},
 		{"model", []string{"/bin/fs.test", "-test.run=TestModel"}, slow, 2400}, // also with takeovers
 	}
@@ -91,6 +92,7 @@ func newRoot(t *testing.T) string {
 	for _, build := range [][]string{
 		{"build", "-o", filepath.Join(root, "init"), module + "integration/kernels/guest"},
 		{"test", "-c", "-tags", "ci,nightly", "-o", filepath.Join(bin, "fs.test"), module + "fs"},
+		{"test", "-c", "-o", filepath.Join(bin, "session.test"), module + "internal/base/session"},
 		{"test", "-c", "-tags", "ci,nightly", "-o", filepath.Join(bin, "kernels.test"), module + "integration/kernels"},
 	} {
 		if out, err := exec.Command("go", build...).CombinedOutput(); err != nil {
