@@ -49,7 +49,7 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 		return err
 	}
 	watermark := inv.highestWatermark()
-	var undecided []*probe
+	var undecided, released []*probe
 	for _, p := range probes {
 		topic := p.info.Metadata[layout.TopicIDKey]
 		switch {
@@ -60,7 +60,7 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 		case topic != "" && inv.TopicID != "" && topic != inv.TopicID:
 		case p.private == nil && !inv.referencedByReplica(p):
 			if !unknown[p.upload] {
-				inv.addReleasedEpochs(p)
+				released = append(released, p)
 			}
 		case unknown[p.upload]:
 			inv.unattributed = append(inv.unattributed, p)
@@ -75,20 +75,34 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 		}
 	}
 	inv.joinEarlierDirs(undecided)
+	for _, p := range released {
+		if err := inv.addReleasedEpochs(ctx, p); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
 // addReleasedEpochs adds the leader epochs of an upload that the replicas have released: one of them is
 // deleting it, or only clones still use it. They may be the store's only evidence of an election.
-func (inv *inventory) addReleasedEpochs(p *probe) {
+func (inv *inventory) addReleasedEpochs(ctx context.Context, p *probe) error {
 	v := p.releasedBy.volume
 	deleting := v != nil && !inv.clones[v] && (v == inv.q.Volume || inv.mayUse(v))
 	adopted := p.onlyAdopted() && !inv.q.Alone
 	counts := deleting || adopted
 	if !counts || p.info.Metadata[layout.TopicIDKey] != inv.TopicID {
-		return
+		return nil
 	}
-	inv.lineageParts = append(inv.lineageParts, parseEpochList(p.info.Metadata[layout.LeaderEpochKey]))
+	epochs := parseEpochList(p.info.Metadata[layout.LeaderEpochKey])
+	inv.lineageParts = append(inv.lineageParts, epochs)
+
+	// If DeleteRecords has preceded the upload, only the batches have all epochs.
+	complete := len(epochs) > 0 && epochs[0].Start <= p.start
+	c := &Copy{Marker: p.rec, Registration: inv.registrationOf(p), upload: p.upload}
+	if complete || p.rec.End < inv.highestStart() || !c.verified() {
+		return nil
+	}
+	return inv.scanRun(ctx, []*Segment{{Start: p.start, End: p.rec.End, Size: p.rec.Size, Copies: []*Copy{c}}})
 }
 
 // probeUnnamed reads the metadata of the wanted uploads that no manifest names. It returns those
@@ -193,6 +207,9 @@ func (inv *inventory) head(ctx context.Context, p *probe) (err error) {
 	if p.err != nil {
 		return nil
 	}
+	if p.private == nil {
+		p.rec.Flags |= marker.FlagShared
+	}
 	otherDigest := p.private == nil && p.rec.LogHash != p.digest
 	otherDir := p.private != nil && p.rec.Incarnation != p.private.inc
 	if p.rec.Start != p.start || p.rec.UploadID != p.id || otherDigest || otherDir {
@@ -254,13 +271,16 @@ func (p *probe) adoptedByClone(r ref) bool {
 	return !stored
 }
 
-func (inv *inventory) addProbed(p *probe, owner *Volume) {
+func (inv *inventory) registrationOf(p *probe) *storefmt.Registration {
 	reg := &storefmt.Registration{Path: inv.Name, Layout: inv.Layout, Shared: p.root, Shift: inv.shiftOf(p.upload)}
 	if p.private != nil {
 		reg.Path, reg.Prefix = p.private.path, p.private.prefix
-	} else {
-		p.rec.Flags |= marker.FlagShared
 	}
+	return reg
+}
+
+func (inv *inventory) addProbed(p *probe, owner *Volume) {
+	reg := inv.registrationOf(p)
 	s := inv.segment(p.rec)
 	inv.noteCompaction(s, p.info.Metadata)
 	if reg.Shift == 0 {
