@@ -127,7 +127,12 @@ type scheduledKeys struct {
 }
 
 func (k scheduledKeys) Active(ctx context.Context) (*keyring.Key, error) {
-	if loop, ok := ctx.Value(loopKey{}).(string); ok && !strings.HasSuffix(loop, "background") {
+	loop, scheduled := ctx.Value(loopKey{}).(string)
+	// The garbage collector runs a round itself, with a timeout, if the manifests are overdue.
+	_, hasTimeout := ctx.Deadline()
+	isOverdueRound := hasTimeout && objstore.PriorityOf(ctx) == objstore.Housekeeping
+	isRound := isOverdueRound || !strings.HasSuffix(loop, "background")
+	if scheduled && isRound {
 		k.scheduler.await(roundRank, loop)
 	}
 	return k.Keys.Active(ctx)
