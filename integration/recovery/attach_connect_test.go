@@ -217,6 +217,7 @@ func TestProgressTopicFromHistory(t *testing.T) {
 	awaitCleaned(s.Node, "progress", slices.Max(basesOf(s.Node, "progress")))
 
 	args := s.AttachArgs(store, "own", "--topic", "data", "--topic", "progress", "--progress-topic", "progress", "--rename", "progress=earlier")
+	args = append(args, "--topic-config", "min.compaction.lag.ms=86400000") // the cleaner must leave the copy alone
 	s.Eventually("the store has the cleaned log", func() (bool, error) {
 		return strings.Contains(s.Tierfs(append(args, "--generate")...), "from_history"), nil
 	})

@@ -48,9 +48,10 @@ type mishapTopic struct {
 //	erased   like typo, but with history = "0 s"
 type mishaps struct {
 	*fixture.Site
-	cluster *fixture.Cluster
-	topics  map[string]*mishapTopic
-	at      time.Time // before the mistakes
+	cluster    *fixture.Cluster
+	topics     map[string]*mishapTopic
+	at         time.Time // before the mistakes
+	referenced []string  // the uploads that were in use at that time
 }
 
 // TestHistoryUndoesMistakes brings back what three brokers have removed, from an encrypted store.
@@ -148,6 +149,10 @@ func (m *mishaps) markTime() {
 	}
 	m.awaitPoint()
 	m.at = time.Now()
+	m.referenced = slices.Concat(m.uploads("typo", ".ref"), m.uploads("mistake", ".ref"))
+	if len(m.referenced) == 0 {
+		m.T.Fatal("no upload has a reference")
+	}
 }
 
 func (m *mishaps) makeMistakes() {
@@ -203,21 +208,27 @@ func (m *mishaps) awaitRemovals() {
 		})
 	}
 	m.Eventually("the objects of the topic without a history are released", func() (bool, error) {
-		return m.count("erased", ".ref") == 0 && m.count("erased", ".doomed") >= m.count("erased", ".log"), nil
+		count := func(suffix string) int { return len(m.uploads("erased", suffix)) }
+		return count(".ref") == 0 && count(".doomed") >= count(".log"), nil
 	})
 	m.awaitPoint()
-	for _, name := range m.kept() {
-		if n := m.count(name, ".doomed"); n > 0 && name != "cleaned" { // the cleaner's own output is not kept
-			m.T.Errorf("%d objects of %s are pending deletion", n, name)
+	// A later upload is abandoned if Kafka removes its segment meanwhile. The tail has those records.
+	for _, upload := range slices.Concat(m.uploads("typo", ".doomed"), m.uploads("mistake", ".doomed")) {
+		if slices.Contains(m.referenced, upload) {
+			m.T.Errorf("%s is pending deletion", upload)
 		}
 	}
 }
 
-// count returns the number of a topic's objects that have a suffix.
-func (m *mishaps) count(name, suffix string) int {
+// uploads returns the upload of each of a topic's objects that has a suffix.
+func (m *mishaps) uploads(name, suffix string) (uploads []string) {
 	objects, err := m.Store.Objects("/"+name+"-", suffix)
 	m.Must(err)
-	return len(objects)
+	for key := range objects {
+		upload, _, _ := strings.Cut(key, ".")
+		uploads = append(uploads, upload)
+	}
+	return uploads
 }
 
 // cat returns the checksums of the values that `tierfs cat` prints.
