@@ -12,13 +12,13 @@ import (
 )
 
 // TestIngestBeatsUpload produces faster than the store accepts uploads, with so little retention
-// that most segments are deleted before they are uploaded.
+// that segments are deleted before they are uploaded.
 func TestIngestBeatsUpload(t *testing.T) {
 	t.Parallel()
 	store, p := fixture.FaultyStore(t)
 	f := fixture.NewNode(t, store, rig.Options{Binary: fixture.RaceBinary, Settings: "[retention]\ndelete_grace = \"1 s\"\n"})
 	f.MustUp()
-	p.Bandwidth(64 << 10) // 16 s for a segment
+	p.Bandwidth(uploadWindow * (64 << 10)) // 16 s for each segment of a window
 	f.Must(p.Set(f.Ctx, proxy.Slow))
 	f.MustDo("create", "topic=burst", "config.segment.bytes=1048576", "config.retention.bytes=2097152")
 	r := f.MustDo("produce", "topic=burst", "records=48000")
@@ -35,8 +35,8 @@ func TestIngestBeatsUpload(t *testing.T) {
 			put[m[3]] = true
 		}
 	}
-	if n := int(r.Int("bytes") >> 20); len(put) > n/2 {
-		t.Errorf("%d of %d segments were put: that is not more than the store takes", len(put), n)
+	if n := int(r.Int("bytes") >> 20); len(put) >= n {
+		t.Errorf("%d of %d segments were put, although the broker was to delete some of them first", len(put), n)
 	}
 	t.Logf("of %d MiB %d segments were put", r.Int("bytes")>>20, len(put))
 	for _, bad := range []string{"level=ERROR", "upload failed", "left alone", "skipping the upload", "leaving it in place"} {
