@@ -189,10 +189,16 @@ func (r *run) completeResult() {
 	}
 	slices.SortFunc(r.result.Tails, func(a, b Tail) int { return cmp.Compare(a.Partition, b.Partition) })
 	r.noteFindings()
+	r.reportFindings()
+	r.journal.Result = r.result
+}
+
+// reportFindings copies the stopped partitions and the findings to the result. It sorts them, because
+// the partitions are handled in parallel.
+func (r *run) reportFindings() {
 	r.result.Stopped = slices.Sorted(slices.Values(r.journal.Stopped))
 	findings := slices.Concat(r.result.Findings, r.journal.Findings)
 	r.result.Findings = slices.Compact(slices.SortedFunc(slices.Values(findings), func(a, b catalog.Finding) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.From, b.From), cmp.Compare(a.Text, b.Text))
 	}))
-	r.journal.Result = r.result
 }

@@ -148,8 +148,7 @@ func Run(ctx context.Context, o Options) (result Result, err error) {
 			"upload and delete objects of the original volume; nothing was changed")
 	}
 	if err := r.check(ctx); err != nil {
-		r.result.Stopped = r.journal.Stopped
-		r.result.Findings = r.journal.Findings
+		r.reportFindings()
 		return r.result, err
 	}
 	if o.Begin != nil {
