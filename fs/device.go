@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/session"
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 const (
@@ -183,7 +184,7 @@ func (d *device) reply(request message, reply []byte, n int, status fuse.Status)
 // write writes a reply, which continues in rest. It is not an error if the kernel no longer waits for
 // the reply, because the caller was killed or the file system was unmounted.
 func (d *device) write(reply, rest []byte) error {
-	err := retry(func() (err error) {
+	err := sys.Retry(func() (err error) {
 		if len(rest) == 0 {
 			_, err = unix.Write(d.fd, reply)
 		} else {

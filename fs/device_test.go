@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/session"
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // pipedDevice returns a device and a socket on which the test plays the kernel. Each packet is a
@@ -62,7 +63,7 @@ func send(t testing.TB, kernel int, m []byte) {
 func receiveReply(t testing.TB, kernel int) (unique uint64, errno unix.Errno, body []byte) {
 	t.Helper()
 	fds := []unix.PollFd{{Fd: int32(kernel), Events: unix.POLLIN}}
-	check(t, retry(func() error {
+	check(t, sys.Retry(func() error {
 		n, err := unix.Poll(fds, 20000)
 		if err == nil && n == 0 {
 			err = errors.New("no reply")

@@ -6,6 +6,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -121,18 +122,8 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fus
 		return f.changeStatus("fallocate", o.node, req.forCaller(err))
 	}
 	defer done()
-	err = retry(func() error { return unix.Fallocate(o.fd, in.Mode, int64(in.Offset), int64(in.Length)) })
+	err = sys.Fallocate(o.fd, in.Mode, int64(in.Offset), int64(in.Length))
 	return f.changeStatus("fallocate", o.node, err)
-}
-
-// retry repeats a system call while it fails with EINTR, because the signal was meant for the
-// daemon and not for the caller.
-func retry(call func() error) error {
-	for {
-		if err := call(); err != unix.EINTR {
-			return err
-		}
-	}
 }
 
 const (

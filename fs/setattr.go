@@ -7,6 +7,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -108,7 +109,7 @@ func (f *fileSystem) change(n *node, fd int, in *fuse.SetAttrIn) error {
 		}
 	}
 	if size, ok := in.GetSize(); ok {
-		if err := retry(func() error { return unix.Ftruncate(fd, int64(size)) }); err != nil {
+		if err := sys.Retry(func() error { return unix.Ftruncate(fd, int64(size)) }); err != nil {
 			return err
 		}
 		if in.Valid&fuse.FATTR_KILL_SUIDGID != 0 {

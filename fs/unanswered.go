@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/session"
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // When a daemon dies, the kernel keeps waiting for the replies to all requests that the daemon had
@@ -94,7 +95,7 @@ func (d *device) isWaitedFor(unique uint64) (bool, error) {
 	probe := make([]byte, outHeaderBytes)
 	binary.NativeEndian.PutUint32(probe, uint32(outHeaderBytes))
 	setUnique(probe, unique|interruptBit)
-	err := retry(func() error {
+	err := sys.Retry(func() error {
 		_, err := unix.Write(d.fd, probe)
 		return err
 	})

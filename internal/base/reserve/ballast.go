@@ -59,7 +59,7 @@ func (b *ballast) remove() error {
 // which it leaves free. The file is not synced, because a crash that undoes the allocation loses no
 // data.
 func (b *ballast) grow(size, extra int64) error {
-	err := sys.Retry(func() error { return unix.Fallocate(b.fd, 0, 0, size+extra) })
+	err := sys.Fallocate(b.fd, 0, 0, size+extra)
 	if err != nil {
 		_ = unix.Ftruncate(b.fd, b.size)
 		return sys.PathError("fallocate", largeName, err)

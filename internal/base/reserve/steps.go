@@ -201,7 +201,7 @@ func (s smallFile) create(dir int, name string) error {
 		err = unix.Fsetxattr(fd, fmt.Sprintf(attrName, i), make([]byte, attrBytes), 0)
 	}
 	if err == nil {
-		err = sys.Retry(func() error { return unix.Fallocate(fd, 0, 0, s.bytes) })
+		err = sys.Fallocate(fd, 0, 0, s.bytes)
 	}
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		_, err = sys.Writer(fd).WriteAt(make([]byte, s.bytes), 0)

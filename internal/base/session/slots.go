@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 const (
@@ -170,7 +171,7 @@ func (t *Table) freeSlot(free *[]uint32, usedAt int, capacity uint64, from, size
 	}
 	if end := int(used+1) * size; end > *memory {
 		length := min(int64(growth), int64(len(t.mem.bytes)-from-*memory))
-		if err := allocate(t.fd, int64(from+*memory), length); err != nil {
+		if err := sys.Fallocate(t.fd, 0, int64(from+*memory), length); err != nil {
 			return 0, fmt.Errorf("%w (%v): %w", ErrFull, err, unix.ENOMEM)
 		}
 		*memory += int(length)

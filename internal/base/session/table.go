@@ -56,7 +56,7 @@ func newTable(inodes, handles uint64) (*Table, error) {
 	size := sizeOf(inodes, handles)
 	err = unix.Ftruncate(fd, size)
 	if err == nil {
-		err = allocate(fd, 0, slotsAt)
+		err = sys.Fallocate(fd, 0, 0, slotsAt)
 	}
 	if err == nil {
 		err = seal(fd)
@@ -72,12 +72,6 @@ func newTable(inodes, handles uint64) (*Table, error) {
 	t := &Table{mem: sharedMemory{bytes: mem}, fd: fd, inodes: inodes, handles: handles}
 	t.format()
 	return t, nil
-}
-
-// allocate allocates the memory of a range of a memfd. On older kernels, such as 6.1, any signal
-// interrupts that, despite SA_RESTART.
-func allocate(fd int, off, length int64) error {
-	return sys.Retry(func() error { return unix.Fallocate(fd, 0, off, length) })
 }
 
 // seal prevents any change to the size of a memfd.

@@ -60,6 +60,12 @@ func Link(fd, dir int, name string) error {
 	return PathError("link", name, Retry(func() error { return unix.Linkat(fd, "", dir, name, unix.AT_EMPTY_PATH) }))
 }
 
+// Fallocate is fallocate(2). On older kernels, such as 6.1, any signal interrupts that call on a memfd
+// or a tmpfs, despite SA_RESTART.
+func Fallocate(fd int, mode uint32, off, length int64) error {
+	return Retry(func() error { return unix.Fallocate(fd, mode, off, length) })
+}
+
 // Names lists a directory without "." and "..", in no particular order.
 func Names(dir int) ([]string, error) {
 	f, err := reopen(dir)
