@@ -23,9 +23,8 @@ func (inv *inventory) scanEpochs(ctx context.Context) error {
 	var unknown, others []*Segment
 	needed := min(inv.highestStart(), inv.q.floor())
 	for _, s := range inv.segments {
-		incomplete := s.epoch == tail.NoEpoch || s.trimmedEpochs != nil
 		switch {
-		case !incomplete || len(s.Copies) == 0 || !s.Copies[0].verified():
+		case !s.needsScan():
 			others = append(others, s)
 		case s.End < needed && !inv.q.readsAll:
 			inv.skippedEnd = max(inv.skippedEnd, s.End+1)
@@ -48,6 +47,12 @@ func (inv *inventory) scanEpochs(ctx context.Context) error {
 		unknown = unknown[n:]
 	}
 	return nil
+}
+
+// needsScan reports whether only a segment's batches have all its epochs, and they can be read.
+func (s *Segment) needsScan() bool {
+	incomplete := s.epoch == tail.NoEpoch || s.trimmedEpochs != nil
+	return incomplete && len(s.Copies) > 0 && s.Copies[0].verified()
 }
 
 // highestStart is the highest base offset at which a replica with known epochs begins. Kafka drops

@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -93,16 +94,13 @@ func (inv *inventory) addReleasedEpochs(ctx context.Context, p *probe) error {
 	if !counts || p.info.Metadata[layout.TopicIDKey] != inv.TopicID {
 		return nil
 	}
-	epochs := parseEpochList(p.info.Metadata[layout.LeaderEpochKey])
-	inv.lineageParts = append(inv.lineageParts, epochs)
-
-	// If DeleteRecords has preceded the upload, only the batches have all epochs.
-	complete := len(epochs) > 0 && epochs[0].Start <= p.start
 	c := &Copy{Marker: p.rec, Registration: inv.registrationOf(p), upload: p.upload}
-	if complete || p.rec.End < inv.highestStart() || !c.verified() {
+	s := &Segment{Start: p.start, End: p.rec.End, Size: p.rec.Size, Copies: []*Copy{c}, epoch: tail.NoEpoch}
+	inv.noteEpochs(s, p.info.Metadata)
+	if !s.needsScan() || s.End < inv.highestStart() {
 		return nil
 	}
-	return inv.scanRun(ctx, []*Segment{{Start: p.start, End: p.rec.End, Size: p.rec.Size, Copies: []*Copy{c}}})
+	return inv.scanRun(ctx, []*Segment{s})
 }
 
 // probeUnnamed reads the metadata of the wanted uploads that no manifest names. It returns those
