@@ -90,6 +90,28 @@ func TestEpochsBelowTheStart(t *testing.T) {
 	}
 }
 
+// Epoch 1 began at offset 4, and the volume w has the truncated records of epoch 0. Only the batches of
+// an upload that v is deleting show that, because DeleteRecords has preceded the upload.
+func TestElectionInReleasedUpload(t *testing.T) {
+	g := newBackedUp(t)
+	g.w.Log("t-0").Upload(0, 4, 8)
+	l := g.v.Log("t-0", epoch{0, 0}, epoch{1, 4})
+	content := l.Batches(4, 10)
+	l.Epochs = []epoch{{1, 8}}
+	released := l.Store(4, 9, content, nil)
+	stem := l.Key(released, ".")
+	g.must(g.b.Delete(g.Context(), stem+released.Hold.String()+".ref"))
+	g.b.Object(stem+"0000000000000001.doomed", []byte(`{"volume":"p/v"}`), nil)
+	l.Markers = nil
+	l.Remove(10, 0).Upload(10, 20)
+	g.publish()
+
+	got := summary(g.past(Query{Start: new(uint64(0)), KeepStart: true}))
+	if want := "start 0: 0-3 10-19@1 [unknown_start 0-3] [gap 4-9]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 // An attached segment has the leader epochs of its source in its metadata. They are not the log's.
 func TestAttachedSegmentInTheHistory(t *testing.T) {
 	g := newBackedUp(t)

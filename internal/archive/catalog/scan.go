@@ -21,16 +21,12 @@ import (
 // search over each such run needs few requests.
 func (inv *inventory) scanEpochs(ctx context.Context) error {
 	var unknown, others []*Segment
-	needed := min(inv.highestStart(), inv.q.floor())
+	floor := inv.scanFloor()
 	for _, s := range inv.segments {
-		switch {
-		case !s.needsScan():
-			others = append(others, s)
-		case s.End < needed && !inv.q.readsAll:
-			inv.skippedEnd = max(inv.skippedEnd, s.End+1)
-			others = append(others, s)
-		default:
+		if inv.selectForScan(s, floor) {
 			unknown = append(unknown, s)
+		} else {
+			others = append(others, s)
 		}
 	}
 	slices.SortFunc(unknown, func(a, b *Segment) int {
@@ -49,10 +45,27 @@ func (inv *inventory) scanEpochs(ctx context.Context) error {
 	return nil
 }
 
-// needsScan reports whether only a segment's batches have all its epochs, and they can be read.
-func (s *Segment) needsScan() bool {
+// selectForScan reports whether a segment's epochs must be read from its batches. It skips a segment
+// below floor, and notes that, so that the query is repeated if the log turns out to begin there.
+func (inv *inventory) selectForScan(s *Segment, floor uint64) bool {
 	incomplete := s.epoch == tail.NoEpoch || s.trimmedEpochs != nil
-	return incomplete && len(s.Copies) > 0 && s.Copies[0].verified()
+	readable := len(s.Copies) > 0 && s.Copies[0].verified()
+	if !incomplete || !readable {
+		return false
+	}
+	if s.End < floor {
+		inv.skippedEnd = max(inv.skippedEnd, s.End+1)
+		return false
+	}
+	return true
+}
+
+// scanFloor returns the lowest offset whose epoch the query is known to need.
+func (inv *inventory) scanFloor() uint64 {
+	if inv.q.readsAll {
+		return 0
+	}
+	return min(inv.highestStart(), inv.q.floor())
 }
 
 // highestStart is the highest base offset at which a replica with known epochs begins. Kafka drops

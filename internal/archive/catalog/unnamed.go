@@ -97,7 +97,7 @@ func (inv *inventory) addReleasedEpochs(ctx context.Context, p *probe) error {
 	c := &Copy{Marker: p.rec, Registration: inv.registrationOf(p), upload: p.upload}
 	s := &Segment{Start: p.start, End: p.rec.End, Size: p.rec.Size, Copies: []*Copy{c}, epoch: tail.NoEpoch}
 	inv.noteEpochs(s, p.info.Metadata)
-	if !s.needsScan() || s.End < inv.highestStart() {
+	if !inv.selectForScan(s, inv.scanFloor()) {
 		return nil
 	}
 	return inv.scanRun(ctx, []*Segment{s})
