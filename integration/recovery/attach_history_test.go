@@ -149,9 +149,11 @@ func (m *mishaps) markTime() {
 	}
 	m.awaitPoint()
 	m.at = time.Now()
-	m.referenced = slices.Concat(m.uploads("typo", ".ref"), m.uploads("mistake", ".ref"))
-	if len(m.referenced) == 0 {
-		m.T.Fatal("no upload has a reference")
+	for _, name := range []string{"typo", "mistake"} {
+		m.Eventually("an upload of "+name+" has a reference", func() (bool, error) {
+			return len(m.uploads(name, ".ref")) > 0, nil
+		})
+		m.referenced = append(m.referenced, m.uploads(name, ".ref")...)
 	}
 }
 
