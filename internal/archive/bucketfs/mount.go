@@ -193,7 +193,7 @@ func unmount(point string, force bool) error {
 	flags := unix.UMOUNT_NOFOLLOW
 	option := "-u"
 	if force {
-		flags = flags | unix.MNT_DETACH | unix.MNT_FORCE
+		flags |= unix.MNT_DETACH | unix.MNT_FORCE
 		option = "-uz"
 	}
 	if os.Geteuid() == 0 {
