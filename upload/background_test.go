@@ -21,12 +21,13 @@ import (
 // fail.
 func TestPause(t *testing.T) {
 	bubble(t, func(w *world) {
+		w.opt.Concurrency = 1
 		w.fill("a-0", 4)
 		g := w.blockPuts()
 		w.open()
 		w.after(time.Second)
 		w.b.Pause()
-		g.release <- struct{}{} // the upload in flight may finish
+		close(g.release) // the upload in flight may finish
 		w.after(time.Hour)
 		w.want("a-0", "ullll")
 		if !w.b.Paused() || !w.b.Status().Paused {
@@ -36,7 +37,6 @@ func TestPause(t *testing.T) {
 			t.Errorf("evict while paused: %v", err)
 		}
 		w.b.Resume()
-		close(g.release)
 		w.after(time.Second)
 		w.want("a-0", "uuuul")
 	})
