@@ -115,8 +115,9 @@ func main() {
 	flag.StringVar(&b.binary, "binary", "", "the tierfs to measure; built from this module when empty")
 	only := flag.String("only", defaultGroups, "comma-separated groups of rows, or all: "+groupNames())
 	flag.StringVar(&b.disk, "disk", "", "a file that keeps the segments of the group scale, so that they need not be made again")
-	flag.IntVar(&b.segments, "segments", 1_000_000, "remote segments of the group scale")
+	flag.IntVar(&b.segments, "segments", 1_000_000, "remote segments of the group scale; -quick uses an eighth")
 	flag.Parse()
+	b.segments = b.scaled(b.segments)
 	if flag.NArg() > 0 {
 		fmt.Fprintf(os.Stderr, "bench: unexpected argument %q; select groups with -only, or with `make bench GROUPS=a,b`\n", flag.Arg(0))
 		os.Exit(2)
