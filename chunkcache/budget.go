@@ -14,7 +14,7 @@ func (b *memoryBudget) forClass(k class) int64 {
 	switch {
 	case k.isBulk():
 		return b.forBulk()
-	case k.isBackground():
+	case k > waiting:
 		return b.limit * 7 / 8
 	}
 	return b.limit

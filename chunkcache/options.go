@@ -61,6 +61,9 @@ type Object struct {
 	// RandomAccess is set if the reader may read anywhere, unlike a broker, which reads
 	// sequentially.
 	RandomAccess bool
+	// LowPriority is set if the reader's fetches must not delay those of a broker's reads. They
+	// wait in a queue of their own, where they have no buffer.
+	LowPriority bool
 	// Next returns the object that a reader reads after this one, or false if the store has none.
 	// It is called in the background, with no lock held, and must not block. It may be nil.
 	Next func() (Object, bool)

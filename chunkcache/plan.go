@@ -29,7 +29,7 @@ func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 		}
 		lo, hi := obj.gap(pos, o.Size)
 		start := max(lo, t.floor(pos))
-		l := &load{object: o, table: t, start: start, class: waiting}
+		l := &load{object: o, table: t, start: start, class: classOf(o)}
 		if isScattered(obj, o, t, pos) {
 			l.end = c.firstEnd(t, start, min(off+n, hi), hi, 0)
 		} else {

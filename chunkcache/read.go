@@ -286,7 +286,6 @@ func (c *Cache) usable(o Object, e *extent, off, n int64) bool {
 	case o.forLookup:
 		return c.expedite(e)
 	case !e.load.class.isBackground():
-		return true
 	case min(off+n, e.end)-e.start > c.opts.FirstFetch+n:
 		c.cancelQueued(e)
 		return false
@@ -294,8 +293,7 @@ func (c *Cache) usable(o Object, e *extent, off, n int64) bool {
 	if e.load.class == sending {
 		c.overtakeSendWindow(e)
 	}
-	c.promote(e)
-	c.dispatch()
+	c.promote(e, o)
 	return true
 }
 

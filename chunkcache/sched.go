@@ -17,14 +17,23 @@ const (
 	imminent               // the data that follows a lookup, or that a reader has given up on and will retry
 	predicted              // a read that is expected; see Cache.PrefetchHeaders
 	sending                // the data that a broker sends after a predicted header
+	yielding               // a reader with Object.LowPriority waits for the data
 	filling                // the rest of a chunk, after a read
 	ahead                  // read-ahead
 	warming                // see Cache.Warm
 	classes
 )
 
+// classOf returns the class of a fetch for which a reader of o waits.
+func classOf(o Object) class {
+	if o.LowPriority {
+		return yielding
+	}
+	return waiting
+}
+
 // isBackground reports whether no reader waits for such a fetch.
-func (k class) isBackground() bool { return k > waiting }
+func (k class) isBackground() bool { return k > waiting && k != yielding }
 
 // isBulk reports whether such a fetch is for whole chunks that no reader has reached yet.
 func (k class) isBulk() bool { return k >= filling }
@@ -97,10 +106,13 @@ func (c *Cache) requeue(e *extent, k class) {
 	c.enqueue(e)
 }
 
-// promote moves a queued load to the queue for waiting readers. The caller holds c.mu.
-func (c *Cache) promote(e *extent) {
-	if e.state == queued && e.load.class.isBackground() {
-		c.requeue(e, waiting)
+// promote moves a queued load to the queue of a reader of o, unless a more urgent reader already
+// waits for it. The caller holds c.mu.
+func (c *Cache) promote(e *extent, o Object) {
+	k := classOf(o)
+	if e.load.class.isBackground() || k < e.load.class {
+		c.requeue(e, k)
+		c.dispatch()
 	}
 }
 
@@ -120,8 +132,12 @@ func (c *Cache) abandon(key string, lo, hi int64) {
 		}
 	}
 	for _, e := range left {
-		c.requeue(e, imminent)
-		c.cancelOldest(imminent)
+		k := imminent
+		if e.load.class == yielding {
+			k = filling // the fetch must not gain priority by losing its reader
+		}
+		c.requeue(e, k)
+		c.cancelOldest(k)
 	}
 	if len(left) > 0 {
 		c.dispatch() // a smaller fetch behind them may be able to start now
@@ -188,7 +204,9 @@ func (c *Cache) dispatch() {
 }
 
 // nextLoad returns the extent to fetch next, or nil if no fetch may start. No fetch overtakes one of
-// a higher class, except one that waits for the send window. The caller holds c.mu.
+// a higher class, except one that waits for the send window, or a yielding one that waits for a slot.
+// Hundreds of readers with a low priority would otherwise stop the broker's read-ahead. The caller
+// holds c.mu.
 func (c *Cache) nextLoad() *extent {
 	for k := range classes {
 		front := c.queues[k].Front()
@@ -197,6 +215,9 @@ func (c *Cache) nextLoad() *extent {
 		}
 		e := front.Value.(*extent)
 		if k == sending && !c.sendWindow.fits(e, c.sendWindowLimit()) {
+			continue
+		}
+		if k == yielding && !c.hasSlot(e.load) {
 			continue
 		}
 		if c.hasSlot(e.load) && c.fitsInMemory(e.load) {
@@ -213,6 +234,9 @@ func (c *Cache) hasSlot(l *load) bool {
 	switch {
 	case c.busy >= c.opts.Concurrency:
 		return false
+	case l.class == yielding:
+		isOnlyReader := c.busy == c.busyBackground
+		return isOnlyReader || c.busy < c.backgroundSlots()
 	case !l.class.isBackground():
 		return true
 	case !c.walked || c.busyBackground >= max(1, c.backgroundSlots()):

@@ -193,3 +193,40 @@ func TestReadaheadBounds(t *testing.T) {
 		}
 	})
 }
+
+// Any number of readers with a low priority leaves requests to a broker's read, which also takes
+// over the fetch of such a reader that is queued for the same bytes.
+func TestLowPriorityReaders(t *testing.T) { bubble(t, testLowPriorityReaders) }
+
+func testLowPriorityReaders(t *testing.T) {
+	const readers, concurrency = 100, 8
+	f := newFixture(t, func(o *Options) { o.Concurrency = concurrency })
+	f.waitForBackground()
+	unblock := make(chan struct{})
+	f.store.before = func(_ context.Context, g get) error {
+		if g.key != "shared" {
+			<-unblock
+		}
+		return nil
+	}
+
+	var all sync.WaitGroup
+	readBehind := func(o Object, data []byte) {
+		o.LowPriority = true
+		all.Go(func() { f.read(o, data, 0, 1000) })
+	}
+	for i := range readers {
+		readBehind(f.store.object(fmt.Sprint("k", i), 16<<10, 3000))
+	}
+	f.wantGets(concurrency * 3 / 4)
+
+	shared, data := f.store.object("shared", 16<<10, 3000)
+	readBehind(shared, data)
+	f.wantWaiting(readers + 1)
+	f.read(shared, data, 0, 1000)
+	f.wantWaiting(readers)
+
+	close(unblock)
+	all.Wait()
+	f.wantNothingFetchedTwice()
+}
