@@ -192,3 +192,45 @@ func TestOverloadedStoreGetsNoSecondRequest(t *testing.T) {
 		}
 	})
 }
+
+// One 503 is repeated at once. The caller sees a store that keeps throttling, or that names a delay.
+func TestThrottling(t *testing.T) {
+	throttled := response{after: usual, err: objstore.ErrThrottled}
+	delayed := response{after: usual, err: objstore.WithRetryAfter(objstore.ErrThrottled, time.Second)}
+	for name, c := range map[string]struct {
+		script []response
+		gets   int
+		err    error
+	}{
+		"once":             {[]response{throttled}, 2, nil},
+		"twice":            {[]response{throttled, throttled}, 2, objstore.ErrThrottled},
+		"with Retry-After": {[]response{delayed}, 1, objstore.ErrThrottled},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, fake := trained(t)
+				fake.script = c.script
+				if _, err := get(t, s); !errors.Is(err, c.err) || fake.gets != c.gets {
+					t.Errorf("%v after %d requests; want %v after %d", err, fake.gets, c.err, c.gets)
+				}
+			})
+		})
+	}
+}
+
+// GETs that are slightly late do not use up the credit for one that would wait for seconds.
+func TestReserve(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, fake := trained(t)
+		for range burst - 1 {
+			fake.script = []response{{after: 2 * usual}}
+			_, _ = get(t, s)
+		}
+		for range 3 {
+			fake.script = []response{{after: 3 * time.Second}}
+			if took, err := get(t, s); took > 4*usual || err != nil {
+				t.Errorf("%v, %v", took, err)
+			}
+		}
+	})
+}

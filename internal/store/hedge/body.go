@@ -1,0 +1,100 @@
+package hedge
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"time"
+)
+
+// body reads a range over as many requests as its stalls make necessary. Only the time within Read
+// counts as a stall, so a slow consumer causes none.
+type body struct {
+	ctx   context.Context
+	store *store
+	rest  byteRange
+	err   error // why the body could not be resumed
+
+	current    reply
+	watchdog   *time.Timer // cancels current
+	timeout    time.Duration
+	stalled    bool  // the watchdog has fired
+	resumedAt  int64 // the position of the last resumption, or -1
+	longestGap time.Duration
+}
+
+func newBody(ctx context.Context, s *store, want byteRange, first reply) *body {
+	b := &body{ctx: ctx, store: s, rest: want, timeout: s.policy.stallTimeout(), resumedAt: -1}
+	b.use(first)
+	return b
+}
+
+// use continues the body with r.
+func (b *body) use(r reply) {
+	b.current = r
+	b.stalled = false
+	b.watchdog = time.AfterFunc(b.timeout, r.cancel)
+	b.watchdog.Stop()
+}
+
+// Read implements io.Reader.
+func (b *body) Read(p []byte) (int, error) {
+	for b.err == nil {
+		if b.stalled {
+			b.err = b.resume()
+			continue
+		}
+
+		n, err := b.readCurrent(p)
+		if !b.stalled {
+			return n, err
+		}
+		if n > 0 { // the bytes arrived just as the watchdog fired
+			return n, nil
+		}
+	}
+	return 0, b.err
+}
+
+// readCurrent reads from the current response, and sets b.stalled if that takes too long.
+func (b *body) readCurrent(p []byte) (int, error) {
+	// A replacement that delivers nothing either is no bad luck. The store's deadline ends it.
+	isWatched := b.rest.off != b.resumedAt
+	if isWatched {
+		b.watchdog.Reset(b.timeout)
+	}
+
+	began := time.Now()
+	n, err := b.current.Read(p)
+	b.longestGap = max(b.longestGap, time.Since(began))
+	b.stalled = isWatched && !b.watchdog.Stop()
+
+	b.rest.off += int64(n)
+	b.rest.n -= int64(n)
+	return n, err
+}
+
+// resume replaces the stalled response. The timeout doubles, because on a crowded link every
+// response has long gaps.
+func (b *body) resume() error {
+	if b.rest.n == 0 {
+		return io.EOF
+	}
+	_ = b.current.Close() // its request has been canceled
+	b.current.ReadCloser = http.NoBody
+
+	r, err := b.store.get(b.ctx, b.rest)
+	if err != nil {
+		return err
+	}
+	b.timeout *= 2
+	b.resumedAt = b.rest.off
+	b.use(r)
+	return nil
+}
+
+// Close implements io.Closer.
+func (b *body) Close() error {
+	b.store.policy.observeGap(b.longestGap)
+	return b.current.Close()
+}
