@@ -82,6 +82,8 @@ type Cache struct {
 	latency                    time.Duration      // of the latest fetch
 	scans                      map[*scan]struct{} // those that are established and have not stopped
 	crowded                    bool               // the windows of the scans exceed the memory
+	scanWrites                 int64              // bytes written for scans since none was running
+	bypassed                   bypassed
 	thrash                     thrash
 	space                      space
 	lru                        lru // stored extents that have been read
@@ -113,7 +115,7 @@ func New(o Options) (*Cache, error) {
 		objects: map[hash]*object{}, byKey: map[string]*object{}, scanned: map[hash]string{},
 		backfills: backfills{}, badBytes: rate.Sometimes{Interval: time.Minute},
 		lingerTime: lingerTime, writingDirect: make(chan struct{}, directWrites),
-		scans: map[*scan]struct{}{}, link: link{limit: 1},
+		scans: map[*scan]struct{}{}, bypassed: bypassed{}, link: link{limit: 1},
 		headerRead: headerPages * int64(os.Getpagesize()),
 	}
 	c.opts.Store = monitoredStore{o.Store, &c.monitor}
@@ -157,6 +159,7 @@ func (c *Cache) SetLimits(l Limits) {
 	c.opts.SizePercent = o.SizePercent
 	c.opts.MaxObjects = o.MaxObjects
 	c.opts.Concurrency = o.Concurrency
+	c.opts.KeepScans = l.KeepScans
 	scheduled := c.bucket.scheduled
 	c.bucket = newBucket(l.Bandwidth, time.Now())
 	c.bucket.scheduled = scheduled

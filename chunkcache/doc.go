@@ -55,8 +55,8 @@
 //     saturated link, three receive at a time, so that waiting readers get their share (link.go).
 //   - Read-ahead lingers in memory until the reader has consumed it, and is then written with O_DIRECT.
 //     It is written earlier if the reader pauses, or if the scans exceed the memory (linger.go).
-//   - A scan that is larger than the cache bypasses the disk. What it has consumed stays in memory for
-//     another 4 MiB and is then dropped, unless a second reader wants it.
+//   - A long scan bypasses the disk. What it has consumed stays in memory for another 4 MiB and is then
+//     dropped, unless a second reader wants it or an earlier scan has dropped it too (bypass.go).
 //
 // # Priorities and memory
 //
@@ -75,7 +75,7 @@
 // An extent counts against Options.Buffers from the start of its GET until it is written or dropped.
 // Idle buffers count too, and are freed within a minute. Decoded indexes and the checksums of closed
 // files share Options.Memory. Beyond that, an extent takes about 200 bytes and an object up to 800,
-// dropped extents are remembered in up to 2 MB, and up to 512 files are kept open.
+// dropped extents are remembered in up to 4 MB, and up to 512 files are kept open.
 //
 // # Replacement policy
 //

@@ -29,9 +29,15 @@ func (c *Cache) settle(e *extent, l *load) {
 	lingered := c.linger(e, l)
 	consumed := l.isConsumed(e)
 	if l.bypasses() && !c.spill(e, l) {
+		if e.state != removed {
+			c.bypassed.add(e.obj.hash, span{e.start, e.end})
+		}
 		c.discardLoad(e, l)
 		c.mu.Unlock()
 		return
+	}
+	if l.scan != nil {
+		c.scanWrites += e.length()
 	}
 	c.mu.Unlock()
 	if lingered && consumed {

@@ -50,6 +50,7 @@ type load struct {
 	// Cache.mu.
 	scan     *scan  // the sequential reader for which the data is fetched, or nil
 	keep     bool   // another reader or Cache.Warm wants the data too
+	again    bool   // an earlier scan has bypassed the disk with the data
 	trailEnd int64  // the value of scan.read at which the load leaves the trail; 0 until it is consumed
 	changed  signal // makes a lingering load check its deadline again
 

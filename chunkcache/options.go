@@ -110,6 +110,7 @@ type Options struct {
 	Bandwidth           int64         // average bytes fetched per second; 0 for no limit
 	ReadaheadMax        int           // in chunks; 0 disables read-ahead
 	Memory              int64         // bytes for decoded indexes and chunk tables
+	KeepScans           bool          // cache every scan that fits, at its first read
 	// Buffers is the memory in bytes for data that is being fetched, waits for its reader, or is being
 	// written.
 	Buffers       int64
@@ -186,4 +187,5 @@ type Limits struct {
 	SizePercent, MaxObjects int
 	Concurrency             int
 	Bandwidth               int64
+	KeepScans               bool
 }

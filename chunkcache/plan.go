@@ -124,6 +124,7 @@ func (c *Cache) fillChunk(obj *object, l *load) {
 // space, and there is too much unread read-ahead or there are too many cold readers. The caller holds
 // c.mu.
 func (c *Cache) addBackground(obj *object, l *load) bool {
+	c.noteRepeat(obj, l)
 	switch {
 	case c.staysInMemory(l):
 	case obj.cold && c.tooManyCold():

@@ -16,8 +16,9 @@ const (
 // scan is a sequential reader, which has one stream in each object that it passes. It is guarded by
 // Cache.mu.
 type scan struct {
-	window   int64     // chunks to read ahead
-	entered  time.Time // when the reader last finished a chunk
+	window   int64         // chunks to read ahead
+	entered  time.Time     // when the reader last finished a chunk
+	perChunk time.Duration // how long it needed for that chunk
 	lastRead time.Time
 
 	read      int64 // bytes so far, in all objects
@@ -27,9 +28,11 @@ type scan struct {
 	// origins has the value that read had, or would have had, at the start of each recent object.
 	origins map[hash]int64
 
-	bypass    bool         // data that the reader has consumed is not written to the disk
-	trail     []trailEntry // loads that linger behind the reader, the oldest first
-	trailSize int64        // in bytes
+	bypass       bool         // data that the reader has consumed is not written to the disk
+	exceedsCache bool         // the cache would drop the data before any reader could use it
+	followedAt   time.Time    // when another reader last waited for data that this scan had dropped
+	trail        []trailEntry // loads that linger behind the reader, the oldest first
+	trailSize    int64        // in bytes
 }
 
 // trailEntry has load.trailEnd and load.changed. A pointer to the load would keep its table in memory
@@ -52,16 +55,6 @@ func (sc *scan) length() int64 { return sc.read + sc.size - sc.off + sc.followin
 
 func (sc *scan) hasStopped() bool { return time.Since(sc.lastRead) >= scanTimeout }
 
-// bypasses reports whether sc, which may be nil, bypasses the disk.
-func (sc *scan) bypasses() bool { return sc != nil && sc.bypass }
-
-// leads reports whether other is at most distance bytes behind sc, in the same data.
-func (sc *scan) leads(other *scan, distance int64) bool {
-	origin, passed := sc.origins[other.object]
-	behind := sc.read - (origin + other.off)
-	return passed && behind > 0 && behind <= distance
-}
-
 // isEstablished reports whether a reader has read more than a broker does for a seek.
 func (c *Cache) isEstablished(sc *scan) bool { return sc.read >= c.opts.ChunkSize/2 }
 
@@ -80,6 +73,9 @@ func (c *Cache) moveScan(sc *scan, obj *object, o Object, off, n int64) {
 	}
 	if sc.object != obj.hash {
 		c.enterObject(sc, obj, o)
+	}
+	if len(c.scans) == 0 {
+		c.scanWrites = 0
 	}
 	c.scans[sc] = struct{}{}
 	if off == o.Size && sc.following == 0 {
@@ -110,29 +106,6 @@ func (c *Cache) enterObject(sc *scan, obj *object, o Object) {
 	})
 }
 
-// decideBypass decides whether a scan is so large that the cache would drop its data before any
-// reader could use it. The cache cannot know where a reader will stop, so it waits until the scan has
-// read a quarter of the budget. The caller holds c.mu.
-//
-// Concurrent scans count together, because a consumer reads many partitions, but none counts for
-// more than sc itself. With a budget of 4 GiB, eight scans of 1 GiB bypass the disk after 128 MiB
-// each, whereas a scan of 1 GiB beside one of 100 GiB is cached.
-func (c *Cache) decideBypass(sc *scan) {
-	budget := c.space.budget
-	read, length := sc.read, sc.length()
-	followed := false
-	for other := range c.scans {
-		if other == sc {
-			continue
-		}
-		read += min(other.read, sc.read)
-		length += min(other.length(), sc.length())
-		followed = followed || sc.leads(other, budget/2)
-	}
-	isLarge := read > budget/4 && length > budget
-	sc.bypass = (sc.bypass || isLarge) && !followed
-}
-
 // pruneScans forgets the scans that have stopped.
 func (c *Cache) pruneScans() {
 	c.mu.Lock()
@@ -152,12 +125,6 @@ func (l *load) noteReader(sc *scan) {
 		l.scan = sc
 	}
 }
-
-// bypasses reports whether l will be dropped instead of written. The caller holds Cache.mu.
-func (l *load) bypasses() bool { return l.scan.bypasses() && !l.keep }
-
-// staysInMemory reports whether l is expected to need no disk space. The caller holds c.mu.
-func (c *Cache) staysInMemory(l *load) bool { return l.bypasses() && !c.crowded }
 
 // isPassed reports whether l has left the trail of its scan. The caller holds Cache.mu.
 func (l *load) isPassed() bool { return l.trailEnd > 0 && l.scan.read >= l.trailEnd }

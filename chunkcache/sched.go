@@ -56,6 +56,7 @@ var errCanceled = errors.New("fetch canceled before it started")
 // add creates an extent and queues its load. The range must be free. The caller holds c.mu.
 func (c *Cache) add(obj *object, l *load) *extent {
 	e := &extent{obj: obj, start: l.start, end: l.end, load: l, cold: obj.cold, accessed: time.Now().UnixNano()}
+	c.noteRepeat(obj, l)
 	l.transient = c.staysInMemory(l)
 	e.ahead = l.class.isSpeculative() && !l.transient
 	e.nonce = c.nextNonce(l.object)

@@ -29,7 +29,8 @@ func (c *Cache) growWindow(sc *scan) {
 // lasts longer than a fetch takes. The window at most doubles, and shrinks by at most one chunk,
 // because brokers read in bursts. The caller holds c.mu.
 func (c *Cache) resizeWindow(sc *scan, now time.Time) {
-	needed := math.Ceil(windowMargin*c.link.chunksPerFetch(now.Sub(sc.entered))) + 1
+	sc.perChunk = now.Sub(sc.entered)
+	needed := math.Ceil(windowMargin*c.link.chunksPerFetch(sc.perChunk)) + 1
 	window := int64(min(needed, float64(2*sc.window)))
 	c.setWindow(sc, max(window, sc.window-1))
 	sc.entered = now

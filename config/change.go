@@ -23,7 +23,7 @@ var atOnce = []string{
 	"retention.tiered_storage", "retention.default_local_retention_age", "retention.default_local_retention_size", topicPath,
 	"retention.disk_high_percent", "retention.disk_low_percent", "retention.accept_risks",
 	"upload.bandwidth", "upload.concurrency", "fetch.bandwidth", "fetch.concurrency",
-	"cache.size", "cache.size_percent", "cache.max_objects",
+	"cache.size", "cache.size_percent", "cache.max_objects", "cache.keep_scans",
 	"store.ca_file", "store.proxy", "store.connection_idle_timeout", "store.s3.access_key", "store.s3.secret_key", "store.s3.credentials_source",
 	"store.gcs.credentials_file", "store.azure.account_key",
 	"store.compression", "backup.history", "log.level", "admin.listen",

@@ -113,6 +113,7 @@ type Cache struct {
 	LowWatermarkPercent int      `toml:"low_watermark_percent"`
 	TrimMinInterval     Duration `toml:"trim_min_interval"`
 	Memory              Bytes    `toml:"memory"`
+	KeepScans           bool     `toml:"keep_scans"`
 }
 
 // Retention controls which segments stay local, and how objects are deleted.

@@ -77,6 +77,7 @@ readahead_max = 32
 low_watermark_percent = 80
 trim_min_interval = "5 s"
 memory = "64 MiB"
+keep_scans = false
 [retention]
 tiered_storage = true
 default_local_retention_age = "1 d"

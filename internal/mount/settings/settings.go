@@ -57,6 +57,7 @@ func Cache(c *config.Config) chunkcache.Options {
 		Bandwidth:           int64(c.Fetch.Bandwidth),
 		ReadaheadMax:        c.Cache.ReadaheadMax,
 		Memory:              int64(c.Cache.Memory),
+		KeepScans:           c.Cache.KeepScans,
 	}
 }
 
