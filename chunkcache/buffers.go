@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 const (
@@ -22,6 +24,10 @@ const (
 // collection. Some buffers are kept for reuse, because getting pages from the kernel costs as much
 // as filling them.
 type buffers struct {
+	// locked is set if the buffers are locked in memory; see Cache.Borrow. Under a limit, they must not
+	// take the amount that the process needs for other memory.
+	locked bool
+
 	limit atomic.Int64 // idle buffers are kept while they and the used ones have at most this size
 	inUse atomic.Int64 // bytes in use by fetches
 
@@ -41,15 +47,19 @@ func (b *buffers) get(n int) []byte {
 		return p[:n]
 	}
 	b.shrink(b.limit.Load() - b.inUse.Load())
-	return mapBuffer(whole)[:n]
+	return b.mapBuffer(whole)[:n]
 }
 
 // mapBuffer returns new memory, which is page-aligned unless it has to come from the heap.
-func mapBuffer(size int) []byte {
+func (b *buffers) mapBuffer(size int) []byte {
 	p, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil { // too many mappings, or out of memory, which make will report
 		return make([]byte, size)
 	}
+	if b.locked {
+		_ = sys.LockOnFault(p) // fails only beyond a limit
+	}
+
 	// The rest is only an optimization. Without it, the pages are faulted in one by one.
 	if size >= hugePage {
 		_ = unix.Madvise(p, unix.MADV_HUGEPAGE)

@@ -15,6 +15,8 @@ import (
 
 	"github.com/dgraph-io/ristretto/v2"
 	"golang.org/x/time/rate"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // Cache caches the data of objects on a local disk. Its methods are safe for concurrent use.
@@ -118,6 +120,7 @@ func New(o Options) (*Cache, error) {
 		scans: map[*scan]struct{}{}, bypassed: bypassed{}, link: link{limit: 1},
 		headerRead: headerPages * int64(os.Getpagesize()),
 	}
+	c.buffers.locked = sys.LocksWithoutLimit()
 	c.opts.Store = monitoredStore{o.Store, &c.monitor}
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)

@@ -11,7 +11,7 @@ import "context"
 // cache is already fetching ahead of the reader. The caller can wait for them with [Cache.Prefetch].
 func (c *Cache) Lookup(ctx context.Context, o Object, p []byte, off int64) (send int64, err error) {
 	o.forLookup = true
-	end, err := c.read(ctx, o, p, off)
+	end, err := c.read(ctx, o, p, off, nil)
 	end = min(end, o.Size)
 	if end <= off+int64(len(p)) {
 		return 0, err

@@ -17,13 +17,14 @@ import (
 // later readers. The other errors wrap ErrRange, ErrBadObject, ErrClosed or an error of the store.
 // After an error, the content of p is undefined. ReadAt is safe for concurrent use.
 func (c *Cache) ReadAt(ctx context.Context, o Object, p []byte, off int64) error {
-	_, err := c.read(ctx, o, p, off)
+	_, err := c.read(ctx, o, p, off, nil)
 	return err
 }
 
-// read implements ReadAt and Lookup. It returns the end of the send that is being fetched for the
-// read, or 0.
-func (c *Cache) read(ctx context.Context, o Object, p []byte, off int64) (sendEnd int64, _ error) {
+// read implements ReadAt, ReadOrBorrow and Lookup. It returns the end of the send that is being fetched
+// for the read, or 0. If borrow is not nil and one load has all the bytes, read passes that load to it,
+// still pinned, instead of filling p.
+func (c *Cache) read(ctx context.Context, o Object, p []byte, off int64, borrow func(pinned)) (sendEnd int64, _ error) {
 	if off < 0 || off > o.Size || int64(len(p)) > o.Size-off {
 		return 0, fmt.Errorf("%w: %d bytes at %d of %s, which has %d", ErrRange, len(p), off, o.Key, o.Size)
 	}
@@ -39,12 +40,18 @@ func (c *Cache) read(ctx context.Context, o Object, p []byte, off int64) (sendEn
 		}
 		sendEnd = max(sendEnd, g.sendEnd)
 		n := int(min(int64(len(p)-at), g.extent.end-pos))
-		waited, err := c.copyOut(ctx, o, &g, p[at:at+n], pos)
-		if errors.Is(err, errBadChunk) {
-			c.discard(g.extent, err)
+		waited, err := c.awaitBytes(ctx, g, pos+int64(n))
+		cold = cold || waited
+		mayLend := borrow != nil && g.load != nil && n == len(p)
+		if err == nil && mayLend {
+			borrow(g)
+			break
+		}
+
+		if err == nil {
+			err = c.copyOut(o, g, p[at:at+n], pos)
 		}
 		background := c.unpin(&g)
-		cold = cold || waited
 		switch {
 		case err == nil:
 			at += n
@@ -75,10 +82,7 @@ func (c *Cache) TryReadAt(o Object, p []byte, off int64) bool {
 			return false
 		}
 		n := int(min(int64(len(p)-at), g.extent.end-pos))
-		_, err := c.copyOut(c.ctx, o, &g, p[at:at+n], pos)
-		if errors.Is(err, errBadChunk) {
-			c.discard(g.extent, err)
-		}
+		err := c.copyOut(o, g, p[at:at+n], pos)
 		c.unpin(&g)
 		if err != nil {
 			return false
@@ -345,29 +349,50 @@ func (c *Cache) countWaiting() func() {
 	}
 }
 
-// copyOut fills p from a pinned extent, and reports whether it had to wait for the store.
-func (c *Cache) copyOut(ctx context.Context, o Object, g *pinned, p []byte, pos int64) (waited bool, err error) {
-	e := g.extent
-	if l := g.load; l != nil {
-		if waited, err = c.awaitLoad(ctx, l, g.need); err != nil {
-			// The reader's own bytes may have arrived and been verified despite the error.
-			if over, own := l.poll(pos + int64(len(p))); !over || own != nil {
-				return waited, err
-			}
-		}
-		copy(p, l.buf[pos-e.start:])
+// awaitBytes waits until a pinned extent may be read up to end, and reports whether it had to wait for
+// the store.
+func (c *Cache) awaitBytes(ctx context.Context, g pinned, end int64) (waited bool, err error) {
+	if g.load == nil {
+		return false, nil
+	}
+	waited, err = c.awaitLoad(ctx, g.load, g.need)
+	if err == nil {
 		return waited, nil
 	}
+
+	// The reader's own bytes may have arrived and been verified despite the error.
+	if over, own := g.load.poll(end); over && own == nil {
+		return waited, nil
+	}
+	return waited, err
+}
+
+// copyOut fills p from a pinned extent whose bytes have arrived. It drops the extent if its file is
+// damaged.
+func (c *Cache) copyOut(o Object, g pinned, p []byte, pos int64) error {
+	if g.load != nil {
+		copy(p, g.load.buf[pos-g.extent.start:])
+		return nil
+	}
+	err := c.readFile(o, g, p, pos)
+	if errors.Is(err, errBadChunk) {
+		c.discard(g.extent, err)
+	}
+	return err
+}
+
+func (c *Cache) readFile(o Object, g pinned, p []byte, pos int64) (err error) {
 	f := g.file
 	if f == nil {
-		if f, err = c.openFile(e); err != nil {
-			return false, err
+		f, err = c.openFile(g.extent)
+		if err != nil {
+			return err
 		}
 	}
-	if err := c.verifyFile(o, e, f); err != nil {
-		return false, err
+	if err := c.verifyFile(o, g.extent, f); err != nil {
+		return err
 	}
-	return false, f.readAt(p, pos, &c.scratch)
+	return f.readAt(p, pos, &c.scratch)
 }
 
 func (c *Cache) awaitLoad(ctx context.Context, l *load, need int64) (bool, error) {

@@ -82,6 +82,7 @@ func newDevice(fd int, protocol *fuse.ProtocolServer, log *slog.Logger, gone fun
 		protocol:  protocol,
 		log:       log,
 		buffers:   newBuffers(log),
+		loans:     loans{locked: sys.LocksWithoutLimit()},
 		work:      sync.Pool{New: func() any { return new(exchange) }},
 		readers:   min(max(runtime.GOMAXPROCS(0), minReaders), maxReaders),
 		onEnd:     gone,

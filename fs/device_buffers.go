@@ -4,9 +4,10 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 const (
@@ -69,21 +70,10 @@ func newBuffers(log *slog.Logger) *buffers {
 	} {
 		b.classes[i].size, b.classes[i].maxFree = pageBytes+c.payload, c.keep
 	}
-	if err := probeLock(); err != nil {
+	if err := sys.ProbeLock(probeBytes); err != nil {
 		b.unlocked.Store(true)
 	}
 	return b
-}
-
-// probeLock returns an error if this process may not lock probeBytes of memory. The probe does not
-// allocate that memory.
-func probeLock() error {
-	p, err := unix.Mmap(-1, 0, probeBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = unix.Munmap(p) }()
-	return mlock2(p, unix.MLOCK_ONFAULT)
 }
 
 // locked reports whether every buffer could be locked so far.
@@ -126,37 +116,21 @@ func (b *buffers) make(size int) []byte {
 		b.lockFailed(err)
 		return make([]byte, size+1) // matches no class, so put leaves it to the garbage collector
 	}
-	// Without a memory policy, NUMA balancing makes locked pages briefly inaccessible. It does not
-	// touch shared memory. An error means that there is only one node, or that the container may
-	// not set policies.
-	_, _, _ = unix.Syscall6(unix.SYS_MBIND, uintptr(unsafe.Pointer(&p[0])), uintptr(size), mpolLocal, 0, 0, 0)
-	b.lockWithFlags(p, unix.MLOCK_ONFAULT)
+	b.lockWith(sys.LockOnFault, p)
 	return p
 }
 
-// mpolLocal is MPOL_LOCAL of mbind(2), which allocates memory on the node of the CPU that first
-// touches it.
-const mpolLocal = 4
-
 // lock faults in p and locks it, unless locking has failed before.
-func (b *buffers) lock(p []byte) { b.lockWithFlags(p, 0) }
+func (b *buffers) lock(p []byte) { b.lockWith(unix.Mlock, p) }
 
-// lockWithFlags is like lock, but passes flags to mlock2(2).
-func (b *buffers) lockWithFlags(p []byte, flags int) {
+// lockWith is like lock, with the given function.
+func (b *buffers) lockWith(lock func([]byte) error, p []byte) {
 	if !b.locked() {
 		return
 	}
-	if err := mlock2(p, flags); err != nil {
+	if err := lock(p); err != nil {
 		b.lockFailed(err)
 	}
-}
-
-func mlock2(p []byte, flags int) error {
-	_, _, errno := unix.Syscall(unix.SYS_MLOCK2, uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)), uintptr(flags))
-	if errno != 0 {
-		return errno
-	}
-	return nil
 }
 
 func (b *buffers) lockFailed(err error) {

@@ -28,14 +28,18 @@ func (n inPlace) Done() {}
 // go-fuse would copy it into the reply buffer. It is safe for concurrent use.
 type loans struct {
 	byRequest sync.Map // of *coldread.Loan
+	locked    bool     // the chunk cache locks its buffers in memory; immutable
 }
 
-// accepts reports whether a READ may be answered with a loan. Unlike a reply buffer, a download's
-// buffer is not locked in memory, so the READ may fail if the daemon is killed during the reply. Only
-// read-ahead qualifies, because the kernel repeats that without an error for the reader. l may be nil.
+// accepts reports whether a READ may be answered with a loan, which pays only for a large one. If the
+// buffer is not locked in memory, the READ may fail if the daemon is killed during the reply. Only
+// read-ahead qualifies then, because the kernel repeats that without an error for the reader. l may be
+// nil.
 func (l *loans) accepts(in *fuse.ReadIn) bool {
-	isReadAhead := in.Size >= mediumPayload && !isDirect(in.Flags)
-	return l != nil && isReadAhead && !isReplayed(in.Unique)
+	if l == nil || in.Size < mediumPayload || isReplayed(in.Unique) {
+		return false
+	}
+	return l.locked || !isDirect(in.Flags)
 }
 
 // add registers the loan for a request, if it has data.

@@ -2,11 +2,13 @@ package fs
 
 import (
 	"bytes"
+	"io"
 	"math/rand/v2"
 	"os"
 	"sync/atomic"
 	"testing"
 
+	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
@@ -15,6 +17,23 @@ import (
 // A scan gets the right bytes when its READs are answered from the buffers of downloads. Closing the
 // cache would hang if a loan were not released.
 func TestRepliesFromDownloads(t *testing.T) {
+	t.Run("buffered", func(t *testing.T) { testRepliesFromDownloads(t, 0) })
+	t.Run("direct", func(t *testing.T) { testRepliesFromDownloads(t, unix.O_DIRECT) })
+}
+
+// A direct READ cannot be repeated, so it is not answered from memory that is not locked.
+func TestDirectReadsNeedLockedLoans(t *testing.T) {
+	for _, locked := range []bool{false, true} {
+		l := &loans{locked: locked}
+		buffered := l.accepts(&fuse.ReadIn{Size: maxRequest})
+		direct := l.accepts(&fuse.ReadIn{Size: maxRequest, Flags: unix.O_DIRECT})
+		if !buffered || direct != locked {
+			t.Errorf("locked: %v, buffered: %v, direct: %v", locked, buffered, direct)
+		}
+	}
+}
+
+func testRepliesFromDownloads(t *testing.T, flags int) {
 	dir, err := unix.Open(t.TempDir(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	check(t, err)
 	t.Cleanup(func() { check(t, unix.Close(dir)) })
@@ -41,9 +60,14 @@ func TestRepliesFromDownloads(t *testing.T) {
 	check(t, os.WriteFile(m.path(segmentPath(1000)), []byte("active"), 0o640))
 	m.tierOut()
 	dropPages(t, path)
-	got, err := os.ReadFile(path)
+	file, err := os.OpenFile(path, os.O_RDONLY|flags, 0)
 	check(t, err)
-	if !bytes.Equal(got, want) || lent.Load() == 0 {
-		t.Errorf("right bytes: %v, with %d loans", bytes.Equal(got, want), lent.Load())
+	defer file.Close()
+
+	var got bytes.Buffer
+	_, err = io.CopyBuffer(struct{ io.Writer }{&got}, struct{ io.Reader }{file}, make([]byte, 256<<10))
+	check(t, err)
+	if !bytes.Equal(got.Bytes(), want) || lent.Load() == 0 {
+		t.Errorf("right bytes: %v, with %d loans", bytes.Equal(got.Bytes(), want), lent.Load())
 	}
 }

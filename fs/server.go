@@ -331,7 +331,7 @@ func (s *Server) Writeback() bool { return s.features&fuse.CAP_WRITEBACK_CACHE !
 
 // Lockable reports whether the request buffers can be locked in memory. If they cannot, a crash may
 // fail a request and thereby lose dirty pages, so Writeback should not be used.
-func Lockable() bool { return probeLock() == nil }
+func Lockable() bool { return sys.ProbeLock(probeBytes) == nil }
 
 // Failed returns a channel that is closed when the server can no longer read requests although the
 // mount still exists. Err returns the reason. If [Options].Table was set, the server then sends no
