@@ -20,8 +20,20 @@ const (
 	slowChunk = 2 * time.Second
 )
 
-// decideBypass decides whether a scan that has finished a chunk bypasses the disk from now on. The
-// caller holds c.mu.
+// countScanWrite records that n bytes of a scan are written. The caller holds c.mu.
+func (c *Cache) countScanWrite(n int64) {
+	wasShort := c.scanWrites < longScan
+	c.scanWrites += n
+
+	if wasShort && c.scanWrites >= longScan {
+		for sc := range c.scans {
+			c.decideBypass(sc)
+		}
+	}
+}
+
+// decideBypass decides whether a scan bypasses the disk from now on. It is called after each chunk that
+// the scan reads. The caller holds c.mu.
 func (c *Cache) decideBypass(sc *scan) {
 	sc.exceedsCache = sc.exceedsCache || c.exceedsCache(sc)
 	isLong := c.scanWrites >= longScan && sc.perChunk < slowChunk && !c.opts.KeepScans

@@ -32,7 +32,7 @@
 // afterwards, first the part after the read and then the part before it. No byte is therefore fetched
 // twice, nothing slows down the first GET, and a failing store gets no further requests. A reader with
 // Object.RandomAccess gets only the batches that it requests, until it continues sequentially or has
-// its fourth miss in one chunk.
+// its fourth miss of up to 256 KiB in one chunk.
 //
 // # Batch headers and sends
 //

@@ -37,10 +37,13 @@ func (c *Cache) settle(e *extent, l *load) {
 		return
 	}
 	if l.scan != nil {
-		c.scanWrites += e.length()
+		c.countScanWrite(e.length())
 	}
 	c.mu.Unlock()
-	if lingered && consumed {
+
+	// The reader has its bytes, so the file need not be in the page cache.
+	isServed := (lingered && consumed) || (l.scattered && e.length() >= minLingerSize)
+	if isServed {
 		if l.class == sending {
 			time.Sleep(sendTime)
 		}

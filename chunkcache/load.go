@@ -45,6 +45,7 @@ type load struct {
 	// then the part before it. fillsAfter is set if this load fetches the part after the range.
 	fill       [2]int64
 	fillsAfter bool
+	scattered  bool // the load has only the range of one random read
 
 	// These fields decide how long the load lingers, and whether it is written. They are guarded by
 	// Cache.mu.

@@ -42,7 +42,7 @@ func (c *Cache) readAheadInto(o Object, bytes int64, sc *scan, cold bool) {
 		}
 		obj = c.byKey[o.Key]
 	}
-	if c.closed {
+	if c.closed || c.hasOwnScan(obj) {
 		return
 	}
 	if len(obj.extents) == 0 {

@@ -30,7 +30,8 @@ func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 		lo, hi := obj.gap(pos, o.Size)
 		start := max(lo, t.floor(pos))
 		l := &load{object: o, table: t, start: start, class: classOf(o)}
-		if isScattered(obj, o, t, pos) {
+		l.scattered = c.isScattered(obj, o, t, pos, n)
+		if l.scattered {
 			l.end = c.firstEnd(t, start, min(off+n, hi), hi, 0)
 		} else {
 			l.end = c.firstEnd(t, start, min(off+n, hi), hi, max(0, off-start)+c.minFetch(n))

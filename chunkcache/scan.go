@@ -1,6 +1,7 @@
 package chunkcache
 
 import (
+	"cmp"
 	"maps"
 	"time"
 )
@@ -22,6 +23,7 @@ type scan struct {
 	lastRead time.Time
 
 	read      int64 // bytes so far, in all objects
+	first     hash  // the object in which the scan was established
 	object    hash  // the current object
 	off, size int64 // the position in that object, and its size
 	following int64 // the result of Object.Following
@@ -89,6 +91,7 @@ func (c *Cache) enterObject(sc *scan, obj *object, o Object) {
 	maps.DeleteFunc(sc.origins, func(h hash, origin int64) bool {
 		return h != previous && sc.read-origin > c.space.budget
 	})
+	sc.first = cmp.Or(sc.first, obj.hash)
 	sc.object = obj.hash
 	sc.origins[obj.hash] = sc.read - sc.off
 	sc.following = max(0, sc.following-o.Size)
@@ -104,6 +107,17 @@ func (c *Cache) enterObject(sc *scan, obj *object, o Object) {
 			sc.following = n
 		}
 	})
+}
+
+// hasOwnScan reports whether a scan has begun in obj, and is still there. The readers of a log have then
+// probably divided its objects among themselves, as parallel jobs do. The caller holds c.mu.
+func (c *Cache) hasOwnScan(obj *object) bool {
+	for sc := range c.scans {
+		if sc.first == obj.hash && sc.object == obj.hash {
+			return true
+		}
+	}
+	return false
 }
 
 // pruneScans forgets the scans that have stopped.

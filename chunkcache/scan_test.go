@@ -3,6 +3,7 @@ package chunkcache
 import (
 	"bytes"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 )
@@ -231,4 +232,57 @@ func testBorrow(t *testing.T) {
 	}
 	release()
 	f.consistent()
+}
+
+// A reader that has to wait borrows the buffer of its download too, unless its bytes are in several
+// extents.
+func TestReadOrBorrow(t *testing.T) { bubble(t, testReadOrBorrow) }
+
+func testReadOrBorrow(t *testing.T) {
+	const n = 100 << 10
+	f := newFixture(t, func(o *Options) { o.ReadaheadMax = 0 })
+	f.waitForBackground()
+	o, data := f.store.object("k", 4*mib, 3000)
+	p := make([]byte, n)
+
+	got, release, err := f.ReadOrBorrow(t.Context(), o, p, mib)
+	if err != nil || got == nil {
+		t.Fatalf("a download was not lent: %v", err)
+	}
+	time.Sleep(2 * saveInterval) // the extent is written, and idle buffers are freed
+	if !bytes.Equal(got, data[mib:mib+n]) {
+		t.Error("wrong bytes in the loan")
+	}
+	release()
+
+	got, _, err = f.ReadOrBorrow(t.Context(), o, p, mib+n/2)
+	if err != nil || got != nil || !bytes.Equal(p, data[mib+n/2:][:n]) {
+		t.Errorf("a read of two extents: lent: %v, %v", got != nil, err)
+	}
+	f.consistent()
+}
+
+// Readers that have one object of a log each do not download the beginnings of each other's objects.
+func TestParallelReadersOfOneLog(t *testing.T) { bubble(t, testParallelReadersOfOneLog) }
+
+func testParallelReadersOfOneLog(t *testing.T) {
+	const objects, size = 4, 96 * mib
+	f := newLongScanFixture(t, false)
+	var object func(i int) Object
+	object = func(i int) Object {
+		return Object{
+			Key: fmt.Sprint(i), Size: size,
+			Next:      func() (Object, bool) { return object(i + 1), i+1 < objects },
+			Following: func() int64 { return int64(objects-i) * size },
+		}
+	}
+
+	var all sync.WaitGroup
+	for i := range objects {
+		all.Go(func() { f.readRange(object(i), 0, size, 0) })
+	}
+	all.Wait()
+	if fetched, _ := f.settled(); fetched != objects*size/mib {
+		t.Errorf("%d MiB were fetched", fetched)
+	}
 }

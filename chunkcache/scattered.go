@@ -1,17 +1,41 @@
 package chunkcache
 
-// scatteredFetches is the number of separate ranges of a chunk that are fetched for scattered reads
-// before the next miss fetches the rest of the chunk. By then, these fetches have taken about as
-// long as the whole chunk would.
-const scatteredFetches = 3
+import "slices"
 
-// isScattered reports whether a miss at pos should fetch no more than the requested range. That is
-// the case if the reader uses random access, the read neither is at the start of the object nor
-// continues an earlier read, and the chunk has had few such reads. The caller holds Cache.mu.
-func isScattered(obj *object, o Object, t *table, pos int64) bool {
-	if !o.RandomAccess || pos == 0 || obj.find(pos-1) != nil {
+const (
+	// scatteredFetches is the number of separate ranges of a chunk that are fetched for scattered reads
+	// before the next miss fetches the rest of the chunk. By then, these fetches have taken about as
+	// long as the whole chunk would.
+	scatteredFetches = 3
+	// largeRead is the size in bytes above which a read is worth a GET of its own, however many such
+	// reads its chunk has had. The rest of the chunk would mostly take bandwidth from other readers.
+	largeRead = 256 << 10
+)
+
+// isScattered reports whether a miss at pos, in a read of n bytes, should fetch no more than the
+// requested range. That is the case if the reader uses random access and is not at the start of the
+// object. A large read also must not belong to a scan. A small read must not continue an earlier read,
+// and its chunk must have had few such reads. The caller holds c.mu.
+func (c *Cache) isScattered(obj *object, o Object, t *table, pos, n int64) bool {
+	switch {
+	case !o.RandomAccess || pos == 0:
+		return false
+	case n > largeRead && c.opts.ReadaheadMax > 0: // without read-ahead, no scan is recognized
+		return !obj.streams.hasScanNear(pos)
+	case obj.find(pos-1) != nil:
 		return false
 	}
 	lo, hi := t.chunk(t.chunkAt(pos))
 	return obj.at(hi)-obj.at(lo) < scatteredFetches
+}
+
+// hasScanNear reports whether a read at off belongs to a scan. s may be nil.
+func (s *streams) hasScanNear(off int64) bool {
+	return s != nil && slices.ContainsFunc(s.list[:], func(m stream) bool { return m.scan != nil && m.isNear(off) })
+}
+
+// mayBeChance reports whether the reads of s, the last of which has n bytes, may be adjacent by chance.
+// Among many random readers of large blocks that happens often to two reads, and hardly ever to three.
+func (s *stream) mayBeChance(n int64) bool {
+	return n > largeRead && s.from > 0 && s.reads < 3
 }

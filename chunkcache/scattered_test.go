@@ -1,6 +1,10 @@
 package chunkcache
 
-import "testing"
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+)
 
 // Each read of a random-access reader causes one GET of roughly the requested range. The rest of a
 // chunk is fetched only after several reads in it, a read at the start of the object, or a
@@ -38,5 +42,43 @@ func TestScatteredReads(t *testing.T) {
 				t.Errorf("%d of %d bytes were fetched", fetched, o.Size)
 			}
 		})
+	}
+}
+
+// Large random reads download hardly more than they read, although each chunk gets several, and some
+// are adjacent by chance.
+func TestLargeRandomReads(t *testing.T) { bubble(t, testLargeRandomReads) }
+
+func testLargeRandomReads(t *testing.T) {
+	const blocks, reads = 256, 128
+	f := newPacedFixture(t, 80*mib, 1000*mib, func(o *Options) { o.ChunkSize, o.Size = 8*mib, 1<<30 })
+	o := Object{Key: "k", Size: blocks * mib, RandomAccess: true}
+	p := make([]byte, mib)
+	for _, block := range rand.New(rand.NewPCG(1, 2)).Perm(blocks - 1)[:reads] {
+		if err := f.ReadAt(t.Context(), o, p, int64(1+block)*mib); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if fetched, _ := f.settled(); fetched > reads*11/10 {
+		t.Errorf("%d MiB were fetched for %d", fetched, reads)
+	}
+}
+
+// A reader of large blocks that begins within an object gets read-ahead after its third read.
+func TestLargeSequentialReads(t *testing.T) { bubble(t, testLargeSequentialReads) }
+
+func testLargeSequentialReads(t *testing.T) {
+	f := newPacedFixture(t, 80*mib, 1000*mib, func(o *Options) { o.ChunkSize = 8 * mib })
+	f.waitForBackground()
+	o := Object{Key: "k", Size: 256 * mib, RandomAccess: true}
+	p := make([]byte, mib)
+	for block := range int64(8) {
+		if err := f.ReadAt(t.Context(), o, p, (100+block)*mib); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(200 * time.Millisecond)
+	}
+	if misses := f.Stats().Misses; misses != 3 {
+		t.Errorf("%d reads waited", misses)
 	}
 }

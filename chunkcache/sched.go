@@ -3,6 +3,7 @@ package chunkcache
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"time"
 
 	"github.com/tierfs/tierfs/objstore"
@@ -291,6 +292,8 @@ func (c *Cache) roundGoesFirst() bool {
 
 // run fetches one extent and stores it.
 func (c *Cache) run(e *extent) {
+	growStack()
+
 	l := e.load
 	defer close(l.settled)
 	if l.class == sending {
@@ -323,6 +326,15 @@ func (c *Cache) run(e *extent) {
 	c.mu.Unlock()
 	l.finish(nil)
 	c.settle(e, l)
+}
+
+// growStack gives a new goroutine the stack that a request of a store's SDK needs. The stack would
+// otherwise be copied several times while it is deep, which takes a third of the CPU time of a small GET.
+//
+//go:noinline
+func growStack() {
+	var frame [40 << 10]byte
+	runtime.KeepAlive(&frame)
 }
 
 // discardLoad removes an extent that has started and will have no file. The caller holds c.mu.

@@ -14,6 +14,7 @@ type stream struct {
 	ahead     int64 // the end of the read-ahead
 	aheadNext int64 // the end of the read-ahead in the next object
 	preloaded int64 // the end of the files that were preloaded into the page cache
+	reads     int   // that have advanced the stream
 	lastUse   uint32
 	scan      *scan // nil until the reader has continued past its first fetch
 }
@@ -48,7 +49,7 @@ func (s *streams) match(off, end int64) (m *stream, continues bool) {
 			return m, end > m.next
 		}
 	}
-	return s.add(stream{from: off, next: end, ahead: end}), false
+	return s.add(stream{from: off, next: end, ahead: end, reads: 1}), false
 }
 
 // add replaces the least recently used stream with m.
@@ -80,12 +81,14 @@ func (c *Cache) advance(g pinned, o Object, off, n int64) {
 	}
 	before := s.next
 	s.next = off + n
+	s.reads++
 	if s.next >= o.Size {
 		delete(c.backfills, obj)
 	}
 	isNew := s.scan == nil
 	if isNew {
-		if s.next-s.from < c.opts.FirstFetch && s.next < o.Size {
+		isWithinFirstFetch := s.next-s.from < c.opts.FirstFetch && s.next < o.Size
+		if isWithinFirstFetch || s.mayBeChance(n) {
 			return
 		}
 		s.scan = c.newScan(before - s.from)
