@@ -14,8 +14,9 @@ import (
 )
 
 // Link forwards connections to an HTTP server, adds latency and limits the bandwidth. The kernel
-// copies the responses, so a Link uses little CPU time. Unlike [Proxy], it injects no other faults.
-// It is safe for concurrent use, and a change of its settings also applies to open connections.
+// copies the responses, so a Link uses little CPU time. Its only other faults are those of
+// [BadLuck]. It is safe for concurrent use, and a change of its settings also applies to open
+// connections.
 type Link struct {
 	Endpoint string // http://127.0.0.1:port
 
@@ -25,6 +26,8 @@ type Link struct {
 	perRequest atomic.Int64 // bytes per second; 0 if there is no limit
 	total      atomic.Int64 // the same for all requests together, in each direction
 	up, down   pacer        // apply the total limit
+	luck       atomic.Pointer[BadLuck]
+	downloaded atomic.Int64
 	ctx        context.Context
 	cancel     context.CancelFunc // ends all connections
 	conns      sync.WaitGroup
@@ -57,6 +60,13 @@ func (l *Link) PerRequest(bytes int) { l.perRequest.Store(int64(bytes)) }
 
 // Bandwidth limits all connections together, in bytes per second and direction. 0 removes the limit.
 func (l *Link) Bandwidth(bytes int) { l.total.Store(int64(bytes)) }
+
+// BadLuck applies luck to the requests from now on. nil makes the link perfect again.
+func (l *Link) BadLuck(luck *BadLuck) { l.luck.Store(luck) }
+
+// Downloaded returns the bytes that the server has sent so far. The count of an open connection lags
+// by up to 256 KiB.
+func (l *Link) Downloaded() int64 { return l.downloaded.Load() }
 
 // Close closes all connections and waits for their goroutines.
 func (l *Link) Close() error {
@@ -99,6 +109,7 @@ func (l *Link) serve(client net.Conn) {
 func (l *Link) passResponses(client io.Writer, server io.Reader, request *pacer) {
 	for {
 		n, err := io.CopyN(client, server, l.step())
+		l.downloaded.Add(n)
 		if err != nil {
 			return
 		}
@@ -125,30 +136,57 @@ func (l *Link) pace(n int64, request, direction *pacer) {
 	l.sleep(max(request.charge(n, l.perRequest.Load()), direction.charge(n, l.total.Load())))
 }
 
-// methods are the HTTP methods that tests and benchmarks use. A client writes a request's header
-// first, and waits for the response before it sends the next request.
-var methods = [][]byte{[]byte("GET "), []byte("HEAD "), []byte("PUT "), []byte("POST "), []byte("DELETE ")}
+// method returns the HTTP method with which b begins, or "". A client writes a request's header
+// first and at once, and waits for the response before it sends the next request.
+func method(b []byte) string {
+	for _, m := range []string{"GET", "HEAD", "PUT", "POST", "DELETE"} {
+		if bytes.HasPrefix(b, []byte(m+" ")) {
+			return m
+		}
+	}
+	return ""
+}
 
-func (l *Link) passRequests(server io.Writer, client io.Reader, request *pacer) {
+func (l *Link) passRequests(server io.Writer, client io.ReadWriter, request *pacer) {
 	b := make([]byte, maxStep)
 	for {
 		n, err := client.Read(b[:l.step()])
-		for _, m := range methods {
-			if bytes.HasPrefix(b[:n], m) {
-				l.sleep(time.Duration(l.latency.Load()))
-				request.restart()
-			}
-		}
-		if n > 0 {
-			if _, err := server.Write(b[:n]); err != nil {
-				return
-			}
-		}
 		if err != nil {
+			return
+		}
+		if err := l.pass(server, client, b[:n], request); err != nil {
 			return
 		}
 		l.pace(int64(n), request, &l.up)
 	}
+}
+
+// pass forwards a part of a request. The first part waits for the latency, and may meet a fault.
+func (l *Link) pass(server, client io.Writer, part []byte, request *pacer) error {
+	f := noFault
+	luck := l.luck.Load()
+	if m := method(part); m != "" {
+		latency := time.Duration(l.latency.Load())
+		if luck != nil {
+			latency, f = luck.draw(latency, m == "GET")
+		}
+		l.sleep(latency)
+		request.restart()
+	}
+
+	switch f {
+	case throttled:
+		return writeSlowDown(client)
+	case stalled:
+		return l.passInterrupted(client, part, request, func() error {
+			l.sleep(luck.stallTime)
+			return nil
+		})
+	case truncated:
+		return l.passInterrupted(client, part, request, func() error { return errTruncated })
+	}
+	_, err := server.Write(part)
+	return err
 }
 
 func (l *Link) sleep(d time.Duration) {

@@ -335,7 +335,7 @@ func (p *Proxy) handle(w *recorder, r *http.Request, m Mode) {
 		w.Header().Set("Content-Type", "application/xml")
 		w.WriteHeader(http.StatusServiceUnavailable)
 		// This fails only if the client is gone.
-		_, _ = io.WriteString(w, "<Error><Code>SlowDown</Code><Message>Reduce your request rate.</Message></Error>")
+		_, _ = io.WriteString(w, slowDownBody)
 	case Slow:
 		if !p.wait(r.Context(), &p.latency, 1) {
 			panic(http.ErrAbortHandler)
