@@ -205,12 +205,14 @@ status-page: build/kafka/classes.stamp build/versitygw
 
 # The default benchmarks, in less than 15 minutes, as a Markdown table on stdout. GROUPS=a,b or
 # GROUPS=all selects others, and BENCHFLAGS=-help lists them. GROUPS must follow the word make,
-# because bash does not export a variable of that name. See docs/reference/benchmarks.md.
+# because bash does not export a variable of that name. JUICEFS, GEESEFS and MOUNTPOINT_S3 name the
+# binaries of further programs to compare with. See docs/reference/benchmarks.md.
 bench: build/rclone.stamp setup build/bench-packages.stamp
-	@scripts/sandbox.sh go run ./integration/bench -only '$(GROUPS)' $(BENCHFLAGS)
+	@scripts/sandbox.sh go run ./integration/bench -only '$(GROUPS)' \
+		-juicefs '$(JUICEFS)' -geesefs '$(GEESEFS)' -mountpoint-s3 '$(MOUNTPOINT_S3)' $(BENCHFLAGS)
 
 # Only cold reads, compared with raw GETs, other programs that mount the store, and local data.
-bench-cold: GROUPS = cold-scan,cold-parallel,cold-fio,cold-consumer,cold-partitions,cold-cost,cold-cached,cold-backfill
+bench-cold: GROUPS = cold-fio,cold-parallel,cold-consumer,cold-partitions,cold-cached,cold-backfill
 bench-cold: bench
 
 # Every fuzz target for a minute; all interleavings of the race tests; the integration tests with

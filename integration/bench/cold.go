@@ -61,8 +61,20 @@ type coldRun struct {
 	objects map[string]int64 // sizes by key
 }
 
-// withColdSegments calls rows with a new coldRun, whose segments have the given number of pieces.
-func (b bench) withColdSegments(ctx context.Context, name string, segments, pieces int, rows func(*coldRun) ([]row, error)) (_ []row, err error) {
+// These are the layouts that the benchmarks mount, as values of mount.layout.
+const (
+	genericLayout = "generic"
+	kafkaLayout   = "kafka"
+)
+
+// coldData describes the segments of a coldRun.
+type coldData struct {
+	layout           string
+	segments, pieces int // pieces is the size of each segment
+}
+
+// withColdSegments calls rows with a new coldRun, whose link is still at full speed.
+func (b bench) withColdSegments(ctx context.Context, name string, data coldData, rows func(*coldRun) ([]row, error)) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
 		return nil, err
@@ -74,31 +86,34 @@ func (b bench) withColdSegments(ctx context.Context, name string, segments, piec
 		return nil, err
 	}
 	defer func() { err = joined(err, c.v.unmount()) }()
-	names, err := c.v.fill("cold-0", segments, pieces, piece)
+	names, err := c.v.fill("cold-0", data.segments, data.pieces, piece)
 	if err != nil {
 		return nil, err
 	}
+	past := time.Now().Add(-time.Hour) // the generic layout seals only files that have been quiet
 	for _, name := range names {
-		c.paths = append(c.paths, filepath.Join(c.v.backingDir, name))
+		path := filepath.Join(c.v.backingDir, name)
+		if err := os.Chtimes(path, past, past); err != nil {
+			return nil, err
+		}
+		c.paths = append(c.paths, path)
 	}
-	if err := c.evicted(ctx, server); err != nil {
+	if err := c.evicted(ctx, server, data.layout); err != nil {
 		return nil, err
 	}
 	return rows(c)
 }
 
-// evicted mounts the volume, evicts it, and opens the store for raw GETs.
-func (c *coldRun) evicted(ctx context.Context, server *s3Server) (err error) {
-	const settings = "[cache]\nsize = \"16 GiB\"\nsize_percent = 90\n"
-	store := server.at(c.link.Endpoint)
-	c.store = store
-	if err := c.v.mount(ctx, c.b, store, "layout = \"kafka\"", settings); err != nil {
+// evicted mounts the volume with the default settings, evicts it, and opens the store for raw GETs.
+func (c *coldRun) evicted(ctx context.Context, server *s3Server, layout string) (err error) {
+	c.store = server.at(c.link.Endpoint)
+	if err := c.v.mount(ctx, c.b, c.store, fmt.Sprintf("layout = %q", layout), ""); err != nil {
 		return err
 	}
 	if _, err := c.v.d.Do(ctx, "evict", "--all", c.v.backingDir); err != nil {
 		return err
 	}
-	c.objects, err = store.Objects("", ".log")
+	c.objects, err = c.store.Objects("", ".log")
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/integration/internal/kafka"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
@@ -45,6 +46,7 @@ func coldConsumerRows(ctx context.Context, b bench) ([]row, error) {
 		if err != nil {
 			return nil, err
 		}
+		rows[0].goal = "0.8"
 		more, err := compareFirst(ctx, b.rounds, "First record after a seek", "ms",
 			cold.side("evicted", cold.seek), local.side("local", local.seek), released.side(lastRelease, released.seek))
 		return append(rows, more...), err
@@ -133,12 +135,21 @@ func (t consumerTopic) makeCold(ctx context.Context) error {
 
 // consume reads the whole topic, and returns MiB/s.
 func (t consumerTopic) consume(ctx context.Context) (float64, error) {
+	reply, err := t.consumeAll(ctx)
+	return rate(reply), err
+}
+
+// consumeAll reads the whole topic, and returns the client's response.
+func (t consumerTopic) consumeAll(ctx context.Context) (kafka.Reply, error) {
 	// The time includes closing the consumer, which waits for its last, empty fetch.
 	reply, err := t.broker.Do(ctx, "consume", "topic="+t.name, "compare=no", "client.fetch.max.wait.ms=1")
-	if err == nil && reply.Int("records") != consumedRecords {
-		err = fmt.Errorf("the consumer of %s lacks records: %v", t.name, reply)
+	if err != nil {
+		return nil, err
 	}
-	return rate(reply), err
+	if reply.Int("records") != consumedRecords {
+		return nil, fmt.Errorf("the consumer of %s lacks records: %v", t.name, reply)
+	}
+	return reply, nil
 }
 
 // seek returns the median milliseconds to the first record, for seeks into the middle of segments

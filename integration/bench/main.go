@@ -37,6 +37,9 @@ type bench struct {
 	// between runs; if it is empty, they are recreated.
 	segments int
 	disk     string
+	peers    peerBinaries
+	sides    []string // of the groups that compare with peers; empty selects all
+	seed     uint64   // of the unlucky store
 }
 
 // scaled returns n, reduced for a quick run.
@@ -52,7 +55,13 @@ func (b bench) bucket() (string, error) { return os.MkdirTemp(b.root, "bucket-")
 
 // defaultGroups run unless others are named. Together they must take less than 15 minutes on two
 // cores.
-const defaultGroups = "producer,cold-consumer,cold-scan,cold-fio"
+const defaultGroups = "producer,cold-consumer,cold-scan,cold-small"
+
+// coldFio selects the coldFioGroups: fio's cold reads from a store of the usual speed.
+const (
+	coldFio       = "cold-fio"
+	coldFioGroups = "cold-scan,cold-direct,cold-readers,cold-random,cold-small"
+)
 
 // A group is a set of rows that share their set-up.
 type group struct {
@@ -65,7 +74,12 @@ var groups = []group{
 	{"producer", producerRows},
 	{"cold-consumer", coldConsumerRows},
 	{"cold-scan", coldScanRows},
-	{"cold-fio", coldFioRows},
+	{"cold-direct", coldDirectRows},
+	{"cold-readers", coldReadersRows},
+	{"cold-random", coldRandomRows},
+	{"cold-small", coldSmallRows},
+	{"cold-unlucky", unluckyRows},
+	{"cold-unlucky-consumer", unluckyConsumerRows},
 	{"producer-floor", producerFloorRows},
 	{"producer-modes", producerModesRows},
 	{"fio", fioRows},
@@ -73,9 +87,7 @@ var groups = []group{
 	{"upload-backlog", uploadBacklogRows},
 	{"upload-cost", uploadCostRows},
 	{"metadata-fsync", metadataFsyncRows},
-	{"cold-floor", coldFloorRows},
 	{"cold-parallel", coldParallelRows},
-	{"cold-cost", coldCostRows},
 	{"cold-saturated", saturatedRows},
 	{"cold-cached", cachedRows},
 	{"cold-partitions", coldPartitionsRows},
@@ -116,7 +128,13 @@ func main() {
 	only := flag.String("only", defaultGroups, "comma-separated groups of rows, or all: "+groupNames())
 	flag.StringVar(&b.disk, "disk", "", "a file that keeps the segments of the group scale, so that they need not be made again")
 	flag.IntVar(&b.segments, "segments", 1_000_000, "remote segments of the group scale; -quick uses an eighth")
+	flag.StringVar(&b.peers.juiceFS, "juicefs", "", "the binary of JuiceFS; not run when empty")
+	flag.StringVar(&b.peers.geeseFS, "geesefs", "", "the binary of GeeseFS; not run when empty")
+	flag.StringVar(&b.peers.mountpointS3, "mountpoint-s3", "", "the binary of mountpoint-s3; not run when empty")
+	sides := flag.String("sides", "", "run only these comma-separated sides of cold-scan, cold-direct, cold-readers, cold-random and cold-unlucky: "+strings.Join(sideNames(), ", "))
+	flag.Uint64Var(&b.seed, "seed", 1, "the seed of the unlucky store")
 	flag.Parse()
+	b.sides = splitList(*sides)
 	b.segments = b.scaled(b.segments)
 	if flag.NArg() > 0 {
 		fmt.Fprintf(os.Stderr, "bench: unexpected argument %q; select groups with -only, or with `make bench GROUPS=a,b`\n", flag.Arg(0))
@@ -138,6 +156,9 @@ func main() {
 func run(ctx context.Context, b bench, only string) (err error) {
 	selected, err := selectGroups(only)
 	if err != nil {
+		return err
+	}
+	if err := joined(b.checkSides(), b.peers.check(ctx)); err != nil {
 		return err
 	}
 	b.install, err = kafka.Locate()
@@ -165,19 +186,22 @@ func run(ctx context.Context, b bench, only string) (err error) {
 		}
 	}
 	all, failed := b.measure(ctx, selected)
-	fmt.Printf("%s\n\n", machine)
+	fmt.Printf("%s%s\n\n", machine, b.peers.notRun(all))
 	return joined(table(os.Stdout, all), failed)
 }
 
 // selectGroups returns the groups of a list that is separated by commas or spaces, in its order. The
 // empty list selects the default groups.
 func selectGroups(only string) (selected []group, err error) {
-	names := strings.Fields(strings.ReplaceAll(only, ",", " "))
+	names := splitList(only)
 	if len(names) == 0 {
-		names = strings.Split(defaultGroups, ",")
+		names = splitList(defaultGroups)
 	}
 	if slices.Equal(names, []string{"all"}) {
 		return groups, nil
+	}
+	if i := slices.Index(names, coldFio); i >= 0 {
+		names = slices.Replace(names, i, i+1, splitList(coldFioGroups)...)
 	}
 	for _, name := range names {
 		i := slices.IndexFunc(groups, func(g group) bool { return g.name == name })
@@ -189,8 +213,11 @@ func selectGroups(only string) (selected []group, err error) {
 	return selected, nil
 }
 
+// splitList splits a list at commas and spaces.
+func splitList(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
+
 func groupNames() string {
-	var names []string
+	names := []string{coldFio}
 	for _, group := range groups {
 		names = append(names, group.name)
 	}

@@ -23,28 +23,23 @@ const (
 	zones                        = scanned * fioPieces * segmentBytes / (zoneSize + zoneGap)
 )
 
-// coldFioRows compares cold random reads through a mount with raw GETs, with other programs that mount
-// the store, and with the last release. It uses the job files of `tierfs bench`.
-func coldFioRows(ctx context.Context, b bench) ([]row, error) {
-	return b.withColdPair(ctx, scanned, fioPieces, func(c, released *coldRun) ([]row, error) {
-		return c.compareReads(ctx, released)
-	})
-}
-
-// withColdPair is withColdSegments for this version and the last release, on stores of the usual speed.
-func (b bench) withColdPair(ctx context.Context, segments, pieces int, rows func(c, released *coldRun) ([]row, error)) ([]row, error) {
+// coldSmallRows compares single cold random reads through a mount with raw GETs, with other programs
+// that mount the store, and with the last release. It uses the job files of `tierfs bench`.
+func coldSmallRows(ctx context.Context, b bench) ([]row, error) {
 	old, err := b.ofLastRelease(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return b.withColdSegments(ctx, "cold", segments, pieces, func(c *coldRun) ([]row, error) {
-		return old.withColdSegments(ctx, "cold-released", segments, pieces, func(released *coldRun) ([]row, error) {
+
+	data := coldData{kafkaLayout, scanned, fioPieces}
+	return b.withColdSegments(ctx, "cold", data, func(c *coldRun) ([]row, error) {
+		return old.withColdSegments(ctx, "cold-released", data, func(released *coldRun) ([]row, error) {
 			usualSpeed().apply(c.link, released.link)
 			if err := joined(dropCaches(ctx, c.v.d), dropCaches(ctx, released.v.d)); err != nil {
 				return nil, err
 			}
 			unix.Sync()
-			return rows(c, released)
+			return c.compareReads(ctx, released)
 		})
 	})
 }
@@ -54,8 +49,8 @@ type readJob func(ctx context.Context, paths []string) (float64, error)
 
 func (c *coldRun) compareReads(ctx context.Context, released *coldRun) ([]row, error) {
 	rows, err := compareFirst(ctx, c.b.rounds, "Cold random read, 64 KiB", "ms",
-		c.side("tierfs", readEach), c.peer("rclone", c.rclone(rcloneRandomFlags), readEach),
-		c.peer("s3fs", c.s3fs, readEach),
+		c.side("tierfs", readEach), c.peerSide(c.rclone(rcloneRandomFlags), readEach),
+		c.peerSide(c.s3fs(), readEach),
 		released.side(lastRelease, readEach))
 	if err != nil {
 		return nil, err
