@@ -46,6 +46,31 @@ func TestAnInvalidRowFailsTheRun(t *testing.T) {
 	}
 }
 
+func TestSides(t *testing.T) {
+	named := peerBinaries{juiceFS: "juicefs"}
+	for sides, valid := range map[string]bool{
+		"": true, "kafka,JuiceFS,floor": true, "kafka,juicefs": false, "kafka,GeeseFS": false, "JuiceFS": false,
+	} {
+		err := bench{peers: named, sides: splitList(sides)}.checkSides()
+		if (err == nil) != valid {
+			t.Errorf("-sides %q: %v", sides, err)
+		}
+	}
+}
+
+func TestPeersThatDoNotRunAreReported(t *testing.T) {
+	named := peerBinaries{juiceFS: "juicefs", geeseFS: "geesefs"}
+	const want = " Not run: GeeseFS, mountpoint-s3 (no binary was named)."
+	if got := named.notRun([]row{{right: juiceFS}}); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+
+	missing := peerBinaries{geeseFS: filepath.Join(t.TempDir(), "geesefs")}
+	if err := missing.check(t.Context()); err == nil {
+		t.Error("a missing binary is ignored")
+	}
+}
+
 func TestSelectGroups(t *testing.T) {
 	got, err := selectGroups("memory,fio")
 	if err != nil || len(got) != 2 || got[0].name != "memory" || got[1].name != "fio" {

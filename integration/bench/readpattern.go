@@ -84,22 +84,14 @@ func (c *coldRun) floor(ctx context.Context, w readPattern) (_ float64, err erro
 	began := time.Now()
 	var all errgroup.Group
 	for key, path := range sparse {
-		downloaded := map[int64]bool{}
-		for _, offsets := range w.offsets(c.objects[key]) {
+		readers := w.offsets(c.objects[key])
+		for _, offsets := range readers {
 			all.Go(func() error { return w.readBlocks(path, offsets) })
-			if !w.random {
-				continue
+		}
+		if w.random { // each reader waits for one GET at a time
+			for _, offsets := range cacheMisses(readers) {
+				all.Go(func() error { return c.getBlocks(ctx, key, offsets) })
 			}
-
-			// A random reader waits for one GET at a time, but not for a block that a cache could have.
-			var missing []int64
-			for _, off := range offsets {
-				if !downloaded[off] {
-					missing = append(missing, off)
-				}
-				downloaded[off] = true
-			}
-			all.Go(func() error { return c.getBlocks(ctx, key, missing) })
 		}
 	}
 	if !w.random {
@@ -127,6 +119,22 @@ func (w readPattern) offsets(size int64) (readers [][]int64) {
 		readers = append(readers, picked)
 	}
 	return readers
+}
+
+// cacheMisses returns the offsets that each reader is the first to read, if all advance in step.
+func cacheMisses(readers [][]int64) [][]int64 {
+	misses := make([][]int64, len(readers))
+	seen := map[int64]bool{}
+	for step := range readers[0] {
+		for i, offsets := range readers {
+			off := offsets[step]
+			if !seen[off] {
+				misses[i] = append(misses[i], off)
+			}
+			seen[off] = true
+		}
+	}
+	return misses
 }
 
 // readBlocks is one reader of the read pattern. The floor cannot use fio, whose startup takes too long for
