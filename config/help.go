@@ -32,9 +32,9 @@ var help = map[string]string{
 	"upload.bandwidth":        "The upload rate limit, such as 100 MiB/s.",
 
 	"fetch.concurrency":  "The maximum number of requests for evicted data that are in flight. Read-ahead uses at most half of them, and fewer if more would not be faster.",
-	"fetch.timeout":      "How long a cold read waits before it fails with EIO. block: no timeout. auto: 20 s for Kafka, 9 s for Iggy, and 30 s otherwise.",
-	"fetch.max_blocked":  "The maximum number of cold reads that wait for the full fetch.timeout at the same time. Further reads wait for fetch.busy_timeout, but a broker's reads keep waiting while the store responds. auto: half of the request handlers for Kafka, 4 × CPUs − 1 per thread for Iggy, and 64 otherwise.",
-	"fetch.busy_timeout": "The timeout of a cold read while fetch.max_blocked other reads are waiting. Kafka's network threads wait for half of it (150 ms), and an outage is detected after 5/3 of it (500 ms).",
+	"fetch.timeout":      "How long a cold read waits before it fails with EIO. block: no timeout. auto: 20 s for Kafka, 9 s for Iggy, and 30 s otherwise, but programs other than the broker keep waiting while the store delivers.",
+	"fetch.max_blocked":  "The maximum number of the broker's cold reads that wait for the full fetch.timeout at the same time. Further reads wait for fetch.busy_timeout, but Kafka's lookups and Iggy's reads keep waiting while the store responds. Other programs' reads do not count. auto: half of the request handlers for Kafka, 4 × CPUs − 1 per thread for Iggy, and 64 otherwise.",
+	"fetch.busy_timeout": "The timeout of a broker's cold read while fetch.max_blocked other reads are waiting. Kafka's network threads wait for half of it (150 ms), and an outage is detected after 5/3 of it (500 ms).",
 	"fetch.bandwidth":    "The limit on the average download rate. It does not apply to index files, or to the batches that Kafka reads to find a fetch's position.",
 	"fetch.memory":       "The memory for downloads in flight and read-ahead, at most half of the memory limit. auto: 512 MiB, but at most a 16th of the machine's memory, a quarter of the cgroup's limit, and a third of what is free under that limit.",
 	"fetch.deny":         "Names of processes, such as updatedb, whose reads of evicted data fail immediately.",

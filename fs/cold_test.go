@@ -39,8 +39,7 @@ func TestColdReadDeadline(t *testing.T) {
 	if f := m.server.ReadFailures(); f.Reads < 2 || f.Last.Sub(f.Since) > 900*time.Millisecond {
 		t.Errorf("%d READs have failed within %v", f.Reads, f.Last.Sub(f.Since))
 	}
-	// A read's initial short wait leaves 700 ms of the second.
-	if log := m.log.String(); !strings.Contains(log, "request failed") || !strings.Contains(log, "remote data is unavailable after 700ms") {
+	if log := m.log.String(); !strings.Contains(log, "request failed") || !strings.Contains(log, "remote data is unavailable after 1s") {
 		t.Errorf("log: %s", m.log)
 	}
 }

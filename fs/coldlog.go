@@ -21,7 +21,7 @@ const (
 	coldLogMaxGap = 10 * time.Minute
 )
 
-// coldLog summarizes reads that fail because the store is unavailable. It logs the first error,
+// coldLog summarizes reads that fail because their data is late. It logs the first error,
 // then the number of failures once a minute, and finally that reads have recovered. It is safe for
 // concurrent use.
 type coldLog struct {
@@ -50,7 +50,7 @@ func (r coldRead) overlaps(o coldRead) bool {
 	return r.node == o.node && r.off < o.off+int64(o.size) && o.off < r.off+int64(r.size)
 }
 
-// failed records a failed read. It returns false if the cause was not an unavailable store, in
+// failed records a failed read. It returns false if the cause was not late data, in
 // which case the caller logs the error.
 func (l *coldLog) failed(op string, r coldRead, err error, now time.Time) bool {
 	if !errors.Is(err, tier.ErrUnavailable) {

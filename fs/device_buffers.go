@@ -21,6 +21,8 @@ const (
 	// fewReplies is the number of buffers of one size that may be in use before a lowMemory pool
 	// stops reusing them.
 	fewReplies = 8
+	// manyReplies is that number for any other pool.
+	manyReplies = 64
 
 	// probeBytes is the amount of memory that must be lockable for locking to count as available.
 	// It exceeds the usual limit of an unprivileged process.
@@ -48,8 +50,8 @@ type buffers struct {
 	warn     sync.Once
 	// lowMemory is set if memory is scarce. While many buffers are in use, their READs are probably
 	// waiting for the store, and each reused buffer would keep the pages of its previous reply
-	// resident. A lowMemory pool hands out new buffers instead, at the cost of page faults. The
-	// field must be set before the first use.
+	// resident. The pool then hands out new buffers instead, at the cost of page faults, and a lowMemory
+	// pool does so sooner. The field must be set before the first use.
 	lowMemory bool
 }
 
@@ -147,8 +149,9 @@ func (b *buffers) put(p []byte) {
 		if len(p) != c.size {
 			continue
 		}
-		many := c.inUse.Add(-1) >= fewReplies
-		if (many && b.lowMemory) || !c.put(p) {
+		inUse := int(c.inUse.Add(-1))
+		many := inUse >= max(manyReplies, c.maxFree) || (b.lowMemory && inUse >= fewReplies)
+		if many || !c.put(p) {
 			_ = unix.Munmap(p)
 		}
 		return

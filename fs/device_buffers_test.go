@@ -5,14 +5,14 @@ import (
 	"testing"
 )
 
-// If memory is scarce and many READs are waiting, the next READ does not get the pages of a
+// If many READs are waiting, or a few while memory is scarce, the next READ does not get the pages of a
 // finished reply. Otherwise buffers are reused.
 func TestLowMemoryBuffers(t *testing.T) {
 	for _, c := range []struct {
 		frugal  bool
 		waiting int
 		reused  bool
-	}{{true, fewReplies, false}, {true, fewReplies - 1, true}, {false, fewReplies, true}} {
+	}{{true, fewReplies, false}, {true, fewReplies - 1, true}, {false, manyReplies - 1, true}, {false, manyReplies, false}} {
 		b := newBuffers(slog.New(slog.DiscardHandler))
 		defer b.close()
 		b.lowMemory = c.frugal

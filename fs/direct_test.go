@@ -2,8 +2,10 @@ package fs
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
 // O_DIRECT reads that one thread has queued wait for the store concurrently, however low the limit
@@ -23,81 +26,85 @@ func TestQueuedDirectReads(t *testing.T) {
 	fio := launch(t, command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=64k",
 		"--ioengine=libaio", "--direct=1", "--iodepth=40"))
 	wait.Eventually(t, "all reads", func() bool {
-		return m.cache.Stats().Waiting == maxDirectRequests && m.server.fs.direct.queuedReads.Load() == 40-maxDirectRequests
+		return m.cache.Stats().Waiting == maxDirectRequests
 	})
 	store.resume()
 	check(t, <-fio.ended)
 }
 
-// Direct reads that wait for the store share one limit across all handles.
+// Half of the kernel's queue may be direct reads that wait for the store.
 func TestDirectReadsOfManyHandles(t *testing.T) {
 	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout = -1 })
 	m.fill(1, 4<<20)
 	m.tierOut()
 	store := m.hang()
 	fio := launch(t, command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=64k", "--thread",
-		"--ioengine=libaio", "--direct=1", fmt.Sprint("--iodepth=", maxDirectRequests), fmt.Sprint("--numjobs=", maxDirectColdReads/maxDirectRequests+1)))
-	wait.Eventually(t, "all reads", func() bool {
-		return m.cache.Stats().Waiting == maxDirectColdReads && m.server.fs.direct.queuedReads.Load() == maxDirectRequests
-	})
+		"--ioengine=libaio", "--direct=1", fmt.Sprint("--iodepth=", maxDirectRequests), fmt.Sprint("--numjobs=", coldread.MaxBacklog/maxDirectRequests)))
+	wait.Eventually(t, "all reads", func() bool { return m.cache.Stats().Waiting == coldread.MaxBacklog })
 	store.resume()
 	check(t, <-fio.ended)
 }
 
-// Queued direct reads fail only if there is no progress and they are so many that they could block
-// write-back.
+// Of the direct reads that queue for their handle, only those beyond half of the kernel's queue fail.
 func TestManyDirectReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var mount directLoad
+		var backlog coldread.Backlog
 		var reads directReads
-		for range maxBackground {
-			go reads.acquire(&mount, maxDirectRequests)
-			time.Sleep(time.Microsecond)
+		var failed atomic.Int32
+		for range maxDirectRequests + maxBackground {
+			go func() {
+				if !reads.tryAcquire() && errors.Is(reads.acquire(&backlog), coldread.ErrBacklog) {
+					failed.Add(1)
+				}
+			}()
 		}
-		for range 10 {
-			reads.served.Add(1)
-			time.Sleep(directQueueTimeout / 2)
-		}
-		if n := mount.queuedReads.Load(); n != maxBackground-maxDirectRequests {
-			t.Errorf("%d wait while others are served", n)
-		}
+
 		time.Sleep(time.Minute)
-		left := mount.queuedReads.Load()
-		if left != maxDirectQueued {
-			t.Errorf("%d wait while nothing moves", left)
+		if n := failed.Load(); n != maxBackground/2 {
+			t.Errorf("%d of %d queued reads have failed", n, maxBackground)
 		}
-		for range left {
-			<-reads.running
+		for range maxBackground - failed.Load() {
+			reads.release(fuse.OK)
 		}
 	})
 }
 
-// A queued direct read fails without being tried if a read ahead of it fails, or if too many reads
-// are queued and none completes.
+// If one reader fills the kernel's queue, the excess fails, and the store is not blamed.
+func TestDirectReadsBeyondTheBacklog(t *testing.T) {
+	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout = -1 })
+	m.fill(1, 4<<20)
+	m.tierOut()
+	store := m.hang()
+	fio := launch(t, command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=4k",
+		"--ioengine=libaio", "--direct=1", fmt.Sprint("--iodepth=", maxBackground), "--output=/dev/null"))
+	wait.Eventually(t, "the excess fails", func() bool { return m.server.ReadFailures().Reads > 0 })
+	check(t, os.WriteFile(m.path("written"), make([]byte, 1<<20), 0o644))
+
+	f := m.server.ReadFailures()
+	if !errors.Is(f.Err, coldread.ErrBacklog) || f.Unavailable != nil || f.Unreadable != nil {
+		t.Errorf("the failures are %+v", f)
+	}
+	store.resume()
+	if <-fio.ended == nil {
+		t.Error("fio has seen no error")
+	}
+}
+
+// A queued direct read fails without being tried if a read ahead of it fails. A large call therefore
+// waits for an unreachable store only once.
 func TestQueuedDirectReadFails(t *testing.T) {
-	for name, event := range map[string]func(*fileSystem, *openFile){
-		"a read fails":   func(_ *fileSystem, o *openFile) { o.direct.release(fuse.EIO) },
-		"too many queue": func(f *fileSystem, _ *openFile) { f.direct.queuedReads.Add(maxDirectQueued) },
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			f, o := &fileSystem{}, &openFile{} // without a file, a read that is tried panics
-			for range maxDirectRequests {
-				o.direct.acquire(&f.direct, maxDirectRequests)
-			}
-			result := make(chan fuse.Status, 1)
-			go func() {
-				_, code := f.readDirect(nil, &fuse.ReadIn{}, o, nil)
-				result <- code
-			}()
-			time.Sleep(10 * directQueueTimeout)
-			if len(result) > 0 {
-				t.Fatalf("%s: the read did not wait", name)
-			}
-			event(f, o)
-			if code := <-result; code != fuse.EIO {
-				t.Errorf("%s: %v", name, code)
-			}
-		})
+	const size = 4 * maxDirectRequests * 4096
+	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout = time.Second })
+	m.fill(1, size)
+	m.tierOut()
+	defer m.hang().resume()
+	fio := launch(t, command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=read", "--bs=4k",
+		"--ioengine=libaio", "--direct=1", fmt.Sprint("--iodepth=", size/4096), "--output=/dev/null"))
+	if <-fio.ended == nil {
+		t.Error("fio has seen no error")
+	}
+	if n := m.server.ReadFailures().Reads; n != maxDirectRequests {
+		t.Errorf("%d READs have waited for the store", n)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -155,6 +156,7 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRang
 	}
 	req := f.requestOf(cancel, &in.InHeader)
 	defer req.stop()
+	req.Context = coldread.WithQueued(req.Context) // its reads bypass the page cache
 	left := min(in.Len, copyRequestLimit)
 	buf := make([]byte, min(left, copyStep))
 	copied := uint64(0)

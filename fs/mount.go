@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -21,8 +22,8 @@ const (
 	maxRequest = 1 << 20
 
 	// maxBackground is the number of read-ahead requests that the kernel may have in flight. With
-	// the default of 12, 12 cold reads would block all warm reads.
-	maxBackground = 1024
+	// the default of 12, 12 cold reads would block all warm reads. Other programs may fill half.
+	maxBackground = 2 * coldread.MaxBacklog
 )
 
 // wantedFlags are the FUSE features that every mount requests in addition to go-fuse's defaults:

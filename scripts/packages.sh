@@ -19,6 +19,7 @@ need mvn maven
 if [ "$group" != java ]; then
   need gcc gcc libc6-dev # the race detector links with cgo
   need fio fio
+  need rsync rsync
   need fusermount3 fuse3
   need strace strace
   need shellcheck shellcheck

@@ -20,7 +20,7 @@ import (
 )
 
 // manyReaders is the number of concurrent readers. All must wait for the store at once, so it may
-// not exceed the limit for direct reads, maxDirectColdReads in package fs.
+// not exceed MaxBacklog of package internal/volume/coldread.
 const manyReaders = 256
 
 // TestManyReaders has many readers wait for a slow store concurrently. Each gets the correct bytes,
@@ -29,8 +29,7 @@ func TestManyReaders(t *testing.T) {
 	t.Parallel()
 	store, faults := fixture.FaultyStore(t)
 	store.Env = append(store.Env, fixture.GCVariable+"=")
-	// After a reader's first read, the kernel's read-ahead can add READs, and each needs a slot.
-	settings := fmt.Sprintf("[fetch]\ntimeout = \"5 m\"\nmax_blocked = %d\n", 4*manyReaders)
+	settings := "[fetch]\ntimeout = \"5 m\"\n" // the store is silent until all readers wait
 	p := fixture.NewPlain(t, store, settings, "large-a", "large-b", "large-c", "large-d")
 	p.Daemon.SetBinary(fixture.Binary) // the race detector needs memory of its own
 	p.Mount()

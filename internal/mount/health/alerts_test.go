@@ -51,6 +51,8 @@ func TestAlerts(t *testing.T) {
 func TestOneFailedReadNamesItsCause(t *testing.T) {
 	for want, err := range map[string]error{
 		"fetch.deny":          coldread.ErrDenied,
+		"too many":            coldread.ErrBacklog,
+		"give way":            fmt.Errorf("%w: %w", coldread.ErrBusy, coldread.ErrUnavailable),
 		"slow or unreachable": coldread.ErrUnavailable,
 		"encryption key":      fmt.Errorf("%w: %w", coldread.ErrUnavailable, keyring.ErrKey),
 		"credentials":         fmt.Errorf("%w: %w", coldread.ErrUnavailable, objstore.ErrAuth),

@@ -35,6 +35,8 @@ type startups struct {
 	brokers  map[process]*broker
 	threads  map[uint32]process // caches the process of each thread for a second
 	since    time.Time          // when threads was last reset
+	pruned   time.Time          // when lookUp last removed the brokers that have exited
+	older    map[process]bool   // see wroteUnnoticed
 	deciding sync.Mutex         // guards admitted, and is acquired before mu
 	admitted map[process]bool   // the decision for each process that has started
 }

@@ -36,37 +36,71 @@ func (p *Policy) readsForFetches(tid uint32) bool {
 	return rules != nil && rules.ReadsOneByOne() && !p.readsOnce(tid)
 }
 
-// forClient reports whether the READ comes from a thread with which Kafka serves its clients, and
-// whether it belongs to a lookup. It returns false for a thread that tierfs cannot inspect.
-func (r *coldRead) forClient() (serves, isLookup bool) {
+// fetchStep is the part of a client's fetch that a READ is for.
+type fetchStep uint8
+
+const (
+	noStep        fetchStep = iota
+	lookupStep              // a batch header, or a batch
+	readAheadStep           // the kernel's read-ahead for a lookup
+	sendStep                // the records, or the kernel's read-ahead for them
+)
+
+// findStep returns what the READ of a thread with the given name is for. If tierfs cannot inspect the
+// thread, the size of the READ decides.
+func (r *coldRead) findStep(name string) fetchStep {
 	p := r.p
-	serves = p.ServesClients(r.tid)
+	rules := r.facts.rules
+	if r.facts.owner == otherProcess || rules == nil {
+		return noStep
+	}
+
+	serves := r.facts.owner == brokerProcess && rules.ServesClients(name)
+	isLookup := false
 	if serves {
 		p.threads.refresh(time.Now())
 		isLookup = r.inspect()
 	}
-	if r.call.kind == hiddenCall || (r.tid == 0 && p.readsForFetches(r.tid)) {
+
+	isHidden := r.call.kind == hiddenCall || (r.tid == 0 && p.readsForFetches(r.tid))
+	if isHidden {
 		p.warnHidden.Do(func() {
 			p.opt.Log.Warn("tierfs cannot inspect the threads that read evicted data, so a slow store can stall Kafka's producers; "+
 				"run tierfs in the broker's PID namespace, with the capability SYS_PTRACE", alert.Event())
 		})
-		return false, false
 	}
-	return serves, isLookup
+
+	r.isClient = serves && !isHidden
+	switch {
+	case r.isClient && !isLookup:
+		return sendStep
+	case r.isClient && r.isReadAheadOfLookup(time.Now()):
+		return readAheadStep
+	case r.isClient:
+		return lookupStep
+	case !r.cached && !r.facts.queued && p.mayBeHeader(r.Request) && p.readsForFetches(r.tid):
+		return lookupStep
+	}
+	return noStep
 }
 
-// serveClient waits on behalf of a thread with which Kafka serves its clients.
-func (r *coldRead) serveClient(ctx context.Context, isLookup bool) error {
-	defer r.p.threads.trackWait(r.tid)()
-	if !isLookup {
-		return r.send(ctx)
+// serveFetch waits for a READ that is part of a client's fetch.
+func (r *coldRead) serveFetch(ctx context.Context) error {
+	if !r.isClient {
+		return r.lookup(ctx)
 	}
-	if r.isReadAheadOfLookup(time.Now()) {
+	defer r.p.threads.trackWait(r.tid)()
+
+	switch r.facts.step {
+	case sendStep:
+		return r.send(ctx)
+	case readAheadStep:
 		return r.awaitReadAhead(ctx)
 	}
-	r.isClient = true
+
 	err := r.lookup(ctx)
 	if errors.Is(err, errNoLookup) {
+		r.facts.step = sendStep
 		return r.send(ctx)
 	}
 	if err != nil {

@@ -1,16 +1,32 @@
 // Package coldread decides how long a read of remote data may wait.
 //
-// Brokers read on threads that their producers also need, so most reads may wait only for a short
-// timeout. A few reads at a time get a slot, which lets them wait longer. Some reads must wait
-// until the store responds, because an error would cost the broker more than that read. These are
-// the reads of a broker during startup, which treats unreadable data as lost (startup.go), and the
-// reads of threads that never retry ([layout.GivesUp]).
+// Brokers read on threads that their producers also need, so most of their reads may wait only
+// briefly. A few at a time get a slot, which lets them wait longer. Other programs block only
+// themselves, so they wait for as long as the store delivers.
 //
-// Kafka's reads for its clients follow other rules, because most clients do not survive an error on a
-// request handler (clients.go).
+// One function assigns each read a row of this table (decide.go), and one loop applies the row
+// (wait.go). The columns show the longest wait while the store delivers data, while it does not, and
+// with a slot. "timeout" is Options.Timeout, and "short" is Options.ShortTimeout.
 //
-// An io_uring has few workers, and a thread's writes need them too. One worker is therefore kept
-// free of waiting reads (workers.go).
+//	reader                                  priority  delivering    not delivering  with a slot
+//	Kafka's send                            normal    short/2       2 ms            -
+//	a startup, a thread that never retries  normal    no limit      no limit        -
+//	possibly a startup                      normal    short (a)     short           no limit
+//	Kafka's lookup                          urgent    timeout       2 ms            timeout
+//	the last worker of an io_uring          normal    100 ms        100 ms          -
+//	another broker thread, unidentified     normal    short (a)     short           timeout
+//	another program                         low       no limit (b)  timeout         - (c)
+//	the same, if a request handler waits    normal    timeout       timeout         -
+//
+//	(a) Under Iggy, timeout.
+//	(b) timeout, if the user has set it.
+//	(c) No limit under Iggy while no server is known, because the program may be a starting one.
+//
+// A read ends earlier if it blocks threads that producers need: Kafka's threads that wait for the
+// same pages (threads.go), or the last worker of an io_uring (workers.go). It also does if it is beyond
+// half of the kernel's request queue (backlog.go). The reads of a startup never end for these reasons,
+// because a starting broker treats unreadable data as lost (startup.go). clients.go explains Kafka's
+// lookups and sends.
 //
 // To serve one fetch of a consumer, a broker reads one partition after another. The policy predicts
 // the next reads and prefetches their data while the current read waits (rounds.go).

@@ -3,8 +3,6 @@ package coldread
 import (
 	"context"
 	"errors"
-	"fmt"
-	"sync"
 	"time"
 )
 
@@ -17,64 +15,55 @@ const (
 	retryInterval = time.Second
 )
 
-// These errors are the causes that end a wait early.
-var (
-	errNoSlot       = fmt.Errorf("%w while the store does not deliver it and fetch.max_blocked reads are waiting", ErrUnavailable)
-	errSenderWaits  = fmt.Errorf("%w while a network thread needs the same pages", ErrUnavailable)
-	errHandlersWait = fmt.Errorf("%w while too many request handlers need the same pages", ErrUnavailable)
-	errNoLookup     = errors.New("the READ does not belong to a lookup")
-)
+// errNoLookup ends the wait of a READ that was mistaken for a lookup.
+var errNoLookup = errors.New("the READ does not belong to a lookup")
 
-// storeResponds reports whether the store is delivering data to Kafka's readers. The store may be
-// silent for 500 ms with the default settings. All request handlers can be waiting for that long when
-// an outage begins, but a shorter time would mistake a latency of 300 ms for an outage.
-func (p *Policy) storeResponds() bool { return p.opt.Cache.StoreResponds(p.shortTimeout() * 5 / 3) }
+// storeResponds reports whether the store is delivering data to Kafka's readers.
+func (p *Policy) storeResponds() bool {
+	return p.opt.Cache.StoreResponds(kafkaSilence(p.shortTimeout()))
+}
 
 // lookup waits for the bytes of a READ that must not fail while the store responds, and then for the
 // records that Kafka sends after them.
 func (r *coldRead) lookup(ctx context.Context) error {
-	a := &admission{r: r, inode: sync.OnceValue(r.Inode)}
 	if !r.cached {
-		err := r.awaitBytes(ctx, a)
-		a.release()
-		if err != nil {
+		if err := r.awaitBytes(ctx); err != nil {
 			return err
 		}
 	}
 	if !r.cached || r.call.kind == shortCall { // no send follows Policy.Wait or a read of a whole batch
 		return nil
 	}
-	return r.awaitSend(ctx, a)
+	return r.awaitSend(ctx)
 }
 
 // awaitBytes waits for the bytes of the READ itself.
-func (r *coldRead) awaitBytes(ctx context.Context, a *admission) error {
-	p := r.p
-	err := r.Segment.recentError(r.Off, len(r.Buf))
-	if IsFinal(err) || (err != nil && !p.storeResponds()) {
-		return err
+func (r *coldRead) awaitBytes(ctx context.Context) error {
+	if failed := r.Segment.recentFailure(r.Off, len(r.Buf)); failed != nil {
+		if IsFinal(failed.err) || !r.p.storeResponds() {
+			return failed.err
+		}
 	}
-	r.isUrgent = true
-	defer func() { r.isUrgent = false }()
-	p.prefetchRound(r.tid, r.Request, r.isClient)
-	if !p.storeResponds() && !a.hasSlot() {
-		return r.try(ctx, minWait)
-	}
-	wait, stop := watch(ctx, samplePeriod, a.mayWaitForBytes)
-	defer stop()
-	short := min(p.shortTimeout(), r.timeout)
-	err = r.try(wait, short) // notices if the request is being retried after an error
-	if canKeepWaiting(wait, err) && r.timeout > short {
-		err = r.try(wait, r.timeout-short)
-	}
-	for canKeepWaiting(wait, err) && p.opt.Timeout < 0 {
-		err = r.try(wait, r.timeout)
-	}
-	err = causeOf(ctx, wait, err)
+
+	r.p.prefetchRound(r.tid, r.Request, r.isClient)
+	err := r.wait(ctx)
 	if err != nil && ctx.Err() == nil && !errors.Is(err, errNoLookup) {
-		r.Segment.recordFailure(r.Off, len(r.Buf), err)
+		r.Segment.recordFailure(r.Off, len(r.Buf), err, false)
 	}
 	return err
+}
+
+// lookupYields returns an error if a lookup must end before its limit. While the store delivers, the
+// threads that wait for the lookup's pages would wait no less for a READ of their own.
+func (r *coldRead) lookupYields(now time.Time) error {
+	if r.turnedOutNoLookup() {
+		return errNoLookup
+	}
+	if r.storeDelivers() {
+		r.p.threads.noteShortage(now)
+		return nil
+	}
+	return r.queue(now).blocked(r.p.maxBlocked())
 }
 
 // isReadAheadOfLookup reports whether the kernel has extended a read of a batch header to a large READ.
@@ -87,8 +76,8 @@ func (r *coldRead) isReadAheadOfLookup(now time.Time) bool {
 
 // awaitReadAhead waits for such a READ only briefly, because a slow store needs seconds for it.
 func (r *coldRead) awaitReadAhead(ctx context.Context) error {
-	err := r.tryWithin(ctx, r.sendBudget(false, time.Now()))
-	if canKeepWaiting(ctx, err) {
+	err := r.waitWithin(ctx, r.sendBudget(false, time.Now()))
+	if errors.Is(err, ErrUnavailable) {
 		return r.failReadAhead(err)
 	}
 	return err
@@ -99,7 +88,7 @@ func (r *coldRead) awaitReadAhead(ctx context.Context) error {
 //
 // If these records are damaged and their send has failed before, the lookup gets the error, because only
 // its thread has the time to search for another copy.
-func (r *coldRead) awaitSend(ctx context.Context, a *admission) error {
+func (r *coldRead) awaitSend(ctx context.Context) error {
 	p := r.p
 	failed := r.Segment.failedSendAfter(r.Off, time.Now())
 	size := r.sendSize(failed)
@@ -107,12 +96,12 @@ func (r *coldRead) awaitSend(ctx context.Context, a *admission) error {
 		return nil
 	}
 	defer p.sendWaits.Add(-1)
-	limit, end := p.budgets.begin(r.tid, min(handlerBudget, r.timeout))
+	limit, end := p.budgets.begin(r.tid, min(handlerBudget, p.timeout()))
 	defer end()
 	if limit == 0 {
 		return nil
 	}
-	wait, stop := watch(ctx, samplePeriod, a.mayWaitForSend)
+	wait, stop := watch(ctx, samplePeriod, r.mayWaitForSend)
 	defer stop()
 	wait, cancel := context.WithTimeout(wait, limit)
 	defer cancel()
@@ -156,75 +145,20 @@ func sleepUntil(ctx context.Context, t time.Time) {
 	}
 }
 
-// admission applies the one rule for Kafka's request handlers. A handler may wait for the bytes of its
-// lookup while the store responds. For any other wait it needs a slot, and its READ must not make
-// other threads wait. A wait for the records of a send only borrows its slot, because it can end without
-// an error. The methods are not safe for concurrent use.
-type admission struct {
-	r        *coldRead
-	inode    func() uint64
-	freeSlot func() // nil without a slot
-}
-
-// mayWaitForBytes returns an error if the lookup must fail.
-func (a *admission) mayWaitForBytes(now time.Time) error {
-	r := a.r
+// mayWaitForSend returns the time until the next check, or an error if the lookup must be answered
+// without the records of its send. The wait only borrows its slot, because it can end without an error.
+func (r *coldRead) mayWaitForSend(now time.Time) (time.Duration, error) {
 	if r.turnedOutNoLookup() {
-		return errNoLookup
-	}
-	if r.p.storeResponds() && !r.fetchFailed.Load() {
-		r.p.threads.noteShortage(now)
-		return nil
-	}
-	if !a.hasSlot() {
-		return errNoSlot
-	}
-	return r.blocksOthers(a.inode, now)
-}
-
-// mayWaitForSend returns an error if the lookup must be answered without the records of its send.
-func (a *admission) mayWaitForSend(now time.Time) error {
-	r := a.r
-	if r.turnedOutNoLookup() {
-		return errNoLookup
+		return 0, errNoLookup
 	}
 	if !r.p.hasSlotsFor(r.p.sendWaits.Load()) {
-		return errNoSlot
+		return 0, errNoSlot
 	}
-	return r.blocksOthers(a.inode, now)
+	return samplePeriod, r.queue(now).blocked(r.p.maxBlocked())
 }
 
 // turnedOutNoLookup inspects a thread again that was still running when its READ arrived, and reports
 // whether the READ belongs to something other than a lookup.
 func (r *coldRead) turnedOutNoLookup() bool {
 	return r.isClient && r.call.kind == unknownCall && !r.inspect()
-}
-
-// hasSlot reports whether the read has a slot, and takes one if possible. A short read gets none unless
-// its thread is known to be a request handler, because it may be the end of a send under TLS.
-func (a *admission) hasSlot() bool {
-	r := a.r
-	if a.freeSlot == nil && (r.call.kind != shortCall || r.p.threads.roleOf(r.tid) == requestHandler) {
-		a.freeSlot = r.p.takeSlot()
-	}
-	return a.freeSlot != nil
-}
-
-func (a *admission) release() {
-	if a.freeSlot != nil {
-		a.freeSlot()
-	}
-}
-
-// blocksOthers returns an error if the pages of the READ block a network thread or too many request
-// handlers.
-func (r *coldRead) blocksOthers(inode func() uint64, now time.Time) error {
-	q := r.p.threads.queuedBehind(inode, r.Off, len(r.Buf), now)
-	switch {
-	case q.senders > 0:
-		return errSenderWaits
-	case q.handlers > 0 && q.allHandlers > r.p.maxBlocked():
-		return errHandlersWait
-	}
-	return nil
 }

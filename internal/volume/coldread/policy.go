@@ -23,8 +23,11 @@ import (
 var (
 	// ErrDenied means that the reader is listed in Options.Deny.
 	ErrDenied = errors.New("fetch.deny forbids this process to read evicted data")
-	// ErrUnavailable means that the store did not deliver the data before the read's deadline.
+	// ErrUnavailable means that the store did not deliver the data before the read had to end.
 	ErrUnavailable = errors.New("remote data is unavailable")
+	// ErrBusy accompanies ErrUnavailable if the store is not at fault: the read has found no slot, or
+	// has blocked the broker's threads.
+	ErrBusy = errors.New("the read gave way to the broker's other requests")
 )
 
 const (
@@ -32,9 +35,6 @@ const (
 	defaultTimeout      = 30 * time.Second
 	// unlimitedAttemptTimeout is the timeout of each attempt of a read that may wait indefinitely.
 	unlimitedAttemptTimeout = time.Minute
-	// unavailableAfter is how long the store may be silent before reads without a slot fail, for a broker
-	// whose consumers mistake an error for the end of the data.
-	unavailableAfter = 2 * time.Second
 )
 
 // Cache serves the data of objects, and downloads it if necessary. *chunkcache.Cache implements it.
@@ -63,14 +63,14 @@ type Options struct {
 	// file, if it has one. The caller keeps ownership of the descriptor.
 	Root int
 
-	// Timeout is how long a read may wait. Zero selects the layout's default, and a negative value
-	// means no limit.
+	// Timeout is how long a read may wait. A negative value means no limit. Zero selects the layout's
+	// default, which applies to other programs only while the store does not deliver.
 	Timeout time.Duration
 	// ShortTimeout is how long any read may wait, regardless of the number of waiting reads. Zero
 	// means 300 ms.
 	ShortTimeout time.Duration
-	// MaxBlocked is the number of slots, that is, how many reads at a time may wait longer than
-	// ShortTimeout. Zero selects half of Kafka's request handlers, or else the layout's default.
+	// MaxBlocked is the number of slots, that is, how many of the broker's reads at a time may wait
+	// longer than ShortTimeout. Zero selects half of Kafka's request handlers, or else the layout's default.
 	MaxBlocked int
 	// Deny lists the names of processes that may not read remote data. Only the first 15 bytes of a
 	// name are compared.
@@ -94,6 +94,9 @@ type Options struct {
 
 // Policy applies the read timeouts of one volume. Its methods are safe for concurrent use.
 type Policy struct {
+	// Backlog is exported for READs that wait before they reach the policy.
+	Backlog Backlog
+
 	opt         Options
 	blocked     atomic.Int64 // the slots that are taken
 	workers     workers
@@ -151,8 +154,7 @@ type Request struct {
 // fails as a whole. The error is [ErrUnavailable] if the store did not deliver the data in time.
 // The download continues after the read has timed out.
 //
-// A read may wait for the short timeout. After that, it keeps waiting only if it gets a slot or if it
-// must not fail. Kafka's reads for its clients have their own rules; see clients.go.
+// The package comment has the limits.
 func (p *Policy) Read(ctx context.Context, r Request) error {
 	tid := Caller(ctx)
 	if isNamed(tid, p.opt.Deny) {
@@ -167,7 +169,7 @@ func (p *Policy) Read(ctx context.Context, r Request) error {
 	borrowed := !local && !awaitsSend && p.borrow(ctx, r)
 	cached := local || borrowed || p.opt.Cache.TryReadAt(r.Object, r.Buf, r.Off)
 	if !cached || awaitsSend {
-		read := &coldRead{Request: r, p: p, tid: tid, timeout: p.timeout(), cached: cached}
+		read := &coldRead{Request: r, p: p, tid: tid, cached: cached}
 		read.get = read.getBytes
 		if err := read.run(ctx); err != nil {
 			if p.largeFolios && len(r.Buf) > p.pageSize {
@@ -191,7 +193,7 @@ func (p *Policy) Wait(ctx context.Context, r Request, do func(context.Context) e
 		r.Segment.failedFolios.add(r.Off, len(r.Buf))
 	}
 	r.Segment.openedBy.Store(openedBy)
-	read := &coldRead{Request: r, p: p, tid: Caller(ctx), timeout: p.timeout(), get: do}
+	read := &coldRead{Request: r, p: p, tid: Caller(ctx), get: do}
 	read.fetchFailed.Store(true) // the cache does not see whether the store responds to do
 	return read.run(ctx)
 }
@@ -226,12 +228,6 @@ func (p *Policy) shortTimeout() time.Duration {
 	return defaultShortTimeout
 }
 
-// waitsWhileHealthy reports whether reads without a slot keep waiting while the store responds.
-func (p *Policy) waitsWhileHealthy() bool {
-	rules := p.opt.Rules()
-	return rules != nil && rules.EmptyAfterError()
-}
-
 // maxBlocked returns the number of slots, or 0 if there is no limit.
 func (p *Policy) maxBlocked() int {
 	rules := p.opt.Rules()
@@ -243,24 +239,6 @@ func (p *Policy) maxBlocked() int {
 	}
 	return rules.MaxBlocked(runtime.NumCPU())
 }
-
-// maxWorkers returns how many workers of an io_uring may wait for a long time. It returns 0 if
-// there is no limit or the broker does not use io_uring.
-func (p *Policy) maxWorkers() int {
-	if rules := p.opt.Rules(); rules == nil || !rules.UsesRing() {
-		return 0
-	}
-	return p.maxBlocked()
-}
-
-// mustNotFail reports whether an error would cost the reading thread more than this read. hasSlot
-// is set if the read has a slot. A read that may be a consumer's must not keep waiting without one.
-func (p *Policy) mustNotFail(s *Segment, tid uint32, hasSlot bool) bool {
-	return tid != 0 && (neverRetries(tid) || p.mayBeStartup(s, tid, hasSlot))
-}
-
-// neverRetries reports whether tid is a broker thread that does not retry after an error.
-func neverRetries(tid uint32) bool { return tid != 0 && layout.GivesUp(nameOf(tid)) }
 
 // ServesClients reports whether a broker of this volume uses the thread to serve its clients. A tid
 // of 0 means that the thread is unknown.

@@ -115,7 +115,8 @@ func nameThread(t *testing.T, name string) context.Context {
 }
 
 // TestRememberedError checks that a read that repeats a failed read does not wait again. Kafka's
-// log cleaner is the exception, because the error would take the log directory offline.
+// log cleaner is an exception, because the error would take the log directory offline. So is another
+// program after the broker's failure, because it may wait longer.
 func TestRememberedError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0
@@ -123,7 +124,12 @@ func TestRememberedError(t *testing.T) {
 			o.Cache = &fakeCache{fetch: func(context.Context, chunkcache.Object) error { calls++; return nil }}
 		})
 		var s Segment
-		s.recordFailure(0, 4096, fmt.Errorf("%w: a consumer's", ErrUnavailable))
+		s.recordFailure(0, 4096, fmt.Errorf("%w: a consumer's", ErrUnavailable), false)
+		if err := p.Read(otherProgram(t), request(&s)); err != nil || calls != 1 {
+			t.Errorf("another program is told the broker's error: %v", err)
+		}
+		calls = 0
+		s.recordFailure(0, 4096, fmt.Errorf("%w: a program's", ErrUnavailable), true)
 		if err := p.Read(otherProgram(t), request(&s)); !errors.Is(err, ErrUnavailable) || calls != 0 {
 			t.Errorf("a reader waits again: %v", err)
 		}
@@ -183,7 +189,7 @@ func TestOnlyReadsThatWaitTakeASlot(t *testing.T) {
 			t.Errorf("%d reads block, want 1", n)
 		}
 		began := time.Now()
-		if err := p.Read(t.Context(), request(new(Segment))); !errors.Is(err, ErrUnavailable) || time.Since(began) != short {
+		if err := p.Read(t.Context(), request(new(Segment))); !errors.Is(err, ErrUnavailable) || !errors.Is(err, ErrBusy) || time.Since(began) != short {
 			t.Errorf("without a place: %v after %v", err, time.Since(began))
 		}
 		close(respond)

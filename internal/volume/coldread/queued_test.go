@@ -12,9 +12,9 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// The queued reads of one thread all wait for a slow store, and together take one slot.
+// The queued reads of one broker thread all wait for a slow store, and together take one slot.
 func TestQueuedReadsShareASlot(t *testing.T) {
-	for _, kind := range []layout.Kind{layout.Kafka, layout.Iggy} {
+	for _, kind := range []layout.Kind{layout.Kafka, layout.Generic} {
 		synctest.Test(t, func(t *testing.T) {
 			respond := make(chan struct{})
 			p := newPolicy(t, kind, func(o *Options) {
@@ -28,6 +28,7 @@ func TestQueuedReadsShareASlot(t *testing.T) {
 					}
 				}}
 			})
+			p.Opened(uint32(os.Getpid()), Opening{Segment: new(Segment), Created: true})
 			ctx := WithQueued(WithCaller(t.Context(), uint32(os.Getpid())))
 			var reads sync.WaitGroup
 			for range 20 {

@@ -30,11 +30,12 @@ type failure struct {
 	at        time.Time
 	err       error
 	wasRetry  bool // the read belonged to the retry of a failed send
+	ofProgram bool // the reader was not the broker
 }
 
 // recordFailure remembers a failure. If two failures are recorded concurrently, one may be lost.
-func (s *Segment) recordFailure(off int64, size int, err error) {
-	recent := []*failure{{off: off, size: int64(size), at: time.Now(), err: err}}
+func (s *Segment) recordFailure(off int64, size int, err error, ofProgram bool) {
+	recent := []*failure{{off: off, size: int64(size), at: time.Now(), err: err, ofProgram: ofProgram}}
 	for _, f := range s.failures() {
 		if len(recent) < maxFailures && time.Since(f.at) <= failureTTL {
 			recent = append(recent, f)
@@ -54,12 +55,11 @@ func (s *Segment) failures() []*failure {
 // again.
 func (s *Segment) Forget() { s.last.Store(nil) }
 
-// recentError returns the error of a read that has just failed and overlaps the given range, or
-// nil.
-func (s *Segment) recentError(off int64, size int) error {
+// recentFailure returns a read that has just failed and overlaps the given range, or nil.
+func (s *Segment) recentFailure(off int64, size int) *failure {
 	for _, f := range s.failures() {
 		if f.covers(off, size, time.Now()) {
-			return f.err
+			return f
 		}
 	}
 	return nil

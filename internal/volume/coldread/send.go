@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 )
 
-// ErrReadAhead is the error of a read-ahead READ for a send that timed out. The broker does not see
+// ErrReadAhead is the error of a read-ahead READ that could wait no longer. The reader does not see
 // the error, because the kernel requests each page again when it is needed.
 var ErrReadAhead = errors.New("read-ahead was canceled")
 
@@ -44,21 +43,23 @@ func (r *coldRead) send(ctx context.Context) error {
 	}
 	p := r.p
 	began := time.Now()
-	err := r.Segment.recentError(r.Off, len(r.Buf))
-	if IsFinal(err) {
+	if failed := r.Segment.recentFailure(r.Off, len(r.Buf)); failed != nil && IsFinal(failed.err) {
 		r.recoverFile(0, 0)
-		return err
+		return failed.err
 	}
+
 	// The kernel repeats a failed read-ahead at once, and those bytes have used up their time.
 	repeated := r.Segment.failedReadAhead.Load().covers(r.Off, len(r.Buf), began)
-	err = r.trySend(ctx, r.sendBudget(repeated, began))
+	r.facts.sendsFail = r.Segment.recentFailedSend(began) != nil
+	err := r.waitWithin(ctx, r.sendBudget(repeated, began))
 	if IsFinal(err) {
-		r.Segment.recordFailure(r.Off, len(r.Buf), err)
+		r.Segment.recordFailure(r.Off, len(r.Buf), err, false)
 		r.prepareRetry(err)
 	}
-	if !canKeepWaiting(ctx, err) {
+	if !errors.Is(err, ErrUnavailable) {
 		return err
 	}
+
 	if !repeated && len(r.Buf) > p.pageSize && !r.mayBeFailedFolio() {
 		return r.failReadAhead(err)
 	}
@@ -88,29 +89,13 @@ func (r *coldRead) prepareRetry(err error) {
 	r.recoverFile(from, r.Off+2*usualSend-from)
 }
 
-// trySend is like tryWithin. If the segment's sends are already failing, it stops as soon as another
-// network thread waits for the same pages. That wait is not charged to the other thread's budget, so
-// its producers could wait for the budgets of all network threads in turn.
-func (r *coldRead) trySend(ctx context.Context, budget time.Duration) error {
-	if budget == 0 || r.Segment.recentFailedSend(time.Now()) == nil {
-		return r.tryWithin(ctx, budget)
-	}
-	inode := sync.OnceValue(r.Inode)
-	wait, stop := watch(ctx, samplePeriod, func(now time.Time) error {
-		if r.p.threads.queuedBehind(inode, r.Off, len(r.Buf), now).senders > 0 {
-			return errSenderWaits
-		}
-		return nil
-	})
-	defer stop()
-	return causeOf(ctx, wait, r.tryWithin(wait, budget))
-}
-
-// tryWithin waits for the data for what the thread has left of a budget of the given size.
-func (r *coldRead) tryWithin(ctx context.Context, budget time.Duration) error {
+// waitWithin waits for the data for what the thread has left of a budget of the given size.
+func (r *coldRead) waitWithin(ctx context.Context, budget time.Duration) error {
 	left, end := r.p.budgets.begin(r.tid, budget)
 	defer end()
-	return r.try(ctx, max(left, minWait))
+
+	r.facts.budget = left
+	return r.wait(ctx)
 }
 
 // sendBudget returns the size of a send's budget. A send does not wait for data that will not arrive
@@ -124,7 +109,7 @@ func (r *coldRead) sendBudget(repeated bool, now time.Time) time.Duration {
 	case p.opt.Cache.Throttled() || !p.storeResponds():
 		return 0
 	case earlier != nil && !earlier.wasRetry:
-		return min(p.shortTimeout(), r.timeout)
+		return min(p.shortTimeout(), p.timeout())
 	case repeated || earlier.covers(r.Off, len(r.Buf), now):
 		return 0
 	}

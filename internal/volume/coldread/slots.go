@@ -7,8 +7,8 @@ import (
 
 type queuedKey struct{}
 
-// WithQueued marks a read as one of many that its thread may have in flight, as with O_DIRECT.
-// Together, these reads block at most that thread, and no worker of an io_uring.
+// WithQueued marks a read that bypasses the page cache, as with O_DIRECT. Its thread may have many in
+// flight. Together, these reads block at most that thread, and no worker of an io_uring.
 func WithQueued(ctx context.Context) context.Context {
 	return context.WithValue(ctx, queuedKey{}, true)
 }
@@ -19,6 +19,27 @@ func isQueued(ctx context.Context) bool { return ctx.Value(queuedKey{}) != nil }
 type queues struct {
 	mu    sync.Mutex
 	reads map[uint32]int // reads of each thread that has a slot; guarded by mu, a leaf lock
+}
+
+// hasSlot reports whether the read has a slot, and takes one if possible.
+func (r *coldRead) hasSlot() bool {
+	mayBeSend := r.plan.reader == lookupReader && r.call.kind == shortCall && r.p.threads.roleOf(r.tid) != requestHandler
+	switch {
+	case r.freeSlot != nil:
+	case mayBeSend: // the end of a send under TLS, for which a network thread must not wait
+	case r.facts.queued:
+		r.freeSlot = r.p.shareSlot(r.tid)
+	default:
+		r.freeSlot = r.p.takeSlot()
+	}
+	return r.freeSlot != nil
+}
+
+func (r *coldRead) releaseSlot() {
+	if r.freeSlot != nil {
+		r.freeSlot()
+		r.freeSlot = nil
+	}
 }
 
 // takeSlot takes one of the slots for long waits. It returns the function that frees the slot, or nil

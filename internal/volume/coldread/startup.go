@@ -130,42 +130,37 @@ func (p *Policy) readsOnce(tid uint32) bool {
 	return tid != 0 && p.current().readsOnce(tid, time.Now())
 }
 
-// mayBeStartup reports whether a broker's startup may depend on a read that has timed out. See
-// mustNotFail for hasSlot.
-func (p *Policy) mayBeStartup(s *Segment, tid uint32, hasSlot bool) bool {
-	startups := p.current()
+// certainty says whether a broker's startup depends on a read.
+type certainty uint8
+
+const (
+	excluded certainty = iota
+	possible           // the read may also be a consumer's, or another program's
+	certain
+)
+
+// startupNeeds returns whether a broker's startup depends on a thread's read of the segment.
+func (p *Policy) startupNeeds(s *Segment, tid uint32, id identity) certainty {
+	rules := p.opt.Rules()
 	now := time.Now()
-	if startups.isStarting(tid, now) {
-		return hasSlot || p.mustBeStartup(s, tid)
-	}
-	rules := p.opt.Rules()
-	if rules == nil || !rules.ReadsBeforeOpens() {
-		return false
-	}
-	if startups.isBroker(tid, now) {
-		return !startups.hasOpened(tid, s, now)
-	}
-	return hasSlot || p.isNewBroker(tid) // a broker may read its first segment before it opens any
-}
+	starting := p.startups.isStarting(tid, now)
 
-// mustBeStartup reports whether a starting broker's read of the segment is certainly part of its
-// startup.
-func (p *Policy) mustBeStartup(s *Segment, tid uint32) bool {
-	rules := p.opt.Rules()
+	if rules != nil && rules.ReadsBeforeOpens() {
+		isBroker := id.owner == brokerProcess
+		switch {
+		case id.isNewBroker, isBroker && !p.startups.hasOpened(tid, s, now):
+			return certain
+		case starting, !isBroker: // a broker may read its first segment before it opens any
+			return possible
+		}
+		return excluded
+	}
+
 	switch {
-	case rules == nil:
-		return false
-	case rules.ReadsBeforeOpens():
-		return !p.startups.hasOpened(tid, s, time.Now())
+	case !starting:
+		return excluded
+	case rules != nil && rules.ServingFile() != "":
+		return certain
 	}
-	return rules.ServingFile() != ""
-}
-
-// isNewBroker reports whether a thread's process has the name of the broker's program and was
-// started after this policy was created. An older process may be a serving broker that the previous
-// daemon did not recognize.
-func (p *Policy) isNewBroker(tid uint32) bool {
-	rules := p.opt.Rules()
-	process, err := processOfThread(tid)
-	return err == nil && rules.Program() != "" && nameOf(process.pid) == rules.Program() && process.started >= p.created
+	return possible
 }

@@ -13,6 +13,14 @@ import (
 // self returns a thread of this process, which acts as the broker.
 func self() uint32 { return uint32(os.Getpid()) }
 
+// mustNotFail reports whether a thread's read outlasts any outage. hasSlot is set if a slot is free.
+func (p *Policy) mustNotFail(s *Segment, tid uint32, hasSlot bool) bool {
+	r := &coldRead{Request: request(s), p: p, tid: tid}
+	r.observe()
+	plan := decide(r.facts)
+	return plan.silent == noLimit || (hasSlot && plan.withSlot == noLimit)
+}
+
 func (s *startups) open(o Opening, now time.Time) {
 	if o.Segment == nil {
 		o.Segment = new(Segment)

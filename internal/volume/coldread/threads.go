@@ -1,6 +1,8 @@
 package coldread
 
 import (
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -10,8 +12,17 @@ import (
 const (
 	// samplePeriod is the time between two samples of the broker's threads while a READ waits.
 	samplePeriod = 20 * time.Millisecond
+	// programSamplePeriod replaces samplePeriod for the READs of other programs, of which hundreds can
+	// wait at once. Two samples still fit into the budget of a send.
+	programSamplePeriod = 75 * time.Millisecond
 	// threadListTTL is how long the list of the broker's threads is cached.
 	threadListTTL = time.Second
+)
+
+// These errors end a read that blocks Kafka's threads.
+var (
+	errSenderWaits  = fmt.Errorf("%w while a network thread needs the same pages", ErrUnavailable)
+	errHandlersWait = fmt.Errorf("%w while too many request handlers need the same pages", ErrUnavailable)
 )
 
 // role is what a thread with which Kafka serves clients is known to be. Request handlers and network
@@ -95,6 +106,57 @@ func (t *threads) trackWait(tid uint32) (done func()) {
 type queue struct {
 	senders, handlers int
 	allHandlers       int // the handlers that wait in a lookup of any page, with or without a READ
+}
+
+// blocked returns an error if the queue has a network thread, or if it has a request handler while more
+// than maxHandlers are waiting.
+func (q queue) blocked(maxHandlers int) error {
+	switch {
+	case q.senders > 0:
+		return errSenderWaits
+	case q.handlers > 0 && q.allHandlers > maxHandlers:
+		return errHandlersWait
+	}
+	return nil
+}
+
+// queue returns the threads that wait for the pages of the READ.
+func (r *coldRead) queue(now time.Time) queue {
+	return r.p.threads.queuedBehind(r.inode, r.Off, len(r.Buf), now)
+}
+
+func (r *coldRead) inode() uint64 {
+	if r.ino == 0 {
+		r.ino = r.Inode()
+	}
+	return r.ino
+}
+
+// pagesYield returns an error once a READ has blocked Kafka's threads for as long as they would have
+// waited themselves.
+func (r *coldRead) pagesYield(now time.Time) error {
+	q := r.queue(now)
+	if q.senders == 0 && q.handlers == 0 {
+		return nil
+	}
+
+	err := q.blocked(r.p.maxBlocked())
+	grace := r.p.shortTimeout()
+	if errors.Is(err, errSenderWaits) {
+		grace = r.p.sendTimeout()
+	}
+	if err != nil && now.Sub(r.began) >= grace {
+		return err
+	}
+
+	// A request handler must not wait behind the downloads of other programs. The READ starts over, with
+	// the limit that the handler's own READ would have.
+	if q.senders == 0 && r.plan.priority == low {
+		r.facts.handlerWaits = true
+		r.began = now
+		return errDecideAgain
+	}
+	return nil
 }
 
 // queuedBehind counts the threads that wait for a READ of n bytes at off. inode returns the file's

@@ -1,7 +1,6 @@
 package coldread
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -120,17 +119,6 @@ func (r *ring) isFull(segment *Segment, maxWaiting int, now time.Time) bool {
 }
 
 func (r *ring) isSlow(now time.Time) bool { return now.Sub(r.slow) < slowFor }
-
-// whileFree returns a context that is canceled when more than maxWaiting workers of a thread's ring
-// are waiting. The caller must call stop.
-func (w *workers) whileFree(ctx context.Context, owner uint32, maxWaiting int) (_ context.Context, stop func()) {
-	return watch(ctx, slowResponse, func(now time.Time) error {
-		if w.mustYield(owner, maxWaiting, now) {
-			return errNoWorker
-		}
-		return nil
-	})
-}
 
 // mustYield reports whether a read that has waited for slowResponse must end, because more than
 // maxWaiting workers of its ring are waiting.

@@ -45,10 +45,10 @@ type Options struct {
 	Unconditional bool
 
 	// FetchTimeout is the timeout of a cold read. 0 selects the layout's default, and a negative
-	// value means no timeout.
+	// value means no timeout. Other programs than the broker exceed the default while the store delivers.
 	FetchTimeout time.Duration
-	// MaxBlocked is the number of cold reads that may wait longer than BusyTimeout at the same
-	// time. 0 selects the layout's default.
+	// MaxBlocked is the number of the broker's cold reads that may wait longer than BusyTimeout at
+	// the same time. 0 selects the layout's default.
 	MaxBlocked int
 	// BusyTimeout is how long every cold read may wait, and is the timeout of the reads beyond
 	// MaxBlocked. Under Kafka, it applies to the reads of one thread together.

@@ -1,0 +1,182 @@
+package coldread
+
+import (
+	"math"
+	"time"
+
+	"github.com/tierfs/tierfs/layout"
+)
+
+const (
+	// noLimit is the limit of a read that may wait indefinitely.
+	noLimit = time.Duration(math.MaxInt64)
+	// unavailableAfter is how long the store may be silent before reads without a slot fail, for a broker
+	// whose consumers mistake an error for the end of the data.
+	unavailableAfter = 2 * time.Second
+)
+
+// facts are all that the decision about a read depends on.
+type facts struct {
+	rules      *layout.Broker // nil while the kind of broker is unknown
+	timeout    time.Duration  // may be noLimit
+	timeoutSet bool           // the user has chosen the timeout
+	short      time.Duration
+
+	// These fields describe the reading thread. They can change while the read waits.
+	owner        owner
+	startup      certainty // whether a broker's startup depends on the read
+	neverRetries bool      // see layout.GivesUp
+	brokerRuns   bool      // a broker of the volume is known and has not exited
+
+	// These fields describe the READ.
+	step         fetchStep
+	queued       bool          // see WithQueued
+	budget       time.Duration // what the thread of a send has left of its budget
+	sendsFail    bool          // a send of the segment has recently failed
+	ringLimit    time.Duration // how long the thread's io_uring can spare its last worker, or 0
+	handlerWaits bool          // a request handler waits in the kernel for the same pages
+}
+
+// reader is a row of the table in the package comment.
+type reader uint8
+
+const (
+	brokerReader    reader = iota // any other thread of the broker, or an unidentified thread
+	sendReader                    // Kafka's send, or read-ahead that is treated like one
+	essentialReader               // a startup, or a thread that never retries
+	startupReader                 // possibly a startup
+	lookupReader                  // Kafka's lookup
+	lastWorker                    // the last free worker of an io_uring
+	programReader                 // another program
+)
+
+// priority is the rank of a read's downloads.
+type priority uint8
+
+const (
+	normal priority = iota
+	urgent          // ahead of all other downloads
+	low             // behind the downloads for the broker's reads
+)
+
+// guard names the threads of the broker for which a waiting read watches, and to which it yields.
+type guard uint8
+
+const (
+	noGuard      guard = iota
+	guardLookup        // as guardPages, but only while the store does not deliver
+	guardSenders       // network threads that wait for the same pages
+	guardPages         // those, and too many request handlers that wait for the same pages
+	guardRing          // the workers of the thread's io_uring
+)
+
+// plan says how a read waits. Its limits count from the beginning of the wait.
+type plan struct {
+	reader   reader
+	priority priority
+	guard    guard
+
+	delivering time.Duration // the limit while the store delivers
+	silent     time.Duration // the limit while it does not
+	withSlot   time.Duration // replaces a limit that has expired if a slot is free; 0 takes no slot
+	// silence is the time without data after which the store does not count as delivering.
+	silence time.Duration
+}
+
+// decide returns the plan for a read. It implements the table in the package comment, and has no side
+// effects.
+func decide(f facts) plan {
+	short := min(f.short, f.timeout)
+	withoutSlot := short
+	if f.rules != nil && f.rules.EmptyAfterError() {
+		withoutSlot = f.timeout
+	}
+
+	switch {
+	case f.step == sendStep:
+		return sendPlan(f)
+
+	case f.neverRetries || f.startup == certain:
+		return plan{reader: essentialReader, delivering: noLimit, silent: noLimit}
+
+	case f.owner == otherProcess:
+		return programPlan(f)
+
+	case f.startup == possible:
+		return plan{
+			reader:     startupReader,
+			delivering: withoutSlot, silent: short, withSlot: noLimit, silence: unavailableAfter,
+		}
+
+	case f.step == readAheadStep:
+		return sendPlan(f)
+
+	case f.step == lookupStep:
+		return plan{
+			reader: lookupReader, priority: urgent, guard: guardLookup,
+			delivering: f.timeout, silent: minWait, withSlot: f.timeout, silence: kafkaSilence(f.short),
+		}
+
+	case f.ringLimit > 0:
+		return plan{reader: lastWorker, delivering: f.ringLimit, silent: f.ringLimit}
+	}
+
+	return plan{
+		reader: brokerReader, guard: f.guard(),
+		delivering: withoutSlot, silent: short, withSlot: f.timeout, silence: unavailableAfter,
+	}
+}
+
+// sendPlan is the part of decide for a READ that waits within its thread's budget.
+func sendPlan(f facts) plan {
+	p := plan{reader: sendReader, delivering: max(f.budget, minWait), silent: minWait, silence: kafkaSilence(f.short)}
+
+	// The wait of another network thread for the same pages is not charged to that thread's budget.
+	// Once sends fail, its producers could therefore wait for the budgets of all threads in turn.
+	if f.sendsFail && f.budget > 0 {
+		p.guard = guardSenders
+	}
+	return p
+}
+
+// programPlan is the part of decide for a process that is not the broker.
+func programPlan(f facts) plan {
+	p := plan{reader: programReader, priority: low, guard: f.guard(), delivering: noLimit, silent: f.timeout, silence: f.timeout}
+	if f.timeoutSet || f.handlerWaits {
+		p.delivering = f.timeout
+	}
+	if f.handlerWaits {
+		p.priority = normal
+	}
+
+	// Iggy reads its first segment before it opens any, and its program may have been renamed. While no
+	// broker runs, no other reader needs the slots.
+	if f.startup == possible && !f.brokerRuns {
+		p.withSlot = noLimit
+	}
+	return p
+}
+
+// guard returns the threads that an ordinary read may block. A queued read locks no pages and occupies
+// no worker.
+func (f facts) guard() guard {
+	switch {
+	case f.rules == nil || f.queued:
+		return noGuard
+	case f.rules.ReadsOneByOne():
+		return guardPages
+	case f.rules.UsesRing() && f.owner == brokerProcess:
+		return guardRing
+	}
+	return noGuard
+}
+
+// mayBeEssential reports whether an error may cost the broker more than this read.
+func (p plan) mayBeEssential() bool {
+	return p.reader == essentialReader || p.reader == startupReader || (p.reader == programReader && p.withSlot > 0)
+}
+
+// kafkaSilence returns how long the store may be silent before it counts as unavailable for Kafka's
+// clients. That is 500 ms with the default settings. All request handlers can be waiting for that long
+// when an outage begins, but a shorter time would mistake a latency of 300 ms for an outage.
+func kafkaSilence(short time.Duration) time.Duration { return short * 5 / 3 }
