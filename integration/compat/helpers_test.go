@@ -65,5 +65,6 @@ func firstRelease(t *testing.T) string {
 const (
 	release030  = "4cca2ff"
 	release040  = "ae4d5a9"
-	lastRelease = release040
+	release050  = "3f40c2a7"
+	lastRelease = release050
 )
