@@ -83,6 +83,7 @@ type Cache struct {
 	bucket                     bucket
 	latency                    time.Duration      // of the latest fetch
 	scans                      map[*scan]struct{} // those that are established and have not stopped
+	successors                 map[string]*scan   // by the key of the object in which each may continue
 	crowded                    bool               // the windows of the scans exceed the memory
 	scanWrites                 int64              // bytes written for scans since none was running
 	bypassed                   bypassed
@@ -117,7 +118,7 @@ func New(o Options) (*Cache, error) {
 		objects: map[hash]*object{}, byKey: map[string]*object{}, scanned: map[hash]string{},
 		backfills: backfills{}, badBytes: rate.Sometimes{Interval: time.Minute},
 		lingerTime: lingerTime, writingDirect: make(chan struct{}, directWrites),
-		scans: map[*scan]struct{}{}, bypassed: bypassed{}, link: link{limit: 1},
+		scans: map[*scan]struct{}{}, successors: map[string]*scan{}, bypassed: bypassed{}, link: link{limit: 1},
 		headerRead: headerPages * int64(os.Getpagesize()),
 	}
 	c.buffers.locked = sys.LocksWithoutLimit()

@@ -51,6 +51,8 @@
 //
 //   - Its read-ahead starts at one chunk and doubles whenever the reader waits, up to ReadaheadMax. It
 //     shrinks when it lasts longer than a fetch needs (window.go).
+//   - The read-ahead covers several small objects once the reader has continued from one into the
+//     next. A reader of a single small object downloads no other (next.go).
 //   - The number of parallel GETs of all scans doubles for as long as the total throughput rises. On a
 //     saturated link, three receive at a time, so that waiting readers get their share (link.go).
 //   - Read-ahead lingers in memory until the reader has consumed it, and is then written with O_DIRECT.

@@ -2,34 +2,76 @@ package chunkcache
 
 import "slices"
 
+// maxSuccessors is the number of entries at which Cache.successors is cleared.
+const maxSuccessors = 1024
+
 // readNextAhead reads ahead into the objects that follow obj, for a scan that approaches the end of
-// obj. Only a fast reader's window extends over several of them, and each counts as at least one chunk.
-// Object.Next is called in the background, so that the reader does not wait for it. The caller holds
-// c.mu.
+// obj. Object.Next is called in the background, so that the reader does not wait for it. The caller
+// holds c.mu.
+//
+// The window extends over several objects only if the reader is fast, or in proportion to what it has
+// read in earlier objects. The end of a single small object does not show that the reader wants the
+// next one, so nothing is fetched until the reader arrives there.
 func (c *Cache) readNextAhead(obj *object, next func() (Object, bool), bytes int64, sc *scan) {
 	obj.readingNext = true
 	obj.users++
 	cold := obj.cold
-	isFast := sc.window > minWindow
+
+	earlier := sc.read - sc.off
+	isTentative := earlier <= 0 && sc.size <= c.opts.ChunkSize/8
+	limit := bytes
+	if sc.window <= minWindow {
+		limit = min(bytes, maxSpeculation*earlier)
+	}
+
 	c.wg.Go(func() {
-		for more := true; more; {
+		for objects, passed := 1, int64(0); next != nil; objects++ {
 			o, ok := next()
 			if !ok {
 				break
 			}
+
 			c.mu.Lock()
-			c.readAheadInto(o, bytes, sc, cold)
+			if isTentative {
+				c.noteSuccessor(o.Key, sc)
+			} else {
+				c.readAheadInto(o, wholeChunks(bytes-passed, c.opts.ChunkSize), sc, cold)
+			}
+			// Each object may need a request for its index, and those requests are not queued.
+			isFull := objects >= c.opts.Concurrency
 			c.mu.Unlock()
-			bytes -= wholeChunks(o.Size, c.opts.ChunkSize)
+
+			passed += o.Size
+			if isFull || passed >= limit {
+				break
+			}
 			next = o.Next
-			more = isFast && bytes > 0 && next != nil
 		}
+
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		obj.readingNext = false
 		obj.users--
 		c.forgetIfUnused(obj)
 	})
+}
+
+// noteSuccessor records that sc may continue in the object with the given key. The caller holds c.mu.
+func (c *Cache) noteSuccessor(key string, sc *scan) {
+	if len(c.successors) >= maxSuccessors {
+		clear(c.successors)
+	}
+	c.successors[key] = sc
+}
+
+// newStreams returns the streams of an object at its first read. The caller holds c.mu.
+func (c *Cache) newStreams(key string) *streams {
+	s := new(streams)
+	if sc := c.successors[key]; sc != nil {
+		delete(c.successors, key)
+		s.expect(0, sc)
+	}
+	return s
 }
 
 // readAheadInto reads ahead the first bytes of an object. The caller holds c.mu, which is released
@@ -91,4 +133,4 @@ func (s *stream) isExpected() bool { return s.next == 1 && s.scan != nil }
 
 // isLeaving reports whether sc has just reached the end of its object. Otherwise a read at the start of
 // the next object belongs to another reader.
-func (sc *scan) isLeaving() bool { return sc.size-sc.off <= slack && !sc.hasStopped() }
+func (sc *scan) isLeaving() bool { return sc.size-sc.off <= min(slack, sc.size/8) && !sc.hasStopped() }

@@ -2,6 +2,7 @@ package chunkcache
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -108,4 +109,117 @@ func TestNextObjectHasNoGap(t *testing.T) {
 			f.consistent()
 		})
 	}
+}
+
+// smallObjectsLatency is the store's latency for the data and for the index of an object.
+const smallObjectsLatency = 100 * time.Millisecond
+
+// newSmallObjects returns a log of count objects in a cache with the daemon's limits, at a scale of 1 to
+// 8. Each object needs one request for its index before its data can be requested.
+func newSmallObjects(t *testing.T, firstFetch int64, count, size int) *testLog {
+	f := newFixture(t, func(o *Options) {
+		o.ChunkSize, o.FirstFetch, o.Concurrency, o.ReadaheadMax = mib, firstFetch, 96, 32
+	})
+	f.store.before = func(context.Context, get) error {
+		time.Sleep(smallObjectsLatency)
+		return nil
+	}
+
+	o, data := f.store.object("log", size, 3000)
+	index := o.Index
+	o.Index = func(ctx context.Context) ([]int64, error) {
+		time.Sleep(smallObjectsLatency)
+		return index(ctx)
+	}
+
+	l := &testLog{f: f, data: data}
+	for i := range count {
+		o.Key = fmt.Sprint("log", i)
+		o.Next = func() (Object, bool) { return l.objects[(i+1)%count], i+1 < count }
+		f.store.set(func(s *fakeStore) { s.objects[o.Key] = data })
+		l.objects = append(l.objects, o)
+	}
+	return l
+}
+
+// readInSteps reads whole objects, and returns how many times the store's latency has passed.
+func (l *testLog) readInSteps(step int64, objects ...Object) int {
+	began := time.Now()
+	for _, o := range objects {
+		for off := int64(0); off < o.Size; off += step {
+			l.f.read(o, l.data, off, min(step, o.Size-off))
+			synctest.Wait()
+		}
+	}
+	return int(time.Since(began) / smallObjectsLatency)
+}
+
+// fetchedObjects returns how many objects have had a GET, once the read-ahead has ended.
+func (l *testLog) fetchedObjects() (n int) {
+	time.Sleep(10 * smallObjectsLatency)
+	for _, o := range l.objects {
+		n += min(1, l.f.gets(o.Key))
+	}
+	return n
+}
+
+// A reader of 80 small objects waits for the store about as often as a reader of one large object.
+func TestSmallObjectsAreReadAhead(t *testing.T) {
+	const count, size = 80, 32 << 10
+	for name, c := range map[string]struct{ firstFetch, step int64 }{
+		"one read for each object": {8 << 10, 2 * size},
+		"several reads":            {8 << 10, size / 4},
+		"a broker's first fetch":   {128 << 10, size / 4},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			large := newSmallObjects(t, c.firstFetch, 1, count*size)
+			small := newSmallObjects(t, c.firstFetch, count, size)
+
+			inOne := large.readInSteps(c.step, large.objects...)
+			inMany := small.readInSteps(c.step, small.objects...)
+			t.Logf("%d waits in one object, %d in %d", inOne, inMany, count)
+			// The first two objects are not read ahead, and each needs two or three requests.
+			if inMany > inOne+6 {
+				t.Errorf("%d waits in %d objects, and %d in one", inMany, count, inOne)
+			}
+			small.f.waitForBackground()
+			small.f.wantNothingFetchedTwice()
+		})
+	}
+}
+
+// Nothing is read ahead for a reader that has not continued from one small object into the next.
+func TestSmallObjectsOutOfOrder(t *testing.T) {
+	const size = 32 << 10
+	for _, step := range []int64{2 * size, size / 4} {
+		runInBubble(t, fmt.Sprint(step), func(t *testing.T) {
+			l := newSmallObjects(t, 8<<10, 80, size)
+
+			l.readInSteps(step, l.objects[40], l.objects[10], l.objects[60], l.objects[9])
+			if n := l.fetchedObjects(); n != 4 {
+				t.Errorf("%d objects were fetched for a reader of 4", n)
+			}
+
+			for _, o := range l.objects[20:24] { // in order, but only a part of each
+				l.f.read(o, l.data, 0, 4096)
+				l.f.read(o, l.data, size/2, 4096)
+			}
+			if n := l.fetchedObjects(); n != 8 {
+				t.Errorf("%d objects were fetched for a reader of 8", n)
+			}
+		})
+	}
+}
+
+// The read-ahead has at most as many objects as the cache may have requests.
+func TestTinyObjectsAreLimited(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const read = 30
+		l := newSmallObjects(t, 8<<10, 300, 4<<10)
+
+		l.readInSteps(8<<10, l.objects[:read]...)
+		if n, want := l.fetchedObjects(), read+l.f.opts.Concurrency; n != want {
+			t.Errorf("%d objects were fetched, want %d", n, want)
+		}
+	})
 }

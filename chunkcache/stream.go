@@ -72,10 +72,11 @@ func (s *streams) add(m stream) *stream {
 func (c *Cache) advance(g pinned, o Object, off, n int64) {
 	obj := g.extent.obj
 	if obj.streams == nil {
-		obj.streams = new(streams)
+		obj.streams = c.newStreams(o.Key)
 	}
 	s, continues := obj.streams.match(off, off+n)
 	g.load.noteReader(s.scan)
+	continues = continues || (n == o.Size && s.scan == nil) // a small object may get only one read
 	if !continues || c.opts.ReadaheadMax == 0 {
 		return
 	}
