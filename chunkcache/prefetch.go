@@ -45,6 +45,8 @@ type PrefetchTarget struct {
 	Off    int64
 	// Exact is set if the read will be at Off, and not somewhere after it.
 	Exact bool
+	// Length is the minimum number of bytes that are fetched, for a reader that needs more than a header.
+	Length int64
 	// WithSend is set if the read will also wait for the data that a broker sends after the header.
 	// tierfs itself does not set it.
 	WithSend bool
@@ -99,29 +101,42 @@ func (c *Cache) prefetchAt(p PrefetchTarget) {
 			continue
 		}
 		obj.users++ // keeps obj registered even if nothing is fetched
-		length := c.opts.FirstAnswer
-		if p.WithSend {
-			length = c.opts.FirstFetch
-		} else if p.Exact {
-			length = min(length, smallFetch)
-		}
-		c.dropMisaligned(obj, t, p.Off, p.Off+length)
-		if obj.find(p.Off) == nil {
-			lo, hi := obj.gap(p.Off, p.Object.Size)
-			start := max(lo, t.floor(p.Off))
-			end := min(hi, t.ceil(min(t.size, start+length)))
-			if c.addBackground(obj, &load{object: p.Object, table: t, start: start, end: end, class: predicted}) {
-				if e := obj.find(start); e != nil {
-					e.predicted = true
-					c.opts.Metrics.Prefetched()
-				}
-				c.dispatch()
-			}
-		}
+		c.queuePredicted(obj, t, p)
 		obj.users--
 		c.forgetIfUnused(obj)
 		return
 	}
+}
+
+// queuePredicted queues the missing parts of a target. The caller holds c.mu.
+func (c *Cache) queuePredicted(obj *object, t *table, p PrefetchTarget) {
+	length := c.opts.FirstAnswer
+	if p.WithSend {
+		length = c.opts.FirstFetch
+	} else if p.Exact {
+		length = min(length, smallFetch)
+	}
+	length = max(length, p.Length)
+
+	c.dropMisaligned(obj, t, p.Off, p.Off+length)
+	hasHeader := obj.find(p.Off) != nil
+	if hasHeader && p.Length == 0 {
+		return
+	}
+
+	start := t.floor(p.Off)
+	for _, g := range obj.gaps(start, t.ceil(start+length)) {
+		if !c.addBackground(obj, &load{object: p.Object, table: t, start: g[0], end: g[1], class: predicted}) {
+			break
+		}
+
+		e := obj.find(g[0])
+		if e != nil && g[0] <= p.Off {
+			e.predicted = true
+			c.opts.Metrics.Prefetched()
+		}
+	}
+	c.dispatch()
 }
 
 // predictionHit is called when a reader reaches a prefetched extent. The extent usually contains

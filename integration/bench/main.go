@@ -91,6 +91,7 @@ var groups = []group{
 	{"cold-saturated", saturatedRows},
 	{"cold-cached", cachedRows},
 	{"cold-partitions", coldPartitionsRows},
+	{"cold-times", coldTimesRows},
 	{"cold-backfill", backfillRows},
 	{"cold-outage", outageRows},
 	{"cold-crawl", crawlRows},

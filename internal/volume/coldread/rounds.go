@@ -2,6 +2,7 @@ package coldread
 
 import (
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,9 +18,15 @@ const (
 	// round has visited. The limit makes a wrong prediction cheap if the consumer has only a few
 	// partitions.
 	targetsPerPartition = 8
-	// maxTargets is the maximum number of targets that are prefetched for one round. If the targets
-	// are exact, each needs only a small download, so the full number is allowed at once.
+	// maxTargets is the maximum number of targets that are requested while one read waits, so that
+	// they fit into the cache's queue. It is also the limit for a whole round, until the round has
+	// visited that many partitions.
 	maxTargets = 128
+	// maxVisits is the number of a round's partitions that are counted.
+	maxVisits = 1024
+	// maxReach is how many bytes of an oldest segment are prefetched at most. It covers a batch of
+	// Kafka's default maximum size and the kernel's read-ahead.
+	maxReach = 2 << 20
 	// maxRounds is the number of tracked threads at which those whose round is over are dropped.
 	maxRounds = 128
 )
@@ -29,6 +36,10 @@ const (
 // for the store each time. From the second partition on, the consumer's likely positions in the
 // other partitions are prefetched while the thread waits. For a consumer that starts at the oldest
 // record, this begins at the first partition, because a wrong prediction is cheap.
+//
+// The lookup of a time is such a round too, but reads a whole batch after each header. The targets for
+// a timestamp cover that batch. Those of the oldest records cover only a header, so they are requested
+// again, and longer, once the thread has waited for a batch.
 type fetchRounds struct {
 	last     atomic.Int64 // the latest visit of any round, in Unix nanoseconds, or 0
 	mu       sync.Mutex   // guards byThread and its rounds; a leaf lock
@@ -37,12 +48,19 @@ type fetchRounds struct {
 
 // fetchRound is the sequence of reads that one thread makes for one fetch.
 type fetchRound struct {
-	topic   string
-	seen    map[*Segment]struct{}
-	at      time.Time
+	topic string
+	seen  map[*Segment]struct{}
+	at    time.Time
+	// The predictions are separate, because the thread may serve consumers at both positions.
+	oldest, byTime prediction
+}
+
+// prediction is the targets of a round for one position in the topic.
+type prediction struct {
 	found   sync.Once // sets targets
 	targets []chunkcache.PrefetchTarget
-	taken   int // the number of targets that have been requested
+	taken   int   // the number of targets that have been requested
+	reach   int64 // the end of the farthest READ of a batch that has waited, or 0
 }
 
 // noteRead records a header read that may not have to wait for the store. It costs one atomic load while
@@ -64,15 +82,16 @@ func (w *fetchRound) includes(r Request, now time.Time) bool {
 
 // visit adds a partition to a round. The caller holds s.mu.
 func (s *fetchRounds) visit(round *fetchRound, r Request, now time.Time) {
-	if len(round.seen) < maxTargets {
+	if len(round.seen) < maxVisits {
 		round.seen[r.Segment] = struct{}{}
 	}
 	round.at = now
 	s.last.Store(now.UnixNano())
 }
 
-// wait records a read that waits for the store, and returns the round to which the read belongs.
-func (s *fetchRounds) wait(tid uint32, r Request, now time.Time) *fetchRound {
+// wait records a read that waits for the store, and returns the round to which the read belongs
+// and the number of partitions that the round has visited.
+func (s *fetchRounds) wait(tid uint32, r Request, now time.Time) (_ *fetchRound, visited int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	round := s.byThread[tid]
@@ -89,62 +108,85 @@ func (s *fetchRounds) wait(tid uint32, r Request, now time.Time) *fetchRound {
 		s.byThread[tid] = round
 	}
 	s.visit(round, r, now)
-	return round
+	return round, len(round.seen)
 }
 
 // prefetchRound starts prefetches for a waiting read if its thread is iterating over the partitions
-// of a topic, or probably will be. isLookup is set if the read is for a client's fetch.
+// of a topic, or probably will be. isLookup is set if the read is for a client's request.
 func (p *Policy) prefetchRound(tid uint32, r Request, isLookup bool) {
-	if p.opt.PrefetchTargets == nil || r.Predict == nil || !p.mayBeHeader(r) || tid == 0 || !p.readsForFetches(tid) {
+	if p.opt.PrefetchTargets == nil || r.Predict == nil || tid == 0 {
 		return
 	}
-	round := p.rounds.wait(tid, r, time.Now())
-	if p.rounds.mayTake(round) == 0 {
-		// These targets do not become the round's, because the thread's next read may be for a
-		// consumer at another position.
-		if isLookup && r.IsOldest(r.Off) {
-			p.opt.PrefetchTargets(func() []chunkcache.PrefetchTarget {
-				targets := r.Predict(r.Off)
-				return targets[:min(len(targets), maxTargets)]
-			})
-		}
+
+	end := r.Off + int64(len(r.Buf))
+	isHeader := p.mayBeHeader(r)
+	isOldestBatch := !isHeader && isLookup && end <= maxReach && r.IsOldest(0)
+	isPredictable := isHeader || isOldestBatch
+	if !isPredictable || !p.readsForFetches(tid) {
 		return
 	}
+
+	round, visited := p.rounds.wait(tid, r, time.Now())
+	isOldestHeader := isHeader && r.IsOldest(r.Off)
+	startsEarly := isOldestHeader && isLookup
+	if visited < 2 && !startsEarly {
+		return
+	}
+
+	predicted, off := &round.byTime, r.Off
+	if isOldestHeader || isOldestBatch {
+		predicted, off = &round.oldest, 0
+	}
+	if isOldestBatch {
+		p.rounds.extend(predicted, end)
+	}
+
 	p.opt.PrefetchTargets(func() []chunkcache.PrefetchTarget {
-		round.found.Do(func() {
-			targets := r.Predict(r.Off)
-			p.rounds.mu.Lock()
-			defer p.rounds.mu.Unlock()
-			round.targets = targets
-		})
-		return p.rounds.take(round)
+		predicted.found.Do(func() { predicted.targets = r.Predict(off) })
+		return p.rounds.take(predicted, visited)
 	})
 }
 
-// mayTake returns how many more targets a round may request by now. The result is 0 until the round
-// has reached a second partition.
-func (s *fetchRounds) mayTake(round *fetchRound) int {
+// extend records that a thread has waited for the first end bytes of a segment. If the targets were
+// shorter, they are requested again.
+func (s *fetchRounds) extend(p *prediction, end int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return round.left()
-}
-
-func (w *fetchRound) left() int {
-	switch n := len(w.seen); {
-	case n < 2:
-		return 0
-	case len(w.targets) > 0 && w.targets[0].Exact:
-		return maxTargets - w.taken
-	default:
-		return min(targetsPerPartition*n, maxTargets) - w.taken
+	if p.reach < end {
+		p.reach = end
+		p.taken = 0
 	}
 }
 
-// take returns as many of a round's next targets as the round may request.
-func (s *fetchRounds) take(round *fetchRound) []chunkcache.PrefetchTarget {
+// take returns as many of the next targets as a round may request that has visited some partitions.
+func (s *fetchRounds) take(p *prediction, visited int) []chunkcache.PrefetchTarget {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	n := max(0, min(round.left(), len(round.targets)-round.taken))
-	round.taken += n
-	return round.targets[round.taken-n : round.taken]
+
+	end := min(p.limit(visited), p.taken+maxTargets, len(p.targets))
+	if end <= p.taken {
+		return nil
+	}
+	targets := slices.Clone(p.targets[p.taken:end])
+	p.taken = end
+
+	if p.reach > 0 {
+		for i := range targets {
+			targets[i].Length = p.reach
+			targets[i].Claim = nil // the prefetch of the header has already claimed the target
+		}
+	}
+	return targets
+}
+
+// limit returns how many targets a round may request in total once it has visited some partitions.
+func (p *prediction) limit(visited int) int {
+	onlyHeaders := len(p.targets) > 0 && p.targets[0].Exact && p.reach == 0
+	switch {
+	case visited >= maxTargets:
+		return targetsPerPartition * visited
+	case onlyHeaders: // these downloads are small
+		return maxTargets * min(visited, 2)
+	}
+	return min(targetsPerPartition*visited, maxTargets)
 }

@@ -77,6 +77,7 @@ func TestFetchRoundIsFast(t *testing.T) {
 			began := time.Now()
 			for _, n := range rand.Perm(partitions)[:c.read] {
 				r := Request{Segment: new(Segment), Object: targets[n].Object, Buf: make([]byte, 4096)}
+				r.IsOldest = func(int64) bool { return false }
 				r.Predict = func(int64) []chunkcache.PrefetchTarget { return slices.Clone(targets) }
 				if err := p.Read(ctx, r); err != nil {
 					t.Fatal(err)
@@ -89,5 +90,79 @@ func TestFetchRoundIsFast(t *testing.T) {
 				t.Errorf("%d partitions: %v, %d GETs; want at most %v and %d", c.read, took, gets, c.most, c.mostGets)
 			}
 		})
+	}
+}
+
+// lookUpTime makes the READs with which Kafka looks up a time in some of a topic's partitions, in an
+// arbitrary order: a batch header, and then the batch with the kernel's read-ahead. It returns how many
+// times the store's latency has passed, and the bytes that were downloaded.
+func lookUpTime(t *testing.T, oldest bool, read, partitions int) (waits int, downloaded int64) {
+	const batchRead = 64 << 10
+	synctest.Test(t, func(t *testing.T) {
+		cache, store := newHighLatencyCache(t, chunkcache.Options{FirstFetch: 96 << 10, Concurrency: 96, SizePercent: 100})
+		var targets []chunkcache.PrefetchTarget
+		for n := range partitions {
+			object := chunkcache.Object{Key: fmt.Sprint(n), Size: 96 << 10, Label: "topic"}
+			targets = append(targets, chunkcache.PrefetchTarget{Object: object, Exact: oldest})
+		}
+		k := newFakeKafka(t)
+		k.opt.Cache, k.opt.PrefetchTargets = cache, cache.PrefetchHeaders
+		ctx := nameThread(t, "data-plane-kafk")
+
+		began := time.Now()
+		for _, n := range rand.New(rand.NewPCG(1, 2)).Perm(partitions)[:read] {
+			r := Request{Segment: new(Segment), Object: targets[n].Object, Inode: func() uint64 { return segmentFD }}
+			r.IsOldest = func(off int64) bool { return oldest && off == 0 }
+			r.Predict = func(int64) []chunkcache.PrefetchTarget { return claimedOnce(targets) }
+
+			k.set(Caller(ctx), headerAt(0))
+			r.Buf = make([]byte, headerPages*page)
+			if err := k.Read(ctx, r); err != nil {
+				t.Fatal(err)
+			}
+
+			k.set(Caller(ctx), parseCall(preadLine(batchRead, 0)))
+			r.Off, r.Buf = headerPages*page, make([]byte, batchRead)
+			if err := k.Read(ctx, r); err != nil {
+				t.Fatal(err)
+			}
+		}
+		waits = int(time.Since(began) / (30 * time.Millisecond))
+
+		time.Sleep(time.Second) // count the fetches that are still in flight
+		downloaded = store.bytes.Load()
+	})
+	t.Logf("oldest: %v; %d of %d partitions: %d waits, %d KiB", oldest, read, partitions, waits, downloaded>>10)
+	return waits, downloaded
+}
+
+// claimedOnce returns a copy of targets, each of which can be claimed once.
+func claimedOnce(targets []chunkcache.PrefetchTarget) []chunkcache.PrefetchTarget {
+	targets = slices.Clone(targets)
+	for i := range targets {
+		var claimed atomic.Bool
+		targets[i].Claim = func() bool { return !claimed.Swap(true) }
+	}
+	return targets
+}
+
+// A lookup of a time before the oldest record waits about as often as one in the middle of the log.
+// With 1,000 partitions and a latency of 100 ms, both take at most half of a client's 30 s.
+func TestTimeLookupIsFast(t *testing.T) {
+	for partitions, most := range map[int]int{100: 15, 1000: 150} {
+		middle, _ := lookUpTime(t, false, partitions, partitions)
+		oldest, _ := lookUpTime(t, true, partitions, partitions)
+		if oldest > middle*3/2 || max(oldest, middle) > most {
+			t.Errorf("%d partitions: %d waits before the oldest record, and %d in the middle; want at most %d",
+				partitions, oldest, middle, most)
+		}
+	}
+}
+
+// A lookup in one partition prefetches no more than the headers of the others.
+func TestTimeLookupInOnePartition(t *testing.T) {
+	const most = 96<<10 + maxTargets*64<<10
+	if _, downloaded := lookUpTime(t, true, 1, 2*maxTargets); downloaded > most {
+		t.Errorf("%d bytes were downloaded, want at most %d", downloaded, most)
 	}
 }

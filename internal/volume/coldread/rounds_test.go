@@ -26,11 +26,12 @@ func TestFetchRound(t *testing.T) {
 			t.Helper()
 			before := got
 			r := Request{Segment: new(Segment), Object: chunkcache.Object{Label: topic}, Buf: make([]byte, size)}
+			r.IsOldest = func(int64) bool { return exact }
 			r.Predict = func(int64) []chunkcache.PrefetchTarget {
 				lookups++
 				targets := make([]chunkcache.PrefetchTarget, 3*targetsPerPartition+1)
 				if exact {
-					targets = make([]chunkcache.PrefetchTarget, 2*maxTargets)
+					targets = make([]chunkcache.PrefetchTarget, 3*maxTargets)
 					targets[0].Exact = true
 				}
 				return targets
@@ -61,7 +62,11 @@ func TestFetchRound(t *testing.T) {
 		exact = true
 		want("the first of exact ones", read(ctx, "c", 4096), 0)
 		want("the second", read(ctx, "c", 4096), maxTargets)
-		want("the third", read(ctx, "c", 4096), 0)
+		want("the third", read(ctx, "c", 4096), maxTargets)
+		for range maxTargets - 4 {
+			want("a later one", read(ctx, "c", 4096), 0)
+		}
+		want("as many partitions as the limit", read(ctx, "c", 4096), maxTargets)
 		p.rounds.byThread[Caller(ctx)].at = time.Now().Add(-2 * roundTimeout)
 		want("after a pause", read(ctx, "c", 4096), 0)
 	})

@@ -82,7 +82,8 @@ func (r *remoteObject) prefetchTargets(off int64) []chunkcache.PrefetchTarget {
 			backoff = &p.oldestBackoff
 			length = unusedOldestBackoff
 		}
-		if backoff.active(time.Now(), length) { // avoid reading the partition's indexes
+		// A suspended target of the oldest record is kept, because a lookup may need more than its header.
+		if !oldest && backoff.active(time.Now(), length) { // avoid reading the partition's indexes
 			continue
 		}
 		if target, ok := prefetchTargetAt(p.Segments(), at, oldest); ok {

@@ -59,14 +59,14 @@ func testPrefetchTargets(t *testing.T) {
 		if !targets[0].Claim() || targets[0].Claim() {
 			t.Error("a place must be fetched once")
 		}
-		if again := r.prefetchTargets(tc.off); len(again) > 0 {
-			t.Errorf("a target was prefetched again: %+v", again)
+		again := r.prefetchTargets(tc.off)
+		if isKept := len(again) > 0; isKept != (tc.segment == 0) || (isKept && again[0].Claim()) {
+			t.Errorf("segment %d: the targets during the backoff are %+v", tc.segment, again)
 		}
 		time.Sleep(unusedOldestBackoff)
-		if again := r.prefetchTargets(tc.off); (len(again) > 0) != (tc.segment == 0) {
+		again = r.prefetchTargets(tc.off)
+		if claimed := len(again) > 0 && again[0].Claim(); claimed != (tc.segment == 0) {
 			t.Errorf("segment %d: the targets after the short backoff are %+v", tc.segment, again)
-		} else if len(again) > 0 {
-			again[0].Claim()
 		}
 	}
 	now := time.Now()
