@@ -5,14 +5,17 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/stall"
 )
 
-// DeadlineOptions sets the time limits of one attempt. A zero field selects the default.
+// DeadlineOptions sets how long one attempt may wait for the store without progress. A zero field
+// selects the default.
 type DeadlineOptions struct {
-	Put     time.Duration // 30 s, plus the body's transfer time at MinRate
-	Get     time.Duration // 5 s, plus the range's transfer time at MinRate
+	Put     time.Duration // 30 s, plus up to 30 s for bytes that may still be in network buffers
+	Get     time.Duration // 5 s
 	Request time.Duration // 10 s for Head, List and Delete; Delete gets 20 ms more per key
-	MinRate int64         // 1 MiB/s; a slower connection counts as hung
+	MinRate int64         // 1 KiB/s; a slower connection counts as hung
 }
 
 func (o DeadlineOptions) withDefaults() DeadlineOptions {
@@ -26,17 +29,14 @@ func (o DeadlineOptions) withDefaults() DeadlineOptions {
 		o.Request = 10 * time.Second
 	}
 	if o.MinRate == 0 {
-		o.MinRate = 1 << 20
+		o.MinRate = stall.MinRate
 	}
 	return o
 }
 
-func (o DeadlineOptions) transfer(base time.Duration, bytes int64) time.Duration {
-	return base + time.Duration(float64(bytes)/float64(o.MinRate)*float64(time.Second))
-}
-
-// WithDeadline limits the duration of every call to s, including the reading of its body. If this
-// limit expires before the caller's context does, the error is ErrTransient.
+// WithDeadline ends calls to s that make no progress, including the reading of their bodies. The
+// time in which a Put waits for its body, or a GetRange for its reader, does not count. Unless the
+// caller's context has ended too, the error is ErrTransient.
 func WithDeadline(s Store, o DeadlineOptions) Store { return &bounded{s, o.withDefaults()} }
 
 type bounded struct {
@@ -49,17 +49,21 @@ func outcome(parent, attemptCtx context.Context, limit time.Duration, op string,
 	if err == nil || err == io.EOF || parent.Err() != nil || attemptCtx.Err() == nil {
 		return err
 	}
-	return fmt.Errorf("%w: %s timed out after %v: %v", ErrTransient, op, limit, err)
+	return fmt.Errorf("%w: %s timed out after %v without progress: %v", ErrTransient, op, limit, err)
 }
 
 func (b *bounded) do(ctx context.Context, op string, limit time.Duration, f func(context.Context) error) error {
-	attemptCtx, cancel := context.WithTimeout(ctx, limit)
+	attemptCtx, cancel := stall.WithTimeout(ctx, limit, b.o.MinRate)
 	defer cancel()
 	return outcome(ctx, attemptCtx, limit, op, f(attemptCtx))
 }
 
 func (b *bounded) Put(ctx context.Context, key string, body Body, opts PutOptions) error {
-	return b.do(ctx, "put", b.o.transfer(b.o.Put, body.Size), func(ctx context.Context) error {
+	return b.do(ctx, "put", b.o.Put, func(ctx context.Context) error {
+		body.R = stall.Source(ctx, body.R)
+		if body.Unlimited != nil {
+			body.Unlimited = stall.Source(ctx, body.Unlimited)
+		}
 		return b.s.Put(ctx, key, body, opts)
 	})
 }
@@ -92,14 +96,16 @@ func (b *bounded) List(ctx context.Context, prefix, after string) (page Page, er
 }
 
 func (b *bounded) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
-	limit := b.o.transfer(b.o.Get, n)
-	attemptCtx, cancel := context.WithTimeout(ctx, limit)
+	limit := b.o.Get
+	attemptCtx, cancel := stall.WithTimeout(ctx, limit, b.o.MinRate)
 	r, err := b.s.GetRange(attemptCtx, key, off, n)
 	if err != nil {
 		err = outcome(ctx, attemptCtx, limit, "get", err)
 		cancel()
 		return nil, err
 	}
+
+	r = stall.Download(attemptCtx, r)
 	return &boundedReader{r: r, parent: ctx, attemptCtx: attemptCtx, cancel: cancel, limit: limit}, nil
 }
 

@@ -54,29 +54,6 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
-// The deadline of a large body allows for its transfer at MinRate.
-func TestDeadlineGrows(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		bare := sim.New(sim.Options{})
-		bare.SetHook(func(ctx context.Context, op, _ string) error {
-			select {
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-time.After(60 * time.Second):
-				return nil
-			}
-		})
-		s := objstore.WithDeadline(bare, objstore.DeadlineOptions{})
-		body := objstore.BytesBody(make([]byte, 32<<20))
-		if err := s.Put(t.Context(), "k", body, objstore.PutOptions{}); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.Put(t.Context(), "k", objstore.BytesBody(nil), objstore.PutOptions{}); !errors.Is(err, objstore.ErrTransient) {
-			t.Fatal(err)
-		}
-	})
-}
-
 // Each attempt is counted by operation and result, and the bytes of a retried PUT only
 // once.
 func TestMetrics(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/stall"
 )
 
 const (
@@ -84,6 +86,9 @@ func (g *Limiter) enter(ctx context.Context, u *Urgency) (*caller, error) {
 		return c, nil
 	default:
 	}
+
+	resume := stall.Pause(ctx) // the call waits for other calls, not for the store
+	defer resume()
 	select {
 	case <-c.admitted:
 		return c, nil

@@ -15,10 +15,10 @@
 // The decorators wrap it in this order, innermost first:
 //
 //	WithMetrics   counts and times every attempt
-//	WithDeadline  limits the duration of every attempt
+//	WithDeadline  ends every attempt that makes no progress
 //	WithBreaker   fails attempts immediately while the store is unreachable
 //	WithLimiter      admits urgent attempts first while the store throttles
-//	WithRetry     retries until the call's deadline
+//	WithRetry     retries until the call's deadline, or for a limited time without progress
 //
 // [Decorate] applies all five. Callers decide how many calls are in flight, and the limiter bounds
 // that number while the store throttles. An attempt queues at the limiter before its own deadline

@@ -8,15 +8,16 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/metrics"
 )
 
 // RetryOptions controls how long a call is retried. A zero field selects the default.
 type RetryOptions struct {
-	// Total limits a call, including all its attempts, if its context has no deadline. The default
-	// is 90 s.
+	// Total is how long a call is retried if its context has no deadline. The time counts from the
+	// first failure, and again from the next one once a download has advanced. The default is 90 s.
 	Total time.Duration
-	// Patience is how long a call may fail without making progress; 0 means until its deadline.
+	// Patience is how long a call may fail without making progress; 0 means no limit of its own.
 	// Delays that a throttling store requests with Retry-After do not count.
 	Patience time.Duration
 	// The backoff before attempt n+1 is random between 0 and Base × 2^(n-1), and at most Max.
@@ -76,17 +77,18 @@ type retrying struct {
 type job struct {
 	o        RetryOptions
 	op       string
-	deadline time.Time
+	deadline time.Time // of the context, or zero
+	expires  time.Time // when Total is over; zero until a failure
+	received int       // bytes since expires was last cleared
 	retries  int       // retries since the last progress
 	failing  time.Time // the first failure since the last progress, or zero
 }
 
 func (r *retrying) job(ctx context.Context, op string) *job {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		deadline = time.Now().Add(r.o.Total)
-	}
-	return &job{o: r.o, op: op, deadline: deadline}
+	j := &job{o: r.o, op: op}
+	j.deadline, _ = ctx.Deadline()
+	j.o.Total = max(j.o.Total, stall.Timeout(ctx)) // the caller is prepared to wait for that long
+	return j
 }
 
 // sleep waits before the next attempt. It returns an error if the job has to give up.
@@ -128,16 +130,36 @@ func (j *job) end(requested time.Duration) time.Time {
 		j.failing = time.Now()
 	}
 	j.failing = j.failing.Add(requested)
-	if end := j.failing.Add(j.o.Patience); j.o.Patience > 0 && end.Before(j.deadline) {
-		return end
+	if j.expires.IsZero() {
+		j.expires = time.Now().Add(j.o.Total)
 	}
-	return j.deadline
+
+	end := j.deadline
+	if end.IsZero() {
+		end = j.expires
+	}
+
+	impatient := j.failing.Add(j.o.Patience)
+	if j.o.Patience > 0 && impatient.Before(end) {
+		return impatient
+	}
+	return end
 }
 
-// progress resets the failure counters after the job has received bytes.
-func (j *job) progress() {
+// minAdvance is the number of bytes that restarts Total. A store that sends a few bytes in each
+// attempt must not keep a call alive.
+const minAdvance = 16 << 10
+
+// progress resets the failure counters after the job has received n bytes.
+func (j *job) progress(n int) {
 	j.retries = 0
 	j.failing = time.Time{}
+
+	j.received += n
+	if j.received >= minAdvance {
+		j.received = 0
+		j.expires = time.Time{}
+	}
 }
 
 func (j *job) backoff(throttled bool) time.Duration {
@@ -222,7 +244,7 @@ func (r *resumingReader) Read(p []byte) (int, error) {
 		r.off += int64(n)
 		r.rest -= int64(n)
 		if n > 0 {
-			r.job.progress()
+			r.job.progress(n)
 		}
 		if err == io.EOF && r.rest > 0 {
 			err = shortRead(r.key, r.rest)

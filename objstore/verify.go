@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/tierfs/tierfs/internal/base/stall"
 )
 
 // Verify checks that the object under key equals body. If the store enforces checksums
@@ -95,6 +97,8 @@ func storedChecksum(ctx context.Context, s Store, key string, size int64) (uint6
 	if err != nil {
 		return 0, err
 	}
+
+	r = stall.Download(ctx, r) // s is bare if a backend resolves the result of its Put
 	sum, err := Checksum(r, size)
 	r.Close() // all bytes were read, or err has the reason
 	return sum, err

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
@@ -159,7 +160,7 @@ func (u *uploader) prepare(ctx context.Context, a *attempt) (*tier.Upload, error
 // uploading it. The attempt keeps verified until the store allows the upload.
 func (u *uploader) begin(ctx context.Context, a *attempt, verified *segments.Verified) (*tier.Upload, error) {
 	a.activity.touch() // the try waits for the store from here on
-	checkCtx, cancel := context.WithTimeout(ctx, u.b.opt.SegmentTimeout)
+	checkCtx, cancel := u.withTimeout(ctx)
 	defer cancel()
 	if err := verified.FindOrClaim(checkCtx); err != nil {
 		a.verified = verified
@@ -173,11 +174,15 @@ func (u *uploader) begin(ctx context.Context, a *attempt, verified *segments.Ver
 	return verified.Begin()
 }
 
+// withTimeout returns a context that ends after Options.SegmentTimeout without progress.
+func (u *uploader) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return stall.WithTimeout(ctx, u.b.opt.SegmentTimeout, stall.MinRate)
+}
+
 // send puts each object and verifies it in the store. The sidecar object is sent first, so that no
 // listing shows a segment without its sidecar files.
 func (u *uploader) send(ctx context.Context, a *attempt) error {
-	opt := u.b.options()
-	features := opt.Features()
+	features := u.b.opt.Features()
 	if a.upload.Record.Shared() {
 		if err := u.addReference(ctx, a, features); err != nil {
 			return err
@@ -186,14 +191,6 @@ func (u *uploader) send(ctx context.Context, a *attempt) error {
 	if len(a.sent) != len(a.upload.Objects) {
 		a.sent = make([]bool, len(a.upload.Objects))
 	}
-	var bytes int64
-	for i, o := range a.upload.Objects {
-		if !a.sent[i] {
-			bytes += o.Body.Size
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, opt.deadline(bytes, opt.VerifyAlways || !features.EnforcesChecksum))
-	defer cancel()
 	for i := range a.upload.Objects { // the segment is the last object
 		if a.sent[i] {
 			continue
@@ -209,17 +206,12 @@ func (u *uploader) send(ctx context.Context, a *attempt) error {
 // object, regardless of which volume uploads it.
 func (u *uploader) addReference(ctx context.Context, a *attempt, features objstore.Features) error {
 	opt := &u.b.opt
+	ctx, cancel := u.withTimeout(ctx)
+	defer cancel()
+
 	if !opt.VerifyAlways {
-		timeout := opt.SegmentTimeout
-		if len(a.upload.Objects) == 0 { // if the adoption fails, Hold encodes the segment
-			timeout = opt.deadline(a.upload.Record.Size, false)
-		}
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
 		return a.upload.Reference(ctx, nil)
 	}
-	ctx, cancel := context.WithTimeout(ctx, opt.deadline(a.upload.Record.Size, true))
-	defer cancel()
 	return a.upload.Reference(ctx, func(ctx context.Context, o tier.UploadObject) error {
 		return objstore.Verify(ctx, a.activity.observe(opt.Store), o.Key, o.Body, features, true)
 	})
@@ -237,6 +229,20 @@ func (u *uploader) sendObject(ctx context.Context, a *attempt, i int, features o
 	if o.Log {
 		body.R = flow.Count(body.R, &u.flow.sent, float64(a.upload.Record.Size)/float64(body.Size))
 	}
+
+	if o.Log && body.Size >= minScheduledSize {
+		a.activity.pause() // the try waits for older uploads, not for the store
+		sender, err := u.link.join(ctx, body)
+		if err != nil {
+			return err
+		}
+		defer sender.leave()
+		body.R = sender
+		a.activity.touch()
+	}
+
+	ctx, cancel := u.withTimeout(ctx)
+	defer cancel()
 	store := a.activity.observe(opt.Store)
 	if err := objstore.PutVerified(ctx, store, o.Key, body, put, features, opt.VerifyAlways); err != nil {
 		if errors.Is(err, objstore.ErrTooLarge) { // the probe's object was too small to detect this limit

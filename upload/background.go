@@ -38,8 +38,9 @@ var (
 // zero value where that is special.
 type Options struct {
 	Volume *tier.Volume
-	// Store must be decorated with deadlines (at the rate [MinRate]) and retries (for at most
-	// [StoreRetryTimeout]). It is used only for uploads; evictions and deletions use the volume's store.
+	// Store must be decorated with deadlines, which report the progress of its requests, and with
+	// retries for at most [StoreRetryTimeout]. It is used only for uploads; evictions and deletions
+	// use the volume's store.
 	Store objstore.Store
 	// Features returns the store's features that are known so far. If Features is nil or returns
 	// the zero value, every object is read back after its upload.
@@ -57,8 +58,8 @@ type Options struct {
 
 	Concurrency int           // maximum concurrent uploads; 0 means 16
 	BackoffMax  time.Duration // maximum backoff of a partition; 0 means 10 s
-	// SegmentTimeout is the timeout for the upload of one segment. The time needed to transfer the
-	// segment at [MinRate] is added to it. 0 means 90 s.
+	// SegmentTimeout is how long the upload of a segment may wait for the store without progress.
+	// Up to 30 s are added for bytes in network buffers. 0 means 90 s.
 	SegmentTimeout time.Duration
 	Bandwidth      int64 // total for all uploads, in bytes per second; 0 or Unlimited for no limit
 
@@ -149,7 +150,7 @@ func (b *Background) Run(ctx context.Context) error {
 	var g errgroup.Group
 	for _, loop := range []func(context.Context){
 		b.keepOwnership, b.uploader.run, b.evictor.run, b.collector.run, b.maintainReserve, b.housekeeper.run, b.announce, b.observeSharing, b.observeVolumes,
-		b.keepDeleted, b.keepBrokerReadsLocal,
+		b.keepDeleted, b.keepBrokerReadsLocal, b.uploader.link.run,
 	} {
 		g.Go(func() error {
 			loop(ctx)

@@ -25,9 +25,20 @@ func (b *Background) Housekept() HousekeepingResult {
 	return b.HousekeepingResult()
 }
 
+// MinRate returns the rate in bytes per second below which an upload used to count as hung.
+//
+// Deprecated: Uploads fail only after a time without progress.
+func MinRate(bandwidth int64, concurrency int) int64 {
+	floor := int64((baseConcurrency << 20) / max(concurrency, baseConcurrency))
+	if bandwidth <= 0 || bandwidth == Unlimited {
+		return floor
+	}
+	return max(1, min(floor, bandwidth/int64(2*max(concurrency, 1))))
+}
+
 // FloorRate is a released name.
 //
-// Deprecated: Use [MinRate].
+// Deprecated: See [MinRate].
 func FloorRate(bandwidth int64, concurrency int) int64 {
 	return MinRate(bandwidth, concurrency)
 }

@@ -75,11 +75,17 @@ func (u *uploader) currentLimit(now time.Time) flow.Limit {
 		}
 	}
 	opt := u.b.options()
+	_, bottleneck := u.link.state()
+	_, withoutSlot := u.link.counts()
 	switch {
-	case !waiting, u.running == 0, u.outage.failures > 0:
+	case u.running == 0, u.outage.failures > 0:
 		return flow.None
-	case u.running >= u.link.limit(now):
-		return flow.Link
+	case withoutSlot > 0 && bottleneck != flow.None:
+		return bottleneck
+	case !waiting:
+		return flow.None
+	case u.running >= u.link.maxUploads():
+		return bottleneck
 	case u.running >= opt.Concurrency:
 		return flow.Concurrency
 	case u.running >= opt.maxRunning():

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"time"
 
 	"golang.org/x/time/rate"
 )
@@ -125,29 +124,4 @@ func (t *throttled) ReadAt(p []byte, off int64) (int, error) {
 		}
 	}
 	return done, nil
-}
-
-// MinRate returns the rate in bytes per second below which an upload counts as hung. It is 1 MiB/s
-// for up to four uploads. More uploads divide 4 MiB/s, so that they do not need a faster link. The
-// rate is less if the total bandwidth does not allow each upload that much.
-func MinRate(bandwidth int64, concurrency int) int64 {
-	floor := int64((baseConcurrency << 20) / max(concurrency, baseConcurrency))
-	if bandwidth <= 0 || bandwidth == Unlimited {
-		return floor
-	}
-	return max(1, min(floor, bandwidth/int64(2*max(concurrency, 1))))
-}
-
-// deadline returns the timeout for uploading the given number of bytes. In addition, a decorator of
-// the store sets a deadline for each request.
-func (o *Options) deadline(bytes int64, readBack bool) time.Duration {
-	d := o.SegmentTimeout + transfer(bytes, MinRate(o.Bandwidth, o.Concurrency))
-	if readBack {
-		d += transfer(bytes, MinRate(Unlimited, o.Concurrency))
-	}
-	return d
-}
-
-func transfer(bytes, rate int64) time.Duration {
-	return time.Duration(float64(bytes) / float64(rate) * float64(time.Second))
 }

@@ -19,7 +19,7 @@ import (
 func TestStallShowsBehindRetries(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.Store = objstore.Decorate(w.puts, objstore.Options{Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}})
-		w.opt.SegmentTimeout = 20 * time.Minute // the timeout for 1 GiB
+		w.opt.SegmentTimeout = 20 * time.Minute
 		for i := range 8 {
 			w.fill(fmt.Sprintf("a-%d", i), 2)
 		}

@@ -28,7 +28,6 @@ const (
 func (u *uploader) finish(ctx context.Context, r result) {
 	u.b.opt.Metrics.Running(-1)
 	u.mu.Lock()
-	u.link.observe(r.marker.Size, r.took, u.running, time.Now())
 	u.running--
 	r.q.removeRunning(r.a)
 	keep := r.store && ctx.Err() == nil && u.interrupted < maxInterrupted

@@ -82,7 +82,7 @@ func TestEvictNowUploadHangs(t *testing.T) {
 		w.fill("a-0", 2)
 		w.fill("b-0", 2)
 		w.checkpoint(everything)
-		w.opt.SegmentTimeout = time.Hour // as for a large segment
+		w.opt.SegmentTimeout = time.Hour
 		w.store.SetHook(func(ctx context.Context, op, key string) error {
 			if op == "put" && isSegmentOf("a-0", key) {
 				<-ctx.Done()

@@ -42,6 +42,7 @@ type uploader struct {
 	limiter *rate.Limiter
 	changed signal // fires after each result
 	flow    flowCounters
+	link    *uplink
 
 	mu          sync.Mutex // guards the fields below and the queues; never held across a call into tier
 	queues      map[*tier.Partition]*partitionQueue
@@ -50,7 +51,6 @@ type uploader struct {
 	scanned     int // number of segments scanned by refresh, for tests
 	interrupted int // interrupted uploads of all queues
 	outage      outage
-	link        slowLink
 	succeededAt time.Time // when the last upload of any partition succeeded
 	logged      time.Time // time of the last log line about an outage
 }
@@ -64,8 +64,9 @@ type outage struct {
 }
 
 func newUploader(b *Background) *uploader {
+	dispatch := newWakeup()
 	return &uploader{
-		b: b, wakeup: newWakeup(), retuned: newWakeup(), results: make(chan result),
+		b: b, wakeup: dispatch, link: newUplink(dispatch), retuned: newWakeup(), results: make(chan result),
 		limiter: newLimiter(b.opt.Bandwidth), queues: map[*tier.Partition]*partitionQueue{},
 	}
 }
@@ -246,7 +247,7 @@ func (u *uploader) allowedUploads() int {
 	if u.outage.failures > 0 {
 		return 1
 	}
-	return min(u.b.options().maxRunning(), u.link.limit(time.Now()))
+	return min(u.b.options().maxRunning(), u.link.maxUploads())
 }
 
 // nextQueue returns the queue that may start an upload now, or nil, and the time at which the result

@@ -200,8 +200,7 @@ func TestUploadsSoonAfterSealing(t *testing.T) {
 	})
 }
 
-// An upload that hangs is tried again after a deadline that grows with its size and with
-// a lower bandwidth.
+// An upload that hangs is tried again after SegmentTimeout.
 func TestDeadline(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.SegmentTimeout = 7 * time.Second
@@ -217,19 +216,6 @@ func TestDeadline(t *testing.T) {
 			t.Errorf("no second try: %+v", s)
 		}
 		close(g.release)
-	})
-	t.Run("grows with the size", func(t *testing.T) {
-		o := Options{SegmentTimeout: time.Minute, Bandwidth: Unlimited, Concurrency: 4}
-		if d := o.deadline(1<<30, false); d != time.Minute+1024*time.Second {
-			t.Errorf("%v", d)
-		}
-		if d := o.deadline(1<<30, true); d != time.Minute+2048*time.Second {
-			t.Errorf("read back: %v", d)
-		}
-		o.Bandwidth = 2 << 20 // 512 KiB/s each
-		if d := o.deadline(1<<20, false); d != time.Minute+4*time.Second {
-			t.Errorf("at a low bandwidth: %v", d)
-		}
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/minio/crc64nvme"
+	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/objstore"
 	"golang.org/x/sys/unix"
 )
@@ -48,7 +49,13 @@ func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts ob
 		}
 		return fmt.Errorf("put %s: %w", key, err)
 	}
-	if err := tmp.finish(body, opts); err != nil {
+
+	// On a network file system, the sync may send the whole object. It shows no progress, and cannot
+	// be interrupted, so a timeout could only discard its result.
+	resume := stall.Pause(ctx)
+	err = tmp.finish(body, opts)
+	resume()
+	if err != nil {
 		return s.failure("put", key, err)
 	}
 	return s.publish(ctx, tmp, key, body, opts.IfAbsent)

@@ -19,10 +19,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/internal/base/truststore"
 )
 
-// The time limits of a connection. objstore.WithDeadline limits whole calls.
+// The time limits of a connection. objstore.WithDeadline watches the progress of whole calls.
 const (
 	dialTimeout    = 3 * time.Second
 	tlsTimeout     = 5 * time.Second
@@ -30,6 +31,11 @@ const (
 	unackedTimeout = 10 * time.Second // TCP_USER_TIMEOUT, for sent but unacknowledged bytes
 	idleTimeout    = 5 * time.Second  // many servers silently close after 10 to 15 s
 )
+
+// maxUnsent is TCP_NOTSENT_LOWAT. Without it, a socket accepts several MiB that a thin link has yet
+// to send, and the reading of a body says little about its progress. Bytes in flight do not count,
+// so it does not limit the rate.
+const maxUnsent = 512 << 10
 
 // StallTimeout is how long a body may deliver no byte before the read fails.
 const StallTimeout = 10 * time.Second
@@ -62,7 +68,7 @@ func Transport(o Options, responseTimeout time.Duration) (*http.Transport, error
 	}
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
-	dialer := &net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second, Control: userTimeout}
+	dialer := &net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second, Control: setSocketOptions}
 	return &http.Transport{
 		Proxy:                 proxy,
 		DialContext:           withLargeWrites(dialer),
@@ -83,9 +89,25 @@ func Transport(o Options, responseTimeout time.Duration) (*http.Transport, error
 // endpoint is an error.
 func Client(pool *http.Transport) *http.Client {
 	return &http.Client{
-		Transport:     pool,
+		Transport:     watchedTransport{pool},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
+}
+
+// watchedTransport reports the bytes of documents, such as a listing, as progress. For object data,
+// objstore.WithDeadline does that itself.
+type watchedTransport struct{ *http.Transport }
+
+func (t watchedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	resp, err := t.Transport.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+
+	if resp.StatusCode == http.StatusOK && resp.Body != http.NoBody {
+		resp.Body = stall.Download(req.Context(), resp.Body)
+	}
+	return resp, nil
 }
 
 // awsLocal is the IPv6 range of Amazon's instance and pod metadata services, which is not
@@ -114,10 +136,12 @@ func BypassLocalServices(proxy func(*http.Request) (*url.URL, error)) func(*http
 	}
 }
 
-func userTimeout(_, _ string, c syscall.RawConn) error {
+func setSocketOptions(_, _ string, c syscall.RawConn) error {
 	var serr error
 	err := c.Control(func(fd uintptr) {
 		serr = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(unackedTimeout.Milliseconds()))
+		// Uploads work without this option, so a kernel that lacks it is no reason to fail.
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsent)
 	})
 	if err == nil {
 		err = serr

@@ -90,11 +90,7 @@ func (r *run) measureIngest(ctx context.Context) (_ *Ingest, err error) {
 func (r *run) timePuts(ctx context.Context, body objstore.Body, connections int) (float64, error) {
 	r.progress(fmt.Sprintf("ingest: raw PUTs, %d x %s", connections, bytesText(body.Size)))
 	limit, limited := r.bandwidth()
-	store := objstore.Decorate(r.store, objstore.Options{
-		// The connections may share a slow link.
-		Deadline: objstore.DeadlineOptions{MinRate: max(upload.MinRate(limit, 1)/int64(connections), 1)},
-		Retry:    objstore.RetryOptions{Patience: retryTimeout},
-	})
+	store := objstore.Decorate(r.store, objstore.Options{Retry: objstore.RetryOptions{Patience: retryTimeout}})
 	group, ctx := errgroup.WithContext(ctx)
 	if limited {
 		body.Unlimited = body.R

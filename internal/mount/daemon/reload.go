@@ -117,7 +117,6 @@ func (r *reloader) apply(ctx context.Context, c *config.Config, changes []config
 	}
 	r.settings.changed.Store(c)
 	logging.SetLevel(r.level, c)
-	r.conn.SetUploadDeadline(c)
 	r.cache.SetLimits(chunkcache.Limits{
 		Size: int64(c.Cache.Size), SizePercent: c.Cache.SizePercent, MaxObjects: c.Cache.MaxObjects,
 		Concurrency: c.Fetch.Concurrency, Bandwidth: int64(c.Fetch.Bandwidth), KeepScans: c.Cache.KeepScans,

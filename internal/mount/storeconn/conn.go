@@ -34,15 +34,14 @@ type Conn struct {
 	// ReadAhead is attached to Store and Checks. It is empty until the caller sets its size.
 	ReadAhead *readahead.Budget
 
-	bare              objstore.Store
-	unobserved        objstore.Store         // like Checks, but its failures do not count as an outage
-	setUploadDeadline func(c *config.Config) // sets the deadlines of uploads
-	files             []string               // file versions at the time of opening; see fileVersions
-	prefix            string
-	log               *slog.Logger
-	breaker           objstore.Breaker
-	limiter           objstore.Limiter
-	puts              flow.Requests
+	bare       objstore.Store
+	unobserved objstore.Store // like Checks, but its failures do not count as an outage
+	files      []string       // file versions at the time of opening; see fileVersions
+	prefix     string
+	log        *slog.Logger
+	breaker    objstore.Breaker
+	limiter    objstore.Limiter
+	puts       flow.Requests
 
 	mu        sync.Mutex // guards the fields below
 	features  objstore.Features
@@ -107,21 +106,12 @@ func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slo
 	a := &Conn{Lifecycle: newLifecycle(bare), bare: bare, prefix: c.Store.Prefix, log: log}
 	seen := &observed{bare, a.observe, a.Lifecycle, &a.puts}
 	a.Store = a.forReads(seen, c, m.Store)
-	forUploads := func(c *config.Config) objstore.Store {
-		return objstore.Decorate(seen, objstore.Options{
-			Metrics:  m.Store,
-			Breaker:  &a.breaker,
-			Gate:     &a.limiter,
-			Deadline: uploadDeadline(c),
-			Retry:    objstore.RetryOptions{Patience: upload.StoreRetryTimeout},
-		})
-	}
-	uploads := newReplaceable(forUploads(c))
-	a.Uploads = uploads
-	a.setUploadDeadline = func(c *config.Config) {
-		next := forUploads(c)
-		uploads.current.Store(&next)
-	}
+	a.Uploads = objstore.Decorate(seen, objstore.Options{
+		Metrics: m.Store,
+		Breaker: &a.breaker,
+		Gate:    &a.limiter,
+		Retry:   objstore.RetryOptions{Patience: upload.StoreRetryTimeout},
+	})
 	a.Checks = &mountedStore{FailFast(seen, m.Store, &a.limiter), bare}
 	a.unobserved = &mountedStore{FailFast(bare, m.Store, &a.limiter), bare}
 	a.Polls = objstore.WithDeadline(objstore.WithMetrics(bare, m.Store), objstore.DeadlineOptions{})
@@ -146,9 +136,6 @@ func (a *Conn) forReads(s objstore.Store, c *config.Config, m *metrics.Store) ob
 	s = objstore.WithLimiter(objstore.WithBreaker(s, &a.breaker), &a.limiter, objstore.Ordinary)
 	return objstore.WithRetry(s, objstore.RetryOptions{Max: maxReadBackoff, Metrics: m})
 }
-
-// SetUploadDeadline adapts the deadlines of uploads to new bandwidth and concurrency settings.
-func (a *Conn) SetUploadDeadline(c *config.Config) { a.setUploadDeadline(c) }
 
 // BreakerOpen reports whether the circuit breaker considers the store unreachable, and since when.
 func (a *Conn) BreakerOpen() (since time.Time, open bool) { return a.breaker.Open() }

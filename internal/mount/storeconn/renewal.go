@@ -15,7 +15,6 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/upload"
 )
 
 // replaceable is a store that can be swapped for another while it is in use. Calls in flight
@@ -62,14 +61,6 @@ func (r *replaceable) Inspect(ctx context.Context, prefix string) []string {
 
 // Close implements io.Closer.
 func (r *replaceable) Close() error { return Close(r.store()) }
-
-// uploadDeadline derives the deadlines of upload requests from the bandwidth that they share.
-func uploadDeadline(c *config.Config) objstore.DeadlineOptions {
-	// Segments, packs and the copies of an attach each use upload.concurrency. MinRate allows for
-	// twice its argument.
-	requests := 3 * c.Upload.Concurrency
-	return objstore.DeadlineOptions{MinRate: upload.MinRate(int64(c.Upload.Bandwidth), (requests+1)/2)}
-}
 
 // learner is a store that can copy what another client of the same service has detected about that
 // service.

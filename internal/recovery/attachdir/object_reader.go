@@ -100,7 +100,7 @@ func (r *objectReader) load(at int64) error {
 	r.at = at
 	r.chunk = slices.Grow(r.chunk[:0], n)[:n]
 	continued, err := r.readChunk()
-	if continued && objstore.Retryable(err) { // a slow PUT outlasts the deadline of a long GET
+	if continued && objstore.Retryable(err) { // the store may close an idle download
 		_, err = r.readChunk()
 	}
 	if err == nil && at+int64(n) == r.size {

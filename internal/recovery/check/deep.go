@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -26,9 +27,8 @@ import (
 const (
 	// maxIndexFile is an upper bound for the size of an index file, in bytes.
 	maxIndexFile = 64 << 20
-	// objectTimeout limits the download of one object, including all reconnections. It is longer
-	// than any download that makes progress. A stalled download is ended by the store's own
-	// timeout.
+	// objectTimeout is how long the download of one object may make no progress. The store's own
+	// timeouts are shorter.
 	objectTimeout = 6 * time.Hour
 
 	unverifiedRemedy = "the broker must repair or delete the segment, or fetch it from a healthy replica; until then tierfs keeps it unchanged"
@@ -174,7 +174,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 			return err
 		} // other errors are reported by the check of the index object itself
 	}
-	reading, cancel := context.WithTimeout(ctx, objectTimeout)
+	reading, cancel := stall.WithTimeout(ctx, objectTimeout, stall.MinRate)
 	defer cancel()
 	body, err := stored.StrictReader(c.Store).Stream(reading, 0, o.markerFile.Size)
 	switch {

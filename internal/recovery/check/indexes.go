@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -70,7 +71,7 @@ func (r *repairer) restoreIndex(dir int, name string, replace bool) (string, err
 	if err := sys.Stat(dir, name, &like); err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, objectTimeout)
+	ctx, cancel := stall.WithTimeout(r.ctx, objectTimeout, stall.MinRate)
 	defer cancel()
 	log, size, err := r.openSegment(ctx, dir, name, like.Size)
 	if log == nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -20,7 +21,8 @@ import (
 const (
 	// verifyReads is how often an object is read at most until two reads agree.
 	verifyReads = 4
-	// A segment is read in ranges of verifyRange bytes, each within verifyTimeout.
+	// A segment is read in ranges of verifyRange bytes. A range fails after verifyTimeout without
+	// progress.
 	verifyRange   = 64 << 20
 	verifyTimeout = 10 * time.Minute
 )
@@ -84,7 +86,7 @@ func (r *Reader) copyTo(ctx context.Context, w io.Writer) (marker.Digest, error)
 }
 
 func copyRange(ctx context.Context, r *Reader, off, n int64, w io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
+	ctx, cancel := stall.WithTimeout(ctx, verifyTimeout, stall.MinRate)
 	defer cancel()
 	body, err := r.Stream(ctx, off, n)
 	if err != nil {

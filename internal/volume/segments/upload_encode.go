@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -71,7 +72,10 @@ func (u *Upload) encode(ctx context.Context) error {
 	case u.encoded != nil:
 		return nil
 	}
+
+	resume := stall.Pause(ctx) // encoding needs only the local disk
 	encoded, err := remote.Encode(ctx, u.transfers.store, u.Record, u.content)
+	resume()
 	if errors.Is(err, remote.ErrChanged) {
 		return refuse(ReasonChanged)
 	}

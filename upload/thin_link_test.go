@@ -1,0 +1,157 @@
+package upload
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment/segmenttest"
+)
+
+// network is a link that all requests share, to a store that may also limit each request.
+type network struct {
+	perRequest int64 // bytes per second; 0 for no limit
+
+	mu       sync.Mutex // guards the fields below
+	total    int64      // bytes per second
+	free     time.Time  // when the link has sent all that it has accepted
+	sent     int64
+	finished []time.Time
+	maxIdle  time.Duration // the longest wait of a request for its body
+}
+
+func timeFor(bytes, rate int64) time.Duration {
+	return time.Duration(float64(bytes) / float64(rate) * float64(time.Second))
+}
+
+// send transfers a body through a socket, which accepts 512 KiB ahead of the link.
+func (n *network) send(ctx context.Context, body io.ReaderAt, size int64) error {
+	sleepUntil := func(t time.Time) {
+		select {
+		case <-time.After(time.Until(t)):
+		case <-ctx.Done():
+		}
+	}
+	sleepUntil(time.Now().Add(30 * time.Millisecond))
+
+	const fastPiece, slowPiece = 128 << 10, 32 << 10 // a transport reads less from a slow body
+	buf, piece := make([]byte, fastPiece), int64(fastPiece)
+	var arrivals [4]time.Time // of the pieces in the socket, oldest first
+	for off := int64(0); off < size && ctx.Err() == nil; {
+		began := time.Now()
+		got, err := body.ReadAt(buf[:min(piece, size-off)], off)
+		if got == 0 {
+			return err
+		}
+		off += int64(got)
+		piece = fastPiece
+		if time.Since(began) > time.Second {
+			piece = slowPiece
+		}
+
+		n.mu.Lock()
+		n.maxIdle = max(n.maxIdle, time.Since(began))
+		n.sent += int64(got)
+		n.free = later(n.free, time.Now()).Add(timeFor(int64(got), n.total))
+		ownLimit := later(arrivals[3], time.Now()).Add(timeFor(int64(got), cmp.Or(n.perRequest, Unlimited)))
+		arrivals = [4]time.Time{arrivals[1], arrivals[2], arrivals[3], later(n.free, ownLimit)}
+		n.mu.Unlock()
+		sleepUntil(arrivals[0])
+	}
+	sleepUntil(arrivals[3])
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.finished = append(n.finished, time.Now())
+	return nil
+}
+
+// networkStore sends segments through a network.
+type networkStore struct {
+	objstore.Store
+	*network
+}
+
+func (s networkStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+	if strings.HasSuffix(key, ".log") {
+		if err := s.send(ctx, body.R, body.Size); err != nil {
+			return err
+		}
+		body.R = body.Unlimited
+	}
+	return s.Store.Put(ctx, key, body, opts)
+}
+
+// fillLarge is like fill for segments of 2.5 MB, and returns their size.
+func (w *world) fillLarge(dir string, sealed int) (size int64) {
+	w.do(os.Mkdir(filepath.Join(w.path, dir), 0o755))
+	next := uint64(0)
+	for range sealed {
+		log, _, end := segmenttest.Kafka(next, 250, 5, 2000)
+		w.write(logName(dir, next), log)
+		next, size = end, int64(len(log))
+	}
+	w.write(logName(dir, next), nil)
+	return size
+}
+
+// Behind a thin link, no byte is sent twice, the first segment has the link to itself, and the status
+// names the link.
+func TestThinLink(t *testing.T) {
+	const segments, rate = 32, 2 << 20
+	for _, partitions := range []int{1, 16} {
+		bubble(t, func(w *world) {
+			var size int64
+			for i := range partitions {
+				size = w.fillLarge(fmt.Sprint("a-", i), segments/partitions)
+			}
+			n := &network{total: rate}
+			w.opt.Store = objstore.Decorate(networkStore{w.store, n}, objstore.Options{Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}})
+			w.opt.SegmentTimeout = time.Second
+
+			began := time.Now()
+			needed := timeFor(segments*size, rate)
+			w.open()
+			w.after(needed / 2)
+			if s, _ := w.b.Flow(); s.Limit != flow.Link {
+				t.Errorf("%d partitions: the limit is %q", partitions, s.Limit)
+			}
+			w.after(needed/2 + needed/20)
+			w.halt()
+
+			if len(n.finished) != segments || n.sent != segments*size {
+				t.Fatalf("%d partitions: %d bytes were sent to store %d segments of %d", partitions, n.sent, len(n.finished), size)
+			}
+			if first, alone := n.finished[0].Sub(began), timeFor(size, rate); first > alone*11/10 {
+				t.Errorf("%d partitions: the first segment took %v instead of %v", partitions, first, alone)
+			}
+		})
+	}
+}
+
+// An upload outlasts every timeout if upload.bandwidth is what slows it down.
+func TestLowBandwidthIsNoStall(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.fill("a-0", 16)
+		w.opt.Store = objstore.Decorate(w.puts, objstore.Options{})
+		w.opt.Bandwidth, w.opt.SegmentTimeout = 100, time.Second
+		w.open()
+		w.after(timeFor(20*segmentSize, w.opt.Bandwidth))
+		w.want("a-0", strings.Repeat("u", 16)+"l")
+		if n := len(w.puts.logs()); n != 16 {
+			t.Errorf("%d PUTs", n)
+		}
+	})
+}
