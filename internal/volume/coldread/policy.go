@@ -79,8 +79,8 @@ type Options struct {
 	// PrefetchTargets downloads the targets that find returns in the background, as
 	// [chunkcache.Cache.PrefetchHeaders] does. It must not block, and may be nil.
 	PrefetchTargets func(find func() []chunkcache.PrefetchTarget)
-	// Borrow is [chunkcache.Cache.Borrow], or nil.
-	Borrow func(o chunkcache.Object, off int64, n int) (data []byte, release func())
+	// Lender is the same cache as Cache, or nil.
+	Lender Lender
 	// Recover is called after a read of a broker's descriptor has failed. It restores the
 	// descriptor's read-ahead, which the kernel divides by four at each error, and drops length
 	// bytes at off from the page cache. It must not block, and may be nil.

@@ -131,7 +131,7 @@ func (r *coldRead) getBytes(ctx context.Context) (err error) {
 		// a store that is slow with a header would hold the handler for seconds with the send.
 		r.pendingSend, err = r.p.opt.Cache.Lookup(ctx, r.Object, r.Buf, r.Off)
 	} else {
-		err = r.p.opt.Cache.ReadAt(ctx, r.Object, r.Buf, r.Off)
+		err = r.p.readOrBorrow(ctx, r.Request)
 	}
 	if err != nil {
 		return err

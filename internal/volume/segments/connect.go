@@ -30,7 +30,7 @@ func newVolume(opt Options) *Volume {
 	}
 	if opt.Cache != nil {
 		cold.PrefetchTargets = opt.Cache.PrefetchHeaders
-		cold.Borrow = opt.Cache.Borrow
+		cold.Lender = opt.Cache
 	}
 	v.Cold = coldread.New(cold)
 	if v.log == nil {
