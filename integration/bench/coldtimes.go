@@ -76,25 +76,41 @@ type timesTopic struct {
 
 // create fills and evicts the topic, and returns the timestamp of its oldest records.
 func (t timesTopic) create(ctx context.Context) (oldest int64, err error) {
-	topic := "topic=" + t.name
-	_, err = t.r.Do(ctx, "create", topic, "min=1024", "max=1024",
+	_, err = t.r.Do(ctx, "create", "topic="+t.name, "min=1024", "max=1024",
 		fmt.Sprint("partitions=", t.partitions), fmt.Sprint("config.segment.ms=", timesSegment))
 	if err != nil {
 		return 0, err
 	}
 
-	records := fmt.Sprint("records=", t.partitions*timesRecords)
-	buffer := fmt.Sprint("buffer=", (t.partitions+100)*timesBatch)
-	_, err = t.r.Do(ctx, "produce", topic, records, fmt.Sprint("batch=", timesBatch), buffer, "linger=5000")
-	if err != nil {
+	first := time.Now()
+	if err := t.fill(ctx, first); err != nil {
 		return 0, err
 	}
+	return first.UnixMilli(), evict(ctx, t.r, t.name)
+}
 
-	oldest, err = t.lookUp(ctx, 0)
+// fill produces the records, beginning with the timestamp first. It cannot use the driver, which
+// sends the first record of a partition alone, because the size of the first batch matters here.
+func (t timesTopic) fill(ctx context.Context, first time.Time) error {
+	producer, err := kgo.NewClient(kgo.SeedBrokers(t.r.Bootstrap()), kgo.DefaultProduceTopic(t.name),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.ProducerBatchMaxBytes(timesBatch), kgo.ProducerLinger(time.Second))
 	if err != nil {
-		return 0, err
+		return err
 	}
-	return oldest, evict(ctx, t.r, t.name)
+	defer producer.Close()
+
+	value := make([]byte, 1<<10)
+	for partition := range int32(t.partitions) {
+		var records []*kgo.Record
+		for n := range time.Duration(timesRecords) {
+			records = append(records, &kgo.Record{Partition: partition, Timestamp: first.Add(n * time.Millisecond), Value: value})
+		}
+		if err := producer.ProduceSync(ctx, records...).FirstErr(); err != nil {
+			return fmt.Errorf("partition %d: %w", partition, err)
+		}
+	}
+	return nil
 }
 
 // lookupSide measures the lookup of a timestamp with empty caches.
@@ -105,14 +121,14 @@ func (t timesTopic) lookupSide(name string, timestamp int64) side {
 		}
 
 		began := time.Now()
-		_, err := t.lookUp(ctx, timestamp)
+		err := t.lookUp(ctx, timestamp)
 		return milliseconds(time.Since(began)), err
 	}}
 }
 
-// lookUp sends one ListOffsets for all partitions, and returns the timestamp of one of the records
-// that it finds. The order of the partitions is arbitrary, as in the requests of Java's clients.
-func (t timesTopic) lookUp(ctx context.Context, timestamp int64) (found int64, err error) {
+// lookUp sends one ListOffsets for all partitions. Their order is arbitrary, as in the requests of
+// Java's clients.
+func (t timesTopic) lookUp(ctx context.Context, timestamp int64) error {
 	topic := kmsg.ListOffsetsRequestTopic{Topic: t.name}
 	for _, p := range rand.Perm(t.partitions) {
 		one := kmsg.ListOffsetsRequestTopicPartition{Partition: int32(p), CurrentLeaderEpoch: -1, Timestamp: timestamp}
@@ -123,17 +139,16 @@ func (t timesTopic) lookUp(ctx context.Context, timestamp int64) (found int64, e
 
 	response, err := request.RequestWith(ctx, t.client.SeedBrokers()[0])
 	if err != nil {
-		return 0, err
+		return err
 	}
 
 	for _, p := range response.Topics[0].Partitions {
 		if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-			return 0, fmt.Errorf("partition %d: %w", p.Partition, err)
+			return fmt.Errorf("partition %d: %w", p.Partition, err)
 		}
 		if p.Timestamp < timestamp {
-			return 0, fmt.Errorf("partition %d has no record at the time %d or later", p.Partition, timestamp)
+			return fmt.Errorf("partition %d has no record at the time %d or later", p.Partition, timestamp)
 		}
-		found = p.Timestamp
 	}
-	return found, nil
+	return nil
 }
