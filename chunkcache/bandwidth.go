@@ -53,7 +53,8 @@ func (c *Cache) takeBandwidth(l *load) bool {
 	if l.class == lookup {
 		return true
 	}
-	wait := c.bucket.wait(l.end-l.start, l.class > imminent, time.Now())
+	isNeeded := l.class <= imminent || l.class == yielding
+	wait := c.bucket.wait(l.end-l.start, !isNeeded, time.Now())
 	if wait > 0 {
 		c.dispatchLater(wait)
 		return false

@@ -24,6 +24,10 @@ func (b *memoryBudget) forClass(k class) int64 {
 // has the same limit.
 func (b *memoryBudget) forBulk() int64 { return b.limit * 3 / 4 }
 
+// forYielding returns the bytes that readers with a low priority may be downloading, so that the
+// broker's read-ahead finds memory too.
+func (b *memoryBudget) forYielding() int64 { return b.limit / 4 }
+
 // forUnwritten returns the bytes that are kept of the extents that the disk could not take.
 func (b *memoryBudget) forUnwritten() int64 { return b.limit / 16 }
 

@@ -76,6 +76,7 @@ type Cache struct {
 	busy, busyBackground       int                // running fetches: all, and background only
 	busyBulk                   int                // running fetches of the bulk classes
 	busyBulkBytes              int64
+	busyYieldingBytes          int64     // of the running fetches of class yielding
 	busyRound                  int       // running fetches of class predicted or sending
 	lastRound                  time.Time // when the latest such fetch began
 	sendWindow                 sendWindow

@@ -68,8 +68,9 @@
 //	                                                requests  memory
 //	lookups, then other waiting readers             all       all
 //	retries, prefetched headers, the data of sends  3/4       7/8
-//	waiting readers with Object.LowPriority         3/4       7/8
-//	the rest of a chunk, read-ahead, Cache.Warm     1/2       3/4
+//	waiting readers with Object.LowPriority         3/4       7/8, and 1/4 for themselves
+//	the rest of a chunk, read-ahead                 1/2       3/4
+//	the same for Object.LowPriority, Cache.Warm     1/2       3/4
 //
 // Background fetches get only the part of Options.Bandwidth that readers leave unused. A lookup of up
 // to 1 MiB waits neither for bandwidth nor for memory.

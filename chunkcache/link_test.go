@@ -175,3 +175,29 @@ func testSeekDownloadsLittle(t *testing.T) {
 		t.Errorf("the seek downloaded %d KiB", n>>10)
 	}
 }
+
+// Scans with a low priority leave memory and requests to the read-ahead of a broker's scan.
+func TestScanBesideLowPriorityScans(t *testing.T) { bubble(t, testScanBesideLowPriorityScans) }
+
+func testScanBesideLowPriorityScans(t *testing.T) {
+	f := newPacedFixture(t, mib, 1000*mib, func(o *Options) { o.Buffers, o.Size = 32*mib, 1<<30 })
+	ctx, cancel := context.WithCancel(t.Context())
+	var programs sync.WaitGroup
+	for i := range 64 {
+		programs.Go(func() {
+			o, p := Object{Key: fmt.Sprint(i), Size: 4 << 30, LowPriority: true}, make([]byte, 64<<10)
+			for off := int64(0); f.ReadAt(ctx, o, p, off) == nil; {
+				off += int64(len(p))
+			}
+		})
+	}
+	defer programs.Wait()
+	defer cancel()
+
+	time.Sleep(3 * time.Second)
+	began := time.Now()
+	f.readRange(Object{Key: "broker", Size: 16 * mib}, 0, 16*mib, 0)
+	if took := time.Since(began); took > 10*time.Second { // one request at a time needs 16 s
+		t.Errorf("the scan took %v", took)
+	}
+}

@@ -21,6 +21,8 @@ type scan struct {
 	entered  time.Time     // when the reader last finished a chunk
 	perChunk time.Duration // how long it needed for that chunk
 	lastRead time.Time
+	// lowPriority is Object.LowPriority of the last read that waited. Other reads need not set that.
+	lowPriority bool
 
 	read      int64 // bytes so far, in all objects
 	first     hash  // the object in which the scan was established

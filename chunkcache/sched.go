@@ -21,6 +21,7 @@ const (
 	yielding               // a reader with Object.LowPriority waits for the data
 	filling                // the rest of a chunk, after a read
 	ahead                  // read-ahead
+	deferred               // filling or ahead, for a reader with Object.LowPriority
 	warming                // see Cache.Warm
 	classes
 )
@@ -45,6 +46,12 @@ func (l *load) isForRound() bool { return l.class == predicted || l.class == sen
 
 // isSpeculative reports whether no reader has requested the data of such a fetch, or adjacent data.
 func (k class) isSpeculative() bool { return k == predicted || k == sending || k == ahead }
+
+// isDeferrable reports whether a new load fetches ahead of a reader with a low priority.
+func (l *load) isDeferrable() bool {
+	hasLowPriority := l.object.LowPriority || (l.scan != nil && l.scan.lowPriority)
+	return hasLowPriority && (l.class == filling || l.class == ahead)
+}
 
 // backgroundQueue times Options.Concurrency is the number of loads of each background class that
 // may be queued. Beyond that, the oldest loads are canceled.
@@ -76,6 +83,9 @@ func (c *Cache) add(obj *object, l *load) *extent {
 	obj.table = l.table
 	if e.ahead {
 		*c.aheadOf(e) += e.length()
+	}
+	if l.isDeferrable() {
+		l.class = deferred
 	}
 	c.enqueue(e)
 	c.cancelOldest(l.class)
@@ -136,7 +146,7 @@ func (c *Cache) abandon(key string, lo, hi int64) {
 	for _, e := range left {
 		k := imminent
 		if e.load.class == yielding {
-			k = filling // the fetch must not gain priority by losing its reader
+			k = deferred // the fetch must not gain priority by losing its reader
 		}
 		c.requeue(e, k)
 		c.cancelOldest(k)
@@ -194,6 +204,9 @@ func (c *Cache) dispatch() {
 			c.busyBulk++
 			c.busyBulkBytes += l.length()
 		}
+		if l.class == yielding {
+			c.busyYieldingBytes += l.length()
+		}
 		if l.isForRound() {
 			c.busyRound++
 			c.lastRound = time.Now()
@@ -206,7 +219,7 @@ func (c *Cache) dispatch() {
 }
 
 // nextLoad returns the extent to fetch next, or nil if no fetch may start. No fetch overtakes one of
-// a higher class, except one that waits for the send window, or a yielding one that waits for a slot.
+// a higher class, except one that waits for the send window, or a yielding one beyond its share.
 // Hundreds of readers with a low priority would otherwise stop the broker's read-ahead. The caller
 // holds c.mu.
 func (c *Cache) nextLoad() *extent {
@@ -238,7 +251,8 @@ func (c *Cache) hasSlot(l *load) bool {
 		return false
 	case l.class == yielding:
 		isOnlyReader := c.busy == c.busyBackground
-		return isOnlyReader || c.busy < c.backgroundSlots()
+		fitsShare := c.busyYieldingBytes+l.length() <= c.memoryBudget.forYielding()
+		return isOnlyReader || (fitsShare && c.busy < c.backgroundSlots())
 	case !l.class.isBackground():
 		return true
 	case !c.walked || c.busyBackground >= max(1, c.backgroundSlots()):
@@ -370,6 +384,9 @@ func (c *Cache) freeSlot(e *extent) {
 	if e.load.class.isBulk() {
 		c.busyBulk--
 		c.busyBulkBytes -= e.length()
+	}
+	if e.load.class == yielding {
+		c.busyYieldingBytes -= e.length()
 	}
 	if e.load.isForRound() {
 		c.busyRound--

@@ -105,7 +105,11 @@ func (c *Cache) advance(g pinned, o Object, off, n int64) {
 	if finishedChunk && !isNew {
 		c.resizeWindow(sc, sc.lastRead)
 	}
-	if c.isEstablished(sc) && g.mustWait() {
+	waits := g.mustWait()
+	if waits {
+		sc.lowPriority = o.LowPriority
+	}
+	if waits && c.isEstablished(sc) {
 		c.growWindow(sc)
 	}
 	if finishedChunk {
