@@ -1,6 +1,9 @@
 package chunkcache
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 const (
 	// scatteredFetches is the number of separate ranges of a chunk that are fetched for scattered reads
@@ -14,14 +17,14 @@ const (
 
 // isScattered reports whether a miss at pos, in a read of n bytes, should fetch no more than the
 // requested range. That is the case if the reader uses random access and is not at the start of the
-// object. A large read also must not belong to a scan. A small read must not continue an earlier read,
-// and its chunk must have had few such reads. The caller holds c.mu.
+// object. A large read also must not belong to a sequential reader. A small read must not continue an
+// earlier read, and its chunk must have had few such reads. The caller holds c.mu.
 func (c *Cache) isScattered(obj *object, o Object, t *table, pos, n int64) bool {
 	switch {
 	case !o.RandomAccess || pos == 0:
 		return false
 	case n > largeRead && c.opts.ReadaheadMax > 0: // without read-ahead, no scan is recognized
-		return !obj.streams.hasScanNear(pos)
+		return !obj.streams.hasScanNear(pos) && !obj.wasReadUpTo(pos)
 	case obj.find(pos-1) != nil:
 		return false
 	}
@@ -32,6 +35,20 @@ func (c *Cache) isScattered(obj *object, o Object, t *table, pos, n int64) bool 
 // hasScanNear reports whether a read at off belongs to a scan. s may be nil.
 func (s *streams) hasScanNear(off int64) bool {
 	return s != nil && slices.ContainsFunc(s.list[:], func(m stream) bool { return m.scan != nil && m.isNear(off) })
+}
+
+// wasReadUpTo reports whether the three extents before pos are adjacent, and were read in order. That
+// shows a sequential reader even if the object has more readers than streams.
+func (o *object) wasReadUpTo(pos int64) bool {
+	later := int64(math.MaxInt64)
+	for range 3 {
+		e := o.find(pos - 1)
+		if e == nil || e.accessed > later {
+			return false
+		}
+		pos, later = e.start, e.accessed
+	}
+	return true
 }
 
 // mayBeChance reports whether the reads of s, the last of which has n bytes, may be adjacent by chance.

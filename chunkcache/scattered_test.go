@@ -82,3 +82,25 @@ func testLargeSequentialReads(t *testing.T) {
 		t.Errorf("%d reads waited", misses)
 	}
 }
+
+// Sequential readers of large blocks get whole chunks, also if their object has too many for its streams.
+func TestManyReadersOfOneObject(t *testing.T) { bubble(t, testManyReadersOfOneObject) }
+
+func testManyReadersOfOneObject(t *testing.T) {
+	const readers, blocks = 2 * maxStreams, 16
+	f := newPacedFixture(t, 80*mib, 1000*mib, func(o *Options) { o.ChunkSize, o.Size = 8*mib, 1<<30 })
+	f.waitForBackground()
+	o := Object{Key: "k", Size: 1 << 30, RandomAccess: true}
+	p := make([]byte, mib)
+	for block := range int64(blocks) {
+		for reader := range int64(readers) {
+			if err := f.ReadAt(t.Context(), o, p, (32*(reader+1)+block)*mib); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Second)
+	}
+	if misses := f.Stats().Misses; misses > readers*blocks/3 {
+		t.Errorf("%d of %d reads waited", misses, readers*blocks)
+	}
+}
