@@ -119,8 +119,8 @@ func (c *Cache) queuePredicted(obj *object, t *table, p PrefetchTarget) {
 	length = max(length, p.Length)
 
 	c.dropMisaligned(obj, t, p.Off, p.Off+length)
-	hasHeader := obj.find(p.Off) != nil
-	if hasHeader && p.Length == 0 {
+	needsOnlyHeader := p.Exact && p.Length == 0
+	if needsOnlyHeader && obj.find(p.Off) != nil {
 		return
 	}
 

@@ -51,3 +51,19 @@ func testPrefetchGivesUp(t *testing.T) {
 		t.Error("the fetch has not continued")
 	}
 }
+
+// The reader of a target that is not exact may read anywhere after it, so a cached header at the target
+// itself does not replace the prefetch.
+func TestTargetAfterACachedHeader(t *testing.T) { bubble(t, testTargetAfterACachedHeader) }
+
+func testTargetAfterACachedHeader(t *testing.T) {
+	f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch = 4<<20, 1<<20 })
+	o, _ := f.store.object("a", 4<<20, 3000)
+	for _, exact := range []bool{true, false} {
+		f.PrefetchHeaders(func() []PrefetchTarget { return []PrefetchTarget{{Object: o, Exact: exact}} })
+		f.waitForBackground()
+	}
+	if !f.TryReadAt(o, make([]byte, 4096), 512<<10) {
+		t.Error("the data after the header was not prefetched")
+	}
+}
