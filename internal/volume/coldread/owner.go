@@ -70,18 +70,21 @@ func (s *startups) lookUp(tid uint32, now time.Time) (_ process, found, isBroker
 // wroteUnnoticed caches writesSegments. The answer stays valid, because the daemon sees later opens.
 func (s *startups) wroteUnnoticed(p process) bool {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-
 	writes, known := s.older[p]
+	s.mu.Unlock()
 	if known {
 		return writes
 	}
 
+	writes = writesSegments(p.pid) // without the lock, because a process may have many descriptors
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.older == nil || len(s.older) >= maxOlder {
 		s.older = map[process]bool{}
 	}
-	s.older[p] = writesSegments(p.pid)
-	return s.older[p]
+	s.older[p] = writes
+	return writes
 }
 
 // writesSegments reports whether a process has a segment open for writing, or cannot be inspected. It

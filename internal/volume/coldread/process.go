@@ -3,7 +3,9 @@ package coldread
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 	"strconv"
@@ -47,10 +49,14 @@ func processOfThread(tid uint32) (process, error) {
 	return process{pid, started}, err
 }
 
-// alive reports whether the process is still running.
+// alive reports whether the process may still be running. A lack of descriptors or memory must not make
+// tierfs forget a broker.
 func (p process) alive() bool {
 	started, err := startTime(p.pid)
-	return err == nil && started == p.started
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ESRCH)
+	}
+	return started == p.started
 }
 
 // processID reads a thread's process from /proc/TID/status.

@@ -114,7 +114,9 @@ func (r *coldRead) serveOther(ctx context.Context) error {
 
 	err := r.wait(ctx)
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrBacklog) {
-		r.Segment.recordFailure(r.Off, len(r.Buf), err, isProgram)
+		// A READ that has yielded some pages says nothing about the next one for other pages.
+		yielded := errors.Is(err, errSenderWaits) || errors.Is(err, errHandlersWait)
+		r.Segment.recordFailure(r.Off, len(r.Buf), err, isProgram && !yielded)
 	}
 	return err
 }

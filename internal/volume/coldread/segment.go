@@ -30,7 +30,7 @@ type failure struct {
 	at        time.Time
 	err       error
 	wasRetry  bool // the read belonged to the retry of a failed send
-	ofProgram bool // the reader was not the broker
+	ofProgram bool // the failure also applies to readers other than the broker
 }
 
 // recordFailure remembers a failure. If two failures are recorded concurrently, one may be lost.

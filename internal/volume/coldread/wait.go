@@ -217,8 +217,8 @@ func (r *coldRead) explain(cause error) error {
 }
 
 // watch returns a context that is canceled when check returns an error, which becomes the context's
-// cause. check is called after the time first, and then after the time that it has returned. No goroutine
-// runs in between. The caller must call stop, which waits for a running check.
+// cause. check is called after the time first, and then after the time that it has returned. The caller
+// must call stop, which waits for a running check.
 func watch(ctx context.Context, first time.Duration, check func(now time.Time) (time.Duration, error)) (_ context.Context, stop func()) {
 	watched, end := context.WithCancelCause(ctx)
 	var checking sync.Mutex // guards timer
