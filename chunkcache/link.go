@@ -18,6 +18,11 @@ const (
 	smoothing = 8
 	// longestSample limits the times that are recorded for a fetch, so that an outage is soon forgotten.
 	longestSample = 2 * time.Second
+	// slowestMemory is the number of fetches over which the slowest one is forgotten by two thirds.
+	slowestMemory = 256
+	// slowestCovered is about the time of a fetch that has stalled and was resumed. Read-ahead does not
+	// grow for slower ones.
+	slowestCovered = 500 * time.Millisecond
 )
 
 // link finds out how many parallel downloads the connection to the store rewards. It measures the total
@@ -44,6 +49,7 @@ type link struct {
 	// These are moving averages for the fetch of one chunk, in seconds.
 	latency, transfer float64
 	measured          bool
+	slowest           float64 // the duration of the slowest recent fetch, in seconds
 }
 
 // sample is what has arrived in some time of downloading.
@@ -160,17 +166,18 @@ func (l *link) fetched(latency, transfer time.Duration, chunks float64) {
 	l.latency += weight * (min(latency, longestSample).Seconds() - l.latency)
 	l.transfer += weight * (min(transfer, longestSample).Seconds()/chunks - l.transfer)
 	l.measured = true
+	l.slowest = max(l.slowest*(1-1.0/slowestMemory), min(latency+transfer, slowestCovered).Seconds())
 }
 
-// chunksPerFetch returns how many chunks a reader that needs perChunk for each would consume while
-// one chunk is fetched. The result is infinite if it is unknown.
+// chunksPerFetch returns how many chunks a reader that needs perChunk for each would consume during
+// a slow fetch of one chunk. The result is infinite if it is unknown.
 func (l *link) chunksPerFetch(perChunk time.Duration) float64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.measured || perChunk <= 0 {
 		return math.Inf(1)
 	}
-	return (l.latency + l.transfer) / perChunk.Seconds()
+	return max(windowMargin*(l.latency+l.transfer), l.slowest) / perChunk.Seconds()
 }
 
 // chunksInFlight returns how many chunks bulk downloads may request at a time. Requests that wait for

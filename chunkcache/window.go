@@ -30,7 +30,7 @@ func (c *Cache) growWindow(sc *scan) {
 // because brokers read in bursts. The caller holds c.mu.
 func (c *Cache) resizeWindow(sc *scan, now time.Time) {
 	sc.perChunk = now.Sub(sc.entered)
-	needed := math.Ceil(windowMargin*c.link.chunksPerFetch(sc.perChunk)) + 1
+	needed := math.Ceil(c.link.chunksPerFetch(sc.perChunk)) + 1
 	window := int64(min(needed, float64(2*sc.window)))
 	c.setWindow(sc, max(window, sc.window-1))
 	sc.entered = now
@@ -54,7 +54,7 @@ func (c *Cache) setWindow(sc *scan, window int64) {
 	}
 	capacity := c.memoryBudget.forBulk() / c.opts.ChunkSize
 	memoryShare := (capacity-min(slowChunks, capacity/2))/(fast+1) - 1 // less the current chunk
-	linkShare := 2 * c.link.chunksInFlight() / (fast + 1)              // half of it has arrived
+	linkShare := 3 * c.link.chunksInFlight() / (fast + 1)              // up to two thirds of it have arrived
 	memoryShare = min(memoryShare, capacity-spareChunks-1)
 	window = min(window, memoryShare, linkShare, maxSpeculation*sc.read/c.opts.ChunkSize)
 	sc.window = min(max(window, minWindow), int64(c.opts.ReadaheadMax))

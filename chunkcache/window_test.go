@@ -67,3 +67,33 @@ func TestWindowFollowsSpeeds(t *testing.T) {
 		})
 	}
 }
+
+// After one slow fetch, the read-ahead covers the next ones.
+func TestWindowCoversSlowFetches(t *testing.T) { bubble(t, testWindowCoversSlowFetches) }
+
+func testWindowCoversSlowFetches(t *testing.T) {
+	const chunk, chunks = 64 << 10, 200
+	f := newFixture(t, func(o *Options) { o.ChunkSize, o.ReadaheadMax = chunk, 12 })
+	f.store.before = func(_ context.Context, g get) error {
+		latency := 50 * time.Millisecond
+		if g.off/chunk%25 == 24 {
+			latency = 400 * time.Millisecond
+		}
+		time.Sleep(latency)
+		return nil
+	}
+	o, data := f.store.object("k", chunks*chunk, 3000)
+	o.Index, o.Check = nil, nil
+
+	var early uint64
+	for k := range int64(chunks) {
+		if k == chunks/4 {
+			early = f.Stats().Misses
+		}
+		f.read(o, data, k*chunk, chunk)
+		time.Sleep(50 * time.Millisecond)
+	}
+	if misses := f.Stats().Misses - early; misses > 0 {
+		t.Errorf("%d reads waited", misses)
+	}
+}
