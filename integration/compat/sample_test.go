@@ -18,10 +18,14 @@ import (
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
+
+const samplePrefix = "tierfs"
 
 // sample is the content of testdata/sample-COMMIT.tar.gz, which the binary of a release wrote with
 // compression and encryption. Its identity protects nothing else.
@@ -74,7 +78,26 @@ func TestSampleOf030Opens(t *testing.T) {
 // the history, and plan.json has attached t as u with --include-removed.
 func TestSampleOf040Opens(t *testing.T) {
 	t.Parallel()
-	s := openSample(t, release040)
+	openSample(t, release040).hasHistory(t, "0.4.0")
+}
+
+// The sample of 0.5.0 is like that of 0.4.0, and t-0 also has the unknown file "notes".
+func TestSampleOf050Opens(t *testing.T) {
+	t.Parallel()
+	s := openSample(t, release050)
+	key := storefmt.VolumeManifestKey(samplePrefix, "source")
+	manifest, err := storefmt.ReadManifest[storefmt.VolumeManifest](t.Context(), s.decrypted(t), objstore.Info{Key: key})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := string(manifest.Unknown["t-0"]["notes"].Content); got != "an unknown file\n" {
+		t.Errorf("the manifest has the unknown files %+v", manifest.Unknown)
+	}
+	s.hasHistory(t, "0.5.0")
+}
+
+// hasHistory checks the content that the samples have since 0.4.0.
+func (s sample) hasHistory(t *testing.T, version string) {
 	cluster := fixture.ClusterNamed("own")
 	err := s.store().AwaitPoint(t.Context(), cluster, "the log start and the group", func(p *clusterstate.Point) bool {
 		id := p.State.TopicNamed("t").ID
@@ -83,25 +106,29 @@ func TestSampleOf040Opens(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	s.decodes(t, cluster)
+	s.decodes(t, cluster, version)
 	s.preparesPlan(t, cluster)
 	s.serves(t, "source") // comes last, because the mount deletes the expired history
 }
 
-// decodes reads all recovery points, the status summary, and the confirmation of the plan.
-func (s sample) decodes(t *testing.T, cluster string) {
-	const prefix = "tierfs"
-	ctx := t.Context()
+// decrypted opens the sample's bucket with its keys, until the test ends.
+func (s sample) decrypted(t *testing.T) objstore.Store {
 	bare, err := dirstore.Open(s.store().Root)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer bare.Close()
-	keys := keystore.New(keystore.Options{Store: bare, Prefix: prefix, SharePrefix: prefix, Settings: keystore.Settings{IdentityFile: s.identity()}})
-	defer keys.Close()
-	store := keyring.With(bare, keys)
+	t.Cleanup(func() { bare.Close() })
+	keys := keystore.New(keystore.Options{Store: bare, Prefix: samplePrefix, SharePrefix: samplePrefix, Settings: keystore.Settings{IdentityFile: s.identity()}})
+	t.Cleanup(func() { keys.Close() })
+	return keyring.With(bare, keys)
+}
 
-	points, _, err := clusterstate.ListPoints(ctx, store, prefix, cluster)
+// decodes reads all recovery points, the status summary, and the confirmation of the plan.
+func (s sample) decodes(t *testing.T, cluster, version string) {
+	ctx := t.Context()
+	store := s.decrypted(t)
+
+	points, _, err := clusterstate.ListPoints(ctx, store, samplePrefix, cluster)
 	if err != nil || len(points) < 2 {
 		t.Errorf("%d recovery points: %v", len(points), err)
 	}
@@ -110,15 +137,15 @@ func (s sample) decodes(t *testing.T, cluster string) {
 			t.Error(err)
 		}
 	}
-	summaries, err := summary.List(ctx, store, prefix)
+	summaries, err := summary.List(ctx, store, samplePrefix)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := summary.Read(ctx, store, summaries["source"]); err != nil || got.Cluster != cluster || !strings.Contains(got.Version, "0.4.0") {
+	if got, err := summary.Read(ctx, store, summaries["source"]); err != nil || got.Cluster != cluster || !strings.Contains(got.Version, version) {
 		t.Errorf("the summary is %+v: %v", got, err)
 	}
 	plan := s.plan(t)
-	if got, err := attachplan.Read(ctx, store, prefix, "source", plan.ID); err != nil || got.Plan.Digest() != plan.Digest() {
+	if got, err := attachplan.Read(ctx, store, samplePrefix, "source", plan.ID); err != nil || got.Plan.Digest() != plan.Digest() {
 		t.Errorf("the confirmation is %+v: %v", got, err)
 	}
 }
