@@ -73,7 +73,8 @@ func TestDecide(t *testing.T) {
 		}
 		if tc.kind != "" {
 			var err error
-			if f.rules, err = layout.Find(tc.kind, 0); err != nil {
+			f.rules, err = layout.Find(tc.kind, 0)
+			if err != nil {
 				t.Fatal(err)
 			}
 		}
