@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -54,6 +55,15 @@ func (w *directoryWalk) page(ctx context.Context, prefix string) (objstore.Page,
 	if deadline, ok := ctx.Deadline(); ok {
 		w.halfTime = time.Now().Add(time.Until(deadline) / 2)
 	}
+
+	// Each response restarts a timeout without progress, so that alone would never end the walk.
+	if timeout := stall.Timeout(ctx); timeout > 0 {
+		half := time.Now().Add(timeout / 2)
+		if w.halfTime.IsZero() || half.Before(w.halfTime) {
+			w.halfTime = half
+		}
+	}
+
 	if err := w.resume(ctx, prefix); err != nil {
 		return objstore.Page{}, err
 	}

@@ -173,24 +173,31 @@ type overdue struct{ context.Context }
 
 func (overdue) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
 
-// overdueLister lists with no time left.
+// overdueLister lists with no time left, in a context that never ends.
 type overdueLister struct {
 	objstore.Store
-	pages int
+	deadline bool // the context has a deadline
+	pages    int
 }
 
 func (h *overdueLister) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	h.pages++
-	return h.Store.List(overdue{ctx}, prefix, after)
+	ctx = context.WithoutCancel(ctx)
+	if h.deadline {
+		ctx = overdue{ctx}
+	}
+	return h.Store.List(ctx, prefix, after)
 }
 
-// A slow store yields short pages instead of a timeout.
+// A slow store yields short pages instead of a timeout, by the caller's deadline or WithDeadline's.
 func TestListSeaweedFSEndsPagesEarly(t *testing.T) {
 	s := &seaweed{server: seaweedServer, keys: numbered("v/t-%02d/i/0.log", 30)}
-	store := &overdueLister{Store: s.open(t)}
-	s.expectListing(t, store, "v/", "")
-	if store.pages < 2 {
-		t.Errorf("%d pages", store.pages)
+	for deadline, timeout := range map[bool]time.Duration{true: time.Hour, false: time.Nanosecond} {
+		store := &overdueLister{Store: s.open(t), deadline: deadline}
+		s.expectListing(t, objstore.WithDeadline(store, objstore.DeadlineOptions{Request: timeout}), "v/", "")
+		if store.pages < 2 {
+			t.Errorf("%d pages with a timeout of %v", store.pages, timeout)
+		}
 	}
 }
 
