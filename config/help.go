@@ -28,7 +28,7 @@ var help = map[string]string{
 
 	"upload.concurrency":      "The maximum number of segments that are uploaded in parallel. One partition uploads at most 8. The backup can run the same number of uploads in addition.",
 	"upload.loop_backoff_max": "The maximum backoff between retries of a failed upload.",
-	"upload.segment_timeout":  "How long the upload of a segment may make no progress before tierfs tries it again. tierfs adds up to 30 s for data in network buffers. An upload that advances never times out.",
+	"upload.segment_timeout":  "How long the upload of a segment may make no progress before tierfs tries it again. tierfs adds up to 30 s for data in network buffers. The total duration is not limited, but a request always fails if the data in those buffers takes more than 60 s.",
 	"upload.bandwidth":        "The upload rate limit, such as 100 MiB/s.",
 
 	"fetch.concurrency":  "The maximum number of requests for evicted data that are in flight. Read-ahead uses at most half of them, and fewer if more would not be faster.",

@@ -40,6 +40,9 @@ const PageSize = 1000
 //
 // Every method returns soon after ctx ends, with an error that wraps the context's cause. Test
 // errors with errors.Is against the sentinels of this package.
+//
+// An implementation must stream bodies in both directions. [WithDeadline] sees progress only in the
+// reads of a body, so a transfer from or into a buffer counts as hung.
 type Store interface {
 	// Put stores body under key. If it returns nil, the whole body is durable and visible to every
 	// later call. If it fails, the key has either its previous content or the whole new object;

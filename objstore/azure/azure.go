@@ -42,6 +42,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/wire"
@@ -54,7 +55,7 @@ type Config = location.Azure
 type Store struct {
 	cfg         Config
 	endpointURL string       // URL of the account
-	put         *http.Client // Put, Delete, List: the response may take 30 s
+	put         *http.Client // Put, Delete, List: the response may take 60 s
 	get         *http.Client // GetRange, Head: the response must begin within 5 s
 	pools       []*http.Transport
 	key         []byte  // the account key
@@ -82,7 +83,7 @@ func New(cfg Config) (*Store, error) {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	connections := wire.Options{IdleTimeout: cfg.IdleTimeout, CAFile: cfg.CAFile, Proxy: cfg.Proxy}
-	putPool, err := wire.Transport(connections, 30*time.Second)
+	putPool, err := wire.Transport(connections, stall.MaxUploadGap)
 	if err != nil {
 		return nil, err
 	}

@@ -26,6 +26,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/wire"
@@ -40,7 +41,7 @@ const defaultEndpoint = "https://storage.googleapis.com"
 type Store struct {
 	cfg   Config
 	where string       // endpoint for messages
-	put   *http.Client // Put, Delete, List: the response may take 30 s
+	put   *http.Client // Put, Delete, List: the response may take 60 s
 	get   *http.Client // GetRange, Head: the response must begin within 5 s
 	pools []*http.Transport
 	creds *credentials
@@ -60,7 +61,7 @@ func New(_ context.Context, cfg Config) (*Store, error) {
 		return nil, err
 	}
 	conns := wire.Options{IdleTimeout: cfg.IdleTimeout, CAFile: cfg.CAFile, Proxy: cfg.Proxy}
-	putPool, err := wire.Transport(conns, 30*time.Second)
+	putPool, err := wire.Transport(conns, stall.MaxUploadGap)
 	if err != nil {
 		return nil, err
 	}

@@ -32,6 +32,7 @@ import (
 	"github.com/aws/smithy-go/logging"
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
+	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/wire"
@@ -44,7 +45,7 @@ type Config = location.S3
 type Store struct {
 	cfg   Config
 	where string     // endpoint for messages
-	put   *s3.Client // Put, Delete, List: the response may take 30 s
+	put   *s3.Client // Put, Delete, List: the response may take 60 s
 	get   *s3.Client // GetRange, Head: the response must begin within 5 s
 	pools []*http.Transport
 	creds *wire.Renewable
@@ -78,7 +79,7 @@ func New(ctx context.Context, cfg Config) (*Store, error) {
 	if guessed {
 		cfg.Region = regionOfEndpoint()
 	}
-	putPool, err := wire.Transport(connections(&cfg), 30*time.Second)
+	putPool, err := wire.Transport(connections(&cfg), stall.MaxUploadGap)
 	if err != nil {
 		return nil, err
 	}

@@ -25,6 +25,10 @@ const MinRate = 1 << 10
 // passed to the socket, and on a thin link they arrive much later.
 const drainTime = 30 * time.Second
 
+// MaxUploadGap is how long a PUT may take for the bytes in its socket and the response: the default
+// of objstore.DeadlineOptions.Put, plus drainTime.
+const MaxUploadGap = 30*time.Second + drainTime
+
 type watchdogKey struct{}
 
 // watchdog is a context that ends when it has no time left.

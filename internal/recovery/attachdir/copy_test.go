@@ -85,17 +85,29 @@ func TestCopyWithinAThrottledStore(t *testing.T) {
 	})
 }
 
+// The store closes a download that has been idle, and the copy continues with a new one.
 func TestSlowCopyOutlastsItsGET(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 4 * copyChunk
 		bare := sim.New(sim.Options{})
 		must(t, bare.Put(t.Context(), "key", objstore.BytesBody(make([]byte, size)), objstore.PutOptions{}))
+		var lastRequest time.Time
+		bare.SetHook(func(_ context.Context, op, _ string) error {
+			if op == "read" && time.Since(lastRequest) > idleTimeout/4 {
+				return objstore.ErrShort
+			}
+			lastRequest = time.Now()
+			return nil
+		})
 		r := &objectReader{ctx: t.Context(), store: objstore.WithDeadline(bare, objstore.DeadlineOptions{}), key: "key", size: size, hash: xxh3.New()}
 		defer r.close()
 		for off := int64(0); off < size; off += copyChunk {
 			_, err := r.ReadAt(make([]byte, 1), off)
 			must(t, err)
 			time.Sleep(idleTimeout / 2)
+		}
+		if n := bare.Count("get"); n != size/copyChunk {
+			t.Errorf("%d GETs", n)
 		}
 	})
 }
