@@ -70,8 +70,6 @@ func WithPriority(ctx context.Context, p Priority) context.Context {
 }
 
 // PriorityOf returns the current priority of calls that use ctx.
-//
-// Deprecated: tierfs uses this function only in a test.
 func PriorityOf(ctx context.Context) Priority {
 	return urgencyOf(ctx, NewUrgency(Ordinary)).priority()
 }

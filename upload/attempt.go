@@ -29,6 +29,7 @@ type attempt struct {
 	sent        []bool             // whether each of the upload's objects was put and verified
 	activity    activity           // of the current try
 	urgency     *objstore.Urgency  // of the current try
+	queued      time.Duration      // how long the current try has waited to join the uplink
 	sequence    int                // the queue's begun when the current try started
 	skipStagger bool               // upload without waiting for the stagger delay
 }
@@ -76,7 +77,8 @@ type result struct {
 func (u *uploader) runAttempt(ctx context.Context, q *partitionQueue, a *attempt) (r result) {
 	began := time.Now()
 	r = result{q: q, a: a}
-	defer func() { r.took = time.Since(began) }()
+	a.queued = 0
+	defer func() { r.took = time.Since(began) - a.queued }()
 	r.staggeredUntil = u.staggeredUntil(a)
 	if !r.staggeredUntil.IsZero() {
 		return r
@@ -232,7 +234,9 @@ func (u *uploader) sendObject(ctx context.Context, a *attempt, i int, features o
 
 	if o.Log && body.Size >= minScheduledSize {
 		a.activity.pause() // the try waits for older uploads, not for the store
+		began := time.Now()
 		sender, err := u.link.join(ctx, body)
+		a.queued = time.Since(began)
 		if err != nil {
 			return err
 		}

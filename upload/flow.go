@@ -84,7 +84,7 @@ func (u *uploader) currentLimit(now time.Time) flow.Limit {
 		return bottleneck
 	case !waiting:
 		return flow.None
-	case u.running >= u.link.maxUploads():
+	case u.linkFull():
 		return bottleneck
 	case u.running >= opt.Concurrency:
 		return flow.Concurrency

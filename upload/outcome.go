@@ -199,7 +199,7 @@ func (u *uploader) makeUrgent(p *tier.Partition) {
 	q.urgentUntil = now.Add(urgentTime)
 	u.skipStaggerLocked(q, now)
 	for _, a := range q.running {
-		a.urgency.Raise(objstore.DiskPressure)
+		a.urgency.Raise(objstore.DiskPressure) // the uplink sees it at the probe's next tick
 	}
 }
 

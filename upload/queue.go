@@ -19,6 +19,7 @@ type partitionQueue struct {
 	waiting     int            // number of sealed segments to upload, including the running ones
 	next        tier.Segment   // the oldest of these segments; valid while waiting > 0
 	following   []tier.Segment // the first few segments after next; not empty while waiting > 1
+	small       bool           // next needs no slot of the uplink; the following ones count as alike
 	queuedSince time.Time      // the queue that has waited longest is served first
 	notBefore   time.Time      // no upload starts before this time
 	urgentUntil time.Time      // the queue has priority until this time

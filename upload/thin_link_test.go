@@ -12,14 +12,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // network is a link that all requests share, to a store that may also limit each request.
 type network struct {
-	perRequest int64 // bytes per second; 0 for no limit
+	perRequest int64         // bytes per second; 0 for no limit
+	setup      time.Duration // before a request reads its body; 0 for 30 ms
 
 	mu       sync.Mutex // guards the fields below
 	total    int64      // bytes per second
@@ -41,7 +45,7 @@ func (n *network) send(ctx context.Context, body io.ReaderAt, size int64) error 
 		case <-ctx.Done():
 		}
 	}
-	sleepUntil(time.Now().Add(30 * time.Millisecond))
+	sleepUntil(time.Now().Add(cmp.Or(n.setup, 30*time.Millisecond)))
 
 	const fastPiece, slowPiece = 128 << 10, 32 << 10 // a transport reads less from a slow body
 	buf, piece := make([]byte, fastPiece), int64(fastPiece)
@@ -108,10 +112,10 @@ func (w *world) fillLarge(dir string, sealed int) (size int64) {
 }
 
 // Behind a thin link, no byte is sent twice, the first segment has the link to itself, and the status
-// names the link.
+// names the link. That is also true if all segments are urgent.
 func TestThinLink(t *testing.T) {
 	const segments, rate = 32, 2 << 20
-	for _, partitions := range []int{1, 16} {
+	for partitions, urgent := range map[int]bool{1: false, 8: true, 16: false} {
 		bubble(t, func(w *world) {
 			var size int64
 			for i := range partitions {
@@ -120,11 +124,19 @@ func TestThinLink(t *testing.T) {
 			n := &network{total: rate}
 			w.opt.Store = objstore.Decorate(networkStore{w.store, n}, objstore.Options{Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}})
 			w.opt.SegmentTimeout = time.Second
+			registry := prometheus.NewRegistry()
+			w.opt.Metrics = metrics.New(registry).Upload
 
 			began := time.Now()
 			needed := timeFor(segments*size, rate)
 			w.open()
-			w.after(needed / 2)
+			for range segments / 2 {
+				w.after(0)
+				for i := 0; urgent && i < partitions; i++ {
+					w.b.uploader.makeUrgent(w.partition(fmt.Sprint("a-", i)))
+				}
+				w.after(needed / segments)
+			}
 			if s, _ := w.b.Flow(); s.Limit != flow.Link {
 				t.Errorf("%d partitions: the limit is %q", partitions, s.Limit)
 			}
@@ -137,8 +149,54 @@ func TestThinLink(t *testing.T) {
 			if first, alone := n.finished[0].Sub(began), timeFor(size, rate); first > alone*11/10 {
 				t.Errorf("%d partitions: the first segment took %v instead of %v", partitions, first, alone)
 			}
+
+			families, err := registry.Gather()
+			w.do(err)
+			var seconds float64
+			for _, f := range families {
+				if f.GetName() == "tierfs_upload_seconds" {
+					seconds = f.GetMetric()[0].GetHistogram().GetSampleSum()
+				}
+			}
+			if seconds < needed.Seconds() || seconds > 2*needed.Seconds() {
+				t.Errorf("%d partitions: the uploads count %.0f s for %v on the link", partitions, seconds, needed)
+			}
 		})
 	}
+}
+
+// Behind a known bottleneck, a small segment and an urgent one begin without waiting for a large one.
+func TestSmallAndUrgentUploadsPassTheBacklog(t *testing.T) {
+	bubble(t, func(w *world) {
+		for i := range 8 {
+			w.fillLarge(fmt.Sprint("a-", i), 1)
+		}
+		w.fillLarge("urgent-0", 1)
+		w.fill("x-0", 1)
+		w.store.SetHook(func(ctx context.Context, op, key string) error {
+			if op == "put" && strings.HasSuffix(key, ".log") && strings.Contains(key, "/a-") {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		})
+		w.opt.Concurrency = 3
+		w.open()
+		w.after(time.Second)
+		w.want("x-0", "ll")
+
+		w.b.uploader.link.setSlots(1, flow.Link)
+		w.b.Tune(Tuning{Concurrency: 16, DiskHigh: w.opt.Retention.DiskHigh, DiskLow: w.opt.Retention.DiskLow})
+		w.after(time.Second)
+		w.want("x-0", "ul")
+		w.want("urgent-0", "ll")
+		if n := w.b.uploader.active(); n != 3 {
+			t.Errorf("%d uploads run", n)
+		}
+
+		w.b.uploader.makeUrgent(w.partition("urgent-0"))
+		w.after(time.Second)
+		w.want("urgent-0", "ul")
+	})
 }
 
 // An upload outlasts every timeout if upload.bandwidth is what slows it down.

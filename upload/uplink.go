@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -25,12 +26,13 @@ const (
 // uplink lets only as many segments be sent at a time as raise the total rate, so that the oldest
 // one is stored first. uplink_probe.go finds that number of slots.
 //
-// The oldest senders have the slots. A sender without a slot does not begin its request. If it has
-// begun already, it sends just enough to keep the request alive, so no byte is sent twice.
+// Urgent senders have the slots, and then the oldest ones. A sender without a slot does not begin its
+// request. If it has begun already, it sends just enough to keep the request alive, so no byte is
+// sent twice.
 type uplink struct {
 	sent     atomic.Int64 // bytes of all senders
 	reading  atomic.Int64 // nanoseconds that they have waited for those bytes
-	changed  signal       // fires when senders or slots has changed
+	changed  signal       // fires when a sender joins or may have got a slot
 	dispatch wakeup       // tells the uploader that maxUploads may have risen
 
 	mu         sync.Mutex // guards the fields below; taken after the uploader's mu
@@ -47,6 +49,13 @@ type sender struct {
 	ctx  context.Context
 	body io.ReaderAt
 	size int64
+
+	// The link's mu guards the fields below.
+	slotSince time.Time // zero without a slot
+	firstRead time.Time
+	read      int64     // bytes
+	nextRead  time.Time // when the next read is overdue
+	finished  bool      // the last byte was read; a retry resets it
 }
 
 // join waits until a body may be sent. Unless it fails, the caller must call leave after the PUT.
@@ -82,14 +91,57 @@ func (l *uplink) await(ctx context.Context, timeout <-chan time.Time, done func(
 	}
 }
 
-// maySend reports whether the sender has a slot, or has left.
+// maySend reports whether the sender has a slot.
 func (s *sender) maySend() bool {
 	s.link.mu.Lock()
 	defer s.link.mu.Unlock()
-	return slices.Index(s.link.senders, s) < s.link.slots
+	s.link.assign()
+	return !s.slotSince.IsZero()
 }
 
-// leave passes the slot on. It is idempotent.
+// assign distributes the slots, and returns the numbers of senders that use one and that wait for
+// one. The caller holds l.mu. While senders wait, the probe calls assign at each of its ticks.
+//
+// An idle sender may send, but does not count. Its request may hang, be in a backoff, or queue at
+// objstore.Limiter behind the very request that waits for its slot.
+func (l *uplink) assign() (sending, waiting int) {
+	var urgent, ordinary []*sender
+	for _, s := range l.senders {
+		switch {
+		case s.finished:
+			s.slotSince = time.Time{}
+		case objstore.PriorityOf(s.ctx) > objstore.Ordinary:
+			urgent = append(urgent, s)
+		default:
+			ordinary = append(ordinary, s)
+		}
+	}
+
+	now := time.Now()
+	for _, s := range append(urgent, ordinary...) {
+		if sending == l.slots {
+			s.slotSince = time.Time{}
+			waiting++
+			continue
+		}
+
+		if s.slotSince.IsZero() {
+			s.slotSince = now
+			l.changed.fire()
+		}
+		if !s.idle(now) {
+			sending++
+		}
+	}
+	return sending, waiting
+}
+
+// idle reports whether the sender has no slot or does not use it. The caller holds the link's mu.
+func (s *sender) idle(now time.Time) bool {
+	return now.Sub(s.slotSince) >= keepAliveInterval && now.After(s.nextRead)
+}
+
+// leave passes the slot on.
 func (s *sender) leave() {
 	l := s.link
 	l.mu.Lock()
@@ -100,6 +152,7 @@ func (s *sender) leave() {
 
 // ReadAt implements io.ReaderAt.
 func (s *sender) ReadAt(p []byte, off int64) (int, error) {
+	s.beginRead()
 	if !s.maySend() {
 		if err := s.link.await(s.ctx, time.After(keepAliveInterval), s.maySend); err != nil {
 			return 0, err
@@ -110,29 +163,65 @@ func (s *sender) ReadAt(p []byte, off int64) (int, error) {
 	n, err := s.body.ReadAt(p, off)
 	s.link.reading.Add(int64(time.Since(began)))
 	s.link.sent.Add(int64(n))
-
-	// The link must not be idle while the store prepares its response.
-	if off+int64(n) == s.size {
-		s.leave()
-	}
+	s.endRead(n, off+int64(n) == s.size)
 	return n, err
 }
 
-// counts returns the numbers of senders with and without a slot.
+func (s *sender) beginRead() {
+	s.link.mu.Lock()
+	defer s.link.mu.Unlock()
+	s.finished = false
+	s.nextRead = time.Now().Add(stall.MaxUploadGap)
+	if s.firstRead.IsZero() {
+		s.firstRead = time.Now()
+	}
+}
+
+func (s *sender) endRead(n int, last bool) {
+	s.link.mu.Lock()
+	defer s.link.mu.Unlock()
+	s.read += int64(n)
+
+	// A socket accepts bytes in bursts, which are far apart on a very thin link. Once the sender's rate
+	// is known, the next read is due when the socket has had the time to drain.
+	gap := stall.MaxUploadGap.Seconds()
+	if delivered := s.read - socketBytes; delivered > 0 {
+		drain := time.Since(s.firstRead).Seconds() * socketBytes / float64(delivered)
+		gap = min(gap, keepAliveInterval.Seconds()+drain)
+	}
+	s.nextRead = time.Now().Add(time.Duration(gap * float64(time.Second)))
+
+	// The link must not be idle while the store prepares its response.
+	if last {
+		s.finished = true
+		s.link.assign()
+	}
+}
+
+// counts returns the numbers of senders that use a slot and that wait for one.
 func (l *uplink) counts() (sending, waiting int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	sending = min(len(l.senders), l.slots)
-	return sending, len(l.senders) - sending
+	return l.assign()
+}
+
+// starting reports whether a sender that had its slot at the given time has yet to begin reading.
+// That lasts for at most keepAliveInterval.
+func (l *uplink) starting(at time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.senders, func(s *sender) bool {
+		return s.firstRead.IsZero() && !s.slotSince.After(at) && !s.idle(time.Now())
+	})
 }
 
 func (l *uplink) setSlots(slots int, bottleneck flow.Limit) {
 	l.mu.Lock()
 	l.slots = slots
 	l.bottleneck = bottleneck
+	l.assign()
 	l.mu.Unlock()
 
-	l.changed.fire()
 	l.dispatch.wake()
 }
 
@@ -143,8 +232,9 @@ func (l *uplink) state() (slots int, bottleneck flow.Limit) {
 	return l.slots, l.bottleneck
 }
 
-// maxUploads returns how many uploads may run. Behind a bottleneck, that is enough to try twice the
-// slots, plus one that waits for its response. More would only let their claims expire.
+// maxUploads returns how many uploads of large segments are useful. Behind a bottleneck, that is
+// enough to try twice the slots, plus one that waits for its response. More would only let their
+// claims expire.
 func (l *uplink) maxUploads() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -67,12 +67,16 @@ func (l *uplink) run(ctx context.Context) {
 		case base.minSlots() > slots:
 			l.setSlots(base.minSlots(), flow.None)
 			moreDue = now
+			interval = minProbeInterval
 
 		case waiting > 0 && (collapsed || !now.Before(moreDue)):
 			if l.tryMore(ctx, base) {
 				interval = minProbeInterval
 				fewerDue = now.Add(maxProbeInterval)
 				break
+			}
+			if raised, _ := l.state(); raised > slots {
+				interval = minProbeInterval
 			}
 			probedRate = base.rate
 			moreDue = time.Now().Add(interval)
@@ -159,7 +163,12 @@ func (l *uplink) measure(ctx context.Context) (_ sample, ok bool) {
 		return sending
 	}
 
-	tick() // new senders fill their sockets at any rate
+	// New senders first connect, and may hash their bodies. Then they fill their sockets at any rate.
+	for at := time.Now(); l.starting(at) && ctx.Err() == nil; {
+		tick()
+	}
+	tick()
+
 	began := time.Now()
 	sentBefore, readingBefore := l.sent.Load(), l.reading.Load()
 

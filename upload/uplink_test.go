@@ -119,3 +119,143 @@ func TestHungSenderIsOvertaken(t *testing.T) {
 		}
 	})
 }
+
+// mustJoin adds a sender of 1 GiB.
+func mustJoin(ctx context.Context, t *testing.T, l *uplink) *sender {
+	s, err := l.join(ctx, objstore.Body{R: blank{}, Size: 1 << 30})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// twoSenders returns two senders that have begun, and of which the older one has the only slot.
+func twoSenders(youngerCtx context.Context, t *testing.T) (older, younger *sender) {
+	l := newUplink(newWakeup())
+	l.setSlots(2, flow.None)
+	older, younger = mustJoin(t.Context(), t, l), mustJoin(youngerCtx, t, l)
+	l.setSlots(1, flow.Link)
+	return older, younger
+}
+
+func TestUrgentSendersRankFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		urgency := objstore.NewUrgency(objstore.Ordinary)
+		older, younger := twoSenders(objstore.WithUrgency(t.Context(), urgency), t)
+
+		urgency.Raise(objstore.DiskPressure)
+		if older.maySend() || !younger.maySend() {
+			t.Error("the urgent sender has not got the slot")
+		}
+
+		older.ctx = younger.ctx
+		if !older.maySend() || younger.maySend() {
+			t.Error("the older one of two urgent senders has not got the slot")
+		}
+	})
+}
+
+// The retry of the older request may queue at objstore.Limiter until the younger one has ended.
+func TestIdleSenderLendsItsSlot(t *testing.T) {
+	for _, readBefore := range []int{0, 4 << 20} {
+		synctest.Test(t, func(t *testing.T) {
+			older, younger := twoSenders(t.Context(), t)
+			if readBefore > 0 {
+				_, _ = older.ReadAt(make([]byte, readBefore), 0) // blank never fails
+			}
+
+			time.Sleep(keepAliveInterval + time.Second)
+			if !younger.maySend() {
+				t.Errorf("after %d bytes, the idle sender keeps the slot", readBefore)
+			}
+
+			_, _ = older.ReadAt(make([]byte, 1), 0)
+			if younger.maySend() {
+				t.Errorf("after %d bytes, the retry does not get the slot back", readBefore)
+			}
+		})
+	}
+}
+
+// At 16 KiB/s, a socket accepts a burst only every 16 s.
+func TestBurstsKeepTheSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		older, younger := twoSenders(t.Context(), t)
+		burst := make([]byte, 256<<10)
+		for i := range 40 {
+			_, _ = older.ReadAt(burst, int64(i*len(burst))) // blank never fails
+			if i >= 2 {                                     // the socket is full
+				time.Sleep(16 * time.Second)
+			}
+			if younger.maySend() {
+				t.Fatalf("the slot was lost after burst %d", i)
+			}
+		}
+	})
+}
+
+func TestRetryAfterTheLastByteNeedsASlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		older, younger := twoSenders(t.Context(), t)
+		_, _ = older.ReadAt(make([]byte, 1), older.size-1) // blank never fails
+		if !younger.maySend() {
+			t.Error("the link is idle until the response")
+		}
+
+		_, _ = older.ReadAt(make([]byte, 1), 0)
+		if older.maySend() == younger.maySend() {
+			t.Error("the retry does not count")
+		}
+	})
+}
+
+// A request can take seconds to connect and to hash its body. That is no sign of a full link.
+func TestProbeWaitsForNewSenders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := runUplink(t)
+		n := &network{total: Unlimited, perRequest: 8 << 20, setup: 2 * time.Second}
+		var sending sync.WaitGroup
+		defer sending.Wait()
+		sending.Go(func() { sendAll(t, l, n, blank{}, 16, 256<<20) })
+
+		for range 200 {
+			time.Sleep(100 * time.Millisecond)
+			if _, limit := l.state(); limit != flow.None {
+				t.Fatalf("the limit is %q", limit)
+			}
+		}
+		if got, _ := l.counts(); got != 16 {
+			t.Errorf("%d segments are sent", got)
+		}
+	})
+}
+
+// After a probe that has gained some slots, the next one follows soon.
+func TestGainResetsTheProbeInterval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := runUplink(t)
+		n := &network{perRequest: 2 << 20, total: 2 << 20}
+		var sending sync.WaitGroup
+		defer sending.Wait()
+		sending.Go(func() { sendAll(t, l, n, blank{}, 16, 1<<30) })
+		setTotal := func(total int64) {
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			n.total = total
+		}
+
+		time.Sleep(3 * maxProbeInterval)
+		setTotal(4 << 20)
+		for _, want := range []int{4, 2} { // the probe goes one step too far, and back
+			for slots, _ := l.state(); slots != want; slots, _ = l.state() {
+				time.Sleep(sampleTick)
+			}
+		}
+
+		setTotal(Unlimited)
+		time.Sleep(maxProbeInterval / 2)
+		if got, _ := l.counts(); got != 16 {
+			t.Errorf("%d segments are sent", got)
+		}
+	})
+}

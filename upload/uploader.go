@@ -164,14 +164,14 @@ func (u *uploader) refresh(p *tier.Partition, event bool) (scanned int) {
 		delete(u.queues, p)
 	}
 	u.b.opt.Metrics.Queue(u.backlog)
-	waits := q.waiting > 0 && !q.isRunning(q.next)
+	waits := q.waiting > 0
 	next := q.next
 	u.mu.Unlock()
 	for _, a := range drop {
 		u.abort(a)
 	}
 	if waits {
-		u.waitForQuiet(q, next)
+		u.inspectNext(q, next)
 	}
 	return len(segs)
 }
@@ -188,29 +188,32 @@ func (u *uploader) advance(r result) bool {
 	ok := q.advance(r, time.Now())
 	u.backlog += q.waiting
 	u.b.opt.Metrics.Queue(u.backlog)
-	waits := ok && !q.isRunning(q.next)
 	next := q.next
 	u.mu.Unlock()
-	if waits {
-		u.waitForQuiet(q, next)
+	if ok {
+		u.inspectNext(q, next)
 	}
 	return ok
 }
 
-// waitForQuiet postpones the upload of a segment until its layout's quiet time is over.
-func (u *uploader) waitForQuiet(q *partitionQueue, s tier.Segment) {
-	rules := u.b.volume.Table.Broker()
-	if rules == nil || rules.QuietTime() <= 0 {
-		return
-	}
+// inspectNext notes whether s, the queue's next segment, is small, and postpones its upload until
+// its layout's quiet time is over.
+func (u *uploader) inspectNext(q *partitionQueue, s tier.Segment) {
 	use, err := s.File.Usage()
 	if err != nil {
 		return // the attempt will report the error
 	}
+	until := use.Modified
+	if rules := u.b.volume.Table.Broker(); rules != nil {
+		until = until.Add(rules.QuietTime())
+	}
+
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	q.small = use.Size < minScheduledSize
+
 	now := time.Now()
-	if until := use.Modified.Add(rules.QuietTime()); until.After(now) && !use.Modified.After(now) {
-		u.mu.Lock()
-		defer u.mu.Unlock()
+	if until.After(now) && !use.Modified.After(now) && !q.isRunning(s) {
 		q.refuse(segments.ReasonWriting, now, until)
 	}
 }
@@ -247,7 +250,23 @@ func (u *uploader) allowedUploads() int {
 	if u.outage.failures > 0 {
 		return 1
 	}
-	return min(u.b.options().maxRunning(), u.link.maxUploads())
+	return u.b.options().maxRunning()
+}
+
+// linkFull reports whether the link has no use for another large segment. The caller holds u.mu.
+func (u *uploader) linkFull() bool {
+	limit := u.link.maxUploads()
+	if u.running < limit {
+		return false
+	}
+
+	large := 0
+	for _, q := range u.queues {
+		if !q.small {
+			large += len(q.running)
+		}
+	}
+	return large >= limit
 }
 
 // nextQueue returns the queue that may start an upload now, or nil, and the time at which the result
@@ -259,6 +278,7 @@ func (u *uploader) nextQueue(now time.Time) (_ *partitionQueue, next time.Time) 
 	// recovered, because verifying another segment would be wasted work. One in maxInterrupted
 	// tries may still go to another queue, in case the store rejects only the interrupted uploads.
 	onlyInterrupted := u.interrupted >= maxInterrupted && u.outage.failures%maxInterrupted > 0
+	linkFull := u.linkFull()
 	var firstIdle, firstBusy *partitionQueue
 	var busy, preparing int
 	behind := false
@@ -271,6 +291,7 @@ func (u *uploader) nextQueue(now time.Time) (_ *partitionQueue, next time.Time) 
 		}
 		switch _, ready := q.startable(now); {
 		case onlyInterrupted && len(q.interrupted) == 0:
+		case linkFull && !q.small && !q.urgentUntil.After(now):
 		case ready && q.busy():
 			if q.before(firstBusy, now) {
 				firstBusy = q

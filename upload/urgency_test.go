@@ -38,7 +38,6 @@ func TestUrgency(t *testing.T) {
 			note := func(what string) {
 				mu.Lock()
 				defer mu.Unlock()
-				//lint:ignore SA1019 nothing else shows the priority of a call outside objstore
 				seen[what] += string("hopwr"[objstore.PriorityOf(ctx)-objstore.Housekeeping])
 			}
 			note(op)

@@ -130,7 +130,6 @@ func (k scheduledKeys) Active(ctx context.Context) (*keyring.Key, error) {
 	loop, scheduled := ctx.Value(loopKey{}).(string)
 	// The garbage collector runs a round itself, with a timeout, if the manifests are overdue.
 	_, hasTimeout := ctx.Deadline()
-	//lint:ignore SA1019 only the priority tells that round from an upload
 	isOverdueRound := hasTimeout && objstore.PriorityOf(ctx) == objstore.Housekeeping
 	isRound := isOverdueRound || !strings.HasSuffix(loop, "background")
 	if scheduled && isRound {
