@@ -112,14 +112,16 @@ func TestLongScansThatAreCached(t *testing.T) {
 // begins in cached or in dropped data.
 func TestSecondReaderOfALongScan(t *testing.T) {
 	const lead = 128 * mib
-	for _, start := range []int64{0, 96 * mib} {
+	// In cached data, a reader has begun once it counts as a scan. In dropped data, one read is enough.
+	for start, firstReads := range map[int64]int64{0: mib, 96 * mib: 128 << 10} {
 		runInBubble(t, fmt.Sprint(start/mib), func(t *testing.T) {
 			f := newLongScanFixture(t, false)
 			o := Object{Key: "k", Size: longScanSize}
 			f.readRange(o, 0, lead, 0)
+			f.readRange(o, start, start+firstReads, 0)
 
 			var second sync.WaitGroup
-			second.Go(func() { f.readRange(o, start, o.Size, 0) })
+			second.Go(func() { f.readRange(o, start+firstReads, o.Size, 0) })
 			f.readRange(o, lead, o.Size, 0)
 			second.Wait()
 

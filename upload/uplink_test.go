@@ -248,7 +248,7 @@ func TestGainResetsTheProbeInterval(t *testing.T) {
 		setTotal(4 << 20)
 		for _, want := range []int{4, 2} { // the probe goes one step too far, and back
 			for slots, _ := l.state(); slots != want; slots, _ = l.state() {
-				time.Sleep(sampleTick)
+				time.Sleep(sampleTick) // testrules: this is the bubble's clock, and fewer slots fire no signal
 			}
 		}
 

@@ -17,7 +17,7 @@ import (
 // Limits of the options.
 const (
 	maxSize    = 256 << 30 // fio limits the length of the list of files
-	maxDepth   = 256       // the daemon serves no more queued direct reads at once
+	maxDepth   = 256       // well below the number of reads that may wait for the store
 	minRuntime = 10 * time.Millisecond
 )
 
