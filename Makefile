@@ -212,7 +212,7 @@ bench: build/rclone.stamp setup build/bench-packages.stamp
 		-juicefs '$(JUICEFS)' -geesefs '$(GEESEFS)' -mountpoint-s3 '$(MOUNTPOINT_S3)' $(BENCHFLAGS)
 
 # Only cold reads, compared with raw GETs, other programs that mount the store, and local data.
-bench-cold: GROUPS = cold-fio,cold-parallel,cold-consumer,cold-partitions,cold-cached,cold-backfill
+bench-cold: GROUPS = cold-fio,cold-parallel,cold-consumer,cold-partitions,cold-times,cold-cached,cold-backfill
 bench-cold: bench
 
 # Every fuzz target for a minute; all interleavings of the race tests; the integration tests with

@@ -55,7 +55,7 @@ func (c *cachedRun) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	settings := fmt.Sprintf("[cache]\npath = %q\nsize = \"16 GiB\"\nsize_percent = 90\n", c.cache)
+	settings := fmt.Sprintf("[cache]\npath = %q\nsize = \"16 GiB\"\nsize_percent = 90\nkeep_scans = true\n", c.cache)
 	if err := c.v.mount(ctx, c.b, rig.FS(bucket), "layout = \"kafka\"", settings); err != nil {
 		return err
 	}

@@ -50,12 +50,12 @@ func jobsFor(depths []int) []job {
 }
 
 // measureAll measures each job with each source. The cold scan is the last cold job, because it
-// loads most or all of the chunks that the cached jobs need.
+// loads some of the chunks that the cached jobs need.
 func (r *run) measureAll(ctx context.Context) error {
 	done := 0
 	total := len(r.jobs) * len(readLocations())
 	for _, phase := range [][]ReadLocation{{Cold, Raw}, {Cached, Local}} {
-		if phase[0] == Cached { // the cache skips chunks while its disk is slower than the store
+		if phase[0] == Cached { // most of a long scan bypasses the cache
 			r.progress("filling the chunk cache")
 			if err := r.volume.warmChunks(ctx); err != nil {
 				return fmt.Errorf("fill the chunk cache: %w", err)
