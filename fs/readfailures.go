@@ -69,8 +69,8 @@ func (r *readFailures) record(n *node, err error, now time.Time) {
 	switch {
 	case errors.Is(err, coldread.ErrDenied):
 		// denied by configuration, not by a fault of the store or an object
-	case errors.Is(err, coldread.ErrBusy), errors.Is(err, coldread.ErrBacklog):
-		// caused by other readers
+	case errors.Is(err, coldread.ErrBusy), errors.Is(err, coldread.ErrBacklog), errors.Is(err, coldread.ErrBandwidth):
+		// caused by other readers or by a setting
 	case errors.Is(err, coldread.ErrUnavailable):
 		r.unavailable.add(n, err, now, unavailableMaxGap)
 	default:

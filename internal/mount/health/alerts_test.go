@@ -53,6 +53,7 @@ func TestOneFailedReadNamesItsCause(t *testing.T) {
 		"fetch.deny":          coldread.ErrDenied,
 		"too many":            coldread.ErrBacklog,
 		"give way":            fmt.Errorf("%w: %w", coldread.ErrBusy, coldread.ErrUnavailable),
+		"fetch.bandwidth":     fmt.Errorf("%w: %w", coldread.ErrBandwidth, coldread.ErrUnavailable),
 		"slow or unreachable": coldread.ErrUnavailable,
 		"encryption key":      fmt.Errorf("%w: %w", coldread.ErrUnavailable, keyring.ErrKey),
 		"credentials":         fmt.Errorf("%w: %w", coldread.ErrUnavailable, objstore.ErrAuth),

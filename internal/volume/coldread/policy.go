@@ -28,6 +28,9 @@ var (
 	// ErrBusy accompanies ErrUnavailable if the store is not at fault: the read has found no slot, or
 	// has blocked the broker's threads.
 	ErrBusy = errors.New("the read gave way to the broker's other requests")
+	// ErrBandwidth accompanies ErrUnavailable if a program's read has timed out behind the bandwidth
+	// limit.
+	ErrBandwidth = errors.New("fetch.bandwidth delayed the read")
 )
 
 const (

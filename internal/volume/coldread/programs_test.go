@@ -175,3 +175,14 @@ func TestUnrecognizedBroker(t *testing.T) {
 		})
 	}
 }
+
+// A timeout behind the bandwidth limit is not blamed on the store.
+func TestProgramBehindTheBandwidthLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cache := &fakeCache{fetch: hang, throttled: true}
+		p := newPolicy(t, layout.Generic, func(o *Options) { o.Cache, o.Timeout = cache, 5*time.Second })
+		if err := p.Read(otherProgram(t), request(new(Segment))); !errors.Is(err, ErrBandwidth) {
+			t.Error(err)
+		}
+	})
+}

@@ -212,6 +212,8 @@ func (r *coldRead) explain(cause error) error {
 		return fmt.Errorf("%w: %w", err, r.storeErr)
 	case gaveWay && r.p.storeResponds():
 		return fmt.Errorf("%w: %w", ErrBusy, err)
+	case r.plan.reader == programReader && r.p.opt.Cache.Throttled() && r.storeDelivers():
+		return fmt.Errorf("%w: %w", ErrBandwidth, err)
 	}
 	return err
 }
