@@ -247,8 +247,8 @@ func TestGainResetsTheProbeInterval(t *testing.T) {
 		time.Sleep(3 * maxProbeInterval)
 		setTotal(4 << 20)
 		for _, want := range []int{4, 2} { // the probe goes one step too far, and back
-			for slots, _ := l.state(); slots != want; slots, _ = l.state() {
-				time.Sleep(sampleTick) // testrules: this is the bubble's clock, and fewer slots fire no signal
+			for slots, _ := l.state(); slots != want; slots, _ = l.state() { // testrules: this is the bubble's clock, and fewer slots fire no signal
+				time.Sleep(sampleTick)
 			}
 		}
 
