@@ -33,6 +33,7 @@ if [ "$group" != java ]; then
   need systemd-analyze systemd
   need node nodejs
   need npm npm
+  need kcat kcat
   need pip3 python3-pip # downloads DuckDB and the Python clients
   need chromium-headless-shell chromium-headless-shell # for the tests of the web page
   [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/tierfs/tierfs/integration/internal/kafka"
@@ -31,6 +32,10 @@ const (
 	FranzGo     Library = "franz-go"
 	KafkaPython Library = "kafka-python"
 	KafkaJS     Library = "kafkajs"
+	// Kcat has one process for each topic, and supports no Options.Certificate.
+	Kcat Library = "kcat"
+	// KafkaPythonGroup joins its group, whereas KafkaPython assigns its partitions.
+	KafkaPythonGroup Library = "kafka-python-group"
 	// ShareGroup is Java's share consumer. All consumers are members of the share group
 	// Options.Group, which reads all topics.
 	ShareGroup Library = "share-group"
@@ -49,35 +54,78 @@ type Options struct {
 // Consumers are the running consumers of one library.
 type Consumers struct {
 	Library Library
+	options Options
 	tally   *tally
-	stop    func() error
+	stops   []func() error
 }
 
 // Start starts the consumers. The caller must stop them.
 func Start(o Options) (*Consumers, error) {
-	start := startProcess
-	if o.Library == FranzGo {
+	c := &Consumers{Library: o.Library, options: o, tally: newTally(o.Topics, o.Library != ShareGroup)}
+	if err := c.AddMembers(); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// AddMembers starts one more consumer in the group of each topic, also after Stop. The report covers
+// all members together.
+func (c *Consumers) AddMembers() error {
+	start := startProgram
+	switch c.Library {
+	case FranzGo:
 		start = startFranzGo
+	case Kcat:
+		start = startKcat
 	}
-	t := newTally(o.Topics, o.Library != ShareGroup)
-	stop, err := start(o, t)
+
+	stop, err := start(c.options, c.tally)
 	if err != nil {
-		return nil, fmt.Errorf("start the consumers of %s: %w", o.Library, err)
+		return fmt.Errorf("start the consumers of %s: %w", c.Library, err)
 	}
-	return &Consumers{Library: o.Library, tally: t, stop: sync.OnceValue(stop)}, nil
+	c.stops = append(c.stops, sync.OnceValue(stop))
+	return nil
+}
+
+// Produce calls write, which adds records to the ledgers of running consumers. The comparison pauses
+// meanwhile, because a consumer can have a record before its producer knows the offset.
+func Produce(all []*Consumers, write func()) {
+	for _, c := range all {
+		c.tally.mu.Lock()
+		defer c.tally.mu.Unlock()
+	}
+
+	write()
+	for _, c := range all {
+		c.tally.expect(c.options.Topics)
+	}
 }
 
 // Report returns what the consumers have received so far.
 func (c *Consumers) Report() Report { return c.tally.snapshot() }
 
 // Stop ends the consumers and waits for them. It may be called more than once.
-func (c *Consumers) Stop() error { return c.stop() }
+func (c *Consumers) Stop() error { return stopAll(c.stops) }
 
-func startProcess(o Options, t *tally) (stop func() error, err error) {
-	cmd, err := command(o)
+func stopAll(stops []func() error) (err error) {
+	for _, stop := range stops {
+		err = errors.Join(err, stop())
+	}
+	return err
+}
+
+func startProgram(o Options, t *tally) (stop func() error, err error) {
+	cmd, err := command(o.Install, o.Library, "Consumers")
 	if err != nil {
 		return nil, err
 	}
+	cmd.Args = append(cmd.Args, o.Bootstrap, o.Certificate, o.Group)
+	cmd.Args = append(cmd.Args, slices.Sorted(maps.Keys(o.Topics))...)
+	return startProcess(cmd, t, t.read, t.read)
+}
+
+// startProcess runs a command, whose end is a failure. Both functions must read until an error.
+func startProcess(cmd *exec.Cmd, t *tally, readStdout, readStderr func(io.Reader)) (stop func() error, err error) {
 	events, eventsIn := io.Pipe()
 	log, logIn := io.Pipe()
 	cmd.Stdout, cmd.Stderr = eventsIn, logIn
@@ -87,8 +135,8 @@ func startProcess(o Options, t *tally) (stop func() error, err error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var readers sync.WaitGroup
-	readers.Go(func() { t.read(events) })
-	readers.Go(func() { t.read(log) })
+	readers.Go(func() { readStdout(events) })
+	readers.Go(func() { readStderr(log) })
 	readers.Go(func() {
 		select {
 		case <-process.Done():
@@ -104,31 +152,31 @@ func startProcess(o Options, t *tally) (stop func() error, err error) {
 	}, nil
 }
 
-// command returns the command line of a library's program.
-func command(o Options) (*exec.Cmd, error) {
+// command returns the command line of a library's program, up to the argument LIBRARY. The program is
+// given by the name of its Java class.
+func command(install kafka.Install, library Library, class string) (*exec.Cmd, error) {
 	root, err := testserver.ModuleRoot()
 	if err != nil {
 		return nil, err
 	}
-	sources := filepath.Join(root, "integration/internal/clients")
+	script := filepath.Join(root, "integration/internal/clients", strings.ToLower(class))
 	built := filepath.Join(root, "build/clients")
 	if _, err := os.Stat(built); err != nil {
 		return nil, fmt.Errorf("run `make setup`: %w", err)
 	}
 	var cmd *exec.Cmd
-	switch o.Library {
+	switch library {
 	case Java, ShareGroup:
-		cmd = o.Install.Program(filepath.Join(built, "classes"), "Consumers")
-	case Librdkafka, KafkaPython:
-		cmd = exec.Command("python3", filepath.Join(sources, "consumers.py"))
+		cmd = install.Program(filepath.Join(built, "classes"), class)
+	case Librdkafka, KafkaPython, KafkaPythonGroup:
+		cmd = exec.Command("python3", script+".py")
 		cmd.Env = append(os.Environ(), "PYTHONPATH="+filepath.Join(built, "python"))
 	case KafkaJS:
-		cmd = exec.Command("node", filepath.Join(sources, "consumers.js"))
+		cmd = exec.Command("node", script+".js")
 		cmd.Env = append(os.Environ(), "NODE_PATH="+filepath.Join(built, "node_modules"))
 	default:
-		return nil, fmt.Errorf("unknown library %q", o.Library)
+		return nil, fmt.Errorf("unknown library %q", library)
 	}
-	cmd.Args = append(cmd.Args, string(o.Library), o.Bootstrap, o.Certificate, o.Group)
-	cmd.Args = append(cmd.Args, slices.Sorted(maps.Keys(o.Topics))...)
+	cmd.Args = append(cmd.Args, string(library))
 	return cmd, nil
 }

@@ -41,10 +41,15 @@ def librdkafka(bootstrap: str, certificate: str, group: str, topic: str) -> None
             report_record(topic, message.partition(), message.offset(), message.value())
 
 
+def kafka_python_consumer(bootstrap: str, certificate: str, group: str) -> kafka.KafkaConsumer:
+    """Return a consumer of kafka-python that has no partitions yet."""
+    tls = {"security_protocol": "SSL", "ssl_cafile": certificate, "check_crcs": False} if certificate else {}
+    return kafka.KafkaConsumer(bootstrap_servers=bootstrap, group_id=group, auto_offset_reset="earliest", **tls)
+
+
 def kafka_python(bootstrap: str, certificate: str, group: str, topic: str) -> None:
     """Consume a topic with kafka-python."""
-    tls = {"security_protocol": "SSL", "ssl_cafile": certificate, "check_crcs": False} if certificate else {}
-    consumer = kafka.KafkaConsumer(bootstrap_servers=bootstrap, group_id=group, auto_offset_reset="earliest", **tls)
+    consumer = kafka_python_consumer(bootstrap, certificate, group)
     # With subscribe(), version 3.0.13 sometimes remains without partitions after a slow rebalance.
     consumer.assign([kafka.TopicPartition(topic, partition) for partition in range(PARTITIONS)])
     while True:
@@ -56,6 +61,18 @@ def kafka_python(bootstrap: str, certificate: str, group: str, topic: str) -> No
         for records in batches.values():
             for record in records:
                 report_record(topic, record.partition, record.offset, record.value)
+
+
+def kafka_python_group(bootstrap: str, certificate: str, group: str, topic: str) -> None:
+    """Consume a topic with kafka-python, as a member of a group."""
+    consumer = kafka_python_consumer(bootstrap, certificate, group)
+    consumer.subscribe([topic])
+    while True:
+        try:
+            for record in consumer:
+                report_record(topic, record.partition, record.offset, record.value)
+        except KafkaError as error:
+            report("error", topic, repr(error))
 
 
 def run(consume: Callable[[str, str, str, str], None], bootstrap: str, certificate: str, group: str, topic: str) -> None:
@@ -71,7 +88,7 @@ def main() -> None:
     """Start a thread for each topic."""
     logging.basicConfig(level=logging.WARNING)
     library, bootstrap, certificate, group, *topics = sys.argv[1:]
-    consume = {"librdkafka": librdkafka, "kafka-python": kafka_python}[library]
+    consume = {"librdkafka": librdkafka, "kafka-python": kafka_python, "kafka-python-group": kafka_python_group}[library]
     threads = [threading.Thread(target=run, args=(consume, bootstrap, certificate, group, topic)) for topic in topics]
     for thread in threads:
         thread.start()

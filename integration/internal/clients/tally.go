@@ -38,12 +38,20 @@ type tally struct {
 
 func newTally(topics map[string]*ledger.Ledger, ordered bool) *tally {
 	t := &tally{ordered: ordered, expected: map[string]map[ledger.Position]string{}, received: map[string]map[ledger.Position]bool{}}
+	for topic := range topics {
+		t.received[topic] = map[ledger.Position]bool{}
+	}
+	t.expect(topics)
+	return t
+}
+
+// expect reads the ledgers. The caller holds t.mu, unless t is new.
+func (t *tally) expect(topics map[string]*ledger.Ledger) {
+	t.report.Missing = 0
 	for topic, l := range topics {
 		t.expected[topic] = l.Checksums()
-		t.received[topic] = map[ledger.Position]bool{}
-		t.report.Missing += len(t.expected[topic])
+		t.report.Missing += len(t.expected[topic]) - len(t.received[topic])
 	}
-	return t
 }
 
 func (t *tally) snapshot() Report {
