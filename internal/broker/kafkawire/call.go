@@ -33,8 +33,15 @@ type Call struct {
 	Request  kmsg.Request
 	ClientID string
 
-	correlationID int32
-	response      reservation
+	correlationID     int32
+	request, response reservation
+}
+
+// ReleaseRequest frees the request's memory. A handler calls it before it waits for the requests of
+// other clients, which may need that memory. It must not use the request afterwards.
+func (c *Call) ReleaseRequest() {
+	c.Request = nil
+	c.request.keep(0)
 }
 
 // Reserve waits for the memory of a response with at least least bytes, and returns how many bytes up to

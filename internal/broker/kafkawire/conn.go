@@ -93,22 +93,14 @@ func (c *conn) handshakeTLS(ctx context.Context) error {
 
 // exchange waits for one request of up to limit bytes, and answers it.
 func (c *conn) exchange(ctx context.Context, limit int64, timeout time.Duration, handle Handler) error {
-	size, err := c.readSize(limit, timeout)
-	if err != nil {
-		return err
-	}
-	request := reservation{of: c.requests}
-	defer request.keep(0)
-	if err := request.replace(ctx, size*decodedFactor); err != nil {
-		return err
-	}
-	frame, err := c.readFrame(size)
-	if err != nil {
-		return err
-	}
-
-	call := &Call{response: reservation{of: c.responses}}
+	call := &Call{request: reservation{of: c.requests}, response: reservation{of: c.responses}}
+	defer call.ReleaseRequest()
 	defer call.response.keep(0)
+
+	frame, err := c.receive(ctx, call, limit, timeout)
+	if err != nil {
+		return err
+	}
 	response, err := c.answer(ctx, call, frame, handle)
 	if err != nil {
 		return err
@@ -118,8 +110,29 @@ func (c *conn) exchange(ctx context.Context, limit int64, timeout time.Duration,
 	if err != nil {
 		return err
 	}
-	request.keep(0)
+	call.ReleaseRequest()
 	return c.write(encoded)
+}
+
+// receive reads a request, and then reserves the memory to decode it. A client that stalls inside a
+// request therefore takes nothing from the requests that have arrived.
+func (c *conn) receive(ctx context.Context, call *Call, limit int64, timeout time.Duration) ([]byte, error) {
+	size, err := c.readSize(limit, timeout)
+	if err != nil {
+		return nil, err
+	}
+
+	buffer := reservation{of: c.arriving}
+	defer buffer.keep(0)
+	if err := buffer.replace(ctx, size); err != nil {
+		return nil, err
+	}
+	frame, err := c.readFrame(size)
+	if err != nil {
+		return nil, err
+	}
+
+	return frame, call.request.replace(ctx, size*decodedFactor)
 }
 
 // answer decodes a request into a call, and returns its response.

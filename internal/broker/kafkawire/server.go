@@ -62,6 +62,7 @@ type Options struct {
 type Server struct {
 	opt                 Options
 	apis                []API
+	arriving            *budget // for the requests that are being received
 	requests, responses *budget
 	logLimit            *rate.Limiter
 	decoding            sync.Mutex // see largeRequest
@@ -77,7 +78,7 @@ func New(o Options) *Server {
 	}
 	return &Server{
 		opt: o, apis: apis,
-		requests: newBudget(o.Memory / 4), responses: newBudget(o.Memory / 4 * 3),
+		arriving: newBudget(o.Memory / 8), requests: newBudget(o.Memory / 4), responses: newBudget(o.Memory / 8 * 5),
 		logLimit: rate.NewLimiter(rate.Every(logInterval), logBurst),
 	}
 }

@@ -75,7 +75,7 @@ func exchange(conn net.Conn, request []byte) []byte {
 func (s testServer) wantIdle() {
 	s.t.Helper()
 	synctest.Wait()
-	if requests, responses := s.requests.used.Load(), s.responses.used.Load(); requests != 0 || responses != 0 {
+	if requests, responses := s.arriving.used.Load()+s.requests.used.Load(), s.responses.used.Load(); requests != 0 || responses != 0 {
 		s.t.Errorf("%d bytes of requests and %d of responses are still reserved", requests, responses)
 	}
 }
@@ -174,6 +174,35 @@ func TestClientsThatStopReading(t *testing.T) {
 		if open := s.Connections(); open != 2 {
 			t.Errorf("%d connections are open, want those that have read their responses", open)
 		}
+	})
+}
+
+func TestClientsThatStopSending(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startServer(t, Options{})
+		stall := func(n int) {
+			for range n {
+				go s.Dial().Write(binary.BigEndian.AppendUint32(nil, MaxRequestSize))
+			}
+			synctest.Wait()
+		}
+		wantNoDelay := func(partitions int) {
+			t.Helper()
+			topic := kmsg.FetchRequestTopic{Partitions: make([]kmsg.FetchRequestTopicPartition, partitions)}
+			request := encode(&kmsg.FetchRequest{Version: 11, Topics: []kmsg.FetchRequestTopic{topic}})
+			began := time.Now()
+			if exchange(s.Dial(), request) == nil || time.Since(began) > 0 {
+				t.Errorf("a fetch of %d partitions took %v", partitions, time.Since(began))
+			}
+		}
+
+		stall(1)
+		wantNoDelay(10_000)
+		stall(100)
+		wantNoDelay(250)
+
+		time.Sleep(100 * stallTimeout)
+		s.wantIdle()
 	})
 }
 
