@@ -51,16 +51,16 @@ func (s *session) findCoordinator(_ context.Context, request *kmsg.FindCoordinat
 }
 
 func (s *session) joinGroup(ctx context.Context, request *kmsg.JoinGroupRequest) (kmsg.Response, error) {
-	joined := kafkagroup.Joined{}
-	name, refusal := s.group(request.Group)
-	if refusal == nil {
-		joined, refusal = s.Groups.Members.Join(ctx, name, kafkagroup.Client{ID: s.call.ClientID, Host: s.client.Host}, request)
-	}
+	response := request.ResponseKind().(*kmsg.JoinGroupResponse)
+	refused := kafkagroup.Joined{Generation: -1, MemberID: request.MemberID}
+
+	joined, refusal := awaitGroup(ctx, s, request.Group, func(name kafkagroup.Name) (kafkagroup.Promise[kafkagroup.Joined], *kerr.Error) {
+		return s.Groups.Members.Join(name, kafkagroup.Client{ID: s.call.ClientID, Host: s.client.Host}, request)
+	})
 	if refusal != nil {
-		joined = kafkagroup.Joined{Generation: -1, MemberID: request.MemberID}
+		joined = refused
 	}
 
-	response := request.ResponseKind().(*kmsg.JoinGroupResponse)
 	response.ErrorCode, response.Generation, response.Protocol = code(refusal), joined.Generation, &joined.Protocol
 	response.MemberID, response.LeaderID, response.Members = joined.MemberID, joined.LeaderID, joined.Members
 	return response, nil
@@ -68,13 +68,31 @@ func (s *session) joinGroup(ctx context.Context, request *kmsg.JoinGroupRequest)
 
 func (s *session) syncGroup(ctx context.Context, request *kmsg.SyncGroupRequest) (kmsg.Response, error) {
 	response := request.ResponseKind().(*kmsg.SyncGroupResponse)
-	name, refusal := s.group(request.Group)
-	if refusal == nil {
-		from := kafkagroup.Member{ID: request.MemberID, InstanceID: request.InstanceID, Generation: request.Generation}
-		response.MemberAssignment, refusal = s.Groups.Members.Sync(ctx, name, from, request.GroupAssignment)
-	}
-	response.ErrorCode = code(refusal)
+	from := kafkagroup.Member{ID: request.MemberID, InstanceID: request.InstanceID, Generation: request.Generation}
+
+	assignment, refusal := awaitGroup(ctx, s, request.Group, func(name kafkagroup.Name) (kafkagroup.Promise[[]byte], *kerr.Error) {
+		return s.Groups.Members.Sync(name, from, request.GroupAssignment)
+	})
+
+	response.ErrorCode, response.MemberAssignment = code(refusal), assignment
 	return response, nil
+}
+
+// awaitGroup passes a request to the coordinator with submit, and waits for the other members of its
+// group. It releases the request first, because the requests of a large group do not fit into the
+// memory together.
+func awaitGroup[T any](ctx context.Context, s *session, id string, submit func(kafkagroup.Name) (kafkagroup.Promise[T], *kerr.Error)) (none T, _ *kerr.Error) {
+	name, refusal := s.group(id)
+	if refusal != nil {
+		return none, refusal
+	}
+	promise, refusal := submit(name)
+	if refusal != nil {
+		return none, refusal
+	}
+
+	s.call.ReleaseRequest()
+	return promise.Wait(ctx)
 }
 
 func (s *session) heartbeat(_ context.Context, request *kmsg.HeartbeatRequest) (kmsg.Response, error) {

@@ -6,8 +6,10 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -41,6 +43,35 @@ func (c *client) wantCommitted(want int64) {
 func (c *client) deleteGroup() int16 {
 	c.t.Helper()
 	return ask[*kmsg.DeleteGroupsResponse](c, &kmsg.DeleteGroupsRequest{Groups: []string{"g"}}).Groups[0].ErrorCode
+}
+
+// The requests of all members together need more memory than the server has for requests.
+func TestLargeGroupJoinsAtOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.replica.Log("t-0").Tail(0, 10)
+		w.store()
+		leader := w.start()
+		join := func(c *client, id string) *kmsg.JoinGroupResponse {
+			return ask[*kmsg.JoinGroupResponse](c, &kmsg.JoinGroupRequest{
+				Group: "g", MemberID: id, SessionTimeoutMillis: 45_000, RebalanceTimeoutMillis: 300_000, ProtocolType: "consumer",
+				Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: make([]byte, 100<<10)}},
+			})
+		}
+		id := join(leader, "").MemberID
+
+		const others = 50
+		var joining sync.WaitGroup
+		defer joining.Wait()
+		for range others {
+			joining.Go(func() { join(leader.another(), "") })
+		}
+		synctest.Wait()
+
+		began := time.Now()
+		if got := join(leader, id); len(got.Members) != others+1 || time.Since(began) > 0 {
+			t.Errorf("the group has %d members after %v", len(got.Members), time.Since(began))
+		}
+	})
 }
 
 func TestCommittedOffsets(t *testing.T) {

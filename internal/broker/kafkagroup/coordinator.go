@@ -10,7 +10,6 @@ package kafkagroup
 
 import (
 	"bytes"
-	"context"
 	"crypto/rand"
 	"sync"
 	"time"
@@ -73,16 +72,9 @@ func (c *Coordinator) Close() {
 	clear(c.groups)
 }
 
-// Join adds a member or updates it, and returns when the rebalance has all members.
-func (c *Coordinator) Join(ctx context.Context, name Name, from Client, request *kmsg.JoinGroupRequest) (Joined, *kerr.Error) {
-	result, refusal := c.beginJoin(name, from, request)
-	if refusal != nil {
-		return Joined{}, refusal
-	}
-	return result.wait(ctx)
-}
-
-func (c *Coordinator) beginJoin(name Name, from Client, request *kmsg.JoinGroupRequest) (promise[Joined], *kerr.Error) {
+// Join adds a member or updates it. The promise is fulfilled when the rebalance has all members. Join
+// copies what it keeps of the request.
+func (c *Coordinator) Join(name Name, from Client, request *kmsg.JoinGroupRequest) (Promise[Joined], *kerr.Error) {
 	m, refusal := newMember(from, request)
 	if refusal != nil {
 		return nil, refusal
@@ -144,16 +136,8 @@ func newMember(from Client, request *kmsg.JoinGroupRequest) (*member, *kerr.Erro
 	return m, nil
 }
 
-// Sync returns a member's assignment, once the leader has sent it.
-func (c *Coordinator) Sync(ctx context.Context, name Name, from Member, assignments []kmsg.SyncGroupRequestGroupAssignment) ([]byte, *kerr.Error) {
-	result, refusal := c.beginSync(name, from, assignments)
-	if refusal != nil {
-		return nil, refusal
-	}
-	return result.wait(ctx)
-}
-
-func (c *Coordinator) beginSync(name Name, from Member, assignments []kmsg.SyncGroupRequestGroupAssignment) (promise[[]byte], *kerr.Error) {
+// Sync promises a member's assignment, which the leader sends. It copies the leader's assignments.
+func (c *Coordinator) Sync(name Name, from Member, assignments []kmsg.SyncGroupRequestGroupAssignment) (Promise[[]byte], *kerr.Error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	g, m, refusal := c.current(name, from)

@@ -1,6 +1,7 @@
 package kafkagroup
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -67,7 +68,7 @@ func (c *consumer) join() *consumer {
 		request.Protocols = append(request.Protocols, kmsg.JoinGroupRequestProtocol{Name: name, Metadata: c.metadata})
 	}
 	return c.start(func() {
-		c.joined, c.refusal = c.Join(c.t.Context(), c.name, Client{}, request)
+		c.joined, c.refusal = outcome(c.Join(c.name, Client{}, request))(c.t.Context())
 		c.ID, c.Generation = c.joined.MemberID, c.joined.Generation
 	})
 }
@@ -80,7 +81,7 @@ func (c *consumer) sync() *consumer {
 	}
 	return c.start(func() {
 		var assignment []byte
-		assignment, c.refusal = c.Sync(c.t.Context(), c.name, c.Member, assignments)
+		assignment, c.refusal = outcome(c.Sync(c.name, c.Member, assignments))(c.t.Context())
 		c.assignment = string(assignment)
 	})
 }
@@ -211,4 +212,12 @@ func TestMemoryLimit(t *testing.T) {
 		b.want("a second large member", b.join().refusal, kerr.GroupMaxSizeReached)
 		a.want("the first one again", a.join().refusal, nil)
 	})
+}
+
+// outcome returns a function that waits for a promise, unless its request was refused at once.
+func outcome[T any](p Promise[T], refusal *kerr.Error) func(context.Context) (T, *kerr.Error) {
+	if refusal != nil {
+		return func(context.Context) (none T, _ *kerr.Error) { return none, refusal }
+	}
+	return p.Wait
 }

@@ -22,8 +22,8 @@ type member struct {
 	expires                          time.Time // unless it waits for a response
 
 	// These are nil unless the member waits for that response.
-	joining promise[Joined]
-	syncing promise[[]byte]
+	joining Promise[Joined]
+	syncing Promise[[]byte]
 }
 
 // size returns the memory that a member takes, or 0 for nil.
@@ -57,28 +57,29 @@ func (m *member) renew() { m.expires = time.Now().Add(m.sessionTimeout) }
 // isWaiting reports whether the member cannot send heartbeats, because its request is in progress.
 func (m *member) isWaiting() bool { return m.joining != nil || m.syncing != nil }
 
-// promise delivers one response. The methods that deliver it do nothing for nil, and set it to nil.
-type promise[T any] chan response[T]
+// Promise delivers one response. The methods that deliver it do nothing for nil, and set it to nil.
+type Promise[T any] chan response[T]
 
 type response[T any] struct {
 	value   T
 	refusal *kerr.Error
 }
 
-func newPromise[T any]() promise[T] { return make(promise[T], 1) }
+func newPromise[T any]() Promise[T] { return make(Promise[T], 1) }
 
-func (p *promise[T]) fulfill(value T) { p.deliver(response[T]{value: value}) }
+func (p *Promise[T]) fulfill(value T) { p.deliver(response[T]{value: value}) }
 
-func (p *promise[T]) refuse(refusal *kerr.Error) { p.deliver(response[T]{refusal: refusal}) }
+func (p *Promise[T]) refuse(refusal *kerr.Error) { p.deliver(response[T]{refusal: refusal}) }
 
-func (p *promise[T]) deliver(r response[T]) {
+func (p *Promise[T]) deliver(r response[T]) {
 	if *p != nil {
 		*p <- r
 		*p = nil
 	}
 }
 
-func (p promise[T]) wait(ctx context.Context) (value T, refusal *kerr.Error) {
+// Wait returns the response, or a retriable error if ctx ends first.
+func (p Promise[T]) Wait(ctx context.Context) (value T, refusal *kerr.Error) {
 	select {
 	case r := <-p:
 		return r.value, r.refusal
