@@ -6,6 +6,7 @@
 //	offsets.go   the first, last and stable offsets, offsets for times, and the ends of leader epochs
 //	groups.go    the members of consumer groups
 //	commits.go   their offsets
+//	tasks.go     the goroutines of a request
 //	writes.go    refuses producers
 //	users.go     who may read which topics
 //	peers.go     which server has which partitions

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -291,38 +290,4 @@ func (f *fetcher) complete(s *slot) {
 		s.result.AbortedTransactions = append(s.result.AbortedTransactions, aborted)
 	}
 	f.Served(s.name.topic, len(s.batches.Data))
-}
-
-// race runs tasks in parallel, and cancels the remaining ones shortly after the first has a result.
-type race struct {
-	ctx    context.Context
-	cancel context.CancelFunc
-	won    sync.Once
-	timer  *time.Timer // nil until a task has won
-}
-
-func newRace(ctx context.Context) *race {
-	r := &race{}
-	r.ctx, r.cancel = context.WithCancel(ctx)
-	return r
-}
-
-// run returns when the tasks of all slots have.
-func (r *race) run(slots []*slot, task func(context.Context, *slot) (won bool)) {
-	var tasks sync.WaitGroup
-	for _, s := range slots {
-		tasks.Go(func() {
-			if task(r.ctx, s) {
-				r.won.Do(func() { r.timer = time.AfterFunc(linger, r.cancel) })
-			}
-		})
-	}
-	tasks.Wait()
-}
-
-func (r *race) end() {
-	if r.timer != nil {
-		r.timer.Stop()
-	}
-	r.cancel()
 }

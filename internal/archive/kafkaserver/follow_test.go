@@ -209,6 +209,28 @@ func TestElections(t *testing.T) {
 	})
 }
 
+// A client with a pattern subscription asks for all topics, which builds no log.
+func TestPatternSubscriberLearnsTheEpoch(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		l := w.replica.Log("t-0")
+		l.Epochs = [][2]uint64{{3, 0}}
+		l.Tail(0, 10, 20)
+		w.store()
+		c := w.start()
+		refresh := func() { c.epoch = c.metadata().Topics[0].Partitions[0].LeaderEpoch }
+
+		refresh()
+		c.expect(0, 0, kerr.FencedLeaderEpoch)
+		refresh()
+		c.expect(0, 20, nil)
+
+		l.Epochs, l.Pieces = append(l.Epochs, [2]uint64{4, 10}), l.Pieces[:1]
+		l.Tail(10, 30)
+		w.publish()
+		c.expect(20, 20, kerr.FencedLeaderEpoch)
+	})
+}
+
 func TestRecreatedTopic(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.replica.Log("t-0").Tail(0, 10)

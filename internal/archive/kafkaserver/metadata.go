@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/archive/follow"
 )
@@ -62,7 +61,7 @@ func (s *session) metadata(ctx context.Context, request *kmsg.MetadataRequest) (
 		return nil, err
 	}
 	for _, t := range found {
-		response.Topics = append(response.Topics, s.describeTopic(t, wantsAll))
+		response.Topics = append(response.Topics, s.describeTopic(t))
 	}
 	return response, nil
 }
@@ -104,32 +103,31 @@ func refreshEpochs(ctx context.Context, topics []*follow.Topic, onlyInUse bool) 
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout/2)
 	defer cancel()
 
-	var g errgroup.Group
-	g.SetLimit(parallelPartitions)
+	var running tasks
+	running.setLimit(parallelPartitions)
 	for _, t := range topics {
 		for _, p := range t.Partitions {
 			if ctx.Err() != nil || (onlyInUse && !p.InUse()) {
 				continue
 			}
-			g.Go(func() error {
-				_, err := p.View(ctx)
-				return err
-			})
+			running.start(func() { _, _ = p.View(ctx) }) // after an error, the last known epoch remains
 		}
 	}
-	_ = g.Wait() // the last known epoch remains, and a fetch corrects it
+	running.wait()
 }
 
-// describeTopic omits the leader epochs that refreshEpochs has skipped, because they may be outdated.
-func (s *session) describeTopic(t *follow.Topic, onlyInUse bool) kmsg.MetadataResponseTopic {
+func (s *session) describeTopic(t *follow.Topic) kmsg.MetadataResponseTopic {
 	described := kmsg.NewMetadataResponseTopic()
 	described.Topic, described.TopicID, described.IsInternal = &t.Name, topicID(t.ID), follow.IsInternal(t.Name)
 	described.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions))
 
 	for i, p := range t.Partitions {
+		// A log that is not built gets a lower bound of its epoch. The client's first fetch builds the log,
+		// and is fenced if the bound was too low. With -1, the client would fetch without an epoch, and
+		// would miss an election.
 		epoch := p.LeaderEpoch()
-		if onlyInUse && !p.InUse() {
-			epoch = -1
+		if !p.InUse() {
+			epoch = max(epoch, 0)
 		}
 
 		replicas := []int32{s.Peers.leader(p)}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/archive/follow"
 	"github.com/tierfs/tierfs/internal/archive/logview"
@@ -23,13 +22,13 @@ const readCommitted = 1
 // lookups runs one question for each partition of a request.
 type lookups struct {
 	*session
-	topics *follow.Topics
-	group  errgroup.Group
+	topics  *follow.Topics
+	running tasks
 }
 
 func (s *session) newLookups(ctx context.Context) *lookups {
 	l := &lookups{session: s, topics: s.topics(ctx)}
-	l.group.SetLimit(parallelPartitions)
+	l.running.setLimit(parallelPartitions)
 	return l
 }
 
@@ -41,13 +40,10 @@ func (l *lookups) start(ctx context.Context, name partitionName, epoch int32, er
 		*errorCode = refusal.Code
 		return
 	}
-	l.group.Go(func() error {
-		*errorCode = code(lookUp(ctx, p, epoch, ask))
-		return nil
-	})
+	l.running.start(func() { *errorCode = code(lookUp(ctx, p, epoch, ask)) })
 }
 
-func (l *lookups) wait() { _ = l.group.Wait() } // the errors are in the response
+func (l *lookups) wait() { l.running.wait() }
 
 func lookUp(ctx context.Context, p *follow.Partition, epoch int32, ask func(*logview.View) error) *kerr.Error {
 	// The second attempt has a log from after the failure.
