@@ -141,25 +141,34 @@ func (t consumerTopic) consume(ctx context.Context) (float64, error) {
 
 // consumeAll reads the whole topic, and returns the client's response.
 func (t consumerTopic) consumeAll(ctx context.Context) (kafka.Reply, error) {
+	return consumeTopic(ctx, t.broker.Rig, t.broker.Bootstrap(), t.name, consumedRecords)
+}
+
+func (t consumerTopic) seek(ctx context.Context) (float64, error) {
+	return seekTopic(ctx, t.broker.Rig, t.broker.Bootstrap(), t.name)
+}
+
+// consumeTopic reads all records of a topic from the server at an address.
+func consumeTopic(ctx context.Context, r *rig.Rig, address, topic string, records int) (kafka.Reply, error) {
 	// The time includes closing the consumer, which waits for its last, empty fetch.
-	reply, err := t.broker.Do(ctx, "consume", "topic="+t.name, "compare=no", "client.fetch.max.wait.ms=1")
+	reply, err := r.Client.Do(ctx, "consume", "bootstrap="+address, "topic="+topic, "compare=no", "client.fetch.max.wait.ms=1")
 	if err != nil {
 		return nil, err
 	}
-	if reply.Int("records") != consumedRecords {
-		return nil, fmt.Errorf("the consumer of %s lacks records: %v", t.name, reply)
+	if reply.Int("records") != int64(records) {
+		return nil, fmt.Errorf("the consumer of %s lacks records: %v", topic, reply)
 	}
 	return reply, nil
 }
 
-// seek returns the median milliseconds to the first record, for seeks into the middle of segments
+// seekTopic returns the median milliseconds to the first record, for seeks into the middle of segments
 // that are too far apart for any read-ahead.
-func (t consumerTopic) seek(ctx context.Context) (float64, error) {
+func seekTopic(ctx context.Context, r *rig.Rig, address, topic string) (float64, error) {
 	const perSegment = segmentBytes >> 10
 	var took []float64
 	for n := range seeks {
 		offset := 2*(seeks-n)*perSegment - perSegment/2
-		reply, err := t.broker.Do(ctx, "first", "topic="+t.name, "compare=no", fmt.Sprint("offset=", offset))
+		reply, err := r.Client.Do(ctx, "first", "bootstrap="+address, "topic="+topic, "compare=no", fmt.Sprint("offset=", offset))
 		if err != nil {
 			return 0, err
 		}
