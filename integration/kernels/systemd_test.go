@@ -73,6 +73,24 @@ func TestDroppedDescriptorsUnderSystemd(t *testing.T) {
 	onEachSystemd(t, "dropped.sh", func(string) {})
 }
 
+// TestServeUnderSystemd has a real systemd run the read replica without root, with an identity that
+// only root can read. A consumer group resumes after a kill and after a reboot.
+func TestServeUnderSystemd(t *testing.T) {
+	// The consumer is static, because each systemd has its own libc.
+	const prepare = `CGO_ENABLED=0 go build -o "$0/consumer" ./testdata/consumer
+mkdir "$0/sample"
+tar -xzf ../compat/testdata/sample-ae4d5a9.tar.gz -C "$0/sample" bucket identity.key
+chmod -R a+rX "$0/sample/bucket"`
+	files := t.TempDir()
+	if out, err := exec.Command("sh", "-ec", prepare, files).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+
+	onEachSystemd(t, "serve.sh", func(work string) {
+		check(t, exec.Command("cp", "-a", files+"/.", work).Run())
+	})
+}
+
 // fstabVar enables the tests of mounts in /etc/fstab, which take half a minute for each systemd.
 const fstabVar = "TIERFS_SYSTEMD_FSTAB"
 
