@@ -10,14 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
 )
 
 // trimmedStart is the log start offset of the topic "trimmed". It is inside a batch of the second
 // segment.
 const trimmedStart = 1013
 
-// readBucket is a broker whose topics are completely in an S3 bucket, and no longer change. Each
-// partition has sealed segments and a tail. The broker's files are below View.
+// readBucket is a broker with a backup in an S3 bucket. The broker's files are below View.
 type readBucket struct {
 	*fixture.Node
 	topics map[string]int // the number of partitions, by name
@@ -28,6 +28,7 @@ type readBucket struct {
 	// from has the arguments, and env the variables, with which a command reads the bucket through a
 	// proxy. The test fails if that proxy sees a request that writes.
 	from, env []string
+	proxy     *proxy.Proxy
 }
 
 // command returns a tierfs command that reads the bucket through the proxy.

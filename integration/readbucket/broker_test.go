@@ -42,40 +42,58 @@ manifest_upload_interval = "2 s"
 // TestReadBucket checks the commands that read a bucket without a broker against a real Kafka.
 func TestReadBucket(t *testing.T) {
 	t.Parallel()
-	store, endpoint := fixture.S3Store(t)
-	watcher, err := proxy.Start(endpoint)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer watcher.Close()
-	b := newReadBucket(t, store)
-	b.from = []string{"--from", "s3://" + filepath.Base(store.Root) + "/tierfs", "--config", filepath.Join(t.TempDir(), "reader.toml")}
-	b.Must(os.WriteFile(b.from[3], []byte(strings.Replace(store.Settings, endpoint, watcher.Endpoint, 1)), 0o600))
-	b.env = append(os.Environ(), store.Env...)
+	b := newReadBucket(t)
+	b.fill()
 	b.awaitStored()
 
 	// The subtests share the broker and the bucket, and must change neither.
 	t.Run("cat", func(t *testing.T) { testCat(t, b) })
 	t.Run("mount", b.checkMount)
 	t.Run("serve", func(t *testing.T) { testServe(t, b) }) // the exception, and therefore the last
+}
 
-	requests := watcher.Requests()
-	if len(requests) == 0 {
-		t.Error("the proxy saw no request")
-	}
-	for _, r := range requests {
-		if r.Method != http.MethodGet && r.Method != http.MethodHead {
-			t.Errorf("a reader of the bucket sent %s %s", r.Method, r.Path)
-		}
+// newReadBucket starts a broker without topics.
+func newReadBucket(t *testing.T) *readBucket {
+	store, endpoint := fixture.S3Store(t)
+	f := fixture.NewNode(t, store, readBucketOptions())
+	f.MustUp()
+	return watchBucket(f, endpoint)
+}
+
+func readBucketOptions() rig.Options {
+	return rig.Options{
+		Settings: readBucketSettings, Connect: true, Broker: map[string]string{"log.cleaner.backoff.ms": "200", "log.segment.bytes": "1048576"},
 	}
 }
 
-func newReadBucket(t *testing.T, store rig.Store) *readBucket {
-	f := fixture.NewNode(t, store, rig.Options{
-		Settings: readBucketSettings, Connect: true, Broker: map[string]string{"log.cleaner.backoff.ms": "200", "log.segment.bytes": "1048576"},
+// watchBucket puts a proxy for readers in front of a broker's S3 server.
+func watchBucket(f *fixture.Node, endpoint string) *readBucket {
+	watcher, err := proxy.Start(endpoint)
+	f.Must(err)
+	f.T.Cleanup(func() {
+		defer watcher.Close()
+		requests := watcher.Requests()
+		if len(requests) == 0 {
+			f.T.Error("the proxy saw no request")
+		}
+		for _, r := range requests {
+			if r.Method != http.MethodGet && r.Method != http.MethodHead {
+				f.T.Errorf("a reader of the bucket sent %s %s", r.Method, r.Path)
+			}
+		}
 	})
-	f.MustUp()
-	b := &readBucket{Node: f, topics: map[string]int{}, first: time.Now().Add(-time.Hour).Truncate(time.Second)}
+
+	config := filepath.Join(f.T.TempDir(), "reader.toml")
+	f.Must(os.WriteFile(config, []byte(strings.Replace(f.Store.Settings, endpoint, watcher.Endpoint, 1)), 0o600))
+	return &readBucket{
+		Node: f, topics: map[string]int{}, first: time.Now().Add(-time.Hour).Truncate(time.Second), proxy: watcher,
+		from: []string{"--from", "s3://" + filepath.Base(f.Store.Root) + "/tierfs", "--config", config},
+		env:  append(os.Environ(), f.Store.Env...),
+	}
+}
+
+// fill writes topics of every kind. Each partition gets sealed segments and a tail.
+func (b *readBucket) fill() {
 	plain := b.producer()
 	b.create("plain", 3)
 	b.send(plain, "plain", 0, 6000)
@@ -112,7 +130,6 @@ func newReadBucket(t *testing.T, store rig.Store) *readBucket {
 		text, err := os.ReadFile(filepath.Join(b.View(), "cleaner-offset-checkpoint"))
 		return strings.Contains(string(text), "compacted 0 "+active+"\n"), err
 	})
-	return b
 }
 
 func (b *readBucket) create(topic string, partitions int, configs ...string) {
@@ -121,7 +138,7 @@ func (b *readBucket) create(topic string, partitions int, configs ...string) {
 }
 
 func (b *readBucket) producer(options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(b.Bootstrap()), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(strings.Split(b.Bootstrap(), ",")...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(64<<10), kgo.DisableClientMetrics())...)
 	b.Must(err)
 	b.T.Cleanup(client.Close)

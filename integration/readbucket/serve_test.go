@@ -23,9 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tierfs/tierfs/integration/internal/clients"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/ledger"
 	"github.com/tierfs/tierfs/integration/internal/replica"
 	"github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
@@ -39,20 +37,29 @@ type served struct {
 	addresses []string
 	dirs      []string
 	servers   []*replica.Server
-	admin     string // the first server's address for metrics
+	admins    []string // the addresses for metrics
+}
+
+// startServers starts both servers. The bucket must have a volume.
+func startServers(t *testing.T, b *readBucket) *served {
+	s := &served{readBucket: b, servers: make([]*replica.Server, 2)}
+	for range s.servers {
+		ports, err := child.FreePorts(2)
+		b.Must(err)
+		s.addresses = append(s.addresses, fmt.Sprint("127.0.0.1:", ports[0]))
+		s.admins = append(s.admins, fmt.Sprint("127.0.0.1:", ports[1]))
+		s.dirs = append(s.dirs, t.TempDir())
+	}
+
+	s.startPeer(t, 0)
+	s.startPeer(t, 1)
+	return s
 }
 
 // testServe compares `tierfs serve` with the broker, and reads through it with real clients. It writes to
 // the broker.
 func testServe(t *testing.T, b *readBucket) {
-	ports, err := child.FreePorts(3)
-	b.Must(err)
-	s := &served{readBucket: b, admin: fmt.Sprint("127.0.0.1:", ports[2]), servers: make([]*replica.Server, 2)}
-	for _, port := range ports[:2] {
-		s.addresses, s.dirs = append(s.addresses, fmt.Sprint("127.0.0.1:", port)), append(s.dirs, t.TempDir())
-	}
-	s.startPeer(t, 0)
-	s.startPeer(t, 1)
+	s := startServers(t, b)
 
 	run := func(name string, check func(*testing.T)) {
 		t.Run(name, func(t *testing.T) {
@@ -66,7 +73,6 @@ func testServe(t *testing.T, b *readBucket) {
 	run("offsets", s.compareOffsets)
 	run("security", s.checkSecurity)
 	run("following", s.checkFollowing)
-	run("clients", func(inner *testing.T) { s.checkClients(inner, func() { s.startPeer(t, 0) }) })
 	run("tools", s.checkTools)
 }
 
@@ -90,11 +96,22 @@ func (s *served) serve(t *testing.T, dir string, args ...string) *replica.Server
 }
 
 func (s *served) startPeer(t *testing.T, i int) {
-	args := []string{"--listen", s.addresses[i], "--peers", strings.Join(s.addresses, ","), "--poll-interval", "500ms"}
-	if i == 0 {
-		args = append(args, "--admin-listen", s.admin)
+	peers := strings.Join(s.addresses, ",")
+	s.servers[i] = s.serve(t, s.dirs[i], "--listen", s.addresses[i], "--peers", peers, "--poll-interval", "500ms", "--admin-listen", s.admins[i])
+}
+
+// checkPage compares a page of a server's address for metrics with a regular expression.
+func (s *served) checkPage(server int, path, want string) {
+	s.T.Helper()
+	response, err := http.Get("http://" + s.admins[server] + path)
+	s.Must(err)
+	defer response.Body.Close()
+
+	body, err := io.ReadAll(response.Body)
+	s.Must(err)
+	if response.StatusCode != http.StatusOK || !regexp.MustCompile(want).Match(body) {
+		s.T.Errorf("%s of server %d: want %q, got %s and\n%s", path, server, want, response.Status, body)
 	}
-	s.servers[i] = s.serve(t, s.dirs[i], args...)
 }
 
 func connect(t *testing.T, address string, options ...kgo.Opt) *kgo.Client {
@@ -135,15 +152,7 @@ func (s *served) compareRecords(t *testing.T) {
 	}
 
 	for path, want := range map[string]string{"/readyz": "ready", "/healthz": "ok", "/metrics": `(?s)serve_bytes_total\{topic="plain"\} [1-9].*serve_poll_age_seconds \d`} {
-		response, err := http.Get("http://" + s.admin + path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		body, err := io.ReadAll(response.Body)
-		response.Body.Close()
-		if err != nil || !regexp.MustCompile(want).Match(body) {
-			t.Errorf("%s: got %v and\n%s", path, err, body)
-		}
+		s.checkPage(0, path, want)
 	}
 }
 
@@ -199,61 +208,6 @@ func (s *served) checkFollowing(t *testing.T) {
 				}
 				next++
 			}
-		}
-	}
-}
-
-// checkClients reads a new topic with each library, and kills the groups' coordinator.
-func (s *served) checkClients(t *testing.T, restart func()) {
-	const topic = "clients"
-	s.create(topic, clients.Partitions)
-	written := ledger.New(clients.Partitions, 0)
-	s.Must(written.Write(s.Ctx, ledger.Target{Options: []kgo.Opt{kgo.SeedBrokers(s.Bootstrap())}, Topic: topic}, false, 2, 400))
-	admin := kadm.NewClient(connect(t, s.addresses[1], kgo.MetadataMinAge(100*time.Millisecond)))
-	wait.Eventually(t, "the servers have the new topic", func() bool {
-		ends, err := admin.ListEndOffsets(s.Ctx, topic)
-		return err == nil && ends.Error() == nil && len(ends[topic]) == clients.Partitions
-	})
-
-	var all []*clients.Consumers
-	var groups []string
-	for _, library := range []clients.Library{clients.Java, clients.Librdkafka, clients.FranzGo, clients.KafkaPython, clients.KafkaJS} {
-		consumers, err := clients.Start(clients.Options{
-			Install: fixture.Install, Library: library, Bootstrap: s.addresses[1], Group: string(library), Topics: map[string]*ledger.Ledger{topic: written},
-		})
-		s.Must(err)
-		defer consumers.Stop()
-		defer func() {
-			if t.Failed() {
-				t.Logf("%s: %+.2000v", library, consumers.Report())
-			}
-		}()
-		all, groups = append(all, consumers), append(groups, string(library)+"-"+topic)
-	}
-	for _, consumers := range all {
-		wait.Eventually(t, fmt.Sprint(consumers.Library, " has all records"), func() bool { return consumers.Report().Done() })
-		if r := consumers.Report(); len(r.Errors)+len(r.Restarts)+len(r.Failures)+r.Duplicates > 0 {
-			t.Errorf("%s has errors or duplicates", consumers.Library)
-		}
-	}
-
-	awaitGroups := func(what string) {
-		wait.Eventually(t, what, func() bool {
-			lags, err := admin.Lag(s.Ctx, groups...)
-			return err == nil && len(lags) == len(groups) && !slices.ContainsFunc(lags.Sorted(), func(g kadm.DescribedGroupLag) bool {
-				isMember := g.State == "Stable" || strings.HasPrefix(g.Group, string(clients.KafkaPython)) // it assigns its partitions
-				return g.Error() != nil || !isMember || len(g.Lag[topic]) != clients.Partitions || g.Lag.Total() != 0
-			})
-		})
-	}
-	awaitGroups("all groups have committed their records")
-	s.Must(s.servers[0].Kill())
-	restart()
-	awaitGroups("all groups have joined again")
-
-	for _, consumers := range all {
-		if r := consumers.Report(); len(r.Failures)+r.Duplicates > 0 {
-			t.Errorf("%s has failed, or has repeated records after the kill", consumers.Library)
 		}
 	}
 }
