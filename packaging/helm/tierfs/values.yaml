@@ -40,3 +40,31 @@ metrics:
 
 # Set this to false in a cluster without MutatingAdmissionPolicy, and add the containers yourself.
 inject: true
+
+# Runs `tierfs serve` without privileges, at tierfs-serve.NAMESPACE.svc:9092. It uses the store, the
+# image, the Secrets, env and the settings above. For its probes, it always serves metrics.port, without
+# authentication. Its metrics contain the names of topics.
+readReplica:
+  enabled: false
+  # The servers divide the partitions. There is no failover between them.
+  servers: 1
+  # A Secret with the keys tls.crt and tls.key. The certificate needs the names
+  # tierfs-serve.NAMESPACE.svc and *.tierfs-serve.NAMESPACE.svc.
+  tlsSecret: ""
+  # A Secret whose key "users" is the file for --users; see docs/reference/reading.md.
+  usersSecret: ""
+  # Accepts that one of those Secrets is missing. Without users, every pod can read every topic.
+  allowAnonymous: false
+  # Further flags, such as ["--topic=orders"].
+  args: []
+  # The claim of each server, which cannot be changed later. The first one has the offsets of the
+  # consumer groups. An empty className selects the default class. The chunk cache is in an emptyDir.
+  storage: {size: 1Gi, className: ""}
+  resources:
+    requests: {cpu: 100m, memory: 512Mi}
+    limits: {memory: 1Gi}
+  podLabels: {}
+  # These fields of the pods' spec: securityContext, serviceAccountName (for a workload identity),
+  # imagePullSecrets, nodeSelector, affinity, tolerations and priorityClassName.
+  podSpec:
+    securityContext: {runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}

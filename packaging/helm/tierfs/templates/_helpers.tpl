@@ -14,6 +14,25 @@
 {{- end -}}
 {{- end -}}
 
+{{/* The variables of a container that uses the store, as a JSON list of names and values. */}}
+{{- define "tierfs.env" -}}
+{{- $env := list -}}
+{{- if .Values.credentialsSecret -}}
+{{- $credentials := get (dict
+  "s3" (dict "S3_ACCESS_KEY" "AWS_ACCESS_KEY_ID" "S3_SECRET_KEY" "AWS_SECRET_ACCESS_KEY")
+  "gs" (dict "GCS_CREDENTIALS" "credentials.json")
+  "az" (dict "AZURE_ACCOUNT_KEY" "AZURE_STORAGE_KEY")) (substr 0 2 .Values.store) -}}
+{{- range $setting, $key := $credentials -}}
+{{- $env = append $env (dict "name" (printf "TIERFS_STORE_%s_FILE" $setting) "value" (print "/etc/tierfs-credentials/" $key)) -}}
+{{- end -}}
+{{- end -}}
+{{- range $name, $value := .Values.env -}}
+{{- if hasPrefix "TIERFS_" $name }}{{ fail (printf "env.%s: put the settings of tierfs into the value settings" $name) }}{{ end -}}
+{{- $env = append $env (dict "name" $name "value" (kindIs "string" $value | ternary $value (toJson $value))) -}}
+{{- end -}}
+{{- toJson $env -}}
+{{- end -}}
+
 {{/* A CEL map of strings. */}}
 {{- define "tierfs.quantities" -}}
 { {{- range $name, $value := . }}{{ toJson $name }}: {{ toJson $value | trimAll "\"" | toJson }}, {{ end -}} }

@@ -1,19 +1,12 @@
-{{- if and .Values.env (not .Values.inject) }}{{ fail "env needs inject=true; set the variables in your own containers" }}{{ end }}
+{{- if and .Values.env (not .Values.inject) (not (.Values.readReplica).enabled) }}{{ fail "env needs inject=true; set the variables in your own containers" }}{{ end }}
 {{- if .Values.inject }}
 {{- $version := "admissionregistration.k8s.io/v1beta1" }}
 {{- if .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/MutatingAdmissionPolicy" }}{{ $version = "admissionregistration.k8s.io/v1" }}{{ end }}
 {{- $c := "Object.spec.initContainers" }}
 {{- $v := "Object.spec.volumes" }}
 {{- $secrets := dict }}
-{{- $credentials := dict }}
 {{- with .Values.filesSecret }}{{ $_ := set $secrets "tierfs-files" . }}{{ end }}
-{{- with .Values.credentialsSecret }}
-{{- $_ := set $secrets "tierfs-credentials" . }}
-{{- $credentials = get (dict
-  "s3" (dict "S3_ACCESS_KEY" "AWS_ACCESS_KEY_ID" "S3_SECRET_KEY" "AWS_SECRET_ACCESS_KEY")
-  "gs" (dict "GCS_CREDENTIALS" "credentials.json")
-  "az" (dict "AZURE_ACCOUNT_KEY" "AZURE_STORAGE_KEY")) (substr 0 2 $.Values.store) }}
-{{- end }}
+{{- with .Values.credentialsSecret }}{{ $_ := set $secrets "tierfs-credentials" . }}{{ end }}
 apiVersion: {{ $version }}
 kind: MutatingAdmissionPolicy
 metadata: {name: tierfs-{{ .Release.Namespace }}}
@@ -80,12 +73,8 @@ spec:
             args: ['mount', '--sidecar', dir],
             {{- end }}
             env: [
-              {{- range $setting, $key := $credentials }}
-              {{ $c }}.env{name: 'TIERFS_STORE_{{ $setting }}_FILE', value: '/etc/tierfs-credentials/{{ $key }}'},
-              {{- end }}
-              {{- range $name, $value := .Values.env }}
-              {{- if hasPrefix "TIERFS_" $name }}{{ fail (printf "env.%s: put the settings of tierfs into the value settings" $name) }}{{ end }}
-              {{ $c }}.env{name: '{{ $name }}', value: {{ kindIs "string" $value | ternary $value (toJson $value) | toJson }}},
+              {{- range include "tierfs.env" . | fromJsonArray }}
+              {{ $c }}.env{name: '{{ .name }}', value: {{ toJson .value }}},
               {{- end }}
               {{ $c }}.env{name: 'TIERFS_POD', valueFrom: {{ $c }}.env.valueFrom{fieldRef: {{ $c }}.env.valueFrom.fieldRef{fieldPath: 'metadata.uid'}}}],
             resources: {{ $c }}.resources{

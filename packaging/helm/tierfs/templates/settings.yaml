@@ -17,6 +17,6 @@ metadata:
 spec:
   selector: {}
   podMetricsEndpoints:
-    - relabelings: # one port for each log directory
-        - {action: keep, sourceLabels: [__meta_kubernetes_pod_container_port_name], regex: "tierfs-[0-9]+"}
+    - relabelings: # one port for each log directory, and that of the read replica
+        - {action: keep, sourceLabels: [__meta_kubernetes_pod_container_port_name], regex: "tierfs-([0-9]+|serve)"}
 {{- end }}
