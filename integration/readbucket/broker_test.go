@@ -222,6 +222,9 @@ func (b *readBucket) awaitStored() {
 			return false, nil
 		}
 		for _, t := range report.Topics {
+			if len(t.Partitions) == 0 { // only the saved cluster state has the topic so far
+				return false, nil
+			}
 			for _, p := range t.Partitions {
 				logs, size := b.logsOf(fmt.Sprint(t.Name, "-", p.Number)), int64(0)
 				for _, path := range logs[:len(logs)-1] {

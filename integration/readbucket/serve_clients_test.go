@@ -131,7 +131,7 @@ func TestServeOutage(t *testing.T) {
 	all := []*groups{atEnd, s.startGroups(behind), beginning}
 	for _, mode := range []proxy.Mode{proxy.Refuse, proxy.Hang, proxy.SlowDown} {
 		s.Must(s.proxy.Set(s.Ctx, mode))
-		time.Sleep(40 * time.Second) // testrules: the length of the outage is under test
+		time.Sleep(40 * time.Second) // the length of the outage is under test
 	}
 
 	// Kubernetes must neither restart a server nor take it out of service.

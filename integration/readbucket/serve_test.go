@@ -40,7 +40,7 @@ type served struct {
 	admins    []string // the addresses for metrics
 }
 
-// startServers starts both servers. The bucket must have a volume.
+// startServers starts both servers. The bucket must have a topic.
 func startServers(t *testing.T, b *readBucket) *served {
 	s := &served{readBucket: b, servers: make([]*replica.Server, 2)}
 	for range s.servers {
