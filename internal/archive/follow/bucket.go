@@ -139,6 +139,13 @@ func (b *Bucket) Topics(ctx context.Context) *Topics {
 	return s.topics
 }
 
+// TopicCount returns the number of topics that were last known. It does not count as a client's activity.
+func (b *Bucket) TopicCount() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.current.topics.All)
+}
+
 // snapshot returns the newest snapshot. With an error, that one is outdated by more than a poll.
 func (b *Bucket) snapshot(ctx context.Context) (*snapshot, error) {
 	for {
@@ -199,9 +206,10 @@ func (b *Bucket) run() {
 
 		b.mu.Lock()
 		b.running = nil
+		after := b.current
 		b.mu.Unlock()
 		close(p.done)
-		before.topics.dropUnused()
+		after.trimLogs()
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// keepUnused is how long a log stays in memory without a request. It keeps its catalog there too.
+	// keepUnused is how long a log stays in memory without a request.
 	keepUnused = time.Minute
 	// minRecheckInterval is the least time between two rebuilds of a log because of the same loss.
 	minRecheckInterval = 10 * time.Second
@@ -31,17 +31,24 @@ type Partition struct {
 
 	bucket *Bucket
 
-	mu       sync.Mutex    // guards the fields below
-	view     *logview.View // nil unless a client has asked for it lately
-	stamp    uint64        // that of the snapshot from which view was built
-	serial   uint64        // that of the last snapshot that was found to have the same stamp
+	mu       sync.Mutex       // guards the fields below
+	view     *logview.View    // nil unless a client has asked for it lately
+	learned  *logview.Learned // replaces view when that is outdated
+	stamp    uint64           // that of the snapshot from which view was built
+	serial   uint64           // that of the last snapshot that was found to have the same stamp
 	position logview.Position
 	used     time.Time
-	building *poll     // may be nil
+	building *build    // may be nil
 	suspect  bool      // a read has failed, so the next view must come from a new poll
 	checked  time.Time // when such a view was built
 	// rechecked has the objects whose failures have led to the latest such views.
 	rechecked []logview.Object
+}
+
+// build is the creation of a view.
+type build struct {
+	*poll
+	view *logview.View // set when the poll ends without an error
 }
 
 func (p *Partition) String() string { return fmt.Sprint(p.Topic, "-", p.Number) }
@@ -65,7 +72,7 @@ func (p *Partition) View(ctx context.Context) (*logview.View, error) {
 		return view, nil
 	}
 	if p.building == nil {
-		p.building = newPoll()
+		p.building = &build{poll: newPoll()}
 		p.bucket.tasks.Go(p.rebuild)
 	}
 	building := p.building
@@ -74,12 +81,7 @@ func (p *Partition) View(ctx context.Context) (*logview.View, error) {
 	if err := building.wait(ctx); err != nil {
 		return nil, err
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.view == nil {
-		return nil, errNotSelected
-	}
-	return p.view, nil
+	return building.view, nil
 }
 
 // isCurrent reports whether a snapshot would give the same view. The caller holds p.mu.
@@ -95,7 +97,7 @@ func (p *Partition) isCurrent(s *snapshot, t *Topic) bool {
 func (p *Partition) InUse() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.view != nil
+	return p.view != nil || p.learned != nil
 }
 
 // LeaderEpoch returns the newest leader epoch that any version of the log has had, or -1.
@@ -141,7 +143,10 @@ func (p *Partition) Confirm(view *logview.View, err error) (lost bool) {
 func (p *Partition) rebuild() {
 	p.mu.Lock()
 	suspect := p.suspect
-	origin := logview.Origin{Before: p.position, Previous: p.view}
+	origin := logview.Origin{Before: p.position, Previous: p.learned}
+	if p.view != nil {
+		origin.Previous = p.view.Learned()
+	}
 	p.mu.Unlock()
 
 	view, stamp, err := p.build(origin, suspect)
@@ -153,12 +158,12 @@ func (p *Partition) rebuild() {
 	defer p.mu.Unlock()
 	if err == nil {
 		p.view, p.stamp, p.position, p.used = view, stamp, view.Position, time.Now()
-		p.serial = 0
+		p.serial, p.learned = 0, nil
 	}
 	if err == nil && suspect {
 		p.suspect, p.checked = false, time.Now()
 	}
-	p.building.err = err
+	p.building.view, p.building.err = view, err
 	close(p.building.done)
 	p.building = nil
 }
@@ -211,10 +216,16 @@ func (p *Partition) build(origin logview.Origin, afterPoll bool) (_ *logview.Vie
 	return view, s.stamp(t.stored, p.Number), nil
 }
 
-func (p *Partition) dropIfUnused() {
+// trim frees a view that no client reads, or that a snapshot has outdated. Each view keeps its catalog
+// in memory, which takes hundreds of MiB in a large cluster.
+func (p *Partition) trim(s *snapshot, t *Topic) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.view != nil && p.building == nil && time.Since(p.used) >= keepUnused {
-		p.view = nil
+	switch {
+	case p.building != nil:
+	case time.Since(p.used) >= keepUnused:
+		p.view, p.learned = nil, nil
+	case p.view != nil && !p.isCurrent(s, t):
+		p.view, p.learned = nil, p.view.Learned()
 	}
 }

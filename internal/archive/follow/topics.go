@@ -236,11 +236,11 @@ func (b *Bucket) reportSelection(topics *Topics) {
 	}
 }
 
-// dropUnused frees the logs that no client reads.
-func (t *Topics) dropUnused() {
-	for _, topic := range t.All {
-		for _, p := range topic.Partitions {
-			p.dropIfUnused()
+// trimLogs frees the logs that are unused or outdated.
+func (s *snapshot) trimLogs() {
+	for _, t := range s.topics.All {
+		for _, p := range t.Partitions {
+			p.trim(s, t)
 		}
 	}
 }

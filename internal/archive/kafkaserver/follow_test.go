@@ -5,16 +5,19 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/archive/logview"
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -331,6 +334,32 @@ func TestRequestsFollowTheDemand(t *testing.T) {
 		c.topicNames()
 		if n := requests(func() { c.wantOffset(latestOffset, 15) }); n > 0 {
 			t.Errorf("a change of another volume has caused %d requests for the log", n)
+		}
+	})
+}
+
+// A log keeps its catalog in memory, so it must not wait for its next reader to be replaced.
+func TestOutdatedLogIsFreedAtThePoll(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		l := w.replica.Log("t-0").Tail(0, 10)
+		w.store()
+		p := must(w.open()).Topics(t.Context()).Named("t").Partition(0)
+		read := func() (_ weak.Pointer[logview.View], requests int64) {
+			view := must(p.View(t.Context()))
+			before := w.meter.Requests.Load()
+			must(view.Read(t.Context(), logview.Request{Limit: 1 << 20}))
+			return weak.Make(view), w.meter.Requests.Load() - before
+		}
+		first, _ := read()
+
+		l.Tail(10, 20)
+		w.publish()
+		runtime.GC()
+		if first.Value() != nil {
+			t.Error("the outdated log is still in memory")
+		}
+		if _, requests := read(); requests > 0 {
+			t.Errorf("the next version has sent %d requests for a piece that the first one had", requests)
 		}
 	})
 }

@@ -83,9 +83,9 @@ type part struct {
 
 // Origin describes how a view came about.
 type Origin struct {
-	// Before is the position of the previous version, and Previous that version if it is still there.
+	// Before is the position of the previous version, and Previous what it has learned, or nil.
 	Before   Position
-	Previous *View
+	Previous *Learned
 	// Past is nil unless the log is that of a recovery point.
 	Past *Range
 }
@@ -171,8 +171,24 @@ func (v *View) continueFrom(before Position) {
 	v.stable.Store(min(before.stable.Load(), kept))
 }
 
+// Learned is what a view has found out by reading. Unlike the view, it keeps no catalog in memory.
+type Learned struct {
+	stored    uint64
+	losses    []catalog.Finding
+	compacted bool
+
+	memory *memory
+	open   *openState
+	openID uint64
+}
+
+// Learned returns what the next version of the log need not read again.
+func (v *View) Learned() *Learned {
+	return &Learned{stored: v.stored, losses: v.losses, compacted: v.log.Compacted, memory: v.memory, open: v.open.Load(), openID: v.openID}
+}
+
 // inherit takes over what the previous version has learned about batches that have not changed.
-func (v *View) inherit(previous *View) {
+func (v *View) inherit(previous *Learned) {
 	v.memory, v.openID = &memory{id: v.id}, v.id
 	if previous == nil || v.Replaced != nil || previous.stored > v.stored {
 		return
@@ -184,12 +200,12 @@ func (v *View) inherit(previous *View) {
 
 	// The log cleaner removes no open transaction, but it does remove aborted ones with their markers.
 	v.openID = previous.openID
-	if state := previous.open.Load(); state != nil {
+	if state := previous.open; state != nil {
 		open := maps.Collect(maps.All(state.open))
 		maps.Copy(open, state.kept)
 		v.open.Store(&openState{next: state.next, open: open})
 	}
-	if !v.log.Compacted && !previous.log.Compacted {
+	if !v.log.Compacted && !previous.compacted {
 		v.memory = previous.memory
 	}
 }

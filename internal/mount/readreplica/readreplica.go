@@ -159,7 +159,7 @@ func (r *replica) serveBucket(ctx context.Context, bucket *follow.Bucket) error 
 	server := kafkaserver.New(o)
 
 	r.metrics.running.Store(&running{bucket, server})
-	r.Ready(Status{Location: r.location, Address: r.listener.Addr().String(), Topics: len(bucket.Topics(ctx).All)})
+	r.Ready(Status{Location: r.location, Address: r.listener.Addr().String(), Topics: bucket.TopicCount()})
 	server.Serve(ctx, r.listener)
 	return nil
 }
