@@ -67,7 +67,26 @@ func (s *session) fetch(ctx context.Context, request *kmsg.FetchRequest) (kmsg.R
 	for _, one := range f.slots {
 		f.complete(one)
 	}
+
+	s.call.Sent = f.releaser()
 	return response, nil
+}
+
+// releaser returns a function that releases the batches of all slots. It does not refer to the slots,
+// whose logs a client that reads slowly would keep in memory.
+func (f *fetcher) releaser() func() {
+	var all []logview.Batches
+	for _, s := range f.slots {
+		if len(s.batches.Data) > 0 {
+			all = append(all, s.batches)
+		}
+	}
+
+	return func() {
+		for _, batches := range all {
+			batches.Release()
+		}
+	}
 }
 
 func (f *fetcher) addSlots(request *kmsg.FetchRequest, response *kmsg.FetchResponse) {

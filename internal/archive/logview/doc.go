@@ -5,6 +5,7 @@
 //	read.go          reads the batches of one segment or piece, and stops at a gap
 //	segment.go       finds an offset in a segment, with the index of index.go
 //	piece.go         keeps the downloaded pieces of the tail
+//	buffers.go       reuses the memory of reads
 //	stable.go        the transactions that are open at the end of the log
 //	outcomes.go      whether a transaction was aborted, from its marker
 //	times.go         the first record at or after a time

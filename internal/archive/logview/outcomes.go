@@ -166,6 +166,8 @@ func (v *View) searchOutcome(ctx context.Context, s *scan, h kafkalog.Header, en
 		if err != nil {
 			return undecided, err
 		}
+		got.buffer.release()
+
 		s.markers.add(got.headers)
 		s.next = end
 		if len(got.headers) > 0 {

@@ -27,7 +27,12 @@ type Batches struct {
 	Aborted []Aborted
 	// Needs is the size of the first batch if it exceeds the limit. Data is then empty.
 	Needs int64
+
+	buffer *buffer // has Data; may be nil
 }
+
+// Release lets later reads reuse the memory of Data. The caller may omit it, but must not repeat it.
+func (b Batches) Release() { b.buffer.release() }
 
 // Request selects the batches of [View.Read].
 type Request struct {
@@ -91,21 +96,22 @@ func (v *View) Read(ctx context.Context, r Request) (Batches, error) {
 		return Batches{}, lossError(loss)
 	}
 	if !r.Committed {
-		return Batches{Data: got.data}, nil
+		return v.shared.buffers.own(Batches{Data: got.data}, got.buffer), nil
 	}
 
 	decided, err := v.decide(ctx, got, end)
 	if err == nil && len(decided.Data) == 0 {
 		err = lossError(loss)
 	}
-	return decided, err
+	return v.shared.buffers.own(decided, got.buffer), err
 }
 
 // run is a sequence of consecutive batches.
 type run struct {
 	headers []kafkalog.Header
 	// data has the batches. It is nil if there is only the header of a batch that exceeds the limit.
-	data []byte
+	data   []byte
+	buffer *buffer // has data; nil for a piece
 	// straddles is set if the next batch begins among the requested offsets, and ends after them.
 	straddles bool
 }

@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// seekWindow is the number of bytes that a search for an offset reads at a time.
-	seekWindow = 16 << 10
+	// A search for an offset reads as many bytes at a time as its caller wants, within these bounds.
+	seekWindow    = 16 << 10
+	maxSeekWindow = 256 << 10
 	// maxCursors is the number of positions that are remembered in a partition.
 	maxCursors = 64
 
@@ -103,16 +104,18 @@ func (v *View) has(p *part) bool {
 }
 
 func (v *View) readSegment(ctx context.Context, p *part, from, end uint64, limit int64) (run, error) {
-	position, err := v.seek(ctx, p, from)
+	position, limit, err := v.seek(ctx, p, from, limit)
 	if err != nil || position == p.Size {
 		return run{}, err
 	}
 
-	data := make([]byte, min(limit+kafkalog.PeekSize, p.Size-position))
-	if err := p.reader().ReadAt(ctx, data, position); err != nil {
+	buffer := v.shared.buffers.get(min(limit+kafkalog.PeekSize, p.Size-position))
+	if err := p.reader().ReadAt(ctx, buffer.bytes, position); err != nil {
+		buffer.release()
 		return run{}, err
 	}
-	got, err := split(data, end, limit)
+	got, err := split(buffer.bytes, end, limit)
+	got.buffer = buffer
 	if err != nil || len(got.headers) == 0 {
 		return got, err
 	}
@@ -133,59 +136,68 @@ func (v *View) readSegment(ctx context.Context, p *part, from, end uint64, limit
 }
 
 // seek returns the position of the first batch that ends at or after an offset, or the segment's size.
-func (v *View) seek(ctx context.Context, p *part, offset uint64) (int64, error) {
+// After a search it lowers limit to the bytes that have arrived, so that the first records need no
+// further request.
+func (v *View) seek(ctx context.Context, p *part, offset uint64, limit int64) (position, lowered int64, _ error) {
 	known := v.memory.cursors.before(p, offset)
 	if known.offset >= offset {
-		return known.position, nil
+		return known.position, limit, nil
 	}
 
 	if p.Size-known.position > indexSpacing {
 		x, err := v.index(ctx, p.Segment)
 		if err != nil {
-			return 0, err
+			return 0, 0, err
 		}
 		if indexed := x.position(offset); indexed > known.position {
-			position, err := v.walk(ctx, p, cursor{position: indexed}, offset)
+			position, lowered, err := v.walk(ctx, p, cursor{position: indexed}, offset, limit)
 			if !errors.Is(err, kafkalog.ErrCorrupt) {
-				return position, err
+				return position, lowered, err
 			}
 		}
 	}
-	return v.walk(ctx, p, known, offset)
+	return v.walk(ctx, p, known, offset, limit)
 }
 
 // walk is seek from a known batch on. A cursor without a segment id comes from the index.
-func (v *View) walk(ctx context.Context, p *part, at cursor, offset uint64) (int64, error) {
+func (v *View) walk(ctx context.Context, p *part, at cursor, offset uint64, limit int64) (position, lowered int64, _ error) {
 	defer func() {
 		if at.segmentID != "" { // a search that has run out of time continues here
 			v.memory.cursors.add(at)
 		}
 	}()
 
-	buffer := make([]byte, seekWindow)
+	step := min(max(limit, seekWindow), maxSeekWindow)
+	buffer := v.shared.buffers.get(step)
+	defer buffer.release()
+
 	var window []byte // the bytes at the cursor
 	for at.position < p.Size {
 		rest := p.Size - at.position
 		if int64(len(window)) < min(rest, kafkalog.PeekSize) {
-			window = buffer[:min(rest, seekWindow)]
+			window = buffer.bytes[:min(rest, step)]
 			if err := p.reader().ReadAt(ctx, window, at.position); err != nil {
-				return 0, err
+				return 0, 0, err
 			}
 		}
 
 		h, err := kafkalog.ParseHeader(window)
 		switch {
 		case err != nil:
-			return 0, err
+			return 0, 0, err
 		case h.First < max(at.offset, p.Segment.Start) || h.Last > p.Segment.End || h.Size > rest:
-			return 0, fmt.Errorf("%w: the batch at byte %d does not fit into its segment", kafkalog.ErrCorrupt, at.position)
+			return 0, 0, fmt.Errorf("%w: the batch at byte %d does not fit into its segment", kafkalog.ErrCorrupt, at.position)
 		case at.segmentID == "" && h.First > offset:
-			return 0, errMisplaced
+			return 0, 0, errMisplaced
 		case h.Last >= offset:
-			return at.position, nil
+			arrived := int64(len(window))
+			if arrived < rest {
+				limit = min(limit, max(arrived-kafkalog.PeekSize, h.Size))
+			}
+			return at.position, limit, nil
 		}
 		at = cursor{p.segmentID, h.Last + 1, at.position + h.Size}
 		window = window[min(h.Size, int64(len(window))):]
 	}
-	return p.Size, nil
+	return p.Size, limit, nil
 }

@@ -32,6 +32,7 @@ type Shared struct {
 	detours *memo.Cache[detourKey, *View]
 	times   records.TimeFinder
 	decodes *semaphore.Weighted
+	buffers buffers
 	lastID  atomic.Uint64
 }
 

@@ -5,7 +5,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"reflect"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,7 +25,8 @@ const (
 	// maxFlexibleSize is the size of the largest request in a version with tagged fields. Each element
 	// with such a field gets a map, which takes about 80 times its bytes in the request.
 	maxFlexibleSize = 512 << 10
-	// encodedFactor allows for a response that exists both as a value and encoded.
+	// encodedFactor allows for a response that exists both as a value and encoded, or whose batches
+	// fill only half of their buffers.
 	encodedFactor = 2
 )
 
@@ -32,6 +35,9 @@ type Call struct {
 	// Request refers to the bytes from the network. A handler copies what it keeps of them.
 	Request  kmsg.Request
 	ClientID string
+	// Sent, if a handler sets it, is called after the response was written. Until then, the handler
+	// must not reuse the memory of the response's batches.
+	Sent func()
 
 	correlationID     int32
 	request, response reservation
@@ -109,7 +115,7 @@ func (s *Server) decode(h header, body []byte) (kmsg.Request, error) {
 
 // encode returns a response with its size and header. It first waits for the memory, unless the handler
 // has reserved it.
-func (c *Call) encode(ctx context.Context, response kmsg.Response) ([]byte, error) {
+func (c *Call) encode(ctx context.Context, response kmsg.Response) (parts net.Buffers, _ error) {
 	const sizeAndHeader = 4 + 4 + 1
 	_, size := measure(reflect.ValueOf(response))
 	size += sizeAndHeader
@@ -119,16 +125,25 @@ func (c *Call) encode(ctx context.Context, response kmsg.Response) ([]byte, erro
 		}
 	}
 
-	encoded := kbin.AppendInt32(make([]byte, 4, size), c.correlationID)
+	header := kbin.AppendInt32(make([]byte, 4), c.correlationID)
 	// A client must be able to read the header of ApiVersions before it knows any version.
 	if response.IsFlexible() && response.Key() != int16(kmsg.ApiVersions) {
-		encoded = append(encoded, 0) // no tagged fields
+		header = append(header, 0) // no tagged fields
 	}
-	encoded = response.AppendTo(encoded)
-	binary.BigEndian.PutUint32(encoded, uint32(len(encoded)-4))
 
-	c.response.keep(size)
-	return encoded, nil
+	if fetch, ok := response.(*kmsg.FetchResponse); ok && !fetch.IsFlexible() {
+		parts = appendFetch(header, fetch)
+	} else {
+		parts = net.Buffers{response.AppendTo(slices.Grow(header, int(size)))}
+		c.response.keep(size)
+	}
+
+	length := -4 // without the size itself
+	for _, part := range parts {
+		length += len(part)
+	}
+	binary.BigEndian.PutUint32(parts[0], uint32(length))
+	return parts, nil
 }
 
 // measure returns the number of array elements in a message, and about an upper bound of its size.

@@ -111,7 +111,16 @@ func (c *conn) exchange(ctx context.Context, limit int64, timeout time.Duration,
 		return err
 	}
 	call.ReleaseRequest()
-	return c.write(encoded)
+
+	for _, part := range encoded {
+		if err := c.write(part); err != nil {
+			return err
+		}
+	}
+	if call.Sent != nil {
+		call.Sent()
+	}
+	return nil
 }
 
 // receive reads a request, and then reserves the memory to decode it. A client that stalls inside a

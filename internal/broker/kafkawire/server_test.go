@@ -169,7 +169,7 @@ func TestClientsThatStopReading(t *testing.T) {
 			t.Errorf("%d bytes are in use, and a small request took %v", used, time.Since(began))
 		}
 
-		time.Sleep(5 * stallTimeout)
+		time.Sleep(7 * stallTimeout) // the small ones, and then two large ones at a time
 		s.wantIdle()
 		if open := s.Connections(); open != 2 {
 			t.Errorf("%d connections are open, want those that have read their responses", open)
