@@ -170,8 +170,9 @@ func topicSettings(t *follow.Topic, names []string) (settings []kmsg.DescribeCon
 			continue
 		}
 
+		// Kafka marks no setting of a topic as read-only, and MirrorMaker would not copy one that is.
 		setting := kmsg.DescribeConfigsResponseResourceConfig{
-			Name: name, Value: new(t.Settings[name]), ReadOnly: true, Source: kmsg.ConfigSourceDynamicTopicConfig,
+			Name: name, Value: new(t.Settings[name]), Source: kmsg.ConfigSourceDynamicTopicConfig,
 		}
 		if _, isOwn := t.Own[name]; !isOwn {
 			setting.IsDefault, setting.Source = true, kmsg.ConfigSourceDefaultConfig
