@@ -171,7 +171,14 @@ func (f *fetcher) findLogs(ctx context.Context) {
 			return false
 		}
 		s.view = view
-		return !view.IsIdle(s.request)
+		if view.IsIdle(s.request) {
+			return false
+		}
+
+		// The wait for a piece precedes the reservation of the response. It may last until other clients
+		// have consumed their pieces, for which they need that memory.
+		s.failed = !view.AwaitPiece(ctx, s.request.Offset)
+		return !s.failed
 	})
 
 	for _, s := range found {
@@ -201,7 +208,7 @@ func (f *fetcher) read(ctx context.Context) {
 	var wanted int64
 	for _, s := range f.slots {
 		switch {
-		case s.view == nil || s.refusal != nil:
+		case s.failed || s.refusal != nil:
 		case s.view.IsIdle(s.request):
 			s.read(ctx, 0)
 		default:

@@ -3,8 +3,10 @@ package kafkaserver
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -258,6 +260,68 @@ func TestBytesDownloaded(t *testing.T) {
 		if got := w.meter.Bytes.Load() - before; slices.Min(offsets) != 300 || got > int64(size)*12/10 {
 			t.Errorf("the consumer has reached the offsets %v, and the server has downloaded %d bytes for %d", offsets, got, size)
 		}
+	})
+}
+
+// Neither the pieces nor the responses of all consumers fit into the memory.
+func TestManyConsumersOfTails(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		const consumers, records = 12, 10
+		w.memory, w.server.Memory = 4<<20, 2<<20
+		var size int64
+		for number := range consumers {
+			log := newWriter(w.replica.Log(fmt.Sprint("t-", number)))
+			for range records {
+				log.send(noProducer, false, 100_000, 1000)
+			}
+			log.backUp()
+			size += int64(len(log.active))
+		}
+		w.store()
+		first := w.start()
+
+		var running sync.WaitGroup
+		for number := range consumers {
+			running.Go(func() {
+				c := first.another()
+				offsets := slices.Repeat([]int64{records}, consumers)
+				for offsets[number] = 0; offsets[number] < records; {
+					_, offsets[number] = c.decode(c.fetchAll("t", offsets...)[number], offsets[number])
+					time.Sleep(time.Millisecond)
+				}
+			})
+		}
+		running.Wait()
+
+		if got := w.meter.Bytes.Load(); got > size*12/10 {
+			t.Errorf("the server has downloaded %d bytes for %d", got, size)
+		}
+	})
+}
+
+// The first records after a seek need the index, and one range of the segment.
+func TestSeekWaitsForTwoRequests(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		log := newWriter(w.replica.Log("t-0"))
+		for range 400 {
+			log.send(noProducer, false, 10_000, 1000)
+		}
+		log.roll()
+		w.store()
+		c := w.start()
+		c.wantOffset(latestOffset, 400)
+
+		const latency = 30 * time.Millisecond
+		w.SetHook(func(context.Context, string, string) error {
+			time.Sleep(latency)
+			return nil
+		})
+		began := time.Now()
+		records, next := c.decode(c.fetch(200), 200)
+		if took := time.Since(began); len(records) == 0 || took > 2*latency {
+			t.Errorf("got %d records after %v", len(records), took)
+		}
+		c.expect(next, 400, nil)
 	})
 }
 

@@ -60,11 +60,24 @@ func (p *piece) from(offset uint64) []byte {
 	return data
 }
 
-// readPiece reads from a piece, which can only be downloaded and verified as a whole.
-func (v *View) readPiece(ctx context.Context, p *part, from, end uint64, limit int64) (run, error) {
-	key := pieceKey{v.memory.id, p.From, p.Next}
+// AwaitPiece downloads the piece with an offset, if the offset is in one. It returns false if ctx ends
+// first. [View.Read] reports all other errors.
+func (v *View) AwaitPiece(ctx context.Context, offset uint64) bool {
+	i := v.partAt(offset)
+	if i == len(v.parts) || v.parts[i].Segment != nil {
+		return true
+	}
+
+	_, err := v.loadPiece(ctx, v.parts[i])
+	return err == nil || ctx.Err() == nil
+}
+
+func (v *View) keyOf(p *part) pieceKey { return pieceKey{v.memory.id, p.From, p.Next} }
+
+// loadPiece returns a piece, which can only be downloaded and verified as a whole.
+func (v *View) loadPiece(ctx context.Context, p *part) (*piece, error) {
 	// The download has its own copy of the batches until it ends.
-	loaded, err := v.shared.pieces.Get(ctx, key, 2*p.Size, func(ctx context.Context) (*piece, int64, error) {
+	return v.shared.pieces.Get(ctx, v.keyOf(p), 2*p.Size, func(ctx context.Context) (*piece, int64, error) {
 		into := &piece{next: p.Next, data: make([]byte, 0, p.Size), starts: []pieceStart{{}}}
 		err := v.log.ReadTailFrom(ctx, p.From, into)
 		if errors.Is(err, errPieceComplete) {
@@ -72,6 +85,10 @@ func (v *View) readPiece(ctx context.Context, p *part, from, end uint64, limit i
 		}
 		return into, int64(cap(into.data)), err
 	})
+}
+
+func (v *View) readPiece(ctx context.Context, p *part, from, end uint64, limit int64) (run, error) {
+	loaded, err := v.loadPiece(ctx, p)
 	if err != nil {
 		return run{}, err
 	}
@@ -79,7 +96,7 @@ func (v *View) readPiece(ctx context.Context, p *part, from, end uint64, limit i
 	rest := loaded.from(from)
 	got, err := split(rest, end, limit)
 	if len(got.data) == len(rest) {
-		v.shared.pieces.Release(key)
+		v.shared.pieces.Release(v.keyOf(p))
 	}
 	return got, err
 }

@@ -32,8 +32,9 @@ import (
 )
 
 // maxMemory is the size of the caches of pieces and indexes, and also that of all requests and
-// responses, in bytes. Under a memory limit each gets at most an eighth of it.
-const maxMemory = 256 << 20
+// responses, in bytes. Under a memory limit each gets at most an eighth of it. The garbage
+// collector doubles both, and the chunk cache adds up to 512 MiB.
+const maxMemory = 128 << 20
 
 // Options are the flags of the command.
 type Options struct {
