@@ -2,8 +2,10 @@
 // reads it in order. Rehydration, the copies of an attach, restores and deep checks use it. The
 // broker's reads use package chunkcache instead.
 //
-// All downloads of a mount or a command share one [Budget], which travels with the store. A download
-// never waits for memory: if the budget is used up, it streams one response at a time.
+// In a mount or a command, these downloads and those of tails share one [Budget], which travels with
+// the store. A download never waits for memory: if the budget is used up, it streams one response at
+// a time. `tierfs cat` uses the budget only for tails: package records reads ahead in segments, with
+// a limit of its own.
 package readahead
 
 import (
