@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tierfs/tierfs/metrics"
 )
 
 // markup is a name that would run a script if a page took it for markup.
@@ -112,6 +114,7 @@ func TestPageInBrowser(t *testing.T) {
 		t.Errorf("the names are shown %d times:\n%s", n, text)
 	}
 	for _, want := range []string{
+		"ERROR", "Cold readslatency unknown",
 		"3 min behind", "oldest record in no store: " + markup, "not connected", "1 topic and 2 groups, read ",
 		"New replicas5 seeded", "3 copied by Kafka (not_stored: 2, timeout: 1)", "orders-0: " + markup,
 	} {
@@ -124,6 +127,48 @@ func TestPageInBrowser(t *testing.T) {
 	}
 	if messages := b.errors(); len(messages) > 0 {
 		t.Errorf("the browser complains: %q", messages)
+	}
+}
+
+// The page takes the latency of cold reads from the daemon's histogram.
+func TestPageShowsColdReads(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	cache := metrics.New(registry).Cache
+	d := &shown{}
+	d.status = Status{Unread: 1, ColdReadsWaiting: 2, Cache: Cache{Hits: 900, Misses: 100}}
+	s, _ := start(t, &d.fake, func(o *Options) {
+		o.Daemon, o.Listen, o.Metrics = d, "127.0.0.1:0", registry
+	})
+
+	b := startBrowser(t, "http://"+s.Address()+"/")
+	b.await(`document.querySelector("#state").textContent === "STARTING"`)
+	b.await(`document.querySelector("#summaries").textContent.includes("Cold readsnone yet")`)
+
+	// The steps keep their own previous sample, so the page's timer cannot change what they see.
+	const refresh = `window.tile = ""; readWaits(window.previous).then(w => {
+		window.previous = waits = w;
+		window.tile = [...coldReadsTile(last).children].map(e => e.textContent).join("; ");
+	})`
+	for _, step := range []struct {
+		reads   int
+		seconds float64
+		want    string
+	}{
+		{199, 0.03, "30 ms mean latency; p99 at most 32 ms"},
+		{1, 2.03, "40 ms mean latency, now 2.0 s; p99 at most 32 ms"},
+		{0, 0, "40 ms mean latency; p99 at most 32 ms"},
+		{200, 100, "50.0 s mean latency, now 100.0 s; p99 above 65.5 s"},
+	} {
+		for range step.reads {
+			cache.ColdRead(step.seconds)
+		}
+		b.eval(refresh)
+		b.await(`window.tile !== ""`)
+
+		want := "Cold reads; " + step.want + " since the daemon started; 2 waiting for the store; 100 of 1,000 reads had to wait"
+		if got := b.eval("window.tile"); got != want {
+			t.Errorf("the tile says\n%s\nwant\n%s", got, want)
+		}
 	}
 }
 

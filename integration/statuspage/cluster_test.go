@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -47,6 +48,24 @@ func TestClusterView(t *testing.T) {
 			if !strings.Contains(page, want) {
 				t.Errorf("the page of broker %d lacks %s:\n%s", i+1, want, page)
 			}
+		}
+	}
+
+	checkWords(s)
+}
+
+// checkWords checks that the page names the state and its sections as `tierfs status` does.
+func checkWords(s *fixture.Site) {
+	status, err := s.Daemon.Do(s.Ctx, "status", s.View())
+	s.Must(err)
+	page := render(s, s.Daemon.Admin())
+
+	for _, name := range []string{"OK", "Log size", "Disk", "Cold reads", "Backup", "Cluster state", "Chunk cache", "Requests"} {
+		if !strings.Contains(page, ">"+name+"<") {
+			s.T.Errorf("the page lacks %q:\n%s", name, page)
+		}
+		if !regexp.MustCompile("(?im)^" + name + "  ").MatchString(status) {
+			s.T.Errorf("the status has no line %q:\n%s", name, status)
 		}
 	}
 }

@@ -14,9 +14,11 @@ import (
 	"os/signal"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
@@ -89,9 +91,18 @@ func photograph(ctx context.Context, picture string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, server.Stop()) }()
+
+	// Without the benchmarks' latency, the picture would show cold reads that no real store delivers.
+	link, err := proxy.StartLink(server.Endpoint)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, link.Close()) }()
+	link.Latency(30 * time.Millisecond)
+
 	r, err := rig.New(rig.Options{
 		Install: install, Root: "/srv/kafka", Binary: os.Getenv(binaryVariable), Connect: true, Settings: settings,
-		Store: rig.S3(server.Endpoint, s3test.Region, bucket, s3test.AccessKey, s3test.SecretKey, server.Dir),
+		Store: rig.S3(link.Endpoint, s3test.Region, bucket, s3test.AccessKey, s3test.SecretKey, server.Dir),
 	})
 	if err != nil {
 		return err
@@ -102,7 +113,7 @@ func photograph(ctx context.Context, picture string) (err error) {
 	}
 	out, err := exec.CommandContext(ctx, "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking",
 		"--disable-component-update", "--hide-scrollbars", "--user-data-dir="+filepath.Join(scratch, "browser"), "--virtual-time-budget=2000",
-		"--window-size=1120,752", "--screenshot="+picture, "http://"+r.Daemon.Admin()+"/").CombinedOutput()
+		"--window-size=1120,790", "--screenshot="+picture, "http://"+r.Daemon.Admin()+"/").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("chromium: %w: %s", err, out)
 	}
