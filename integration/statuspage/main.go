@@ -113,7 +113,7 @@ func photograph(ctx context.Context, picture string) (err error) {
 	}
 	out, err := exec.CommandContext(ctx, "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking",
 		"--disable-component-update", "--hide-scrollbars", "--user-data-dir="+filepath.Join(scratch, "browser"), "--virtual-time-budget=2000",
-		"--window-size=1120,790", "--screenshot="+picture, "http://"+r.Daemon.Admin()+"/").CombinedOutput()
+		"--window-size=1120,786", "--screenshot="+picture, "http://"+r.Daemon.Admin()+"/").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("chromium: %w: %s", err, out)
 	}
