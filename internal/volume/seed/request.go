@@ -38,7 +38,7 @@ type Request struct {
 	// Attach is set for the directory of an attach plan, whose Manifest has no topic id. Such a
 	// partition is not tiered until the broker has written one.
 	Attach backing.Attachment
-	// Restore is set if the volume is being restored, and so has no broker.
+	// Restore is set if the volume is being restored, and so has no broker. It excludes Copy and Prepared.
 	Restore *Restoration
 	// Prepared, if it is not nil, receives the complete directory, which then stays hidden.
 	Prepared *Prepared

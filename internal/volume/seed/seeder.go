@@ -123,5 +123,16 @@ func (s *Seeder) brokerRuns() bool {
 // data when the partition is assigned to it. It fails with [ErrExists] if a
 // directory of that name exists. After an error, nothing of the partition remains.
 func (s *Seeder) Seed(ctx context.Context, r Request) error {
-	return (&seeding{Seeder: s, Request: r}).run(ctx)
+	run := newSeeding(s, r)
+
+	switch {
+	case r.Restore != nil:
+		return run.restore(ctx)
+	case r.Prepared != nil:
+		return run.prepare(ctx)
+	case r.Origins != nil:
+		return run.addFromOrigins(ctx)
+	default:
+		return run.add(ctx)
+	}
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -20,8 +19,13 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// seeding is one run of [Seeder.Seed]. It assigns incarnations, takes references, and writes the
-// directory.
+// seeding is one run of [Seeder.Seed]. Each of its four modes assigns incarnations, takes references
+// on the objects, and writes the directory:
+//
+//   - add gives a running broker a partition. A request without Origins needs nothing else.
+//   - addFromOrigins is add for a replica or an attached partition from the catalog.
+//   - prepare leaves the directory hidden until the broker creates the replica.
+//   - restore continues a directory of a lost disk, in a volume that has no broker yet.
 type seeding struct {
 	Request
 	*Seeder
@@ -31,23 +35,79 @@ type seeding struct {
 	dir      disk.Dir          // the staged directory, while its start files are written
 	// incarnations are the registered incarnations, by the Shared and Shift of their entries.
 	incarnations map[storefmt.Registration]marker.Incarnation
-	released     []marker.Marker // Restoration.Released, with their incarnations
 }
 
-// run takes the partition through all steps.
-func (s *seeding) run(ctx context.Context) error {
-	if s.Restore == nil && s.Prepared == nil && s.Attached().Exists(s.Name) {
+func newSeeding(s *Seeder, r Request) *seeding {
+	manifest := *r.Manifest
+	manifest.Path = r.Name
+	manifest.Records = slices.Clone(manifest.Records)
+
+	if r.Origins == nil {
+		r.Origins = slices.Repeat([]storefmt.Registration{{Shared: r.Shared}}, len(manifest.Records))
+	}
+
+	return &seeding{Seeder: s, Request: r, manifest: manifest, incarnations: map[storefmt.Registration]marker.Incarnation{}}
+}
+
+// add builds the directory, and moves it into the root.
+func (s *seeding) add(ctx context.Context) error {
+	if s.Attached().Exists(s.Name) {
 		return fmt.Errorf("%s: %w", s.Name, ErrExists)
 	}
-	s.manifest = *s.Manifest
-	s.incarnations = map[storefmt.Registration]marker.Incarnation{}
-	s.manifest.Path = s.Name
-	s.manifest.Records = slices.Clone(s.Manifest.Records)
-	err := s.build(ctx)
-	if err != nil && s.Origins != nil && s.Restore == nil {
+
+	copied, err := s.assignIncarnations(ctx)
+	if err != nil {
+		return err
+	}
+
+	refs, err := s.acquireObjects(ctx, copied, maxAdoptions)
+	if err != nil {
+		return err
+	}
+
+	if err := s.stageAndPublish(ctx); err != nil {
+		return errors.Join(err, refs.Abort())
+	}
+	return refs.Commit()
+}
+
+// addFromOrigins adds a directory whose objects may belong to other groups, which the volume must
+// be able to leave again after a failure.
+func (s *seeding) addFromOrigins(ctx context.Context) error {
+	err := s.add(ctx)
+	if err != nil {
 		s.vacate()
 	}
 	return err
+}
+
+// prepare builds a hidden directory for Request.Prepared. Its name may already exist in the root,
+// because the broker may be waiting in the empty directory that this one will replace.
+func (s *seeding) prepare(ctx context.Context) (err error) {
+	defer func() {
+		if err != nil {
+			s.vacate()
+		}
+	}()
+
+	copied, err := s.assignIncarnations(ctx)
+	if err != nil {
+		return err
+	}
+
+	refs, err := s.acquireObjects(ctx, copied, maxAdoptions*preparedSpeedup)
+	if err != nil {
+		return err
+	}
+
+	if err := s.stagePrepared(ctx); err != nil {
+		return errors.Join(err, refs.Abort())
+	}
+
+	// Prepared.Close commits or aborts the references, once the directory is used or given up.
+	s.Prepared.seeding = s
+	s.Prepared.refs = refs
+	return nil
 }
 
 // vacate lets the registry forget the incarnations of a directory that was not published. An unused
@@ -58,67 +118,31 @@ func (s *seeding) vacate() {
 	}
 }
 
-func (s *seeding) build(ctx context.Context) error {
-	copied, err := s.assignIncarnations(ctx)
-	if err != nil {
-		return err
-	}
-	parallel := maxAdoptions
-	if s.Prepared != nil {
-		parallel *= preparedSpeedup
-	}
-	refs, err := s.reference(ctx, s.manifest.Records, parallel)
-	if err != nil {
-		return err
-	}
-	copy(s.manifest.Records, refs.Records)
-	if err = s.copyAll(ctx, copied, refs); err == nil {
-		err = s.install(ctx)
-	}
-	if err != nil {
-		return errors.Join(err, refs.Abort())
-	}
-	if s.Prepared != nil {
-		s.Prepared.seeding = s
-		s.Prepared.refs = refs
-		return nil
-	}
-	// Release the old references last, because a partition that is left out must keep them. A crash
-	// before this point leaves them in the store until the volume is removed.
-	return cmp.Or(s.Release(s.released), refs.Commit())
-}
-
 // assignIncarnations gives the directory and each record an incarnation of this volume. It returns
 // the indexes of the records whose objects are copied, and marks those as private until then.
 func (s *seeding) assignIncarnations(ctx context.Context) (copied []int, err error) {
-	if s.Restore != nil {
-		if err := s.restoreIncarnations(ctx); err != nil {
-			return nil, err
-		}
-	}
-	own, err := s.incarnation(ctx, storefmt.Registration{Shared: s.Shared})
+	own, err := s.joinedIncarnation(ctx, storefmt.Registration{Shared: s.Shared})
 	if err != nil {
 		return nil, err
 	}
 	s.manifest.Incarnation = own.String()
+
+	// Copies go to the volume's own group, where the other replicas can share them.
 	copies := ""
 	if group := s.opt.Member.GroupName(); group != "" {
 		copies = storefmt.SharedKey(s.opt.Member.Sharing.Prefix, group, s.Name)
 	}
-	for i, rec := range s.manifest.Records {
-		origin := storefmt.Registration{Shared: s.Shared}
-		if s.Origins != nil {
-			origin = storefmt.Registration{Shared: s.Origins[i].Shared, Shift: s.Origins[i].Shift}
-		}
+
+	for i := range s.manifest.Records {
+		rec := &s.manifest.Records[i]
+		origin := s.origin(i)
 		if origin.Shared == "" && s.Copy != nil {
 			origin.Shared = copies
 			copied = append(copied, i)
-			s.manifest.Records[i].Flags &^= marker.FlagShared
+			rec.Flags &^= marker.FlagShared
 		}
-		if s.Restore != nil && !rec.Shared() {
-			continue
-		}
-		s.manifest.Records[i].Incarnation, err = s.incarnation(ctx, origin)
+
+		rec.Incarnation, err = s.joinedIncarnation(ctx, origin)
 		if err != nil {
 			return nil, err
 		}
@@ -126,31 +150,9 @@ func (s *seeding) assignIncarnations(ctx context.Context) (copied []int, err err
 	return copied, nil
 }
 
-// restoreIncarnations registers the incarnations that a restored directory keeps, and those of the
-// references that it releases.
-func (s *seeding) restoreIncarnations(ctx context.Context) (err error) {
-	entries := maps.Clone(s.Restore.Private)
-	own := s.Restore.Incarnation
-	if own.IsZero() || entries[own].Apart || entries[own].Shift != 0 {
-		own = marker.NewIncarnation()
-	}
-	reg := cmp.Or(entries[own], s.registration(own, storefmt.Registration{}))
-	reg.Shared = s.Shared
-	entries[own] = reg
-	s.incarnations[storefmt.Registration{Shared: s.Shared}] = own
-	for inc, reg := range entries {
-		if err := s.Register(inc, reg); err != nil {
-			return err
-		}
-	}
-	for _, ref := range s.Restore.Released {
-		ref.Marker.Incarnation, err = s.incarnation(ctx, storefmt.Registration{Shared: ref.Shared, Shift: ref.Shift})
-		if err != nil {
-			return err
-		}
-		s.released = append(s.released, ref.Marker)
-	}
-	return nil
+// origin returns the key of a record in s.incarnations.
+func (s *seeding) origin(index int) storefmt.Registration {
+	return storefmt.Registration{Shared: s.Origins[index].Shared, Shift: s.Origins[index].Shift}
 }
 
 // registration returns the registry entry of an incarnation of the directory.
@@ -162,40 +164,69 @@ func (s *seeding) registration(inc marker.Incarnation, origin storefmt.Registrat
 }
 
 // incarnation returns the incarnation for an origin, and registers it if it is new.
-func (s *seeding) incarnation(ctx context.Context, origin storefmt.Registration) (marker.Incarnation, error) {
-	inc, ok := s.incarnations[origin]
-	if ok {
+func (s *seeding) incarnation(origin storefmt.Registration) (marker.Incarnation, error) {
+	if inc, ok := s.incarnations[origin]; ok {
 		return inc, nil
 	}
-	inc = marker.NewIncarnation()
+
+	inc := marker.NewIncarnation()
 	reg := s.registration(inc, origin)
 	if err := s.opt.Disk.Format.Require(backing.RegistrationFormat(reg)); err != nil {
 		return inc, err
 	}
+
 	// Nothing can be removing a new entry, so partitions need not wait for the registry's lock.
 	if err := s.opt.Registry.Put("hold:registry", inc, reg); err != nil {
 		return inc, err
 	}
 	s.incarnations[origin] = inc
-	if s.Restore != nil { // the first mount joins the groups, because only it knows the volume's own
-		return inc, nil
-	}
-	return inc, s.opt.Member.Join(ctx, reg)
+	return inc, nil
 }
 
-// install builds the directory and, unless it is only prepared, publishes it.
-func (s *seeding) install(ctx context.Context) error {
-	if s.Restore != nil {
-		return s.Restore.Write(&s.manifest)
+// joinedIncarnation is like incarnation, but the volume also joins the group of a new origin.
+func (s *seeding) joinedIncarnation(ctx context.Context, origin storefmt.Registration) (marker.Incarnation, error) {
+	if inc, ok := s.incarnations[origin]; ok {
+		return inc, nil
 	}
+
+	inc, err := s.incarnation(origin)
+	if err != nil {
+		return inc, err
+	}
+	return inc, s.opt.Member.Join(ctx, s.registration(inc, origin))
+}
+
+// acquireObjects takes references on the shared objects, copies the objects of the records with the
+// indexes in copied, and updates the markers. The caller must commit or abort the result.
+func (s *seeding) acquireObjects(ctx context.Context, copied []int, parallel int) (*References, error) {
+	refs, err := s.reference(ctx, s.manifest.Records, parallel)
+	if err != nil {
+		return nil, err
+	}
+	copy(s.manifest.Records, refs.Records)
+
+	if err := s.copyAll(ctx, copied, refs); err != nil {
+		return nil, errors.Join(err, refs.Abort())
+	}
+	return refs, nil
+}
+
+// stageAndPublish builds the directory for the owner of the root, and moves it there.
+func (s *seeding) stageAndPublish(ctx context.Context) error {
 	staging, err := s.opt.Tracker.openStaging()
 	if err != nil {
 		return err
 	}
 	defer unix.Close(staging)
-	if err := s.stage(ctx, staging); err != nil || s.Prepared != nil {
+
+	o, err := s.stagingOptions(staging)
+	if err != nil {
 		return err
 	}
+	if err := s.stage(ctx, s.Name, o); err != nil {
+		return err
+	}
+
 	if err := s.publish(ctx, staging, handle.Handle{}); err != nil {
 		return err
 	}
@@ -203,33 +234,54 @@ func (s *seeding) install(ctx context.Context) error {
 	return nil
 }
 
-// stage builds the complete directory in staging. After an error, nothing of it remains.
-func (s *seeding) stage(ctx context.Context, staging int) error {
-	attr, err := s.opt.Disk.RootAttr()
+// stagePrepared builds the directory for the owner that Request.Prepared names.
+func (s *seeding) stagePrepared(ctx context.Context) error {
+	staging, err := s.opt.Tracker.openStaging()
 	if err != nil {
 		return err
 	}
-	o := Options{
+	defer unix.Close(staging)
+
+	o, err := s.stagingOptions(staging)
+	if err != nil {
+		return err
+	}
+	o.UID = s.Prepared.UID
+	o.GID = s.Prepared.GID
+	o.speedup = preparedSpeedup
+
+	// The name is random, because an earlier directory of the partition may still exist.
+	return s.stage(ctx, "prepared."+rand.Text(), o)
+}
+
+// stagingOptions returns the options for a directory in staging that has the owner of the root.
+func (s *seeding) stagingOptions(staging int) (Options, error) {
+	attr, err := s.opt.Disk.RootAttr()
+	if err != nil {
+		return Options{}, err
+	}
+
+	return Options{
 		Parent: staging, UID: int(attr.UID), GID: int(attr.GID), RootMode: attr.Mode,
 		Sidecars: s.Sidecars, Reserve: s.Reserve, OnSegment: s.OnSegment, Attach: s.Attach, Sync: s.syncs.begin(),
-	}
-	s.staged = s.Name
-	if s.Prepared != nil {
-		s.staged = "prepared." + rand.Text() // an earlier one of the partition may still exist
-		o.UID = s.Prepared.UID
-		o.GID = s.Prepared.GID
-		o.speedup = preparedSpeedup
-	}
+	}, nil
+}
+
+// stage builds the complete directory under a name in o.Parent. After an error, nothing of it remains.
+func (s *seeding) stage(ctx context.Context, name string, o Options) error {
+	s.staged = name
+	m := s.manifest
+	m.Path = name
 	if s.Local != nil {
 		o.Finish = func(dir int) error { return s.Local(o, dir) }
 	}
-	m := s.manifest
-	m.Path = s.staged
+
 	if err := s.opt.Disk.Point("plant:make", func() error { return Partition(ctx, &m, o) }); err != nil {
 		return err
 	}
-	if err := s.saveStartFiles(ctx, staging); err != nil {
-		return errors.Join(err, remove(staging, s.staged))
+
+	if err := s.saveStartFiles(ctx, o.Parent); err != nil {
+		return errors.Join(err, remove(o.Parent, name))
 	}
 	return nil
 }
@@ -241,6 +293,7 @@ func (s *seeding) saveStartFiles(ctx context.Context, staging int) (err error) {
 		return err
 	}
 	defer unix.Close(s.dir.FD)
+
 	if err := s.saveOpenTransactions(ctx); err != nil {
 		return err
 	}
@@ -255,6 +308,7 @@ func (s *seeding) publish(ctx context.Context, staging int, replaced handle.Hand
 		return errors.Join(err, remove(staging, s.staged))
 	}
 	defer unix.Close(dir.FD)
+
 	err = s.opt.Table.AddDirectory(ctx, dir, s.Name)
 	if err == nil {
 		err = s.opt.Tracker.publish(staging, Entry{s.staged, dir.Handle}, Entry{s.Name, replaced})
@@ -265,9 +319,11 @@ func (s *seeding) publish(ctx context.Context, staging int, replaced handle.Hand
 	if err != nil {
 		return errors.Join(err, s.opt.Tracker.forget(dir.Handle), s.opt.Tracker.Remove(staging, s.staged))
 	}
+
 	if err := errors.Join(durable.SyncDir(s.opt.Disk.Root), durable.SyncDir(staging)); err != nil {
 		s.opt.Log.Warn("a seeded partition may not be durable yet", "partition", s.Name, "err", err)
 	}
+
 	if s.Attach.Plan == "" {
 		for _, rec := range s.manifest.Records {
 			s.seeded.Add(rec.Size)
