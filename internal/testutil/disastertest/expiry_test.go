@@ -11,6 +11,10 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
+// handoverBound is the time that the handover of a moved replica may take. Its volume searches for
+// the new replica's index every 30 rounds, and then keeps the pieces for the replication lag.
+const handoverBound = 30*backupInterval + tail.ReplicationLag
+
 // outlive runs the cluster until its history is over, removes the dead volumes, and checks that the
 // store has nothing of the history.
 func (w *world) outlive(period time.Duration) {
@@ -35,9 +39,17 @@ func (w *world) outlive(period time.Duration) {
 		}
 	}
 	w.judgeExpired(w.bucket.ledger())
+
 	inHandover := w.bucket.ledger().packsOfRemovedReplicas()
 	w.wait(backup.GracePeriod + 2*time.Minute)
 	w.judgeDeleted(w.bucket.ledger(), inHandover)
+
+	// A handover can outlast a short history, and the grace period of its packs begins only after it.
+	if len(inHandover) > 0 {
+		w.wait(handoverBound)
+		w.judgeDeleted(w.bucket.ledger(), nil)
+	}
+
 	if w.t.Failed() && *verbose {
 		w.t.Log(w.bucket.ledger())
 	}
@@ -67,8 +79,7 @@ func (w *world) judgeExpired(l ledger) {
 	}
 }
 
-// packsOfRemovedReplicas returns the keys of the packs that an index names for a removed replica. The
-// handover of a moved replica can outlast a short history, and the grace period begins only after it.
+// packsOfRemovedReplicas returns the keys of the packs that an index names for a removed replica.
 func (l ledger) packsOfRemovedReplicas() map[string]bool {
 	keys := map[string]bool{}
 	for _, o := range l.all((*object).exists) {
@@ -89,9 +100,10 @@ func (l ledger) packsOfRemovedReplicas() map[string]bool {
 }
 
 // judgeDeleted checks that the store has no pack that no index names, and no removed segment that is
-// neither in use nor kept for backup.keep_deleted. It ignores the keys in exempt.
-func (w *world) judgeDeleted(l ledger, exempt map[string]bool) {
-	used := maps.Clone(exempt)
+// neither in use nor kept for backup.keep_deleted. The keys in notDue have a later deadline.
+func (w *world) judgeDeleted(l ledger, notDue map[string]bool) {
+	used := map[string]bool{}
+	maps.Copy(used, notDue)
 	for _, b := range w.brokers {
 		for key := range b.needs {
 			used[key] = true

@@ -16,6 +16,7 @@ func TestHistoryRegressions(t *testing.T) {
 		name      string
 	}{
 		{2, false, "the trimmed leader epochs hide that a peer has diverged"},
+		{12, false, "the handover of a moved replica outlasts the history"},
 		{114, false, "a disk is lost between DeleteRecords and the removal of the segments"},
 		{174, false, "only a restored volume has segments that the others have removed"},
 		{220, false, "the history of a deleted topic ends"},
