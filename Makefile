@@ -133,14 +133,11 @@ test:
 test-ci: setup
 	scripts/sandbox.sh --no-flush scripts/test.sh ci
 
-# Every test that needs only `make setup`, with fresh seeds. SEED=N repeats an earlier run.
-# The second suite runs even if the first one has failed.
+# Every test that needs only `make setup`, except those that have passed on this tree. PART=a,b
+# selects parts, and SEED=N replaces the seed that the first run has chosen. See scripts/test-all.sh.
 SEED := $(shell echo $$SRANDOM)
-test-all: setup build/kafka-3.9.stamp build/kerberos.stamp lint build demo
-	@echo "== make test-all SEED=$(SEED)"
-	status=0; for suite in all race; do \
-		TIERFS_TEST_SEED=$(SEED) scripts/sandbox.sh --no-flush scripts/test.sh $$suite || status=1; \
-	done; exit $$status
+test-all: setup build/kafka-3.9.stamp build/kerberos.stamp
+	@$(if $(filter command line,$(origin SEED)),TIERFS_TEST_SEED='$(SEED)') scripts/test-all.sh '$(PART)'
 
 # The checks that must pass before a change is merged.
 ci:

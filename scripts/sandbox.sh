@@ -23,7 +23,7 @@ no_flush() { # the image is unlinked, so it disappears with the mount
   local disk=$root.disk
   truncate -s "$(df --output=avail -B1 "$root" | tail -n 1)" "$disk" &&
     mkfs.ext4 -q -F -m 0 -O ^has_journal -E nodiscard,lazy_itable_init=1 "$disk" &&
-    mount -o loop,barrier=0 "$disk" "$root"
+    { flock 9 && mount -o loop,barrier=0 "$disk" "$root"; } 9</dev/loop-control # see internal/testutil/serial
   local status=$?
   rm -f -- "$disk"
   return "$status"

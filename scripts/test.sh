@@ -4,11 +4,12 @@
 #
 #   default   the files without a tag
 #   ci        the files with the tag ci, and the race detector on the data path
-#   all       the files without a tag, with ci and with nightly; the file system's second write mode
-#   race      the race detector on most of those, and on the daemon in the files with the tag raced
+#
+# scripts/test-all.sh also runs the files with the tags nightly and raced.
 set -euo pipefail
 shopt -s inherit_errexit
 cd "$(dirname "$0")/.."
+source scripts/test-common.sh
 
 suite=$1
 times=build/times-$suite.txt
@@ -16,41 +17,10 @@ work=$(mktemp -d)
 chmod 755 "$work" # tests run the binaries as other users, too
 : >"$times"
 
-export GOFLAGS="${GOFLAGS-} -vet=off" # `make lint` runs vet
 export TIERFS_TEST_BINARIES=$work
-export RAPID_SEED=$((${TIERFS_TEST_SEED:-0} + 1))
 go build -o "$work/testreport" ./internal/tools/testreport
-only_tagged="'$PWD/scripts/only-tagged.sh'"
 
-# These packages start brokers. Each limits its own JVMs, so they run one after another.
-brokers='/integration/'
-# These packages need a real disk. The others run on a tmpfs, which needs half the CPU time.
-on_disk='/(cmd/tierfs|fs|internal/base/sys|objstore/(azure|gcs|s3))(/|$)'
-in_lint='/internal/tools/(imports|lint|released)$'
 data_path=(./fs ./tier ./upload ./chunkcache ./holder ./internal/volume/... ./internal/store/remote ./internal/base/session)
-# These packages start real programs, or link the providers' SDKs or the Kafka client, which take
-# minutes to compile with the race detector. `make soak` covers the product code.
-not_raced='/(cmd|integration|internal/(cli/(bench|doctor|estimate)|mount/(background|control|daemon|storeconn)|recovery/(attach|clusterwatch)|broker/kafkaconn|store/backend|tools)|objstore/(azure|backend|gcs|s3))(/|$)'
-
-# test_files TAGS prints a line with the package and the path of each file that has tests.
-test_files() {
-  # shellcheck disable=SC2016 # a Go template
-  go list -tags "$1" -f '{{range $f := .TestGoFiles}}{{$.ImportPath}} {{$.Dir}}/{{$f}}
-{{end}}{{range $f := .XTestGoFiles}}{{$.ImportPath}} {{$.Dir}}/{{$f}}
-{{end}}' ./... | sort | while read -r package file; do
-    if grep -qP '^func (Test(?!Main\()|Fuzz|Example)' "$file"; then echo "$package $file"; fi
-  done
-}
-
-# tagged TAG prints those lines for the files that a tag adds.
-tagged() {
-  local without with
-  without=$(test_files "")
-  with=$(test_files "$1")
-  comm -13 <(echo "$without") <(echo "$with") | grep .
-}
-
-packages_of() { cut -d ' ' -f 1 | uniq | grep -vE "$in_lint"; }
 
 # run OPTION... tests the packages on its standard input. It returns 0 also if a test fails.
 run() {
@@ -89,18 +59,8 @@ ci)
   echo "== the race detector on the data path"
   go list "${data_path[@]}" | run -race -p 3
   ;;
-all)
-  test_files ci,nightly | packages_of | run_all -tags ci,nightly
-  echo "== the file system with the write-back cache"
-  go list ./fs | TIERFS_FS_TEST_WRITES=writeback run -tags ci,nightly
-  ;;
-race)
-  test_files ci,nightly | packages_of | grep -vE "$not_raced" | run -race -p 4 -timeout 80m -tags ci,nightly
-  echo "== the race detector in the daemon, under a real Kafka"
-  tagged raced | packages_of | TIERFS_RACE=1 run -p 1 -parallel 4 -tags raced -exec "$only_tagged raced"
-  ;;
 *)
-  echo "unknown suite '$suite'; use default, ci, all or race" >&2
+  echo "unknown suite '$suite'; use default or ci" >&2
   exit 2
   ;;
 esac

@@ -7,6 +7,10 @@ on:
         description: The make target to run
         type: string
         required: true
+      part:
+        description: The part of test-all to run
+        type: string
+        default: ""
 
 permissions:
   contents: read
@@ -22,6 +26,7 @@ jobs:
     env:
       TMPDIR: /scratch # a real disk, not the container's overlay file system
       TARGET: ${{ inputs.target }}
+      PART: ${{ inputs.part }}
     steps:
       - uses: actions/checkout@v4.2.2
         with:

@@ -1,0 +1,2 @@
+// Package testall tests scripts/test-all.sh in a tiny repository. It contains only tests.
+package testall
