@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 const (
@@ -92,7 +92,7 @@ const maxHeadroom = 1 << 30
 // available returns the size of the disk, and how many more bytes the cache may use. If free is
 // negative, the cache must release space.
 func (d disk) available() (size, free int64, err error) {
-	disk, err := reserve.SpaceOf(d.dir)
+	disk, err := sys.SpaceOf(d.dir)
 	if err != nil {
 		return 0, 0, fmt.Errorf("check free space: %w", err)
 	}

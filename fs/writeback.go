@@ -6,7 +6,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -89,7 +89,7 @@ func (f *fileSystem) invalidateIfFull(n *node) {
 func (f *fileSystem) runWriteback(n *node, write func() error) error {
 	return f.volume.Disk.Reserve.Writeback(f.base, func() error {
 		err := write()
-		if reserve.NoSpace(err) {
+		if sys.NoSpace(err) {
 			n.onReserve.Store(true)
 		}
 		return err

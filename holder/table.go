@@ -1,6 +1,6 @@
 package holder
 
-import "github.com/tierfs/tierfs/internal/base/session"
+import "github.com/tierfs/tierfs/internal/format/session"
 
 // These types make up the session table, which outlives a daemon along with the descriptors.
 type (

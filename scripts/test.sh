@@ -27,7 +27,7 @@ brokers='/integration/'
 # These packages need a real disk. The others run on a tmpfs, which needs half the CPU time.
 on_disk='/(cmd/tierfs|fs|internal/base/sys|objstore/(azure|gcs|s3))(/|$)'
 in_lint='/internal/tools/(imports|lint|released)$'
-data_path=(./fs ./tier ./upload ./chunkcache ./holder ./internal/volume/... ./internal/store/remote ./internal/base/session)
+data_path=(./fs ./tier ./upload ./chunkcache ./holder ./internal/volume/... ./internal/store/remote ./internal/format/session)
 # These packages start real programs, or link the providers' SDKs or the Kafka client, which take
 # minutes to compile with the race detector. `make soak` covers the product code.
 not_raced='/(cmd|integration|internal/(cli/(bench|doctor|estimate)|mount/(background|control|daemon|storeconn)|recovery/(attach|clusterwatch)|broker/kafkaconn|store/backend|tools)|objstore/(azure|backend|gcs|s3))(/|$)'

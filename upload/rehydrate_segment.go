@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
@@ -160,7 +160,7 @@ func (r *rehydration) fetch(ctx context.Context, s storedSegment) (layout.Reason
 			return segments.ReasonLost, nil
 		case errors.Is(err, objstore.ErrArchived):
 			return segments.ReasonArchived, nil
-		case reserve.NoSpace(err), errors.Is(err, objstore.ErrAuth), errors.Is(err, objstore.ErrConfig):
+		case sys.NoSpace(err), errors.Is(err, objstore.ErrAuth), errors.Is(err, objstore.ErrConfig):
 			return "", fmt.Errorf("%s: %w", s, err)
 		case !objstore.Retryable(err):
 			r.b.opt.Log.Error("cannot rehydrate a segment", "segment", s.String(), "err", err)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
@@ -178,7 +178,7 @@ type Disk struct{ Used, Total int64 }
 func (d Disk) over(percent int) int64 { return d.Used - d.Total/100*int64(percent) }
 
 func diskOf(fd int) (Disk, error) {
-	disk, err := reserve.SpaceOf(fd)
+	disk, err := sys.SpaceOf(fd)
 	if err != nil {
 		return Disk{}, fmt.Errorf("statfs the backing directory: %w", err)
 	}

@@ -92,7 +92,7 @@ func newRoot(t *testing.T) string {
 	for _, build := range [][]string{
 		{"build", "-o", filepath.Join(root, "init"), module + "integration/kernels/guest"},
 		{"test", "-c", "-tags", "ci,nightly", "-o", filepath.Join(bin, "fs.test"), module + "fs"},
-		{"test", "-c", "-o", filepath.Join(bin, "session.test"), module + "internal/base/session"},
+		{"test", "-c", "-o", filepath.Join(bin, "session.test"), module + "internal/format/session"},
 		{"test", "-c", "-tags", "ci,nightly", "-o", filepath.Join(bin, "kernels.test"), module + "integration/kernels"},
 	} {
 		if out, err := exec.Command("go", build...).CombinedOutput(); err != nil {

@@ -1,6 +1,6 @@
 // Package format defines names and encodings: the files in a backing directory (backing), the keys
-// and manifests in a store (storefmt, sharekey), compression and encryption (codec), and the
-// objects of the backup. Every released format must stay readable. A new encoding of segments is
-// implemented in codec, gets its number in package marker, and is selected in
-// internal/store/remote.
+// and manifests in a store (storefmt, sharekey), compression and encryption (codec), the objects
+// of the backup, and the shared memory that one daemon leaves to the next (session). Every released
+// format must stay readable. A new encoding of segments is implemented in codec, gets its number in
+// package marker, and is selected in internal/store/remote.
 package format

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/mountinfo"
@@ -23,7 +23,7 @@ import (
 type logDir struct {
 	path      string // absolute, without symbolic links
 	info      fs.FileInfo
-	space     reserve.Space
+	space     sys.Space
 	mounts    map[string]bool // all mount points of the machine
 	broker    *layout.Broker
 	bounds    layout.Bounds
@@ -110,7 +110,7 @@ func (d *logDir) stat() error {
 	if err != nil {
 		return err
 	}
-	d.space, err = reserve.SpaceOf(int(f.Fd()))
+	d.space, err = sys.SpaceOf(int(f.Fd()))
 	return err
 }
 

@@ -12,9 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/reserve"
 	"github.com/tierfs/tierfs/internal/base/sys"
 )
+
+// ReserveDir is the directory in .tierfs that has the files of package reserve.
+const ReserveDir = "reserve"
 
 // HandBackResult is the result of [HandBack].
 type HandBackResult struct {
@@ -103,8 +105,8 @@ func handBackWithState(root int, files map[string][]byte, own []dirFiles, attr *
 		return sys.PathError("syncfs", "", err)
 	}
 	err := pack(root, files)
-	if reserve.NoSpace(err) { // packing discards the reserve anyway
-		if err = removeAll(root, StateDir+"/"+reserve.Dir); err == nil {
+	if sys.NoSpace(err) { // packing discards the reserve anyway
+		if err = removeAll(root, StateDir+"/"+ReserveDir); err == nil {
 			err = pack(root, files)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/layout"
@@ -30,7 +30,7 @@ type backingDir struct {
 func (d *backingDir) prepare() error {
 	// The guard is created first, because some file systems list the older of two entries first.
 	if err := backing.Guard(d.FD, d.readme()); err != nil {
-		if !reserve.NoSpace(err) || !d.Known {
+		if !sys.NoSpace(err) || !d.Known {
 			return fmt.Errorf("%s: %w", d.cfg.Mount.Source, err)
 		}
 		d.log.Warn("the disk or a quota has no space for the guard directory that stops a broker from starting without tierfs", "source", d.cfg.Mount.Source, "err", err)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/metrics"
@@ -40,7 +40,7 @@ func (c *compressor) decorate(store objstore.Store) objstore.Store {
 // headroom returns how many bytes can be written to the backing disk before the evictor frees space
 // regardless of retention. It costs one statfs.
 func (c *compressor) headroom() int64 {
-	space, err := reserve.SpaceOf(c.root)
+	space, err := sys.SpaceOf(c.root)
 	if err != nil || c.diskFull() {
 		return -1
 	}
@@ -48,7 +48,7 @@ func (c *compressor) headroom() int64 {
 }
 
 // headroomOf returns the bytes until the usage of a disk, as df computes it, reaches percent.
-func headroomOf(space reserve.Space, percent int) int64 {
+func headroomOf(space sys.Space, percent int) int64 {
 	used := space.Size - space.Free
 	return (used+space.Available)/100*int64(percent) - used
 }

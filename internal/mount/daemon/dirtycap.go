@@ -5,7 +5,7 @@ import (
 
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // The cap on dirty bytes, which the kernel has accepted but not yet written back to the backing
@@ -22,7 +22,7 @@ const (
 // the cap is never 0, because the mount already uses the write-back cache. memory is the memory
 // limit of this process, or 0 if there is none.
 func dirtyCap(dir int, takeover bool, memory int64) (most int64, why string, err error) {
-	disk, err := reserve.SpaceOf(dir)
+	disk, err := sys.SpaceOf(dir)
 	if err != nil {
 		return 0, "", fmt.Errorf("size of the backing disk: %w", err)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
@@ -131,7 +131,7 @@ const fullBelow = 1 << 20
 
 // diskStatus returns the usage of the backing disk.
 func diskStatus(volume *tier.Volume, c *config.Config) admin.Disk {
-	space, err := reserve.SpaceOf(volume.StateDir())
+	space, err := sys.SpaceOf(volume.StateDir())
 	if err != nil {
 		return admin.Disk{Full: true, FullWhy: err.Error()}
 	}

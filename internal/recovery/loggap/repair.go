@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/reserve"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/layout"
@@ -107,8 +106,8 @@ func (r *repairer) repair(ctx context.Context, name string) error {
 		return nil
 	}
 	aside, err := r.setAside(p, *g)
-	if reserve.NoSpace(err) {
-		err = fmt.Errorf("%w; free some space, for example by removing %s/%s, and mount again", err, backing.StateDir, reserve.Dir)
+	if sys.NoSpace(err) {
+		err = fmt.Errorf("%w; free some space, for example by removing %s/%s, and mount again", err, backing.StateDir, backing.ReserveDir)
 	}
 	if err != nil {
 		return fmt.Errorf("%s is missing the offsets %s, and the segments after the gap cannot be set aside: %w", name, g, err)

@@ -15,10 +15,11 @@ var layers = [][]string{
 	{"internal/volume"},
 	{"internal/archive"},
 	{"config"},
+	{"holder"},
 	{"internal/store"},
 	{"internal/format"},
 	{"internal/broker"},
-	{"chunkcache", "holder"},
+	{"chunkcache"},
 	{"internal/base", "admin", "durable", "handle", "layout", "marker", "metrics", "mountinfo", "objstore", "segment"},
 }
 

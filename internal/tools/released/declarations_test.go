@@ -14,6 +14,7 @@ import (
 var moved = map[string]string{
 	"internal/format/backing.Attachment":      "internal/source.Attachment",
 	"internal/format/backing.Housekeeping":    "internal/source.Housekeeping",
+	"internal/format/session.Abort":           "internal/base/session.Abort",
 	"internal/format/storefmt.OrphanResult":   "internal/source.Buried",
 	"internal/format/storefmt.Manifest":       "internal/source.Manifest",
 	"internal/format/storefmt.KnownMarker":    "internal/source.Named",

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/session"
+	"github.com/tierfs/tierfs/internal/format/session"
 	"github.com/tierfs/tierfs/layout"
 )
 

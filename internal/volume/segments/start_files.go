@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/reserve"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/volume/reader"
@@ -54,7 +53,7 @@ func (e *eviction) writeStartFile() (pending []byte, err error) {
 	}
 	f.ensureUse().read.Invalidate() // the cached object may say that there is no start file
 	err = e.disk.Step("evict:start", func() error { return durable.WriteFile(dir, name, content, 0o644) })
-	if reserve.NoSpace(err) {
+	if sys.NoSpace(err) {
 		return content, nil
 	}
 	if err == nil {

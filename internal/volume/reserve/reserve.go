@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // The large file is created when four times its size is free. If it was partly used, it is refilled
@@ -133,10 +135,10 @@ func (r *Reserve) ForWriteback() int64 {
 }
 
 // space returns the disk's free space. A disk whose statfs fails counts as full.
-func (r *Reserve) space() Space {
-	disk, err := SpaceOf(r.disk)
+func (r *Reserve) space() sys.Space {
+	disk, err := sys.SpaceOf(r.disk)
 	if err != nil {
-		return Space{Size: margin * marginShare, Full: true}
+		return sys.Space{Size: margin * marginShare, Full: true}
 	}
 	return disk
 }
@@ -212,10 +214,10 @@ func (r *Reserve) fullThreshold() int64 { return r.writeback / fullShare }
 // lacks reports whether the disk has less free space than bytes plus the required headroom.
 func (r *Reserve) lacks(bytes int64) bool {
 	disk := r.space()
-	return disk.Available < bytes+r.fullThreshold()+disk.margin()
+	return disk.Available < bytes+r.fullThreshold()+marginOf(disk)
 }
 
-func (s Space) margin() int64 { return min(margin, s.Size/marginShare) }
+func marginOf(s sys.Space) int64 { return min(margin, s.Size/marginShare) }
 
 // quotaProbe returns how many bytes must be allocated in addition to the reserve to verify that an
 // exhausted quota has space again, which statfs(2) does not show. It returns 0 if no quota is

@@ -19,8 +19,8 @@
 //	for a broker startup                  [Reserve.SpaceForStartup]
 //	for a copy that the broker makes      [Reserve.UntilFull]
 //	for a rehydrated segment              [CheckSpace]
-//	as the file system reports it         [SpaceOf]
-//	whether an error means lack of space  [NoSpace]
+//	as the file system reports it         [sys.SpaceOf]
+//	whether an error means lack of space  [sys.NoSpace]
 //
 // # On disk
 //
@@ -30,6 +30,3 @@
 // No data is lost if these files are removed, or truncated by a crash: they are recreated when
 // there is free space. They count toward the quota of their directory.
 package reserve
-
-// Dir is the name of the reserve's directory, below .tierfs.
-const Dir = "reserve"

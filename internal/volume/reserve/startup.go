@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // During startup a broker creates files and writes a little before it trusts its log: snapshots,
@@ -31,7 +33,7 @@ func (r *Reserve) WithSpace(ctx context.Context, starting func() bool, do func()
 	for starts := false; ; {
 		seen := r.releases.Load()
 		err := do()
-		if !NoSpace(err) {
+		if !sys.NoSpace(err) {
 			return err
 		}
 		starts = starts || starting()

@@ -54,7 +54,7 @@ func (r *Reserve) UntilFull() int64 {
 	disk := r.space()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return disk.Available - r.fullThreshold() - disk.margin()
+	return disk.Available - r.fullThreshold() - marginOf(disk)
 }
 
 // notify logs any unreported change of the state, and passes it to the OnFull callback. It does not

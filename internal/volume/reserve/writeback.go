@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 const (
@@ -37,7 +38,7 @@ func (r *Reserve) Writeback(ctx context.Context, do func() error) error {
 			r.Wrote()
 			return nil
 		case isTransient(err):
-		case !NoSpace(err):
+		case !sys.NoSpace(err):
 			r.reportLost(err)
 			return err
 		case isSegmentSpaceError(err):
@@ -61,7 +62,7 @@ func (r *Reserve) Mapped(do func() error) error {
 	for {
 		seen := r.releases.Load()
 		err := do()
-		if !NoSpace(err) || isSegmentSpaceError(err) || !r.release(seen, 0) {
+		if !sys.NoSpace(err) || isSegmentSpaceError(err) || !r.release(seen, 0) {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 const (
@@ -68,7 +69,7 @@ type steps struct {
 func (s *steps) open(stateDir int) {
 	s.dir = -1
 	s.files = map[int]bool{}
-	dir, err := durable.Mkdir(stateDir, Dir, 0o700)
+	dir, err := durable.Mkdir(stateDir, backing.ReserveDir, 0o700)
 	if err != nil {
 		s.log.Warn("cannot allocate the disk reserve; uploads and evictions stop if the disk fills up completely", "err", err, alert.Event())
 		return
@@ -105,7 +106,7 @@ func smallName(i int) string { return fmt.Sprintf("%02d", i) }
 func (r *Reserve) Step(do func() error) error {
 	for tries := 0; ; tries++ {
 		err := do()
-		if !NoSpace(err) || tries == maxStepRetries || !r.steps.release() {
+		if !sys.NoSpace(err) || tries == maxStepRetries || !r.steps.release() {
 			return err
 		}
 	}
@@ -113,7 +114,7 @@ func (r *Reserve) Step(do func() error) error {
 
 // CheckSpaceForStep fails with ENOSPC if neither the disk nor the reserve has space for a small file.
 func (r *Reserve) CheckSpaceForStep() error {
-	disk, err := SpaceOf(r.disk)
+	disk, err := sys.SpaceOf(r.disk)
 	if err != nil {
 		return err
 	}
@@ -171,7 +172,7 @@ func (s *steps) fill() {
 	if s.dir < 0 || s.isComplete() {
 		return
 	}
-	if disk, err := SpaceOf(s.dir); err != nil || disk.Available < s.each.needs() {
+	if disk, err := sys.SpaceOf(s.dir); err != nil || disk.Available < s.each.needs() {
 		return
 	}
 	for i := range smallFiles {

@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
@@ -53,7 +55,7 @@ func (w *fixture) do(err error) {
 	}
 }
 
-func (w *fixture) file(name string) string { return filepath.Join(w.path, Dir, name) }
+func (w *fixture) file(name string) string { return filepath.Join(w.path, backing.ReserveDir, name) }
 
 // files lists the small files that are fully allocated.
 func (w *fixture) files() (whole []string) {
@@ -140,7 +142,7 @@ func TestStepUsesSmallFiles(t *testing.T) {
 func TestSmallFilesGrow(t *testing.T) {
 	disktest.Each(t, disktest.Smallest, func(t *testing.T, _ disktest.Kind, path string) {
 		w := &fixture{t: t, path: path}
-		w.do(os.Mkdir(filepath.Join(path, Dir), 0o700))
+		w.do(os.Mkdir(filepath.Join(path, backing.ReserveDir), 0o700))
 		for i := range smallFiles {
 			w.do(os.WriteFile(w.file(smallName(i)), make([]byte, smallMinSize), 0o600))
 		}
@@ -149,7 +151,7 @@ func TestSmallFilesGrow(t *testing.T) {
 		w.reopen()
 		defer w.Close()
 		w.Begin(0)
-		if got, err := os.ReadDir(filepath.Join(path, Dir)); len(got) != smallFiles || err != nil {
+		if got, err := os.ReadDir(filepath.Join(path, backing.ReserveDir)); len(got) != smallFiles || err != nil {
 			t.Errorf("on a full disk %v are left, %v", got, err)
 		}
 		w.freeSpace()
@@ -281,7 +283,7 @@ func TestCheckSpace(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	disk, err := SpaceOf(int(f.Fd()))
+	disk, err := sys.SpaceOf(int(f.Fd()))
 	if err != nil || disk.Size < 16<<20 || disk.Free < disk.Available || disk.Full {
 		t.Fatalf("%+v, %v", disk, err)
 	}
@@ -291,7 +293,7 @@ func TestCheckSpace(t *testing.T) {
 	if err := CheckSpace(int(f.Fd()), disk.Available-(1<<19)); err != nil {
 		t.Errorf("half a MiB is missing, one is free: %v", err)
 	}
-	if err := CheckSpace(int(f.Fd()), disk.Size+(1<<20)); !NoSpace(err) || !isSegmentSpaceError(err) {
+	if err := CheckSpace(int(f.Fd()), disk.Size+(1<<20)); !sys.NoSpace(err) || !isSegmentSpaceError(err) {
 		t.Errorf("more than the disk has: %v", err)
 	}
 }
