@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -46,7 +47,7 @@ func (b *Background) keepBrokerReadsLocal(ctx context.Context) {
 			return
 		}
 		b.setBrokerReadsError(cmp.Or(err, rehydrationErr))
-		if !sleep(ctx, brokerReadsInterval) {
+		if !sleep.For(ctx, brokerReadsInterval) {
 			return
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -53,7 +54,7 @@ func (k *housekeeper) run(ctx context.Context) {
 	}
 	k.opt.Metrics.Missing(k.b.volume.Disk.Housekeeping.Read().Missing)
 	orphans := &share.Deletions{} // shared objects that no volume needs, pending deletion
-	for sleep(ctx, k.opt.Interval) {
+	for sleep.For(ctx, k.opt.Interval) {
 		if !k.b.mayAct() {
 			continue
 		}
@@ -63,16 +64,6 @@ func (k *housekeeper) run(ctx context.Context) {
 			continue
 		}
 		k.pass(ctx, *comparison, orphans)
-	}
-}
-
-// sleep waits for d, and returns false if ctx has ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 
@@ -122,7 +113,7 @@ func (k *housekeeper) waitForIdle(ctx context.Context, comparison *backing.Compa
 	interval := max(k.opt.SweepInterval, k.opt.VerifyInterval)
 	for k.opt.Answered != nil && k.opt.IdleTimeout > 0 && !elapsed(time.Now(), comparison.Began, interval) {
 		before := k.opt.Answered()
-		if !sleep(ctx, k.opt.IdleTimeout) {
+		if !sleep.For(ctx, k.opt.IdleTimeout) {
 			return false
 		}
 		if float64(k.opt.Answered()-before) <= float64(k.opt.IdleRate)*k.opt.IdleTimeout.Seconds() {

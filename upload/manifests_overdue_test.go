@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -54,7 +55,7 @@ func TestDeletionWithoutManifests(t *testing.T) {
 		w.after(2 * manifestPace)
 		w.store.SetHook(func(ctx context.Context, op, key string) error {
 			if op == "put" && strings.HasPrefix(path.Base(key), "manifest") {
-				sleep(ctx, 10*overdueTimeout)
+				sleep.For(ctx, 10*overdueTimeout)
 				return objstore.ErrTransient
 			}
 			return nil

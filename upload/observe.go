@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/silent"
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -21,7 +22,7 @@ func (b *Background) observe(ctx context.Context, subject string, timeout time.D
 		return
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
-	for wait := min(opt.Interval, firstObservation); sleep(ctx, wait); wait = opt.Interval {
+	for wait := min(opt.Interval, firstObservation); sleep.For(ctx, wait); wait = opt.Interval {
 		if _, unreachable := b.opt.Away(); unreachable || b.volume.Owner.Err() != nil {
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -61,7 +62,7 @@ func (b *Background) announce(ctx context.Context) {
 // volume's partitions differ from the announced ones. It returns false if ctx has ended.
 func (b *Background) awaitAnnouncement(ctx context.Context, wait time.Duration, announced []string) bool {
 	for step := announceChanges; wait > step; step = announceFirst {
-		if !sleep(ctx, step) {
+		if !sleep.For(ctx, step) {
 			return false
 		}
 		if !slices.Equal(b.tieredPaths(), announced) {
@@ -69,7 +70,7 @@ func (b *Background) awaitAnnouncement(ctx context.Context, wait time.Duration, 
 		}
 		wait -= step
 	}
-	return sleep(ctx, wait)
+	return sleep.For(ctx, wait)
 }
 
 // tieredPaths returns the sorted paths of the partitions that the volume may upload.

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -56,18 +57,6 @@ type change struct {
 	info *objstore.Info // nil for a Delete
 }
 
-// sleep waits for d, or fails when ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
 // chance returns true with probability p.
 func (e *faulty) chance(p float64) bool {
 	e.mu.Lock()
@@ -84,8 +73,8 @@ func (e *faulty) randomBelow(n int64) int64 {
 
 func (e *faulty) enter(ctx context.Context, call string) error {
 	if e.w.Latency > 0 {
-		if err := sleep(ctx, e.w.Latency/2+time.Duration(e.randomBelow(int64(e.w.Latency)+1))); err != nil {
-			return fmt.Errorf("%s: %w", call, err)
+		if !sleep.For(ctx, e.w.Latency/2+time.Duration(e.randomBelow(int64(e.w.Latency)+1))) {
+			return fmt.Errorf("%s: %w", call, context.Cause(ctx))
 		}
 	}
 	since := time.Since(e.began)
@@ -103,7 +92,8 @@ func (e *faulty) transfer(ctx context.Context, n int64) error {
 	if e.w.BytesPerSecond == 0 {
 		return nil
 	}
-	return sleep(ctx, time.Duration(float64(n)/float64(e.w.BytesPerSecond)*float64(time.Second)))
+	sleep.For(ctx, time.Duration(float64(n)/float64(e.w.BytesPerSecond)*float64(time.Second)))
+	return context.Cause(ctx)
 }
 
 func (e *faulty) respond(call string) error {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tierfs/tierfs/internal/base/sleep"
 )
 
 const (
@@ -112,5 +114,5 @@ func (l *login) check(ctx context.Context, token []byte) {
 		return
 	}
 	l.failure = fmt.Errorf("the user %q is unknown, or its password is wrong", user)
-	sleep(ctx, FailureDelay)
+	sleep.For(ctx, FailureDelay)
 }

@@ -17,6 +17,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/time/rate"
+
+	"github.com/tierfs/tierfs/internal/base/sleep"
 )
 
 const (
@@ -108,7 +110,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) {
 			return
 		case err != nil:
 			s.logRefusal("cannot accept a connection", "err", err)
-			sleep(ctx, acceptBackoff)
+			sleep.For(ctx, acceptBackoff)
 		case s.connections.Load() >= MaxConnections:
 			s.refuse(socket, errors.New("the server has too many connections"))
 			socket.Close()
@@ -131,12 +133,5 @@ func (s *Server) refuse(socket net.Conn, why error) {
 func (s *Server) logRefusal(message string, args ...any) {
 	if s.logLimit.Allow() {
 		s.opt.Log.Warn(message, args...)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }

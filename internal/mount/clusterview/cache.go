@@ -8,6 +8,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/overview"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/sleep"
 )
 
 const (
@@ -96,7 +97,7 @@ func (c *Cache) Run(ctx context.Context) {
 			c.publish(view)
 			nextSearch = time.Now().Add(deletedIntervals * interval)
 		}
-		if !sleep(ctx, interval) {
+		if !sleep.For(ctx, interval) {
 			return
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/summary"
@@ -63,7 +64,7 @@ type Publisher struct {
 
 // Run publishes until ctx ends.
 func (p *Publisher) Run(ctx context.Context) {
-	for sleep(ctx, p.check(ctx)) {
+	for sleep.For(ctx, p.check(ctx)) {
 	}
 	p.deleteTransient(context.WithoutCancel(ctx))
 }
@@ -80,16 +81,6 @@ func (p *Publisher) deleteTransient(ctx context.Context) {
 	key := summary.Key(p.Prefix, p.Volume)
 	if err := p.Store.Delete(ctx, key); err != nil {
 		p.Log.Info("an outdated status summary stays in the store", "object", key, "err", err)
-	}
-}
-
-// sleep reports whether ctx is still active after d.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 )
 
@@ -46,7 +47,8 @@ func (t Target) createTopics(ctx context.Context, topics []*attachplan.Topic, va
 		topics = slices.Concat(batch, topics[n:])
 		if err == nil && len(batch) > 0 {
 			t.progress("waiting for the controller mutation quota", int64(total-len(topics)), int64(total))
-			err = sleep(ctx)
+			sleep.For(ctx, pollInterval)
+			err = ctx.Err()
 		}
 		if err != nil {
 			return Creation{}, err

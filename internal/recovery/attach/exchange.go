@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
@@ -84,8 +85,8 @@ func (x *exchange) await(ctx context.Context) error {
 		m.heard = time.Now()
 	}
 	for !x.assess() {
-		if err := sleepFor(ctx, collectInterval); err != nil {
-			return err
+		if !sleep.For(ctx, collectInterval) {
+			return ctx.Err()
 		}
 		if err := x.collect(ctx); err != nil {
 			return err

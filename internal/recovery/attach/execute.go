@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 )
 
@@ -344,19 +345,8 @@ func retry(ctx context.Context, do func() error) error {
 		if !errors.Is(err, ErrTransient) || time.Since(start) > stallTimeout {
 			return err
 		}
-		if err := sleep(ctx); err != nil {
-			return err
+		if !sleep.For(ctx, pollInterval) {
+			return ctx.Err()
 		}
-	}
-}
-
-func sleep(ctx context.Context) error { return sleepFor(ctx, pollInterval) }
-
-func sleepFor(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/objstore"
@@ -88,8 +89,8 @@ func (t *turn) take(ctx context.Context, waiting func()) error {
 		} else if err := t.write(ctx); err != nil {
 			return err
 		}
-		if err := sleepFor(ctx, collectInterval); err != nil {
-			return err
+		if !sleep.For(ctx, collectInterval) {
+			return ctx.Err()
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 )
 
@@ -43,8 +44,8 @@ func (e *execution) verify(ctx context.Context) error {
 		if len(pending) == 0 || time.Since(progressed) > stallTimeout {
 			break
 		}
-		if err := sleep(ctx); err != nil {
-			return err
+		if !sleep.For(ctx, pollInterval) {
+			return ctx.Err()
 		}
 	}
 	for _, entry := range pending {

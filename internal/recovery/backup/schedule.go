@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/sleep"
 )
 
 // A recovery point is complete once all volumes have stored the records up to its ends. Points begin at
@@ -63,11 +65,11 @@ func (b *Backup) await(ctx context.Context, due, previous time.Time, regular boo
 		select {
 		case <-ctx.Done():
 		case <-b.opt.Unsaved:
-			sleep(ctx, max(time.Second, min(b.opt.Interval/4, 15*time.Second)-time.Since(previous)))
+			sleep.For(ctx, max(time.Second, min(b.opt.Interval/4, 15*time.Second)-time.Since(previous)))
 			cancel()
 		}
 	})
-	if !sleep(ctx, time.Until(due)) || !regular {
+	if !sleep.For(ctx, time.Until(due)) || !regular {
 		return false
 	}
 	if b.opt.Points != nil {
@@ -80,26 +82,17 @@ func (b *Backup) await(ctx context.Context, due, previous time.Time, regular boo
 func (b *Backup) awaitPoint(ctx context.Context, begins time.Time) {
 	ctx, cancel := context.WithDeadline(ctx, begins.Add(b.maxPointWait()))
 	defer cancel()
-	for delay := firstPoll; sleep(ctx, min(delay, b.opt.Interval/20)); delay *= 2 {
+	for delay := firstPoll; sleep.For(ctx, min(delay, b.opt.Interval/20)); delay *= 2 {
 		// The writer's timer may have fired early by its wall clock.
 		if b.opt.Points.Newest(ctx).After(begins.Add(-b.opt.Interval / 100)) {
 			break
 		}
 	}
-	sleep(ctx, watermarkDelay)
+	sleep.For(ctx, watermarkDelay)
 	outdated := b.opt.Points.Checkpointed()
-	for sleep(ctx, checkpointPoll) {
+	for sleep.For(ctx, checkpointPoll) {
 		if !b.opt.Points.Checkpointed().Equal(outdated) {
 			return
 		}
 	}
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }

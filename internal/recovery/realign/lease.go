@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
@@ -57,8 +58,8 @@ func (o Options) acquireLease(ctx context.Context, prefix string) (*lease, error
 			}
 			seen[other.Key] = other.Modified
 		}
-		if err := sleep(ctx, renewInterval/2+rand.N(renewInterval)); err != nil {
-			return nil, err
+		if !sleep.For(ctx, renewInterval/2+rand.N(renewInterval)) {
+			return nil, context.Cause(ctx)
 		}
 	}
 }
@@ -110,7 +111,7 @@ func (l *lease) renew(ctx context.Context) error {
 
 // keep renews the lease until ctx ends, and then releases it.
 func (l *lease) keep(ctx context.Context) {
-	for sleep(ctx, renewInterval) == nil {
+	for sleep.For(ctx, renewInterval) {
 		_ = l.renew(ctx) // guard reports a failure that lasts
 	}
 	l.release(ctx)
@@ -120,12 +121,4 @@ func (l *lease) release(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaseValid)
 	defer cancel()
 	_ = l.store.Delete(ctx, l.key) // the lease otherwise expires
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return context.Cause(ctx)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
@@ -249,8 +250,8 @@ func (m *move) poll(ctx context.Context, done condition) error {
 		if ok, err := done(p); ok || err != nil {
 			return err
 		}
-		if err := sleep(ctx, min(firstPoll+time.Since(began)/5, maxPoll)); err != nil {
-			return err
+		if !sleep.For(ctx, min(firstPoll+time.Since(began)/5, maxPoll)) {
+			return context.Cause(ctx)
 		}
 	}
 }

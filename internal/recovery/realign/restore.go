@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tierfs/tierfs/internal/base/sleep"
 )
 
 // rollbackTimeout is how long a command that stops tries to restore the original replicas.
@@ -112,7 +114,8 @@ func (m *move) restore(ctx context.Context) error {
 		sent = true
 		err := m.assignWithLease(ctx, p, m.Replicas)
 		if errors.Is(err, errRejected) && slices.Equal(p.replicas, m.Replicas) {
-			return false, sleep(ctx, metadataLag) // the next view shows any earlier assignment
+			sleep.For(ctx, metadataLag) // the next view shows any earlier assignment
+			return false, context.Cause(ctx)
 		}
 		return false, err
 	})
@@ -168,7 +171,7 @@ func (m *move) rollBack(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		if _, refused := errors.AsType[refusal](err); refused || sleep(ctx, time.Second) != nil {
+		if _, refused := errors.AsType[refusal](err); refused || !sleep.For(ctx, time.Second) {
 			return fmt.Errorf("%s may not have its original replicas %v: %w; run the command again to finish",
 				m.Name(), m.Replicas, err)
 		}

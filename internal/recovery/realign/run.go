@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/sleep"
 )
 
 const (
@@ -104,8 +106,8 @@ func (r *run) execute(ctx context.Context, report *Report) error {
 	done, total := 0, len(waiting)
 	var rested time.Time
 	for limit := 1; len(waiting) > 0; {
-		if err := sleep(ctx, time.Until(rested)); err != nil {
-			return err
+		if !sleep.For(ctx, time.Until(rested)) {
+			return context.Cause(ctx)
 		}
 		var moves []*move
 		moves, waiting = r.nextRound(waiting, limit)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -71,7 +72,7 @@ func (r *Ring) schedule() *refresh {
 	r.runs.Go(func() {
 		defer close(f.done)
 		f.err = r.exclusively(r.life, func() error {
-			sleep(r.life, time.Until(r.began.Add(refreshSpacing)))
+			sleep.For(r.life, time.Until(r.began.Add(refreshSpacing)))
 			r.began = time.Now()
 			r.mu.Lock()
 			r.next = nil
@@ -96,13 +97,4 @@ func (r *Ring) exclusively(ctx context.Context, do func() error) error {
 	}
 	defer func() { <-r.semaphore }()
 	return do()
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
 }

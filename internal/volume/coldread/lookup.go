@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/sleep"
 )
 
 const (
@@ -107,7 +109,7 @@ func (r *coldRead) awaitSend(ctx context.Context) error {
 	defer cancel()
 	err := p.opt.Cache.Prefetch(wait, r.Object, r.Off, size)
 	if err == nil && failed != nil && p.opt.Cache.Throttled() {
-		sleepUntil(wait, failed.at.Add(retryInterval))
+		sleep.For(wait, time.Until(failed.at.Add(retryInterval)))
 	}
 	if failed != nil && IsFinal(err) {
 		return err
@@ -136,13 +138,6 @@ func (r *coldRead) sendSize(failed *failure) int64 {
 		size = usualSend
 	}
 	return min(size, r.Object.Size-r.Off)
-}
-
-func sleepUntil(ctx context.Context, t time.Time) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(time.Until(t)):
-	}
 }
 
 // mayWaitForSend returns the time until the next check, or an error if the lookup must be answered
