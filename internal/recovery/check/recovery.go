@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
-	"sync/atomic"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/store/counting"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -45,10 +44,12 @@ type Sample struct {
 	Local bool
 }
 
+var errTooCostly = fmt.Errorf("%w: the test would need more than %d requests", ErrNotChecked, maxRecoveryRequests)
+
 // Run looks up each sample in a new catalog, and decodes its first batch. It returns the number of
 // samples that it has read. The error wraps [ErrNotChecked] if the result says nothing.
 func (r Recovery) Run(ctx context.Context) (read int, err error) {
-	store := &limitedStore{Store: r.Store}
+	store := &counting.Store{Store: r.Store, MaxRequests: maxRecoveryRequests, Exceeded: errTooCostly}
 	c, err := catalog.Open(ctx, catalog.Options{Store: store, Prefix: r.Prefix, SharePrefix: r.SharePrefix, Only: r.Volume})
 	if errors.Is(err, objstore.ErrAuth) { // the credentials may be limited to this volume on purpose
 		return 0, fmt.Errorf("%w: the credentials do not allow reading all of store.prefix: %w", ErrNotChecked, err)
@@ -136,38 +137,4 @@ func (r Recovery) decodeBatch(ctx context.Context, log *catalog.Log, stored *cat
 		}
 	}
 	return fmt.Errorf("%w: the first batch of %s is too large", objread.Fault(ErrNotChecked), stored.Key())
-}
-
-// limitedStore fails the reads beyond maxRecoveryRequests.
-type limitedStore struct {
-	objstore.Store
-	requests atomic.Int64
-}
-
-var errTooCostly = fmt.Errorf("%w: the test would need more than %d requests", ErrNotChecked, maxRecoveryRequests)
-
-// Unwrap implements storevalue.Wrapper.
-func (s *limitedStore) Unwrap() objstore.Store { return s.Store }
-
-func (s *limitedStore) exhausted() bool { return s.requests.Add(1) > maxRecoveryRequests }
-
-func (s *limitedStore) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
-	if s.exhausted() {
-		return nil, errTooCostly
-	}
-	return s.Store.GetRange(ctx, key, off, n)
-}
-
-func (s *limitedStore) Head(ctx context.Context, key string) (objstore.Info, error) {
-	if s.exhausted() {
-		return objstore.Info{}, errTooCostly
-	}
-	return s.Store.Head(ctx, key)
-}
-
-func (s *limitedStore) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	if s.exhausted() {
-		return objstore.Page{}, errTooCostly
-	}
-	return s.Store.List(ctx, prefix, after)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/counting"
 	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
@@ -86,15 +87,24 @@ type pass struct {
 	lost         []storefmt.KnownMarker // markers of the current part whose objects the listing lacks
 	lostPart     part                   // the part that lost belongs to
 	rechecked    bool                   // confirm has processed at least one part
+
+	counted       *counting.Store // the same as Options.Store
+	otherRequests int             // those that the volume has sent for the pass
 }
+
+// requests returns the number of requests that the pass has caused so far.
+func (p *pass) requests() int { return p.counted.Requests() + p.otherRequests }
 
 // Run runs one pass, which compares the store with the markers, starting after the key at. After an
 // error, the findings of the pass are discarded and Result.At equals at.
 func Run(ctx context.Context, o Options, at string) (Result, error) {
 	p := &pass{Options: o, registry: o.Volume.Registry()}
-	p.Store = &countingStore{o.Store, &p.Requests}
+	p.counted = &counting.Store{Store: o.Store}
+	p.Store = p.counted
 	p.At = at
+
 	err := p.run(ctx)
+	p.Requests = p.requests()
 	if err != nil {
 		return Result{At: at, Requests: p.Requests, Objects: p.Objects, Reuploads: p.Reuploads}, err
 	}
@@ -146,7 +156,7 @@ func (p *pass) directories() (all []directory) {
 
 // exhausted reports whether the pass has reached its limit on requests or on orphans.
 func (p *pass) exhausted() bool {
-	return p.Requests >= p.RequestBudget || len(p.orphans)+len(p.unreferenced) >= maxOrphans
+	return p.requests() >= p.RequestBudget || len(p.orphans)+len(p.unreferenced) >= maxOrphans
 }
 
 // errBudget reports that work remains but the request budget is used up.
@@ -265,7 +275,7 @@ func (p *pass) collectGarbage(ctx context.Context) error {
 		return fmt.Errorf("read the store's clock: %w", err)
 	}
 	if len(p.orphans) > 0 {
-		p.Requests += 2 // made by TombstoneOrphans
+		p.otherRequests += 2 // made by TombstoneOrphans
 		p.Orphans, err = p.Volume.TombstoneOrphans(ctx, p.orphans, now.Add(-p.MinAge))
 		if err != nil {
 			return err

@@ -91,7 +91,6 @@ func (p *pass) wrote(ctx context.Context, ref listing.Object) (bool, error) {
 	if ref.Size <= 0 || ref.Size > share.MaxControlSize {
 		return false, nil
 	}
-	p.Requests++
 	content, err := objread.All(ctx, p.Store, ref.Key, ref.Size)
 	if objread.IsObjectFault(err) {
 		return false, nil
