@@ -14,7 +14,7 @@ import (
 )
 
 // Every product type that embeds objstore.Store has an Unwrap method. Without it the type hides the
-// encryption keys of the store, and objects would be uploaded in the clear.
+// encryption keys of the store, and storevalue.Get panics. This rule also covers untested code.
 func TestStoreWrappersUnwrap(t *testing.T) {
 	module := os.DirFS("../../..")
 	var wrappers, unwrapping []string
