@@ -1,5 +1,5 @@
-// Package lifecycle finds the lifecycle rules of a store that delete or archive tierfs's objects,
-// and compares them with the retention of topics.
+// Package lifecycle has the type in which the backends of objstore report a rule that deletes or
+// archives objects. Package lifecyclewatch monitors those rules.
 //
 // There are two sources. A [Reader] reads the bucket's rules, which needs a permission of its own.
 // A store may also announce a rule in its responses for an object; see [Observe].

@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/flusher"
 	"github.com/tierfs/tierfs/internal/format/session"
 	"github.com/tierfs/tierfs/internal/mount/crashpoint"
+	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
@@ -71,7 +72,7 @@ type daemon struct {
 
 	// serve sets these fields, before the control socket responds.
 	risks      *riskTracker
-	lifecycle  *lifecycleMonitor
+	lifecycle  *lifecyclewatch.Monitor
 	background *upload.Background
 	manifests  *upload.Manifests
 	backup     *backup.Backup // may be nil

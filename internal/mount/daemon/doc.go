@@ -8,7 +8,7 @@
 // over. A daemon whose supervisor dies starts a new supervisor, which calls [Supervise].
 //
 // The type daemon only opens, connects and closes components. Each other job has a type of its own,
-// such as reloader, keyMonitor or lifecycleMonitor, and controlAPI combines those that serve the
+// such as reloader, keyMonitor or riskTracker, and controlAPI combines those that serve the
 // control socket.
 //
 // A failed first mount leaves the backing directory as it was. A failed takeover leaves every

@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/layout"
@@ -40,7 +41,7 @@ type healthReporter struct {
 	pause     *pauseSwitch
 	recovery  *recoveryTester
 	risks     *riskTracker
-	lifecycle *lifecycleMonitor
+	lifecycle *lifecyclewatch.Monitor
 	setAside  func() []string // lists the directories of repaired offset gaps
 
 	memory         *memoryLimit
@@ -71,8 +72,8 @@ func (h *healthReporter) addTo(s *admin.Status, b *upload.Status) {
 	s.Disk = diskStatus(h.volume, h.settings.current())
 	s.Disk.Growth = h.sampler.samples.DiskGrowth()
 	s.RecoveryTest = h.recovery.status()
-	s.Risks = h.risks.list()
-	s.Lifecycle = h.lifecycle.status.Load()
+	s.Risks = h.risks.List()
+	s.Lifecycle = h.lifecycle.Status()
 	s.Host = h.hostStatus()
 	s.StartupError = message(h.background.BrokerReadsError())
 	if s.Layout == string(layout.Iggy) {

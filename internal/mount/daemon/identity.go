@@ -68,11 +68,11 @@ func (m *keyMonitor) checkIdentity(ctx context.Context) error {
 	}
 	if err == nil ||
 		(!m.ring.MustEncrypt() && m.volume.Unread() == 0 && m.background.Status().Encrypted.Segments == 0) {
-		m.risks.clear(identityLost)
+		m.risks.Clear(identityLost)
 		return nil
 	}
 	at := text.ShellQuote(m.settings.initial.Mount.Mountpoint)
-	m.risks.report(admin.Risk{
+	m.risks.Report(admin.Risk{
 		Code: identityLost, Detail: err.Error(),
 		Problem: "the encryption key cannot be loaded again, so the encrypted data becomes unreadable when this daemon exits",
 		Fix: fmt.Sprintf("do not unmount or restart; put the identity back and run `tierfs reload %s`, "+

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
@@ -16,11 +17,12 @@ func (d *daemon) serve() {
 	started := time.Now()
 	d.conn.Keys.Maintain(keystore.Volume{Root: d.dir.FD, Misplaced: d.dir.misplaced})
 	d.risks = &riskTracker{settings: d.settings, keys: d.conn.Keys, log: d.log}
-	d.lifecycle = &lifecycleMonitor{
-		settings: d.settings, root: d.dir.FD, conn: d.conn, volume: d.volume, rules: d.rules, connected: d.kafka != nil,
-		risks: d.risks, log: d.log,
+	d.lifecycle = &lifecyclewatch.Monitor{
+		Store: d.settings.initial.Store, Settings: d.settings.current, Root: d.dir.FD,
+		Conn: d.conn, Tracker: d.conn.Lifecycle, Keys: d.conn.Keys,
+		Volume: d.volume, Rules: d.rules, Connected: d.kafka != nil, Risks: d.risks, Log: d.log,
 	}
-	d.lifecycle.restore()
+	d.lifecycle.Restore()
 	d.background = d.newBackground()
 	d.manifests = d.background.Manifests(d.cfg.Housekeeping.ManifestUploadInterval.Std())
 	attach := newAttachCommands(d.settings, d.volume, d.conn, d.uploadStore(), d.log)
@@ -66,7 +68,7 @@ func (d *daemon) runBackground() (stop func() error) {
 	running.Go(func() { d.api.keyMonitor.run(ctx) })
 	running.Go(func() { d.recovery.run(ctx) })
 	running.Go(func() { d.conn.Recheck(ctx) })
-	running.Go(func() { d.lifecycle.run(ctx) })
+	running.Go(func() { d.lifecycle.Run(ctx) })
 	running.Go(func() { d.memory.follow(ctx) })
 	running.Go(func() { tuneCollector(ctx, time.Tick(gcTuneInterval), d.memory.isLow) })
 	if d.kafka != nil {

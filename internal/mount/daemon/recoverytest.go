@@ -90,7 +90,7 @@ func (t *recoveryTester) record(read int, err error) (done bool) {
 	case errors.Is(err, errPostponed):
 	case err == nil, errors.Is(err, errNoSamples):
 		t.failed, done = false, err == nil
-		t.risks.clear(recoveryFails)
+		t.risks.Clear(recoveryFails)
 	case errors.Is(err, check.ErrNotChecked): // a reported failure remains
 		t.failed = t.risks.has(recoveryFails)
 		done = true
@@ -100,7 +100,7 @@ func (t *recoveryTester) record(read int, err error) (done bool) {
 		result.Why = "repeating after an error: " + result.Why
 	default:
 		result.State = "failed"
-		t.risks.report(admin.Risk{
+		t.risks.Report(admin.Risk{
 			Code: recoveryFails, Detail: result.Why,
 			Problem: "a test could not read this volume's data from the store as `tierfs restore`, `attach` and `cat` would",
 			Fix: "`tierfs probe --from STORE` with the settings of this mount tests the store, and `tierfs check " + text.ShellQuote(t.settings.initial.Mount.Mountpoint) +

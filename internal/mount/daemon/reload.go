@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/mount/logging"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
@@ -33,7 +34,7 @@ type reloader struct {
 	admin     *admin.Server
 	rules     *topicRules
 	keys      *keyMonitor
-	lifecycle *lifecycleMonitor
+	lifecycle *lifecyclewatch.Monitor
 	clusterID func() string // "" if the broker has not formatted the directory
 
 	unapplied atomic.Pointer[unapplied] // nil unless a sidecar has reloaded
@@ -95,7 +96,7 @@ func (r *reloader) Reload(ctx context.Context) (result admin.Reloaded, err error
 	result.Warnings = slices.Concat(warnings, logSuspectSettings(r.log, read), r.rules.logIdle())
 	err = keepReloaded(r.keeper, now, later) // first, so that a takeover does not return to the old encryption settings
 	r.keys.reload(ctx, &result)
-	r.lifecycle.recheck(ctx)
+	r.lifecycle.Recheck(ctx)
 	return result, err
 }
 

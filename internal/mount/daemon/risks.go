@@ -19,15 +19,15 @@ type riskTracker struct {
 	active   health.Risks
 }
 
-// report restricts eviction and shows a problem, until clear is called with the same code.
-func (t *riskTracker) report(risk admin.Risk) {
+// Report restricts eviction and shows a problem, until Clear is called with the same code.
+func (t *riskTracker) Report(risk admin.Risk) {
 	if t.active.Report(risk) {
 		t.log.Warn("the data in the store is at risk; see `tierfs status`", "code", risk.Code, "problem", risk.Problem, "details", risk.Detail)
 	}
 }
 
-// clear ends a risk, if it was reported.
-func (t *riskTracker) clear(code string) {
+// Clear ends a risk, if it was reported.
+func (t *riskTracker) Clear(code string) {
 	if t.active.Clear(code) {
 		t.log.Info("a risk to the data in the store has ended", "code", code)
 	}
@@ -36,8 +36,8 @@ func (t *riskTracker) clear(code string) {
 // has reports whether a risk is in effect.
 func (t *riskTracker) has(code string) bool { return t.active.Has(code) }
 
-// list returns the risks, and marks those that the operator has accepted.
-func (t *riskTracker) list() []admin.Risk {
+// List returns the risks, and marks those that the operator has accepted.
+func (t *riskTracker) List() []admin.Risk {
 	return t.active.List(t.settings.current().Retention.AcceptRisks)
 }
 

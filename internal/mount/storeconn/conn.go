@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/base/lifecycle"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/store/hedge"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/internal/store/readahead"
@@ -30,7 +31,7 @@ type Conn struct {
 	Keys      *keystore.Ring // attached to the three stores
 	Polls     objstore.Store // for periodic checks: one attempt, whose failure is not an outage
 	Location  string         // the store's [URL]
-	Lifecycle *Lifecycle
+	Lifecycle *lifecyclewatch.Tracker
 	// ReadAhead is attached to Store and Checks. It is empty until the caller sets its size.
 	ReadAhead *readahead.Budget
 
@@ -103,7 +104,8 @@ func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slo
 	if _, directory := bare.(*dirstore.PathStore); !directory {
 		bare = newReplaceable(bare)
 	}
-	a := &Conn{Lifecycle: newLifecycle(bare), bare: bare, prefix: c.Store.Prefix, log: log}
+	tracker := lifecyclewatch.NewTracker(bare, func() objstore.Store { return backendOf(bare) })
+	a := &Conn{Lifecycle: tracker, bare: bare, prefix: c.Store.Prefix, log: log}
 	seen := &observed{bare, a.observe, a.Lifecycle, &a.puts}
 	a.Store = a.forReads(seen, c, m.Store)
 	a.Uploads = objstore.Decorate(seen, objstore.Options{

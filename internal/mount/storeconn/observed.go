@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -13,7 +14,7 @@ import (
 type observed struct {
 	objstore.Store
 	report    func(error)
-	lifecycle *Lifecycle
+	lifecycle *lifecyclewatch.Tracker
 	puts      *flow.Requests
 }
 
@@ -22,7 +23,7 @@ func (o *observed) Unwrap() objstore.Store { return o.Store }
 
 func (o *observed) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
 	began := time.Now()
-	err := o.Store.Put(o.lifecycle.observe(ctx, key), key, body, opts)
+	err := o.Store.Put(o.lifecycle.Observe(ctx, key), key, body, opts)
 	if err == nil {
 		o.puts.Observe(body.Size, time.Since(began))
 	}
@@ -37,7 +38,7 @@ func (o *observed) GetRange(ctx context.Context, key string, off, n int64) (io.R
 }
 
 func (o *observed) Head(ctx context.Context, key string) (objstore.Info, error) {
-	info, err := o.Store.Head(o.lifecycle.observe(ctx, key), key)
+	info, err := o.Store.Head(o.lifecycle.Observe(ctx, key), key)
 	o.report(err)
 	return info, err
 }

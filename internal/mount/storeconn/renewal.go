@@ -147,3 +147,11 @@ func fileVersions(c *config.Config) (versions []string) {
 	}
 	return versions
 }
+
+// backendOf returns the client of the service behind a mount's bare store, or nil while there is none.
+func backendOf(bare objstore.Store) objstore.Store {
+	if r, ok := bare.(*replaceable); ok {
+		return opened(r.store())
+	}
+	return bare
+}

@@ -1,4 +1,4 @@
-package storeconn
+package lifecyclewatch
 
 import (
 	"context"
@@ -13,29 +13,29 @@ const keySample = 3
 
 // RefreshKeys sends a HEAD for the oldest objects in dir, the directory of the encryption keys. A
 // failed request ends no rule.
-func (l *Lifecycle) RefreshKeys(ctx context.Context, dir string) {
-	page, err := objstore.WithDeadline(l.bare, objstore.DeadlineOptions{}).List(ctx, dir+"/", "")
+func (t *Tracker) RefreshKeys(ctx context.Context, dir string) {
+	page, err := objstore.WithDeadline(t.bare, objstore.DeadlineOptions{}).List(ctx, dir+"/", "")
 	if err != nil {
 		return
 	}
 	slices.SortFunc(page.Objects, func(a, b objstore.Info) int { return a.Modified.Compare(b.Modified) })
 	var found []lifecycle.Rule
 	for _, o := range page.Objects[:min(len(page.Objects), keySample)] {
-		rules, err := l.head(ctx, o.Key)
+		rules, err := t.head(ctx, o.Key)
 		if err != nil {
 			return
 		}
 		found = append(found, rules...)
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.ofKeys = found
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.ofKeys = found
 }
 
 // KeyRules returns the known rules that match key objects in dir. An announcement for any other
 // object does not count, so that a rule can be limited to the segments.
-func (l *Lifecycle) KeyRules(dir string) []lifecycle.Rule {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return append(l.readFor([]string{dir}), l.ofKeys...)
+func (t *Tracker) KeyRules(dir string) []lifecycle.Rule {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return append(t.readFor([]string{dir}), t.ofKeys...)
 }

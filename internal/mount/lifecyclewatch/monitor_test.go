@@ -1,4 +1,4 @@
-package daemon
+package lifecyclewatch
 
 import (
 	"fmt"
@@ -10,33 +10,39 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/lifecycle"
 	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/mount/health"
 )
 
+type testRisks struct{ active health.Risks }
+
+func (r *testRisks) Report(risk admin.Risk) { r.active.Report(risk) }
+func (r *testRisks) Clear(code string)      { r.active.Clear(code) }
+func (r *testRisks) List() []admin.Risk     { return r.active.List(nil) }
+
 // restartedMonitor returns a monitor for dir that has heard from neither the store nor Kafka.
-func restartedMonitor(t *testing.T, dir string) *lifecycleMonitor {
+func restartedMonitor(t *testing.T, dir string) *Monitor {
 	t.Helper()
 	root, err := os.Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { root.Close() })
-	l := &lifecycleMonitor{settings: &liveSettings{initial: &config.Config{}}, root: int(root.Fd()), log: slog.New(slog.DiscardHandler)}
-	l.risks = &riskTracker{log: l.log}
-	l.conn = &storeconn.Conn{Lifecycle: &storeconn.Lifecycle{}}
-	l.restore()
+
+	l := &Monitor{Root: int(root.Fd()), Tracker: &Tracker{}, Risks: &testRisks{}, Log: slog.New(slog.DiscardHandler)}
+	l.Restore()
 	return l
 }
 
 func TestLifecycleLossSurvivesRestart(t *testing.T) {
 	dir := t.TempDir()
 	rules := []lifecycle.Rule{{After: 30 * lifecycle.Day}}
-	orders := lifecycle.Topic{Name: "orders", Retention: 60 * lifecycle.Day, Known: true}
-	clicks := lifecycle.Topic{Name: "clicks", Retention: lifecycle.Day, Known: true}
-	_, _, memory := lifecycleFacts{rules: rules, topics: []lifecycle.Topic{orders, clicks}}.evaluate(time.Now())
+	orders := Topic{Name: "orders", Retention: 60 * lifecycle.Day, Known: true}
+	clicks := Topic{Name: "clicks", Retention: lifecycle.Day, Known: true}
+	_, _, memory := facts{rules: rules, topics: []Topic{orders, clicks}}.evaluate(time.Now())
 	memory.Read = rules
 	l := restartedMonitor(t, dir)
 	l.save(memory) // fails, and is retried
@@ -46,24 +52,24 @@ func TestLifecycleLossSurvivesRestart(t *testing.T) {
 	l.save(memory)
 
 	l = restartedMonitor(t, dir)
-	if loss, _ := l.risks.active.Of("orders", nil); !loss {
+	if loss, _ := l.Risks.(*testRisks).active.Of("orders", nil); !loss {
 		t.Fatal("eviction is allowed before the first check")
 	}
 	withMemory := l.memory.ApplyTo
-	f := lifecycleFacts{unscanned: &lifecycle.Topic{Retention: l.memory.Retention, Known: true}}
-	f.rules, _ = l.conn.Lifecycle.Rules([]string{"volume"})
+	f := facts{unscanned: &Topic{Retention: l.memory.Retention, Known: true}}
+	f.rules, _ = l.Tracker.Rules([]string{"volume"})
 	if loss, _, _ := f.evaluate(time.Now()); loss.Problem == "" || loss.Topics != nil {
 		t.Errorf("during the scan: %+v", loss)
 	}
-	f.unscanned, f.topics = nil, []lifecycle.Topic{withMemory(lifecycle.Topic{Name: "orders"}), withMemory(lifecycle.Topic{Name: "clicks"})}
+	f.unscanned, f.topics = nil, []Topic{withMemory(Topic{Name: "orders"}), withMemory(Topic{Name: "clicks"})}
 	if loss, _, _ := f.evaluate(time.Now()); !slices.Equal(loss.Topics, []string{"orders"}) {
 		t.Errorf("without Kafka: %+v", loss)
 	}
 	orders.Retention = lifecycle.Day
-	f.topics = []lifecycle.Topic{withMemory(orders)}
+	f.topics = []Topic{withMemory(orders)}
 	_, _, memory = f.evaluate(time.Now())
 	l.save(memory)
-	if restartedMonitor(t, dir).risks.has(lifecycleLoss) {
+	if restartedMonitor(t, dir).Risks.(*testRisks).active.Has(lifecycleLoss) {
 		t.Error("a shorter retention has not ended the loss")
 	}
 }
@@ -72,13 +78,13 @@ func TestLifecycleLossSurvivesRestart(t *testing.T) {
 func TestLifecycleAllowsForTheHistory(t *testing.T) {
 	c := config.Default()
 	c.Backup.Enabled = true
-	f := lifecycleFacts{rules: []lifecycle.Rule{{After: 9 * lifecycle.Day}}}
+	f := facts{rules: []lifecycle.Rule{{After: 9 * lifecycle.Day}}}
 	for name, periods := range map[string]time.Duration{"plain": 1, "compacted": 2} {
 		history := keptAfterRemoval(c, name, name == "compacted")
 		if history != periods*lifecycle.Day {
 			t.Errorf("%s: %s", name, history)
 		}
-		f.topics = append(f.topics, lifecycle.Topic{Name: name, Retention: 7 * lifecycle.Day, Known: true, History: history})
+		f.topics = append(f.topics, Topic{Name: name, Retention: 7 * lifecycle.Day, Known: true, History: history})
 	}
 	if loss, suspect, _ := f.evaluate(time.Now()); loss.Problem != "" || !slices.Equal(suspect.Topics, []string{"compacted"}) {
 		t.Errorf("got %+v and %+v", loss, suspect)
@@ -87,12 +93,12 @@ func TestLifecycleAllowsForTheHistory(t *testing.T) {
 
 // The memory fits into a state file however many topics a loss names.
 func TestLifecycleLossOfManyTopics(t *testing.T) {
-	f := lifecycleFacts{rules: []lifecycle.Rule{{After: lifecycle.Day}}}
+	f := facts{rules: []lifecycle.Rule{{After: lifecycle.Day}}}
 	for i := range 1000 {
-		f.topics = append(f.topics, lifecycle.Topic{Name: fmt.Sprintf("%0100d", i), Retention: 2 * lifecycle.Day, Known: true})
+		f.topics = append(f.topics, Topic{Name: fmt.Sprintf("%0100d", i), Retention: 2 * lifecycle.Day, Known: true})
 	}
 	_, _, memory := f.evaluate(time.Now())
-	if got := memory.ApplyTo(lifecycle.Topic{Name: f.topics[999].Name}); memory.Topics != nil || got != f.topics[999] {
+	if got := memory.ApplyTo(Topic{Name: f.topics[999].Name}); memory.Topics != nil || got != f.topics[999] {
 		t.Errorf("%d names, remembered %+v", len(memory.Topics), got)
 	}
 }
@@ -100,8 +106,8 @@ func TestLifecycleLossOfManyTopics(t *testing.T) {
 // A rule that is harmless for every topic still endangers the encryption keys.
 func TestLifecycleRuleOnKeys(t *testing.T) {
 	rules := []lifecycle.Rule{{After: 90 * lifecycle.Day, Archive: true}}
-	f := lifecycleFacts{rules: rules, keyRules: rules, keyDir: "p/_keys"}
-	f.topics = []lifecycle.Topic{{Name: "orders", Retention: 7 * lifecycle.Day, Known: true}}
+	f := facts{rules: rules, keyRules: rules, keyDir: "p/_keys"}
+	f.topics = []Topic{{Name: "orders", Retention: 7 * lifecycle.Day, Known: true}}
 	loss, suspect, _ := f.evaluate(time.Now())
 	if loss.Problem != "" || suspect.Topics != nil || !strings.Contains(suspect.Fix, "p/_keys/") {
 		t.Errorf("got %+v and %+v", loss, suspect)

@@ -1,9 +1,11 @@
-package lifecycle
+package lifecyclewatch
 
 import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/lifecycle"
 )
 
 // maxTopicBytes limits the names in a [SavedLoss], which has to fit into a state file.
@@ -11,15 +13,15 @@ const maxTopicBytes = 32 << 10
 
 // ObservedRule is a rule that the response for an object has shown.
 type ObservedRule struct {
-	Key  string `json:"key"`
-	Rule Rule   `json:"rule"`
+	Key  string         `json:"key"`
+	Rule lifecycle.Rule `json:"rule"`
 }
 
 // Evidence is what the store has told a mount about its rules.
 type Evidence struct {
-	Read     []Rule         `json:"read,omitempty"` // from the bucket's configuration
-	Observed []ObservedRule `json:"witnesses,omitempty"`
-	OfKeys   []Rule         `json:"of_keys,omitempty"` // from the responses for key objects
+	Read     []lifecycle.Rule `json:"read,omitempty"` // from the bucket's configuration
+	Observed []ObservedRule   `json:"witnesses,omitempty"`
+	OfKeys   []lifecycle.Rule `json:"of_keys,omitempty"` // from the responses for key objects
 }
 
 // SavedLoss is what a later daemon needs to keep a known loss in force until the store or Kafka

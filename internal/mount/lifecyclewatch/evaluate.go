@@ -1,8 +1,10 @@
-package lifecycle
+package lifecyclewatch
 
 import (
 	"slices"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/lifecycle"
 )
 
 // Topic is a topic whose segments are uploaded.
@@ -21,7 +23,7 @@ type Finding struct{ Topics, Rules []string }
 //
 // A rule that acts before a topic's retention ends is a loss. It is a doubt if the retention is
 // unknown, if the rule may not apply, or if the rule only shortens the history.
-func Evaluate(rules []Rule, topics []Topic, history time.Duration, now time.Time) (loss, suspect Finding) {
+func Evaluate(rules []lifecycle.Rule, topics []Topic, history time.Duration, now time.Time) (loss, suspect Finding) {
 	for _, r := range rules {
 		after := r.After
 		text := r.String()
@@ -55,7 +57,7 @@ func (f Finding) sorted() Finding {
 //
 // A key object that is archived already is a loss. Any other rule is a doubt: a running mount
 // restores a deleted key object, and a transition often spares objects that are so small.
-func EvaluateKeys(rules []Rule) (loss, suspect []string) {
+func EvaluateKeys(rules []lifecycle.Rule) (loss, suspect []string) {
 	for _, r := range rules {
 		if r.Done {
 			loss = append(loss, r.String())

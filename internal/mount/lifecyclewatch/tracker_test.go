@@ -1,4 +1,4 @@
-package storeconn
+package lifecyclewatch
 
 import (
 	"context"
@@ -36,6 +36,10 @@ func (s *ruledStore) Head(ctx context.Context, _ string) (objstore.Info, error) 
 	return objstore.Info{Archived: s.archived}, nil
 }
 
+func trackerOf(s objstore.Store) *Tracker {
+	return NewTracker(s, func() objstore.Store { return s })
+}
+
 // A rule stays known during an outage, and ends when the store no longer has it.
 func TestLifecycleRefresh(t *testing.T) {
 	store := &ruledStore{
@@ -43,7 +47,7 @@ func TestLifecycleRefresh(t *testing.T) {
 		announced: []lifecycle.Rule{{Name: "announced", After: 2 * lifecycle.Day}},
 		archived:  true,
 	}
-	l := newLifecycle(store)
+	l := trackerOf(store)
 	expect := func(want string, unread error, sample ...string) {
 		t.Helper()
 		l.Refresh(t.Context(), sample)
@@ -72,7 +76,7 @@ func (s *ruledStore) List(_ context.Context, prefix, _ string) (objstore.Page, e
 func TestLifecycleRestore(t *testing.T) {
 	dirs := []string{"p/volume"}
 	store := &ruledStore{rules: []lifecycle.Rule{{Name: "read"}}, announced: []lifecycle.Rule{{Name: "announced"}}}
-	before, l := newLifecycle(store), newLifecycle(store)
+	before, l := trackerOf(store), trackerOf(store)
 	before.Refresh(t.Context(), []string{"p/volume/segment"})
 	l.Restore(before.Evidence(dirs))
 	for _, step := range []struct {
@@ -91,7 +95,7 @@ func TestLifecycleRestore(t *testing.T) {
 // Only the rules for the key objects themselves count for the keys.
 func TestLifecycleKeyRules(t *testing.T) {
 	store := &ruledStore{rules: []lifecycle.Rule{{Prefix: "p/volume/"}}, announced: []lifecycle.Rule{{Name: "announced"}}}
-	l := newLifecycle(store)
+	l := trackerOf(store)
 	expect := func(want int) {
 		t.Helper()
 		if rules := l.KeyRules("p/_keys"); len(rules) != want {

@@ -1,4 +1,4 @@
-package daemon
+package lifecyclewatch
 
 import (
 	"slices"
@@ -26,11 +26,11 @@ func keptAfterRemoval(c *config.Config, topic string, compacted bool) time.Durat
 	return c.HistoryOf(topic)
 }
 
-// lifecycleFacts is the input of one comparison.
-type lifecycleFacts struct {
+// facts is the input of one comparison.
+type facts struct {
 	rules     []lifecycle.Rule // those that match segments
-	topics    []lifecycle.Topic
-	unscanned *lifecycle.Topic // has no name, and stands for the topics that the scan has yet to find
+	topics    []Topic
+	unscanned *Topic // has no name, and stands for the topics that the scan has yet to find
 	history   time.Duration
 	connected bool             // the settings name a Kafka broker
 	keyRules  []lifecycle.Rule // those that match the key objects in keyDir
@@ -39,12 +39,12 @@ type lifecycleFacts struct {
 
 // evaluate returns the two risks, each with an empty Problem if it does not apply, and the memory of
 // the loss without its evidence.
-func (f lifecycleFacts) evaluate(now time.Time) (loss, suspect admin.Risk, memory lifecycle.SavedLoss) {
+func (f facts) evaluate(now time.Time) (loss, suspect admin.Risk, memory SavedLoss) {
 	topics := f.topics
 	if f.unscanned != nil {
 		topics = append(slices.Clip(topics), *f.unscanned)
 	}
-	lost, suspected := lifecycle.Evaluate(f.rules, topics, f.history, now)
+	lost, suspected := Evaluate(f.rules, topics, f.history, now)
 	fix := topicRuleFix
 	if slices.ContainsFunc(f.rules, func(r lifecycle.Rule) bool { return r.Done }) {
 		fix += archiveFix
@@ -55,16 +55,16 @@ func (f lifecycleFacts) evaluate(now time.Time) (loss, suspect admin.Risk, memor
 	}
 	suspect = topicRisk(lifecycleSuspect, suspected, ", when they may still be needed", fix)
 
-	lostKeys, suspectedKeys := lifecycle.EvaluateKeys(f.keyRules)
+	lostKeys, suspectedKeys := EvaluateKeys(f.keyRules)
 	fix = "remove the rule, or limit it to prefixes that do not include " + f.keyDir + "/"
 	loss = withKeyRules(loss, lostKeys, fix+archiveFix)
 	suspect = withKeyRules(suspect, suspectedKeys, fix)
-	memory = lifecycle.SaveLoss(lost, f.topics)
+	memory = SaveLoss(lost, f.topics)
 	memory.Problem = loss.Problem
 	return loss, suspect, memory
 }
 
-func topicRisk(code string, f lifecycle.Finding, when, fix string) admin.Risk {
+func topicRisk(code string, f Finding, when, fix string) admin.Risk {
 	if len(f.Topics) == 0 {
 		return admin.Risk{Code: code}
 	}
