@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
 const (
@@ -53,7 +53,7 @@ func (r coldRead) overlaps(o coldRead) bool {
 // failed records a failed read. It returns false if the cause was not late data, in
 // which case the caller logs the error.
 func (l *coldLog) failed(op string, r coldRead, err error, now time.Time) bool {
-	if !errors.Is(err, tier.ErrUnavailable) {
+	if !errors.Is(err, coldread.ErrUnavailable) {
 		return false
 	}
 	l.mu.Lock()

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
 // While the store is not available there are a few log lines, not one for each read.
@@ -24,7 +24,7 @@ func TestColdLog(t *testing.T) {
 	}
 	now := time.Now()
 	a, b := &node{}, &node{}
-	unavailable := func(key string) error { return fmt.Errorf("%w: no response for %s", tier.ErrUnavailable, key) }
+	unavailable := func(key string) error { return fmt.Errorf("%w: no response for %s", coldread.ErrUnavailable, key) }
 	fail := func(n *node, off int64, key string) {
 		t.Helper()
 		if !l.failed("read", coldRead{n, off, 4096}, unavailable(key), now) {

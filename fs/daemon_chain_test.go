@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -34,10 +35,10 @@ type daemonChain struct {
 	rebuilding func()
 	unique     uint64
 	logged     bytes.Buffer
-	opts       tier.Options
+	opts       segments.Options
 }
 
-func newDaemonChain(t *testing.T, opts tier.Options) *daemonChain {
+func newDaemonChain(t *testing.T, opts segments.Options) *daemonChain {
 	t.Helper()
 	l := &daemonChain{t: t, path: t.TempDir(), kept: &keptFDs{fds: map[string]int{}}, unique: 100, opts: opts}
 	var err error

@@ -11,9 +11,10 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // sentinels are checked before error numbers, because a store error may wrap the error number of a
@@ -25,11 +26,11 @@ var sentinels = []struct {
 	{context.Canceled, unix.EINTR}, // the caller is being killed, or the mount is ending
 	{context.DeadlineExceeded, unix.EIO},
 
-	{tier.ErrUnavailable, unix.EIO},
-	{tier.ErrQuarantined, unix.EIO},
-	{tier.ErrDenied, unix.EIO},
-	{tier.ErrNotOwner, unix.EIO},
-	{tier.ErrLocked, unix.EIO},
+	{coldread.ErrUnavailable, unix.EIO},
+	{backing.ErrQuarantined, unix.EIO},
+	{coldread.ErrDenied, unix.EIO},
+	{ownership.ErrNotOwner, unix.EIO},
+	{backing.ErrServed, unix.EIO},
 
 	{chunkcache.ErrBadObject, unix.EIO},
 	{chunkcache.ErrRange, unix.EIO},

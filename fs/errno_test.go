@@ -14,9 +14,11 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // errnoRow is an error and the number that errnoOf must return for it.
@@ -31,11 +33,11 @@ func errnoRows() []errnoRow {
 		{"nothing", nil, 0},
 		{"canceled", context.Canceled, unix.EINTR},
 		{"deadline", context.DeadlineExceeded, unix.EIO},
-		{"tier unavailable", tier.ErrUnavailable, unix.EIO},
-		{"tier quarantined", tier.ErrQuarantined, unix.EIO},
-		{"tier locked", tier.ErrLocked, unix.EIO},
-		{"tier refused", &tier.Refused{Reason: "active"}, unix.EIO},
-		{"tier without the volume", tier.ErrNotOwner, unix.EIO},
+		{"tier unavailable", coldread.ErrUnavailable, unix.EIO},
+		{"tier quarantined", backing.ErrQuarantined, unix.EIO},
+		{"tier locked", backing.ErrServed, unix.EIO},
+		{"tier refused", &segments.Refused{Reason: "active"}, unix.EIO},
+		{"tier without the volume", ownership.ErrNotOwner, unix.EIO},
 		{"object missing", objstore.ErrNotFound, unix.EIO},
 		{"object exists", objstore.ErrExists, unix.EIO},
 		{"auth", objstore.ErrAuth, unix.EIO},
@@ -71,7 +73,7 @@ func errnoRows() []errnoRow {
 		{"sentinel before number", fmt.Errorf("%w: %w", objstore.ErrNotFound, unix.ENOENT), unix.EIO},
 		{"settings with a number", fmt.Errorf("%w: %w", objstore.ErrConfig, unix.EACCES), unix.EIO},
 		{"bad object with a number", fmt.Errorf("%w: %w", chunkcache.ErrBadObject, unix.ENOENT), unix.EIO},
-		{"not the owner, with a number", fmt.Errorf("%w: %w", tier.ErrNotOwner, fs.ErrNotExist), unix.EIO},
+		{"not the owner, with a number", fmt.Errorf("%w: %w", ownership.ErrNotOwner, fs.ErrNotExist), unix.EIO},
 		{"number before sentinel", errors.Join(unix.EACCES, objstore.ErrTransient), unix.EIO},
 	}
 }
@@ -110,7 +112,7 @@ func TestChangeStatus(t *testing.T) {
 // Every error of the store is EIO for a reader.
 func TestColdStatus(t *testing.T) {
 	f := unmounted(t)
-	for _, err := range []error{unix.ENOENT, unix.ENOSPC, io.EOF, objstore.ErrAuth, tier.ErrUnavailable} {
+	for _, err := range []error{unix.ENOENT, unix.ENOSPC, io.EOF, objstore.ErrAuth, coldread.ErrUnavailable} {
 		if got := f.coldStatus("read", coldRead{}, err); unix.Errno(got) != unix.EIO {
 			t.Errorf("%v: got %v", err, got)
 		}

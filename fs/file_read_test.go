@@ -7,12 +7,12 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // Large READs never deadlock with operations that need the file's lock exclusively.
 func TestReadsDuringRenames(t *testing.T) {
-	l := newDaemonChain(t, tier.Options{})
+	l := newDaemonChain(t, segments.Options{})
 	l.f.holes = true
 	from, to := "00000000000000000000.log", "00000000000000000000.log.deleted"
 	l.write(from, "bytes")

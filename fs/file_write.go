@@ -8,8 +8,8 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Writev writes at the offset of the request, even if the file was opened with O_APPEND.
@@ -118,7 +118,7 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fus
 	}
 	req := f.changeRequest(cancel, &in.InHeader)
 	defer req.stop()
-	done, err := f.mutate(req, o.file, tier.Mutation{Kind: tier.Allocate})
+	done, err := f.mutate(req, o.file, segments.Mutation{Kind: segments.Allocate})
 	if err != nil {
 		return f.changeStatus("fallocate", o.node, req.forCaller(err))
 	}
@@ -178,7 +178,7 @@ func (f *fileSystem) copyStep(req *request, from, to *openFile, buf []byte, offI
 	if !code.Ok() || n == 0 {
 		return 0, code
 	}
-	done, err := f.mutate(req, to.file, tier.Mutation{Kind: tier.Write})
+	done, err := f.mutate(req, to.file, segments.Mutation{Kind: segments.Write})
 	if err != nil {
 		return 0, f.changeStatus("copy_file_range", to.node, err)
 	}

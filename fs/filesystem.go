@@ -16,7 +16,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // backingCache is how many bytes of backing files may stay in the page cache, in addition to the
@@ -151,17 +150,17 @@ func (f *fileSystem) recordRequest(op metrics.FuseOp, began time.Time) {
 
 // directory returns the directory with the given number, and a descriptor that the caller must
 // release.
-func (f *fileSystem) directory(id uint64) (*node, tier.Dir, borrowed, fuse.Status) {
+func (f *fileSystem) directory(id uint64) (*node, segments.Dir, borrowed, fuse.Status) {
 	n := f.inodes.get(id)
 	if n == nil {
-		return nil, tier.Dir{}, borrowed{}, fuse.Status(unix.ESTALE)
+		return nil, segments.Dir{}, borrowed{}, fuse.Status(unix.ESTALE)
 	}
 	if !n.isDir() {
-		return nil, tier.Dir{}, borrowed{}, fuse.ENOTDIR
+		return nil, segments.Dir{}, borrowed{}, fuse.ENOTDIR
 	}
 	l, err := f.descriptor(n, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
-		return nil, tier.Dir{}, borrowed{}, f.status("open directory", n, err)
+		return nil, segments.Dir{}, borrowed{}, f.status("open directory", n, err)
 	}
-	return n, tier.Dir{FD: l.fd, Handle: n.handle}, l, fuse.OK
+	return n, segments.Dir{FD: l.fd, Handle: n.handle}, l, fuse.OK
 }

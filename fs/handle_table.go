@@ -10,7 +10,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/session"
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // An openFile is a file or a directory that the broker has opened.
@@ -26,7 +25,7 @@ type openFile struct {
 
 	// file is node.file with a reference of its own, because the kernel may forget an inode before
 	// it releases the last handle.
-	file    *tier.File
+	file    *segments.File
 	listing listing // of a directory
 	direct  directReads
 }
@@ -75,13 +74,13 @@ func (f *fileSystem) addHandle(n *node, fd int, flags uint32, unique uint64) (*o
 		f.inodes.closed(n)
 		return nil, err
 	}
-	t.add(o, (*tier.File).Opened)
+	t.add(o, (*segments.File).Opened)
 	return o, nil
 }
 
 // add adds a handle that already has a slot in the session table. For a regular file, it calls
 // opened with the handle's file.
-func (t *handleTable) add(o *openFile, opened func(f *tier.File, write bool)) {
+func (t *handleTable) add(o *openFile, opened func(f *segments.File, write bool)) {
 	n := o.node
 	if n.isRegular() {
 		o.file = t.volume.Table.FileOf(n.handle)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/session"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // Lock order: node.pinMu comes first. inodeTable.mu, node.mu and handleTable.mu are leaf locks.
@@ -23,7 +23,7 @@ type node struct {
 	id     uint64
 	handle handle.Handle
 	format uint32            // S_IFMT bits, which never change
-	file   *tier.File        // holds one reference; nil unless the inode is a regular file
+	file   *segments.File    // holds one reference; nil unless the inode is a regular file
 	slot   session.InodeSlot // slot in the session table; the root has none
 
 	pinMu sync.Mutex // held while pinFD is passed to the supervisor or dropped there
@@ -111,7 +111,7 @@ func (t *inodeTable) find(h handle.Handle) *node {
 
 // add returns the node of e and increments its lookup count. It takes ownership of the reference to
 // e.File. It fails if the session table has no space for another node.
-func (t *inodeTable) add(e tier.Entry) (*node, error) {
+func (t *inodeTable) add(e segments.Entry) (*node, error) {
 	n, known, err := t.addLocked(e)
 	if (known || err != nil) && e.File != nil {
 		e.File.Release() // the node has its own reference
@@ -119,7 +119,7 @@ func (t *inodeTable) add(e tier.Entry) (*node, error) {
 	return n, err
 }
 
-func (t *inodeTable) addLocked(e tier.Entry) (n *node, known bool, err error) {
+func (t *inodeTable) addLocked(e segments.Entry) (n *node, known bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if n = t.byHandle[e.Handle]; n != nil {

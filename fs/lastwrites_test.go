@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Data that write(2) has put into an uploaded segment just before its eviction reaches the file
@@ -34,7 +34,7 @@ func TestWriteBeforeEviction(t *testing.T) {
 	if m.count(metrics.OpWrite) != writes {
 		t.Fatal("the kernel has sent the write already")
 	}
-	for i, want := range []tier.State{tier.Remote, tier.Local} {
+	for i, want := range []segments.State{segments.Remote, segments.Local} {
 		s := p.Segments()[i]
 		if err := m.volume.Evict(t.Context(), p, s); !harmless(err) {
 			t.Fatal(err)

@@ -20,7 +20,7 @@ const (
 // attributes of a remote file that is open for writing. Kafka asks for a segment's size twice
 // before each sendfile(2), and a request for each call would cost a consumer a fifth of its
 // throughput. The kernel may therefore cache the attributes when no write(2) can follow: see
-// [tier.File.OnlySentBy].
+// [segments.File.OnlySentBy].
 //
 // Every request that could lead to a write revokes the lease before it is answered. forceGetAttr
 // does that for an open for writing and for a SETATTR, and segmentRemoved for the removal of a

@@ -5,10 +5,10 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/segment/segmenttest"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const networkThread = "data-plane-kafka-network-thread-1"
@@ -81,7 +81,7 @@ func TestAttrLeases(t *testing.T) {
 			}
 			_, err := opened.WriteAt(make([]byte, pageBytes), 0)
 			check(t, err)
-			if state := m.volume.Partitions()[0].Segments()[0].State; state != tier.Local {
+			if state := m.volume.Partitions()[0].Segments()[0].State; state != segments.Local {
 				t.Errorf("the kernel took a write into a segment that is %v", state)
 			}
 		})

@@ -10,13 +10,13 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Names with the same hash have different offsets, always in the same order.
 func TestOffsets(t *testing.T) {
-	names := []tier.ListEntry{{Name: "c"}, {Name: "b"}, {Name: "x"}, {Name: "a"}, {Name: "zero"}}
+	names := []segments.ListEntry{{Name: "c"}, {Name: "b"}, {Name: "x"}, {Name: "a"}, {Name: "zero"}}
 	got := assignOffsets(names, func(name string) uint64 {
 		switch name {
 		case "x":
@@ -75,7 +75,7 @@ func le64(b []byte) (v uint64) {
 // While a directory is read, daemons take over and names are made and removed. Each name that
 // exists all the time is returned once.
 func TestListingOverTakeovers(t *testing.T) {
-	l := newDaemonChain(t, tier.Options{})
+	l := newDaemonChain(t, segments.Options{})
 	r := rand.New(rand.NewPCG(1, 1))
 	check(t, os.Mkdir(l.at("d"), 0o700))
 	var stay []string

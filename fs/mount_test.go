@@ -23,6 +23,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -68,7 +69,7 @@ type testMount struct {
 }
 
 type mountConfig struct {
-	options   tier.Options
+	options   segments.Options
 	fs        Options
 	over      bool // mount over the backing directory
 	prepare   func(src string)

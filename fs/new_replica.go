@@ -6,7 +6,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/seed"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // Kafka creates the directory of a new replica, and then the leader epoch checkpoint in it. The
@@ -30,7 +30,7 @@ func (f *fileSystem) noteNewDirectory(in *fuse.InHeader, name string, id uint64)
 
 // seedReplica is called when a LOOKUP has found nothing. It reports whether the directory has been
 // replaced, also by an earlier request or daemon. The caller could create no file in it then.
-func (f *fileSystem) seedReplica(cancel <-chan struct{}, in *fuse.InHeader, dir tier.Dir, name string) (replaced bool) {
+func (f *fileSystem) seedReplica(cancel <-chan struct{}, in *fuse.InHeader, dir segments.Dir, name string) (replaced bool) {
 	if name != storefmt.LeaderEpochFile {
 		return false
 	}
@@ -48,7 +48,7 @@ func (f *fileSystem) seedReplica(cancel <-chan struct{}, in *fuse.InHeader, dir 
 
 // isRemoved reports whether a backing directory has no name. It can still be opened by its file
 // handle while any process has it open.
-func isRemoved(dir tier.Dir) bool {
+func isRemoved(dir segments.Dir) bool {
 	var st unix.Stat_t
 	return unix.Fstat(dir.FD, &st) == nil && st.Nlink == 0
 }

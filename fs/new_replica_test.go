@@ -11,19 +11,20 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/tier"
 )
 
 // fakeSeeder implements seed.Automatic.
 type fakeSeeder struct {
 	created     chan seed.Entry
-	opening     func(tier.Dir)
+	opening     func(segments.Dir)
 	interrupted int
 }
 
-func (s *fakeSeeder) Created(dir seed.Entry, _ uint32)                  { s.created <- dir }
-func (s *fakeSeeder) Opening(_ context.Context, dir tier.Dir, _ uint32) { s.opening(dir) }
-func (s *fakeSeeder) Interrupted(tier.Dir)                              { s.interrupted++ }
+func (s *fakeSeeder) Created(dir seed.Entry, _ uint32)                      { s.created <- dir }
+func (s *fakeSeeder) Opening(_ context.Context, dir segments.Dir, _ uint32) { s.opening(dir) }
+func (s *fakeSeeder) Interrupted(segments.Dir)                              { s.interrupted++ }
 
 // replaceDirectory renames a directory with a leader epoch checkpoint over t-0.
 func replaceDirectory(t *testing.T, backingDir string) {
@@ -37,9 +38,9 @@ func replaceDirectory(t *testing.T, backingDir string) {
 // Kafka's exclusive create of the checkpoint finds the seeded file, although the kernel has cached
 // the empty directory. The root is not locked meanwhile.
 func TestDirectoryIsReplacedDuringLookup(t *testing.T) {
-	waiting := make(chan tier.Dir)
+	waiting := make(chan segments.Dir)
 	replaced := make(chan struct{})
-	s := &fakeSeeder{created: make(chan seed.Entry, 2), opening: func(dir tier.Dir) {
+	s := &fakeSeeder{created: make(chan seed.Entry, 2), opening: func(dir segments.Dir) {
 		waiting <- dir
 		<-replaced
 	}}
@@ -70,14 +71,14 @@ func TestDirectoryIsReplacedDuringLookup(t *testing.T) {
 // A replayed LOOKUP seeds nothing. If its directory was replaced, it fails with ESTALE, even while
 // the old directory is still open.
 func TestReplayedLookupOfANewReplica(t *testing.T) {
-	l := newDaemonChain(t, tier.Options{})
+	l := newDaemonChain(t, segments.Options{})
 	check(t, os.Mkdir(l.at("t-0"), 0o755))
 	old, err := os.Open(l.at("t-0"))
 	check(t, err)
 	in := l.request(l.lookup("t-0").NodeId)
 	in.Unique |= replayedBit
 	l.takeOver()
-	s := &fakeSeeder{opening: func(tier.Dir) { t.Error("a replayed request waits") }}
+	s := &fakeSeeder{opening: func(segments.Dir) { t.Error("a replayed request waits") }}
 	l.volume.Parts().Seeder.Automatic = s
 	var out fuse.EntryOut
 	if code := l.f.Lookup(nil, &in, storefmt.LeaderEpochFile, &out); !code.Ok() || out.NodeId != 0 || s.interrupted != 1 {

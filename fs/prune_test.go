@@ -12,7 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // The kernel is asked to drop the oldest of the files that were only looked up. It is never asked
@@ -23,7 +23,7 @@ func TestPruneOldestUnopened(t *testing.T) {
 	var nodes []uint64
 	add := func(from, to int) {
 		for i := from; i < to; i++ {
-			n := table.enter(tier.Entry{Handle: handle.Handle{Type: 1, Bytes: fmt.Sprint(i)}, Stat: unix.Stat_t{Mode: unix.S_IFREG}})
+			n := table.enter(segments.Entry{Handle: handle.Handle{Type: 1, Bytes: fmt.Sprint(i)}, Stat: unix.Stat_t{Mode: unix.S_IFREG}})
 			nodes = append(nodes, n.id)
 			if i%4 == 0 {
 				table.opened(n)

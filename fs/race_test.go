@@ -17,7 +17,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // raced is a name that threads of a broker and the background use in parallel. Its lock stands for
@@ -159,9 +159,9 @@ func (c *race) tierOut(ctx context.Context, _ *rand.Rand) error {
 
 func (c *race) rehydrate(ctx context.Context, r *rand.Rand) error {
 	time.Sleep(time.Duration(r.IntN(20)) * time.Millisecond) // so that segments stay remote for a while
-	segments := c.m.volume.Partitions()[0].Segments()
-	s := segments[r.IntN(len(segments))]
-	if s.State != tier.Remote {
+	all := c.m.volume.Partitions()[0].Segments()
+	s := all[r.IntN(len(all))]
+	if s.State != segments.Remote {
 		return nil
 	}
 	c.count("rehydrate", 1)

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/format/session"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // rebuild restores the previous daemon's inode and handle tables from the session table and the
@@ -124,7 +124,7 @@ func (f *fileSystem) rebuildHandle(slot session.HandleSlot, h session.Open) {
 			"handle", o.id, "inode", n.String(), "err", err)
 	}
 	f.inodes.opened(n)
-	f.handles.add(o, (*tier.File).Reopened)
+	f.handles.add(o, (*segments.File).Reopened)
 }
 
 // reopenFlags returns the flags with which a handle is reopened after a takeover.

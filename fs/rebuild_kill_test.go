@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -31,7 +32,7 @@ func TestLife(t *testing.T) {
 	check(t, err)
 	memory, err := session.OpenTable(3)
 	check(t, err)
-	volume, err := tier.Open(context.Background(), tier.Options{Root: root, Takeover: true})
+	volume, err := tier.Open(context.Background(), segments.Options{Root: root, Takeover: true})
 	check(t, err)
 	f, err := newFileSystem(context.Background(), Options{
 		Root: root, Volume: volume, Table: memory, Keeper: &keptFDs{fds: map[string]int{}},

@@ -10,12 +10,12 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // After a takeover, handles and inode numbers remain valid, including those of unlinked inodes.
 func TestRebuild(t *testing.T) {
-	l := newDaemonChain(t, tier.Options{})
+	l := newDaemonChain(t, segments.Options{})
 	for _, name := range []string{"stays", "unlinked", "replaced", "moved", "new"} {
 		l.write(name, name)
 	}
@@ -82,7 +82,7 @@ func TestTimeOutlivesTakeover(t *testing.T) {
 		"writeback": {true, false}, "through": {false, false}, "opened late": {true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newDaemonChain(t, tier.Options{})
+			l := newDaemonChain(t, segments.Options{})
 			l.f.writeback = tc.writeback
 			l.write("a", "")
 			node, fh := l.open("a", unix.O_RDWR)
@@ -110,7 +110,7 @@ func TestTimeOutlivesTakeover(t *testing.T) {
 
 // When an unlinked file is opened, the supervisor gets its descriptor.
 func TestUnlinkedDescriptorStoredOnOpen(t *testing.T) {
-	l := newDaemonChain(t, tier.Options{})
+	l := newDaemonChain(t, segments.Options{})
 	l.write("a", "a")
 	node := l.lookup("a").NodeId
 	root := l.request(fuse.FUSE_ROOT_ID)
@@ -132,7 +132,7 @@ func TestUnlinkedDescriptorStoredOnOpen(t *testing.T) {
 // If a name was not removed after all, the same daemon or the next one drops the descriptor that
 // the supervisor got for it.
 func TestNeedlessStoredDescriptorIsDropped(t *testing.T) {
-	l := newDaemonChain(t, tier.Options{})
+	l := newDaemonChain(t, segments.Options{})
 	check(t, os.MkdirAll(l.at("dir/sub"), 0o700))
 	var out fuse.OpenOut
 	l.ok("opendir", l.f.OpenDir(nil, &fuse.OpenIn{InHeader: l.request(l.lookup("dir").NodeId)}, &out))
@@ -150,7 +150,7 @@ func TestNeedlessStoredDescriptorIsDropped(t *testing.T) {
 
 // A handle that cannot be opened again answers EIO, and can be released.
 func TestLostHandle(t *testing.T) {
-	l := newDaemonChain(t, tier.Options{})
+	l := newDaemonChain(t, segments.Options{})
 	l.write("a", "a")
 	node, fh := l.open("a", unix.O_RDWR)
 	check(t, os.Remove(l.at("a"))) // in the backing directory, so that the inode is not pinned
@@ -181,7 +181,7 @@ func TestLostHandle(t *testing.T) {
 
 // If the next daemon has too few descriptors at first, handles and unlinked files are opened later.
 func TestRebuildWithoutDescriptors(t *testing.T) {
-	l := newDaemonChain(t, tier.Options{})
+	l := newDaemonChain(t, segments.Options{})
 	fhs, nodes := map[string]uint64{}, map[string]uint64{}
 	for _, name := range []string{"named", "unlinked"} {
 		l.write(name, name)
@@ -249,7 +249,7 @@ func (l *daemonChain) probeRound(now time.Time, known ...uint64) (probed []uint6
 // After a takeover, nodes that the kernel has forgotten are dropped. Those that it knows, or has
 // looked up since, stay.
 func TestInexactLookups(t *testing.T) {
-	l := newDaemonChain(t, tier.Options{})
+	l := newDaemonChain(t, segments.Options{})
 	ids := map[string]uint64{}
 	for _, name := range []string{"known", "forgotten", "again", "open"} {
 		l.write(name, name)
@@ -296,7 +296,7 @@ func TestInexactLookups(t *testing.T) {
 
 // A node that is looked up during its probe is not dropped.
 func TestInexactRace(t *testing.T) {
-	l := newDaemonChain(t, tier.Options{})
+	l := newDaemonChain(t, segments.Options{})
 	l.write("a", "a")
 	id := l.lookup("a").NodeId
 	l.takeOver()
@@ -317,7 +317,7 @@ func TestInexactRace(t *testing.T) {
 // probeInexact returns when it is told to quit, so that its goroutine does not outlive the
 // server.
 func TestProbeInexactStops(t *testing.T) {
-	l := newDaemonChain(t, tier.Options{})
+	l := newDaemonChain(t, segments.Options{})
 	quit, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -330,7 +330,7 @@ func TestProbeInexactStops(t *testing.T) {
 // If a daemon was killed between the last FORGET of an inode and the release of its slot, the next
 // daemon finishes the cleanup.
 func TestRebuildAfterPartialRelease(t *testing.T) {
-	l := newDaemonChain(t, tier.Options{})
+	l := newDaemonChain(t, segments.Options{})
 	l.write("a", "a")
 	node, fh := l.open("a", unix.O_RDWR)
 	root := l.request(fuse.FUSE_ROOT_ID)
@@ -346,7 +346,7 @@ func TestRebuildAfterPartialRelease(t *testing.T) {
 
 // The kernel may forget an inode before it releases the last handle.
 func TestForgottenBeforeReleased(t *testing.T) {
-	l := newDaemonChain(t, tier.Options{})
+	l := newDaemonChain(t, segments.Options{})
 	l.write("a", "a")
 	node, fh := l.open("a", 0)
 	l.f.Forget(node, 1)

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // A change to a remote segment has to wait for the segment's rehydration, and must not block other
@@ -107,7 +106,7 @@ func (f *fileSystem) mustRehydrate(n *node) bool {
 }
 
 // needsRehydration reports whether a file in state s must be rehydrated before its data is changed.
-func needsRehydration(s tier.State) bool {
+func needsRehydration(s segments.State) bool {
 	return s == segments.Evicting || s == segments.Remote || s == segments.Rehydrating
 }
 
@@ -155,7 +154,7 @@ func (f *fileSystem) beforeWrite(cancel <-chan struct{}, in *fuse.GetAttrIn, n *
 	req := f.requestOf(cancel, &in.InHeader)
 	req.interruptible = true
 	defer req.stop()
-	done, err := f.mutate(req, n.file, tier.Mutation{Kind: tier.Write})
+	done, err := f.mutate(req, n.file, segments.Mutation{Kind: segments.Write})
 	if err == nil {
 		done()
 	}

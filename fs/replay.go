@@ -9,7 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/session"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // This file makes replayed requests idempotent. When a daemon dies, the next daemon replays all
@@ -72,7 +72,7 @@ func (f *fileSystem) replayedCreate(in *fuse.InHeader, out *fuse.CreateOut) (fus
 // finishNew sets the owner and mode of a regular file that a replayed request finds, because the
 // previous daemon may have died before it set them. A file that has data or another link is left
 // unchanged.
-func (f *fileSystem) finishNew(dir tier.Dir, n *node, mode uint32, owner fuse.Owner, out *fuse.EntryOut) error {
+func (f *fileSystem) finishNew(dir segments.Dir, n *node, mode uint32, owner fuse.Owner, out *fuse.EntryOut) error {
 	l, err := f.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (f *fileSystem) finishNew(dir tier.Dir, n *node, mode uint32, owner fuse.Ow
 }
 
 // replayedMknod handles a replayed MKNOD of a regular file that already exists.
-func (f *fileSystem) replayedMknod(dir tier.Dir, in *fuse.MknodIn, name string, out *fuse.EntryOut) error {
+func (f *fileSystem) replayedMknod(dir segments.Dir, in *fuse.MknodIn, name string, out *fuse.EntryOut) error {
 	n, err := f.lookup(dir, name, out)
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func (f *fileSystem) replayedMknod(dir tier.Dir, in *fuse.MknodIn, name string, 
 
 // replayedLink returns the existing entry that a replayed LINK finds, provided that the entry
 // refers to n.
-func (f *fileSystem) replayedLink(n *node, dir tier.Dir, name string) (tier.Entry, error) {
+func (f *fileSystem) replayedLink(n *node, dir segments.Dir, name string) (segments.Entry, error) {
 	e, err := f.volume.Namespace.Lookup(dir, name)
 	if err != nil || e.Handle == n.handle {
 		return e, err
@@ -115,12 +115,12 @@ func (f *fileSystem) replayedLink(n *node, dir tier.Dir, name string) (tier.Entr
 	if e.File != nil {
 		e.File.Release()
 	}
-	return tier.Entry{}, unix.EEXIST
+	return segments.Entry{}, unix.EEXIST
 }
 
 // alreadyRenamed reports whether the first execution of a replayed RENAME succeeded, which is the
 // case if the old name is gone and the new name exists.
-func (f *fileSystem) alreadyRenamed(oldDir tier.Dir, oldName string, newDir tier.Dir, newName string) bool {
+func (f *fileSystem) alreadyRenamed(oldDir segments.Dir, oldName string, newDir segments.Dir, newName string) bool {
 	if _, err := f.handleOf(oldDir, oldName); errnoOf(err) != unix.ENOENT {
 		return false
 	}
@@ -128,7 +128,7 @@ func (f *fileSystem) alreadyRenamed(oldDir tier.Dir, oldName string, newDir tier
 	return err == nil
 }
 
-func (f *fileSystem) handleOf(dir tier.Dir, name string) (handle.Handle, error) {
+func (f *fileSystem) handleOf(dir segments.Dir, name string) (handle.Handle, error) {
 	e, err := f.volume.Namespace.Lookup(dir, name)
 	if err == nil && e.File != nil {
 		e.File.Release()
@@ -139,7 +139,7 @@ func (f *fileSystem) handleOf(dir tier.Dir, name string) (handle.Handle, error) 
 // exchange swaps two names. It first records their inodes in the session table, so that a replay
 // does not swap them back. The table keeps the last 64 exchanges, which is more than can run
 // concurrently.
-func (f *fileSystem) exchange(in *fuse.RenameIn, oldDir tier.Dir, oldName string, newDir tier.Dir, newName string) error {
+func (f *fileSystem) exchange(in *fuse.RenameIn, oldDir segments.Dir, oldName string, newDir segments.Dir, newName string) error {
 	first, err1 := f.handleOf(oldDir, oldName)
 	second, err2 := f.handleOf(newDir, newName)
 	if err1 == nil && err2 == nil {

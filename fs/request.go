@@ -12,7 +12,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
 // killPoll is how often an interrupted request checks whether its caller is being killed. Polling
@@ -74,7 +74,7 @@ func alreadyInterrupted() <-chan struct{} {
 
 // request returns the context of a request of thread pid.
 func (f *fileSystem) request(interrupted <-chan struct{}, pid uint32) *request {
-	return &request{Context: tier.WithCaller(f.base, pid), fs: f, interrupted: interrupted, pid: pid}
+	return &request{Context: coldread.WithCaller(f.base, pid), fs: f, interrupted: interrupted, pid: pid}
 }
 
 // Done returns a channel that is closed when the reply is no longer needed or the timeout has

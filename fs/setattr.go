@@ -10,7 +10,6 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const (
@@ -83,9 +82,9 @@ func (f *fileSystem) setAttr(cancel <-chan struct{}, n *node, fd int, in *fuse.S
 	if n.file == nil {
 		return f.change(n, fd, in)
 	}
-	m := tier.Mutation{Kind: tier.Attr}
+	m := segments.Mutation{Kind: segments.Attr}
 	if size, ok := in.GetSize(); ok {
-		m = tier.Mutation{Kind: tier.Truncate, Size: int64(size)}
+		m = segments.Mutation{Kind: segments.Truncate, Size: int64(size)}
 	}
 	req := f.changeRequest(cancel, &in.InHeader)
 	defer req.stop()

@@ -3,7 +3,7 @@ package fs
 import "github.com/hanwen/go-fuse/v2/fuse"
 
 // When the broker moves a partition here from another log directory, its writes are throttled so
-// that the disk does not fill up: see [tier.File.Pace]. With the write-back cache, the delay must
+// that the disk does not fill up: see [segments.File.Pace]. With the write-back cache, the delay must
 // happen before the kernel accepts the data. The kernel is therefore not allowed to cache the
 // attributes of such a segment, which makes it send a GETATTR before each write(2).
 

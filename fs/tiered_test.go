@@ -18,7 +18,6 @@ import (
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // A tieredMount is a mount with a store in memory, and a directory t-0 of segments in the generic
@@ -39,7 +38,7 @@ func tieredTest(t *testing.T, configure ...func(*mountConfig)) *tieredMount {
 	check(t, err)
 	t.Cleanup(func() { check(t, cache.Close()) })
 	base := func(c *mountConfig) {
-		c.options = tier.Options{Layout: layout.Generic, Store: store, Cache: cache, Prefix: "p", FetchTimeout: 10 * time.Second}
+		c.options = segments.Options{Layout: layout.Generic, Store: store, Cache: cache, Prefix: "p", FetchTimeout: 10 * time.Second}
 		c.prepare = func(src string) { check(t, os.Mkdir(src+"/t-0", 0o755)) }
 	}
 	return &tieredMount{mountTest(t, append([]func(*mountConfig){base}, configure...)...), store, cache}
@@ -85,12 +84,12 @@ func (m *tieredMount) tryTierOut(ctx context.Context) (evicted int, err error) {
 
 // harmless reports whether err means that a segment may not be tiered now, or is gone.
 func harmless(err error) bool {
-	refused, notWhole := (*tier.Refused)(nil), (*segments.VerificationError)(nil)
+	refused, notWhole := (*segments.Refused)(nil), (*segments.VerificationError)(nil)
 	return err == nil || errors.As(err, &refused) || errors.As(err, &notWhole) ||
 		errors.Is(err, unix.ESTALE) || errors.Is(err, unix.ENOENT)
 }
 
-func (m *tieredMount) upload(ctx context.Context, p *tier.Partition, s tier.Segment) error {
+func (m *tieredMount) upload(ctx context.Context, p *segments.Partition, s segments.Segment) error {
 	u, err := m.volume.Prepare(ctx, p, s)
 	if err != nil {
 		return err
@@ -106,15 +105,15 @@ func (m *tieredMount) upload(ctx context.Context, p *tier.Partition, s tier.Segm
 
 // Listings and lookups find every segment while segments are evicted and rehydrated.
 func TestNamesDuringEvictions(t *testing.T) {
-	const segments = 30
+	const count = 30
 	m := tieredTest(t)
-	m.fill(segments, 1000)
+	m.fill(count, 1000)
 	dir, err := os.Open(m.backing("t-0"))
 	check(t, err)
 	defer dir.Close()
 	h, err := handle.At(int(dir.Fd()), "")
 	check(t, err)
-	d := tier.Dir{FD: int(dir.Fd()), Handle: h}
+	d := segments.Dir{FD: int(dir.Fd()), Handle: h}
 	stop := make(chan struct{})
 	problems := make(chan string, 2)
 	watch := func(look func() string) {
@@ -133,13 +132,13 @@ func TestNamesDuringEvictions(t *testing.T) {
 	}
 	go watch(func() string {
 		names, err := os.ReadDir(m.path("t-0"))
-		if len(names) != segments+1 || err != nil {
+		if len(names) != count+1 || err != nil {
 			return fmt.Sprintf("%d names, %v", len(names), err)
 		}
 		return ""
 	})
 	go watch(func() string {
-		for i := range segments {
+		for i := range count {
 			e, err := m.volume.Lookup(d, strings.TrimPrefix(segmentPath(i*1000), "t-0/"))
 			if err != nil || e.Stat.Size != 1000 {
 				return fmt.Sprintf("lookup of %d: size %d, %v", i, e.Stat.Size, err)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/session"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // unmounted returns a file system without a mount. The test calls its handlers.
@@ -41,7 +41,7 @@ type testNodes struct {
 	*inodeTable
 }
 
-func (n *testNodes) enter(e tier.Entry) *node {
+func (n *testNodes) enter(e segments.Entry) *node {
 	got, err := n.inodeTable.add(e)
 	if err != nil {
 		n.t.Error(err)
@@ -49,8 +49,8 @@ func (n *testNodes) enter(e tier.Entry) *node {
 	return got
 }
 
-func entryOf(h string) tier.Entry {
-	return tier.Entry{Handle: handle.Handle{Type: 1, Bytes: h}, Stat: unix.Stat_t{Mode: unix.S_IFDIR | 0o755}}
+func entryOf(h string) segments.Entry {
+	return segments.Entry{Handle: handle.Handle{Type: 1, Bytes: h}, Stat: unix.Stat_t{Mode: unix.S_IFDIR | 0o755}}
 }
 
 // An inode has one node until its last lookup is forgotten; numbers are not used again,

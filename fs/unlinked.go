@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // unlinkedName returns the name under which the supervisor stores the descriptor of an unlinked
@@ -20,7 +20,7 @@ const unlinkedPrefix = "unlinked."
 // inode. The kernel may be about to open the inode, whose file handle would otherwise be stale. If
 // the inode is open, the supervisor also gets the descriptor before the name is removed. A request
 // that fails must call unpin with the result.
-func (f *fileSystem) pinBeforeUnlink(dir tier.Dir, name string) handle.Handle {
+func (f *fileSystem) pinBeforeUnlink(dir segments.Dir, name string) handle.Handle {
 	e, err := f.volume.Namespace.Lookup(dir, name)
 	if err != nil {
 		return handle.Handle{} // the name does not exist, or the request will get the same error

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // With the write-back cache, the kernel completes write(2) by itself and sends the dirty pages
@@ -16,7 +16,7 @@ import (
 //
 //   - A write-back must succeed completely or fail, because the kernel does not check how much was
 //     written. On a full disk, it uses the volume's reserve.
-//   - While the volume is full ([tier.Volume.Full]), the broker's next call must fail. The kernel
+//   - While the volume is full (reserve.Reserve.Full), the broker's next call must fail. The kernel
 //     would accept a write(2). However, if it has no valid attributes for the file, it first sends
 //     a GETATTR with the file's handle, and write(2) returns that request's error. tierfs therefore
 //     invalidates the attributes of files that are open for writing. An fsync or close also fails,
@@ -152,7 +152,7 @@ func (f *fileSystem) isWriteback(in *fuse.WriteIn) bool {
 
 // write executes one WRITE. On error, it also returns the number of bytes written.
 func (f *fileSystem) write(req *request, o *openFile, in *fuse.WriteIn, data [][]byte) (written uint32, err error) {
-	done, err := o.file.Mutate(req, tier.Mutation{Kind: tier.Write})
+	done, err := o.file.Mutate(req, segments.Mutation{Kind: segments.Write})
 	if err != nil {
 		return 0, err
 	}

@@ -3,6 +3,7 @@
 //
 // The code is in internal/volume. Its package segments describes the states of a segment and the
 // lock order. This package keeps the released names, as aliases and forwarders in its compat files.
+// Inside the module it is used only where a released signature needs it.
 //
 // # Guarantees
 //

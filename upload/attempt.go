@@ -14,18 +14,17 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // attempt is the upload of one segment. When the store fails, the attempt is retried with the same
 // keys and bytes. An outage therefore costs neither a second verification of the segment nor a
 // tombstone for each try.
 type attempt struct {
-	p           *tier.Partition
-	s           tier.Segment
+	p           *segments.Partition
+	s           segments.Segment
 	changes     int64              // the file's change count when the attempt began
 	verified    *segments.Verified // set while the upload waits for the store's permission to begin
-	upload      *tier.Upload       // nil until prepared
+	upload      *segments.Upload   // nil until prepared
 	sent        []bool             // whether each of the upload's objects was put and verified
 	activity    activity           // of the current try
 	urgency     *objstore.Urgency  // of the current try
@@ -35,7 +34,7 @@ type attempt struct {
 }
 
 // isOf reports whether the attempt uploads the current content of s.
-func (a *attempt) isOf(s tier.Segment) bool {
+func (a *attempt) isOf(s segments.Segment) bool {
 	return a.s.File == s.File && a.s.Start == s.Start && a.changes == s.File.Changes()
 }
 
@@ -130,7 +129,7 @@ func (u *uploader) staggeredUntil(a *attempt) (until time.Time) {
 
 // staggerEnd returns the end of this volume's stagger delay for a segment that other volumes also
 // have. The time is in the past if there are no such volumes.
-func (u *uploader) staggerEnd(p *tier.Partition, s tier.Segment) time.Time {
+func (u *uploader) staggerEnd(p *segments.Partition, s segments.Segment) time.Time {
 	delay := u.b.volume.Transfers.StaggerDelay(p, s)
 	if delay == 0 || p.Compacted() { // the manifest of a compacted partition waits for all its uploads
 		return time.Time{}
@@ -144,11 +143,11 @@ func (u *uploader) staggerEnd(p *tier.Partition, s tier.Segment) time.Time {
 
 // prepare begins the upload, and uses an earlier verification if there is one. If that leads to a
 // refusal, prepare verifies the segment again, because the reason may no longer apply.
-func (u *uploader) prepare(ctx context.Context, a *attempt) (*tier.Upload, error) {
+func (u *uploader) prepare(ctx context.Context, a *attempt) (*segments.Upload, error) {
 	if verified := a.verified; verified != nil {
 		a.verified = nil
 		up, err := u.begin(ctx, a, verified)
-		if _, refused := errors.AsType[*tier.Refused](err); !refused {
+		if _, refused := errors.AsType[*segments.Refused](err); !refused {
 			return up, err
 		}
 	}
@@ -161,7 +160,7 @@ func (u *uploader) prepare(ctx context.Context, a *attempt) (*tier.Upload, error
 
 // begin begins the upload of a verified segment, unless the store shows that another volume is
 // uploading it. The attempt keeps verified until the store allows the upload.
-func (u *uploader) begin(ctx context.Context, a *attempt, verified *segments.Verified) (*tier.Upload, error) {
+func (u *uploader) begin(ctx context.Context, a *attempt, verified *segments.Verified) (*segments.Upload, error) {
 	a.activity.touch() // the try waits for the store from here on
 	checkCtx, cancel := u.withTimeout(ctx)
 	defer cancel()
@@ -215,7 +214,7 @@ func (u *uploader) addReference(ctx context.Context, a *attempt, features objsto
 	if !opt.VerifyAlways {
 		return a.upload.Reference(ctx, nil)
 	}
-	return a.upload.Reference(ctx, func(ctx context.Context, o tier.UploadObject) error {
+	return a.upload.Reference(ctx, func(ctx context.Context, o segments.UploadObject) error {
 		return objstore.Verify(ctx, a.activity.observe(opt.Store), o.Key, o.Body, features, true)
 	})
 }
@@ -287,7 +286,7 @@ func claimedUntil(err error) time.Time {
 // permanent reports whether another try with the same bytes and keys must fail too,
 // because the file has changed since the attempt began or cannot be read.
 func permanent(err error) bool {
-	if _, refused := errors.AsType[*tier.Refused](err); refused {
+	if _, refused := errors.AsType[*segments.Refused](err); refused {
 		return true
 	}
 	for _, e := range []error{objstore.ErrChecksum, objstore.ErrExists, objstore.ErrInvalid, unix.EIO, unix.ESTALE} {

@@ -118,7 +118,7 @@ type Background struct {
 	losses      losses
 	redundancy  redundancy.Monitor
 	silent      silent.Monitor
-	evicting    sync.Map // maps a *tier.File to a channel that is closed when its eviction ends
+	evicting    sync.Map // maps a *segments.File to a channel that is closed when its eviction ends
 
 	stopped  chan struct{} // closed when Run has returned
 	changed  signal        // fires when Paused or the owner changes, and when Run returns
@@ -227,7 +227,7 @@ func (b *Background) keepOwnership(ctx context.Context) {
 			b.becameOwner()
 			n = -1
 			delay = ownership.HeartbeatInterval
-		case errors.Is(err, tier.ErrNotOwner):
+		case errors.Is(err, ownership.ErrNotOwner):
 			b.notTheOwner(err)
 			delay = min(disownedMin<<min(n, 10), disownedMax)
 		case b.volume.Owner.Err() != nil:
@@ -327,7 +327,7 @@ func (b *Background) waitForOwner(ctx context.Context) error {
 		failed := b.ownerErr
 		b.mu.Unlock()
 		switch {
-		case err == nil, errors.Is(err, ErrStopped), errors.Is(err, ErrPaused), errors.Is(err, tier.ErrNotOwner):
+		case err == nil, errors.Is(err, ErrStopped), errors.Is(err, ErrPaused), errors.Is(err, ownership.ErrNotOwner):
 			return err
 		case failed != nil:
 			return fmt.Errorf("%w: %w", err, failed)

@@ -14,7 +14,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // A pause lets the running upload finish, prevents new uploads until Resume, and makes EvictNow
@@ -86,11 +85,11 @@ func TestNotOwner(t *testing.T) {
 		if n := w.store.Count("put") + w.store.Count("delete"); n != before || w.store.Count("delete") != 0 {
 			t.Errorf("%d puts and deletes by a mount that is not the owner", n-before)
 		}
-		if _, err := w.b.EvictNow(w.t.Context(), nil, true, nil); !errors.Is(err, tier.ErrNotOwner) {
+		if _, err := w.b.EvictNow(w.t.Context(), nil, true, nil); !errors.Is(err, ownership.ErrNotOwner) {
 			t.Errorf("evict: %v", err)
 		}
 		s := w.b.Status()
-		if !errors.Is(s.Owner, tier.ErrNotOwner) || !s.Stalled || len(w.v.Tombstones()) != 1 {
+		if !errors.Is(s.Owner, ownership.ErrNotOwner) || !s.Stalled || len(w.v.Tombstones()) != 1 {
 			t.Errorf("status %+v", s)
 		}
 		if n := strings.Count(w.logs.String(), "not the volume's owner"); n != 1 {
@@ -205,7 +204,7 @@ func TestOwnershipIsRechecked(t *testing.T) {
 		w.run()
 		w.after(10 * time.Minute)
 		w.seal("a-0", 20)
-		if s := w.b.Status(); !errors.Is(s.Owner, tier.ErrNotOwner) {
+		if s := w.b.Status(); !errors.Is(s.Owner, ownership.ErrNotOwner) {
 			t.Errorf("the owner object is missing, the status says %v", s.Owner)
 		}
 		w.want("a-0", "uull")

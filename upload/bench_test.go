@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -95,7 +96,7 @@ func benchPuts(b *testing.B, s *dirstore.Store, logs []string) {
 func benchBackground(b *testing.B, s *dirstore.Store, root string) {
 	fd, err := unix.Open(root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	check(b, err)
-	v, err := tier.Open(b.Context(), tier.Options{Root: fd, Store: s, Prefix: "p"})
+	v, err := tier.Open(b.Context(), segments.Options{Root: fd, Store: s, Prefix: "p"})
 	check(b, err)
 	bg := New(Options{
 		Volume: v, Store: s, ConditionalWrites: true, Retention: keepAll(),
@@ -126,9 +127,9 @@ func benchBackground(b *testing.B, s *dirstore.Store, root string) {
 	b.StartTimer()
 }
 
-func uploadedOf(p *tier.Partition) (n int) {
+func uploadedOf(p *segments.Partition) (n int) {
 	for _, s := range p.Segments() {
-		if s.State == tier.Uploaded {
+		if s.State == segments.Uploaded {
 			n++
 		}
 	}
@@ -146,7 +147,7 @@ func BenchmarkRehydrate(b *testing.B) {
 	fd, err := unix.Open(root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	check(b, err)
 	defer unix.Close(fd)
-	v, err := tier.Open(b.Context(), tier.Options{Root: fd, Store: s, Prefix: "p"})
+	v, err := tier.Open(b.Context(), segments.Options{Root: fd, Store: s, Prefix: "p"})
 	check(b, err)
 	defer v.Close()
 	bg := New(Options{

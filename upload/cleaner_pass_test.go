@@ -8,9 +8,9 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // stepsPerSwap is the number of steps in which the simulated cleaner replaces one segment.
@@ -19,7 +19,7 @@ const stepsPerSwap = 14
 // beforeSecondPass returns a replica of 16 records, of which the cleaner has processed the first 8.
 // The steps of its second pass are queued.
 func beforeSecondPass(w *world, rule retention.Compaction) *table {
-	r := newTable(w, 1, tier.Sharing{}, rule)
+	r := newTable(w, 1, membership.Sharing{}, rule)
 	r.b.Pause()
 	r.rollTimes(2)
 	r.pass(1, even)

@@ -15,9 +15,9 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // keyed is what a producer has written at one offset.
@@ -45,9 +45,9 @@ func TestCompactedModel(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(w *world) {
 				m := &tableModel{world: w, rnd: rand.New(rand.NewPCG(seed, 1))}
-				var share tier.Sharing
+				var share membership.Sharing
 				if seed%2 == 0 {
-					share = tier.Sharing{Group: "c", Prefix: "p", Wait: time.Minute, ClaimFor: time.Minute}
+					share = membership.Sharing{Group: "c", Prefix: "p", Wait: time.Minute, ClaimFor: time.Minute}
 				}
 				if seed%4 < 2 {
 					w.opt.Retention.For = func(string) Rule { return Rule{Tiered: true, Size: Unlimited} }

@@ -17,11 +17,11 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/replica"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 var (
@@ -64,7 +64,7 @@ func (r *table) wantRecovered() *catalog.Log {
 func TestCompactedRules(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evictAtOnce()
-		r := newTable(w, 1, tier.Sharing{}, retention.Compaction{})
+		r := newTable(w, 1, membership.Sharing{}, retention.Compaction{})
 		defer r.crash()
 		r.b.Pause()
 		r.rollTimes(4)
@@ -110,7 +110,7 @@ func TestCompactedRules(t *testing.T) {
 // A volume for which tiering is off uploads no compacted partition either.
 func TestCompactedWithTieringOff(t *testing.T) {
 	bubble(t, func(w *world) {
-		r := newTable(w, 1, tier.Sharing{}, retention.Compaction{})
+		r := newTable(w, 1, membership.Sharing{}, retention.Compaction{})
 		defer r.crash()
 		r.b.Pause()
 		r.rollTimes(2)
@@ -130,7 +130,7 @@ func TestCompactedWithTieringOff(t *testing.T) {
 func TestReportedCleanupPolicy(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evictAtOnce()
-		r := newTable(w, 1, tier.Sharing{}, retention.Compaction{})
+		r := newTable(w, 1, membership.Sharing{}, retention.Compaction{})
 		defer r.crash()
 		r.setRule(retention.Compaction{Policy: retention.PolicyCompact})
 		r.rollTimes(2)
@@ -164,7 +164,7 @@ func TestTopicSettingsAwaited(t *testing.T) {
 		var used atomic.Int64
 		w.evictAtOnce()
 		w.opt.Retention.DiskHigh, w.opt.Retention.DiskLow = 90, 80
-		w.opt.Retention.ForPartition = func(_ *tier.Partition, rule Rule) (Rule, bool) { return rule, false }
+		w.opt.Retention.ForPartition = func(_ *segments.Partition, rule Rule) (Rule, bool) { return rule, false }
 		w.opt.Disk = func() (Disk, error) { return Disk{Used: used.Load(), Total: 100 << 20}, nil }
 		w.fill("t-0", 2)
 		w.checkpoint(map[string]uint64{"t-0": 2 * perSegment})
@@ -189,7 +189,7 @@ func TestTopicSettingsAwaited(t *testing.T) {
 // released binaries refuse.
 func TestCompactedToNothing(t *testing.T) {
 	bubble(t, func(w *world) {
-		r := newTable(w, 1, tier.Sharing{}, backedUp)
+		r := newTable(w, 1, membership.Sharing{}, backedUp)
 		defer r.crash()
 		r.b.Pause()
 		r.rollTimes(3)
@@ -210,7 +210,7 @@ func TestCompactedToNothing(t *testing.T) {
 }
 
 // twoTables returns two replicas of 16 records that have compacted them differently.
-func twoTables(w *world, share tier.Sharing) (a, b *table) {
+func twoTables(w *world, share membership.Sharing) (a, b *table) {
 	a, b = newTable(w, 1, share, backedUp), newTable(w, 2, share, backedUp)
 	a.rollTimes(4)
 	b.rollTimes(4)
@@ -223,7 +223,7 @@ func twoTables(w *world, share tier.Sharing) (a, b *table) {
 // If a replica's object is lost, the whole chain is another replica's. Without one there is a gap.
 func TestCompactedObjectLost(t *testing.T) {
 	bubble(t, func(w *world) {
-		a, b := twoTables(w, tier.Sharing{})
+		a, b := twoTables(w, membership.Sharing{})
 		a.stopRun()
 		b.stopRun()
 		a.halt()
@@ -269,7 +269,7 @@ func (w *world) wantCompactedDirectory(root string, want []tableSegment) {
 // A restored and a seeded replica each get the segments of one volume.
 func TestCompactedRestoreAndSeed(t *testing.T) {
 	bubble(t, func(w *world) {
-		share := tier.Sharing{Group: "c", Prefix: "p"}
+		share := membership.Sharing{Group: "c", Prefix: "p"}
 		a, b := twoTables(w, share)
 		defer b.crash()
 		a.crash()

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // table is a replica of the compacted partition t-0, with a simulated log cleaner. Each batch has one
@@ -47,7 +47,7 @@ func (s tableSegment) log() (log []byte) {
 func (s tableSegment) sidecar() []byte { return fmt.Append(nil, s.offsets) }
 
 // newTable creates a replica with an empty log, and mounts it. Replicas share the store of w.
-func newTable(w *world, node int, share tier.Sharing, rule retention.Compaction) *table {
+func newTable(w *world, node int, share membership.Sharing, rule retention.Compaction) *table {
 	r := &table{
 		world:    &world{t: w.t, path: w.t.TempDir(), store: w.store, puts: w.puts, opt: w.opt, tier: w.tier},
 		segments: []tableSegment{{}},

@@ -3,7 +3,7 @@ package upload
 import (
 	"context"
 
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // This file keeps released names working.
@@ -78,6 +78,6 @@ type Stay = LocalRetention
 // Stays is a released name.
 //
 // Deprecated: Use [Background.LocalRetentions].
-func (b *Background) Stays(p *tier.Partition, all []Segment) []*LocalRetention {
+func (b *Background) Stays(p *segments.Partition, all []Segment) []*LocalRetention {
 	return b.LocalRetentions(p, all)
 }

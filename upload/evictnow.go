@@ -9,7 +9,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Amount is a number of segments and their bytes.
@@ -137,7 +136,7 @@ func (b *Background) newRequest(ctx context.Context, topics func(string) bool, a
 
 // target is a partition with its segments that are to be evicted.
 type target struct {
-	p          *tier.Partition
+	p          *segments.Partition
 	rest       []pendingSegment // segments not yet evicted, oldest first
 	stuck      layout.Reason    // why rest[0] stays local; "" while that is unknown
 	progressed time.Time        // when it last made progress
@@ -146,7 +145,7 @@ type target struct {
 // pendingSegment is a segment that is to be evicted.
 type pendingSegment struct {
 	baseOffset uint64
-	file       *tier.File
+	file       *segments.File
 	bytes      int64
 	uploaded   bool // as of the last check
 }
@@ -154,10 +153,9 @@ type pendingSegment struct {
 // collect lists the segments that are to be evicted. If all is set, it also counts the segments
 // that can never be evicted.
 func (r *request) collect(topics func(string) bool, all bool) {
-	opt := &r.b.opt
 	now := time.Now()
 	parts := partitionCounts(r.b.volume)
-	for _, p := range opt.Volume.Partitions() {
+	for _, p := range r.b.volume.Table.Partitions() {
 		topic := p.Name().Topic
 		if topics != nil && !topics(topic) {
 			continue
@@ -179,7 +177,7 @@ func (r *request) collect(topics func(string) bool, all bool) {
 }
 
 // countRemote counts the segments that are remote already.
-func (r *request) countRemote(segs []tier.Segment) {
+func (r *request) countRemote(segs []segments.Segment) {
 	for _, s := range segs {
 		if s.State == segments.Remote || s.State == segments.Rehydrating {
 			r.result.EvictedBefore.add(s.Record.Size)
@@ -189,7 +187,7 @@ func (r *request) countRemote(segs []tier.Segment) {
 
 // add appends a segment to the target's list, or counts the segment if it cannot be evicted.
 // untiered is the reason why the whole partition is not tiered, or "".
-func (r *request) add(t *target, s tier.Segment, untiered layout.Reason) {
+func (r *request) add(t *target, s segments.Segment, untiered layout.Reason) {
 	switch bytes := localSize(s); {
 	case s.State == segments.Quarantined:
 		r.countStayed(segments.ReasonQuarantine, bytes)
@@ -226,13 +224,13 @@ func count(amounts map[layout.Reason]Amount, why layout.Reason, bytes int64) {
 }
 
 // noteCause keeps the first error that left a segment of a partition local. err may be nil.
-func (r *request) noteCause(p *tier.Partition, err error) {
+func (r *request) noteCause(p *segments.Partition, err error) {
 	if err != nil && r.result.Cause == nil {
 		r.result.Cause = fmt.Errorf("%s: %w", p.Path(), err)
 	}
 }
 
-func (r *request) step(action string, t *target, s tier.Segment, bytes int64) {
+func (r *request) step(action string, t *target, s segments.Segment, bytes int64) {
 	if action == "evict" {
 		r.done += bytes
 	}
@@ -295,17 +293,17 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 
 // find looks the segment up in segs, which must be sorted. It returns false if the broker has
 // deleted or replaced the segment.
-func (w pendingSegment) find(segs []tier.Segment) (tier.Segment, bool) {
+func (w pendingSegment) find(segs []segments.Segment) (segments.Segment, bool) {
 	i := sort.Search(len(segs), func(i int) bool { return segs[i].Start >= w.baseOffset })
 	if i == len(segs) || segs[i].Start != w.baseOffset || segs[i].File != w.file {
-		return tier.Segment{}, false
+		return segments.Segment{}, false
 	}
 	return segs[i], true
 }
 
 // uploading reports whether the upload of any segment of the target is still worth waiting for,
 // although the first segment stays local.
-func (r *request) uploading(t *target, segs []tier.Segment) bool {
+func (r *request) uploading(t *target, segs []segments.Segment) bool {
 	for _, w := range t.rest {
 		s, ok := w.find(segs)
 		if !ok || s.State != segments.Local || s.Empty {
@@ -324,7 +322,7 @@ func (r *request) uploading(t *target, segs []tier.Segment) bool {
 
 // evict evicts one segment, or returns why it stays local. If wait is true, the outcome is not
 // known yet and the caller must try again.
-func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pass) (why layout.Reason, wait bool) {
+func (r *request) evict(ctx context.Context, t *target, s segments.Segment, pass *pass) (why layout.Reason, wait bool) {
 	switch s.State {
 	case segments.Remote, segments.Rehydrating:
 		return "", false
@@ -356,7 +354,7 @@ func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pa
 
 // countRest counts the segments of a target that stay local. The first segment is counted under
 // t.stuck, and each later segment under its own reason or else under ReasonBehind.
-func (r *request) countRest(t *target, segs []tier.Segment) {
+func (r *request) countRest(t *target, segs []segments.Segment) {
 	r.countStayed(t.stuck, t.rest[0].bytes)
 	r.noteCause(t.p, r.b.uploader.lastError(t.p))
 	if t.stuck == segments.ReasonUnreachable {

@@ -15,7 +15,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Without "all", EvictNow evicts only what retention makes due, and reports its progress.
@@ -81,7 +80,7 @@ func TestEvictNowAll(t *testing.T) {
 		w.want("c-0", "ruul")
 		want := map[layout.Reason]int64{
 			layout.RecoveryPoint: 1, layout.InternalTopic: 2, ReasonOff: 2,
-			tier.ReasonLinked: 1, ReasonBehind: 1, tier.ReasonActive: 3,
+			segments.ReasonLinked: 1, ReasonBehind: 1, segments.ReasonActive: 3,
 		}
 		if got := stayed(r); !maps.Equal(got, want) {
 			t.Errorf("stayed %v, want %v", got, want)
@@ -146,7 +145,7 @@ func TestEvictNowStoreFails(t *testing.T) {
 		w.after(time.Second)
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		if got := stayed(r); !maps.Equal(got, map[layout.Reason]int64{ReasonFailing: 1, tier.ReasonNotYet: 1, tier.ReasonActive: 1}) {
+		if got := stayed(r); !maps.Equal(got, map[layout.Reason]int64{ReasonFailing: 1, segments.ReasonNotYet: 1, segments.ReasonActive: 1}) {
 			t.Errorf("stayed %v", got)
 		}
 	})
@@ -169,7 +168,7 @@ func TestEvictNowAfterAnOutage(t *testing.T) {
 		w.after(time.Second)
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		if got := stayed(r); !maps.Equal(got, map[layout.Reason]int64{tier.ReasonActive: 1}) {
+		if got := stayed(r); !maps.Equal(got, map[layout.Reason]int64{segments.ReasonActive: 1}) {
 			t.Errorf("stayed %v", got)
 		}
 	})

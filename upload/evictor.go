@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const (
@@ -31,7 +31,7 @@ type evictor struct {
 	wakeup  wakeup
 	retuned wakeup // the retention rules may have changed
 
-	partitions        map[*tier.Partition]*evictionState
+	partitions        map[*segments.Partition]*evictionState
 	partitionCounts   map[string]int // number of partitions of each topic
 	underPressure     atomic.Bool    // the disk was above retention.DoubtLimit and is not below DiskLow yet
 	diskFails         bool           // the last statfs failed
@@ -47,7 +47,7 @@ type evictionState struct {
 }
 
 func newEvictor(b *Background) *evictor {
-	return &evictor{b: b, wakeup: newWakeup(), retuned: newWakeup(), partitions: map[*tier.Partition]*evictionState{}}
+	return &evictor{b: b, wakeup: newWakeup(), retuned: newWakeup(), partitions: map[*segments.Partition]*evictionState{}}
 }
 
 func (e *evictor) run(ctx context.Context) {
@@ -76,7 +76,7 @@ func (e *evictor) run(ctx context.Context) {
 
 // changed evicts the due segments of partitions that have changed, and returns the number of
 // segments that it has scanned.
-func (e *evictor) changed(ctx context.Context, ps []*tier.Partition) (scanned int) {
+func (e *evictor) changed(ctx context.Context, ps []*segments.Partition) (scanned int) {
 	e.partitionCounts = partitionCounts(e.b.volume)
 	pass := e.pass()
 	e.evictAllDue(ctx, ps, pass)
@@ -84,12 +84,12 @@ func (e *evictor) changed(ctx context.Context, ps []*tier.Partition) (scanned in
 }
 
 // evictAllDue calls evictDue in the order of the partitions' paths, so that a run can be repeated.
-func (e *evictor) evictAllDue(ctx context.Context, ps []*tier.Partition, pass *pass) {
-	paths := make(map[*tier.Partition]string, len(ps)) // Path takes the table's lock
+func (e *evictor) evictAllDue(ctx context.Context, ps []*segments.Partition, pass *pass) {
+	paths := make(map[*segments.Partition]string, len(ps)) // Path takes the table's lock
 	for _, p := range ps {
 		paths[p] = p.Path()
 	}
-	slices.SortFunc(ps, func(a, b *tier.Partition) int { return cmp.Compare(paths[a], paths[b]) })
+	slices.SortFunc(ps, func(a, b *segments.Partition) int { return cmp.Compare(paths[a], paths[b]) })
 	for _, p := range ps {
 		e.evictDue(ctx, p, pass)
 	}
@@ -99,7 +99,7 @@ func (e *evictor) evictAllDue(ctx context.Context, ps []*tier.Partition, pass *p
 func (e *evictor) tick(ctx context.Context) {
 	now := time.Now()
 	pass := e.pass()
-	var due []*tier.Partition
+	var due []*segments.Partition
 	for p, state := range e.partitions {
 		byAge := !state.due.IsZero() && !state.due.After(now)
 		if state.bySize || byAge {
@@ -113,7 +113,7 @@ func (e *evictor) tick(ctx context.Context) {
 
 // evictDue evicts the segments of a partition that local retention does not keep, and finishes
 // interrupted evictions and rehydrations.
-func (e *evictor) evictDue(ctx context.Context, p *tier.Partition, pass *pass) {
+func (e *evictor) evictDue(ctx context.Context, p *segments.Partition, pass *pass) {
 	rule, _ := e.b.rule(p)
 	segs := p.NotRemote()
 	pass.scanned += len(segs)
@@ -156,7 +156,7 @@ const evictAlertFailures = 5
 
 // evict evicts one segment. It returns false if this segment, and therefore all later segments,
 // must stay local.
-func (e *evictor) evict(ctx context.Context, state *evictionState, p *tier.Partition, s tier.Segment, pass *pass, policy rehydratedPolicy) bool {
+func (e *evictor) evict(ctx context.Context, state *evictionState, p *segments.Partition, s segments.Segment, pass *pass, policy rehydratedPolicy) bool {
 	if ctx.Err() != nil || !e.b.mayAct() {
 		return false
 	}
@@ -220,7 +220,7 @@ func (p *pass) readBounds() bool {
 
 // reasonLocal returns why a segment may not be evicted, or "" if it may. It uses only the segment
 // table.
-func (p *pass) reasonLocal(part *tier.Partition, s tier.Segment) layout.Reason {
+func (p *pass) reasonLocal(part *segments.Partition, s segments.Segment) layout.Reason {
 	if !p.readBounds() {
 		return segments.ReasonBounds
 	}
@@ -229,7 +229,7 @@ func (p *pass) reasonLocal(part *tier.Partition, s tier.Segment) layout.Reason {
 
 // blockedByCheckpoint returns the broker's checkpoint that forbids the eviction, or "" if there is
 // none.
-func (p *pass) blockedByCheckpoint(part *tier.Partition, s tier.Segment) layout.Reason {
+func (p *pass) blockedByCheckpoint(part *segments.Partition, s segments.Segment) layout.Reason {
 	if !p.readBounds() {
 		return segments.ReasonBounds
 	}
@@ -239,7 +239,7 @@ func (p *pass) blockedByCheckpoint(part *tier.Partition, s tier.Segment) layout.
 // lockEviction waits until no other goroutine is evicting f, and locks f. The evictor and each
 // EvictNow call process the same segments, and without the lock the slower caller would mistake the
 // other's work for a change of the segment.
-func (b *Background) lockEviction(ctx context.Context, f *tier.File) (unlock func(), err error) {
+func (b *Background) lockEviction(ctx context.Context, f *segments.File) (unlock func(), err error) {
 	ended := make(chan struct{})
 	for {
 		other, taken := b.evicting.LoadOrStore(f, ended)
@@ -259,7 +259,7 @@ func (b *Background) lockEviction(ctx context.Context, f *tier.File) (unlock fun
 
 // evict evicts a segment, or returns why it stays local. It checks the segment table first, so that
 // nothing is opened or flushed for a segment that must stay.
-func (b *Background) evict(ctx context.Context, p *tier.Partition, s tier.Segment, pass *pass, policy rehydratedPolicy) (layout.Reason, error) {
+func (b *Background) evict(ctx context.Context, p *segments.Partition, s segments.Segment, pass *pass, policy rehydratedPolicy) (layout.Reason, error) {
 	unlock, err := b.lockEviction(ctx, s.File)
 	if err != nil {
 		return "", err
@@ -280,14 +280,14 @@ func (b *Background) evict(ctx context.Context, p *tier.Partition, s tier.Segmen
 		return ReasonRetention, nil
 	}
 	err = b.volume.Transfers.Evict(ctx, p, s)
-	var refused *tier.Refused
+	var refused *segments.Refused
 	switch {
 	case err == nil:
 		b.losses.forget(p)
 		b.opt.Metrics.Evicted(s.Record.Size)
 		b.opt.Log.Debug("evicted", "partition", p.Path(), "segment", s.Name(), "bytes", s.Record.Size)
 		return "", nil
-	case errors.Is(err, tier.ErrNotOwner):
+	case errors.Is(err, ownership.ErrNotOwner):
 		b.learnedNotOwner(err)
 		return "", err
 	case !errors.As(err, &refused):

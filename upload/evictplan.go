@@ -8,7 +8,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // ReasonRetention is the reason in [Result].NotDue for a segment that local retention still keeps.
@@ -16,9 +15,9 @@ const ReasonRetention layout.Reason = "local retention"
 
 // due returns the segments of a partition that retention no longer keeps, and counts the other
 // local segments. untiered is the reason why the partition is not tiered, or "".
-func (r *request) due(p *tier.Partition, segs []tier.Segment, partitions int, untiered layout.Reason, now time.Time) []tier.Segment {
+func (r *request) due(p *segments.Partition, segs []segments.Segment, partitions int, untiered layout.Reason, now time.Time) []segments.Segment {
 	rule, keeps := r.b.rule(p)
-	var due []tier.Segment
+	var due []segments.Segment
 	if untiered == "" {
 		candidates, _ := withoutRehydrated(slices.Clone(segs), now)
 		n, _ := rule.surplus(candidates, partitions, now)
@@ -56,7 +55,7 @@ func (r *request) predict(t *target, pass *pass) {
 	segs := t.p.Segments()
 	r.noteCause(t.p, r.b.uploader.lastError(t.p))
 	var floor, behind layout.Reason // set once an earlier segment is not uploaded, or stays local
-	quarantined := slices.IndexFunc(segs, func(s tier.Segment) bool { return s.State == segments.Quarantined })
+	quarantined := slices.IndexFunc(segs, func(s segments.Segment) bool { return s.State == segments.Quarantined })
 	failing := false
 	for _, w := range t.rest {
 		s, ok := w.find(segs)
@@ -92,7 +91,7 @@ func (r *request) predict(t *target, pass *pass) {
 }
 
 // lastError returns the error of a partition's last upload, or nil if that succeeded.
-func (u *uploader) lastError(p *tier.Partition) error {
+func (u *uploader) lastError(p *segments.Partition) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if q := u.queues[p]; q != nil && q.failures > 0 {

@@ -16,7 +16,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // A failing upload is retried under the same key with exponential backoff, logs once a minute, and
@@ -212,7 +211,7 @@ func TestEmptySegment(t *testing.T) {
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		w.want("a-0", "rlrl")
-		if len(r.Stayed) != 1 || r.Stayed[tier.ReasonActive].Segments != 1 {
+		if len(r.Stayed) != 1 || r.Stayed[segments.ReasonActive].Segments != 1 {
 			t.Errorf("%+v", r)
 		}
 	})

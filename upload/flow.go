@@ -7,7 +7,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // flowCounters count the bytes of segments, before compression. Both include adopted segments.
@@ -104,7 +103,7 @@ func (q *partitionQueue) awaitsCapacity(now time.Time) bool {
 	if !q.busy() {
 		return q.waiting > 1 || now.Sub(q.queuedSince) >= rampUpAfter
 	}
-	return slices.ContainsFunc(q.following, func(s tier.Segment) bool {
+	return slices.ContainsFunc(q.following, func(s segments.Segment) bool {
 		return !q.isRunning(s) && !q.rejected[s.Start].until.After(now)
 	})
 }

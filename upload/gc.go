@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
 
 // collector is the garbage collector. It deletes, in batches, the objects of tombstones whose grace
@@ -92,7 +92,7 @@ func (r *collector) failed(ctx context.Context, err error) time.Time {
 	if ctx.Err() != nil {
 		return time.Time{}
 	}
-	if errors.Is(err, tier.ErrNotOwner) {
+	if errors.Is(err, ownership.ErrNotOwner) {
 		r.b.learnedNotOwner(err)
 		return time.Time{}
 	}

@@ -11,10 +11,10 @@ import (
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/sweep"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Housekeeping configures the comparison of the store with the volume's markers. The zero value
@@ -133,7 +133,7 @@ func (k *housekeeper) pass(ctx context.Context, comparison backing.Comparison, o
 		return
 	}
 	k.opt.Metrics.Passed(r.Orphans.Uploads, r.Reuploads)
-	if errors.Is(err, tier.ErrNotOwner) {
+	if errors.Is(err, ownership.ErrNotOwner) {
 		k.b.learnedNotOwner(err)
 		return
 	}
@@ -185,7 +185,7 @@ func recordProgress(h *backing.Housekeeping, comparison backing.Comparison, whol
 	}
 }
 
-// ownerRequests is how many requests tier.Volume.CheckOwner takes.
+// ownerRequests is how many requests ownership.Manager.Check takes.
 const ownerRequests = 2
 
 func (k *housekeeper) compare(ctx context.Context, comparison backing.Comparison, orphans *share.Deletions) (sweep.Result, error) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
 
 // keepDeletedBackoffMax is the longest delay before the manifests of deleted topics are retried.
@@ -33,7 +33,7 @@ func (b *Background) keepDeleted(ctx context.Context) {
 		case err == nil || ctx.Err() != nil:
 			failures = 0
 			alert.Clear(b.opt.Log, "deleted topics")
-		case errors.Is(err, tier.ErrNotOwner):
+		case errors.Is(err, ownership.ErrNotOwner):
 			b.learnedNotOwner(err)
 		default:
 			if failures == 0 {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // lifeObject is an uploaded segment, with the bytes that the model has for it.
@@ -87,7 +87,7 @@ func (m *life) restoreAll() restore.Result {
 
 // restored returns an error unless the restored volume has a segment with exactly these bytes.
 func (m *life) restored(s lifeObject) error {
-	return m.in(s.dir, func(dir tier.Dir) error {
+	return m.in(s.dir, func(dir segments.Dir) error {
 		_, err := m.matchesName(dir, lifeName(s.start, ".log"), &lifeFile{data: s.data, names: 1}) // with other times
 		return err
 	})
@@ -137,7 +137,7 @@ func (m *life) takeRestored() {
 		m.tree[p.Path()] = &lifeDir{files: map[string]*lifeFile{}}
 	}
 	for path, d := range m.tree {
-		m.must("list what is restored", m.in(path, func(dir tier.Dir) error {
+		m.must("list what is restored", m.in(path, func(dir segments.Dir) error {
 			list, err := m.v.List(dir)
 			for _, e := range list {
 				if m.tree[e.Name] == nil {
@@ -159,7 +159,7 @@ func (m *life) takeRestored() {
 			data, err := m.read(h.file, h.fd, int(st.Size))
 			m.must("read what is restored", err)
 			f.data = data
-			if h.file.State() == tier.Remote {
+			if h.file.State() == segments.Remote {
 				was, ok := known[string(data)]
 				f.batches, f.garbage, m.remote[f] = was.batches, was.garbage || !ok, true
 			}

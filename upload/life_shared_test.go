@@ -15,9 +15,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // sharedSegments is how many sealed segments each replica begins with.
@@ -118,7 +118,7 @@ func (l *sharedLife) act(p *world) {
 		}
 	case 4:
 		for _, s := range p.partition("a-0").Segments() {
-			if !s.Active && (s.State == tier.Local || s.State == tier.Uploaded) {
+			if !s.Active && (s.State == segments.Local || s.State == segments.Uploaded) {
 				f := p.edit("a-0", s.Name())
 				// the leader epoch of the first batch, which its checksum does not cover
 				f.write(12, []byte{0, 0, 0, byte(1 + l.random.IntN(3))})
@@ -137,7 +137,7 @@ func (l *sharedLife) act(p *world) {
 	}
 }
 
-func (l *sharedLife) delete(p *world, s tier.Segment) {
+func (l *sharedLife) delete(p *world, s segments.Segment) {
 	p.do(p.v.Unlink(p.dir("a-0"), s.Name()))
 	if !s.Active {
 		p.do(p.v.Unlink(p.dir("a-0"), strings.TrimSuffix(s.Name(), ".log")+".index"))
@@ -167,7 +167,7 @@ func (l *sharedLife) check() {
 				copy(want[12:16], object[12:16])
 			}
 			local, err := os.ReadFile(filepath.Join(p.path, "a-0", s.Name()))
-			if !there || !bytes.Equal(object, want) || (s.State == tier.Uploaded && (err != nil || !bytes.Equal(object, local))) {
+			if !there || !bytes.Equal(object, want) || (s.State == segments.Uploaded && (err != nil || !bytes.Equal(object, local))) {
 				l.note(p, "has lost "+s.Name()+", "+p.v.ObjectKey(s))
 				l.t.Error("an object is lost")
 				return

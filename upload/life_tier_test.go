@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/internal/volume/sweep"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // This file runs the background operations sequentially. That is sufficient because the loops
@@ -24,7 +24,7 @@ import (
 // lifeUpload is an upload that is interleaved with broker operations.
 type lifeUpload struct {
 	verification *segments.Verified
-	up           *tier.Upload
+	up           *segments.Upload
 	sent         int
 }
 
@@ -44,11 +44,11 @@ func (m *life) background(what string, run func() error) {
 
 // tolerate fails the run for an unexpected error.
 func (m *life) tolerate(what string, err error) {
-	refused, notWhole := (*tier.Refused)(nil), (*segments.VerificationError)(nil)
+	refused, notWhole := (*segments.Refused)(nil), (*segments.VerificationError)(nil)
 	switch {
 	case err == nil, errors.As(err, &refused), errors.As(err, &notWhole):
 	case errors.Is(err, unix.ESTALE), errors.Is(err, unix.ENOENT): // the broker has deleted it
-	case m.storeFault != storeHealthy && (objstore.Retryable(err) || errors.Is(err, objstore.ErrAuth) || errors.Is(err, tier.ErrUnavailable)):
+	case m.storeFault != storeHealthy && (objstore.Retryable(err) || errors.Is(err, objstore.ErrAuth) || errors.Is(err, coldread.ErrUnavailable)):
 	default:
 		m.must(what, err)
 	}
@@ -59,7 +59,7 @@ func (m *life) claim() {
 }
 
 // knownPartition draws one of the partitions in the segment table.
-func (m *life) knownPartition(t *rapid.T) *tier.Partition {
+func (m *life) knownPartition(t *rapid.T) *segments.Partition {
 	var paths []string
 	for _, p := range m.v.Partitions() {
 		paths = append(paths, p.Path())
@@ -69,9 +69,9 @@ func (m *life) knownPartition(t *rapid.T) *tier.Partition {
 }
 
 // segment draws one of all segments in the segment table.
-func (m *life) segment(t *rapid.T, ok func(tier.Segment) bool) (*tier.Partition, tier.Segment) {
+func (m *life) segment(t *rapid.T, ok func(segments.Segment) bool) (*segments.Partition, segments.Segment) {
 	p := m.knownPartition(t)
-	var segs []tier.Segment
+	var segs []segments.Segment
 	for _, s := range p.Segments() {
 		if ok == nil || ok(s) {
 			segs = append(segs, s)
@@ -87,7 +87,7 @@ func (m *life) segment(t *rapid.T, ok func(tier.Segment) bool) (*tier.Partition,
 
 // uploadNext runs the next upload of a partition's queue, as the uploader does. It returns false if
 // the queue has nothing to do now.
-func (m *life) uploadNext(p *tier.Partition) bool {
+func (m *life) uploadNext(p *segments.Partition) bool {
 	u := m.b.uploader
 	if !m.b.mayAct() {
 		return false
@@ -133,8 +133,8 @@ func (m *life) uploadAll() {
 // reports them.
 func (m *life) refreshDeleted() {
 	u := m.b.uploader
-	gone := slices.SortedFunc(maps.Keys(u.queues), func(a, b *tier.Partition) int { return strings.Compare(a.Path(), b.Path()) })
-	gone = slices.DeleteFunc(gone, func(p *tier.Partition) bool { return slices.Contains(m.v.Partitions(), p) })
+	gone := slices.SortedFunc(maps.Keys(u.queues), func(a, b *segments.Partition) int { return strings.Compare(a.Path(), b.Path()) })
+	gone = slices.DeleteFunc(gone, func(p *segments.Partition) bool { return slices.Contains(m.v.Partitions(), p) })
 	for _, p := range gone {
 		m.background("look", func() error { u.refresh(p, true); return nil })
 	}
@@ -235,7 +235,7 @@ func (m *life) tierOut(*rapid.T) {
 }
 
 func (m *life) rehydrate(t *rapid.T) {
-	_, s := m.segment(t, func(s tier.Segment) bool { return s.State == tier.Remote || s.State == segments.Rehydrating })
+	_, s := m.segment(t, func(s segments.Segment) bool { return s.State == segments.Remote || s.State == segments.Rehydrating })
 	m.background("rehydrate", func() error { return m.v.Rehydrate(context.Background(), s.File) })
 }
 
@@ -311,7 +311,7 @@ func (m *life) lose(t *rapid.T) {
 	if m.storeFault != storeHealthy || m.stepsToKill >= 0 || m.v.Owner() != nil {
 		t.Skip("other things go wrong")
 	}
-	_, s := m.segment(t, func(s tier.Segment) bool { return s.State == tier.Uploaded })
+	_, s := m.segment(t, func(s segments.Segment) bool { return s.State == segments.Uploaded })
 	m.must("lose an object", m.store.Delete(context.Background(), m.objectOf(s.Record)))
 	m.background("verify", func() error {
 		r, err := m.compare()

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -64,7 +65,7 @@ type life struct {
 // lifeHandle is a file that the broker has open.
 type lifeHandle struct {
 	fd    int
-	file  *tier.File
+	file  *segments.File
 	inode *lifeFile
 }
 
@@ -213,7 +214,7 @@ func (m *life) start() {
 	})
 	m.must("open the cache", err)
 	log := slog.New(slog.NewTextHandler(&m.logs, nil))
-	m.v, err = tier.Open(m.t.Context(), tier.Options{
+	m.v, err = tier.Open(m.t.Context(), segments.Options{
 		Root: m.root, Store: m.store, Cache: m.cache, Prefix: "p", DeleteGrace: lifeGrace, Log: log, Step: m.step, Layout: "kafka",
 	})
 	m.must("start", err)

@@ -18,9 +18,10 @@ import (
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Manifests writes a volume's manifests to the store, so that a lost backing directory can be
@@ -28,7 +29,7 @@ import (
 type Manifests struct {
 	b     *Background
 	every time.Duration
-	watch *tier.Watch
+	watch *segments.Watch
 
 	finished atomic.Bool // Finish has been called
 
@@ -36,7 +37,7 @@ type Manifests struct {
 	busy        chan struct{}
 	synced      time.Time // when Sync last succeeded
 	required    bool      // the volume manifest is written even if it lists nothing
-	due         map[*tier.Partition]struct{}
+	due         map[*segments.Partition]struct{}
 	summary     uint64 // summaryOf the volume manifest that was last written
 	stored      bool   // a volume manifest with an uploaded partition has been written
 	volumeStale bool   // a partition manifest has changed since the volume manifest was written
@@ -46,10 +47,10 @@ type Manifests struct {
 	logs          map[string]storefmt.LogState // from the volume manifest that was last built
 	volumeWritten time.Time                    // the stamp of the one that was last stored
 
-	mu        sync.Mutex                   // guards the fields below
-	written   map[*tier.Partition]written  // the manifests in the store
-	unsettled map[*tier.Partition]struct{} // compacted partitions whose manifests are postponed
-	current   time.Time                    // when the last complete round began
+	mu        sync.Mutex                       // guards the fields below
+	written   map[*segments.Partition]written  // the manifests in the store
+	unsettled map[*segments.Partition]struct{} // compacted partitions whose manifests are postponed
+	current   time.Time                        // when the last complete round began
 }
 
 // written identifies the version of a manifest that is in the store. After a failed request it has
@@ -72,7 +73,7 @@ const manifestConcurrency = 8
 func (b *Background) Manifests(every time.Duration) *Manifests {
 	m := &Manifests{
 		b: b, every: every, watch: b.volume.Table.Watch(), busy: make(chan struct{}, 1),
-		due: map[*tier.Partition]struct{}{}, written: map[*tier.Partition]written{}, unsettled: map[*tier.Partition]struct{}{},
+		due: map[*segments.Partition]struct{}{}, written: map[*segments.Partition]written{}, unsettled: map[*segments.Partition]struct{}{},
 	}
 	b.manifests.Store(m)
 	return m
@@ -130,7 +131,7 @@ func (m *Manifests) flush(ctx context.Context) (ok bool) {
 
 // Listed returns the offset up to which the stored manifest of a partition lists all segments. known
 // is false if this process has not stored one, and there may be one from an earlier process.
-func (m *Manifests) Listed(p *tier.Partition) (next uint64, known bool) {
+func (m *Manifests) Listed(p *segments.Partition) (next uint64, known bool) {
 	_, ever := p.ManifestKey()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -243,7 +244,7 @@ func (m *Manifests) partitions(ctx context.Context, confirmed func() error) (cha
 }
 
 // partition stores the manifest of a partition unless the store has it, or deletes it if it is nil.
-func (m *Manifests) partition(ctx context.Context, p *tier.Partition, manifest *storefmt.Manifest, confirmed func() error) (changed bool, err error) {
+func (m *Manifests) partition(ctx context.Context, p *segments.Partition, manifest *storefmt.Manifest, confirmed func() error) (changed bool, err error) {
 	m.mu.Lock()
 	before, known := m.written[p]
 	m.mu.Unlock()
@@ -283,12 +284,12 @@ func (m *Manifests) partition(ctx context.Context, p *tier.Partition, manifest *
 
 // volume writes the volume manifest if it has changed, or if this is the last round.
 func (m *Manifests) volume(ctx context.Context, confirmed func() error, last bool) error {
-	there := map[*tier.Partition]bool{}
+	there := map[*segments.Partition]bool{}
 	for _, p := range m.b.volume.Table.Partitions() {
 		there[p] = true
 	}
 	m.mu.Lock()
-	maps.DeleteFunc(m.written, func(p *tier.Partition, _ written) bool { return !there[p] })
+	maps.DeleteFunc(m.written, func(p *segments.Partition, _ written) bool { return !there[p] })
 	m.mu.Unlock()
 	manifest, key, err := m.b.volume.Manifest()
 	if err != nil {
@@ -376,7 +377,7 @@ func digestOf(m any) uint64 {
 // report logs the first failure, and the first success after it.
 func (m *Manifests) report(ctx context.Context, err error) {
 	switch {
-	case errors.Is(err, tier.ErrNotOwner):
+	case errors.Is(err, ownership.ErrNotOwner):
 		m.b.learnedNotOwner(err)
 	case err != nil && ctx.Err() == nil && !m.failing:
 		m.failing = true

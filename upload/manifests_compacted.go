@@ -8,18 +8,19 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/manifest"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // publish brings the manifest of a partition up to date. If a compacted partition has no consistent
 // manifest now, the stored one stays, and publish is called again after the next upload.
-func (m *Manifests) publish(ctx context.Context, p *tier.Partition, confirmed func() error) (changed bool, err error) {
+func (m *Manifests) publish(ctx context.Context, p *segments.Partition, confirmed func() error) (changed bool, err error) {
 	err = p.PublishManifest(func(manifest *storefmt.Manifest) (err error) {
 		changed, err = m.partition(ctx, p, manifest, confirmed)
 		return err
 	})
-	if !errors.Is(err, tier.ErrUnsettled) {
+	if !errors.Is(err, manifest.ErrUnsettled) {
 		return changed, err
 	}
 	m.mu.Lock()

@@ -10,7 +10,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // These are the reasons for which a segment stays local, in addition to the reasons of tier and
@@ -48,7 +47,7 @@ func (u *uploader) finish(ctx context.Context, r result) {
 
 // applyResult updates the queue and the outage state after an upload has ended.
 func (u *uploader) applyResult(ctx context.Context, r result) {
-	var refused *tier.Refused
+	var refused *segments.Refused
 	switch {
 	case !r.staggeredUntil.IsZero():
 		u.mu.Lock()
@@ -185,7 +184,7 @@ func (u *uploader) failed(r result) {
 }
 
 // makeUrgent gives a partition priority over the others for urgentTime.
-func (u *uploader) makeUrgent(p *tier.Partition) {
+func (u *uploader) makeUrgent(p *segments.Partition) {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -204,7 +203,7 @@ func (u *uploader) makeUrgent(p *tier.Partition) {
 }
 
 // reasonLocal returns why a sealed segment is not uploaded yet.
-func (u *uploader) reasonLocal(p *tier.Partition, s tier.Segment) layout.Reason {
+func (u *uploader) reasonLocal(p *segments.Partition, s segments.Segment) layout.Reason {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	q := u.queues[p]
@@ -229,7 +228,7 @@ func (u *uploader) reasonLocal(p *tier.Partition, s tier.Segment) layout.Reason 
 // stop waiting. That is the case if s is rejected, if a try that began during the wait has failed,
 // or if s has been refused for the duration timeout. The failure of an earlier try counts only
 // after timeout, because its cause may be an outage that is over.
-func (u *uploader) shouldStopWaiting(p *tier.Partition, s tier.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool) {
+func (u *uploader) shouldStopWaiting(p *segments.Partition, s segments.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	q := u.queues[p]

@@ -24,21 +24,21 @@ type passes struct {
 	store *sim.Store
 	v     *tier.Volume
 	b     *Background
-	watch *tier.Watch
+	watch *segments.Watch
 }
 
 // seeded opens a seeded volume with many remote segments, as its owner. Retention is by size and
 // by age, so that the evictor has the most work.
-func seeded(tb testing.TB, partitions, segments int) *passes {
+func seeded(tb testing.TB, partitions, perPartition int) *passes {
 	tb.Helper()
 	path := tb.TempDir()
 	w := &passes{tb: tb, store: sim.New(sim.Options{})}
-	w.do(tiertest.Generate(path, tiertest.Plan{Prefix: "p", Partitions: partitions, Segments: segments}))
+	w.do(tiertest.Generate(path, tiertest.Plan{Prefix: "p", Partitions: partitions, Segments: perPartition}))
 	var err error
 	w.root, err = unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)
 	tb.Cleanup(func() { _ = unix.Close(w.root) })
-	w.v, err = tier.Open(tb.Context(), tier.Options{Root: w.root, Store: w.store, Prefix: "p"})
+	w.v, err = tier.Open(tb.Context(), segments.Options{Root: w.root, Store: w.store, Prefix: "p"})
 	w.do(err)
 	tb.Cleanup(func() { _ = w.v.Close() })
 	w.do(w.v.CheckOwner(tb.Context()))
@@ -59,10 +59,10 @@ func (w *passes) do(err error) {
 
 // change lets the active segment of each of the first partitions become clean, as
 // an fsync does: one segment of each has changed.
-func (w *passes) change(files []*tier.File) {
+func (w *passes) change(files []*segments.File) {
 	w.tb.Helper()
 	for _, f := range files {
-		done, err := f.Mutate(w.tb.Context(), tier.Mutation{Kind: tier.Write})
+		done, err := f.Mutate(w.tb.Context(), segments.Mutation{Kind: segments.Write})
 		w.do(err)
 		done()
 		f.Synced()
@@ -70,7 +70,7 @@ func (w *passes) change(files []*tier.File) {
 }
 
 // actives returns the active segments of the first n partitions.
-func (w *passes) actives(n int) (files []*tier.File) {
+func (w *passes) actives(n int) (files []*segments.File) {
 	w.tb.Helper()
 	for _, p := range w.v.Partitions()[:n] {
 		fd, err := unix.Openat(w.root, p.Path(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -78,7 +78,7 @@ func (w *passes) actives(n int) (files []*tier.File) {
 		h, err := handle.At(fd, "")
 		w.do(err)
 		segs := p.Segments()
-		e, err := w.v.Lookup(tier.Dir{FD: fd, Handle: h}, segs[len(segs)-1].Name())
+		e, err := w.v.Lookup(segments.Dir{FD: fd, Handle: h}, segs[len(segs)-1].Name())
 		w.do(err)
 		files = append(files, e.File)
 		w.tb.Cleanup(e.File.Release)
@@ -143,7 +143,7 @@ func TestPassFinishesWhatStopped(t *testing.T) {
 	s := p.Segments()[2]
 	inWay := p.Path() + "/" + s.Name()
 	w.do(unix.Mkdirat(w.root, inWay, 0o700))
-	if _, err := s.File.Mutate(t.Context(), tier.Mutation{Kind: tier.Truncate}); err == nil {
+	if _, err := s.File.Mutate(t.Context(), segments.Mutation{Kind: segments.Truncate}); err == nil {
 		t.Fatal("truncated")
 	}
 	w.do(unix.Unlinkat(w.root, inWay, unix.AT_REMOVEDIR))
@@ -151,7 +151,7 @@ func TestPassFinishesWhatStopped(t *testing.T) {
 		t.Fatalf("it is %v", got)
 	}
 	w.pass(t.Context())
-	if got := s.File.State(); got != tier.Remote {
+	if got := s.File.State(); got != segments.Remote {
 		t.Errorf("it is %v after a pass", got)
 	}
 }

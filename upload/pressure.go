@@ -8,7 +8,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // evictForSpace evicts the oldest segments of all partitions while the disk is too full. Partitions whose
@@ -44,7 +43,7 @@ func (e *evictor) evictForSpace(ctx context.Context, pass *pass) {
 		e.underPressure.Store(false)
 	}
 	if enabled && e.underPressure.Load() {
-		e.free(ctx, disk.over(low), pass, func(*tier.Partition) bool { return true })
+		e.free(ctx, disk.over(low), pass, func(*segments.Partition) bool { return true })
 	}
 }
 
@@ -58,21 +57,21 @@ func (e *evictor) evictMoving(ctx context.Context, pass *pass) {
 	}
 	disk, err := e.b.opt.Disk()
 	if err != nil || 2*bytes >= disk.Total-disk.Used {
-		e.free(ctx, bytes, pass, (*tier.Partition).Moving)
+		e.free(ctx, bytes, pass, (*segments.Partition).Moving)
 	}
 }
 
 // candidate is a segment that can be evicted after the older segments of its partition.
 type candidate struct {
-	p   *tier.Partition
-	s   tier.Segment
+	p   *segments.Partition
+	s   segments.Segment
 	age time.Time
 }
 
 // free evicts segments of the selected partitions, oldest first, until the given number of bytes is
 // freed.
-func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, selected func(*tier.Partition) bool) {
-	stuck := map[*tier.Partition]bool{}
+func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, selected func(*segments.Partition) bool) {
+	stuck := map[*segments.Partition]bool{}
 	for _, c := range e.candidates(selected) {
 		if bytes <= 0 || ctx.Err() != nil || !e.b.mayAct() {
 			return
@@ -92,7 +91,7 @@ func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, selected fu
 
 // candidates lists the uploaded segments by age, and by offset within a partition. It marks a
 // partition as urgent if its next segment is not uploaded.
-func (e *evictor) candidates(selected func(*tier.Partition) bool) []candidate {
+func (e *evictor) candidates(selected func(*segments.Partition) bool) []candidate {
 	var out []candidate
 	now := time.Now()
 	for p := range e.partitions {

@@ -8,29 +8,28 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // partitionQueue is the upload queue of one partition. It tracks the oldest segment to upload and
 // when that upload may be tried. The uploader's mu guards its fields.
 type partitionQueue struct {
-	p           *tier.Partition
-	path        string         // of p when the queue was created; it only breaks ties
-	waiting     int            // number of sealed segments to upload, including the running ones
-	next        tier.Segment   // the oldest of these segments; valid while waiting > 0
-	following   []tier.Segment // the first few segments after next; not empty while waiting > 1
-	small       bool           // next needs no slot of the uplink; the following ones count as alike
-	queuedSince time.Time      // the queue that has waited longest is served first
-	notBefore   time.Time      // no upload starts before this time
-	urgentUntil time.Time      // the queue has priority until this time
+	p           *segments.Partition
+	path        string             // of p when the queue was created; it only breaks ties
+	waiting     int                // number of sealed segments to upload, including the running ones
+	next        segments.Segment   // the oldest of these segments; valid while waiting > 0
+	following   []segments.Segment // the first few segments after next; not empty while waiting > 1
+	small       bool               // next needs no slot of the uplink; the following ones count as alike
+	queuedSince time.Time          // the queue that has waited longest is served first
+	notBefore   time.Time          // no upload starts before this time
+	urgentUntil time.Time          // the queue has priority until this time
 	// skipStaggerUntil is the time until which the queue's uploads ignore the stagger delay.
 	skipStaggerUntil time.Time
 
-	running      []*attempt // in the order in which they started
-	preparing    *attempt   // the running attempt that is not being sent yet; may be nil
-	begun        int        // the number of attempts that have begun to send
-	windowClosed bool       // a segment after next has failed or was refused
-	leading      *tier.File // see uploader.leadingSegment
+	running      []*attempt     // in the order in which they started
+	preparing    *attempt       // the running attempt that is not being sent yet; may be nil
+	begun        int            // the number of attempts that have begun to send
+	windowClosed bool           // a segment after next has failed or was refused
+	leading      *segments.File // see uploader.leadingSegment
 
 	failures     int       // consecutive failures
 	failingSince time.Time // time of the first of these failures
@@ -50,7 +49,7 @@ type partitionQueue struct {
 // again when its content or its successor changes.
 type rejection struct {
 	postponed bool // also retried if unchanged, after all other segments of the queue
-	file      *tier.File
+	file      *segments.File
 	changes   int64
 	next      uint64
 	reason    layout.Reason
@@ -61,7 +60,7 @@ type rejection struct {
 	verified *segments.Verified // kept for an adoption, without open descriptors; may be nil
 }
 
-func (r rejection) appliesTo(s tier.Segment) bool {
+func (r rejection) appliesTo(s segments.Segment) bool {
 	return r.file == s.File && r.changes == s.File.Changes() && r.next == s.Next
 }
 
@@ -82,7 +81,7 @@ func (q *partitionQueue) advance(r result, now time.Time) bool {
 	if q.waiting < 2 || len(q.following) < windowSize || q.rejected[q.following[0].Start].until.After(now) {
 		return false
 	}
-	i := slices.IndexFunc(q.following, func(s tier.Segment) bool { return s.File == r.a.s.File })
+	i := slices.IndexFunc(q.following, func(s segments.Segment) bool { return s.File == r.a.s.File })
 	if i < 0 && !q.isFirst(r.a) {
 		// A listing has overtaken the result. Another one would overtake the window's next results.
 		return true
@@ -105,7 +104,7 @@ func (q *partitionQueue) advance(r result, now time.Time) bool {
 // update rebuilds the queue from the partition's segments in the segment table. event means that
 // the segment table has changed since the last call. The caller must abort the returned attempts,
 // because their segments have changed or are gone.
-func (q *partitionQueue) update(segs []tier.Segment, now time.Time, event bool) (drop []*attempt) {
+func (q *partitionQueue) update(segs []segments.Segment, now time.Time, event bool) (drop []*attempt) {
 	waiting := q.toUpload(segs)
 	same := len(waiting) > 0 && q.waiting > 0 && waiting[0].File == q.next.File && waiting[0].Start == q.next.Start
 	q.waiting = len(waiting)
@@ -137,9 +136,9 @@ func (q *partitionQueue) update(segs []tier.Segment, now time.Time, event bool) 
 
 // toUpload lists the sealed segments without an object, oldest first, with postponed segments last.
 // It omits the other rejected segments.
-func (q *partitionQueue) toUpload(segs []tier.Segment) []tier.Segment {
-	var postponed []tier.Segment
-	out := make([]tier.Segment, 0, len(segs))
+func (q *partitionQueue) toUpload(segs []segments.Segment) []segments.Segment {
+	var postponed []segments.Segment
+	out := make([]segments.Segment, 0, len(segs))
 	kept := 0
 	for _, s := range segs {
 		if s.Active || s.State != segments.Local || s.Empty {
@@ -160,14 +159,14 @@ func (q *partitionQueue) toUpload(segs []tier.Segment) []tier.Segment {
 	if kept < len(q.rejected) {
 		q.prune(segs)
 	}
-	slices.SortStableFunc(postponed, func(a, b tier.Segment) int {
+	slices.SortStableFunc(postponed, func(a, b segments.Segment) int {
 		return q.rejected[a.Start].until.Compare(q.rejected[b.Start].until)
 	})
 	return append(out, postponed...)
 }
 
 // prune forgets rejections of segments that are deleted or uploaded.
-func (q *partitionQueue) prune(segs []tier.Segment) {
+func (q *partitionQueue) prune(segs []segments.Segment) {
 	local := map[uint64]bool{}
 	for _, s := range segs {
 		local[s.Start] = !s.Active && s.State == segments.Local
@@ -215,7 +214,7 @@ func (q *partitionQueue) fail(err error, began, now time.Time, most time.Duratio
 	q.refusedSince = time.Time{}
 }
 
-func (q *partitionQueue) reject(s tier.Segment, changes int64, why layout.Reason, postponed bool) {
+func (q *partitionQueue) reject(s segments.Segment, changes int64, why layout.Reason, postponed bool) {
 	if q.rejected == nil {
 		q.rejected = map[uint64]rejection{}
 	}
@@ -240,7 +239,7 @@ func (q *partitionQueue) deferToClaim(a *attempt, until, now time.Time) {
 
 // takeVerified returns the verification result of a segment that was saved when another volume
 // claimed the segment first. It returns nil if there is none.
-func (q *partitionQueue) takeVerified(s tier.Segment) *segments.Verified {
+func (q *partitionQueue) takeVerified(s segments.Segment) *segments.Verified {
 	r := q.rejected[s.Start]
 	if r.verified == nil || !r.appliesTo(s) {
 		return nil
@@ -252,7 +251,7 @@ func (q *partitionQueue) takeVerified(s tier.Segment) *segments.Verified {
 }
 
 // takeInterrupted removes and returns the interrupted upload of a segment's file, or returns nil.
-func (q *partitionQueue) takeInterrupted(s tier.Segment) *attempt {
+func (q *partitionQueue) takeInterrupted(s segments.Segment) *attempt {
 	i := slices.IndexFunc(q.interrupted, func(a *attempt) bool { return a.s.File == s.File })
 	if i < 0 {
 		return nil

@@ -15,7 +15,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // ReasonUnreadable is the reason why a segment stays remote after a permanent error from its object
@@ -28,7 +27,7 @@ var ErrNoTopic = errors.New("no topic matches")
 // RehydrateOptions are the options of a rehydration. See [Background.Rehydrate].
 type RehydrateOptions struct {
 	Topics func(topic string) bool // nil selects all topics
-	// Off ends tiering for these topics: see [tier.Partition.EndTiering]. If Topics is nil, it also
+	// Off ends tiering for these topics: see [segments.Partition.EndTiering]. If Topics is nil, it also
 	// applies to topics that are created later.
 	Off       bool
 	Bandwidth int64 // in bytes per second; 0 or Unlimited for no limit
@@ -115,7 +114,7 @@ func (b *Background) Rehydrate(ctx context.Context, o RehydrateOptions) (Rehydra
 
 // endTiering turns tiering off for the selected topics, and returns their partitions. Without a
 // selection it marks the volume first, so that no partition that is created meanwhile is missed.
-func (r *rehydration) endTiering() ([]*tier.Partition, error) {
+func (r *rehydration) endTiering() ([]*segments.Partition, error) {
 	if r.o.Topics == nil {
 		if err := backing.SetTieringOff(r.b.volume.Disk.State); err != nil {
 			return nil, fmt.Errorf("end tiering of the volume: %w", err)
@@ -137,7 +136,7 @@ func (r *rehydration) endTiering() ([]*tier.Partition, error) {
 
 // countQuarantined counts the segments that stay remote because no valid marker identifies their
 // objects.
-func (r *rehydration) countQuarantined(parts []*tier.Partition) {
+func (r *rehydration) countQuarantined(parts []*segments.Partition) {
 	for _, p := range parts {
 		for _, s := range p.Segments() {
 			if s.State == segments.Quarantined {
@@ -171,16 +170,16 @@ func (r *rehydration) rehydrateAll(ctx context.Context, segs []storedSegment) er
 
 // partitions returns the partitions of the selected topics, except those that the broker is
 // deleting.
-func (r *rehydration) partitions() []*tier.Partition {
-	return slices.DeleteFunc(r.b.volume.Table.Partitions(), func(p *tier.Partition) bool {
+func (r *rehydration) partitions() []*segments.Partition {
+	return slices.DeleteFunc(r.b.volume.Table.Partitions(), func(p *segments.Partition) bool {
 		return p.Reason() == layout.Deleted || (r.o.Topics != nil && !r.o.Topics(p.Name().Topic))
 	})
 }
 
 // storedSegment is a segment that has an object in the store.
 type storedSegment struct {
-	tier.Segment
-	p *tier.Partition
+	segments.Segment
+	p *segments.Partition
 }
 
 func (s storedSegment) remote() bool { return !local(s.Segment) }
@@ -190,11 +189,11 @@ func (s storedSegment) String() string { return s.p.Path() + "/" + s.Name() }
 // gone reports whether the broker has deleted or replaced the segment.
 func (s storedSegment) gone() bool {
 	segs := s.p.Segments()
-	return !slices.ContainsFunc(segs, func(now tier.Segment) bool { return now.Start == s.Start && now.File == s.File })
+	return !slices.ContainsFunc(segs, func(now segments.Segment) bool { return now.Start == s.Start && now.File == s.File })
 }
 
 // collect lists the segments that have an object, sorted by topic and age.
-func (r *rehydration) collect(parts []*tier.Partition) (out []storedSegment) {
+func (r *rehydration) collect(parts []*segments.Partition) (out []storedSegment) {
 	for _, p := range parts {
 		for _, s := range p.Segments() {
 			if s.State != segments.Local && s.State != segments.Quarantined {

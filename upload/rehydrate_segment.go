@@ -13,7 +13,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // rehydration is the state of one Rehydrate call.
@@ -148,7 +147,7 @@ func (r *rehydration) fetch(ctx context.Context, s storedSegment) (layout.Reason
 		}
 		r.progress(-received)
 		received = 0
-		var refused *tier.Refused
+		var refused *segments.Refused
 		switch {
 		case ctx.Err() != nil:
 			return "", ctx.Err()

@@ -18,7 +18,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // evicted sets up a volume whose sealed segments are all remote, with the background loops running.
@@ -244,7 +243,7 @@ func TestRehydrateFailures(t *testing.T) {
 		r, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{})
 		w.do(err)
 		w.want("a-0", "urul")
-		if want := map[layout.Reason]Amount{tier.ReasonLost: {1, segmentSize}}; !maps.Equal(r.Stayed, want) {
+		if want := map[layout.Reason]Amount{segments.ReasonLost: {1, segmentSize}}; !maps.Equal(r.Stayed, want) {
 			t.Errorf("stayed %v", r.Stayed)
 		}
 		if _, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("none")}); !errors.Is(err, ErrNoTopic) {

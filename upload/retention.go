@@ -51,7 +51,7 @@ type Rule struct {
 const ReasonTopicUnknown layout.Reason = "topic settings not known yet"
 
 // rule returns the local retention of a partition, and the reason for the segments that it keeps.
-func (b *Background) rule(p *tier.Partition) (rule Rule, keeps layout.Reason) {
+func (b *Background) rule(p *segments.Partition) (rule Rule, keeps layout.Reason) {
 	r := &b.opt.Retention
 	rule = r.For(p.Name().Topic)
 	known := true
@@ -66,7 +66,7 @@ func (b *Background) rule(p *tier.Partition) (rule Rule, keeps layout.Reason) {
 
 // unevictedReason returns why no segment of a partition is evicted, or "". It differs from
 // untieredReason for a compacted partition that is only uploaded.
-func (b *Background) unevictedReason(p *tier.Partition) layout.Reason {
+func (b *Background) unevictedReason(p *segments.Partition) layout.Reason {
 	return cmp.Or(b.untieredReason(p), p.ReasonLocal())
 }
 
@@ -87,15 +87,15 @@ const (
 
 // keptUntil returns when the rehydratedRetention of a segment ends. The time is in the distant past
 // if no operator has rehydrated the segment.
-func keptUntil(s tier.Segment) time.Time {
+func keptUntil(s segments.Segment) time.Time {
 	return s.File.RehydrationRequested().Add(rehydratedRetention)
 }
 
 // withoutRehydrated removes from segs the segments that retention must not evict yet because they
 // were recently rehydrated. until is when the first of them may be evicted, or zero if there are
 // none. The function modifies segs.
-func withoutRehydrated(segs []tier.Segment, now time.Time) (rest []tier.Segment, until time.Time) {
-	rest = slices.DeleteFunc(segs, func(s tier.Segment) bool {
+func withoutRehydrated(segs []segments.Segment, now time.Time) (rest []segments.Segment, until time.Time) {
+	rest = slices.DeleteFunc(segs, func(s segments.Segment) bool {
 		end := keptUntil(s)
 		if !now.Before(end) {
 			return false
@@ -108,7 +108,7 @@ func withoutRehydrated(segs []tier.Segment, now time.Time) (rest []tier.Segment,
 
 // surplus returns how many of a partition's oldest segments retention does not keep local, and when
 // the next segment expires by age (zero if never). share is the number of partitions of the topic.
-func (r Rule) surplus(segs []tier.Segment, share int, now time.Time) (n int, next time.Time) {
+func (r Rule) surplus(segs []segments.Segment, share int, now time.Time) (n int, next time.Time) {
 	total := int64(0)
 	if r.Size != Unlimited {
 		for _, s := range segs {
@@ -135,9 +135,9 @@ func (r Rule) surplus(segs []tier.Segment, share int, now time.Time) (n int, nex
 }
 
 // local reports whether a segment's bytes are in its local file.
-func local(s tier.Segment) bool { return s.State == segments.Local || s.State == segments.Uploaded }
+func local(s segments.Segment) bool { return s.State == segments.Local || s.State == segments.Uploaded }
 
-func localSize(s tier.Segment) int64 {
+func localSize(s segments.Segment) int64 {
 	if !local(s) {
 		return 0
 	}
@@ -150,7 +150,7 @@ func localSize(s tier.Segment) int64 {
 
 // lastRecord returns when a segment's last record was produced. That is the segment's largest
 // timestamp, or its modification time if it has no plausible timestamp.
-func lastRecord(s tier.Segment, now time.Time) time.Time {
+func lastRecord(s segments.Segment, now time.Time) time.Time {
 	if last, ok := retention.LastRecord(s.Record.MaxTimestamp, now); ok && s.CountsAsUploaded() {
 		return last
 	}

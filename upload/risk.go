@@ -1,8 +1,8 @@
 package upload
 
 import (
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // The results of [Retention.Risk].
@@ -17,7 +17,7 @@ const (
 )
 
 // riskReason returns the risk that prevents evictions in a partition now, or "".
-func (b *Background) riskReason(p *tier.Partition) layout.Reason {
+func (b *Background) riskReason(p *segments.Partition) layout.Reason {
 	risk := b.opt.Retention.Risk
 	if risk == nil {
 		return ""

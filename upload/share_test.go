@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 )
 
 // peers returns volumes of one sharing group, with the same segments, on one store.
 func peers(w *world, count int, fill func(*world)) []*world {
-	w.tier.Share = tier.Sharing{Group: "c", Prefix: "p"}
+	w.tier.Share = membership.Sharing{Group: "c", Prefix: "p"}
 	all := []*world{w}
 	for range count - 1 {
 		other := &world{t: w.t, path: w.t.TempDir(), store: w.store, puts: w.puts, tier: w.tier, opt: w.opt}

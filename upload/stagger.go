@@ -8,7 +8,8 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // announceFirst is the interval between the first two announcements to the other volumes of the
@@ -43,7 +44,7 @@ func (b *Background) announce(ctx context.Context) {
 			b.opt.Log.Debug("cannot list the other volumes of the sharing group; retrying", "err", err)
 		} else if shares {
 			wait = next
-			next = min(2*next, tier.AnnounceInterval)
+			next = min(2*next, membership.AnnounceInterval)
 			if len(b.volume.Member.Others()) == 0 {
 				wait = min(wait, share.AloneInterval)
 			}
@@ -93,7 +94,7 @@ func (q *partitionQueue) stagger(a *attempt, until time.Time) {
 
 // skipStagger lets the partition's segments that are already sealed be uploaded without a stagger
 // delay.
-func (u *uploader) skipStagger(p *tier.Partition) {
+func (u *uploader) skipStagger(p *segments.Partition) {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()

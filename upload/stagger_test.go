@@ -12,9 +12,9 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const newPartitions = 6
@@ -173,7 +173,7 @@ func TestStaggerFollowsPartitions(t *testing.T) {
 		longestStagger := func(w *world, partition string) (longest time.Duration) {
 			p := w.partition(partition)
 			for start := range uint64(100) {
-				longest = max(longest, w.v.Parts().Transfers.StaggerDelay(p, tier.Segment{Start: start}))
+				longest = max(longest, w.v.Parts().Transfers.StaggerDelay(p, segments.Segment{Start: start}))
 			}
 			return longest
 		}
@@ -213,7 +213,7 @@ func TestNoStaggerBelowAttachedEnd(t *testing.T) {
 		w.after(2 * announceChanges)
 		delays := map[bool]time.Duration{}
 		for start := range uint64(2 * end) {
-			delays[start < end] += w.v.Parts().Transfers.StaggerDelay(w.partition("a-0"), tier.Segment{Start: start})
+			delays[start < end] += w.v.Parts().Transfers.StaggerDelay(w.partition("a-0"), segments.Segment{Start: start})
 		}
 		if delays[true] != 0 || delays[false] == 0 {
 			t.Errorf("the delays total %v below the attached end, and %v from there on", delays[true], delays[false])

@@ -13,7 +13,6 @@ import (
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const (
@@ -99,7 +98,7 @@ type uploadWait struct {
 }
 
 // waitOf describes the wait for the next upload of a partition.
-func (u *uploader) waitOf(p *tier.Partition) uploadWait {
+func (u *uploader) waitOf(p *segments.Partition) uploadWait {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	w := uploadWait{why: segments.ReasonNotYet, timeout: stallTimeout}
@@ -166,19 +165,19 @@ func later(a, b time.Time) time.Time {
 // for use.
 type losses struct {
 	mu sync.Mutex
-	of map[*tier.Partition]loss
+	of map[*segments.Partition]loss
 }
 
 type loss struct {
-	file           *tier.File
+	file           *segments.File
 	previous, last time.Time // of the last two losses
 }
 
-func (l *losses) add(p *tier.Partition, f *tier.File) {
+func (l *losses) add(p *segments.Partition, f *segments.File) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.of == nil {
-		l.of = map[*tier.Partition]loss{}
+		l.of = map[*segments.Partition]loss{}
 	}
 	next := loss{file: f, last: time.Now()}
 	if before := l.of[p]; before.file == f {
@@ -187,14 +186,14 @@ func (l *losses) add(p *tier.Partition, f *tier.File) {
 	l.of[p] = next
 }
 
-func (l *losses) forget(p *tier.Partition) {
+func (l *losses) forget(p *segments.Partition) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.of, p)
 }
 
 // repeatedSince reports whether one segment of the partition has lost two uploads since a time.
-func (l *losses) repeatedSince(p *tier.Partition, since time.Time) bool {
+func (l *losses) repeatedSince(p *segments.Partition, since time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !l.of[p].previous.Before(since)

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // evictAll is EvictNow with a limit on the fake clock. It also returns the reasons of the notices.
@@ -68,7 +68,7 @@ func TestEvictNowStoreLosesUploads(t *testing.T) {
 				r, _, err := w.evictAll(nil)
 				w.wantStalled(err, "a-0/00000000000000000000.log", "does not have the object")
 				w.want("b-0", "rrl")
-				if r.Stayed[tier.ReasonLost].Segments != 1 {
+				if r.Stayed[segments.ReasonLost].Segments != 1 {
 					t.Errorf("%+v", r)
 				}
 			})

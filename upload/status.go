@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/silent"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/redundancy"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
@@ -138,7 +139,7 @@ func (s *Status) Snapshot() metrics.Snapshot {
 }
 
 // Segments lists a partition's segments with the reasons why they stay local.
-func (b *Background) Segments(p *tier.Partition) []Segment {
+func (b *Background) Segments(p *segments.Partition) []Segment {
 	return b.explain(p, p.Segments(), &pass{v: b.volume})
 }
 
@@ -155,7 +156,7 @@ func (b *Background) stalled(s *Status, now time.Time) (bool, string) {
 	b.mu.Unlock()
 	since, unreachable := b.opt.Away()
 	switch long, why := b.uploader.stall(now); {
-	case errors.Is(s.Owner, tier.ErrNotOwner):
+	case errors.Is(s.Owner, ownership.ErrNotOwner):
 		return true, s.Owner.Error()
 	case ownerErr != nil && now.Sub(unknownSince) >= stalledAfter:
 		return true, ownerErr.Error()
@@ -186,7 +187,7 @@ func newSurvey(b *Background, pass *pass) *survey {
 	return s
 }
 
-func (s *survey) partition(p *tier.Partition) {
+func (s *survey) partition(p *segments.Partition) {
 	name := p.Name().Topic
 	t := s.topics[name]
 	if t == nil {
@@ -260,7 +261,7 @@ func (s *survey) object(t *Topic, rec marker.Marker) {
 }
 
 // remote adds the remote segments of a partition of a topic.
-func (s *survey) remote(t *Topic, n tier.Tally) {
+func (s *survey) remote(t *Topic, n segments.Tally) {
 	if n.Segments == 0 {
 		return
 	}
@@ -282,7 +283,7 @@ func (s *survey) remote(t *Topic, n tier.Tally) {
 }
 
 // stateOf returns a segment's state as one of [metrics.States].
-func stateOf(s tier.Segment) string {
+func stateOf(s segments.Segment) string {
 	switch {
 	case s.Active && local(s):
 		return "active"
@@ -295,7 +296,7 @@ func stateOf(s tier.Segment) string {
 }
 
 // untieredReason returns why a partition is not tiered at all, or "" if it is tiered.
-func (b *Background) untieredReason(p *tier.Partition) layout.Reason {
+func (b *Background) untieredReason(p *segments.Partition) layout.Reason {
 	if why := p.Reason(); why != "" {
 		return why
 	}
@@ -307,7 +308,7 @@ func (b *Background) untieredReason(p *tier.Partition) layout.Reason {
 
 // explain annotates segments of a partition with the reason why each may not be evicted now. segs
 // may omit remote segments.
-func (b *Background) explain(p *tier.Partition, segs []tier.Segment, pass *pass) []Segment {
+func (b *Background) explain(p *segments.Partition, segs []segments.Segment, pass *pass) []Segment {
 	out := make([]Segment, len(segs))
 	untiered := b.unevictedReason(p)
 	prefix := true
@@ -338,7 +339,7 @@ func (b *Background) explain(p *tier.Partition, segs []tier.Segment, pass *pass)
 }
 
 // archived returns ReasonArchived for a segment whose object is in an archive class, else "".
-func archived(s tier.Segment) layout.Reason {
+func archived(s segments.Segment) layout.Reason {
 	if s.File.Archived() {
 		return segments.ReasonArchived
 	}
@@ -355,7 +356,7 @@ func (b *Background) unreachableReason() layout.Reason {
 }
 
 // reasons returns the reasons from explain by base offset.
-func (b *Background) reasons(p *tier.Partition) map[uint64]layout.Reason {
+func (b *Background) reasons(p *segments.Partition) map[uint64]layout.Reason {
 	out := map[uint64]layout.Reason{}
 	for _, s := range b.Segments(p) {
 		out[s.Start] = s.Why

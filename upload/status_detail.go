@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // LocalRetention describes how long retention keeps an evictable segment local.
@@ -21,7 +20,7 @@ type LocalRetention struct {
 
 // LocalRetentions returns, for each of a partition's segments, how long retention keeps it local. An entry is
 // nil if the segment is not local, or may not be evicted for another reason.
-func (b *Background) LocalRetentions(p *tier.Partition, all []Segment) []*LocalRetention {
+func (b *Background) LocalRetentions(p *segments.Partition, all []Segment) []*LocalRetention {
 	now := time.Now()
 	rule, keeps := b.rule(p)
 	limit := rule.limit(partitionCounts(b.volume)[p.Name().Topic])

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Unstored describes the oldest segment that has not been uploaded, and that would therefore be
@@ -27,7 +26,7 @@ func (u Unstored) Age(now time.Time) time.Duration {
 }
 
 // include replaces u with s if s is an older segment that has not been uploaded.
-func (u *Unstored) include(p *tier.Partition, s Segment) {
+func (u *Unstored) include(p *segments.Partition, s Segment) {
 	isOlder := u.Since.IsZero() || s.Usage.Created.Before(u.Since)
 	if s.State != segments.Local || s.Usage.Size == 0 || !isOlder {
 		return

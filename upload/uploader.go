@@ -9,7 +9,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const (
@@ -45,7 +44,7 @@ type uploader struct {
 	link    *uplink
 
 	mu          sync.Mutex // guards the fields below and the queues; never held across a call into tier
-	queues      map[*tier.Partition]*partitionQueue
+	queues      map[*segments.Partition]*partitionQueue
 	running     int
 	backlog     int // segments to upload
 	scanned     int // number of segments scanned by refresh, for tests
@@ -67,7 +66,7 @@ func newUploader(b *Background) *uploader {
 	dispatch := newWakeup()
 	return &uploader{
 		b: b, wakeup: dispatch, link: newUplink(dispatch), retuned: newWakeup(), results: make(chan result),
-		limiter: newLimiter(b.opt.Bandwidth), queues: map[*tier.Partition]*partitionQueue{},
+		limiter: newLimiter(b.opt.Bandwidth), queues: map[*segments.Partition]*partitionQueue{},
 	}
 }
 
@@ -109,7 +108,7 @@ func (u *uploader) stop() {
 	}
 	u.mu.Lock()
 	queues := u.queues
-	u.queues = map[*tier.Partition]*partitionQueue{}
+	u.queues = map[*segments.Partition]*partitionQueue{}
 	u.mu.Unlock()
 	for _, q := range queues {
 		for _, a := range q.interrupted {
@@ -131,7 +130,7 @@ func (u *uploader) abort(a *attempt) {
 }
 
 // refreshAll refreshes partitions that have changed, and returns how many segments it has checked.
-func (u *uploader) refreshAll(ps []*tier.Partition) (scanned int) {
+func (u *uploader) refreshAll(ps []*segments.Partition) (scanned int) {
 	for _, p := range ps {
 		scanned += u.refresh(p, true)
 	}
@@ -141,8 +140,8 @@ func (u *uploader) refreshAll(ps []*tier.Partition) (scanned int) {
 // refresh updates the queue of a partition. event means that the partition has changed, in which
 // case refused segments are retried immediately. refresh returns the number of segments that it has
 // scanned.
-func (u *uploader) refresh(p *tier.Partition, event bool) (scanned int) {
-	var segs []tier.Segment
+func (u *uploader) refresh(p *segments.Partition, event bool) (scanned int) {
+	var segs []segments.Segment
 	if u.b.untieredReason(p) == "" {
 		segs = p.NotUploaded()
 	}
@@ -198,7 +197,7 @@ func (u *uploader) advance(r result) bool {
 
 // inspectNext notes whether s, the queue's next segment, is small, and postpones its upload until
 // its layout's quiet time is over.
-func (u *uploader) inspectNext(q *partitionQueue, s tier.Segment) {
+func (u *uploader) inspectNext(q *partitionQueue, s segments.Segment) {
 	use, err := s.File.Usage()
 	if err != nil {
 		return // the attempt will report the error

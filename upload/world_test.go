@@ -19,6 +19,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -50,7 +51,7 @@ type world struct {
 	logs  syncBuffer
 
 	opt   Options
-	tier  tier.Options
+	tier  segments.Options
 	stop  context.CancelFunc
 	ended chan struct{}
 	dirs  []int
@@ -63,7 +64,7 @@ func bubble(t *testing.T, test func(w *world)) {
 		time.Sleep(time.Until(segmenttest.Epoch.Add(time.Hour)))
 		w := &world{t: t, path: t.TempDir(), store: sim.New(sim.Options{})}
 		w.puts = &recorder{Store: w.store}
-		w.tier = tier.Options{Store: w.store, Prefix: "p", DeleteGrace: time.Hour}
+		w.tier = segments.Options{Store: w.store, Prefix: "p", DeleteGrace: time.Hour}
 		w.opt = Options{
 			Store:             w.puts,
 			Features:          func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
@@ -179,17 +180,17 @@ func (w *world) after(d time.Duration) {
 	synctest.Wait()
 }
 
-func (w *world) dir(path string) tier.Dir {
+func (w *world) dir(path string) segments.Dir {
 	w.t.Helper()
 	fd, err := unix.Openat(w.root, path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)
 	w.dirs = append(w.dirs, fd)
 	h, err := handle.At(fd, "")
 	w.do(err)
-	return tier.Dir{FD: fd, Handle: h}
+	return segments.Dir{FD: fd, Handle: h}
 }
 
-func (w *world) partition(path string) *tier.Partition {
+func (w *world) partition(path string) *segments.Partition {
 	w.t.Helper()
 	p, ok := w.v.PartitionOf(path)
 	if !ok {
@@ -242,7 +243,7 @@ func (w *world) edit(dir, name string) *openFile {
 type openFile struct {
 	w    *world
 	fd   int
-	file *tier.File
+	file *segments.File
 }
 
 func (f *openFile) write(off int64, b []byte) {
@@ -250,7 +251,7 @@ func (f *openFile) write(off int64, b []byte) {
 	if len(b) == 0 {
 		return
 	}
-	done, err := f.file.Mutate(f.w.t.Context(), tier.Mutation{Kind: tier.Write})
+	done, err := f.file.Mutate(f.w.t.Context(), segments.Mutation{Kind: segments.Write})
 	f.w.do(err)
 	_, err = unix.Pwrite(f.fd, b, off)
 	done()

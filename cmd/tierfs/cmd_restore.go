@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/cli/storectl"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const restoreHelp = `Restore rebuilds a lost data directory. A volume is one log directory as the store knows it;
@@ -125,7 +125,7 @@ func (r *restoreRequest) parse(f *pflag.FlagSet, args []string) (err error) {
 			return fmt.Errorf("--%s needs the directory to restore into", name)
 		}
 	}
-	if r.As != "" && !tier.ValidName(r.As) {
+	if r.As != "" && !backing.ValidName(r.As) {
 		return fmt.Errorf("--as %q: use up to 63 letters, digits, '.', '_' and '-', starting with a letter or digit", r.As)
 	}
 	return nil

@@ -14,8 +14,8 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/segment/segmenttest"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // TestStatusOfLastSegments checks that the status explains why active segments stay local before
@@ -27,7 +27,7 @@ func TestStatusOfLastSegments(t *testing.T) {
 		"generic": "is never evicted)",
 	} {
 		var out strings.Builder
-		err := printStatus(&out, &admin.Status{Layout: kind, NotEvictableBytes: map[string]int64{string(tier.ReasonActive): 1 << 30}})
+		err := printStatus(&out, &admin.Status{Layout: kind, NotEvictableBytes: map[string]int64{string(segments.ReasonActive): 1 << 30}})
 		if err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("%s: %v, %q is not in\n%s", kind, err, want, &out)
 		}

@@ -15,6 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure/azuretest"
 	"github.com/tierfs/tierfs/objstore/backend"
@@ -23,7 +25,6 @@ import (
 	"github.com/tierfs/tierfs/objstore/proxytest"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // TestOwnerOnEveryStore checks that exactly one of two backing directories of a volume owns it, on
@@ -112,13 +113,13 @@ func (c *claims) newBackingDir(of string) string {
 	return dir
 }
 
-func (c *claims) open(dir string, store objstore.Store, take bool) *tier.Volume {
+func (c *claims) open(dir string, store objstore.Store, take bool) *segments.Volume {
 	c.t.Helper()
 	root, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	v, err := tier.Open(c.t.Context(), tier.Options{Root: root, Store: store, Prefix: c.prefix, TakeOwnership: take, Unconditional: c.unconditional})
+	v, err := segments.Open(c.t.Context(), segments.Options{Root: root, Store: store, Prefix: c.prefix, TakeOwnership: take, Unconditional: c.unconditional})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -130,18 +131,18 @@ func (c *claims) open(dir string, store objstore.Store, take bool) *tier.Volume 
 }
 
 // owns checks that v owns its volume.
-func (c *claims) owns(v *tier.Volume) {
+func (c *claims) owns(v *segments.Volume) {
 	c.t.Helper()
-	if err := errors.Join(v.CheckOwner(c.t.Context()), v.Owner()); err != nil {
+	if err := errors.Join(v.Owner.Check(c.t.Context()), v.Owner.Err()); err != nil {
 		c.t.Errorf("it does not own its volume: %v", err)
 	}
 }
 
 // refused checks that v does not own its volume, for the given reason.
-func (c *claims) refused(v *tier.Volume, why string) {
+func (c *claims) refused(v *segments.Volume, why string) {
 	c.t.Helper()
-	err := v.CheckOwner(c.t.Context())
-	if !errors.Is(err, tier.ErrNotOwner) || !errors.Is(v.Owner(), tier.ErrNotOwner) || !strings.Contains(err.Error(), why) || strings.Contains(err.Error(), "\n") {
+	err := v.Owner.Check(c.t.Context())
+	if !errors.Is(err, ownership.ErrNotOwner) || !errors.Is(v.Owner.Err(), ownership.ErrNotOwner) || !strings.Contains(err.Error(), why) || strings.Contains(err.Error(), "\n") {
 		c.t.Errorf("%v; want %q", err, why)
 	}
 }
@@ -156,7 +157,7 @@ func twoAtOnce(t *testing.T, c *claims) {
 	var met sync.WaitGroup
 	met.Add(2)
 	var all sync.WaitGroup
-	volumes, errs := make([]*tier.Volume, 2), make([]error, 2)
+	volumes, errs := make([]*segments.Volume, 2), make([]error, 2)
 	for i := range volumes {
 		once := sync.OnceFunc(func() { met.Done(); met.Wait() })
 		volumes[i] = c.open(c.newBackingDir(""), &faultyPutStore{Store: c.store, before: func(o objstore.PutOptions) {
@@ -165,7 +166,7 @@ func twoAtOnce(t *testing.T, c *claims) {
 			}
 			once()
 		}}, false)
-		all.Go(func() { errs[i] = volumes[i].CheckOwner(t.Context()) })
+		all.Go(func() { errs[i] = volumes[i].Owner.Check(t.Context()) })
 	}
 	all.Wait()
 	if both := errs[0] == nil && errs[1] == nil; both && c.first {
@@ -173,11 +174,11 @@ func twoAtOnce(t *testing.T, c *claims) {
 	}
 	owners := 0
 	for i, v := range volumes { // without conditional writes, both may own it briefly
-		err := v.CheckOwner(t.Context())
+		err := v.Owner.Check(t.Context())
 		switch {
 		case err == nil && errs[i] == nil:
 			owners++
-		case !errors.Is(err, tier.ErrNotOwner) || (errs[i] != nil && !errors.Is(errs[i], tier.ErrNotOwner)):
+		case !errors.Is(err, ownership.ErrNotOwner) || (errs[i] != nil && !errors.Is(errs[i], ownership.ErrNotOwner)):
 			t.Errorf("%v, then %v", errs[i], err)
 		case !strings.Contains(err.Error(), "instance") && !strings.Contains(err.Error(), "copy"):
 			t.Errorf("it does not say why: %v", err)
@@ -203,7 +204,7 @@ func aClone(_ *testing.T, c *claims) {
 func lostResponse(t *testing.T, c *claims) {
 	dir := c.newBackingDir("")
 	v := c.open(dir, &faultyPutStore{Store: c.store, lose: 1}, false)
-	if err := v.CheckOwner(t.Context()); !errors.Is(err, objstore.ErrTransient) {
+	if err := v.Owner.Check(t.Context()); !errors.Is(err, objstore.ErrTransient) {
 		t.Fatalf("an answer was lost, but: %v", err)
 	}
 	c.owns(v)

@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // statusTable prints a status as rows of a name and a value.
@@ -62,7 +62,7 @@ func (t statusTable) data(s *admin.Status) {
 	t.row("disk", "%s", diskUse(s.Disk))
 	for _, reason := range slices.Sorted(maps.Keys(s.NotEvictableBytes)) {
 		t.row("stays local", "%s: %s%s", human.Size(s.NotEvictableBytes[reason]), health.ReasonLabel(reason),
-			when(reason == string(tier.ReasonActive), " ("+health.LastSegments(s.Layout, s.RollAdvice)+")"))
+			when(reason == string(segments.ReasonActive), " ("+health.LastSegments(s.Layout, s.RollAdvice)+")"))
 	}
 	if s.Odd > 0 {
 		t.row("unverified", "%s that failed verification, kept unchanged; see `tierfs ls`", human.Quantity(s.Odd, "segment"))

@@ -13,9 +13,9 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/daemon"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Result is what `tierfs estimate --json` prints.
@@ -74,7 +74,7 @@ func optionsOf(c *config.Config) Options {
 		History:         c.HistoryOf,
 		BackupInterval:  backupInterval, DeleteGrace: c.Retention.DeleteGrace.Std(),
 		ShareGroup: func(cluster string) string {
-			if group := settings.Sharing(c).Group; group != tier.ShareByCluster {
+			if group := settings.Sharing(c).Group; group != membership.ByCluster {
 				return group
 			}
 			return cluster

@@ -13,7 +13,6 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -48,7 +47,7 @@ func evictionError(result admin.EvictResult) error {
 			return fmt.Errorf("not all segments were evicted: %s; the daemon keeps retrying, see `tierfs status`", cmp.Or(result.Cause, health.ReasonLabel(s.Reason)))
 		}
 	}
-	problems := []layout.Reason{tier.ReasonBounds, tier.ReasonHiddenFile, tier.ReasonKey, upload.ReasonAtRisk, upload.ReasonInDoubt}
+	problems := []layout.Reason{segments.ReasonBounds, segments.ReasonHiddenFile, segments.ReasonKey, upload.ReasonAtRisk, upload.ReasonInDoubt}
 	for _, s := range result.Stayed {
 		if slices.Contains(problems, layout.Reason(s.Reason)) {
 			return fmt.Errorf("not all segments were evicted: %s; `tierfs status` shows the fix", health.ReasonLabel(s.Reason))

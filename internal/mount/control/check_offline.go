@@ -19,8 +19,8 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/check"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 var errNothingRemote = errors.New("nothing was repaired: no segment is evicted, and the next `tierfs " +
@@ -78,10 +78,11 @@ func checkOffline(
 	if err := storeconn.CheckMounted(ctx, store); err != nil {
 		return result, err
 	}
-	rules, err := tier.LayoutOf(root, settings.Layout(c), c.Mount.GenericQuietTime.Std())
+	broker, err := backing.BrokerOf(root, settings.Layout(c), c.Mount.GenericQuietTime.Std())
 	if err != nil {
 		return result, fmt.Errorf("%s: %w", backingDir, err)
 	}
+	rules := broker.Rules()
 	decorated, keys, err := storeconn.ForCommand(ctx, c, store, root)
 	if err != nil {
 		return result, err
@@ -113,7 +114,7 @@ func locationOf(c *config.Config) *backing.Location {
 // "" if the volume shares nothing.
 func sharedDir(c *config.Config, rules layout.Rules, root int) string {
 	group := settings.Sharing(c).Group
-	if group == tier.ShareByCluster {
+	if group == membership.ByCluster {
 		broker, ok := rules.(*layout.Broker)
 		if !ok {
 			return ""

@@ -14,12 +14,12 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // DropChunks removes the selected segments from the chunk cache, and the backing files of uploaded
 // segments from the page cache.
-func DropChunks(ctx context.Context, v *tier.Volume, cache *chunkcache.Cache, what admin.CacheRequest) (admin.DropResult, error) {
+func DropChunks(ctx context.Context, v *segments.Volume, cache *chunkcache.Cache, what admin.CacheRequest) (admin.DropResult, error) {
 	var result admin.DropResult
 	list, err := selectSegments(ctx, v, what.Paths)
 	if err != nil {
@@ -30,10 +30,10 @@ func DropChunks(ctx context.Context, v *tier.Volume, cache *chunkcache.Cache, wh
 		own, err := s.CacheKeys()
 		keys = append(keys, own...)
 		switch s.State {
-		case tier.Local:
+		case segments.Local:
 			result.NotUploaded++
-		case tier.Quarantined: // its reads fail
-		case tier.Uploaded:
+		case segments.Quarantined: // its reads fail
+		case segments.Uploaded:
 			result.Uploaded = append(result.Uploaded, s.path)
 			err = errors.Join(err, s.DropBackingPages())
 		default:

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/mountinfo"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // CacheTarget is a mount, with the paths that were selected in it.
@@ -41,14 +41,14 @@ func CacheTargets(runDir string, paths []string) ([]CacheTarget, error) {
 
 // selected is a segment with its path below the mount point.
 type selected struct {
-	tier.Segment
+	segments.Segment
 	path string
 }
 
 // selectSegments returns the segments at or below the paths, each once. It fails if a path other
 // than the mount point selects nothing.
-func selectSegments(ctx context.Context, v *tier.Volume, paths []string) ([]selected, error) {
-	if err := v.Complete(ctx); err != nil {
+func selectSegments(ctx context.Context, v *segments.Volume, paths []string) ([]selected, error) {
+	if err := v.Scanner.Wait(ctx); err != nil {
 		return nil, err
 	}
 	matched := make(map[string]bool, len(paths))
@@ -56,7 +56,7 @@ func selectSegments(ctx context.Context, v *tier.Volume, paths []string) ([]sele
 		matched[path.Clean(p)] = p == ""
 	}
 	var list []selected
-	for _, p := range v.Partitions() {
+	for _, p := range v.Table.Partitions() {
 		dir := p.Path()
 		for _, s := range p.Segments() {
 			if name := path.Join(dir, s.Name()); match(matched, name) {

@@ -13,13 +13,13 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // WarmCache loads the selected evicted segments into the chunk cache, oldest first, as a replay reads
 // them. It fails if not all of them are cached at the end.
 func WarmCache(
-	ctx context.Context, v *tier.Volume, cache *chunkcache.Cache, settings config.Cache, what admin.CacheRequest, progress func(admin.Progress),
+	ctx context.Context, v *segments.Volume, cache *chunkcache.Cache, settings config.Cache, what admin.CacheRequest, progress func(admin.Progress),
 ) (admin.WarmResult, error) {
 	var result admin.WarmResult
 	list, err := selectSegments(ctx, v, what.Paths)
@@ -58,7 +58,7 @@ func WarmCache(
 
 // endsBefore reports whether all records of a segment are older than a time. A segment without
 // known timestamps counts by its last write.
-func endsBefore(s tier.Segment, since time.Time) bool {
+func endsBefore(s segments.Segment, since time.Time) bool {
 	if since.IsZero() {
 		return false
 	}

@@ -18,9 +18,9 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/internal/store/readahead"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/location"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // attachCommands is the mount's side of `tierfs attach`.
@@ -32,7 +32,7 @@ type attachCommands struct {
 	dirs     *attachdir.Mount
 }
 
-func newAttachCommands(live *liveSettings, volume *tier.Volume, conn *storeconn.Conn, uploads backup.UploadStore, log *slog.Logger) *attachCommands {
+func newAttachCommands(live *liveSettings, volume *segments.Volume, conn *storeconn.Conn, uploads backup.UploadStore, log *slog.Logger) *attachCommands {
 	a := &attachCommands{settings: live, conn: conn, uploads: uploads, log: log}
 	c := live.initial
 	a.dirs = attachdir.New(attachdir.Options{

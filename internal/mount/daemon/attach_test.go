@@ -51,7 +51,7 @@ func TestCopiesObeyTheUploadBandwidth(t *testing.T) {
 		store := sim.New(sim.Options{})
 		v := replicatest.New(t, store, "v", 0)
 		v.Start()
-		d := &daemon{conn: &storeconn.Conn{Uploads: store}, background: upload.New(upload.Options{Volume: v.Volume, Store: store, Bandwidth: bandwidth})}
+		d := &daemon{conn: &storeconn.Conn{Uploads: store}, background: upload.New(upload.Options{Volume: v.Released, Store: store, Bandwidth: bandwidth})}
 		d.cfg = config.Default()
 		a := &attachCommands{settings: &liveSettings{initial: d.cfg}, conn: d.conn, uploads: d.uploadStore()}
 		began := time.Now()

@@ -19,7 +19,7 @@ func (d *daemon) watchNewReplicas() {
 	if c.Kafka.BootstrapServers == "" {
 		return
 	}
-	volume := d.volume.Parts()
+	volume := d.volume
 	o := autoseed.Options{
 		Options:   replica.Options{Volume: volume, Store: d.conn.Checks, Prefix: c.Store.Prefix, SharePrefix: settings.Sharing(c).Prefix},
 		Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Timeout: c.Kafka.AutoSeedTimeout.Std(),

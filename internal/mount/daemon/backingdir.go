@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // backingDir takes the backing directory from the broker before a mount, and hands it back after
@@ -43,8 +43,8 @@ func (d *backingDir) prepare() error {
 
 // restrict makes the backing directory accessible to root only, just before the mount covers
 // it. It also restores Kafka's recovery points if a broker has emptied them.
-func (d *backingDir) restrict(volume *tier.Volume) error {
-	if err := volume.Parts().Disk.RestrictAccess(); err != nil {
+func (d *backingDir) restrict(volume *segments.Volume) error {
+	if err := volume.Disk.RestrictAccess(); err != nil {
 		return err
 	}
 	returned, err := backing.RestoreRecoveryPoints(d.FD)

@@ -16,7 +16,7 @@ import (
 // has left tails in the store.
 func (d *daemon) newBackup() *backup.Backup {
 	c := d.cfg
-	if !c.Backup.Enabled && !backing.HasTails(d.volume.StateDir()) {
+	if !c.Backup.Enabled && !backing.HasTails(d.volume.Disk.State) {
 		return nil
 	}
 	volume := &backup.Tiered{
@@ -45,7 +45,7 @@ func (d *daemon) newBackup() *backup.Backup {
 	return backup.New(backup.Options{
 		Volume: volume, Store: store, Points: points,
 		Interval: c.Backup.Interval.Std(), KeepDeleted: c.Backup.KeepDeleted.Std(), Disabled: !c.Backup.Enabled, Log: d.log,
-		History: d.history, Unsaved: d.volume.Parts().Removals.Unsaved(),
+		History: d.history, Unsaved: d.volume.Removals.Unsaved(),
 		Concurrency: d.background.Concurrency,
 	})
 }

@@ -25,7 +25,7 @@ func (v *clusterViewer) ClusterView() any { return v.views.View() }
 func (d *daemon) newClusterViewer() *clusterViewer {
 	store := catalog.Options{Store: d.conn.Unobserved(), Prefix: d.cfg.Store.Prefix, SharePrefix: settings.SharePrefix(d.cfg)}
 	clusterID := func() string { return clusterIDOf(d.dir.FD) }
-	return &clusterViewer{clusterview.NewCache(store, d.volume.Identity().Name, clusterID)}
+	return &clusterViewer{clusterview.NewCache(store, d.volume.Owner.Identity().Name, clusterID)}
 }
 
 // clusterIDOf returns the cluster id in a backing directory's meta.properties, or "".
@@ -39,7 +39,7 @@ func metaProperties(root int) map[string]string {
 
 // newPublisher returns the publisher of the mount's status summary.
 func (d *daemon) newPublisher() *clusterview.Publisher {
-	owner := d.volume.Parts().Owner
+	owner := d.volume.Owner
 	return &clusterview.Publisher{
 		Store: d.conn.Unobserved(), Prefix: d.cfg.Store.Prefix, Volume: owner.Name(), Log: d.log,
 		Heartbeat: func() time.Time {
@@ -52,7 +52,7 @@ func (d *daemon) newPublisher() *clusterview.Publisher {
 			_, err := d.conn.Failing()
 			return err != nil
 		},
-		Uploads: func() *summary.Uploads { return clusterview.SampleUploads(d.volume.Parts()) },
+		Uploads: func() *summary.Uploads { return clusterview.SampleUploads(d.volume) },
 		Summary: func() *summary.Summary {
 			status := d.api.Status(false)
 			s := clusterview.Summarize(&status)
@@ -76,7 +76,7 @@ func (d *daemon) newPublisher() *clusterview.Publisher {
 // publishNameConflict publishes the mount's summary under the volume's id for as long as another volume
 // has its name, until ctx ends. The view of the cluster would otherwise show only that other volume.
 func (d *daemon) publishNameConflict(ctx context.Context) {
-	owner := d.volume.Parts().Owner
+	owner := d.volume.Owner
 	id := owner.Identity()
 	if id.ID == id.Name {
 		return
@@ -104,10 +104,10 @@ func (d *daemon) publishNameConflict(ctx context.Context) {
 // deleteSummary deletes the summary if the volume is about to be decommissioned. Afterwards, a
 // directory store would no longer be recognized as the volume's. Readers ignore a summary that remains.
 func (d *daemon) deleteSummary(ctx context.Context) {
-	if parts := d.volume.Parts(); parts.Owner.Err() != nil || !parts.MayDecommission(ctx) {
+	if parts := d.volume; parts.Owner.Err() != nil || !parts.MayDecommission(ctx) {
 		return
 	}
-	name := d.volume.Identity().Name
+	name := d.volume.Owner.Identity().Name
 	key := summary.Key(d.cfg.Store.Prefix, name)
 	if err := d.conn.Unobserved().Delete(ctx, key); err != nil {
 		d.log.Info("the volume's status summary stays in the store; `tierfs gc --from STORE "+name+" --yes` can delete it",

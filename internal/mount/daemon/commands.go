@@ -16,9 +16,9 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -27,7 +27,7 @@ type volumeCommands struct {
 	settings   *liveSettings
 	root       int            // the backing directory
 	store      objstore.Store // fails fast during an outage
-	volume     *tier.Volume
+	volume     *segments.Volume
 	cache      *chunkcache.Cache
 	background *upload.Background
 	manifests  *upload.Manifests
@@ -36,7 +36,7 @@ type volumeCommands struct {
 
 // Segments implements admin.Daemon.
 func (c *volumeCommands) Segments(partition string) ([]admin.Segment, error) {
-	p, ok := c.volume.PartitionOf(partition)
+	p, ok := c.volume.Table.PartitionOf(partition)
 	if !ok {
 		return nil, fmt.Errorf("%s: %w: no partition with that name has segments", partition, admin.ErrNotFound)
 	}
@@ -52,9 +52,9 @@ func (c *volumeCommands) Segments(partition string) ([]admin.Segment, error) {
 			line.End = &s.Record.End
 			line.Stored = remote.StoredSize(s.Record)
 		}
-		first, last := c.volume.RecordTimes(s.Segment)
+		first, last := c.volume.Table.RecordTimes(s.Segment)
 		line.First, line.Last = encodable(first), encodable(last)
-		line.Object = c.volume.ObjectKey(s.Segment)
+		line.Object = c.volume.Table.ObjectKey(s.Segment)
 		if stay := stays[i]; stay != nil {
 			line.Until = encodable(stay.Until)
 			line.Kept = keptBy(stay)
@@ -76,7 +76,7 @@ func (c *volumeCommands) Partitions(topic string) []admin.Partition {
 
 // PartitionList serves `tierfs ls` on a mount or a topic.
 func (c *volumeCommands) PartitionList() admin.PartitionList {
-	list := admin.PartitionList{Unread: int64(c.volume.Unread())}
+	list := admin.PartitionList{Unread: int64(c.volume.Scanner.Remaining())}
 	for _, p := range c.background.AllPartitions() {
 		list.Partitions = append(list.Partitions, admin.TopicPartition{Topic: p.Name, Partition: partitionLine(p)})
 	}
@@ -93,15 +93,15 @@ func partitionLine(p upload.PartitionStatus) admin.Partition {
 
 // stateName returns a segment's state as the metrics name it, or the state of a quarantined
 // segment.
-func stateName(s tier.Segment) string {
+func stateName(s segments.Segment) string {
 	switch {
 	case s.Empty:
-		return tier.Uploaded.String()
-	case s.State == tier.Local && s.Active:
+		return segments.Uploaded.String()
+	case s.State == segments.Local && s.Active:
 		return "active"
-	case s.State == tier.Local:
+	case s.State == segments.Local:
 		return "sealed"
-	case s.State == tier.Uploaded, s.State == tier.Quarantined:
+	case s.State == segments.Uploaded, s.State == segments.Quarantined:
 		return s.State.String()
 	}
 	return "remote"
@@ -184,14 +184,14 @@ func (c *volumeCommands) WarmCache(ctx context.Context, what admin.CacheRequest,
 // Check implements admin.Daemon.
 func (c *volumeCommands) Check(ctx context.Context, what admin.CheckRequest, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
 	return control.Check(ctx, check.Options{
-		Root: c.root, Store: c.store, Rules: c.volume.Layout(), Deep: what.Deep, MaxPerKind: what.Each, ListStable: c.volume.Unswapped,
+		Root: c.root, Store: c.store, Rules: c.volume.Table.Broker().Rules(), Deep: what.Deep, MaxPerKind: what.Each, ListStable: c.volume.Disk.WithoutSwapsAt,
 		MissingKey: c.keys.missingKey(ctx),
 	}, report, progress)
 }
 
 // TakeOwnership implements admin.Claimer.
 func (c *volumeCommands) TakeOwnership(ctx context.Context, what admin.OwnRequest) error {
-	switch name := c.volume.Identity().Name; {
+	switch name := c.volume.Owner.Identity().Name; {
 	case what.Volume == "":
 		return errors.New("the volume's name is missing")
 	case what.Volume != name:

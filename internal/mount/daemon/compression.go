@@ -21,7 +21,7 @@ type compressor struct {
 	settings *liveSettings
 	cores    int         // see process.cores
 	root     int         // the backing directory
-	diskFull func() bool // see tier.Volume.Full
+	diskFull func() bool // see reserve.Reserve.Full
 	metrics  *metrics.Upload
 	log      *slog.Logger
 	skipped  skippedCompression

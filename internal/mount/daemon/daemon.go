@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/flusher"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/session"
 	"github.com/tierfs/tierfs/internal/mount/crashpoint"
 	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
@@ -26,6 +27,7 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/internal/volume/autoseed"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
@@ -39,7 +41,7 @@ type daemon struct {
 	settings *liveSettings
 	level    *slog.LevelVar
 	log      *slog.Logger
-	step     func(string) // see tier.Options.Step
+	step     func(string) // see segments.Options.Step
 	registry *prometheus.Registry
 	metrics  *metrics.Metrics
 
@@ -62,7 +64,8 @@ type daemon struct {
 	setAside       func() []string // lists the directories of repaired offset gaps
 	cache          *chunkcache.Cache
 	compressor     *compressor
-	volume         *tier.Volume
+	volume         *segments.Volume
+	released       *tier.Volume       // the same volume, only for the options of fs and upload
 	autoSeeder     *autoseed.Seeder   // may be nil
 	follower       *autoseed.Follower // may be nil
 	admin          *admin.Server
@@ -133,7 +136,7 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 	if err := d.openVolume(ctx); err != nil {
 		return nil, err
 	}
-	d.volume.Parts().Owner.SetMountpoint(d.cfg.Mount.Mountpoint)
+	d.volume.Owner.SetMountpoint(d.cfg.Mount.Mountpoint)
 	d.watchNewReplicas()
 	if err := d.listen(); err != nil {
 		return nil, err
@@ -210,15 +213,16 @@ func (d *daemon) openVolume(ctx context.Context) error {
 		return err
 	}
 	d.closers.push(d.closeCache)
-	d.volume, err = d.openTier(ctx)
+	d.released, err = d.openTier(ctx)
 	if err != nil {
 		return err
 	}
+	d.volume = d.released.Parts()
 	d.closers.push(d.volume.Close)
 	if d.takeover {
 		return nil
 	}
-	return d.keeper.Put(keptLock, d.volume.LockFD())
+	return d.keeper.Put(keptLock, d.volume.Disk.LockFD())
 }
 
 // closeCache closes the cache. An error is only logged, because losing the saved access times must
@@ -245,7 +249,7 @@ func (d *daemon) openCacheDir() (int, error) {
 // uses it.
 func (d *daemon) listen() (err error) {
 	o := admin.Options{
-		Daemon: &d.api, RunDir: d.options.RunDir, Volume: d.volume.Identity().ID, Listen: d.cfg.Admin.Listen,
+		Daemon: &d.api, RunDir: d.options.RunDir, Volume: d.volume.Owner.Identity().ID, Listen: d.cfg.Admin.Listen,
 		Metrics: d.registry, Ready: d.ready, Log: d.log,
 	}
 	for name, file := range map[string]**os.File{keptControl: &o.Control, keptMonitoring: &o.Monitoring} {
@@ -275,18 +279,18 @@ func (d *daemon) mount(ctx context.Context) error {
 			return err
 		}
 	}
-	root, err := d.volume.RootAttr()
+	root, err := d.volume.Disk.RootAttr()
 	if err != nil {
 		return err
 	}
 	o := fs.Options{
 		Root:        d.dir.FD,
-		Volume:      d.volume,
+		Volume:      d.released,
 		Mountpoint:  d.cfg.Mount.Mountpoint,
 		FsName:      d.admin.Name(),
 		ReadAhead:   int64(d.cfg.Mount.ReadAhead),
 		RootAttr:    fs.RootAttr(root),
-		SetRootAttr: func(a fs.RootAttr) error { return d.volume.SetRootAttr(tier.RootAttr(a)) },
+		SetRootAttr: func(a fs.RootAttr) error { return d.volume.Disk.SetRootAttr(backing.RootAttr(a)) },
 		Table:       d.table,
 		Keeper:      d.keeper,
 		Alive:       d.checkLiveness,

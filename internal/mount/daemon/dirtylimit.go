@@ -16,7 +16,7 @@ const dirtyAtClose = 32 << 20
 // addition to the static cap.
 func (d *daemon) dirtyLimit() func() int64 {
 	memory := memoryForDirty(d.memory.watcher, d.log)
-	return func() int64 { return min(memory(), brokerDirtyLimit(d.volume.Broker())) }
+	return func() int64 { return min(memory(), brokerDirtyLimit(d.volume.Table.Broker())) }
 }
 
 // brokerDirtyLimit returns the cap on dirty bytes that suits a broker. broker is nil if the layout

@@ -20,11 +20,12 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 	"github.com/tierfs/tierfs/objstore/location"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -32,7 +33,7 @@ import (
 type healthReporter struct {
 	settings   *liveSettings
 	conn       *storeconn.Conn
-	volume     *tier.Volume
+	volume     *segments.Volume
 	background *upload.Background
 	server     *fs.Server
 	log        *slog.Logger // has the alerts
@@ -60,7 +61,7 @@ func (h *healthReporter) addTo(s *admin.Status, b *upload.Status) {
 	for _, dir := range slices.Sorted(maps.Keys(b.Strays)) {
 		s.Strays = append(s.Strays, admin.Stray{Path: dir, RemoteBytes: b.Strays[dir]})
 	}
-	s.Disowned = errors.Is(b.Owner, tier.ErrNotOwner)
+	s.Disowned = errors.Is(b.Owner, ownership.ErrNotOwner)
 	if since := h.pause.since.Load(); b.Paused && since != nil {
 		s.PausedSince = *since
 	}
@@ -77,9 +78,9 @@ func (h *healthReporter) addTo(s *admin.Status, b *upload.Status) {
 	s.Host = h.hostStatus()
 	s.StartupError = message(h.background.BrokerReadsError())
 	if s.Layout == string(layout.Iggy) {
-		s.UntestedFormat = iggylog.UntestedFormat(h.volume.Parts().Disk.Root)
+		s.UntestedFormat = iggylog.UntestedFormat(h.volume.Disk.Root)
 	}
-	s.BusyHandlers = h.volume.BusyHandlers()
+	s.BusyHandlers = h.volume.Cold.HandlerShortage()
 	if r := h.server.ReadFailures(); r.Reads > 0 {
 		s.FailedReads = admin.FailedReads{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
 		s.FailedReads.Unavailable = readSeries(r.Unavailable)
@@ -131,8 +132,8 @@ func readSeries(r *fs.ReadFailures) admin.ReadSeries {
 const fullBelow = 1 << 20
 
 // diskStatus returns the usage of the backing disk.
-func diskStatus(volume *tier.Volume, c *config.Config) admin.Disk {
-	space, err := sys.SpaceOf(volume.StateDir())
+func diskStatus(volume *segments.Volume, c *config.Config) admin.Disk {
+	space, err := sys.SpaceOf(volume.Disk.State)
 	if err != nil {
 		return admin.Disk{Full: true, FullWhy: err.Error()}
 	}
@@ -142,8 +143,8 @@ func diskStatus(volume *tier.Volume, c *config.Config) admin.Disk {
 		HighPercent: c.Retention.DiskHighPercent, LowPercent: c.Retention.DiskLowPercent,
 	}
 	switch {
-	case volume.Full():
-		disk.Full, disk.FullWhy = true, volume.WhyFull().Error()
+	case volume.Disk.Reserve.Full():
+		disk.Full, disk.FullWhy = true, volume.Disk.Reserve.WhyFull().Error()
 	case space.Available < fullBelow:
 		disk.Full, disk.FullWhy = true, unix.ENOSPC.Error()
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/store/keystore"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -29,7 +29,7 @@ const (
 type keyMonitor struct {
 	settings   *liveSettings
 	ring       *keystore.Ring
-	volume     *tier.Volume
+	volume     *segments.Volume
 	background *upload.Background
 	risks      *riskTracker
 	log        *slog.Logger
@@ -67,7 +67,7 @@ func (m *keyMonitor) checkIdentity(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if err == nil ||
-		(!m.ring.MustEncrypt() && m.volume.Unread() == 0 && m.background.Status().Encrypted.Segments == 0) {
+		(!m.ring.MustEncrypt() && m.volume.Scanner.Remaining() == 0 && m.background.Status().Encrypted.Segments == 0) {
 		m.risks.Clear(identityLost)
 		return nil
 	}

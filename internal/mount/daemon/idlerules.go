@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/mount/settings"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // idleRulesInterval is the time between two checks for rules that have stopped matching.
@@ -15,17 +15,17 @@ const idleRulesInterval = time.Minute
 // idle returns the topic rules that match no topic, with a warning for each. It returns
 // nothing until all directories have been scanned.
 func (t *topicRules) idle() (names, warnings []string) {
-	broker := t.volume.Broker()
+	broker := t.volume.Table.Broker()
 	rules := t.settings.current().Retention.Topic
-	if broker == nil || len(rules) == 0 || t.volume.Unread() > 0 {
+	if broker == nil || len(rules) == 0 || t.volume.Scanner.Remaining() > 0 {
 		return nil, nil
 	}
 	return settings.IdleRules(broker, rules, topicNames(t.volume))
 }
 
 // topicNames returns the sorted names of a volume's topics.
-func topicNames(volume *tier.Volume) (topics []string) {
-	for _, p := range volume.Partitions() {
+func topicNames(volume *segments.Volume) (topics []string) {
+	for _, p := range volume.Table.Partitions() {
 		topics = append(topics, p.Name().Topic)
 	}
 	slices.Sort(topics)
@@ -47,7 +47,7 @@ func (t *topicRules) logIdle() []string {
 
 // watchIdle logs idle rules after the startup, and as topics are created and deleted.
 func (t *topicRules) watchIdle(ctx context.Context) {
-	for tick := time.Tick(idleRulesInterval); t.volume.Complete(ctx) == nil; {
+	for tick := time.Tick(idleRulesInterval); t.volume.Scanner.Wait(ctx) == nil; {
 		t.settings.reloading.Lock()
 		t.logIdle()
 		t.settings.reloading.Unlock()

@@ -14,8 +14,8 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // checkCommandConfig fails a new mount whose kafka.command_config is unusable. A takeover must
@@ -48,7 +48,7 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 		Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Interval: c.Backup.Interval.Std(), Log: d.log,
 		Identity: func() (cluster, directory string) {
 			meta := d.metaProperties()
-			return meta["cluster.id"], d.volume.Identity().ID + "/" + meta["directory.id"]
+			return meta["cluster.id"], d.volume.Owner.Identity().ID + "/" + meta["directory.id"]
 		},
 		LocalTopics: func() []string {
 			return slices.DeleteFunc(topicNames(d.volume), func(name string) bool {
@@ -61,13 +61,13 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 			Store: d.conn.Uploads, Prefix: c.Store.Prefix, KeepDeleted: c.Backup.KeepDeleted.Std(),
 			History:    func() time.Duration { return longestHistory(d.settings.current()) },
 			HistoryOf:  d.history,
-			Volume:     func() string { return d.volume.Identity().Name },
-			CheckOwner: func(ctx context.Context) error { return d.volume.CheckOwner(ctx) },
-			Clone:      func() bool { return d.volume.IsClone() },
+			Volume:     func() string { return d.volume.Owner.Identity().Name },
+			CheckOwner: func(ctx context.Context) error { return d.volume.Owner.Check(ctx) },
+			Clone:      func() bool { return d.volume.Owner.IsClone() },
 			Excluded:   func(topic string) bool { return !d.settings.current().Retention.For(topic).TieredStorage },
 			Suspended: func() bool {
 				_, unreachable := d.conn.BreakerOpen()
-				return unreachable || d.background.Paused() || errors.Is(d.volume.Owner(), tier.ErrNotOwner)
+				return unreachable || d.background.Paused() || errors.Is(d.volume.Owner.Err(), ownership.ErrNotOwner)
 			},
 		}
 	}

@@ -7,8 +7,8 @@ import (
 
 	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -90,7 +90,7 @@ func (d *daemon) runBackground() (stop func() error) {
 func (d *daemon) newBackground() *upload.Background {
 	c := d.cfg
 	return upload.New(upload.Options{
-		Volume:            d.volume,
+		Volume:            d.released,
 		Store:             d.conn.Uploads,
 		Features:          d.conn.Features,
 		Away:              d.conn.BreakerOpen,
@@ -116,8 +116,8 @@ func (d *daemon) newBackground() *upload.Background {
 }
 
 // partitionRule adjusts the retention of a partition to the topic settings from Kafka.
-func (d *daemon) partitionRule(p *tier.Partition, rule upload.Rule) (adjusted upload.Rule, known bool) {
-	if broker := d.volume.Broker(); d.kafka == nil || broker == nil || broker.Kind() != layout.Kafka {
+func (d *daemon) partitionRule(p *segments.Partition, rule upload.Rule) (adjusted upload.Rule, known bool) {
+	if broker := d.volume.Table.Broker(); d.kafka == nil || broker == nil || broker.Kind() != layout.Kafka {
 		return rule, true
 	}
 	return d.rules.Retention(p.Name().Topic, p.TopicID(), rule)

@@ -17,9 +17,9 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -46,7 +46,7 @@ var (
 type recoveryTester struct {
 	settings  *liveSettings
 	conn      *storeconn.Conn
-	volume    *tier.Volume
+	volume    *segments.Volume
 	manifests *upload.Manifests
 	risks     *riskTracker
 
@@ -119,7 +119,7 @@ func (t *recoveryTester) record(read int, err error) (done bool) {
 func (t *recoveryTester) testOnce(ctx context.Context, samples []check.Sample) (read int, err error) {
 	c := t.settings.current()
 	switch {
-	case t.volume.Owner() != nil:
+	case t.volume.Owner.Err() != nil:
 		return 0, fmt.Errorf("%w until this mount owns the volume", errPostponed)
 	case t.conn.Keys.Status().Problem != nil, t.risks.has(identityLost):
 		return 0, fmt.Errorf("%w until the encryption key is fixed", errPostponed)
@@ -129,8 +129,8 @@ func (t *recoveryTester) testOnce(ctx context.Context, samples []check.Sample) (
 	store, ring := t.conn.ForRecovery(c)
 	defer ring.Close()
 	test := check.Recovery{
-		Store: store, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c), Volume: t.volume.Identity().Name,
-		Format: t.volume.Broker().Format(), Samples: samples,
+		Store: store, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c), Volume: t.volume.Owner.Identity().Name,
+		Format: t.volume.Table.Broker().Format(), Samples: samples,
 	}
 	limited, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
@@ -162,14 +162,14 @@ func (t *recoveryTester) loadKeys(ctx context.Context, ring *keystore.Ring) erro
 
 // samples returns a segment from each of the next partitions, and the position after them.
 func (t *recoveryTester) samples() (samples []check.Sample, next int) {
-	partitions := t.volume.Partitions()
+	partitions := t.volume.Table.Partitions()
 	for next = t.next; next < t.next+len(partitions) && len(samples) < recoverySamples; next++ {
 		p := partitions[next%len(partitions)]
 		listed, _ := t.manifests.Listed(p)
 		if listed == 0 || p.Reason() != "" {
 			continue
 		}
-		if sample, ok := sampleOf(p, listed, t.volume.Broker().Format()); ok {
+		if sample, ok := sampleOf(p, listed, t.volume.Table.Broker().Format()); ok {
 			samples = append(samples, sample)
 		}
 	}
@@ -178,13 +178,13 @@ func (t *recoveryTester) samples() (samples []check.Sample, next int) {
 
 // sampleOf picks the newest evicted segment below the offset listed, or else the newest uploaded
 // one. Retention deletes these last, and the catalog need not list the segments before them.
-func sampleOf(p *tier.Partition, listed uint64, format segment.Format) (sample check.Sample, ok bool) {
+func sampleOf(p *segments.Partition, listed uint64, format segment.Format) (sample check.Sample, ok bool) {
 	for _, s := range slices.Backward(p.Segments()) {
 		unverified := format != segment.Generic && s.Anomaly() != "" // its first batch may be invalid
 		if !s.CountsAsUploaded() || s.Empty || s.Start >= listed || unverified {
 			continue
 		}
-		found := check.Sample{Path: p.Path(), Start: s.Start, End: s.Record.End, Local: s.State != tier.Remote}
+		found := check.Sample{Path: p.Path(), Start: s.Start, End: s.Record.End, Local: s.State != segments.Remote}
 		if !found.Local {
 			return found, true
 		}

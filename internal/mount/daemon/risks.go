@@ -6,8 +6,8 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -45,7 +45,7 @@ func (t *riskTracker) List() []admin.Risk {
 func (t *riskTracker) reason(topic string) layout.Reason {
 	switch loss, suspect := t.active.Of(topic, t.settings.current().Retention.AcceptRisks); {
 	case loss && t.keys.Status().Problem != nil: // the more specific reason, which scripts know
-		return tier.ReasonKey
+		return segments.ReasonKey
 	case loss:
 		return upload.ReasonAtRisk
 	case suspect:

@@ -9,8 +9,8 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // sampler samples the mount's counters for the status and its web page.
@@ -19,7 +19,7 @@ type sampler struct {
 	settings *liveSettings
 	metrics  *metrics.Metrics
 	cache    *chunkcache.Cache
-	volume   *tier.Volume
+	volume   *segments.Volume
 	server   *fs.Server
 	log      *slog.Logger
 	samples  health.Activity

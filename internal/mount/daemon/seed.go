@@ -22,7 +22,7 @@ const MaxSeeded = 1000
 // Plant implements admin.Seeder.
 func (c *volumeCommands) Plant(ctx context.Context, what admin.SeedRequest, progress func(admin.Progress)) (admin.SeedResult, error) {
 	result := admin.SeedResult{Partitions: []admin.SeededPartition{}}
-	if err := c.volume.Parts().Seeder.Check(ctx); err != nil {
+	if err := c.volume.Seeder.Check(ctx); err != nil {
 		return result, fmt.Errorf("%s: %w", c.settings.initial.Mount.Mountpoint, err)
 	}
 	found, present, err := c.findReplicas(ctx, what)
@@ -37,7 +37,7 @@ func (c *volumeCommands) Plant(ctx context.Context, what admin.SeedRequest, prog
 	}
 	for _, f := range found {
 		if f.Refused == "" && !what.DryRun {
-			if err := f.Seed(ctx, c.volume.Parts(), func() { done.Add(1) }); ctx.Err() != nil {
+			if err := f.Seed(ctx, c.volume, func() { done.Add(1) }); ctx.Err() != nil {
 				return result, ctx.Err()
 			} else if what.Topic != "" && errors.Is(err, seed.ErrExists) {
 				// the broker has created it meanwhile
@@ -62,7 +62,7 @@ func (c *volumeCommands) Plant(ctx context.Context, what admin.SeedRequest, prog
 // findReplicas searches the store for the partitions of a request. present lists the partitions
 // that match the request's pattern but already exist on the broker.
 func (c *volumeCommands) findReplicas(ctx context.Context, what admin.SeedRequest) (found []replica.Found, present []string, err error) {
-	o := replica.Options{Volume: c.volume.Parts(), Store: c.store, Prefix: c.settings.initial.Store.Prefix, SharePrefix: settings.Sharing(c.settings.initial).Prefix, TopicIDs: what.TopicIDs}
+	o := replica.Options{Volume: c.volume, Store: c.store, Prefix: c.settings.initial.Store.Prefix, SharePrefix: settings.Sharing(c.settings.initial).Prefix, TopicIDs: what.TopicIDs}
 	if what.Topic == "" {
 		found, err = replica.Find(ctx, o, what.Partitions)
 		return found, nil, err

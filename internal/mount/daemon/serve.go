@@ -20,7 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/background"
 	"github.com/tierfs/tierfs/internal/mount/logging"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
 
 // gcPercent is the default of GOGC. It is low because each cold read needs a buffer of up to 1 MiB,
@@ -142,7 +142,7 @@ func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) er
 // reportStarted notifies the supervisor or systemd that the mount serves reads, and logs it.
 func (d *daemon) reportStarted() {
 	word, args := "mounted", []any{"mountpoint", d.cfg.Mount.Mountpoint, "source", d.cfg.Mount.Source,
-		"volume", d.volume.Identity().ID, "store", d.conn.Location, "monitoring", d.admin.Address(), "writes", d.writes.mode}
+		"volume", d.volume.Owner.Identity().ID, "store", d.conn.Location, "monitoring", d.admin.Address(), "writes", d.writes.mode}
 	if d.takeover {
 		word = "took the mount over"
 		args = append(args, "takeovers", d.table.Takeovers())
@@ -169,7 +169,7 @@ func (d *daemon) ready() error {
 		return errors.New("unmounted")
 	default:
 	}
-	if err := d.volume.Owner(); errors.Is(err, tier.ErrNotOwner) {
+	if err := d.volume.Owner.Err(); errors.Is(err, ownership.ErrNotOwner) {
 		return fmt.Errorf("uploads, evictions and deletions are suspended: %w; `tierfs status` shows the fix", err)
 	}
 	return nil

@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/mountinfo"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // These timeouts bound the store requests of an unmount, because a host's shutdown waits for them.
@@ -61,9 +61,9 @@ func (d *daemon) decommission() {
 	defer cancel()
 	d.deleteSummary(ctx)
 	var err error
-	d.decommissioned, err = d.volume.Parts().Decommission(ctx)
+	d.decommissioned, err = d.volume.Decommission(ctx)
 	if d.decommissioned {
-		_ = backing.SetHasTails(d.volume.StateDir(), false) // after an error, the unmount only keeps a file
+		_ = backing.SetHasTails(d.volume.Disk.State, false) // after an error, the unmount only keeps a file
 	}
 	const (
 		left = "tiering is off for all topics, but the store still has objects of the volume"
@@ -71,12 +71,12 @@ func (d *daemon) decommission() {
 	)
 	log := d.log.With("store", d.conn.Location)
 	advice := storeconn.Advice(d.cfg, text.Flag("--config", configFileOf(d.keeper, d.options)))
-	gc := "tierfs gc " + advice.From() + " --yes " + d.volume.Identity().Name
+	gc := "tierfs gc " + advice.From() + " --yes " + d.volume.Owner.Identity().Name
 	switch {
 	case err == nil && d.decommissioned:
 		log.Info("the volume was removed from the store; objects that it shared now belong to the remaining volumes")
 	case err == nil: // some topic is still tiered
-	case errors.Is(err, tier.ErrNotOwner): // another mount may need the objects
+	case errors.Is(err, ownership.ErrNotOwner): // another mount may need the objects
 		log.Warn(left+"; only its owner deletes them", "err", err)
 	case d.decommissioned:
 		log.Warn(left+"; "+byGC, "command", gc, "err", err)

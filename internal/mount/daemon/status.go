@@ -19,8 +19,8 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/internal/volume/autoseed"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -39,7 +39,7 @@ type statusReporter struct {
 	metrics    *metrics.Metrics
 	conn       *storeconn.Conn
 	cache      *chunkcache.Cache
-	volume     *tier.Volume
+	volume     *segments.Volume
 	background *upload.Background
 	backup     *backup.Backup        // may be nil
 	kafka      *clusterwatch.Watcher // may be nil
@@ -85,7 +85,7 @@ func (r *statusReporter) snapshot() metrics.Snapshot {
 
 // statusOf combines the status of the background loops with that of the other components.
 func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
-	id := r.volume.Identity()
+	id := r.volume.Owner.Identity()
 	unreachable := r.conn.Reachable()
 	rates, _ := r.throughput.under(r.settings.current())
 	s := admin.Status{
@@ -130,13 +130,13 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 	r.addCache(&s)
 	addAmounts(&s, b)
 	r.addDurability(&s, b)
-	if rules := r.volume.Broker(); rules != nil {
+	if rules := r.volume.Table.Broker(); rules != nil {
 		s.Layout = string(rules.Kind())
 	}
 	s.RollAdvice = r.rollAdvice(&s)
 	s.IdleRules, s.IdleRuleWarnings = r.topics.idle()
 	s.ReloadError, s.PendingSettings = r.reloader.unappliedSettings()
-	s.BrokerStarts = startupList(r.volume.Parts().Cold.Startups())
+	s.BrokerStarts = startupList(r.volume.Cold.Startups())
 	if topics {
 		s.Topics = r.topicList(b.Topics)
 	}
@@ -179,7 +179,7 @@ func (r *statusReporter) addDurability(s *admin.Status, b *upload.Status) {
 	s.UnstoredOldestSeconds = oldest.Age(time.Now()).Seconds()
 	s.UnstoredOldest = oldest.Partition
 	s.UnstoredOldestActive = oldest.Active
-	if rules := r.volume.Broker(); rules != nil && oldest.Active {
+	if rules := r.volume.Table.Broker(); rules != nil && oldest.Active {
 		s.UnstoredOldestCure = cmp.Or(rules.SealSetting(), rules.SizeSetting())
 	}
 	kept := r.background.HousekeepingResult()
@@ -193,7 +193,7 @@ func (r *statusReporter) addBroker(s *admin.Status) {
 	s.Hostname, _ = os.Hostname() // empty after an error
 	meta := metaProperties(r.root)
 	s.BrokerID = kafkaconf.NodeOf(meta)
-	s.BrokerStopped = meta["cluster.id"] != "" && !r.volume.Attached().BrokerRuns()
+	s.BrokerStopped = meta["cluster.id"] != "" && !r.volume.Seeder.Attached().BrokerRuns()
 }
 
 // startupList converts the broker startups in progress for the status. It returns nil if there are

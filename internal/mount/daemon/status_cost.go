@@ -9,7 +9,7 @@ import (
 
 // addStored adds the size of the volume's objects, and the cost of its part of them.
 func (r *statusReporter) addStored(s *admin.Status, current upload.Stored) {
-	removed := r.volume.Parts().Deleted.RemovedUsage()
+	removed := r.volume.Deleted.RemovedUsage()
 	s.Stored = admin.Stored{SegmentBytes: current.SegmentBytes, Bytes: current.Bytes, RemovedBytes: removed.Bytes}
 	if r.backup != nil {
 		s.Stored.TailBytes = r.backup.Status().StoredBytes
@@ -46,7 +46,7 @@ func costOf(p config.Prices, s *admin.Status, saved int64) *admin.Cost {
 // saved is [savedBytes] for this volume. Seeded segments count as adopted.
 func (r *statusReporter) saved(shared int64) int64 {
 	moved := r.metrics.Upload.Moved()
-	moved.AdoptedBytes += r.volume.Parts().Seeder.SeededBytes()
+	moved.AdoptedBytes += r.volume.Seeder.SeededBytes()
 	return savedBytes(shared, r.background.HousekeepingResult(), moved)
 }
 

@@ -32,7 +32,7 @@ func (r *statusReporter) addHistory(s *admin.Status) {
 	if s.Backup == nil || s.Backup.State != "on" {
 		return
 	}
-	usage := r.volume.Parts().Deleted.HistoryUsage()
+	usage := r.volume.Deleted.HistoryUsage()
 	f := historyFacts{segmentBytes: usage.Bytes, pieceBytes: r.backup.Status().HistoryBytes}
 	f.savedBytes = r.saved(usage.SharedBytes)
 	if r.kafka != nil {

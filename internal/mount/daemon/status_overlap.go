@@ -25,7 +25,7 @@ func (r *statusReporter) recentOverlap() overlap {
 	if last := r.overlap.Load(); last != nil && began.Before(last.expires) {
 		return *last
 	}
-	v := r.volume.Parts()
+	v := r.volume
 	attached := map[marker.Incarnation]bool{}
 	for incarnation, registration := range v.Sweeper.View().Registry() {
 		if registration.Shift != 0 {

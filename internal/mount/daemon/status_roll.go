@@ -7,19 +7,19 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // rollAdvice returns what a shorter segment.ms would save on which topics, or "" unless the active
 // segments are a considerable part of the local data.
 func (r *statusReporter) rollAdvice(s *admin.Status) string {
-	if s.Layout != string(layout.Kafka) || s.NotEvictableBytes[string(tier.ReasonActive)] <= s.Bytes["local"]/4 {
+	if s.Layout != string(layout.Kafka) || s.NotEvictableBytes[string(segments.ReasonActive)] <= s.Bytes["local"]/4 {
 		return ""
 	}
 	c := r.settings.current()
 	savings := map[string]retention.RollSaving{}
-	for _, p := range r.volume.Partitions() {
+	for _, p := range r.volume.Table.Partitions() {
 		_, local := p.Survey()
 		if len(local) == 0 || p.Reason() != "" || p.Compacted() {
 			continue
@@ -37,7 +37,7 @@ func (r *statusReporter) rollAdvice(s *admin.Status) string {
 
 // rollSaving returns the part of an active segment that would be in sealed segments with the advised
 // segment.ms. Kafka rolls a segment only when it appends a record, so idle time does not count.
-func rollSaving(rule retention.Rule, active tier.Usage) int64 {
+func rollSaving(rule retention.Rule, active segments.Usage) int64 {
 	written := active.Modified.Sub(active.Created)
 	if !rule.Tiered || written < rule.AdvisedRoll()*3/2 {
 		return 0

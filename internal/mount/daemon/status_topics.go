@@ -52,10 +52,10 @@ var unreadable = regexp.MustCompile(`[^A-Za-z0-9._-]`)
 // cachedBytes returns the number of cached bytes by topic. It cannot distinguish shared partitions
 // whose names end in the same 85 characters.
 func (r *statusReporter) cachedBytes() map[string]int64 {
-	own := r.volume.IncarnationTopics()
+	own := r.volume.Table.IncarnationTopics()
 	shared := map[string]string{}
 	cached := map[string]int64{}
-	for prefix, topic := range r.volume.SharedTopics() {
+	for prefix, topic := range r.volume.Table.SharedTopics() {
 		shared[unreadable.ReplaceAllString(prefix[max(0, len(prefix)+sharedTail-readableKey):], "_")] = topic
 	}
 	r.cache.Usage(func(readable string, bytes int64) {

@@ -8,7 +8,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -21,7 +21,7 @@ const topicRulesInterval = time.Minute
 type topicRules struct {
 	settings   *liveSettings
 	rules      *settings.Rules
-	volume     *tier.Volume
+	volume     *segments.Volume
 	background *upload.Background
 	log        *slog.Logger
 	loggedIdle []string // idle rules already logged; guarded by settings.reloading
@@ -55,7 +55,7 @@ func (t *topicRules) followKafka(ctx context.Context, kafka *clusterwatch.Watche
 // apply applies the current settings to every partition and to the background loops. The
 // caller holds t.settings.reloading.
 func (t *topicRules) apply() {
-	for _, p := range t.volume.Partitions() {
+	for _, p := range t.volume.Table.Partitions() {
 		p.ApplyCompaction()
 	}
 	c := t.settings.current()

@@ -12,11 +12,13 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -37,7 +39,7 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 	c := d.cfg
 	d.compressor = &compressor{
 		settings: d.settings, cores: d.cores, root: d.dir.FD, metrics: d.metrics.Upload, log: d.log,
-		diskFull: func() bool { return d.volume.Full() }, // the volume is not open yet
+		diskFull: func() bool { return d.volume.Disk.Reserve.Full() }, // the volume is not open yet
 	}
 	o := d.volumeOptions()
 	var allowed bool
@@ -60,7 +62,7 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		o.Lock = lock
 	}
 	v, err := tier.Open(ctx, o)
-	if errors.Is(err, tier.ErrLocked) {
+	if errors.Is(err, backing.ErrServed) {
 		return nil, preflight.LockedError(c.Mount.Source)
 	}
 	if err != nil {
@@ -71,9 +73,9 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 }
 
 // volumeOptions returns the volume's options, except for the write mode and an inherited lock.
-func (d *daemon) volumeOptions() tier.Options {
+func (d *daemon) volumeOptions() segments.Options {
 	c := d.cfg
-	o := tier.Options{
+	o := segments.Options{
 		Root:             d.dir.FD,
 		Takeover:         d.takeover,
 		Behind:           true,
@@ -110,7 +112,7 @@ func (d *daemon) volumeOptions() tier.Options {
 	return o
 }
 
-// keepDeleted returns [tier.Options.KeepDeleted] for the settings.
+// keepDeleted returns [segments.Options.KeepDeleted] for the settings.
 func keepDeleted(c *config.Config) time.Duration {
 	if !c.Backup.Enabled {
 		return 0
@@ -120,7 +122,7 @@ func keepDeleted(c *config.Config) time.Duration {
 
 // setColdReadLimits sets the timeout of cold reads and how many of them may block. For settings that are
 // "auto", the volume chooses a value by its layout.
-func setColdReadLimits(o *tier.Options, c *config.Config) {
+func setColdReadLimits(o *segments.Options, c *config.Config) {
 	switch c.Fetch.Timeout {
 	case config.Auto:
 	case config.Block:

@@ -51,7 +51,7 @@ func (d *daemon) useWriteback() (bool, string) {
 	switch {
 	case d.maxDirty == 0:
 		return false, d.writes.why
-	case !d.takeover && d.volume.Parts().Disk.Reserve.ForWriteback() < d.maxDirty:
+	case !d.takeover && d.volume.Disk.Reserve.ForWriteback() < d.maxDirty:
 		return false, fmt.Sprintf("the disk has too little free space to reserve %s for the kernel's dirty pages", human.Size(d.maxDirty))
 	}
 	return true, ""
@@ -70,7 +70,7 @@ func (d *daemon) recordWriteMode(why string) error {
 		d.writes.why = "the kernel did not enable the write-back cache"
 	}
 	if d.writes.mode == through && d.volume != nil {
-		d.volume.WritesThrough()
+		d.volume.Disk.Reserve.NoWriteback()
 	}
 	if d.cfg.Mount.Writes == writeback && d.writes.mode != writeback && !d.takeover {
 		return fmt.Errorf("mount.writes = %q: %s; use \"auto\" or \"through\"", writeback, d.writes.why)

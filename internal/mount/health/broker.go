@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // checkpointAfter is how long a sealed segment may wait for the broker's checkpoints before that is
@@ -107,7 +107,7 @@ func highWatermark(m mount) finding {
 }
 
 func checkpointsUnreadable(m mount) finding {
-	since := m.WaitingSince[string(tier.ReasonBounds)]
+	since := m.WaitingSince[string(segments.ReasonBounds)]
 	if !m.lasts(since, checkpointAfter) {
 		return finding{}
 	}
@@ -118,7 +118,7 @@ func checkpointsUnreadable(m mount) finding {
 }
 
 func partitionFile(m mount) finding {
-	bytes := m.NotEvictableBytes[string(tier.ReasonHiddenFile)]
+	bytes := m.NotEvictableBytes[string(segments.ReasonHiddenFile)]
 	if bytes == 0 {
 		return finding{}
 	}

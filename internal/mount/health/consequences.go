@@ -9,7 +9,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -77,7 +76,7 @@ func (m mount) evictionWouldSuffice() bool {
 	after := m.Disk
 	after.Used -= m.freeable()
 	for _, why := range []layout.Reason{
-		tier.ReasonNotYet, tier.ReasonFloor, tier.ReasonKey, segments.ReasonUnreachable, upload.ReasonFailing, upload.ReasonAtRisk,
+		segments.ReasonNotYet, segments.ReasonFloor, segments.ReasonKey, segments.ReasonUnreachable, upload.ReasonFailing, upload.ReasonAtRisk,
 	} {
 		after.Used -= m.NotEvictableBytes[string(why)]
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -63,8 +62,8 @@ func diskHigh(m mount) finding {
 
 // whyKept explains the reasons for which segments stay local.
 var whyKept = map[string]string{
-	string(tier.ReasonActive):          "are being written",
-	string(tier.ReasonNotYet):          "are not uploaded yet",
+	string(segments.ReasonActive):      "are being written",
+	string(segments.ReasonNotYet):      "are not uploaded yet",
 	string(segments.ReasonUnreachable): "can be evicted when the store is reachable again",
 	string(layout.RecoveryPoint):       "wait for the broker's next checkpoint",
 	string(layout.HighWatermark):       "wait for a lagging replica",
@@ -72,26 +71,26 @@ var whyKept = map[string]string{
 	string(layout.InternalTopic):       "belong to the broker's internal topics, which stay local",
 	"tiered storage is off":            "belong to topics with tiered_storage = false",
 	string(segments.ReasonTieringOff):  "belong to topics whose tiering was turned off",
-	string(tier.ReasonArchived):        "have objects in an archive storage class",
-	string(tier.ReasonKey):             "wait for the encryption key",
+	string(segments.ReasonArchived):    "have objects in an archive storage class",
+	string(segments.ReasonKey):         "wait for the encryption key",
 	string(upload.ReasonAtRisk):        "stay local because their copy in the store is at risk",
 	string(segments.ReasonUnverified):  "are damaged",
-	string(tier.ReasonHiddenFile):      "have lost their .tierfs-partition",
-	string(tier.ReasonBounds):          "wait until the broker's checkpoints can be read",
-	string(tier.ReasonTooLarge):        "exceed the store's maximum object size",
-	string(tier.ReasonFloor):           "follow a segment that is not uploaded yet",
+	string(segments.ReasonHiddenFile):  "have lost their .tierfs-partition",
+	string(segments.ReasonBounds):      "wait until the broker's checkpoints can be read",
+	string(segments.ReasonTooLarge):    "exceed the store's maximum object size",
+	string(segments.ReasonFloor):       "follow a segment that is not uploaded yet",
 	"upload fails":                     "cannot be uploaded",
-	string(tier.ReasonQuarantine):      "are quarantined",
+	string(segments.ReasonQuarantine):  "are quarantined",
 	string(layout.Future):              "are being moved between log directories",
 	string(segments.ReasonDirtyPages):  "may have dirty pages that the kernel has not written back yet",
 	string(layout.Deleted):             "are about to be deleted by the broker",
-	string(tier.ReasonLinked):          "have more than one hard link",
-	string(tier.ReasonLost):            "have lost their objects and will be uploaded again",
-	string(tier.ReasonChanged):         "have changed since their upload and will be uploaded again",
-	string(tier.ReasonHiddenName):      "are in directories whose names older versions of tierfs hide",
+	string(segments.ReasonLinked):      "have more than one hard link",
+	string(segments.ReasonLost):        "have lost their objects and will be uploaded again",
+	string(segments.ReasonChanged):     "have changed since their upload and will be uploaded again",
+	string(segments.ReasonHiddenName):  "are in directories whose names older versions of tierfs hide",
 	string(layout.Stray):               "belong to stray replicas, which the cluster does not know",
 	string(layout.Fenced):              "belong to damaged partitions that the broker has fenced",
-	string(tier.ReasonWriting):         "are being written",
+	string(segments.ReasonWriting):     "are being written",
 	string(segments.ReasonStartFile):   "have an index that is missing or does not match",
 	string(segments.ReasonSidecar):     "have an index that is being written",
 	string(segments.ReasonMarkerPath):  "have a directory in the place of their marker file",
@@ -120,7 +119,7 @@ func (m mount) alsoBecause() string {
 	switch {
 	case !ok:
 		text = "stay local: " + most.why
-	case most.why == string(tier.ReasonActive):
+	case most.why == string(segments.ReasonActive):
 		text += ": " + LastSegments(m.Layout, m.RollAdvice)
 	}
 	return fmt.Sprintf(" (%s of segments %s)", size(most.bytes), text)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -22,17 +21,17 @@ func ReasonLabel(reason string) string {
 		upload.ReasonStaggered:     "waiting for another replica's upload",
 		upload.ReasonElsewhere:     "another replica is uploading it",
 		upload.ReasonUnreadable:    "rehydration failed, see the log",
-		tier.ReasonFloor:           "an earlier segment is not uploaded",
+		segments.ReasonFloor:       "an earlier segment is not uploaded",
 		segments.ReasonTieringOff:  "tiering off",
 		segments.ReasonUnreachable: "store unreachable",
 		segments.ReasonSidecar:     "an index file is being written",
 		segments.ReasonUnverified:  "fails verification",
 		segments.ReasonMarkerPath:  "a directory has the marker's name",
-		tier.ReasonEmpty:           "empty",
+		segments.ReasonEmpty:       "empty",
 		segments.ReasonStartFile:   "index missing or damaged",
 		segments.ReasonDirtyPages:  "may have dirty pages",
-		tier.ReasonRenewing:        "reference to the shared object not renewed yet",
-		tier.ReasonHiddenName:      "reserved directory name",
+		segments.ReasonRenewing:    "reference to the shared object not renewed yet",
+		segments.ReasonHiddenName:  "reserved directory name",
 	}[layout.Reason(reason)], strings.Replace(reason, "until its partition has", "until the partition exceeds", 1))
 }
 
@@ -48,7 +47,7 @@ func ExplainReason(reason string) string {
 	text := map[layout.Reason]string{
 		upload.ReasonRetention:    "Local retention has not expired. Use --all, or lower retention.default_local_retention_age or the topic's rule.",
 		upload.ReasonTopicUnknown: "Kafka has not reported the topic's settings yet. Check kafka.bootstrap_servers and the daemon's log, or use --all.",
-		tier.ReasonActive:         "The broker appends to the last segment of each partition. Lower the topic's segment.bytes or segment.ms to roll it sooner.",
+		segments.ReasonActive:     "The broker appends to the last segment of each partition. Lower the topic's segment.bytes or segment.ms to roll it sooner.",
 		layout.RecoveryPoint: "Kafka has not checkpointed the segment as flushed yet. " +
 			"Try again after log.flush.offset.checkpoint.interval.ms (default 60 s), or after the next segment roll.",
 		layout.HighWatermark: "Kafka has not checkpointed the segment as replicated yet. Try again in a few seconds, or check for lagging replicas.",
@@ -62,35 +61,35 @@ func ExplainReason(reason string) string {
 
 		upload.ReasonOff:          "tiered_storage is false for the topic. Change the setting and run `tierfs reload`.",
 		segments.ReasonTieringOff: "Tiering was turned off with `tierfs rehydrate --off`. See docs/reference/volumes.md#turn-tiering-on-again.",
-		tier.ReasonBounds:         "The broker's checkpoint files are unreadable or invalid. See docs/reference/problems.md#checkpoints-unreadable.",
-		tier.ReasonHiddenFile:     "The partition's .tierfs-partition file is unreadable. See docs/reference/problems.md#partition-file.",
-		tier.ReasonHiddenName:     "Directories with such a name are never tiered. Rename the directory.",
+		segments.ReasonBounds:     "The broker's checkpoint files are unreadable or invalid. See docs/reference/problems.md#checkpoints-unreadable.",
+		segments.ReasonHiddenFile: "The partition's .tierfs-partition file is unreadable. See docs/reference/problems.md#partition-file.",
+		segments.ReasonHiddenName: "Directories with such a name are never tiered. Rename the directory.",
 
 		upload.ReasonFailing:        "The upload failed." + seeStatus,
 		upload.ReasonEvictionFailed: "The eviction failed. The daemon's log shows the error.",
 		segments.ReasonUnreachable:  "The store is unreachable, so tierfs cannot confirm that it has the segment." + seeStatus,
-		tier.ReasonNotYet:           "The segment is waiting for its upload. `tierfs status` shows the upload queue.",
-		tier.ReasonLost:             "The uploaded object has disappeared. Check the bucket's lifecycle rules.",
-		tier.ReasonArchived:         "The object is in an archive storage class and cannot be read. See docs/reference/problems.md#objects-archived.",
-		tier.ReasonKey:              "tierfs uploads and evicts nothing without its encryption key." + seeStatus,
+		segments.ReasonNotYet:       "The segment is waiting for its upload. `tierfs status` shows the upload queue.",
+		segments.ReasonLost:         "The uploaded object has disappeared. Check the bucket's lifecycle rules.",
+		segments.ReasonArchived:     "The object is in an archive storage class and cannot be read. See docs/reference/problems.md#objects-archived.",
+		segments.ReasonKey:          "tierfs uploads and evicts nothing without its encryption key." + seeStatus,
 		upload.ReasonAtRisk:         "The copy in the store is about to be lost, so eviction has stopped. `tierfs status` shows the cause and the fix.",
 		upload.ReasonInDoubt:        "The copy in the store may be unsafe, so eviction waits until the disk is above retention.disk_high_percent. `tierfs status` shows the cause and the fix.",
-		tier.ReasonTooLarge:         "The segment exceeds the store's maximum object size. Lower the topic's segment size.",
-		tier.ReasonRenewing:         "After a change of ownership, tierfs must renew its references to shared objects first." + retry,
+		segments.ReasonTooLarge:     "The segment exceeds the store's maximum object size. Lower the topic's segment size.",
+		segments.ReasonRenewing:     "After a change of ownership, tierfs must renew its references to shared objects first." + retry,
 		upload.ReasonElsewhere:      sharing,
 		upload.ReasonStaggered:      sharing,
 		upload.ReasonBehind:         earlier,
-		tier.ReasonFloor:            earlier,
+		segments.ReasonFloor:        earlier,
 
-		tier.ReasonWriting:        changing,
+		segments.ReasonWriting:    changing,
 		segments.ReasonSidecar:    changing,
-		tier.ReasonChanged:        changing,
+		segments.ReasonChanged:    changing,
 		segments.ReasonDirtyPages: "The kernel may still have dirty pages of the segment." + retry,
-		tier.ReasonLinked:         "The segment file has another hard link. Remove that link.",
+		segments.ReasonLinked:     "The segment file has another hard link. Remove that link.",
 		segments.ReasonMarkerPath: "A directory has the name of the segment's marker file. Remove that directory.",
 		segments.ReasonUnverified: "The segment fails verification. Run `tierfs check --deep`.",
 		segments.ReasonStartFile:  "The segment's index is missing or damaged. Run `tierfs check --deep`.",
-		tier.ReasonQuarantine:     "tierfs cannot locate the segment's data. Run `tierfs check`.",
+		segments.ReasonQuarantine: "tierfs cannot locate the segment's data. Run `tierfs check`.",
 	}[layout.Reason(reason)]
 	return cmp.Or(text, "See `tierfs status` and the daemon's log.")
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const (
@@ -52,7 +52,7 @@ type Monitor struct {
 	Conn      Conn
 	Tracker   *Tracker
 	Keys      *keystore.Ring
-	Volume    *tier.Volume
+	Volume    *segments.Volume
 	Rules     *settings.Rules
 	Connected bool // the settings name a Kafka broker
 	Risks     Risks
@@ -84,7 +84,7 @@ func (m *Monitor) Run(ctx context.Context) {
 			round++
 		}
 		delay := compareInterval
-		if m.Volume.Unread() > 0 {
+		if m.Volume.Scanner.Remaining() > 0 {
 			delay = time.Second // the startup scan is still finding topics
 		}
 		m.compare()
@@ -120,16 +120,16 @@ func (m *Monitor) Recheck(ctx context.Context) {
 // sampleKeys returns the keys of the owner object and of the oldest segments of a few partitions,
 // which a rule reaches first. Successive rounds choose other partitions.
 func (m *Monitor) sampleKeys(round int) []string {
-	keys := []string{storefmt.OwnerKey(m.Store.Prefix, m.Volume.Identity().Name)}
-	partitions := m.Volume.Partitions()
-	registry := m.Volume.Parts().Sweeper.View().Registry()
+	keys := []string{storefmt.OwnerKey(m.Store.Prefix, m.Volume.Owner.Identity().Name)}
+	partitions := m.Volume.Table.Partitions()
+	registry := m.Volume.Sweeper.View().Registry()
 	for i := 0; i < len(partitions) && len(keys) <= partitionSample; i++ {
-		segments := partitions[(round*partitionSample+i)%len(partitions)].Segments()
-		oldest := slices.IndexFunc(segments, func(s tier.Segment) bool { return s.CountsAsUploaded() && !s.Empty })
+		all := partitions[(round*partitionSample+i)%len(partitions)].Segments()
+		oldest := slices.IndexFunc(all, func(s segments.Segment) bool { return s.CountsAsUploaded() && !s.Empty })
 		if oldest < 0 {
 			continue
 		}
-		rec := segments[oldest].Record
+		rec := all[oldest].Record
 		if partition, ok := registry[rec.Incarnation]; ok {
 			keys = append(keys, partition.Key(rec, storefmt.LogSuffix))
 		}
@@ -156,10 +156,10 @@ func (m *Monitor) refresh(ctx context.Context, round int) {
 func (m *Monitor) compare() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.restoring = m.restoring && m.Volume.Unread() > 0
+	m.restoring = m.restoring && m.Volume.Scanner.Remaining() > 0
 
 	c := m.Settings()
-	dirs := append(m.Volume.Parts().Sweeper.View().Dirs(), storefmt.JoinKey(settings.SharePrefix(c), sharekey.Dir))
+	dirs := append(m.Volume.Sweeper.View().Dirs(), storefmt.JoinKey(settings.SharePrefix(c), sharekey.Dir))
 	rules, unread := m.Tracker.Rules(dirs)
 	in := facts{rules: rules, history: c.Retention.DeleteGrace.Std(), connected: m.Connected}
 	if c.Backup.Enabled {
@@ -205,7 +205,7 @@ func (m *Monitor) compare() {
 // only from a saved loss. The caller holds m.mu.
 func (m *Monitor) uploadedTopics() []Topic {
 	topics := map[Topic]bool{}
-	for _, p := range m.Volume.Partitions() {
+	for _, p := range m.Volume.Table.Partitions() {
 		name := p.Name().Topic
 		retention, known := m.Rules.TotalRetention(name, p.TopicID())
 		topic := m.memory.ApplyTo(Topic{Name: name, Retention: retention, Known: known})

@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/internal/base/deadmount"
 	"github.com/tierfs/tierfs/internal/base/openfiles"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/mountinfo"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // BackingDir is an open backing directory. It is opened before the mount covers its path, and is
@@ -109,7 +109,7 @@ func (s *BackingDir) lock(path string) (err error) {
 		s.Known = true
 		return nil
 	}
-	s.Known, err = tier.Known(s.FD)
+	s.Known, err = disk.Known(s.FD)
 	if err != nil {
 		return fmt.Errorf("%s/.tierfs: %w", path, err)
 	}

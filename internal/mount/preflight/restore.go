@@ -12,9 +12,9 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
+	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/mountinfo"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // OpenRestoreTarget opens a directory into which a volume can be restored, and locks it against
@@ -57,7 +57,7 @@ func checkRestoreTarget(ctx context.Context, root int, dir string, o *restore.Op
 		wiped := slices.ContainsFunc(layout.Brokers(), func(b *layout.Broker) bool { return b.WipedDir() == name })
 		return name == "lost+found" || (wiped && len(target.names(name)) == 0)
 	})
-	known, err := tier.Known(root)
+	known, err := disk.Known(root)
 	earlier, errStopped := restore.ReadIncomplete(root)
 	switch {
 	case err != nil || errStopped != nil:

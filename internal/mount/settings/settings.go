@@ -6,8 +6,8 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -32,11 +32,11 @@ func Layout(c *config.Config) layout.Kind {
 }
 
 // Sharing returns the group with which the volume shares its objects.
-func Sharing(c *config.Config) tier.Sharing {
+func Sharing(c *config.Config) membership.Sharing {
 	if c.Store.Share == "off" {
-		return tier.Sharing{}
+		return membership.Sharing{}
 	}
-	return tier.Sharing{
+	return membership.Sharing{
 		Group: c.Store.Share, Prefix: SharePrefix(c), Asked: c.Origin("store.share").Source != config.FromDefault,
 	}
 }

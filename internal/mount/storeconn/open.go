@@ -46,7 +46,7 @@ func Open(ctx context.Context, c *config.Config, backingFD int, log *slog.Logger
 }
 
 // URL returns the canonical URL of the store in the settings, with the prefix, in the form
-// that --store and --from accept. It names the store in messages and is tier.Options.Location. The
+// that --store and --from accept. It names the store in messages and is segments.Options.Location. The
 // endpoint is not part of it, because one bucket can be reached under several host names.
 func URL(c *config.Config) string {
 	switch s := c.Store; s.Backend {

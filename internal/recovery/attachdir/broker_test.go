@@ -24,11 +24,12 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/format/tail/tailtest"
+	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const (
@@ -54,7 +55,7 @@ type broker struct {
 
 	dir   string
 	root  int
-	v     *tier.Volume
+	v     *segments.Volume
 	mount *Mount
 }
 
@@ -105,14 +106,14 @@ func (b *broker) start() *broker {
 		b.unmount()
 		must(t, errors.Join(cache.Close(), dir.Close()))
 	})
-	o := tier.Options{Root: b.root, Layout: layout.Kafka, Store: b.keyed(), Cache: cache, Prefix: b.prefix, Name: b.name, FetchTimeout: -1, Step: b.step}
+	o := segments.Options{Root: b.root, Layout: layout.Kafka, Store: b.keyed(), Cache: cache, Prefix: b.prefix, Name: b.name, FetchTimeout: -1, Step: b.step}
 	if !b.private {
-		o.Share = tier.Sharing{Group: b.cluster, Prefix: b.prefix, Wait: 1}
+		o.Share = membership.Sharing{Group: b.cluster, Prefix: b.prefix, Wait: 1}
 	}
-	b.v, err = tier.Open(t.Context(), o)
+	b.v, err = segments.Open(t.Context(), o)
 	must(t, err)
-	must(t, b.v.CheckOwner(t.Context()))
-	must(t, b.v.Parts().Owner.Heartbeat(t.Context()))
+	must(t, b.v.Owner.Check(t.Context()))
+	must(t, b.v.Owner.Heartbeat(t.Context()))
 	b.mount = New(Options{
 		Volume: b.v, Store: b.keyed(), ImportKeys: b.ring.add, Prefix: b.prefix, SharePrefix: b.prefix, LogDir: b.dir, Log: slog.New(slog.DiscardHandler),
 		Put: func(ctx context.Context, key string, body objstore.Body, metadata map[string]string) error {
@@ -136,34 +137,34 @@ func (b *broker) unmount() {
 // restart opens the lock file, as a starting broker does.
 func (b *broker) restart() { b.openFile(".", ".lock").Opened(true) }
 
-func (b *broker) openDir(name string) tier.Dir {
+func (b *broker) openDir(name string) segments.Dir {
 	b.t.Helper()
 	fd, err := unix.Openat(b.root, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	must(b.t, err)
 	b.t.Cleanup(func() { _ = unix.Close(fd) })
 	h, err := handle.At(fd, "")
 	must(b.t, err)
-	return tier.Dir{FD: fd, Handle: h}
+	return segments.Dir{FD: fd, Handle: h}
 }
 
-func (b *broker) openFile(dir, name string) *tier.File {
+func (b *broker) openFile(dir, name string) *segments.File {
 	b.t.Helper()
-	e, err := b.v.Lookup(b.openDir(dir), name)
+	e, err := b.v.Namespace.Lookup(b.openDir(dir), name)
 	must(b.t, err)
 	must(b.t, e.File.AdmitStartup(1))
 	return e.File
 }
 
-func (b *broker) partition(name string) *tier.Partition {
+func (b *broker) partition(name string) *segments.Partition {
 	b.t.Helper()
-	p, ok := b.v.PartitionOf(name)
+	p, ok := b.v.Table.PartitionOf(name)
 	if !ok {
 		b.t.Fatalf("volume %s has no partition %s", b.name, name)
 	}
 	return p
 }
 
-func (b *broker) has(name string) bool { return b.v.Attached().Exists(name) }
+func (b *broker) has(name string) bool { return b.v.Seeder.Attached().Exists(name) }
 
 // createTopic opens an attached directory and writes its topic id.
 func (b *broker) createTopic(name string) {
@@ -171,27 +172,27 @@ func (b *broker) createTopic(name string) {
 	b.openFile(name, b.partition(name).Segments()[0].Name()).Release()
 	b.write(name+"/partition.metadata.tmp", []byte("version: 0\ntopic_id: "+newTopicID))
 	d := b.openDir(name)
-	must(b.t, b.v.Rename(d, "partition.metadata.tmp", d, "partition.metadata", 0))
+	must(b.t, b.v.Namespace.Rename(d, "partition.metadata.tmp", d, "partition.metadata", 0))
 }
 
 // deleteReplica removes a directory, and collects what it has left.
 func (b *broker) deleteReplica(name string) {
 	b.t.Helper()
 	d := b.openDir(name)
-	entries, err := b.v.List(d)
+	entries, err := b.v.Namespace.List(d)
 	must(b.t, err)
 	for _, e := range entries {
-		must(b.t, b.v.Unlink(d, e.Name))
+		must(b.t, b.v.Namespace.Unlink(d, e.Name))
 	}
-	must(b.t, b.v.Rmdir(b.openDir("."), name))
+	must(b.t, b.v.Namespace.Rmdir(b.openDir("."), name))
 }
 
 // collect deletes everything that has a tombstone.
 func (b *broker) collect() {
 	b.t.Helper()
 	for range 6 {
-		due, _ := b.v.Due(time.Now().Add(24*time.Hour), 1000)
-		_, err := b.v.Parts().Collector.Collect(b.t.Context(), due)
+		due, _ := b.v.Deletions.Due(time.Now().Add(24*time.Hour), 1000)
+		_, err := b.v.Collector.Collect(b.t.Context(), due)
 		must(b.t, err)
 	}
 }
@@ -232,7 +233,7 @@ func (b *broker) writeTail(name string, h modelLog, from int, start uint64) {
 	if from < len(h) {
 		p.Data = [][]byte{h[from:].encode(sourceEpoch)}
 	}
-	tailtest.Write(b.t, b.keyed(), b.prefix+"/"+b.name, tail.Index{Volume: b.v.Identity().ID, Cluster: b.cluster, Node: fmt.Sprint(b.node), Written: time.Now()}, p)
+	tailtest.Write(b.t, b.keyed(), b.prefix+"/"+b.name, tail.Index{Volume: b.v.Owner.Identity().ID, Cluster: b.cluster, Node: fmt.Sprint(b.node), Written: time.Now()}, p)
 }
 
 // publish uploads all sealed segments, and writes the manifests.
@@ -241,7 +242,7 @@ func (b *broker) publish() {
 	put := func(key string, content []byte, err error) {
 		must(b.t, errors.Join(err, b.store.Put(b.t.Context(), key, objstore.BytesBody(content), objstore.PutOptions{})))
 	}
-	for _, p := range b.v.Partitions() {
+	for _, p := range b.v.Table.Partitions() {
 		for _, s := range p.Segments() {
 			if !s.Active && !s.CountsAsUploaded() && p.Reason() == "" {
 				must(b.t, b.upload(p, s))
@@ -255,17 +256,17 @@ func (b *broker) publish() {
 			put(key, content, err)
 		}
 	}
-	m, key, err := b.v.VolumeManifest()
+	m, key, err := b.v.Manifest()
 	must(b.t, err)
 	m.Written = time.Now()
 	content, err := storefmt.EncodeManifest(*m)
 	put(key, content, err)
 }
 
-func (b *broker) upload(p *tier.Partition, s tier.Segment) error {
+func (b *broker) upload(p *segments.Partition, s segments.Segment) error {
 	ctx := b.t.Context()
-	verification, err := b.v.Parts().Transfers.Verify(ctx, p, s)
-	if refused, ok := errors.AsType[*tier.Refused](err); ok && refused.Reason == tier.ReasonEmpty {
+	verification, err := b.v.Transfers.Verify(ctx, p, s)
+	if refused, ok := errors.AsType[*segments.Refused](err); ok && refused.Reason == segments.ReasonEmpty {
 		return nil
 	} else if err != nil {
 		return err

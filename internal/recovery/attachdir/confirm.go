@@ -16,8 +16,8 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const (
@@ -74,7 +74,7 @@ func (c *confirmations) run(ctx context.Context) {
 			return
 		case <-due:
 		case <-c.wakeup:
-		case <-c.Volume.Attached().RolledBack():
+		case <-c.Volume.Seeder.Attached().RolledBack():
 		}
 	}
 }
@@ -124,7 +124,7 @@ func (c *confirmations) confirm(ctx context.Context, confirmation attachplan.Con
 	}
 	defer c.writing.release()
 	plan := confirmation.Plan
-	dirs := dirsOf(c.Volume.Attached().Dirs(), plan.ID)
+	dirs := dirsOf(c.Volume.Seeder.Attached().Dirs(), plan.ID)
 	digest := plan.Digest()
 	for _, o := range required {
 		if _, ok := dirs[o.Name]; !ok {
@@ -141,7 +141,7 @@ func (c *confirmations) confirm(ctx context.Context, confirmation attachplan.Con
 
 // write stores a confirmation. The caller has acquired c.writing.
 func (c *confirmations) write(ctx context.Context, confirmation *attachplan.Confirmation) error {
-	if err := c.Volume.CheckOwner(ctx); err != nil {
+	if err := c.Volume.Owner.Check(ctx); err != nil {
 		return err
 	}
 	delete(c.checked, confirmation.Plan.ID)
@@ -159,11 +159,11 @@ func (c *confirmations) update(ctx context.Context) (remain bool, err error) {
 	if err != nil || len(noted) == 0 {
 		return false, err
 	}
-	if err := c.Volume.Complete(ctx); err != nil {
+	if err := c.Volume.Scanner.Wait(ctx); err != nil {
 		return true, err
 	}
 	preparing := c.preparing.Load()
-	all := c.Volume.Attached().Dirs()
+	all := c.Volume.Seeder.Attached().Dirs()
 	for id, written := range noted {
 		dirs := dirsOf(all, id)
 		idle := preparing == nil || *preparing != id
@@ -186,7 +186,7 @@ func (c *confirmations) update(ctx context.Context) (remain bool, err error) {
 }
 
 // limitTo removes all other directories from a plan's confirmation.
-func (c *confirmations) limitTo(ctx context.Context, id string, dirs map[string]tier.AttachedDir) error {
+func (c *confirmations) limitTo(ctx context.Context, id string, dirs map[string]seed.AttachedDir) error {
 	stored, err := attachplan.Read(ctx, c.Store, c.Prefix, c.volumeName(), id)
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
@@ -209,7 +209,7 @@ func (c *confirmations) limitTo(ctx context.Context, id string, dirs map[string]
 
 // delete deletes a plan's confirmation, and then its note.
 func (c *confirmations) delete(ctx context.Context, id string) error {
-	if err := c.Volume.CheckOwner(ctx); err != nil {
+	if err := c.Volume.Owner.Check(ctx); err != nil {
 		return err
 	}
 	if err := attachplan.Delete(ctx, c.Store, c.Prefix, c.volumeName(), id); err != nil {
@@ -224,11 +224,11 @@ func (c *confirmations) delete(ctx context.Context, id string) error {
 	})
 }
 
-func (c *confirmations) volumeName() string { return c.Volume.Identity().Name }
+func (c *confirmations) volumeName() string { return c.Volume.Owner.Identity().Name }
 
 // notes returns when each plan's note was written, by plan id.
 func (c *confirmations) notes() (map[string]time.Time, error) {
-	dir, err := sys.Open(c.Volume.StateDir(), backing.AttachesDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	dir, err := sys.Open(c.Volume.Disk.State, backing.AttachesDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
@@ -252,8 +252,8 @@ func (c *confirmations) notes() (map[string]time.Time, error) {
 
 // inNotes runs a durable step in the directory of the notes.
 func (c *confirmations) inNotes(step string, do func(dir int) error) error {
-	return c.Volume.Attached().Step(step, func() error {
-		dir, err := durable.Mkdir(c.Volume.StateDir(), backing.AttachesDir, 0o700)
+	return c.Volume.Seeder.Attached().Step(step, func() error {
+		dir, err := durable.Mkdir(c.Volume.Disk.State, backing.AttachesDir, 0o700)
 		if err != nil {
 			return err
 		}
@@ -263,8 +263,8 @@ func (c *confirmations) inNotes(step string, do func(dir int) error) error {
 }
 
 // dirsOf returns the directories of one plan.
-func dirsOf(all map[string]tier.AttachedDir, planID string) map[string]tier.AttachedDir {
+func dirsOf(all map[string]seed.AttachedDir, planID string) map[string]seed.AttachedDir {
 	dirs := maps.Clone(all)
-	maps.DeleteFunc(dirs, func(_ string, dir tier.AttachedDir) bool { return dir.Plan != planID })
+	maps.DeleteFunc(dirs, func(_ string, dir seed.AttachedDir) bool { return dir.Plan != planID })
 	return dirs
 }

@@ -114,7 +114,7 @@ func (d *directory) space() int64 {
 // build creates the directory. It uses other copies of the segments that turn out to be unusable.
 func (d *directory) build(ctx context.Context) error {
 	review := func(l *catalog.Log) (*catalog.Log, error) { return l, d.use(ctx, l) }
-	_, err := d.Volume.Parts().Seeder.Build(ctx, d.log, seed.BuildOptions{Adjust: d.adjust, Review: review})
+	_, err := d.Volume.Seeder.Build(ctx, d.log, seed.BuildOptions{Adjust: d.adjust, Review: review})
 	return err
 }
 
@@ -177,12 +177,12 @@ func (d *directory) steps() int64 {
 
 // reserve waits for the memory that the index files of a piece need.
 func (d *directory) reserve(ctx context.Context, p piece) (release func(), err error) {
-	return d.Volume.Parts().Seeder.Indexes.Reserve(ctx, p.sidecarMemory(), nil)
+	return d.Volume.Seeder.Indexes.Reserve(ctx, p.sidecarMemory(), nil)
 }
 
 // reserveLong is reserve for a step that may also transfer a segment.
 func (d *directory) reserveLong(ctx context.Context, p piece) (release func(), err error) {
-	return d.Volume.Parts().Seeder.Indexes.ReserveLong(ctx, p.sidecarMemory())
+	return d.Volume.Seeder.Indexes.ReserveLong(ctx, p.sidecarMemory())
 }
 
 // sidecars returns the index files of a whole segment, as the new topic has them.

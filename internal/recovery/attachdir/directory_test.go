@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // newSource returns a broker of the cluster "old" that has published a log as old-0.
@@ -178,7 +178,7 @@ func TestSourceMovesOn(t *testing.T) {
 
 	start := h[:perFile].next()
 	for _, suffix := range []string{".log", ".index", ".timeindex", ".txnindex", ".snapshot"} {
-		must(t, src.v.Unlink(src.openDir("old-0"), segment.FormatBaseOffset(0)+suffix))
+		must(t, src.v.Namespace.Unlink(src.openDir("old-0"), segment.FormatBaseOffset(0)+suffix))
 	}
 	src.unmount()
 	src.writeLog("old-0", h, 4*perFile, start)
@@ -292,7 +292,7 @@ func TestFirstUse(t *testing.T) {
 	b.openFile("new-0", b.partition("new-0").Segments()[0].Name()).Release()
 	for _, when := range []string{"at first", "after a remount"} {
 		b.publish()
-		m, _, err := b.v.VolumeManifest()
+		m, _, err := b.v.Manifest()
 		if err != nil || len(m.Partitions)+len(m.Logs) > 0 || len(keys(b.store, "p/a/.tierfs/manifest-"))+len(keys(b.store, "_shared/fresh/new-0")) > 0 {
 			t.Errorf("%s the volume has announced %+v: %v", when, m, err)
 		}
@@ -303,7 +303,7 @@ func TestFirstUse(t *testing.T) {
 	}
 	b.createTopic("new-0")
 	b.publish()
-	local := slices.DeleteFunc(b.partition("new-0").Segments(), func(s tier.Segment) bool { return s.State != tier.Uploaded })
+	local := slices.DeleteFunc(b.partition("new-0").Segments(), func(s segments.Segment) bool { return s.State != segments.Uploaded })
 	if uploads := keys(b.store, "_shared/fresh/new-0", ".log"); len(uploads) != 3 || len(local) != 3 {
 		t.Errorf("the first segment, the tail and the abort markers are uploaded as %v", uploads)
 	}

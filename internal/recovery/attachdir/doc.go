@@ -2,7 +2,7 @@
 // a plan from the store, and confirms them there. A plan arrives through the control socket, or
 // through the store (see [Mount.Listen]).
 //
-// A directory is a seeded one (see [tier.Volume.Plant]) without a topic id. It contains exactly the
+// A directory is a seeded one (see [seed.Seeder.Seed]) without a topic id. It contains exactly the
 // offsets that the plan names:
 //
 //	a marker       for each sealed segment that is wholly inside the range

@@ -64,10 +64,10 @@ func (m *Mount) Listen(ctx context.Context, o ListenOptions) {
 func (l *listener) poll(ctx context.Context) {
 	o := l.mount.opt
 	// A directory without a running broker can have the ids of one that runs elsewhere.
-	if !l.Enabled() || !o.Volume.Attached().BrokerRuns() {
+	if !l.Enabled() || !o.Volume.Seeder.Attached().BrokerRuns() {
 		return
 	}
-	meta, err := o.Volume.Attached().MetaProperties()
+	meta, err := o.Volume.Seeder.Attached().MetaProperties()
 	if err != nil {
 		return
 	}
@@ -134,7 +134,7 @@ func (l *listener) start(ctx context.Context, box attachplan.Mailbox, id string,
 	if do == nil {
 		return
 	}
-	r := &responder{Options: o, box: box, id: id, volume: o.Volume.Identity().Name, node: node}
+	r := &responder{Options: o, box: box, id: id, volume: o.Volume.Owner.Identity().Name, node: node}
 	serving, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { r.serve(serving, do) })

@@ -38,7 +38,7 @@ func TestIndexFilesStayWithinTheBudget(t *testing.T) {
 			if mode != "referenced" {
 				b.store, b.from, b.ring = sim.New(sim.Options{}), src.store, newRing(t)
 			}
-			b.format(t).start().v.Parts().Seeder.Indexes = seed.NewIndexBudget(fitting*indexSize + indexSize/2)
+			b.format(t).start().v.Seeder.Indexes = seed.NewIndexBudget(fitting*indexSize + indexSize/2)
 
 			var mu sync.Mutex
 			var running, most int

@@ -12,13 +12,13 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Options describe a mount.
 type Options struct {
-	Volume *tier.Volume
+	Volume *segments.Volume
 	// Store is the volume's store, with the key prefixes of its volumes and of its shared objects.
 	Store               objstore.Store
 	Prefix, SharePrefix string
@@ -122,10 +122,10 @@ func (m *Mount) Discard(ctx context.Context, planID string) (result Result, err 
 		return result, err
 	}
 	defer m.requests.release()
-	if err := m.opt.Volume.Complete(ctx); err != nil {
+	if err := m.opt.Volume.Scanner.Wait(ctx); err != nil {
 		return result, err
 	}
-	attached := m.opt.Volume.Attached()
+	attached := m.opt.Volume.Seeder.Attached()
 	if meta, err := attached.MetaProperties(); err == nil {
 		_, result.Node, _ = parseMeta(meta) // it only labels the result
 	}
@@ -145,7 +145,7 @@ func (m *Mount) Discard(ctx context.Context, planID string) (result Result, err 
 
 // identify returns the broker's node id. It fails unless the volume can take the plan's directories.
 func (m *Mount) identify(ctx context.Context, plan *attachplan.Plan) (int32, error) {
-	attached := m.opt.Volume.Attached()
+	attached := m.opt.Volume.Seeder.Attached()
 	if err := attached.Check(ctx); err != nil {
 		return 0, err
 	}

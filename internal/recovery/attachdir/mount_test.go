@@ -170,17 +170,17 @@ func TestMembership(t *testing.T) {
 		"deleted topic": func(b *broker) {
 			b.deleteReplica("new-0")
 			b.collect()
-			_, err := b.v.Announce(b.t.Context())
+			_, err := b.v.Member.Announce(b.t.Context())
 			must(b.t, err)
 		},
 		"decommissioned": func(b *broker) {
 			p := b.partition("new-0")
 			must(b.t, p.EndTiering())
 			for _, s := range p.Segments() {
-				must(b.t, b.v.Rehydrate(b.t.Context(), s.File))
-				must(b.t, b.v.Parts().Transfers.DiscardUpload(s.File))
+				must(b.t, b.v.Transfers.Rehydrate(b.t.Context(), s.File))
+				must(b.t, b.v.Transfers.DiscardUpload(s.File))
 			}
-			if done, err := b.v.Parts().Decommission(b.t.Context()); !done || err != nil || len(keys(b.store, "q/")) > 0 {
+			if done, err := b.v.Decommission(b.t.Context()); !done || err != nil || len(keys(b.store, "q/")) > 0 {
 				b.t.Errorf("%v, %v; left: %v", done, err, keys(b.store, "q/"))
 			}
 		},
@@ -206,7 +206,7 @@ func TestMembership(t *testing.T) {
 				t.Errorf("the member object is %q", body)
 			}
 			must(t, b.store.Delete(t.Context(), member))
-			_, err := b.start().v.Announce(t.Context())
+			_, err := b.start().v.Member.Announce(t.Context())
 			if _, ok := b.store.Bytes(member); !ok || err != nil {
 				t.Errorf("the volume is no member after a remount: %v", err)
 			}

@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const (
@@ -43,7 +43,7 @@ type request struct {
 // run builds the missing directories. Unless the caller has chosen the entries, it leaves out those
 // that another log directory of the broker has.
 func (r *request) run(ctx context.Context, entries []attachplan.Entry, chosen bool) ([]Outcome, error) {
-	attached := r.Volume.Attached()
+	attached := r.Volume.Seeder.Attached()
 	dirs := attached.Dirs()
 	var elsewhere map[string]string
 	if slices.ContainsFunc(entries, func(e attachplan.Entry) bool { return !attached.Exists(e.Dir()) }) {
@@ -76,7 +76,7 @@ func (r *request) run(ctx context.Context, entries []attachplan.Entry, chosen bo
 }
 
 // existsError explains why a name is taken. dir is zero unless an attach has built the directory.
-func existsError(dir tier.AttachedDir, planID string) error {
+func existsError(dir seed.AttachedDir, planID string) error {
 	const restart = "a restart of the broker also removes the directory"
 	switch {
 	case dir.Plan == "" || dir.Opened:
@@ -99,7 +99,7 @@ func (r *request) inOtherLogDirs(ctx context.Context) (map[string]string, error)
 	node := strconv.Itoa(int(r.node))
 	for _, v := range volumes {
 		otherNode := v.Node != "" && v.Node != node
-		if !v.Running || v.Name == r.Volume.Identity().Name || otherNode {
+		if !v.Running || v.Name == r.Volume.Owner.Identity().Name || otherNode {
 			continue
 		}
 		confirmed, err := attachplan.Read(ctx, r.Store, r.Prefix, v.Name, r.plan.ID)
@@ -227,8 +227,8 @@ func each(ctx context.Context, jobs []job, do func(job)) error {
 }
 
 // checkSpace fails if writing that many bytes would make the broker's writes fail.
-func checkSpace(v *tier.Volume, need int64) error {
-	if free := v.Attached().FreeSpace(); need > 0 && need > free {
+func checkSpace(v *segments.Volume, need int64) error {
+	if free := v.Seeder.Attached().FreeSpace(); need > 0 && need > free {
 		return fmt.Errorf("the indexes and local segments need up to %s, and the disk has %s to spare; free some space, or attach fewer topics at a time",
 			humanize.IBytes(uint64(need)), humanize.IBytes(uint64(max(free, 0))))
 	}

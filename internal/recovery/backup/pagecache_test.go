@@ -40,8 +40,8 @@ func TestBackupLeavesPagesToUpload(t *testing.T) {
 				return int(n)
 			}
 
-			p, _ := v.PartitionOf(replicatest.Partition)
-			verified, err := v.Parts().Transfers.Verify(t.Context(), p, p.Segments()[0])
+			p, _ := v.Table.PartitionOf(replicatest.Partition)
+			verified, err := v.Transfers.Verify(t.Context(), p, p.Segments()[0])
 			w.must(err)
 			defer verified.Close()
 			if !uploading {

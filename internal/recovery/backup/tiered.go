@@ -19,13 +19,12 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
 // Tiered is the [Volume] of a mount. Only the first three fields are required.
 type Tiered struct {
-	Volume *tier.Volume
+	Volume *segments.Volume
 	Root   int    // a descriptor of the backing directory
 	Prefix string // the store's key prefix
 
@@ -51,27 +50,27 @@ const maxFile = 64 << 20
 
 // Identity implements [Volume].
 func (t *Tiered) Identity() (Identity, error) {
-	switch broker := t.Volume.Broker(); {
+	switch broker := t.Volume.Table.Broker(); {
 	case broker == nil:
 		return Identity{}, ErrNotReady
 	case broker.Kind() != layout.Kafka:
 		return Identity{}, fmt.Errorf("%w, and this volume has the layout %s", ErrNotKafka, broker.Kind())
-	case t.Volume.Unread() > 0:
+	case t.Volume.Scanner.Remaining() > 0:
 		return Identity{}, ErrNotReady
 	}
 	meta, err := readOptional(t.Root, storefmt.MetaFile)
 	if err != nil {
 		return Identity{}, err
 	}
-	v := t.Volume.Identity()
+	v := t.Volume.Owner.Identity()
 	id := Identity{
-		Prefix: t.Prefix, Name: v.Name, ID: v.ID, Clone: t.Volume.IsClone(),
+		Prefix: t.Prefix, Name: v.Name, ID: v.ID, Clone: t.Volume.Owner.IsClone(),
 		Cluster: valueOf(meta, "cluster.id="), Node: cmp.Or(valueOf(meta, "node.id="), valueOf(meta, "broker.id=")),
 	}
 	switch {
 	case id.Cluster != "":
 		return id, nil
-	case len(t.Volume.Partitions()) == 0:
+	case len(t.Volume.Table.Partitions()) == 0:
 		return Identity{}, ErrNotReady
 	}
 	return Identity{}, fmt.Errorf("%s has no cluster.id, which the backup needs", storefmt.MetaFile)
@@ -101,7 +100,7 @@ func (t *Tiered) Prepare(ctx context.Context) error {
 	if t.Paused != nil && t.Paused() {
 		return upload.ErrPaused
 	}
-	if err := t.Volume.Owner(); err != nil || t.Manifests == nil {
+	if err := t.Volume.Owner.Err(); err != nil || t.Manifests == nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.ManifestTimeout)
@@ -111,7 +110,7 @@ func (t *Tiered) Prepare(ctx context.Context) error {
 }
 
 // CheckOwner implements [Volume].
-func (t *Tiered) CheckOwner(ctx context.Context) error { return t.Volume.CheckOwner(ctx) }
+func (t *Tiered) CheckOwner(ctx context.Context) error { return t.Volume.Owner.Check(ctx) }
 
 // SetHasTails implements [Volume].
 func (t *Tiered) SetHasTails(has bool) error {
@@ -119,7 +118,7 @@ func (t *Tiered) SetHasTails(has bool) error {
 	if has {
 		step = "tails:set"
 	}
-	return t.Volume.Attached().Step(step, func() error { return backing.SetHasTails(t.Volume.StateDir(), has) })
+	return t.Volume.Seeder.Attached().Step(step, func() error { return backing.SetHasTails(t.Volume.Disk.State, has) })
 }
 
 // Watermarks implements [Volume].
@@ -185,10 +184,10 @@ func (t *Tiered) Logs() ([]Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	broker := t.Volume.Broker()
+	broker := t.Volume.Table.Broker()
 	cleaned, _ := t.datedCheckpoint(broker.CompactedFile()) // if it is unreadable, the cleaner cannot run
 	var logs []Log
-	for _, p := range t.Volume.Partitions() {
+	for _, p := range t.Volume.Table.Partitions() {
 		l := Log{Name: p.Path()}
 		name, excluded := broker.Classify(l.Name)
 		if excluded != "" || broker.Moving(l.Name) {
@@ -210,24 +209,24 @@ func (t *Tiered) Logs() ([]Log, error) {
 }
 
 // addSegments completes a log from its partition's segments.
-func (t *Tiered) addSegments(l *Log, p *tier.Partition) error {
-	if p.Reason() == tier.ReasonHiddenFile {
-		return errors.New(string(tier.ReasonHiddenFile))
+func (t *Tiered) addSegments(l *Log, p *segments.Partition) error {
+	if p.Reason() == segments.ReasonHiddenFile {
+		return errors.New(string(segments.ReasonHiddenFile))
 	}
-	segments, incomplete := p.SegmentsInSwap()
-	if len(segments) == 0 {
+	all, incomplete := p.SegmentsInSwap()
+	if len(all) == 0 {
 		return nil
 	}
-	active := segments[len(segments)-1].Start
+	active := all[len(all)-1].Start
 	l.First = p.FirstOffset()
 	l.Start = max(l.Start, l.First)
 	lowest := l.Start
-	if t.KeepsHistory != nil && t.KeepsHistory(p.Name().Topic) && !t.Volume.IsClone() {
+	if t.KeepsHistory != nil && t.KeepsHistory(p.Name().Topic) && !t.Volume.Owner.IsClone() {
 		l.KeepsHistory = true
 		lowest = l.First
 		t.addRemoved(l, p)
 		// The history must not take the cleaner's output for the original records.
-		l.Cleaned = max(l.Cleaned, t.Volume.Parts().Removals.ReplacedBelow(p))
+		l.Cleaned = max(l.Cleaned, t.Volume.Removals.ReplacedBelow(p))
 	}
 	l.Cleaned = min(max(l.Cleaned, incomplete), active)
 	if t.Manifests != nil {
@@ -240,11 +239,11 @@ func (t *Tiered) addSegments(l *Log, p *tier.Partition) error {
 	l.Uploaded = max(min(l.Uploaded, active), lowest)
 	// Only a manifest says which uploads belong to a compacted log.
 	findable := !t.unlisted && !l.Compacted
-	first := sort.Search(len(segments), func(i int) bool { return segments[i].Start > l.Uploaded }) - 1
-	for _, s := range segments[max(first, 0):] {
-		local := s.State == tier.Local || s.State == tier.Uploaded
+	first := sort.Search(len(all), func(i int) bool { return all[i].Start > l.Uploaded }) - 1
+	for _, s := range all[max(first, 0):] {
+		local := s.State == segments.Local || s.State == segments.Uploaded
 		l.Segments = append(l.Segments, Segment{
-			Base: s.Start, Uploaded: !local || (s.State == tier.Uploaded && findable),
+			Base: s.Start, Uploaded: !local || (s.State == segments.Uploaded && findable),
 			Open: func(ctx context.Context) (File, error) { return t.open(ctx, p, s) },
 		})
 	}
@@ -252,8 +251,8 @@ func (t *Tiered) addSegments(l *Log, p *tier.Partition) error {
 }
 
 // addRemoved sets l.Removed.
-func (t *Tiered) addRemoved(l *Log, p *tier.Partition) {
-	for _, s := range t.Volume.Parts().Removals.Recent(p) {
+func (t *Tiered) addRemoved(l *Log, p *segments.Partition) {
+	for _, s := range t.Volume.Removals.Recent(p) {
 		one := RemovedSegment{Segment: Segment{Base: s.Start, Uploaded: s.Uploaded}, Next: s.Next, Cleaned: s.Cleaned}
 		if s.Original {
 			one.Open = func(ctx context.Context) (File, error) { return t.openRemoved(ctx, p, s) }

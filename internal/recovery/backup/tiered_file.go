@@ -19,15 +19,14 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // tieredFile is a segment of a [Tiered] volume.
 type tieredFile struct {
 	ctx     context.Context // bounds the reads after an eviction
 	t       *Tiered
-	p       *tier.Partition
-	s       tier.Segment
+	p       *segments.Partition
+	s       segments.Segment
 	fd      int
 	suffix  string // follows the names of the segment's files
 	release func() // may be nil
@@ -36,7 +35,7 @@ type tieredFile struct {
 	end int64      // of the furthest local read
 }
 
-func (t *Tiered) open(ctx context.Context, p *tier.Partition, s tier.Segment) (File, error) {
+func (t *Tiered) open(ctx context.Context, p *segments.Partition, s segments.Segment) (File, error) {
 	fd, err := s.File.Handle().Open(t.Root, unix.O_RDONLY|unix.O_NOATIME|unix.O_CLOEXEC|unix.O_NOFOLLOW)
 	if err != nil {
 		return nil, err
@@ -45,22 +44,22 @@ func (t *Tiered) open(ctx context.Context, p *tier.Partition, s tier.Segment) (F
 }
 
 // openRemoved opens a segment that the broker has renamed in order to delete it.
-func (t *Tiered) openRemoved(ctx context.Context, p *tier.Partition, s segments.RemovedSegment) (File, error) {
+func (t *Tiered) openRemoved(ctx context.Context, p *segments.Partition, s segments.RemovedSegment) (File, error) {
 	fd, err := s.Inode.Open(t.Root, unix.O_RDONLY|unix.O_NOATIME|unix.O_CLOEXEC|unix.O_NOFOLLOW)
 	if errors.Is(err, unix.ESTALE) {
 		return nil, fs.ErrNotExist
 	} else if err != nil {
 		return nil, err
 	}
-	f := t.Volume.Parts().Table.FileOf(s.Inode)
-	segment := tier.Segment{File: f, Start: s.Start}
+	f := t.Volume.Table.FileOf(s.Inode)
+	segment := segments.Segment{File: f, Start: s.Start}
 	return &tieredFile{ctx: ctx, t: t, p: p, s: segment, fd: fd, suffix: strings.TrimPrefix(s.Name(), segment.Name()), release: f.Release}, nil
 }
 
 // Close drops what the backup has read from the page cache, because the mount caches the same data.
 // It leaves that to an upload of the segment, which would otherwise have to read the disk again.
 func (f *tieredFile) Close() error {
-	if !f.t.Volume.Parts().Transfers.KeepsPages(f.s.File) {
+	if !f.t.Volume.Transfers.KeepsPages(f.s.File) {
 		pagedrop.Drop(f.fd, 0, f.end)
 	}
 	if f.release != nil {

@@ -22,7 +22,7 @@ func TestTiered(t *testing.T) {
 	w := &world{T: t, store: sim.New(sim.Options{})}
 	v := replicatest.New(t, w.store, "v", 2)
 	v.Start()
-	manifests := upload.New(upload.Options{Volume: v.Volume, Store: w.store}).Manifests(time.Hour)
+	manifests := upload.New(upload.Options{Volume: v.Released, Store: w.store}).Manifests(time.Hour)
 	b := backup.New(backup.Options{
 		Volume: &backup.Tiered{Volume: v.Volume, Root: v.Root, Prefix: replicatest.Prefix, Manifests: manifests, ManifestTimeout: time.Hour},
 		Store:  w.store, Interval: interval,
@@ -37,7 +37,7 @@ func TestTiered(t *testing.T) {
 	commit := func(watermark int) {
 		w.must(os.WriteFile(checkpoint, fmt.Appendf(nil, "0\n1\nt 0 %d\n", watermark), 0o644))
 	}
-	at := tail.Location{Dir: "p/v", ID: tail.IDOf(v.Identity().ID, replicatest.Group)}
+	at := tail.Location{Dir: "p/v", ID: tail.IDOf(v.Owner.Identity().ID, replicatest.Group)}
 	wantTail := func(from, next int) { // batches have four offsets and the same size
 		t.Helper()
 		w.must(b.Round(t.Context()))

@@ -12,7 +12,8 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 var earlierA = gc.Target{Volume: "a", Earlier: true}
@@ -27,12 +28,12 @@ func (w *world) replace() *replicatest.Broker {
 		b.Segment(start)
 	}
 	var err error
-	b.Volume, err = tier.Open(w.t.Context(), tier.Options{
+	b.Volume, err = segments.Open(w.t.Context(), segments.Options{
 		Root: b.Root, Store: w.Store, Prefix: replicatest.Prefix, Name: "a", TakeOwnership: true,
-		Share: tier.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1},
+		Share: membership.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1},
 	})
 	w.do(err)
-	w.do(b.CheckOwner(w.t.Context()))
+	w.do(b.Owner.Check(w.t.Context()))
 	return b
 }
 
@@ -69,7 +70,7 @@ func TestEarlier(t *testing.T) {
 					return slices.Contains(earlier, key) && key != "p/a/owner" && key != "p/a/.tierfs/manifest" && !adopted
 				})
 				p := w.prepare(earlierA)
-				w.do(b.Parts().Owner.Heartbeat(w.t.Context()))
+				w.do(b.Owner.Heartbeat(w.t.Context()))
 				w.do(w.run(p))
 				w.same("keys", w.Keys(), want)
 				w.same("plan", []any{p.State, p.References, p.SharedSegments}, "[replaced 3 2]")

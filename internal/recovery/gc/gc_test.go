@@ -86,7 +86,7 @@ func TestStates(t *testing.T) {
 			inWorld(t, func(w *world) {
 				b := w.broker("a", 1)
 				time.Sleep(time.Second)
-				tc.then(w, func() { w.do(b.Parts().Owner.FinalHeartbeat(w.t.Context())); b.Close() }, b.Open)
+				tc.then(w, func() { w.do(b.Owner.FinalHeartbeat(w.t.Context())); b.Close() }, b.Open)
 				p, before := w.plan("a"), w.Keys()
 				w.same("states", []any{p.State, w.list()["a"].State}, []any{tc.want, tc.want})
 				if err := w.run(p); tc.want != gc.InUse {

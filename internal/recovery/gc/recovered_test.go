@@ -12,7 +12,8 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // rehearse runs `restore --as clone`, and does not mount the result.
@@ -36,7 +37,7 @@ func TestEndRehearsal(t *testing.T) {
 			if b := w.rehearse("a"); mounted {
 				b.Open()
 				b.WriteManifests()
-				w.do(b.Parts().Owner.FinalHeartbeat(w.t.Context()))
+				w.do(b.Owner.FinalHeartbeat(w.t.Context()))
 			} else {
 				time.Sleep(time.Hour)
 			}
@@ -66,9 +67,9 @@ func TestEndFork(t *testing.T) {
 			w.do(os.WriteFile(filepath.Join(original.Dir, name), []byte("0\n1\nt 0 1000\n"), 0o644))
 		}
 		original.Open()
-		p, _ := original.PartitionOf(replicatest.Partition)
+		p, _ := original.Table.PartitionOf(replicatest.Partition)
 		for _, s := range p.Segments()[:2] {
-			w.do(original.Evict(w.t.Context(), p, s))
+			w.do(original.Transfers.Evict(w.t.Context(), p, s))
 		}
 		original.WriteManifests()
 		original.Close()
@@ -77,14 +78,14 @@ func TestEndFork(t *testing.T) {
 		fork := replicatest.Empty(w.t, w.Store, "a")
 		w.do(exec.Command("cp", "-a", original.Dir+"/.", fork.Dir).Run())
 		var err error
-		fork.Volume, err = tier.Open(w.t.Context(), tier.Options{
-			Root: fork.Root, Store: w.Store, Prefix: "staging", Name: "a", Share: tier.Sharing{Group: replicatest.Group, Prefix: "staging", Wait: 1},
+		fork.Volume, err = segments.Open(w.t.Context(), segments.Options{
+			Root: fork.Root, Store: w.Store, Prefix: "staging", Name: "a", Share: membership.Sharing{Group: replicatest.Group, Prefix: "staging", Wait: 1},
 		})
 		w.do(err)
-		w.do(fork.TakeOwnership(w.t.Context(), false))
-		w.do(fork.Parts().Renewer.Renew(w.t.Context()))
+		w.do(fork.Owner.Take(w.t.Context(), false))
+		w.do(fork.Renewer.Renew(w.t.Context()))
 		fork.WriteManifests()
-		w.do(fork.Parts().Owner.FinalHeartbeat(w.t.Context()))
+		w.do(fork.Owner.FinalHeartbeat(w.t.Context()))
 
 		w.opt.Prefix, w.opt.SharePrefix = "staging", "staging"
 		v := w.list()["a"]

@@ -12,7 +12,8 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // A clone neither claims a running broker's volume nor deletes its objects, whatever the clone's
@@ -37,12 +38,12 @@ func TestClone(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, start := range []uint64{0, catalogtest.PerSegment} {
-		if err := v.Unlink(tier.Dir{FD: fd, Handle: h}, backing.SegmentName(start)); err != nil {
+		if err := v.Namespace.Unlink(segments.Dir{FD: fd, Handle: h}, backing.SegmentName(start)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	due, _ := v.Due(time.Now().Add(time.Hour), 10)
-	if n, err := v.Parts().Collector.Collect(t.Context(), due); n != 2 || err != nil {
+	due, _ := v.Deletions.Due(time.Now().Add(time.Hour), 10)
+	if n, err := v.Collector.Collect(t.Context(), due); n != 2 || err != nil {
 		t.Errorf("retired %d of %d, %v", n, len(due), err)
 	}
 	after := b.Keys()
@@ -60,7 +61,7 @@ func TestClone(t *testing.T) {
 		t.Errorf("the owner was %s, is %s", owner, now)
 	}
 	o.Root = open(t, t.TempDir())
-	if _, err := Run(t.Context(), o); err == nil || errors.Is(err, tier.ErrNotOwner) {
+	if _, err := Run(t.Context(), o); err == nil || errors.Is(err, ownership.ErrNotOwner) {
 		t.Errorf("a second clone of the same name: %v", err)
 	}
 }

@@ -139,10 +139,10 @@ func TestArchivedObjects(t *testing.T) {
 		t.Fatalf("%+v, %v", result, err)
 	}
 	mount := mounted(t, o.Root, b)
-	if p, ok := mount.PartitionOf("copied-0"); !ok || result.Segments != 2 || p.Segments()[0].Record.UploadID != again.UploadID {
+	if p, ok := mount.Table.PartitionOf("copied-0"); !ok || result.Segments != 2 || p.Segments()[0].Record.UploadID != again.UploadID {
 		t.Errorf("copied-0 does not use the other copy: %+v", result)
 	}
-	for _, tombstone := range mount.Tombstones() {
+	for _, tombstone := range mount.Deletions.Pending() {
 		if reference := tombstone.Record.Hold; reference == lost.Markers[0].Hold || reference == lost.Markers[1].Hold {
 			t.Errorf("a reference of the stopped partition is released: %+v", tombstone)
 		}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // runUntilRequest interrupts a restore at the first request that matches, which does not reach the
@@ -53,7 +53,7 @@ func TestInterruptedAtEveryRequest(t *testing.T) {
 						t.Errorf("%+v", got)
 					}
 				}
-				check(t, mounted(t, o.Root, b).CheckOwner(t.Context()))
+				check(t, mounted(t, o.Root, b).Owner.Check(t.Context()))
 			})
 		}
 	}
@@ -84,10 +84,10 @@ func TestInterruptedClaimYieldsToALaterRestore(t *testing.T) {
 	later := o
 	later.Root = open(t, t.TempDir())
 	mustRun(t, later)
-	if _, err := runAsPredicted(t, o); !errors.Is(err, tier.ErrNotOwner) {
+	if _, err := runAsPredicted(t, o); !errors.Is(err, ownership.ErrNotOwner) {
 		t.Errorf("the resumed restore: %v", err)
 	}
-	check(t, mounted(t, later.Root, b).CheckOwner(t.Context()))
+	check(t, mounted(t, later.Root, b).Owner.Check(t.Context()))
 	o.Explicit = true
 	o.TakeOver = true
 	mustRun(t, o)
@@ -107,7 +107,7 @@ func TestCompletedRestoreHasLostItsClaim(t *testing.T) {
 	}
 	o.Older = true
 	mustRun(t, o)
-	check(t, mounted(t, o.Root, b).CheckOwner(t.Context()))
+	check(t, mounted(t, o.Root, b).Owner.Check(t.Context()))
 }
 
 // The claim of the state that --older replaces is not the restore's own.

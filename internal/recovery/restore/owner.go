@@ -18,9 +18,10 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // checkClaim returns an error if the volume must not be claimed yet. now is the time on the store's
@@ -30,7 +31,7 @@ func (r *run) checkClaim(now time.Time) error {
 	switch {
 	case r.claims.lost && r.As == "" && !(r.TakeOver && r.Explicit):
 		return fmt.Errorf("%w: another restore or mount has claimed volume %s since this restore began. If that directory "+
-			"is no longer in use, add --volume %[2]s --take-ownership", tier.ErrNotOwner, r.Volume)
+			"is no longer in use, add --volume %[2]s --take-ownership", ownership.ErrNotOwner, r.Volume)
 	case r.claims.ownerChanged || r.claims.ownsAlready:
 		return nil // whileOwner checks in the store that the claim is still valid
 	case r.As != "":
@@ -52,15 +53,15 @@ func (r *run) checkClaim(now time.Time) error {
 
 // whileOwner claims the volume for the directory, and calls f. It writes heartbeats until f
 // returns, and fails if another mount or restore has claimed the volume meanwhile.
-func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volume) error) error {
-	v, err := tier.Open(ctx, tier.Options{Root: r.staging, Store: r.Store, Prefix: r.Prefix, Location: r.Location, Share: tier.Sharing{Prefix: r.SharePrefix}, Log: r.Log})
+func (r *run) whileOwner(ctx context.Context, f func(context.Context, *segments.Volume) error) error {
+	v, err := segments.Open(ctx, segments.Options{Root: r.staging, Store: r.Store, Prefix: r.Prefix, Location: r.Location, Share: membership.Sharing{Prefix: r.SharePrefix}, Log: r.Log})
 	if err != nil {
 		return err
 	}
 	defer v.Close() // the volume has no unsaved state
 	mayTake := (r.As == "" || len(r.completing) > 0) && (!r.claims.ownerChanged || (r.TakeOver && r.Explicit))
-	if err = v.CheckOwner(ctx); errors.Is(err, tier.ErrNotOwner) && mayTake {
-		err = v.TakeOwnership(ctx, false)
+	if err = v.Owner.Check(ctx); errors.Is(err, ownership.ErrNotOwner) && mayTake {
+		err = v.Owner.Take(ctx, false)
 	}
 	if err != nil {
 		return fmt.Errorf("claim volume %s: %w", r.result.Volume, err)
@@ -71,7 +72,7 @@ func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volu
 		for tick := time.Tick(ownership.HeartbeatInterval / 2); ; {
 			select {
 			case <-tick:
-				if err := v.Parts().Owner.Heartbeat(ctx); err != nil {
+				if err := v.Owner.Heartbeat(ctx); err != nil {
 					r.Log.Warn("cannot write a heartbeat", "err", err)
 				}
 			case <-stop:
@@ -87,7 +88,7 @@ func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volu
 	}
 	// The final heartbeat states that no mount is running, so that the restore of another broker
 	// does not rely on this volume for missing records.
-	if err := v.Parts().Owner.FinalHeartbeat(ctx); err != nil {
+	if err := v.Owner.FinalHeartbeat(ctx); err != nil {
 		return fmt.Errorf("confirm that this restore still owns volume %s: %w", r.result.Volume, err)
 	}
 	return nil

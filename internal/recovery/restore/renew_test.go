@@ -4,9 +4,10 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // sharedRestored restores a volume of shared segments into an empty directory, and returns the
@@ -26,15 +27,15 @@ func sharedRestored(t *testing.T) Options {
 // renews reports whether the next mount gives the first segment a new reference.
 func renews(t *testing.T, o Options) bool {
 	t.Helper()
-	v, err := tier.Open(t.Context(), tier.Options{Root: o.Root, Store: o.Store, Prefix: o.Prefix, Share: tier.Sharing{Group: replicatest.Group, Prefix: o.Prefix, Wait: 1}})
+	v, err := segments.Open(t.Context(), segments.Options{Root: o.Root, Store: o.Store, Prefix: o.Prefix, Share: membership.Sharing{Group: replicatest.Group, Prefix: o.Prefix, Wait: 1}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer v.Close()
-	p, _ := v.PartitionOf(replicatest.Partition)
+	p, _ := v.Table.PartitionOf(replicatest.Partition)
 	reference := func() marker.RefID { return p.Segments()[0].Record.Hold }
 	before := reference()
-	if err := v.Parts().Renewer.Renew(t.Context()); err != nil {
+	if err := v.Renewer.Renew(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return reference() != before

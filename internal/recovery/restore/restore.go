@@ -25,7 +25,7 @@ type Options struct {
 	Prefix string // prefix of all keys
 	// SharePrefix is the key prefix of shared objects.
 	SharePrefix string
-	Location    string // as in [tier.Options]
+	Location    string // as in [segments.Options]
 	Volume      string // the name of the volume in the store
 	// As is the name of a new volume for a rehearsal. This clone has the same records, and does not
 	// claim the original volume. If As is empty, the restore claims Volume itself.

@@ -18,9 +18,10 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const topicID = "AAAAAAAAAAAAAAAAAAAAAQ"
@@ -54,12 +55,12 @@ func options(root int, b *catalogtest.Bucket) Options {
 }
 
 // mounted opens a directory as a mount does, and returns its volume.
-func mounted(t *testing.T, root int, b *catalogtest.Bucket) *tier.Volume {
+func mounted(t *testing.T, root int, b *catalogtest.Bucket) *segments.Volume {
 	t.Helper()
 	if err := backing.CheckState(t.Context(), root); err != nil {
 		t.Fatal(err)
 	}
-	v, err := tier.Open(t.Context(), tier.Options{Root: root, Store: b, Prefix: catalogtest.Prefix})
+	v, err := segments.Open(t.Context(), segments.Options{Root: root, Store: b, Prefix: catalogtest.Prefix})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,33 +70,33 @@ func mounted(t *testing.T, root int, b *catalogtest.Bucket) *tier.Volume {
 
 // whole checks that a restored directory has all segments, that they are remote, and that the next
 // mount owns the volume.
-func whole(t *testing.T, root int, b *catalogtest.Bucket, segments int) *tier.Volume {
+func whole(t *testing.T, root int, b *catalogtest.Bucket, sealed int) *segments.Volume {
 	t.Helper()
 	v := mounted(t, root, b)
 	for _, path := range []string{"a-0", "b-3"} {
-		p, ok := v.PartitionOf(path)
+		p, ok := v.Table.PartitionOf(path)
 		if !ok || p.Reason() != "" {
 			t.Fatalf("%s: %v", path, ok)
 		}
 		all := p.Segments()
-		if len(all) != segments+1 || !all[segments].Active || all[segments].Start != uint64(segments*catalogtest.PerSegment) {
+		if len(all) != sealed+1 || !all[sealed].Active || all[sealed].Start != uint64(sealed*catalogtest.PerSegment) {
 			t.Errorf("%s: %+v", path, all)
 		}
-		for _, s := range all[:segments] {
-			if s.State != tier.Remote {
+		for _, s := range all[:sealed] {
+			if s.State != segments.Remote {
 				t.Errorf("%s/%d is %v", path, s.Start, s.State)
 			}
 		}
 	}
-	if err := v.CheckOwner(t.Context()); err != nil {
+	if err := v.Owner.Check(t.Context()); err != nil {
 		t.Error(err)
 	}
-	bounds, err := v.Bounds()
+	bounds, err := v.Table.Bounds()
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, _ := v.PartitionOf("b-3")
-	if why := bounds.Evictable(p.Name(), uint64(segments*catalogtest.PerSegment)); why != "" {
+	p, _ := v.Table.PartitionOf("b-3")
+	if why := bounds.Evictable(p.Name(), uint64(sealed*catalogtest.PerSegment)); why != "" {
 		t.Errorf("a start of the broker would read remote segments: %s", why)
 	}
 	return v
@@ -114,7 +115,7 @@ func TestRestore(t *testing.T) {
 		t.Errorf("%+v", result)
 	}
 	v := whole(t, root, b, 5)
-	if id := v.Identity(); id.ID != catalogtest.ID || id.Name != catalogtest.Volume {
+	if id := v.Owner.Identity(); id.ID != catalogtest.ID || id.Name != catalogtest.Volume {
 		t.Errorf("the volume is %+v", id)
 	}
 	for name, want := range map[string]string{
@@ -137,11 +138,11 @@ func TestRestore(t *testing.T) {
 // Every mount refuses an interrupted restore and says why. The next run continues without seeding
 // anything twice.
 func TestRestoreInterrupted(t *testing.T) {
-	const segments = 4
+	const sealed = 4
 	for _, op := range []string{"put", "head", "get", "list"} {
 		for _, after := range []int{1, 5, 20} {
 			t.Run(fmt.Sprint(op, after), func(t *testing.T) {
-				b, dir := lost(t, segments, time.Hour), t.TempDir()
+				b, dir := lost(t, sealed, time.Hour), t.TempDir()
 				root := open(t, dir)
 				var n atomic.Int64
 				ctx, cancel := context.WithCancel(t.Context())
@@ -163,7 +164,7 @@ func TestRestoreInterrupted(t *testing.T) {
 						t.Errorf("begun: %v, %v", begun, checkErr)
 					}
 					if begun {
-						if v, err := tier.Open(t.Context(), tier.Options{Root: root}); err == nil {
+						if v, err := segments.Open(t.Context(), segments.Options{Root: root}); err == nil {
 							v.Close()
 							t.Error("a version that knows no restores mounts it")
 						}
@@ -172,7 +173,7 @@ func TestRestoreInterrupted(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				whole(t, root, b, segments)
+				whole(t, root, b, sealed)
 			})
 		}
 	}
@@ -238,7 +239,7 @@ func TestRestoreTwice(t *testing.T) {
 		t.Fatal(err)
 	}
 	v := mounted(t, first, b)
-	if err := errors.Join(v.CheckOwner(t.Context()), v.Close()); err != nil {
+	if err := errors.Join(v.Owner.Check(t.Context()), v.Close()); err != nil {
 		t.Fatal(err)
 	}
 	o := options(second, b)
@@ -249,7 +250,7 @@ func TestRestoreTwice(t *testing.T) {
 	if _, err := Run(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
-	if err := mounted(t, first, b).CheckOwner(t.Context()); !errors.Is(err, tier.ErrNotOwner) {
+	if err := mounted(t, first, b).Owner.Check(t.Context()); !errors.Is(err, ownership.ErrNotOwner) {
 		t.Errorf("the first one: %v", err)
 	}
 	whole(t, second, b, 2)
@@ -294,10 +295,10 @@ func TestGapStopsOnePartition(t *testing.T) {
 				t.Fatalf("%+v, %v", result, err)
 			}
 			v := mounted(t, o.Root, b)
-			if _, ok := v.PartitionOf("a-0"); ok || !slices.Equal(starts(t, v, "b-3"), []uint64{0, 40, 80, 120}) || !unswept(t, dir) {
+			if _, ok := v.Table.PartitionOf("a-0"); ok || !slices.Equal(starts(t, v, "b-3"), []uint64{0, 40, 80, 120}) || !unswept(t, dir) {
 				t.Errorf("a-0 is there: %v; b-3 has %v; a-0's objects are safe: %v", ok, starts(t, v, "b-3"), unswept(t, dir))
 			}
-			if err := errors.Join(v.CheckOwner(t.Context()), v.Close()); err != nil {
+			if err := errors.Join(v.Owner.Check(t.Context()), v.Close()); err != nil {
 				t.Fatal(err)
 			}
 			o.Gaps = tc.gaps
@@ -308,8 +309,8 @@ func TestGapStopsOnePartition(t *testing.T) {
 			if got := starts(t, v, "a-0"); !slices.Equal(got, tc.starts) || len(starts(t, v, "b-3")) != 4 {
 				t.Errorf("a-0 has %v, want %v; b-3 has %v", got, tc.starts, starts(t, v, "b-3"))
 			}
-			if stopped, err := ReadIncomplete(o.Root); len(stopped.Partitions) > 0 || errors.Join(err, v.CheckOwner(t.Context())) != nil {
-				t.Errorf("still stopped: %v, %v; owner: %v", stopped, err, v.Owner())
+			if stopped, err := ReadIncomplete(o.Root); len(stopped.Partitions) > 0 || errors.Join(err, v.Owner.Check(t.Context())) != nil {
+				t.Errorf("still stopped: %v, %v; owner: %v", stopped, err, v.Owner.Err())
 			}
 		})
 	}
@@ -331,9 +332,9 @@ func matching(s *sim.Store, parts ...string) []string {
 }
 
 // starts returns the base offsets of a partition's segments, the active one included.
-func starts(t *testing.T, v *tier.Volume, name string) (out []uint64) {
+func starts(t *testing.T, v *segments.Volume, name string) (out []uint64) {
 	t.Helper()
-	p, ok := v.PartitionOf(name)
+	p, ok := v.Table.PartitionOf(name)
 	if !ok {
 		t.Fatalf("%s is not there", name)
 	}

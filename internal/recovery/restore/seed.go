@@ -14,12 +14,12 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
 	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // seed creates the planned partitions in the staging directory.
-func (r *run) seed(ctx context.Context, v *tier.Volume) error {
+func (r *run) seed(ctx context.Context, v *segments.Volume) error {
 	if err := seed.RemovePartial(r.staging); err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func (r *run) seed(ctx context.Context, v *tier.Volume) error {
 		if broker != nil {
 			registration.Layout = broker.Kind()
 		}
-		if err := v.Register(inc, registration); err != nil {
+		if err := v.Seeder.Register(inc, registration); err != nil {
 			return err
 		}
 	}
@@ -54,8 +54,8 @@ func (r *run) seed(ctx context.Context, v *tier.Volume) error {
 }
 
 // seedPartition creates a partition, and plans it again whenever copies turn out to be unusable.
-func (r *run) seedPartition(ctx context.Context, v *tier.Volume, l *catalog.Log, onSegment func()) error {
-	built, err := v.Parts().Seeder.Build(ctx, l, seed.BuildOptions{
+func (r *run) seedPartition(ctx context.Context, v *segments.Volume, l *catalog.Log, onSegment func()) error {
+	built, err := v.Seeder.Build(ctx, l, seed.BuildOptions{
 		Adjust: func(ctx context.Context, l *catalog.Log, req *seed.Request) error {
 			r.adjust(ctx, l, req, onSegment)
 			return nil
@@ -78,7 +78,7 @@ func (r *run) seedPartition(ctx context.Context, v *tier.Volume, l *catalog.Log,
 	}
 	if m := built.BelowStart; m != nil && r.As == "" {
 		removal := keepdeleted.Removal{Cluster: r.volume.Cluster, Manifest: *m, Next: m.Records[len(m.Records)-1].End + 1}
-		if err := v.Parts().Deleted.SaveForMount(removal); err != nil {
+		if err := v.Deleted.SaveForMount(removal); err != nil {
 			return fmt.Errorf("%s: keep the deleted segments for backup.history: %w", l.Name, err)
 		}
 	}

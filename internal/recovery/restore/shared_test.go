@@ -10,8 +10,9 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // refs counts the references in a store.
@@ -65,15 +66,15 @@ func TestRestoreShared(t *testing.T) {
 			if id, err := os.ReadFile(filepath.Join(dir, ".tierfs", "volume")); err != nil || strings.Contains(string(id), `"shares":true`) != (tc.as == "") {
 				t.Errorf("only the original continues to share: %s, %v", id, err)
 			}
-			v, err := tier.Open(t.Context(), tier.Options{Root: o.Root, Store: s, Prefix: replicatest.Prefix, Share: tier.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1}})
+			v, err := segments.Open(t.Context(), segments.Options{Root: o.Root, Store: s, Prefix: replicatest.Prefix, Share: membership.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1}})
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer v.Close()
-			p, _ := v.PartitionOf("t-0")
+			p, _ := v.Table.PartitionOf("t-0")
 			all := p.Segments()
 			for _, seg := range all[:4] {
-				if seg.State != tier.Remote || !seg.Record.Shared() {
+				if seg.State != segments.Remote || !seg.Record.Shared() {
 					t.Errorf("%d: %v, %+v", seg.Start, seg.State, seg.Record)
 				}
 			}
@@ -82,13 +83,13 @@ func TestRestoreShared(t *testing.T) {
 				want = 12
 			}
 			for range 4 {
-				due, _ := v.Due(time.Now().Add(time.Hour), 100)
-				if _, err := v.Parts().Collector.Collect(t.Context(), due); err != nil {
+				due, _ := v.Deletions.Due(time.Now().Add(time.Hour), 100)
+				if _, err := v.Collector.Collect(t.Context(), due); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if n := refs(s); n != want || len(v.Tombstones()) > 0 {
-				t.Errorf("%d refs, want %d; %d tombstones", n, want, len(v.Tombstones()))
+			if n := refs(s); n != want || len(v.Deletions.Pending()) > 0 {
+				t.Errorf("%d refs, want %d; %d tombstones", n, want, len(v.Deletions.Pending()))
 			}
 		})
 	}

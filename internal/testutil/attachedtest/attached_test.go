@@ -15,10 +15,10 @@ import (
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/replica"
 	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // eachTarget runs a test on a volume that has attached the topic: in another cluster under another
@@ -45,7 +45,7 @@ func (w *world) delete(parts ...string) {
 func (b *broker) rehydrate(name string) {
 	_, all := b.segments(name)
 	for _, s := range all {
-		b.w.must(b.Rehydrate(b.w.Context(), s.File))
+		b.w.must(b.Transfers.Rehydrate(b.w.Context(), s.File))
 	}
 }
 
@@ -77,7 +77,7 @@ func TestRehydrateAndEvictAgain(t *testing.T) {
 		}
 		p, all := b.segments(name)
 		for i, s := range all {
-			if err := b.Evict(w.Context(), p, s); s.State != tier.Uploaded || (err == nil) != (i < 2) {
+			if err := b.Transfers.Evict(w.Context(), p, s); s.State != segments.Uploaded || (err == nil) != (i < 2) {
 				w.Errorf("segment %d was %v, and its eviction returns %v", i, s.State, err)
 			}
 		}
@@ -96,7 +96,7 @@ func TestUploadAgainAfterLoss(t *testing.T) {
 		b.upload(name)
 		b.writeManifests()
 		p, all := b.segments(name)
-		w.must(b.Evict(w.Context(), p, all[0]))
+		w.must(b.Transfers.Evict(w.Context(), p, all[0]))
 		b.serves(name, shift)
 		w.log(catalog.Query{Name: name, TopicID: newID}, shift)
 	})
@@ -105,7 +105,7 @@ func TestUploadAgainAfterLoss(t *testing.T) {
 func TestReadFallsBackToAnotherCopy(t *testing.T) {
 	eachTarget(t, func(w *world, b *broker, name string) {
 		_, all := w.old.segments("t-0")
-		stem := sharekey.Stem(w.old.Parts().Sweeper.View().Registry()[all[0].Record.Incarnation].Stem(all[0].Record))
+		stem := sharekey.Stem(w.old.Sweeper.View().Registry()[all[0].Record.Incarnation].Stem(all[0].Record))
 		w.store.Corrupt(stem.Log(), func(b []byte) []byte { b[100] ^= 1; return b })
 		w.old.wantNoFindings(true)
 		w.old.open()
@@ -190,7 +190,7 @@ func TestVolumeWithOriginalAndClone(t *testing.T) {
 	w := newWorld(t)
 	p, all := w.old.segments("t-0")
 	for _, s := range all {
-		w.must(w.old.Evict(t.Context(), p, s))
+		w.must(w.old.Transfers.Evict(t.Context(), p, s))
 	}
 	w.old.attach("u-0")
 	w.old.writeManifests()
@@ -201,7 +201,7 @@ func TestVolumeWithOriginalAndClone(t *testing.T) {
 	for _, name := range []string{"t-0", "u-0"} {
 		l, err := c.Log(t.Context(), catalog.Query{Name: name, Volume: c.Volume("old")})
 		w.must(err)
-		if refs := l.Releasable(); len(refs) != segments {
+		if refs := l.Releasable(); len(refs) != numSegments {
 			t.Errorf("a restore of %s would release %d references", name, len(refs))
 		}
 	}
@@ -246,10 +246,10 @@ func TestSeedKeepsTheShift(t *testing.T) {
 		b := w.broker("seeded", first.cluster)
 		b.start()
 		found, err := replica.Find(w.Context(), replica.Options{
-			Volume: b.Parts(), Store: w.store, Prefix: prefix, SharePrefix: prefix, TopicIDs: map[string]string{name[:1]: newID},
+			Volume: b.Volume, Store: w.store, Prefix: prefix, SharePrefix: prefix, TopicIDs: map[string]string{name[:1]: newID},
 		}, []string{name})
 		w.must(err)
-		w.must(found[0].Seed(w.Context(), b.Parts(), nil))
+		w.must(found[0].Seed(w.Context(), b.Volume, nil))
 		b.serves(name, shift)
 		b.writeManifests()
 		first.close()
@@ -302,7 +302,7 @@ func TestPrivateCopiesKeepTheShift(t *testing.T) {
 	b.serves("t-0", shift)
 	b.writeManifests()
 	w.log(catalog.Query{Name: "t-0", TopicID: newID}, shift)
-	if m, _, err := b.VolumeManifest(); err != nil || !m.AttachedCopies {
+	if m, _, err := b.Manifest(); err != nil || !m.AttachedCopies {
 		t.Errorf("tierfs 0.2.0 would accept the volume manifest: %v", err)
 	}
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // referrer returns the author of a marker's reference, or the zero value if there is no reference.
 func (b *broker) referrer(rec marker.Marker) share.Referrer {
-	ref, _ := b.w.store.Bytes(sharekey.Stem(b.Parts().Sweeper.View().Registry()[rec.Incarnation].Stem(rec)).Ref(rec.Hold))
+	ref, _ := b.w.store.Bytes(sharekey.Stem(b.Sweeper.View().Registry()[rec.Incarnation].Stem(rec)).Ref(rec.Hold))
 	return share.ReferrerOf(ref)
 }
 
@@ -31,8 +31,8 @@ func TestMissingSegmentBlocksDeletions(t *testing.T) {
 		w.must(os.Remove(filepath.Join(dir, "00000000000000000000.index")))
 		w.must(os.Remove(filepath.Join(dir, backing.RemoteName(backing.SegmentName(30)))))
 		b.open()
-		due, _ := b.Due(time.Now().Add(24*time.Hour), 10)
-		_, err := b.Parts().Collector.Collect(w.Context(), due)
+		due, _ := b.Deletions.Due(time.Now().Add(24*time.Hour), 10)
+		_, err := b.Collector.Collect(w.Context(), due)
 		if len(due) != 1 || err != nil || b.referrer(all[0].Record).Shift != shift {
 			w.Errorf("%d tombstones were due, %v; the reference is %+v", len(due), err, b.referrer(all[0].Record))
 		}
@@ -43,7 +43,7 @@ func TestSweepUploadsALocalSegmentAgain(t *testing.T) {
 	eachTarget(t, func(w *world, b *broker, name string) {
 		b.rehydrate(name)
 		_, all := b.segments(name)
-		if again, err := b.Parts().Sweeper.View().DiscardUpload(all[0].Record); !again || err != nil || all[0].File.State() != tier.Local {
+		if again, err := b.Sweeper.View().DiscardUpload(all[0].Record); !again || err != nil || all[0].File.State() != segments.Local {
 			w.Errorf("%v, %v; the segment is %v", again, err, all[0].File.State())
 		}
 	})
@@ -52,9 +52,9 @@ func TestSweepUploadsALocalSegmentAgain(t *testing.T) {
 func TestRenewalKeepsTheShift(t *testing.T) {
 	eachTarget(t, func(w *world, b *broker, name string) {
 		_, before := b.segments(name)
-		w.must(b.NoteHousekeeping(func(h *backing.Housekeeping) { h.Renew = true }))
+		w.must(b.Disk.Housekeeping.Update(func(h *backing.Housekeeping) { h.Renew = true }))
 		b.open()
-		w.must(b.Parts().Renewer.Renew(w.Context()))
+		w.must(b.Renewer.Renew(w.Context()))
 		_, after := b.segments(name)
 		for i, s := range after {
 			if by := b.referrer(s.Record); s.Record.Hold == before[i].Record.Hold || by.Shift != shift {
@@ -91,7 +91,7 @@ func TestDeletedSegmentIsNoHole(t *testing.T) {
 		tombstone := filepath.Join(b.dir, backing.StateDir, backing.TombstonesDir, backing.UploadFile(all[0].Record))
 		w.must(os.Rename(filepath.Join(dir, backing.RemoteName(backing.SegmentName(0))), tombstone))
 		b.open()
-		if p, _ := b.PartitionOf(name); len(p.Holes()) > 0 {
+		if p, _ := b.Table.PartitionOf(name); len(p.Holes()) > 0 {
 			w.Errorf("got the holes %v", p.Holes())
 		}
 	})

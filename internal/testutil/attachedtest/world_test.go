@@ -23,18 +23,19 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 	"github.com/tierfs/tierfs/internal/testutil/shifttest"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const (
 	prefix       = "p"
 	oldID, newID = "AAAAAAAAAAAAAAAAAAAAAQ", "BBBBBBBBBBBBBBBBBBBBBQ"
-	segments     = 3
+	numSegments  = 3
 	perSegment   = 30
 	shift        = kafkalog.Shift(0x4321)
 	aborted      = 1000 // the producer in each segment's transaction index
@@ -44,14 +45,14 @@ const (
 type world struct {
 	*testing.T
 	store         *sim.Store
-	logs, indexes [segments][]byte
+	logs, indexes [numSegments][]byte
 	old           *broker
 }
 
 func newWorld(t *testing.T) *world {
 	w := &world{T: t, store: sim.New(sim.Options{})}
 	r := rand.New(rand.NewPCG(1, 1))
-	for i := range segments {
+	for i := range numSegments {
 		w.logs[i], w.indexes[i] = shifttest.Segment(r, uint64(i*perSegment), false, shifttest.Sizes(r, perSegment, 8000)...)
 	}
 	w.old = w.broker("old", "c")
@@ -84,7 +85,7 @@ func (w *world) log(q catalog.Query, s kafkalog.Shift) *catalog.Log {
 	w.Helper()
 	l, err := w.catalog().Log(w.Context(), q)
 	w.must(err)
-	if len(l.Segments) != segments || len(catalog.Losses(l.Findings())) > 0 {
+	if len(l.Segments) != numSegments || len(catalog.Losses(l.Findings())) > 0 {
 		w.Fatalf("%d segments, %v", len(l.Segments), l.Findings())
 	}
 	for i, one := range l.Segments {
@@ -102,7 +103,7 @@ func (w *world) log(q catalog.Query, s kafkalog.Shift) *catalog.Log {
 
 // broker is a log directory and its volume.
 type broker struct {
-	*tier.Volume
+	*segments.Volume
 	w                  *world
 	name, cluster, dir string
 	root               int
@@ -153,14 +154,14 @@ func (b *broker) open() {
 	b.w.Helper()
 	b.close()
 	var err error
-	b.Volume, err = tier.Open(b.w.Context(), tier.Options{
+	b.Volume, err = segments.Open(b.w.Context(), segments.Options{
 		Root: b.root, Store: b.w.store, Cache: b.cache, Prefix: prefix, Name: b.name, Layout: layout.Kafka,
-		Share: tier.Sharing{Group: b.cluster, Prefix: prefix, Wait: 1},
+		Share: membership.Sharing{Group: b.cluster, Prefix: prefix, Wait: 1},
 	})
 	b.w.must(err)
-	b.w.must(b.Complete(b.w.Context()))
-	b.w.must(b.CheckOwner(b.w.Context()))
-	b.w.must(b.Parts().Owner.Heartbeat(b.w.Context()))
+	b.w.must(b.Scanner.Wait(b.w.Context()))
+	b.w.must(b.Owner.Check(b.w.Context()))
+	b.w.must(b.Owner.Heartbeat(b.w.Context()))
 }
 
 // start opens the lock file, as a broker does.
@@ -168,7 +169,7 @@ func (b *broker) start() {
 	b.write(".lock", nil)
 	h, err := handle.At(b.root, "")
 	b.w.must(err)
-	e, err := b.Lookup(tier.Dir{FD: b.root, Handle: h}, ".lock")
+	e, err := b.Namespace.Lookup(segments.Dir{FD: b.root, Handle: h}, ".lock")
 	b.w.must(err)
 	b.w.must(e.File.AdmitStartup(1))
 	e.File.Opened(true)
@@ -188,14 +189,14 @@ func (b *broker) replicate(name, id string, s kafkalog.Shift) {
 	for file, content := range topicFiles(id, epoch) {
 		b.write(name+"/"+file, content)
 	}
-	for i := range segments {
+	for i := range numSegments {
 		stem := fmt.Sprintf("%s/%020d", name, i*perSegment)
 		b.write(stem+".log", b.w.served(i, s))
 		b.write(stem+".index", b.w.indexes[i])
 		b.write(stem+".txnindex", shifttest.Aborted(producer))
 		b.write(stem+".snapshot", []byte("producers"))
 	}
-	b.write(name+"/"+backing.SegmentName(segments*perSegment), nil)
+	b.write(name+"/"+backing.SegmentName(numSegments*perSegment), nil)
 	b.open()
 	b.upload(name)
 	b.writeManifests()
@@ -207,15 +208,15 @@ func (b *broker) attach(name string) {
 	l := b.w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0)
 	own, attached := marker.NewIncarnation(), marker.NewIncarnation()
 	reg := storefmt.Registration{Prefix: storefmt.PartitionKey(prefix, b.name, name, own), Path: name, Layout: layout.Kafka}
-	b.w.must(b.Register(own, reg))
+	b.w.must(b.Seeder.Register(own, reg))
 	reg.Prefix, reg.Shared, reg.Shift = storefmt.PartitionKey(prefix, b.name, name, attached), l.Segments[0].Copies[0].Registration.Shared, shift
-	b.w.must(b.Register(attached, reg))
+	b.w.must(b.Seeder.Register(attached, reg))
 	m := &storefmt.Manifest{Path: name, Layout: layout.Kafka, Incarnation: own.String(), Next: l.Next, Files: topicFiles(newID, 0)}
 	for i, s := range l.Segments {
 		m.Records = append(m.Records, s.Copies[0].Marker)
 		m.Records[i].Incarnation = attached
 	}
-	referenced, err := b.Parts().Seeder.Reference(ctx, m.Records)
+	referenced, err := b.Seeder.Reference(ctx, m.Records)
 	b.w.must(err)
 	m.Records = referenced.Records
 	b.w.must(os.RemoveAll(filepath.Join(b.dir, name)))
@@ -224,13 +225,13 @@ func (b *broker) attach(name string) {
 	b.open()
 }
 
-func (b *broker) segments(name string) (*tier.Partition, []tier.Segment) {
+func (b *broker) segments(name string) (*segments.Partition, []segments.Segment) {
 	b.w.Helper()
-	p, ok := b.PartitionOf(name)
-	if !ok || len(p.Segments()) != segments+1 {
+	p, ok := b.Table.PartitionOf(name)
+	if !ok || len(p.Segments()) != numSegments+1 {
 		b.w.Fatalf("%s lacks %s, or some of its segments", b.name, name)
 	}
-	return p, p.Segments()[:segments]
+	return p, p.Segments()[:numSegments]
 }
 
 func (b *broker) upload(name string) {
@@ -240,7 +241,7 @@ func (b *broker) upload(name string) {
 		if s.CountsAsUploaded() {
 			continue
 		}
-		verification, err := b.Parts().Transfers.Verify(ctx, p, s)
+		verification, err := b.Transfers.Verify(ctx, p, s)
 		b.w.must(err)
 		b.w.must(verification.FindOrClaim(ctx))
 		u, err := verification.Begin()
@@ -260,7 +261,7 @@ func (b *broker) writeManifests() {
 	put := func(key string, content []byte, err error) {
 		b.w.must(cmp.Or(err, b.w.store.Put(b.w.Context(), key, objstore.BytesBody(content), objstore.PutOptions{})))
 	}
-	for _, p := range b.Partitions() {
+	for _, p := range b.Table.Partitions() {
 		m, err := p.Manifest()
 		b.w.must(err)
 		if m == nil { // it has no uploads
@@ -270,7 +271,7 @@ func (b *broker) writeManifests() {
 		content, err := storefmt.EncodeManifest(*m)
 		put(key, content, err)
 	}
-	m, key, err := b.VolumeManifest()
+	m, key, err := b.Manifest()
 	b.w.must(err)
 	content, err := storefmt.EncodeManifest(*m)
 	put(key, content, err)

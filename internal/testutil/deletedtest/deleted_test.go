@@ -20,10 +20,10 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 	"github.com/tierfs/tierfs/internal/volume/replica"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // A deleted topic outlasts restarts, orphan sweeps, a repair and a new topic of its name. It does
@@ -120,14 +120,14 @@ func TestCompactedTopicDuringASwap(t *testing.T) {
 		a.step = func(step string) {
 			if step == "keep:save" && overtaken {
 				overtaken = false
-				a.in(partition, func(d tier.Dir) { w.must(a.volume.Unlink(d, name+".swap")) })
+				a.in(partition, func(d segments.Dir) { w.must(a.volume.Unlink(d, name+".swap")) })
 				w.after(settle)
 			}
 		}
 		a.fill(oldID, 0, 30, "0 0")
 		a.mount()
 		w.after(settle)
-		a.in(partition, func(d tier.Dir) {
+		a.in(partition, func(d segments.Dir) {
 			fd, e, err := a.volume.Create(d, name+".cleaned", os.O_RDWR, 0o644)
 			w.must(err)
 			w.must(unix.Close(fd))

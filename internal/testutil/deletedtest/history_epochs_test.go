@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // replaceEpochs writes each version of the leader epochs as Kafka does. A version has the form
@@ -22,7 +22,7 @@ func (b *broker) replaceEpochs(versions ...string) {
 	for _, version := range versions {
 		entries := strings.FieldsFunc(version, func(r rune) bool { return r == ',' })
 		b.must(os.WriteFile(filepath.Join(b.dir, partition, temporary), fmt.Appendf(nil, "0\n%d\n%s\n", len(entries), strings.Join(entries, "\n")), 0o644))
-		b.in(partition, func(d tier.Dir) { b.must(b.volume.Rename(d, temporary, d, storefmt.LeaderEpochFile, 0)) })
+		b.in(partition, func(d segments.Dir) { b.must(b.volume.Rename(d, temporary, d, storefmt.LeaderEpochFile, 0)) })
 	}
 }
 

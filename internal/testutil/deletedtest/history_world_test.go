@@ -19,10 +19,10 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -66,7 +66,7 @@ func (b *broker) reload(history time.Duration) {
 func (b *broker) newBackup(store objstore.Store) *backup.Backup {
 	return backup.New(backup.Options{
 		Volume: &backup.Tiered{
-			Volume: b.volume, Root: b.root, Prefix: prefix, Manifests: b.manifests, ManifestTimeout: 15 * time.Second,
+			Volume: b.volume.Parts(), Root: b.root, Prefix: prefix, Manifests: b.manifests, ManifestTimeout: 15 * time.Second,
 			KeepsHistory: func(topic string) bool { return b.historyOf(topic) > 0 },
 		},
 		Store: store, Interval: time.Minute, KeepDeleted: b.keep, History: b.historyOf, Unsaved: b.volume.Parts().Removals.Unsaved(),
@@ -89,7 +89,7 @@ func (b *broker) replacement() *broker {
 // appendTo appends to a file of the mounted volume, and creates it if necessary.
 func (b *broker) appendTo(dir, name string, data []byte) {
 	b.t.Helper()
-	b.in(dir, func(d tier.Dir) {
+	b.in(dir, func(d segments.Dir) {
 		var fd int
 		e, err := b.volume.Lookup(d, name)
 		if errors.Is(err, unix.ENOENT) {
@@ -103,7 +103,7 @@ func (b *broker) appendTo(dir, name string, data []byte) {
 		defer e.File.Closed(true)
 		defer e.File.Synced()
 		defer unix.Close(fd)
-		done, err := e.File.Mutate(b.t.Context(), tier.Mutation{Kind: tier.Write})
+		done, err := e.File.Mutate(b.t.Context(), segments.Mutation{Kind: segments.Write})
 		b.must(err)
 		defer done()
 		_, err = unix.Write(fd, data)
@@ -128,9 +128,9 @@ func (b *broker) roll() {
 }
 
 // eachFile calls do with the names that the files of some segments have or may have.
-func (b *broker) eachFile(starts []uint64, do func(d tier.Dir, name string) error) {
+func (b *broker) eachFile(starts []uint64, do func(d segments.Dir, name string) error) {
 	b.t.Helper()
-	b.in(partition, func(d tier.Dir) {
+	b.in(partition, func(d segments.Dir) {
 		for _, start := range starts {
 			b.must(do(d, backing.SegmentName(start)))
 			for _, suffix := range []string{".index", ".timeindex"} {
@@ -144,12 +144,12 @@ func (b *broker) eachFile(starts []uint64, do func(d tier.Dir, name string) erro
 
 func (b *broker) renameSegments(from, to string, starts ...uint64) {
 	b.t.Helper()
-	b.eachFile(starts, func(d tier.Dir, name string) error { return b.volume.Rename(d, name+from, d, name+to, 0) })
+	b.eachFile(starts, func(d segments.Dir, name string) error { return b.volume.Rename(d, name+from, d, name+to, 0) })
 }
 
 func (b *broker) unlinkSegments(starts ...uint64) {
 	b.t.Helper()
-	b.eachFile(starts, func(d tier.Dir, name string) error { return b.volume.Unlink(d, name+".deleted") })
+	b.eachFile(starts, func(d segments.Dir, name string) error { return b.volume.Unlink(d, name+".deleted") })
 }
 
 // beginRetention removes the first segments as retention does, but does not unlink them yet.
@@ -179,7 +179,7 @@ func (b *broker) beginCleaning(starts ...uint64) {
 	b.renameSegments(".swap", "", starts[0])
 	const file = "cleaner-offset-checkpoint"
 	b.appendTo(".", file+".tmp", fmt.Appendf(nil, "0\n1\nt 0 %d\n", b.active))
-	b.in(".", func(d tier.Dir) { b.must(b.volume.Rename(d, file+".tmp", d, file, 0)) })
+	b.in(".", func(d segments.Dir) { b.must(b.volume.Rename(d, file+".tmp", d, file, 0)) })
 }
 
 func (b *broker) clean(starts ...uint64) {

@@ -23,7 +23,9 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment"
@@ -139,12 +141,12 @@ func content(topicID string, start uint64) (log, index []byte) {
 type broker struct {
 	*world
 	name, dir string
-	keep      time.Duration // tier.Options.KeepDeleted of the next mount
+	keep      time.Duration // segments.Options.KeepDeleted of the next mount
 	history   *atomic.Int64 // the period of the history; nil for a mount without the backup
 	tails     bool          // the next mount uploads tails
 	compacted bool
 	mountKeys keyring.Keys      // of the next mount; may be nil
-	step      func(name string) // tier.Options.Step of the next mount
+	step      func(name string) // segments.Options.Step of the next mount
 	root      int
 	volume    *tier.Volume
 	loops     *upload.Background
@@ -231,9 +233,9 @@ func (b *broker) mount() {
 	if b.mountKeys != nil {
 		store = keyring.With(store, b.mountKeys)
 	}
-	o := tier.Options{Root: b.root, Store: store, Prefix: prefix, Name: b.name, DeleteGrace: gracePeriod, KeepDeleted: b.keep, Step: b.step}
+	o := segments.Options{Root: b.root, Store: store, Prefix: prefix, Name: b.name, DeleteGrace: gracePeriod, KeepDeleted: b.keep, Step: b.step}
 	if b.shares {
-		o.Share = tier.Sharing{Group: cluster, Prefix: prefix, Wait: time.Second}
+		o.Share = membership.Sharing{Group: cluster, Prefix: prefix, Wait: time.Second}
 	}
 	if b.history != nil {
 		o.History = b.historyOf
@@ -292,20 +294,20 @@ func (b *broker) remount() {
 }
 
 // in calls do with a directory of the volume.
-func (b *broker) in(path string, do func(tier.Dir)) {
+func (b *broker) in(path string, do func(segments.Dir)) {
 	b.t.Helper()
 	fd, err := unix.Openat(b.root, path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	b.must(err)
 	defer unix.Close(fd)
 	h, err := handle.At(fd, "")
 	b.must(err)
-	do(tier.Dir{FD: fd, Handle: h})
+	do(segments.Dir{FD: fd, Handle: h})
 }
 
 // deleteSegment removes a segment as retention does.
 func (b *broker) deleteSegment(start uint64) {
 	b.t.Helper()
-	b.in(partition, func(d tier.Dir) {
+	b.in(partition, func(d segments.Dir) {
 		for _, suffix := range []string{".log", ".index", ".timeindex"} {
 			name := segment.FormatBaseOffset(start) + suffix
 			b.must(b.volume.Rename(d, name, d, name+".deleted", 0))
@@ -325,14 +327,14 @@ func (b *broker) remove() {
 
 func (b *broker) rename(to string) {
 	b.t.Helper()
-	b.in(".", func(root tier.Dir) { b.must(b.volume.Rename(root, partition, root, to, 0)) })
+	b.in(".", func(root segments.Dir) { b.must(b.volume.Rename(root, partition, root, to, 0)) })
 }
 
 func (b *broker) unlinkAll() {
 	b.t.Helper()
 	entries, err := os.ReadDir(filepath.Join(b.dir, renamed))
 	b.must(err)
-	b.in(renamed, func(d tier.Dir) {
+	b.in(renamed, func(d segments.Dir) {
 		for _, e := range entries {
 			if name, remote := backing.VisibleOfRemote(e.Name()); remote {
 				b.must(b.volume.Unlink(d, name))
@@ -341,5 +343,5 @@ func (b *broker) unlinkAll() {
 			}
 		}
 	})
-	b.in(".", func(root tier.Dir) { b.must(b.volume.Rmdir(root, renamed)) })
+	b.in(".", func(root segments.Dir) { b.must(b.volume.Rmdir(root, renamed)) })
 }

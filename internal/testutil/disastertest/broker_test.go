@@ -18,7 +18,9 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
@@ -78,7 +80,7 @@ type mount struct {
 	root, cacheDir int
 	cache          *chunkcache.Cache
 	volume         *tier.Volume
-	lock           *tier.File // Kafka's .lock
+	lock           *segments.File // Kafka's .lock
 	background     *upload.Background
 	manifests      *upload.Manifests
 	backup         *backup.Backup // may be nil
@@ -117,7 +119,7 @@ func (b *broker) open() {
 		Dir: m.cacheDir, Store: b.store(), ChunkSize: 1 << 20, Size: 8 << 20, SizePercent: 100, Memory: 1 << 20,
 	})
 	w.must(err)
-	options := tier.Options{
+	options := segments.Options{
 		Root: m.root, Layout: "kafka", Store: b.store(), Cache: m.cache, Prefix: b.prefix, Name: b.name,
 		Location:    location(b.prefix),
 		DeleteGrace: cmp.Or(w.deleteGrace, deleteGrace), FetchTimeout: fetchTimeout, Log: w.logger(b.name),
@@ -135,7 +137,7 @@ func (b *broker) open() {
 		options.KeepDeleted = keepDeleted
 	}
 	if b.shares {
-		options.Share = tier.Sharing{Group: tier.ShareByCluster, Prefix: b.prefix, Asked: true, Wait: shareWait}
+		options.Share = membership.Sharing{Group: membership.ByCluster, Prefix: b.prefix, Asked: true, Wait: shareWait}
 	}
 	m.volume, err = tier.Open(w.t.Context(), options)
 	w.must(err)

@@ -15,7 +15,6 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 	replicas "github.com/tierfs/tierfs/internal/volume/replica"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // This file, attach_test.go and at_test.go are the only ones that call the recovery commands.
@@ -74,14 +73,14 @@ func (w *world) checkAndRepair(b *broker) (result outcome) {
 	lock, err := backing.Lock(root)
 	w.must(err)
 	defer unix.Close(lock)
-	rules, err := tier.LayoutOf(root, layout.Kafka, 0)
+	kafka, err := backing.BrokerOf(root, layout.Kafka, 0)
 	w.must(err)
 	add := func(file, text string) {
 		result.reports = append(result.reports, report{partition: path.Dir(file), from: baseOf(file), to: baseOf(file), text: text})
 	}
 	options := check.RepairOptions{
 		Options: check.Options{
-			Root: root, Store: b.store(), Rules: rules, Deep: true,
+			Root: root, Store: b.store(), Rules: kafka.Rules(), Deep: true,
 			Report: func(f check.Finding) { add(f.Path, f.Problem) }, Progress: func(check.Progress) {},
 		},
 		Prefix: w.prefix, Repaired: func(file, done string) { add(file, "repaired: "+done) },

@@ -12,13 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // This file turns a broker's system calls into calls of the volume, as package fs does.
 
 // in opens a partition's directory, or the root for "", for one use.
-func (b *broker) in(dir string, use func(tier.Dir) error) error {
+func (b *broker) in(dir string, use func(segments.Dir) error) error {
 	fd, err := unix.Openat(b.root, "./"+dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
@@ -29,12 +29,12 @@ func (b *broker) in(dir string, use func(tier.Dir) error) error {
 	if err != nil {
 		return err
 	}
-	return use(tier.Dir{FD: fd, Handle: h})
+	return use(segments.Dir{FD: fd, Handle: h})
 }
 
 // change opens or creates a file, and changes it. The file gets the simulated time as its mtime.
-func (b *broker) change(dir, name string, kind tier.Mutation, do func(fd int) error) error {
-	return b.in(dir, func(d tier.Dir) error {
+func (b *broker) change(dir, name string, kind segments.Mutation, do func(fd int) error) error {
+	return b.in(dir, func(d segments.Dir) error {
 		var fd int
 		e, err := b.volume.Lookup(d, name)
 		if errors.Is(err, unix.ENOENT) {
@@ -63,21 +63,21 @@ func (b *broker) change(dir, name string, kind tier.Mutation, do func(fd int) er
 }
 
 func (b *broker) writeAt(dir, name string, position int, data []byte) error {
-	return b.change(dir, name, tier.Mutation{Kind: tier.Write}, func(fd int) error {
+	return b.change(dir, name, segments.Mutation{Kind: segments.Write}, func(fd int) error {
 		_, err := unix.Pwrite(fd, data, int64(position))
 		return err
 	})
 }
 
 func (b *broker) truncate(dir, name string, size int) error {
-	return b.change(dir, name, tier.Mutation{Kind: tier.Truncate, Size: int64(size)}, func(fd int) error {
+	return b.change(dir, name, segments.Mutation{Kind: segments.Truncate, Size: int64(size)}, func(fd int) error {
 		return unix.Ftruncate(fd, int64(size))
 	})
 }
 
 // write sets the content of a file.
 func (b *broker) write(dir, name string, data []byte) {
-	b.w.must(b.change(dir, name, tier.Mutation{Kind: tier.Write}, func(fd int) error {
+	b.w.must(b.change(dir, name, segments.Mutation{Kind: segments.Write}, func(fd int) error {
 		_, err := unix.Pwrite(fd, data, 0)
 		return errors.Join(err, unix.Ftruncate(fd, int64(len(data))))
 	}))
@@ -90,12 +90,12 @@ func (b *broker) replace(dir, name string, data []byte) {
 }
 
 func (b *broker) rename(dir, from, to string) {
-	b.w.must(b.in(dir, func(d tier.Dir) error { return b.volume.Rename(d, from, d, to, 0) }))
+	b.w.must(b.in(dir, func(d segments.Dir) error { return b.volume.Rename(d, from, d, to, 0) }))
 }
 
 // unlink removes a file if it exists.
 func (b *broker) unlink(dir, name string) {
-	if err := b.in(dir, func(d tier.Dir) error { return b.volume.Unlink(d, name) }); !errors.Is(err, unix.ENOENT) {
+	if err := b.in(dir, func(d segments.Dir) error { return b.volume.Unlink(d, name) }); !errors.Is(err, unix.ENOENT) {
 		b.w.must(err)
 	}
 }
@@ -104,11 +104,11 @@ func (b *broker) removeDir(dir string) {
 	for _, name := range b.list(dir) {
 		b.unlink(dir, name)
 	}
-	b.w.must(b.in("", func(d tier.Dir) error { return b.volume.Rmdir(d, dir) }))
+	b.w.must(b.in("", func(d segments.Dir) error { return b.volume.Rmdir(d, dir) }))
 }
 
 func (b *broker) list(dir string) (names []string) {
-	b.w.must(b.in(dir, func(d tier.Dir) error {
+	b.w.must(b.in(dir, func(d segments.Dir) error {
 		entries, err := b.volume.List(d)
 		for _, e := range entries {
 			if e.Name != "." && e.Name != ".." {
@@ -121,8 +121,8 @@ func (b *broker) list(dir string) (names []string) {
 }
 
 // openForBroker opens a file for writing as a starting broker does, and leaves it open.
-func (b *broker) openForBroker(dir, name string) (file *tier.File) {
-	b.w.must(b.in(dir, func(d tier.Dir) error {
+func (b *broker) openForBroker(dir, name string) (file *segments.File) {
+	b.w.must(b.in(dir, func(d segments.Dir) error {
 		e, err := b.volume.Lookup(d, name)
 		if err != nil {
 			return err
@@ -136,7 +136,7 @@ func (b *broker) openForBroker(dir, name string) (file *tier.File) {
 
 // read reads a whole file, from the store if it is evicted.
 func (b *broker) read(dir, name string) (data []byte, err error) {
-	err = b.in(dir, func(d tier.Dir) error {
+	err = b.in(dir, func(d segments.Dir) error {
 		e, err := b.volume.Lookup(d, name)
 		if err != nil {
 			return err

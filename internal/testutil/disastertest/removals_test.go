@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // This file has the events of the seeds with backup.history, in which Kafka removes records.
@@ -97,7 +97,7 @@ func (b *broker) deleteFile(dir, name string) {
 		b.unlink(dir, name)
 		return
 	}
-	err := b.in(dir, func(d tier.Dir) error { return b.volume.Rename(d, name, d, name+".deleted", 0) })
+	err := b.in(dir, func(d segments.Dir) error { return b.volume.Rename(d, name, d, name+".deleted", 0) })
 	if !errors.Is(err, unix.ENOENT) {
 		b.w.must(err)
 		b.unlinks = append(b.unlinks, delayedUnlink{dir, name + ".deleted", time.Now().Add(unlinkDelay)})

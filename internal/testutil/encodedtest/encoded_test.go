@@ -19,11 +19,12 @@ import (
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const sealed = 4 // segments of each broker
@@ -69,12 +70,11 @@ func (b *broker) open() {
 		b.Close()
 		b.do(errors.Join(cache.Close(), dir.Close()))
 	})
-	b.Volume, err = tier.Open(b.t.Context(), tier.Options{
+	b.OpenWith(segments.Options{
 		Root: b.Root, Layout: layout.Kafka, Store: b.store, Cache: cache, Prefix: replicatest.Prefix, Name: filepath.Base(b.Dir),
-		Share: tier.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1}, FetchTimeout: time.Minute,
+		Share: membership.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1}, FetchTimeout: time.Minute,
 	})
-	b.do(err)
-	b.do(b.CheckOwner(b.t.Context()))
+	b.do(b.Owner.Check(b.t.Context()))
 }
 
 func (b *broker) do(err error) {
@@ -88,8 +88,8 @@ func (b *broker) path(i int) string {
 	return filepath.Join(b.Dir, replicatest.Partition, backing.SegmentName(uint64(i*replicatest.PerSegment)))
 }
 
-func (b *broker) segment(i int) (*tier.Partition, tier.Segment) {
-	p, _ := b.PartitionOf(replicatest.Partition)
+func (b *broker) segment(i int) (*segments.Partition, segments.Segment) {
+	p, _ := b.Table.PartitionOf(replicatest.Partition)
 	return p, p.Segments()[i]
 }
 
@@ -104,7 +104,7 @@ func (b *broker) tierOut() {
 	b.Upload()
 	for i := range sealed {
 		p, s := b.segment(i)
-		b.do(b.Evict(b.t.Context(), p, s))
+		b.do(b.Transfers.Evict(b.t.Context(), p, s))
 	}
 }
 
@@ -145,7 +145,7 @@ func (b *broker) read(i int) error {
 
 func (b *broker) rehydrate(i int) error {
 	_, s := b.segment(i)
-	if err := b.Rehydrate(b.t.Context(), s.File); err != nil {
+	if err := b.Transfers.Rehydrate(b.t.Context(), s.File); err != nil {
 		return err
 	}
 	if got, err := os.ReadFile(b.path(i)); err != nil || !bytes.Equal(got, b.logs[i]) {
@@ -158,7 +158,7 @@ func (b *broker) rehydrate(i int) error {
 func (b *broker) deepCheck() (findings []check.Finding) {
 	b.t.Helper()
 	result, err := check.Run(b.t.Context(), check.Options{
-		Root: b.Root, Store: b.store, Rules: b.Layout(), Deep: true,
+		Root: b.Root, Store: b.store, Rules: b.Table.Broker().Rules(), Deep: true,
 		Report: func(f check.Finding) { findings = append(findings, f) }, Progress: func(check.Progress) {},
 	})
 	b.do(err)
@@ -249,12 +249,12 @@ func TestReplicaAdoptsTheUploadersEncoding(t *testing.T) {
 		a.Upload()
 		for i := range sealed {
 			p, s := b.segment(i)
-			verification, err := b.Parts().Transfers.Verify(t.Context(), p, s)
+			verification, err := b.Transfers.Verify(t.Context(), p, s)
 			b.do(err)
 			b.do(verification.FindOrClaim(t.Context()))
 			u, err := verification.Begin()
 			b.do(err)
-			b.do(u.Reference(t.Context(), func(ctx context.Context, o tier.UploadObject) error {
+			b.do(u.Reference(t.Context(), func(ctx context.Context, o segments.UploadObject) error {
 				return objstore.Verify(ctx, bucket, o.Key, o.Body, objstore.Features{}, true)
 			}))
 			b.do(u.Commit())
@@ -283,11 +283,11 @@ func TestFallbackToAnotherEncoding(t *testing.T) {
 		if err := a.read(0); !errors.Is(err, chunkcache.ErrBadObject) {
 			t.Fatalf("read: %v", err)
 		}
-		a.RepairCopies(t.Context(), time.Now()) // marks the upload as damaged
+		a.Repairer.Repair(t.Context(), time.Now()) // marks the upload as damaged
 		b.Upload()
 		time.Sleep(time.Hour)
 		a.do(a.read(0))
-		a.RepairCopies(t.Context(), time.Now())
+		a.Repairer.Repair(t.Context(), time.Now())
 		if rec := a.marker(0); rec.UploadID != b.marker(0).UploadID || rec.Encoding != remote.Plain {
 			t.Errorf("the marker is %+v", rec)
 		}

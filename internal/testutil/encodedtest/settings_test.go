@@ -17,10 +17,10 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment/segmenttest"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -99,16 +99,16 @@ func TestReplicaThatCannotDecrypt(t *testing.T) {
 				t.Errorf("segment %d was adopted without its key", i)
 			}
 			p, s := b.segment(i)
-			err := b.Evict(t.Context(), p, s)
-			if refused, ok := errors.AsType[*tier.Refused](err); !ok || refused.Reason != tier.ReasonKey {
+			err := b.Transfers.Evict(t.Context(), p, s)
+			if refused, ok := errors.AsType[*segments.Refused](err); !ok || refused.Reason != segments.ReasonKey {
 				t.Errorf("eviction of segment %d: %v", i, err)
 			}
 			if got, err := os.ReadFile(b.path(i)); err != nil || !bytes.Equal(got, b.logs[i]) {
 				t.Errorf("segment %d is not on the disk: %v", i, err)
 			}
 		}
-		b.RepairCopies(t.Context(), time.Now())
-		c.RepairCopies(t.Context(), time.Now())
+		b.Repairer.Repair(t.Context(), time.Now())
+		c.Repairer.Repair(t.Context(), time.Now())
 		for _, key := range bucket.Keys() {
 			if strings.HasSuffix(key, ".bad") {
 				t.Errorf("an upload is marked as damaged: %s", key)
@@ -152,7 +152,7 @@ func (w *wiretap) Put(ctx context.Context, key string, body objstore.Body, optio
 // runUploader runs the real uploader until stop is called.
 func (b *broker) runUploader() (stop func()) {
 	background := upload.New(upload.Options{
-		Volume: b.Volume, Store: b.store,
+		Volume: b.Released, Store: b.store,
 		Features: func() objstore.Features { return objstore.Features{EnforcesChecksum: true} },
 		Retention: upload.Retention{For: func(string) upload.Rule {
 			return upload.Rule{Tiered: true, Age: 1e6 * time.Hour, Size: upload.Unlimited}

@@ -14,6 +14,8 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -33,9 +35,10 @@ const (
 
 // Broker is a broker's log directory and its volume.
 type Broker struct {
-	*tier.Volume
-	Dir  string
-	Root int // descriptor of Dir
+	*segments.Volume
+	Released *tier.Volume // the same volume, for upload.Options
+	Dir      string
+	Root     int // descriptor of Dir
 
 	t     testing.TB
 	store *sim.Store
@@ -89,13 +92,19 @@ func (b *Broker) Segment(start uint64) {
 // Open opens the volume, as a mount does.
 func (b *Broker) Open() {
 	b.t.Helper()
-	var err error
-	b.Volume, err = tier.Open(b.t.Context(), tier.Options{
-		Root: b.Root, Store: b.store, Prefix: Prefix, Name: filepath.Base(b.Dir), Share: tier.Sharing{Group: Group, Prefix: Prefix, Wait: 1},
+	b.OpenWith(segments.Options{
+		Root: b.Root, Store: b.store, Prefix: Prefix, Name: filepath.Base(b.Dir), Share: membership.Sharing{Group: Group, Prefix: Prefix, Wait: 1},
 	})
+	b.do(b.Owner.Check(b.t.Context()))
+	b.do(b.Owner.Heartbeat(b.t.Context()))
+}
+
+// OpenWith opens the volume with the caller's options, and does not claim it in the store.
+func (b *Broker) OpenWith(o segments.Options) {
+	b.t.Helper()
+	v, err := tier.Open(b.t.Context(), o)
 	b.do(err)
-	b.do(b.CheckOwner(b.t.Context()))
-	b.do(b.Parts().Owner.Heartbeat(b.t.Context()))
+	b.Volume, b.Released = v.Parts(), v
 }
 
 // Start formats the directory, opens the lock file as a broker does at startup, and keeps it open.
@@ -105,7 +114,7 @@ func (b *Broker) Start() {
 	b.write(".lock", nil)
 	h, err := handle.At(b.Root, "")
 	b.do(err)
-	e, err := b.Lookup(tier.Dir{FD: b.Root, Handle: h}, ".lock")
+	e, err := b.Namespace.Lookup(segments.Dir{FD: b.Root, Handle: h}, ".lock")
 	b.do(err)
 	b.do(e.File.AdmitStartup(1))
 	e.File.Opened(true)
@@ -115,7 +124,7 @@ func (b *Broker) Start() {
 func (b *Broker) Close() {
 	if b.Volume != nil {
 		_ = b.Volume.Close()
-		b.Volume = nil
+		b.Volume, b.Released = nil, nil
 	}
 }
 
@@ -125,7 +134,7 @@ func (b *Broker) Upload() { b.UploadFrom(0) }
 // UploadFrom is like Upload, but skips the segments whose base offset is below start.
 func (b *Broker) UploadFrom(start uint64) {
 	b.t.Helper()
-	p, _ := b.PartitionOf(Partition)
+	p, _ := b.Table.PartitionOf(Partition)
 	for _, s := range p.Segments() {
 		if !s.Active && !s.CountsAsUploaded() && s.Start >= start {
 			b.do(b.upload(p, s))
@@ -142,13 +151,13 @@ func (b *Broker) Delete(start uint64) {
 	h, err := handle.At(fd, "")
 	b.do(err)
 	for _, name := range []string{backing.SegmentName(start), fmt.Sprintf("%020d.index", start)} {
-		b.do(b.Unlink(tier.Dir{FD: fd, Handle: h}, name))
+		b.do(b.Namespace.Unlink(segments.Dir{FD: fd, Handle: h}, name))
 	}
 }
 
-func (b *Broker) upload(p *tier.Partition, s tier.Segment) error {
+func (b *Broker) upload(p *segments.Partition, s segments.Segment) error {
 	ctx := b.t.Context()
-	verification, err := b.Parts().Transfers.Verify(ctx, p, s)
+	verification, err := b.Transfers.Verify(ctx, p, s)
 	if err != nil {
 		return err
 	}
@@ -175,14 +184,14 @@ func (b *Broker) upload(p *tier.Partition, s tier.Segment) error {
 // WriteManifests writes the manifests, as the daemon does periodically.
 func (b *Broker) WriteManifests() {
 	b.t.Helper()
-	p, _ := b.PartitionOf(Partition)
+	p, _ := b.Table.PartitionOf(Partition)
 	m, err := p.Manifest()
 	b.do(err)
 	key, _ := p.ManifestKey()
 	content, err := storefmt.EncodeManifest(*m)
 	b.do(err)
 	b.put(key, content)
-	volume, key, err := b.VolumeManifest()
+	volume, key, err := b.Manifest()
 	b.do(err)
 	content, err = storefmt.EncodeManifest(*volume)
 	b.do(err)

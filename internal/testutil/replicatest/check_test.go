@@ -14,8 +14,8 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // These tests run package check on the directories of real volumes, which its own tests cannot open.
@@ -50,27 +50,27 @@ func (c *checked) write(name, content string) {
 	c.must(os.WriteFile(filepath.Join(c.Dir, name), []byte(content), 0o644))
 }
 
-func (c *checked) first() (*tier.Partition, tier.Segment) {
-	p, _ := c.PartitionOf(replicatest.Partition)
+func (c *checked) first() (*segments.Partition, segments.Segment) {
+	p, _ := c.Table.PartitionOf(replicatest.Partition)
 	return p, p.Segments()[0]
 }
 
 // stem returns the key stem of the first segment's upload.
 func (c *checked) stem() sharekey.Stem {
 	_, s := c.first()
-	return sharekey.Stem(c.Parts().Sweeper.View().Registry()[s.Record.Incarnation].Stem(s.Record))
+	return sharekey.Stem(c.Sweeper.View().Registry()[s.Record.Incarnation].Stem(s.Record))
 }
 
 func (c *checked) evict() {
 	c.t.Helper()
 	p, s := c.first()
-	c.must(c.Evict(c.t.Context(), p, s))
+	c.must(c.Transfers.Evict(c.t.Context(), p, s))
 }
 
 func (c *checked) collectGarbage() {
 	c.t.Helper()
-	due, _ := c.Due(time.Now().Add(time.Hour), 100)
-	_, err := c.Parts().Collector.Collect(c.t.Context(), due)
+	due, _ := c.Deletions.Due(time.Now().Add(time.Hour), 100)
+	_, err := c.Collector.Collect(c.t.Context(), due)
 	c.must(err)
 }
 
@@ -80,7 +80,7 @@ func (c *checked) keys(suffix string) []string {
 
 func (c *checked) options(found *[]check.Finding) check.Options {
 	return check.Options{
-		Root: c.Root, Store: c.store, Rules: c.Layout(), Deep: true,
+		Root: c.Root, Store: c.store, Rules: c.Table.Broker().Rules(), Deep: true,
 		Report: func(f check.Finding) { *found = append(*found, f) }, Progress: func(check.Progress) {},
 	}
 }
@@ -168,7 +168,7 @@ func withOtherCopy(t *testing.T) (*checked, sharekey.Stem) {
 	store.Archive(c.stem().Log(), true)
 	store.Archive(c.stem().Sidecar(), true)
 	_, s := other.first()
-	c.must(other.Parts().Transfers.DiscardUpload(s.File))
+	c.must(other.Transfers.DiscardUpload(s.File))
 	other.Upload()
 	other.collectGarbage()
 	return c, other.stem()

@@ -26,6 +26,24 @@ var layers = [][]string{
 // independent lists imports that the order would allow, but that must not exist.
 var independent = map[string]string{"fs": "upload"}
 
+// tierUses maps the only files that may import package tier to the names that they may use. These
+// files declare a released signature, or open a volume for one. All other code uses the names in
+// internal/volume, so that each type has one name.
+var tierUses = map[string][]string{
+	"fs/server.go":                    {"Volume"},
+	"upload/background.go":            {"Volume"},
+	"upload/retention.go":             {"Partition"},
+	"upload/status.go":                {"Segment", "Usage"},
+	"internal/mount/daemon/daemon.go": {"Volume"},
+	"internal/mount/daemon/volume.go": {"Open", "Volume"},
+
+	"fs/*_test.go":                            {"Open", "Volume"},
+	"upload/*_test.go":                        {"Open", "Volume"},
+	"internal/testutil/deletedtest/*":         {"Open", "Volume"},
+	"internal/testutil/disastertest/*":        {"Open", "Volume"},
+	"internal/testutil/replicatest/broker.go": {"Open", "Volume"},
+}
+
 // onlyFor maps a third-party module to the only packages that may import it.
 var onlyFor = map[string][]string{
 	"github.com/hanwen/go-fuse/":          {"fs", "internal/archive/bucketfs", "integration/internal/loopdisk"},

@@ -34,7 +34,7 @@ func TestSeeds(t *testing.T) {
 
 // compactSource marks the source's stored manifest as that of a compacted log of a given age.
 func (w *world) compactSource(age time.Duration) {
-	p, _ := w.source.PartitionOf(replicatest.Partition)
+	p, _ := w.source.Table.PartitionOf(replicatest.Partition)
 	m, err := p.Manifest()
 	w.do(err)
 	m.Compacted = true
@@ -361,7 +361,7 @@ func TestKilledBrokerEndsTheWait(t *testing.T) {
 func TestCatchUp(t *testing.T) {
 	w := newWorld(t)
 	w.create("t-0")
-	p, _ := w.target.PartitionOf(replicatest.Partition)
+	p, _ := w.target.Table.PartitionOf(replicatest.Partition)
 	want := func(when string, moving bool, change func()) {
 		t.Helper()
 		w.change(change)

@@ -101,7 +101,7 @@ func newWorldWith(t *testing.T, segments int) *world {
 	w.control(kmsg.Metadata, w.metadata)
 	w.control(kmsg.DescribeConfigs, w.configs)
 	w.Seeder = New(Options{
-		Options:   replica.Options{Volume: w.target.Parts(), Store: w.store, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix},
+		Options:   replica.Options{Volume: w.target.Volume, Store: w.store, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix},
 		Bootstrap: w.fake.ListenAddrs()[other], Timeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 		KeepsLocal: func(string, bool) string { return w.keepsLocal.Load().(string) },
 	})
@@ -227,7 +227,7 @@ func (w *world) wantCopied(name string, why reason) {
 // wantSeeded checks that t-0 has the stored segments and the topic's id.
 func (w *world) wantSeeded() {
 	w.t.Helper()
-	p, ok := w.target.PartitionOf(replicatest.Partition)
+	p, ok := w.target.Table.PartitionOf(replicatest.Partition)
 	if s := w.Status(); !ok || s.Seeded != 1 {
 		w.t.Fatalf("t-0 is not seeded: %+v", s)
 	}

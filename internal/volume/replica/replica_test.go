@@ -11,11 +11,11 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const otherID = "BBBBBBBBBBBBBBBBBBBBBQ"
@@ -26,10 +26,10 @@ func find(t *testing.T, s *sim.Store, ids map[string]string) (*replicatest.Broke
 	b := replicatest.Empty(t, s, "new")
 	b.Open()
 	b.Start()
-	if err := b.Parts().Seeder.Check(t.Context()); err != nil {
+	if err := b.Seeder.Check(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	found, err := Find(t.Context(), Options{Volume: b.Parts(), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, TopicIDs: ids}, []string{replicatest.Partition})
+	found, err := Find(t.Context(), Options{Volume: b.Volume, Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, TopicIDs: ids}, []string{replicatest.Partition})
 	if err != nil || len(found) != 1 {
 		t.Fatalf("%+v, %v", found, err)
 	}
@@ -47,15 +47,15 @@ func TestSeed(t *testing.T) {
 	if f.Refused != "" || f.Volume != "a" || f.Segments != 3 || f.Next != 3*replicatest.PerSegment {
 		t.Fatalf("%+v", f)
 	}
-	if err := f.Seed(t.Context(), b.Parts(), nil); err != nil {
+	if err := f.Seed(t.Context(), b.Volume, nil); err != nil {
 		t.Fatal(err)
 	}
-	p, ok := b.PartitionOf(replicatest.Partition)
+	p, ok := b.Table.PartitionOf(replicatest.Partition)
 	if !ok || p.Reason() != "" {
 		t.Fatalf("%v, %s", ok, p.Reason())
 	}
 	for i, seg := range p.Segments() {
-		if want := i < 3; (seg.State == tier.Remote) != want || seg.Active == want {
+		if want := i < 3; (seg.State == segments.Remote) != want || seg.Active == want {
 			t.Errorf("%d: %v", seg.Start, seg.State)
 		}
 	}
@@ -112,7 +112,7 @@ func TestFindMatching(t *testing.T) {
 		}
 		return nil
 	})
-	o := Options{Volume: b.Parts(), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix}
+	o := Options{Volume: b.Volume, Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix}
 	found, present, err := FindMatching(t.Context(), o, func(layout.Partition) bool { return true })
 	if err != nil || len(present) != 0 || len(found) != 1 || found[0].Name != replicatest.Partition || found[0].Segments != 3 {
 		t.Errorf("found %+v, present %q, %v", found, present, err)
