@@ -35,8 +35,8 @@ type Offsets struct {
 	FilledIn []GroupOffset `json:"filled_in,omitempty"`
 	// Problems say why offsets may be missing or outdated.
 	Problems []string `json:"problems,omitempty"`
-	// ResetProblems say why LeftOut and FilledIn may be outdated.
-	ResetProblems []string `json:"reset_problems,omitempty"`
+	// ResetProblems say why LeftOut and FilledIn may be outdated. Only the CSV output reports them.
+	ResetProblems []string `json:"-"`
 }
 
 // GroupOffset is the committed offset of a group in one partition.
