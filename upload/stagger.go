@@ -6,8 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // announceFirst is the interval between the first two announcements to the other volumes of the
@@ -42,7 +44,7 @@ func (b *Background) announce(ctx context.Context) {
 			b.opt.Log.Debug("cannot list the other volumes of the sharing group; retrying", "err", err)
 		} else if shares {
 			wait = next
-			next = min(2*next, tier.AnnounceInterval)
+			next = min(2*next, membership.AnnounceInterval)
 			if len(b.volume.Member.Others()) == 0 {
 				wait = min(wait, share.AloneInterval)
 			}
@@ -61,7 +63,7 @@ func (b *Background) announce(ctx context.Context) {
 // volume's partitions differ from the announced ones. It returns false if ctx has ended.
 func (b *Background) awaitAnnouncement(ctx context.Context, wait time.Duration, announced []string) bool {
 	for step := announceChanges; wait > step; step = announceFirst {
-		if !sleep(ctx, step) {
+		if !sleep.For(ctx, step) {
 			return false
 		}
 		if !slices.Equal(b.tieredPaths(), announced) {
@@ -69,7 +71,7 @@ func (b *Background) awaitAnnouncement(ctx context.Context, wait time.Duration, 
 		}
 		wait -= step
 	}
-	return sleep(ctx, wait)
+	return sleep.For(ctx, wait)
 }
 
 // tieredPaths returns the sorted paths of the partitions that the volume may upload.
@@ -92,7 +94,7 @@ func (q *partitionQueue) stagger(a *attempt, until time.Time) {
 
 // skipStagger lets the partition's segments that are already sealed be uploaded without a stagger
 // delay.
-func (u *uploader) skipStagger(p *tier.Partition) {
+func (u *uploader) skipStagger(p *segments.Partition) {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // backingDir takes the backing directory from the broker before a mount, and hands it back after
@@ -30,7 +30,7 @@ type backingDir struct {
 func (d *backingDir) prepare() error {
 	// The guard is created first, because some file systems list the older of two entries first.
 	if err := backing.Guard(d.FD, d.readme()); err != nil {
-		if !reserve.NoSpace(err) || !d.Known {
+		if !sys.NoSpace(err) || !d.Known {
 			return fmt.Errorf("%s: %w", d.cfg.Mount.Source, err)
 		}
 		d.log.Warn("the disk or a quota has no space for the guard directory that stops a broker from starting without tierfs", "source", d.cfg.Mount.Source, "err", err)
@@ -43,8 +43,8 @@ func (d *backingDir) prepare() error {
 
 // restrict makes the backing directory accessible to root only, just before the mount covers
 // it. It also restores Kafka's recovery points if a broker has emptied them.
-func (d *backingDir) restrict(volume *tier.Volume) error {
-	if err := volume.Parts().Disk.RestrictAccess(); err != nil {
+func (d *backingDir) restrict(volume *segments.Volume) error {
+	if err := volume.Disk.RestrictAccess(); err != nil {
 		return err
 	}
 	returned, err := backing.RestoreRecoveryPoints(d.FD)

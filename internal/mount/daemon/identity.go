@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/store/keystore"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -29,7 +29,7 @@ const (
 type keyMonitor struct {
 	settings   *liveSettings
 	ring       *keystore.Ring
-	volume     *tier.Volume
+	volume     *segments.Volume
 	background *upload.Background
 	risks      *riskTracker
 	log        *slog.Logger
@@ -67,12 +67,12 @@ func (m *keyMonitor) checkIdentity(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if err == nil ||
-		(!m.ring.MustEncrypt() && m.volume.Unread() == 0 && m.background.Status().Encrypted.Segments == 0) {
-		m.risks.clear(identityLost)
+		(!m.ring.MustEncrypt() && m.volume.Scanner.Remaining() == 0 && m.background.Status().Encrypted.Segments == 0) {
+		m.risks.Clear(identityLost)
 		return nil
 	}
 	at := text.ShellQuote(m.settings.initial.Mount.Mountpoint)
-	m.risks.report(admin.Risk{
+	m.risks.Report(admin.Risk{
 		Code: identityLost, Detail: err.Error(),
 		Problem: "the encryption key cannot be loaded again, so the encrypted data becomes unreadable when this daemon exits",
 		Fix: fmt.Sprintf("do not unmount or restart; put the identity back and run `tierfs reload %s`, "+
