@@ -312,8 +312,10 @@ func TestSeekWaitsForTwoRequests(t *testing.T) {
 		c.wantOffset(latestOffset, 400)
 
 		const latency = 30 * time.Millisecond
-		w.SetHook(func(context.Context, string, string) error {
-			time.Sleep(latency)
+		w.SetHook(func(_ context.Context, op, _ string) error {
+			if op == "get" {
+				time.Sleep(latency)
+			}
 			return nil
 		})
 		began := time.Now()

@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/overview"
 )
 
-// segmentsPerSecond is about how fast a mount seeds a replica; see docs/reference/benchmarks.md.
+// segmentsPerSecond is about how fast a mount seeds a replica in the benchmark group auto-seed.
 const segmentsPerSecond = 100
 
 // A refusal says why a partition must not be touched now.
