@@ -32,8 +32,8 @@ type Partition struct {
 	bucket *Bucket
 
 	mu       sync.Mutex       // guards the fields below
-	view     *logview.View    // nil unless a client has asked for it lately
-	learned  *logview.Learned // replaces view when that is outdated
+	view     *logview.View    // nil if it is outdated or unused
+	learned  *logview.Learned // that of the last view; nil unless a client has asked for it lately
 	stamp    uint64           // that of the snapshot from which view was built
 	serial   uint64           // that of the last snapshot that was found to have the same stamp
 	position logview.Position
@@ -97,7 +97,7 @@ func (p *Partition) isCurrent(s *snapshot, t *Topic) bool {
 func (p *Partition) InUse() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.view != nil || p.learned != nil
+	return p.learned != nil
 }
 
 // LeaderEpoch returns the newest leader epoch that any version of the log has had, or -1.
@@ -125,7 +125,7 @@ func (p *Partition) Confirm(view *logview.View, err error) (lost bool) {
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if view != p.view || p.suspect {
+	if view.Learned != p.learned || p.suspect {
 		return false
 	}
 	if time.Since(p.checked) >= minRecheckInterval {
@@ -144,9 +144,6 @@ func (p *Partition) rebuild() {
 	p.mu.Lock()
 	suspect := p.suspect
 	origin := logview.Origin{Before: p.position, Previous: p.learned}
-	if p.view != nil {
-		origin.Previous = p.view.Learned()
-	}
 	p.mu.Unlock()
 
 	view, stamp, err := p.build(origin, suspect)
@@ -158,7 +155,7 @@ func (p *Partition) rebuild() {
 	defer p.mu.Unlock()
 	if err == nil {
 		p.view, p.stamp, p.position, p.used = view, stamp, view.Position, time.Now()
-		p.serial, p.learned = 0, nil
+		p.serial, p.learned = 0, view.Learned
 	}
 	if err == nil && suspect {
 		p.suspect, p.checked = false, time.Now()
@@ -226,6 +223,6 @@ func (p *Partition) trim(s *snapshot, t *Topic) {
 	case time.Since(p.used) >= keepUnused:
 		p.view, p.learned = nil, nil
 	case p.view != nil && !p.isCurrent(s, t):
-		p.view, p.learned = nil, p.view.Learned()
+		p.view = nil
 	}
 }

@@ -1,6 +1,7 @@
 package kafkaserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -23,6 +24,9 @@ const (
 	// linger is how long a response that has records waits for its slower partitions. Their downloads
 	// continue for the next fetch.
 	linger = 50 * time.Millisecond
+	// prepareLinger is the same for logs and pieces. It is short, because every fetch waits that long if
+	// the pieces of its partitions do not fit into the memory together.
+	prepareLinger = 5 * time.Millisecond
 	// failureBackoff keeps a client that does not wait from repeating a failed read at once.
 	failureBackoff = 100 * time.Millisecond
 )
@@ -38,6 +42,7 @@ type fetcher struct {
 type slot struct {
 	name    partitionName
 	request logview.Request
+	limit   int64 // in bytes
 	epoch   int32 // the leader epoch that the client knows
 	result  *kmsg.FetchResponseTopicPartition
 	attempt
@@ -47,6 +52,7 @@ type slot struct {
 type attempt struct {
 	partition *follow.Partition
 	view      *logview.View
+	prepared  *logview.Prepared // nil unless the view has something to read
 	batches   logview.Batches
 	refusal   *kerr.Error
 	failed    bool // the store was unavailable, or a loss has to be confirmed
@@ -108,8 +114,9 @@ func (f *fetcher) addSlots(request *kmsg.FetchRequest, response *kmsg.FetchRespo
 			}
 			seen[name] = true
 
-			read := logview.Request{Offset: uint64(p.FetchOffset), Limit: max(int64(p.PartitionMaxBytes), 1), Committed: request.IsolationLevel == readCommitted}
-			f.slots = append(f.slots, &slot{name: name, request: read, epoch: p.CurrentLeaderEpoch, result: result})
+			read := logview.Request{Offset: uint64(p.FetchOffset), Committed: request.IsolationLevel == readCommitted}
+			limit := max(int64(p.PartitionMaxBytes), 1)
+			f.slots = append(f.slots, &slot{name: name, request: read, limit: limit, epoch: p.CurrentLeaderEpoch, result: result})
 		}
 	}
 }
@@ -127,7 +134,7 @@ func (f *fetcher) await(ctx context.Context, wait time.Duration) {
 	}
 	for {
 		changed := f.Bucket.Changed()
-		f.findLogs(ctx)
+		f.prepare(ctx)
 		f.read(ctx)
 		if slices.ContainsFunc(f.slots, isUrgent) {
 			return
@@ -150,8 +157,11 @@ func (f *fetcher) await(ctx context.Context, wait time.Duration) {
 	}
 }
 
-// findLogs gives each slot its view or its refusal, unless the store is too slow.
-func (f *fetcher) findLogs(ctx context.Context) {
+// prepare gives each slot its view and its read, or its refusal, unless the store is too slow.
+//
+// The response has no memory yet. A slot may wait here until other clients have consumed their pieces,
+// for which they need that memory.
+func (f *fetcher) prepare(ctx context.Context) {
 	topics := f.topics(ctx)
 	var found []*slot
 	for _, s := range f.slots {
@@ -162,30 +172,35 @@ func (f *fetcher) findLogs(ctx context.Context) {
 		}
 	}
 
-	race := newRace(ctx)
+	race := newRace(ctx, prepareLinger)
 	defer race.end()
 	race.run(found, func(ctx context.Context, s *slot) (won bool) {
-		view, err := s.partition.View(ctx)
-		if err != nil {
-			s.failed = true
-			return false
-		}
-		s.view = view
-		if view.IsIdle(s.request) {
-			return false
-		}
-
-		// The wait for a piece precedes the reservation of the response. It may last until other clients
-		// have consumed their pieces, for which they need that memory.
-		s.failed = !view.AwaitPiece(ctx, s.request.Offset)
-		return !s.failed
+		s.prepare(ctx)
+		return s.prepared != nil
 	})
 
 	for _, s := range found {
 		if s.view != nil {
-			s.refusal = f.checkPosition(s)
+			s.refusal = cmp.Or(f.checkPosition(s), s.refusal)
 		}
 	}
+}
+
+func (s *slot) prepare(ctx context.Context) {
+	var err error
+	s.view, err = s.partition.View(ctx)
+	if err != nil {
+		s.failed = true
+		return
+	}
+
+	s.refusal = checkEpoch(s.epoch, s.view.LeaderEpoch())
+	if s.refusal != nil {
+		return
+	}
+
+	s.prepared, err = s.view.Prepare(ctx, s.request)
+	s.note(err)
 }
 
 // checkPosition refuses an offset that may belong to another log than the slot's.
@@ -199,21 +214,17 @@ func (f *fetcher) checkPosition(s *slot) *kerr.Error {
 	if isRecreated || int64(s.request.Offset) < 0 {
 		return kerr.OffsetOutOfRange
 	}
-	return checkEpoch(s.epoch, s.view.LeaderEpoch())
+	return nil
 }
 
-// read reads the slots that have a view, as far as the memory allows.
+// read reads the prepared slots, as far as the memory allows.
 func (f *fetcher) read(ctx context.Context) {
 	var waiting []*slot
 	var wanted int64
 	for _, s := range f.slots {
-		switch {
-		case s.failed || s.refusal != nil:
-		case s.view.IsIdle(s.request):
-			s.read(ctx, 0)
-		default:
+		if s.prepared != nil && s.refusal == nil {
 			waiting = append(waiting, s)
-			wanted = min(wanted+s.request.Limit, f.maxBytes)
+			wanted = min(wanted+s.limit, f.maxBytes)
 		}
 	}
 	if len(waiting) == 0 {
@@ -252,10 +263,10 @@ func (f *fetcher) readAlone(ctx context.Context, all []*slot, large *slot) int64
 // readWithin reads slots in parallel, and returns the size of their batches, which is at most size. Each
 // round has as many slots as the remaining bytes cover. The next one gets what these have left unused.
 func readWithin(ctx context.Context, waiting []*slot, size int64) (used int64) {
-	race := newRace(ctx)
+	race := newRace(ctx, linger)
 	defer race.end()
 
-	limit := func(s *slot) int64 { return min(s.request.Limit, size) }
+	limit := func(s *slot) int64 { return min(s.limit, size) }
 	for len(waiting) > 0 && race.ctx.Err() == nil {
 		n := 0
 		for free := size - used; n < len(waiting) && limit(waiting[n]) <= free; n++ {
@@ -279,11 +290,13 @@ func readWithin(ctx context.Context, waiting []*slot, size int64) (used int64) {
 
 // read sets the slot's batches, or notes why there are none.
 func (s *slot) read(ctx context.Context, limit int64) {
-	request := s.request
-	request.Limit = limit
-
 	var err error
-	s.batches, err = s.view.Read(ctx, request)
+	s.batches, err = s.prepared.Read(ctx, limit)
+	s.note(err)
+}
+
+// note decides what the client learns of an error of the slot's view, which may be nil.
+func (s *slot) note(err error) {
 	switch {
 	case err == nil:
 	case errors.Is(err, logview.ErrBelowStart):

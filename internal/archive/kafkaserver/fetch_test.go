@@ -299,6 +299,31 @@ func TestManyConsumersOfTails(t *testing.T) {
 	})
 }
 
+// The download of a damaged piece takes longer than a response with other records waits.
+func TestLossIsReportedBesideABusyPartition(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.replica.Log("t-0").Upload(0, 10)
+		w.replica.Log("t-1").Tail(0, 10)
+		pack := w.store()[0]
+		content, _ := w.Bytes(pack)
+		w.Object(pack, make([]byte, len(content)), nil)
+		w.SetHook(func(_ context.Context, op, key string) error {
+			if op == "get" && key == pack {
+				time.Sleep(4*linger + time.Millisecond)
+			}
+			return nil
+		})
+
+		c := w.start()
+		for range 500 {
+			if c.fetchAll("t", 0, 0)[1].ErrorCode == kerr.InvalidRecord.Code {
+				return
+			}
+		}
+		t.Error("the client has not learned of the loss")
+	})
+}
+
 // The first records after a seek need the index, and one range of the segment.
 func TestSeekWaitsForTwoRequests(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {

@@ -234,6 +234,23 @@ func TestPatternSubscriberLearnsTheEpoch(t *testing.T) {
 	})
 }
 
+// A client that kept asking this server for metadata would be fenced by the leader forever.
+func TestPeerGivesNoEpochThatItCannotCorrect(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.replica.Log("t-7").Tail(0, 10)
+		w.store()
+		w.server.Peers.All = []Address{{"replica", 9092}, {"other", 9092}}
+
+		byLeader := map[int32]int32{}
+		for _, p := range w.start().metadata().Topics[0].Partitions {
+			byLeader[p.Leader] = p.LeaderEpoch
+		}
+		if len(byLeader) != 2 || byLeader[0] != 0 || byLeader[1] != -1 {
+			t.Errorf("the leaders have the epochs %v", byLeader)
+		}
+	})
+}
+
 func TestRecreatedTopic(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.replica.Log("t-0").Tail(0, 10)
@@ -347,7 +364,7 @@ func TestOutdatedLogIsFreedAtThePoll(t *testing.T) {
 		read := func() (_ weak.Pointer[logview.View], requests int64) {
 			view := must(p.View(t.Context()))
 			before := w.meter.Requests.Load()
-			must(view.Read(t.Context(), logview.Request{Limit: 1 << 20}))
+			must(view.Prepare(t.Context(), logview.Request{}))
 			return weak.Make(view), w.meter.Requests.Load() - before
 		}
 		first, _ := read()

@@ -122,20 +122,27 @@ func (s *session) describeTopic(t *follow.Topic) kmsg.MetadataResponseTopic {
 	described.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions))
 
 	for i, p := range t.Partitions {
-		// A log that is not built gets a lower bound of its epoch. The client's first fetch builds the log,
-		// and is fenced if the bound was too low. With -1, the client would fetch without an epoch, and
-		// would miss an election.
-		epoch := p.LeaderEpoch()
-		if !p.InUse() {
-			epoch = max(epoch, 0)
-		}
-
 		replicas := []int32{s.Peers.leader(p)}
 		described.Partitions[i] = kmsg.MetadataResponseTopicPartition{
-			Partition: p.Number, Leader: replicas[0], LeaderEpoch: epoch, Replicas: replicas, ISR: replicas,
+			Partition: p.Number, Leader: replicas[0], LeaderEpoch: s.reportedEpoch(p), Replicas: replicas, ISR: replicas,
 		}
 	}
 	return described
+}
+
+// reportedEpoch returns the leader epoch of a partition without building its log.
+func (s *session) reportedEpoch(p *follow.Partition) int32 {
+	switch {
+	case p.InUse():
+		return p.LeaderEpoch()
+	case s.Peers.leader(p) == s.Peers.Own:
+		// This is a lower bound. The client's first fetch builds the log, and is fenced if the bound was
+		// too low. With -1, the client would fetch without an epoch, and would miss an election.
+		return max(p.LeaderEpoch(), 0)
+	default:
+		// No fetch would ever correct a bound on this server.
+		return -1
+	}
 }
 
 // describeConfigs returns the settings that a topic had in the cluster. The server has none itself.

@@ -39,12 +39,13 @@ func (t *tasks) wait() {
 type race struct {
 	ctx    context.Context
 	cancel context.CancelFunc
+	linger time.Duration
 	won    sync.Once
 	timer  *time.Timer // nil until a task has won
 }
 
-func newRace(ctx context.Context) *race {
-	r := &race{}
+func newRace(ctx context.Context, linger time.Duration) *race {
+	r := &race{linger: linger}
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	return r
 }
@@ -55,7 +56,7 @@ func (r *race) run(slots []*slot, task func(context.Context, *slot) (won bool)) 
 	for _, s := range slots {
 		running.start(func() {
 			if task(r.ctx, s) {
-				r.won.Do(func() { r.timer = time.AfterFunc(linger, r.cancel) })
+				r.won.Do(func() { r.timer = time.AfterFunc(r.linger, r.cancel) })
 			}
 		})
 	}

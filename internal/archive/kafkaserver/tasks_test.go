@@ -15,7 +15,7 @@ func TestPanicOfATaskReachesItsRequest(t *testing.T) {
 		}
 	}()
 
-	race := newRace(t.Context())
+	race := newRace(t.Context(), linger)
 	defer race.end()
 	race.run(make([]*slot, 2), func(context.Context, *slot) bool { panic("a bug") })
 }

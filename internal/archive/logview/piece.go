@@ -60,16 +60,18 @@ func (p *piece) from(offset uint64) []byte {
 	return data
 }
 
-// AwaitPiece downloads the piece with an offset, if the offset is in one. It returns false if ctx ends
-// first. [View.Read] reports all other errors.
-func (v *View) AwaitPiece(ctx context.Context, offset uint64) bool {
+// awaitPiece downloads the piece with an offset, if the offset is in one.
+func (v *View) awaitPiece(ctx context.Context, offset uint64) error {
 	i := v.partAt(offset)
 	if i == len(v.parts) || v.parts[i].Segment != nil {
-		return true
+		return nil
 	}
 
-	_, err := v.loadPiece(ctx, v.parts[i])
-	return err == nil || ctx.Err() == nil
+	p := v.parts[i]
+	if _, err := v.loadPiece(ctx, p); err != nil {
+		return p.failure(offset, err)
+	}
+	return nil
 }
 
 func (v *View) keyOf(p *part) pieceKey { return pieceKey{v.memory.id, p.From, p.Next} }

@@ -18,7 +18,7 @@ import (
 // scanStep is the number of bytes that a search for markers or timestamps reads at a time.
 const scanStep = 256 << 10
 
-// Batches is the result of [View.Read].
+// Batches is the result of [Prepared.Read].
 type Batches struct {
 	// Data has whole, verified batches. The first may begin before the requested offset. The caller
 	// must not modify it.
@@ -34,36 +34,30 @@ type Batches struct {
 // Release lets later reads reuse the memory of Data. The caller may omit it, but must not repeat it.
 func (b Batches) Release() { b.buffer.release() }
 
-// Request selects the batches of [View.Read].
+// Request selects the batches of a read.
 type Request struct {
 	Offset uint64
-	Limit  int64 // in bytes
 	// Committed ends the batches at the last stable offset, and asks for the aborted transactions.
 	Committed bool
 }
 
-// IsIdle reports whether a read is known to return no batches, and to send no request.
-func (v *View) IsIdle(r Request) bool {
-	end, loss := v.readable(r.Offset)
-	switch {
-	case r.Offset < v.Start, r.Offset >= end && lossError(loss) != nil:
-		return true
-	case !r.Committed || v.past:
-		return r.Offset >= end
-	}
-	state := v.open.Load()
-	return state != nil && state.final && r.Offset >= min(end, v.stableAt(state))
+// Prepared is a request for which the log has further offsets.
+type Prepared struct {
+	view    *View
+	request Request
+	stop    uint64 // the offset before which its batches end
 }
 
-// Read returns the next batches of one segment or piece. It returns none if the log has no further
-// records yet. It fails with [ErrBelowStart], with [ErrLost], or with an error of the store.
-func (v *View) Read(ctx context.Context, r Request) (Batches, error) {
+// Prepare does the part of a read that needs no memory for its result: it finds the last stable offset,
+// and downloads the piece with the first batch. It returns nil if the log has no further records yet. It
+// fails with [ErrBelowStart], with [ErrLost], or with an error of the store.
+func (v *View) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 	if r.Offset < v.Start {
-		return Batches{}, ErrBelowStart
+		return nil, ErrBelowStart
 	}
 	end, loss := v.readable(r.Offset)
 	if r.Offset >= end && lossError(loss) != nil {
-		return Batches{}, lossError(loss)
+		return nil, lossError(loss)
 	}
 
 	// A consumer at the end needs the last stable offset too, to know that it is there.
@@ -74,19 +68,32 @@ func (v *View) Read(ctx context.Context, r Request) (Batches, error) {
 		case err == nil:
 			stop = min(stop, stable)
 		case !errors.Is(err, ErrLost): // after a loss, the markers alone decide what is returned
-			return Batches{}, err
+			return nil, err
 		}
 	}
 	if r.Offset >= stop {
-		return Batches{}, lossError(loss)
+		return nil, lossError(loss)
 	}
 
-	got, err := v.read(ctx, r.Offset, stop, r.Limit)
+	if err := v.awaitPiece(ctx, r.Offset); err != nil {
+		return nil, err
+	}
+	return &Prepared{v, r, stop}, nil
+}
+
+// Read returns up to limit bytes of batches from one segment or piece. It fails with [ErrLost], or with
+// an error of the store.
+func (p *Prepared) Read(ctx context.Context, limit int64) (Batches, error) {
+	v, r, stop := p.view, p.request, p.stop
+	end, loss := v.readable(r.Offset)
+
+	got, err := v.read(ctx, r.Offset, stop, limit)
 	if err != nil {
 		return Batches{}, err
 	}
 	switch {
 	case got.isTooLarge():
+		got.buffer.release()
 		return Batches{Needs: got.headers[0].Size}, nil
 	case len(got.headers) > 0:
 	case !got.straddles && (v.log.Compacted || stop < v.stored):
@@ -167,7 +174,7 @@ func (v *View) read(ctx context.Context, from, end uint64, limit int64) (run, er
 		// A segment of the tail may have earlier batches, and later ones of another lineage.
 		got, err := read(ctx, p, max(from, p.From), min(end, p.Next), limit)
 		if err != nil {
-			return run{}, classify(&ObjectError{Object{p.From, p.Next}, max(from, p.From), err})
+			return run{}, p.failure(from, err)
 		}
 		if len(got.headers) > 0 || (got.straddles && end <= p.Next) {
 			return got, nil
@@ -184,6 +191,11 @@ type ObjectError struct {
 	Object Object
 	from   uint64
 	cause  error
+}
+
+// failure returns the error of a read from an offset on.
+func (p *part) failure(from uint64, cause error) error {
+	return classify(&ObjectError{Object{p.From, p.Next}, max(from, p.From), cause})
 }
 
 func (e *ObjectError) Error() string {

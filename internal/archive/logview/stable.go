@@ -123,6 +123,7 @@ func (v *View) advance(ctx context.Context, state *openState) (*openState, error
 	if err != nil {
 		return nil, err
 	}
+	got.buffer.release()
 	if len(got.headers) == 0 {
 		return &openState{next: end, open: state.open}, nil
 	}

@@ -32,6 +32,7 @@ type Range struct {
 // View is one version of a partition's log. It is safe for concurrent use.
 type View struct {
 	Position
+	*Learned
 	// Start is the log start offset.
 	Start uint64
 	// Replaced is the offset from which an unclean election has replaced records that the previous
@@ -42,11 +43,17 @@ type View struct {
 	id     uint64
 	log    *catalog.Log
 	past   bool
-	// stored is the offset after the last record in the store. It is below End if the store has less
-	// than it had before.
-	stored uint64
-	parts  []*part           // ascending
-	losses []catalog.Finding // ascending
+	parts  []*part // ascending
+}
+
+// Learned is what the next version of a log need not read again. Unlike its view, it keeps no catalog in
+// memory.
+type Learned struct {
+	// stored is the offset after the last record in the store. It is below the view's End if the store has
+	// less than it had before.
+	stored    uint64
+	losses    []catalog.Finding // ascending
+	compacted bool
 
 	memory *memory
 	// open is the furthest offset for which the open transactions are known, or nil.
@@ -92,7 +99,8 @@ type Origin struct {
 
 // NewView returns the view of a log, which a query with Tails and without Seek has returned.
 func (s *Shared) NewView(l *catalog.Log, o Origin) *View {
-	v := &View{shared: s, id: s.lastID.Add(1), log: l, Start: l.Start, stored: max(l.Start, l.End())}
+	v := &View{shared: s, id: s.lastID.Add(1), log: l, Start: l.Start}
+	v.Learned = &Learned{stored: max(l.Start, l.End()), compacted: l.Compacted}
 	v.addParts()
 	for _, f := range l.Findings() {
 		if f.Kind.Severity() == catalog.Loss || f.Kind == catalog.Pending {
@@ -171,22 +179,6 @@ func (v *View) continueFrom(before Position) {
 	v.stable.Store(min(before.stable.Load(), kept))
 }
 
-// Learned is what a view has found out by reading. Unlike the view, it keeps no catalog in memory.
-type Learned struct {
-	stored    uint64
-	losses    []catalog.Finding
-	compacted bool
-
-	memory *memory
-	open   *openState
-	openID uint64
-}
-
-// Learned returns what the next version of the log need not read again.
-func (v *View) Learned() *Learned {
-	return &Learned{stored: v.stored, losses: v.losses, compacted: v.log.Compacted, memory: v.memory, open: v.open.Load(), openID: v.openID}
-}
-
 // inherit takes over what the previous version has learned about batches that have not changed.
 func (v *View) inherit(previous *Learned) {
 	v.memory, v.openID = &memory{id: v.id}, v.id
@@ -200,12 +192,12 @@ func (v *View) inherit(previous *Learned) {
 
 	// The log cleaner removes no open transaction, but it does remove aborted ones with their markers.
 	v.openID = previous.openID
-	if state := previous.open; state != nil {
+	if state := previous.open.Load(); state != nil {
 		open := maps.Collect(maps.All(state.open))
 		maps.Copy(open, state.kept)
 		v.open.Store(&openState{next: state.next, open: open})
 	}
-	if !v.log.Compacted && !previous.compacted {
+	if !v.compacted && !previous.compacted {
 		v.memory = previous.memory
 	}
 }
