@@ -166,7 +166,7 @@ for part in "${selected[@]:-}"; do
 done
 
 mkdir -p "$state"
-echo "$seed" >"$state/seed"
+if [ "${#to_run[@]}" -gt 0 ]; then echo "$seed" >"$state/seed"; fi
 
 trap finish INT TERM
 for result in "${to_run[@]}"; do
