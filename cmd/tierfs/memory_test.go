@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
@@ -92,19 +93,14 @@ type memoryGroup struct {
 // newMemoryGroup makes a group with a memory limit, and removes it when the test ends.
 func newMemoryGroup(t *testing.T, limit int) *memoryGroup {
 	t.Helper()
-	for _, file := range []string{"/sys/fs/cgroup/memory/memory.limit_in_bytes", "/sys/fs/cgroup/memory.max"} {
-		dir, err := os.MkdirTemp(filepath.Dir(file), "tierfs-test-")
-		if err != nil {
-			continue
-		}
-		g := &memoryGroup{t, dir, filepath.Join(dir, filepath.Base(file))}
-		t.Cleanup(g.remove)
-		if err := os.WriteFile(g.limit, strconv.AppendInt(nil, int64(limit), 10), 0); err == nil {
-			return g
-		}
+	created, err := child.NewMemoryGroup(limit)
+	if err != nil {
+		t.Skip(err)
 	}
-	t.Skip("no control group with a memory limit can be made")
-	return nil
+
+	g := &memoryGroup{t, created.Dir, created.Limit}
+	t.Cleanup(g.remove)
+	return g
 }
 
 func (g *memoryGroup) remove() {

@@ -59,7 +59,7 @@ func serveBackfillRows(ctx context.Context, b bench) ([]row, error) {
 		if _, err := s.r.Do(ctx, "create", "topic="+pacedTopic, "min=1024", "max=1024"); err != nil {
 			return nil, err
 		}
-		beside := s.producerBeside(single, wide)
+		beside := s.producerBeside(wide, single)
 		what := fmt.Sprintf("Producer p99 at %d records/s, beside a backfill", concurrentPace)
 		rows, err := compareAll(ctx, b.rounds, what, "ms", s.throughReplica(beside), s.throughBroker(beside), side{name: "no backfill", run: s.producerP99})
 		if err != nil {

@@ -75,7 +75,12 @@ func consumeEachPartition(ctx context.Context, server *replica.Server, t servedT
 				if err != nil {
 					return err
 				}
-				read += len(records)
+				for _, r := range records {
+					if r.Offset != int64(read) {
+						return fmt.Errorf("partition %d has returned offset %d instead of %d", number, r.Offset, read)
+					}
+					read++
+				}
 			}
 			return nil
 		})

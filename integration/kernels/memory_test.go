@@ -11,13 +11,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 )
 
 // TestMemoryLimit runs many readers of evicted segments, and writers that are faster than the disk,
@@ -98,18 +98,13 @@ type memoryGroup struct{ dir string }
 
 func newMemoryGroup(t *testing.T, limit int) memoryGroup {
 	t.Helper()
-	for _, file := range []string{"/sys/fs/cgroup/memory/memory.limit_in_bytes", "/sys/fs/cgroup/memory.max"} {
-		dir, err := os.MkdirTemp(filepath.Dir(file), "tierfs-test-")
-		if err != nil {
-			continue
-		}
-		t.Cleanup(func() { check(t, removeGroup(dir)) })
-		if err := os.WriteFile(filepath.Join(dir, filepath.Base(file)), strconv.AppendInt(nil, int64(limit), 10), 0); err == nil {
-			return memoryGroup{dir}
-		}
+	created, err := child.NewMemoryGroup(limit)
+	if err != nil {
+		t.Skip(err)
 	}
-	t.Skip("cannot create a cgroup with a memory limit")
-	return memoryGroup{}
+
+	t.Cleanup(func() { check(t, removeGroup(created.Dir)) })
+	return memoryGroup{created.Dir}
 }
 
 const enterGroup = `echo $$ >"%s/cgroup.procs" && exec "$0" "$@"`
