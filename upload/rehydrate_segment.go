@@ -9,11 +9,10 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // rehydration is the state of one Rehydrate call.
@@ -148,7 +147,7 @@ func (r *rehydration) fetch(ctx context.Context, s storedSegment) (layout.Reason
 		}
 		r.progress(-received)
 		received = 0
-		var refused *tier.Refused
+		var refused *segments.Refused
 		switch {
 		case ctx.Err() != nil:
 			return "", ctx.Err()
@@ -160,7 +159,7 @@ func (r *rehydration) fetch(ctx context.Context, s storedSegment) (layout.Reason
 			return segments.ReasonLost, nil
 		case errors.Is(err, objstore.ErrArchived):
 			return segments.ReasonArchived, nil
-		case reserve.NoSpace(err), errors.Is(err, objstore.ErrAuth), errors.Is(err, objstore.ErrConfig):
+		case sys.NoSpace(err), errors.Is(err, objstore.ErrAuth), errors.Is(err, objstore.ErrConfig):
 			return "", fmt.Errorf("%s: %w", s, err)
 		case !objstore.Retryable(err):
 			r.b.opt.Log.Error("cannot rehydrate a segment", "segment", s.String(), "err", err)

@@ -32,8 +32,9 @@ import (
 )
 
 // maxMemory is the size of the caches of pieces and indexes, and also that of all requests and
-// responses, in bytes. Under a memory limit each gets at most an eighth of it.
-const maxMemory = 256 << 20
+// responses, in bytes. Under a memory limit each gets at most an eighth of it. The garbage
+// collector doubles both, and the chunk cache adds up to 512 MiB.
+const maxMemory = 128 << 20
 
 // Options are the flags of the command.
 type Options struct {
@@ -159,7 +160,7 @@ func (r *replica) serveBucket(ctx context.Context, bucket *follow.Bucket) error 
 	server := kafkaserver.New(o)
 
 	r.metrics.running.Store(&running{bucket, server})
-	r.Ready(Status{Location: r.location, Address: r.listener.Addr().String(), Topics: len(bucket.Topics(ctx).All)})
+	r.Ready(Status{Location: r.location, Address: r.listener.Addr().String(), Topics: bucket.TopicCount()})
 	server.Serve(ctx, r.listener)
 	return nil
 }
