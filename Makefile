@@ -66,6 +66,12 @@ build/kafka-3.9.stamp: integration/internal/kafka/pom.xml scripts/kafka.sh | bui
 	scripts/kafka.sh build/kafka-3.9 3.9.1
 	@touch $@
 
+# Applications that read through the read replica in its tests.
+APPLICATIONS := build/spark.stamp build/mirror-maker.stamp
+$(APPLICATIONS): build/%.stamp: scripts/applications.sh integration/readbucket/testdata/pom.xml | build/java.stamp
+	scripts/applications.sh build/$* $*
+	@touch $@
+
 # A KDC, for the test of GSSAPI.
 build/kerberos.stamp: scripts/packages.sh | build/packages.stamp
 	scripts/packages.sh kerberos
@@ -100,8 +106,8 @@ build/clients.stamp: scripts/clients.sh | build/packages.stamp
 	scripts/clients.sh build/clients
 	@touch $@
 
-build/clients/classes.stamp: integration/internal/clients/Consumers.java build/clients.stamp build/kafka/libs.stamp
-	javac -Xlint:all,-processing -Werror -cp '$(KAFKA_LIBS)/*' -d build/clients/classes $<
+build/clients/classes.stamp: $(wildcard integration/internal/clients/*.java) build/clients.stamp build/kafka/libs.stamp
+	javac -Xlint:all,-processing -Werror -cp '$(KAFKA_LIBS)/*' -d build/clients/classes $(filter %.java,$^)
 	@touch $@
 
 lint: build/packages.stamp lint-clients
@@ -120,7 +126,7 @@ lint: build/packages.stamp lint-clients
 lint-clients: build/clients.stamp
 	build/clients/python/bin/ruff check --no-cache integration/internal/clients
 	build/clients/python/bin/ruff format --no-cache --check integration/internal/clients
-	PYTHONPATH=build/clients/python python3 -m mypy --strict --cache-dir=/dev/null integration/internal/clients/consumers.py integration/internal/clients/serdes.py
+	PYTHONPATH=build/clients/python python3 -m mypy --strict --cache-dir=/dev/null integration/internal/clients/*.py
 	node build/clients/node_modules/typescript/bin/tsc --project integration/internal/clients
 
 # The tests without a build tag, including a real mount under a real Kafka. On a new machine the
@@ -136,7 +142,7 @@ test-ci: setup
 # Every test that needs only `make setup`, except those that have passed on this tree. PART=a,b
 # selects parts, and SEED=N replaces the seed that the first run has chosen. See scripts/test-all.sh.
 SEED := $(shell echo $$SRANDOM)
-test-all: setup build/kafka-3.9.stamp build/kerberos.stamp
+test-all: setup build/kafka-3.9.stamp build/kerberos.stamp $(APPLICATIONS)
 	@$(if $(filter command line,$(origin SEED)),TIERFS_TEST_SEED='$(SEED)') scripts/test-all.sh '$(PART)'
 
 # The checks that must pass before a change is merged.
@@ -221,7 +227,7 @@ bench-cold: bench
 # longer outages, more rounds and every kind of disk; the store contract under the race detector and
 # against one more emulator; a sweep over a million objects; and 20,000 seeds of the disaster model.
 soak: export TIERFS_TEST_SEED := $(SEED)
-soak: setup build/kafka-3.9.stamp build/kerberos.stamp fuzz
+soak: setup build/kafka-3.9.stamp build/kerberos.stamp $(APPLICATIONS) fuzz
 	@echo "== make soak SEED=$(SEED)"
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./tier ./internal/volume/... ./upload ./fs ./holder ./internal/format/session
 	scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000
