@@ -48,7 +48,7 @@ func (b bench) withServeRun(ctx context.Context, topics []servedTopic, rows func
 	defer func() { err = joined(err, stop()) }()
 
 	s := &serveRun{b: b, brokerLink: link, store: server.at(link.Endpoint)}
-	s.store.Client, err = rawS3(ctx, server.Endpoint, server.bucket)
+	s.store.Client, err = rawS3(ctx, link.Endpoint, server.bucket)
 	if err != nil {
 		return nil, err
 	}

@@ -4,10 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/integration/internal/replica"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/format/objread"
 )
 
 // servedRecords is the size of a backfilled topic: ten segments, and a little more.
@@ -30,22 +35,44 @@ func serveConsumerRows(ctx context.Context, b bench) ([]row, error) {
 			return nil, err
 		}
 
-		for _, c := range []struct {
-			what, unit, goal string
-			measure          clientMeasurement
-		}{
-			{"Consumer from offset 0, one partition", "MiB/s", "1.2", s.consume(single)},
-			{"Consumer from offset 0, 20 partitions", "MiB/s", "1.2", s.consume(wide)},
-			{"First record after a seek", "ms", "at most 1.2", s.seek(single)},
-		} {
-			r, err := compare(ctx, b.rounds, c.what, c.unit, c.goal, s.throughReplica(c.measure), s.throughBroker(c.measure))
+		for _, t := range []servedTopic{single, wide} {
+			what := "Consumer from offset 0, " + human.Quantity(int64(t.partitions), "partition")
+			r, err := compare(ctx, b.rounds, what, "MiB/s", "1.2", s.throughReplica(s.consume(t)), s.throughBroker(s.consume(t)))
 			if err != nil {
 				return nil, err
 			}
 			rows = append(rows, r)
 		}
-		return rows, nil
+
+		floor, err := s.seekFloor(single)
+		if err != nil {
+			return nil, err
+		}
+		served := s.throughReplica(s.seek(single))
+		served.goal = "at most 1.2"
+		more, err := compareAll(ctx, b.rounds, "First record after a seek", "ms", served, floor, s.throughBroker(s.seek(single)))
+		return append(rows, more...), err
 	})
+}
+
+// seekFloor measures two GETs in a row, of about the sizes of an index and of a batch. A broker has the
+// index on its disk.
+func (s *serveRun) seekFloor(t servedTopic) (side, error) {
+	segments, err := s.store.Objects(t.name, ".log")
+	if err != nil {
+		return side{}, err
+	}
+	key := slices.Min(slices.Collect(maps.Keys(segments)))
+
+	return side{name: "two raw GETs", run: func(ctx context.Context) (float64, error) {
+		began := time.Now()
+		for _, size := range []int64{20 << 10, 64 << 10} {
+			if _, err := objread.Range(ctx, s.store.Client, key, 0, size); err != nil {
+				return 0, err
+			}
+		}
+		return milliseconds(time.Since(began)), nil
+	}}, nil
 }
 
 // serveBackfillRows measures what a backfill costs: the latency of a producer on the broker, and the

@@ -326,30 +326,32 @@ func TestLossIsReportedBesideABusyPartition(t *testing.T) {
 
 // The first records after a seek need the index, and one range of the segment.
 func TestSeekWaitsForTwoRequests(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
-		log := newWriter(w.replica.Log("t-0"))
-		for range 400 {
-			log.send(noProducer, false, 10_000, 1000)
-		}
-		log.roll()
-		w.store()
-		c := w.start()
-		c.wantOffset(latestOffset, 400)
-
-		const latency = 30 * time.Millisecond
-		w.SetHook(func(_ context.Context, op, _ string) error {
-			if op == "get" {
-				time.Sleep(latency)
+	for _, valueSize := range []int{5_000, 200_000} {
+		inBubble(t, func(t *testing.T, w *world) {
+			log := newWriter(w.replica.Log("t-0"))
+			for len(log.active) < 4<<20 {
+				log.send(noProducer, false, valueSize, 1000, 1000)
 			}
-			return nil
+			log.roll()
+			w.store()
+			c, end := w.start(), int64(log.next)
+			c.wantOffset(latestOffset, end)
+
+			const latency = 30 * time.Millisecond
+			w.SetHook(func(_ context.Context, op, _ string) error {
+				if op == "get" {
+					time.Sleep(latency)
+				}
+				return nil
+			})
+			began, middle := time.Now(), end/4*2 // the first offset of a batch
+			records, next := c.decode(c.fetch(middle), middle)
+			if took := time.Since(began); len(records) == 0 || took > 2*latency {
+				t.Errorf("got %d records of %d bytes after %v", len(records), valueSize, took)
+			}
+			c.expect(next, end, nil)
 		})
-		began := time.Now()
-		records, next := c.decode(c.fetch(200), 200)
-		if took := time.Since(began); len(records) == 0 || took > 2*latency {
-			t.Errorf("got %d records after %v", len(records), took)
-		}
-		c.expect(next, 400, nil)
-	})
+	}
 }
 
 func TestLongTransactionIsSearchedOnce(t *testing.T) {

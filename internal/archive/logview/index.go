@@ -21,7 +21,7 @@ const (
 
 	// indexSpacing is the least distance in bytes between two entries that are kept. Kafka's 4 KiB
 	// would take 5 MB of memory for a segment of 1 GiB.
-	indexSpacing = 64 << 10
+	indexSpacing = 32 << 10
 	// indexEntryMemory is the size of an indexEntry.
 	indexEntryMemory = 16
 )
@@ -94,13 +94,20 @@ func parseIndex(s *catalog.Segment, offsets, times []byte) *index {
 	return x
 }
 
-// position returns that of a batch that begins at or before an offset, or 0.
-func (x *index) position(offset uint64) int64 {
+// around returns the position of a batch that begins at or before an offset, or 0. As a rule, the batch
+// with the offset ends by the position until.
+func (x *index) around(offset uint64) (position, until int64) {
 	i := sort.Search(len(x.entries), func(i int) bool { return x.base+uint64(x.entries[i].relative) > offset })
-	if i == 0 {
-		return 0
+	if i > 0 {
+		position = int64(x.entries[i-1].position)
 	}
-	return int64(x.entries[i-1].position)
+
+	// An entry names the last offset of its batch, so the batch of entry i may have the offset.
+	until = math.MaxInt64
+	if i+1 < len(x.entries) {
+		until = int64(x.entries[i+1].position)
+	}
+	return position, until
 }
 
 // olderBelow returns an offset below which all timestamps are lower than since.

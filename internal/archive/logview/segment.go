@@ -11,11 +11,10 @@ import (
 )
 
 const (
-	// A search for an offset reads as many bytes at a time as its caller wants, within these bounds.
-	seekWindow    = 16 << 10
-	maxSeekWindow = 256 << 10
+	// seekWindow is the least number of bytes that a search for an offset reads at a time.
+	seekWindow = 16 << 10
 	// maxCursors is the number of positions that are remembered in a partition.
-	maxCursors = 64
+	maxCursors = 256
 
 	// A detour keeps a catalog in memory, so there are only a few of them.
 	maxDetours   = 16
@@ -104,13 +103,14 @@ func (v *View) has(p *part) bool {
 }
 
 func (v *View) readSegment(ctx context.Context, p *part, from, end uint64, limit int64) (run, error) {
-	position, limit, err := v.seek(ctx, p, from, limit)
-	if err != nil || position == p.Size {
+	at, err := v.seek(ctx, p, from, limit)
+	if err != nil || at.position == p.Size {
 		return run{}, err
 	}
 
-	buffer := v.shared.buffers.get(min(limit+kafkalog.PeekSize, p.Size-position))
-	if err := p.reader().ReadAt(ctx, buffer.bytes, position); err != nil {
+	size, limit := at.sizes(p, limit)
+	buffer := v.shared.buffers.get(size)
+	if err := p.reader().ReadAt(ctx, buffer.bytes, at.position); err != nil {
 		buffer.release()
 		return run{}, err
 	}
@@ -125,6 +125,7 @@ func (v *View) readSegment(ctx context.Context, p *part, from, end uint64, limit
 		return run{}, fmt.Errorf("%w: %v", kafkalog.ErrCorrupt, err)
 	}
 
+	position := at.position
 	for _, h := range got.headers {
 		position += h.Size
 	}
@@ -135,39 +136,61 @@ func (v *View) readSegment(ctx context.Context, p *part, from, end uint64, limit
 	return got, nil
 }
 
-// seek returns the position of the first batch that ends at or after an offset, or the segment's size.
-// After a search it lowers limit to the bytes that have arrived, so that the first records need no
-// further request.
-func (v *View) seek(ctx context.Context, p *part, offset uint64, limit int64) (position, lowered int64, _ error) {
-	known := v.memory.cursors.before(p, offset)
-	if known.offset >= offset {
-		return known.position, limit, nil
-	}
-
-	if p.Size-known.position > indexSpacing {
-		x, err := v.index(ctx, p.Segment)
-		if err != nil {
-			return 0, 0, err
-		}
-		if indexed := x.position(offset); indexed > known.position {
-			position, lowered, err := v.walk(ctx, p, cursor{position: indexed}, offset, limit)
-			if !errors.Is(err, kafkalog.ErrCorrupt) {
-				return position, lowered, err
-			}
-		}
-	}
-	return v.walk(ctx, p, known, offset, limit)
+// place is where a read of a segment begins.
+type place struct {
+	position int64
+	// These are 0 unless a search has found the place: the size of the batch there, and the number of
+	// bytes from there on that the search has read.
+	batch, arrived int64
 }
 
-// walk is seek from a known batch on. A cursor without a segment id comes from the index.
-func (v *View) walk(ctx context.Context, p *part, at cursor, offset uint64, limit int64) (position, lowered int64, _ error) {
+// sizes returns the arguments of split for a read with a limit: the size of its data, and its limit.
+// After a search, the read ends with what has arrived, so that the first records need no further
+// request.
+func (at place) sizes(p *part, limit int64) (size, lowered int64) {
+	rest := p.Size - at.position
+	size = min(limit+kafkalog.PeekSize, rest)
+	if at.arrived == 0 || at.arrived >= size || at.batch > limit {
+		return size, limit
+	}
+	return max(at.arrived, at.batch), max(at.arrived-kafkalog.PeekSize, at.batch)
+}
+
+// seek returns the place of the first batch that ends at or after an offset, or the segment's end. It
+// reads about limit bytes at a time, at most.
+func (v *View) seek(ctx context.Context, p *part, offset uint64, limit int64) (place, error) {
+	known := v.memory.cursors.before(p, offset)
+	if known.offset >= offset {
+		return place{position: known.position}, nil
+	}
+	if p.Size-known.position <= indexSpacing {
+		return v.walk(ctx, p, known, offset, limit)
+	}
+
+	x, err := v.index(ctx, p.Segment)
+	if err != nil {
+		return place{}, err
+	}
+	indexed, until := x.around(offset)
+	if indexed > known.position {
+		at, err := v.walk(ctx, p, cursor{position: indexed}, offset, min(limit, until-indexed))
+		if !errors.Is(err, kafkalog.ErrCorrupt) {
+			return at, err
+		}
+	}
+	return v.walk(ctx, p, known, offset, min(limit, until-known.position))
+}
+
+// walk is seek from a known batch on, with reads of step bytes. A cursor without a segment id comes from
+// the index.
+func (v *View) walk(ctx context.Context, p *part, at cursor, offset uint64, step int64) (place, error) {
 	defer func() {
 		if at.segmentID != "" { // a search that has run out of time continues here
 			v.memory.cursors.add(at)
 		}
 	}()
 
-	step := min(max(limit, seekWindow), maxSeekWindow)
+	step = max(step, seekWindow)
 	buffer := v.shared.buffers.get(step)
 	defer buffer.release()
 
@@ -177,27 +200,23 @@ func (v *View) walk(ctx context.Context, p *part, at cursor, offset uint64, limi
 		if int64(len(window)) < min(rest, kafkalog.PeekSize) {
 			window = buffer.bytes[:min(rest, step)]
 			if err := p.reader().ReadAt(ctx, window, at.position); err != nil {
-				return 0, 0, err
+				return place{}, err
 			}
 		}
 
 		h, err := kafkalog.ParseHeader(window)
 		switch {
 		case err != nil:
-			return 0, 0, err
+			return place{}, err
 		case h.First < max(at.offset, p.Segment.Start) || h.Last > p.Segment.End || h.Size > rest:
-			return 0, 0, fmt.Errorf("%w: the batch at byte %d does not fit into its segment", kafkalog.ErrCorrupt, at.position)
+			return place{}, fmt.Errorf("%w: the batch at byte %d does not fit into its segment", kafkalog.ErrCorrupt, at.position)
 		case at.segmentID == "" && h.First > offset:
-			return 0, 0, errMisplaced
+			return place{}, errMisplaced
 		case h.Last >= offset:
-			arrived := int64(len(window))
-			if arrived < rest {
-				limit = min(limit, max(arrived-kafkalog.PeekSize, h.Size))
-			}
-			return at.position, limit, nil
+			return place{at.position, h.Size, int64(len(window))}, nil
 		}
 		at = cursor{p.segmentID, h.Last + 1, at.position + h.Size}
 		window = window[min(h.Size, int64(len(window))):]
 	}
-	return p.Size, limit, nil
+	return place{position: p.Size}, nil
 }

@@ -36,6 +36,10 @@ import (
 // collector doubles both, and the chunk cache adds up to 512 MiB.
 const maxMemory = 128 << 20
 
+// defaultChunkSize is half of a mount's. A backfill scans many partitions at a time, and each scan needs
+// three chunks in memory to bypass the disk.
+const defaultChunkSize = 4 << 20
+
 // Options are the flags of the command.
 type Options struct {
 	// Follow selects the topics. [Serve] sets its catalog, its views and its log.
@@ -118,6 +122,9 @@ func (r *replica) limitMemory() {
 func (r *replica) serveStore(ctx context.Context, s objstore.Store) (err error) {
 	cache := readonly.Options(r.config)
 	cache.Cache.Store, cache.Cache.Log = s, r.log
+	if r.config.Origin("cache.chunk_size").Source == config.FromDefault {
+		cache.Cache.ChunkSize = defaultChunkSize
+	}
 	settings.LimitCacheMemory(&cache.Cache, r.config, r.limits, r.log)
 	chunks, removeCache, err := segread.OpenCache(cache.CacheParent, cache.Cache)
 	if err != nil {
