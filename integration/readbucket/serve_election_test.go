@@ -17,6 +17,12 @@ import (
 // Java's producer gives up at once, and its consumer detects that an election has replaced records.
 func TestServeUncleanElection(t *testing.T) {
 	t.Parallel()
+	for _, mode := range []string{"assign", "pattern"} {
+		t.Run(mode, func(t *testing.T) { testUncleanElection(t, mode) })
+	}
+}
+
+func testUncleanElection(t *testing.T, mode string) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -30,7 +36,9 @@ func TestServeUncleanElection(t *testing.T) {
 
 	b := catalogtest.New(t)
 	r := b.Replica("a", 1, 0)
-	l := r.Log("t-0").Tail(0, 10, 20)
+	l := r.Log("t-0")
+	l.Epochs = [][2]uint64{{3, 0}} // above the lower bound that a pattern subscriber gets first
+	l.Tail(0, 10, 20)
 	publish := func() {
 		index, _ := r.Backup()
 		put := func(key string) {
@@ -53,16 +61,17 @@ func TestServeUncleanElection(t *testing.T) {
 	must(err)
 	defer output.Close()
 	cmd := fixture.Install.Program(classes, "Election")
-	cmd.Args, cmd.Stdout, cmd.Stderr = append(cmd.Args, server.Address), output, output
+	cmd.Args, cmd.Stdout, cmd.Stderr = append(cmd.Args, server.Address, mode), output, output
 	java, err := child.Start(cmd)
 	must(err)
 	defer java.Kill()
 
 	must(output.Await(t.Context(), java, 0, "read offset 19"))
-	l.Epochs, l.Pieces = [][2]uint64{{0, 0}, {1, 10}}, l.Pieces[:1]
+	l.Epochs, l.Pieces = [][2]uint64{{3, 0}, {4, 10}}, l.Pieces[:1]
 	l.Tail(10, 30)
 	publish()
 	must(output.Await(t.Context(), java, 0, "truncated at offset 10"))
+	<-java.Done()
 
 	if text := output.Text(); strings.Contains(text, "read offset 20") || !strings.Contains(text, "refused with ClusterAuthorizationException") {
 		t.Errorf("the program has printed\n%s", text)
