@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -139,11 +140,11 @@ func (b *Bucket) Topics(ctx context.Context) *Topics {
 	return s.topics
 }
 
-// TopicCount returns the number of topics that were last known. It does not count as a client's activity.
-func (b *Bucket) TopicCount() int {
+// TopicNames returns the topics that were last known. It does not count as a client's activity.
+func (b *Bucket) TopicNames() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.current.topics.All)
+	return slices.Collect(maps.Keys(b.current.topics.byName))
 }
 
 // snapshot returns the newest snapshot. With an error, that one is outdated by more than a poll.

@@ -226,7 +226,7 @@ func (b *Bucket) reportSelection(topics *Topics) {
 	}
 	for name, id := range b.opt.TopicIDs {
 		if b.opt.Topics.Match(name) && topics.Named(name) == nil {
-			b.opt.Log.Warn("the store has no topic with the id of --topic-id", "topic", name, "id", id)
+			b.opt.Log.Warn("the store has no topic with both the name and the id of --topic-id", "topic", name, "id", id)
 		}
 	}
 	for _, t := range topics.All {

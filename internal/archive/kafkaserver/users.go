@@ -69,6 +69,17 @@ func beginsQuoted(fields []string) bool {
 	return strings.ContainsAny(quote, `"'`) && slices.ContainsFunc(fields, closes)
 }
 
+// WithoutTopics returns the sorted names of the users who may read none of some topics.
+func (u Users) WithoutTopics(topics []string) (names []string) {
+	for name, one := range u {
+		if !slices.ContainsFunc(topics, one.topics.Match) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 func (u Users) authenticate(name, password string) bool {
 	known, exists := u[name]
 	given := sha256.Sum256([]byte(password))

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"slices"
@@ -117,6 +118,21 @@ func (n Network) readUsers() (kafkaserver.Users, error) {
 		return nil, fmt.Errorf("--users %s: %w", n.Users, err)
 	}
 	return users, nil
+}
+
+// warnOfMistakes logs what would otherwise show only as a puzzling error of a client.
+func (e Endpoint) warnOfMistakes(log *slog.Logger, topics []string) {
+	for _, name := range e.users.WithoutTopics(topics) {
+		log.Warn("no served topic matches the globs of a user yet", "user", name)
+	}
+
+	if e.tls == nil {
+		return
+	}
+	host := e.peers.All[e.peers.Own].Host
+	if err := e.tls.Certificates[0].Leaf.VerifyHostname(host); err != nil {
+		log.Warn("clients may refuse the certificate; add the advertised host to its subject alternative names, or correct --advertise", "err", err)
+	}
 }
 
 // open listens, and returns the peers with this server's real port.

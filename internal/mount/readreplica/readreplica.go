@@ -158,7 +158,7 @@ func (r *replica) serveBucket(ctx context.Context, bucket *follow.Bucket) error 
 	if r.peers.Coordinates() {
 		groups, err := r.openGroups(bucket.Cluster())
 		if err != nil {
-			return fmt.Errorf("cannot keep the offsets of groups: %w; name another directory with --state-dir", err)
+			return fmt.Errorf("cannot keep the offsets of groups: %w; fix that, or start all groups without offsets in another --state-dir", err)
 		}
 		defer groups.Offsets.Close()
 		defer groups.Members.Close()
@@ -166,8 +166,11 @@ func (r *replica) serveBucket(ctx context.Context, bucket *follow.Bucket) error 
 	}
 	server := kafkaserver.New(o)
 
+	topics := bucket.TopicNames()
+	r.Endpoint.warnOfMistakes(r.log, topics)
+
 	r.metrics.running.Store(&running{bucket, server})
-	r.Ready(Status{Location: r.location, Address: r.listener.Addr().String(), Topics: bucket.TopicCount()})
+	r.Ready(Status{Location: r.location, Address: r.listener.Addr().String(), Topics: len(topics)})
 	server.Serve(ctx, r.listener)
 	return nil
 }
