@@ -45,7 +45,12 @@ func (inv *inventory) mayFallBack() bool {
 	hasReplaced := slices.ContainsFunc(inv.replacedTails(), func(t *tailReplica) bool {
 		return slices.ContainsFunc(t.Pieces, beyond)
 	})
-	brokenVersion := inv.Compacted && inv.firstStop() != nil
+
+	// If the longest version of a compacted log is broken, the first build may have taken another
+	// replica's, which ends early without a gap.
+	endsEarly := slices.ContainsFunc(inv.tails, func(t *tailReplica) bool { return t.Uploaded > end })
+	brokenVersion := inv.Compacted && (inv.firstStop() != nil || endsEarly)
+
 	return end < cmp.Or(inv.Limit, Unbounded) && (hasReplaced || brokenVersion)
 }
 

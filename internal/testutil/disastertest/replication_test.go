@@ -20,18 +20,23 @@ const maxLag = 15 * time.Minute
 
 // TestReplicatedBucket loses the bucket, and recovers from a copy that gets each change up to maxLag
 // late. Every other seed has a compacted topic.
-func TestReplicatedBucket(t *testing.T) {
-	forSeeds(t, max(*seedCount/25, 1), func(t *testing.T, ids *seededIDs, seed uint64) *world {
-		return runWorld(t, ids, seed, func(w *world) {
-			w.backup = true
-			w.deleteGrace = time.Hour // the default; it must exceed the lag
-			r := &replication{world: w}
-			if seed%2 == 0 {
-				r.runPlain()
-			} else {
-				r.runCompacted()
-			}
-		})
+func TestReplicatedBucket(t *testing.T) { forSeeds(t, max(*seedCount/25, 1), runReplicatedSeed) }
+
+// In this seed the copy lacks a part of the leader's compacted log, and the follower's ends earlier.
+func TestReplicatedBucketWithShorterReplica(t *testing.T) {
+	runReplicatedSeed(t, prepareSeeds(t), 69000007)
+}
+
+func runReplicatedSeed(t *testing.T, ids *seededIDs, seed uint64) *world {
+	return runWorld(t, ids, seed, func(w *world) {
+		w.backup = true
+		w.deleteGrace = time.Hour // the default; it must exceed the lag
+		r := &replication{world: w}
+		if seed%2 == 0 {
+			r.runPlain()
+		} else {
+			r.runCompacted()
+		}
 	})
 }
 
