@@ -135,8 +135,9 @@ type Log struct {
 	// KeepsObjects is set if the volume has objects under this name that are not in the log, and
 	// that must not be collected as orphans.
 	KeepsObjects bool
-	// BelowStart names the query's volume's uploads below Start that are in no history manifest, and that
-	// its backup.history may keep. It is nil if there are none. [Log.Releasable] omits their references.
+	// BelowStart names the query's volume's uploads that begin below Start, are neither in the log nor in
+	// a history manifest, and that its backup.history may keep. It is nil if there are none.
+	// [Log.Releasable] omits their references.
 	BelowStart *storefmt.Manifest
 	// Unlisted is set if some segments are known only from manifests. Their objects may be missing,
 	// and other uploads may fill a gap. A reader that fails must query the log again without

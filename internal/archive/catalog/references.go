@@ -76,15 +76,27 @@ func (inv *inventory) findReferences(ctx context.Context) error {
 // conflict, all references outside the log.
 func (l *Log) Releasable() (out []Reference) {
 	losses := Losses(l.Findings())
-	conflict := slices.ContainsFunc(losses, func(f Finding) bool { return f.Kind != Gap })
+	conflict := hasConflict(losses)
 	for _, r := range l.references {
-		overlaps := func(f Finding) bool { return f.From <= r.Marker.End && f.To >= r.Marker.Start }
-		inLog := l.covers(max(r.Marker.Start, l.Start), r.Marker.End) && !slices.ContainsFunc(losses, overlaps)
-		superseded := inLog && r.Marker.End >= l.Start
 		unneeded := !conflict && r.last == nil
-		if superseded || unneeded {
+		if unneeded || l.supersedes(r.Marker, losses) {
 			out = append(out, r.Reference)
 		}
 	}
 	return out
+}
+
+// hasConflict reports whether any loss is more than a gap, so that the log may have the wrong records.
+func hasConflict(losses []Finding) bool {
+	return slices.ContainsFunc(losses, func(f Finding) bool { return f.Kind != Gap })
+}
+
+// supersedes reports whether an upload has records from the log start offset on, and the log's
+// segments have all of them.
+func (l *Log) supersedes(rec marker.Marker, losses []Finding) bool {
+	overlaps := func(f Finding) bool { return f.From <= rec.End && f.To >= rec.Start }
+	if rec.End < l.Start || slices.ContainsFunc(losses, overlaps) {
+		return false
+	}
+	return l.covers(max(rec.Start, l.Start), rec.End)
 }

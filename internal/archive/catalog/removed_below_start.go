@@ -22,7 +22,7 @@ func (inv *inventory) findBelowStart() {
 		i := slices.IndexFunc(s.Copies, func(c *Copy) bool {
 			return c.own && c.id == rec.UploadID && !c.Registration.Apart
 		})
-		if rec.End >= inv.Start || i < 0 || !inv.lineage.MayHave(s.epoch, s.End) {
+		if i < 0 || !inv.leavesToHistory(rec) || !inv.lineage.MayHave(s.epoch, s.End) {
 			continue
 		}
 		m.Records = append(m.Records, rec)
@@ -48,6 +48,25 @@ func (inv *inventory) findBelowStart() {
 	inv.BelowStart = m
 }
 
+// leavesToHistory reports whether an upload has deleted records that the log's segments lack, and no
+// others that they lack. An upload that crosses the log start offset qualifies if the log begins with
+// a later segment, such as that of a new replica, which never had the deleted records.
+func (l *Log) leavesToHistory(rec marker.Marker) bool {
+	if rec.End < l.Start {
+		return true
+	}
+	if rec.Start >= l.Start {
+		return false
+	}
+
+	// A restore may end the log at a conflict, and then drops the whole segment that contains it.
+	losses := Losses(l.Findings())
+	if hasConflict(losses) {
+		return false
+	}
+	return l.supersedes(rec, losses) && rec.Start < l.Segments[0].Start
+}
+
 // unnamedPrivate returns the private uploads of the query's volume that no manifest names, and whose
 // leader epochs are known. Kafka can remove a segment before a manifest has it. The restored directory
 // may then get a new incarnation, and the orphan sweep would leave such an upload in the store.
@@ -58,7 +77,8 @@ func (inv *inventory) unnamedPrivate(named []marker.Marker) (markers []marker.Ma
 	}
 	for _, s := range inv.segments {
 		for _, c := range s.Copies {
-			if c.own && !c.Marker.Shared() && !isNamed[c.id] && s.epoch != tail.NoEpoch {
+			unnamed := !isNamed[c.id] && !inv.ownKept[c.id]
+			if c.own && !c.Marker.Shared() && unnamed && s.epoch != tail.NoEpoch {
 				markers = append(markers, c.Marker)
 			}
 		}

@@ -182,6 +182,42 @@ func TestBelowStart(t *testing.T) {
 	}
 }
 
+// A new replica begins at the log start offset, and its segments reach further. Only the volume's own
+// upload has the deleted records.
+func TestUploadThatCrossesTheStart(t *testing.T) {
+	for _, private := range []bool{false, true} {
+		g := newBackedUp(t)
+		g.v.Private = private
+		g.v.Log("t-0").Upload(0, 10)
+		g.w.Log("t-0").Upload(5, 15).Start = 5
+		g.publish()
+
+		l := g.log()
+		if l.BelowStart == nil || len(l.BelowStart.Records) != 1 || len(l.Releasable()) > 0 {
+			t.Errorf("%s; below the start: %+v; releasable: %v", summary(l), l.BelowStart, l.Releasable())
+		}
+	}
+}
+
+// A restore that ends the log at the conflict drops offsets 5 to 14, so the upload must not expire.
+func TestUploadThatCrossesTheStartBeforeAConflict(t *testing.T) {
+	g := newBackedUp(t)
+	own := g.v.Log("t-0").Upload(0, 10, 20)
+	g.w.Log("t-0").Upload(5, 15, 25).Start = 5
+	other := g.b.Replica("other", 9, dead)
+	other.Log("t-0").Upload(0, 10).Store(10, 19, slices.Concat(own.Batches(10, 11), own.Batches(19, 20)), nil)
+	other.PutManifests()
+	g.publish()
+
+	l := g.log()
+	if !hasConflict(Losses(l.Findings())) || l.Segments[0].Start != 5 {
+		t.Fatalf("the log is %s", summary(l))
+	}
+	if l.BelowStart != nil {
+		t.Errorf("the history takes %d uploads", len(l.BelowStart.Records))
+	}
+}
+
 // Kafka has removed a segment before any manifest had its upload.
 func TestUnnamedUploadBelowStart(t *testing.T) {
 	g := newBackedUp(t)

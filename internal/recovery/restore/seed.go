@@ -77,7 +77,9 @@ func (r *run) seedPartition(ctx context.Context, v *segments.Volume, l *catalog.
 		return nil
 	}
 	if m := built.BelowStart; m != nil && r.As == "" {
-		removal := keepdeleted.Removal{Cluster: r.volume.Cluster, Manifest: *m, Next: m.Records[len(m.Records)-1].End + 1}
+		// The catalog takes Next as evidence of the log start offset, which the last upload may cross.
+		next := min(m.Records[len(m.Records)-1].End+1, built.Start)
+		removal := keepdeleted.Removal{Cluster: r.volume.Cluster, Manifest: *m, Next: next}
 		if err := v.Deleted.SaveForMount(removal); err != nil {
 			return fmt.Errorf("%s: keep the deleted segments for backup.history: %w", l.Name, err)
 		}
