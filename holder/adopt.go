@@ -111,9 +111,18 @@ func (k *Keeper) spawnSupervisor(sock int, args, env []string) (pid, pidfd int, 
 		return 0, -1, fmt.Errorf("pidfd_open: %w", err)
 	}
 	defer closeFD(self)
+
+	// The supervisor may become the unit's main process (see resignAsMain), and must then be a child
+	// of systemd. When the unit stops, systemd does not wait for any other main process, and with
+	// KillMode=process kills it at once. The kernel lets no process with pid 1 create a sibling.
+	attr := &syscall.SysProcAttr{Setsid: true}
+	if k.isMain() && os.Getpid() != 1 {
+		attr.Cloneflags = unix.CLONE_PARENT
+	}
+
 	// k.kept is read without mu: only Put and Drop change it, and they wait for sendMu.
 	return spawn(k.kept, map[string]int{nameSupervisor: sock, nameDaemon: self}, args, withoutProtocolVars(env),
-		&syscall.SysProcAttr{Setsid: true}, func(error) {})
+		attr, func(error) {})
 }
 
 // receiveWatchdogTimeout waits for the first message of a new supervisor, which the supervisor

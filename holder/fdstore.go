@@ -91,6 +91,13 @@ func (k *Keeper) storeLost(*link) {
 	}
 }
 
+// isMain reports whether this process is the main process of a unit.
+func (k *Keeper) isMain() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.notify != nil
+}
+
 // resignAsMain makes a new supervisor process the unit's main process, if this process had that
 // role until now. Otherwise systemd would stop the unit when this daemon dies. The supervisor also
 // replaces systemd's watchdog. The message reports readiness too, because systemd accepts no later

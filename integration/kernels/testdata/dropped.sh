@@ -34,7 +34,14 @@ done
 sleep 4 # longer than the unit's WatchdogSec in this test, which must not fire
 [ "$(pid $tierfs) $(pid $broker)" = "$main $before" ] || fail "systemd has restarted a unit"
 
-systemctl restart $tierfs
+# The daemon cannot unmount while a process uses the mount, and systemd must wait for that.
+exec 3</var/lib/kafka
+sleep 1 &
+exec 3<&-
+systemctl stop $tierfs
+! mounted /var/lib/kafka || fail "the unit has stopped before tierfs has unmounted"
+
+systemctl start $broker
 until_true "tierfs runs again" other_than "$main" $tierfs
 until_true "the broker runs again" other_than "$before" $broker
 grows
