@@ -278,6 +278,20 @@ func (k *Keeper) Drop(name string) error {
 	return nil
 }
 
+// DropAll drops all descriptors. It waits until a service manager has handled the removals, because
+// its copies keep the locks and ports that a new mount needs.
+func (k *Keeper) DropAll() error {
+	var errs []error
+	for _, name := range k.Names() {
+		errs = append(errs, k.Drop(name))
+	}
+
+	if _, n, keeps := k.peers(); keeps {
+		_ = n.barrier() // a service manager that is busy beyond the timeout handles the removals later
+	}
+	return errors.Join(errs...)
+}
+
 // peers returns the recipients of messages. keeps is true if the service manager also stores
 // descriptors.
 func (k *Keeper) peers() (l *link, n *notifySocket, keeps bool) {

@@ -158,6 +158,23 @@ func TestSystemd(t *testing.T) {
 	}
 }
 
+// The descriptors have left systemd's store when DropAll returns.
+func TestDropAllWaitsForSystemd(t *testing.T) {
+	address := filepath.Join(t.TempDir(), "notify")
+	systemd := startSystemd(t, address)
+	k := connect(t, map[string]string{"NOTIFY_SOCKET": address, "FDSTORE": "2"})
+	put(t, k, "a", "1")
+	put(t, k, "b", "2")
+
+	check(t, k.DropAll())
+
+	systemd.mu.Lock()
+	defer systemd.mu.Unlock()
+	if last := systemd.received[len(systemd.received)-1]; len(systemd.kept) > 0 || last != "BARRIER=1" {
+		t.Errorf("systemd keeps %q, and its last message is %q", systemd.kept, last)
+	}
+}
+
 // Put fails if the service manager does not confirm it, and keeps the old descriptor.
 func TestSystemdDoesNotRespond(t *testing.T) {
 	address := filepath.Join(t.TempDir(), "notify")

@@ -110,7 +110,7 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 			err = errors.Join(err, d.closers.closeAll())
 		}
 		if err != nil && !d.takeover {
-			err = errors.Join(err, dropKept(keeper))
+			err = errors.Join(err, keeper.DropAll())
 		}
 	}()
 	if err := d.checkCommandConfig(); err != nil {

@@ -102,5 +102,5 @@ func abortMount(keeper *holder.Keeper, why error, log *slog.Logger) error {
 			return fmt.Errorf("force the unmount of %s: %w", m.Point, err)
 		}
 	}
-	return dropKept(keeper)
+	return keeper.DropAll()
 }

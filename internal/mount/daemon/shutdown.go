@@ -32,7 +32,7 @@ func (d *daemon) end() error {
 	d.ended = true
 	stopped := d.closers.closeLast() // stops the background loops, which must no longer use the volume
 	d.decommission()
-	if err := errors.Join(stopped, d.closers.closeAll(), d.stillMounted(), dropKept(d.keeper)); err != nil {
+	if err := errors.Join(stopped, d.closers.closeAll(), d.stillMounted(), d.keeper.DropAll()); err != nil {
 		return err
 	}
 	d.log.Info("unmounted", "mountpoint", d.cfg.Mount.Mountpoint)

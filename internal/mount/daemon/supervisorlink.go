@@ -106,12 +106,3 @@ func inherit(keeper *holder.Keeper, name string) (int, error) {
 	}
 	return fd, nil
 }
-
-// dropKept removes all descriptors from the supervisor.
-func dropKept(keeper *holder.Keeper) error {
-	var errs []error
-	for _, name := range keeper.Names() {
-		errs = append(errs, keeper.Drop(name))
-	}
-	return errors.Join(errs...)
-}
