@@ -35,6 +35,7 @@ sleep 4 # longer than the unit's WatchdogSec in this test, which must not fire
 [ "$(pid $tierfs) $(pid $broker)" = "$main $before" ] || fail "systemd has restarted a unit"
 
 # The daemon cannot unmount while a process uses the mount, and systemd must wait for that.
+systemctl stop $broker
 exec 3</var/lib/kafka
 sleep 1 &
 exec 3<&-
