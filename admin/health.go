@@ -35,6 +35,8 @@ type Disk struct {
 	// LowPercent. A HighPercent of 0 disables this eviction.
 	HighPercent int `json:"high_percent"`
 	LowPercent  int `json:"low_percent"`
+	// UploadsFirst is set while the disk is so full that uploads do not yield to the broker.
+	UploadsFirst bool `json:"uploads_first,omitempty"`
 	// Full is set while the broker's writes fail, and FullWhy is their error.
 	Full    bool   `json:"full"`
 	FullWhy string `json:"full_why,omitempty"`

@@ -28,6 +28,9 @@ func (b *memoryBudget) forBulk() int64 { return b.limit * 3 / 4 }
 // broker's read-ahead finds memory too.
 func (b *memoryBudget) forYielding() int64 { return b.limit / 4 }
 
+// forBusyDisk returns the bytes that may wait for a saturated disk.
+func (b *memoryBudget) forBusyDisk() int64 { return b.limit / 8 }
+
 // forUnwritten returns the bytes that are kept of the extents that the disk could not take.
 func (b *memoryBudget) forUnwritten() int64 { return b.limit / 16 }
 

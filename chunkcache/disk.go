@@ -110,7 +110,7 @@ func (d disk) checkSpace(n int64) error {
 
 // write writes the data of a complete load to e's file, and returns the open file. If write fails,
 // the next startup removes any remains of the file.
-func (d disk) write(e *extent, l *load) (*chunkFile, error) {
+func (d disk) write(e *extent, l *load, writeData func(fd int, off int64) error) (*chunkFile, error) {
 	l.sumBlocks()
 	h := header{object: e.obj.hash, start: e.start, length: e.length(), nonce: e.nonce, sums: l.sums}
 	fd, err := d.create(e.obj.dir, fileName(e)+partSuffix)
@@ -119,11 +119,7 @@ func (d disk) write(e *extent, l *load) (*chunkFile, error) {
 	}
 	path := filePath(e)
 	b := h.marshal()
-	write := pwrite
-	if l.direct {
-		write = pwriteDirect
-	}
-	if err = write(fd, l.buf, int64(len(b))+e.start%blockSize); err == nil {
+	if err = writeData(fd, int64(len(b))+e.start%blockSize); err == nil {
 		err = pwrite(fd, b, 0)
 	}
 	if err == nil {

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -115,6 +116,8 @@ type Options struct {
 	// written.
 	Buffers       int64
 	BufferLimiter BufferLimiter // may be nil
+	// Pacer makes the cache's writes yield to a broker on the same disk. Only a mount sets it.
+	Pacer *diskpace.Pacer
 
 	Log     *slog.Logger
 	Metrics *metrics.Cache // may be nil

@@ -2,11 +2,8 @@ package chunkcache
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // aheadGrace is the grace period for extents that were read ahead. Extents that are still unread
@@ -247,138 +244,6 @@ func (c *Cache) forgetIfUnused(obj *object) {
 		delete(c.objects, obj.hash)
 		delete(c.byKey, obj.key)
 	}
-}
-
-// persist writes a complete load to the disk. If that is not possible, the data stays in memory for
-// a while.
-func (c *Cache) persist(e *extent, l *load) {
-	f := c.write(e, l)
-	c.mu.Lock()
-	var drop []*extent
-	switch {
-	case e.state == removed && f != nil: // dropped during the fetch
-		e.state = stored
-		e.cold = false
-		c.remove(e)
-		drop = []*extent{e}
-	case e.state == removed:
-		c.unreserve(e)
-	case f != nil:
-		e.state = stored
-		e.load = nil
-		switch {
-		case e.ahead && e.cold:
-			c.coldUnread.insert(e)
-		case e.ahead:
-			c.unread.insert(e)
-		default:
-			c.listOf(e).insert(e)
-		}
-		if e.cold {
-			c.coldBytes += e.size
-		}
-		f = c.adoptFile(e, f)
-	default:
-		c.unreserve(e)
-		l.refs++
-		c.keepInMemory(e)
-	}
-	c.unref(l)
-	c.dispatch()
-	c.mu.Unlock()
-	f.close()
-	c.dispose(drop)
-}
-
-// write writes e's file. It returns nil if the write fails or is not allowed.
-func (c *Cache) write(e *extent, l *load) *chunkFile {
-	if !c.diskUsable() || !c.mayWrite(e, l) {
-		c.opts.Metrics.Bypass()
-		return nil
-	}
-	var f *chunkFile
-	err := c.withSpace(fileSize(e.start, e.length()), func() (err error) {
-		f, err = c.disk.write(e, l)
-		return err
-	})
-	c.mu.Lock()
-	c.writing -= l.length()
-	full := errors.Is(err, unix.ENOSPC)
-	if full { // cap the budget until refreshBudget checks the disk again
-		c.space.budget = min(c.space.budget, c.space.used-e.size)
-	}
-	c.mu.Unlock()
-	if err != nil {
-		c.opts.Metrics.Bypass()
-		if !full {
-			c.diskFailed("write chunk", err)
-		}
-		return nil
-	}
-	c.diskWorked()
-	return f
-}
-
-// fileOverhead is the disk space that a new file may take beyond its size: the rest of its last
-// block, and a block for each of the two directories above it.
-const fileOverhead = 3 * blockSize
-
-// withSpace calls write, which creates a file of the given size, if the disk keeps its headroom with
-// that file and all others that are being written. Otherwise it fails with ENOSPC.
-func (c *Cache) withSpace(size int64, write func() error) error {
-	size += fileOverhead
-	defer c.toDisk.Add(-size)
-	if err := c.disk.checkSpace(c.toDisk.Add(size)); err != nil {
-		return err
-	}
-	return write()
-}
-
-// mayWrite reserves space for e if it has none, and reports whether e may be written. It may not if
-// a slow disk would otherwise take the memory that is reserved for readers. Bulk loads are exempt,
-// because they start only within their share of the memory, and would only be fetched again. At
-// startup, mayWrite waits until the directory has been scanned.
-func (c *Cache) mayWrite(e *extent, l *load) bool {
-	n := l.length()
-	c.mu.Lock()
-	ok := e.state != removed && (l.class.isBulk() || c.writing == 0 || c.writing+n <= c.memoryBudget.forBulk())
-	if ok {
-		c.writing += n
-	}
-	c.mu.Unlock()
-	if !ok {
-		return false
-	}
-	select {
-	case <-c.walkDone:
-	case <-c.ctx.Done():
-	}
-	if e.size > 0 || c.reserve(e, true) {
-		return true
-	}
-	c.mu.Lock()
-	c.writing -= n
-	c.mu.Unlock()
-	return false
-}
-
-// keepInMemory keeps a complete load in memory, and drops older such loads beyond their
-// share of the memory. The caller holds c.mu.
-func (c *Cache) keepInMemory(e *extent) {
-	e.state = inMemory
-	c.inMemoryBytes += e.length()
-	c.inMemory.pushFirst(e)
-	for c.inMemoryBytes > c.memoryBudget.forUnwritten() && c.inMemory.last != e {
-		c.release(c.inMemory.last)
-	}
-}
-
-// release drops an extent that is only in memory. The caller holds c.mu.
-func (c *Cache) release(e *extent) {
-	c.inMemoryBytes -= e.length()
-	l := e.load
-	c.remove(e)
-	c.unref(l)
 }
 
 // rank appends the extents that were found on disk to the LRU list, after all extents that have

@@ -106,7 +106,9 @@ func (f *fileSystem) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 		return f.status("fsync", o.node, f.sync(o, in))
 	}
 	sent := o.file.Syncing()
+	began := time.Now()
 	err := f.sync(o, in)
+	f.volume.Pacer.BrokerWaited(time.Since(began))
 	sent.Done(err == nil)
 	if err == nil {
 		err = f.reserveError(o)

@@ -39,7 +39,9 @@ func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, 
 	src := o.file.ReadLocation()
 	defer src.Release()
 	if src.Local() {
+		began := time.Now()
 		n, err := readLocal(o.fd, buf, int64(in.Offset))
+		f.volume.Pacer.BrokerWaited(time.Since(began))
 		if err != nil {
 			return nil, f.status("read", o.node, err)
 		}

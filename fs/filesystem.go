@@ -19,7 +19,7 @@ import (
 )
 
 // backingCache is how many bytes of backing files may stay in the page cache, in addition to the
-// mount's own pages. A larger budget would allow larger disk writes when many partitions are active.
+// mount's own pages, if the volume does not know the size of the page cache.
 const backingCache = 128 << 20
 
 // fileSystem handles the kernel's requests. Its methods run concurrently. The kernel holds a
@@ -91,7 +91,7 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 		ownsSessionTable: opt.Table == nil,
 		inodes:           inodes,
 		handles:          newHandleTable(opt.Volume.Parts(), inodes, table),
-		backingPages:     pagedrop.New(opt.Root, cmp.Or(opt.backingCache, backingCache)),
+		backingPages:     newDropper(opt),
 		base:             ctx,
 		fuseFD:           -1,
 		log:              opt.Log,
@@ -108,6 +108,18 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 	}
 	f.cold.nameOf = f.nameOf
 	return f, nil
+}
+
+// newDropper allows the backing files a quarter of the page cache.
+func newDropper(opt Options) *pagedrop.Dropper {
+	v := opt.Volume.Parts()
+	budget := func() int64 {
+		if v.PageCache == nil {
+			return cmp.Or(opt.backingCache, backingCache)
+		}
+		return v.PageCache() / 4
+	}
+	return pagedrop.New(pagedrop.Options{Root: opt.Root, Budget: budget, KeepWrites: v.KeepWrites, WroteBack: v.Pacer.WroteBack})
 }
 
 // String returns the name of the file system, for go-fuse's messages.

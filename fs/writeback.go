@@ -2,6 +2,7 @@ package fs
 
 import (
 	"sync"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -165,7 +166,9 @@ func (f *fileSystem) write(req *request, o *openFile, in *fuse.WriteIn, data [][
 	o.node.writing.Lock()
 	defer o.node.writing.Unlock()
 	for _, p := range data {
+		began := time.Now()
 		n, err := writeFull(o.fd, p, off)
+		f.volume.Pacer.BrokerWrote(n, time.Since(began))
 		f.backingPages.Wrote(o.node.handle, off, n)
 		written += uint32(n)
 		off += int64(n)

@@ -29,6 +29,8 @@ type Metrics struct {
 
 	Housekeeping *Housekeeping // comparison of the store with the markers
 	Seeding      *Seeding      // automatic seeding of new replicas
+
+	BackgroundDisk *BackgroundDisk // the disk I/O of tierfs itself
 }
 
 // New creates all metrics and registers them with reg, unless reg is nil. It panics if a name is
@@ -44,6 +46,8 @@ func New(reg prometheus.Registerer) *Metrics {
 
 		Housekeeping: newHousekeeping(r),
 		Seeding:      newSeeding(r),
+
+		BackgroundDisk: newBackgroundDisk(r),
 	}
 }
 

@@ -23,7 +23,7 @@ var (
 	descCacheHitBytes     = desc{"tierfs_cache_hit_bytes_total", "Bytes of evicted data that were read without a download. The first read of data that was read ahead does not count. Divide by tierfs_cache_read_bytes_total for the hit rate.", nil}
 	descCacheTrimmed      = desc{"tierfs_cache_trimmed_chunks_total", "Chunks dropped to keep the chunk cache within its size limit.", nil}
 	descCacheBad          = desc{"tierfs_cache_bad_chunks_total", "Cached chunks that failed their checksum and were fetched again.", nil}
-	descCacheBypassed     = desc{"tierfs_cache_bypassed_reads_total", "Downloads that were not written to the chunk cache because its disk failed or was full.", nil}
+	descCacheBypassed     = desc{"tierfs_cache_bypassed_reads_total", "Downloads that were not written to the chunk cache because its disk failed, was full or was busy.", nil}
 	descCacheRefetched    = desc{"tierfs_cache_refetched_bytes_total", "Bytes fetched again within an hour of being dropped from the full chunk cache.", nil}
 	descCachePrefetches   = desc{"tierfs_cache_foreseen_total", "Prefetches of data that a consumer is expected to read.", nil}
 	descCachePrefetchHits = desc{"tierfs_cache_foreseen_read_total", "Prefetches whose data was later read.", nil}
@@ -55,6 +55,12 @@ var (
 	descOrphans       = desc{"tierfs_orphans_total", "Orphaned uploads (in the store, but referenced by no segment) found and scheduled for deletion.", nil}
 	descUploadedAgain = desc{"tierfs_lost_objects_uploaded_again_total", "Segments uploaded again because their object was missing from the store.", nil}
 	descMissing       = desc{"tierfs_missing_segments", "Uploaded segments whose object was missing or had the wrong size in the last complete verification of the store.", nil}
+)
+
+// The disk I/O of tierfs itself.
+var (
+	descBackgroundBytes = desc{"tierfs_background_disk_bytes_total", "Bytes that background work read from or wrote to the disk. Reads from the page cache do not count.", []string{"work", "direction"}}
+	descBackgroundWait  = desc{"tierfs_background_disk_wait_seconds_total", "Time during which background work was held back, to leave the disk to the broker.", []string{"work"}}
 )
 
 // Automatic seeding.

@@ -30,6 +30,7 @@ type attempt struct {
 	urgency     *objstore.Urgency  // of the current try
 	queued      time.Duration      // how long the current try has waited to join the uplink
 	sequence    int                // the queue's begun when the current try started
+	urgent      bool               // an eviction waits for the upload
 	skipStagger bool               // upload without waiting for the stagger delay
 }
 
@@ -75,6 +76,7 @@ type result struct {
 // upload only if result.store is set; otherwise it has been aborted.
 func (u *uploader) runAttempt(ctx context.Context, q *partitionQueue, a *attempt) (r result) {
 	began := time.Now()
+	ctx = u.paced(ctx, a)
 	r = result{q: q, a: a}
 	a.queued = 0
 	defer func() { r.took = time.Since(began) - a.queued }()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/silent"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/redundancy"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -147,6 +148,9 @@ func New(opt Options) *Background {
 func (b *Background) Run(ctx context.Context) error {
 	defer b.changed.fire()
 	defer close(b.stopped)
+	ctx = b.volume.Pacer.For(ctx, diskpace.Upload)
+	b.checkResources()
+
 	var g errgroup.Group
 	for _, loop := range []func(context.Context){
 		b.keepOwnership, b.uploader.run, b.evictor.run, b.collector.run, b.maintainReserve, b.housekeeper.run, b.announce, b.observeSharing, b.observeVolumes,
@@ -171,6 +175,7 @@ func (b *Background) maintainReserve(ctx context.Context) {
 			return
 		case <-tick.C:
 			b.volume.Disk.Reserve.Resize()
+			b.checkResources()
 		}
 	}
 }

@@ -21,7 +21,7 @@
 //   - Nothing is put, evicted or deleted before the store has confirmed that this mount owns the
 //     volume, or after the store has shown that it does not.
 //   - The loops neither wait for the file system nor block it. They hold no lock of tier and have
-//     no unbounded queue. While nothing changes, they cost only one statfs and one check for due
+//     no unbounded queue. While nothing changes, they cost only two statfs and one check for due
 //     work every few seconds.
 //
 // The package keeps no state on disk.

@@ -7,6 +7,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -68,6 +69,7 @@ const (
 // owner, or with the error of ctx. The Result then describes the work done so far. If a partition
 // makes no progress (see stallTimeout), EvictNow finishes the other partitions and then fails.
 func (b *Background) EvictNow(ctx context.Context, topics func(string) bool, all bool, progress func(Step)) (Result, error) {
+	ctx = b.volume.Pacer.For(ctx, diskpace.Evict)
 	r, err := b.newRequest(ctx, topics, all)
 	if err != nil {
 		return r.result, err

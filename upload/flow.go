@@ -1,10 +1,12 @@
 package upload
 
 import (
+	"cmp"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 )
@@ -28,9 +30,14 @@ func (b *Background) Flow() (s flow.Sample, atBandwidth bool) {
 	u := b.uploader
 	atBandwidth = b.options().Bandwidth != Unlimited && u.limiter.Tokens() < float64(u.limiter.Burst())/2
 	s.Limit = u.currentLimit(time.Now())
+	s.WaitsForDisk = b.volume.Pacer.Limits(diskpace.Upload, diskpace.Evict) && u.active() > 0
+	if s.WaitsForDisk {
+		s.Limit = cmp.Or(s.Limit, flow.DiskOrCPU)
+	}
 	if s.Limit == flow.None {
 		return s, atBandwidth
 	}
+	s.Read = b.volume.Transfers.VerifiedBytes()
 	s.Sent = u.flow.sent.Load()
 	finished := u.flow.finished.Load()
 	sealed, active := b.unuploadedBytes()
@@ -66,11 +73,13 @@ func (b *Background) unuploadedBytes() (sealed, active int64) {
 func (u *uploader) currentLimit(now time.Time) flow.Limit {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	var waiting, windowFull bool
+	var waiting, windowFull, lacksMemory bool
+	runningBytes := u.runningBytes()
 	for _, q := range u.queues {
 		if q.awaitsCapacity(now) {
 			waiting = true
 			windowFull = windowFull || q.windowFull()
+			lacksMemory = lacksMemory || u.lacksMemory(q, runningBytes)
 		}
 	}
 	opt := u.b.options()
@@ -89,6 +98,8 @@ func (u *uploader) currentLimit(now time.Time) flow.Limit {
 		return flow.Concurrency
 	case u.running >= opt.maxRunning():
 		return flow.Bandwidth
+	case lacksMemory:
+		return flow.Memory
 	case windowFull:
 		return flow.PartitionWindow
 	}

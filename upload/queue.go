@@ -18,6 +18,7 @@ type partitionQueue struct {
 	waiting     int                // number of sealed segments to upload, including the running ones
 	next        segments.Segment   // the oldest of these segments; valid while waiting > 0
 	following   []segments.Segment // the first few segments after next; not empty while waiting > 1
+	size        int64              // of next, in bytes
 	small       bool               // next needs no slot of the uplink; the following ones count as alike
 	queuedSince time.Time          // the queue that has waited longest is served first
 	notBefore   time.Time          // no upload starts before this time

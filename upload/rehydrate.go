@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
@@ -79,6 +80,7 @@ const (
 // If Rehydrate fails or ctx ends, the rehydrated segments stay local, and another call continues
 // with the rest.
 func (b *Background) Rehydrate(ctx context.Context, o RehydrateOptions) (RehydrateResult, error) {
+	ctx = b.volume.Pacer.For(ctx, diskpace.Rehydrate)
 	r := &rehydration{b: b, o: o, limiter: newLimiter(cmp.Or(max(o.Bandwidth, 0), Unlimited))}
 	r.result.Stayed = map[layout.Reason]Amount{}
 	if err := b.awaitScan(ctx); err != nil {

@@ -3,6 +3,7 @@ package upload
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -42,6 +43,7 @@ type uploader struct {
 	changed signal // fires after each result
 	flow    flowCounters
 	link    *uplink
+	memory  atomic.Int64 // bytes of page cache for the running uploads; 0 if unknown
 
 	mu          sync.Mutex // guards the fields below and the queues; never held across a call into tier
 	queues      map[*segments.Partition]*partitionQueue
@@ -209,6 +211,7 @@ func (u *uploader) inspectNext(q *partitionQueue, s segments.Segment) {
 
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	q.size = use.Size
 	q.small = use.Size < minScheduledSize
 
 	now := time.Now()
@@ -278,6 +281,7 @@ func (u *uploader) nextQueue(now time.Time) (_ *partitionQueue, next time.Time) 
 	// tries may still go to another queue, in case the store rejects only the interrupted uploads.
 	onlyInterrupted := u.interrupted >= maxInterrupted && u.outage.failures%maxInterrupted > 0
 	linkFull := u.linkFull()
+	runningBytes := u.runningBytes()
 	var firstIdle, firstBusy *partitionQueue
 	var busy, preparing int
 	behind := false
@@ -291,6 +295,7 @@ func (u *uploader) nextQueue(now time.Time) (_ *partitionQueue, next time.Time) 
 		switch _, ready := q.startable(now); {
 		case onlyInterrupted && len(q.interrupted) == 0:
 		case linkFull && !q.small && !q.urgentUntil.After(now):
+		case ready && u.lacksMemory(q, runningBytes):
 		case ready && q.busy():
 			if q.before(firstBusy, now) {
 				firstBusy = q
@@ -334,7 +339,8 @@ func (u *uploader) admit(q *partitionQueue, now time.Time) (a, stale *attempt) {
 	a.skipStagger = q.skipStaggerUntil.After(now)
 	a.activity = activity{began: now}
 	a.urgency = objstore.NewUrgency(objstore.Ordinary)
-	if q.urgentUntil.After(now) {
+	a.urgent = q.urgentUntil.After(now)
+	if a.urgent {
 		a.urgency.Raise(objstore.DiskPressure)
 	}
 	q.addRunning(a)

@@ -79,6 +79,9 @@ func (t statusTable) data(s *admin.Status) {
 func (t statusTable) traffic(s *admin.Status) {
 	t.row("uploads", "%s%d running, %d queued, lag %s%s", uploadState(s), s.UploadsRunning, s.UploadsQueued, human.Size(s.UploadLagBytes),
 		when(s.UploadOldestSeconds > 0, ", oldest "+secondsAsDuration(s.UploadOldestSeconds).String()))
+	if wait := health.DiskWait(s); wait != "" {
+		t.row("backlog", "%s", wait)
+	}
 	if s.UnstoredOldestSeconds > 0 && (s.Backup == nil || s.Backup.State != "on") {
 		t.row("not uploaded", "%s", oldestNotUploaded(s))
 	}

@@ -20,6 +20,8 @@ const (
 	Throttling      Limit = "store-throttling"
 	Link            Limit = "link"
 	DiskOrCPU       Limit = "disk-or-cpu"
+	Disk            Limit = "disk" // what the broker leaves of its bandwidth
+	Memory          Limit = "memory"
 )
 
 // Sample is the state of a flow. Its numbers are bytes before compression. Only their differences
@@ -29,6 +31,11 @@ type Sample struct {
 	Written int64 // by the broker
 	Due     int64 // the part of Written that is ready to be sent, or has been sent
 	Sent    int64 // including the progress of the requests in flight
+
+	WaitsForDisk bool
+	// Read replaces Sent while the disk is the limit, because a large segment is then read for minutes
+	// before any of it is sent.
+	Read int64
 }
 
 // Rates describe a flow that has been at a limit for a minute.
@@ -36,6 +43,7 @@ type Rates struct {
 	Ingest, Upload int64 // bytes per second in that minute
 	Limit          Limit // the most frequent one
 	FallingBehind  bool  // the ingest exceeds the upload, and the backlog has grown
+	GrownInADay    bool  // the flow has been at a limit for a day, and its backlog has grown meanwhile
 }
 
 const (
@@ -46,7 +54,10 @@ const (
 )
 
 // Window has the recent samples since a flow has reached a limit. The zero value is ready to use.
-type Window struct{ samples []timedSample }
+type Window struct {
+	samples []timedSample
+	hourly  []timedSample // of the last day, and one before it
+}
 
 type timedSample struct {
 	Sample
@@ -56,11 +67,13 @@ type timedSample struct {
 // Add records a sample. It returns false unless the flow has been at a limit for a minute.
 func (w *Window) Add(s Sample, now time.Time) (Rates, bool) {
 	if s.Limit == None {
-		w.samples = nil
+		*w = Window{}
 		return Rates{}, false
 	}
 	w.samples = slices.DeleteFunc(w.samples, func(old timedSample) bool { return now.Sub(old.at) > trendSpan })
 	w.samples = append(w.samples, timedSample{s, now})
+	grownInADay := w.addHourly(timedSample{s, now})
+
 	recent := slices.IndexFunc(w.samples, func(old timedSample) bool {
 		return now.Sub(old.at).Round(time.Second) < rateSpan
 	})
@@ -70,9 +83,38 @@ func (w *Window) Add(s Sample, now time.Time) (Rates, bool) {
 	oldest, from := w.samples[0], w.samples[recent-1]
 	perSecond := func(bytes int64) int64 { return int64(float64(max(bytes, 0)) / now.Sub(from.at).Seconds()) }
 	r := Rates{Ingest: perSecond(s.Written - from.Written), Upload: perSecond(s.Sent - from.Sent), Limit: mostFrequent(w.samples[recent:])}
-	grown := s.Due-s.Sent > oldest.Due-oldest.Sent
-	r.FallingBehind = grown && r.Ingest > r.Upload
+	if waitedForDisk(w.samples[recent:]) {
+		r.Limit = Disk
+		r.Upload = perSecond(s.Read - from.Read)
+	}
+
+	r.FallingBehind = s.backlog() > oldest.backlog() && r.Ingest > r.Upload
+	r.GrownInADay = grownInADay
 	return r, true
+}
+
+func (s Sample) backlog() int64 { return s.Due - s.Sent }
+
+// addHourly keeps one sample an hour, and reports whether the newest of those has a larger backlog
+// than the one at the same hour of the day before.
+func (w *Window) addHourly(s timedSample) (grown bool) {
+	const hours = 24
+	if n := len(w.hourly); n == 0 || s.at.Sub(w.hourly[n-1].at) >= time.Hour {
+		w.hourly = append(w.hourly[max(n-hours, 0):], s)
+	}
+	return len(w.hourly) > hours && w.hourly[hours].backlog() > w.hourly[0].backlog()
+}
+
+// waitedForDisk reports whether nearly all samples have waited for the disk. Under another limit,
+// the reads pause between two segments.
+func waitedForDisk(samples []timedSample) bool {
+	waited := 0
+	for _, s := range samples {
+		if s.WaitsForDisk {
+			waited++
+		}
+	}
+	return 5*waited >= 4*len(samples)
 }
 
 func mostFrequent(samples []timedSample) (most Limit) {

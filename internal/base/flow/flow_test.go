@@ -7,12 +7,16 @@ import (
 	"time"
 )
 
+func sample(limit Limit, written, due, sent int64) Sample {
+	return Sample{Limit: limit, Written: written, Due: due, Sent: sent}
+}
+
 func TestWindow(t *testing.T) {
 	const mib, gib = 1 << 20, 1 << 30
 	// steady has rates in MiB/s. Segments become due when they have 1 GiB.
 	steady := func(ingest, upload, second int64) Sample {
 		written := gib - mib + ingest*mib*second
-		return Sample{Concurrency, written, written / gib * gib, upload * mib * second}
+		return sample(Concurrency, written, written/gib*gib, upload*mib*second)
 	}
 	for name, c := range map[string]struct {
 		at       func(second int64) Sample
@@ -21,9 +25,9 @@ func TestWindow(t *testing.T) {
 		"overload":                  {func(s int64) Sample { return steady(500, 400, s) }, 60, 2000},
 		"overload with rare rolls":  {func(s int64) Sample { return steady(8, 4, s) }, 60, 2000},
 		"shrinking backlog":         {at: func(s int64) Sample { return steady(8, 10, s) }},
-		"only active segments grow": {at: func(s int64) Sample { return Sample{Link, 20 * s, 0, 10 * s} }},
-		"many segments roll":        {at: func(s int64) Sample { return Sample{Link, s, 100 * s, 10 * s} }},
-		"the ingest ends":           {func(s int64) Sample { return Sample{Link, 20 * min(s, 300), 20 * min(s, 300), 10 * s} }, 60, 330},
+		"only active segments grow": {at: func(s int64) Sample { return sample(Link, 20*s, 0, 10*s) }},
+		"many segments roll":        {at: func(s int64) Sample { return sample(Link, s, 100*s, 10*s) }},
+		"the ingest ends":           {func(s int64) Sample { return sample(Link, 20*min(s, 300), 20*min(s, 300), 10*s) }, 60, 330},
 		"short bursts": {at: func(s int64) Sample {
 			if s%60 == 0 {
 				return Sample{}
@@ -47,9 +51,9 @@ func TestRatesNameTheUsualLimit(t *testing.T) {
 	var got Rates
 	for i, limit := range []Limit{Link, Link, Bandwidth, Bandwidth, Link, Bandwidth, DiskOrCPU} {
 		s := int64(10 * i)
-		got, _ = w.Add(Sample{limit, 30 * s, 30 * s, 20 * s}, time.Unix(s, 0))
+		got, _ = w.Add(sample(limit, 30*s, 30*s, 20*s), time.Unix(s, 0))
 	}
-	if got != (Rates{30, 20, Bandwidth, true}) {
+	if got != (Rates{Ingest: 30, Upload: 20, Limit: Bandwidth, FallingBehind: true}) {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -78,6 +82,39 @@ func TestSaturated(t *testing.T) {
 		r.Observe(c.bytes, c.took)
 		if r.Saturated() != c.want {
 			t.Errorf("wrong after %+v", c)
+		}
+	}
+}
+
+// The disk is the limit only if the reads hardly pause, whatever limits the PUTs between them.
+func TestDiskIsTheLimit(t *testing.T) {
+	for every, want := range map[int64]Rates{10: {Upload: 7, Limit: Disk}, 20: {Limit: Bandwidth}} {
+		var w Window
+		var got Rates
+		for s := int64(0); s <= 60; s += 10 {
+			got, _ = w.Add(Sample{Limit: Bandwidth, WaitsForDisk: s%every == 0, Read: 7 * s}, time.Unix(s, 0))
+		}
+		if got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+}
+
+// The broker takes 60 % of a disk for eight hours a day. Its other hours decide about the backlog.
+func TestGrownInADay(t *testing.T) {
+	for quiet, grows := range map[int64]bool{30: false, 48: true} {
+		var w Window
+		s := Sample{Limit: DiskOrCPU, Due: 1 << 40}
+		for minute := range int64(3 * 24 * 60) {
+			ingest := quiet
+			if minute/60%24 < 8 {
+				ingest = 60
+			}
+			s.Due += ingest
+			s.Sent += 100 - ingest
+			if r, _ := w.Add(s, time.Unix(60*minute, 0)); r.GrownInADay != (grows && minute >= 24*60) {
+				t.Fatalf("with %d %%, after %d minutes: %+v", quiet, minute, r)
+			}
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -23,10 +25,14 @@ func must[T any](v T, err error) T {
 	return v
 }
 
+func options(root int, budget int64) Options {
+	return Options{Root: root, Budget: func() int64 { return budget }, WroteBack: func(time.Duration) {}}
+}
+
 // start runs a Dropper for the file system of dir until the test ends.
 func start(t *testing.T, dir string, budget int64) *Dropper {
 	root := must(os.Open(dir))
-	d, stop := New(int(root.Fd()), budget), make(chan struct{})
+	d, stop := New(options(int(root.Fd()), budget)), make(chan struct{})
 	var running sync.WaitGroup
 	running.Go(func() { d.Run(stop) })
 	t.Cleanup(func() {
@@ -88,13 +94,13 @@ func TestFsyncReportsFailedWriteback(t *testing.T) {
 	}
 }
 
-// The range to drop begins with the region, and never includes a partial last page.
+// The range to drop begins with a folio, and never includes a partial last page.
 func TestWholePages(t *testing.T) {
 	page := int64(os.Getpagesize())
 	for _, c := range []struct{ off, end, start, n int64 }{
 		{0, page - 1, 0, 0},
 		{0, page, 0, page},
-		{regionBytes + page, regionBytes + 3*page + 1, regionBytes, 3 * page},
+		{(folioPages + 1) * page, (folioPages+3)*page + 1, folioPages * page, 3 * page},
 	} {
 		if start, n := wholePages(c.off, c.end); start != c.start || n != c.n {
 			t.Errorf("%+v: got %d bytes at %d", c, n, start)
@@ -104,7 +110,7 @@ func TestWholePages(t *testing.T) {
 
 // The largest regions are dropped first, and nothing is dropped within the budget.
 func TestVictims(t *testing.T) {
-	d, small, large := New(-1, 2*regionBytes), handle.Handle{Bytes: "small"}, handle.Handle{Bytes: "large"}
+	d, small, large := New(options(-1, 2*regionBytes)), handle.Handle{Bytes: "small"}, handle.Handle{Bytes: "large"}
 	d.Wrote(small, 0, regionBytes/2)
 	d.Wrote(large, 0, regionBytes)
 	d.Read(large, 0, regionBytes)
@@ -114,5 +120,35 @@ func TestVictims(t *testing.T) {
 	d.Wrote(large, regionBytes, regionBytes-1)
 	if victims := d.takeVictims(); len(victims) != 1 || victims[0].regionID != (regionID{large, 0}) {
 		t.Fatalf("got the victims %v, want the first region of the large file", victims)
+	}
+}
+
+// Only a filled region is written back early. Written regions stay for the backup.
+func TestLifetimes(t *testing.T) {
+	file := handle.Handle{Bytes: "log"}
+	const keep = 80 * time.Second
+	for name, c := range map[string]struct {
+		access      func(*Dropper)
+		keep, want  time.Duration
+		writtenBack int
+	}{
+		"read":                    {func(d *Dropper) { d.Read(file, 0, regionBytes) }, keep, checkInterval, 0},
+		"filled":                  {func(d *Dropper) { d.Wrote(file, 0, regionBytes) }, 0, checkInterval, 1},
+		"partly filled":           {func(d *Dropper) { d.Wrote(file, 0, 100) }, 0, staleAfter, 0},
+		"filled, with the backup": {func(d *Dropper) { d.Wrote(file, 0, regionBytes) }, keep, keep, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			opt := options(-1, 1<<30)
+			opt.KeepWrites = c.keep
+			d := New(opt)
+			c.access(d)
+
+			time.Sleep(c.want - 1)
+			early := d.takeExpired()
+			time.Sleep(1)
+			if due := d.takeExpired(); len(early) != 0 || len(due) != 1 || d.total != 0 || len(d.filled) != c.writtenBack {
+				t.Errorf("%s: %d expired early, %d in time, and %d were written back", name, len(early), len(due), len(d.filled))
+			}
+		})
 	}
 }

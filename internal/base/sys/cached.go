@@ -24,14 +24,30 @@ func CachedBytes(fd int) (int64, error) {
 
 // AnyCached reports whether a page of a range of an open file is in the page cache. off must be
 // page-aligned. The result is false after an error.
-func AnyCached(fd int, off, length int64) bool {
+func AnyCached(fd int, off, length int64) bool { return cachedPages(fd, off, length) > 0 }
+
+// UncachedBytes returns how much a read of a range would load from the disk, in whole pages.
+func UncachedBytes(fd int, off, length int64) int64 {
+	var st unix.Stat_t
+	if unix.Fstat(fd, &st) != nil || off >= st.Size {
+		return 0
+	}
+
+	page := int64(os.Getpagesize())
+	first := off / page
+	pages := (min(off+length, st.Size)+page-1)/page - first
+	return max(pages-cachedPages(fd, first*page, pages*page), 0) * page
+}
+
+// cachedPages counts the cached pages of a page-aligned range. The result is 0 after an error.
+func cachedPages(fd int, off, length int64) int64 {
 	var stat unix.Cachestat_t
 	within := unix.CachestatRange{Off: uint64(off), Len: uint64(length)}
 	if Retry(func() error { return unix.Cachestat(uint(fd), &within, &stat, 0) }) == nil {
-		return stat.Cache > 0
+		return int64(stat.Cache)
 	}
 	pages, _ := mappedPages(fd, off, int(length)) // Linux before 6.5, or a seccomp filter
-	return pages > 0
+	return pages
 }
 
 // mappedPages counts the pages of a range that are in the page cache. It maps the range without

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/mount/control"
 	"github.com/tierfs/tierfs/internal/mount/health"
@@ -183,7 +184,7 @@ func (c *volumeCommands) WarmCache(ctx context.Context, what admin.CacheRequest,
 
 // Check implements admin.Daemon.
 func (c *volumeCommands) Check(ctx context.Context, what admin.CheckRequest, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
-	return control.Check(ctx, check.Options{
+	return control.Check(c.volume.Pacer.For(ctx, diskpace.Check), check.Options{
 		Root: c.root, Store: c.store, Rules: c.volume.Table.Broker().Rules(), Deep: what.Deep, MaxPerKind: what.Each, ListStable: c.volume.Disk.WithoutSwapsAt,
 		MissingKey: c.keys.missingKey(ctx),
 	}, report, progress)

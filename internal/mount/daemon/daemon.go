@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/flusher"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/session"
@@ -56,6 +57,7 @@ type daemon struct {
 	sysWasReadOnly bool
 	flusher        *flusher.Flusher
 	memory         *memoryLimit
+	pacer          *diskpace.Pacer // of the backing directory's disk
 	dir            *backingDir
 	table          *session.Table
 	conn           *storeconn.Conn
@@ -105,6 +107,7 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 	d.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	d.metrics = metrics.New(d.registry)
+	d.pacer = diskpace.New(d.metrics.BackgroundDisk)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, d.closers.closeAll())
@@ -208,7 +211,7 @@ func (d *daemon) openVolume(ctx context.Context) error {
 		return err
 	}
 	d.closers.push(func() error { return unix.Close(dir) })
-	d.cache, err = openCache(d.cfg, d.memory, dir, d.conn.Store, d.metrics, d.log)
+	d.cache, err = d.openCache(dir)
 	if err != nil {
 		return err
 	}

@@ -141,6 +141,7 @@ func diskStatus(volume *segments.Volume, c *config.Config) admin.Disk {
 	disk := admin.Disk{
 		Size: used + space.Available, Used: used, Available: space.Available,
 		HighPercent: c.Retention.DiskHighPercent, LowPercent: c.Retention.DiskLowPercent,
+		UploadsFirst: volume.Pacer.Urgent(),
 	}
 	switch {
 	case volume.Disk.Reserve.Full():

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -49,7 +50,7 @@ func (d *daemon) runBackground() (stop func() error) {
 	running.Go(func() { result = d.background.Run(ctx) })
 	running.Go(func() { d.manifests.Run(ctx) })
 	if d.backup != nil {
-		running.Go(func() { d.backup.Run(ctx) })
+		running.Go(func() { d.backup.Run(d.pacer.For(ctx, diskpace.Backup)) })
 	}
 	if d.autoSeeder != nil {
 		running.Go(func() { d.autoSeeder.Run(ctx) })

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/mount/health"
 )
@@ -59,6 +60,8 @@ func (d *daemon) measureThroughput(ctx context.Context) {
 		if d.backup != nil {
 			s = d.backup.Flow()
 			s.Sent = d.throughput.backupSent.Load()
+			s.Read = s.Sent
+			s.WaitsForDisk = d.pacer.Limits(diskpace.Backup)
 			d.throughput.backup.Store(addSample(&backup, s, common))
 		}
 		d.throughput.limits.Store(&c.Upload)
@@ -75,5 +78,5 @@ func addSample(w *flow.Window, s flow.Sample, common flow.Limit) *admin.Throughp
 	if !ok {
 		return nil
 	}
-	return &admin.Throughput{Ingest: r.Ingest, Upload: r.Upload, Limit: string(r.Limit), FallingBehind: r.FallingBehind}
+	return &admin.Throughput{Ingest: r.Ingest, Upload: r.Upload, Limit: string(r.Limit), FallingBehind: r.FallingBehind, GrownInADay: r.GrownInADay}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -19,18 +18,18 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
 
-func openCache(c *config.Config, memory *memoryLimit, dir int, store objstore.Store, m *metrics.Metrics, log *slog.Logger) (*chunkcache.Cache, error) {
-	o := settings.Cache(c)
+func (d *daemon) openCache(dir int) (*chunkcache.Cache, error) {
+	o := settings.Cache(d.cfg)
 	o.Dir = dir
-	o.Store = store
-	o.Log = log
-	o.Metrics = m.Cache
-	settings.LimitCacheMemory(&o, c, memory.watcher, log)
+	o.Pacer = d.pacerOf(dir)
+	o.Store = d.conn.Store
+	o.Log = d.log
+	o.Metrics = d.metrics.Cache
+	settings.LimitCacheMemory(&o, d.cfg, d.memory.watcher, d.log)
 	return chunkcache.New(o)
 }
 
@@ -69,6 +68,7 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		return nil, fmt.Errorf("%s: %w", c.Mount.Source, err)
 	}
 	v.Parts().Seeder.Indexes = seed.NewIndexBudget(limited(seed.DefaultIndexMemory, d.memory.atStart/16))
+	d.shareDisk(v.Parts())
 	return v, nil
 }
 

@@ -35,6 +35,9 @@ func backupBehind(m mount) finding {
 		fix:    backlogFix("after an outage, a pause, or turning backup.enabled on"),
 		detail: b.Error, since: m.now.Add(-age),
 	}
+	if rates == nil && waitsForDisk(m.UploadThroughput) { // the backup leaves old segments to the uploads
+		rates = m.UploadThroughput
+	}
 	f = m.withThroughput(f, rates)
 	if b.Error != "" {
 		f.fix = "correct the error in the details; the backup then catches up automatically"

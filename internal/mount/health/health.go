@@ -60,6 +60,7 @@ var rules = []rule{
 	riskRule("lifecycle-doubt", admin.SeverityWarning),
 	{"risk-accepted", admin.SeverityWarning, riskAccepted},
 	{"segments-set-aside", admin.SeverityWarning, segmentsSetAside},
+	{"disk-too-slow", admin.SeverityWarning, diskTooSlow},
 	{"disk-high", admin.SeverityWarning, diskHigh},
 	{"paused", admin.SeverityWarning, paused},
 	{"reads-slow", admin.SeverityWarning, readsSlow},

@@ -62,6 +62,9 @@ var problemCases = map[string]struct {
 	"partition-fenced": {func(s *admin.Status) { s.NotEvictableBytes["fenced"] = 0 }, ".fenced.|tierfs check /var/lib/kafka"},
 	"segments-set-aside": {func(s *admin.Status) { s.SetAside = []string{"a-0/tierfs-gaps/7-9"} },
 		"1 offset gap|a-0/tierfs-gaps/7-9|only copy"},
+	"disk-too-slow": {func(s *admin.Status) {
+		s.UploadThroughput = &admin.Throughput{Ingest: 100 << 20, Upload: 25 << 20, Limit: "disk", FallingBehind: true}
+	}, "100 MiB/s|25 MiB/s|throughput or IOPS"},
 	"disk-high": {func(s *admin.Status) {
 		s.Disk.Used, s.Disk.Available, s.NotEvictableBytes["active"] = 950<<30, 50<<30, 400<<30
 	}, "95 %|disk_high_percent = 90|400 GiB of segments are being written"},

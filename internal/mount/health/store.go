@@ -108,6 +108,9 @@ func uploadsBehind(m mount) finding {
 	if m.UploadLagBytes == 0 || m.UploadStalled || m.Paused || m.Disowned || m.unreachable() {
 		return finding{}
 	}
+	if waitsForDisk(m.UploadThroughput) { // see diskTooSlow
+		return finding{}
+	}
 	state := "are behind"
 	if fallingBehind(m.UploadThroughput) {
 		state = "cannot keep up"

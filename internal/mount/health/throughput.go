@@ -35,6 +35,12 @@ func (m mount) withThroughput(f finding, t *admin.Throughput) finding {
 	case flow.Link:
 		limit = "the link to the store"
 		f.fix = "use a faster network or store, or move partitions to other brokers"
+	case flow.Disk:
+		limit = "the bandwidth that the broker leaves of the disk"
+		f.fix = "no action is needed if the backlog shrinks; otherwise raise the volume's throughput or IOPS"
+	case flow.Memory:
+		limit = "the memory in which segments stay cached until they are sent"
+		f.fix = "give tierfs more memory, or lower the segment size of the busiest topics"
 	case flow.DiskOrCPU:
 		limit = "this machine's disk or CPU"
 		f.fix = "check the load of the disk and the CPU limit of tierfs; compression and encryption need CPU time"

@@ -10,7 +10,7 @@ import (
 func TestThroughputInProblems(t *testing.T) {
 	for limit, words := range map[string]string{
 		"upload.bandwidth": "upload.bandwidth", "upload.concurrency": "upload.concurrency", "partition-window": "the number of segments",
-		"store-throttling": "the store, which throttles", "link": "the link", "disk-or-cpu": "this machine's disk",
+		"store-throttling": "the store, which throttles", "link": "the link", "memory": "the memory", "disk-or-cpu": "this machine's disk",
 	} {
 		rates := &admin.Throughput{Ingest: 500 << 20, Upload: 300 << 20, Limit: limit}
 		s := healthyStatus()

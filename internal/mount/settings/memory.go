@@ -32,12 +32,21 @@ func IsLowMemory(limit int64) bool { return limit > 0 && limit < lowMemory }
 // FetchMemory returns the bytes that a mount's downloads may use under a cgroup's limit. 0 means that
 // there is none.
 func FetchMemory(c *config.Config, limit int64) int64 {
-	machine := int64(math.MaxInt64)
+	return fetchMemory(c.Fetch.Memory, machineMemory(), limit)
+}
+
+// PageCacheMemory estimates the bytes that the page cache can use under a limit. Without one, it
+// leaves a quarter of the machine to processes.
+func PageCacheMemory(limit cgroup.MemoryLimit) int64 {
+	return max(min(machineMemory()/4*3, freeMemory(limit)), 0)
+}
+
+func machineMemory() int64 {
 	var info unix.Sysinfo_t
-	if unix.Sysinfo(&info) == nil {
-		machine = int64(info.Totalram) * int64(info.Unit)
+	if unix.Sysinfo(&info) != nil {
+		return math.MaxInt64
 	}
-	return fetchMemory(c.Fetch.Memory, machine, limit)
+	return int64(info.Totalram) * int64(info.Unit)
 }
 
 // SequentialMemory returns the bytes that a mount's rehydrations, copies and checks may read ahead, as

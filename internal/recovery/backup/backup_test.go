@@ -51,6 +51,30 @@ func TestDirtyPagesAreFlushedWithoutBlocking(t *testing.T) {
 	}
 }
 
+// The backup completes a segment that it has begun, leaves a whole one to its upload, and does not
+// count that one as stored.
+func TestQueuedSegments(t *testing.T) {
+	w := newWorld(t, 1)
+	p := w.nodes[0].part()
+	w.commit(10)
+	w.rounds(1)
+	for range 2 {
+		w.commit(10)
+		p.Active().Queued = true
+		p.Roll()
+	}
+	w.commit(10)
+	w.rounds(3)
+	w.wantStored(0, 2)
+	if w.nodes[0].Status().Age == 0 {
+		t.Error("the status says that all records are stored")
+	}
+
+	p.Segments[1].Queued = false
+	w.rounds(1)
+	w.wantStored(0, 4)
+}
+
 func TestOutdatedCheckpoint(t *testing.T) {
 	w := newWorld(t, 1)
 	w.commit(10)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
@@ -41,6 +42,7 @@ func (r *round) mergePieces(ctx context.Context) error {
 	if !r.merge || r.backlog {
 		return nil
 	}
+	ctx = diskpace.As(ctx, diskpace.Merge)
 	limited := ctx
 	if !r.due.IsZero() {
 		var cancel context.CancelFunc

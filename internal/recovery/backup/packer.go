@@ -84,6 +84,7 @@ func (p *packer) close() {
 var (
 	errBeyondEnd = errors.New("the high watermark in Kafka's checkpoint is beyond the end of the log")
 	errChanged   = errors.New("the log was truncated or replaced while it was read")
+	errQueued    = errors.New("the segment is left to its upload")
 )
 
 // read adds the batches with the wanted offsets to the packer, until it is full. After an error it
@@ -118,6 +119,11 @@ func (p *packer) read(ctx context.Context, rep *replica, want span) (s stretch, 
 // readSegment adds the wanted batches of segment i to a stretch.
 func (p *packer) readSegment(ctx context.Context, s *stretch, i int, want span) error {
 	l := s.rep.log
+	wantsAll := want.from <= max(l.Segments[i].Base, l.Start)
+	if queued := l.Segments[i].Queued; wantsAll && queued != nil && queued() {
+		return errQueued
+	}
+
 	file, err := l.Segments[i].Open(ctx)
 	if err != nil {
 		return err

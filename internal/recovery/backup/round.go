@@ -265,6 +265,7 @@ func (r *round) readNew(ctx context.Context, p *packer, rescues []rescue, tasks 
 			switch {
 			case ctx.Err() != nil:
 				return ctx.Err()
+			case errors.Is(err, errQueued): // the gap remains
 			case err != nil:
 				r.fail(t.rep.Name, err)
 			case len(one.pieces) == 0:

@@ -244,7 +244,8 @@ func (t *Tiered) addSegments(l *Log, p *segments.Partition) error {
 		local := s.State == segments.Local || s.State == segments.Uploaded
 		l.Segments = append(l.Segments, Segment{
 			Base: s.Start, Uploaded: !local || (s.State == segments.Uploaded && findable),
-			Open: func(ctx context.Context) (File, error) { return t.open(ctx, p, s) },
+			Open:   func(ctx context.Context) (File, error) { return t.open(ctx, p, s) },
+			Queued: func() bool { return !l.Compacted && t.queued(s) },
 		})
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/pagedrop"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
@@ -31,8 +32,8 @@ type tieredFile struct {
 	suffix  string // follows the names of the segment's files
 	release func() // may be nil
 
-	mu  sync.Mutex // guards end
-	end int64      // of the furthest local read
+	mu        sync.Mutex // guards the fields below
+	from, end int64      // enclose the reads that needed the disk
 }
 
 func (t *Tiered) open(ctx context.Context, p *segments.Partition, s segments.Segment) (File, error) {
@@ -56,11 +57,11 @@ func (t *Tiered) openRemoved(ctx context.Context, p *segments.Partition, s segme
 	return &tieredFile{ctx: ctx, t: t, p: p, s: segment, fd: fd, suffix: strings.TrimPrefix(s.Name(), segment.Name()), release: f.Release}, nil
 }
 
-// Close drops what the backup has read from the page cache, because the mount caches the same data.
-// It leaves that to an upload of the segment, which would otherwise have to read the disk again.
+// Close drops what the backup has loaded into the page cache. It leaves that to an upload of the
+// segment, which would otherwise have to read the disk again.
 func (f *tieredFile) Close() error {
 	if !f.t.Volume.Transfers.KeepsPages(f.s.File) {
-		pagedrop.Drop(f.fd, 0, f.end)
+		pagedrop.Drop(f.fd, f.from, f.end)
 	}
 	if f.release != nil {
 		f.release()
@@ -70,18 +71,49 @@ func (f *tieredFile) Close() error {
 
 // ReadAt reads from the store if the segment has been uploaded and evicted since it was opened.
 func (f *tieredFile) ReadAt(b []byte, off int64) (int, error) {
+	f.load(b, off)
+
 	from := f.s.File.ReadLocation()
 	defer from.Release()
 	if from.Local() {
-		n, err := sys.Reader(f.fd).ReadAt(b, off)
-		f.mu.Lock()
-		f.end = max(f.end, off+int64(n))
-		f.mu.Unlock()
-		return n, err
+		return sys.Reader(f.fd).ReadAt(b, off)
 	}
 	// A read without a caller would count as one of a broker that tierfs cannot inspect.
 	ctx := coldread.WithCaller(f.ctx, uint32(unix.Getpid()))
 	return from.ReadAt(ctx, b, off)
+}
+
+// load brings the range of a read into the page cache. ReadAt must not wait for the pacer itself,
+// because the broker may need the file's lock. Without that lock, the bytes and errors mean nothing.
+func (f *tieredFile) load(b []byte, off int64) {
+	if sys.UncachedBytes(f.fd, off, int64(len(b))) == 0 {
+		return
+	}
+	_, _ = diskpace.NewReader(f.ctx, f.fd).ReadAt(b, off)
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.end == 0 || off < f.from {
+		f.from = off
+	}
+	f.end = max(f.end, off+int64(len(b)))
+}
+
+// queued implements [Segment.Queued].
+func (t *Tiered) queued(s segments.Segment) bool {
+	if s.Active || s.File.State() != segments.Local || !t.Volume.Pacer.Limits(diskpace.Upload, diskpace.Evict) {
+		return false
+	}
+	use, err := s.File.Usage()
+	if err != nil {
+		return false
+	}
+	fd, err := s.File.Handle().Open(t.Root, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NOFOLLOW)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	return sys.UncachedBytes(fd, 0, use.Size) > use.Size/2
 }
 
 func (f *tieredFile) Size() (int64, error) {

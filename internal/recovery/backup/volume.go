@@ -92,6 +92,9 @@ type Segment struct {
 	Base     uint64
 	Uploaded bool // the store has the segment, so it is not a part of the tail
 	Open     func(ctx context.Context) (File, error)
+	// Queued reports whether the segment is not in memory, and its upload only waits for the disk. A
+	// second read by the backup would then halve the rate of both. Queued may be nil.
+	Queued func() bool
 }
 
 // File is an open segment. It stays readable when the broker deletes or replaces the segment.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -68,8 +68,7 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	if err != nil {
 		return err
 	}
-	log := os.NewFile(uintptr(fd), stem+storefmt.LogSuffix)
-	defer log.Close()
+	defer unix.Close(fd)
 	var before, after unix.Stat_t
 	if err := unix.Fstat(fd, &before); err != nil {
 		return err
@@ -78,7 +77,7 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	defer sys.FindCold(fd, before.Size).Drop()
 	// a missing index is not a finding here
 	index, _ := durable.ReadFile(dir, stem+storefmt.IndexSuffix, maxIndexFile)
-	w := c.walk(ctx, log, before.Size, start, index)
+	w := c.walk(ctx, diskpace.Scan(ctx, fd, before.Size), before.Size, start, index)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

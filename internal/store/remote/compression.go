@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/storevalue"
@@ -109,7 +110,7 @@ func (c *Compression) compress(ctx context.Context, store objstore.Store, dir in
 	if err != nil {
 		return objstore.Body{}, nil, spoolError{fmt.Errorf("create a spool file: %w", err)}
 	}
-	spool := &fileSpool{File: os.NewFile(uintptr(fd), "spool file"), of: c}
+	spool := &fileSpool{File: os.NewFile(uintptr(fd), "spool file"), ctx: ctx, of: c, paced: diskpace.Limited(ctx)}
 	body, err := c.compressor.Compress(ctx, store, spool, content, label)
 	if err != nil {
 		spool.free()
@@ -129,10 +130,19 @@ func (s *memorySpool) ReadAt(p []byte, off int64) (int, error) {
 	return bytes.NewReader(s.Bytes()).ReadAt(p, off)
 }
 
+// spoolFlush is the number of bytes that a paced spool writes back at once.
+const spoolFlush = 1 << 20
+
 type fileSpool struct {
 	*os.File
 	of   *Compression
 	size int64
+
+	// A spool is normally deleted before the kernel writes it back. On a saturated disk, its dirty pages
+	// would make the kernel throttle the broker, so they are written back at the pacer's rate.
+	ctx     context.Context
+	paced   bool
+	flushed int64
 }
 
 func (s *fileSpool) Write(p []byte) (int, error) {
@@ -141,6 +151,10 @@ func (s *fileSpool) Write(p []byte) (int, error) {
 		return 0, spoolError{ErrPressure}
 	}
 	n, err := s.File.Write(p)
+	if end := s.size - s.size%spoolFlush; err == nil && s.paced && end > s.flushed {
+		err = diskpace.WriteBack(s.ctx, int(s.Fd()), s.flushed, end-s.flushed)
+		s.flushed = end
+	}
 	if err != nil {
 		return n, spoolError{err}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -47,5 +48,5 @@ func compareFile(ctx context.Context, fd int, size int64, isCopy func(io.Reader)
 		return false, err
 	}
 	defer sys.FindCold(fd, st.Size).Drop()
-	return isCopy(sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, st.Size)))
+	return isCopy(diskpace.Scan(ctx, fd, st.Size))
 }

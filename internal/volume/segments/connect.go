@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/internal/volume/manifest"
@@ -22,7 +23,7 @@ func newVolume(opt Options) *Volume {
 		StoreCheck: new(StoreCheck), Startups: new(Startups), Repairer: new(Repairer), Renewer: new(Renewer), Sweeper: new(Sweeper),
 		markers: new(markerSteps), references: new(referenceFinder), compaction: new(compactionTracker),
 		owned: new(ownedVolume), seeded: new(seededVolume), deletedTopics: new(deletedTopics), Removals: newRemovals(),
-		opt: opt, log: opt.Log,
+		Pacer: diskpace.New(nil), opt: opt, log: opt.Log,
 	}
 	cold := coldread.Options{
 		Cache: opt.Cache, Rules: v.Table.Broker, Root: opt.Root, Startups: opt.Starts, Log: opt.Log,

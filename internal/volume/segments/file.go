@@ -82,6 +82,8 @@ type fileUse struct {
 	// rehydrateRequested is when RehydrateOnRequest was last called for the file, in Unix
 	// nanoseconds, or 0.
 	rehydrateRequested atomic.Int64
+	// urgentRehydrations counts the calls of Rehydrate, for which the broker may be waiting.
+	urgentRehydrations atomic.Int32
 	// lookups has the offsets for which the start file was made, or is nil.
 	lookups atomic.Pointer[[]uint64]
 

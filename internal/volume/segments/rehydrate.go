@@ -10,6 +10,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -46,6 +47,7 @@ type rehydration struct {
 	rec    marker.Marker
 	off    int64              // bytes written to the inode
 	read   int64              // bytes read from the store; a rewrite may not have passed on the last ones yet
+	ctx    context.Context    // of the download
 	cancel context.CancelFunc // cancels the download
 	pace   Pace               // nil if a request is waiting for the data
 	// flushed is the offset up to which the data is known to be on disk. It advances only if pace
@@ -63,8 +65,8 @@ var errSuperseded = errors.New("the rehydration is no longer needed")
 // Write appends p to the data that the rehydration has written into the inode.
 func (w *rehydration) Write(p []byte) (int, error) {
 	n, err := w.write(p)
-	if err == nil && w.pace != nil {
-		err = w.flushBehind()
+	if err == nil {
+		err = w.flushUpTo(w.off - w.off%flushChunkSize)
 	}
 	return n, err
 }
@@ -94,7 +96,12 @@ func (f *File) cancelRehydration() {
 //
 // Only one rehydration of a file runs at a time, and a truncation to zero ends it early. Rehydrate
 // may fail with a [*Refused] if the file was unlinked in the meantime and is not open.
-func (tr *Transfers) Rehydrate(ctx context.Context, f *File) error { return tr.rehydrate(ctx, f, nil) }
+func (tr *Transfers) Rehydrate(ctx context.Context, f *File) error {
+	urgent := &f.ensureUse().urgentRehydrations
+	urgent.Add(1)
+	defer urgent.Add(-1)
+	return tr.rehydrate(ctx, f, nil)
+}
 
 // rehydrate is Rehydrate with a rate limit. If pace is nil, it runs at full speed.
 func (tr *Transfers) rehydrate(ctx context.Context, f *File, pace Pace) error {
@@ -117,8 +124,11 @@ func (tr *Transfers) rehydrate(ctx context.Context, f *File, pace Pace) error {
 	if w == nil || err != nil {
 		return err
 	}
-	w.pace = pace
+	w.ctx, w.pace = ctx, pace
 	err = tr.download(ctx, w)
+	if err == nil {
+		err = w.flushUpTo(w.off)
+	}
 	if _, ofStore := errors.AsType[*storeError](err); errors.Is(err, unix.ENOSPC) && !ofStore {
 		err = &reserve.SegmentSpaceError{Err: err} // another writer has taken the free space
 	}
@@ -159,7 +169,8 @@ func (tr *Transfers) beginRehydration(f *File, fd int, cancel context.CancelFunc
 // the inode already has the data.
 func (tr *Transfers) download(ctx context.Context, w *rehydration) error {
 	if w.resumed {
-		if whole, err := tr.reader.IsLocalCopy(ctx, w.fd, w.rec); err == nil && whole {
+		// A write of the broker may come to wait for this comparison.
+		if whole, err := tr.reader.IsLocalCopy(diskpace.Unpaced(ctx), w.fd, w.rec); err == nil && whole {
 			return w.trimAndRestoreTimes()
 		}
 	}

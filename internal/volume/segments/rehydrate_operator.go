@@ -5,10 +5,9 @@ import (
 	"io"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/base/pagedrop"
 )
 
 // A Pace limits the rate of a transfer. It is called after each piece with the size of the piece.
@@ -39,25 +38,21 @@ func (p *pacedReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// flushChunkSize is the number of bytes that flushBehind writes back at once.
-const flushChunkSize = 4 << 20
+// flushChunkSize is the number of bytes that an operator's rehydration writes back at once.
+const flushChunkSize = 1 << 20
 
-// flushBehind writes the downloaded data back and drops it from the page cache, so that at most two
-// chunks compete with the broker's data for memory. An error must fail the rehydration, because a
-// later fsync on the same descriptor would not report the error again.
-func (w *rehydration) flushBehind() error {
-	for w.off-w.flushed >= 2*flushChunkSize {
-		const whole = unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WRITE | unix.SYNC_FILE_RANGE_WAIT_AFTER
-		err := unix.SyncFileRange(w.fd, w.flushed, flushChunkSize, whole)
-		if err == nil {
-			err = unix.SyncFileRange(w.fd, w.flushed+flushChunkSize, flushChunkSize, unix.SYNC_FILE_RANGE_WRITE)
-		}
-		if err != nil {
-			return sys.PathError("sync_file_range", "", err)
-		}
-		_ = unix.Fadvise(w.fd, w.flushed, flushChunkSize, unix.FADV_DONTNEED) // only advisory
-		w.flushed += flushChunkSize
+// flushUpTo writes the downloaded data back and drops it from the page cache, so that it competes
+// with the broker neither for the disk nor for memory. It does nothing while the broker waits for the
+// segment. An error must fail the rehydration.
+func (w *rehydration) flushUpTo(end int64) error {
+	if end <= w.flushed || w.f.ensureUse().urgentRehydrations.Load() > 0 {
+		return nil
 	}
+	if err := diskpace.WriteBack(w.ctx, w.fd, w.flushed, end-w.flushed); err != nil {
+		return err
+	}
+	pagedrop.Drop(w.fd, w.flushed, end)
+	w.flushed = end
 	return nil
 }
 

@@ -3,6 +3,7 @@ package segments
 import (
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -44,6 +45,18 @@ type Transfers struct {
 	log        *slog.Logger
 
 	keepingPages sync.Map // from an *Upload to its descriptor of the segment; see keepPages
+	verified     byteCounter
+}
+
+// VerifiedBytes returns how many bytes the verification of segments has read so far.
+func (tr *Transfers) VerifiedBytes() int64 { return tr.verified.Load() }
+
+// byteCounter counts the bytes that are written to it.
+type byteCounter struct{ atomic.Int64 }
+
+func (c *byteCounter) Write(p []byte) (int, error) {
+	c.Add(int64(len(p)))
+	return len(p), nil
 }
 
 // Refused is the error of an operation whose conditions are not met. It does not indicate a

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/stall"
-	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -35,10 +35,11 @@ func refuseWithoutKey(err error) error {
 }
 
 // describe completes the content and the marker of a verified segment.
-func (u *Upload) describe(fd int, hasher *remote.Hasher) {
+func (u *Upload) describe(ctx context.Context, fd int, hasher *remote.Hasher) {
 	u.content.Topic = u.p.Name().Topic
 	u.content.SpoolDir = u.transfers.disk.State
-	u.content.Log = hasher.Body(sys.Reader(fd), u.Record.Size)
+	file := diskpace.NewReader(context.WithoutCancel(ctx), fd) // the upload outlives the call of Verify
+	u.content.Log = hasher.Body(file, u.Record.Size)
 	u.Record = u.content.Describe(u.Record)
 }
 

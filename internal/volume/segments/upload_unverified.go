@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -31,7 +31,7 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Se
 	}
 	hasher := remote.NewHasher(u.transfers.store)
 	blocks := new(segment.BlockChecksumsWriter)
-	r := sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, size))
+	r := diskpace.Scan(ctx, fd, size)
 	n, err := io.CopyBuffer(io.MultiWriter(hasher, blocks), r, make([]byte, 1<<20))
 	switch {
 	case err != nil:
@@ -43,7 +43,7 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Se
 	u.sparse = true
 	u.Record = marker.Marker{Start: s.Start, End: s.Next - 1, Size: size, LogHash: hasher.Digest()}
 	u.content.BlockChecksums = blocks
-	u.describe(fd, hasher)
+	u.describe(ctx, fd, hasher)
 	return nil
 }
 

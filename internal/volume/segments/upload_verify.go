@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -179,7 +180,7 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 	u.keepPages(fd)
 	hasher := remote.NewHasher(u.transfers.store)
 	index := u.newIndexVerifier(st.Size)
-	r := io.TeeReader(sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, st.Size)), hasher)
+	r := io.TeeReader(diskpace.Scan(ctx, fd, st.Size), io.MultiWriter(hasher, &u.transfers.verified))
 	next := s.Start
 	sum, err := segment.Walk(r, st.Size, s.Start, u.broker.Format(), func(b segment.Batch) error {
 		u.sparse = u.sparse || b.Cleaned || b.Base != next
@@ -215,7 +216,7 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 		LogHash: hasher.Digest(),
 	}
 	u.useIndex(index)
-	u.describe(fd, hasher)
+	u.describe(ctx, fd, hasher)
 	return nil
 }
 

@@ -2,7 +2,9 @@ package segments
 
 import (
 	"log/slog"
+	"time"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -42,6 +44,11 @@ type Volume struct {
 	Removals  *Removals
 	Seeder    *seed.Seeder
 	Tracker   *seed.Tracker
+
+	// A mount may replace these fields before it uses the volume.
+	Pacer      *diskpace.Pacer // of the disk
+	PageCache  func() int64    // returns the bytes of memory that the page cache can use; may be nil
+	KeepWrites time.Duration   // how long the backup needs the broker's writes in the page cache
 
 	registry      *backing.Registry
 	tables        *remote.Tables
@@ -83,6 +90,7 @@ func (v *Volume) Ping() {
 	v.reader.StartFiles.Ping()
 	v.registry.Ping()
 	v.Owner.Ping()
+	v.Pacer.Ping()
 	v.Cold.Ping()
 	v.Member.Ping()
 	v.Deletions.Ping()

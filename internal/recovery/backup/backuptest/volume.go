@@ -58,6 +58,8 @@ type Partition struct {
 
 // Segment is one segment of a replica.
 type Segment struct {
+	Queued bool // see [backup.Segment.Queued]
+
 	Base    uint64
 	Data    []byte
 	Dirty   int // bytes at the end of Data that are only in the kernel
@@ -165,7 +167,11 @@ func (v *Volume) Logs() (logs []backup.Log, err error) {
 		l := backup.Log{Name: name, Lineage: p.Lineage, Off: p.Off, Start: p.Start, Watermark: p.Watermark, Uploaded: max(p.Start, p.Uploaded)}
 		for i, s := range p.Segments {
 			if i+1 == len(p.Segments) || p.Segments[i+1].Base > l.Uploaded {
-				l.Segments = append(l.Segments, backup.Segment{Base: s.Base, Open: func(context.Context) (backup.File, error) { return v.open(s), nil }})
+				l.Segments = append(l.Segments, backup.Segment{
+					Base:   s.Base,
+					Open:   func(context.Context) (backup.File, error) { return v.open(s), nil },
+					Queued: func() bool { return s.Queued },
+				})
 			}
 		}
 		logs = append(logs, l)

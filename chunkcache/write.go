@@ -1,0 +1,174 @@
+package chunkcache
+
+import (
+	"errors"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/diskpace"
+)
+
+// persist writes a complete load to the disk. If that is not possible, the data stays in memory for
+// a while.
+func (c *Cache) persist(e *extent, l *load) {
+	f := c.write(e, l)
+	c.mu.Lock()
+	var drop []*extent
+	switch {
+	case e.state == removed && f != nil: // dropped during the fetch
+		e.state = stored
+		e.cold = false
+		c.remove(e)
+		drop = []*extent{e}
+	case e.state == removed:
+		c.unreserve(e)
+	case f != nil:
+		e.state = stored
+		e.load = nil
+		switch {
+		case e.ahead && e.cold:
+			c.coldUnread.insert(e)
+		case e.ahead:
+			c.unread.insert(e)
+		default:
+			c.listOf(e).insert(e)
+		}
+		if e.cold {
+			c.coldBytes += e.size
+		}
+		f = c.adoptFile(e, f)
+	default:
+		c.unreserve(e)
+		l.refs++
+		c.keepInMemory(e)
+	}
+	c.unref(l)
+	c.dispatch()
+	c.mu.Unlock()
+	f.close()
+	c.dispose(drop)
+}
+
+// write writes e's file. It returns nil if the write fails or is not allowed.
+func (c *Cache) write(e *extent, l *load) *chunkFile {
+	if !c.diskUsable() || !c.mayWrite(e, l) {
+		c.opts.Metrics.Bypass()
+		return nil
+	}
+	var f *chunkFile
+	err := c.withSpace(fileSize(e.start, e.length()), func() (err error) {
+		f, err = c.disk.write(e, l, func(fd int, off int64) error { return c.writeData(l, fd, off) })
+		return err
+	})
+	c.mu.Lock()
+	c.writing -= l.length()
+	full := errors.Is(err, unix.ENOSPC)
+	if full { // cap the budget until refreshBudget checks the disk again
+		c.space.budget = min(c.space.budget, c.space.used-e.size)
+	}
+	c.mu.Unlock()
+	if err != nil {
+		c.opts.Metrics.Bypass()
+		if !full && c.ctx.Err() == nil {
+			c.diskFailed("write chunk", err)
+		}
+		return nil
+	}
+	c.diskWorked()
+	return f
+}
+
+// writeData writes the bytes of a load at off, at the pace that the broker leaves.
+func (c *Cache) writeData(l *load, fd int, off int64) error {
+	work := diskpace.Cache
+	if l.class == warming {
+		work = diskpace.Warm
+	}
+	ctx := c.opts.Pacer.For(c.ctx, work)
+
+	if l.direct {
+		return diskpace.Write(ctx, off, l.length(), func(at, n int64) error { return pwriteDirect(fd, l.buf[at-off:][:n], at) })
+	}
+	if err := pwrite(fd, l.buf, off); err != nil || c.opts.Pacer == nil {
+		return err
+	}
+	if err := diskpace.WriteBack(ctx, fd, off, l.length()); c.ctx.Err() == nil {
+		return err
+	}
+	return nil // Close does not wait, and the kernel writes the rest
+}
+
+// fileOverhead is the disk space that a new file may take beyond its size: the rest of its last
+// block, and a block for each of the two directories above it.
+const fileOverhead = 3 * blockSize
+
+// withSpace calls write, which creates a file of the given size, if the disk keeps its headroom with
+// that file and all others that are being written. Otherwise it fails with ENOSPC.
+func (c *Cache) withSpace(size int64, write func() error) error {
+	size += fileOverhead
+	defer c.toDisk.Add(-size)
+	if err := c.disk.checkSpace(c.toDisk.Add(size)); err != nil {
+		return err
+	}
+	return write()
+}
+
+// mayWrite reserves space for e if it has none, and reports whether e may be written. At
+// startup, mayWrite waits until the directory has been scanned.
+func (c *Cache) mayWrite(e *extent, l *load) bool {
+	n := l.length()
+	c.mu.Lock()
+	ok := e.state != removed && c.diskKeepsUp(l)
+	if ok {
+		c.writing += n
+	}
+	c.mu.Unlock()
+	if !ok {
+		return false
+	}
+	select {
+	case <-c.walkDone:
+	case <-c.ctx.Done():
+	}
+	if e.size > 0 || c.reserve(e, true) {
+		return true
+	}
+	c.mu.Lock()
+	c.writing -= n
+	c.mu.Unlock()
+	return false
+}
+
+// diskKeepsUp reports whether l may wait for the disk. Waiting writes occupy memory, for which readers
+// would in turn have to wait. The caller holds c.mu.
+func (c *Cache) diskKeepsUp(l *load) bool {
+	pacer := c.opts.Pacer
+	isWanted := l.class == warming || (c.opts.KeepScans && !pacer.Yields())
+	switch {
+	case c.writing == 0:
+		return true
+	case !isWanted && pacer.Limits(diskpace.Cache, diskpace.Warm):
+		return c.writing+l.length() <= c.memoryBudget.forBusyDisk()
+	}
+	// Bulk loads start only within their share of the memory.
+	return l.class.isBulk() || c.writing+l.length() <= c.memoryBudget.forBulk()
+}
+
+// keepInMemory keeps a complete load in memory, and drops older such loads beyond their
+// share of the memory. The caller holds c.mu.
+func (c *Cache) keepInMemory(e *extent) {
+	e.state = inMemory
+	c.inMemoryBytes += e.length()
+	c.inMemory.pushFirst(e)
+	for c.inMemoryBytes > c.memoryBudget.forUnwritten() && c.inMemory.last != e {
+		c.release(c.inMemory.last)
+	}
+}
+
+// release drops an extent that is only in memory. The caller holds c.mu.
+func (c *Cache) release(e *extent) {
+	c.inMemoryBytes -= e.length()
+	l := e.load
+	c.remove(e)
+	c.unref(l)
+}

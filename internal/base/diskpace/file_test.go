@@ -1,0 +1,63 @@
+package diskpace
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/iotest"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
+)
+
+// While the pacer yields, a scan takes a trickle for each uncached block, and no time for cached ones.
+func TestScanPacesOnlyTheDisk(t *testing.T) {
+	const blocks = 13
+	want := make([]byte, blocks*blockSize-1001)
+	rand.Read(want)
+	size := int64(len(want))
+	f, err := os.Create(filepath.Join(disktest.Mount(t, disktest.Ext4, disktest.Smallest, ""), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	fd := int(f.Fd())
+	_, err = f.Write(want)
+	if err := errors.Join(err, f.Sync(), unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED)); err != nil {
+		t.Fatal(err)
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		p := New(nil)
+		p.yield(time.Hour)
+		ctx := p.For(t.Context(), Upload)
+
+		if _, err := NewReader(ctx, fd).ReadAt(make([]byte, 10), 0); err != nil {
+			t.Fatal(err)
+		}
+		if cached, _ := sys.CachedBytes(fd); cached != blockSize {
+			t.Errorf("a small read loaded %d bytes", cached)
+		}
+
+		for _, wantTime := range []time.Duration{(blocks - 1) * trickleInterval, 0} {
+			began := time.Now()
+			var got bytes.Buffer
+			_, err := io.Copy(struct{ io.Writer }{&got}, iotest.HalfReader(Scan(ctx, fd, size)))
+			if took := time.Since(began); err != nil || !bytes.Equal(got.Bytes(), want) || took != wantTime {
+				t.Errorf("%d bytes in %v, want %v: %v", got.Len(), took, wantTime, err)
+			}
+		}
+
+		if n, err := NewReader(ctx, fd).ReadAt(make([]byte, mib), size-5); n != 5 || err != io.EOF {
+			t.Errorf("a read beyond the end: %d, %v", n, err)
+		}
+	})
+}

@@ -1,0 +1,56 @@
+package diskpace
+
+import "context"
+
+// Work is a kind of background work.
+type Work int
+
+// The kinds of work, in order of decreasing priority.
+const (
+	Backup Work = iota
+	Evict       // the uploads and comparisons for which `tierfs evict` or a full disk waits
+	Rehydrate
+	Warm
+	Check
+	Upload
+	Merge // of the backup's small pieces
+	Cache
+	kinds
+)
+
+// String returns the value of the metrics' label.
+func (w Work) String() string {
+	return [kinds]string{"backup", "evict", "rehydrate", "cache-warm", "check", "upload", "backup-merge", "cache"}[w]
+}
+
+func (w Work) freesSpace() bool { return w == Evict || w == Upload }
+
+// job is the value that a context carries. Its pacer is nil for I/O that is not paced.
+type job struct {
+	pacer *Pacer
+	work  Work
+}
+
+type jobKey struct{}
+
+// For returns a context whose disk I/O is paced as the given work. It is not paced if p is nil.
+func (p *Pacer) For(ctx context.Context, work Work) context.Context {
+	return context.WithValue(ctx, jobKey{}, job{p, work})
+}
+
+// As returns a context with the same pacer, for another kind of work.
+func As(ctx context.Context, work Work) context.Context { return jobOf(ctx).pacer.For(ctx, work) }
+
+// Unpaced returns a context whose disk I/O is not paced.
+func Unpaced(ctx context.Context) context.Context { return context.WithValue(ctx, jobKey{}, job{}) }
+
+func jobOf(ctx context.Context) job {
+	j, _ := ctx.Value(jobKey{}).(job)
+	return j
+}
+
+// Limited is [Pacer.Limits] for the work of a context.
+func Limited(ctx context.Context) bool {
+	j := jobOf(ctx)
+	return j.pacer.Limits(j.work)
+}

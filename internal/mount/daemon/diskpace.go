@@ -1,0 +1,35 @@
+package daemon
+
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/volume/segments"
+)
+
+// checkpointDelay covers the time until Kafka's checkpoint shows a record as committed, and a round
+// of the backup.
+const checkpointDelay = 20 * time.Second
+
+// shareDisk gives a volume the pacer of its disk, and the rules for its use of the page cache.
+func (d *daemon) shareDisk(v *segments.Volume) {
+	v.Pacer = d.pacer
+	v.PageCache = func() int64 { return settings.PageCacheMemory(d.memory.watcher.Limit()) }
+	if d.cfg.Backup.Enabled {
+		// A record that misses one round is read by the next.
+		v.KeepWrites = d.cfg.Backup.Interval.Std() + checkpointDelay
+	}
+}
+
+// pacerOf returns the pacer for the disk of a directory.
+func (d *daemon) pacerOf(dir int) *diskpace.Pacer {
+	var own, other unix.Stat_t
+	known := unix.Fstat(d.dir.FD, &own) == nil && unix.Fstat(dir, &other) == nil
+	if known && own.Dev != other.Dev {
+		return diskpace.New(d.metrics.BackgroundDisk)
+	}
+	return d.pacer
+}

@@ -1,0 +1,65 @@
+package health
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/flow"
+)
+
+// longestPeak is how long the busy hours of a day may last. A backlog that grows during them is no
+// problem, if the disk has the space for it and the quiet hours remove it.
+const longestPeak = 12 * time.Hour
+
+func waitsForDisk(t *admin.Throughput) bool { return t != nil && flow.Limit(t.Limit) == flow.Disk }
+
+// diskTooSlow finds a disk that cannot carry the broker's writes and one read of them.
+func diskTooSlow(m mount) finding {
+	t := m.UploadThroughput
+	if !waitsForDisk(t) || m.Paused || m.Disowned || m.unreachable() {
+		return finding{}
+	}
+
+	var outlook string
+	switch untilFull := timeFor(m.Disk.Available+m.freeable(), t.Ingest-t.Upload); {
+	case t.FallingBehind && untilFull < longestPeak:
+		outlook = "at these rates the disk is full in " + roughly(untilFull)
+	case t.GrownInADay:
+		outlook = "the backlog is larger than a day ago"
+	default:
+		return finding{}
+	}
+	return finding{
+		problem: fmt.Sprintf("the disk of %s is too slow for the uploads: the broker writes %s/s, which leaves %s/s to read the segments; %s",
+			m.Source, size(t.Ingest), size(t.Upload), outlook),
+		fix: "raise the volume's throughput or IOPS until it carries twice the broker's average writes, or move partitions to other disks",
+	}
+}
+
+// DiskWait describes a backlog that waits for the disk. It returns "" if there is none.
+func DiskWait(s *admin.Status) string {
+	t := s.UploadThroughput
+	if !waitsForDisk(t) || s.UploadLagBytes == 0 || s.Paused {
+		return ""
+	}
+
+	text := fmt.Sprintf("waits for the disk: the broker writes %s/s, which leaves %s/s; ", size(t.Ingest), size(t.Upload))
+	if t.Upload > t.Ingest {
+		return text + roughly(timeFor(s.UploadLagBytes, t.Upload-t.Ingest)) + " left"
+	}
+	return text + roughly(timeFor(s.UploadLagBytes, t.Upload)) + " left for the waiting segments, but more follow until the broker writes less"
+}
+
+// timeFor returns how long some bytes take at a rate, but at most a year.
+func timeFor(bytes, perSecond int64) time.Duration {
+	const year = 365 * 24 * 60 * 60
+	return time.Duration(min(bytes/max(perSecond, 1), year)) * time.Second
+}
+
+func roughly(d time.Duration) string {
+	if d < 2*time.Hour {
+		return "about " + count(max(int64(d.Round(time.Minute).Minutes()), 1), "minute", "minutes")
+	}
+	return "about " + count(int64(d.Round(time.Hour).Hours()), "hour", "hours")
+}

@@ -1,0 +1,44 @@
+package upload
+
+import (
+	"context"
+
+	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/volume/retention"
+)
+
+// checkResources tells the pacer whether the disk is nearly full, and updates the memory for uploads.
+// The evictor cannot do that, because it may be waiting for the pacer itself.
+func (b *Background) checkResources() {
+	disk, err := b.opt.Disk()
+	high := retention.DoubtLimit(b.options().Retention.DiskHigh)
+	b.volume.Pacer.SetUrgent(err == nil && disk.over(high) > 0)
+
+	if b.volume.PageCache != nil {
+		b.uploader.memory.Store(b.volume.PageCache() / 2)
+	}
+}
+
+// paced returns the context for the disk reads of an attempt.
+func (u *uploader) paced(ctx context.Context, a *attempt) context.Context {
+	if a.urgent {
+		return u.b.volume.Pacer.For(ctx, diskpace.Evict)
+	}
+	return u.b.volume.Pacer.For(ctx, diskpace.Upload)
+}
+
+// runningBytes returns the size of the segments that are being uploaded. The caller holds u.mu.
+func (u *uploader) runningBytes() (bytes int64) {
+	for _, q := range u.queues {
+		bytes += int64(len(q.running)) * q.size
+	}
+	return bytes
+}
+
+// lacksMemory reports whether the queue's next segment must wait until it fits into the page cache
+// beside the running ones, because its PUT would otherwise read the disk again. A segment that never
+// fits gains nothing by waiting. The caller holds u.mu.
+func (u *uploader) lacksMemory(q *partitionQueue, running int64) bool {
+	memory := u.memory.Load()
+	return q.size <= memory && running+q.size > memory
+}
