@@ -66,5 +66,6 @@ const (
 	release030  = "4cca2ff"
 	release040  = "ae4d5a9"
 	release050  = "3f40c2a7"
-	lastRelease = release050
+	release060  = "d2129673"
+	lastRelease = release060
 )

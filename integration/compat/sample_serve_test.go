@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,9 +15,38 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/integration/internal/ledger"
 	"github.com/tierfs/tierfs/integration/internal/replica"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
+
+// startReadReplica serves a topic of the sample. The caller closes the server.
+func (s sample) startReadReplica(t *testing.T, topic string, flags ...string) *replica.Server {
+	args := slices.Concat([]string{"serve", "--from", s.store().URL(), "--encryption-identity-file", s.identity(), "--listen", "127.0.0.1:0", "--topic", topic}, flags)
+	server, err := replica.Start(t.Context(), exec.Command(fixture.Binary, args...), t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return server
+}
+
+// resumesGroup checks the offset at which a group continues, given the release's serve/offsets.json.
+func (s sample) resumesGroup(t *testing.T, group, topic string, want int64) {
+	server := s.startReadReplica(t, topic, "--state-dir", filepath.Join(s.dir, "serve"))
+	defer server.Close()
+
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout())
+	defer cancel()
+	target := ledger.Target{Options: []kgo.Opt{kgo.SeedBrokers(server.Address)}, Topic: topic}
+	const partitions, records = 1, 1
+	progress, err := ledger.Consume(ctx, target, partitions, group, records)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := progress.First[0]; got != want {
+		t.Errorf("the group %s resumes at offset %d, want %d", group, got, want)
+	}
+}
 
 // checkReadReplica compares what `tierfs serve` gives a consumer with the output of `tierfs cat`. The
 // arguments are those of cat, and end with the topic.
@@ -36,11 +66,7 @@ func (s sample) checkReadReplica(t *testing.T, arguments, printed string) {
 
 	words := strings.Fields(arguments)
 	flags, topic := words[:len(words)-1], words[len(words)-1]
-	args := slices.Concat([]string{"serve", "--from", s.store().URL(), "--encryption-identity-file", s.identity(), "--listen", "127.0.0.1:0", "--topic", topic}, flags)
-	server, err := replica.Start(t.Context(), exec.Command(fixture.Binary, args...), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	server := s.startReadReplica(t, topic, flags...)
 	defer server.Close()
 	client, err := kgo.NewClient(kgo.SeedBrokers(server.Address), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {

@@ -86,6 +86,22 @@ func TestSampleOf040Opens(t *testing.T) {
 func TestSampleOf050Opens(t *testing.T) {
 	t.Parallel()
 	s := openSample(t, release050)
+	s.hasUnknownFile(t)
+	s.hasHistory(t, "0.5.0")
+}
+
+// The sample of 0.6.0 is like that of 0.5.0, and also has the offsets.json of a read replica. There,
+// the group "backfill" has read the first 5 records that remain of t.
+func TestSampleOf060Opens(t *testing.T) {
+	t.Parallel()
+	s := openSample(t, release060)
+	s.hasUnknownFile(t)
+	s.resumesGroup(t, "backfill", "t", 17)
+	s.hasHistory(t, "0.6.0")
+}
+
+// hasUnknownFile checks the content that the samples have since 0.5.0.
+func (s sample) hasUnknownFile(t *testing.T) {
 	key := storefmt.VolumeManifestKey(samplePrefix, "source")
 	manifest, err := storefmt.ReadManifest[storefmt.VolumeManifest](t.Context(), s.decrypted(t), objstore.Info{Key: key})
 	if err != nil {
@@ -94,7 +110,6 @@ func TestSampleOf050Opens(t *testing.T) {
 	if got := string(manifest.Unknown["t-0"]["notes"].Content); got != "an unknown file\n" {
 		t.Errorf("the manifest has the unknown files %+v", manifest.Unknown)
 	}
-	s.hasHistory(t, "0.5.0")
 }
 
 // hasHistory checks the content that the samples have since 0.4.0.
