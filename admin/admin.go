@@ -122,6 +122,9 @@ type Status struct {
 	Unread   int64            `json:"unread,omitempty"`
 	Segments map[string]int64 `json:"segments"` // by state
 	Bytes    map[string]int64 `json:"bytes"`    // by location
+	// LocalLogBytes is the size of the local segments. Bytes["local"] is their disk space, which
+	// includes preallocated blocks and markers. It is nil from a daemon up to version 0.6.0.
+	LocalLogBytes *int64 `json:"local_log_bytes,omitempty"`
 
 	NotEvictableBytes map[string]int64 `json:"not_evictable_bytes"` // by reason
 	// RollAdvice says what a shorter segment.ms would save on which topics, if that matters.
@@ -291,6 +294,10 @@ type Topic struct {
 	RemoteBytes int64            `json:"remote_bytes"`
 	// UploadedBytes is the part of LocalBytes that is also in the store.
 	UploadedBytes int64 `json:"uploaded_bytes"`
+	// LocalLogBytes and UploadedLogBytes are LocalBytes and UploadedBytes without preallocated blocks
+	// and markers. They are nil from a daemon up to version 0.6.0.
+	LocalLogBytes    *int64 `json:"local_log_bytes,omitempty"`
+	UploadedLogBytes *int64 `json:"uploaded_log_bytes,omitempty"`
 	// StoredBytes is the size of the objects of the topic's uploaded and remote segments.
 	StoredBytes int64 `json:"stored_bytes"`
 	// CachedBytes counts the topic's bytes in the chunk cache.

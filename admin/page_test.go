@@ -218,3 +218,25 @@ func TestPageBehindProxy(t *testing.T) {
 		t.Errorf("the browser complains: %q", messages)
 	}
 }
+
+// The log size leaves out preallocated blocks, unless only the disk space is known.
+func TestPageShowsLogSize(t *testing.T) {
+	d := &shown{}
+	d.status = Status{Disk: Disk{Size: 100 << 30, Used: 50 << 30}, Topics: []Topic{
+		{Name: "new", LocalBytes: 24 << 30, UploadedBytes: 15 << 30, LocalLogBytes: new(int64(19 << 30)), UploadedLogBytes: new(int64(12 << 30))},
+		{Name: "empty", LocalBytes: 1 << 30, LocalLogBytes: new(int64(0))},
+		{Name: "old", LocalBytes: 10 << 30, UploadedBytes: 1 << 30},
+	}}
+	s, _ := start(t, &d.fake, func(o *Options) {
+		o.Daemon, o.Listen, o.Metrics = d, "127.0.0.1:0", prometheus.NewRegistry()
+	})
+
+	b := startBrowser(t, "http://"+s.Address()+"/")
+	b.await(`document.querySelector("#topics .row") !== null`)
+	text := b.eval(`document.querySelector("main").textContent`)
+	for _, want := range []string{"Log size29.0 GiB", "local only 16.0 GiB", "local and uploaded 13.0 GiB", "segments 35.0 GiB", "19.0 GiB local", "10.0 GiB local"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is not in:\n%s", want, text)
+		}
+	}
+}

@@ -23,6 +23,9 @@ type Partition struct {
 	UploadedBytes int64  `json:"uploaded_bytes"` // the part of LocalBytes that is also in the store
 	RemoteBytes   int64  `json:"remote_bytes"`   // only in the store
 	LagBytes      int64  `json:"upload_lag_bytes"`
+	// LocalLogBytes and UploadedLogBytes are as in [Topic].
+	LocalLogBytes    *int64 `json:"local_log_bytes,omitempty"`
+	UploadedLogBytes *int64 `json:"uploaded_log_bytes,omitempty"`
 }
 
 // Requests counts the requests to the store and their body bytes.

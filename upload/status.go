@@ -78,6 +78,9 @@ type Topic struct {
 	LagBytes   int64         // of sealed segments that are to be uploaded
 	Oldest     time.Time     // time of the oldest local record; zero if unknown
 	Why        layout.Reason // why it is not evicted
+
+	// LocalLog and UploadedLog are Local and Uploaded without preallocated blocks and markers.
+	LocalLog, UploadedLog int64
 }
 
 // Segment is one segment of a partition, with the reason why it may not be evicted.

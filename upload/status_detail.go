@@ -80,11 +80,26 @@ func (b *Background) partitions(selected func(topic string) bool) []PartitionSta
 	return out
 }
 
-// include adds a segment's uploaded bytes and the time of its first record to the topic's status.
+// logBytes returns how much of the log a segment has on the local disk.
+func (s Segment) logBytes() int64 {
+	switch {
+	case !local(s.Segment):
+		return 0
+	case s.Active:
+		// With Kafka's log.preallocate, the active segment is a sparse file of its maximum size.
+		return min(s.Usage.Size, s.Usage.Allocated)
+	}
+	return s.Usage.Size
+}
+
+// include adds a segment's sizes and the time of its first record to the topic's status.
 func (t *Topic) include(s Segment, state string) {
+	t.LocalLog += s.logBytes()
 	if state == "uploaded" {
 		t.Uploaded += s.Usage.Allocated
+		t.UploadedLog += s.logBytes()
 	}
+
 	if s.Usage.Size == 0 || !local(s.Segment) {
 		return
 	}

@@ -71,9 +71,10 @@ func printPartitions(w io.Writer, list []admin.TopicPartition) error {
 	fmt.Fprintln(table, "PARTITION\tTOPIC\tSEGMENTS\tLOCAL\tREMOTE\tUPLOAD LAG")
 	var segments, local, remote int64
 	for _, t := range list {
-		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", printable(t.Path), printable(t.Topic), t.Segments, human.Size(t.LocalBytes), human.Size(t.RemoteBytes), human.Size(t.LagBytes))
+		size := localLogSize(t.LocalLogBytes, t.LocalBytes)
+		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", printable(t.Path), printable(t.Topic), t.Segments, human.Size(size), human.Size(t.RemoteBytes), human.Size(t.LagBytes))
 		segments += t.Segments
-		local += t.LocalBytes
+		local += size
 		remote += t.RemoteBytes
 	}
 	fmt.Fprintf(table, "\n%s, %s, %s\n%s", human.Quantity(int64(len(list)), "partition"),

@@ -79,7 +79,7 @@ func printClusterVolumes(w io.Writer, c *overview.Cluster, now time.Time) error 
 			version = s.Version
 			age = duration(now.Sub(v.Published))
 			disk = diskShare(s.Sizes)
-			local = human.Size(s.Local)
+			local = human.Size(s.LocalLogSize())
 			remote = human.Size(s.Remote)
 			saved = human.Size(s.Saved)
 			backup = backupAge(s)
@@ -123,7 +123,7 @@ func printClusterTotals(w io.Writer, totals *overview.Totals) error {
 	}
 	// The totals leave out the disks of dead volumes.
 	if totals.DiskSize > 0 || totals.Local+totals.Remote > 0 {
-		t.row("log size", "%s, in all replicas", logSize(totals.Local, totals.Remote))
+		t.row("log size", "%s, in all replicas", logSize(totals.LocalLogSize(), totals.Remote))
 	}
 	if totals.DiskSize > 0 {
 		t.row("disks", "%s used", diskShare(totals.Sizes))

@@ -53,7 +53,7 @@ func (t statusTable) data(s *admin.Status) {
 	if s.Unread > 0 {
 		t.row("startup", "%s still to be read, and not included below", human.Quantity(s.Unread, "directory"))
 	}
-	t.row("log size", "%s", logSize(s.Bytes["local"], s.Bytes["remote"]))
+	t.row("log size", "%s", logSize(localLogSize(s.LocalLogBytes, s.Bytes["local"]), s.Bytes["remote"]))
 	if stored := s.Stored; stored.TailBytes+stored.RemovedBytes+stored.RepeatedBytes > 0 {
 		t.row("in the store", "%s%s", storedText(stored.Bytes-stored.RepeatedBytes, stored.TailBytes, stored.RemovedBytes), when(len(s.Shared.Others) > 0, "; shared objects count in full"))
 	}
@@ -125,6 +125,15 @@ func (t statusTable) daemon(s *admin.Status) {
 		t.row("own supervisor", "%s", s.Holder.Why)
 	}
 	t.row("write mode", "%s", because(s.Writes, s.WritesWhy))
+}
+
+// localLogSize returns the size of local segments. A daemon up to version 0.6.0 reports only the
+// space that is allocated to them.
+func localLogSize(size *int64, allocated int64) int64 {
+	if size == nil {
+		return allocated
+	}
+	return *size
 }
 
 // logSize splits the size of the log between the local disk and the store.
@@ -213,7 +222,7 @@ func counts(values map[string]int64, order []string) (text string) {
 // sizeLegend explains the columns that the tables of topics and of partitions have in common.
 const sizeLegend = `
 The figures cover the replicas in this log directory, not the whole cluster.
-LOCAL: disk space in use, uploaded or not. REMOTE: evicted, and only in the store.
+LOCAL: on this disk, uploaded or not. REMOTE: evicted, and only in the store.
 UPLOAD LAG: sealed segments that are not uploaded yet.
 `
 
@@ -227,7 +236,7 @@ func printTopics(w io.Writer, topics []admin.Topic, compressed bool) error {
 			segments += n
 		}
 		fmt.Fprintf(table, "%s\t%d\t%d\t%s\t%s\t%s%s\t%s\t%s\t%s\t%s\n", printable(t.Name), t.Partitions, segments,
-			human.Size(t.LocalBytes), human.Size(t.RemoteBytes), when(compressed, human.Size(t.StoredBytes)+"\t"),
+			human.Size(localLogSize(t.LocalLogBytes, t.LocalBytes)), human.Size(t.RemoteBytes), when(compressed, human.Size(t.StoredBytes)+"\t"),
 			human.Size(t.LagBytes), human.Size(t.CachedBytes), human.Minute(t.OldestLocal), orElse(t.Rule, "-"), health.ReasonLabel(t.Why))
 	}
 	fmt.Fprintln(table, sizeLegend+"CACHED: the part of REMOTE that is in the chunk cache."+

@@ -176,12 +176,20 @@ func TestTotals(t *testing.T) {
 		for node, currency := range []string{"USD", "USD", "EUR"} {
 			w.mount(node, func(s *summary.Summary) {
 				s.Sizes = summary.Sizes{DiskSize: 1, DiskUsed: 2, Local: 3, Remote: 4, Stored: 5, Saved: 6}
+				if node > 0 { // the first is of version 0.6.0, and the second has only empty segments
+					s.LocalLog = new(int64(node - 1))
+				}
 				s.SharingRatio = float64(node) // the first has not measured it
 				s.Cost = &admin.Cost{Currency: currency, StorageMonth: 1.5, HistoryMonth: 1}
 			})
 		}
 		w.Replica("old", 9, 0)
-		if got := fmt.Sprint(w.read().Totals); got != "{4 3 {3 6 9 12 15 18 0 0} 1.5 [{{USD 3 2 0 0} 2} {{EUR 1.5 1 0 0} 1}]}" {
+		totals := w.read().Totals
+		if got := totals.LocalLogSize(); got != 3+0+1 {
+			t.Errorf("the local segments have %d bytes", got)
+		}
+		totals.LocalLog = nil // would be printed as an address
+		if got := fmt.Sprint(totals); got != "{4 3 {3 6 9 12 15 18 0 0 <nil>} 1.5 [{{USD 3 2 0 0} 2} {{EUR 1.5 1 0 0} 1}]}" {
 			t.Errorf("got %s", got)
 		}
 	})

@@ -13,6 +13,7 @@ func (v *Volume) isDead() bool { return v.Health == Silent || v.Health == Replac
 func totalsOf(volumes []Volume) Totals {
 	apportion(volumes)
 	t := Totals{Costs: []Cost{}}
+	t.LocalLog = new(int64)
 	var ratios, weights float64
 	for _, v := range volumes {
 		if v.Summary != nil {
@@ -39,6 +40,7 @@ func totalsOf(volumes []Volume) Totals {
 		t.DiskSize += s.DiskSize
 		t.DiskUsed += s.DiskUsed
 		t.Local += s.Local
+		*t.LocalLog += s.LocalLogSize()
 		t.Remote += s.Remote
 		t.Saved += s.Saved
 		if s.SharingRatio > 0 {

@@ -78,6 +78,16 @@ type Sizes struct {
 	// Tails and Removed are [admin.Stored.TailBytes] and [admin.Stored.RemovedBytes].
 	Tails   int64 `json:"tail_bytes"`
 	Removed int64 `json:"removed_bytes"`
+	// LocalLog is [admin.Status.LocalLogBytes]. It is nil in a summary up to version 0.6.0.
+	LocalLog *int64 `json:"local_log_bytes,omitempty"`
+}
+
+// LocalLogSize returns the size of the local segments, or their disk space if only that is known.
+func (s Sizes) LocalLogSize() int64 {
+	if s.LocalLog == nil {
+		return s.Local
+	}
+	return *s.LocalLog
 }
 
 // Broker is a broker that Kafka lists.
@@ -116,7 +126,7 @@ func (s *Summary) validate() error {
 		return errors.New("no volume id")
 	}
 	numbers := []float64{s.SharingRatio, s.BackupAgeSeconds, s.StoragePrice}
-	for _, size := range []int64{s.DiskSize, s.DiskUsed, s.Local, s.Remote, s.Stored, s.Saved, s.Tails, s.Removed} {
+	for _, size := range []int64{s.DiskSize, s.DiskUsed, s.Local, s.LocalLogSize(), s.Remote, s.Stored, s.Saved, s.Tails, s.Removed} {
 		numbers = append(numbers, float64(size))
 	}
 	if u := s.Uploads; u != nil {

@@ -33,7 +33,7 @@ func TestStoredFormat(t *testing.T) {
 	want := &Summary{
 		VolumeID: "id", Epoch: 2, Cluster: "C", Node: "1", Host: "h", Mountpoint: "/k", Version: "0.4.0", Page: "http://h:9464/", Starting: true,
 		Problems: []admin.Problem{{Code: "paused", Severity: admin.SeverityWarning, Problem: "p", Cure: "c"}},
-		Sizes:    Sizes{1, 2, 3, 4, 5, 6, 0, 0}, SharingRatio: 1.5, Backup: "on", BackupAgeSeconds: 7,
+		Sizes:    Sizes{1, 2, 3, 4, 5, 6, 0, 0, nil}, SharingRatio: 1.5, Backup: "on", BackupAgeSeconds: 7,
 		Cost: &admin.Cost{Currency: "USD", StorageMonth: 8}, Brokers: []Broker{{Node: "1", Host: "k"}},
 	}
 	if got, err := decode(compressed(sample)); err != nil || !reflect.DeepEqual(got, want) {
@@ -60,6 +60,7 @@ func TestInvalidSummaries(t *testing.T) {
 	}{
 		"later version":    {`"version":1`, `"version":2`, ErrNewer},
 		"no volume id":     {`"volume_id":"id"`, `"volume_id":""`, ErrCorrupt},
+		"negative log":     {`"local_bytes":3`, `"local_log_bytes":-3`, ErrCorrupt},
 		"negative size":    {`"local_bytes":3`, `"local_bytes":-3`, ErrCorrupt},
 		"huge cost":        {`"storage_month":8`, `"storage_month":1e308`, ErrCorrupt},
 		"unprintable time": {`"cure":"c"`, `"since":"2026-01-01T00:00:00+24:00"`, ErrCorrupt},

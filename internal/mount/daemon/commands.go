@@ -84,7 +84,10 @@ func (c *volumeCommands) PartitionList() admin.PartitionList {
 }
 
 func partitionLine(p upload.PartitionStatus) admin.Partition {
-	line := admin.Partition{Path: p.Path, LocalBytes: p.Local, UploadedBytes: p.Uploaded, RemoteBytes: p.Remote, LagBytes: p.LagBytes}
+	line := admin.Partition{
+		Path: p.Path, LocalBytes: p.Local, UploadedBytes: p.Uploaded, RemoteBytes: p.Remote, LagBytes: p.LagBytes,
+		LocalLogBytes: new(p.LocalLog), UploadedLogBytes: new(p.UploadedLog),
+	}
 	for _, n := range p.Segments {
 		line.Segments += n
 	}

@@ -17,9 +17,18 @@ func (r *statusReporter) topicList(topics []upload.Topic) []admin.Topic {
 		list = append(list, admin.Topic{
 			Name: t.Name, Partitions: t.Partitions, Segments: t.Segments, LocalBytes: t.Local, RemoteBytes: t.Remote, LagBytes: t.LagBytes, Why: string(t.Why),
 			UploadedBytes: t.Uploaded, StoredBytes: t.Stored, CachedBytes: cached[t.Name], OldestLocal: encodable(t.Oldest), Rule: r.topics.rules.Text(t.Name),
+			LocalLogBytes: new(t.LocalLog), UploadedLogBytes: new(t.UploadedLog),
 		})
 	}
 	return list
+}
+
+// localLogBytes returns the size of the local segments of all topics.
+func localLogBytes(topics []upload.Topic) (sum int64) {
+	for _, t := range topics {
+		sum += t.LocalLog
+	}
+	return sum
 }
 
 // encodable returns t, or the zero time (unknown) if JSON cannot encode it. Every time that derives

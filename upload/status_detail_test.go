@@ -1,0 +1,29 @@
+package upload
+
+import (
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/volume/segments"
+)
+
+func TestLogSizeOfASegment(t *testing.T) {
+	for name, c := range map[string]struct {
+		state           segments.State
+		active          bool
+		size, allocated int64
+		local, uploaded int64
+	}{
+		"preallocated by XFS":   {state: segments.Local, active: true, size: 100, allocated: 8192, local: 100},
+		"preallocated by Kafka": {state: segments.Local, active: true, size: 1 << 30, allocated: 4096, local: 4096},
+		"uploaded":              {state: segments.Uploaded, size: 100, allocated: 8192, local: 100, uploaded: 100},
+		"remote":                {state: segments.Remote, size: 100, allocated: 4096},
+	} {
+		s := Segment{Usage: segments.Usage{Size: c.size, Allocated: c.allocated}}
+		s.State, s.Active = c.state, c.active
+		var topic Topic
+		topic.include(s, stateOf(s.Segment))
+		if topic.LocalLog != c.local || topic.UploadedLog != c.uploaded {
+			t.Errorf("%s: %d bytes are local and %d uploaded, want %d and %d", name, topic.LocalLog, topic.UploadedLog, c.local, c.uploaded)
+		}
+	}
+}
