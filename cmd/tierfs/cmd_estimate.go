@@ -167,6 +167,7 @@ func printEstimatedTotals(w io.Writer, r estimate.Result) {
 		fmt.Fprintln(w, "        the reserve is a fixed cost for each log directory: it does not grow with the data")
 	}
 	printEstimatedPeak(w, r)
+	printEstimatedBandwidth(w, r.Directories)
 	if r.Store.Bytes > 0 {
 		fmt.Fprintf(w, "Store:  %s, including the sealed segments that also stay local\n", human.Size(r.Store.Bytes))
 	} else {

@@ -36,6 +36,22 @@ func printEstimatedPeak(w io.Writer, r estimate.Result) {
 	}
 }
 
+// printEstimatedBandwidth prints the disk bandwidth to plan for. Each log directory has its own
+// figures, because it usually has its own disk.
+func printEstimatedBandwidth(w io.Writer, dirs []estimate.Directory) {
+	fmt.Fprintln(w, "I/O:    tierfs reads each segment once on every replica, with the disk bandwidth that the broker leaves,")
+	fmt.Fprintln(w, "        so a disk needs twice the average ingest of its tiered topics")
+	for _, d := range dirs {
+		if d.IngestRate == 0 {
+			fmt.Fprintf(w, "        %s has too few recent records to show its ingest\n", d.Path)
+			continue
+		}
+		fmt.Fprintf(w, "        %s needs at least %s/s: the broker writes about %s/s, and tierfs would read %s/s\n",
+			d.Path, human.Size(d.IngestRate+d.ReadRate), human.Size(d.IngestRate), human.Size(d.ReadRate))
+	}
+	fmt.Fprintln(w, "        a smaller cloud volume can be a slower one: check its bandwidth before you shrink a disk")
+}
+
 // printEstimateVerdict sums up an estimate in a sentence about the disk and one about the cost.
 func printEstimateVerdict(w io.Writer, r estimate.Result) {
 	fmt.Fprint(w, "\nVerdict: ")

@@ -127,6 +127,10 @@ type Store struct {
 type Directory struct {
 	Path   string      `json:"path"`
 	Layout layout.Kind `json:"layout"`
+	// IngestRate is the average at which the broker appends to its replicas, without internal topics.
+	// ReadRate is the part that tierfs would read back to upload or share it.
+	IngestRate int64 `json:"ingest_bytes_per_second"`
+	ReadRate   int64 `json:"read_bytes_per_second"`
 }
 
 // Report is the result of Run.
@@ -178,7 +182,7 @@ func Run(ctx context.Context, paths []string, o Options) (*Report, error) {
 	t.Disk.Saved = t.Disk.Before - t.Disk.After
 	t.Store.WritesPerMonth = int64(t.writes)
 	if young := slices.Sorted(maps.Keys(t.young)); len(young) > 0 {
-		t.Warnings = append(t.Warnings, fmt.Sprintf("the peak and the write requests may be inaccurate for %s, such as %q: "+
+		t.Warnings = append(t.Warnings, fmt.Sprintf("the peak, the ingest and the write requests may be inaccurate for %s, such as %q: "+
 			"its records span too little time to show a rate",
 			english.Plural(len(young), "topic", ""), young[0]))
 	}
@@ -244,8 +248,24 @@ type totals struct {
 	backedUp map[objectID]bool   // the partitions whose tail and history are counted
 }
 
+// describe returns a measured directory with the load on its disk. Sharing saves no read, because a
+// replica has to hash its segment to find the shared object.
+func (d *logDir) describe() Directory {
+	var ingest, read float64
+	for _, p := range d.partitions {
+		if p.err != nil {
+			continue
+		}
+		ingest += p.growth.rate
+		if p.uploaded {
+			read += p.growth.rate
+		}
+	}
+	return Directory{Path: d.path, Layout: d.broker.Kind(), IngestRate: int64(ingest), ReadRate: int64(read)}
+}
+
 func (t *totals) addLogDir(d *logDir, o Options) {
-	t.Directories = append(t.Directories, Directory{d.path, d.broker.Kind()})
+	t.Directories = append(t.Directories, d.describe())
 	t.Warnings = append(t.Warnings, d.warnings...)
 	t.Store.Sharing = t.Store.Sharing || d.group != ""
 	var moved, peakBefore, peakAfter int64

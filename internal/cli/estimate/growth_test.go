@@ -131,3 +131,30 @@ func TestPeakOfACompactedTopic(t *testing.T) {
 		}
 	}
 }
+
+// Each replica reads its segments, although the replicas share one object.
+func TestDiskBandwidth(t *testing.T) {
+	const ingest = 1000 // bytes per second
+	for tiered, read := range map[bool]int64{true: ingest, false: 0} {
+		o := options()
+		o.Rule = func(string) retention.Rule { return retention.Rule{Tiered: tiered} }
+		replica := func() string {
+			dir := kafkaDir(t, "c", 0, "t-0")
+			for i, age := range []time.Duration{20 * time.Minute, 10 * time.Minute} {
+				base := uint64(i + 1)
+				batch := segmenttest.KafkaBatch(base, o.Now.Add(-age), [][]byte{make([]byte, 600*ingest)})
+				write(t, dir+"/t-0/"+segment.FormatBaseOffset(base)+".log", batch)
+			}
+			return dir
+		}
+
+		r := run(t, o, replica(), replica())
+		if tiered && r.Store.SharedBytes == 0 {
+			t.Error("the replicas share nothing")
+		}
+		for _, d := range r.Directories {
+			near(t, "the ingest", d.IngestRate, ingest)
+			near(t, "the reads", d.ReadRate, read)
+		}
+	}
+}
