@@ -6,6 +6,7 @@ package chunkcache
 type memoryBudget struct {
 	limit int64 // Options.Buffers, or less while memory is short
 	used  int64
+	sends int64 // the part of used in loads of class sending
 }
 
 // forClass returns up to which total a load of class k may start. Each step leaves an eighth to the
@@ -23,6 +24,10 @@ func (b *memoryBudget) forClass(k class) int64 {
 // forBulk returns the bytes that read-ahead may use. Data that waits for its reader or for a slow disk
 // has the same limit.
 func (b *memoryBudget) forBulk() int64 { return b.limit * 3 / 4 }
+
+// forSends returns the bytes for the data of predicted sends. No send follows the lookup of a time, so
+// that data must leave memory to the scans.
+func (b *memoryBudget) forSends() int64 { return b.forBulk() / 2 }
 
 // forYielding returns the bytes that readers with a low priority may be downloading, so that the
 // broker's read-ahead finds memory too.
@@ -57,6 +62,9 @@ func (c *Cache) unref(l *load) (freed bool) {
 		return false
 	}
 	c.memoryBudget.used -= l.charged
+	if l.class == sending {
+		c.memoryBudget.sends -= l.charged
+	}
 	if l.buf != nil {
 		c.buffers.put(l.memory)
 		l.memory, l.buf = nil, nil

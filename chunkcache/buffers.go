@@ -12,7 +12,7 @@ import (
 
 const (
 	// bufferGranularity is the unit to which the size of a large buffer is rounded up, so that
-	// there are few distinct sizes. Smaller sizes are rounded up to a power of two.
+	// there are few distinct sizes. Smaller sizes are rounded up by at most an eighth.
 	bufferGranularity = 256 << 10
 	// hugePage is the size of a transparent huge page. The kernel allocates and frees huge pages
 	// several times as fast as the same amount of small pages.
@@ -39,10 +39,8 @@ type buffers struct {
 // get returns a buffer of n bytes with undefined content.
 func (b *buffers) get(n int) []byte {
 	b.inUse.Add(int64(n))
-	whole := (n + bufferGranularity - 1) / bufferGranularity * bufferGranularity
-	if n < bufferGranularity {
-		whole = max(blockSize, 1<<bits.Len(uint(n-1)))
-	}
+	unit := min(max(1<<bits.Len(uint(n))/16, blockSize), bufferGranularity)
+	whole := (n + unit - 1) / unit * unit
 	if p := b.reuse(whole); p != nil {
 		return p[:n]
 	}

@@ -8,17 +8,12 @@ import (
 // The cache is usually on the broker's disk, which is often slower than the store, and most scans
 // read their data once. A scan therefore bypasses the disk in two cases:
 //
-//   - It is long: the running scans have together written longScan bytes. This applies neither to a
-//     slow reader nor with Options.KeepScans, and the data is cached when it is scanned again.
+//   - It is long: the running scans have together written longScan bytes. This does not apply
+//     with Options.KeepScans, and the data is cached when it is scanned again.
 //   - It exceeds the cache, which would drop its data before any reader could use it.
 //
 // No scan bypasses the disk while a second reader follows it.
-const (
-	longScan = 64 << 20
-	// slowChunk is the time for one chunk from which a reader is slow. Its writes hardly load the disk,
-	// whereas its read-ahead would occupy the memory for many seconds.
-	slowChunk = 2 * time.Second
-)
+const longScan = 64 << 20
 
 // countScanWrite records that n bytes of a scan are written. The caller holds c.mu.
 func (c *Cache) countScanWrite(n int64) {
@@ -36,7 +31,7 @@ func (c *Cache) countScanWrite(n int64) {
 // the scan reads. The caller holds c.mu.
 func (c *Cache) decideBypass(sc *scan) {
 	sc.exceedsCache = sc.exceedsCache || c.exceedsCache(sc)
-	isLong := c.scanWrites >= longScan && sc.perChunk < slowChunk && !c.opts.KeepScans
+	isLong := c.scanWrites >= longScan && !c.opts.KeepScans
 	sc.bypass = (isLong || sc.exceedsCache) && !c.isFollowed(sc)
 }
 
@@ -108,8 +103,9 @@ func (l *load) bypasses() bool {
 	return !l.again || l.scan.exceedsCache
 }
 
-// staysInMemory reports whether l is expected to need no disk space. The caller holds c.mu.
-func (c *Cache) staysInMemory(l *load) bool { return l.bypasses() && !c.crowded }
+// staysInMemory reports whether l is expected to need no disk space before it is read. The caller
+// holds c.mu.
+func (c *Cache) staysInMemory(l *load) bool { return l.bypasses() || c.takesTurns(l) }
 
 const (
 	// These limit what bypassed remembers. A scan leaves one span in each object, unless some of its

@@ -98,14 +98,6 @@ func TestLongScansThatAreCached(t *testing.T) {
 		f.readRange(o, 0, o.Size, 0)
 		wantCached(t, f)
 	})
-	runInBubble(t, "a slow reader", func(t *testing.T) {
-		f := newLongScanFixture(t, false)
-		for off := int64(0); off < o.Size; off += mib / 2 {
-			f.readRange(o, off, off+mib/2, 0)
-			time.Sleep(slowChunk / 2)
-		}
-		wantCached(t, f)
-	})
 }
 
 // A second reader downloads again only what the first has passed before the second begins, whether it

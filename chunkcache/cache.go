@@ -85,8 +85,8 @@ type Cache struct {
 	latency                    time.Duration      // of the latest fetch
 	scans                      map[*scan]struct{} // those that are established and have not stopped
 	successors                 map[string]*scan   // by the key of the object in which each may continue
-	crowded                    bool               // the windows of the scans exceed the memory
-	scanWrites                 int64              // bytes written for scans since none was running
+	turns                      turns
+	scanWrites                 int64 // bytes written for scans since none was running
 	bypassed                   bypassed
 	thrash                     thrash
 	space                      space
@@ -120,6 +120,7 @@ func New(o Options) (*Cache, error) {
 		backfills: backfills{}, badBytes: rate.Sometimes{Interval: time.Minute},
 		lingerTime: lingerTime, writingDirect: make(chan struct{}, directWrites),
 		scans: map[*scan]struct{}{}, successors: map[string]*scan{}, bypassed: bypassed{}, link: link{limit: 1},
+		turns:      turns{seeks: map[hash]time.Time{}, timeout: scanTimeout},
 		headerRead: headerPages * int64(os.Getpagesize()),
 	}
 	c.buffers.locked = sys.LocksWithoutLimit()

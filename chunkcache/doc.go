@@ -14,7 +14,7 @@
 //     new fetch. Only the store's decorators limit the duration of a fetch. Each reader has its own
 //     context.
 //   - The files on disk and the space reserved for future files together never exceed the budget.
-//   - A failing disk costs only performance, because reads then go to the store.
+//   - A failing or busy disk costs only performance, because reads then go to the store.
 //   - The cache leaves a 32nd of the disk free, up to 1 GiB. If other programs use that space, the
 //     cache shrinks within a second.
 //   - Close stops all activity and waits for it to end.
@@ -56,7 +56,8 @@
 //   - The number of parallel GETs of all scans doubles for as long as the total throughput rises. On a
 //     saturated link, three receive at a time, so that waiting readers get their share (link.go).
 //   - Read-ahead lingers in memory until the reader has consumed it, and is then written with O_DIRECT.
-//     It is written earlier if the reader pauses, or if the scans exceed the memory (linger.go).
+//     It is written earlier if the reader pauses (linger.go).
+//   - Many scans divide the memory, and read ahead in smaller ranges than chunks (wide.go).
 //   - A long scan bypasses the disk. What it has consumed stays in memory for another 4 MiB and is then
 //     dropped, unless a second reader wants it or an earlier scan has dropped it too (bypass.go).
 //

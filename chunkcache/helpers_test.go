@@ -164,7 +164,10 @@ func (f *fixture) waitForBackground() {
 	}
 	time.Sleep(time.Millisecond)
 	synctest.Wait()
-	if f.hasBypassingLoads() {
+	for range maxTurnTimeout / scanTimeout {
+		if !f.hasBypassingLoads() {
+			break
+		}
 		time.Sleep(scanTimeout)
 		synctest.Wait()
 	}
@@ -179,7 +182,7 @@ func (f *fixture) hasBypassingLoads() bool {
 	defer f.mu.Unlock()
 	for _, o := range f.objects {
 		for _, e := range o.extents {
-			if e.state == running && e.load.bypasses() {
+			if e.state == running && (e.load.bypasses() || e.load.awaitsTurn) {
 				return true
 			}
 		}

@@ -28,7 +28,16 @@ func (c *Cache) settle(e *extent, l *load) {
 	c.mu.Lock()
 	lingered := c.linger(e, l)
 	consumed := l.isConsumed(e)
-	if l.bypasses() && !c.spill(e, l) {
+
+	passed := false
+	if c.takesTurns(l) {
+		c.sendWindow.leave(l)
+		c.dispatch()
+		passed = c.awaitTurn(e, l)
+		consumed = passed
+	}
+
+	if l.bypasses() && (passed || !c.spill(e, l)) {
 		if e.state != removed {
 			c.bypassed.add(e.obj.hash, span{e.start, e.end})
 		}
@@ -84,26 +93,33 @@ func (c *Cache) linger(e *extent, l *load) bool {
 	c.lingering += e.length()
 	defer func() { c.lingering -= e.length() }()
 	arrived := time.Now()
-	for c.lingering <= c.lingerLimit() && e.state != removed && !c.closed {
+	for c.lingering <= c.memoryBudget.forBulk() && e.state != removed && !c.closed {
 		left := time.Until(c.lingerDeadline(e, l, arrived))
 		if left <= 0 || time.Since(arrived) > aheadGrace {
 			break
 		}
-		c.mu.Unlock()
-		select {
-		case <-l.changed:
-		case <-time.After(min(left, c.lingerTime)):
-		case <-c.ctx.Done():
-		}
-		c.mu.Lock()
+		c.awaitChange(l, min(left, c.lingerTime))
 	}
 	return true
+}
+
+// awaitChange waits for a signal of l, for up to d. The caller holds c.mu, which is released meanwhile.
+func (c *Cache) awaitChange(l *load, d time.Duration) {
+	c.mu.Unlock()
+	defer c.mu.Lock()
+	select {
+	case <-l.changed:
+	case <-time.After(d):
+	case <-c.ctx.Done():
+	}
 }
 
 // lingerDeadline returns when a load stops lingering unless its reader continues. The caller holds
 // c.mu.
 func (c *Cache) lingerDeadline(e *extent, l *load, arrived time.Time) time.Time {
 	switch {
+	case l.scan != nil && c.takesTurns(l):
+		return arrived
 	case l.bypasses() && !l.isPassed():
 		return l.scan.lastRead.Add(scanTimeout)
 	case l.isConsumed(e) || l.keep:
@@ -114,19 +130,10 @@ func (c *Cache) lingerDeadline(e *extent, l *load, arrived time.Time) time.Time 
 	return l.scan.lastRead.Add(c.lingerTime)
 }
 
-// lingerLimit returns how many bytes may linger at a time. If the windows of all scans do not fit into
-// memory, most of it is needed for downloads, and read-ahead waits on the disk. The caller holds c.mu.
-func (c *Cache) lingerLimit() int64 {
-	if c.crowded {
-		return c.memoryBudget.forBulk() / 2
-	}
-	return c.memoryBudget.forBulk()
-}
-
 // isConsumed reports whether a reader has reached the end of l's extent e. For the data of a send, any
 // read is enough. The caller holds Cache.mu.
 func (l *load) isConsumed(e *extent) bool {
-	return e.readToEnd || (l.class == sending && !e.ahead)
+	return e.readToEnd || (l.class == sending && e.referenced)
 }
 
 // signal wakes a goroutine. It has capacity 1.

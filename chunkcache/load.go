@@ -34,12 +34,14 @@ type load struct {
 	table      *table
 	start, end int64
 
-	class      class             // guarded by Cache.mu
-	elem       *list.Element     // in Cache.queues, or nil; guarded by Cache.mu
-	background bool              // started without a waiting reader; set before it runs
-	urgency    *objstore.Urgency // nil until the GET starts; set with Cache.mu held
-	refs       int               // number of users of buf; guarded by Cache.mu
-	charged    int64             // bytes of Cache.memoryBudget; guarded by Cache.mu
+	class        class             // guarded by Cache.mu
+	elem         *list.Element     // in Cache.queues, or nil; guarded by Cache.mu
+	background   bool              // started without a waiting reader; set before it runs
+	urgency      *objstore.Urgency // nil until the GET starts; set with Cache.mu held
+	due          int64             // see Cache.nextTurn; guarded by Cache.mu
+	inSendWindow bool              // guarded by Cache.mu
+	refs         int               // number of users of buf; guarded by Cache.mu
+	charged      int64             // bytes of Cache.memoryBudget; guarded by Cache.mu
 	// fill is the range that a reader requested, or zero if no further fetch follows this load. The
 	// rest of the range's chunk is fetched after this load: first the part after the range, and
 	// then the part before it. fillsAfter is set if this load fetches the part after the range.
@@ -49,11 +51,12 @@ type load struct {
 
 	// These fields decide how long the load lingers, and whether it is written. They are guarded by
 	// Cache.mu.
-	scan     *scan  // the sequential reader for which the data is fetched, or nil
-	keep     bool   // another reader or Cache.Warm wants the data too
-	again    bool   // an earlier scan has bypassed the disk with the data
-	trailEnd int64  // the value of scan.read at which the load leaves the trail; 0 until it is consumed
-	changed  signal // makes a lingering load check its deadline again
+	scan       *scan  // the sequential reader for which the data is fetched, or nil
+	keep       bool   // another reader or Cache.Warm wants the data too
+	again      bool   // an earlier scan has bypassed the disk with the data
+	trailEnd   int64  // the value of scan.read at which the load leaves the trail; 0 until it is consumed
+	awaitsTurn bool   // see Cache.awaitTurn
+	changed    signal // makes a lingering load check its deadline again
 
 	// transient is set if no file is expected when the fetch is queued. Disk space is then reserved, and
 	// sums is computed, only if a file is written after all.
@@ -223,8 +226,7 @@ func (c *Cache) stream(ctx context.Context, l *load) error {
 	defer r.Close()
 	l.latency = time.Since(requested)
 	if l.buf == nil {
-		l.memory = c.buffers.get(int(l.start%blockSize + l.length()))
-		l.buf = l.memory[l.start%blockSize:]
+		c.allocate(l)
 	}
 	c.link.addResponses(1)
 	defer c.link.addResponses(-1)
@@ -259,6 +261,12 @@ func (c *Cache) stream(ctx context.Context, l *load) error {
 		}
 	}
 	return nil
+}
+
+// allocate gives l its buffer.
+func (c *Cache) allocate(l *load) {
+	l.memory = c.buffers.get(int(l.start%blockSize + l.length()))
+	l.buf = l.memory[l.start%blockSize:]
 }
 
 // get requests the extent's bytes from position from to its end.

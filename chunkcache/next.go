@@ -32,9 +32,12 @@ func (c *Cache) readNextAhead(obj *object, next func() (Object, bool), bytes int
 			}
 
 			c.mu.Lock()
-			if isTentative {
+			switch {
+			case isTentative:
 				c.noteSuccessor(o.Key, sc)
-			} else {
+			case sc.step > 0:
+				c.readAheadInto(o, bytes-passed, sc, cold)
+			default:
 				c.readAheadInto(o, wholeChunks(bytes-passed, c.opts.ChunkSize), sc, cold)
 			}
 			// Each object may need a request for its index, and those requests are not queued.
@@ -85,6 +88,7 @@ func (c *Cache) readAheadInto(o Object, bytes int64, sc *scan, cold bool) {
 		obj = c.byKey[o.Key]
 	}
 	if c.closed || c.hasOwnScan(obj) {
+		c.forgetIfUnused(obj)
 		return
 	}
 	if len(obj.extents) == 0 {

@@ -21,6 +21,10 @@ func (c *Cache) minFetch(n int64) int64 {
 // least minFetch bytes from off on, unless cached data follows sooner or the read is scattered. The
 // caller holds c.mu.
 func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
+	if o.forLookup {
+		c.noteSeek(obj, off)
+	}
+
 	c.dropMisaligned(obj, t, off, off+n+c.minFetch(n))
 	for pos := off; pos < off+n; {
 		if e := obj.find(pos); e != nil {
@@ -99,7 +103,7 @@ func (c *Cache) missing(obj *object, t *table, lo, hi int64) [][2]int64 {
 // so the part before the read is fetched only after the part that follows it has arrived. The
 // caller holds c.mu.
 func (c *Cache) fillChunk(obj *object, l *load) {
-	if c.diskFailing() {
+	if c.diskFailing() || c.takesTurns(l) {
 		return
 	}
 	t := l.table

@@ -145,6 +145,7 @@ func (c *Cache) queuePredicted(obj *object, t *table, p PrefetchTarget) {
 func (c *Cache) predictionHit(e *extent, o Object, off int64) {
 	e.predicted = false
 	c.opts.Metrics.PrefetchHit()
+	c.noteSeek(e.obj, off)
 	t := c.cachedTable(e.obj, o.Size)
 	if t == nil || c.diskFailing() {
 		return

@@ -17,9 +17,12 @@ const (
 // scan is a sequential reader, which has one stream in each object that it passes. It is guarded by
 // Cache.mu.
 type scan struct {
-	window   int64         // chunks to read ahead
-	entered  time.Time     // when the reader last finished a chunk
-	perChunk time.Duration // how long it needed for that chunk
+	window    int64     // chunks to read ahead
+	entered   time.Time // when the reader last finished a chunk
+	enteredAt int64     // the value of turns.read at that time
+	rivals    int64     // how many chunks all scans have read during that chunk; 0 if unknown
+	ranges
+	turns    *turns
 	lastRead time.Time
 	// lowPriority is Object.LowPriority of the last read that waited. Other reads need not set that.
 	lowPriority bool
@@ -48,8 +51,14 @@ type trailEntry struct {
 
 // newScan returns the scan of a reader that has read some bytes. The caller holds c.mu.
 func (c *Cache) newScan(read int64) *scan {
-	return &scan{window: 1, entered: time.Now(), read: read, origins: map[hash]int64{}, trailSize: min(maxTrail, c.memoryBudget.limit/4)}
+	return &scan{
+		window: 1, entered: time.Now(), enteredAt: c.turns.read, turns: &c.turns,
+		read: read, origins: map[hash]int64{}, trailSize: c.trailSize(),
+	}
 }
+
+// trailSize returns the size of a new scan's trail. The caller holds c.mu.
+func (c *Cache) trailSize() int64 { return min(maxTrail, c.memoryBudget.limit/4) }
 
 // chunks returns the size of the window together with the current chunk.
 func (sc *scan) chunks() int64 { return sc.window + 1 }
@@ -57,7 +66,7 @@ func (sc *scan) chunks() int64 { return sc.window + 1 }
 // length returns the bytes that the scan will have read if it continues to the end.
 func (sc *scan) length() int64 { return sc.read + sc.size - sc.off + sc.following }
 
-func (sc *scan) hasStopped() bool { return time.Since(sc.lastRead) >= scanTimeout }
+func (sc *scan) hasStopped() bool { return time.Since(sc.lastRead) >= sc.turns.timeout }
 
 // isEstablished reports whether a reader has read more than a broker does for a seek.
 func (c *Cache) isEstablished(sc *scan) bool { return sc.read >= c.opts.ChunkSize/2 }
@@ -66,15 +75,18 @@ func (c *Cache) isEstablished(sc *scan) bool { return sc.read >= c.opts.ChunkSiz
 // c.mu.
 func (c *Cache) moveScan(sc *scan, obj *object, o Object, off, n int64) {
 	sc.read += n
+	c.turns.read += n
 	sc.off, sc.size = off, o.Size
 	sc.lastRead = time.Now()
+	c.turns.lastRead = sc.lastRead
 	for len(sc.trail) > 0 && sc.trail[0].end <= sc.read {
 		sc.trail[0].changed.send()
 		sc.trail = sc.trail[1:]
 	}
-	if !c.isEstablished(sc) {
+	if !c.isEstablished(sc) && !c.isWide() {
 		return
 	}
+	delete(c.turns.seeks, obj.hash)
 	if sc.object != obj.hash {
 		c.enterObject(sc, obj, o)
 	}
@@ -126,8 +138,17 @@ func (c *Cache) hasOwnScan(obj *object) bool {
 func (c *Cache) pruneScans() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.refreshTurns()
 	maps.DeleteFunc(c.scans, func(sc *scan, _ struct{}) bool { return sc.hasStopped() })
-	c.crowded = c.crowded && len(c.scans) > 0
+
+	// The read-ahead of a wide cache can be queued for minutes.
+	for next := c.queues[ahead].Front(); next != nil; {
+		e := next.Value.(*extent)
+		next = next.Next()
+		if sc := e.load.scan; sc != nil && sc.step > 0 && sc.hasStopped() {
+			c.abort(e, errCanceled)
+		}
+	}
 }
 
 // noteReader records that sc, or some other reader if sc is nil, is reading l. The caller holds
@@ -137,7 +158,7 @@ func (l *load) noteReader(sc *scan) {
 	case l == nil || l.scan == sc:
 	case l.scan != nil:
 		l.keep = true
-	case sc.bypass && !l.isForRound(): // the read-ahead was late, so the reader has requested the data itself
+	case sc.step > 0, sc.bypass && !l.isForRound(): // the read-ahead was late, so the reader has requested the data itself
 		l.scan = sc
 	}
 }
@@ -148,7 +169,13 @@ func (l *load) isPassed() bool { return l.trailEnd > 0 && l.scan.read >= l.trail
 // noteConsumed adds l, which may be nil, to the trail of its scan if a reader has consumed its extent
 // e. The caller holds Cache.mu.
 func (l *load) noteConsumed(e *extent) {
-	if l == nil || !l.isConsumed(e) {
+	if l == nil {
+		return
+	}
+	if l.awaitsTurn {
+		l.changed.send()
+	}
+	if !l.isConsumed(e) {
 		return
 	}
 	if l.scan != nil && l.trailEnd == 0 {

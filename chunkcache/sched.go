@@ -53,8 +53,8 @@ func (l *load) isDeferrable() bool {
 	return hasLowPriority && (l.class == filling || l.class == ahead)
 }
 
-// backgroundQueue times Options.Concurrency is the number of loads of each background class that
-// may be queued. Beyond that, the oldest loads are canceled.
+// backgroundQueue times Options.Concurrency, or times the number of readers, is the number of loads of
+// each background class that may be queued. Beyond that, the oldest loads are canceled.
 const backgroundQueue = 8
 
 // errCanceled ends a load that was canceled before it started, because no reader was waiting for it
@@ -63,6 +63,19 @@ var errCanceled = errors.New("fetch canceled before it started")
 
 // add creates an extent and queues its load. The range must be free. The caller holds c.mu.
 func (c *Cache) add(obj *object, l *load) *extent {
+	e := c.newExtent(obj, l)
+	obj.loads++
+	obj.table = l.table
+	if l.isDeferrable() {
+		l.class = deferred
+	}
+	c.enqueue(e)
+	c.cancelOldest(l.class)
+	return e
+}
+
+// newExtent inserts the extent of a load into its object. The caller holds c.mu.
+func (c *Cache) newExtent(obj *object, l *load) *extent {
 	e := &extent{obj: obj, start: l.start, end: l.end, load: l, cold: obj.cold, accessed: time.Now().UnixNano()}
 	c.noteRepeat(obj, l)
 	l.transient = c.staysInMemory(l)
@@ -79,29 +92,32 @@ func (c *Cache) add(obj *object, l *load) *extent {
 	l.object.Cold = nil
 	l.object.Following = nil
 	l.object.Next = nil // these are specific to one reader
-	obj.loads++
-	obj.table = l.table
 	if e.ahead {
 		*c.aheadOf(e) += e.length()
 	}
-	if l.isDeferrable() {
-		l.class = deferred
-	}
-	c.enqueue(e)
-	c.cancelOldest(l.class)
 	return e
 }
 
 // cancelOldest cancels the oldest queued load of a background class if too many are queued. The
 // caller holds c.mu.
 func (c *Cache) cancelOldest(k class) {
-	if k.isBackground() && c.queues[k].Len() > backgroundQueue*c.opts.Concurrency {
+	if k.isBackground() && c.queues[k].Len() > backgroundQueue*max(c.opts.Concurrency, int(c.readerCount())) {
 		c.abort(c.queues[k].Front().Value.(*extent), errCanceled)
 	}
 }
 
+// enqueue appends e to the queue of its class. Read-ahead is sorted by the turns of its readers.
 func (c *Cache) enqueue(e *extent) {
-	e.load.elem = c.queues[e.load.class].PushBack(e)
+	l, queue := e.load, &c.queues[e.load.class]
+	l.elem = queue.PushBack(e)
+	if l.class != ahead {
+		return
+	}
+
+	l.due = c.nextTurn(l.scan)
+	for before := l.elem.Prev(); before != nil && before.Value.(*extent).load.due > l.due; before = l.elem.Prev() {
+		queue.MoveBefore(l.elem, before)
+	}
 }
 
 func (c *Cache) dequeue(e *extent) {
@@ -213,6 +229,7 @@ func (c *Cache) dispatch() {
 		}
 		if l.class == sending {
 			c.sendWindow.enter(e)
+			c.memoryBudget.sends += l.charged
 		}
 		c.wg.Go(func() { c.run(e) })
 	}
@@ -230,6 +247,9 @@ func (c *Cache) nextLoad() *extent {
 		}
 		e := front.Value.(*extent)
 		if k == sending && !c.sendWindow.fits(e, c.sendWindowLimit()) {
+			continue
+		}
+		if k == sending && c.memoryBudget.sends >= c.memoryBudget.forSends() {
 			continue
 		}
 		if k == yielding && !c.hasSlot(e.load) {
@@ -310,9 +330,6 @@ func (c *Cache) run(e *extent) {
 
 	l := e.load
 	defer close(l.settled)
-	if l.class == sending {
-		defer c.leaveSendWindow(e)
-	}
 	hasSpace := l.transient || c.reserve(e, l.background)
 	if !hasSpace && l.background && c.cancelUnpinned(e) {
 		return
@@ -353,6 +370,7 @@ func growStack() {
 
 // discardLoad removes an extent that has started and will have no file. The caller holds c.mu.
 func (c *Cache) discardLoad(e *extent, l *load) {
+	c.sendWindow.leave(l)
 	c.unreserve(e)
 	if e.state != removed {
 		c.remove(e)
@@ -392,14 +410,6 @@ func (c *Cache) freeSlot(e *extent) {
 		c.busyRound--
 	}
 	c.loadEnded(e.obj)
-}
-
-// leaveSendWindow makes e's part of the send window available to the next loads.
-func (c *Cache) leaveSendWindow(e *extent) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.sendWindow.bytes -= e.length()
-	c.dispatch()
 }
 
 // loadEnded decrements the number of loads of obj. The caller holds c.mu.

@@ -8,10 +8,10 @@ const firstResponse = 49
 const maxSendWindow = 48 << 20
 
 // sendWindowLimit returns the size of the send window. The caller holds c.mu.
-func (c *Cache) sendWindowLimit() int64 { return min(maxSendWindow, c.memoryBudget.forBulk()/2) }
+func (c *Cache) sendWindowLimit() int64 { return min(maxSendWindow, c.memoryBudget.forSends()) }
 
 // sendWindow limits the loads of class sending. Such a load occupies the window from its start until
-// it is written. It lingers until sendTime after the broker's first read, or for sendLingerTime, so
+// it is written, or waits for its turn. It lingers until sendTime after the broker's first read, or for sendLingerTime, so
 // the downloads stay just ahead of the broker. Without the window, the partitions that do not fit
 // into the current response would delay those that do. It is guarded by Cache.mu.
 type sendWindow struct {
@@ -32,6 +32,15 @@ func (w *sendWindow) fits(e *extent, limit int64) bool {
 func (w *sendWindow) enter(e *extent) {
 	w.bytes += e.length()
 	w.started++
+	e.load.inSendWindow = true
+}
+
+// leave makes l's part of the window available to the next loads, if it has one.
+func (w *sendWindow) leave(l *load) {
+	if l.inSendWindow {
+		w.bytes -= l.length()
+		l.inSendWindow = false
+	}
 }
 
 // addSend queues a load of class sending. A fetch round begins with such a load if no other is queued

@@ -20,6 +20,7 @@ func newSendRound(t *testing.T, partitions, size int) sendRound {
 	t.Helper()
 	r := sendRound{fixture: newFixture(t, func(o *Options) {
 		o.ChunkSize, o.FirstFetch, o.FirstAnswer, o.Size, o.Concurrency = int64(size), int64(size), 1<<20, 1<<30, 64
+		o.Buffers = 512 * mib // the cache is not wide
 	})}
 	r.lingerTime = lingerTime
 	for n := range partitions {

@@ -88,35 +88,55 @@ func (c *Cache) advance(g pinned, o Object, off, n int64) {
 	}
 	isNew := s.scan == nil
 	if isNew {
-		isWithinFirstFetch := s.next-s.from < c.opts.FirstFetch && s.next < o.Size
+		first := c.opts.FirstFetch
+		if c.isWide() {
+			first = c.opts.FirstAnswer / 2 // the next turn must be queued during this one
+		}
+		isWithinFirstFetch := s.next-s.from < first && s.next < o.Size
 		if isWithinFirstFetch || s.mayBeChance(n) {
 			return
 		}
+		c.noteSeek(obj, off)
 		s.scan = c.newScan(before - s.from)
 	}
 	sc := s.scan
 	chunksBefore := sc.read / c.opts.ChunkSize
 	c.moveScan(sc, obj, o, s.next, s.next-before)
+	if s.next >= o.Size {
+		delete(c.turns.seeks, obj.hash)
+	}
 	if skipped := obj.find(before); skipped != nil && skipped.end <= off { // the page cache had its end
 		skipped.readToEnd = true
+		skipped.unread.take(before, off)
 		skipped.load.noteConsumed(skipped)
 	}
 	finishedChunk := sc.read/c.opts.ChunkSize > chunksBefore
 	if finishedChunk && !isNew {
 		c.resizeWindow(sc, sc.lastRead)
 	}
+	sc.ranges = c.rangesOf(sc)
+	takesTurns := sc.step > 0
+
 	waits := g.mustWait()
+	c.turns.reads++
 	if waits {
+		c.turns.waits++
 		sc.lowPriority = o.LowPriority
 	}
-	if waits && c.isEstablished(sc) {
+	if waits && c.isEstablished(sc) && !takesTurns {
 		c.growWindow(sc)
 	}
-	if finishedChunk {
+	if finishedChunk || (isNew && takesTurns) {
 		c.decideBypass(sc)
 	}
 	c.preloadAfter(obj, s, off)
 	c.fillWindow(obj, o, s)
+	if takesTurns && isNew {
+		c.adoptLoads(obj, sc, s.from, s.next)
+	}
+	if takesTurns && waits {
+		c.expediteTurn(obj, off)
+	}
 }
 
 // fillWindow queues the fetches that the window of s lacks. At the end of the object, read-ahead
@@ -125,6 +145,15 @@ func (c *Cache) fillWindow(obj *object, o Object, s *stream) {
 	size := c.opts.ChunkSize
 	goal := (s.next/size + s.scan.chunks()) * size
 	beyond := wholeChunks(goal-o.Size, size)
+	if r := s.scan.ranges; r.step > 0 {
+		ahead := max(s.ahead, s.next) + s.aheadNext
+		if ahead >= s.next+r.reach {
+			return
+		}
+		goal = max(s.next+r.reach, ahead+r.step)
+		beyond = goal - o.Size
+	}
+
 	if beyond > s.aheadNext && o.Next != nil && !obj.readingNext && !c.diskFailing() {
 		s.aheadNext = beyond
 		c.readNextAhead(obj, o.Next, beyond, s.scan)
@@ -163,6 +192,10 @@ type aheadRange struct {
 // rejected a fetch. The caller holds c.mu.
 func (c *Cache) readAhead(obj *object, o Object, t *table, r aheadRange) int64 {
 	defer c.dispatch()
+	if r.scan.step > 0 {
+		return c.readRangesAhead(obj, o, t, r)
+	}
+
 	from, until := r.from, r.until
 	last := t.chunkAt(max(from, until-c.opts.ChunkSize/2))
 	if until >= o.Size { // the last chunk may be shorter than half a chunk

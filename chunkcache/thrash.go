@@ -38,7 +38,10 @@ func shortHash(h hash) uint64 { return binary.LittleEndian.Uint64(h[:8]) }
 
 // drop records the drops of one chunk: the time of the last drop in Unix nanoseconds, the number of
 // bytes dropped and not fetched again, and thrash.total after the last drop.
-type drop struct{ at, bytes, total int64 }
+type drop struct {
+	at, bytes, total int64
+	span             // encloses the dropped extents; a first fetch of the chunk's other parts is no sign of thrashing
+}
 
 // thrashed counts the bytes that were fetched again, and the bytes by which the cache was too small
 // to keep them.
@@ -68,7 +71,11 @@ func (c *Cache) noteDrop(e *extent) {
 			t.next = (t.next + 1) % maxDrops
 		}
 	}
-	t.dropped[p] = drop{now, last.bytes + e.length(), t.total}
+	all := span{e.start, e.end}
+	if last.bytes > 0 {
+		all = span{min(all.lo, last.lo), max(all.hi, last.hi)}
+	}
+	t.dropped[p] = drop{now, last.bytes + e.length(), t.total, all}
 	t.absent += e.length()
 }
 
@@ -77,8 +84,8 @@ func (c *Cache) noteFetch(e *extent) {
 	t := &c.thrash
 	p := c.chunkIDOf(e)
 	d := t.dropped[p]
-	again := min(d.bytes, e.length())
-	if again == 0 {
+	again := min(d.bytes, min(e.end, d.hi)-max(e.start, d.lo))
+	if again <= 0 {
 		return
 	}
 

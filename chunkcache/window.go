@@ -29,8 +29,10 @@ func (c *Cache) growWindow(sc *scan) {
 // lasts longer than a fetch takes. The window at most doubles, and shrinks by at most one chunk,
 // because brokers read in bursts. The caller holds c.mu.
 func (c *Cache) resizeWindow(sc *scan, now time.Time) {
-	sc.perChunk = now.Sub(sc.entered)
-	needed := math.Ceil(c.link.chunksPerFetch(sc.perChunk)) + 1
+	sc.rivals = max((c.turns.read-sc.enteredAt)/c.opts.ChunkSize, 1)
+	sc.enteredAt = c.turns.read
+
+	needed := math.Ceil(c.link.chunksPerFetch(now.Sub(sc.entered))) + 1
 	window := int64(min(needed, float64(2*sc.window)))
 	c.setWindow(sc, max(window, sc.window-1))
 	sc.entered = now
@@ -40,12 +42,11 @@ func (c *Cache) resizeWindow(sc *scan, now time.Time) {
 // which need only minWindow, get up to half of the memory, and the others share the rest equally. The
 // caller holds c.mu.
 func (c *Cache) setWindow(sc *scan, window int64) {
-	var fast, slowChunks, otherChunks int64
+	var fast, slowChunks int64
 	for other := range c.scans {
 		if other == sc {
 			continue
 		}
-		otherChunks += other.chunks()
 		if other.window > minWindow {
 			fast++
 		} else {
@@ -58,5 +59,4 @@ func (c *Cache) setWindow(sc *scan, window int64) {
 	memoryShare = min(memoryShare, capacity-spareChunks-1)
 	window = min(window, memoryShare, linkShare, maxSpeculation*sc.read/c.opts.ChunkSize)
 	sc.window = min(max(window, minWindow), int64(c.opts.ReadaheadMax))
-	c.crowded = otherChunks+sc.chunks() > capacity
 }

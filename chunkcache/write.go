@@ -42,6 +42,7 @@ func (c *Cache) persist(e *extent, l *load) {
 		l.refs++
 		c.keepInMemory(e)
 	}
+	c.sendWindow.leave(l)
 	c.unref(l)
 	c.dispatch()
 	c.mu.Unlock()
