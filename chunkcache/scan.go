@@ -142,11 +142,13 @@ func (c *Cache) pruneScans() {
 	maps.DeleteFunc(c.scans, func(sc *scan, _ struct{}) bool { return sc.hasStopped() })
 
 	// The read-ahead of a wide cache can be queued for minutes.
-	for next := c.queues[ahead].Front(); next != nil; {
-		e := next.Value.(*extent)
-		next = next.Next()
-		if sc := e.load.scan; sc != nil && sc.step > 0 && sc.hasStopped() {
-			c.abort(e, errCanceled)
+	for _, k := range []class{ahead, deferred} {
+		for next := c.queues[k].Front(); next != nil; {
+			e := next.Value.(*extent)
+			next = next.Next()
+			if sc := e.load.scan; sc != nil && sc.step > 0 && sc.hasStopped() {
+				c.abort(e, errCanceled)
+			}
 		}
 	}
 }

@@ -201,6 +201,7 @@ func (c *Cache) keepOnlyRest(e *extent, l *load) bool {
 	}
 
 	obj := e.obj
+	c.bypassed.add(obj.hash, span{e.start, start})
 	obj.users++
 	c.remove(e)
 	rest := &load{object: l.object, table: l.table, start: start, end: e.end, class: ahead, scan: l.scan, background: true}

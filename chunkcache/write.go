@@ -11,6 +11,11 @@ import (
 // persist writes a complete load to the disk. If that is not possible, the data stays in memory for
 // a while.
 func (c *Cache) persist(e *extent, l *load) {
+	c.mu.Lock()
+	c.sendWindow.leave(l)
+	c.dispatch()
+	c.mu.Unlock()
+
 	f := c.write(e, l)
 	c.mu.Lock()
 	var drop []*extent
@@ -42,7 +47,6 @@ func (c *Cache) persist(e *extent, l *load) {
 		l.refs++
 		c.keepInMemory(e)
 	}
-	c.sendWindow.leave(l)
 	c.unref(l)
 	c.dispatch()
 	c.mu.Unlock()
@@ -144,12 +148,12 @@ func (c *Cache) mayWrite(e *extent, l *load) bool {
 // would in turn have to wait. The caller holds c.mu.
 func (c *Cache) diskKeepsUp(l *load) bool {
 	pacer := c.opts.Pacer
-	isWanted := l.class == warming || (c.opts.KeepScans && !pacer.Yields())
 	switch {
 	case c.writing == 0:
 		return true
-	case !isWanted && pacer.Limits(diskpace.Cache, diskpace.Warm):
-		return c.writing+l.length() <= c.memoryBudget.forBusyDisk()
+	case l.class != warming && pacer.Limits(diskpace.Cache, diskpace.Warm): // Warm limits itself
+		isWanted := c.opts.KeepScans && !pacer.Yields()
+		return isWanted || c.writing+l.length() <= c.memoryBudget.forBusyDisk()
 	}
 	// Bulk loads start only within their share of the memory.
 	return l.class.isBulk() || c.writing+l.length() <= c.memoryBudget.forBulk()

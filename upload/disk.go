@@ -27,10 +27,13 @@ func (u *uploader) paced(ctx context.Context, a *attempt) context.Context {
 	return u.b.volume.Pacer.For(ctx, diskpace.Upload)
 }
 
-// runningBytes returns the size of the segments that are being uploaded. The caller holds u.mu.
+// runningBytes returns the size of the segments that are being uploaded from memory. The caller
+// holds u.mu.
 func (u *uploader) runningBytes() (bytes int64) {
 	for _, q := range u.queues {
-		bytes += int64(len(q.running)) * q.size
+		if q.size <= u.memory.Load() {
+			bytes += int64(len(q.running)) * q.size
+		}
 	}
 	return bytes
 }

@@ -233,7 +233,7 @@ func (u *uploader) dispatch(ctx context.Context) (next time.Time) {
 	}
 	for u.running < u.allowedUploads() {
 		q, next := u.nextQueue(now)
-		if q == nil {
+		if q == nil || u.lacksMemory(q, u.runningBytes()) { // smaller segments must not overtake it
 			return next
 		}
 		a, stale := u.admit(q, now)
@@ -281,7 +281,6 @@ func (u *uploader) nextQueue(now time.Time) (_ *partitionQueue, next time.Time) 
 	// tries may still go to another queue, in case the store rejects only the interrupted uploads.
 	onlyInterrupted := u.interrupted >= maxInterrupted && u.outage.failures%maxInterrupted > 0
 	linkFull := u.linkFull()
-	runningBytes := u.runningBytes()
 	var firstIdle, firstBusy *partitionQueue
 	var busy, preparing int
 	behind := false
@@ -295,7 +294,6 @@ func (u *uploader) nextQueue(now time.Time) (_ *partitionQueue, next time.Time) 
 		switch _, ready := q.startable(now); {
 		case onlyInterrupted && len(q.interrupted) == 0:
 		case linkFull && !q.small && !q.urgentUntil.After(now):
-		case ready && u.lacksMemory(q, runningBytes):
 		case ready && q.busy():
 			if q.before(firstBusy, now) {
 				firstBusy = q

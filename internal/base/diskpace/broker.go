@@ -45,14 +45,14 @@ func (p *Pacer) BrokerWaited(took time.Duration) {
 // WroteBack records how long some of the broker's bytes have waited for a place in the disk's queue.
 // lag is 0 if no further bytes are waiting.
 func (p *Pacer) WroteBack(lag time.Duration) {
-	if lag > maxLag {
-		p.yield(maxLag)
-		return
-	}
-
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.yieldUntil = time.Time{}
+
+	p.lagsUntil = time.Time{}
+	if lag > maxLag {
+		p.window.shrink(maxLag)
+		p.lagsUntil = time.Now().Add(maxLag)
+	}
 	p.dispatch()
 }
 
@@ -60,7 +60,7 @@ func (p *Pacer) yield(d time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.window.shrink(d)
-	p.yieldUntil = later(p.yieldUntil, time.Now().Add(d))
+	p.throttledUntil = later(p.throttledUntil, time.Now().Add(d))
 }
 
 // SetUrgent says whether the disk is nearly full.

@@ -63,13 +63,14 @@ func (r *reader) readSome(p []byte, off int64) (n int, err error) {
 	p = p[:min(int64(len(p)), size-off%blockSize)]
 	end := (off + int64(len(p)) + blockSize - 1) / blockSize * blockSize
 
-	bytes := max(r.takeCold(off, end), sys.UncachedBytes(r.fd, off, end-off))
+	uncached := sys.UncachedBytes(r.fd, off, end-off)
+	bytes := max(r.takeCold(off, end), uncached)
 	if bytes == 0 {
 		return sys.Reader(r.fd).ReadAt(p, off)
 	}
 
 	// The advice only shapes the requests, so its errors do not matter.
-	err = r.job.do(r.ctx, reading, bytes, func() error {
+	err = r.job.do(r.ctx, &request{direction: reading, bytes: bytes, readAhead: uncached < bytes}, func() error {
 		if readAhead && r.cold != nil {
 			_ = unix.Fadvise(r.fd, 0, 0, unix.FADV_NORMAL)
 		} else {
@@ -102,7 +103,7 @@ func Write(ctx context.Context, off, n int64, write func(off, n int64) error) er
 	for end := off + n; off < end; off += n {
 		size, _ := j.nextRequest()
 		n = min(end-off, size-off%blockSize)
-		if err := j.do(ctx, writing, n, func() error { return write(off, n) }); err != nil {
+		if err := j.do(ctx, &request{direction: writing, bytes: n}, func() error { return write(off, n) }); err != nil {
 			return err
 		}
 	}

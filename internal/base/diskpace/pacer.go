@@ -27,13 +27,14 @@ type Pacer struct {
 	urgent  atomic.Bool
 	credit  atomic.Int64 // bytes that urgent uploads may read at once
 
-	mu         sync.Mutex // guards the fields below; never held during I/O
-	window     window
-	inFlight   int64
-	yieldUntil time.Time
-	admitted   time.Time // of the latest request
-	queues     [kinds]queue
-	timer      *time.Timer // calls dispatch; nil until a request has had to wait
+	mu             sync.Mutex // guards the fields below; never held during I/O
+	window         window
+	inFlight       int64
+	lagsUntil      time.Time // the pacer yields until then, unless write-back catches up
+	throttledUntil time.Time // the same for the throttled writes of the broker
+	admitted       time.Time // of the latest request
+	queues         [kinds]queue
+	timer          *time.Timer // calls dispatch; nil until a request has had to wait
 }
 
 // queue has the requests of one kind of work.
@@ -45,9 +46,13 @@ type queue struct {
 }
 
 type request struct {
-	bytes    int64
+	direction string
+	bytes     int64
+	// readAhead is set if the kernel has already requested the bytes, so that a low latency says nothing.
+	readAhead bool
+
 	admitted chan struct{}
-	inFlight int64 // the pacer's value after the admission
+	inFlight int64 // the pacer's value after the admission; 0 for a request outside the window
 }
 
 // New returns a pacer. m may be nil.
@@ -85,7 +90,9 @@ func (p *Pacer) Yields() bool {
 }
 
 // isYielding is Yields for a caller that holds p.mu.
-func (p *Pacer) isYielding() bool { return time.Now().Before(p.yieldUntil) }
+func (p *Pacer) isYielding() bool { return time.Now().Before(p.yieldUntil()) }
+
+func (p *Pacer) yieldUntil() time.Time { return later(p.lagsUntil, p.throttledUntil) }
 
 // nextRequest returns the size of the job's next request, and whether the kernel may read ahead.
 func (j job) nextRequest() (size int64, readAhead bool) {
@@ -100,10 +107,10 @@ func (j job) nextRequest() (size int64, readAhead bool) {
 
 // do calls transfer once the request is admitted. transfer must return only when the disk has
 // transferred the bytes. That time counts against no timeout of package stall.
-func (j job) do(ctx context.Context, direction string, bytes int64, transfer func() error) error {
+func (j job) do(ctx context.Context, r *request, transfer func() error) error {
 	defer stall.Pause(ctx)()
 	p := j.pacer
-	r := p.enqueue(j.work, bytes)
+	p.enqueue(j.work, r)
 
 	select {
 	case <-r.admitted:
@@ -116,11 +123,11 @@ func (j job) do(ctx context.Context, direction string, bytes int64, transfer fun
 	began := time.Now()
 	err := transfer()
 	p.finish(j.work, r, time.Since(began))
-	p.metrics.Transferred(j.work.String(), direction, bytes)
+	p.metrics.Transferred(j.work.String(), r.direction, r.bytes)
 	return err
 }
 
-func (p *Pacer) enqueue(work Work, bytes int64) *request {
+func (p *Pacer) enqueue(work Work, r *request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
@@ -128,10 +135,9 @@ func (p *Pacer) enqueue(work Work, bytes int64) *request {
 	if len(q.waiting) == 0 {
 		q.since = time.Now()
 	}
-	r := &request{bytes: bytes, admitted: make(chan struct{})}
+	r.admitted = make(chan struct{})
 	q.waiting = append(q.waiting, r)
 	p.dispatch()
-	return r
 }
 
 // cancel removes a request from its queue. It returns false if the request has been admitted.
@@ -153,11 +159,18 @@ func (p *Pacer) finish(work Work, r *request, latency time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	p.inFlight -= r.bytes
 	p.queues[work].running--
 	p.queues[work].ended = time.Now()
-	if !p.isYielding() {
-		p.window.observe(r.inFlight, latency)
+	if r.inFlight == 0 {
+		return
+	}
+
+	p.inFlight -= r.bytes
+	switch {
+	case latency > targetLatency:
+		p.window.shrink(latency)
+	case !r.readAhead && !p.isYielding():
+		p.window.grow(r.inFlight, latency)
 	}
 	p.dispatch()
 }
@@ -166,8 +179,7 @@ func (p *Pacer) finish(work Work, r *request, latency time.Duration) {
 func (p *Pacer) dispatch() {
 	for work := range kinds {
 		for len(p.queues[work].waiting) > 0 && p.hasCredit(work) {
-			p.credit.Add(-p.queues[work].waiting[0].bytes)
-			p.admit(work)
+			p.credit.Add(-p.admit(work).bytes) // outside the window, which the other work needs
 		}
 	}
 
@@ -184,7 +196,10 @@ func (p *Pacer) dispatch() {
 			p.dispatchAfter(delay)
 			return
 		}
-		p.admit(work)
+
+		p.admitted = time.Now()
+		p.inFlight += bytes
+		p.admit(work).inFlight = p.inFlight
 	}
 }
 
@@ -211,7 +226,7 @@ func (q *queue) starves() bool { return time.Since(q.since) >= trickleInterval }
 // delay returns how long a request must still wait although it fits into the window. The caller
 // holds p.mu.
 func (p *Pacer) delay(work Work) time.Duration {
-	delay := min(time.Until(p.yieldUntil), trickleInterval-time.Since(p.admitted))
+	delay := min(time.Until(p.yieldUntil()), trickleInterval-time.Since(p.admitted))
 	if !p.window.isSaturated() || p.window.isFast() || p.queues[work].starves() {
 		return delay
 	}
@@ -223,19 +238,16 @@ func (p *Pacer) delay(work Work) time.Duration {
 }
 
 // admit starts the first request of a queue. The caller holds p.mu.
-func (p *Pacer) admit(work Work) {
+func (p *Pacer) admit(work Work) *request {
 	q := &p.queues[work]
 	r := q.waiting[0]
 	q.waiting = q.waiting[1:]
 	q.running++
 
-	p.admitted = time.Now()
-	p.metrics.Waited(work.String(), p.admitted.Sub(q.since))
-	q.since = p.admitted
-
-	p.inFlight += r.bytes
-	r.inFlight = p.inFlight
+	p.metrics.Waited(work.String(), time.Since(q.since))
+	q.since = time.Now()
 	close(r.admitted)
+	return r
 }
 
 // dispatchAfter replaces the scheduled call of dispatch. The caller holds p.mu.

@@ -76,7 +76,7 @@ func TestOverloadedDisk(t *testing.T) {
 		}
 
 		s.SetUrgent(true)
-		if rates, _ := s.measure(); rates[Upload] < 125/2 || rates[Check] == 0 {
+		if rates, _ := s.measure(); rates[Upload] < 125/2 || rates[Check] < 0.5 {
 			t.Errorf("got %.1f MiB/s on a nearly full disk", rates)
 		}
 	})

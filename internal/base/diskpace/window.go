@@ -27,14 +27,9 @@ type window struct {
 	brokerWaited  time.Time
 }
 
-// observe adapts the window to a request that has ended. inFlight includes the request, and is the
-// value at its start.
-func (w *window) observe(inFlight int64, latency time.Duration) {
-	if latency > targetLatency {
-		w.shrink(latency)
-		return
-	}
-
+// grow adapts the window to a request that has ended in time. inFlight includes the request, and is
+// the value at its start.
+func (w *window) grow(inFlight int64, latency time.Duration) {
 	// If 1 MiB took 8 ms, for example, the disk is known to be good for a window of 2.5 MiB.
 	larger := w.size + blockSize
 	fitsTarget := larger*int64(latency) <= inFlight*int64(targetLatency)

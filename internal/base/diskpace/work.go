@@ -49,8 +49,13 @@ func jobOf(ctx context.Context) job {
 	return j
 }
 
-// Limited is [Pacer.Limits] for the work of a context.
-func Limited(ctx context.Context) bool {
-	j := jobOf(ctx)
-	return j.pacer.Limits(j.work)
+// Saturated reports whether a context is paced, and its disk has no bandwidth to spare.
+func Saturated(ctx context.Context) bool {
+	p := jobOf(ctx).pacer
+	if p == nil {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.window.isSaturated()
 }

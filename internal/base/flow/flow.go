@@ -40,7 +40,7 @@ type Sample struct {
 
 // Rates describe a flow that has been at a limit for a minute.
 type Rates struct {
-	Ingest, Upload int64 // bytes per second in that minute
+	Ingest, Upload int64 // bytes per second in that minute, or in up to ten for the limit Disk
 	Limit          Limit // the most frequent one
 	FallingBehind  bool  // the ingest exceeds the upload, and the backlog has grown
 	GrownInADay    bool  // the flow has been at a limit for a day, and its backlog has grown meanwhile
@@ -84,13 +84,23 @@ func (w *Window) Add(s Sample, now time.Time) (Rates, bool) {
 	perSecond := func(bytes int64) int64 { return int64(float64(max(bytes, 0)) / now.Sub(from.at).Seconds()) }
 	r := Rates{Ingest: perSecond(s.Written - from.Written), Upload: perSecond(s.Sent - from.Sent), Limit: mostFrequent(w.samples[recent:])}
 	if waitedForDisk(w.samples[recent:]) {
-		r.Limit = Disk
-		r.Upload = perSecond(s.Read - from.Read)
+		// A single minute may be spent on other I/O for one large segment, such as its spool.
+		from = w.limitedSince()
+		r = Rates{Ingest: perSecond(s.Written - from.Written), Upload: perSecond(s.Read - from.Read), Limit: Disk}
 	}
 
 	r.FallingBehind = s.backlog() > oldest.backlog() && r.Ingest > r.Upload
 	r.GrownInADay = grownInADay
 	return r, true
+}
+
+// limitedSince returns the oldest sample from which on the disk has been the limit. There must be one.
+func (w *Window) limitedSince() timedSample {
+	first := 0
+	for !waitedForDisk(w.samples[first+1:]) {
+		first++
+	}
+	return w.samples[first]
 }
 
 func (s Sample) backlog() int64 { return s.Due - s.Sent }

@@ -49,8 +49,8 @@ func diskHigh(m mount) finding {
 		return finding{}
 	}
 	f := finding{problem: fmt.Sprintf("the disk of %s is %.0f %% full, above disk_high_percent = %d; %s are free", m.Source, d.UsedPercent(), d.HighPercent, size(d.Available))}
-	if d.UploadsFirst && m.UploadsRunning > 0 {
-		f.problem += "; uploads no longer yield the disk to the broker, which may slow producers"
+	if uploadsGoFirst(m.Status) {
+		f.problem += "; " + uploadsFirst
 	}
 	switch {
 	case m.Paused:

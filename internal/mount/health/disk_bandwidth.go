@@ -12,6 +12,10 @@ import (
 // problem, if the disk has the space for it and the quiet hours remove it.
 const longestPeak = 12 * time.Hour
 
+const uploadsFirst = "uploads no longer yield the disk to the broker, which may slow producers"
+
+func uploadsGoFirst(s *admin.Status) bool { return s.Disk.UploadsFirst && s.UploadsRunning > 0 }
+
 func waitsForDisk(t *admin.Throughput) bool { return t != nil && flow.Limit(t.Limit) == flow.Disk }
 
 // diskTooSlow finds a disk that cannot carry the broker's writes and one read of them.
@@ -39,6 +43,9 @@ func diskTooSlow(m mount) finding {
 
 // DiskWait describes a backlog that waits for the disk. It returns "" if there is none.
 func DiskWait(s *admin.Status) string {
+	if uploadsGoFirst(s) {
+		return "the disk is nearly full, so " + uploadsFirst
+	}
 	t := s.UploadThroughput
 	if !waitsForDisk(t) || s.UploadLagBytes == 0 || s.Paused {
 		return ""

@@ -51,10 +51,11 @@ func (r *round) mergePieces(ctx context.Context) error {
 	}
 	p := r.newPacker(math.MaxInt64, math.MaxInt64)
 	defer p.close()
+	p.due = time.Now().Add(max(time.Until(r.due), r.opt.Interval/4) / 2) // leaves time for the PUT
 	replicas := r.state.sorted()
 	sparse := r.state.sparsePacks(replicas)
 	for _, w := range r.rewrites(replicas, sparse) {
-		if p.size() >= r.mergeBudget || limited.Err() != nil {
+		if p.size() >= r.mergeBudget || p.full() || limited.Err() != nil {
 			break
 		}
 		// After an error the old pieces stay, and they are as valid as before.

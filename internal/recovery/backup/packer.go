@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -17,6 +19,9 @@ type packer struct {
 	sender
 	packLimit int64 // the size in bytes at which a pack is full
 	limit     int64 // the same for all packs together
+	// due is when the packer counts as full if the disk is saturated. A backlog in one partition would
+	// otherwise keep the new records of all others out of the index.
+	due time.Time
 
 	pack      *tail.Pack // the one that is being written
 	files     []File     // the segments whose reading has ended since that pack was begun
@@ -222,6 +227,10 @@ func (r *segmentReader) write(ctx context.Context, b batch) {
 	r.piece.Next, r.piece.Epoch = b.Last+1, b.epoch()
 	r.piece.MaxTimestamp = max(r.piece.MaxTimestamp, b.MaxTimestamp/1000*1000)
 	r.end = pieceEnd{cursor{r.base, b.Position, span{b.Base, b.Last + 1}}, b.crc()}
+
+	if time.Now().After(r.packer.due) && diskpace.Saturated(ctx) {
+		r.packer.limit = 0
+	}
 }
 
 func (r *segmentReader) endPiece() {

@@ -250,11 +250,13 @@ func (r *round) readNew(ctx context.Context, p *packer, rescues []rescue, tasks 
 	// The removed segments are about to be deleted, so they come first, but leave half of the round.
 	limit := p.limit
 	p.limit = limit / 2
+	p.due = time.Now().Add(r.opt.Interval / 2)
 	if err := r.rescue(ctx, p, rescues); err != nil {
 		return err
 	}
 	rescuesRemain := p.overflows()
 	p.limit = limit
+	p.due = time.Now().Add(r.opt.Interval / 2)
 	for _, t := range tasks {
 		for _, gap := range t.gaps {
 			if p.full() {

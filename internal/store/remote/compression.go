@@ -2,9 +2,11 @@ package remote
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -110,7 +112,8 @@ func (c *Compression) compress(ctx context.Context, store objstore.Store, dir in
 	if err != nil {
 		return objstore.Body{}, nil, spoolError{fmt.Errorf("create a spool file: %w", err)}
 	}
-	spool := &fileSpool{File: os.NewFile(uintptr(fd), "spool file"), ctx: ctx, of: c, paced: diskpace.Limited(ctx)}
+	spool := &fileSpool{File: os.NewFile(uintptr(fd), "spool file"), ctx: ctx, of: c}
+	spool.reader = diskpace.NewReader(context.WithoutCancel(ctx), fd)
 	body, err := c.compressor.Compress(ctx, store, spool, content, label)
 	if err != nil {
 		spool.free()
@@ -141,7 +144,7 @@ type fileSpool struct {
 	// A spool is normally deleted before the kernel writes it back. On a saturated disk, its dirty pages
 	// would make the kernel throttle the broker, so they are written back at the pacer's rate.
 	ctx     context.Context
-	paced   bool
+	reader  io.ReaderAt
 	flushed int64
 }
 
@@ -151,7 +154,7 @@ func (s *fileSpool) Write(p []byte) (int, error) {
 		return 0, spoolError{ErrPressure}
 	}
 	n, err := s.File.Write(p)
-	if end := s.size - s.size%spoolFlush; err == nil && s.paced && end > s.flushed {
+	if end := s.size - s.size%spoolFlush; err == nil && end > s.flushed && diskpace.Saturated(s.ctx) {
 		err = diskpace.WriteBack(s.ctx, int(s.Fd()), s.flushed, end-s.flushed)
 		s.flushed = end
 	}
@@ -159,6 +162,15 @@ func (s *fileSpool) Write(p []byte) (int, error) {
 		return n, spoolError{err}
 	}
 	return n, nil
+}
+
+func (s *fileSpool) ReadAt(p []byte, off int64) (n int, err error) {
+	// Control keeps the descriptor valid, because a canceled request may read after free.
+	raw, closed := s.SyscallConn()
+	if closed == nil {
+		closed = raw.Control(func(uintptr) { n, err = s.reader.ReadAt(p, off) })
+	}
+	return n, cmp.Or(closed, err)
 }
 
 func (s *fileSpool) free() {

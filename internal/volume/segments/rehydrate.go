@@ -47,15 +47,16 @@ type rehydration struct {
 	rec    marker.Marker
 	off    int64              // bytes written to the inode
 	read   int64              // bytes read from the store; a rewrite may not have passed on the last ones yet
-	ctx    context.Context    // of the download
 	cancel context.CancelFunc // cancels the download
 	pace   Pace               // nil if a request is waiting for the data
-	// flushed is the offset up to which the data is known to be on disk. It advances only if pace
-	// is set.
+	// flushed is the offset up to which the data is known to be on disk. See flushUpTo.
 	flushed int64
 	// resumed is set if an earlier rehydration or eviction was interrupted. The inode may then have
 	// all the data already.
 	resumed bool
+	// pacing ends with the download, or when the broker begins to wait for the segment.
+	pacing    context.Context
+	endPacing context.CancelFunc
 }
 
 // errSuperseded ends a rehydration whose data is no longer needed. It is never returned from the
@@ -100,6 +101,13 @@ func (tr *Transfers) Rehydrate(ctx context.Context, f *File) error {
 	urgent := &f.ensureUse().urgentRehydrations
 	urgent.Add(1)
 	defer urgent.Add(-1)
+
+	f.mu.RLock()
+	if running := f.transferInfo().rehydration; running != nil {
+		running.endPacing()
+	}
+	f.mu.RUnlock()
+
 	return tr.rehydrate(ctx, f, nil)
 }
 
@@ -120,11 +128,11 @@ func (tr *Transfers) rehydrate(ctx context.Context, f *File, pace Pace) error {
 	defer unix.Close(fd)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w, err := tr.beginRehydration(f, fd, cancel)
+	w, err := tr.beginRehydration(ctx, f, fd, cancel)
 	if w == nil || err != nil {
 		return err
 	}
-	w.ctx, w.pace = ctx, pace
+	w.pace = pace
 	err = tr.download(ctx, w)
 	if err == nil {
 		err = w.flushUpTo(w.off)
@@ -143,7 +151,7 @@ func (tr *Transfers) rehydrate(ctx context.Context, f *File, pace Pace) error {
 
 // beginRehydration puts the file into the state Rehydrating and attaches a new rehydration to it.
 // It returns nil if the inode already has the data.
-func (tr *Transfers) beginRehydration(f *File, fd int, cancel context.CancelFunc) (*rehydration, error) {
+func (tr *Transfers) beginRehydration(ctx context.Context, f *File, fd int, cancel context.CancelFunc) (*rehydration, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	resumed := f.state == Rehydrating
@@ -161,8 +169,14 @@ func (tr *Transfers) beginRehydration(f *File, fd int, cancel context.CancelFunc
 	default:
 		return nil, nil
 	}
-	f.ensureTransfer().rehydration = &rehydration{f: f, fd: fd, rec: f.rec, cancel: cancel, resumed: resumed}
-	return f.transferInfo().rehydration, nil
+
+	w := &rehydration{f: f, fd: fd, rec: f.rec, cancel: cancel, resumed: resumed}
+	w.pacing, w.endPacing = context.WithCancel(ctx)
+	if f.ensureUse().urgentRehydrations.Load() > 0 {
+		w.endPacing()
+	}
+	f.ensureTransfer().rehydration = w
+	return w, nil
 }
 
 // download writes the segment's data into the inode and verifies it. It does not need the store if

@@ -2,6 +2,7 @@ package segments
 
 import (
 	"context"
+	"errors"
 	"io"
 	"time"
 
@@ -45,10 +46,11 @@ const flushChunkSize = 1 << 20
 // with the broker neither for the disk nor for memory. It does nothing while the broker waits for the
 // segment. An error must fail the rehydration.
 func (w *rehydration) flushUpTo(end int64) error {
-	if end <= w.flushed || w.f.ensureUse().urgentRehydrations.Load() > 0 {
+	if end <= w.flushed || w.pacing.Err() != nil {
 		return nil
 	}
-	if err := diskpace.WriteBack(w.ctx, w.fd, w.flushed, end-w.flushed); err != nil {
+	err := diskpace.WriteBack(w.pacing, w.fd, w.flushed, end-w.flushed)
+	if err != nil && !errors.Is(err, context.Canceled) {
 		return err
 	}
 	pagedrop.Drop(w.fd, w.flushed, end)
