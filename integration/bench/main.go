@@ -23,6 +23,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/loopdisk"
 )
 
 // bench is what the groups of rows share.
@@ -86,11 +87,18 @@ var groups = []group{
 	{"page-cache", pageCacheRows},
 	{"upload-backlog", uploadBacklogRows},
 	{"upload-cost", uploadCostRows},
+	{"disk-backlog", diskBacklogRows},
+	{"disk-backfill", diskBackfillRows},
+	{"disk-idle", diskIdleRows},
+	{"disk-partitions", diskPartitionsRows},
+	{"disk-rolling", diskRollingRows},
+	{"disk-cases", diskCasesRows},
 	{"metadata-fsync", metadataFsyncRows},
 	{"cold-parallel", coldParallelRows},
 	{"cold-saturated", saturatedRows},
 	{"cold-cached", cachedRows},
 	{"cold-partitions", coldPartitionsRows},
+	{"cold-wide", coldWideRows},
 	{"cold-times", coldTimesRows},
 	{"cold-backfill", backfillRows},
 	{"cold-outage", outageRows},
@@ -117,7 +125,11 @@ var groups = []group{
 }
 
 // helpers are the subcommands that this program runs as child processes, by first argument.
-var helpers = map[string]func(args []string) error{"reader": reader, "sink": runSink}
+var helpers = map[string]func(args []string) error{
+	"reader": reader,
+	"sink":   runSink,
+	"disk":   func(args []string) error { return loopdisk.ServeCloud(args[0]) },
+}
 
 func main() {
 	if len(os.Args) > 1 && helpers[os.Args[1]] != nil {
@@ -206,8 +218,10 @@ func selectGroups(only string) (selected []group, err error) {
 	if slices.Equal(names, []string{"all"}) {
 		return groups, nil
 	}
-	if i := slices.Index(names, coldFio); i >= 0 {
-		names = slices.Replace(names, i, i+1, splitList(coldFioGroups)...)
+	for alias, members := range map[string]string{coldFio: coldFioGroups, cloudDisk: cloudDiskGroups} {
+		if i := slices.Index(names, alias); i >= 0 {
+			names = slices.Replace(names, i, i+1, splitList(members)...)
+		}
 	}
 	for _, name := range names {
 		i := slices.IndexFunc(groups, func(g group) bool { return g.name == name })
@@ -223,7 +237,7 @@ func selectGroups(only string) (selected []group, err error) {
 func splitList(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
 
 func groupNames() string {
-	names := []string{coldFio}
+	names := []string{coldFio, cloudDisk}
 	for _, group := range groups {
 		names = append(names, group.name)
 	}

@@ -30,8 +30,9 @@ const (
 )
 
 // sink is an S3 endpoint with one bucket that costs almost no CPU time, like a store on another
-// machine. Of a segment it keeps only the size and the headers, and reports the client's checksum as
-// verified. It keeps and verifies all other objects, so tierfs' probe finds the features of Amazon S3.
+// machine. Of a segment or a pack it keeps only the size and the headers, and reports the client's
+// checksum as verified. It keeps and verifies all other objects, so tierfs' probe finds the features
+// of Amazon S3.
 //
 // It refuses a read of a segment, and a segment with an MD5, because tierfs needs neither to upload
 // to Amazon S3.
@@ -64,8 +65,9 @@ func sinkStore(endpoint string) rig.Store {
 
 func (s *sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
+	hasRecords := strings.HasSuffix(key, ".log") || strings.Contains(key, "/pack-")
 	switch {
-	case r.Method == http.MethodPut && strings.HasSuffix(key, ".log"):
+	case r.Method == http.MethodPut && hasRecords:
 		s.putSegment(w, r, key)
 	case r.Method == http.MethodPut:
 		s.put(w, r, key)

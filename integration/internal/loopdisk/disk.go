@@ -20,7 +20,7 @@ import (
 
 // Disk is a disk and the process that serves its image. Its methods must not be called in parallel.
 type Disk struct {
-	Point string // mount point of the ext4 file system
+	Point string // mount point of the file system
 
 	view   string // mount point of the FUSE file system with the image
 	server *child.Process
@@ -45,7 +45,19 @@ func Format(ctx context.Context, path string, size int64, options ...string) err
 // Start starts cmd, which must call Serve with the empty directory view and then print "ready".
 // Start mounts the served image at point, with the given ext4 options. The caller must close the
 // disk.
-func Start(ctx context.Context, cmd *exec.Cmd, view, point, options string) (_ *Disk, err error) {
+func Start(ctx context.Context, cmd *exec.Cmd, view, point, options string) (*Disk, error) {
+	d, err := start(ctx, cmd, view, point)
+	if err != nil {
+		return nil, err
+	}
+	if err := Mount(filepath.Join(view, imageFile), point, options, true); err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
+	return d, nil
+}
+
+// start is Start without the mount.
+func start(ctx context.Context, cmd *exec.Cmd, view, point string) (_ *Disk, err error) {
 	d := &Disk{Point: point, view: view}
 	defer func() {
 		if err != nil {
@@ -75,7 +87,7 @@ func Start(ctx context.Context, cmd *exec.Cmd, view, point, options string) (_ *
 	if err := d.Expect(ctx, "ready"); err != nil {
 		return nil, err
 	}
-	return d, Mount(filepath.Join(view, imageFile), point, options, true)
+	return d, nil
 }
 
 // Send writes a line to the process.
@@ -128,6 +140,10 @@ func (d *Disk) Close() error {
 // Mount mounts the ext4 image at path through a loop device that is removed on unmount. If direct
 // is set, the device must bypass the page cache.
 func Mount(path, point, options string, direct bool) error {
+	return mount(path, point, "ext4", options, direct)
+}
+
+func mount(path, point, fsType, options string, direct bool) error {
 	image, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -138,7 +154,7 @@ func Mount(path, point, options string, direct bool) error {
 		return fmt.Errorf("loop device of %s: %w", path, err)
 	}
 	defer device.Close() // the device is removed automatically once it is unused
-	if err := unix.Mount(device.Name(), point, "ext4", unix.MS_NOATIME, options); err != nil {
+	if err := unix.Mount(device.Name(), point, fsType, unix.MS_NOATIME, options); err != nil {
 		return fmt.Errorf("mount %s: %w", path, err)
 	}
 	return nil

@@ -44,14 +44,22 @@ const (
 // Serve serves an image as the one file of a file system at view, calls ready when that is mounted,
 // and returns when it is unmounted.
 func Serve(image *os.File, view string, do Hook, ready func()) error {
+	return serve(image, view, do, ready, false)
+}
+
+// serve implements Serve. If queued is set, the loop device sends all of its requests at once.
+func serve(image *os.File, view string, do Hook, ready func(), queued bool) error {
 	info, err := image.Stat()
 	if err != nil {
 		return err
 	}
 	s := &served{RawFileSystem: fuse.NewDefaultRawFileSystem(), image: image, size: uint64(info.Size()), do: do}
-	server, err := fuse.NewServer(s, view, &fuse.MountOptions{
-		DirectMount: true, MaxWrite: 1 << 20, FsName: "tierfs-test-disk", Name: "tierfs-test-disk",
-	})
+	options := &fuse.MountOptions{DirectMount: true, MaxWrite: 1 << 20, FsName: "tierfs-test-disk", Name: "tierfs-test-disk"}
+	if queued {
+		options.MaxBackground = 256
+		options.ExtraCapabilities = fuse.CAP_ASYNC_DIO
+	}
+	server, err := fuse.NewServer(s, view, options)
 	if err != nil {
 		return err
 	}

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dropPages drops every segment below dir from the page cache, after writing back its dirty pages.
-func dropPages(dir string) error {
+// DropPages drops every segment below dir from the page cache, after writing back its dirty pages.
+func DropPages(dir string) error {
 	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.Type().IsRegular() && strings.HasSuffix(path, ".log") {
 			err = DropFile(path)

@@ -278,4 +278,4 @@ func replaced(ctx context.Context, path string) error {
 }
 
 // DropPages drops the broker's segments from the page cache, so that the next read reaches tierfs.
-func (r *Rig) DropPages() error { return dropPages(r.View()) }
+func (r *Rig) DropPages() error { return DropPages(r.View()) }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/segment"
@@ -73,6 +74,30 @@ func TestQueuedSegments(t *testing.T) {
 	p.Segments[1].Queued = false
 	w.rounds(1)
 	w.wantStored(0, 4)
+}
+
+// On a saturated disk, a round that has used up its time stores what it has read.
+func TestRoundEndsOnASaturatedDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		p := w.nodes[0].part()
+		for range 3 {
+			w.commit(10)
+		}
+		pacer := diskpace.New(nil)
+		p.Active().OnOpen = func() {
+			time.Sleep(time.Hour)
+			pacer.BrokerWaited(time.Second)
+		}
+		if err := w.nodes[0].Round(pacer.For(t.Context(), diskpace.Backup)); err != nil {
+			t.Fatal(err)
+		}
+		w.wantStored(0, 1)
+
+		p.Active().OnOpen = nil
+		w.rounds(1)
+		w.wantStored(0, 3)
+	})
 }
 
 func TestOutdatedCheckpoint(t *testing.T) {

@@ -58,7 +58,8 @@ type Partition struct {
 
 // Segment is one segment of a replica.
 type Segment struct {
-	Queued bool // see [backup.Segment.Queued]
+	Queued bool   // see [backup.Segment.Queued]
+	OnOpen func() // may be nil
 
 	Base    uint64
 	Data    []byte
@@ -180,6 +181,9 @@ func (v *Volume) Logs() (logs []backup.Log, err error) {
 }
 
 func (v *Volume) open(s *Segment) *file {
+	if s.OnOpen != nil {
+		s.OnOpen()
+	}
 	v.Change(func() { v.OpenFiles++ })
 	return &file{v: v, Segment: s}
 }

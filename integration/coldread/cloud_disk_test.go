@@ -1,0 +1,69 @@
+//go:build ci
+
+package coldread
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/integration/internal/loopdisk"
+	"github.com/tierfs/tierfs/integration/internal/rig"
+)
+
+// On a saturated disk, each kind of work passes through the pacer, and completes with the right bytes.
+func TestWorkOnACloudDisk(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	cmd := exec.Command(os.Args[0])
+	cmd.Env = append(os.Environ(), cloudDiskAt+"="+dir)
+	disk, err := loopdisk.StartCloud(t.Context(), cmd, dir, "xfs")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := disk.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+
+	p := fixture.NewPlainIn(t, disk.Point, fixture.FSStore(t), "", "large")
+	segments := p.SegmentsIn("large")
+	var sealed float64
+	for _, name := range segments[:len(segments)-1] {
+		sealed += float64(len(p.Read(name)))
+	}
+	wantPaced := func(direction string, works ...string) {
+		t.Helper()
+		var bytes float64
+		for _, work := range works {
+			bytes += p.Metric("tierfs_background_disk_bytes_total", "work", work, "direction", direction)
+		}
+		if bytes < sealed {
+			t.Errorf("%v: %.0f of %.0f bytes were paced", works, bytes, sealed)
+		}
+	}
+
+	p.Must(rig.DropPages(p.BackingDir))
+	p.Must(disk.Limit(loopdisk.Limits{MiB: 10, IOPS: 750}))
+	p.Mount()
+	p.Evict()
+	wantPaced("read", "upload", "evict")
+
+	_, err = p.Daemon.Do(p.Ctx, "cache", "warm", p.BackingDir)
+	p.Must(err)
+	wantPaced("write", "cache-warm")
+	p.VerifyAll()
+
+	_, err = p.Daemon.Do(p.Ctx, "rehydrate", "--topic", "large", p.BackingDir)
+	p.Must(err)
+	wantPaced("write", "rehydrate")
+
+	p.Must(rig.DropPages(p.Path("large-0")))
+	if findings := p.Check("--deep"); len(findings) > 0 {
+		t.Errorf("check --deep finds %q", findings)
+	}
+	wantPaced("read", "check")
+	p.VerifyAll()
+}

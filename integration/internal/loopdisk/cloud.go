@@ -1,0 +1,191 @@
+package loopdisk
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	cloudSize = 32 << 30
+	// cloudBurst is how much unused time a cloud disk saves up.
+	cloudBurst = 20 * time.Millisecond
+	sectorSize = 512
+)
+
+// Limits are the budget that the reads and writes of a cloud volume share. A request has at most
+// 256 KiB. The zero value means no limit.
+type Limits struct {
+	MiB, IOPS int // per second
+}
+
+// Cloud is a disk with the limits of a cloud volume, which serves requests in their order. It has no
+// limits at first.
+type Cloud struct {
+	*Disk
+	sysfs   string
+	restore []func() error // a loop device keeps its settings after it is detached
+}
+
+// StartCloud creates a disk with "ext4" or "xfs" in the empty directory dir. cmd must call
+// [ServeCloud] with that directory. The caller must close the disk.
+func StartCloud(ctx context.Context, cmd *exec.Cmd, dir, fsType string) (*Cloud, error) {
+	view, point := filepath.Join(dir, "view"), filepath.Join(dir, "disk")
+	err := errors.Join(os.Mkdir(view, 0o755), os.Mkdir(point, 0o755), formatCloud(ctx, filepath.Join(dir, imageFile), fsType))
+	if err != nil {
+		return nil, err
+	}
+
+	disk, err := start(ctx, cmd, view, point)
+	if err != nil {
+		return nil, err
+	}
+	c := &Cloud{Disk: disk}
+	if err := mount(filepath.Join(view, imageFile), point, fsType, "", true); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	if err := c.tune(); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+func formatCloud(ctx context.Context, image, fsType string) error {
+	if fsType == "ext4" {
+		return Format(ctx, image, cloudSize)
+	}
+	out, err := exec.CommandContext(ctx, "mkfs.xfs", "-q", "-d", fmt.Sprintf("file,name=%s,size=%d", image, int64(cloudSize))).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("mkfs.xfs: %w: %s", err, out)
+	}
+	return nil
+}
+
+// tune gives the loop device the queue of a cloud volume.
+func (c *Cloud) tune() error {
+	var st unix.Stat_t
+	if err := unix.Stat(c.Point, &st); err != nil {
+		return err
+	}
+	c.sysfs = fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev))
+
+	return errors.Join(
+		c.set("queue/max_sectors_kb", "queue/max_sectors_kb", 256),
+		c.set("queue/nr_requests", "queue/nr_requests", 16),
+	)
+}
+
+// LimitDirty limits the disk's dirty pages, on Linux 6.2 or later. With the kernel's default, the page
+// cache would hide starved writes for minutes.
+func (c *Cloud) LimitDirty(bytes int) error {
+	return errors.Join(
+		c.set("bdi/max_bytes", "bdi/max_ratio", bytes),
+		c.set("bdi/min_bytes", "bdi/min_ratio", bytes*99/100),
+		c.set("bdi/strict_limit", "bdi/strict_limit", 1),
+	)
+}
+
+// set changes a setting of the device until Close, which restores it through the file savedAs.
+func (c *Cloud) set(name, savedAs string, value int) error {
+	saved := filepath.Join(c.sysfs, savedAs)
+	before, err := os.ReadFile(saved)
+	if err != nil {
+		return err
+	}
+	c.restore = append(c.restore, func() error { return os.WriteFile(saved, before, 0) })
+	return os.WriteFile(filepath.Join(c.sysfs, name), []byte(strconv.Itoa(value)), 0)
+}
+
+// Limit replaces the limits.
+func (c *Cloud) Limit(l Limits) error { return c.Send("%d %d", l.MiB, l.IOPS) }
+
+// Counters are the totals of a device.
+type Counters struct {
+	ReadBytes, WrittenBytes, Writes int64
+}
+
+// Counters returns what the kernel has counted for the device.
+func (c *Cloud) Counters() (Counters, error) {
+	stat, err := os.ReadFile(filepath.Join(c.sysfs, "stat"))
+	if err != nil {
+		return Counters{}, err
+	}
+	var read, writes, written, other int64
+	_, err = fmt.Fscan(strings.NewReader(string(stat)), &other, &other, &read, &other, &writes, &other, &written)
+	return Counters{ReadBytes: read * sectorSize, WrittenBytes: written * sectorSize, Writes: writes}, err
+}
+
+// Close removes the disk.
+func (c *Cloud) Close() error {
+	err := c.Limit(Limits{})
+	for _, restore := range c.restore {
+		err = errors.Join(err, restore())
+	}
+	return errors.Join(err, c.Disk.Close())
+}
+
+// ServeCloud is the main function of the process that [StartCloud] starts.
+func ServeCloud(dir string) error {
+	// A cached image would take the memory that the broker and tierfs would have on a real disk.
+	image, err := os.OpenFile(filepath.Join(dir, imageFile), os.O_RDWR|unix.O_DIRECT, 0)
+	if err != nil {
+		return err
+	}
+	defer image.Close()
+
+	var b budget
+	go b.follow(bufio.NewReader(os.Stdin)) // ends with the process
+	hook := func(r Request, work func() error) error {
+		if r.Kind == Read || r.Kind == Write {
+			time.Sleep(time.Until(b.reserve(r.Length)))
+		}
+		return work()
+	}
+	return serve(image, filepath.Join(dir, "view"), hook, func() { fmt.Println("ready") }, true)
+}
+
+// budget schedules requests within the limits.
+type budget struct {
+	mu     sync.Mutex
+	limits Limits
+	free   time.Time // when all accepted requests are done
+}
+
+// follow applies the commands of [Cloud.Limit].
+func (b *budget) follow(commands *bufio.Reader) {
+	for {
+		var l Limits
+		if _, err := fmt.Fscanln(commands, &l.MiB, &l.IOPS); err != nil {
+			return
+		}
+		b.mu.Lock()
+		b.limits = l
+		b.mu.Unlock()
+	}
+}
+
+// reserve returns when a request of n bytes is done.
+func (b *budget) reserve(n int64) time.Time {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.limits == (Limits{}) {
+		return time.Time{}
+	}
+
+	if earliest := time.Now().Add(-cloudBurst); b.free.Before(earliest) {
+		b.free = earliest
+	}
+	byBytes := time.Duration(n) * time.Second / time.Duration(b.limits.MiB<<20)
+	b.free = b.free.Add(max(byBytes, time.Second/time.Duration(b.limits.IOPS)))
+	return b.free
+}
