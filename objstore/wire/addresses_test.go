@@ -182,3 +182,21 @@ func TestLastAddresses(t *testing.T) {
 		})
 	}
 }
+
+// An empty response for AAAA does not say that the name is gone. Go's resolver reports the response
+// that comes last, so the server delays that one.
+func TestLastAddressesSurviveFailureOfOneType(t *testing.T) {
+	for _, code := range []dnsmessage.RCode{dnsmessage.RCodeServerFailure, dnsmessage.RCodeRefused} {
+		t.Run(code.String(), func(t *testing.T) {
+			f := startFleet(t, "https")
+			if _, err := f.get(); err != nil {
+				t.Fatal(err)
+			}
+
+			f.names.Fail(code, dnsmessage.TypeAAAA)
+			if _, failed := f.spread(); failed > 0 {
+				t.Errorf("%d connections failed", failed)
+			}
+		})
+	}
+}

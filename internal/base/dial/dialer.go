@@ -44,9 +44,36 @@ type Dialer struct {
 // New returns a dialer that connects to each address with tcp, whose timeout thus excludes the lookup.
 func New(tcp *net.Dialer, handshakeTimeout time.Duration) *Dialer {
 	return &Dialer{
-		tcp: tcp.DialContext, resolve: net.DefaultResolver.LookupIPAddr, handshakeTimeout: handshakeTimeout,
+		tcp: tcp.DialContext, resolve: confirmingLookup(net.DefaultResolver), handshakeTimeout: handshakeTimeout,
 		lookups: map[string]*lookup{}, last: map[string][]net.IPAddr{}, failed: map[string]time.Time{},
 	}
+}
+
+// confirmingLookup returns a lookup that reports a name as not found only if no query for it fails.
+// Go's resolver returns the error of an arbitrary query, so an empty response for AAAA or for a search
+// domain can hide a SERVFAIL for A.
+func confirmingLookup(r *net.Resolver) func(context.Context, string) ([]net.IPAddr, error) {
+	strict := &net.Resolver{PreferGo: r.PreferGo, Dial: r.Dial, StrictErrors: true}
+	return func(ctx context.Context, host string) ([]net.IPAddr, error) {
+		addresses, err := r.LookupIPAddr(ctx, host)
+		for _, network := range []string{"ip4", "ip6"} {
+			if !isNotFound(err) {
+				break
+			}
+
+			var ips []net.IP
+			ips, err = strict.LookupIP(ctx, network, host)
+			for _, ip := range ips {
+				addresses = append(addresses, net.IPAddr{IP: ip})
+			}
+		}
+		return addresses, err
+	}
+}
+
+func isNotFound(err error) bool {
+	dnsErr, ok := errors.AsType[*net.DNSError](err)
+	return ok && dnsErr.IsNotFound
 }
 
 // Dial connects without TLS. It never uses the addresses of an earlier lookup, which may belong to
@@ -153,14 +180,13 @@ func (d *Dialer) run(l *lookup) {
 	if l.err == nil && len(l.ips) == 0 { // the resolver sends no query for some names
 		l.err = &net.DNSError{Name: l.host, Err: "no such host", IsNotFound: true}
 	}
-	dnsErr, _ := errors.AsType[*net.DNSError](l.err)
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.lookups, l.host)
 	if l.err == nil {
 		d.last[l.host] = l.ips
-	} else if dnsErr != nil && dnsErr.IsNotFound {
+	} else if isNotFound(l.err) {
 		delete(d.last, l.host)
 	}
 }

@@ -5,8 +5,10 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"golang.org/x/net/dns/dnsmessage"
 )
@@ -21,6 +23,7 @@ type Server struct {
 	mu        sync.Mutex // guards the fields below
 	addresses []string
 	code      dnsmessage.RCode
+	spared    []dnsmessage.Type
 	drop      int
 }
 
@@ -52,11 +55,12 @@ func (s *Server) SetDefault(t testing.TB) {
 	}}
 }
 
-// Fail makes the server respond to every query with a code, such as SERVFAIL.
-func (s *Server) Fail(code dnsmessage.RCode) {
+// Fail makes the server respond to every query with a code, such as SERVFAIL, except to queries for
+// the spared types. Their responses come a little later.
+func (s *Server) Fail(code dnsmessage.RCode, spared ...dnsmessage.Type) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.code = code
+	s.code, s.spared = code, spared
 }
 
 // Drop makes the server ignore the next n queries.
@@ -67,6 +71,9 @@ func (s *Server) Drop(n int) {
 }
 
 func (s *Server) serve(conn net.PacketConn) {
+	var sending sync.WaitGroup
+	defer sending.Wait()
+
 	packet := make([]byte, 1500)
 	for {
 		n, client, err := conn.ReadFrom(packet)
@@ -74,30 +81,33 @@ func (s *Server) serve(conn net.PacketConn) {
 			return
 		}
 
-		response, ok := s.respond(packet[:n])
+		response, delay, ok := s.respond(packet[:n])
 		if ok {
-			_, _ = conn.WriteTo(response, client) // the client may have given up
+			sending.Go(func() {
+				time.Sleep(delay)
+				_, _ = conn.WriteTo(response, client) // the client may have given up
+			})
 		}
 	}
 }
 
-func (s *Server) respond(query []byte) (_ []byte, ok bool) {
+func (s *Server) respond(query []byte) (_ []byte, delay time.Duration, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.drop > 0 {
 		s.drop--
-		return nil, false
+		return nil, 0, false
 	}
 
 	var m dnsmessage.Message
 	if m.Unpack(query) != nil || len(m.Questions) != 1 {
-		return nil, false
+		return nil, 0, false
 	}
 	question := m.Questions[0]
 	m.Response, m.RecursionAvailable, m.Additionals = true, true, nil
 
 	switch {
-	case s.code != dnsmessage.RCodeSuccess:
+	case s.code != dnsmessage.RCodeSuccess && !slices.Contains(s.spared, question.Type):
 		m.RCode = s.code
 	case question.Name.String() != s.name:
 		m.RCode = dnsmessage.RCodeNameError
@@ -109,6 +119,9 @@ func (s *Server) respond(query []byte) (_ []byte, ok bool) {
 			})
 		}
 	}
+	if slices.Contains(s.spared, question.Type) {
+		delay = 5 * time.Millisecond
+	}
 	response, err := m.Pack()
-	return response, err == nil
+	return response, delay, err == nil
 }
