@@ -315,3 +315,27 @@ func TestEnvironment(t *testing.T) {
 		}
 	})
 }
+
+// A token stays in use while its early renewal hangs, and after that has failed.
+func TestFailingRenewal(t *testing.T) {
+	c := startCloud(t)
+	c.life = 200
+	s := c.open(t, c.account(t, "a"))
+	put := func() {
+		if err := s.Put(t.Context(), "k", body(7, 10), objstore.PutOptions{}); err != nil {
+			t.Error(err)
+		}
+	}
+	put()
+
+	release := make(chan struct{})
+	c.set(func() {
+		c.sts = func(w http.ResponseWriter, _ *http.Request) {
+			<-release
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	})
+	put()
+	close(release)
+	put()
+}

@@ -42,6 +42,7 @@ func awsConfig(ctx context.Context, cfg Config, pool *http.Transport) (aws.Confi
 		keys := credentials.NewStaticCredentialsProvider(cfg.AccessKey, cfg.SecretKey, "")
 		return aws.Config{Region: cfg.Region, Credentials: keys}, &wire.Renewable{}, nil
 	}
+	renewal := newRenewal()
 	httpClient := awshttp.NewBuildableClient().WithTimeout(cfg.CredentialsTimeout)
 	opts := []func(*config.LoadOptions) error{
 		config.WithRegion(cfg.Region),
@@ -50,7 +51,7 @@ func awsConfig(ctx context.Context, cfg Config, pool *http.Transport) (aws.Confi
 			t.Proxy = wire.BypassLocalServices(pool.Proxy)
 			t.TLSClientConfig.RootCAs = pool.TLSClientConfig.RootCAs
 		})),
-		config.WithCredentialsCacheOptions(renewEarly),
+		config.WithCredentialsCacheOptions(renewal.configure),
 	}
 	if cfg.AccessKey != "" {
 		static := credentials.NewStaticCredentialsProvider(cfg.AccessKey, cfg.SecretKey, "")
@@ -63,22 +64,16 @@ func awsConfig(ctx context.Context, cfg Config, pool *http.Transport) (aws.Confi
 	if base.Region == "" {
 		return aws.Config{}, nil, fmt.Errorf("store.s3.region is not set")
 	}
-	c := &chain{opts: opts, provider: base.Credentials}
+	c := &chain{opts: opts, provider: base.Credentials, renewal: renewal}
 	if cfg.RoleARN != "" {
 		base.Credentials = aws.CredentialsProviderFunc(c.own)
-		c.role = assumeRole(cfg, base)
+		c.role = aws.NewCredentialsCache(assumeRole(cfg, base), renewal.configure)
 	}
 	if cfg.AccessKey == "" || c.role != nil {
 		c.renewable.Invalidate = c.forget
 	}
 	base.Credentials = c
 	return base, &c.renewable, nil
-}
-
-// renewEarly renews credentials a few minutes before they expire, at a different time on each broker.
-func renewEarly(o *aws.CredentialsCacheOptions) {
-	o.ExpiryWindow = 5 * time.Minute
-	o.ExpiryWindowJitterFrac = 0.5
 }
 
 // withCABundle gives the SDK the certificates of AWS_CA_BUNDLE as plain PEM, the only format that the
@@ -106,6 +101,7 @@ type chain struct {
 	opts      []func(*config.LoadOptions) error
 	role      *aws.CredentialsCache // nil without store.s3.role_arn
 	renewable wire.Renewable
+	renewal   *renewal
 
 	mu       sync.Mutex // guards the fields below
 	provider aws.CredentialsProvider
@@ -213,7 +209,7 @@ func (c *chain) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	if c.role != nil {
 		retrieve = c.assumed
 	}
-	found, err := retrieve(ctx)
+	found, err := c.renewal.get(ctx, retrieve)
 	if err != nil {
 		return found, err
 	}
@@ -244,4 +240,5 @@ func (c *chain) forget() {
 	if c.role != nil {
 		c.role.Invalidate()
 	}
+	c.renewal.forget()
 }

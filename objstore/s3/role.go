@@ -18,7 +18,7 @@ const roleDuration = time.Hour
 
 // assumeRole returns the credentials of the role in cfg. base has the credentials that assume it,
 // and selects the endpoint of STS.
-func assumeRole(cfg Config, base aws.Config) *aws.CredentialsCache {
+func assumeRole(cfg Config, base aws.Config) aws.CredentialsProvider {
 	// If the store ignores AWS_ENDPOINT_URL, so does STS. AWS_ENDPOINT_URL_STS still applies.
 	if selfContained(cfg) && cfg.Endpoint == "" {
 		base.BaseEndpoint = nil
@@ -30,14 +30,13 @@ func assumeRole(cfg Config, base aws.Config) *aws.CredentialsCache {
 		}
 	})
 
-	role := stscreds.NewAssumeRoleProvider(client, cfg.RoleARN, func(o *stscreds.AssumeRoleOptions) {
+	return stscreds.NewAssumeRoleProvider(client, cfg.RoleARN, func(o *stscreds.AssumeRoleOptions) {
 		o.RoleSessionName = "tierfs"
 		o.Duration = roleDuration
 		if cfg.ExternalID != "" {
 			o.ExternalID = &cfg.ExternalID
 		}
 	})
-	return aws.NewCredentialsCache(role, renewEarly)
 }
 
 // assumed returns the credentials of the role. It attributes a failure to the role, unless the

@@ -187,3 +187,40 @@ func TestTemporaryErrorsOfSTS(t *testing.T) {
 		}
 	}
 }
+
+// Keys stay in use while their early renewal fails or hangs, but not up to their expiry.
+func TestFailingRenewal(t *testing.T) {
+	hang := func(w http.ResponseWriter, r *http.Request) {
+		_ = r.ParseForm() // a server notices a closed connection only after the body
+		<-r.Context().Done()
+	}
+	for name, c := range map[string]struct {
+		lifetime time.Duration
+		sts      http.HandlerFunc
+		want     error
+	}{
+		"fails":   {2 * time.Minute, stsError(503, "ServiceUnavailable"), nil},
+		"hangs":   {2 * time.Minute, hang, nil},
+		"expired": {5 * time.Second, stsError(503, "ServiceUnavailable"), objstore.ErrTransient},
+	} {
+		for _, source := range []string{"web_identity", "role"} {
+			t.Run(name+"/"+source, func(t *testing.T) {
+				v, cfg := startRole(t)
+				v.expires, v.overlap, cfg.CredentialsTimeout = c.lifetime, 1, 2*time.Second
+				if source == "role" {
+					cfg.AccessKey, cfg.SecretKey = "OWN", "s"
+				} else {
+					v.webIdentity(t)
+					cfg.RoleARN, cfg.ExternalID = "", ""
+				}
+				s := open(t, cfg)
+				wantErr(t, putOne(t, s), nil)
+
+				v.override.Store(&c.sts)
+				for range 3 {
+					wantErr(t, putOne(t, s), c.want)
+				}
+			})
+		}
+	}
+}

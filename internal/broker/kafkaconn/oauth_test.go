@@ -139,6 +139,26 @@ func TestTokenRenewal(t *testing.T) {
 	expect("with other settings", "token4")
 }
 
+func TestTokenOutlastsFailedRenewal(t *testing.T) {
+	var requests atomic.Int32
+	address := endpoint(t, nil, func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) > 1 {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		fmt.Fprint(w, `{"access_token": "token", "expires_in": 360000}`)
+	})
+	file := write(t, strings.Replace(kafkaOAuth, "URL", address, 1)+";")
+	var tokens tokenCache
+	must(authenticate(t.Context(), file, &tokens))
+
+	tokens.last.Load().renewAt = time.Now()
+	for range 2 {
+		if _, err := authenticate(t.Context(), file, &tokens); err != nil || requests.Load() != 2 {
+			t.Errorf("after %d requests: %v", requests.Load(), err)
+		}
+	}
+}
+
 func TestTokenLifetime(t *testing.T) {
 	for field, want := range map[string]int32{``: 2, `, "expires_in": null`: 2, `, "expires_in": "3600"`: 1, `, "expires_in": 3600.5`: 1, `, "expires_in": 1e18`: 1} {
 		var issued atomic.Int32

@@ -48,9 +48,11 @@ type cachedToken struct {
 	request tokenRequest
 	value   string
 	renewAt time.Time
+	expires time.Time
 }
 
-// get returns a token that has at least a fifth of its lifetime left.
+// get returns a token, which it renews in the last fifth of its lifetime. If that fails, the token
+// stays in use, and the next renewal is due after half of its remaining time.
 func (c *tokenCache) get(ctx context.Context, r tokenRequest, endpoint *dialer) (string, error) {
 	// The timeout includes the wait for the lock, so that the delays of a hung endpoint do not add up.
 	ctx, cancel := context.WithTimeout(ctx, tokenTimeout)
@@ -58,16 +60,25 @@ func (c *tokenCache) get(ctx context.Context, r tokenRequest, endpoint *dialer) 
 	c.requesting.Lock()
 	defer c.requesting.Unlock()
 	now := time.Now().Round(0) // the monotonic clock stops while the machine is suspended
-	if last := c.last.Load(); last != nil && last.request == r && now.Before(last.renewAt) {
+	last := c.last.Load()
+	cached := last != nil && last.request == r
+	if cached && now.Before(last.renewAt) {
 		return last.value, nil
 	}
+
 	response, err := r.send(ctx, endpoint)
+	if err != nil && cached && time.Now().Before(last.expires) {
+		kept := *last
+		kept.renewAt = last.expires.Add(-time.Until(last.expires) / 2)
+		c.last.CompareAndSwap(last, &kept) // a broker may have rejected it meanwhile
+		return last.value, nil
+	}
 	if err != nil {
 		return "", err
 	}
 	seconds, _ := response.ExpiresIn.Float64() // without a lifetime, the token is used once
 	lifetime := time.Duration(min(seconds, math.MaxInt32)) * time.Second
-	c.last.Store(&cachedToken{r, response.Token, now.Add(lifetime / 5 * 4)})
+	c.last.Store(&cachedToken{r, response.Token, now.Add(lifetime / 5 * 4), now.Add(lifetime)})
 	return response.Token, nil
 }
 
