@@ -102,6 +102,7 @@ func (inv *inventory) buildKafkaLog(ctx context.Context) error {
 	cb.reportUnlinked()
 	cb.finishRemoved()
 	cb.reportRemoteStorage()
+	cb.reportReplacedRecords()
 	inv.findBelowStart()
 	return nil
 }

@@ -14,6 +14,7 @@ type chainBuilder struct {
 	*inventory
 	skips       []skip
 	versionsEnd uint64 // the furthest end of any generation, if the query has IncludeRemoved
+	cleanedEnd  uint64 // the cleaner may have removed records in favor of those before this offset
 }
 
 // skip is a range of offsets between two segments in which a replica has no record.

@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -96,6 +97,7 @@ func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
 	cb.Segments = g.segments
 	cb.Next = g.next
 	cb.cleaning = g.cleaning
+	cb.cleanedEnd = cb.cleanedTo(g)
 	if r := g.by; r != nil { // the store's time is that of the copy in a copied bucket
 		now := cb.c.opt.Now
 		cb.ManifestAge = new(max(now.Sub(r.volume.manifests[r.inc].Modified), now.Sub(r.manifest.Written)))
@@ -115,6 +117,20 @@ func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// reportReplacedRecords extends the first gap of a compacted log. If the cleaner has removed offset 1
+// in favor of offset 24, a log that ends at a gap from offset 18 has no value for that key at all.
+func (cb *chainBuilder) reportReplacedRecords() {
+	gap := cb.firstStop()
+	if gap == nil || gap.Kind != Gap || gap.From <= cb.Start || gap.From >= cb.cleanedEnd {
+		return
+	}
+
+	cb.Log.mu.Lock()
+	defer cb.Log.mu.Unlock()
+	cb.findings[slices.Index(cb.findings, *gap)].Text += fmt.Sprintf(
+		"; offsets %d to %d may also lack keys, which the log cleaner has removed in favor of later records", cb.Start, gap.From-1)
 }
 
 // everyGeneration returns all segments on the lineage that have records at or above the log start,

@@ -4,12 +4,14 @@ package disastertest
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -25,6 +27,11 @@ func TestReplicatedBucket(t *testing.T) { forSeeds(t, max(*seedCount/25, 1), run
 // In this seed the copy lacks a part of the leader's compacted log, and the follower's ends earlier.
 func TestReplicatedBucketWithShorterReplica(t *testing.T) {
 	runReplicatedSeed(t, prepareSeeds(t), 69000007)
+}
+
+// In this seed the copy lacks a part of the compacted log, and the segment after its earlier version.
+func TestReplicatedBucketWithoutRecentVersion(t *testing.T) {
+	runReplicatedSeed(t, prepareSeeds(t), 208200057)
 }
 
 func runReplicatedSeed(t *testing.T, ids *seededIDs, seed uint64) *world {
@@ -193,12 +200,40 @@ func (r *replication) judgeLog(output string, log *recoveredLog, due uint64, cop
 		if b.next <= p.everDeleted() || b.base >= due || r.recovers(log, b) {
 			continue
 		}
+		if namesRemovedKey(output, b.base) && !hasPieceUpTo(copied, due) {
+			continue
+		}
 		r.fault(lateBackup, "offset %d is missing, but those below %d are older than the lag; the result is %s\n%s", b.base, due, log, output)
 		if *verbose {
 			r.t.Log(copied.ledger())
 		}
 		return
 	}
+}
+
+// namesRemovedKey reports whether a finding says that the cleaner may have removed an offset.
+func namesRemovedKey(output string, offset uint64) bool {
+	var first, last uint64
+	text := regexp.MustCompile(`offsets \d+ to \d+ may also lack keys`).FindString(output)
+	_, err := fmt.Sscanf(text, "offsets %d to %d", &first, &last)
+	return err == nil && first <= offset && offset <= last
+}
+
+// hasPieceUpTo reports whether an index has a piece that begins at or before an offset. Only that
+// tells the catalog that a version of the log that ends there is recent.
+func hasPieceUpTo(copied *bucket, offset uint64) bool {
+	early := func(p tail.Piece) bool { return p.From <= offset }
+	for _, o := range copied.objects {
+		if o.index == nil {
+			continue
+		}
+		for _, entry := range o.index.Entries() {
+			if slices.ContainsFunc(slices.Concat(entry.Pieces, entry.Replaced), early) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (r *replication) recovers(log *recoveredLog, b *batch) bool {
