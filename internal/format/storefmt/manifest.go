@@ -102,11 +102,10 @@ type LogState struct {
 	// Compacted is as in [Manifest].
 	Compacted bool `json:"compacted,omitempty"`
 
-	// The remaining fields are set only for Iggy.
-
-	Active uint64 `json:"active,omitempty"` // base offset of the last segment
+	// Active is the base offset of the last segment, or 0 if the writer did not record it.
+	Active uint64 `json:"active,omitempty"`
 	// FirstTimestamp is the first timestamp of the first readable segment, in microseconds, or 0 if
-	// there is no such segment.
+	// there is no such segment. It is set only for Iggy.
 	FirstTimestamp int64 `json:"first_timestamp,omitempty"`
 }
 

@@ -14,8 +14,8 @@
 //   - All rules of the preview are checked again before each removal of an original replica.
 //   - An intent with the original replicas is in the store while a partition may have others. After an
 //     interruption or a failure, the partition first gets those back, and is then planned again.
-//   - A partition counts as realigned only after the leader's manifest has shown the boundaries of
-//     every seeded segment.
+//   - A partition counts as realigned only after the manifests have shown equal boundaries for every
+//     segment that they knew to be sealed when the new replica was in sync.
 //   - A spare replica that is in sync stays until all original ones are in sync.
 //   - An assignment that the intent does not explain is not overwritten. Kafka has no conditional
 //     reassignment, so one that arrives between the check and the request is the exception.

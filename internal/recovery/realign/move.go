@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/sleep"
@@ -46,7 +47,7 @@ func (m *move) report(format string, args ...any) {
 
 // realign replaces the diverged replicas, unless the partition has changed since the preview.
 func (m *move) realign(ctx context.Context) error {
-	_, err := m.recheck(ctx, m.Replicas)
+	err := m.prepare(ctx)
 	if _, refused := errors.AsType[refusal](err); refused {
 		m.LeftOut = err.Error()
 		return nil
@@ -74,6 +75,38 @@ func (m *move) realign(ctx context.Context) error {
 	}
 	err = m.restore(ctx)
 	m.Realigned = err == nil
+	return err
+}
+
+// prepare waits until the store has the sealed segments of the replicas that stay. A new replica would
+// otherwise fetch those records, and miss a roll that the current settings do not explain.
+func (m *move) prepare(ctx context.Context) error {
+	p, err := m.recheck(ctx, m.Replicas)
+	if err != nil {
+		return err
+	}
+
+	for _, broker := range without(m.Replicas, m.Replace...) {
+		end, err := m.view.sealedEnd(ctx, m.Name(), m.TopicID, broker)
+		if err == nil && end > 0 {
+			err = m.awaitUploads(ctx, broker, end)
+		}
+		if err != nil {
+			return err
+		}
+	}
+
+	// The new uploads may show that another follower differs too.
+	now, _, err := m.view.compare(ctx, p)
+	switch {
+	case err != nil:
+		return err
+	case now != nil && now.LeftOut != "":
+		return refusal(now.LeftOut)
+	case now != nil:
+		m.Replace = now.Replace
+	}
+	_, err = m.recheck(ctx, m.Replicas)
 	return err
 }
 
@@ -153,20 +186,48 @@ func (m *move) add(ctx context.Context, broker int32) (replicas []int32, err err
 	return replicas, m.verify(ctx, broker, old)
 }
 
-// verify waits until a new replica is in sync, and all segments of its first complete manifest are
-// the leader's too. old is the manifest of the broker's previous replica, or nil.
+// verify waits until a new replica is in sync, and has the leader's boundaries in all segments that
+// were sealed by then. old is the manifest of the broker's previous replica, or nil.
 func (m *move) verify(ctx context.Context, broker int32, old *storefmt.Manifest) error {
 	follower, err := m.awaitManifest(ctx, broker, old)
 	if err != nil {
 		return err
 	}
 
-	// The newest segments may come from a follower that has uploaded before the leader.
+	// The newest seeded segments may come from a follower that has uploaded before the leader. After
+	// them, the replica has rolled by its own rules.
+	end, err := m.view.sealedEnd(ctx, m.Name(), m.TopicID, m.leader, broker)
+	if err != nil {
+		return err
+	}
+	end = max(end, follower.Next)
+
 	m.report("comparing the segments of broker %d with the leader's uploads", broker)
-	what := fmt.Sprintf("uploaded the segments that broker %d has before offset %d", broker, follower.Next)
-	return m.await(ctx, m.leader, what, stepTimeout, func(p *partition) (bool, error) {
+	if err := m.awaitUploads(ctx, m.leader, end); err != nil {
+		return err
+	}
+	what := fmt.Sprintf("rolled and uploaded the leader's segments before offset %d", end)
+	return m.await(ctx, broker, what, stepTimeout, func(p *partition) (bool, error) {
+		follower, err := m.view.manifest(ctx, broker, p)
+		if follower == nil {
+			return false, err
+		}
+		return follower.Next >= end, m.checkAligned(ctx, broker, p, follower)
+	})
+}
+
+// awaitUploads waits until a broker's manifest has all segments before an offset.
+func (m *move) awaitUploads(ctx context.Context, broker int32, end uint64) error {
+	notice := sync.OnceFunc(func() { m.report("waiting for broker %d to upload its segments before offset %d", broker, end) })
+	what := fmt.Sprintf("uploaded its segments before offset %d", end)
+	return m.await(ctx, broker, what, stepTimeout, func(p *partition) (bool, error) {
 		m.view.keys.Clear()
-		return m.checkAligned(ctx, broker, p, follower)
+		manifest, err := m.view.manifest(ctx, broker, p)
+		if manifest != nil && manifest.Next >= end {
+			return true, nil
+		}
+		notice()
+		return false, err
 	})
 }
 
@@ -196,7 +257,7 @@ func (m *move) awaitManifest(ctx context.Context, broker int32, old *storefmt.Ma
 		if follower == nil || (old != nil && follower.Incarnation == old.Incarnation) {
 			return false, err
 		}
-		_, err = m.checkAligned(ctx, broker, p, follower) // a replica that differs may never reach seedNext
+		err = m.checkAligned(ctx, broker, p, follower) // a replica that differs may never reach seedNext
 		return follower.Next >= m.seedNext, err
 	})
 	return follower, err
@@ -211,17 +272,16 @@ func (m *move) checkSeeded(ctx context.Context, broker int32, p *partition, size
 	return err
 }
 
-// checkAligned fails if a new replica has other boundaries than the leader. It reports whether the
-// leader's manifest reaches as far as the replica's.
-func (m *move) checkAligned(ctx context.Context, broker int32, p *partition, follower *storefmt.Manifest) (bool, error) {
+// checkAligned fails if a new replica has other boundaries than the leader.
+func (m *move) checkAligned(ctx context.Context, broker int32, p *partition, follower *storefmt.Manifest) error {
 	leader, err := m.view.manifest(ctx, p.leader, p)
 	if leader == nil {
-		return false, err
+		return err
 	}
 	if segments, _ := misaligned(leader, follower); len(segments) > 0 {
-		return false, fmt.Errorf("%w; `tierfs status` on broker %d shows whether it was seeded", errMisaligned, broker)
+		return fmt.Errorf("%w; `tierfs status` on broker %d shows whether it was seeded", errMisaligned, broker)
 	}
-	return leader.Next >= follower.Next, nil
+	return nil
 }
 
 // A condition reports whether a wait is over.

@@ -438,3 +438,40 @@ func TestIntentOfUnchangedPartition(t *testing.T) {
 		}
 	})
 }
+
+// The leader has rolled at 14, and uploads that segment late. A replica that fetches it rolls at 16.
+func TestLeaderWithBacklog(t *testing.T) {
+	for assignments, want := range []error{nil, errMisaligned} { // that precede the roll
+		inWorld(t, 3, func(w *world) {
+			w.create([]int32{1, 2, 3}, 1, 3)
+			leader := w.brokers[1]
+			roll := sync.OnceFunc(func() {
+				leader.Logs["t-0"].Active = 14
+				leader.PutManifests()
+			})
+			upload := sync.OnceFunc(func() {
+				leader.Logs["t-0"].Upload(12, 14, 18)
+				leader.PutManifests()
+				w.brokers[3].bounds = append(slices.Clone(keptBounds), 14, 18)
+				if len(w.assignments) > 0 {
+					w.brokers[3].Logs["t-0"].Upload(12, 16)
+					w.brokers[3].PutManifests()
+				}
+			})
+			uploadAt := time.Now().Add(4 * time.Minute)
+			w.before = func() error {
+				if len(w.assignments) >= assignments {
+					roll()
+				}
+				if time.Now().After(uploadAt) {
+					upload()
+				}
+				return nil
+			}
+
+			if err := w.run(); !errors.Is(err, want) || time.Now().Before(uploadAt) {
+				w.t.Errorf("got %v, %v before the upload; want %v", err, time.Until(uploadAt), want)
+			}
+		})
+	}
+}

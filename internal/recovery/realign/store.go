@@ -69,6 +69,25 @@ func (v *view) manifest(ctx context.Context, broker int32, p *partition) (newest
 	return newest, nil
 }
 
+// sealedEnd returns the highest offset at which one of the brokers has rolled a segment, according to
+// the manifests of their volumes. Mounts up to version 0.6.0 do not record that.
+func (v *view) sealedEnd(ctx context.Context, partition, topicID string, brokers ...int32) (end uint64, _ error) {
+	for _, broker := range brokers {
+		for _, volume := range v.volumes[fmt.Sprint(broker)] {
+			key := storefmt.VolumeManifestKey(v.Prefix, volume.Name)
+			m, err := storefmt.ReadManifest[storefmt.VolumeManifest](ctx, v.Store, objstore.Info{Key: key})
+			if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+				return 0, fmt.Errorf("read %s: %w", key, err)
+			}
+
+			if log := m.Logs[partition]; catalog.TopicID(log.Files[storefmt.TopicFile]) == topicID {
+				end = max(end, log.Active)
+			}
+		}
+	}
+	return end, nil
+}
+
 // misaligned returns the segments of a follower whose offsets the leader has in other segments. newest
 // is set if they include the last one that can be compared.
 func misaligned(leader, follower *storefmt.Manifest) (segments []marker.Marker, newest bool) {

@@ -68,6 +68,6 @@ func (b *Builder) addPartition(m *storefmt.VolumeManifest, snapshot func() Snaps
 	}
 	defer unix.Close(dir)
 	files, err := disk.ReadSmallFiles(dir, names)
-	m.Logs[p.Path] = storefmt.LogState{Start: p.First, Files: files, Compacted: p.Compacted}
+	m.Logs[p.Path] = storefmt.LogState{Start: p.First, Active: p.Active, Files: files, Compacted: p.Compacted}
 	return err
 }

@@ -45,8 +45,8 @@ type Replica struct {
 
 // Log is a replica's partition.
 type Log struct {
-	// Start is the base offset of its first segment.
-	Start uint64
+	// Start is the base offset of its first segment, and Active that of its last one, or 0.
+	Start, Active uint64
 	// Epochs are pairs of a leader epoch and its first offset.
 	Epochs  [][2]uint64
 	Markers storefmt.Markers
@@ -203,7 +203,7 @@ func (r *Replica) putPartitionManifests() storefmt.VolumeManifest {
 	volume := storefmt.VolumeManifest{Written: time.Now(), Volume: r.Owner.Volume, Partitions: map[string]string{}, Logs: map[string]storefmt.LogState{}, Files: r.Files}
 	volume.Home = storefmt.JoinKey(Prefix, r.Name)
 	for path, l := range r.Logs {
-		volume.Logs[path] = storefmt.LogState{Start: l.Start, Files: l.files()}
+		volume.Logs[path] = storefmt.LogState{Start: l.Start, Active: l.Active, Files: l.files()}
 		m := storefmt.Manifest{
 			Written: volume.Written, Path: path, Incarnation: l.inc.String(), Registry: l.registry(), Next: l.Start, Files: l.files(),
 			Records: slices.DeleteFunc(slices.Clone(l.Markers), func(rec marker.Marker) bool {
