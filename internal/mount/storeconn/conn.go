@@ -108,12 +108,7 @@ func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slo
 	a := &Conn{Lifecycle: tracker, bare: bare, prefix: c.Store.Prefix, log: log}
 	seen := &observed{bare, a.observe, a.Lifecycle, &a.puts}
 	a.Store = a.forReads(seen, c, m.Store)
-	a.Uploads = objstore.Decorate(seen, objstore.Options{
-		Metrics: m.Store,
-		Breaker: &a.breaker,
-		Gate:    &a.limiter,
-		Retry:   objstore.RetryOptions{Patience: upload.StoreRetryTimeout},
-	})
+	a.Uploads = a.forUploads(seen, c, m.Store)
 	a.Checks = &mountedStore{FailFast(seen, m.Store, &a.limiter), bare}
 	a.unobserved = &mountedStore{FailFast(bare, m.Store, &a.limiter), bare}
 	a.Polls = objstore.WithDeadline(objstore.WithMetrics(bare, m.Store), objstore.DeadlineOptions{})
@@ -137,6 +132,16 @@ func (a *Conn) forReads(s objstore.Store, c *config.Config, m *metrics.Store) ob
 	}
 	s = objstore.WithLimiter(objstore.WithBreaker(s, &a.breaker), &a.limiter, objstore.Ordinary)
 	return objstore.WithRetry(s, objstore.RetryOptions{Max: maxReadBackoff, Metrics: m})
+}
+
+// forUploads is like forReads, but replaces crawling PUTs.
+func (a *Conn) forUploads(s objstore.Store, c *config.Config, m *metrics.Store) objstore.Store {
+	s = objstore.WithDeadline(objstore.WithMetrics(s, m), objstore.DeadlineOptions{})
+	if c.Store.Backend != "fs" {
+		s = hedge.WrapPuts(s)
+	}
+	s = objstore.WithLimiter(objstore.WithBreaker(s, &a.breaker), &a.limiter, objstore.Ordinary)
+	return objstore.WithRetry(s, objstore.RetryOptions{Patience: upload.StoreRetryTimeout, Metrics: m})
 }
 
 // BreakerOpen reports whether the circuit breaker considers the store unreachable, and since when.

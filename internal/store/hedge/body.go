@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// getWindow is short, because a thread of the broker may be waiting.
+const getWindow = 300 * time.Millisecond
+
 // body reads a range over as many requests as its stalls make necessary. Only the time within Read
 // counts as a stall, so a slow consumer causes none.
 type body struct {
@@ -16,6 +19,8 @@ type body struct {
 	err   error // why the body could not be resumed
 
 	current    reply
+	transfer   *transfer
+	crawled    bool        // current is to be replaced
 	watchdog   *time.Timer // cancels current
 	timeout    time.Duration
 	stalled    bool  // the watchdog has fired
@@ -23,8 +28,8 @@ type body struct {
 	longestGap time.Duration
 }
 
-func newBody(ctx context.Context, s *store, want byteRange, first reply) *body {
-	b := &body{ctx: ctx, store: s, rest: want, timeout: s.policy.stallTimeout(), resumedAt: -1}
+func newBody(ctx context.Context, s *store, want byteRange, first reply, t *transfer) *body {
+	b := &body{ctx: ctx, store: s, rest: want, transfer: t, timeout: s.policy.stallTimeout(), resumedAt: -1}
 	b.use(first)
 	return b
 }
@@ -32,7 +37,7 @@ func newBody(ctx context.Context, s *store, want byteRange, first reply) *body {
 // use continues the body with r.
 func (b *body) use(r reply) {
 	b.current = r
-	b.stalled = false
+	b.stalled, b.crawled = false, false
 	b.watchdog = time.AfterFunc(b.timeout, r.cancel)
 	b.watchdog.Stop()
 }
@@ -40,7 +45,7 @@ func (b *body) use(r reply) {
 // Read implements io.Reader.
 func (b *body) Read(p []byte) (int, error) {
 	for b.err == nil {
-		if b.stalled {
+		if b.stalled || b.crawled {
 			b.err = b.resume()
 			continue
 		}
@@ -66,21 +71,25 @@ func (b *body) readCurrent(p []byte) (int, error) {
 
 	began := time.Now()
 	n, err := b.current.Read(p)
-	b.longestGap = max(b.longestGap, time.Since(began))
+	waited := time.Since(began)
+	b.longestGap = max(b.longestGap, waited)
 	b.stalled = isWatched && !b.watchdog.Stop()
 
 	b.rest.off += int64(n)
 	b.rest.n -= int64(n)
+	if next := b.transfer.advance(int64(n), waited, b.rest.n, 0); next != nil {
+		b.transfer, b.crawled = next, true
+	}
 	return n, err
 }
 
-// resume replaces the stalled response. The timeout doubles, because on a crowded link every
+// resume replaces the current response. The timeout doubles, because on a crowded link every
 // response has long gaps.
 func (b *body) resume() error {
 	if b.rest.n == 0 {
 		return io.EOF
 	}
-	_ = b.current.Close() // its request has been canceled
+	_ = b.current.Close() // nothing more is needed from it
 	b.current.ReadCloser = http.NoBody
 
 	r, err := b.store.get(b.ctx, b.rest)
@@ -95,6 +104,7 @@ func (b *body) resume() error {
 
 // Close implements io.Closer.
 func (b *body) Close() error {
+	b.transfer.end(b.rest.n == 0)
 	b.store.policy.observeGap(b.longestGap)
 	return b.current.Close()
 }

@@ -1,4 +1,4 @@
-// Package hedge hides the bad luck of single GETs. A healthy object store answers a small share of
+// Package hedge hides the bad luck of single requests. A healthy store answers a small share of
 // its requests late, throttles a few at random, and stalls in the middle of some bodies. A second
 // request is unlikely to fail in the same way.
 //
@@ -7,6 +7,8 @@
 //   - A GET that is throttled without a Retry-After is sent again at once, so that one stray 503
 //     causes no backoff and does not lower the number of concurrent requests.
 //   - A body that stalls is closed, and resumed from its current position (body.go).
+//   - So is a body that crawls beside its peers (peers.go). A crawling PUT begins again (put.go).
+//     Canceling a request closes its connection, so the replacement gets another one.
 //
 // At most one GET in 25 is sent again, so a store that is slow for everyone gets little additional
 // load. A resumed body replaces its request, and does not count.
@@ -25,13 +27,14 @@ import (
 // Wrap returns a store that repeats the late and throttled GETs of s, except while overloaded returns
 // true, and resumes their stalled bodies. The store passes all other calls through.
 func Wrap(s objstore.Store, overloaded func() bool) objstore.Store {
-	return &store{Store: s, overloaded: overloaded, policy: newPolicy()}
+	return &store{Store: s, overloaded: overloaded, policy: newPolicy(), peers: &peers{window: getWindow}}
 }
 
 type store struct {
 	objstore.Store
 	overloaded func() bool
 	policy     *policy
+	peers      *peers
 }
 
 // Unwrap returns the store that s wraps.
@@ -57,11 +60,12 @@ func (r reply) Close() error {
 // GetRange implements [objstore.Store].
 func (s *store) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
 	want := byteRange{key, off, n}
+	measured := s.peers.begin()
 	r, err := s.get(ctx, want)
 	if err != nil {
 		return nil, err
 	}
-	return newBody(ctx, s, want, r), nil
+	return newBody(ctx, s, want, r, measured), nil
 }
 
 // get sends a GET, and repeats it once if the store has throttled it at random.
