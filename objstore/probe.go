@@ -65,7 +65,7 @@ type probe struct {
 }
 
 // Probe runs every operation on scratch keys below prefix ("" for the root of the bucket), and
-// determines the store's features. s must be bare: Probe retries only throttled requests and lost
+// determines the store's features. s must be bare: Probe retries only throttled requests and bad
 // connections, so that a wrong setting is reported immediately. Probe deletes its scratch objects
 // if the store allows it, and also those that a killed probe left more than an hour ago. The error
 // is one line that names the wrong setting, as far as the store reveals it, or every missing

@@ -17,8 +17,8 @@ var errProbeTimeout = fmt.Errorf("%w: request timed out after %v", ErrTransient,
 // several requests might never get past a rate limit as a whole.
 type probeClient struct{ s Store }
 
-// send retries a throttled request with backoff. After any other transient error except a timeout
-// it retries once, immediately, because servers and proxies close connections at any time.
+// send retries a throttled request with backoff. After any other transient error it retries once,
+// immediately, because any connection can be closed or hang.
 func (probeClient) send(ctx context.Context, request func(context.Context) error) error {
 	attempt := func() error {
 		attemptCtx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -30,7 +30,7 @@ func (probeClient) send(ctx context.Context, request func(context.Context) error
 		return err
 	}
 	err := RetryThrottled(ctx, attempt)
-	if errors.Is(err, ErrTransient) && !errors.Is(err, errProbeTimeout) && ctx.Err() == nil {
+	if errors.Is(err, ErrTransient) && ctx.Err() == nil {
 		return RetryThrottled(ctx, attempt)
 	}
 	return err

@@ -63,3 +63,19 @@ func TestRetryAfterOutlastsTimeout(t *testing.T) {
 		}
 	})
 }
+
+func TestProbeOutlastsOneHungRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, hung := sim.New(sim.Options{}), false
+		s.SetHook(func(ctx context.Context, op, _ string) error {
+			if op == "head" && !hung {
+				hung = true
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		})
+		if _, err := objstore.Probe(t.Context(), s, "p"); err != nil {
+			t.Error(err)
+		}
+	})
+}

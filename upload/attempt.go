@@ -232,6 +232,7 @@ func (u *uploader) sendObject(ctx context.Context, a *attempt, i int, features o
 		body.R = flow.Count(body.R, &u.flow.sent, float64(a.upload.Record.Size)/float64(body.Size))
 	}
 
+	store := a.activity.observe(opt.Store)
 	if o.Log && body.Size >= minScheduledSize {
 		a.activity.pause() // the try waits for older uploads, not for the store
 		began := time.Now()
@@ -242,12 +243,12 @@ func (u *uploader) sendObject(ctx context.Context, a *attempt, i int, features o
 		}
 		defer sender.leave()
 		body.R = sender
+		store = scheduledStore{store, sender, &a.activity}
 		a.activity.touch()
 	}
 
 	ctx, cancel := u.withTimeout(ctx)
 	defer cancel()
-	store := a.activity.observe(opt.Store)
 	if err := objstore.PutVerified(ctx, store, o.Key, body, put, features, opt.VerifyAlways); err != nil {
 		if errors.Is(err, objstore.ErrTooLarge) { // the probe's object was too small to detect this limit
 			return fmt.Errorf("%w (it has %d bytes)", err, o.Body.Size)

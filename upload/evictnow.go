@@ -61,7 +61,7 @@ const (
 // It evicts the segments that are due under local retention or, if all is set, every evictable
 // segment. Segments that are sealed after the call are ignored. EvictNow returns when each segment
 // is remote or is known to stay local. The Result gives the reasons for staying, such as the
-// broker's checkpoints or an upload that failed during the call. If progress is not nil, the
+// broker's checkpoints or an upload that kept failing during the call. If progress is not nil, the
 // calling goroutine calls it for each step.
 //
 // EvictNow fails with [ErrPaused] or [ErrStopped], with the volume's error if this mount is not the
@@ -136,10 +136,11 @@ func (b *Background) newRequest(ctx context.Context, topics func(string) bool, a
 
 // target is a partition with its segments that are to be evicted.
 type target struct {
-	p          *segments.Partition
-	rest       []pendingSegment // segments not yet evicted, oldest first
-	stuck      layout.Reason    // why rest[0] stays local; "" while that is unknown
-	progressed time.Time        // when it last made progress
+	p            *segments.Partition
+	rest         []pendingSegment // segments not yet evicted, oldest first
+	stuck        layout.Reason    // why rest[0] stays local; "" while that is unknown
+	progressed   time.Time        // when it last made progress
+	failingSince time.Time        // when the eviction of rest[0] first failed, if it is being retried
 }
 
 // pendingSegment is a segment that is to be evicted.
@@ -268,6 +269,7 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 			if wait {
 				return false
 			}
+			t.failingSince = time.Time{}
 			switch {
 			case why == "":
 				r.result.Evicted.add(w.bytes)
@@ -333,6 +335,7 @@ func (r *request) evict(ctx context.Context, t *target, s segments.Segment, pass
 		return untiered, false
 	}
 	if s.State == segments.Local {
+		t.failingSince = time.Time{}
 		r.b.uploader.makeUrgent(t.p)
 		why, final := r.b.uploader.shouldStopWaiting(t.p, s, r.began, refusalTimeout)
 		return why, !final
@@ -340,6 +343,10 @@ func (r *request) evict(ctx context.Context, t *target, s segments.Segment, pass
 	why, err := r.b.evict(ctx, t.p, s, pass, evictRehydrated)
 	switch {
 	case err != nil && ctx.Err() != nil:
+		return "", true
+	case err != nil && r.retriesEviction(t, err):
+		return "", true
+	case why == segments.ReasonUnreachable && r.retriesEviction(t, r.b.volume.StoreCheck.Err()):
 		return "", true
 	case err != nil:
 		r.b.opt.Log.Warn("eviction failed", "partition", t.p.Path(), "segment", s.Name(), "err", err)

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
@@ -137,8 +138,8 @@ func awaitsCheckpoint(why layout.Reason) bool {
 }
 
 // tooLargeBackoffMax is the maximum backoff for a segment that the store, or a proxy in front of
-// it, rejects as too large. It is long because an operator has to change a setting there, and each
-// try may transfer the whole segment.
+// it, rejects as too large or too slow. It is long because an operator has to change a setting there,
+// and each try may transfer the whole segment.
 const tooLargeBackoffMax = 5 * time.Minute
 
 // failed schedules another try. If the store itself is at fault, all partitions wait for it.
@@ -146,7 +147,7 @@ func (u *uploader) failed(r result) {
 	opt := &u.b.opt
 	outage := r.store
 	longest := opt.BackoffMax
-	if errors.Is(r.err, objstore.ErrTooLarge) {
+	if errors.Is(r.err, objstore.ErrTooLarge) || errors.Is(r.err, flow.ErrTimeLimit) {
 		outage = false
 		longest = max(longest, tooLargeBackoffMax)
 	}
@@ -227,7 +228,8 @@ func (u *uploader) reasonLocal(p *segments.Partition, s segments.Segment) layout
 // shouldStopWaiting reports whether a caller that has waited for the upload of s since the given time should
 // stop waiting. That is the case if s is rejected, if a try that began during the wait has failed,
 // or if s has been refused for the duration timeout. The failure of an earlier try counts only
-// after timeout, because its cause may be an outage that is over.
+// after timeout, because its cause may be an outage that is over. Failures that may be bad luck do not
+// count.
 func (u *uploader) shouldStopWaiting(p *segments.Partition, s segments.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -241,6 +243,8 @@ func (u *uploader) shouldStopWaiting(p *segments.Partition, s segments.Segment, 
 	switch {
 	case q.waiting == 0 || q.next.Start != s.Start:
 		return "", false
+	case q.lastFailure.After(since) && u.b.mayBeBadLuck(q.lastErr, q.lastFailure.Sub(later(q.failingSince, since))):
+		return ReasonFailing, false
 	case q.lastFailure.After(since):
 		return ReasonFailing, q.lastTry.After(since) || time.Since(q.lastFailure) >= timeout
 	case q.refused != "":

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 const (
@@ -29,6 +30,21 @@ const reasonHangs layout.Reason = "the store does not accept its upload"
 
 // errStalled is the error of a command that has stopped waiting.
 var errStalled = errors.New("no progress")
+
+// mayBeBadLuck reports whether EvictNow waits for another try after failures that span the given
+// time. It waits for as long as the status reports neither an outage nor failing uploads.
+func (b *Background) mayBeBadLuck(err error, failing time.Duration) bool {
+	_, unreachable := b.opt.Away()
+	return objstore.Retryable(err) && !unreachable && failing < stalledAfter
+}
+
+// retriesEviction reports whether a target's next eviction is tried again after a failure.
+func (r *request) retriesEviction(t *target, err error) bool {
+	if t.failingSince.IsZero() {
+		t.failingSince = time.Now()
+	}
+	return r.b.mayBeBadLuck(err, time.Since(t.failingSince))
+}
 
 // awaitScan waits until all directories are read, for as long as that makes progress.
 func (b *Background) awaitScan(ctx context.Context) error {
@@ -55,6 +71,9 @@ func (r *request) abandonStalled(t *target) bool {
 		return false
 	}
 	wait := r.b.uploader.waitOf(t.p)
+	if !t.failingSince.IsZero() {
+		wait = uploadWait{why: segments.ReasonUnreachable, progressed: t.failingSince, timeout: stallTimeout}
+	}
 	t.progressed = later(t.progressed, wait.progressed)
 	idle := time.Since(t.progressed)
 	segment := t.p.Path() + "/" + backing.SegmentName(max(wait.baseOffset, t.rest[0].baseOffset))

@@ -1,6 +1,7 @@
 package upload
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"math"
@@ -28,7 +29,7 @@ const (
 //
 // Urgent senders have the slots, and then the oldest ones. A sender without a slot does not begin its
 // request. If it has begun already, it sends just enough to keep the request alive, so no byte is
-// sent twice.
+// sent twice. uplink_timelimit.go has other rules for a link whose requests are cut.
 type uplink struct {
 	sent     atomic.Int64 // bytes of all senders
 	reading  atomic.Int64 // nanoseconds that they have waited for those bytes
@@ -38,7 +39,8 @@ type uplink struct {
 	mu         sync.Mutex // guards the fields below; taken after the uploader's mu
 	senders    []*sender  // oldest first
 	slots      int
-	bottleneck flow.Limit // why more slots did not help; None if that is not known
+	bottleneck flow.Limit    // why more slots did not help; None if that is not known
+	timeLimit  time.Duration // of a request; 0 if none is known
 }
 
 func newUplink(dispatch wakeup) *uplink { return &uplink{dispatch: dispatch, slots: 1} }
@@ -50,10 +52,18 @@ type sender struct {
 	body io.ReaderAt
 	size int64
 
+	// Only the PUT and its reads use these fields.
+	cancel   context.CancelCauseFunc // ends the PUT
+	failure  objstore.LastError
+	handled  error         // the failure that endRequest saw last
+	cutAfter time.Duration // the age of the last request that was cut
+	cutTwice error         // wraps flow.ErrTimeLimit, or is nil
+
 	// The link's mu guards the fields below.
 	slotSince time.Time // zero without a slot
-	firstRead time.Time
-	read      int64     // bytes
+	firstRead time.Time // of the current request
+	lastRead  time.Time
+	position  int64     // of that request in the body
 	nextRead  time.Time // when the next read is overdue
 	finished  bool      // the last byte was read; a retry resets it
 }
@@ -117,8 +127,13 @@ func (l *uplink) assign() (sending, waiting int) {
 		}
 	}
 
+	ranked := append(urgent, ordinary...)
+	if l.timeLimit > 0 {
+		slices.SortStableFunc(ranked, func(a, b *sender) int { return cmp.Compare(b.position, a.position) })
+	}
+
 	now := time.Now()
-	for _, s := range append(urgent, ordinary...) {
+	for _, s := range ranked {
 		if sending == l.slots {
 			s.slotSince = time.Time{}
 			waiting++
@@ -152,8 +167,15 @@ func (s *sender) leave() {
 
 // ReadAt implements io.ReaderAt.
 func (s *sender) ReadAt(p []byte, off int64) (int, error) {
+	if off == 0 {
+		s.endRequest()
+	}
 	s.beginRead()
 	if !s.maySend() {
+		if s.link.limited() {
+			s.cancel(errNoSlot)
+			return 0, errNoSlot
+		}
 		if err := s.link.await(s.ctx, time.After(keepAliveInterval), s.maySend); err != nil {
 			return 0, err
 		}
@@ -163,7 +185,7 @@ func (s *sender) ReadAt(p []byte, off int64) (int, error) {
 	n, err := s.body.ReadAt(p, off)
 	s.link.reading.Add(int64(time.Since(began)))
 	s.link.sent.Add(int64(n))
-	s.endRead(n, off+int64(n) == s.size)
+	s.endRead(off + int64(n))
 	return n, err
 }
 
@@ -175,24 +197,29 @@ func (s *sender) beginRead() {
 	if s.firstRead.IsZero() {
 		s.firstRead = time.Now()
 	}
+
+	s.lastRead = time.Now()
+	if time.Since(s.firstRead).Seconds() > timeLimitMargin*s.link.timeLimit.Seconds() {
+		s.link.timeLimit = 0
+	}
 }
 
-func (s *sender) endRead(n int, last bool) {
+func (s *sender) endRead(position int64) {
 	s.link.mu.Lock()
 	defer s.link.mu.Unlock()
-	s.read += int64(n)
+	s.position = position
 
 	// A socket accepts bytes in bursts, which are far apart on a very thin link. Once the sender's rate
 	// is known, the next read is due when the socket has had the time to drain.
 	gap := stall.MaxUploadGap.Seconds()
-	if delivered := s.read - socketBytes; delivered > 0 {
+	if delivered := position - socketBytes; delivered > 0 {
 		drain := time.Since(s.firstRead).Seconds() * socketBytes / float64(delivered)
 		gap = min(gap, keepAliveInterval.Seconds()+drain)
 	}
 	s.nextRead = time.Now().Add(time.Duration(gap * float64(time.Second)))
 
 	// The link must not be idle while the store prepares its response.
-	if last {
+	if position == s.size {
 		s.finished = true
 		s.link.assign()
 	}

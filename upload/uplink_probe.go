@@ -14,8 +14,8 @@ const (
 	// which half as many may lower it.
 	minGain = 0.15
 	maxLoss = 0.1
-	// fastRate is a rate in bytes per second at which a segment is stored soon enough. There is always
-	// a slot for each such part of the total, so no probe slows down a fast store.
+	// fastRate is a rate in bytes per second at which a segment is stored soon enough. There is a slot
+	// for each such part of the total, so no probe slows down a fast store.
 	fastRate = 16 << 20
 
 	// The time between two probes in the same direction doubles from minProbeInterval, which corrects
@@ -37,12 +37,20 @@ const (
 // sample is a measurement of the uplink.
 type sample struct {
 	rate       float64    // bytes per second
+	needed     float64    // see neededRate
 	senders    float64    // the average number that had a slot
 	bottleneck flow.Limit // what the senders mostly waited for
 }
 
-// minSlots returns the fewest slots that the rate calls for.
-func (s sample) minSlots() int { return int(s.rate/fastRate) + 1 }
+// minSlots returns the fewest slots that the rate calls for. Each request must still finish in half
+// of its time limit, because one that a probe has begun waits for another one first.
+func (s sample) minSlots() int {
+	inTime := max(int(s.rate/(2*s.needed)), 1)
+	return min(int(s.rate/fastRate)+1, inTime)
+}
+
+// rateOfEach returns the rate of one sender.
+func (s sample) rateOfEach() float64 { return s.rate / s.senders }
 
 // run adapts the slots until ctx ends. It is idle unless several segments are to be sent.
 func (l *uplink) run(ctx context.Context) {
@@ -108,7 +116,9 @@ func (l *uplink) tryMore(ctx context.Context, base sample) bool {
 		}
 
 		added := more.senders/base.senders - 1 // less than 1 if too few were waiting
-		if more.rate < base.rate*(1+minGain*added) {
+		gains := more.rate >= base.rate*(1+minGain*added)
+		tooSlow := l.limited() && more.rateOfEach() < min(timeLimitMargin*more.needed, (1-maxLoss)*base.rateOfEach())
+		if !gains || tooSlow {
 			l.reduce(ctx, slots, base.bottleneck, more)
 			return false
 		}
@@ -122,7 +132,7 @@ func (l *uplink) tryMore(ctx context.Context, base sample) bool {
 func (l *uplink) tryFewer(ctx context.Context, base sample) bool {
 	sending, _ := l.counts()
 	fewer := max(sending/2, base.minSlots())
-	if fewer >= sending || base.rate == 0 {
+	if fewer >= sending || base.rate == 0 || l.limited() {
 		return false
 	}
 
@@ -187,6 +197,7 @@ func (l *uplink) measure(ctx context.Context) (_ sample, ok bool) {
 		}
 
 		s := sample{rate: float64(sent) / took.Seconds(), senders: float64(sum) / float64(ticks), bottleneck: flow.Link}
+		s.needed = l.neededRate()
 		reading := time.Duration(l.reading.Load() - readingBefore)
 		if reading.Seconds() > s.senders*took.Seconds()/2 {
 			s.bottleneck = flow.DiskOrCPU

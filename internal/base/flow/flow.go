@@ -4,6 +4,7 @@
 package flow
 
 import (
+	"errors"
 	"slices"
 	"time"
 )
@@ -21,6 +22,9 @@ const (
 	Link            Limit = "link"
 	DiskOrCPU       Limit = "disk-or-cpu"
 )
+
+// ErrTimeLimit means that two requests for one upload were cut after the same time.
+var ErrTimeLimit = errors.New("requests are cut at a time limit")
 
 // Sample is the state of a flow. Its numbers are bytes before compression. Only their differences
 // have a meaning, and only between consecutive samples that have a limit.

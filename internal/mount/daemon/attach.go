@@ -81,7 +81,9 @@ func (a *attachCommands) putCopy(ctx context.Context, key string, body objstore.
 	if metadata != nil {
 		o.StorageClass = c.Store.StorageClass()
 	}
-	return a.uploads.Put(ctx, key, body, o)
+
+	// The store for uploads gives up soon, because the uploader and the backup have their own retries.
+	return objstore.WithRetry(a.uploads, objstore.RetryOptions{}).Put(ctx, key, body, o)
 }
 
 // openSource returns the mount's own connection if a URL names its bucket. Otherwise it opens

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,6 +59,15 @@ func TestCopiesObeyTheUploadBandwidth(t *testing.T) {
 		err := a.putCopy(t.Context(), "copy", objstore.BytesBody(make([]byte, 10*bandwidth)), nil)
 		if took := time.Since(began); err != nil || took < 9*time.Second {
 			t.Errorf("the copy took %v: %v", took, err)
+		}
+
+		// The retries of the store for uploads end after a second cut.
+		store.SetHook(func(context.Context, string, string) error {
+			store.SetHook(nil)
+			return objstore.ErrTransient
+		})
+		if err := a.putCopy(t.Context(), "unlucky", objstore.BytesBody(nil), nil); err != nil {
+			t.Error(err)
 		}
 	})
 }

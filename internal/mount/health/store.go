@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
@@ -96,6 +97,9 @@ func uploadsFail(m mount) finding {
 	fix := "`tierfs probe --from STORE` with the settings of this mount shows which operation the store rejects"
 	if is, found := encryptionCause(m.UploadStalledWhy); found {
 		fix = is.fix
+	}
+	if strings.Contains(m.UploadStalledWhy, flow.ErrTimeLimit.Error()) {
+		fix = "raise the time limit of the proxy in front of the store, or upload.bandwidth if that is set, or use smaller segments"
 	}
 	return finding{
 		problem: fmt.Sprintf("uploads fail, and %s are waiting to be uploaded", size(m.UploadLagBytes)), detail: m.UploadStalledWhy,

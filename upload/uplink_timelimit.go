@@ -1,0 +1,118 @@
+package upload
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/internal/base/stall"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// A proxy may cut each request after a fixed time. The uplink takes a request that fails while it is
+// sending for such a cut, and believes that time limit until another request outlasts it. Meanwhile:
+//
+//   - Each cut takes a slot away, and the probe adds none that would make the requests too slow.
+//   - The requests that have sent the most keep the slots, even against urgent ones.
+//   - A request without a slot is canceled, because waiting would use up its time.
+const (
+	// usualTimeLimit is the default of Traefik.
+	usualTimeLimit = time.Minute
+	// minTimeLimit is the age below which a failure is an ordinary one.
+	minTimeLimit = 5 * time.Second
+	// timeLimitMargin is the factor by which a request must differ from the limit to be clear of it.
+	timeLimitMargin = 1.25
+)
+
+var errNoSlot = fmt.Errorf("%w: the request has lost its slot", context.Canceled)
+
+// scheduledStore is the store for the PUT whose body is a sender.
+type scheduledStore struct {
+	objstore.Store
+	sender   *sender
+	activity *activity
+}
+
+// Unwrap implements storevalue.Wrapper.
+func (st scheduledStore) Unwrap() objstore.Store { return st.Store }
+
+// Put begins again whenever the request was canceled for lack of a slot.
+func (st scheduledStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+	s := st.sender
+	for {
+		requestCtx, cancel := context.WithCancelCause(objstore.WithLastError(ctx, &s.failure))
+		s.cancel = cancel
+		err := st.Store.Put(requestCtx, key, body, opts)
+		cancel(nil)
+		if err == nil {
+			return nil
+		}
+
+		s.endRequest()
+		if s.cutTwice != nil {
+			return s.cutTwice
+		}
+		if !errors.Is(context.Cause(requestCtx), errNoSlot) {
+			return err
+		}
+
+		st.activity.pause()
+		resume := stall.Pause(ctx)
+		err = s.link.await(ctx, nil, s.maySend)
+		resume()
+		st.activity.touch()
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// endRequest learns from the end of a request that has not succeeded, if the sender has made one.
+func (s *sender) endRequest() {
+	l := s.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	// The store's own retries show only in s.failure.
+	failure := s.failure.Get()
+	failed := errors.Is(failure, objstore.ErrTransient) && !errors.Is(failure, s.handled)
+	wasSending := s.position > 0 && !s.finished && !time.Now().After(s.nextRead)
+	age, sent := s.lastRead.Sub(s.firstRead), s.position
+	s.handled, s.position = failure, 0
+	s.firstRead = time.Time{}
+	if !failed || !wasSending || age < minTimeLimit {
+		return
+	}
+
+	if (age - s.cutAfter).Abs() < age/10 {
+		s.cutTwice = fmt.Errorf("%w of about %v, which sufficed for %d %% of a segment: %w",
+			flow.ErrTimeLimit, age.Round(time.Second), 100*sent/s.size, failure)
+	}
+	s.cutAfter, l.timeLimit = age, age
+
+	sending, _ := l.assign()
+	l.slots = max(sending-1, 1)
+}
+
+// limited reports whether a time limit is known.
+func (l *uplink) limited() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.timeLimit > 0
+}
+
+// neededRate returns the rate in bytes per second at which the largest body just meets the time
+// limit, or the usual one if none is known.
+func (l *uplink) neededRate() float64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	largest := int64(minScheduledSize)
+	for _, s := range l.senders {
+		largest = max(largest, s.size)
+	}
+	return float64(largest) / cmp.Or(l.timeLimit, usualTimeLimit).Seconds()
+}

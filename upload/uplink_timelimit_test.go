@@ -1,0 +1,143 @@
+package upload
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/base/sleep"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// proxy cuts each PUT of a segment after the time that limit returns.
+type proxy struct {
+	objstore.Store
+	limit func() time.Duration
+}
+
+func (p proxy) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+	if !strings.HasSuffix(key, ".log") {
+		return p.Store.Put(ctx, key, body, opts)
+	}
+	limited, cancel := context.WithTimeoutCause(ctx, p.limit(), fmt.Errorf("%w: connection reset", objstore.ErrTransient))
+	defer cancel()
+	return p.Store.Put(limited, key, body, opts)
+}
+
+func behindProxy(s objstore.Store, n *network, limit func() time.Duration) objstore.Store {
+	return objstore.WithRetry(proxy{networkStore{s, n}, limit}, objstore.RetryOptions{Patience: StoreRetryTimeout})
+}
+
+// cutFirst returns a limit for only the first requests.
+func cutFirst(requests int32, after time.Duration) func() time.Duration {
+	var seen atomic.Int32
+	return func() time.Duration {
+		if seen.Add(1) > requests {
+			return time.Hour
+		}
+		return after
+	}
+}
+
+type sink struct{ objstore.Store }
+
+func (sink) Put(context.Context, string, objstore.Body, objstore.PutOptions) error { return nil }
+
+// putAll stores segments of 1 GiB, and returns how long that took.
+func putAll(t *testing.T, store objstore.Store, segments int) time.Duration {
+	l, began := runUplink(t), time.Now()
+	put := func() error {
+		s := mustJoin(t.Context(), t, l)
+		defer s.leave()
+		return scheduledStore{store, s, &activity{}}.Put(t.Context(), "0.log", objstore.Body{R: s, Size: s.size}, objstore.PutOptions{})
+	}
+
+	var all sync.WaitGroup
+	for range segments {
+		all.Go(func() {
+			for range 5 {
+				if put() == nil {
+					return
+				}
+			}
+			t.Error("a segment is not stored")
+		})
+	}
+	all.Wait()
+	return time.Since(began)
+}
+
+func TestProxyWithTimeLimit(t *testing.T) {
+	for _, c := range []struct {
+		link, perRequest int64 // MiB/s
+		seconds          time.Duration
+		segments         int
+	}{{50, 0, 60, 5}, {50, 0, 30, 5}, {50, 40, 60, 5}, {20, 0, 60, 5}, {5, 0, 300, 5}, {100, 30, 60, 16}, {100, 0, 15, 16}} {
+		synctest.Test(t, func(t *testing.T) {
+			n := &network{total: c.link << 20, perRequest: c.perRequest << 20}
+			took := putAll(t, behindProxy(sink{}, n, func() time.Duration { return c.seconds * time.Second }), c.segments)
+
+			size := int64(c.segments) << 30
+			sent, slowdown := float64(n.sent)/float64(size), took.Seconds()/timeFor(size, n.total).Seconds()
+			t.Logf("%+v: %.2f bytes per byte, in %.2f times the link's time", c, sent, slowdown)
+			if sent > 1.3 || slowdown > 1.5 {
+				t.Error("too much")
+			}
+		})
+	}
+}
+
+// One broken connection looks like a time limit, which must not slow down a fast store.
+func TestOneCutIsForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{total: Unlimited, perRequest: 30 << 20}
+		took := putAll(t, behindProxy(sink{}, n, cutFirst(1, 8*time.Second)), 8)
+		if took > time.Minute || n.sent > 17<<29 {
+			t.Errorf("%d MiB were sent in %v", n.sent>>20, took)
+		}
+	})
+}
+
+func TestStatusNamesTheTimeLimit(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.fillLarge("a-0", 1)
+		w.opt.Store = behindProxy(w.store, &network{total: 64 << 10}, func() time.Duration { return 20 * time.Second })
+		w.open()
+		w.after(5 * time.Minute)
+		if s := w.b.Status(); !regexp.MustCompile(`time limit of about (18|19|20)s`).MatchString(s.StalledWhy) {
+			t.Errorf("the status says %q", s.StalledWhy)
+		}
+	})
+}
+
+func TestEvictNowOutlastsBadLuck(t *testing.T) {
+	for name, c := range map[string]struct{ cuts, slowHeads int32 }{"cuts": {2, 0}, "one HEAD": {0, 1}, "two HEADs": {0, 2}} {
+		bubble(t, func(w *world) {
+			w.fillLarge("a-0", 1)
+			w.checkpoint(map[string]uint64{"a-0": 1250})
+			w.opt.Store = behindProxy(w.store, &network{total: 64 << 10}, cutFirst(c.cuts, 20*time.Second))
+			w.open()
+			if c.slowHeads > 0 {
+				w.after(time.Minute)
+			}
+			var heads atomic.Int32
+			w.store.SetHook(func(ctx context.Context, op, _ string) error {
+				if op == "head" && heads.Add(1) <= c.slowHeads {
+					sleep.For(ctx, 6*time.Second)
+				}
+				return ctx.Err()
+			})
+
+			r, err := w.b.EvictNow(context.Background(), nil, true, nil)
+			if err != nil || r.Cause != nil || r.Evicted.Segments != 1 {
+				t.Errorf("%s: got %+v, %v", name, r, err)
+			}
+		})
+	}
+}
