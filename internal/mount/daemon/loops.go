@@ -48,6 +48,7 @@ func (d *daemon) runBackground() (stop func() error) {
 	var result error
 	running.Go(func() { result = d.background.Run(ctx) })
 	running.Go(func() { d.manifests.Run(ctx) })
+	running.Go(func() { d.volume.Collector.Measure(ctx) })
 	if d.backup != nil {
 		running.Go(func() { d.backup.Run(ctx) })
 	}

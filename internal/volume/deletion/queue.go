@@ -26,6 +26,11 @@ type Tombstone struct {
 	blocked bool          // by a missing or quarantined segment; see [Queue.Unblock]
 	// suspended is set while a [Retainer] keeps the upload beyond the grace period.
 	suspended bool
+
+	// See sizes.go.
+	uncertain bool  // the store has yet to be asked for the segment's object
+	absent    bool  // there is no such object
+	measured  int64 // its size, if the store has reported it
 }
 
 // QueueOptions configure a [Queue].
@@ -79,7 +84,7 @@ func (q *Queue) Wake() {
 
 // Add queues a tombstone that the caller has made durable, and starts its grace period.
 func (q *Queue) Add(rec marker.Marker) {
-	q.put(Tombstone{name: backing.UploadFile(rec), Record: rec, Due: time.Now().Add(q.opt.Grace)})
+	q.put(Tombstone{name: backing.UploadFile(rec), Record: rec, Due: time.Now().Add(q.opt.Grace), uncertain: rec.Size == 0})
 	q.Wake()
 }
 

@@ -37,7 +37,7 @@ func (q *Queue) Load(found func(inode handle.Handle, rec marker.Marker)) error {
 			return err
 		}
 		age := now.Sub(time.Unix(st.Ctim.Unix()))
-		t := Tombstone{name: name, Record: rec, Due: now.Add(gracePeriod - min(max(age, 0), gracePeriod))}
+		t := Tombstone{name: name, Record: rec, Due: now.Add(gracePeriod - min(max(age, 0), gracePeriod)), uncertain: true}
 		if rec, err := marker.Read(dir, name); err == nil {
 			if inode, err := handle.At(dir, name); err == nil {
 				t.Record = rec
@@ -52,7 +52,13 @@ func (q *Queue) Load(found func(inode handle.Handle, rec marker.Marker)) error {
 
 // MoveMarker runs [MoveMarker] as the durable step with this name, and queues the tombstone.
 func (q *Queue) MoveMarker(step string, dir int, name string, rec marker.Marker) error {
-	return q.addAfter(step, rec, func(tombstone string) error { return MoveMarker(dir, name, q.opt.Dir, tombstone) })
+	err := q.addAfter(step, rec, func(tombstone string) error { return MoveMarker(dir, name, q.opt.Dir, tombstone) })
+
+	wasIntent := name == backing.UploadFile(rec) // other markers have the name of their segment
+	if wasIntent {
+		q.update(name, func(t *Tombstone) { t.uncertain, t.absent = true, true })
+	}
+	return err
 }
 
 // MoveMarker durably turns the marker file name in dir into the file tombstone in the directory

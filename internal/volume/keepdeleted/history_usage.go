@@ -34,8 +34,8 @@ func (k *Keeper) Removed() iter.Seq[marker.Marker] {
 				return
 			}
 		}
-		for _, t := range k.opt.Queue.List() {
-			if t.Record.Size > 0 && !yield(t.Record) {
+		for _, rec := range k.opt.Queue.Stored() {
+			if !yield(rec) {
 				return
 			}
 		}
