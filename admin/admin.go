@@ -176,6 +176,8 @@ type Status struct {
 
 	// Backup is nil if backup.enabled is off and the store has no tails of the volume.
 	Backup *Backup `json:"backup,omitempty"`
+	// BackupExcluded has the topics that are not backed up, and to which Backup does not apply.
+	BackupExcluded []Exclusion `json:"backup_excluded,omitempty"`
 	// Kafka is nil without kafka.bootstrap_servers.
 	Kafka *KafkaConnection `json:"kafka,omitempty"`
 	// LostRecords lists the recent losses, the newest first. MoreLostRecords counts further ones.

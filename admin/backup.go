@@ -24,3 +24,10 @@ type Backup struct {
 	// Error is why the last round failed or left out a partition.
 	Error string `json:"error,omitempty"`
 }
+
+// Exclusion describes the topics that the backup leaves out for one cause.
+type Exclusion struct {
+	Topics string `json:"topics"` // for people: some names, and the number of the others
+	Cause  string `json:"cause"`  // "rehydrate --off" or "tiered_storage = false"
+	Fix    string `json:"fix"`    // how to include them
+}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -12,7 +13,10 @@ import (
 func (t statusTable) backup(s *admin.Status) {
 	switch {
 	case s.Backup != nil:
-		t.row("backup", "%s", backupText(s.Backup))
+		t.row("backup", "%s", backupText(s.Backup, len(s.BackupExcluded) > 0))
+		for _, e := range s.BackupExcluded {
+			t.row("not backed up", "%s", health.ExclusionText(e))
+		}
 		if s.Kafka == nil && s.Backup.State != "unsupported" && s.Backup.State != "deleting" {
 			t.row("cluster state", "not saved: a lost cluster would lose group offsets, topic settings and ACLs; "+
 				"set kafka.bootstrap_servers, and run `tierfs reload --restart`")
@@ -25,7 +29,7 @@ func (t statusTable) backup(s *admin.Status) {
 	}
 }
 
-func backupText(b *admin.Backup) string {
+func backupText(b *admin.Backup, partial bool) string {
 	text := "all committed records are in the store"
 	switch {
 	case b.State == "unsupported":
@@ -36,6 +40,8 @@ func backupText(b *admin.Backup) string {
 		text = fmt.Sprintf("the oldest committed record that is in no store is %s old, in %s", secondsAsDuration(b.AgeSeconds), printable(b.Oldest))
 	case b.LastRound.IsZero():
 		text = "no round is complete yet"
+	case partial:
+		text = "up to date, except for the following topics"
 	}
 	return text + when(b.Packs > 0, fmt.Sprintf("; %s in %s", human.Size(b.Bytes), human.Quantity(b.Packs, "pack"))) +
 		when(b.Error != "", "; "+printable(b.Error))

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -12,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/overview"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/internal/mount/health"
 )
 
 // printClusters prints the problems of each cluster, and then its volumes and totals unless
@@ -26,6 +28,7 @@ func printClusters(w io.Writer, r *overview.Report, location string, onlyProblem
 		if err := printClusterVolumes(w, &c, r.Now); err != nil {
 			return err
 		}
+		printClusterExclusions(w, &c)
 		if err := printClusterTotals(w, &c.Totals); err != nil {
 			return err
 		}
@@ -62,6 +65,9 @@ func printClusterProblems(w io.Writer, c *overview.Cluster, now time.Time) {
 		out.line("", "not checked", "whether every broker has a mount: no mount reports a running broker, which could list the others")
 	default:
 		out.line("", "not checked", "whether every broker runs and has a mount: no mount reports a connection to Kafka (kafka.bootstrap_servers)")
+		if slices.ContainsFunc(c.Volumes, func(v overview.Volume) bool { return v.Summary != nil && v.Summary.Backup == "on" }) {
+			out.line("", "not saved", "the backup gets no group offsets, topic settings and ACLs without that connection")
+		}
 	}
 }
 
@@ -97,6 +103,24 @@ func printClusterVolumes(w io.Writer, c *overview.Cluster, now time.Time) error 
 	return table.Flush()
 }
 
+// printClusterExclusions prints what the backups of the volumes leave out.
+func printClusterExclusions(w io.Writer, c *overview.Cluster) {
+	volumes := map[string][]string{} // by the text of an exclusion
+	for _, v := range c.Volumes {
+		if v.Summary == nil {
+			continue
+		}
+		for _, e := range v.Summary.BackupExcluded {
+			text := health.ExclusionText(e)
+			volumes[text] = append(volumes[text], v.Name)
+		}
+	}
+
+	for _, text := range slices.Sorted(maps.Keys(volumes)) {
+		fmt.Fprintf(w, "\nNot backed up by %s: %s\n", printable(strings.Join(volumes[text], ", ")), printable(text))
+	}
+}
+
 func diskShare(s summary.Sizes) string {
 	if s.DiskSize == 0 {
 		return "unknown"
@@ -106,7 +130,7 @@ func diskShare(s summary.Sizes) string {
 
 func backupAge(s *summary.Summary) string {
 	if s.Backup == "on" {
-		return secondsAsDuration(s.BackupAgeSeconds).String()
+		return secondsAsDuration(s.BackupAgeSeconds).String() + when(len(s.BackupExcluded) > 0, " (partial)")
 	}
 	return orElse(s.Backup, "off")
 }

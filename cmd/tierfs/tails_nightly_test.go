@@ -4,6 +4,7 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -65,5 +66,40 @@ func TestBackupOfAMount(t *testing.T) {
 		if left, _ := filepath.Glob(filepath.Join(w.store, "*", "*", ".tierfs", pattern)); len(left) > 0 {
 			t.Errorf("the store still has %v", left)
 		}
+	}
+}
+
+// Each statement about the backup names the topic of a trial that has ended with rehydrate --off.
+func TestBackupNamesWhatItExcludes(t *testing.T) {
+	w := newWorld(t, 1)
+	w.write("meta.properties", []byte("node.id=1\ncluster.id=c\n"))
+	w.write("orders-0/partition.metadata", []byte("version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ"))
+	w.mount()
+	w.must("rehydrate", "--off", w.backingDir)
+	w.stop()
+
+	says := func(fix string, args ...string) {
+		wait.Eventually(t, fmt.Sprint(args, " names the topic"), func() bool {
+			out := strings.Join(strings.Fields(w.run(args...).stdout), " ")
+			return strings.Contains(out, "orders") && strings.Contains(out, fix) && !strings.Contains(out, "all committed")
+		})
+	}
+	for fix, tiered := range map[string]bool{"turn-tiering-on-again": true, "change that setting": false} {
+		settings := filepath.Join(t.TempDir(), "tierfs.toml")
+		text := fmt.Appendf(nil, "[backup]\nenabled = true\ninterval = \"2 s\"\n[retention]\ntiered_storage = %t\n", tiered)
+		if err := os.WriteFile(settings, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		says(fix, "doctor", "--config", settings, w.backingDir)
+
+		w.mount("--config", settings)
+		wait.Eventually(t, "a round is complete", func() bool { return !w.status().Backup.LastRound.IsZero() })
+		says(fix, "status", w.backingDir)
+		says(fix, "doctor", w.backingDir)
+		says(fix, "status", "--from", w.status().Store.Location)
+		if w.hasProblem("backup-incomplete") != tiered {
+			t.Errorf("with tiered_storage = %t, the problems are %v", tiered, w.status().Problems)
+		}
+		w.stop()
 	}
 }

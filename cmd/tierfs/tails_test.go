@@ -43,7 +43,7 @@ func TestBackupText(t *testing.T) {
 		"no round is complete yet": {State: "on"},
 		"only Kafka":               {State: "unsupported", Error: "only Kafka"},
 	} {
-		if got := backupText(&b); got != want {
+		if got := backupText(&b, false); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -4,11 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"time"
 
+	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/layout"
 )
 
 // kafkaTimeout is how long `tierfs doctor` waits for a broker.
@@ -23,6 +30,64 @@ func diagnoseBackup(ctx context.Context, c *config.Config) []Diagnosis {
 		return []Diagnosis{{Finding: "the backup will have no topic settings, group offsets or ACLs", Fix: "set kafka.bootstrap_servers", Warning: true}}
 	}
 	return nil
+}
+
+// diagnoseExclusions names the topics that the backup leaves out.
+func diagnoseExclusions(all []admin.Exclusion) (found []Diagnosis) {
+	for _, e := range all {
+		d := Diagnosis{Finding: "the backup excludes " + health.ExclusionText(e)}
+		if problem, fix := health.UnexpectedExclusion(e); problem != "" {
+			d = Diagnosis{Finding: problem, Fix: fix, Warning: true}
+		}
+		found = append(found, d)
+	}
+	return found
+}
+
+// diagnoseUnmountedBackup is diagnoseExclusions for the next mount of a directory.
+func diagnoseUnmountedBackup(c *config.Config) []Diagnosis {
+	if !c.Backup.Enabled {
+		return nil
+	}
+	ended, err := endedTopics(c.Mount.Source)
+	if err != nil {
+		return []Diagnosis{{Finding: "which topics the backup excludes: " + err.Error(), NotChecked: true}}
+	}
+
+	_, err = os.Stat(filepath.Join(c.Mount.Source, backing.StateDir, backing.TieringOffFile))
+	return diagnoseExclusions(health.BackupExclusions(c, ended, err == nil))
+}
+
+// endedTopics returns the Kafka topics in a backing directory, and whether their tiering was ended.
+func endedTopics(backingDir string) (map[string]bool, error) {
+	kafka, err := layout.New(layout.Kafka, 0)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := os.ReadDir(backingDir)
+	if err != nil {
+		return nil, err
+	}
+
+	ended := map[string]bool{}
+	for _, entry := range entries {
+		p, excluded := kafka.Classify(entry.Name())
+		if excluded != "" || !entry.IsDir() {
+			continue
+		}
+
+		dir, err := os.Open(filepath.Join(backingDir, entry.Name()))
+		if err != nil {
+			return nil, err
+		}
+		state, err := backing.ReadPartition(int(dir.Fd()))
+		dir.Close()
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			return nil, fmt.Errorf("%s: %w", entry.Name(), err)
+		}
+		ended[p.Topic] = ended[p.Topic] || state.Never == segments.ReasonTieringOff
+	}
+	return ended, nil
 }
 
 // diagnoseKafka connects to a broker. A mount needs none, so only unusable settings are an error.

@@ -131,7 +131,8 @@ func diagnoseDirectory(ctx context.Context, runDir string, c *config.Config) []D
 	if used, ok := errors.AsType[*preflight.OpenFilesError](err); ok {
 		what := fmt.Sprintf("%s can be mounted when process %d (%s) has been stopped", backingDir, used.By.PID, used.By.Command)
 		fix := "stop the process just before you mount, and start it again afterwards"
-		return slices.Concat(diagnoseFormat(backingDir), diagnoseController(backingDir), []Diagnosis{{Finding: what, Fix: fix, Warning: true}})
+		return slices.Concat(diagnoseFormat(backingDir), diagnoseController(backingDir), diagnoseUnmountedBackup(c),
+			[]Diagnosis{{Finding: what, Fix: fix, Warning: true}})
 	}
 	if err != nil {
 		return []Diagnosis{{Finding: backingDir + " cannot be mounted now", Fix: human.OneLine(err)}}
@@ -139,7 +140,7 @@ func diagnoseDirectory(ctx context.Context, runDir string, c *config.Config) []D
 	defer unix.Close(dir.FD)
 	found := []Diagnosis{{Finding: backingDir + " can be mounted"}, diagnoseFileSystem(dir.FD, backingDir)}
 	return slices.Concat(found, diagnoseFormat(backingDir), diagnoseController(backingDir),
-		diagnoseLocation(c, dir.FD), diagnoseKeyless(ctx, c, dir.FD))
+		diagnoseLocation(c, dir.FD), diagnoseKeyless(ctx, c, dir.FD), diagnoseUnmountedBackup(c))
 }
 
 // diagnoseFormat warns if a directory that is not mounted has an untested storage format.
@@ -171,6 +172,8 @@ func diagnoseMount(ctx context.Context, runDir, backingDir string) (found []Diag
 	for _, problem := range s.Problems {
 		found = append(found, Diagnosis{Finding: problem.Problem, Fix: problem.Cure, Warning: problem.Severity == admin.SeverityWarning})
 	}
+	reported := func(d Diagnosis) bool { return d.Warning } // as a problem
+	found = append(found, slices.DeleteFunc(diagnoseExclusions(s.BackupExcluded), reported)...)
 	if s.Holder.Kind == string(holder.Systemd) {
 		found = append(found, diagnoseSystemd(ctx)...)
 	}

@@ -54,10 +54,11 @@ type Summary struct {
 	// SharingRatio is [admin.Shared.Ratio].
 	SharingRatio float64 `json:"sharing_ratio,omitempty"`
 	// Backup is [admin.Backup.State], "starting" before the first round, or empty without a backup.
-	Backup           string      `json:"backup,omitempty"`
-	BackupAgeSeconds float64     `json:"backup_age_seconds,omitempty"`
-	Cost             *admin.Cost `json:"cost,omitempty"`
-	StoragePrice     float64     `json:"storage_gib_month,omitempty"` // on which Cost is based
+	Backup           string            `json:"backup,omitempty"`
+	BackupAgeSeconds float64           `json:"backup_age_seconds,omitempty"`
+	BackupExcluded   []admin.Exclusion `json:"backup_excluded,omitempty"`
+	Cost             *admin.Cost       `json:"cost,omitempty"`
+	StoragePrice     float64           `json:"storage_gib_month,omitempty"` // on which Cost is based
 	// Brokers are the running brokers as Kafka lists them. It is empty without a working connection.
 	Brokers []Broker `json:"brokers,omitempty"`
 	// AutoSeedSeconds is kafka.auto_seed_timeout. It is 0 unless the mount seeds automatically and reaches

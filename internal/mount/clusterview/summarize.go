@@ -34,6 +34,7 @@ func Summarize(s *admin.Status) *summary.Summary {
 	}
 	if b := s.Backup; b != nil {
 		out.Backup = b.State
+		out.BackupExcluded = s.BackupExcluded
 		out.BackupAgeSeconds = max(0, b.AgeSeconds)
 		if b.State == "on" && b.LastRound.IsZero() {
 			out.Backup = "starting"

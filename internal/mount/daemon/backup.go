@@ -9,7 +9,9 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // newBackup returns the volume's backup. It returns nil if backup.enabled is off and no earlier mount
@@ -94,4 +96,20 @@ func (r *statusReporter) backupStatus() *admin.Backup {
 		LastRound: s.LastRound, Packs: int64(s.Packs), Bytes: s.Bytes, Error: message(s.Err),
 		Throughput: rates,
 	}
+}
+
+// backupExclusions returns the topics whose logs are [backup.Log.Off].
+func (r *statusReporter) backupExclusions(b *admin.Backup) []admin.Exclusion {
+	if b == nil || b.State != "on" {
+		return nil
+	}
+
+	ended := map[string]bool{}
+	for _, p := range r.volume.Table.Partitions() {
+		topic, reason := p.Name().Topic, p.Reason()
+		if reason == "" || reason == segments.ReasonTieringOff {
+			ended[topic] = ended[topic] || reason != ""
+		}
+	}
+	return health.BackupExclusions(r.settings.current(), ended, backing.TieringOff(r.volume.Disk.State))
 }

@@ -122,6 +122,7 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 	}
 	s.Encryption = r.keys.status(b.Encrypted)
 	s.Backup = r.backupStatus()
+	s.BackupExcluded = r.backupExclusions(s.Backup)
 	s.OwnerWhy = health.Advice(&s).Complete(message(b.Owner))
 	s.Kafka = r.kafkaStatus()
 	s.Seeding = r.autoSeeder.Status()

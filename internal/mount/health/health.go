@@ -70,6 +70,7 @@ var rules = []rule{
 	{"needs-attention", admin.SeverityWarning, needsAttention},
 	{"backup-behind", admin.SeverityWarning, backupBehind},
 	{"backup-fails", admin.SeverityWarning, backupFails},
+	{"backup-incomplete", admin.SeverityWarning, backupIncomplete},
 	{"uploads-behind", admin.SeverityWarning, uploadsBehind},
 	{"recovery-point", admin.SeverityWarning, recoveryPoint},
 	{"high-watermark", admin.SeverityWarning, highWatermark},

@@ -81,6 +81,9 @@ var problemCases = map[string]struct {
 	"backup-behind": {func(s *admin.Status) {
 		s.Backup = &admin.Backup{State: "on", IntervalSeconds: 60, AgeSeconds: 600, Oldest: "orders-0", Error: "too large"}
 	}, "orders-0|10m0s|too large"},
+	"backup-incomplete": {func(s *admin.Status) {
+		s.BackupExcluded = []admin.Exclusion{{Topics: "orders", Cause: "rehydrate --off"}}
+	}, "orders|tiered_storage = false"},
 	"backup-fails": {func(s *admin.Status) { s.Backup = &admin.Backup{State: "unsupported", Error: "the layout iggy"} }, "only Kafka|backup.enabled off|the layout iggy"},
 	"kafka-connection": {func(s *admin.Status) {
 		s.Kafka = &admin.KafkaConnection{BootstrapServers: "kafka-1:9092", Cause: "connection", Error: "refused", Since: now.Add(-time.Hour)}
