@@ -25,7 +25,7 @@ func TestNoEvictionWithoutTheStore(t *testing.T) {
 		began := time.Now()
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		if d := time.Since(began); r.Evicted.Segments != 0 || r.Stayed[segments.ReasonUnreachable].Segments != 4 || d > 10*time.Second {
+		if d := time.Since(began); r.Evicted.Segments != 0 || r.Stayed[segments.ReasonUnreachable].Segments != 4 || d > stallTimeout {
 			t.Errorf("after %v: %+v", d, r)
 		}
 		if s := w.b.Status(); s.NotEvictable[segments.ReasonUnreachable].Segments != 4 {

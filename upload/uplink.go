@@ -56,6 +56,7 @@ type sender struct {
 	cancel   context.CancelCauseFunc // ends the PUT
 	failure  objstore.LastError
 	handled  error         // the failure that endRequest saw last
+	delayed  bool          // the current request has waited for a slot
 	cutAfter time.Duration // the age of the last request that was cut
 	cutTwice error         // wraps flow.ErrTimeLimit, or is nil
 
@@ -171,11 +172,15 @@ func (s *sender) ReadAt(p []byte, off int64) (int, error) {
 		s.endRequest()
 	}
 	s.beginRead()
-	if !s.maySend() {
-		if s.link.limited() {
-			s.cancel(errNoSlot)
-			return 0, errNoSlot
-		}
+
+	waits := !s.maySend()
+	startsLate := s.delayed && off < s.size/8
+	if (waits || startsLate) && s.link.limited() {
+		s.cancel(errNoSlot)
+		return 0, errNoSlot
+	}
+	if waits {
+		s.delayed = true
 		if err := s.link.await(s.ctx, time.After(keepAliveInterval), s.maySend); err != nil {
 			return 0, err
 		}

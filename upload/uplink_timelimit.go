@@ -17,7 +17,8 @@ import (
 //
 //   - Each cut takes a slot away, and the probe adds none that would make the requests too slow.
 //   - The requests that have sent the most keep the slots, even against urgent ones.
-//   - A request without a slot is canceled, because waiting would use up its time.
+//   - A request without a slot is canceled, because waiting would use up its time. So is one that has
+//     waited already, and has sent little.
 const (
 	// usualTimeLimit is the default of Traefik.
 	usualTimeLimit = time.Minute
@@ -82,7 +83,7 @@ func (s *sender) endRequest() {
 	wasSending := s.position > 0 && !s.finished && !time.Now().After(s.nextRead)
 	age, sent := s.lastRead.Sub(s.firstRead), s.position
 	s.handled, s.position = failure, 0
-	s.firstRead = time.Time{}
+	s.firstRead, s.delayed = time.Time{}, false
 	if !failed || !wasSending || age < minTimeLimit {
 		return
 	}

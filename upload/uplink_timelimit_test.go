@@ -2,6 +2,7 @@ package upload
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -91,6 +92,24 @@ func TestProxyWithTimeLimit(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A request that has waited for its slot has too little time left, once a limit is known.
+func TestDelayedRequestBeginsAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		older, younger := twoSenders(t.Context(), t)
+		younger.cancel = func(error) {}
+		_, _ = younger.ReadAt(make([]byte, 1), 0) // blank never fails
+		older.link.timeLimit = time.Minute
+		older.leave()
+
+		if _, err := younger.ReadAt(make([]byte, 1), 1); !errors.Is(err, errNoSlot) {
+			t.Errorf("the delayed request gets %v", err)
+		}
+		if _, err := younger.ReadAt(make([]byte, 1), 0); err != nil {
+			t.Errorf("its replacement gets %v", err)
+		}
+	})
 }
 
 // One broken connection looks like a time limit, which must not slow down a fast store.
