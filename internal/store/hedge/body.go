@@ -10,6 +10,10 @@ import (
 // getWindow is short, because a thread of the broker may be waiting.
 const getWindow = 300 * time.Millisecond
 
+// newGetPeers begins with an assumed peer of 2 MiB/s, because no other GET may start until the first
+// one has ended. On a very thin link, that costs one more request.
+func newGetPeers() *peers { return &peers{window: getWindow, recent: []*transfer{{rate: 2 << 20}}} }
+
 // body reads a range over as many requests as its stalls make necessary. Only the time within Read
 // counts as a stall, so a slow consumer causes none.
 type body struct {
@@ -77,6 +81,10 @@ func (b *body) readCurrent(p []byte) (int, error) {
 
 	b.rest.off += int64(n)
 	b.rest.n -= int64(n)
+	if b.stalled { // the wait does not count against the next connection
+		return n, err
+	}
+
 	if next := b.transfer.advance(int64(n), waited, b.rest.n, 0); next != nil {
 		b.transfer, b.crawled = next, true
 	}

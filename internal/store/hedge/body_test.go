@@ -124,6 +124,9 @@ func TestCrowdedLink(t *testing.T) {
 		hedged := Wrap(s, always)
 		for i := range 2 * updateEvery {
 			want := 3
+			if i == 0 { // one more request finds that the link is thin
+				want++
+			}
 			if i >= updateEvery {
 				want = 1
 			}

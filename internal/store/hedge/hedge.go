@@ -27,7 +27,7 @@ import (
 // Wrap returns a store that repeats the late and throttled GETs of s, except while overloaded returns
 // true, and resumes their stalled bodies. The store passes all other calls through.
 func Wrap(s objstore.Store, overloaded func() bool) objstore.Store {
-	return &store{Store: s, overloaded: overloaded, policy: newPolicy(), peers: &peers{window: getWindow}}
+	return &store{Store: s, overloaded: overloaded, policy: newPolicy(), peers: newGetPeers()}
 }
 
 type store struct {

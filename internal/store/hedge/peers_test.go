@@ -127,6 +127,15 @@ func TestCrawlingGet(t *testing.T) {
 	}
 }
 
+func TestFirstGetCrawls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &link{total: fast, crawling: []int64{1}}
+		if took := download(t, Wrap(l, always), 1, 1); took > time.Second {
+			t.Errorf("it took %v", took)
+		}
+	})
+}
+
 func TestCrawlingPut(t *testing.T) {
 	for _, crawling := range []int64{1, 2} { // beside a later peer, or an earlier one
 		synctest.Test(t, func(t *testing.T) {
