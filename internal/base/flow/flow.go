@@ -4,6 +4,7 @@
 package flow
 
 import (
+	"errors"
 	"slices"
 	"time"
 )
@@ -23,6 +24,9 @@ const (
 	Disk            Limit = "disk" // what the broker leaves of its bandwidth
 	Memory          Limit = "memory"
 )
+
+// ErrTimeLimit means that two requests for one upload were cut after the same time.
+var ErrTimeLimit = errors.New("requests are cut at a time limit")
 
 // Sample is the state of a flow. Its numbers are bytes before compression. Only their differences
 // have a meaning, and only between consecutive samples that have a limit.
