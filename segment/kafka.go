@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
+
+	"github.com/tierfs/tierfs/internal/base/kafkaindex"
 )
 
 const (
@@ -12,7 +14,6 @@ const (
 	kafkaPrefixSize = 12 // base offset and length; the length excludes this prefix
 	kafkaCRCFrom    = 21 // the checksum covers the batch from this byte on
 	kafkaMagic      = 2
-	kafkaEntrySize  = 8 // size of an offset index entry
 
 	kafkaLogAppendTime = 1 << 3 // attribute: every record has the max timestamp
 	kafkaDeleteHorizon = 1 << 6 // attribute: the base timestamp is the delete horizon of tombstones
@@ -24,7 +25,7 @@ var kafka = codec{
 	headerSize:  kafkaHeaderSize,
 	parse:       parseKafka,
 	newVerifier: func() verifier { return verifyKafka },
-	index:       indexCodec{entrySize: kafkaEntrySize, entry: kafkaEntry, entries: kafkaEntries},
+	index:       indexCodec{entrySize: kafkaindex.OffsetEntrySize, entry: kafkaEntry, entries: kafkaEntries},
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -115,19 +116,13 @@ func verifyCRC(w *window, size int64, from int, want uint32, table *crc32.Table)
 }
 
 // kafkaEntries counts the entries before the zero padding.
-func kafkaEntries(index []byte) int {
-	n := len(index) / kafkaEntrySize
-	for n > 0 && binary.NativeEndian.Uint64(index[(n-1)*kafkaEntrySize:]) == 0 {
-		n--
-	}
-	return n
-}
+func kafkaEntries(index []byte) int { return kafkaindex.Offsets(index).Len() }
 
 // kafkaEntry decodes an index entry. The returned position is negative if either stored number is
 // negative.
 func kafkaEntry(b []byte) (offset uint64, position int64) {
-	relative := int32(binary.BigEndian.Uint32(b))
-	at := int32(binary.BigEndian.Uint32(b[4:]))
+	entry := kafkaindex.Offsets(b).At(0)
+	relative, at := int32(entry.Relative), int32(entry.Position)
 	if relative < 0 {
 		return 0, -1
 	}

@@ -1,16 +1,11 @@
 package segment
 
 import (
-	"encoding/binary"
 	"fmt"
 	"io"
 	"sort"
-)
 
-// The entry sizes of Kafka's offset index and time index.
-const (
-	offsetEntry = 8  // relative offset i32, position i32
-	timeEntry   = 12 // timestamp i64, relative offset i32
+	"github.com/tierfs/tierfs/internal/base/kafkaindex"
 )
 
 // KafkaTimes maps between positions and timestamps in a sealed Kafka segment, using the segment's
@@ -23,32 +18,32 @@ type KafkaTimes struct {
 
 // TimeAt returns the timestamp, in milliseconds, of the records at a position.
 func (k KafkaTimes) TimeAt(position int64) (int64, error) {
-	entry, err := lastEntry(k.Offsets, k.OffsetsSize, offsetEntry, func(b []byte) bool {
-		return int64(binary.BigEndian.Uint32(b[4:])) <= position
+	entry, err := lastEntry(k.Offsets, k.OffsetsSize, kafkaindex.OffsetEntrySize, func(b []byte) bool {
+		return int64(kafkaindex.Offsets(b).At(0).Position) <= position
 	})
 	if err != nil {
 		return 0, err
 	}
-	relative := binary.BigEndian.Uint32(entry)
-	entry, err = lastEntry(k.Times, k.TimesSize, timeEntry, func(b []byte) bool {
-		return binary.BigEndian.Uint32(b[8:]) <= relative
+	relative := kafkaindex.Offsets(entry).At(0).Relative
+	entry, err = lastEntry(k.Times, k.TimesSize, kafkaindex.TimeEntrySize, func(b []byte) bool {
+		return kafkaindex.Times(b).At(0).Relative <= relative
 	})
-	return int64(binary.BigEndian.Uint64(entry)), err
+	return kafkaindex.Times(entry).At(0).Timestamp, err
 }
 
 // PositionAt returns the position of the first records that can have the given timestamp.
 func (k KafkaTimes) PositionAt(timestamp int64) (int64, error) {
-	entry, err := lastEntry(k.Times, k.TimesSize, timeEntry, func(b []byte) bool {
-		return int64(binary.BigEndian.Uint64(b)) < timestamp
+	entry, err := lastEntry(k.Times, k.TimesSize, kafkaindex.TimeEntrySize, func(b []byte) bool {
+		return kafkaindex.Times(b).At(0).Timestamp < timestamp
 	})
 	if err != nil {
 		return 0, err
 	}
-	relative := binary.BigEndian.Uint32(entry[8:])
-	entry, err = lastEntry(k.Offsets, k.OffsetsSize, offsetEntry, func(b []byte) bool {
-		return binary.BigEndian.Uint32(b) <= relative
+	relative := kafkaindex.Times(entry).At(0).Relative
+	entry, err = lastEntry(k.Offsets, k.OffsetsSize, kafkaindex.OffsetEntrySize, func(b []byte) bool {
+		return kafkaindex.Offsets(b).At(0).Relative <= relative
 	})
-	return int64(binary.BigEndian.Uint32(entry[4:])), err
+	return int64(kafkaindex.Offsets(entry).At(0).Position), err
 }
 
 // lastEntry returns the last index entry for which matches is true; matches must be true for a

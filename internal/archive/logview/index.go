@@ -2,22 +2,19 @@ package logview
 
 import (
 	"context"
-	"encoding/binary"
 	"math"
 	"slices"
 	"sort"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/segread"
+	"github.com/tierfs/tierfs/internal/base/kafkaindex"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment"
 )
 
 const (
 	timeIndexSuffix = ".timeindex"
-
-	offsetEntrySize = 8  // relative offset u32, position u32
-	timeEntrySize   = 12 // highest timestamp so far i64, relative offset u32
 
 	// indexSpacing is the least distance in bytes between two entries that are kept. Kafka's 4 KiB
 	// would take 5 MB of memory for a segment of 1 GiB.
@@ -63,30 +60,30 @@ func (v *View) index(ctx context.Context, s *catalog.Segment) (*index, error) {
 	})
 }
 
-// parseIndex returns an empty index if the offset index is invalid. It ignores the zeros at the end
-// of an untrimmed file.
-func parseIndex(s *catalog.Segment, offsets, times []byte) *index {
+// parseIndex returns an empty index if the offset index is invalid.
+func parseIndex(s *catalog.Segment, offsets kafkaindex.Offsets, times kafkaindex.Times) *index {
 	x := &index{base: s.Start}
 	if _, err := segment.Boundaries(offsets, s.Size, segment.Kafka); err != nil {
 		return x
 	}
 
-	be := binary.BigEndian
 	var last indexEntry
-	for ; len(offsets) >= offsetEntrySize; offsets = offsets[offsetEntrySize:] {
-		e := indexEntry{relative: be.Uint32(offsets), position: be.Uint32(offsets[4:])}
+	timed, timeEntries := 0, times.Len()
+	for i := range offsets.Len() {
+		entry := offsets.At(i)
+		e := indexEntry{relative: entry.Relative, position: entry.Position}
 		isFurther := int64(e.position) >= int64(last.position)+indexSpacing && e.relative > last.relative
 		if !isFurther || int64(e.position) >= s.Size {
 			continue
 		}
 
 		// An entry of the time index has the highest timestamp up to its offset.
-		for len(times) >= timeEntrySize && be.Uint32(times[8:]) < e.relative {
-			times = times[timeEntrySize:]
+		for timed < timeEntries && times.At(timed).Relative < e.relative {
+			timed++
 		}
 		e.maxTimestamp = math.MaxInt64
-		if len(times) >= timeEntrySize {
-			e.maxTimestamp = int64(be.Uint64(times))
+		if timed < timeEntries {
+			e.maxTimestamp = times.At(timed).Timestamp
 		}
 		x.entries = append(x.entries, e)
 		last = e

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/kafkaindex"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -16,9 +17,7 @@ import (
 const (
 	timeIndexSuffix = ".timeindex"
 
-	kafkaOffsetEntry = 8  // relative offset u32, position u32
-	kafkaTimeEntry   = 12 // highest timestamp so far i64, relative offset u32
-	iggyEntry        = 24 // offset u64, timestamp u64, position u64
+	iggyEntry = 24 // offset u64, timestamp u64, position u64
 )
 
 // skipOlder returns the offset, at or after from, below which the log's segments have no timestamp
@@ -77,17 +76,16 @@ func (s *stream) seek(ctx context.Context) (cursor, error) {
 }
 
 // kafkaPosition returns the position of the last indexed batch before which all batches are below a
-// relative offset, or older than a time in milliseconds. It ignores the zeros of an untrimmed index.
-func kafkaPosition(offsets, times []byte, relative uint64, since int64) (position uint64) {
-	be := binary.BigEndian
-	for ; since > 0 && len(times) >= kafkaTimeEntry && int64(be.Uint64(times)) < since; times = times[kafkaTimeEntry:] {
-		relative = max(relative, uint64(be.Uint32(times[8:])))
+// relative offset, or older than a time in milliseconds.
+func kafkaPosition(offsets kafkaindex.Offsets, times kafkaindex.Times, relative uint64, since int64) uint64 {
+	for i := range times.Len() {
+		entry := times.At(i)
+		if since == 0 || entry.Timestamp >= since {
+			break
+		}
+		relative = max(relative, uint64(entry.Relative))
 	}
-	for len(offsets) >= kafkaOffsetEntry && uint64(be.Uint32(offsets)) <= relative {
-		position = max(position, uint64(be.Uint32(offsets[4:])))
-		offsets = offsets[kafkaOffsetEntry:]
-	}
-	return position
+	return uint64(offsets.Position(relative))
 }
 
 // iggyPosition is kafkaPosition for Iggy's index, with an absolute offset.

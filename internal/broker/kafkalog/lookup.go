@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/base/kafkaindex"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -14,8 +15,6 @@ const (
 	// The kernel's read-ahead starts with a window of firstWindow pages and doubles up to maxWindow bytes.
 	firstWindow = 4
 	maxWindow   = 128 << 10
-
-	offsetEntrySize = 8
 )
 
 // A Range is a part of a segment, in bytes.
@@ -60,14 +59,11 @@ func (s Segment) LookupRanges(offsets []uint64) ([]Range, error) {
 }
 
 // indexed returns the position in the last index entry at or below offset, or 0.
-func (s Segment) indexed(offset uint64) (position int64) {
-	for index := s.Index; len(index) >= offsetEntrySize; index = index[offsetEntrySize:] {
-		if s.Base+uint64(be.Uint32(index)) > offset {
-			break
-		}
-		position = max(position, int64(be.Uint32(index[4:]))) // an untrimmed index ends in zeros
+func (s Segment) indexed(offset uint64) int64 {
+	if offset < s.Base {
+		return 0
 	}
-	return position
+	return kafkaindex.Offsets(s.Index).Position(offset - s.Base)
 }
 
 // coalesce joins sorted ranges that overlap or touch.

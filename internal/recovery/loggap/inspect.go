@@ -2,16 +2,15 @@ package loggap
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
 	"math"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/kafkaindex"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -28,35 +27,13 @@ type gap struct {
 // String returns the first and the last missing offset.
 func (g gap) String() string { return fmt.Sprintf("%d-%d", g.end, g.next-1) }
 
-// An indexFormat describes the entries of one of Kafka's indexes.
-type indexFormat struct {
-	suffix   string
-	size     int
-	offsetAt int // position of the offset, relative to the segment's base offset
-}
-
-var (
-	offsetIndex = indexFormat{storefmt.IndexSuffix, 8, 0}
-	timeIndex   = indexFormat{".timeindex", 12, 8}
-)
-
-// last returns the last entry before the zero padding, or nil.
-func (f indexFormat) last(index []byte) []byte {
-	for n := len(index) / f.size; n > 0; n-- {
-		if entry := index[(n-1)*f.size : n*f.size]; slices.Max(entry) != 0 {
-			return entry
-		}
-	}
-	return nil
-}
-
-// readLast returns the last entry of a segment's index, or nil if there is none.
-func (f indexFormat) readLast(dir int, base uint64) ([]byte, error) {
-	index, err := durable.ReadFile(dir, segment.FormatBaseOffset(base)+f.suffix, math.MaxInt32)
+// readIndex returns an index file of a segment, or nil if there is none.
+func readIndex(dir int, base uint64, suffix string) ([]byte, error) {
+	index, err := durable.ReadFile(dir, segment.FormatBaseOffset(base)+suffix, math.MaxInt32)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	return f.last(index), err
+	return index, err
 }
 
 // inspect returns the gap after a segment, or nil. For a complete segment it reads only the offset
@@ -68,12 +45,16 @@ func inspect(ctx context.Context, dir int, s span) (*gap, error) {
 		return nil, err
 	}
 	defer unix.Close(fd)
-	entry, err := offsetIndex.readLast(dir, s.base)
+	index, err := readIndex(dir, s.base, storefmt.IndexSuffix)
 	if err != nil {
 		return nil, err
 	}
-	if entry != nil {
-		if g, err := walk(ctx, fd, int64(binary.BigEndian.Uint32(entry[4:])), s); g == nil {
+	var indexedEnd uint64 // the offset after the last one that an index names
+	offsets := kafkaindex.Offsets(index)
+	if n := offsets.Len(); n > 0 {
+		last := offsets.At(n - 1)
+		indexedEnd = s.base + uint64(last.Relative) + 1
+		if g, err := walk(ctx, fd, int64(last.Position), s); g == nil {
 			return nil, err
 		}
 	}
@@ -81,14 +62,16 @@ func inspect(ctx context.Context, dir int, s span) (*gap, error) {
 	if g == nil {
 		return nil, err
 	}
-	for _, f := range []indexFormat{offsetIndex, timeIndex} {
-		if entry, err = f.readLast(dir, s.base); err != nil {
-			return nil, err
-		}
-		if entry != nil && s.base+uint64(binary.BigEndian.Uint32(entry[f.offsetAt:])) >= g.end {
-			g.lost = true
-		}
+
+	index, err = readIndex(dir, s.base, ".timeindex")
+	if err != nil {
+		return nil, err
 	}
+	times := kafkaindex.Times(index)
+	if n := times.Len(); n > 0 {
+		indexedEnd = max(indexedEnd, s.base+uint64(times.At(n-1).Relative)+1)
+	}
+	g.lost = g.lost || indexedEnd > g.end
 	return g, nil
 }
 
