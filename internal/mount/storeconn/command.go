@@ -7,6 +7,7 @@ import (
 	"log/slog"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/store/hedge"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
@@ -27,7 +28,15 @@ func With(ctx context.Context, c *config.Config, access int, f func(s objstore.S
 	if err := CheckMounted(ctx, bare); err != nil {
 		return errors.Join(err, Close(bare))
 	}
-	store, keys, err := ForCommand(ctx, c, bare, NoVolume)
+
+	// As in a mount, one late or stalled GET must not hold up a reader. A command has no concurrency
+	// limiter that could report an overload, so only the budget of repeated GETs applies.
+	reads := bare
+	if access == ReadOnly && c.Store.Backend != "fs" {
+		reads = hedge.Wrap(bare, func() bool { return false })
+	}
+
+	store, keys, err := ForCommand(ctx, c, reads, NoVolume)
 	if err == nil {
 		err = errors.Join(f(store, location), keys.Close())
 	}
