@@ -65,6 +65,9 @@ type decoder struct {
 func decodeColumns(plain []byte, version uint16, wanted func(name string) bool) (*Index, error) {
 	d := &decoder{end: map[PackID]int64{}}
 	for i := range d.col {
+		if i == colFlags && len(plain) == 0 {
+			break
+		}
 		size, n := binary.Uvarint(plain)
 		if n <= 0 || size > uint64(len(plain)-n) {
 			return nil, errColumn
@@ -172,6 +175,7 @@ func (d *decoder) appendPieces(pieces []Piece, p *Partition, written int64) []Pi
 		piece.Next = piece.From + d.uint(colCount)
 		stamp += d.int(colTime)
 		piece.MaxTimestamp = stamp * 1000
+		piece.NoTransactions = len(d.col[colFlags]) > 0 && d.uint(colFlags)&flagNoTransactions != 0
 		d.end[piece.Pack] = piece.Position + piece.Size + TrailerSize
 		pieces = append(pieces, piece)
 	}

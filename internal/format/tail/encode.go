@@ -35,8 +35,12 @@ const (
 	colSize
 	colCount
 	colTime
+	colFlags // optional; versions up to 0.6.0 neither write nor read it
 	columns
 )
+
+// flagNoTransactions is the bit of [Piece.NoTransactions] in colFlags.
+const flagNoTransactions = 1
 
 // In encryptedVersion, one of these values follows the size of each pack.
 const (
@@ -184,11 +188,19 @@ func (e *encoder) pieces(pieces []Piece, uploaded uint64, written int64) {
 		e.uint(colSize, uint64(piece.Size))
 		e.uint(colCount, piece.Next-piece.From)
 		e.int(colTime, piece.MaxTimestamp/1000-stamp)
+		e.uint(colFlags, piece.flags())
 		last = piece
 		pack = e.number[piece.Pack]
 		stamp = piece.MaxTimestamp / 1000
 		e.end[piece.Pack] = piece.Position + piece.Size + TrailerSize
 	}
+}
+
+func (p Piece) flags() uint64 {
+	if p.NoTransactions {
+		return flagNoTransactions
+	}
+	return 0
 }
 
 // maxBatch is the size of the largest batch whose length Kafka's format can express.

@@ -164,10 +164,7 @@ func (l Location) WritePack(ctx context.Context, s objstore.Store, p *Pack) (Sto
 // have them.
 func (l Location) ReadPiece(ctx context.Context, s objstore.Store, x *Index, p Piece) ([]byte, error) {
 	key := l.PackKey(p.Pack)
-	b, err := readPack(ctx, s, key, x.Pack(p.Pack), p.Position, p.Size+TrailerSize)
-	if errors.Is(err, objstore.ErrRange) || errors.Is(err, codec.ErrCorrupt) {
-		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
-	}
+	b, err := l.ReadRange(ctx, s, x, p, 0, p.Size+TrailerSize)
 	if err != nil {
 		return nil, err
 	}
@@ -177,6 +174,16 @@ func (l Location) ReadPiece(ctx context.Context, s objstore.Store, x *Index, p P
 		return nil, fmt.Errorf("%s: %w: the piece with the offsets %d to %d does not match its checksum", key, ErrCorrupt, p.From, p.Next-1)
 	}
 	return data, nil
+}
+
+// ReadRange is [Location.ReadPiece] for n bytes from the position off in the piece. The piece's
+// checksum does not apply to a range, so the caller must verify the batches.
+func (l Location) ReadRange(ctx context.Context, s objstore.Store, x *Index, p Piece, off, n int64) ([]byte, error) {
+	b, err := readPack(ctx, s, l.PackKey(p.Pack), x.Pack(p.Pack), p.Position+off, n)
+	if errors.Is(err, objstore.ErrRange) || errors.Is(err, codec.ErrCorrupt) {
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	return b, err
 }
 
 // readPack returns n bytes of a pack's content from offset off.

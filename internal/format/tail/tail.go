@@ -140,4 +140,7 @@ type Piece struct {
 	Epoch        int32 // leader epoch of the last batch, or [NoEpoch]
 	MaxTimestamp int64 // in microseconds, a multiple of 1,000; 0 if no batch has a timestamp
 	Level        uint8 // how many merges have rewritten its oldest bytes
+	// NoTransactions is set if the piece is known to have neither transactional records nor markers.
+	// The last stable offset then does not depend on its batches.
+	NoTransactions bool
 }

@@ -43,7 +43,7 @@ func randomIndex(seed uint64, partitions int) *tail.Index {
 			p.Epochs = append(p.Epochs, tail.Epoch{Epoch: int32(3 * j), Start: from})
 			p.Pieces = append(p.Pieces, tail.Piece{
 				Pack: packs[r.IntN(3)], Position: r.Int64N(1 << 30), Size: 1 + r.Int64N(1<<30), From: from, Next: next,
-				Epoch: r.Int32N(9) - 1, MaxTimestamp: r.Int64() / 1000 * 1000, Level: uint8(r.IntN(256)),
+				Epoch: r.Int32N(9) - 1, MaxTimestamp: r.Int64() / 1000 * 1000, Level: uint8(r.IntN(256)), NoTransactions: from%2 == 0,
 			})
 		}
 		x.Partitions = append(x.Partitions, p)

@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -42,6 +43,11 @@ func (b batch) crc() uint32 {
 		return binary.BigEndian.Uint32(b.data[12:])
 	}
 	return binary.BigEndian.Uint32(b.data[17:])
+}
+
+func (b batch) isOutsideTransactions() bool {
+	role, _, err := kafkalog.RoleOf(b.data)
+	return err == nil && role == kafkalog.Outside
 }
 
 // batchReader reads the batches of a segment in order.

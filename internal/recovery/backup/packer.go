@@ -207,12 +207,14 @@ func (r *segmentReader) write(ctx context.Context, b batch) {
 	}
 	if r.piece.Size == 0 {
 		r.start = b.Position
+		r.piece.NoTransactions = true
 		if len(r.stretch.pieces) == 0 { // the log may start inside its first batch
 			r.piece.From = min(r.piece.From, b.Base)
 		}
 	}
 	r.packer.pack.Write(b.data)
 	r.piece.Size += b.Size
+	r.piece.NoTransactions = r.piece.NoTransactions && b.isOutsideTransactions()
 	r.piece.Next, r.piece.Epoch = b.Last+1, b.epoch()
 	r.piece.MaxTimestamp = max(r.piece.MaxTimestamp, b.MaxTimestamp/1000*1000)
 	r.end = pieceEnd{cursor{r.base, b.Position, span{b.Base, b.Last + 1}}, b.crc()}

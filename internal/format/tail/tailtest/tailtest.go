@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -55,13 +56,16 @@ func Write(t testing.TB, s objstore.Store, dir string, x tail.Index, partitions 
 
 func describe(t testing.TB, data []byte) tail.Piece {
 	t.Helper()
-	piece := tail.Piece{Size: int64(len(data)), Epoch: tail.NoEpoch}
+	piece := tail.Piece{Size: int64(len(data)), Epoch: tail.NoEpoch, NoTransactions: true}
 	err := segment.Headers(bytes.NewReader(data), 0, piece.Size, segment.Kafka, func(b segment.Batch) error {
 		if b.Position == 0 {
 			piece.From = b.Base
 		}
 		if !b.Old {
 			piece.Epoch = int32(binary.BigEndian.Uint32(data[b.Position+12:]))
+		}
+		if role, _, _ := kafkalog.RoleOf(data[b.Position:]); role != kafkalog.Outside {
+			piece.NoTransactions = false
 		}
 		piece.Next = b.Last + 1
 		piece.MaxTimestamp = max(piece.MaxTimestamp, b.MaxTimestamp)
