@@ -1,9 +1,8 @@
 package records
 
 import (
-	"context"
-
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/archive/txn"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -40,16 +39,12 @@ func (s *sparseness) observe(b segment.Batch) {
 }
 
 // checkOpenCompacted fails if keys may be missing because the output ends before an open transaction.
-func (r *partitionReader) checkOpenCompacted(ctx context.Context, open uint64) error {
+func (r *partitionReader) checkOpenCompacted(open uint64) error {
 	r.sparse.skipTo(open)
-	if !r.compactedBelow(open) {
-		return nil
+	if r.transactions.mayHideKeys && r.compactedBelow(open) {
+		return partitionErrorf(txn.HiddenKeys, open)
 	}
-	uncertain, err := r.log.MayBeCleaned(ctx, open)
-	if err != nil || !uncertain {
-		return err
-	}
-	return partitionErrorf("the log cleaner had not finished its pass, so keys that were written again from offset %d on may be missing", open)
+	return nil
 }
 
 // warnUntilCompacted adds a notice if keys may be missing because [Options.Until] ends the output before

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"maps"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/archive/txn"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -189,8 +189,8 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 	case loss != nil:
 		return partitionErrorf("%s", loss.Text)
 	case open:
-		p.Open = new(max(r.transactions.firstOpen(), r.from))
-		return r.checkOpenCompacted(ctx, *p.Open)
+		p.Open = new(max(r.transactions.open.First(), r.from))
+		return r.checkOpenCompacted(*p.Open)
 	case r.job.EndOffset > p.End:
 		return partitionErrorf("--end-offset %d is beyond the store's end offset %d", r.job.EndOffset, p.End)
 	}
@@ -229,28 +229,31 @@ func (r *partitionReader) readBatches(ctx context.Context) error {
 		}
 	}
 	for len(r.pending) > 0 {
-		if err := r.commitCleaned(ctx); err != nil {
+		if err := r.endUnmarked(ctx, main.log); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// commitCleaned is called when no marker follows. It ends the open transactions of which the log
-// cleaner has kept records, and fails with errOpen if there are none. With [Options.Past], it aborts
-// the others instead.
-func (r *partitionReader) commitCleaned(ctx context.Context) error {
-	cleaned, err := r.log.CleanedBelow(ctx)
+// endUnmarked is called when no marker follows. It prints the transactions that were committed all
+// the same, and fails with errOpen at the first other one. With [Options.Past], it aborts those.
+func (r *partitionReader) endUnmarked(ctx context.Context, l *catalog.Log) error {
+	t := r.transactions
+	unmarked, err := txn.DecideUnmarked(ctx, l, t.open, r.end)
+	if errors.Is(err, catalog.ErrUnusable) {
+		return partitionErrorf("%w", err)
+	}
 	if err != nil {
 		return err
 	}
-	if r.transactions.firstOpen() >= cleaned {
-		if r.job.Past == nil {
-			return errOpen
-		}
-		r.transactions.abortOpen()
+
+	t.open, t.mayHideKeys = unmarked.Open, unmarked.MayHideKeys
+	if r.job.Past != nil {
+		t.abortOpen()
+	} else if len(unmarked.Kept) == 0 {
+		return errOpen
 	}
-	maps.DeleteFunc(r.transactions.open, func(_ int64, first uint64) bool { return first < cleaned })
 	return r.advance(&chunk{})
 }
 
@@ -268,7 +271,7 @@ func (r *partitionReader) lookAhead(ctx context.Context, l *catalog.Log) error {
 	}
 	c, err, ok := r.lookAheadStream()
 	if !ok {
-		return r.commitCleaned(ctx)
+		return r.endUnmarked(ctx, l)
 	} else if err != nil {
 		return err
 	}
@@ -283,6 +286,7 @@ func (r *partitionReader) advance(latest *chunk) (err error) {
 	if r.transactions != nil {
 		err = r.transactions.observe(latest)
 		stable = r.transactions.stable()
+		r.transactions.markers.DropBefore(r.sparse.next) // the earlier batches are printed
 	}
 	for len(r.pending) > 0 {
 		c := r.pending[0]

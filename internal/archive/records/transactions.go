@@ -1,25 +1,29 @@
 package records
 
 import (
-	"math"
-
+	"github.com/tierfs/tierfs/internal/archive/txn"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/segment"
 )
 
-// transactions finds the outcome of transactions from their markers. It does not depend on the
-// transaction indexes, which the tail lacks.
+// transactions has what the batches of a partition have shown of its transactions so far.
 type transactions struct {
-	scanned uint64           // the offset after the last batch that was seen
-	open    map[int64]uint64 // by producer id, the first offset that was seen
-	aborted map[int64][]span // by producer id, ascending
+	scanned uint64 // the offset after the last batch that was seen
+	open    txn.Open
+	markers txn.Markers
+	// mayHideKeys is [txn.Unmarked.MayHideKeys], once the end of the log is reached.
+	mayHideKeys bool
 }
 
-// span is a transaction, from its first batch to its marker.
-type span struct{ first, marker uint64 }
-
 func newTransactions() *transactions {
-	return &transactions{open: map[int64]uint64{}, aborted: map[int64][]span{}}
+	return &transactions{open: txn.Open{}, markers: txn.Markers{}}
+}
+
+// header describes a batch of the chunk, with the producer id that a consumer would see.
+func (c *chunk) header(b segment.Batch) (kafkalog.Header, error) {
+	h, err := kafkalog.ParseHeader(c.bytes(b))
+	h.ProducerID = c.shift.ProducerID(h.ProducerID)
+	return h, err
 }
 
 // observe applies the batches of a chunk that were not seen yet.
@@ -28,65 +32,35 @@ func (t *transactions) observe(c *chunk) error {
 		if b.Last < t.scanned {
 			continue
 		}
-		role, producer, err := kafkalog.RoleOf(c.bytes(b))
+		h, err := c.header(b)
 		if err != nil {
 			return partitionErrorf("offsets %d to %d cannot be read: %w", b.Base, b.Last, err)
 		}
+
 		t.scanned = b.Last + 1
-		if role == kafkalog.Outside {
-			continue
-		}
-		producer = c.shift.ProducerID(producer)
-		switch first, open := t.open[producer]; {
-		case role == kafkalog.Member && !open:
-			t.open[producer] = b.Base
-		case role == kafkalog.Abort && open:
-			t.aborted[producer] = append(t.aborted[producer], span{first, b.Base})
-			fallthrough
-		case role == kafkalog.Commit:
-			delete(t.open, producer)
-		}
+		t.open.Apply(h)
+		t.markers.Add(h)
 	}
 	return nil
 }
 
 // abortOpen aborts the open transactions. No further batch may be observed.
 func (t *transactions) abortOpen() {
-	for producer, first := range t.open {
-		t.aborted[producer] = append(t.aborted[producer], span{first, math.MaxUint64})
+	for producer := range t.open {
+		t.markers.Add(kafkalog.Header{First: t.scanned, Role: kafkalog.Abort, ProducerID: producer})
 	}
 	clear(t.open)
 }
 
 // stable returns the offset below which all batches were seen, and all transactions have ended. It
 // corresponds to Kafka's last stable offset.
-func (t *transactions) stable() uint64 { return min(t.scanned, t.firstOpen()) }
+func (t *transactions) stable() uint64 { return min(t.scanned, t.open.First()) }
 
-func (t *transactions) firstOpen() uint64 {
-	first := uint64(math.MaxUint64)
-	for _, offset := range t.open {
-		first = min(first, offset)
-	}
-	return first
-}
-
-// hides reports whether a batch below the stable offset belongs to an aborted transaction. It must
-// be called for all batches in order, because it forgets a transaction at its marker.
+// hides reports whether a batch below the stable offset belongs to an aborted transaction.
 func (t *transactions) hides(c *chunk, b segment.Batch) bool {
-	if len(t.aborted) == 0 {
+	if len(t.markers) == 0 {
 		return false
 	}
-	role, producer, _ := kafkalog.RoleOf(c.bytes(b)) // observe has checked it
-	producer = c.shift.ProducerID(producer)
-	spans := t.aborted[producer]
-	if role == kafkalog.Outside || len(spans) == 0 || b.Base < spans[0].first {
-		return false
-	}
-	if b.Base == spans[0].marker {
-		t.aborted[producer] = spans[1:]
-		if len(spans) == 1 {
-			delete(t.aborted, producer)
-		}
-	}
-	return true
+	h, _ := c.header(b) // observe has checked it
+	return h.Role == kafkalog.Member && t.markers.Of(h) == txn.Aborted
 }
