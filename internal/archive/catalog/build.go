@@ -69,6 +69,7 @@ func (inv *inventory) buildKafkaLog(ctx context.Context) error {
 		return err
 	}
 	l := inv.Log
+	l.hasClones = len(inv.clones) > 0
 	if inv.own != nil {
 		l.Incarnation = inv.own.inc
 	}

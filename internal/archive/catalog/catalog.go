@@ -35,6 +35,11 @@ type Options struct {
 	// Scope, if it is not nil, selects the partitions to keep in memory. Their logs are the same as
 	// without it, a query for another partition fails, and [Volume.Files] lacks Kafka's checkpoints.
 	Scope Scope
+	// Groups, if it is not nil, replaces the listing of the groups that have shared objects.
+	Groups []string
+	// Originals is [Catalog.Originals] of an earlier catalog, or nil. It saves reading a partition's
+	// manifest for each of these volumes.
+	Originals map[string]string
 }
 
 // Catalog is a view of a store. It reads the volumes once, and each partition on demand.
@@ -80,7 +85,10 @@ func findVolumes(ctx context.Context, o Options) (*Catalog, error) {
 	c.manifestBytes = semaphore.NewWeighted(scopedManifestBytes)
 	var groups errgroup.Group
 	groups.Go(func() (err error) {
-		c.groups, err = listing.Below(o.Store, storefmt.JoinKey(o.SharePrefix, sharekey.Dir)).Directories(ctx)
+		c.groups = o.Groups
+		if c.groups == nil {
+			c.groups, err = listing.Below(o.Store, storefmt.JoinKey(o.SharePrefix, sharekey.Dir)).Directories(ctx)
+		}
 		return err
 	})
 	names, err := listing.Below(o.Store, o.Prefix).Directories(ctx)
@@ -144,6 +152,9 @@ func (c *Catalog) addMembers(ctx context.Context) error {
 func (c *Catalog) Volumes() []*Volume {
 	return slices.DeleteFunc(slices.Clone(c.volumes), func(v *Volume) bool { return v.Seen.IsZero() || v.elsewhere })
 }
+
+// Groups returns the names of the groups that have shared objects.
+func (c *Catalog) Groups() []string { return slices.Clone(c.groups) }
 
 // Volume returns the volume of that name, even if its owner object and manifests are lost. It
 // returns nil if the store has none of the volume's keys.

@@ -69,6 +69,8 @@ type Query struct {
 	// Seek lets the log begin just before the first record that the caller reads.
 	Seek Seek
 
+	following bool // the manifests may replace the listing of the whole log; see [Catalog.Follow]
+
 	unusable map[string]string // why, by an upload's stem, or the name of a pack, piece or final manifest
 	readsAll bool              // no upload is skipped because a replica has removed it
 	onlyKept bool              // IncludeRemoved omits the records whose period is over
@@ -169,6 +171,9 @@ type Log struct {
 	earlierVersion bool      // the fallback has chosen no current manifest
 	wholeVersion   bool      // see [chainBuilder.wholeGenerations]
 	startDate      time.Time // the earliest time at which the log is known to have had this Start, or zero
+
+	sources   fingerprint // zero unless the log is a result of [Catalog.Follow]
+	hasClones bool        // its manifests have revealed a volume as a clone
 
 	mu       sync.Mutex // guards what follows
 	findings []Finding

@@ -39,6 +39,9 @@ func (s Seek) wants(rec marker.Marker) bool {
 // applySeek decides which segments to leave out: those that precede the position according to the
 // manifests of all replicas. It returns the offset at which the log then begins.
 func (inv *inventory) applySeek() (start uint64) {
+	if inv.q.following && !inv.isCompacted() {
+		inv.trustManifests()
+	}
 	fromStart := inv.q.Seek.Offset == 0 && inv.q.Seek.Time == 0
 	if fromStart || len(inv.replicas) == 0 {
 		return 0

@@ -310,7 +310,8 @@ func (c *Catalog) addUnlisted(ctx context.Context, v *Volume) error {
 			sample = inc
 		}
 	}
-	if !sample.IsZero() {
+	isOriginal := v.originalDir == v.dir && c.opt.Originals[v.Owner.Volume] == v.dir
+	if !sample.IsZero() && !isOriginal {
 		wanted = append(wanted, sample)
 	}
 	slices.SortFunc(wanted, compareIncarnations)
