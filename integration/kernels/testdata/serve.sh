@@ -44,6 +44,10 @@ if [ "$boot" = 1 ]; then
   until_true "systemd restarts the server" other_than "$main" $tierfs
   resumes_at 3
 
+  main=$(pid $tierfs)
+  kill -QUIT "$main" # Go ends the process as it does after a panic
+  until_true "systemd restarts the server after a crash" other_than "$main" $tierfs
+
   echo passed
   systemctl start --no-block reboot.target
   exit
