@@ -61,14 +61,15 @@ func (s *Segment) forgetVolumes() {
 	}
 }
 
-// isIntact reports whether the log is the newest version, and has all offsets up to its last upload.
+// isIntact reports whether the log is the newest version, and has all offsets up to its last
+// upload.
 func (l *Log) isIntact() bool {
 	endsEarly := slices.ContainsFunc(l.Findings(), func(f Finding) bool { return f.Kind == NotUploaded })
 	return l.firstStop() == nil && !endsEarly && !l.earlierVersion
 }
 
-// Extend returns this catalog's version of a followed log, without a request. The result has the same
-// segments, and is only for reading. It is nil if more than the tail has changed.
+// Extend returns this catalog's version of a followed log, without a request. The result has the
+// same segments, and is only for reading. It is nil if more than the tail has changed.
 func (c *Catalog) Extend(earlier *Log) *Log {
 	sources := c.fingerprint(earlier.Name)
 	if sources.chain != earlier.sources.chain {
@@ -104,8 +105,8 @@ func (c *Catalog) withoutTail(l *Log) *Log {
 	}
 }
 
-// continueTail gives the log the pieces of its catalog. It reports whether they are all usable, have
-// no gap, and reach at least as far as the tail of an earlier version.
+// continueTail gives the log the pieces of its catalog. It reports whether they are all usable,
+// have no gap, and reach at least as far as the tail of an earlier version.
 func (l *Log) continueTail(earlier *Log) bool {
 	for _, p := range earlier.parts {
 		if p.segment != nil {

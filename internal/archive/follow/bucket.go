@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/logview"
@@ -17,11 +18,15 @@ import (
 )
 
 const (
-	// maxAge is how long a catalog and its logs are used although no listing shows a change. Time alone
+	// maxAge is how long a catalog is used although no listing shows a change. Time alone
 	// ends a volume's heartbeat, and a listing misses a change within one second that keeps the size.
 	maxAge = 5 * time.Minute
 	// parallelBuilds is the number of logs that are built at a time.
 	parallelBuilds = 32
+	// A poll that began less than freshFor ago satisfies [Bucket.Refresh], which may otherwise cause
+	// one poll in each interval, after a burst of refreshBurst.
+	freshFor     = 500 * time.Millisecond
+	refreshBurst = 4
 )
 
 // ErrNoVolumes means that the store has no volume under the prefix.
@@ -54,26 +59,30 @@ type Bucket struct {
 	past     *Past
 	problems *problems
 
-	ctx    context.Context // ends at Close
-	stop   context.CancelFunc
-	tasks  sync.WaitGroup
-	builds *semaphore.Weighted
-	wake   chan struct{} // makes the next poll begin now
+	ctx       context.Context // ends at Close
+	stop      context.CancelFunc
+	tasks     sync.WaitGroup
+	builds    *semaphore.Weighted
+	refreshes *rate.Limiter
+	wake      chan struct{} // makes the next poll begin now
 
 	mu       sync.Mutex // guards the fields below
 	current  *snapshot
 	asked    bool  // a client has been active since the last poll began
 	outdated bool  // the store has changed since current, and no client was active
+	woken    bool  // next was requested
 	running  *poll // may be nil
 	next     *poll
+	failing  bool      // the last poll has failed
 	polled   time.Time // when the last successful poll began
 	changed  chan struct{}
 }
 
 // poll is one check of the store.
 type poll struct {
-	done chan struct{} // closed when err is set
-	err  error
+	began time.Time     // guarded by Bucket.mu
+	done  chan struct{} // closed when err is set
+	err   error
 }
 
 func newPoll() *poll { return &poll{done: make(chan struct{})} }
@@ -93,14 +102,15 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	o.Catalog.Scope = catalog.OfTopics(o.Topics.Func())
 	b := &Bucket{
 		opt: o, problems: newProblems(o.Log), builds: semaphore.NewWeighted(parallelBuilds),
-		wake: make(chan struct{}, 1), next: newPoll(), polled: time.Now(), changed: make(chan struct{}),
+		refreshes: rate.NewLimiter(rate.Every(o.Interval), refreshBurst),
+		wake:      make(chan struct{}, 1), next: newPoll(), polled: time.Now(), changed: make(chan struct{}),
 	}
 
 	listed, err := listVolumes(ctx, o.Catalog)
 	if err != nil {
 		return nil, err
 	}
-	b.current, err = b.load(ctx, listed, nil)
+	b.current, err = b.load(ctx, o.Catalog, listed, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -126,11 +136,39 @@ func (b *Bucket) Polled() time.Time {
 	return b.polled
 }
 
-// Changed returns a channel that is closed when a poll has found a change.
+// Changed returns a channel that is closed when a poll has found a change, or a log was rebuilt.
 func (b *Bucket) Changed() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.changed
+}
+
+// announceChange wakes the callers of [Bucket.Changed]. The caller holds b.mu.
+func (b *Bucket) announceChange() {
+	close(b.changed)
+	b.changed = make(chan struct{})
+}
+
+// Refresh waits for a poll that shows what the store has now, for a client that acts on the end of
+// a log. It returns false if the polls fail, if ctx ends, or if clients ask too often.
+func (b *Bucket) Refresh(ctx context.Context) (fresh bool) {
+	b.mu.Lock()
+	var wanted *poll
+	switch {
+	case b.failing:
+	case b.past != nil, time.Since(b.polled) < freshFor:
+		fresh = true
+	case b.running != nil && time.Since(b.running.began) < freshFor:
+		wanted = b.running
+	case b.woken || b.refreshes.Allow():
+		wanted = b.wakePoller()
+	}
+	b.mu.Unlock()
+
+	if wanted != nil {
+		return wanted.wait(ctx) == nil // the poll has logged its error
+	}
+	return fresh
 }
 
 // Topics returns the selected topics. After an idle time it first reads the store again. If that fails
@@ -142,9 +180,19 @@ func (b *Bucket) Topics(ctx context.Context) *Topics {
 
 // TopicNames returns the topics that were last known. It does not count as a client's activity.
 func (b *Bucket) TopicNames() []string {
+	return slices.Collect(maps.Keys(b.lastKnown().topics.byName))
+}
+
+func (b *Bucket) isFailing() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.Collect(maps.Keys(b.current.topics.byName))
+	return b.failing
+}
+
+func (b *Bucket) lastKnown() *snapshot {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.current
 }
 
 // snapshot returns the newest snapshot. With an error, that one is outdated by more than a poll.
@@ -171,7 +219,12 @@ func (b *Bucket) snapshot(ctx context.Context) (*snapshot, error) {
 func (b *Bucket) pollNow() *poll {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.asked = true
+	return b.wakePoller()
+}
+
+// wakePoller is pollNow for a caller that holds b.mu.
+func (b *Bucket) wakePoller() *poll {
+	b.asked, b.woken = true, true
 	select {
 	case b.wake <- struct{}{}:
 	default:
@@ -194,6 +247,7 @@ func (b *Bucket) run() {
 		b.mu.Lock()
 		p, before, asked := b.next, b.current, b.asked
 		b.running, b.next, b.asked = p, newPoll(), false
+		p.began, b.woken = time.Now(), false
 		select {
 		case <-b.wake: // it was meant for this poll
 		default:
@@ -206,11 +260,11 @@ func (b *Bucket) run() {
 		}
 
 		b.mu.Lock()
-		b.running = nil
+		b.running, b.failing = nil, p.err != nil
 		after := b.current
 		b.mu.Unlock()
 		close(p.done)
-		after.trimLogs()
+		after.updateLogs()
 	}
 }
 
@@ -218,15 +272,21 @@ func (b *Bucket) run() {
 // if no client has asked for it.
 func (b *Bucket) poll(before *snapshot, asked bool) error {
 	began := time.Now()
-	listed, err := listVolumes(b.ctx, b.opt.Catalog)
+	o, pages := b.opt.Catalog, newRecorder(b.opt.Catalog.Store)
+	if asked {
+		o.Store = pages
+	}
+	listed, err := listVolumes(b.ctx, o)
+	pages.stop()
 	if err != nil {
 		return err
 	}
 
-	changed := !maps.Equal(listed, before.digests) || time.Since(before.period) >= maxAge
+	changed := !maps.Equal(listed, before.digests) || time.Since(before.loaded) >= maxAge
 	after := before
 	if changed && asked {
-		after, err = b.load(b.ctx, listed, before)
+		o.Groups, o.Originals = b.knownGroups(listed, before), before.catalog.Originals()
+		after, err = b.load(b.ctx, o, listed, before)
 	}
 	if err != nil {
 		return err
@@ -236,8 +296,7 @@ func (b *Bucket) poll(before *snapshot, asked bool) error {
 	defer b.mu.Unlock()
 	b.current, b.outdated, b.polled = after, changed && !asked, began
 	if changed {
-		close(b.changed)
-		b.changed = make(chan struct{})
+		b.announceChange()
 	}
 	return nil
 }
@@ -247,15 +306,14 @@ type snapshot struct {
 	serial  uint64 // counts the catalogs, from 1 on
 	catalog *catalog.Catalog
 	digests digests
-	// period is when all logs were last made to be built again; see maxAge.
-	period time.Time
-	topics *Topics
+	loaded  time.Time
+	topics  *Topics
 }
 
 // load opens a catalog. listed must be older than that, so that no change is missed. before is nil for
 // the first catalog.
-func (b *Bucket) load(ctx context.Context, listed digests, before *snapshot) (*snapshot, error) {
-	c, err := catalog.Open(ctx, b.opt.Catalog)
+func (b *Bucket) load(ctx context.Context, o catalog.Options, listed digests, before *snapshot) (*snapshot, error) {
+	c, err := catalog.Open(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -263,13 +321,10 @@ func (b *Bucket) load(ctx context.Context, listed digests, before *snapshot) (*s
 		return nil, ErrNoVolumes
 	}
 
-	s := &snapshot{serial: 1, catalog: c, digests: listed, period: time.Now()}
+	s := &snapshot{serial: 1, catalog: c, digests: listed, loaded: time.Now()}
 	var earlier *Topics
 	if before != nil {
 		earlier, s.serial = before.topics, before.serial+1
-		if time.Since(before.period) < maxAge {
-			s.period = before.period
-		}
 	}
 	s.topics, err = b.selectTopics(ctx, c, earlier)
 	return s, err

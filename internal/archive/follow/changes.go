@@ -3,12 +3,15 @@ package follow
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
@@ -55,27 +58,63 @@ func listVolumes(ctx context.Context, o catalog.Options) (digests, error) {
 	return all, nil
 }
 
-// stamp returns a value that changes when the log of a partition may have changed.
-func (s *snapshot) stamp(t catalog.Topic, number int32) uint64 {
-	name := t.PartitionName(number)
-	var replicas []*catalog.Volume
-	for _, v := range t.Volumes {
-		if v.Has(name) {
-			replicas = append(replicas, v)
-		}
-	}
-	if len(replicas) == 0 { // the partition was removed, or is not stored yet
-		replicas = t.Volumes
+// maxRecordedKeys bounds the memory of a recorder, to about 16 MiB.
+const maxRecordedKeys = 1 << 16
+
+// recorder keeps the pages that a poll has listed, so that its catalog need not list them again.
+type recorder struct {
+	objstore.Store
+
+	mu    sync.Mutex
+	pages map[[2]string]objstore.Page // by prefix and preceding key
+	free  int                         // the number of keys that may still be recorded
+}
+
+func newRecorder(s objstore.Store) *recorder {
+	return &recorder{Store: s, pages: map[[2]string]objstore.Page{}, free: maxRecordedKeys}
+}
+
+// Unwrap returns the store that r wraps.
+func (r *recorder) Unwrap() objstore.Store { return r.Store }
+
+// List implements [objstore.Store]. It replays a page only once.
+func (r *recorder) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+	key := [2]string{prefix, after}
+	r.mu.Lock()
+	page, recorded := r.pages[key]
+	delete(r.pages, key)
+	r.mu.Unlock()
+	if recorded {
+		return page, nil
 	}
 
-	sum := xxh3.New()
-	fmt.Fprintln(sum, s.period)
-	for _, v := range replicas {
-		digest, listed := s.digests[v.Name]
-		if !listed { // the volume is under another prefix
-			digest = uint64(v.Seen.UnixNano())
-		}
-		fmt.Fprintln(sum, v.Name, digest)
+	page, err := r.Store.List(ctx, prefix, after)
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err == nil && len(page.Objects) < r.free {
+		r.pages[key] = page
+		r.free -= len(page.Objects)
 	}
-	return sum.Sum64()
+	return page, err
+}
+
+// stop ends the recording.
+func (r *recorder) stop() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.free = 0
+}
+
+// knownGroups returns the groups with shared objects, or nil if the catalog must list them.
+func (b *Bucket) knownGroups(listed digests, before *snapshot) []string {
+	_, hasShared := listed[sharekey.Dir]
+	if o := b.opt.Catalog; o.SharePrefix == o.Prefix && !hasShared {
+		return []string{}
+	}
+	// A cluster with a group of its own name uses no other.
+	if groups := before.catalog.Groups(); slices.Contains(groups, b.opt.Cluster) {
+		return groups
+	}
+	return nil
 }

@@ -7,6 +7,6 @@
 //	partition.go  builds the log of a partition when a client asks for it
 //
 // The work follows the demand. A poll only lists the state of each volume. The catalog is opened again
-// only if a volume has changed and a client is active, and a log is built again only if one of its own
-// volumes has changed.
+// only if a volume has changed and a client is active. A log is built again only if more than its
+// tail has changed, and its previous version serves fetches meanwhile.
 package follow

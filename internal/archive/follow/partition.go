@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/logview"
 )
 
@@ -22,6 +23,7 @@ const (
 var (
 	errNotSelected = errors.New("the topic is no longer served")
 	errNotStored   = errors.New("the store has nothing of this partition yet")
+	errNoSegment   = errors.New("the store has no segment of this partition, and its active segment needs backup.enabled")
 )
 
 // Partition is a partition of a topic with one id. It is safe for concurrent use.
@@ -32,79 +34,120 @@ type Partition struct {
 	bucket *Bucket
 
 	mu       sync.Mutex       // guards the fields below
-	view     *logview.View    // nil if it is outdated or unused
-	learned  *logview.Learned // that of the last view; nil unless a client has asked for it lately
-	stamp    uint64           // that of the snapshot from which view was built
-	serial   uint64           // that of the last snapshot that was found to have the same stamp
+	view     *logview.View    // nil if it is unused
+	learned  *logview.Learned // that of the last view; may be nil
+	serial   uint64           // that of the view's snapshot
 	position logview.Position
 	used     time.Time
-	building *build    // may be nil
+	building *poll     // may be nil
 	suspect  bool      // a read has failed, so the next view must come from a new poll
 	checked  time.Time // when such a view was built
 	// rechecked has the objects whose failures have led to the latest such views.
 	rechecked []logview.Object
 }
 
-// build is the creation of a view.
-type build struct {
-	*poll
-	view *logview.View // set when the poll ends without an error
-}
-
 func (p *Partition) String() string { return fmt.Sprint(p.Topic, "-", p.Number) }
 
 // View returns the newest version of the log. It builds one if the store has changed. The build
-// continues if ctx ends.
+// continues if ctx ends. While the polls fail, View is [Partition.LastView].
 func (p *Partition) View(ctx context.Context) (*logview.View, error) {
-	s, err := p.bucket.snapshot(ctx)
-	if err != nil {
-		return nil, err
+	if p.bucket.isFailing() {
+		return p.LastView(ctx)
 	}
-	t := s.topics.Named(p.Topic)
-	if t == nil || t.ID != p.TopicID {
-		return nil, errNotSelected
-	}
-
-	p.mu.Lock()
-	p.used = time.Now()
-	if view := p.view; view != nil && !p.suspect && p.isCurrent(s, t) {
-		p.mu.Unlock()
-		return view, nil
-	}
-	if p.building == nil {
-		p.building = &build{poll: newPoll()}
-		p.bucket.tasks.Go(p.rebuild)
-	}
-	building := p.building
-	p.mu.Unlock()
-
-	if err := building.wait(ctx); err != nil {
-		return nil, err
-	}
-	return building.view, nil
+	return p.awaitView(ctx)
 }
 
-// isCurrent reports whether a snapshot would give the same view. The caller holds p.mu.
-func (p *Partition) isCurrent(s *snapshot, t *Topic) bool {
-	if p.serial != s.serial && p.stamp != s.stamp(t.stored, p.Number) {
-		return false
+func (p *Partition) awaitView(ctx context.Context) (*logview.View, error) {
+	p.markUsed()
+	s, err := p.bucket.snapshot(ctx)
+	for err == nil {
+		view, building := p.viewAt(s)
+		if building == nil {
+			return view, nil
+		}
+		err = building.wait(ctx)
 	}
-	p.serial = s.serial
-	return true
+	return nil, err
+}
+
+// LastView is [Partition.View], but returns the previous version, if there is one, instead of
+// waiting for the store.
+func (p *Partition) LastView(ctx context.Context) (*logview.View, error) {
+	if hasView := p.markUsed(); !hasView {
+		return p.awaitView(ctx)
+	}
+
+	view, _ := p.viewAt(p.bucket.lastKnown())
+	return view, nil
+}
+
+// markUsed keeps the view in memory for keepUnused.
+func (p *Partition) markUsed() (hasView bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.used = time.Now()
+	return p.view != nil
+}
+
+// viewAt returns the last view, which may be nil, and the build that replaces it if it is outdated.
+func (p *Partition) viewAt(s *snapshot) (*logview.View, *poll) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	building := p.catchUp(s)
+	return p.view, building
+}
+
+// catchUp brings the view up to a snapshot. If that needs requests, it returns the build that sends
+// them. The caller holds p.mu.
+func (p *Partition) catchUp(s *snapshot) *poll {
+	isUsable := p.view != nil && !p.suspect
+	if isUsable && p.serial >= s.serial {
+		return nil
+	}
+	if p.building != nil {
+		return p.building
+	}
+
+	if isUsable {
+		if l := s.catalog.Extend(p.view.Log()); l != nil {
+			p.setLog(l, s, true)
+			return nil
+		}
+	}
+	p.building = newPoll()
+	p.bucket.tasks.Go(p.rebuild)
+	return p.building
+}
+
+// setLog replaces the view. The caller holds p.mu.
+func (p *Partition) setLog(l *catalog.Log, s *snapshot, extended bool) {
+	origin := logview.Origin{Before: p.position, Previous: p.learned, Extended: extended, Past: p.pastRange()}
+	p.view = p.bucket.opt.Views.NewView(l, origin)
+	p.position, p.learned, p.serial = p.view.Position, p.view.Learned, s.serial
+	p.reportView(s.topics.Named(p.Topic))
+}
+
+// pastRange returns the offsets at the recovery point, or nil if the options have none.
+func (p *Partition) pastRange() *logview.Range {
+	if p.bucket.past == nil {
+		return nil
+	}
+	return &p.bucket.past.Topics[p.Topic].Ranges[p.Number]
 }
 
 // InUse reports whether a client has asked for the log lately.
 func (p *Partition) InUse() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.learned != nil
+	return time.Since(p.used) < keepUnused
 }
 
-// LeaderEpoch returns the newest leader epoch that any version of the log has had, or -1.
-func (p *Partition) LeaderEpoch() int32 {
+// LeaderEpoch returns the newest leader epoch that any version of the log has had, or -1. current
+// is false if the log is not in memory, and may have a higher one.
+func (p *Partition) LeaderEpoch() (epoch int32, current bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.position.LeaderEpoch()
+	return p.position.LeaderEpoch(), p.view != nil
 }
 
 // Confirm is called with the error of a read from a view, and reports whether records are lost. An
@@ -141,88 +184,104 @@ func (p *Partition) Confirm(view *logview.View, err error) (lost bool) {
 
 // rebuild replaces the view, and ends p.building.
 func (p *Partition) rebuild() {
+	b := p.bucket
 	p.mu.Lock()
 	suspect := p.suspect
-	origin := logview.Origin{Before: p.position, Previous: p.learned}
+	var earlier *catalog.Log
+	if p.view != nil && !suspect {
+		earlier = p.view.Log()
+	}
 	p.mu.Unlock()
 
-	view, stamp, err := p.build(origin, suspect)
-	if err != nil && !errors.Is(err, errNotSelected) && p.bucket.ctx.Err() == nil {
-		p.bucket.problems.report(slog.LevelWarn, "cannot read from the store, so clients wait", "", err)
+	l, s, err := p.build(earlier, suspect)
+	if err != nil && !errors.Is(err, errNotSelected) && b.ctx.Err() == nil {
+		b.problems.report(slog.LevelWarn, "cannot read from the store, so clients wait", "", err)
 	}
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err == nil {
-		p.view, p.stamp, p.position, p.used = view, stamp, view.Position, time.Now()
-		p.serial, p.learned = 0, view.Learned
-	}
-	if err == nil && suspect {
-		p.suspect, p.checked = false, time.Now()
-	}
-	p.building.view, p.building.err = view, err
+	p.building.err = err
 	close(p.building.done)
 	p.building = nil
+	if err != nil {
+		return
+	}
+
+	before := p.view
+	p.setLog(l, s, false)
+	if suspect {
+		p.suspect, p.checked = false, time.Now()
+	}
+
+	// Fetches may be waiting with the previous view.
+	if before != nil && (suspect || before.End != p.view.End) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.announceChange()
+	}
 }
 
-func (p *Partition) build(origin logview.Origin, afterPoll bool) (_ *logview.View, stamp uint64, err error) {
+// build returns the log in the last snapshot. earlier may be nil.
+func (p *Partition) build(earlier *catalog.Log, afterPoll bool) (*catalog.Log, *snapshot, error) {
 	b := p.bucket
 	if afterPoll {
 		if err := b.pollNow().wait(b.ctx); err != nil {
-			return nil, 0, err
+			return nil, nil, err
 		}
 	}
 	if err := b.builds.Acquire(b.ctx, 1); err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
 	defer b.builds.Release(1)
 
-	s, err := b.snapshot(b.ctx)
-	if err != nil {
-		return nil, 0, err
-	}
+	s := b.lastKnown()
 	t := s.topics.Named(p.Topic)
 	if t == nil || t.ID != p.TopicID {
-		return nil, 0, errNotSelected
+		return nil, nil, errNotSelected
 	}
 
 	q := t.stored.Query(p.Number)
 	q.Tails = true
 	q.IncludeRemoved = b.opt.IncludeRemoved
-	if b.past != nil {
-		origin.Past = &b.past.Topics[p.Topic].Ranges[p.Number]
+	if past := p.pastRange(); past != nil {
 		q.IncludeRemoved, q.KeepStart = true, true
-		q.Start, q.End = &origin.Past.Start, origin.Past.End
+		q.Start, q.End = &past.Start, past.End
 	}
-	l, err := s.catalog.Log(b.ctx, q)
-	if err != nil {
-		return nil, 0, err
-	}
+	l, err := s.catalog.Follow(b.ctx, q, earlier)
+	return l, s, err
+}
 
-	view := b.opt.Views.NewView(l, origin)
-	b.problems.note(view.Findings())
-	if _, stored := slices.BinarySearch(t.stored.Partitions, p.Number); !stored {
-		b.problems.report(slog.LevelWarn, "a partition is served as empty", p.String(), errNotStored)
-	}
+// reportView logs what clients cannot tell from the view. t may be nil. The caller holds p.mu.
+func (p *Partition) reportView(t *Topic) {
+	b, view := p.bucket, p.view
+	b.problems.note(view.Log().Findings())
 	if n := view.Missing(); n > 0 {
 		b.problems.report(slog.LevelWarn, "the store has fewer records than before, so clients wait", p.String(), fmt.Errorf("offsets %d to %d are missing", view.End-n, view.End-1))
 	}
 	if view.Replaced != nil {
 		b.opt.Log.Warn("an unclean election has replaced records that clients may have read", "partition", p.String(), "from", *view.Replaced)
 	}
-	return view, s.stamp(t.stored, p.Number), nil
+	if t == nil || view.End > view.Start {
+		return
+	}
+
+	if _, stored := slices.BinarySearch(t.stored.Partitions, p.Number); !stored {
+		b.problems.report(slog.LevelWarn, "a partition is served as empty", p.String(), errNotStored)
+	} else if t.lacksBackup {
+		b.problems.report(slog.LevelWarn, "a partition is served as empty", p.String(), errNoSegment)
+	}
 }
 
-// trim frees a view that no client reads, or that a snapshot has outdated. Each view keeps its catalog
-// in memory, which takes hundreds of MiB in a large cluster.
-func (p *Partition) trim(s *snapshot, t *Topic) {
+// update frees a view that no client reads, and brings any other up to a snapshot. Each view keeps
+// its catalog in memory, which takes hundreds of MiB in a large cluster.
+func (p *Partition) update(s *snapshot) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.building != nil:
+	case p.view == nil, p.building != nil:
 	case time.Since(p.used) >= keepUnused:
-		p.view, p.learned = nil, nil
-	case p.view != nil && !p.isCurrent(s, t):
-		p.view = nil
+		p.view, p.learned = nil, p.learned.Essence()
+	case p.serial < s.serial:
+		p.catchUp(s)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/logview"
@@ -35,6 +36,7 @@ type PastTopic struct {
 type Topics struct {
 	All    []*Topic // sorted by name
 	byName map[string]*Topic
+	byID   map[string]*Topic
 }
 
 // Topic is a selected topic.
@@ -47,11 +49,16 @@ type Topic struct {
 	// set on the topic. Both may be nil.
 	Settings, Own map[string]string
 
-	stored catalog.Topic
+	stored      catalog.Topic
+	appeared    time.Time // zero if it is in the first catalog
+	lacksBackup bool
 }
 
 // Named returns a topic, or nil.
 func (t *Topics) Named(name string) *Topic { return t.byName[name] }
+
+// WithID returns a topic, or nil.
+func (t *Topics) WithID(id string) *Topic { return t.byID[id] }
 
 // Partition returns a partition, or nil. t may be nil.
 func (t *Topic) Partition(number int32) *Partition {
@@ -86,7 +93,7 @@ func (b *Bucket) selectTopics(ctx context.Context, c *catalog.Catalog, earlier *
 		return nil, err
 	}
 
-	topics := &Topics{byName: map[string]*Topic{}}
+	topics := &Topics{byName: map[string]*Topic{}, byID: map[string]*Topic{}}
 	candidates := b.candidates(all)
 	for _, name := range slices.Sorted(maps.Keys(candidates)) {
 		stored, err := choose(candidates[name], earlier.Named(name))
@@ -105,8 +112,9 @@ func (b *Bucket) selectTopics(ctx context.Context, c *catalog.Catalog, earlier *
 		}
 		b.addPartitions(t, count, earlier.Named(name))
 		topics.All = append(topics.All, t)
-		topics.byName[name] = t
+		topics.byName[name], topics.byID[t.ID] = t, t
 	}
+	b.checkBackup(topics, earlier, isFirst)
 
 	if isFirst {
 		b.reportSelection(topics)
@@ -219,6 +227,30 @@ func (b *Bucket) addPartitions(t *Topic, count int32, earlier *Topic) {
 	}
 }
 
+// checkBackup marks and reports the topics that no backup covers. A new topic has a grace period,
+// because a manifest can name it before a tail index does.
+func (b *Bucket) checkBackup(topics, earlier *Topics, isFirst bool) {
+	var names []string
+	for _, t := range topics.All {
+		if before := earlier.WithID(t.ID); before != nil {
+			t.appeared = before.appeared
+		} else if !isFirst {
+			t.appeared = time.Now()
+		}
+
+		isLive := b.past == nil && t.stored.Deleted.IsZero()
+		t.lacksBackup = isLive && time.Since(t.appeared) >= maxAge && !t.stored.BackedUp()
+		if t.lacksBackup {
+			names = append(names, t.Name)
+		}
+	}
+
+	if len(names) > 0 {
+		err := fmt.Errorf("no backup covers %s, such as %s; set backup.enabled on the brokers' mounts", human.Quantity(int64(len(names)), "topic"), names[0])
+		b.problems.report(slog.LevelWarn, "clients get no records of active segments or of compacted topics", "", err)
+	}
+}
+
 // reportSelection logs what an operator may not expect of the first selection.
 func (b *Bucket) reportSelection(topics *Topics) {
 	for _, pattern := range b.opt.Topics.Unmatched(slices.Collect(maps.Keys(topics.byName))) {
@@ -236,11 +268,11 @@ func (b *Bucket) reportSelection(topics *Topics) {
 	}
 }
 
-// trimLogs frees the logs that are unused or outdated.
-func (s *snapshot) trimLogs() {
+// updateLogs frees the logs that are unused, and replaces the outdated ones.
+func (s *snapshot) updateLogs() {
 	for _, t := range s.topics.All {
 		for _, p := range t.Partitions {
-			p.trim(s, t)
+			p.update(s)
 		}
 	}
 }

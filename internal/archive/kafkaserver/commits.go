@@ -1,9 +1,9 @@
 package kafkaserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -31,16 +31,27 @@ func (s *session) offsetCommit(ctx context.Context, request *kmsg.OffsetCommitRe
 
 	response := request.ResponseKind().(*kmsg.OffsetCommitResponse)
 	offsets := groupoffsets.Offsets{}
+	current := map[*follow.Partition]int64{} // the offsets that are not of a deleted topic
 	var accepted []*kmsg.OffsetCommitResponseTopicPartition
 	for _, t := range request.Topics {
 		results := make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
-		response.Topics = append(response.Topics, kmsg.OffsetCommitResponseTopic{Topic: t.Topic, Partitions: results})
+		response.Topics = append(response.Topics, kmsg.OffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: results})
+		topic, unknown := s.requestedTopic(topics, t.Topic, t.TopicID)
 
-		for i, p := range t.Partitions {
-			refusal := addOffset(offsets, s.topic(topics, t.Topic), p)
-			results[i] = kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: code(refusal)}
-			if refusal == nil {
-				accepted = append(accepted, &results[i])
+		for i, one := range t.Partitions {
+			p := topic.Partition(one.Partition)
+			o := groupoffsets.Offset{Offset: one.Offset, LeaderEpoch: one.LeaderEpoch, Metadata: *cmp.Or(one.Metadata, new(""))}
+			refusal := cmp.Or(unknown, checkOffset(p, o))
+			results[i] = kmsg.OffsetCommitResponseTopicPartition{Partition: one.Partition, ErrorCode: code(refusal)}
+			if refusal != nil {
+				continue
+			}
+
+			id := s.committedTopic(request.Group, p, o.Offset)
+			offsets[groupoffsets.Partition{TopicID: id, Number: p.Number}] = o
+			accepted = append(accepted, &results[i])
+			if id == p.TopicID {
+				current[p] = o.Offset
 			}
 		}
 	}
@@ -49,26 +60,64 @@ func (s *session) offsetCommit(ctx context.Context, request *kmsg.OffsetCommitRe
 	for _, result := range accepted {
 		result.ErrorCode = code(refusal)
 	}
+
+	// A member commits what it has fetched, so only another client can bring offsets from the cluster.
+	if refusal == nil && request.Generation < 0 {
+		s.warnOfOffsetsAhead(ctx, request.Group, current)
+	}
 	return response, nil
 }
 
-// addOffset adds the offset of one partition. t may be nil.
-func addOffset(offsets groupoffsets.Offsets, t *follow.Topic, p kmsg.OffsetCommitRequestTopicPartition) *kerr.Error {
-	o := groupoffsets.Offset{Offset: p.Offset}
-	if p.Metadata != nil {
-		o.Metadata = *p.Metadata
-	}
-
+// checkOffset validates the commit of one partition. p may be nil.
+func checkOffset(p *follow.Partition, o groupoffsets.Offset) *kerr.Error {
 	switch {
-	case t.Partition(p.Partition) == nil:
+	case p == nil:
 		return kerr.UnknownTopicOrPartition
 	case len(o.Metadata) > maxMetadata:
 		return kerr.OffsetMetadataTooLarge
 	case !utf8.ValidString(o.Metadata):
 		return kerr.InvalidRequest
 	}
-	offsets[groupoffsets.Partition{TopicID: t.ID, Number: p.Partition}] = o
 	return nil
+}
+
+// committedTopic returns the id of the topic in which the client has reached an offset.
+func (s *session) committedTopic(group string, p *follow.Partition, offset int64) (id string) {
+	if s.Peers.leader(p) == s.Peers.Own {
+		id = s.reader.servedTopic(p, offset)
+	} else {
+		id = s.reader.watchedTopic(group, p, offset)
+	}
+
+	if id != p.TopicID {
+		s.staleLog.Do(func() {
+			s.Log.Warn("a commit does not apply to a recreated topic, because its client has read the deleted one", "group", group, "partition", p.String(), "offset", offset)
+		})
+	}
+	return id
+}
+
+// warnOfOffsetsAhead logs one of the offsets that are beyond the end of their logs.
+func (s *session) warnOfOffsetsAhead(ctx context.Context, group string, offsets map[*follow.Partition]int64) {
+	for p, offset := range offsets {
+		view, err := p.LastView(ctx)
+		if err != nil || offset <= int64(view.End) {
+			continue
+		}
+
+		// Another server may have polled since this one has.
+		if !s.Bucket.Refresh(ctx) {
+			return
+		}
+		view, err = p.View(ctx)
+		if err == nil && offset > int64(view.End) {
+			s.aheadLog.Do(func() {
+				s.Log.Warn("a group has committed an offset beyond the store's end, which Sarama resets unless Consumer.Group.ResetInvalidOffsets is false",
+					"group", group, "partition", p.String(), "offset", offset, "end", view.End)
+			})
+			return
+		}
+	}
 }
 
 func (s *session) commit(request *kmsg.OffsetCommitRequest, offsets groupoffsets.Offsets) *kerr.Error {
@@ -94,65 +143,4 @@ func (s *session) storageError(err error) *kerr.Error {
 		return kerr.InvalidCommitOffsetSize
 	}
 	return kerr.CoordinatorNotAvailable
-}
-
-// offsetFetch returns no leader epochs. An offset may come from the cluster, with an epoch that the store
-// does not have yet, and Java would then ignore this server's metadata.
-func (s *session) offsetFetch(ctx context.Context, request *kmsg.OffsetFetchRequest) (kmsg.Response, error) {
-	response := request.ResponseKind().(*kmsg.OffsetFetchResponse)
-	var offsets groupoffsets.Offsets
-	name, refusal := s.group(request.Group)
-	if refusal == nil {
-		offsets = s.Groups.Offsets.Fetch(name)
-	}
-	response.ErrorCode = code(refusal)
-
-	topics := s.topics(ctx)
-	wanted := request.Topics
-	if wanted == nil {
-		wanted = s.committedPartitions(topics, offsets)
-	}
-
-	seen := map[partitionName]bool{} // a repeated partition would repeat its metadata
-	for _, t := range wanted {
-		topic := s.topic(topics, t.Topic)
-		found := kmsg.OffsetFetchResponseTopic{Topic: t.Topic}
-		for _, number := range t.Partitions {
-			if seen[partitionName{t.Topic, number}] {
-				continue
-			}
-			seen[partitionName{t.Topic, number}] = true
-
-			result := kmsg.OffsetFetchResponseTopicPartition{Partition: number, Offset: -1, LeaderEpoch: -1, Metadata: new(""), ErrorCode: code(refusal)}
-			if o, ok := offsetOf(offsets, topic, number); ok {
-				result.Offset, result.Metadata = o.Offset, &o.Metadata
-			}
-			found.Partitions = append(found.Partitions, result)
-		}
-		response.Topics = append(response.Topics, found)
-	}
-	return response, nil
-}
-
-// offsetOf returns the committed offset of a partition. t may be nil.
-func offsetOf(offsets groupoffsets.Offsets, t *follow.Topic, number int32) (o groupoffsets.Offset, ok bool) {
-	if t != nil {
-		o, ok = offsets[groupoffsets.Partition{TopicID: t.ID, Number: number}]
-	}
-	return o, ok
-}
-
-// committedPartitions returns the partitions with an offset, among the topics that the client can see.
-func (s *session) committedPartitions(topics *follow.Topics, offsets groupoffsets.Offsets) (all []kmsg.OffsetFetchRequestTopic) {
-	numbers := map[string][]int32{}
-	for p := range offsets {
-		numbers[p.TopicID] = append(numbers[p.TopicID], p.Number)
-	}
-	for _, t := range s.allTopics(topics) {
-		if committed := numbers[t.ID]; committed != nil {
-			slices.Sort(committed)
-			all = append(all, kmsg.OffsetFetchRequestTopic{Topic: t.Name, Partitions: committed})
-		}
-	}
-	return all
 }

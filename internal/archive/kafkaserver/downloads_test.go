@@ -152,7 +152,7 @@ func TestBackfillDoesNotReadTheTail(t *testing.T) {
 		c.committed = true
 
 		p := c.fetch(0)
-		if got := w.meter.Bytes.Load(); len(p.RecordBatches) == 0 || p.LastStableOffset != -1 || got > 1<<19 {
+		if got := w.meter.Bytes.Load(); len(p.RecordBatches) == 0 || p.LastStableOffset != 2 || got > 1<<19 {
 			t.Errorf("got %+v after a download of %d bytes", p, got)
 		}
 	})

@@ -24,11 +24,11 @@ const (
 	// linger is how long a response that has records waits for its slower partitions. Their downloads
 	// continue for the next fetch.
 	linger = 50 * time.Millisecond
-	// prepareLinger is the same for logs and pieces. It is short, because every fetch waits that long if
+	// prepareLinger is the same for small pieces. It is short, because every fetch waits that long if
 	// the pieces of its partitions do not fit into the memory together.
 	prepareLinger = 5 * time.Millisecond
-	// failureBackoff keeps a client that does not wait from repeating a failed read at once.
-	failureBackoff = 100 * time.Millisecond
+	// failureBackoff is the time after which a fetch repeats a failed read.
+	failureBackoff = 500 * time.Millisecond
 )
 
 // fetcher is the state of one fetch.
@@ -40,7 +40,7 @@ type fetcher struct {
 
 // slot is one partition of a fetch.
 type slot struct {
-	name    partitionName
+	requested
 	request logview.Request
 	limit   int64 // in bytes
 	epoch   int32 // the leader epoch that the client knows
@@ -48,14 +48,38 @@ type slot struct {
 	attempt
 }
 
+// requested names a partition. Its topic has an id from version 13 on, and a name before.
+type requested struct {
+	topic   string
+	topicID [16]byte
+	number  int32
+}
+
 // attempt is what one attempt to read a partition has found.
 type attempt struct {
 	partition *follow.Partition
-	view      *logview.View
+	view      *logview.View     // nil unless the watermarks are known
+	stable    uint64            // the last stable offset
 	prepared  *logview.Prepared // nil unless the view has something to read
 	batches   logview.Batches
 	refusal   *kerr.Error
 	failed    bool // the store was unavailable, or a loss has to be confirmed
+}
+
+func (s *slot) hasRecords() bool { return len(s.batches.Data) > 0 }
+
+// isStalled reports whether a slot has neither records nor an error, and is not known to be at the
+// end.
+func (s *slot) isStalled() bool {
+	switch {
+	case s.hasRecords() || s.refusal != nil:
+		return false
+	case s.view == nil || s.failed:
+		return true
+	case s.request.Committed:
+		return s.request.Offset < s.stable
+	}
+	return s.request.Offset < s.view.End
 }
 
 // fetch returns records as soon as there are any. It does not wait for the request's minimum of bytes,
@@ -70,7 +94,14 @@ func (s *session) fetch(ctx context.Context, request *kmsg.FetchRequest) (kmsg.R
 	f := &fetcher{session: s, maxBytes: min(max(int64(request.MaxBytes), 1), maxFetchSize)}
 	f.addSlots(request, response)
 	f.await(ctx, min(time.Duration(request.MaxWaitMillis)*time.Millisecond, maxFetchWait))
+	hasRecords := slices.ContainsFunc(f.slots, (*slot).hasRecords)
 	for _, one := range f.slots {
+		// A broker leaves a partition empty below its end only if others have filled the response, and
+		// some clients skip an offset otherwise. This is the one error that all of them retry silently.
+		mayBeEmpty := hasRecords && one.view != nil
+		if one.isStalled() && !mayBeEmpty {
+			one.refusal = kerr.NotLeaderForPartition
+		}
 		f.complete(one)
 	}
 
@@ -83,7 +114,7 @@ func (s *session) fetch(ctx context.Context, request *kmsg.FetchRequest) (kmsg.R
 func (f *fetcher) releaser() func() {
 	var all []logview.Batches
 	for _, s := range f.slots {
-		if len(s.batches.Data) > 0 {
+		if s.hasRecords() {
 			all = append(all, s.batches)
 		}
 	}
@@ -96,10 +127,10 @@ func (f *fetcher) releaser() func() {
 }
 
 func (f *fetcher) addSlots(request *kmsg.FetchRequest, response *kmsg.FetchResponse) {
-	seen := map[partitionName]bool{}
+	seen := map[requested]bool{}
 	for _, t := range request.Topics {
 		results := make([]kmsg.FetchResponseTopicPartition, len(t.Partitions))
-		response.Topics = append(response.Topics, kmsg.FetchResponseTopic{Topic: t.Topic, Partitions: results})
+		response.Topics = append(response.Topics, kmsg.FetchResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: results})
 
 		for i, p := range t.Partitions {
 			result := &results[i]
@@ -107,7 +138,7 @@ func (f *fetcher) addSlots(request *kmsg.FetchRequest, response *kmsg.FetchRespo
 			result.Partition, result.RecordBatches = p.Partition, []byte{} // some clients refuse null
 			result.HighWatermark, result.LastStableOffset, result.LogStartOffset = -1, -1, -1
 
-			name := partitionName{t.Topic, p.Partition}
+			name := requested{t.Topic, t.TopicID, p.Partition}
 			if seen[name] {
 				result.ErrorCode = kerr.InvalidRequest.Code
 				continue
@@ -116,13 +147,14 @@ func (f *fetcher) addSlots(request *kmsg.FetchRequest, response *kmsg.FetchRespo
 
 			read := logview.Request{Offset: uint64(p.FetchOffset), Committed: request.IsolationLevel == readCommitted}
 			limit := max(int64(p.PartitionMaxBytes), 1)
-			f.slots = append(f.slots, &slot{name: name, request: read, limit: limit, epoch: p.CurrentLeaderEpoch, result: result})
+			f.slots = append(f.slots, &slot{requested: name, request: read, limit: limit, epoch: p.CurrentLeaderEpoch, result: result})
 		}
 	}
 }
 
 // await reads the partitions, and again after each change of the store, until one has records or an
-// error on which the client must act, or until the time is over.
+// error on which the client must act, or until the time is over. A stalled partition extends that
+// time.
 func (f *fetcher) await(ctx context.Context, wait time.Duration) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, max(wait, storeTimeout))
@@ -130,7 +162,7 @@ func (f *fetcher) await(ctx context.Context, wait time.Duration) {
 
 	// An error about a gap does not go away, so it is reported no sooner than an empty response.
 	isUrgent := func(s *slot) bool {
-		return len(s.batches.Data) > 0 || (s.refusal != nil && s.refusal != kerr.InvalidRecord)
+		return s.hasRecords() || (s.refusal != nil && s.refusal != kerr.InvalidRecord)
 	}
 	for {
 		changed := f.Bucket.Changed()
@@ -141,16 +173,20 @@ func (f *fetcher) await(ctx context.Context, wait time.Duration) {
 		}
 
 		rest := wait - time.Since(began)
-		if slices.ContainsFunc(f.slots, func(s *slot) bool { return s.failed }) {
-			rest, changed = max(rest, failureBackoff), nil
+		isStalled := slices.ContainsFunc(f.slots, (*slot).isStalled)
+		if isStalled {
+			rest = failureBackoff
 		}
 		if rest <= 0 {
 			return
 		}
+
 		select {
 		case <-changed:
 		case <-time.After(rest):
-			return
+			if !isStalled {
+				return
+			}
 		case <-ctx.Done():
 			return
 		}
@@ -162,12 +198,20 @@ func (f *fetcher) await(ctx context.Context, wait time.Duration) {
 // The response has no memory yet. A slot may wait here until other clients have consumed their pieces,
 // for which they need that memory.
 func (f *fetcher) prepare(ctx context.Context) {
+	// No partition is left out of this step, because the response needs the watermarks of each.
 	topics := f.topics(ctx)
+	var running tasks
+	for _, s := range f.slots {
+		running.start(func() { f.locate(ctx, topics, s) })
+	}
+	running.wait()
+
 	var found []*slot
 	for _, s := range f.slots {
-		s.attempt = attempt{}
-		s.partition, s.refusal = f.partition(topics, s.name)
-		if s.refusal == nil {
+		if s.view != nil {
+			f.checkPosition(s)
+		}
+		if s.view != nil && s.refusal == nil {
 			found = append(found, s)
 		}
 	}
@@ -175,46 +219,51 @@ func (f *fetcher) prepare(ctx context.Context) {
 	race := newRace(ctx, prepareLinger)
 	defer race.end()
 	race.run(found, func(ctx context.Context, s *slot) (won bool) {
-		s.prepare(ctx)
+		var err error
+		s.prepared, err = s.view.Prepare(ctx, s.request)
+		s.note(err)
 		return s.prepared != nil
 	})
-
-	for _, s := range found {
-		if s.view != nil {
-			s.refusal = cmp.Or(f.checkPosition(s), s.refusal)
-		}
-	}
 }
 
-func (s *slot) prepare(ctx context.Context) {
-	var err error
-	s.view, err = s.partition.View(ctx)
-	if err != nil {
-		s.failed = true
+// locate begins an attempt with the slot's partition and its watermarks.
+func (f *fetcher) locate(ctx context.Context, topics *follow.Topics, s *slot) {
+	t, unknown := f.requestedTopic(topics, s.topic, s.topicID)
+	p, refusal := f.partition(t, s.number)
+	s.attempt = attempt{partition: p, refusal: cmp.Or(unknown, refusal)}
+	if s.refusal != nil {
 		return
 	}
 
+	var err error
+	s.view, err = p.LastView(ctx)
+	if err != nil {
+		return
+	}
 	s.refusal = checkEpoch(s.epoch, s.view.LeaderEpoch())
 	if s.refusal != nil {
 		return
 	}
 
-	s.prepared, err = s.view.Prepare(ctx, s.request)
-	s.note(err)
+	s.stable, err = s.view.StableFor(ctx, s.request)
+	if err != nil {
+		s.note(err)
+		s.view = nil
+	}
 }
 
 // checkPosition refuses an offset that may belong to another log than the slot's.
-func (f *fetcher) checkPosition(s *slot) *kerr.Error {
-	// Requests name a topic without its id. Kafka would refuse the old offset because it is beyond the
-	// end of the new topic, but this server would wait for it, and skip the records before it.
-	before, known := f.fetched[s.name]
-	f.fetched[s.name] = s.partition.TopicID
+func (f *fetcher) checkPosition(s *slot) {
+	// Clients keep their offset when a topic is recreated. Kafka would refuse it because it is beyond
+	// the end of the new topic, but this server would wait for it, and skip the records before it.
+	before, known := f.fetched[nameOf(s.partition)]
+	f.fetched[nameOf(s.partition)] = s.partition.TopicID
 	isRecreated := known && before != s.partition.TopicID && s.request.Offset != s.view.Start
+	isNegative := s.refusal == nil && int64(s.request.Offset) < 0
 
-	if isRecreated || int64(s.request.Offset) < 0 {
-		return kerr.OffsetOutOfRange
+	if isRecreated || isNegative {
+		s.refusal = kerr.OffsetOutOfRange
 	}
-	return nil
 }
 
 // read reads the prepared slots, as far as the memory allows.
@@ -239,7 +288,7 @@ func (f *fetcher) read(ctx context.Context) {
 
 	// As in Kafka, the first partition with records gets its batch however large it is. Clients change
 	// the order of their partitions, so each has its turn.
-	first := slices.IndexFunc(waiting, func(s *slot) bool { return len(s.batches.Data) > 0 || s.batches.Needs > 0 })
+	first := slices.IndexFunc(waiting, func(s *slot) bool { return s.hasRecords() || s.batches.Needs > 0 })
 	if first >= 0 && waiting[first].batches.Needs > 0 {
 		used = f.readAlone(ctx, waiting, waiting[first])
 	}
@@ -278,7 +327,7 @@ func readWithin(ctx context.Context, waiting []*slot, size int64) (used int64) {
 
 		race.run(waiting[:n], func(ctx context.Context, s *slot) (won bool) {
 			s.read(ctx, limit(s))
-			return len(s.batches.Data) > 0
+			return s.hasRecords()
 		})
 		for _, s := range waiting[:n] {
 			used += int64(len(s.batches.Data))
@@ -308,25 +357,28 @@ func (s *slot) note(err error) {
 	}
 }
 
-// complete writes the outcome of a slot into the response. An offset that is not known remains -1.
+// complete writes the outcome of a slot into the response. With an error, the offsets remain -1.
 func (f *fetcher) complete(s *slot) {
 	s.result.ErrorCode = code(s.refusal)
-	if s.view == nil {
+	if s.refusal != nil {
 		return
 	}
+	f.reader.noteFetch(s.partition, int64(max(s.request.Offset, s.batches.Next)))
 
 	s.result.HighWatermark, s.result.LogStartOffset = int64(s.view.End), int64(s.view.Start)
-	if stable, known := s.view.KnownStable(); known {
-		s.result.LastStableOffset = int64(stable)
+	s.result.LastStableOffset = int64(s.stable)
+	if s.request.Committed {
+		s.result.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
 	}
-	if len(s.batches.Data) == 0 {
+	if !s.hasRecords() {
 		return
 	}
 
 	s.result.RecordBatches = s.batches.Data
+	s.result.LastStableOffset = int64(max(s.stable, s.view.KnownStable())) // the read may have raised it
 	for _, t := range s.batches.Aborted {
 		aborted := kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: t.ProducerID, FirstOffset: int64(t.FirstOffset)}
 		s.result.AbortedTransactions = append(s.result.AbortedTransactions, aborted)
 	}
-	f.Served(s.name.topic, len(s.batches.Data))
+	f.Served(s.partition.Topic, len(s.batches.Data))
 }

@@ -372,11 +372,11 @@ func TestOutageIsADelay(t *testing.T) {
 				for time.Until(until) > 4*storeTimeout {
 					began := time.Now()
 					for _, offset := range []int64{10, 20} {
-						if p := c.fetch(offset); p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
+						if p := c.fetch(offset); p.ErrorCode != kerr.NotLeaderForPartition.Code {
 							t.Fatalf("got %+v during the outage", p)
 						}
 					}
-					wantCode(t, "the stable offset", c.listOffset(latestOffset).ErrorCode, kerr.LeaderNotAvailable)
+					wantCode(t, "the offset of a time", c.listOffset(0).ErrorCode, kerr.LeaderNotAvailable)
 					wantCode(t, "the topic", c.metadata("t").Topics[0].ErrorCode, nil)
 					if took := time.Since(began); took > 4*storeTimeout {
 						t.Fatalf("four requests took %v", took)

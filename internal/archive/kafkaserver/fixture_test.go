@@ -57,6 +57,7 @@ type world struct {
 	memory   int64  // for pieces and indexes
 	stateDir string // a new one for each server if it is empty
 	log      logBuffer
+	started  *Server // the last one
 }
 
 func newWorld(t testing.TB) *world {
@@ -126,7 +127,9 @@ func (w *world) serve(l net.Listener) (stop func()) {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { New(o).Serve(ctx, l) })
+	server := New(o)
+	w.started = server
+	running.Go(func() { server.Serve(ctx, l) })
 	stop = func() {
 		cancel()
 		running.Wait()
@@ -171,6 +174,7 @@ type client struct {
 	listener   *pipetest.Listener
 	stopServer func()
 	conn       net.Conn
+	id         string
 
 	committed bool
 	limit     int32
@@ -183,13 +187,15 @@ func (c *client) another() *client {
 	return &client{t: c.t, listener: c.listener, stopServer: c.stopServer, conn: c.listener.Dial(), limit: 1 << 20, epoch: -1, wait: 500 * time.Millisecond}
 }
 
-// try sends a request in the highest version that the server supports.
+// try sends a request in the highest version that has the names of its topics and only one group,
+// unless the request has a version.
 func (c *client) try(request kmsg.Request) (kmsg.Response, error) {
 	all := routes()
 	if i := slices.IndexFunc(all, func(r route) bool { return int16(r.Key) == request.Key() }); i >= 0 {
-		request.SetVersion(all[i].Max)
+		withNames := map[kmsg.Key]int16{kmsg.Fetch: 12, kmsg.OffsetCommit: 9, kmsg.OffsetFetch: 7}
+		request.SetVersion(cmp.Or(request.GetVersion(), withNames[all[i].Key], all[i].Max))
 	}
-	if _, err := c.conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("test")).AppendRequest(nil, request, 7)); err != nil {
+	if _, err := c.conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.id)).AppendRequest(nil, request, 7)); err != nil {
 		return nil, err
 	}
 

@@ -161,7 +161,7 @@ func TestEndDoesNotMoveBack(t *testing.T) {
 		l.Pieces = l.Pieces[:1]
 		w.publish()
 		c.wantOffset(latestOffset, 10)
-		c.expect(0, 5, nil)
+		c.expect(0, 5, kerr.NotLeaderForPartition)
 		c.committed = false
 		c.wantOffset(latestOffset, 10)
 		if !strings.Contains(w.log.String(), "offsets 5 to 9 are missing") {
@@ -341,7 +341,7 @@ func TestRequestsFollowTheDemand(t *testing.T) {
 		}
 		c.wantOffset(latestOffset, 15) // without another poll interval
 
-		if n := requests(func() { time.Sleep(pollInterval); c.wantOffset(latestOffset, 15) }); n > perPoll {
+		if n := requests(func() { time.Sleep(pollInterval); c.fetch(15) }); n > perPoll {
 			t.Errorf("a server with a client has sent %d requests in a poll without a change", n)
 		}
 
@@ -349,7 +349,7 @@ func TestRequestsFollowTheDemand(t *testing.T) {
 		other.PutManifests()
 		time.Sleep(pollInterval)
 		c.topicNames()
-		if n := requests(func() { c.wantOffset(latestOffset, 15) }); n > 0 {
+		if n := requests(func() { c.fetch(15) }); n > 0 {
 			t.Errorf("a change of another volume has caused %d requests for the log", n)
 		}
 	})
@@ -379,6 +379,26 @@ func TestOutdatedLogIsFreedAtThePoll(t *testing.T) {
 			t.Errorf("the next version has sent %d requests for a piece that the first one had", requests)
 		}
 	})
+}
+
+func TestUnchangedLogKeepsNoOldVolumes(t *testing.T) {
+	for _, private := range []bool{false, true} {
+		inBubble(t, func(t *testing.T, w *world) {
+			w.replica.Private = private
+			w.replica.Log("t-0").Upload(0, 10).Tail(10, 20)
+			w.store()
+			p := must(w.open()).Topics(t.Context()).Named("t").Partition(0)
+			volume := weak.Make(must(p.View(t.Context())).Log().Running[0])
+
+			w.replica.Backup()
+			time.Sleep(pollInterval)
+			synctest.Wait()
+			runtime.GC()
+			if volume.Value() != nil {
+				t.Error("the previous catalog's volume is still in memory")
+			}
+		})
+	}
 }
 
 func TestIdleServerBesideLargeVolumes(t *testing.T) {

@@ -1,6 +1,7 @@
 package kafkaserver
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -25,6 +26,9 @@ const (
 	deadGroup  = "Dead"
 )
 
+// groupType is Kafka's name for the protocol of all groups.
+const groupType = "classic"
+
 // group returns the name under which the client's group is kept. Each user has its own names.
 func (s *session) group(id string) (kafkagroup.Name, *kerr.Error) {
 	if s.Groups == nil {
@@ -38,43 +42,51 @@ func (s *session) group(id string) (kafkagroup.Name, *kerr.Error) {
 
 func (s *session) findCoordinator(_ context.Context, request *kmsg.FindCoordinatorRequest) (kmsg.Response, error) {
 	response := request.ResponseKind().(*kmsg.FindCoordinatorResponse)
+	address := s.Peers.All[coordinatorID]
+	found := kmsg.FindCoordinatorResponseCoordinator{NodeID: coordinatorID, Host: address.Host, Port: address.Port}
+
 	const ofGroup = 0
 	if request.CoordinatorType != ofGroup {
-		response.ErrorCode, response.ErrorMessage = kerr.TransactionalIDAuthorizationFailed.Code, new(errReadOnly.Error())
-		response.NodeID, response.Port = -1, -1
-		return response, nil
+		found = kmsg.FindCoordinatorResponseCoordinator{NodeID: -1, Port: -1}
+		found.ErrorCode, found.ErrorMessage = kerr.TransactionalIDAuthorizationFailed.Code, new(errReadOnly.Error())
 	}
 
-	address := s.Peers.All[coordinatorID]
-	response.NodeID, response.Host, response.Port = coordinatorID, address.Host, address.Port
+	// Each version encodes one of these two forms.
+	response.ErrorCode, response.ErrorMessage = found.ErrorCode, found.ErrorMessage
+	response.NodeID, response.Host, response.Port = found.NodeID, found.Host, found.Port
+	for _, key := range request.CoordinatorKeys {
+		found.Key = key
+		response.Coordinators = append(response.Coordinators, found)
+	}
 	return response, nil
 }
 
 func (s *session) joinGroup(ctx context.Context, request *kmsg.JoinGroupRequest) (kmsg.Response, error) {
 	response := request.ResponseKind().(*kmsg.JoinGroupResponse)
-	refused := kafkagroup.Joined{Generation: -1, MemberID: request.MemberID}
+	response.Generation, response.MemberID = -1, request.MemberID
 
 	joined, refusal := awaitGroup(ctx, s, request.Group, func(name kafkagroup.Name) (kafkagroup.Promise[kafkagroup.Joined], *kerr.Error) {
 		return s.Groups.Members.Join(name, kafkagroup.Client{ID: s.call.ClientID, Host: s.client.Host}, request)
 	})
-	if refusal != nil {
-		joined = refused
+	response.ErrorCode, response.MemberID = code(refusal), cmp.Or(joined.MemberID, response.MemberID)
+	if refusal == nil {
+		response.Generation, response.ProtocolType, response.Protocol = joined.Generation, &joined.ProtocolType, &joined.Protocol
+		response.LeaderID, response.Members, response.SkipAssignment = joined.LeaderID, joined.Members, joined.SkipAssignment
 	}
-
-	response.ErrorCode, response.Generation, response.Protocol = code(refusal), joined.Generation, &joined.Protocol
-	response.MemberID, response.LeaderID, response.Members = joined.MemberID, joined.LeaderID, joined.Members
 	return response, nil
 }
 
 func (s *session) syncGroup(ctx context.Context, request *kmsg.SyncGroupRequest) (kmsg.Response, error) {
 	response := request.ResponseKind().(*kmsg.SyncGroupResponse)
-	from := kafkagroup.Member{ID: request.MemberID, InstanceID: request.InstanceID, Generation: request.Generation}
-
-	assignment, refusal := awaitGroup(ctx, s, request.Group, func(name kafkagroup.Name) (kafkagroup.Promise[[]byte], *kerr.Error) {
-		return s.Groups.Members.Sync(name, from, request.GroupAssignment)
+	synced, refusal := awaitGroup(ctx, s, request.Group, func(name kafkagroup.Name) (kafkagroup.Promise[kafkagroup.Synced], *kerr.Error) {
+		s.noteMember(name, kafkagroup.Member{ID: request.MemberID, Generation: request.Generation})
+		return s.Groups.Members.Sync(name, request)
 	})
 
-	response.ErrorCode, response.MemberAssignment = code(refusal), assignment
+	response.ErrorCode, response.MemberAssignment = code(refusal), synced.Assignment
+	if refusal == nil {
+		response.ProtocolType, response.Protocol = &synced.ProtocolType, &synced.Protocol
+	}
 	return response, nil
 }
 
@@ -95,11 +107,18 @@ func awaitGroup[T any](ctx context.Context, s *session, id string, submit func(k
 	return promise.Wait(ctx)
 }
 
+// noteMember records which member sends its heartbeats on the connection.
+func (s *session) noteMember(name kafkagroup.Name, m kafkagroup.Member) {
+	s.extendSession = func() { s.Groups.Members.Extend(name, m, storeTimeout) }
+}
+
 func (s *session) heartbeat(_ context.Context, request *kmsg.HeartbeatRequest) (kmsg.Response, error) {
 	response := request.ResponseKind().(*kmsg.HeartbeatResponse)
 	name, refusal := s.group(request.Group)
 	if refusal == nil {
-		refusal = s.Groups.Members.Heartbeat(name, kafkagroup.Member{ID: request.MemberID, InstanceID: request.InstanceID, Generation: request.Generation})
+		from := kafkagroup.Member{ID: request.MemberID, InstanceID: request.InstanceID, Generation: request.Generation}
+		s.noteMember(name, from)
+		refusal = s.Groups.Members.Heartbeat(name, from)
 	}
 	response.ErrorCode = code(refusal)
 	return response, nil
@@ -127,7 +146,13 @@ func (s *session) leaveGroup(_ context.Context, request *kmsg.LeaveGroupRequest)
 func (s *session) describeGroups(_ context.Context, request *kmsg.DescribeGroupsRequest) (kmsg.Response, error) {
 	response := request.ResponseKind().(*kmsg.DescribeGroupsResponse)
 	for _, id := range distinct(request.Groups, func(id string) string { return id }) {
-		response.Groups = append(response.Groups, s.describeGroup(id))
+		described := s.describeGroup(id)
+
+		const firstWithNotFound = 6
+		if described.State == deadGroup && request.Version >= firstWithNotFound {
+			described.ErrorCode, described.ErrorMessage = kerr.GroupIDNotFound.Code, new("the read replica has no such group")
+		}
+		response.Groups = append(response.Groups, described)
 	}
 	return response, nil
 }
@@ -156,6 +181,11 @@ func (s *session) listGroups(_ context.Context, request *kmsg.ListGroupsRequest)
 	if s.Groups == nil { // a client asks all servers
 		return response, nil
 	}
+	isClassic := func(kind string) bool { return strings.EqualFold(kind, groupType) }
+	if len(request.TypesFilter) > 0 && !slices.ContainsFunc(request.TypesFilter, isClassic) {
+		return response, nil
+	}
+
 	ids := slices.Concat(s.Groups.Members.Groups(s.client.User), s.Groups.Offsets.Groups(s.client.User))
 	slices.Sort(ids)
 
@@ -166,7 +196,7 @@ func (s *session) listGroups(_ context.Context, request *kmsg.ListGroupsRequest)
 	for _, id := range slices.Compact(ids) {
 		g := s.describeGroup(id)
 		if len(states) == 0 || states[strings.ToLower(g.State)] {
-			response.Groups = append(response.Groups, kmsg.ListGroupsResponseGroup{Group: id, ProtocolType: g.ProtocolType, GroupState: g.State})
+			response.Groups = append(response.Groups, kmsg.ListGroupsResponseGroup{Group: id, ProtocolType: g.ProtocolType, GroupState: g.State, GroupType: groupType})
 		}
 	}
 	return response, nil

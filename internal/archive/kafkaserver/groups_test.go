@@ -53,7 +53,7 @@ func TestLargeGroupJoinsAtOnce(t *testing.T) {
 		leader := w.start()
 		join := func(c *client, id string) *kmsg.JoinGroupResponse {
 			return ask[*kmsg.JoinGroupResponse](c, &kmsg.JoinGroupRequest{
-				Group: "g", MemberID: id, SessionTimeoutMillis: 45_000, RebalanceTimeoutMillis: 300_000, ProtocolType: "consumer",
+				Version: 3, Group: "g", MemberID: id, SessionTimeoutMillis: 45_000, RebalanceTimeoutMillis: 300_000, ProtocolType: "consumer",
 				Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: make([]byte, 100<<10)}},
 			})
 		}

@@ -1,6 +1,7 @@
 package kafkaserver
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"maps"
@@ -72,19 +73,8 @@ func (s *session) allTopics(topics *follow.Topics) []*follow.Topic {
 
 // findTopics returns the topics that a request names, and the responses for those that do not exist.
 func (s *session) findTopics(topics *follow.Topics, wanted []kmsg.MetadataRequestTopic) (found []*follow.Topic, unknown []kmsg.MetadataResponseTopic) {
-	byID := map[[16]byte]*follow.Topic{}
-	hasID := func(t kmsg.MetadataRequestTopic) bool { return t.TopicID != [16]byte{} }
-	if slices.ContainsFunc(wanted, hasID) {
-		for _, t := range s.allTopics(topics) {
-			byID[topicID(t.ID)] = t
-		}
-	}
-
 	for _, one := range wanted {
-		t, missing := byID[one.TopicID], kerr.UnknownTopicID
-		if !hasID(one) && one.Topic != nil {
-			t, missing = s.topic(topics, *one.Topic), kerr.UnknownTopicOrPartition
-		}
+		t, missing := s.requestedTopic(topics, *cmp.Or(one.Topic, new("")), one.TopicID)
 		if t != nil {
 			found = append(found, t)
 			continue
@@ -132,13 +122,14 @@ func (s *session) describeTopic(t *follow.Topic) kmsg.MetadataResponseTopic {
 
 // reportedEpoch returns the leader epoch of a partition without building its log.
 func (s *session) reportedEpoch(p *follow.Partition) int32 {
+	epoch, isCurrent := p.LeaderEpoch()
 	switch {
-	case p.InUse():
-		return p.LeaderEpoch()
+	case isCurrent:
+		return epoch
 	case s.Peers.leader(p) == s.Peers.Own:
 		// This is a lower bound. The client's first fetch builds the log, and is fenced if the bound was
 		// too low. With -1, the client would fetch without an epoch, and would miss an election.
-		return max(p.LeaderEpoch(), 0)
+		return max(epoch, 0)
 	default:
 		// No fetch would ever correct a bound on this server.
 		return -1

@@ -2,9 +2,12 @@ package kafkaserver
 
 import (
 	"context"
+	"encoding/base64"
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -19,13 +22,16 @@ import (
 // give up a connection. The downloads continue for the next request.
 const storeTimeout = 10 * time.Second
 
+// slowRequest is the duration from which a request is assumed to wait for the store.
+const slowRequest = 2 * time.Second
+
 // Options configure a server.
 type Options struct {
 	Bucket *follow.Bucket
 	Peers  Peers
 	// Groups is nil unless this server coordinates them.
 	Groups *Groups
-	// Users is nil if every client may read every topic.
+	// Users is nil if every client may read every topic. See also [Server.SetUsers].
 	Users Users
 	// Memory is the number of bytes for the requests and responses of all connections.
 	Memory int64
@@ -55,56 +61,89 @@ func newRoute[R kmsg.Request](least, most int16, handle func(*session, context.C
 // today's batches only from a server with Produce 3, and Java trusts leader epochs from Metadata 9 on.
 func routes() []route {
 	return []route{
-		newRoute(0, 12, (*session).metadata),
-		newRoute(0, 3, (*session).describeConfigs),
-		newRoute(0, 1, (*session).describeACLs),
-		newRoute(4, 11, (*session).fetch),
-		newRoute(1, 5, (*session).listOffsets),
-		newRoute(2, 3, (*session).offsetForLeaderEpoch),
-		newRoute(0, 2, (*session).findCoordinator),
-		newRoute(0, 5, (*session).joinGroup),
-		newRoute(0, 3, (*session).syncGroup),
-		newRoute(0, 3, (*session).heartbeat),
-		newRoute(0, 3, (*session).leaveGroup),
-		newRoute(2, 7, (*session).offsetCommit),
-		newRoute(1, 7, (*session).offsetFetch),
-		newRoute(0, 4, (*session).listGroups),
-		newRoute(0, 5, (*session).describeGroups),
-		newRoute(0, 1, (*session).deleteGroups),
+		newRoute(0, 13, (*session).metadata),
+		newRoute(0, 4, (*session).describeConfigs),
+		newRoute(0, 3, (*session).describeACLs),
+		newRoute(4, 18, (*session).fetch),
+		newRoute(0, 11, (*session).listOffsets),
+		newRoute(0, 4, (*session).offsetForLeaderEpoch),
+		newRoute(0, 6, (*session).findCoordinator),
+		newRoute(0, 9, (*session).joinGroup),
+		newRoute(0, 5, (*session).syncGroup),
+		newRoute(0, 4, (*session).heartbeat),
+		newRoute(0, 5, (*session).leaveGroup),
+		newRoute(1, 10, (*session).offsetCommit),
+		newRoute(1, 10, (*session).offsetFetch),
+		newRoute(0, 5, (*session).listGroups),
+		newRoute(0, 6, (*session).describeGroups),
+		newRoute(0, 3, (*session).deleteGroups),
 		newRoute(3, 8, (*session).produce),
 		newRoute(0, 1, (*session).initProducerID),
 	}
 }
 
-// New returns a server for the topics of a bucket.
-func New(o Options) *kafkawire.Server {
-	all := routes()
-	var apis []kafkawire.API
-	for _, r := range all {
-		apis = append(apis, r.API)
-	}
+// Server serves the topics of a bucket. It is safe for concurrent use.
+type Server struct {
+	*kafkawire.Server
+	routes []route
+	users  atomic.Pointer[Users]
+	// These limit the log lines about the file of offsets, and about two kinds of commits.
+	storageLog, staleLog, aheadLog *rate.Sometimes
 
-	storageLog := &rate.Sometimes{Interval: time.Minute}
-	newHandler := func(client kafkawire.Client) kafkawire.Handler {
-		s := &session{Options: &o, routes: all, storageLog: storageLog, client: client, fetched: map[partitionName]string{}}
-		return s.handle
-	}
+	mu       sync.Mutex // guards the fields below, and changes of users
+	sessions map[*session]bool
+	readers  map[readerKey]*reader
+}
 
-	wire := kafkawire.Options{APIs: apis, NewHandler: newHandler, Memory: o.Memory, Log: o.Log}
+// New returns a server.
+func New(o Options) *Server {
+	limited := func() *rate.Sometimes { return &rate.Sometimes{Interval: time.Minute} }
+	server := &Server{
+		routes: routes(), sessions: map[*session]bool{}, readers: map[readerKey]*reader{},
+		storageLog: limited(), staleLog: limited(), aheadLog: limited(),
+	}
+	server.users.Store(&o.Users)
+
+	wire := kafkawire.Options{Memory: o.Memory, Log: o.Log}
+	for _, r := range server.routes {
+		wire.APIs = append(wire.APIs, r.API)
+	}
+	wire.NewHandler = func(client kafkawire.Client) (kafkawire.Handler, func()) {
+		s := &session{Options: &o, Server: server, client: client, fetched: map[partitionName]string{}}
+		s.open()
+		return s.handle, s.close
+	}
 	if o.Users != nil {
-		wire.Authenticate = o.Users.authenticate
+		wire.Authenticate = func(name, password string) bool { return server.users.Load().authenticate(name, password) }
 	}
-	return kafkawire.New(wire)
+
+	server.Server = kafkawire.New(wire)
+	return server
+}
+
+// SetUsers replaces the users of a server that has some. It closes the connections of those who
+// were removed, or whose password has changed. New globs apply from the next request on.
+func (s *Server) SetUsers(users Users) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := *s.users.Swap(&users)
+	for one := range s.sessions {
+		if name := one.client.User; !users[name].hasPasswordOf(before[name]) {
+			one.client.Disconnect()
+		}
+	}
 }
 
 // session is the state of one connection.
 type session struct {
 	*Options
-	routes     []route
-	storageLog *rate.Sometimes // limits the errors about the file of offsets
+	*Server
 
+	reader *reader // nil before the first request
 	client kafkawire.Client
 	call   *kafkawire.Call // the one in progress
+	// extendSession is nil unless a member of a group uses the connection.
+	extendSession func()
 	// fetched has the ids of the topics that the connection has read.
 	fetched map[partitionName]string
 }
@@ -114,10 +153,38 @@ type partitionName struct {
 	number int32
 }
 
+func (s *session) open() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sessions[s] = true
+	if s.Users != nil && s.user() == nil { // removed during its login
+		s.client.Disconnect()
+	}
+}
+
+func (s *session) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.sessions, s)
+	s.releaseReader()
+}
+
+// user returns nil if the server has no such user now.
+func (s *session) user() *user { return (*s.users.Load())[s.client.User] }
+
 func (s *session) handle(ctx context.Context, call *kafkawire.Call) (kmsg.Response, error) {
 	i := slices.IndexFunc(s.routes, func(r route) bool { return int16(r.Key) == call.Request.Key() })
 	if i < 0 {
 		return nil, fmt.Errorf("an unexpected %s request", kmsg.NameForKey(call.Request.Key()))
+	}
+
+	if s.reader == nil {
+		s.findReader(call.ClientID)
+	}
+
+	// Some clients send their heartbeats on the same connection, where they wait behind this request.
+	if s.extendSession != nil {
+		defer time.AfterFunc(slowRequest, s.extendSession).Stop()
 	}
 
 	s.call = call
@@ -136,15 +203,32 @@ func (s *session) topics(ctx context.Context) *follow.Topics {
 // may not read looks like one that does not exist.
 func (s *session) topic(topics *follow.Topics, name string) *follow.Topic {
 	t := topics.Named(name)
-	if t == nil || s.Users == nil || s.Users[s.client.User].topics.Match(name) {
+	if t == nil || s.Users == nil || s.user().mayRead(name) {
 		return t
 	}
 	return nil
 }
 
-// partition returns a partition that the client may read from this server.
-func (s *session) partition(topics *follow.Topics, name partitionName) (*follow.Partition, *kerr.Error) {
-	p := s.topic(topics, name.topic).Partition(name.number)
+// requestedTopic returns the topic that a request gives by its id, or by its name if the id is
+// zero.
+func (s *session) requestedTopic(topics *follow.Topics, name string, id [16]byte) (*follow.Topic, *kerr.Error) {
+	unknown := kerr.UnknownTopicOrPartition
+	if id != [16]byte{} {
+		name, unknown = "", kerr.UnknownTopicID
+		if t := topics.WithID(base64.RawURLEncoding.EncodeToString(id[:])); t != nil {
+			name = t.Name
+		}
+	}
+
+	if t := s.topic(topics, name); t != nil {
+		return t, nil
+	}
+	return nil, unknown
+}
+
+// partition returns a partition that the client may read from this server. t may be nil.
+func (s *session) partition(t *follow.Topic, number int32) (*follow.Partition, *kerr.Error) {
+	p := t.Partition(number)
 	if p == nil {
 		return nil, kerr.UnknownTopicOrPartition
 	}

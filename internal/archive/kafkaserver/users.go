@@ -8,7 +8,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"unicode/utf8"
+
+	"golang.org/x/crypto/bcrypt"
 
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 )
@@ -19,12 +22,41 @@ const maxCredentials = 400
 // notInGlob matches a character that is neither a wildcard nor valid in the name of a Kafka topic.
 var notInGlob = regexp.MustCompile(`[^a-zA-Z0-9._*?-]`)
 
+// hashPrefix matches the beginning of a hash from htpasswd, and bcryptHash a whole one of -B.
+var (
+	hashPrefix = regexp.MustCompile(`^\$(2[abxy]|apr1)\$`)
+	bcryptHash = regexp.MustCompile(`^\$2[aby]\$(0[4-9]|1[0-7])\$[./A-Za-z0-9]{53}$`)
+)
+
 // Users are those who may connect, by name.
-type Users map[string]user
+type Users map[string]*user
 
 type user struct {
-	password [sha256.Size]byte // hashed, so that comparisons take the same time for all lengths
+	password string // as the file has it
+	isHashed bool
 	topics   topicfilter.Filter
+
+	// accepted is the SHA-256 of the right password, so that comparisons take the same time for all
+	// lengths. For a hash it is nil until the first login, and spares the later ones bcrypt.
+	accepted []byte
+	hashing  sync.Mutex // guards accepted, so the logins of a user take only one core
+}
+
+func newUser(password string, topics topicfilter.Filter) *user {
+	u := &user{password: password, isHashed: bcryptHash.MatchString(password), topics: topics}
+	if !u.isHashed {
+		sum := sha256.Sum256([]byte(password))
+		u.accepted = sum[:]
+	}
+	return u
+}
+
+// mayRead returns false for nil.
+func (u *user) mayRead(topic string) bool { return u != nil && u.topics.Match(topic) }
+
+// hasPasswordOf returns false if either user is nil.
+func (u *user) hasPasswordOf(other *user) bool {
+	return u != nil && other != nil && u.password == other.password
 }
 
 // ParseUsers parses lines of the form `NAME PASSWORD GLOB...`. It skips empty lines, and those that begin
@@ -38,7 +70,10 @@ func ParseUsers(text string) (Users, error) {
 		}
 
 		_, repeated := users[fields[0]]
+		_, afterColon, _ := strings.Cut(fields[0], ":")
 		switch {
+		case hashPrefix.MatchString(afterColon): // the first glob would become the password
+			return nil, fmt.Errorf("line %d has a colon between the name and the hash; replace it with a space", i+1)
 		case len(fields) < 3 || !utf8.ValidString(line):
 			return nil, fmt.Errorf("line %d is not NAME PASSWORD GLOB...; the glob * selects all topics", i+1)
 		case len(fields[0])+len(fields[1]) > maxCredentials:
@@ -50,10 +85,12 @@ func ParseUsers(text string) (Users, error) {
 		case notInGlob.MatchString(strings.Join(fields[2:], "")):
 			return nil, fmt.Errorf("a glob in line %d has a character that no topic name has; "+
 				"separate globs with spaces, and use only letters, digits and . _ - * ? without quotes or commas", i+1)
+		case hashPrefix.MatchString(fields[1]) && !bcryptHash.MatchString(fields[1]):
+			return nil, fmt.Errorf("the password in line %d is not a whole bcrypt hash; use what `htpasswd -nB NAME` prints after the colon", i+1)
 		case repeated:
 			return nil, fmt.Errorf("line %d repeats a user", i+1)
 		}
-		users[fields[0]] = user{sha256.Sum256([]byte(fields[1])), fields[2:]}
+		users[fields[0]] = newUser(fields[1], fields[2:])
 	}
 
 	if len(users) == 0 {
@@ -69,19 +106,38 @@ func beginsQuoted(fields []string) bool {
 	return strings.ContainsAny(quote, `"'`) && slices.ContainsFunc(fields, closes)
 }
 
-// WithoutTopics returns the sorted names of the users who may read none of some topics.
-func (u Users) WithoutTopics(topics []string) (names []string) {
-	for name, one := range u {
-		if !slices.ContainsFunc(topics, one.topics.Match) {
-			names = append(names, name)
+// UnmatchedGlobs returns the positions, from 1 on, of a user's globs that match none of some
+// topics. The globs themselves may be words of a passphrase.
+func (u Users) UnmatchedGlobs(name string, topics []string) (positions []int) {
+	for i, glob := range u[name].topics {
+		if !slices.ContainsFunc(topics, topicfilter.Filter{glob}.Match) {
+			positions = append(positions, i+1)
 		}
 	}
-	slices.Sort(names)
-	return names
+	return positions
+}
+
+// HasPlainPasswords reports whether a password is not a hash.
+func (u Users) HasPlainPasswords() bool {
+	for _, one := range u {
+		if !one.isHashed {
+			return true
+		}
+	}
+	return false
 }
 
 func (u Users) authenticate(name, password string) bool {
-	known, exists := u[name]
+	known := u[name]
+	if known == nil {
+		return false
+	}
+
 	given := sha256.Sum256([]byte(password))
-	return subtle.ConstantTimeCompare(given[:], known.password[:]) == 1 && exists
+	known.hashing.Lock()
+	defer known.hashing.Unlock()
+	if known.accepted == nil && bcrypt.CompareHashAndPassword([]byte(known.password), []byte(password)) == nil {
+		known.accepted = given[:]
+	}
+	return subtle.ConstantTimeCompare(given[:], known.accepted) == 1
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,15 +20,18 @@ func TestParseUsers(t *testing.T) {
 	}
 
 	for text, want := range map[string]string{
-		"":                    "no user",
-		"\nann secret":        "line 2 is not",
-		"a b c\na secret d":   "line 2 repeats",
-		"ann secret a # or *": "comment",
-		`ann "secret" *`:      "password in line 1 is in quotes",
-		`ann 'my secret' *`:   "password in line 1 is in quotes",
-		`ann secret "*"`:      "glob in line 1",
-		"ann secret a,b":      "glob in line 1",
-		"ann my secret! *":    "glob in line 1",
+		"":                      "no user",
+		"\nann secret":          "line 2 is not",
+		"a b c\na secret d":     "line 2 repeats",
+		"ann secret a # or *":   "comment",
+		`ann "secret" *`:        "password in line 1 is in quotes",
+		`ann 'my secret' *`:     "password in line 1 is in quotes",
+		`ann secret "*"`:        "glob in line 1",
+		"ann $2y$05$secret *":   "whole bcrypt hash",
+		"ann $apr1$secret *":    "whole bcrypt hash",
+		"ann:$2y$05$secret a b": "colon",
+		"ann secret a,b":        "glob in line 1",
+		"ann my secret! *":      "glob in line 1",
 		"ann " + strings.Repeat("secret", 100) + " *": "more than",
 	} {
 		if _, err := ParseUsers(text); !strings.Contains(fmt.Sprint(err), want) || strings.Contains(fmt.Sprint(err), "secret") {
@@ -48,7 +52,7 @@ func (c *client) as(user string) *client {
 
 // responsesAboutTopic returns the responses to all requests that can name the topic t.
 func (c *client) responsesAboutTopic() (responses [][]byte) {
-	name := "t"
+	name, id := "t", topicID(catalogtest.TopicID)
 	for _, request := range []kmsg.Request{
 		&kmsg.MetadataRequest{},
 		&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &name}, {TopicID: topicID(catalogtest.TopicID)}}},
@@ -59,6 +63,8 @@ func (c *client) responsesAboutTopic() (responses [][]byte) {
 		&kmsg.OffsetCommitRequest{Group: "g", Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{{Topic: name, Partitions: make([]kmsg.OffsetCommitRequestTopicPartition, 1)}}},
 		&kmsg.OffsetFetchRequest{Group: "g", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: name, Partitions: []int32{0}}}},
 		&kmsg.OffsetFetchRequest{Group: "g"},
+		&kmsg.FetchRequest{Version: 13, Topics: []kmsg.FetchRequestTopic{{TopicID: id, Partitions: make([]kmsg.FetchRequestTopicPartition, 1)}}},
+		&kmsg.OffsetFetchRequest{Version: 10, Groups: []kmsg.OffsetFetchRequestGroup{{Group: "g", Topics: []kmsg.OffsetFetchRequestGroupTopic{{TopicID: id, Partitions: []int32{0}}}}}},
 		&kmsg.ProduceRequest{Acks: 1, Topics: []kmsg.ProduceRequestTopic{{Topic: name, Partitions: make([]kmsg.ProduceRequestTopicPartition, 1)}}},
 	} {
 		responses = append(responses, ask[kmsg.Response](c, request).AppendTo(nil))
@@ -107,7 +113,7 @@ func TestUsersHaveTheirOwnGroups(t *testing.T) {
 		bob := ann.as("bob")
 
 		wantCode(t, "a commit", ann.commit(5, ""), nil)
-		join := &kmsg.JoinGroupRequest{Group: "g", SessionTimeoutMillis: 10_000, ProtocolType: "consumer", Protocols: make([]kmsg.JoinGroupRequestProtocol, 1)}
+		join := &kmsg.JoinGroupRequest{Version: 3, Group: "g", SessionTimeoutMillis: 10_000, ProtocolType: "consumer", Protocols: make([]kmsg.JoinGroupRequestProtocol, 1)}
 		leave := &kmsg.LeaveGroupRequest{Group: "g", Members: []kmsg.LeaveGroupRequestMember{{MemberID: ask[*kmsg.JoinGroupResponse](ann, join).MemberID}}}
 
 		bob.wantCommitted(-1)
@@ -123,6 +129,37 @@ func TestUsersHaveTheirOwnGroups(t *testing.T) {
 		wantCode(t, "deleting a group with members", ann.deleteGroup(), kerr.NonEmptyGroup)
 		if listed := ask[*kmsg.ListGroupsResponse](ann, &kmsg.ListGroupsRequest{}).Groups; len(listed) != 1 {
 			t.Errorf("the user sees %+v", listed)
+		}
+	})
+}
+
+func TestHashedPassword(t *testing.T) {
+	const hash = "$2y$05$abcdefghijklmnopqrstuui1aZoGm.TfLbvn6uP1mJteZrJzVyaTS"
+	users := must(ParseUsers("ann " + hash + " *"))
+	for _, password := range []string{hash, "", "two words", "two", "two words"} {
+		if got := users.authenticate("ann", password); got != (password == "two words") {
+			t.Errorf("%q: got %v", password, got)
+		}
+	}
+}
+
+func TestChangedUsers(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.replica.Log("t-0").Tail(0, 10)
+		w.store()
+		w.server.Users = must(ParseUsers("ann ann *\nbob bob *\neve eve *"))
+		ann := w.start().as("ann")
+		bob, eve := ann.as("bob"), ann.as("eve")
+		synctest.Wait()
+
+		w.started.SetUsers(must(ParseUsers("ann ann u\nbob other *\njoe joe *")))
+		synctest.Wait()
+		ann.expect(0, 0, kerr.UnknownTopicOrPartition)
+		ann.as("joe").expect(0, 10, nil)
+		for change, c := range map[string]*client{"a new password": bob, "a removal": eve} {
+			if _, err := c.try(&kmsg.MetadataRequest{}); err == nil {
+				t.Errorf("a connection has outlived %s", change)
+			}
 		}
 	})
 }

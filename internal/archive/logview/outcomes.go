@@ -2,17 +2,15 @@ package logview
 
 import (
 	"context"
-	"maps"
 	"slices"
-	"sort"
 	"sync"
 
+	"github.com/tierfs/tierfs/internal/archive/txn"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 )
 
-// The outcome of a batch is that of its producer's next marker. The transaction indexes are not used,
-// because the tail has none. A marker that is not among the returned batches is searched further on,
-// and the search is kept: the next read of a long transaction needs the same marker.
+// A marker that is not among the returned batches is searched further on, and the search is kept:
+// the next read of a long transaction needs the same marker.
 
 // maxScans is the number of searches that are kept in a partition. Each reader needs one.
 const maxScans = 32
@@ -23,32 +21,10 @@ type Aborted struct {
 	FirstOffset uint64
 }
 
-type marker struct {
-	offset uint64
-	aborts bool
-}
-
-// markers has ascending markers by producer id.
-type markers map[int64][]marker
-
-func (m markers) add(headers []kafkalog.Header) {
-	for _, h := range headers {
-		if h.Role == kafkalog.Commit || h.Role == kafkalog.Abort {
-			m[h.ProducerID] = append(m[h.ProducerID], marker{h.First, h.Role == kafkalog.Abort})
-		}
-	}
-}
-
-// from returns a producer's markers at or after an offset.
-func (m markers) from(producer int64, offset uint64) []marker {
-	all := m[producer]
-	return all[sort.Search(len(all), func(i int) bool { return all[i].offset >= offset }):]
-}
-
 // scan has all markers from one offset to before another.
 type scan struct {
 	from, next uint64
-	markers    markers
+	markers    txn.Markers
 }
 
 // scans are the searches that no reader is using, the oldest first.
@@ -71,15 +47,12 @@ func (s *scans) take(from, end uint64) *scan {
 		}
 	}
 	if best == nil {
-		return &scan{from, from, markers{}}
+		return &scan{from, from, txn.Markers{}}
 	}
 
 	s.idle = slices.DeleteFunc(s.idle, func(one *scan) bool { return one == best })
 	best.from = from
-	for producer := range best.markers {
-		best.markers[producer] = best.markers.from(producer, from)
-	}
-	maps.DeleteFunc(best.markers, func(_ int64, rest []marker) bool { return len(rest) == 0 })
+	best.markers.DropBefore(from)
 	return best
 }
 
@@ -92,27 +65,11 @@ func (s *scans) put(one *scan) {
 	s.idle = append(s.idle, one)
 }
 
-// outcome is what is known about a transaction.
-type outcome int
-
-const (
-	undecided outcome = iota
-	committed
-	aborted
-)
-
-func (m marker) outcome() outcome {
-	if m.aborts {
-		return aborted
-	}
-	return committed
-}
-
 // decide returns the batches of a run up to the first one whose transaction has no outcome before an
 // offset, and the aborted transactions among them.
 func (v *View) decide(ctx context.Context, got run, end uint64) (decided Batches, err error) {
-	within := markers{}
-	within.add(got.headers)
+	within := txn.Markers{}
+	within.Add(got.headers...)
 
 	var ahead *scan
 	defer func() {
@@ -120,9 +77,9 @@ func (v *View) decide(ctx context.Context, got run, end uint64) (decided Batches
 			v.memory.scans.put(ahead)
 		}
 	}()
-	outcomeOf := func(h kafkalog.Header) (outcome, error) {
-		if later := within.from(h.ProducerID, h.Last); len(later) > 0 {
-			return later[0].outcome(), nil
+	outcomeOf := func(h kafkalog.Header) (txn.Outcome, error) {
+		if outcome := within.Of(h); outcome != txn.Undecided {
+			return outcome, nil
 		}
 		if ahead == nil {
 			ahead = v.memory.scans.take(got.next(), end)
@@ -134,66 +91,88 @@ func (v *View) decide(ctx context.Context, got run, end uint64) (decided Batches
 	begun := map[int64]bool{} // by producer id, the transactions whose outcome is known
 	for _, h := range got.headers {
 		switch {
-		case h.Role == kafkalog.Commit, h.Role == kafkalog.Abort:
+		case txn.MarkedBy(h) != txn.Undecided:
 			delete(begun, h.ProducerID)
 		case h.Role == kafkalog.Member && !begun[h.ProducerID]:
 			result, err := outcomeOf(h)
 			if err != nil && size == 0 {
 				return Batches{}, err
 			}
-			if result == undecided { // after an error, the next read reports it
+			if result == txn.Undecided { // after an error, the next read reports it
 				return decided, nil
 			}
-			if result == aborted {
+			if result == txn.Aborted {
 				decided.Aborted = append(decided.Aborted, Aborted{h.ProducerID, h.First})
 			}
 			begun[h.ProducerID] = true
 		}
 		size += h.Size
-		decided.Data = got.data[:size]
+		decided.Data, decided.Next = got.data[:size], h.Last+1
 	}
 	return decided, nil
 }
 
 // searchOutcome extends a scan until it has the marker of a batch, or has reached an offset.
-func (v *View) searchOutcome(ctx context.Context, s *scan, h kafkalog.Header, end uint64) (outcome, error) {
-	for len(s.markers[h.ProducerID]) == 0 {
+func (v *View) searchOutcome(ctx context.Context, s *scan, h kafkalog.Header, end uint64) (txn.Outcome, error) {
+	for s.markers.Of(h) == txn.Undecided {
 		if s.next >= end {
 			return v.outcomeWithoutMarker(ctx, h, end)
 		}
 
-		got, err := v.read(ctx, s.next, end, scanStep)
+		headers, next, err := v.scanTransactions(ctx, s.next, end)
 		if err != nil {
-			return undecided, err
+			return txn.Undecided, err
 		}
-		got.buffer.release()
-
-		s.markers.add(got.headers)
-		s.next = end
-		if len(got.headers) > 0 {
-			s.next = got.next()
-		}
+		s.markers.Add(headers...)
+		s.next = next
 	}
-	return s.markers[h.ProducerID][0].outcome(), nil
+	return s.markers.Of(h), nil
+}
+
+// scanTransactions passes some of the offsets in a range without a loss. It returns at least those
+// of their batches that belong to a transaction, and the offset after them.
+func (v *View) scanTransactions(ctx context.Context, from, end uint64) (_ []kafkalog.Header, next uint64, _ error) {
+	if next := v.skipNontransactional(from); next > from {
+		return nil, min(next, end), nil
+	}
+
+	got, err := v.read(ctx, from, end, scanStep)
+	got.buffer.release()
+	if err != nil || len(got.headers) == 0 {
+		return nil, end, err
+	}
+	return got.headers, got.next(), nil
+}
+
+// skipNontransactional returns the first offset from the given one on that may belong to a
+// transaction, according to the tail index.
+func (v *View) skipNontransactional(offset uint64) uint64 {
+	for p := range v.partsFrom(offset) {
+		if !p.NoTransactions {
+			break
+		}
+		offset = p.Next
+	}
+	return offset
 }
 
 // outcomeWithoutMarker decides about a transaction that is still open at an offset.
-func (v *View) outcomeWithoutMarker(ctx context.Context, h kafkalog.Header, end uint64) (outcome, error) {
+func (v *View) outcomeWithoutMarker(ctx context.Context, h kafkalog.Header, end uint64) (txn.Outcome, error) {
 	if end < v.stored { // the marker may be in the gap
-		return undecided, nil
+		return txn.Undecided, nil
 	}
 
 	if v.log.Compacted {
 		final, err := v.advanceUntil(ctx, func(*openState) bool { return false })
 		if err != nil {
-			return undecided, err
+			return txn.Undecided, err
 		}
-		if _, kept := final.kept[h.ProducerID]; kept {
-			return committed, nil
+		if _, kept := final.Kept[h.ProducerID]; kept {
+			return txn.Committed, nil
 		}
 	}
 	if v.past && end == v.End {
-		return aborted, nil
+		return txn.Aborted, nil
 	}
-	return undecided, nil
+	return txn.Undecided, nil
 }

@@ -10,10 +10,16 @@ import (
 
 var errPieceComplete = errors.New("the piece was read")
 
-// pieceKey identifies a range of a tail. It stays the same when the piece moves to another pack.
-type pieceKey struct{ memory, from, next uint64 }
+// pieceKey identifies a range of a tail, or else a block of a piece. A range stays the same when
+// its piece moves to another pack.
+type pieceKey struct {
+	memory, from, next uint64
 
-// piece has the verified batches of a range of the tail.
+	partID string
+	block  int64
+}
+
+// piece has the verified batches of a range of the tail. A block has only unverified data.
 type piece struct {
 	next   uint64
 	data   []byte
@@ -60,23 +66,24 @@ func (p *piece) from(offset uint64) []byte {
 	return data
 }
 
-// awaitPiece downloads the piece with an offset, if the offset is in one.
+// awaitPiece downloads the piece with an offset, unless that is read in blocks.
 func (v *View) awaitPiece(ctx context.Context, offset uint64) error {
-	i := v.partAt(offset)
-	if i == len(v.parts) || v.parts[i].Segment != nil {
+	p := v.partAt(offset)
+	if p == nil || p.Segment != nil || p.hasBlocks() {
 		return nil
 	}
 
-	p := v.parts[i]
 	if _, err := v.loadPiece(ctx, p); err != nil {
 		return p.failure(offset, err)
 	}
 	return nil
 }
 
-func (v *View) keyOf(p *part) pieceKey { return pieceKey{v.memory.id, p.From, p.Next} }
+func (v *View) keyOf(p *part) pieceKey {
+	return pieceKey{memory: v.memory.id, from: p.From, next: p.Next}
+}
 
-// loadPiece returns a piece, which can only be downloaded and verified as a whole.
+// loadPiece returns a whole piece, from any copy that matches its checksum.
 func (v *View) loadPiece(ctx context.Context, p *part) (*piece, error) {
 	// The download has its own copy of the batches until it ends.
 	return v.shared.pieces.Get(ctx, v.keyOf(p), 2*p.Size, func(ctx context.Context) (*piece, int64, error) {
@@ -90,6 +97,14 @@ func (v *View) loadPiece(ctx context.Context, p *part) (*piece, error) {
 }
 
 func (v *View) readPiece(ctx context.Context, p *part, from, end uint64, limit int64) (run, error) {
+	if p.hasBlocks() {
+		got, err := v.readBlocks(ctx, p, from, end, limit)
+		if !isLost(err) {
+			return got, err
+		}
+		p.readWhole.Store(true)
+	}
+
 	loaded, err := v.loadPiece(ctx, p)
 	if err != nil {
 		return run{}, err

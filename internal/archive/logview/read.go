@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sort"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
@@ -23,6 +22,8 @@ type Batches struct {
 	// Data has whole, verified batches. The first may begin before the requested offset. The caller
 	// must not modify it.
 	Data []byte
+	// Next is the offset after Data.
+	Next uint64
 	// Aborted has the aborted transactions with records in Data, ascending by FirstOffset.
 	Aborted []Aborted
 	// Needs is the size of the first batch if it exceeds the limit. Data is then empty.
@@ -49,8 +50,8 @@ type Prepared struct {
 }
 
 // Prepare does the part of a read that needs no memory for its result: it finds the last stable offset,
-// and downloads the piece with the first batch. It returns nil if the log has no further records yet. It
-// fails with [ErrBelowStart], with [ErrLost], or with an error of the store.
+// and downloads a small piece with the first batch. It returns nil if the log has no further
+// records yet. It fails with [ErrBelowStart], with [ErrLost], or with an error of the store.
 func (v *View) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 	if r.Offset < v.Start {
 		return nil, ErrBelowStart
@@ -98,19 +99,31 @@ func (p *Prepared) Read(ctx context.Context, limit int64) (Batches, error) {
 	case len(got.headers) > 0:
 	case !got.straddles && (v.log.Compacted || stop < v.stored):
 		// The log has no records in this range. The consumer must pass it, or it would never get further.
-		return Batches{Data: kafkalog.EmptyBatch(r.Offset, min(stop-1, r.Offset+math.MaxInt32))}, nil
+		last := min(stop-1, r.Offset+math.MaxInt32)
+		return Batches{Data: kafkalog.EmptyBatch(r.Offset, last), Next: last + 1}, nil
 	default:
 		return Batches{}, lossError(loss)
 	}
 	if !r.Committed {
-		return v.shared.buffers.own(Batches{Data: got.data}, got.buffer), nil
+		return v.shared.buffers.own(Batches{Data: got.data, Next: got.next()}, got.buffer), nil
 	}
 
 	decided, err := v.decide(ctx, got, end)
 	if err == nil && len(decided.Data) == 0 {
 		err = lossError(loss)
 	}
-	return v.shared.buffers.own(decided, got.buffer), err
+	// The response's last stable offset must not tell the consumer that these batches are the last.
+	if err == nil {
+		_, err = v.stableBeyond(ctx, got.next())
+		if errors.Is(err, ErrLost) {
+			err = nil
+		}
+	}
+	if err != nil {
+		got.buffer.release()
+		return Batches{}, err
+	}
+	return v.shared.buffers.own(decided, got.buffer), nil
 }
 
 // run is a sequence of consecutive batches.
@@ -118,7 +131,7 @@ type run struct {
 	headers []kafkalog.Header
 	// data has the batches. It is nil if there is only the header of a batch that exceeds the limit.
 	data   []byte
-	buffer *buffer // has data; nil for a piece
+	buffer *buffer // has data; nil for a whole piece
 	// straddles is set if the next batch begins among the requested offsets, and ends after them.
 	straddles bool
 }
@@ -154,15 +167,10 @@ func split(data []byte, end uint64, limit int64) (r run, err error) {
 	return r, nil
 }
 
-// partAt returns the index of the first part that may have an offset or a later one.
-func (v *View) partAt(offset uint64) int {
-	return sort.Search(len(v.parts), func(i int) bool { return v.parts[i].Next > offset })
-}
-
 // read returns the first batches that end at or after from, and before end. The range has no loss.
 // The result is empty only if there is no such batch.
 func (v *View) read(ctx context.Context, from, end uint64, limit int64) (run, error) {
-	for _, p := range v.parts[v.partAt(from):] {
+	for p := range v.partsFrom(from) {
 		if p.From >= end {
 			break
 		}

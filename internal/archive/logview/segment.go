@@ -24,11 +24,11 @@ const (
 // errMisplaced means that an index does not describe its segment.
 var errMisplaced = fmt.Errorf("%w: the index names a later batch", kafkalog.ErrCorrupt)
 
-// cursor says that all batches of a segment before a position end below an offset.
+// cursor says that all batches of a part before a position end below an offset.
 type cursor struct {
-	segmentID string
-	offset    uint64
-	position  int64
+	partID   string
+	offset   uint64
+	position int64
 }
 
 // cursors remember where the latest reads have ended. A consumer then needs no index.
@@ -45,13 +45,14 @@ func (c *cursors) add(one cursor) {
 	c.next = (c.next + 1) % maxCursors
 }
 
-// before returns the furthest cursor from which an offset can be searched.
-func (c *cursors) before(p *part, offset uint64) cursor {
+// before returns the furthest cursor from which an offset can be searched. The part's first batch
+// begins at the offset base.
+func (c *cursors) before(p *part, base, offset uint64) cursor {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	best := cursor{p.segmentID, p.Segment.Start, 0}
+	best := cursor{p.id, base, 0}
 	for _, one := range c.ring {
-		if one.offset <= offset && one.offset > best.offset && one.segmentID == p.segmentID {
+		if one.offset <= offset && one.offset > best.offset && one.partID == p.id {
 			best = one
 		}
 	}
@@ -60,8 +61,8 @@ func (c *cursors) before(p *part, offset uint64) cursor {
 
 // detourKey identifies a log without one of its segments.
 type detourKey struct {
-	view      uint64
-	segmentID string
+	view   uint64
+	partID string
 }
 
 // readSegmentOrDetour reads a segment. If that has no intact copy, it asks the catalog for a log that
@@ -73,7 +74,7 @@ func (v *View) readSegmentOrDetour(ctx context.Context, p *part, from, end uint6
 		return got, cause
 	}
 
-	detour, err := v.shared.detours.Get(ctx, detourKey{v.id, p.segmentID}, detourMemory, func(ctx context.Context) (*View, int64, error) {
+	detour, err := v.shared.detours.Get(ctx, detourKey{v.id, p.id}, detourMemory, func(ctx context.Context) (*View, int64, error) {
 		l, err := v.log.Without(ctx, p.Segment, cause)
 		if err != nil {
 			return nil, 0, err
@@ -98,8 +99,8 @@ func (v *View) readSegmentOrDetour(ctx context.Context, p *part, from, end uint6
 
 // has reports whether a view has the same upload of a segment as another view.
 func (v *View) has(p *part) bool {
-	i := v.partAt(p.From)
-	return i < len(v.parts) && v.parts[i].Segment != nil && v.parts[i].Segment.Copies[0].Key() == p.Segment.Copies[0].Key()
+	own := v.partAt(p.From)
+	return own != nil && own.Segment != nil && own.Segment.Copies[0].Key() == p.Segment.Copies[0].Key()
 }
 
 func (v *View) readSegment(ctx context.Context, p *part, from, end uint64, limit int64) (run, error) {
@@ -132,7 +133,7 @@ func (v *View) readSegment(ctx context.Context, p *part, from, end uint64, limit
 	if position > p.Size {
 		return run{}, fmt.Errorf("%w: the last batch is incomplete", kafkalog.ErrCorrupt)
 	}
-	v.memory.cursors.add(cursor{p.segmentID, got.next(), position})
+	v.memory.cursors.add(cursor{p.id, got.next(), position})
 	return got, nil
 }
 
@@ -159,7 +160,7 @@ func (at place) sizes(p *part, limit int64) (size, lowered int64) {
 // seek returns the place of the first batch that ends at or after an offset, or the segment's end. It
 // reads about limit bytes at a time, at most.
 func (v *View) seek(ctx context.Context, p *part, offset uint64, limit int64) (place, error) {
-	known := v.memory.cursors.before(p, offset)
+	known := v.memory.cursors.before(p, p.Segment.Start, offset)
 	if known.offset >= offset {
 		return place{position: known.position}, nil
 	}
@@ -181,11 +182,11 @@ func (v *View) seek(ctx context.Context, p *part, offset uint64, limit int64) (p
 	return v.walk(ctx, p, known, offset, min(limit, until-known.position))
 }
 
-// walk is seek from a known batch on, with reads of step bytes. A cursor without a segment id comes from
-// the index.
+// walk is seek from a known batch on, with reads of step bytes. A cursor without a part id comes
+// from the index.
 func (v *View) walk(ctx context.Context, p *part, at cursor, offset uint64, step int64) (place, error) {
 	defer func() {
-		if at.segmentID != "" { // a search that has run out of time continues here
+		if at.partID != "" { // a search that has run out of time continues here
 			v.memory.cursors.add(at)
 		}
 	}()
@@ -210,12 +211,12 @@ func (v *View) walk(ctx context.Context, p *part, at cursor, offset uint64, step
 			return place{}, err
 		case h.First < max(at.offset, p.Segment.Start) || h.Last > p.Segment.End || h.Size > rest:
 			return place{}, fmt.Errorf("%w: the batch at byte %d does not fit into its segment", kafkalog.ErrCorrupt, at.position)
-		case at.segmentID == "" && h.First > offset:
+		case at.partID == "" && h.First > offset:
 			return place{}, errMisplaced
 		case h.Last >= offset:
 			return place{at.position, h.Size, int64(len(window))}, nil
 		}
-		at = cursor{p.segmentID, h.Last + 1, at.position + h.Size}
+		at = cursor{p.id, h.Last + 1, at.position + h.Size}
 		window = window[min(h.Size, int64(len(window))):]
 	}
 	return place{position: p.Size}, nil

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/records"
 	"github.com/tierfs/tierfs/internal/base/memo"
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/store/remote"
 )
 
@@ -28,7 +27,7 @@ type Shared struct {
 	log     *slog.Logger
 	pieces  *memo.Cache[pieceKey, *piece]
 	indexes *memo.Cache[indexKey, *index]
-	replays *memo.Cache[replayKey, []kafkalog.Transaction]
+	replays *memo.Cache[replayKey, *openState]
 	detours *memo.Cache[detourKey, *View]
 	times   records.TimeFinder
 	decodes *semaphore.Weighted
@@ -47,7 +46,7 @@ func NewShared(cache remote.Cache, memory int64, log *slog.Logger) (*Shared, err
 		cache: cache, log: log, times: times, decodes: semaphore.NewWeighted(parallelDecodes),
 		pieces:  memo.New[pieceKey, *piece](memory / 4 * 3),
 		indexes: memo.New[indexKey, *index](memory / 4),
-		replays: memo.New[replayKey, []kafkalog.Transaction](parallelReplays * replayMemory),
+		replays: memo.New[replayKey, *openState](parallelReplays * replayMemory),
 		detours: memo.New[detourKey, *View](maxDetours * detourMemory),
 	}, nil
 }

@@ -2,33 +2,32 @@ package logview
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"math"
-	"slices"
 	"sort"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/archive/txn"
 )
 
 // The last stable offset is the first offset of the oldest transaction that is open at the end of the
-// log. The producer snapshot after the last segment has those that are open there, and the tail must
-// be read for the rest. A consumer that is far behind needs only a lower bound, so the tail is read
-// as far as the consumers have come.
+// log. The producer snapshot after the last segment has those that are open there, and the pieces
+// that may have transactions must be read for the rest. A consumer that is far behind needs only a
+// lower bound, so the pieces are read a little further than the consumers have come.
 
 // openState has the transactions that are open before an offset. It is immutable.
 type openState struct {
 	next uint64
-	open map[int64]uint64 // the first offsets, by producer id
-	// final is set if next is the end of the log. kept then has the producers whose transaction has no
-	// marker, but is known to be committed because the log cleaner has kept its records.
+	// final is set if next is the end of the log. Until then, Unmarked has only Open.
 	final bool
-	kept  map[int64]uint64
+	txn.Unmarked
 }
 
 // replayKey identifies a result that may need whole segments to be read.
 type replayKey struct {
 	view, next uint64
-	kept       bool
+	final      bool
 }
 
 // Stable returns the last stable offset. It may read the whole tail.
@@ -36,28 +35,72 @@ func (v *View) Stable(ctx context.Context) (uint64, error) {
 	if _, err := v.stableBeyond(ctx, math.MaxUint64); err != nil {
 		return 0, err
 	}
-	stable, _ := v.KnownStable()
-	return stable, nil
+	return v.KnownStable(), v.checkStop(math.MaxUint64)
 }
 
-// KnownStable is [View.Stable] without a request. ok is false if it would need one.
-func (v *View) KnownStable() (stable uint64, ok bool) {
-	if v.past {
-		return v.End, true
-	}
-	state := v.open.Load()
-	if state == nil || !state.final {
-		return 0, false
+// StableFor returns the last stable offset for the response to a request. If the request is for
+// committed records, the result is exact or above its offset, so that a consumer never takes its
+// position for the end too early.
+func (v *View) StableFor(ctx context.Context, r Request) (uint64, error) {
+	var err error
+	switch {
+	case v.isStableInCatalog():
+		_, err = v.stableBeyond(ctx, math.MaxUint64)
+	case r.Committed && v.KnownStable() <= r.Offset:
+		_, err = v.stableBeyond(ctx, r.Offset)
 	}
 
-	stable = v.stableAt(state)
+	switch {
+	case !r.Committed:
+		return v.KnownStable(), nil
+	case errors.Is(err, ErrLost): // the consumer learns of the loss when it gets there
+		return v.End, nil
+	case err != nil:
+		return 0, err
+	}
+	return v.KnownStable(), v.checkStop(r.Offset)
+}
+
+// isStableInCatalog reports whether the open transactions are known without a download.
+func (v *View) isStableInCatalog() bool {
+	n, from := v.wholeSegments()
+	if state := v.open.Load(); state != nil && state.next >= from {
+		from = state.next
+	} else if n > 0 && !v.log.HasSnapshot() {
+		return false
+	}
+	return v.skipNontransactional(from) >= v.stored
+}
+
+// checkStop fails if a reader of committed records that has reached an offset must not take that
+// for the end, because it may lack keys.
+func (v *View) checkStop(offset uint64) error {
+	state := v.open.Load()
+	if v.past || state == nil || !state.MayHideKeys || offset < state.Open.First() {
+		return nil
+	}
+
+	err := fmt.Errorf(txn.HiddenKeys, state.Open.First())
+	if len(v.log.Running) > 0 { // the marker, or the end of the pass, is yet to be stored
+		return err
+	}
+	return fmt.Errorf("%w: %w", ErrLost, err)
+}
+
+// KnownStable returns the highest known lower bound of the last stable offset.
+func (v *View) KnownStable() uint64 {
+	if v.past {
+		return v.End
+	}
+	stable := v.Start
+	if state := v.open.Load(); state != nil {
+		stable = v.stableAt(state)
+	}
+
 	for {
 		reported := v.stable.Load()
-		if reported >= stable {
-			return reported, true
-		}
-		if v.stable.CompareAndSwap(reported, stable) {
-			return stable, true
+		if reported >= stable || v.stable.CompareAndSwap(reported, stable) {
+			return min(max(reported, stable), v.End) // a later view may have reported more
 		}
 	}
 }
@@ -67,11 +110,7 @@ func (v *View) stableAt(state *openState) uint64 {
 	if v.past {
 		return v.stored
 	}
-	stable := min(state.next, v.stored)
-	for _, first := range state.open {
-		stable = min(stable, first)
-	}
-	return max(stable, v.Start)
+	return max(min(state.next, v.stored, state.Open.First()), v.Start)
 }
 
 // stableBeyond returns a lower bound of the last stable offset. It is exact unless it is above offset.
@@ -119,25 +158,14 @@ func (v *View) advance(ctx context.Context, state *openState) (*openState, error
 		return &openState{next: min(loss.To+1, v.stored)}, nil
 	}
 
-	got, err := v.read(ctx, state.next, end, scanStep)
+	headers, next, err := v.scanTransactions(ctx, state.next, end)
 	if err != nil {
 		return nil, err
 	}
-	got.buffer.release()
-	if len(got.headers) == 0 {
-		return &openState{next: end, open: state.open}, nil
-	}
 
-	later := &openState{next: got.next(), open: maps.Collect(maps.All(state.open))}
-	for _, h := range got.headers {
-		_, isOpen := later.open[h.ProducerID]
-		switch {
-		case h.Role == kafkalog.Member && !isOpen:
-			later.open[h.ProducerID] = h.First
-		case h.Role == kafkalog.Commit, h.Role == kafkalog.Abort:
-			delete(later.open, h.ProducerID)
-		}
-	}
+	later := &openState{next: next}
+	later.Open = maps.Collect(maps.All(state.Open))
+	later.Open.Apply(headers...)
 	return later, nil
 }
 
@@ -166,68 +194,45 @@ func (v *View) isFarBehind(state *openState) bool {
 func (v *View) stateAfterSegments(ctx context.Context) (*openState, error) {
 	n, next := v.wholeSegments()
 	// A replay can outlast several views. If each began its own, none would ever get a result.
-	key := replayKey{view: v.openID, next: next}
-	open, err := v.replay(ctx, key, func(ctx context.Context) ([]kafkalog.Transaction, error) {
-		return v.log.OpenBefore(ctx, n)
-	})
-	if err != nil {
-		return nil, err
-	}
+	return v.replay(ctx, replayKey{view: v.openID, next: next}, func(ctx context.Context) (*openState, error) {
+		open, err := v.log.OpenBefore(ctx, n)
 
-	// The snapshot of an attached segment is the source's. An attach need not end the transactions in
-	// it that began before the log.
-	isAttached := n > 0 && v.log.Segments[0].Copies[0].Stored().Shift != 0
+		// The snapshot of an attached segment is the source's. An attach need not end the transactions
+		// in it that began before the log.
+		isAttached := n > 0 && v.log.Segments[0].Copies[0].Stored().Shift != 0
 
-	state := &openState{next: next, open: map[int64]uint64{}}
-	for _, t := range open {
-		end, _ := v.readable(t.FirstOffset)
-		mayHaveEnded := end < next || (isAttached && t.FirstOffset < v.Start)
-		if !mayHaveEnded {
-			state.open[t.ProducerID] = t.FirstOffset
+		state := &openState{next: next}
+		state.Open = txn.Open{}
+		for _, t := range open {
+			end, _ := v.readable(t.FirstOffset)
+			mayHaveEnded := end < next || (isAttached && t.FirstOffset < v.Start)
+			if !mayHaveEnded {
+				state.Open[t.ProducerID] = t.FirstOffset
+			}
 		}
-	}
-	return state, nil
+		return state, err
+	})
 }
 
 // finish returns the final state for one at the end of the log.
 func (v *View) finish(ctx context.Context, state *openState) (*openState, error) {
-	final := &openState{next: state.next, open: state.open, final: true}
-	if !v.log.Compacted || len(state.open) == 0 {
-		return final, nil
+	if !v.log.Compacted || len(state.Open) == 0 {
+		return &openState{state.next, true, state.Unmarked}, nil
 	}
 
-	kept, err := v.replay(ctx, replayKey{view: v.id, kept: true}, func(ctx context.Context) (kept []kafkalog.Transaction, err error) {
-		for _, producer := range slices.Sorted(maps.Keys(state.open)) {
-			t := kafkalog.Transaction{ProducerID: producer, FirstOffset: state.open[producer]}
-			committed, err := v.log.Committed(ctx, t, v.stored)
-			if err != nil {
-				return nil, err
-			}
-			if committed {
-				kept = append(kept, t)
-			}
-		}
-		return kept, nil
+	return v.replay(ctx, replayKey{v.memory.id, state.next, true}, func(ctx context.Context) (*openState, error) {
+		unmarked, err := txn.DecideUnmarked(ctx, v.log, state.Open, v.stored)
+		return &openState{state.next, true, unmarked}, err
 	})
-	if err != nil {
-		return nil, err
-	}
-
-	final.open, final.kept = maps.Clone(state.open), map[int64]uint64{}
-	for _, t := range kept {
-		delete(final.open, t.ProducerID)
-		final.kept[t.ProducerID] = t.FirstOffset
-	}
-	return final, nil
 }
 
 // replay runs find once, and in the background, because it may take longer than a client waits.
-func (v *View) replay(ctx context.Context, key replayKey, find func(context.Context) ([]kafkalog.Transaction, error)) ([]kafkalog.Transaction, error) {
+func (v *View) replay(ctx context.Context, key replayKey, find func(context.Context) (*openState, error)) (*openState, error) {
 	defer v.shared.replays.Release(key)
 
-	return v.shared.replays.Get(ctx, key, replayMemory, func(ctx context.Context) ([]kafkalog.Transaction, int64, error) {
-		const transactionMemory = 24
-		found, err := find(ctx)
-		return found, int64(len(found)) * transactionMemory, err
+	return v.shared.replays.Get(ctx, key, replayMemory, func(ctx context.Context) (*openState, int64, error) {
+		const transactionMemory = 32
+		state, err := find(ctx)
+		return state, int64(len(state.Open)+len(state.Kept)) * transactionMemory, err
 	})
 }

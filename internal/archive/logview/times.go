@@ -3,6 +3,7 @@ package logview
 import (
 	"context"
 	"fmt"
+	"math"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/records"
@@ -29,6 +30,36 @@ func (v *View) FindTime(ctx context.Context, since int64, committed bool) (*Reco
 		return nil, err
 	}
 	return found, nil
+}
+
+// FindNewest returns the first record with the highest timestamp, or nil. See [View.FindTime].
+func (v *View) FindNewest(ctx context.Context, committed bool) (*Record, error) {
+	var low, high int64
+	for p := range v.partsFrom(v.Start) {
+		high = max(high, p.MaxTimestamp)
+		if !p.knownTimes {
+			high = math.MaxInt64 / 1000
+		}
+	}
+
+	// The upper bound is exact unless its record was removed, so the bisection usually takes one step.
+	var newest *Record
+	for since := high; low <= high; since = low + (high-low)/2 {
+		found, err := v.findTime(ctx, since)
+		switch {
+		case err != nil:
+			return nil, err
+		case found == nil:
+			high = since - 1
+		default:
+			newest, low = found, min(found.Timestamp, high)+1
+		}
+	}
+
+	if newest == nil || !committed {
+		return newest, nil
+	}
+	return v.FindTime(ctx, newest.Timestamp, committed)
 }
 
 // findTime searches the ranges between the losses. It passes a gap only if an older record follows it,
@@ -59,7 +90,7 @@ func (v *View) findTime(ctx context.Context, since int64) (*Record, error) {
 
 // findTimeBetween searches a range without a loss.
 func (v *View) findTimeBetween(ctx context.Context, from, end uint64, since int64) (*Record, error) {
-	for _, p := range v.parts[v.partAt(from):] {
+	for p := range v.partsFrom(from) {
 		if p.From >= end {
 			break
 		}

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/segread"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
@@ -43,7 +42,8 @@ type View struct {
 	id     uint64
 	log    *catalog.Log
 	past   bool
-	parts  []*part // ascending
+	tail   []catalog.TailPart
+	parts  sync.Map // the parts that were read, by their index in the segments and the tail
 }
 
 // Learned is what the next version of a log need not read again. Unlike its view, it keeps no catalog in
@@ -55,11 +55,18 @@ type Learned struct {
 	losses    []catalog.Finding // ascending
 	compacted bool
 
-	memory *memory
+	memory *memory // nil in a result of [Learned.Essence]
 	// open is the furthest offset for which the open transactions are known, or nil.
 	open atomic.Pointer[openState]
 	// openID is the id of the first of the successive views that take over each other's open.
 	openID uint64
+}
+
+// Essence returns the part that is small, and expensive to learn again: the open transactions.
+func (l *Learned) Essence() *Learned {
+	essence := &Learned{stored: l.stored, losses: l.losses, compacted: l.compacted, openID: l.openID}
+	essence.open.Store(l.open.Load())
+	return essence
 }
 
 // Position is what a later version of a log needs of an earlier one, so that no offset moves back.
@@ -79,29 +86,21 @@ type memory struct {
 	scans   scans
 }
 
-// part is a range of offsets that is read from one object.
-type part struct {
-	catalog.TailPart
-	// knownTimes is false for a segment whose MaxTimestamp is unknown.
-	knownTimes bool
-	segmentID  string
-	reader     func() *segread.Segment // nil for a piece
-}
-
 // Origin describes how a view came about.
 type Origin struct {
 	// Before is the position of the previous version, and Previous what it has learned, or nil.
 	Before   Position
 	Previous *Learned
+	// Extended is set if the log has all batches of the previous version, also if it is compacted.
+	Extended bool
 	// Past is nil unless the log is that of a recovery point.
 	Past *Range
 }
 
 // NewView returns the view of a log, which a query with Tails and without Seek has returned.
 func (s *Shared) NewView(l *catalog.Log, o Origin) *View {
-	v := &View{shared: s, id: s.lastID.Add(1), log: l, Start: l.Start}
+	v := &View{shared: s, id: s.lastID.Add(1), log: l, tail: l.TailParts(), Start: l.Start}
 	v.Learned = &Learned{stored: max(l.Start, l.End()), compacted: l.Compacted}
-	v.addParts()
 	for _, f := range l.Findings() {
 		if f.Kind.Severity() == catalog.Loss || f.Kind == catalog.Pending {
 			v.losses = append(v.losses, f)
@@ -114,33 +113,8 @@ func (s *Shared) NewView(l *catalog.Log, o Origin) *View {
 	} else if o.Before.stable != nil {
 		v.continueFrom(o.Before)
 	}
-	v.inherit(o.Previous)
+	v.inherit(o.Previous, o.Extended)
 	return v
-}
-
-func (v *View) addParts() {
-	segments := segread.Log{Log: v.log, Cache: v.shared.cache, Boundaries: v.boundaries, Switched: v.switched}
-	add := func(p *part) {
-		p.knownTimes = true
-		if s := p.Segment; s != nil {
-			_, highest, known := s.Timestamps()
-			p.MaxTimestamp, p.knownTimes = highest/1000, known
-			p.segmentID = segread.ID(s)
-			p.reader = sync.OnceValue(func() *segread.Segment { return segments.Open(s) })
-		}
-		v.parts = append(v.parts, p)
-	}
-
-	for _, s := range v.log.Segments {
-		add(&part{TailPart: catalog.TailPart{From: s.Start, Next: s.End + 1, Size: s.Size, Segment: s}})
-	}
-	for _, p := range v.log.TailParts() {
-		add(&part{TailPart: p})
-	}
-}
-
-func (v *View) switched(s *catalog.Segment, fault error) {
-	v.shared.log.Warn("reading another copy of a segment", "partition", v.log.Name, "from", s.Start, "to", s.End, "err", fault)
 }
 
 // limitTo gives the view the offsets of a recovery point.
@@ -162,14 +136,15 @@ func (v *View) limitTo(r Range) {
 // continueFrom keeps the end, the last stable offset and the leader epoch from moving back, except
 // for the records that an election has replaced.
 func (v *View) continueFrom(before Position) {
+	diverges := divergence(v.epochs, before.epochs)
 	if v.LeaderEpoch() < before.LeaderEpoch() {
 		// The store no longer shows an election, so its records after that one are outdated.
-		v.stored = min(v.stored, v.epochs.DivergesAt(before.epochs))
+		v.stored = min(v.stored, diverges)
 		v.End = v.stored
-		v.epochs = before.epochs
+		v.epochs, diverges = before.epochs, math.MaxUint64
 	}
 
-	kept := min(before.End, v.epochs.DivergesAt(before.epochs))
+	kept := min(before.End, max(diverges, v.Start))
 	v.End = max(v.End, kept)
 	if kept == before.End {
 		v.stable = before.stable
@@ -179,8 +154,22 @@ func (v *View) continueFrom(before Position) {
 	v.stable.Store(min(before.stable.Load(), kept))
 }
 
+// divergence returns the first offset at which two versions of a log have different records.
+//
+// They agree up to their last common epoch, even if it seems to begin at different offsets. Kafka
+// raises that offset when it deletes records, so [0:0 2:10] may be followed by [0:0 2:12].
+func divergence(a, b tail.Epochs) uint64 {
+	for i, e := range slices.Backward(a) {
+		j := slices.IndexFunc(b, func(other tail.Epoch) bool { return other.Epoch == e.Epoch })
+		if j >= 0 {
+			return a[i:].DivergesAt(b[j:])
+		}
+	}
+	return a.DivergesAt(b)
+}
+
 // inherit takes over what the previous version has learned about batches that have not changed.
-func (v *View) inherit(previous *Learned) {
+func (v *View) inherit(previous *Learned, extended bool) {
 	v.memory, v.openID = &memory{id: v.id}, v.id
 	if previous == nil || v.Replaced != nil || previous.stored > v.stored {
 		return
@@ -193,11 +182,14 @@ func (v *View) inherit(previous *Learned) {
 	// The log cleaner removes no open transaction, but it does remove aborted ones with their markers.
 	v.openID = previous.openID
 	if state := previous.open.Load(); state != nil {
-		open := maps.Collect(maps.All(state.open))
-		maps.Copy(open, state.kept)
-		v.open.Store(&openState{next: state.next, open: open})
+		resumed := &openState{next: state.next}
+		resumed.Open = maps.Collect(maps.All(state.Open))
+		maps.Copy(resumed.Open, state.Kept)
+		v.open.Store(resumed)
 	}
-	if !v.compacted && !previous.compacted {
+
+	mayBeCleaned := !extended && (v.compacted || previous.compacted)
+	if !mayBeCleaned && previous.memory != nil {
 		v.memory = previous.memory
 	}
 }
@@ -230,8 +222,8 @@ func (v *View) Missing() uint64 {
 	return v.End - v.stored
 }
 
-// Findings returns the catalog's findings about the log.
-func (v *View) Findings() []catalog.Finding { return v.log.Findings() }
+// Log returns the catalog's log. The caller must not modify it.
+func (v *View) Log() *catalog.Log { return v.log }
 
 // readable returns the offset before which a reader from an offset must stop. loss is nil, or the
 // gap or conflict that begins there.

@@ -18,6 +18,8 @@ const (
 	// A value is in use for idleAfter since the last call, but at most for maxInUse since its load.
 	idleAfter = time.Second
 	maxInUse  = 10 * time.Second
+	// A value counts as released if no call has asked for it for abandonedAfter.
+	abandonedAfter = time.Minute
 	// entryCost is added to the size of each value, in bytes.
 	entryCost = 512
 )
@@ -34,7 +36,7 @@ type Cache[K comparable, V any] struct {
 
 	mu      sync.Mutex // guards the fields below, and the entries until they are loaded
 	entries map[K]*entry[K, V]
-	order   list.List // of the loaded entries, the next one to evict first
+	order   list.List // of the loaded entries, the least recently used first
 	size    int64
 	changed chan struct{} // closed when memory may have become available
 }
@@ -99,6 +101,33 @@ func (e *entry[K, V]) wait(ctx context.Context) (value V, err error) {
 	}
 }
 
+// Prefetch starts to load a value, unless the values that are not released would then take more
+// than half of the memory.
+func (c *Cache[K, V]) Prefetch(key K, reserve int64, load Load[V]) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.entries[key] != nil || c.ctx.Err() != nil {
+		return
+	}
+
+	size := reserve + entryCost
+	needed := c.size + size
+	for place := c.order.Front(); place != nil && needed > c.limit/2; place = place.Next() {
+		if e := place.Value.(*entry[K, V]); e.isReleased() {
+			needed -= e.size
+		}
+	}
+	if needed <= c.limit/2 && c.evictFor(size) {
+		c.start(key, size, load)
+	}
+}
+
+func (e *entry[K, V]) isReleased() bool { return time.Since(e.used) >= abandonedAfter }
+
+func (e *entry[K, V]) isIdle() bool {
+	return time.Since(e.used) >= idleAfter || time.Since(e.loaded) >= maxInUse
+}
+
 // Release says that a value is no longer in use. It stays until its memory is needed.
 func (c *Cache[K, V]) Release(key K) {
 	c.mu.Lock()
@@ -109,7 +138,6 @@ func (c *Cache[K, V]) Release(key K) {
 	}
 
 	e.used = time.Time{}
-	c.order.MoveToFront(e.place)
 	c.notify()
 }
 
@@ -131,28 +159,35 @@ func (c *Cache[K, V]) find(key K, size int64, load Load[V]) (*entry[K, V], <-cha
 	if !c.evictFor(size) {
 		return nil, c.changed, nil
 	}
+	return c.start(key, size, load), nil, nil
+}
 
+func (c *Cache[K, V]) start(key K, size int64, load Load[V]) *entry[K, V] {
 	e := &entry[K, V]{key: key, size: size, done: make(chan struct{})}
 	c.entries[key] = e
 	c.size += size
 	c.loads.Go(func() { c.run(e, load) })
-	return e, nil, nil
+	return e
 }
 
-// evictFor evicts values that are not in use, and reports whether size more bytes fit.
+// evictFor evicts released values and then idle ones, and reports whether size more bytes fit.
 func (c *Cache[K, V]) evictFor(size int64) bool {
-	for place := c.order.Front(); place != nil && c.size+size > c.limit; {
+	c.shrinkTo(c.limit-size, (*entry[K, V]).isReleased)
+	c.shrinkTo(c.limit-size, (*entry[K, V]).isIdle)
+	return c.size == 0 || c.size+size <= c.limit
+}
+
+func (c *Cache[K, V]) shrinkTo(size int64, mayEvict func(*entry[K, V]) bool) {
+	for place := c.order.Front(); place != nil && c.size > size; {
 		e := place.Value.(*entry[K, V])
 		place = place.Next()
 
-		inUse := time.Since(e.used) < idleAfter && time.Since(e.loaded) < maxInUse
-		if !inUse {
+		if mayEvict(e) {
 			c.order.Remove(e.place)
 			delete(c.entries, e.key)
 			c.size -= e.size
 		}
 	}
-	return c.size == 0 || c.size+size <= c.limit
 }
 
 func (c *Cache[K, V]) run(e *entry[K, V], load Load[V]) {

@@ -3,7 +3,7 @@
 // The file is JSON, and is replaced as a whole:
 //
 //	{"version": 1, "groups": [{"user": "", "group": "g", "offsets": [
-//		{"topic_id": "...", "partition": 0, "offset": 1500, "metadata": ""}]}]}
+//		{"topic_id": "...", "partition": 0, "offset": 1500, "metadata": "", "leader_epoch": 3}]}]}
 //
 // A change is durable before it is visible or acknowledged. Changes that arrive during a write share
 // the next one. A lock on the directory keeps a second process out.
@@ -56,6 +56,8 @@ type Partition struct {
 type Offset struct {
 	Offset   int64  `json:"offset"`
 	Metadata string `json:"metadata,omitempty"`
+	// LeaderEpoch is that of the record before Offset, or -1.
+	LeaderEpoch int32 `json:"-"`
 }
 
 // Offsets are those of one group.
@@ -240,6 +242,7 @@ type fileGroup struct {
 type fileOffset struct {
 	Partition
 	Offset
+	Epoch *int32 `json:"leader_epoch"` // nil in a file of version 0.6.0
 }
 
 func (s *Store) load() error {
@@ -274,6 +277,7 @@ func (s *Store) load() error {
 	for _, g := range f.Groups {
 		name, offsets := kafkagroup.Name{User: g.User, Group: g.Group}, Offsets{}
 		for _, o := range g.Offsets {
+			o.LeaderEpoch = *cmp.Or(o.Epoch, new(int32(-1)))
 			offsets[o.Partition] = o.Offset
 		}
 		s.durable[name] = offsets
@@ -287,7 +291,7 @@ func (s *Store) save(all groups) error {
 	for name, offsets := range all {
 		g := fileGroup{User: name.User, Group: name.Group}
 		for p, o := range offsets {
-			g.Offsets = append(g.Offsets, fileOffset{p, o})
+			g.Offsets = append(g.Offsets, fileOffset{p, o, &o.LeaderEpoch})
 		}
 		slices.SortFunc(g.Offsets, func(a, b fileOffset) int {
 			return cmp.Or(cmp.Compare(a.TopicID, b.TopicID), cmp.Compare(a.Number, b.Number))

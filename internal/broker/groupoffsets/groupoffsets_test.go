@@ -38,7 +38,7 @@ func TestAcknowledgedCommitsSurvive(t *testing.T) {
 	want := Offsets{}
 	var commits sync.WaitGroup
 	for number := range int32(20) {
-		p, o := Partition{"id", number}, Offset{int64(number), fmt.Sprint("é\"", number)}
+		p, o := Partition{"id", number}, Offset{int64(number), fmt.Sprint("é\"", number), number - 1}
 		want[p] = o
 		commits.Go(func() {
 			must(t, s.Commit(name, Offsets{p: o}))
@@ -83,5 +83,15 @@ func TestUnreadableFileIsKept(t *testing.T) {
 		if after, _ := os.ReadFile(filepath.Join(dir, FileName)); !strings.Contains(fmt.Sprint(err), want) || string(after) != content {
 			t.Errorf("got %v and the file %q, want %q", err, after, want)
 		}
+	}
+}
+
+func TestFileWithoutLeaderEpochs(t *testing.T) {
+	dir := t.TempDir()
+	const content = `{"version":1,"groups":[{"user":"","group":"g","offsets":[{"topic_id":"id","partition":0,"offset":7}]}]}`
+	must(t, os.WriteFile(filepath.Join(dir, FileName), []byte(content), 0o600))
+
+	if got := open(t, dir).Fetch(kafkagroup.Name{Group: "g"}); got[Partition{"id", 0}] != (Offset{Offset: 7, LeaderEpoch: -1}) {
+		t.Errorf("got %+v", got)
 	}
 }

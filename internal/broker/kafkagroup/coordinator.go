@@ -5,12 +5,13 @@
 //
 //	PreparingRebalance   waits until all members have sent JoinGroup
 //	CompletingRebalance  waits until the leader has sent the assignments in SyncGroup
-//	Stable               until a member joins, leaves or misses its heartbeats
+//	Stable               until a member joins, leaves, changes its subscription or misses its heartbeats
 package kafkagroup
 
 import (
 	"bytes"
 	"crypto/rand"
+	"slices"
 	"sync"
 	"time"
 
@@ -32,6 +33,8 @@ const (
 	memberMemory = 2 << 10
 	// maxProtocols is the number of assignors that a member may offer.
 	maxProtocols = 32
+	// maxIssued is the number of member ids that may be unused. A client asks again for a dropped one.
+	maxIssued = 4096
 )
 
 // Name identifies a group. The groups of different users are unrelated.
@@ -53,6 +56,7 @@ type Coordinator struct {
 
 	mu     sync.Mutex // guards the fields below, and all groups and members
 	groups map[Name]*group
+	issued []string // the member ids with which no member has joined yet, the oldest first
 	memory int64
 }
 
@@ -73,7 +77,7 @@ func (c *Coordinator) Close() {
 }
 
 // Join adds a member or updates it. The promise is fulfilled when the rebalance has all members. Join
-// copies what it keeps of the request.
+// copies what it keeps of the request. A promise with MEMBER_ID_REQUIRED has the id to join with.
 func (c *Coordinator) Join(name Name, from Client, request *kmsg.JoinGroupRequest) (Promise[Joined], *kerr.Error) {
 	m, refusal := newMember(from, request)
 	if refusal != nil {
@@ -89,7 +93,8 @@ func (c *Coordinator) Join(name Name, from Client, request *kmsg.JoinGroupReques
 
 	// A static member that has restarted takes the place of its predecessor.
 	before := g.withInstance(m.instanceID)
-	if request.MemberID != "" {
+	issued := slices.Index(c.issued, request.MemberID)
+	if request.MemberID != "" && issued < 0 {
 		before, refusal = g.find(Member{ID: request.MemberID, InstanceID: request.InstanceID})
 	}
 	switch {
@@ -102,18 +107,37 @@ func (c *Coordinator) Join(name Name, from Client, request *kmsg.JoinGroupReques
 	}
 
 	result := newPromise[Joined]()
+
+	// A new member learns its id first. Otherwise each request that it gave up would leave a member
+	// behind, which would get partitions.
+	const firstWithIssuedIDs = 4
+	if request.MemberID == "" && m.instanceID == nil && request.Version >= firstWithIssuedIDs {
+		c.issued = append(c.issued[max(len(c.issued)-maxIssued, 0):], m.id)
+		result <- response[Joined]{Joined{MemberID: m.id}, kerr.MemberIDRequired}
+		return result, nil
+	}
+	if issued >= 0 {
+		c.issued = slices.Delete(c.issued, issued, issued+1)
+	}
+
 	m.joining = result
 	c.groups[name] = g
-	g.add(m, before)
+	if before == nil {
+		g.add(m)
+	} else {
+		g.replace(before, m)
+	}
 	g.advance()
 	return result, nil
 }
 
 func newMember(from Client, request *kmsg.JoinGroupRequest) (*member, *kerr.Error) {
+	const firstWithSkip = 9
 	m := &member{
 		id: request.MemberID, instanceID: request.InstanceID, client: from, protocolType: request.ProtocolType,
-		sessionTimeout:   time.Duration(request.SessionTimeoutMillis) * time.Millisecond,
-		rebalanceTimeout: time.Duration(request.RebalanceTimeoutMillis) * time.Millisecond,
+		canSkipAssignment: request.Version >= firstWithSkip,
+		sessionTimeout:    time.Duration(request.SessionTimeoutMillis) * time.Millisecond,
+		rebalanceTimeout:  time.Duration(request.RebalanceTimeoutMillis) * time.Millisecond,
 	}
 	switch {
 	case m.sessionTimeout < minSessionTimeout || m.sessionTimeout > maxSessionTimeout:
@@ -137,24 +161,31 @@ func newMember(from Client, request *kmsg.JoinGroupRequest) (*member, *kerr.Erro
 }
 
 // Sync promises a member's assignment, which the leader sends. It copies the leader's assignments.
-func (c *Coordinator) Sync(name Name, from Member, assignments []kmsg.SyncGroupRequestGroupAssignment) (Promise[[]byte], *kerr.Error) {
+func (c *Coordinator) Sync(name Name, request *kmsg.SyncGroupRequest) (Promise[Synced], *kerr.Error) {
+	from := Member{ID: request.MemberID, InstanceID: request.InstanceID, Generation: request.Generation}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	g, m, refusal := c.current(name, from)
 	if refusal != nil {
 		return nil, refusal
 	}
+
+	differs := func(given *string, own string) bool { return given != nil && *given != own }
+	if differs(request.ProtocolType, m.protocolType) || differs(request.Protocol, g.protocol) {
+		return nil, kerr.InconsistentGroupProtocol
+	}
 	if g.state == preparing {
 		return nil, kerr.RebalanceInProgress
 	}
 
 	if g.state == completing && m == g.members[0] {
-		if refusal := g.assign(assignments); refusal != nil {
+		if refusal := g.assign(request.GroupAssignment); refusal != nil {
 			return nil, refusal
 		}
 	}
 
-	result := newPromise[[]byte]()
+	result := newPromise[Synced]()
 	m.syncing.refuse(kerr.RebalanceInProgress) // the member has given up an earlier request
 	m.syncing = result
 	g.advance()
@@ -170,6 +201,16 @@ func (c *Coordinator) Heartbeat(name Name, from Member) *kerr.Error {
 		return kerr.RebalanceInProgress
 	}
 	return refusal
+}
+
+// Extend lets a member's session begin only after a delay, for which the server holds its
+// heartbeats up.
+func (c *Coordinator) Extend(name Name, who Member, delay time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, m, refusal := c.current(name, who); refusal == nil {
+		m.expires = m.expires.Add(delay)
+	}
 }
 
 // CheckCommit returns nil if a sender may commit offsets: a member of the current generation, or any

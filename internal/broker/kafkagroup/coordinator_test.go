@@ -80,9 +80,9 @@ func (c *consumer) sync() *consumer {
 		assignments = append(assignments, kmsg.SyncGroupRequestGroupAssignment{MemberID: m.MemberID, MemberAssignment: fmt.Append(nil, i)})
 	}
 	return c.start(func() {
-		var assignment []byte
-		assignment, c.refusal = outcome(c.Sync(c.name, c.Member, assignments))(c.t.Context())
-		c.assignment = string(assignment)
+		request := &kmsg.SyncGroupRequest{MemberID: c.ID, InstanceID: c.InstanceID, Generation: c.Generation, GroupAssignment: assignments}
+		synced, refusal := outcome(c.Sync(c.name, request))(c.t.Context())
+		c.assignment, c.refusal = string(synced.Assignment), refusal
 	})
 }
 
@@ -195,11 +195,35 @@ func TestStaticMemberIsReplaced(t *testing.T) {
 	inBubble(t, func(t *testing.T, newConsumer func() *consumer) {
 		before, after := newConsumer(), newConsumer()
 		before.InstanceID, after.InstanceID = new("host"), new("host")
-		form(before)
+		other := newConsumer()
+		form(before, other)
 
 		after.want("a restart", after.join().sync().refusal, nil)
+		other.want("a heartbeat after the restart", other.heartbeat(), nil)
+		if after.assignment != "0" || after.joined.LeaderID == after.ID {
+			t.Errorf("the member has the assignment %q after %+v", after.assignment, after.joined)
+		}
 		before.want("a commit of the predecessor", before.commit(), kerr.FencedInstanceID)
 		after.want("a removal by the instance id", after.Leave(after.name, Member{InstanceID: after.InstanceID}), nil)
+	})
+}
+
+func TestStaticMemberMissesARebalance(t *testing.T) {
+	inBubble(t, func(t *testing.T, newConsumer func() *consumer) {
+		static, other := newConsumer(), newConsumer()
+		static.InstanceID = new("host")
+		form(static)
+
+		other.join()
+		for range rebalanceTimeout / time.Second {
+			_ = static.heartbeat()
+			sleep(time.Second)
+		}
+		other.sync()
+		if static.join().sync().assignment != "1" {
+			t.Errorf("the member has lost its partitions: %v", static.refusal)
+		}
+		other.want("a heartbeat after its return", other.heartbeat(), nil)
 	})
 }
 

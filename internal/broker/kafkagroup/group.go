@@ -20,17 +20,26 @@ const (
 
 // Joined is the result of a rebalance for one member.
 type Joined struct {
-	Generation                   int32
-	Protocol, MemberID, LeaderID string
+	Generation             int32
+	ProtocolType, Protocol string
+	MemberID, LeaderID     string
 	// Members is empty unless the member is the leader, which must assign the partitions.
 	Members []kmsg.JoinGroupResponseMember
+	// SkipAssignment tells a leader that has restarted that the assignments remain.
+	SkipAssignment bool
+}
+
+// Synced is a member's share of a generation.
+type Synced struct {
+	ProtocolType, Protocol string
+	Assignment             []byte
 }
 
 // group is guarded by Coordinator.mu.
 type group struct {
 	*Coordinator
 	name       Name
-	members    []*member // the oldest first, which is the leader
+	members    []*member // the leader first
 	state      state
 	generation int32
 	protocol   string
@@ -52,7 +61,10 @@ func (g *group) withInstance(id *string) *member {
 
 // find returns the sender of a request.
 func (g *group) find(from Member) (*member, *kerr.Error) {
-	if static := g.withInstance(from.InstanceID); static != nil && static.id != from.ID {
+	switch static := g.withInstance(from.InstanceID); {
+	case static == nil && from.InstanceID != nil:
+		return nil, kerr.UnknownMemberID
+	case static != nil && static.id != from.ID:
 		return nil, kerr.FencedInstanceID
 	}
 	i := slices.IndexFunc(g.members, func(m *member) bool { return m.id == from.ID })
@@ -64,43 +76,90 @@ func (g *group) find(from Member) (*member, *kerr.Error) {
 
 // accepts reports whether a member has a protocol in common with all members but the one it replaces.
 func (g *group) accepts(m, replaced *member) bool {
-	_, ok := g.commonProtocol(m, replaced)
-	return ok
-}
-
-// commonProtocol returns the first protocol of m that all members offer, except perhaps one.
-func (g *group) commonProtocol(m, except *member) (name string, ok bool) {
 	for _, p := range m.protocols {
 		lacks := func(other *member) bool {
 			_, offers := other.metadata(p.Name)
-			return other != except && (!offers || other.protocolType != m.protocolType)
+			return other != replaced && (!offers || other.protocolType != m.protocolType)
 		}
 		if !slices.ContainsFunc(g.members, lacks) {
-			return p.Name, true
+			return true
 		}
 	}
-	return "", false
+	return false
 }
 
-// add adds a member, or puts it in the place of another, and begins a rebalance.
-func (g *group) add(m, replaced *member) {
-	g.memory += m.size() - replaced.size()
+// electProtocol returns the common protocol that most members prefer. The earlier members win a
+// tie.
+func (g *group) electProtocol() (elected string) {
+	offers := map[string]int{}
+	for _, p := range g.members[0].protocols {
+		offers[p.Name] = 0
+		for _, m := range g.members {
+			if _, ok := m.metadata(p.Name); ok {
+				offers[p.Name]++
+			}
+		}
+	}
+
+	votes := map[string]int{}
+	isCommon := func(p kmsg.JoinGroupRequestProtocol) bool { return offers[p.Name] == len(g.members) }
+	for _, m := range g.members {
+		name := m.protocols[slices.IndexFunc(m.protocols, isCommon)].Name // each was accepted with one
+		votes[name]++
+		if votes[name] > votes[elected] {
+			elected = name
+		}
+	}
+	return elected
+}
+
+// add adds a member, and begins a rebalance.
+func (g *group) add(m *member) {
 	if len(g.members) == 0 {
 		g.earliest = time.Now().Add(g.initialDelay)
 	}
-
-	if replaced == nil {
-		g.members = append(g.members, m)
-	} else {
-		refusal := kerr.RebalanceInProgress // the member has given up its earlier request
-		if replaced.id != m.id {
-			refusal = kerr.FencedInstanceID
-		}
-		replaced.joining.refuse(refusal)
-		replaced.syncing.refuse(refusal)
-		g.members[slices.Index(g.members, replaced)] = m
-	}
+	g.members = append(g.members, m)
+	g.memory += m.size()
 	g.rebalance()
+}
+
+// replace handles a member that has joined again, or a static one that has restarted with a new id.
+func (g *group) replace(before, m *member) {
+	m.assignment = before.assignment
+	g.memory += m.size() - before.size()
+	g.members[slices.Index(g.members, before)] = m
+
+	hasRestarted, isLeader := m.id != before.id, m == g.members[0]
+	refusal := kerr.RebalanceInProgress // the member has given up its earlier request
+	if hasRestarted {
+		refusal = kerr.FencedInstanceID
+	}
+	before.joining.deliver(response[Joined]{Joined{MemberID: before.id}, refusal})
+	before.syncing.refuse(refusal)
+
+	var keepsGeneration bool
+	switch {
+	case hasRestarted: // during a rebalance, the leader may be assigning partitions to the old id
+		keepsGeneration = g.state == stable && g.electProtocol() == g.protocol
+	case isLeader: // the leader of a stable group joins because the partitions have changed
+		keepsGeneration = g.state == completing && m.hasProtocolsOf(before)
+	default:
+		keepsGeneration = g.state != preparing && m.hasProtocolsOf(before)
+	}
+	if !keepsGeneration {
+		g.rebalance()
+		return
+	}
+
+	// A restarted leader must not assign the partitions again. An older client is told that it is
+	// none.
+	joined := g.resultFor(m)
+	joined.SkipAssignment = hasRestarted && isLeader
+	if joined.SkipAssignment && !m.canSkipAssignment {
+		joined.LeaderID, joined.Members = before.id, nil
+	}
+	m.joining.fulfill(joined)
+	m.renew()
 }
 
 // remove removes a member, and begins a rebalance.
@@ -170,12 +229,13 @@ func (g *group) advance() {
 	}
 
 	allJoined := !slices.ContainsFunc(g.members, func(m *member) bool { return m.joining == nil })
-	if g.state == preparing && allJoined && !now.Before(g.earliest) {
+	isDue := allJoined || !now.Before(g.deadline)
+	if g.state == preparing && isDue && !now.Before(g.earliest) {
 		g.beginGeneration()
 	}
 	for _, m := range g.members {
 		if g.state == stable && m.syncing != nil {
-			m.syncing.fulfill(m.assignment)
+			m.syncing.fulfill(Synced{m.protocolType, g.protocol, m.assignment})
 			m.renew()
 		}
 	}
@@ -188,7 +248,10 @@ func (g *group) removeLate(now time.Time) {
 
 	var late []*member
 	for _, m := range g.members {
-		if !m.isWaiting() && (overdue || !now.Before(m.expires)) {
+		// A static member keeps its partitions for its whole session, also if it misses a rebalance.
+		isExcused := m.instanceID != nil && g.state == preparing
+		isLate := (overdue && !isExcused) || !now.Before(m.expires)
+		if isLate && !m.isWaiting() {
 			late = append(late, m)
 		}
 	}
@@ -197,26 +260,39 @@ func (g *group) removeLate(now time.Time) {
 	}
 }
 
-// beginGeneration answers the JoinGroup requests.
+// beginGeneration answers the JoinGroup requests. If there is none, the rebalance waits again.
 func (g *group) beginGeneration() {
-	leader := g.members[0]
-	g.generation++
-	g.protocol, _ = g.commonProtocol(leader, nil) // each member was accepted with one
-	g.enter(completing)
+	leader := slices.IndexFunc(g.members, (*member).isWaiting)
+	if leader < 0 {
+		g.enter(preparing)
+		return
+	}
 
-	var all []kmsg.JoinGroupResponseMember
+	g.members[0], g.members[leader] = g.members[leader], g.members[0]
+	g.generation++
+	g.protocol = g.electProtocol()
+	g.enter(completing)
 	for _, m := range g.members {
-		metadata, _ := m.metadata(g.protocol)
-		all = append(all, kmsg.JoinGroupResponseMember{MemberID: m.id, InstanceID: m.instanceID, ProtocolMetadata: metadata})
-	}
-	for _, m := range g.members {
-		joined := Joined{Generation: g.generation, Protocol: g.protocol, MemberID: m.id, LeaderID: leader.id}
-		if m == leader {
-			joined.Members = all
+		if m.isWaiting() {
+			m.joining.fulfill(g.resultFor(m))
+			m.renew()
 		}
-		m.joining.fulfill(joined)
-		m.renew()
 	}
+}
+
+// resultFor describes the current generation to a member.
+func (g *group) resultFor(m *member) Joined {
+	leader := g.members[0]
+	joined := Joined{Generation: g.generation, ProtocolType: m.protocolType, Protocol: g.protocol, MemberID: m.id, LeaderID: leader.id}
+	if m != leader {
+		return joined
+	}
+
+	for _, one := range g.members {
+		metadata, _ := one.metadata(g.protocol)
+		joined.Members = append(joined.Members, kmsg.JoinGroupResponseMember{MemberID: one.id, InstanceID: one.instanceID, ProtocolMetadata: metadata})
+	}
+	return joined
 }
 
 // setTimer may set a time that is too early, because heartbeats extend sessions without it.
@@ -235,7 +311,7 @@ func (g *group) setTimer(now time.Time) {
 			continue
 		}
 		consider(m.expires)
-		if g.state != stable {
+		if g.state != stable && now.Before(g.deadline) {
 			consider(g.deadline)
 		}
 	}

@@ -1,7 +1,9 @@
 package kafkagroup
 
 import (
+	"bytes"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,12 +20,14 @@ type member struct {
 	protocols    []kmsg.JoinGroupRequestProtocol // the preferred one first
 	assignment   []byte
 
+	canSkipAssignment bool // its version of the protocol has [Joined.SkipAssignment]
+
 	sessionTimeout, rebalanceTimeout time.Duration
 	expires                          time.Time // unless it waits for a response
 
 	// These are nil unless the member waits for that response.
 	joining Promise[Joined]
-	syncing Promise[[]byte]
+	syncing Promise[Synced]
 }
 
 // size returns the memory that a member takes, or 0 for nil.
@@ -50,6 +54,12 @@ func (m *member) metadata(protocol string) (metadata []byte, ok bool) {
 		}
 	}
 	return nil, false
+}
+
+func (m *member) hasProtocolsOf(other *member) bool {
+	return slices.EqualFunc(m.protocols, other.protocols, func(a, b kmsg.JoinGroupRequestProtocol) bool {
+		return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata)
+	})
 }
 
 func (m *member) renew() { m.expires = time.Now().Add(m.sessionTimeout) }

@@ -131,7 +131,7 @@ func (c *Call) encode(ctx context.Context, response kmsg.Response) (parts net.Bu
 		header = append(header, 0) // no tagged fields
 	}
 
-	if fetch, ok := response.(*kmsg.FetchResponse); ok && !fetch.IsFlexible() {
+	if fetch, ok := response.(*kmsg.FetchResponse); ok {
 		parts = appendFetch(header, fetch)
 	} else {
 		parts = net.Buffers{response.AppendTo(slices.Grow(header, int(size)))}

@@ -40,6 +40,8 @@ type conn struct {
 
 func (s *Server) serveConn(ctx context.Context, socket net.Conn) {
 	defer socket.Close()
+	ctx, disconnect := context.WithCancel(ctx)
+	defer disconnect()
 	defer context.AfterFunc(ctx, func() { socket.Close() })()
 	defer func() { // a request that finds a bug must not end the other connections
 		if cause := recover(); cause != nil {
@@ -48,7 +50,7 @@ func (s *Server) serveConn(ctx context.Context, socket net.Conn) {
 		}
 	}()
 
-	c := &conn{Server: s, socket: socket}
+	c := &conn{Server: s, socket: socket, client: Client{Disconnect: disconnect}}
 	c.client.Host, _, _ = net.SplitHostPort(socket.RemoteAddr().String())
 	err := c.serve(ctx)
 	if !errors.Is(err, errGone) && ctx.Err() == nil {
@@ -67,7 +69,8 @@ func (c *conn) serve(ctx context.Context) error {
 		}
 	}
 
-	handle := c.opt.NewHandler(c.client)
+	handle, closed := c.opt.NewHandler(c.client)
+	defer closed()
 	for {
 		if err := c.exchange(ctx, MaxRequestSize, idleTimeout, handle); err != nil {
 			return err

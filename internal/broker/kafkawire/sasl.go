@@ -27,7 +27,7 @@ const (
 )
 
 // saslAPIs include version 0 of the handshake, without which librdkafka does not use any version.
-func saslAPIs() []API { return []API{{kmsg.SASLHandshake, 0, 1}, {kmsg.SASLAuthenticate, 0, 1}} }
+func saslAPIs() []API { return []API{{kmsg.SASLHandshake, 0, 1}, {kmsg.SASLAuthenticate, 0, 2}} }
 
 // login is the authentication of one connection.
 type login struct {
@@ -108,11 +108,12 @@ func (l *login) check(ctx context.Context, token []byte) {
 	actAs, rest, _ := strings.Cut(string(token), "\x00")
 	user, password, _ := strings.Cut(rest, "\x00")
 
+	began := time.Now()
 	actsAsItself := actAs == "" || actAs == user
 	if actsAsItself && l.opt.Authenticate(user, password) {
 		l.client.User, l.done = user, true
 		return
 	}
 	l.failure = fmt.Errorf("the user %q is unknown, or its password is wrong", user)
-	sleep.For(ctx, FailureDelay)
+	sleep.For(ctx, FailureDelay-time.Since(began)) // the time for a hash must not reveal the user
 }

@@ -41,6 +41,8 @@ type API struct {
 type Client struct {
 	User string // empty if the server authenticates no users
 	Host string
+	// Disconnect closes the connection, without waiting for its handler.
+	Disconnect func()
 }
 
 // Handler answers the requests of one connection, one at a time. It returns a response of the
@@ -53,8 +55,9 @@ type Options struct {
 	APIs []API
 	// Authenticate checks a password of SASL/PLAIN. If it is nil, clients need none.
 	Authenticate func(user, password string) bool
-	// NewHandler is called for each connection, after its authentication.
-	NewHandler func(Client) Handler
+	// NewHandler is called for each connection, after its authentication. closed is called when the
+	// connection has ended.
+	NewHandler func(Client) (_ Handler, closed func())
 	// Memory is the number of bytes for the requests and responses of all connections.
 	Memory int64
 	Log    *slog.Logger
@@ -74,7 +77,7 @@ type Server struct {
 
 // New returns a server.
 func New(o Options) *Server {
-	apis := append([]API{{kmsg.ApiVersions, 0, 3}}, o.APIs...)
+	apis := append([]API{{kmsg.ApiVersions, 0, 4}}, o.APIs...)
 	if o.Authenticate != nil {
 		apis = append(apis, saslAPIs()...)
 	}

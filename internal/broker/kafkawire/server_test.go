@@ -29,14 +29,14 @@ type testServer struct {
 func startServer(t *testing.T, o Options) testServer {
 	o.APIs = []API{{kmsg.Fetch, 4, 12}}
 	o.Memory, o.Log = 32<<20, slog.New(slog.DiscardHandler)
-	o.NewHandler = func(Client) Handler {
+	o.NewHandler = func(Client) (Handler, func()) {
 		return func(ctx context.Context, call *Call) (kmsg.Response, error) {
 			request := call.Request.(*kmsg.FetchRequest)
 			size, err := call.Reserve(ctx, int64(request.MinBytes), int64(request.MaxBytes))
 			response := request.ResponseKind().(*kmsg.FetchResponse)
 			response.Topics = []kmsg.FetchResponseTopic{{Partitions: []kmsg.FetchResponseTopicPartition{{RecordBatches: make([]byte, size)}}}}
 			return response, err
-		}
+		}, func() {}
 	}
 
 	s := testServer{New(o), pipetest.Listen(), t}
@@ -136,7 +136,7 @@ func TestBadInputClosesOnlyItsConnection(t *testing.T) {
 func TestNewerApiVersionsGetsTheSupportedOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		conn := startServer(t, Options{}).Dial()
-		for asked, want := range map[int16]kmsg.ApiVersionsResponse{4: {ErrorCode: kerr.UnsupportedVersion.Code}, 3: {Version: 3}} {
+		for asked, want := range map[int16]kmsg.ApiVersionsResponse{5: {ErrorCode: kerr.UnsupportedVersion.Code}, 3: {Version: 3}} {
 			got := kmsg.ApiVersionsResponse{Version: want.Version}
 			err := got.ReadFrom(exchange(conn, encode(&kmsg.ApiVersionsRequest{Version: asked}))[4:])
 			if err != nil || got.ErrorCode != want.ErrorCode || len(got.ApiKeys) != 2 {

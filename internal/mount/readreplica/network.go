@@ -5,15 +5,14 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/tierfs/tierfs/internal/archive/kafkaserver"
-	"github.com/tierfs/tierfs/internal/base/text"
 )
 
 // Network has the flags that say where the server is, and who may use it. Addresses are HOST:PORT. All
@@ -28,10 +27,13 @@ type Network struct {
 
 // Endpoint is the result of [Network.Resolve].
 type Endpoint struct {
-	listen string
-	peers  kafkaserver.Peers // the own port is 0 if the kernel chooses it
-	tls    *tls.Config       // may be nil
-	users  kafkaserver.Users // may be nil
+	flags Network
+	peers kafkaserver.Peers // the own port is 0 if the kernel chooses it
+
+	certificate *atomic.Pointer[tls.Certificate] // nil without TLS
+	users       kafkaserver.Users                // as of the start; may be nil
+	// These have the versions from before the files were read.
+	certificateFiles, usersFile watchedFiles
 }
 
 // Resolve checks the flags, and reads their files.
@@ -52,14 +54,18 @@ func (n Network) Resolve() (e Endpoint, err error) {
 			"give --tls-cert, --tls-key and --users, or accept the risk with --allow-anonymous", n.Listen)
 	}
 
-	e.listen = n.Listen
+	e.flags = n
 	e.peers, err = n.peers(listen)
 	if err != nil {
 		return e, err
 	}
-	e.tls, err = n.readCertificate()
-	if err != nil {
-		return e, err
+
+	e.certificateFiles, e.usersFile = watchFiles(n.Certificate, n.Key), watchFiles(n.Users)
+	if n.Certificate != "" {
+		e.certificate = new(atomic.Pointer[tls.Certificate])
+		if err := e.loadCertificate(); err != nil {
+			return e, err
+		}
 	}
 	e.users, err = n.readUsers()
 	return e, err
@@ -94,50 +100,9 @@ func (n Network) peers(listen kafkaserver.Address) (peers kafkaserver.Peers, err
 	return peers, nil
 }
 
-func (n Network) readCertificate() (*tls.Config, error) {
-	if n.Certificate == "" {
-		return nil, nil
-	}
-	pair, err := tls.LoadX509KeyPair(n.Certificate, n.Key)
-	if err != nil {
-		return nil, fmt.Errorf("--tls-cert %s with --tls-key %s: %w", n.Certificate, n.Key, err)
-	}
-	return &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}, nil
-}
-
-func (n Network) readUsers() (kafkaserver.Users, error) {
-	if n.Users == "" {
-		return nil, nil
-	}
-	content, err := text.ReadFile(n.Users)
-	if err != nil {
-		return nil, fmt.Errorf("--users: %w", err)
-	}
-	users, err := kafkaserver.ParseUsers(content)
-	if err != nil {
-		return nil, fmt.Errorf("--users %s: %w", n.Users, err)
-	}
-	return users, nil
-}
-
-// warnOfMistakes logs what would otherwise show only as a puzzling error of a client.
-func (e Endpoint) warnOfMistakes(log *slog.Logger, topics []string) {
-	for _, name := range e.users.WithoutTopics(topics) {
-		log.Warn("no served topic matches the globs of a user yet", "user", name)
-	}
-
-	if e.tls == nil {
-		return
-	}
-	host := e.peers.All[e.peers.Own].Host
-	if err := e.tls.Certificates[0].Leaf.VerifyHostname(host); err != nil {
-		log.Warn("clients may refuse the certificate; add the advertised host to its subject alternative names, or correct --advertise", "err", err)
-	}
-}
-
 // open listens, and returns the peers with this server's real port.
 func (e Endpoint) open() (net.Listener, kafkaserver.Peers, error) {
-	l, err := net.Listen("tcp", e.listen)
+	l, err := net.Listen("tcp", e.flags.Listen)
 	if err != nil {
 		return nil, e.peers, fmt.Errorf("%w; choose another address with --listen", err)
 	}
@@ -145,8 +110,9 @@ func (e Endpoint) open() (net.Listener, kafkaserver.Peers, error) {
 	peers := kafkaserver.Peers{All: slices.Clone(e.peers.All), Own: e.peers.Own}
 	own := &peers.All[peers.Own]
 	own.Port = cmp.Or(own.Port, int32(l.Addr().(*net.TCPAddr).Port))
-	if e.tls != nil {
-		l = tls.NewListener(l, e.tls)
+	if e.certificate != nil {
+		current := func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return e.certificate.Load(), nil }
+		l = tls.NewListener(l, &tls.Config{GetCertificate: current, MinVersion: tls.VersionTLS12})
 	}
 	return l, peers, nil
 }

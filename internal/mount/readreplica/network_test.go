@@ -1,16 +1,11 @@
 package readreplica
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/tierfs/tierfs/internal/archive/kafkaserver"
 )
 
 func TestInvalidNetwork(t *testing.T) {
@@ -57,29 +52,6 @@ func TestEncodingsOfUsers(t *testing.T) {
 		users, err := Network{Users: file}.readUsers()
 		if _, found := users["ann"]; !found {
 			t.Errorf("%s: the user is missing, and the error is %v", name, err)
-		}
-	}
-}
-
-func TestWarnings(t *testing.T) {
-	users, err := kafkaserver.ParseUsers("ann secret later orders-*")
-	if err != nil {
-		t.Fatal(err)
-	}
-	certificate := tls.Certificate{Leaf: &x509.Certificate{DNSNames: []string{"*.replica.invalid"}}}
-
-	for _, c := range []struct{ host, topic, want string }{
-		{"a.replica.invalid", "orders-eu", ""},
-		{"replica.invalid", "orders-eu", "correct --advertise"},
-		{"a.replica.invalid", "payments", "user=ann"},
-	} {
-		e := Endpoint{users: users, tls: &tls.Config{Certificates: []tls.Certificate{certificate}}}
-		e.peers.All = []kafkaserver.Address{{Host: c.host}}
-
-		var log strings.Builder
-		e.warnOfMistakes(slog.New(slog.NewTextHandler(&log, nil)), []string{c.topic})
-		if got := log.String(); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
-			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"sync"
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
@@ -166,11 +167,18 @@ func (r *replica) serveBucket(ctx context.Context, bucket *follow.Bucket) error 
 	}
 	server := kafkaserver.New(o)
 
-	topics := bucket.TopicNames()
-	r.Endpoint.warnOfMistakes(r.log, topics)
+	files := &credentials{Endpoint: r.Endpoint, log: r.log, topics: bucket.TopicNames, setUsers: server.SetUsers}
+	files.checkCertificate()
+	files.checkUsers(o.Users)
 
-	r.metrics.running.Store(&running{bucket, server})
-	r.Ready(Status{Location: r.location, Address: r.listener.Addr().String(), Topics: len(topics)})
+	var reloading sync.WaitGroup
+	defer reloading.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	reloading.Go(func() { files.run(ctx) })
+
+	r.metrics.running.Store(&running{bucket, server.Server})
+	r.Ready(Status{Location: r.location, Address: r.listener.Addr().String(), Topics: len(bucket.TopicNames())})
 	server.Serve(ctx, r.listener)
 	return nil
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
-// The first GET never gets a response. Unlike a retry, a hedged request arrives while it still waits.
+// The first GET never gets a response. Unlike a retry, a hedged request arrives while it still
+// waits.
 func TestReadOnlyCommandsHedge(t *testing.T) {
 	memory := s3test.StartMemory(t, s3test.Kind{})
 	var gets atomic.Int32

@@ -64,7 +64,12 @@ spec:
         - {name: cache, emptyDir: {}}
         {{- range $volume, $secret := $secrets }}
         {{- if $secret }}
-        - {name: {{ $volume }}, secret: {secretName: {{ toJson $secret }}}}
+        - name: {{ $volume }}
+          secret:
+            secretName: {{ toJson $secret }}
+            {{- if dig "securityContext" "fsGroup" 0 (default dict $r.podSpec) }}
+            defaultMode: 0440 # the server warns of passwords that others can read
+            {{- end }}
         {{- end }}
         {{- end }}
       containers:

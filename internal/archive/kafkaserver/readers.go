@@ -1,0 +1,131 @@
+package kafkaserver
+
+import (
+	"cmp"
+	"sync"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/follow"
+)
+
+// A consumer commits on another connection than it fetches on, and names the topic but not the
+// version of it that it has read. After the topic was recreated, its offset in the old one must not
+// become the group's offset in the new one. So the server notes what each connected client has
+// read. In doubt a commit counts for the old topic, which repeats records instead of skipping them.
+
+const (
+	// maxProcessing is the default of max.poll.interval.ms, within which a consumer has processed the
+	// records that it has fetched.
+	maxProcessing = 5 * time.Minute
+	// maxWatched bounds the memory of a client that names many groups.
+	maxWatched = 1 << 16
+)
+
+// readerKey is what all connections of a client have in common.
+type readerKey struct{ user, host, clientID string }
+
+// reader is a client with at least one connection.
+type reader struct {
+	key         readerKey
+	connections int // guarded by Server.mu
+
+	mu sync.Mutex // guards the fields below
+	// served has the furthest fetches of this server's partitions, and replaced those before the topic
+	// was recreated.
+	served, replaced map[partitionName]progress
+	// watched has the committed offsets of the other servers' partitions, whose fetches are unknown.
+	watched map[watchKey]progress
+}
+
+type watchKey struct {
+	group string
+	partitionName
+}
+
+// progress is an offset in one version of a topic.
+type progress struct {
+	topicID string
+	offset  int64
+	// outdated is when a watched partition got its first commit after the topic was recreated.
+	outdated time.Time
+}
+
+func nameOf(p *follow.Partition) partitionName { return partitionName{p.Topic, p.Number} }
+
+func (s *session) findReader(clientID string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	key := readerKey{s.client.User, s.client.Host, clientID}
+	if s.readers[key] == nil {
+		s.readers[key] = &reader{key: key, served: map[partitionName]progress{}, replaced: map[partitionName]progress{}, watched: map[watchKey]progress{}}
+	}
+
+	s.reader = s.readers[key]
+	s.reader.connections++
+}
+
+// releaseReader forgets a client with its last connection. The caller holds s.mu.
+func (s *session) releaseReader() {
+	if s.reader == nil {
+		return
+	}
+	s.reader.connections--
+	if s.reader.connections == 0 {
+		delete(s.readers, s.reader.key)
+	}
+}
+
+// noteFetch records that a fetch has brought the client to an offset.
+func (r *reader) noteFetch(p *follow.Partition, offset int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch before, known := r.served[nameOf(p)]; {
+	case before.topicID == p.TopicID:
+		offset = max(offset, before.offset)
+	case known:
+		r.replaced[nameOf(p)] = before
+	}
+	r.served[nameOf(p)] = progress{topicID: p.TopicID, offset: offset}
+}
+
+// servedTopic returns the id of the topic to which a commit for one of this server's partitions
+// refers.
+func (r *reader) servedTopic(p *follow.Partition, offset int64) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	served, replaced := r.served[nameOf(p)], r.replaced[nameOf(p)]
+	if served.offset < offset && offset <= replaced.offset { // only the old topic was read that far
+		return replaced.topicID
+	}
+	return cmp.Or(served.topicID, p.TopicID)
+}
+
+// watch records the offset from which the client reads another server's partition.
+func (r *reader) watch(group string, p *follow.Partition, offset int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.watched) >= maxWatched {
+		clear(r.watched)
+	}
+	r.watched[watchKey{group, nameOf(p)}] = progress{topicID: p.TopicID, offset: offset}
+}
+
+// watchedTopic is servedTopic for another server's partition. The client reads the new topic once
+// its offset has moved back, or still advances when it can have no old records left.
+func (r *reader) watchedTopic(group string, p *follow.Partition, offset int64) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	key := watchKey{group, nameOf(p)}
+	before, known := r.watched[key]
+	if !known {
+		return p.TopicID
+	}
+
+	now := progress{topicID: before.topicID, offset: offset, outdated: cmp.Or(before.outdated, time.Now())}
+	advancesLate := offset > before.offset && time.Since(now.outdated) > maxProcessing
+	if before.topicID == p.TopicID || offset < before.offset || advancesLate {
+		now = progress{topicID: p.TopicID, offset: offset}
+	}
+	r.watched[key] = now
+	return now.topicID
+}
