@@ -128,7 +128,12 @@ func TestServeOutage(t *testing.T) {
 	beginning := s.startGroups(unread)
 	beginning.mayRepeat = clients.KafkaJS
 
-	all := []*groups{atEnd, s.startGroups(behind), beginning}
+	// kafka-go needs a partition's end before it fetches, and reports it if that lookup keeps failing.
+	resuming := s.startGroups(behind)
+	resuming.mayFail = clients.KafkaGo
+	beginning.mayFail = resuming.mayFail
+
+	all := []*groups{atEnd, resuming, beginning}
 	for _, mode := range []proxy.Mode{proxy.Refuse, proxy.Hang, proxy.SlowDown} {
 		s.Must(s.proxy.Set(s.Ctx, mode))
 		time.Sleep(40 * time.Second) // the length of the outage is under test

@@ -22,7 +22,7 @@ import (
 type ledgers = map[string]*ledger.Ledger
 
 func libraries() []clients.Library {
-	return []clients.Library{clients.Java, clients.Librdkafka, clients.Kcat, clients.FranzGo, clients.KafkaPythonGroup, clients.KafkaJS}
+	return []clients.Library{clients.Java, clients.Librdkafka, clients.Kcat, clients.FranzGo, clients.KafkaPythonGroup, clients.KafkaJS, clients.Sarama, clients.KafkaGo}
 }
 
 func target(bootstrap, topic string) ledger.Target {
@@ -68,6 +68,15 @@ func (b *readBucket) awaitCopy(bootstrap, topic string, l *ledger.Ledger) {
 	})
 }
 
+// awaitCoordinator waits until the broker has created its topic for the offsets of groups.
+func (b *readBucket) awaitCoordinator() {
+	admin := kadm.NewClient(b.producer())
+	b.Eventually("the broker coordinates groups", func() (bool, error) {
+		_, err := admin.FetchOffsets(b.Ctx, "billing")
+		return err == nil, nil
+	})
+}
+
 // admin returns a client of the servers that caches metadata only briefly.
 func (s *served) admin() *kadm.Client {
 	return kadm.NewClient(connect(s.T, s.addresses[1], kgo.MetadataMinAge(100*time.Millisecond)))
@@ -80,6 +89,8 @@ type groups struct {
 	all    []*clients.Consumers
 	// mayRepeat is the library whose duplicates are expected, if any.
 	mayRepeat clients.Library
+	// mayFail is the library whose errors are expected, if any.
+	mayFail clients.Library
 }
 
 func groupName(library clients.Library, topic string) string { return string(library) + "-" + topic }
@@ -133,6 +144,9 @@ func (g *groups) awaitRecords() {
 func (g *groups) checkNoErrors() {
 	g.T.Helper()
 	for _, c := range g.all {
+		if c.Library == g.mayFail {
+			continue
+		}
 		if r := c.Report(); len(r.Errors) > 0 || len(r.Restarts) > 0 {
 			g.T.Errorf("%s has the errors %q, and the restarts %q", c.Library, slices.Compact(slices.Clone(r.Errors)), r.Restarts)
 		}

@@ -34,6 +34,9 @@ const (
 	KafkaJS     Library = "kafkajs"
 	// Kcat has one process for each topic, and supports no Options.Certificate.
 	Kcat Library = "kcat"
+	// Sarama and KafkaGo support no Options.Certificate.
+	Sarama  Library = "sarama"
+	KafkaGo Library = "kafka-go"
 	// KafkaPythonGroup joins its group, whereas KafkaPython assigns its partitions.
 	KafkaPythonGroup Library = "kafka-python-group"
 	// ShareGroup is Java's share consumer. All consumers are members of the share group
@@ -74,7 +77,11 @@ func (c *Consumers) AddMembers() error {
 	start := startProgram
 	switch c.Library {
 	case FranzGo:
-		start = startFranzGo
+		start = inProcess(consumeWithFranzGo)
+	case Sarama:
+		start = inProcess(consumeWithSarama)
+	case KafkaGo:
+		start = inProcess(consumeWithKafkaGo)
 	case Kcat:
 		start = startKcat
 	}
@@ -112,6 +119,28 @@ func stopAll(stops []func() error) (err error) {
 		err = errors.Join(err, stop())
 	}
 	return err
+}
+
+// inProcess returns the function that starts a Go library's consumer for each topic. An error of
+// consume is a failure unless its context has ended.
+func inProcess(consume func(ctx context.Context, o Options, topic string, t *tally) error) func(Options, *tally) (stop func() error, err error) {
+	return func(o Options, t *tally) (func() error, error) {
+		ctx, cancel := context.WithCancel(context.Background())
+		var consumers sync.WaitGroup
+		for topic := range o.Topics {
+			consumers.Go(func() {
+				if err := consume(ctx, o, topic, t); ctx.Err() == nil {
+					t.add(fmt.Sprintf("fatal %s %v", topic, err))
+				}
+			})
+		}
+
+		return func() error {
+			cancel()
+			consumers.Wait()
+			return nil
+		}, nil
+	}
 }
 
 func startProgram(o Options, t *tally) (stop func() error, err error) {

@@ -7,28 +7,9 @@ import (
 	"crypto/x509"
 	"fmt"
 	"os"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
-
-func startFranzGo(o Options, t *tally) (stop func() error, err error) {
-	connection, err := franzGoConnection(o)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	var consumers sync.WaitGroup
-	for topic := range o.Topics {
-		options := append([]kgo.Opt{kgo.ConsumerGroup(o.Group + "-" + topic), kgo.ConsumeTopics(topic)}, connection...)
-		consumers.Go(func() { consumeWithFranzGo(ctx, topic, options, t) })
-	}
-	return func() error {
-		cancel()
-		consumers.Wait()
-		return nil
-	}, nil
-}
 
 func franzGoConnection(o Options) ([]kgo.Opt, error) {
 	options := []kgo.Opt{kgo.SeedBrokers(o.Bootstrap)}
@@ -46,17 +27,20 @@ func franzGoConnection(o Options) ([]kgo.Opt, error) {
 	return append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: roots}), kgo.DisableFetchCRCValidation()), nil
 }
 
-func consumeWithFranzGo(ctx context.Context, topic string, options []kgo.Opt, t *tally) {
-	client, err := kgo.NewClient(options...)
+func consumeWithFranzGo(ctx context.Context, o Options, topic string, t *tally) error {
+	options, err := franzGoConnection(o)
 	if err != nil {
-		t.add(fmt.Sprintf("fatal %s %v", topic, err))
-		return
+		return err
+	}
+	client, err := kgo.NewClient(append(options, kgo.ConsumerGroup(o.Group+"-"+topic), kgo.ConsumeTopics(topic))...)
+	if err != nil {
+		return err
 	}
 	defer client.Close()
 	for {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
-			return
+			return nil
 		}
 		for _, failed := range fetches.Errors() {
 			t.add(fmt.Sprintf("error %s %v", topic, failed.Err))

@@ -38,6 +38,10 @@ func Seek(ctx context.Context, o SeekOptions) (string, error) {
 	switch o.Library {
 	case FranzGo:
 		return seekWithFranzGo(ctx, o)
+	case Sarama:
+		return seekWithSarama(ctx, o)
+	case KafkaGo:
+		return seekWithKafkaGo(ctx, o)
 	case Kcat:
 		return seekWithKcat(ctx, o)
 	}

@@ -32,7 +32,7 @@ func (s *session) offsetCommit(ctx context.Context, request *kmsg.OffsetCommitRe
 	response := request.ResponseKind().(*kmsg.OffsetCommitResponse)
 	offsets := groupoffsets.Offsets{}
 	current := map[*follow.Partition]int64{} // the offsets that are not of a deleted topic
-	var accepted []*kmsg.OffsetCommitResponseTopicPartition
+	var existing []*kmsg.OffsetCommitResponseTopicPartition
 	for _, t := range request.Topics {
 		results := make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
 		response.Topics = append(response.Topics, kmsg.OffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: results})
@@ -43,22 +43,25 @@ func (s *session) offsetCommit(ctx context.Context, request *kmsg.OffsetCommitRe
 			o := groupoffsets.Offset{Offset: one.Offset, LeaderEpoch: one.LeaderEpoch, Metadata: *cmp.Or(one.Metadata, new(""))}
 			refusal := cmp.Or(unknown, checkOffset(p, o))
 			results[i] = kmsg.OffsetCommitResponseTopicPartition{Partition: one.Partition, ErrorCode: code(refusal)}
+			if p != nil {
+				existing = append(existing, &results[i])
+			}
 			if refusal != nil {
 				continue
 			}
 
 			id := s.committedTopic(request.Group, p, o.Offset)
 			offsets[groupoffsets.Partition{TopicID: id, Number: p.Number}] = o
-			accepted = append(accepted, &results[i])
 			if id == p.TopicID {
 				current[p] = o.Offset
 			}
 		}
 	}
 
+	// As in Kafka, the group's error comes before that of an offset.
 	refusal := s.commit(request, offsets)
-	for _, result := range accepted {
-		result.ErrorCode = code(refusal)
+	for _, result := range existing {
+		result.ErrorCode = cmp.Or(code(refusal), result.ErrorCode)
 	}
 
 	// A member commits what it has fetched, so only another client can bring offsets from the cluster.
