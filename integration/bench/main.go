@@ -98,6 +98,8 @@ var groups = []group{
 	{"cold-many-consumers", manyConsumersRows},
 	{"serve-consumer", serveConsumerRows},
 	{"serve-backfill", serveBackfillRows},
+	{"serve-unlucky", serveUnluckyRows},
+	{"serve-tails", serveTailRows},
 	{"serve-memory", serveMemoryRows},
 	{"serve-delay", serveDelayRows},
 	{"serve-idle", serveIdleRows},

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/replica"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -105,6 +107,25 @@ func serveBackfillRows(ctx context.Context, b bench) ([]row, error) {
 			rows = append(rows, row{what: "Bytes downloaded per byte served", goal: "at most 1.2", left: name, lefts: []float64{ratio}})
 		}
 		return rows, nil
+	})
+}
+
+// serveUnluckyRows compares a backfill from an unlucky store with one from a perfect store.
+func serveUnluckyRows(ctx context.Context, b bench) ([]row, error) {
+	single, _ := backfilledTopics()
+	return b.withServeRun(ctx, []servedTopic{single}, func(s *serveRun) ([]row, error) {
+		luck := proxy.NewBadLuck(b.seed) // for all rounds, so that each meets other faults
+		unlucky := s.throughReplica(func(ctx context.Context, address string) (float64, error) {
+			s.replicaLink.BadLuck(luck)
+			defer s.replicaLink.BadLuck(nil)
+			return s.consume(single)(ctx, address)
+		})
+		perfect := s.throughReplica(s.consume(single))
+		unlucky.name, perfect.name = "unlucky store", "perfect store"
+
+		r, err := compare(ctx, b.rounds, "Consumer of a read replica from offset 0", "MiB/s", "0.85", unlucky, perfect)
+		fmt.Fprintln(os.Stderr, "stalled GETs, including the uncounted round:", luck.Stalls())
+		return []row{r}, err
 	})
 }
 
