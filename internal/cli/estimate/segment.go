@@ -1,7 +1,6 @@
 package estimate
 
 import (
-	"encoding/binary"
 	"errors"
 	"io"
 	"io/fs"
@@ -9,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkaindex"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/retention"
@@ -70,7 +70,7 @@ func (p *partition) maxTimestamp(s logSegment) (int64, error) {
 }
 
 // timeIndexEntry is the size of an entry in Kafka's time index: milliseconds i64, offset i32.
-const timeIndexEntry = 12
+const timeIndexEntry = kafkaindex.TimeEntrySize
 
 // readTimeIndex returns the last timestamp of a time index. When Kafka rolls a segment, it appends
 // the segment's largest timestamp to the index and trims the file.
@@ -96,7 +96,7 @@ func lastTimestamp(index io.ReaderAt, size int64) (int64, error) {
 	if _, err := index.ReadAt(entry[:], size-timeIndexEntry); err != nil {
 		return 0, err
 	}
-	ms := int64(binary.BigEndian.Uint64(entry[:]))
+	ms := kafkaindex.Times(entry[:]).At(0).Timestamp
 	return min(max(ms, 0), math.MaxInt64/1000) * 1000, nil
 }
 

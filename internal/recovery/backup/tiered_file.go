@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"io"
 	"io/fs"
@@ -14,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/base/kafkaindex"
 	"github.com/tierfs/tierfs/internal/base/pagedrop"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
@@ -138,18 +138,18 @@ func (f *tieredFile) Near(offset uint64) int64 {
 		return 0
 	}
 	_ = unix.Fadvise(fd, 0, 0, unix.FADV_RANDOM) // read-ahead would fill the page cache with zeros
-	var entry [8]byte
+	raw := make(kafkaindex.Offsets, kafkaindex.OffsetEntrySize)
 	position := int64(0)
 	before := func(i int) bool {
-		if n, _ := sys.Reader(fd).ReadAt(entry[:], int64(i)*8); n < len(entry) || entry == [8]byte{} ||
-			f.s.Start+uint64(binary.BigEndian.Uint32(entry[:])) > offset {
+		n, _ := sys.Reader(fd).ReadAt(raw, int64(i)*kafkaindex.OffsetEntrySize)
+		if raw[:n].Len() == 0 || f.s.Start+uint64(raw.At(0).Relative) > offset {
 			return false
 		}
-		position = max(position, int64(binary.BigEndian.Uint32(entry[4:])))
+		position = max(position, int64(raw.At(0).Position))
 		return true
 	}
 	n := 1 // doubles, so that a short index costs few reads
-	for int64(n)*8 <= st.Size && before(n-1) {
+	for int64(n)*kafkaindex.OffsetEntrySize <= st.Size && before(n-1) {
 		n *= 2
 	}
 	_ = sort.Search(n, func(i int) bool { return !before(i) })
