@@ -41,6 +41,7 @@ type uplink struct {
 	slots      int
 	bottleneck flow.Limit    // why more slots did not help; None if that is not known
 	timeLimit  time.Duration // of a request; 0 if none is known
+	lastCut    cut
 }
 
 func newUplink(dispatch wakeup) *uplink { return &uplink{dispatch: dispatch, slots: 1} }
@@ -58,6 +59,7 @@ type sender struct {
 	handled  error         // the failure that endRequest saw last
 	delayed  bool          // the current request has waited for a slot
 	cutAfter time.Duration // the age of the last request that was cut
+	cuts     int           // the number of requests that were cut
 	cutTwice error         // wraps flow.ErrTimeLimit, or is nil
 
 	// The link's mu guards the fields below.
@@ -204,7 +206,9 @@ func (s *sender) beginRead() {
 	}
 
 	s.lastRead = time.Now()
-	if time.Since(s.firstRead).Seconds() > timeLimitMargin*s.link.timeLimit.Seconds() {
+	outlasted := time.Since(s.firstRead).Seconds() > timeLimitMargin*s.link.timeLimit.Seconds()
+	if outlasted || s.link.lastCut.expired() {
+		s.link.lastCut.confirmed = false
 		s.link.timeLimit = 0
 	}
 }

@@ -13,7 +13,8 @@ import (
 )
 
 // A proxy may cut each request after a fixed time. The uplink takes a request that fails while it is
-// sending for such a cut, and believes that time limit until another request outlasts it. Meanwhile:
+// sending for such a cut, and believes that time limit until another request outlasts it, or until
+// it expires because no later cut has confirmed it. Meanwhile:
 //
 //   - Each cut takes a slot away, and the probe adds none that would make the requests too slow.
 //   - The requests that have sent the most keep the slots, even against urgent ones.
@@ -26,6 +27,11 @@ const (
 	minTimeLimit = 5 * time.Second
 	// timeLimitMargin is the factor by which a request must differ from the limit to be clear of it.
 	timeLimitMargin = 1.25
+	// timeLimitLifetime is how many times its own length an unconfirmed limit applies.
+	timeLimitLifetime = 10
+	// maxCuts is the number of cuts after which a PUT no longer waits for another slot. Segments that
+	// never fit in the limit could otherwise take turns forever, without an error.
+	maxCuts = 4
 )
 
 var errNoSlot = fmt.Errorf("%w: the request has lost its slot", context.Canceled)
@@ -53,10 +59,15 @@ func (st scheduledStore) Put(ctx context.Context, key string, body objstore.Body
 		}
 
 		s.endRequest()
-		if s.cutTwice != nil {
+		lostSlot := errors.Is(context.Cause(requestCtx), errNoSlot)
+		failsByCuts := objstore.Retryable(err)
+		if lostSlot {
+			failsByCuts = s.cuts >= maxCuts
+		}
+		if s.cutTwice != nil && failsByCuts {
 			return s.cutTwice
 		}
-		if !errors.Is(context.Cause(requestCtx), errNoSlot) {
+		if !lostSlot {
 			return err
 		}
 
@@ -88,14 +99,39 @@ func (s *sender) endRequest() {
 		return
 	}
 
-	if (age - s.cutAfter).Abs() < age/10 {
+	if similarAge(age, s.cutAfter) {
 		s.cutTwice = fmt.Errorf("%w of about %v, which sufficed for %d %% of a segment: %w",
 			flow.ErrTimeLimit, age.Round(time.Second), 100*sent/s.size, failure)
 	}
-	s.cutAfter, l.timeLimit = age, age
+	s.cutAfter = age
+	s.cuts++
+	l.recordCut(s.lastRead, age)
 
 	sending, _ := l.assign()
 	l.slots = max(sending-1, 1)
+}
+
+func similarAge(a, b time.Duration) bool { return (a - b).Abs() < a/10 }
+
+// cut is the failure of a request that was sending.
+type cut struct {
+	at        time.Time
+	age       time.Duration // of the request
+	confirmed bool          // it has repeated an earlier cut
+}
+
+// expired reports whether the cut no longer counts as a time limit.
+func (c cut) expired() bool { return !c.confirmed && time.Since(c.at) > timeLimitLifetime*c.age }
+
+// recordCut makes the age of a request the time limit. The caller holds l.mu.
+func (l *uplink) recordCut(at time.Time, age time.Duration) {
+	// Simultaneous cuts may be one outage. A real limit may cut again only after it has expired here.
+	gap := at.Sub(l.lastCut.at)
+	repeats := gap >= minTimeLimit && gap < 2*timeLimitLifetime*age
+	confirmed := similarAge(age, l.lastCut.age) && (repeats || l.lastCut.confirmed)
+
+	l.lastCut = cut{at: at, age: age, confirmed: confirmed}
+	l.timeLimit = age
 }
 
 // limited reports whether a time limit is known.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -100,7 +102,7 @@ func TestDelayedRequestBeginsAgain(t *testing.T) {
 		older, younger := twoSenders(t.Context(), t)
 		younger.cancel = func(error) {}
 		_, _ = younger.ReadAt(make([]byte, 1), 0) // blank never fails
-		older.link.timeLimit = time.Minute
+		older.link.recordCut(time.Now(), time.Minute)
 		older.leave()
 
 		if _, err := younger.ReadAt(make([]byte, 1), 1); !errors.Is(err, errNoSlot) {
@@ -156,6 +158,89 @@ func TestEvictNowOutlastsBadLuck(t *testing.T) {
 			r, err := w.b.EvictNow(context.Background(), nil, true, nil)
 			if err != nil || r.Cause != nil || r.Evicted.Segments != 1 {
 				t.Errorf("%s: got %+v, %v", name, r, err)
+			}
+		})
+	}
+}
+
+// sendFor reads a body as a request of the given duration does.
+func sendFor(body objstore.Body, d time.Duration) {
+	for off := range int64(d/time.Second) + 1 {
+		time.Sleep(time.Second)
+		_, _ = body.R.ReadAt(make([]byte, 1), off) // the caller decides how the request ends
+	}
+}
+
+// scripted ends each PUT after 10 s with the next of its errors.
+type scripted struct {
+	objstore.Store
+	errs []error
+}
+
+func (st *scripted) Put(_ context.Context, _ string, body objstore.Body, _ objstore.PutOptions) error {
+	sendFor(body, 10*time.Second)
+	if len(st.errs) == 0 {
+		return nil
+	}
+
+	err := st.errs[0]
+	st.errs = st.errs[1:]
+	if errors.Is(err, errNoSlot) {
+		body.R.(*sender).cancel(err)
+	}
+	return fmt.Errorf("put: %w", err)
+}
+
+func putScripted(t *testing.T, l *uplink, errs ...error) error {
+	s := mustJoin(t.Context(), t, l)
+	defer s.leave()
+	store := objstore.WithRetry(&scripted{errs: errs}, objstore.RetryOptions{Patience: time.Hour})
+	return scheduledStore{store, s, &activity{}}.Put(t.Context(), "0.log", objstore.Body{R: s, Size: s.size}, objstore.PutOptions{})
+}
+
+func TestUnconfirmedTimeLimitExpires(t *testing.T) {
+	for name, c := range map[string]struct {
+		starts []time.Duration // of PUTs that are cut once
+		stays  bool
+	}{
+		"one cut":      {[]time.Duration{0}, false},
+		"simultaneous": {[]time.Duration{0, 0}, false},
+		"far apart":    {[]time.Duration{0, time.Hour}, false},
+		"confirmed":    {[]time.Duration{0, time.Minute}, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newUplink(newWakeup())
+			l.setSlots(2, flow.None)
+			var all sync.WaitGroup
+			for _, start := range c.starts {
+				all.Go(func() {
+					time.Sleep(start)
+					if err := putScripted(t, l, objstore.ErrTransient); err != nil || !l.limited() {
+						t.Errorf("%s: got %v, or no limit", name, err)
+					}
+				})
+			}
+			all.Wait()
+
+			time.Sleep(2 * time.Minute)
+			if err := putScripted(t, l); err != nil || l.limited() != c.stays {
+				t.Errorf("%s: got %v, and limited is %v", name, err, l.limited())
+			}
+		})
+	}
+}
+
+func TestErrorAfterTwoCuts(t *testing.T) {
+	reset := objstore.ErrTransient
+	for want, errs := range map[error][]error{
+		nil:                 {reset, reset, errNoSlot},
+		objstore.ErrAuth:    {reset, reset, objstore.ErrAuth},
+		objstore.ErrInvalid: {reset, reset, objstore.ErrInvalid},
+		flow.ErrTimeLimit:   slices.Repeat([]error{reset, errNoSlot}, 10),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			if err := putScripted(t, newUplink(newWakeup()), errs...); !errors.Is(err, want) {
+				t.Errorf("got %v; want %v", err, want)
 			}
 		})
 	}
