@@ -96,18 +96,37 @@ func (m *move) prepare(ctx context.Context) error {
 		}
 	}
 
-	// The new uploads may show that another follower differs too.
+	return m.replan(ctx, p)
+}
+
+// replan compares the replicas again, because new uploads may show that other followers differ.
+func (m *move) replan(ctx context.Context, p *partition) error {
 	now, _, err := m.view.compare(ctx, p)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case now != nil && now.LeftOut != "":
-		return refusal(now.LeftOut)
-	case now != nil:
-		m.Replace = now.Replace
 	}
-	_, err = m.recheck(ctx, m.Replicas)
-	return err
+	if now == nil {
+		return refuse("its manifests no longer show a replica that is worth replacing")
+	}
+
+	added := without(now.Replace, m.Replace...)
+	newAdvice := now.LeaderDiffers != "" && m.LeaderDiffers == ""
+	now.Spare = m.Spare
+	*m.Diverged = *now
+	switch {
+	case now.LeftOut != "":
+		return refusal(now.LeftOut)
+	case newAdvice:
+		return refuse("new uploads show that %s", now.LeaderDiffers)
+	}
+
+	if _, err := m.recheck(ctx, m.Replicas); err != nil {
+		return err
+	}
+	for _, broker := range added {
+		m.report("also replacing the replica on broker %d, because new uploads show that it differs", broker)
+	}
+	return nil
 }
 
 // recheck applies the rules of the preview to the current state, which must have these replicas.

@@ -475,3 +475,52 @@ func TestLeaderWithBacklog(t *testing.T) {
 		})
 	}
 }
+
+// The uploads that the command waits for change what the preview has shown.
+func TestPlanChangesDuringWait(t *testing.T) {
+	for want, c := range map[string]struct {
+		second, third []uint64 // the later boundaries of the followers
+		realigned     bool
+	}{
+		"also replacing the replica on broker 2": {[]uint64{12, 15, 18}, []uint64{13, 16, 18}, true},
+		"make broker 2 the leader first":         {[]uint64{12, 15, 18}, []uint64{13, 15, 18}, false},
+		"no longer show":                         {[]uint64{12, 14, 18}, []uint64{13, 14, 18}, false},
+	} {
+		inWorld(t, 3, func(w *world) {
+			w.create([]int32{1, 2, 3}, 1)
+			w.brokers[3].upload("t-0", []uint64{0, 4, 8, 13})
+			w.brokers[3].PutManifests()
+			w.brokers[1].Logs["t-0"].Active = 18
+			w.brokers[1].PutManifests()
+
+			upload := sync.OnceFunc(func() {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				for id, bounds := range map[int32][]uint64{1: {12, 14, 18}, 2: c.second, 3: c.third} {
+					b := w.brokers[id]
+					b.Logs["t-0"].Upload(bounds...)
+					b.PutManifests()
+					b.bounds = append(slices.Clone(keptBounds), 14, 18)
+				}
+			})
+			var steps strings.Builder
+			o := w.options()
+			o.Step = func(text string) {
+				fmt.Fprintln(&steps, text)
+				upload()
+			}
+
+			r, err := Run(w.t.Context(), o)
+			w.do(err)
+			d := r.Partitions[0]
+			if !strings.Contains(steps.String()+d.LeftOut, want) || d.Realigned != c.realigned {
+				w.t.Errorf("got %+v; want %q", d, want)
+			}
+			if !c.realigned {
+				w.wantAssignments("")
+			} else if previewed := len(w.brokers[1].Logs["t-0"].Batches(8, 13)); d.Segments != 5 || d.WastedBytes <= int64(previewed) {
+				w.t.Errorf("the figures are stale: %+v", d)
+			}
+		})
+	}
+}
