@@ -12,7 +12,9 @@ const getWindow = 300 * time.Millisecond
 
 // newGetPeers begins with an assumed peer of 2 MiB/s, because no other GET may start until the first
 // one has ended. On a very thin link, that costs one more request.
-func newGetPeers() *peers { return &peers{window: getWindow, recent: []*transfer{{rate: 2 << 20}}} }
+func newGetPeers() *peers {
+	return &peers{window: getWindow, recent: [classes][]*transfer{networkBound: {{rate: 2 << 20}}}}
+}
 
 // body reads a range over as many requests as its stalls make necessary. Only the time within Read
 // counts as a stall, so a slow consumer causes none.

@@ -17,9 +17,22 @@ const (
 	// trialWindows is how long an idle replacement can keep other transfers from being replaced.
 	trialWindows = 20
 
-	maxPeers = 32
+	maxPeers = 32 // of each class
 	// minPeerBytes is the size below which a transfer measures only latency and buffers.
 	minPeerBytes = 256 << 10
+	// minLargePut is the size from which latency is a small part of a PUT's time.
+	minLargePut = 8 << 20
+)
+
+// A class says what has limited a peer's rate. The fastest class sets the usual rate, so that many
+// packs or a busy disk do not hide a crawl.
+type class int
+
+const (
+	networkBound class = iota
+	latencyBound
+	sourceBound
+	classes
 )
 
 // peers finds the transfers that crawl beside the other current and recent ones of their direction.
@@ -28,12 +41,13 @@ const (
 // does not count against it. As a peer, it is measured by all of its time, because buffers would
 // otherwise make it seem faster than any connection is.
 type peers struct {
-	window time.Duration // the waiting time over which a transfer is judged
+	window   time.Duration // the waiting time over which a transfer is judged
+	minLarge int64         // smaller transfers are latencyBound
 
-	mu       sync.Mutex  // guards the fields below
-	recent   []*transfer // those that have a rate, oldest first
-	slow     int         // the number of transfers whose last window was slow
-	trial    *transfer   // a replacement whose speed is not known yet; may be nil
+	mu       sync.Mutex           // guards the fields below
+	recent   [classes][]*transfer // those that have a rate, oldest first
+	slow     int                  // the number of transfers whose last window was slow
+	trial    *transfer            // a replacement whose speed is not known yet; may be nil
 	trialEnd time.Time
 }
 
@@ -43,7 +57,9 @@ type transfer struct {
 	replacements int // the number of earlier requests for the same bytes that have crawled
 	began        time.Time
 	bytes        int64
-	rate         float64 // as a peer, in bytes per second; guarded by peers.mu
+	reading      time.Duration // spent in the source of a PUT
+	class        class         // as a peer
+	rate         float64       // as a peer, in bytes per second; guarded by peers.mu
 
 	windowBegan time.Time
 	windowBytes int64
@@ -99,7 +115,10 @@ func (t *transfer) advance(n int64, waited time.Duration, rest, repeated int64) 
 // endWindow returns the rate of the window, and that of the peers. The caller holds peers.mu.
 func (t *transfer) endWindow() (rate, usual float64) {
 	p := t.peers
-	rate, usual = float64(t.windowBytes)/t.waited.Seconds(), p.medianWithout(t)
+	rate = float64(t.windowBytes) / t.waited.Seconds()
+	for c := range classes {
+		usual = max(usual, p.medianWithout(t, c))
+	}
 	fillsBuffers := t.windowBytes == t.bytes
 
 	switch {
@@ -149,24 +168,38 @@ func (t *transfer) publish(bytes int64, since time.Time) {
 	}
 
 	t.rate = float64(bytes) / max(time.Since(since), time.Millisecond).Seconds()
-	if !slices.Contains(p.recent, t) {
-		p.recent = append(p.recent[max(len(p.recent)+1-maxPeers, 0):], t)
+	if now := t.classify(); now != t.class {
+		p.recent[t.class] = slices.DeleteFunc(p.recent[t.class], func(peer *transfer) bool { return peer == t })
+		t.class = now
 	}
+	if recent := p.recent[t.class]; !slices.Contains(recent, t) {
+		p.recent[t.class] = append(recent[max(len(recent)+1-maxPeers, 0):], t)
+	}
+}
+
+func (t *transfer) classify() class {
+	switch {
+	case t.bytes < t.peers.minLarge:
+		return latencyBound
+	case t.reading > time.Since(t.began)/2:
+		return sourceBound
+	}
+	return networkBound
 }
 
 // endTrial judges a replacement. If that is slow too, the link has become thin, and nothing is
 // replaced until other transfers are fast again. The caller holds p.mu.
 func (p *peers) endTrial() {
 	if p.trial.slowWindows > 0 {
-		p.recent = nil
+		clear(p.recent[:])
 	}
 	p.trial = nil
 }
 
-// medianWithout returns the usual rate of a transfer's peers, or 0. The caller holds p.mu.
-func (p *peers) medianWithout(t *transfer) float64 {
+// medianWithout returns the rate of a transfer's peers in a class, or 0. The caller holds p.mu.
+func (p *peers) medianWithout(t *transfer, c class) float64 {
 	var rates []float64
-	for _, peer := range p.recent {
+	for _, peer := range p.recent[c] {
 		if peer != t {
 			rates = append(rates, peer.rate)
 		}

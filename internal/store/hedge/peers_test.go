@@ -191,3 +191,20 @@ func TestThinLink(t *testing.T) {
 		})
 	}
 }
+
+// Packs and PUTs with a slow source do not show what a connection can do, however many there are.
+func TestSlowPeersHideNoCrawl(t *testing.T) {
+	for _, size := range []int64{300 << 10, 16 << 20} {
+		synctest.Test(t, func(t *testing.T) {
+			s := WrapPuts(&link{total: fast, crawling: []int64{maxPeers + 2}})
+			upload(t, s, 0, 1<<30)
+			for range maxPeers {
+				upload(t, s, slowSource(time.Second), size)
+			}
+
+			if took := upload(t, s, 0, 1<<30); took > time.Minute {
+				t.Errorf("after peers of %d bytes, a PUT took %v", size, took)
+			}
+		})
+	}
+}

@@ -12,7 +12,9 @@ const putWindow = 3 * time.Second
 
 // WrapPuts returns a store that cancels the crawling PUTs of s, and sends them again. The store
 // passes all other calls through.
-func WrapPuts(s objstore.Store) objstore.Store { return &putStore{s, &peers{window: putWindow}} }
+func WrapPuts(s objstore.Store) objstore.Store {
+	return &putStore{s, &peers{window: putWindow, minLarge: minLargePut}}
+}
 
 type putStore struct {
 	objstore.Store
@@ -67,7 +69,9 @@ func (s *source) ReadAt(p []byte, off int64) (int, error) {
 		return 0, context.Canceled
 	}
 
+	began := time.Now()
 	n, err := s.body.R.ReadAt(p, off)
+	s.transfer.reading += time.Since(began)
 	s.lastEnd, s.lastBytes = time.Now(), n
 	return n, err
 }
