@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
 	"github.com/tierfs/tierfs/internal/base/sleep"
 )
 
@@ -47,7 +48,7 @@ func (r *renewal) configure(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = r
 func (r *renewal) get(ctx context.Context, retrieve aws.CredentialsProviderFunc) (aws.Credentials, error) {
 	r.mu.Lock()
 	current, generation := r.current, r.generation
-	valid := current.CanExpire && time.Until(current.Expires.Round(0))+r.ahead > expiryMargin
+	valid := current.CanExpire && r.remaining(current) > expiryMargin
 	if valid && current.Expired() && !r.running && r.ctx.Err() == nil {
 		r.running = true
 		r.work.Go(func() { r.renew(retrieve, generation) })
@@ -58,6 +59,18 @@ func (r *renewal) get(ctx context.Context, retrieve aws.CredentialsProviderFunc)
 		return current, nil
 	}
 	return r.fetch(ctx, retrieve, generation)
+}
+
+// remaining returns how long credentials are certain to be valid.
+func (r *renewal) remaining(c aws.Credentials) time.Duration {
+	reported := time.Until(c.Expires.Round(0))
+
+	// The SDK reports the true expiry of instance keys that arrive with less than 15 minutes left. It
+	// keeps instance keys in use by itself if their renewal fails.
+	if c.Source == ec2rolecreds.ProviderName {
+		return reported
+	}
+	return reported + r.ahead
 }
 
 func (r *renewal) renew(retrieve aws.CredentialsProviderFunc, generation int) {
