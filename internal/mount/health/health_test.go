@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -315,5 +316,13 @@ func TestQuoted(t *testing.T) {
 		if got := text.ShellQuote(path); got != want {
 			t.Errorf("%s: got %s, want %s", path, got, want)
 		}
+	}
+}
+
+func TestAdviceForTimeLimit(t *testing.T) {
+	s := healthyStatus()
+	s.UploadStalled, s.UploadStalledWhy = true, flow.ErrTimeLimit.Error()
+	if got := Problems(s, now); len(got) != 1 || !regexp.MustCompile("proxy.*busy disk").MatchString(got[0].Cure) {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -99,7 +99,8 @@ func uploadsFail(m mount) finding {
 		fix = is.fix
 	}
 	if strings.Contains(m.UploadStalledWhy, flow.ErrTimeLimit.Error()) {
-		fix = "raise the time limit of the proxy in front of the store, or upload.bandwidth if that is set, or use smaller segments"
+		fix = "raise the time limit of the proxy in front of the store, or upload.bandwidth if that is set, or use smaller segments; " +
+			"a busy disk also slows uploads down, so check its load"
 	}
 	return finding{
 		problem: fmt.Sprintf("uploads fail, and %s are waiting to be uploaded", size(m.UploadLagBytes)), detail: m.UploadStalledWhy,
