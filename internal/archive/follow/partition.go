@@ -154,6 +154,10 @@ func (p *Partition) LeaderEpoch() (epoch int32, current bool) {
 // object may also have vanished because the view is outdated. So the first such error about each object
 // only makes the next call of [Partition.View] read the store again.
 func (p *Partition) Confirm(view *logview.View, err error) (lost bool) {
+	if errors.Is(err, logview.ErrUndecided) {
+		p.bucket.problems.report(slog.LevelInfo, "clients wait for a transaction marker or the log cleaner", p.String(), err)
+		return false
+	}
 	if !errors.Is(err, logview.ErrLost) {
 		if !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
 			p.bucket.problems.report(slog.LevelWarn, "cannot read from the store, so clients wait", "", fmt.Errorf("%s: %w", p, err))

@@ -31,7 +31,7 @@ func (s *session) offsetCommit(ctx context.Context, request *kmsg.OffsetCommitRe
 
 	response := request.ResponseKind().(*kmsg.OffsetCommitResponse)
 	offsets := groupoffsets.Offsets{}
-	current := map[*follow.Partition]int64{} // the offsets that are not of a deleted topic
+	first := map[*follow.Partition]int64{} // the offsets of partitions in which the group had none
 	var existing []*kmsg.OffsetCommitResponseTopicPartition
 	for _, t := range request.Topics {
 		results := make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
@@ -52,8 +52,8 @@ func (s *session) offsetCommit(ctx context.Context, request *kmsg.OffsetCommitRe
 
 			id := s.committedTopic(request.Group, p, o.Offset)
 			offsets[groupoffsets.Partition{TopicID: id, Number: p.Number}] = o
-			if id == p.TopicID {
-				current[p] = o.Offset
+			if id == p.TopicID && !s.hasOffset(request.Group, p) {
+				first[p] = o.Offset
 			}
 		}
 	}
@@ -65,10 +65,21 @@ func (s *session) offsetCommit(ctx context.Context, request *kmsg.OffsetCommitRe
 	}
 
 	// A member commits what it has fetched, so only another client can bring offsets from the cluster.
+	// The check reads the store, which is too costly for each commit of a consumer that never joins.
 	if refusal == nil && request.Generation < 0 {
-		s.warnOfOffsetsAhead(ctx, request.Group, current)
+		s.warnOfOffsetsAhead(ctx, request.Group, first)
 	}
 	return response, nil
+}
+
+// hasOffset reports whether a group has committed an offset for a partition.
+func (s *session) hasOffset(group string, p *follow.Partition) bool {
+	name, refusal := s.group(group)
+	if refusal != nil {
+		return false
+	}
+	_, stored := s.Groups.Offsets.Fetch(name)[groupoffsets.Partition{TopicID: p.TopicID, Number: p.Number}]
+	return stored
 }
 
 // checkOffset validates the commit of one partition. p may be nil.

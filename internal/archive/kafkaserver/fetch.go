@@ -27,6 +27,9 @@ const (
 	// prepareLinger is the same for small pieces. It is short, because every fetch waits that long if
 	// the pieces of its partitions do not fit into the memory together.
 	prepareLinger = 5 * time.Millisecond
+	// locateLinger is the same for watermarks. It is long, because a partition without them gets an
+	// error.
+	locateLinger = time.Second
 	// failureBackoff is the time after which a fetch repeats a failed read.
 	failureBackoff = 500 * time.Millisecond
 )
@@ -198,13 +201,13 @@ func (f *fetcher) await(ctx context.Context, wait time.Duration) {
 // The response has no memory yet. A slot may wait here until other clients have consumed their pieces,
 // for which they need that memory.
 func (f *fetcher) prepare(ctx context.Context) {
-	// No partition is left out of this step, because the response needs the watermarks of each.
 	topics := f.topics(ctx)
-	var running tasks
-	for _, s := range f.slots {
-		running.start(func() { f.locate(ctx, topics, s) })
-	}
-	running.wait()
+	locating := newRace(ctx, locateLinger)
+	defer locating.end()
+	locating.run(f.slots, func(ctx context.Context, s *slot) (won bool) {
+		f.locate(ctx, topics, s)
+		return s.view != nil
+	})
 
 	var found []*slot
 	for _, s := range f.slots {
@@ -256,11 +259,14 @@ func (f *fetcher) locate(ctx context.Context, topics *follow.Topics, s *slot) {
 func (f *fetcher) checkPosition(s *slot) {
 	// Clients keep their offset when a topic is recreated. Kafka would refuse it because it is beyond
 	// the end of the new topic, but this server would wait for it, and skip the records before it.
-	before, known := f.fetched[nameOf(s.partition)]
+	before := cmp.Or(f.fetched[nameOf(s.partition)], f.reader.fetchedTopic(s.partition))
 	f.fetched[nameOf(s.partition)] = s.partition.TopicID
-	isRecreated := known && before != s.partition.TopicID && s.request.Offset != s.view.Start
+	isRecreated := before != s.partition.TopicID && s.request.Offset != s.view.Start
 	isNegative := s.refusal == nil && int64(s.request.Offset) < 0
 
+	if isRecreated {
+		f.reader.noteFetch(s.partition, 0) // so that the client's next connection is not refused too
+	}
 	if isRecreated || isNegative {
 		s.refusal = kerr.OffsetOutOfRange
 	}

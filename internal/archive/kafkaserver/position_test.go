@@ -41,7 +41,7 @@ func TestWatermarksWhileALogIsBuilt(t *testing.T) {
 			w.replica.Log("t-0").Tail(0, 10)
 			slow := w.replica.Log("t-1").Tail(0, 10)
 			w.store()
-			w.delayReads("/t-1", 2*time.Second)
+			w.delayReads("/t-1", 200*time.Millisecond)
 			c := w.start()
 			c.committed = committed
 
@@ -54,6 +54,7 @@ func TestWatermarksWhileALogIsBuilt(t *testing.T) {
 			}
 			check()
 
+			w.delayReads("/t-1", 2*time.Second)
 			slow.Upload(0, 20)
 			w.store()
 			time.Sleep(time.Until(time.Now().Truncate(pollInterval).Add(pollInterval + time.Second)))
@@ -64,6 +65,23 @@ func TestWatermarksWhileALogIsBuilt(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSlowBuildDoesNotStallOtherPartitions(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.replica.Log("t-0").Tail(0, 10)
+		w.replica.Log("t-1").Tail(0, 10)
+		w.store()
+		c := w.start()
+		w.delayReads("/t-1", time.Hour)
+
+		began := time.Now()
+		got := c.fetchAll("t", 0, 0)
+		if took := time.Since(began); len(got[0].RecordBatches) == 0 || took > time.Second {
+			t.Errorf("got %+v after %v", got[0], took)
+		}
+		wantCode(t, "the slow partition", got[1].ErrorCode, kerr.NotLeaderForPartition)
+	})
 }
 
 // A consumer whose lag is 0 by the last stable offset has all committed records.
@@ -133,8 +151,30 @@ func TestCommitAfterTheTopicWasRecreated(t *testing.T) {
 		committing.wantCommitted(-1)
 
 		fetching.expect(1, 12, nil)
+		wantCode(t, "the same after a prefetch of the new records", committing.commit(10, ""), nil)
+		committing.wantCommitted(-1)
+		wantCode(t, "a commit beyond the old records", committing.commit(11, ""), nil)
+		committing.wantCommitted(11)
+
+		time.Sleep(maxProcessing + time.Second)
 		wantCode(t, "a commit of the new records", committing.commit(10, ""), nil)
 		committing.wantCommitted(10)
+	})
+}
+
+func TestNewConnectionAfterTheTopicWasRecreated(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.replica.Log("t-0").Tail(0, 10)
+		w.store()
+		c := w.start()
+		c.metadata()
+		fetching := c.another()
+		fetching.expect(0, 10, nil)
+		fetching.conn.Close()
+		w.recreateTopic(12)
+
+		c.another().expect(10, 10, kerr.OffsetOutOfRange)
+		c.another().expect(12, 12, nil) // after a reset to the end
 	})
 }
 
@@ -153,6 +193,7 @@ func TestCommitAfterAPeersTopicWasRecreated(t *testing.T) {
 
 				c.wantCommitted(-1)
 				w.recreateTopic(12)
+				c.wantCommitted(-1) // does not move the client's position
 				c.commit(10, "")
 				observer.wantCommitted(-1)
 
@@ -217,8 +258,27 @@ func TestCommitBeyondTheEndIsLogged(t *testing.T) {
 
 		c.commit(10, "")
 		w.wantLogged("ResetInvalidOffsets", false)
+		c.deleteGroup()
 		c.commit(11, "")
 		w.wantLogged("ResetInvalidOffsets", true)
+	})
+}
+
+func TestLaterCommitsBuildNoLog(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.replica.Log("t-0").Tail(0, 10)
+		w.store()
+		w.stateDir = t.TempDir()
+		c := w.start()
+		c.commit(10, "")
+		c.stopServer()
+
+		c = w.start()
+		before := w.Count("list")
+		wantCode(t, "a commit", c.commit(11, ""), nil)
+		if n := w.Count("list") - before; n > 0 {
+			t.Errorf("the commit has caused %d LISTs", n)
+		}
 	})
 }
 
@@ -262,6 +322,8 @@ func TestCompactedLogEndsInATransactionDuringAPass(t *testing.T) {
 			if got := c.listOffset(latestOffset); got.ErrorCode == 0 {
 				t.Errorf("a bounded job would end at %+v", got)
 			}
+			w.wantLogged("cannot read from the store", false)
+			w.wantLogged("log cleaner", true)
 		})
 	}
 }

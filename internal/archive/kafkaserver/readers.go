@@ -46,7 +46,8 @@ type watchKey struct {
 type progress struct {
 	topicID string
 	offset  int64
-	// outdated is when a watched partition got its first commit after the topic was recreated.
+	// outdated is the time of the first fetch after the topic was recreated, or of the first commit
+	// for a watched partition.
 	outdated time.Time
 }
 
@@ -83,9 +84,18 @@ func (r *reader) noteFetch(p *follow.Partition, offset int64) {
 	case before.topicID == p.TopicID:
 		offset = max(offset, before.offset)
 	case known:
+		before.outdated = time.Now()
 		r.replaced[nameOf(p)] = before
 	}
 	r.served[nameOf(p)] = progress{topicID: p.TopicID, offset: offset}
+}
+
+// fetchedTopic returns the id of the topic that the client has last fetched, on any connection. It
+// is the partition's own if there was no fetch.
+func (r *reader) fetchedTopic(p *follow.Partition) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return cmp.Or(r.served[nameOf(p)].topicID, p.TopicID)
 }
 
 // servedTopic returns the id of the topic to which a commit for one of this server's partitions
@@ -94,7 +104,10 @@ func (r *reader) servedTopic(p *follow.Partition, offset int64) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	served, replaced := r.served[nameOf(p)], r.replaced[nameOf(p)]
-	if served.offset < offset && offset <= replaced.offset { // only the old topic was read that far
+
+	// A client may prefetch the new topic while its application still processes the old records.
+	mayBeOld := served.offset < offset || time.Since(replaced.outdated) <= maxProcessing
+	if mayBeOld && offset <= replaced.offset {
 		return replaced.topicID
 	}
 	return cmp.Or(served.topicID, p.TopicID)
@@ -104,10 +117,15 @@ func (r *reader) servedTopic(p *follow.Partition, offset int64) string {
 func (r *reader) watch(group string, p *follow.Partition, offset int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	key := watchKey{group, nameOf(p)}
+	if before, known := r.watched[key]; known && before.topicID != p.TopicID {
+		return // the client may ask for its offset, and yet keep its position in the old topic
+	}
+
 	if len(r.watched) >= maxWatched {
 		clear(r.watched)
 	}
-	r.watched[watchKey{group, nameOf(p)}] = progress{topicID: p.TopicID, offset: offset}
+	r.watched[key] = progress{topicID: p.TopicID, offset: offset}
 }
 
 // watchedTopic is servedTopic for another server's partition. The client reads the new topic once

@@ -157,9 +157,6 @@ func (s *session) open() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sessions[s] = true
-	if s.Users != nil && s.user() == nil { // removed during its login
-		s.client.Disconnect()
-	}
 }
 
 func (s *session) close() {

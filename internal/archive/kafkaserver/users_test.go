@@ -2,10 +2,12 @@ package kafkaserver
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -140,6 +142,33 @@ func TestHashedPassword(t *testing.T) {
 		if got := users.authenticate("ann", password); got != (password == "two words") {
 			t.Errorf("%q: got %v", password, got)
 		}
+	}
+}
+
+// slowReader is a connection that takes a second for each read.
+type slowReader struct{ net.Conn }
+
+func (c slowReader) Read(p []byte) (int, error) {
+	time.Sleep(time.Second)
+	return c.Conn.Read(p)
+}
+
+func TestUsersChangeDuringALogin(t *testing.T) {
+	for users, survives := range map[string]bool{"ann other *": false, "bob bob *": false, "ann ann t": true} {
+		inBubble(t, func(t *testing.T, w *world) {
+			w.replica.Log("t-0").Tail(0, 10)
+			w.store()
+			w.server.Users = must(ParseUsers("ann ann *"))
+			c := w.start()
+			c.conn = slowReader{c.conn}
+			ask[kmsg.Response](c, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"})
+
+			time.AfterFunc(time.Second/2, func() { w.started.SetUsers(must(ParseUsers(users))) })
+			ask[kmsg.Response](c, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00ann\x00ann")})
+			if _, err := c.try(&kmsg.MetadataRequest{}); (err == nil) != survives {
+				t.Errorf("%q: the next request got the error %v", users, err)
+			}
+		})
 	}
 }
 

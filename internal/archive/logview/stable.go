@@ -82,7 +82,7 @@ func (v *View) checkStop(offset uint64) error {
 
 	err := fmt.Errorf(txn.HiddenKeys, state.Open.First())
 	if len(v.log.Running) > 0 { // the marker, or the end of the pass, is yet to be stored
-		return err
+		return fmt.Errorf("%w: %w", ErrUndecided, err)
 	}
 	return fmt.Errorf("%w: %w", ErrLost, err)
 }

@@ -19,6 +19,8 @@ var (
 	ErrBelowStart = errors.New("the offset is below the log start offset")
 	// ErrLost means that the next records are in a gap, or that no copy of them can be read.
 	ErrLost = errors.New("records cannot be read")
+	// ErrUndecided means that a compacted log may lack keys until a running replica has stored more.
+	ErrUndecided = errors.New("the compacted log ends inside a transaction")
 )
 
 // Range has the offsets from Start to before End that a log had at a recovery point. Losses say why

@@ -63,14 +63,21 @@ func (c *conn) serve(ctx context.Context) error {
 	if err := c.handshakeTLS(ctx); err != nil {
 		return err
 	}
+	l := &login{conn: c}
 	if c.opt.Authenticate != nil {
-		if err := c.authenticate(ctx); err != nil {
+		if err := l.authenticate(ctx); err != nil {
 			return err
 		}
 	}
 
 	handle, closed := c.opt.NewHandler(c.client)
 	defer closed()
+
+	// Until now, a change of the users could not disconnect this client.
+	if l.done && !c.opt.Authenticate(c.client.User, l.password) {
+		return fmt.Errorf("the password of the user %q was revoked during its login", c.client.User)
+	}
+
 	for {
 		if err := c.exchange(ctx, MaxRequestSize, idleTimeout, handle); err != nil {
 			return err

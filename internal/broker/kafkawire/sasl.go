@@ -33,19 +33,19 @@ func saslAPIs() []API { return []API{{kmsg.SASLHandshake, 0, 1}, {kmsg.SASLAuthe
 type login struct {
 	*conn
 	handshake *kmsg.SASLHandshakeRequest // nil until one was accepted
+	password  string                     // the accepted one
 	done      bool
 	failure   error // ends the connection after its response
 }
 
 // authenticate sets the connection's user. It passes no request to a handler.
-func (c *conn) authenticate(ctx context.Context) error {
-	l := &login{conn: c}
+func (l *login) authenticate(ctx context.Context) error {
 	for range maxLoginRequests {
 		var err error
 		if l.handshake != nil && l.handshake.Version == 0 {
 			err = l.exchangeToken(ctx)
 		} else {
-			err = c.exchange(ctx, maxLoginSize, stallTimeout, l.handle)
+			err = l.exchange(ctx, maxLoginSize, stallTimeout, l.handle)
 		}
 
 		if l.failure != nil {
@@ -111,7 +111,7 @@ func (l *login) check(ctx context.Context, token []byte) {
 	began := time.Now()
 	actsAsItself := actAs == "" || actAs == user
 	if actsAsItself && l.opt.Authenticate(user, password) {
-		l.client.User, l.done = user, true
+		l.client.User, l.password, l.done = user, password, true
 		return
 	}
 	l.failure = fmt.Errorf("the user %q is unknown, or its password is wrong", user)

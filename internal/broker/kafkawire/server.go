@@ -53,7 +53,8 @@ type Handler func(context.Context, *Call) (kmsg.Response, error)
 type Options struct {
 	// APIs are those of the handlers. The server answers ApiVersions and SASL itself.
 	APIs []API
-	// Authenticate checks a password of SASL/PLAIN. If it is nil, clients need none.
+	// Authenticate checks a password of SASL/PLAIN, at the login and again after NewHandler. If it
+	// is nil, clients need none.
 	Authenticate func(user, password string) bool
 	// NewHandler is called for each connection, after its authentication. closed is called when the
 	// connection has ended.
