@@ -19,7 +19,9 @@ import (
 
 const (
 	oldTopic   = "old"
-	diskLeadIn = 12 * time.Second // of the live load, for the JIT compilers
+	diskLeadIn = 12 * time.Second // of the live load, for the JIT compiler
+	// quickJIT turns off the optimizing compiler, which would occupy a core for most of a run.
+	quickJIT = "-XX:TieredStopAtLevel=1"
 )
 
 // A diskScenario describes one run of a new broker on a new disk. The run produces the old topic
@@ -173,6 +175,8 @@ func (r *diskRun) startBrokers(ctx context.Context, b bench) error {
 		}
 		r.leader, r.Rig = cluster.Nodes[0], cluster.Nodes[1]
 		r.closers = append(r.closers, cluster.Close, r.leader.Broker.Kill, r.Broker.Kill)
+		r.leader.Broker.AddJVMFlags(quickJIT)
+		r.Broker.AddJVMFlags(quickJIT)
 		return cluster.Up(ctx)
 	}
 
@@ -181,6 +185,7 @@ func (r *diskRun) startBrokers(ctx context.Context, b bench) error {
 		return err
 	}
 	r.closers = append(r.closers, r.Close, r.Broker.Kill)
+	r.Broker.AddJVMFlags(quickJIT)
 	return r.Up(ctx)
 }
 
