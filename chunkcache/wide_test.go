@@ -1,3 +1,5 @@
+//go:build ci
+
 package chunkcache
 
 import (
@@ -144,7 +146,8 @@ func testAbandonedWideBackfill(t *testing.T) {
 	for began := time.Now(); time.Since(began) < 3*scanTimeout; {
 		w.consume(1, 50*mib)
 	}
-	if w.consume(5, 50*mib); w.lateSends > 0 {
+	w.consume(5, 50*mib)
+	if w.lateSends > 0 {
 		t.Errorf("%d late sends", w.lateSends)
 	}
 }

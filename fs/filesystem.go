@@ -112,7 +112,7 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 
 // newDropper allows the backing files a quarter of the page cache.
 func newDropper(opt Options) *pagedrop.Dropper {
-	v := opt.Volume.Parts()
+	v := cmp.Or(opt.Volume.Parts(), new(segments.Volume)) // some tests have no volume
 	budget := func() int64 {
 		if v.PageCache == nil {
 			return cmp.Or(opt.backingCache, backingCache)

@@ -27,6 +27,7 @@ var mentions = map[string][]string{
 	"cmd/tierfs/cmd_keys_rescue.go":                {"keys add", "keys rotate"},
 	"cmd/tierfs/cmd_take_ownership.go":             {"rehydrate --off"},
 	"cmd/tierfs/print_history.go":                  {"attach", "cat"},
+	"internal/mount/health/backup_excluded.go":     {"rehydrate --off"},
 	"config/encryption.go":                         {"keys new"},
 	"config/help.go":                               {"*"},
 	"internal/archive/bucketfs/partition.go":       {"cat"},

@@ -143,9 +143,9 @@ func TestLifetimes(t *testing.T) {
 			d := New(opt)
 			c.access(d)
 
-			time.Sleep(c.want - 1)
+			time.Sleep(c.want - time.Nanosecond)
 			early := d.takeExpired()
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			if due := d.takeExpired(); len(early) != 0 || len(due) != 1 || d.total != 0 || len(d.filled) != c.writtenBack {
 				t.Errorf("%s: %d expired early, %d in time, and %d were written back", name, len(early), len(due), len(d.filled))
 			}

@@ -89,6 +89,7 @@ func (f *tieredFile) load(b []byte, off int64) {
 	if sys.UncachedBytes(f.fd, off, int64(len(b))) == 0 {
 		return
 	}
+	_ = unix.Fadvise(f.fd, 0, 0, unix.FADV_RANDOM) // read-ahead would load pages that Close does not know
 	_, _ = diskpace.NewReader(f.ctx, f.fd).ReadAt(b, off)
 
 	f.mu.Lock()
