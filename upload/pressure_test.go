@@ -108,7 +108,10 @@ func TestPressureTakesTheOldest(t *testing.T) {
 		w.checkpoint(everything)
 		w.opt.Retention.DiskHigh, w.opt.Retention.DiskLow = 50, 50
 		var excess atomic.Int64
-		w.opt.Disk = func() (Disk, error) { return Disk{Used: 5000 + excess.Swap(0), Total: 10000}, nil }
+		w.opt.Disk = func() (Disk, error) { // each eviction removes one byte of the excess
+			evicted, err := filepath.Glob(filepath.Join(w.path, "*", "*.remote"))
+			return Disk{Used: 5000 + excess.Load() - int64(len(evicted)), Total: 10000}, err
+		}
 		w.open()
 		w.after(evictTick)
 		for _, want := range []map[string]string{
@@ -118,7 +121,7 @@ func TestPressureTakesTheOldest(t *testing.T) {
 			{"a-0": "rrul", "b-0": "rrl", "c-0": "uul"},
 			{"a-0": "rrul", "b-0": "rrl", "c-0": "rul"},
 		} {
-			excess.Store(1)
+			excess.Add(1)
 			w.after(evictTick)
 			for dir, states := range want {
 				w.want(dir, states)
