@@ -19,7 +19,7 @@ import (
 
 const (
 	oldTopic   = "old"
-	diskLeadIn = 12 * time.Second // of the live load, for the JIT compiler
+	diskLeadIn = 6 * time.Second // of the live load, for the JIT compiler
 	// quickJIT turns off the optimizing compiler, which would occupy a core for most of a run.
 	quickJIT = "-XX:TieredStopAtLevel=1"
 )
