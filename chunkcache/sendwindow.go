@@ -11,7 +11,7 @@ const maxSendWindow = 48 << 20
 func (c *Cache) sendWindowLimit() int64 { return min(maxSendWindow, c.memoryBudget.forSends()) }
 
 // sendWindow limits the loads of class sending. Such a load occupies the window from its start until
-// it waits for the disk or for its turn. It lingers until sendTime after the broker's first read, or for sendLingerTime, so
+// it stops lingering, which is sendTime after the broker's first read, or after sendLingerTime, so
 // the downloads stay just ahead of the broker. Without the window, the partitions that do not fit
 // into the current response would delay those that do. It is guarded by Cache.mu.
 type sendWindow struct {
