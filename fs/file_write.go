@@ -33,6 +33,10 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]b
 	}
 	var err error
 	if f.isWriteback(in) {
+		if f.bursts.wrote(in.Size) {
+			sys.YieldCPU()       // after the kernel's copy of the data
+			defer sys.YieldCPU() // and after the daemon's
+		}
 		err = f.runWriteback(o.node, func() error {
 			err := write()
 			o.node.mtime.restore(o.fd)

@@ -51,6 +51,7 @@ type fileSystem struct {
 	leases       attrLeases
 	aborts       coldread.Aborts
 	direct       directLoad
+	bursts       bursts
 	loans        *loans // of the device; nil without one
 
 	writebackTimeout time.Duration // see the constant writebackTimeout

@@ -21,6 +21,8 @@ const (
 func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	defer f.recordRequest(metrics.OpSetAttr, time.Now())
 	f.ctimes.received(in.Pid, in.NodeId)
+	f.bursts.pauseFlusher(in.Pid)
+
 	n := f.inodes.get(in.NodeId)
 	if n == nil {
 		return fuse.Status(unix.ESTALE)

@@ -15,5 +15,5 @@
 //
 // A context carries the pacer and the kind of work; see [Pacer.For]. I/O with any other context is
 // not paced, which is right for everything that a broker's thread waits for. Data in the page cache
-// is not paced either. The package stores nothing.
+// is not paced either; see [ShareCPU]. The package stores nothing.
 package diskpace

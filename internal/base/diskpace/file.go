@@ -66,6 +66,7 @@ func (r *reader) readSome(p []byte, off int64) (n int, err error) {
 	uncached := sys.UncachedBytes(r.fd, off, end-off)
 	bytes := max(r.takeCold(off, end), uncached)
 	if bytes == 0 {
+		ShareCPU(r.ctx, off, len(p))
 		return sys.Reader(r.fd).ReadAt(p, off)
 	}
 
@@ -90,6 +91,17 @@ func (r *reader) takeCold(off, end int64) (bytes int64) {
 		r.cold[i] = 0
 	}
 	return bytes
+}
+
+// ShareCPU is called before a read of n cached bytes at off. Nothing else interrupts work on such data,
+// so paced work yields the CPU once for each block.
+func ShareCPU(ctx context.Context, off int64, n int) {
+	if off%blockSize+int64(n) < blockSize {
+		return
+	}
+	if p := jobOf(ctx).pacer; p != nil && !p.Urgent() {
+		sys.YieldCPU()
+	}
 }
 
 // Write divides n bytes at off into paced requests, and calls write for each. write must return only

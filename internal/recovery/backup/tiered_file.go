@@ -87,6 +87,7 @@ func (f *tieredFile) ReadAt(b []byte, off int64) (int, error) {
 // because the broker may need the file's lock. Without that lock, the bytes and errors mean nothing.
 func (f *tieredFile) load(b []byte, off int64) {
 	if sys.UncachedBytes(f.fd, off, int64(len(b))) == 0 {
+		diskpace.ShareCPU(f.ctx, off, len(b))
 		return
 	}
 	_ = unix.Fadvise(f.fd, 0, 0, unix.FADV_RANDOM) // read-ahead would load pages that Close does not know
