@@ -27,7 +27,7 @@ func (b *memoryBudget) forBulk() int64 { return b.limit * 3 / 4 }
 
 // forSends returns the bytes for the data of predicted sends. No send follows the lookup of a time, so
 // that data must leave memory to the scans.
-func (b *memoryBudget) forSends() int64 { return b.forBulk() / 2 }
+func (b *memoryBudget) forSends() int64 { return b.forBulk() / 3 }
 
 // forYielding returns the bytes that readers with a low priority may be downloading, so that the
 // broker's read-ahead finds memory too.

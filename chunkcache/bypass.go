@@ -8,8 +8,9 @@ import (
 // The cache is usually on the broker's disk, which is often slower than the store, and most scans
 // read their data once. A scan therefore bypasses the disk in two cases:
 //
-//   - It is long: the running scans have together written longScan bytes. This does not apply
-//     with Options.KeepScans, and the data is cached when it is scanned again.
+//   - It is long: the running scans have together written longScan bytes, or one fetch for each reader
+//     has as much. This does not apply with Options.KeepScans, and the data is cached when it is
+//     scanned again.
 //   - It exceeds the cache, which would drop its data before any reader could use it.
 //
 // No scan bypasses the disk while a second reader follows it.
@@ -31,7 +32,8 @@ func (c *Cache) countScanWrite(n int64) {
 // the scan reads. The caller holds c.mu.
 func (c *Cache) decideBypass(sc *scan) {
 	sc.exceedsCache = sc.exceedsCache || c.exceedsCache(sc)
-	isLong := c.scanWrites >= longScan && !c.opts.KeepScans
+	oneRound := c.readerCount() * c.opts.FirstAnswer
+	isLong := max(c.scanWrites, oneRound) >= longScan && !c.opts.KeepScans
 	sc.bypass = (isLong || sc.exceedsCache) && !c.isFollowed(sc)
 }
 

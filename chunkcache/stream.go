@@ -119,8 +119,10 @@ func (c *Cache) advance(g pinned, o Object, off, n int64) {
 
 	waits := g.mustWait()
 	c.turns.reads++
-	if waits {
+	if waits && !g.load.again { // more memory would not bring back pages that the kernel has reclaimed
 		c.turns.waits++
+	}
+	if waits {
 		sc.lowPriority = o.LowPriority
 	}
 	if waits && c.isEstablished(sc) && !takesTurns {
