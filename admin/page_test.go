@@ -240,3 +240,21 @@ func TestPageShowsLogSize(t *testing.T) {
 		}
 	}
 }
+
+func TestPageShowsWaitForDisk(t *testing.T) {
+	d := &shown{}
+	d.status = Status{
+		Disk: Disk{Size: 100 << 30}, Topics: []Topic{{Name: "orders"}},
+		UploadLagBytes: 6000 << 20, UploadThroughput: &Throughput{Ingest: 10 << 20, Upload: 20 << 20, Limit: "disk"},
+	}
+	s, _ := start(t, &d.fake, func(o *Options) {
+		o.Daemon, o.Listen, o.Metrics = d, "127.0.0.1:0", prometheus.NewRegistry()
+	})
+
+	b := startBrowser(t, "http://"+s.Address()+"/")
+	b.await(`document.querySelector("#summaries .tile") !== null`)
+	text := b.eval(`document.querySelector("#summaries").textContent`)
+	if want := "waits for the diskThe broker writes 10.0 MiB/s, which leaves 20.0 MiB/s.About 10 min left."; !strings.Contains(text, want) {
+		t.Errorf("%q is not in:\n%s", want, text)
+	}
+}
