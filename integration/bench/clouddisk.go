@@ -25,8 +25,8 @@ const (
 func (b bench) backlogScenario(name string) diskScenario {
 	return diskScenario{
 		name: name, binary: b.binary, writes: "writeback", fsType: "xfs", limits: loopdisk.Limits{MiB: cloudMiB, IOPS: cloudIOPS},
-		old: topicShape{partitions: 4, segmentMiB: 64}, oldMiB: 2560,
-		live: topicShape{partitions: 100, segmentMiB: 1024}, rate: liveRate, duration: 90 * time.Second,
+		old: topicShape{partitions: 4, segmentMiB: 64}, oldMiB: 1536,
+		live: topicShape{partitions: 100, segmentMiB: 1024}, record: liveRecord, rate: liveRate, duration: 90 * time.Second,
 	}
 }
 
@@ -51,30 +51,41 @@ func latencyRows(what, name string, got, native diskResult) []row {
 }
 
 func diskBacklogRows(ctx context.Context, b bench) ([]row, error) {
-	released, err := b.ofLastRelease(ctx)
-	if err != nil {
-		return nil, err
-	}
 	s := b.backlogScenario("tierfs")
-	results, err := b.runOnDisk(ctx, s, s.with(nativeDir, ""), s.with(lastRelease, released.binary))
+	results, err := b.runOnDisk(ctx, s, s.with(nativeDir, ""))
 	if err != nil {
 		return nil, err
 	}
 
-	got, native, old := results[0], results[1], results[2]
+	got, native := results[0], results[1]
 	const what = "while a backlog uploads from a cloud disk"
 	return append(latencyRows(what, "tierfs", got, native),
-		ratioRow("Producer p99, "+what, "ms", "", lastRelease, old.p99, nativeDir, native.p99),
 		ratioRow("The backlog's rate", "MiB/s", "at least 0.7", "tierfs", got.backlog, "left by the broker", cloudMiB-got.produced),
+		ratioRow("The same with the backup's reads, which come first", "MiB/s", "", "tierfs", got.backlog+got.backup, "left by the broker", cloudMiB-got.produced),
 	), nil
+}
+
+// diskUnpacedRows shows that the scenario stalls a producer under 0.6.0, which has no pacer.
+func diskUnpacedRows(ctx context.Context, b bench) ([]row, error) {
+	released, err := b.ofLastRelease(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s := released.backlogScenario(lastRelease)
+	s.oldMiB = 2560
+	results, err := b.runOnDisk(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	return []row{{what: "Producer p99 while a backlog uploads", unit: "ms", left: s.name, lefts: []float64{results[0].p99}}}, nil
 }
 
 // backfillScenario has a Java consumer that reads 64 evicted partitions again and again.
 func (b bench) backfillScenario(name string) diskScenario {
 	s := b.backlogScenario(name)
 	s.readable, s.evicted = true, true
-	s.old = topicShape{partitions: 64, segmentMiB: 48}
-	s.oldMiB = 64*48 + 4
+	s.old = topicShape{partitions: 64, segmentMiB: 32}
+	s.oldMiB = 64*32 + 4
 	s.duration = 30 * time.Second
 	s.beside = func(ctx context.Context, r *diskRun) error {
 		for {

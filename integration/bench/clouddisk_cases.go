@@ -15,13 +15,17 @@ type diskCase struct {
 	change      func(*diskScenario)
 }
 
+// largeRecord keeps the disk's load, with fewer appends. With a second broker, or with a FUSE request
+// for each append, the usual records saturate two cores.
+const largeRecord = 16 * liveRecord
+
 func diskCases() []diskCase {
 	return []diskCase{
-		{"segments of 1 GiB", false, func(s *diskScenario) { s.old, s.oldMiB = topicShape{1, 1024}, 2100 }},
+		{"segments of 1 GiB", false, func(s *diskScenario) { s.old, s.oldMiB = topicShape{1, 1024}, 1030 }},
 		{"ext4", true, func(s *diskScenario) { s.fsType = "ext4" }},
-		{"write-through", false, func(s *diskScenario) { s.writes = "through" }},
+		{"write-through", true, func(s *diskScenario) { s.writes, s.record = through, largeRecord }},
 		{"a limit of IOPS", true, func(s *diskScenario) { s.limits = loopdisk.Limits{MiB: 1000, IOPS: 160} }},
-		{"a follower", true, func(s *diskScenario) { s.follower = true }},
+		{"a follower", true, func(s *diskScenario) { s.follower, s.record = true, largeRecord }},
 		{"after an outage", false, func(s *diskScenario) { s.outage = true }},
 		{"the first backup of active segments", false, func(s *diskScenario) { s.old.segmentMiB = 1024 }},
 		{"evict --all", false, func(s *diskScenario) { s.beside = command("evict", "--all") }},
@@ -42,7 +46,7 @@ func diskCases() []diskCase {
 			}
 		}},
 		{"the burst credit ends", false, func(s *diskScenario) {
-			s.oldMiB = 1536
+			s.oldMiB = 1050
 			after := s.limits
 			s.limits = loopdisk.Limits{MiB: 3 * cloudMiB, IOPS: 3 * cloudIOPS}
 			s.beside = func(ctx context.Context, r *diskRun) error {
@@ -64,7 +68,7 @@ func command(args ...string) func(context.Context, *diskRun) error {
 // the page cache with certainty, so they also show whether the disk has taken the broker's writes.
 func diskCasesRows(ctx context.Context, b bench) (rows []row, _ error) {
 	base := b.backlogScenario("")
-	base.oldMiB = 1024
+	base.oldMiB = 800
 	base.duration = 30 * time.Second
 	common, err := b.runOnDisk(ctx, base.with(nativeDir, ""))
 	if err != nil {

@@ -24,13 +24,13 @@ const (
 // cannot hide that.
 type liveLoad struct {
 	producer, consumer *kgo.Client
-	partitions         int
+	partitions, record int
 	rate               atomic.Int64 // bytes per second
 	stopConsumer       func()
 }
 
 // startLiveLoad connects the clients. The caller must close the load.
-func startLiveLoad(ctx context.Context, bootstrap string, partitions int) (*liveLoad, error) {
+func startLiveLoad(ctx context.Context, bootstrap string, partitions, record int) (*liveLoad, error) {
 	brokers := kgo.SeedBrokers(strings.Split(bootstrap, ",")...)
 	producer, err := kgo.NewClient(brokers, kgo.DefaultProduceTopic(liveTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(5*time.Millisecond), kgo.MaxBufferedBytes(32<<20))
@@ -54,7 +54,7 @@ func startLiveLoad(ctx context.Context, bootstrap string, partitions int) (*live
 		cancel()
 		polling.Wait()
 	}
-	return &liveLoad{producer: producer, consumer: consumer, partitions: partitions, stopConsumer: stop}, nil
+	return &liveLoad{producer: producer, consumer: consumer, partitions: partitions, record: record, stopConsumer: stop}, nil
 }
 
 func (l *liveLoad) close() {
@@ -68,12 +68,12 @@ func (l *liveLoad) run(ctx context.Context, d time.Duration) (latencies []time.D
 	if l.rate.Load() == 0 {
 		return nil, pause(ctx, d)
 	}
-	value := make([]byte, liveRecord)
+	value := make([]byte, l.record)
 	rand.Read(value)
 
 	var failed error // the client calls one callback at a time
 	began := time.Now()
-	for due := began; time.Since(began) < d && ctx.Err() == nil; due = due.Add(liveRecord * time.Second / time.Duration(l.rate.Load())) {
+	for due := began; time.Since(began) < d && ctx.Err() == nil; due = due.Add(time.Duration(l.record) * time.Second / time.Duration(l.rate.Load())) {
 		time.Sleep(time.Until(due))
 		record := &kgo.Record{Partition: int32(mathrand.IntN(l.partitions)), Value: value}
 		l.producer.Produce(ctx, record, func(_ *kgo.Record, err error) {

@@ -41,6 +41,7 @@ type diskScenario struct {
 
 	old, live topicShape
 	oldMiB    int
+	record    int           // the size of a live record
 	rate      int64         // of the live load, in bytes per second
 	duration  time.Duration // 0 means as long as beside takes, without the live load
 
@@ -55,20 +56,21 @@ type diskResult struct {
 	p99, longest            float64
 	produced, read, written float64
 	writes                  float64 // requests per second
-	backlog                 float64 // the reads of uploads
+	backlog, backup         float64 // the disk reads of uploads, and of the backup
 	fetched                 float64 // from the store
 }
 
 // diskRun is a scenario that is running.
 type diskRun struct {
 	diskScenario
-	*rig.Rig // the broker on the disk
-	leader   *rig.Rig
-	disk     *loopdisk.Cloud
-	link     *proxy.Link  // nil unless the store is readable
-	proxy    *proxy.Proxy // nil without an outage
-	load     *liveLoad
-	closers  []func() error
+	*rig.Rig  // the broker on the disk
+	leader    *rig.Rig
+	disk      *loopdisk.Cloud
+	link      *proxy.Link  // nil unless the store is readable
+	proxy     *proxy.Proxy // nil without an outage
+	bucketDir string
+	load      *liveLoad
+	closers   []func() error
 }
 
 // runOnDisk runs scenarios one after the other.
@@ -107,12 +109,17 @@ func (r *diskRun) run(ctx context.Context, b bench) (diskResult, error) {
 	return result, joined(err, r.disk.Limit(loopdisk.Limits{}))
 }
 
-func (r *diskRun) startDisk(ctx context.Context, b bench) error {
+// startCloudDisk returns a new disk without limits, which the caller must close.
+func (b bench) startCloudDisk(ctx context.Context, fsType string) (*loopdisk.Cloud, error) {
 	dir, err := os.MkdirTemp(b.root, "disk-")
 	if err != nil {
-		return err
+		return nil, err
 	}
-	r.disk, err = loopdisk.StartCloud(ctx, exec.Command("/proc/self/exe", "disk", dir), dir, r.fsType)
+	return loopdisk.StartCloud(ctx, exec.Command("/proc/self/exe", "disk", dir), dir, fsType)
+}
+
+func (r *diskRun) startDisk(ctx context.Context, b bench) (err error) {
+	r.disk, err = b.startCloudDisk(ctx, r.fsType)
 	if err != nil {
 		return err
 	}
@@ -153,6 +160,8 @@ func (r *diskRun) startBrokers(ctx context.Context, b bench) error {
 	if err != nil {
 		return err
 	}
+	r.bucketDir = store.Root
+
 	data := filepath.Join(r.disk.Point, "data")
 	o := rig.Options{
 		Install: b.install, Root: filepath.Join(b.root, "broker"), Binary: r.binary, Measured: true, Heap: "1g",
@@ -236,7 +245,7 @@ func (r *diskRun) warmUp(ctx context.Context, _ bench) (err error) {
 	if err := r.create(ctx, liveTopic, r.live); err != nil {
 		return err
 	}
-	r.load, err = startLiveLoad(ctx, r.Bootstrap(), r.live.partitions)
+	r.load, err = startLiveLoad(ctx, r.Bootstrap(), r.live.partitions, r.record)
 	if err != nil {
 		return err
 	}
@@ -296,7 +305,7 @@ func (r *diskRun) measure(ctx context.Context) (result diskResult, _ error) {
 	}
 
 	perSecond := func(bytes int64) float64 { return float64(bytes) / (1 << 20) / seconds }
-	result.produced = perSecond(int64(len(latencies)) * liveRecord)
+	result.produced = perSecond(int64(len(latencies) * r.record))
 	result.read = perSecond(after.ReadBytes - before.ReadBytes)
 	result.written = perSecond(after.WrittenBytes - before.WrittenBytes)
 	result.writes = float64(after.Writes-before.Writes) / seconds
@@ -309,6 +318,8 @@ func (r *diskRun) measure(ctx context.Context) (result diskResult, _ error) {
 		// A release may lack the metric, and then has no such row.
 		read, _ := r.Daemon.Metric(ctx, "tierfs_background_disk_bytes_total", "work", "upload")
 		result.backlog = perSecond(int64(read))
+		read, _ = r.Daemon.Metric(ctx, "tierfs_background_disk_bytes_total", "work", "backup")
+		result.backup = perSecond(int64(read))
 	}
 	return result, nil
 }

@@ -162,13 +162,16 @@ func (g coldComparison) baselines(ctx context.Context, c *coldRun) (all []*conte
 	}
 
 	if c.b.runs(floorSide) {
-		floor := func(ctx context.Context) (float64, error) { return c.floor(ctx, g.pattern) }
-		all = append(all, speedOnly(side{name: floorSide, run: floor}))
+		all = append(all, c.floorContender(g.pattern))
 	}
 	if g.allBaselines && c.b.runs(rawSide) {
 		all = append(all, speedOnly(rawGETs(c.raw, c.objects, scanWorkers)))
 	}
 	return all, nil
+}
+
+func (c *coldRun) floorContender(w readPattern) *contender {
+	return speedOnly(side{name: floorSide, run: func(ctx context.Context) (float64, error) { return c.floor(ctx, w) }})
 }
 
 func speedOnly(s side) *contender {

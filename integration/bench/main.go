@@ -78,6 +78,7 @@ var groups = []group{
 	{"cold-direct", coldDirectRows},
 	{"cold-readers", coldReadersRows},
 	{"cold-random", coldRandomRows},
+	{"cold-large", coldLargeRows},
 	{"cold-small", coldSmallRows},
 	{"cold-unlucky", unluckyRows},
 	{"cold-unlucky-consumer", unluckyConsumerRows},
@@ -92,6 +93,7 @@ var groups = []group{
 	{"disk-idle", diskIdleRows},
 	{"disk-partitions", diskPartitionsRows},
 	{"disk-rolling", diskRollingRows},
+	{"disk-unpaced", diskUnpacedRows},
 	{"disk-cases", diskCasesRows},
 	{"metadata-fsync", metadataFsyncRows},
 	{"cold-parallel", coldParallelRows},
@@ -151,7 +153,7 @@ func main() {
 	flag.StringVar(&b.peers.juiceFS, "juicefs", "", "the binary of JuiceFS; not run when empty")
 	flag.StringVar(&b.peers.geeseFS, "geesefs", "", "the binary of GeeseFS; not run when empty")
 	flag.StringVar(&b.peers.mountpointS3, "mountpoint-s3", "", "the binary of mountpoint-s3; not run when empty")
-	sides := flag.String("sides", "", "run only these comma-separated sides of cold-scan, cold-direct, cold-readers, cold-random and cold-unlucky: "+strings.Join(sideNames(), ", "))
+	sides := flag.String("sides", "", "run only these comma-separated sides of cold-scan, cold-direct, cold-readers, cold-random, cold-large and cold-unlucky: "+strings.Join(sideNames(), ", "))
 	flag.Uint64Var(&b.seed, "seed", 1, "the seed of the unlucky store")
 	flag.Parse()
 	b.sides = splitList(*sides)

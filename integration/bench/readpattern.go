@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -24,9 +25,10 @@ const (
 // through the page cache.
 type readPattern struct {
 	direct bool // the readers use O_DIRECT
-	// random selects 16 readers of one file. Each picks its blocks from the whole file, independently
-	// of the others, and together they read half as many bytes as the file has.
+	// random selects 16 readers. Each picks its blocks from all files, independently of the others, and
+	// together they read half as many bytes as the files have.
 	random bool
+	single bool // one reader scans all files
 }
 
 // randomBlocks returns how many blocks each random reader reads from a file.
@@ -59,7 +61,14 @@ func (w readPattern) run(ctx context.Context, paths []string) (float64, error) {
 		if err != nil {
 			return 0, err
 		}
-		args = append(args, "--rw=randread", fmt.Sprint("--numjobs=", randomJobs), fmt.Sprint("--io_size=", randomBlocks(info.Size())*blockSize))
+		blocks := randomBlocks(info.Size()) * int64(len(paths))
+		args = append(args, "--rw=randread", fmt.Sprint("--numjobs=", randomJobs), fmt.Sprint("--io_size=", blocks*blockSize))
+	}
+	if w.single {
+		args = append(args, "--file_service_type=sequential")
+	}
+	if w.random || w.single {
+		paths = []string{strings.Join(paths, ":")}
 	}
 	for _, path := range paths {
 		args = append(args, "--name=reader", "--filename="+path)
@@ -83,22 +92,36 @@ func (c *coldRun) floor(ctx context.Context, w readPattern) (_ float64, err erro
 
 	began := time.Now()
 	var all errgroup.Group
-	for key, path := range sparse {
-		readers := w.offsets(c.objects[key])
-		for _, offsets := range readers {
-			all.Go(func() error { return w.readBlocks(path, offsets) })
+	all.Go(func() error {
+		var files errgroup.Group
+		if w.random || w.single {
+			files.SetLimit(1)
 		}
-		if w.random { // each reader waits for one GET at a time
-			for _, offsets := range cacheMisses(readers) {
-				all.Go(func() error { return c.getBlocks(ctx, key, offsets) })
-			}
+		for key, path := range sparse {
+			files.Go(func() error { return c.floorOfFile(ctx, w, key, path) })
 		}
-	}
+		return files.Wait()
+	})
 	if !w.random {
 		all.Go(func() error { return getAll(ctx, c.raw, c.objects, scanWorkers, coldChunk, readAndChecksum) })
 	}
 	err = all.Wait()
 	return float64(w.bytes(c.objects)) / (1 << 20) / time.Since(began).Seconds(), err
+}
+
+// floorOfFile runs the readers of one sparse file, and the GETs of random readers.
+func (c *coldRun) floorOfFile(ctx context.Context, w readPattern, key, path string) error {
+	var all errgroup.Group
+	readers := w.offsets(c.objects[key])
+	for _, offsets := range readers {
+		all.Go(func() error { return w.readBlocks(path, offsets) })
+	}
+	if w.random { // each reader waits for one GET at a time
+		for _, offsets := range cacheMisses(readers) {
+			all.Go(func() error { return c.getBlocks(ctx, key, offsets) })
+		}
+	}
+	return all.Wait()
 }
 
 // offsets returns the offsets that each reader of a file reads.

@@ -3,11 +3,15 @@ package proxy
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"net/http/httptest"
 	"net/url"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,8 +51,26 @@ func StartLink(upstream string) (*Link, error) {
 	}
 	l.Endpoint = "http://" + l.listener.Addr().String()
 	l.ctx, l.cancel = context.WithCancel(context.Background())
-	l.conns.Go(l.accept)
+	l.conns.Go(func() { l.accept(l.listener) })
 	return l, nil
+}
+
+// ListenTLS opens a second endpoint, with TLS, and writes its certificate to a file.
+func (l *Link) ListenTLS(certificateFile string) (endpoint string, _ error) {
+	donor := httptest.NewTLSServer(nil) // has a certificate for 127.0.0.1
+	donor.Close()
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: donor.Certificate().Raw})
+	if err := os.WriteFile(certificateFile, certificate, 0o644); err != nil {
+		return "", fmt.Errorf("link: %w", err)
+	}
+
+	listener, err := tls.Listen("tcp4", "127.0.0.1:0", donor.TLS)
+	if err != nil {
+		return "", fmt.Errorf("link: %w", err)
+	}
+	context.AfterFunc(l.ctx, func() { _ = listener.Close() })
+	l.conns.Go(func() { l.accept(listener) })
+	return "https://" + listener.Addr().String(), nil
 }
 
 // Latency changes how long each request waits from now on.
@@ -76,9 +98,9 @@ func (l *Link) Close() error {
 	return err
 }
 
-func (l *Link) accept() {
+func (l *Link) accept(listener net.Listener) {
 	for {
-		client, err := l.listener.Accept()
+		client, err := listener.Accept()
 		if err != nil { // it was closed
 			return
 		}

@@ -11,6 +11,7 @@ import java.util.Map;
 import java.util.Properties;
 import java.util.Random;
 import java.util.Set;
+import java.util.concurrent.locks.LockSupport;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -27,6 +28,7 @@ final class Consuming {
     private final boolean compare;
     private final boolean fromStart;
     private final long stallLimit; // ms without a record before the read has failed
+    private final long pace; // bytes per second for all(), or 0 for no limit
     private long records;
     private long bytes;
     private long longestWait; // ms
@@ -39,6 +41,7 @@ final class Consuming {
         compare = args.text("compare", "yes").equals("yes");
         fromStart = args.text("from", "zero").equals("start");
         stallLimit = args.number("stall", 120_000);
+        pace = args.number("pace", 0);
         config.put("bootstrap.servers", bootstrap);
         config.put("isolation.level", isolation);
         config.put("enable.auto.commit", false);
@@ -73,6 +76,9 @@ final class Consuming {
                 }
                 if (left.removeIf(p -> consumer.position(p) >= ends.get(p))) {
                     consumer.assign(left);
+                }
+                if (pace > 0) {
+                    LockSupport.parkNanos(start + (long) (1e9 * bytes / pace) - System.nanoTime());
                 }
             }
             if (compare) {
@@ -129,16 +135,18 @@ final class Consuming {
 
     /**
      * Seeks every partition to an offset, and returns how long it takes until the first record comes, and until each partition has given one. The
-     * consumer has read the newest record of each before, so that it lacks nothing but these.
+     * consumer has read the newest record of each before, so that it lacks nothing but these. Each partition's offset is raised by a random
+     * number of at most spread.
      */
-    String first(long offset) {
+    String first(long offset, long spread) {
         config.put("fetch.max.wait.ms", 1); // a fetch that is under way at the seek ends at once
         try (KafkaConsumer<byte[], byte[]> consumer = open()) {
             List<TopicPartition> partitions = partitions();
             consumer.assign(partitions);
             consumer.endOffsets(partitions).forEach((p, end) -> consumer.seek(p, end - 1));
             firstOfEach(consumer, partitions.size());
-            partitions.forEach(p -> consumer.seek(p, offset));
+            Random random = new Random(spread);
+            partitions.forEach(p -> consumer.seek(p, offset + random.nextLong(spread + 1)));
             long[] took = firstOfEach(consumer, partitions.size());
             return "first_us=" + took[0] / 1000 + " all_us=" + took[1] / 1000;
         }

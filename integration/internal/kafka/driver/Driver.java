@@ -111,8 +111,9 @@ public final class Driver {
             case "first" -> {
                 Consuming consuming = consuming(args);
                 long offset = args.number("offset");
+                long spread = args.number("spread", 0);
                 args.done();
-                yield consuming.first(offset);
+                yield consuming.first(offset, spread);
             }
             case "share" -> {
                 Sharing sharing = new Sharing(ledger(args.text("topic")), args);
