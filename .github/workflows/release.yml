@@ -8,16 +8,17 @@ permissions:
   contents: read
 
 jobs:
-  test:
-    strategy:
-      matrix:
-        target: [ci, test-packages]
+  ci:
     uses: ./.github/workflows/suite.yml
     with:
-      target: ${{ matrix.target }}
+      target: ci
+
+  # The scheduled run has tested another commit, so the suite runs again on the tagged one.
+  nightly:
+    uses: ./.github/workflows/nightly.yml
 
   publish:
-    needs: test
+    needs: [ci, nightly]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:
@@ -27,6 +28,7 @@ jobs:
       - uses: actions/setup-go@v5.5.0
         with:
           go-version: "1.26"
+          check-latest: true # the Go that govulncheck has checked
           cache: false
       - run: make publish
         env:
