@@ -181,6 +181,17 @@ test-stores: build/stores.stamp
 test-cloud: build/kafka/classes.stamp
 	@scripts/sandbox.sh go run ./integration/cloud "$${STORE-}"
 
+# The tests that docs/internals/kafka-assumptions.md names, on the JDK in the directory JDK, or else
+# on the one in PATH. The set-up does not use JDK, so its classes still run on the default one.
+.PHONY: test-kafka
+KAFKA_TESTS := TestEveryClient|TestNoReadFails|TestProducersDoNotWaitForTheStore|TestStoreOutage
+JDK_BIN = $(if $(JDK),$(shell realpath -m -- '$(JDK)')/bin/)
+test-kafka: setup
+	'$(JDK_BIN)java' -version
+	@ls $(KAFKA_LIBS)/kafka_*.jar
+	PATH="$(if $(JDK),$(JDK_BIN):)$$PATH" scripts/sandbox.sh --no-flush go test -tags $(SUITES) -count=1 -p 1 -timeout 60m \
+		-run '^($(KAFKA_TESTS))$$' ./integration/coldread ./integration/tiering
+
 # The Iggy scenarios against a real server, which the caller supplies, instead of the simulator.
 test-iggy:
 	@[ -f '$(IGGY_SERVER)' ] && [ -x '$(IGGY_SERVER)' ] || { \
