@@ -29,6 +29,24 @@ func TestGuideSize(t *testing.T) {
 	}
 }
 
+// TestManualSize limits the guide, the reference and the internals together, with their code blocks.
+func TestManualSize(t *testing.T) {
+	const limit = 88_000
+	project := os.DirFS("../../..")
+
+	words := 0
+	for name := range pages(t, project) {
+		if strings.HasPrefix(name, "docs/") {
+			words += len(strings.Fields(read(t, project, name)))
+		}
+	}
+
+	t.Logf("the manual has %d words", words)
+	if words >= limit {
+		t.Errorf("want fewer than %d words; cut internals that repeat a package comment", limit)
+	}
+}
+
 func TestReadmeSize(t *testing.T) {
 	const limit = 120
 	if lines := strings.Count(read(t, os.DirFS("../../.."), "README.md"), "\n"); lines >= limit {
