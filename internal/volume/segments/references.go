@@ -12,11 +12,15 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// This file is the segment table's side of garbage collection: it finds the uploads and
-// incarnations that the volume still references. Package internal/volume/deletion has the other
-// side.
-
-// referenceFinder finds the uploads and incarnations that the volume still references.
+// referenceFinder answers two questions for garbage collection (package deletion):
+//
+//   - Does a segment still need this upload? If not, its objects may be deleted (inUse).
+//   - Does anything still name this incarnation? If not, its registry entry is removed
+//     (forgetIncarnations).
+//
+// An incarnation is the id of one lifetime of a partition directory. Each marker names one, and the
+// registry maps it to the key prefix of the marker's objects. A wrong "no" thus deletes either a
+// segment's only copy or the way to find it, so the answer in any doubt is "yes".
 type referenceFinder struct {
 	table     *Table
 	scanner   *Scanner
@@ -30,35 +34,49 @@ type uploadKey = deletion.UploadKey
 
 func keyOf(rec marker.Marker) uploadKey { return deletion.KeyOf(rec) }
 
-// inUse scans the whole segment table for references to the candidates, and the directories of the
-// candidates' partitions for missing segments.
+// inUse reports which of the candidates must not be deleted. A candidate is referenced if a file
+// has its marker. It is blocked if its partition has a segment whose marker is unknown.
+//
+// For example, 100.index exists, but neither 100.log nor 100.remote does. That is a hole: the
+// broker has not deleted the segment, and no file says which upload has its data. Any upload of the
+// partition may be the only copy, so all of them are blocked.
 func (rf *referenceFinder) inUse(candidates []marker.Marker) *deletion.Usage {
-	u := deletion.NewUsage(candidates)
+	usage := deletion.NewUsage(candidates)
 	for _, f := range rf.table.allFiles() {
-		f.addUsage(u)
+		f.addUsage(usage)
 	}
-	dirs := map[marker.Incarnation]marker.Incarnation{} // see directoryIncarnation
+
+	// Search the candidates' directories for holes.
+	dirOf := map[marker.Incarnation]marker.Incarnation{}
 	for _, rec := range candidates {
-		if _, ok := dirs[rec.Incarnation]; !ok {
-			dirs[rec.Incarnation] = rf.directoryIncarnation(rec.Incarnation)
+		if _, known := dirOf[rec.Incarnation]; !known {
+			dirOf[rec.Incarnation] = rf.directoryIncarnation(rec.Incarnation)
 		}
 	}
-	rf.blockDeletionsForHoles(u, slices.Collect(maps.Values(dirs)))
-	for inc, dir := range dirs {
-		if inc != dir && u.Blocked(marker.Marker{Incarnation: dir}) {
-			u.Block(inc)
+	rf.blockDeletionsForHoles(usage, slices.Collect(maps.Values(dirOf)))
+
+	// The missing segment may be an attached one, so a directory's block extends to those.
+	for inc, dir := range dirOf {
+		isAttached := inc != dir
+		if isAttached && usage.Blocked(marker.Marker{Incarnation: dir}) {
+			usage.Block(inc)
 		}
 	}
-	return u
+	return usage
 }
 
 // directoryIncarnation returns the incarnation of the directory that has the segments of inc. That
 // is inc itself, unless the segments are attached and their directory still exists.
+//
+// For example, `tierfs attach` builds orders-0 with the incarnation D, and gives the segments from
+// the source cluster the incarnation A. Only the path in A's registry entry leads from A to D.
 func (rf *referenceFinder) directoryIncarnation(inc marker.Incarnation) marker.Incarnation {
 	reg, _ := rf.registry.Get(inc)
-	if reg.Shift == 0 {
+	isAttached := reg.Shift != 0
+	if !isAttached {
 		return inc
 	}
+
 	rf.table.mu.RLock()
 	defer rf.table.mu.RUnlock()
 	for _, p := range rf.table.partitions {
@@ -69,33 +87,80 @@ func (rf *referenceFinder) directoryIncarnation(inc marker.Incarnation) marker.I
 	return inc
 }
 
-// forgetIncarnations removes the given incarnations from the registry if their partitions are gone
-// and no intent, marker or tombstone refers to them. It returns the incarnations that it removed.
-func (rf *referenceFinder) forgetIncarnations(of []marker.Incarnation) (gone []marker.Incarnation) {
+// blockDeletionsForHoles blocks the deletions of the partitions that have holes. It reads their
+// directories, because the segment table does not see a file disappear from the backing directory.
+func (rf *referenceFinder) blockDeletionsForHoles(usage *deletion.Usage, dirs []marker.Incarnation) {
+	// Soon after a mount, any upload may belong to a directory that is not in the table yet.
+	if rf.scanner.Remaining() > 0 {
+		usage.BlockAll()
+	}
+
+	for p, inc := range rf.partitionsToScan(dirs) {
+		if p.scanForHoles() {
+			usage.Block(inc) // blocks all partitions if inc is unknown
+		}
+	}
+}
+
+// partitionsToScan returns the partitions, with their incarnations, that are among dirs, had a hole
+// before, or may be among dirs because the file with their incarnation is unreadable.
+func (rf *referenceFinder) partitionsToScan(dirs []marker.Incarnation) map[*Partition]marker.Incarnation {
+	wanted := map[marker.Incarnation]bool{}
+	for _, inc := range dirs {
+		wanted[inc] = true
+	}
+
+	rf.table.mu.RLock()
+	defer rf.table.mu.RUnlock()
+
+	toScan := map[*Partition]marker.Incarnation{}
+	for _, p := range rf.table.partitions {
+		inc := p.state.ID()
+		switch {
+		case p.stateUnreadable:
+			toScan[p] = inc
+		case inc.IsZero(): // it has never uploaded
+		case wanted[inc], len(p.holes) > 0:
+			toScan[p] = inc
+		}
+	}
+	return toScan
+}
+
+// forgetIncarnations removes the candidates from the registry if their partitions are gone and no
+// intent, marker or tombstone names them. It returns those that it removed, and overwrites
+// candidates. An entry that stays is tried again at the next mount.
+func (rf *referenceFinder) forgetIncarnations(candidates []marker.Incarnation) (gone []marker.Incarnation) {
 	rf.registry.Lock()
 	defer rf.registry.Unlock()
-	if of = rf.unusedIncarnations(of); len(of) == 0 {
+
+	// Most calls end here, without a scan of all files, because the partitions still exist.
+	candidates = rf.unusedIncarnations(candidates)
+	if len(candidates) == 0 {
 		return nil
 	}
-	// Read the intents, the segment table and the tombstones in this order, which misses no upload
-	// that changes state meanwhile. An intent becomes a marker or a tombstone, and a marker a
-	// tombstone.
-	used := map[marker.Incarnation]bool{}
-	if err := addIncarnations(used, rf.disk.Intents); err != nil {
+
+	// An upload is named first by an intent, then by a marker, and last by a tombstone. It can move
+	// on during this search, so search in the same order. If the markers came before the intents,
+	// an upload that is committed between the two reads would be in neither.
+	skip := map[marker.Incarnation]bool{}
+	if err := addIncarnations(skip, rf.disk.Intents); err != nil {
 		return nil
 	}
-	u := rf.inUse(nil)
-	if u.AnyBlocked() {
+	markers := rf.inUse(nil)
+	if markers.AnyBlocked() { // an unknown marker may name any incarnation
 		return nil
 	}
-	if err := addIncarnations(used, rf.disk.Tombstones); err != nil {
+	if err := addIncarnations(skip, rf.disk.Tombstones); err != nil {
 		return nil
 	}
-	for _, inc := range of {
-		if used[inc] || u.IncarnationReferenced(inc) {
+
+	for _, inc := range candidates {
+		if skip[inc] || markers.IncarnationReferenced(inc) {
 			continue
 		}
-		used[inc] = true
+		skip[inc] = true // candidates may have duplicates
+
 		if err := rf.registry.Remove("retire:registry", inc); err != nil {
 			rf.log.Warn("cannot remove a registry entry", "incarnation", inc, "err", err)
 			continue
@@ -103,6 +168,23 @@ func (rf *referenceFinder) forgetIncarnations(of []marker.Incarnation) (gone []m
 		gone = append(gone, inc)
 	}
 	return gone
+}
+
+// unusedIncarnations returns the candidates that no partition and no queued tombstone uses.
+func (rf *referenceFinder) unusedIncarnations(candidates []marker.Incarnation) []marker.Incarnation {
+	// The queue is read under Table.mu. Otherwise a partition could turn its last marker into a
+	// tombstone and be removed between the two reads.
+	rf.table.mu.RLock()
+	defer rf.table.mu.RUnlock()
+
+	used := rf.deletions.Incarnations()
+	for _, p := range rf.table.partitions {
+		if p.stateUnreadable { // its incarnation may be any of the candidates
+			return nil
+		}
+		used[p.state.ID()] = true
+	}
+	return slices.DeleteFunc(candidates, func(inc marker.Incarnation) bool { return used[inc] })
 }
 
 // addIncarnations adds the incarnations of all intents or tombstones in dir to the set.
@@ -114,48 +196,4 @@ func addIncarnations(to map[marker.Incarnation]bool, dir int) error {
 		}
 	}
 	return err
-}
-
-// unusedIncarnations filters out the incarnations that a partition or a tombstone uses. It returns
-// nil if the incarnation of any partition is unknown.
-func (rf *referenceFinder) unusedIncarnations(of []marker.Incarnation) []marker.Incarnation {
-	// The queue is read under Table.mu. Otherwise a partition could turn its last marker into a
-	// tombstone and be removed between the two reads.
-	rf.table.mu.RLock()
-	defer rf.table.mu.RUnlock()
-	used := rf.deletions.Incarnations()
-	for _, p := range rf.table.partitions {
-		if p.stateUnreadable {
-			return nil
-		}
-		used[p.state.ID()] = true
-	}
-	return slices.DeleteFunc(of, func(inc marker.Incarnation) bool { return used[inc] })
-}
-
-// blockDeletionsForHoles blocks the deletions of partitions that have holes. It scans the
-// partitions that have known holes, or whose incarnation is a candidate or unknown.
-func (rf *referenceFinder) blockDeletionsForHoles(u *deletion.Usage, candidates []marker.Incarnation) {
-	wanted := map[marker.Incarnation]bool{}
-	for _, inc := range candidates {
-		wanted[inc] = true
-	}
-	toScan := map[*Partition]marker.Incarnation{}
-	if rf.scanner.Remaining() > 0 { // Any tombstone may belong to a directory that is not scanned yet.
-		u.BlockAll()
-	}
-	rf.table.mu.RLock()
-	for _, p := range rf.table.partitions {
-		inc := p.state.ID()
-		mayUseCandidate := !inc.IsZero() && (wanted[inc] || len(p.holes) > 0)
-		if p.stateUnreadable || mayUseCandidate {
-			toScan[p] = inc
-		}
-	}
-	rf.table.mu.RUnlock()
-	for p, inc := range toScan {
-		if p.scanForHoles() {
-			u.Block(inc)
-		}
-	}
 }

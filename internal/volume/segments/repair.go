@@ -30,8 +30,18 @@ const (
 	verifiedBackoff = time.Hour
 )
 
-// A Repairer queues the segments whose upload has made a read fail, and examines and repairs them
-// in the background.
+// A Repairer examines the uploads from which a read has failed, and replaces the bad ones. A failed
+// read is only a suspicion, because a faulty network or a wrong index looks like a damaged object.
+// Telling them apart takes a download of the whole segment, which runs in the background.
+//
+// For example, replicas have stored the same segment twice, as the shared uploads A and B. This
+// volume has evicted the segment, and its marker names A:
+//
+//  1. A read from A finds a wrong checksum. The reader calls suspect, and continues with B.
+//  2. Repair downloads A. If its digest is wrong, Repair marks A as damaged in the store, so that
+//     no other replica gives up its local copy for it.
+//  3. Repair takes a reference on B, and makes the marker name B (switch_copy.go). Until then,
+//     nothing keeps the other replicas from deleting B.
 type Repairer struct {
 	transfers *Transfers
 	markers   *markerSteps
@@ -49,148 +59,197 @@ type Repairer struct {
 
 // A suspicion collects the failures that readers have reported for one segment.
 type suspicion struct {
-	rec     marker.Marker
-	corrupt []marker.Marker // uploads whose bytes failed verification in a read
+	rec     marker.Marker   // the segment's marker at the time of the failures
+	corrupt []marker.Marker // the uploads that have returned wrong bytes: rec, or other copies
 	pending bool            // false if the entry was examined and remains only for its backoff
-	due     time.Time
+	due     time.Time       // the end of the backoff
 }
 
-// suspect queues a segment for Repair after a read from the upload from has failed.
+// Repair examines the suspected segments that are due. Failures are logged, and retried after a
+// backoff. It returns when it should be called again, or the zero time if no call is needed before
+// [deletion.Queue.C] receives.
+func (r *Repairer) Repair(ctx context.Context, now time.Time) time.Time {
+	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
+
+	for ctx.Err() == nil {
+		f, s, next := r.takeDue(now)
+		if f == nil {
+			return next
+		}
+
+		// A segment that has got another marker since needs no repair. A corrupt upload must
+		// still be marked, because other replicas may rely on it.
+		current, _ := f.Record()
+		if current != s.rec && len(s.corrupt) == 0 {
+			continue
+		}
+
+		examine := r.examinePrivate
+		if s.rec.Shared() {
+			examine = r.examineShared
+		}
+		longBackoff, err := examine(ctx, f, s)
+		if longBackoff {
+			r.postpone(f, now.Add(verifiedBackoff))
+		}
+		if err != nil && ctx.Err() == nil {
+			r.retryLater(f, s, err)
+		}
+	}
+	return time.Time{}
+}
+
+// examineShared verifies the reported copies of a shared segment, and replaces the segment's own
+// upload if that is unusable. longBackoff is set, also with an error, if a download has ended
+// without proof of damage, so that the next examination would download the same object again.
+func (r *Repairer) examineShared(ctx context.Context, f *File, s suspicion) (longBackoff bool, err error) {
+	copies, err := r.reader.CopiesOf(s.rec)
+	if err != nil {
+		return false, err
+	}
+
+	// A repair writes to the store, which a copied disk must not do. The check also fails in a
+	// wrong store, where every upload would seem to be missing.
+	if err := r.owner.Check(ctx); err != nil {
+		return false, err
+	}
+
+	// It takes no download to see that an upload is missing, archived or already marked.
+	ownCondition, err := copies.Condition(ctx, s.rec)
+	if err != nil {
+		return false, err
+	}
+
+	for _, upload := range s.corrupt {
+		condition, err := copies.Verify(ctx, upload) // marks the upload if its digest is wrong
+		if err != nil {
+			return longBackoff || errors.Is(err, remote.ErrUnstable), err
+		}
+		if upload.UploadID == s.rec.UploadID {
+			ownCondition = condition
+		}
+
+		switch condition {
+		case remote.Usable:
+			longBackoff = true
+		case remote.BadSidecar: // the data is intact, and can be read without an index
+			longBackoff = true
+			r.reader.DropIndexes(&f.ensureUse().read, upload)
+		case remote.Damaged:
+			key := copies.Partition.Key(upload, storefmt.LogSuffix)
+			r.log.Error("an object is damaged in the store", "object", key, alert.Event())
+		}
+	}
+
+	_, err = r.replaceUpload(ctx, f, s.rec, ownCondition)
+	return longBackoff, err
+}
+
+// examinePrivate handles wrong bytes from an upload that is not shared. It has no other copy, so
+// only one cause can be repaired: a bad index, which makes reads look for batches at the wrong
+// positions of an intact object. longBackoff is set, also with an error, after a download.
+func (r *Repairer) examinePrivate(ctx context.Context, f *File, s suspicion) (longBackoff bool, err error) {
+	partition, err := r.registry.Lookup(s.rec)
+	if err != nil {
+		return false, err
+	}
+	if s.rec.Flags&marker.FlagBlockChecksums != 0 { // its reads use no index
+		return false, nil
+	}
+	upload := remote.Of(partition, s.rec)
+
+	// Check the small index first. If it is intact, a download of the segment could fix nothing.
+	indexIntact, err := upload.VerifyIndex(ctx, r.store)
+	if err != nil {
+		return false, err
+	}
+	if indexIntact {
+		return false, nil
+	}
+
+	dataIntact, err := upload.Verify(ctx, r.store)
+	if objread.IsObjectFault(err) { // such as a missing object, which no retry brings back
+		return false, nil
+	}
+	if dataIntact {
+		r.reader.DropIndexes(&f.ensureUse().read, s.rec)
+	}
+	return true, err
+}
+
+// retryLater queues a suspicion again after its examination has failed. The reader may have moved
+// on to another copy, and would then never repeat its report.
+func (r *Repairer) retryLater(f *File, s suspicion, cause error) {
+	// A refusal is no fault. For example, the segment is just being evicted.
+	if _, refused := errors.AsType[*Refused](cause); !refused {
+		key, _ := r.registry.Key(s.rec, storefmt.LogSuffix) // if the lookup fails, cause says so
+		r.log.Warn("cannot repair a segment whose object is unreadable; retrying", "object", key, "err", cause)
+	}
+
+	r.suspect(f, s.rec, s.rec, false)
+	for _, upload := range s.corrupt {
+		r.suspect(f, s.rec, upload, true)
+	}
+}
+
+// suspect queues a segment for Repair. rec is its marker, and from is the upload whose read has
+// failed. badBytes says that the upload has returned wrong bytes, as opposed to none.
 func (r *Repairer) suspect(f *File, rec, from marker.Marker, badBytes bool) {
-	if !rec.Shared() && !badBytes {
+	if !rec.Shared() && !badBytes { // nothing can replace a missing private upload
 		return
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.files == nil {
 		r.files = map[*File]*suspicion{}
 	}
+
+	// The reports and the backoff of an earlier marker do not apply to a new one.
 	s := r.files[f]
 	if s == nil || s.rec != rec {
 		s = &suspicion{rec: rec}
 		r.files[f] = s
 	}
+
 	if badBytes && !slices.Contains(s.corrupt, from) {
 		s.corrupt = append(s.corrupt, from)
 	}
 	s.pending = true
-	r.deletions.Wake()
+	r.deletions.Wake() // the loop that deletes objects also calls Repair
 }
 
-// take returns a suspicion that is due. If there is none, f is nil and next is when the next one is
-// due.
-func (r *Repairer) take(now time.Time) (f *File, taken suspicion, next time.Time) {
+// takeDue returns a suspicion that is due, and leaves an empty one with a backoff in its place. If
+// none is due, f is nil, and next is when the first one will be, or zero.
+func (r *Repairer) takeDue(now time.Time) (f *File, taken suspicion, next time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
+	// Forget the segments whose backoff has ended without a new report.
 	maps.DeleteFunc(r.files, func(_ *File, s *suspicion) bool { return !s.pending && !s.due.After(now) })
+
 	for f, s := range r.files {
+		if !s.pending {
+			continue
+		}
 		if !s.due.After(now) {
 			taken = *s
 			*s = suspicion{rec: s.rec, due: now.Add(suspectBackoff)}
 			return f, taken, time.Time{}
 		}
-		if s.pending && (next.IsZero() || s.due.Before(next)) {
+		if next.IsZero() || s.due.Before(next) {
 			next = s.due
 		}
 	}
-	return nil, taken, next
+	return nil, suspicion{}, next
 }
 
 // postpone keeps a segment from being examined before due.
 func (r *Repairer) postpone(f *File, due time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if s := r.files[f]; s != nil {
 		s.due = due
 	}
-}
-
-// Repair examines the segments whose upload has made a read fail. It marks a shared upload
-// whose data is damaged, and switches the segment to another copy. Failures are only logged. It
-// returns when it should be called again, or the zero time if no call is needed before
-// [deletion.Queue.C] receives.
-func (r *Repairer) Repair(ctx context.Context, now time.Time) time.Time {
-	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
-	for ctx.Err() == nil {
-		f, s, next := r.take(now)
-		if f == nil {
-			return next
-		}
-		if rec, _ := f.Record(); rec != s.rec && len(s.corrupt) == 0 {
-			continue
-		}
-		intact, err := r.examine(ctx, f, s)
-		if intact {
-			r.postpone(f, now.Add(verifiedBackoff))
-		}
-		if err == nil || ctx.Err() != nil {
-			continue
-		}
-		if _, refused := errors.AsType[*Refused](err); !refused {
-			key, _ := r.registry.Key(s.rec, storefmt.LogSuffix) // if the lookup fails, err already says so
-			r.log.Warn("cannot repair a segment whose object is unreadable; retrying", "object", key, "err", err)
-		}
-		r.suspect(f, s.rec, s.rec, false)
-		for _, from := range s.corrupt {
-			r.suspect(f, s.rec, from, true)
-		}
-	}
-	return time.Time{}
-}
-
-// examine verifies the failures that readers have reported for a segment, and repairs the segment
-// if it can. intact is set if an upload was downloaded and its segment had the right digest.
-func (r *Repairer) examine(ctx context.Context, f *File, s suspicion) (intact bool, err error) {
-	if !s.rec.Shared() {
-		return r.examinePrivate(ctx, f, s.rec)
-	}
-	copies, err := r.reader.CopiesOf(s.rec)
-	if err == nil {
-		err = r.owner.Check(ctx)
-	}
-	if err != nil {
-		return false, err
-	}
-	own, err := copies.Condition(ctx, s.rec)
-	if err != nil {
-		return false, err
-	}
-	for _, from := range s.corrupt {
-		condition, err := copies.Verify(ctx, from)
-		if err != nil {
-			return intact || errors.Is(err, remote.ErrUnstable), err
-		}
-		intact = intact || condition <= remote.BadSidecar
-		if from.UploadID == s.rec.UploadID {
-			own = condition
-		}
-		switch condition {
-		case remote.Damaged:
-			r.log.Error("an object is damaged in the store", "object", copies.Partition.Key(from, storefmt.LogSuffix), alert.Event())
-		case remote.BadSidecar:
-			r.reader.DropIndexes(&f.ensureUse().read, from)
-		}
-	}
-	_, err = r.replaceUpload(ctx, f, s.rec, own)
-	return intact, err
-}
-
-// examinePrivate handles corrupt data from an upload that is not shared. Such an upload has no
-// other copies, so only a bad index can be worked around.
-func (r *Repairer) examinePrivate(ctx context.Context, f *File, rec marker.Marker) (downloaded bool, err error) {
-	partition, err := r.registry.Lookup(rec)
-	if err != nil || rec.Flags&marker.FlagBlockChecksums != 0 {
-		return false, err
-	}
-	if intact, err := remote.Of(partition, rec).VerifyIndex(ctx, r.store); intact || err != nil {
-		return false, err
-	}
-	intact, err := remote.Of(partition, rec).Verify(ctx, r.store)
-	if objread.IsObjectFault(err) {
-		return false, nil
-	}
-	if intact {
-		r.reader.DropIndexes(&f.ensureUse().read, rec)
-	}
-	return true, err
 }

@@ -19,6 +19,13 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
+// Verification is the first step of an upload. It reads the segment, and computes its marker: the
+// offsets, size and digest that stand for the data once the local copy is gone.
+//
+// No lock is held meanwhile, so the broker can still change the file, as when a follower truncates
+// its log. Each change increments File.changes. The upload notes that counter before it reads, and
+// is refused if the counter differs later. Otherwise the marker could describe outdated bytes.
+
 // Verified is a sealed segment that is durable and verified, together with the checksums and
 // offsets that its upload needs. It has open descriptors, but has written nothing to the disk. The
 // caller must call Begin or Close.
@@ -39,6 +46,7 @@ func (tr *Transfers) Verify(ctx context.Context, p *Partition, s Segment) (_ *Ve
 			u.Close()
 		}
 	}()
+
 	if s.Active {
 		return nil, refuse(ReasonActive)
 	}
@@ -46,6 +54,9 @@ func (tr *Transfers) Verify(ctx context.Context, p *Partition, s Segment) (_ *Ve
 		return nil, refuse(reason)
 	}
 	u.broker = tr.table.Broker()
+
+	// Without its encryption key or space for its intent, the upload would fail later, and each
+	// retry would read the whole segment in vain.
 	u.content.Key, err = activeKey(ctx, tr.store)
 	if err != nil {
 		return nil, err
@@ -53,39 +64,36 @@ func (tr *Transfers) Verify(ctx context.Context, p *Partition, s Segment) (_ *Ve
 	if err := tr.disk.Reserve.CheckSpaceForStep(); err != nil {
 		return nil, sys.PathError("write", backing.StateDir+"/intents", err)
 	}
+
+	// The broker's last writes may not have reached the backing file. Their write-back counts as a
+	// change, so flush them before noting the counter.
 	if err := u.flushDirtyPages(ctx, s); err != nil {
 		return nil, err
 	}
-	var idle bool
-	u.changes, idle = s.File.changesIfIdle()
+	changes, idle := s.File.changesIfIdle()
 	if !idle {
 		return nil, refuse(ReasonWriting)
 	}
+	u.changes = changes
+
+	// The same bytes would fail again. Read them only once they may be uploaded as they are.
 	if u.failedVerification(s) {
-		if err := u.refuseIfRepairable(s); err != nil { // avoid reading the segment again in vain
+		if err := u.refuseIfRepairable(s); err != nil {
 			return nil, err
 		}
 	}
+
 	dir, err := tr.disk.OpenDir(p.dir)
 	if err != nil {
 		return nil, err
 	}
 	defer unix.Close(dir)
-	if err := u.checkMarkerPath(dir); err != nil {
-		return nil, err
-	}
-	log, err := u.openLog()
+
+	fd, err := u.openFiles(dir, s)
 	if err != nil {
 		return nil, err
 	}
-	u.sidecars, err = u.statSidecars(dir, s.Start)
-	if err != nil {
-		return nil, err
-	}
-	if err := u.openSidecars(dir, s); err != nil {
-		return nil, err
-	}
-	if err := u.verify(ctx, log, s); err != nil {
+	if err := u.verify(ctx, fd, s); err != nil {
 		return nil, err
 	}
 	return &Verified{u}, nil
@@ -102,8 +110,9 @@ func (u *Upload) refusalReason() layout.Reason {
 	if u.file.State() != Local {
 		return ReasonUploaded
 	}
-	// Check the segment table after the state, because Unlink returns an uploaded file to the state
-	// Local.
+
+	// Check the segment table after the state. Unlink returns an uploaded file to the state Local,
+	// so a segment that is deleted between the two checks would pass both in the other order.
 	return u.p.uploadBlocker(u.file, u.logLink.name)
 }
 
@@ -113,6 +122,7 @@ func (u *Upload) flushDirtyPages(ctx context.Context, s Segment) error {
 	if !u.transfers.writeback.enabled && u.transfers.writeback.fsync == nil {
 		return nil
 	}
+
 	fd, err := u.file.open(unix.O_PATH)
 	if err != nil {
 		return err
@@ -121,6 +131,7 @@ func (u *Upload) flushDirtyPages(ctx context.Context, s Segment) error {
 	if err := u.transfers.writeback.flushSegment(ctx, u.p, s, fd); err != nil {
 		return err
 	}
+
 	dir, err := u.transfers.disk.OpenDir(u.p.dir)
 	if err != nil {
 		return err
@@ -133,6 +144,26 @@ func (u *Upload) flushDirtyPages(ctx context.Context, s Segment) error {
 		}
 	}
 	return nil
+}
+
+// openFiles opens the segment and its sidecar files, such as its indexes, and returns the segment's
+// descriptor. [Upload.Close] closes them all.
+func (u *Upload) openFiles(dir int, s Segment) (fd int, err error) {
+	if err := u.checkMarkerPath(dir); err != nil {
+		return -1, err
+	}
+	fd, err = u.openLog()
+	if err != nil {
+		return -1, err
+	}
+
+	// Note the sidecar files' attributes before opening them, so that the upload is refused later
+	// if the broker rewrites or replaces one from now on.
+	u.sidecars, err = u.statSidecars(dir, s.Start)
+	if err != nil {
+		return -1, err
+	}
+	return fd, u.openSidecars(dir, s)
 }
 
 // checkMarkerPath fails with a [*Refused] if a directory occupies the name N.uploaded. The marker
@@ -149,44 +180,39 @@ func (u *Upload) checkMarkerPath(dir int) error {
 	return err
 }
 
-// openLog opens the segment and fsyncs it, because not every broker does so.
+// openLog opens the segment and fsyncs it, because not every broker does so. A power failure could
+// otherwise leave a marker next to a file that lacks the uploaded bytes.
 func (u *Upload) openLog() (int, error) {
 	fd, err := u.file.open(unix.O_RDONLY)
 	if err != nil {
 		return -1, err
 	}
 	u.fds = append(u.fds, fd)
+
 	return fd, u.transfers.disk.Point("upload:fsync", func() error {
 		return sys.PathError("fsync", u.logLink.name, unix.Fsync(fd))
 	})
 }
 
-// verify reads the segment once, checks its batches and its index, and computes the marker.
+// verify reads the segment, checks its batches and its index, and sets u.Record to its marker. It
+// passes a corrupt segment to prepareUnverified, which treats the content as opaque bytes.
 func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
-	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
-		return sys.PathError("stat", u.logLink.name, err)
+	size, err := u.sealedSize(fd)
+	if err != nil {
+		return err
 	}
-	if st.Size > maxObject {
-		return refuse(ReasonTooLarge)
-	}
-	// A modification time in the future does not indicate a recent write.
-	if age := time.Since(time.Unix(st.Mtim.Unix())); age >= 0 && age < u.broker.QuietTime() {
-		return refuse(ReasonWriting)
-	}
-	if st.Size == 0 {
+	if size == 0 {
 		return u.noteEmpty(s)
 	}
+
+	// One read from the disk serves the digest, the checks and, through the page cache, the PUT.
 	u.keepPages(fd)
 	hasher := remote.NewHasher(u.transfers.store)
-	index := u.newIndexVerifier(st.Size)
-	r := io.TeeReader(diskpace.Scan(ctx, fd, st.Size), io.MultiWriter(hasher, &u.transfers.verified))
-	next := s.Start
-	sum, err := segment.Walk(r, st.Size, s.Start, u.broker.Format(), func(b segment.Batch) error {
-		u.sparse = u.sparse || b.Cleaned || b.Base != next
-		next = b.Last + 1
-		return index.Visit(b)
-	})
+	index := u.newIndexVerifier(size)
+	data := io.TeeReader(diskpace.Scan(ctx, fd, size), io.MultiWriter(hasher, &u.transfers.verified))
+	summary, err := u.walkBatches(data, size, s.Start, index)
+
+	// Rule out the other causes of an error before the segment counts as corrupt.
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -195,29 +221,67 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 	case u.file.changes.Load() != u.changes:
 		return refuse(ReasonWriting)
 	case err != nil:
-		return u.prepareUnverified(ctx, fd, st.Size, s, err)
+		return u.prepareUnverified(ctx, fd, size, s, err)
 	}
-	if why := u.broker.Follows(sum.End, s.Next, u.anchored); why != "" {
-		fault := fmt.Errorf("%s: it ends at offset %d, the next segment starts at %d", why, sum.End, s.Next)
-		// No checksum covers a batch's base offset. If the marker recorded a corrupt end offset, a
-		// restore would leave out all later segments below that offset.
+
+	// No checksum covers a batch's base offset, so compare the end with the next segment's start.
+	if why := u.broker.Follows(summary.End, s.Next, u.anchored); why != "" {
+		fault := fmt.Errorf("%s: it ends at offset %d, the next segment starts at %d", why, summary.End, s.Next)
+
+		// Suppose that the segments start at 0, 100 and 200, and a flipped bit makes the first end
+		// at 355 instead of 99. With that end in its marker, a restore would omit the other two.
 		if why == layout.Overlap {
-			return u.prepareUnverified(ctx, fd, st.Size, s, fault)
+			return u.prepareUnverified(ctx, fd, size, s, fault)
 		}
+
+		// An unexpected gap hides no other segment. It is reported, but gets an ordinary marker.
 		if err := u.markSuspect(s); err != nil {
 			return err
 		}
 		u.Odd = &VerificationError{fault}
 	}
-	u.oldMessageFormat = sum.Old
+
+	u.oldMessageFormat = summary.Old
 	u.Record = marker.Marker{
-		Start: s.Start, End: sum.End, Size: st.Size,
-		FirstTimestamp: sum.FirstTimestamp, MaxTimestamp: sum.MaxTimestamp,
+		Start: s.Start, End: summary.End, Size: size,
+		FirstTimestamp: summary.FirstTimestamp, MaxTimestamp: summary.MaxTimestamp,
 		LogHash: hasher.Digest(),
 	}
 	u.useIndex(index)
 	u.describe(ctx, fd, hasher)
 	return nil
+}
+
+// sealedSize returns the segment's size. It fails with a [*Refused] if the segment is too large for
+// one PUT, or was written so recently that its broker may still append to it.
+func (u *Upload) sealedSize(fd int) (int64, error) {
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return 0, sys.PathError("stat", u.logLink.name, err)
+	}
+	if st.Size > maxObject {
+		return 0, refuse(ReasonTooLarge)
+	}
+
+	// A modification time in the future is no recent write, and must not delay the upload.
+	age := time.Since(time.Unix(st.Mtim.Unix()))
+	if age >= 0 && age < u.broker.QuietTime() {
+		return 0, refuse(ReasonWriting)
+	}
+	return st.Size, nil
+}
+
+// walkBatches verifies each batch of the segment with the base offset start, and compares the index
+// with it. It sets u.sparse if the log cleaner has changed a batch, or offsets are missing.
+func (u *Upload) walkBatches(data io.Reader, size int64, start uint64, index *backing.IndexVerifier) (segment.Summary, error) {
+	next := start
+	return segment.Walk(data, size, start, u.broker.Format(), func(b segment.Batch) error {
+		if b.Cleaned || b.Base != next {
+			u.sparse = true
+		}
+		next = b.Last + 1
+		return index.Visit(b)
+	})
 }
 
 // newIndexVerifier returns a verifier for the segment's index. An unreadable index is left out of
@@ -235,22 +299,24 @@ func (u *Upload) newIndexVerifier(size int64) *backing.IndexVerifier {
 	return backing.NewIndexVerifier(raw, size, u.broker.Format())
 }
 
-// indexPosition returns the position of the segment's index in u.content.Others, or -1.
+// indexPosition returns the position of the segment's index among the open sidecar files, or -1.
 func (u *Upload) indexPosition() int {
 	suffix := u.broker.IndexSuffix()
 	return slices.IndexFunc(u.content.Others, func(f remote.SidecarFile) bool { return f.Suffix == suffix })
 }
 
-// useIndex makes the index part of the upload if it matches the segment. Otherwise the index is
-// left out, and reads locate the batches without it.
-func (u *Upload) useIndex(p *backing.IndexVerifier) {
+// useIndex moves the index from the other sidecar files to u.content.Index, where remote reads look
+// up the boundaries of batches. A wrong index would make reads of an intact object fail, so it is
+// left out of the upload, and reads locate the batches without it.
+func (u *Upload) useIndex(verifier *backing.IndexVerifier) {
 	i := u.indexPosition()
 	if i < 0 {
 		return
 	}
 	index := u.content.Others[i]
 	u.content.Others = slices.Delete(u.content.Others, i, i+1)
-	if p.Err() != nil {
+
+	if verifier.Err() != nil {
 		u.transfers.log.Warn("an index does not match its segment and is not used", "segment", u.logLink.name)
 		return
 	}
