@@ -11,12 +11,27 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
 )
 
-// A fork turns a volume into a clone with a new id. Every inherited registration becomes Apart, so
-// inherited tombstones and intents delete nothing, and neither do later ones of the same
-// incarnations. New uploads get new incarnations. So do the evicted shared segments, when the clone
-// renews their references.
+// A fork turns a copy of a disk into a separate volume, a clone, which reads the original's objects
+// and never deletes them.
+//
+// For example, an operator copies a disk that uses the prefix "prod", mounts the copy with the
+// prefix "test", and takes ownership. The copy's markers still lead to objects under "prod".
+// Without a fork, retention on the test broker would delete the data of the production broker.
+//
+// A marker leads to its object through the registry: it names an incarnation, which is the id of a
+// partition directory, and the incarnation's registry entry has the key prefix. The fork sets the
+// flag Apart, which means "another volume's objects", in all entries that came with the disk.
+// From then on:
+//
+//   - Deleting a segment of such an inherited entry deletes nothing in the store. The same applies
+//     to the deletions and unfinished uploads that were pending when the disk was copied.
+//   - Segments that are still local are uploaded again, under new entries of the clone.
+//   - An evicted segment with a shared object gets a reference of the clone, under a new entry, so
+//     that the object outlives the original's reference.
+//   - An evicted segment with a private object is readable only until the original deletes it.
 
 // IsClone reports whether the volume is a fork or the rehearsal of a restore. It takes no lock.
 func (m *Manager) IsClone() bool { return m.clone.Load() }
@@ -27,110 +42,169 @@ func (m *Manager) Inherited(reg storefmt.Registration) bool {
 	return reg.Apart || (m.IsClone() && !m.OwnsKeys(reg))
 }
 
-// OwnIncarnation returns an incarnation of this volume for a shared marker. That is the marker's
-// incarnation unless it is inherited. The replacement is derived from the inherited incarnation, so
-// that an interrupted renewal continues with the same one.
+// OwnIncarnation returns the incarnation under which this volume takes a new reference on a
+// marker's shared object. That is the marker's own, unless it is inherited: the volume could never
+// release a reference under that one, so OwnIncarnation registers a replacement.
 func (m *Manager) OwnIncarnation(rec marker.Marker) (marker.Incarnation, error) {
 	registry := m.opt.Registry
 	reg, err := registry.Lookup(rec)
-	if err != nil || !m.Inherited(reg) {
+	if err != nil {
 		return rec.Incarnation, err
 	}
+	if !m.Inherited(reg) {
+		return rec.Incarnation, nil
+	}
+
+	// The replacement is a hash and not random, so that all segments of the inherited incarnation
+	// get the same one, also after a crash.
 	inc := marker.Incarnation(xxh3.HashString128(m.snapshot().ID + rec.Incarnation.String()).Bytes())
-	registry.Lock() // only one of the concurrent renewals writes the entry
+
+	registry.Lock() // only one of the concurrent callers writes the entry
 	defer registry.Unlock()
-	if _, ok := registry.Get(inc); ok {
+	if _, exists := registry.Get(inc); exists {
 		return inc, nil
 	}
+
+	// The entry keeps reg.Shared, so it leads to the same shared objects.
 	reg.Prefix = storefmt.PartitionKey(m.opt.Location.Prefix, m.name, reg.Path, inc)
 	reg.Apart = false
 	return inc, registry.Put("renew:registry", inc, reg)
 }
 
-// fork makes the volume a clone at the configured location if an operator requests it, and fails
-// otherwise. expected is the original's location. The caller holds m.checking, and claims the clone
-// afterwards.
-func (m *Manager) fork(ctx context.Context, expected backing.Location, f force) error {
+// fork makes the volume a clone at the configured location. from is the original's location. The
+// caller holds m.checking, and claims the clone afterwards.
+func (m *Manager) fork(ctx context.Context, from backing.Location, f force) error {
+	// Unless an operator takes ownership, the new location may be a mistake in the settings.
 	if f == forceNone {
-		return m.refuseLocation(expected)
+		return m.refuseLocation(from)
 	}
-	owner, err := m.readOwner(ctx, m.OwnerKey())
+
+	occupant, err := m.readOwner(ctx, m.OwnerKey()) // zero if the new location is unused
 	if ignoreNotFound(err) != nil {
 		return err
 	}
-	if err := m.checkFork(ctx, expected, owner, f); err != nil {
+	if f == forceSetting {
+		if err := m.requireCopiedDisk(ctx, from); err != nil {
+			return err
+		}
+	}
+	if err := m.requireNoOtherMount(ctx, from, occupant); err != nil {
 		return err
 	}
-	now, err := m.heartbeats.storeTime(ctx)
+
+	// In a store without the original's objects, the clone could read no evicted segment.
+	if err := m.verifyStore(ctx, f); err != nil {
+		return err
+	}
+
+	plan, err := m.planFork(ctx, occupant)
 	if err != nil {
 		return err
 	}
-	s := m.snapshot()
-	plan := backing.Fork{
-		Identity: backing.Identity{ID: randomHex(16), Name: m.name, CloneOf: s.ID}, Location: m.opt.Location, Taken: now,
-	}
-	if owner.Volume == s.ID && owner.Instance == s.Instance {
-		plan.Nonces = []string{owner.Nonce}
-	}
+
+	// Lock out the versions that do not know clones, which would ignore an unfinished fork.
 	if err := m.opt.Volume.RequireFormat(backing.CloneFormat); err != nil {
 		return err
 	}
+
+	// The saved plan makes the fork final. The rest runs as it would after a crash.
 	savePlan := func() error { return backing.WriteJSON(m.opt.StateDir, backing.ForkFile, plan) }
 	if err := m.opt.Step("fork:decide", savePlan); err != nil {
 		return fmt.Errorf("fork the volume: %w", err)
 	}
-	m.opt.Log.Warn("forking the volume", "original", s.ID, "from", expected.String(), "fork", plan.Identity.ID, "to", plan.Location.String())
+	m.opt.Log.Warn("forking the volume", "original", plan.Identity.CloneOf, "from", from.String(),
+		"fork", plan.Identity.ID, "to", plan.Location.String())
 	return m.resumeFork(ctx)
 }
 
-// checkFork fails if a fork is unsafe although an operator requests it. owner is the owner object
-// at the configured location, or zero.
-func (m *Manager) checkFork(ctx context.Context, expected backing.Location, owner storefmt.Owner, f force) error {
-	s := m.snapshot()
-	if f == forceSetting { // a stale setting and a mistyped location must not fork the original
-		former, err := m.readOwner(ctx, storefmt.OwnerKey(expected.Prefix, m.name))
-		if ignoreNotFound(err) != nil {
-			return err
-		}
-		if err != nil {
-			return fmt.Errorf("%w; store.take_ownership forks only a copy, and this store does not show that this disk is one", m.refuseLocation(expected))
-		}
-		if former.Volume == s.ID && s.host.relationTo(former) == original {
-			return fmt.Errorf("%w; store.take_ownership forks only a copy, and this disk is the original", m.refuseLocation(expected))
-		}
+// requireCopiedDisk fails unless the owner object at the original's location shows that this disk
+// is a copy. Otherwise a forgotten store.take_ownership and a mistyped prefix would fork the
+// original, and leave its objects without a volume that deletes them.
+func (m *Manager) requireCopiedDisk(ctx context.Context, from backing.Location) error {
+	const rule = "store.take_ownership forks only a copy"
+	self := m.snapshot()
+
+	owner, err := m.readOwner(ctx, storefmt.OwnerKey(from.Prefix, m.name))
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+		return fmt.Errorf("%w; %s, and this store does not show that this disk is one", m.refuseLocation(from), rule)
+	case err != nil:
+		return err
+	case owner.Volume == self.ID && self.host.relationTo(owner) == original:
+		return fmt.Errorf("%w; %s, and this disk is the original", m.refuseLocation(from), rule)
 	}
-	if owner.WritesHeartbeats && owner.Instance != s.Instance {
-		age, none, err := m.heartbeats.age(ctx, owner.Epoch)
-		if err != nil {
-			return err
-		}
-		if !none && age <= storefmt.HeartbeatTimeout {
-			return wrongLocation("the volume is at %s and was not forked: another mount has used %s within the last %s; set a different store.prefix",
-				expected, m.OwnerKey(), storefmt.HeartbeatTimeout)
-		}
-	}
-	return m.verifyStore(ctx, f)
+	return nil
 }
 
-// resumeFork finishes the fork that .tierfs/fork describes, if that file exists.
-func (m *Manager) resumeFork(ctx context.Context) error {
-	var plan backing.Fork
-	switch err := backing.ReadState(m.opt.StateDir, backing.ForkFile, &plan, "remove it, and take ownership again"); {
-	case errors.Is(err, fs.ErrNotExist):
+// requireNoOtherMount fails if the occupant of the new location is another mount with a recent
+// heartbeat, as when two copies of a disk are given the same prefix.
+func (m *Manager) requireNoOtherMount(ctx context.Context, from backing.Location, occupant storefmt.Owner) error {
+	isThisDisk := occupant.Instance == m.snapshot().Instance
+	if isThisDisk || !occupant.WritesHeartbeats {
 		return nil
-	case err != nil:
-		return fmt.Errorf("%w: %w", ErrNotOwner, err)
-	case !plan.Identity.Valid() || plan.Identity.Name != m.name || plan.Identity.CloneOf == "":
-		return fmt.Errorf("%w: %s/%s does not describe a fork of this volume; remove it, and take ownership again", ErrNotOwner, backing.StateDir, backing.ForkFile)
 	}
+
+	age, noHeartbeat, err := m.heartbeats.age(ctx, occupant.Epoch)
+	if err != nil {
+		return err
+	}
+	if noHeartbeat || age > storefmt.HeartbeatTimeout {
+		return nil
+	}
+	return wrongLocation("the volume is at %s and was not forked: another mount has used %s within the last %s; set a different store.prefix",
+		from, m.OwnerKey(), storefmt.HeartbeatTimeout)
+}
+
+// planFork chooses the clone's id, and all else that must stay the same if a step is repeated.
+func (m *Manager) planFork(ctx context.Context, occupant storefmt.Owner) (backing.Fork, error) {
+	now, err := m.heartbeats.storeTime(ctx)
+	if err != nil {
+		return backing.Fork{}, err
+	}
+
+	self := m.snapshot()
+	plan := backing.Fork{
+		Identity: backing.Identity{ID: randomHex(16), Name: m.name, CloneOf: self.ID},
+		Location: m.opt.Location,
+		Taken:    now, // the clone's orphan sweep leaves older objects alone
+	}
+
+	// A version without forks may have let this disk claim the new location under the original's
+	// id. By its nonce, the clone recognizes that claim as its own, and not as another volume's.
+	if occupant.Volume == self.ID && occupant.Instance == self.Instance {
+		plan.Nonces = []string{occupant.Nonce}
+	}
+	return plan, nil
+}
+
+// resumeFork finishes the fork whose plan is in .tierfs/fork, if that file exists. It runs before a
+// mount's first claim, so a half-forked volume never uploads or deletes.
+func (m *Manager) resumeFork(ctx context.Context) error {
+	const remedy = "remove it, and take ownership again"
+
+	var plan backing.Fork
+	err := backing.ReadState(m.opt.StateDir, backing.ForkFile, &plan, remedy)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrNotOwner, err)
+	}
+
+	// A damaged or misplaced plan must not overwrite the volume's identity.
+	describesClone := plan.Identity.Valid() && plan.Identity.CloneOf != ""
+	if !describesClone || plan.Identity.Name != m.name {
+		return fmt.Errorf("%w: %s/%s does not describe a fork of this volume; %s",
+			ErrNotOwner, backing.StateDir, backing.ForkFile, remedy)
+	}
+
 	if err := m.finishFork(ctx, plan); err != nil {
 		return fmt.Errorf("fork the volume (the mount retries automatically): %w", err)
 	}
 	return nil
 }
 
-// finishFork runs the steps of a fork. Each step can be repeated, and none writes to the store. The
-// volume is not claimed, and therefore registers nothing, until all steps are done.
+// finishFork runs the steps of a fork. Each step can be repeated, and none writes to the store.
 func (m *Manager) finishFork(ctx context.Context, plan backing.Fork) error {
 	err := m.opt.Step("fork:identity", func() error {
 		return backing.ReplaceIdentity(m.opt.StateDir, plan.Identity, backing.CloneFormat)
@@ -141,12 +215,19 @@ func (m *Manager) finishFork(ctx context.Context, plan backing.Fork) error {
 	if err := m.setIdentity(plan.Identity); err != nil {
 		return err
 	}
+
+	// Set Apart in all registry entries. A repetition cannot hit an entry of the clone itself,
+	// because the clone registers nothing before its first claim.
 	if err := m.opt.Volume.Disinherit(ctx, plan); err != nil {
 		return err
 	}
+
+	// Forget the original's claims. A volume that was claimed before would take the missing owner
+	// object at the new location as evidence of a wrong store.
 	if err := m.saveEpoch("fork:epoch", backing.Epoch{Ours: plan.Nonces, Location: &plan.Location}); err != nil {
 		return err
 	}
-	m.location = nil
+	m.location = nil // the claim keeps the location that was just saved
+
 	return m.removeFile("fork:finish", backing.ForkFile)
 }
