@@ -99,16 +99,16 @@ func (c *Collector) Collect(ctx context.Context, due []Tombstone) (int, error) {
 	if len(ready) == 0 {
 		return 0, nil
 	}
+
+	// Ask the store before every batch. An operator may have given the volume to a copy of this
+	// disk, whose broker still has the segments that were deleted here.
 	if err := c.opt.Ownership.Check(ctx); err != nil {
 		return 0, err
 	}
-	shared, private := c.splitShared(ready)
-	done, err := c.releaseAll(ctx, shared)
-	if err == nil {
-		var deleted []candidate
-		deleted, err = c.deleteAll(ctx, private)
-		done = append(done, deleted...)
-	}
+
+	done, storeErr := c.removeFromStore(ctx, ready)
+
+	// The tombstones go after the objects, so that a crash repeats a deletion and leaks nothing.
 	incarnations := make([]marker.Incarnation, len(done))
 	for i, d := range done {
 		c.opt.Table.Uncache(d.Record)
@@ -119,26 +119,55 @@ func (c *Collector) Collect(ctx context.Context, due []Tombstone) (int, error) {
 		c.logDeleted(ctx, d)
 		incarnations[i] = d.Record.Incarnation
 	}
+
+	// The registry entries go last, because a tombstone needs its entry to find its objects.
 	c.opt.Table.ForgetIncarnations(ctx, append(incarnations, c.opt.Queue.takeVacant()...))
-	return len(done), err
+	return len(done), storeErr
+}
+
+// removeFromStore releases the shared uploads and deletes the private ones. It returns those that
+// no longer need their tombstones, also with an error.
+func (c *Collector) removeFromStore(ctx context.Context, all []candidate) ([]candidate, error) {
+	shared, private := c.splitShared(all)
+
+	released, err := c.releaseAll(ctx, shared)
+	if err != nil {
+		return released, err
+	}
+
+	deleted, err := c.deleteAll(ctx, private)
+	return append(released, deleted...), err
 }
 
 // candidates returns the tombstones whose objects the volume no longer needs, and postpones the
-// others. The segment table must be read before the queue; see the package documentation.
+// others.
+//
+// It must read the segment table before the queue. Suppose that an open, unlinked segment becomes
+// local just now. It drops its marker, and restarts the grace period for the reads of its object
+// that are in flight. In the other order, candidates could see first the old due time and then no
+// marker, and the object would be deleted under those reads.
 func (c *Collector) candidates(due []Tombstone) (ready []candidate) {
 	q := c.opt.Queue
 	usage := c.opt.Table.Usage(Markers(due))
+
 	for _, t := range due {
 		if !q.unchanged(t) {
 			continue
 		}
-		if blocked := usage.Blocked(t.Record); blocked || usage.Referenced(t.Record) {
+
+		// A tombstone is not enough. The broker may still read the segment through an open
+		// descriptor, or the upload may be the only copy of a segment whose marker is lost.
+		blocked := usage.Blocked(t.Record)
+		if blocked || usage.Referenced(t.Record) {
 			q.postpone(t, inUseBackoff, blocked)
 			continue
 		}
+
+		// The backup may still need the upload, for example to bring back a deleted topic.
 		if q.suspendIfRetained(t) {
 			continue
 		}
+
 		keys, err := c.keys(t.Record)
 		if err != nil {
 			c.opt.Log.Error("a tombstone refers to an unknown partition", "tombstone", t.name, "err", err, alert.Event())
@@ -154,9 +183,13 @@ func (c *Collector) candidates(due []Tombstone) (ready []candidate) {
 // belong to another volume.
 func (c *Collector) keys(rec marker.Marker) ([]string, error) {
 	reg, err := c.opt.Table.Registration(rec)
-	if err != nil || c.opt.Ownership.Inherited(reg) {
+	if err != nil {
 		return nil, err
 	}
+	if c.opt.Ownership.Inherited(reg) { // a clone must not delete the original's objects
+		return nil, nil
+	}
+
 	var sidecars, keys []string
 	if rules, err := layout.New(reg.Layout, 0); err == nil {
 		sidecars = rules.SideSuffixes()
@@ -175,25 +208,34 @@ func (c *Collector) deleteAll(ctx context.Context, all []candidate) (deleted []c
 	for _, d := range all {
 		keys = append(keys, d.keys...)
 	}
-	if err = c.deleteKeys(ctx, keys); err == nil {
+
+	lastErr := c.deleteKeys(ctx, keys)
+	if lastErr == nil {
 		return all, nil
 	}
+	if !isRefusal(lastErr) { // in an outage, separate requests would fail too
+		return nil, lastErr
+	}
+
 	refused := 0
 	for _, d := range all {
+		// Without the permission to delete, each upload would cost a request and a warning.
 		refusesAll := len(deleted) == 0 && refused == MaxRefused
-		if ctx.Err() != nil || !isRefusal(err) || refusesAll {
-			return deleted, err
+		if refusesAll || ctx.Err() != nil {
+			return deleted, lastErr
 		}
-		single := c.deleteKeys(ctx, d.keys)
-		if single == nil {
+
+		err := c.deleteKeys(ctx, d.keys)
+		switch {
+		case err == nil:
 			deleted = append(deleted, d)
-			continue
-		}
-		if err = single; !isRefusal(err) {
+		case isRefusal(err):
+			lastErr = err
+			refused++
+			c.postponeRefused(d, err)
+		default:
 			return deleted, err
 		}
-		refused++
-		c.postponeRefused(d, err)
 	}
 	return deleted, nil
 }

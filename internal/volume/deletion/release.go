@@ -78,10 +78,12 @@ func (c *Collector) releaseAll(ctx context.Context, all []candidate) (released [
 	if len(all) == 0 {
 		return nil, nil
 	}
+
 	err = c.opt.Point("retire:release", func() error {
 		var mu sync.Mutex // guards released
 		g, ctx := errgroup.WithContext(ctx)
 		g.SetLimit(parallelReleases)
+
 		for _, d := range all {
 			g.Go(func() error {
 				complete, err := c.release(ctx, d.Tombstone)
@@ -89,6 +91,7 @@ func (c *Collector) releaseAll(ctx context.Context, all []candidate) (released [
 					c.postponeRefused(d, err)
 					return nil
 				}
+
 				if complete {
 					mu.Lock()
 					defer mu.Unlock()
@@ -103,16 +106,22 @@ func (c *Collector) releaseAll(ctx context.Context, all []candidate) (released [
 }
 
 // release advances one tombstone's release, and reports whether the release is complete.
+//
+// For example, three replicas share an object. The first two to delete the segment only remove
+// their references. The third finds no other reference, and announces the deletion in the store. A
+// later collection deletes the object, unless a new replica has taken a reference in the meantime.
 func (c *Collector) release(ctx context.Context, t Tombstone) (complete bool, err error) {
 	reg, err := c.opt.Table.Registration(t.Record)
 	if err != nil {
 		return false, err
 	}
+
 	stem := sharekey.Stem(reg.Stem(t.Record))
 	r := c.opt.Queue.beginRelease(t.name, share.Release{Upload: stem, RefID: t.Record.Hold})
-	if r == nil {
+	if r == nil { // another collection is advancing it
 		return false, nil
 	}
+
 	next, err := c.advance(ctx, &r.Release)
 	return c.opt.Queue.endRelease(t.name, next, err), err
 }

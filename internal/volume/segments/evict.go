@@ -53,11 +53,14 @@ type eviction struct {
 // drainDirtyPages).
 func (tr *Transfers) Evict(ctx context.Context, p *Partition, s Segment) error {
 	f := s.File
+
+	// Without the broker's checkpoints, any segment may be one that log recovery still needs.
 	bounds, err := tr.table.Bounds()
 	if err != nil {
 		tr.log.Warn("cannot evict", "reason", ReasonBounds, "err", err)
 		return refuse(ReasonBounds)
 	}
+
 	f.mu.RLock()
 	state := f.state
 	interrupted := f.isInterrupted()
@@ -66,18 +69,27 @@ func (tr *Transfers) Evict(ctx context.Context, p *Partition, s Segment) error {
 	if state == Remote || inFlight {
 		return refuse(ReasonRemote)
 	}
+
+	// During an outage, fail before anything is opened. An interrupted file may be truncated
+	// already, and can then be finished without the store.
 	if err := tr.storeCheck.backoffErr(); err != nil && !interrupted {
-		return refuseUnavailable(err) // fail before anything is opened
+		return refuseUnavailable(err)
 	}
+
 	fd, err := f.open(unix.O_RDWR)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
+
+	// Flush the data now, while no lock is held that the broker's requests would wait for.
 	if err := sys.PathError("fsync", "", unix.Fsync(fd)); err != nil {
 		return err
 	}
+
+	// On a full disk, the steps use up reserved space, which the freed space can replace.
 	defer tr.disk.Reserve.Refill()
+
 	e := &eviction{Transfers: tr, p: p, s: s, name: s.Name(), fd: fd, bounds: bounds}
 	if interrupted {
 		return e.resume(ctx)
@@ -85,31 +97,45 @@ func (tr *Transfers) Evict(ctx context.Context, p *Partition, s Segment) error {
 	return e.run(ctx)
 }
 
-// run takes an uploaded segment through all steps of its eviction.
-func (e *eviction) run(ctx context.Context) (err error) {
+// run takes an uploaded segment through all steps of its eviction. After each step, the disk has a
+// marker that leads to the object, and the inode keeps its data for as long as it is named N.log:
+//
+//	                      the segment's inode    N.uploaded  state
+//	at first              N.log, the data        the marker  Uploaded
+//	after renameToRemote  N.remote, the data     the marker  Evicting
+//	after freeLocalData   N.remote, the marker   removed     Remote
+func (e *eviction) run(ctx context.Context) error {
 	if err := e.checkPreconditions(); err != nil {
 		return err
 	}
 	if err := e.verifyStored(ctx); err != nil {
 		return err
 	}
-	// Check again, because verifyStored can take long.
+
+	// verifyStored can take long, and the broker may have truncated the log meanwhile.
 	if reason := e.p.Evictable(e.s.Start, e.bounds); reason != "" {
 		return refuse(reason)
 	}
+
+	// Save the parts that the broker reads at startup, so that it can start during an outage.
 	pendingStartFile, err := e.writeStartFile()
 	if err != nil {
 		return err
 	}
+
+	// If dirty pages may remain after the rename, undo it. Their write-back would need the store.
 	if err := e.disk.Point("evict:leave", e.renameToRemote); err != nil {
 		return err
 	}
 	if err := e.drainDirtyPages(ctx); err != nil {
 		return cmp.Or(e.cancelEviction(e.s.File), err)
 	}
+
 	if err := e.freeLocalData(); err != nil {
 		return err
 	}
+
+	// A start file for which the disk was too full may fit now.
 	if pendingStartFile != nil {
 		e.writePendingStartFile(pendingStartFile)
 	}
@@ -122,6 +148,8 @@ func (e *eviction) checkPreconditions() error {
 	if reason := e.p.Evictable(e.s.Start, e.bounds); reason != "" {
 		return refuse(reason)
 	}
+
+	// Another hard link, such as an operator's backup, would lose its data with the truncation.
 	var st unix.Stat_t
 	if err := unix.Fstat(e.fd, &st); err != nil {
 		return sys.PathError("stat", e.name, err)
@@ -129,67 +157,91 @@ func (e *eviction) checkPreconditions() error {
 	if st.Nlink > 1 {
 		return refuse(ReasonLinked)
 	}
+
+	// After an operator has taken ownership, the previous owner may still release the marker's
+	// reference. Nothing keeps the shared object until this volume has a new one.
 	if e.s.Record.Shared() && e.renewer.pending.Load() {
 		return refuse(ReasonRenewing)
 	}
+
+	// Do not rename a file for which drainDirtyPages is bound to fail.
 	if e.writeback.mayBeDirty(f) && !e.writeback.canFlush(f) {
 		return refuse(ReasonDirtyPages)
 	}
 	return nil
 }
 
-// verifyStored confirms that the store still has the segment's object, which a cleanup job or a
-// lifecycle rule may have deleted since the upload. If the scan found the file with its marker,
-// verifyStored also compares the file with the marker's checksum, because the file may have changed
-// while tierfs was not mounted. The store request comes first, because the store may be unreachable
-// and reading the file takes long.
+// verifyStored confirms that the object can replace the local file. It catches two accidents, after
+// which it discards the marker, so that the segment is uploaded again:
+//
+//   - A cleanup job or a lifecycle rule has deleted the object since the upload.
+//   - The file has changed while tierfs was not mounted, so that its marker is outdated. A file
+//     that the scan has found with a marker is therefore compared with the marker's digest, once.
 func (e *eviction) verifyStored(ctx context.Context) error {
 	f := e.s.File
-	if f.needsCompare() {
+	if f.needsCompare() { // the comparison must see all that the broker has written
 		if err := e.writeback.flushSegment(ctx, e.p, e.s, e.fd); err != nil {
 			return err
 		}
 	}
+
 	f.mu.RLock()
 	state := f.state
 	rec := f.rec
-	before := f.changes.Load()
-	found := f.transferInfo().needsCompare
-	same := !found || f.transferInfo().compared == before+1
+	changes := f.changes.Load()
+	foundByScan := f.transferInfo().needsCompare
+	alreadyCompared := f.transferInfo().compared == changes+1
 	f.mu.RUnlock()
 	if state != Uploaded {
 		return refuse(ReasonChanged)
 	}
+
+	// Ask the store first, so that an outage does not cost a read of the whole file.
 	stored, err := e.storeCheck.checkStored(ctx, rec)
 	if errors.Is(err, objstore.ErrArchived) {
 		e.storeCheck.noteArchived(f, rec)
 	}
-	if err != nil || (stored && !found) {
-		return err // renameToRemote checks the file again
+	if err != nil {
+		return err
 	}
-	if !same {
-		if same, err = e.reader.EqualsObject(ctx, e.fd, rec, stored); err != nil {
+	if stored && !foundByScan {
+		return nil // the usual case; renameToRemote checks the file again
+	}
+
+	matches := true
+	if foundByScan && !alreadyCompared {
+		matches, err = e.reader.EqualsObject(ctx, e.fd, rec, stored)
+		if err != nil {
 			return err
 		}
 	}
+
+	// Both checks ran without the lock. Their results say nothing about newer data or a new upload.
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.state != Uploaded || f.rec != rec || f.changes.Load() != before {
+	if f.state != Uploaded || f.rec != rec || f.changes.Load() != changes {
 		return refuse(ReasonChanged)
 	}
-	why := ReasonLost
+
+	name := f.transferInfo().markerLink.name
 	switch {
-	case same && stored:
-		f.ensureTransfer().needsCompare = false
-		return nil
-	case same:
-		f.ensureTransfer().compared = before + 1
-		e.log.Error("an object is lost; the local segment is intact and will be uploaded again", "segment", f.transferInfo().markerLink.name, "upload", rec.UploadID, alert.Event())
-	default:
-		why = ReasonChanged
-		e.log.Warn("a segment does not match its marker; it will be uploaded again", "segment", f.transferInfo().markerLink.name)
+	case !matches:
+		e.log.Warn("a segment does not match its marker; it will be uploaded again", "segment", name)
+		return e.discardMarker(ReasonChanged)
+	case !stored:
+		f.ensureTransfer().compared = changes + 1 // spares a retry the comparison
+		e.log.Error("an object is lost; the local segment is intact and will be uploaded again",
+			"segment", name, "upload", rec.UploadID, alert.Event())
+		return e.discardMarker(ReasonLost)
 	}
-	if err := e.markers.tombstoneUpload("evict:tombstone", f); err != nil {
+
+	f.ensureTransfer().needsCompare = false
+	return nil
+}
+
+// discardMarker makes the segment Local, and refuses its eviction. The caller holds File.mu.
+func (e *eviction) discardMarker(why layout.Reason) error {
+	if err := e.markers.tombstoneUpload("evict:tombstone", e.s.File); err != nil {
 		return err
 	}
 	return refuse(why)
@@ -204,6 +256,9 @@ func (e *eviction) renameToRemote() error {
 		return err
 	}
 	defer unix.Close(dir)
+
+	// Save the segment's timestamps in N.uploaded. The truncation resets them, so after a crash an
+	// old segment would look new to the broker's retention.
 	var st unix.Stat_t
 	if err := unix.Fstat(e.fd, &st); err != nil {
 		return sys.PathError("stat", e.name, err)
@@ -215,6 +270,9 @@ func (e *eviction) renameToRemote() error {
 	if err != nil {
 		return err
 	}
+
+	// Until now the broker could write, link, rename or delete the file. The lock keeps that from
+	// happening between these checks and the rename.
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if reason := f.evictionBlocker(link{e.p.dir, e.name}, e.fd, st.Mtim); reason != "" {
@@ -223,6 +281,7 @@ func (e *eviction) renameToRemote() error {
 	if reason := e.p.evictionBlocker(e.s.Start, e.bounds); reason != "" {
 		return refuse(reason)
 	}
+
 	err = e.disk.Step("evict:rename", func() error {
 		return e.disk.Swap(e.p.dir, func() error {
 			return sys.Rename(dir, e.name, dir, backing.RemoteName(e.name), unix.RENAME_NOREPLACE)
@@ -232,9 +291,14 @@ func (e *eviction) renameToRemote() error {
 		return err
 	}
 	f.setState(Evicting, byOperation)
+
+	// The rename must be durable before the truncation. Otherwise a power failure could leave an
+	// N.log without its data, which the broker would take for a corrupt segment.
 	if err := e.disk.Step("evict:dirsync", func() error { return durable.SyncDir(dir) }); err != nil {
 		return err
 	}
+
+	// Without this flag, as after the error above, the next Evict treats the file as interrupted.
 	f.ensureTransfer().evicting = true
 	e.table.fileChangedLocked(f)
 	return nil
@@ -246,6 +310,7 @@ func (f *File) evictionBlocker(logLink link, fd int, mtime unix.Timespec) layout
 	if err := unix.Fstat(fd, &st); err != nil {
 		return ReasonGone
 	}
+
 	switch {
 	case f.state == Local:
 		return ReasonChanged
@@ -299,6 +364,7 @@ func (e *eviction) freeLocalData() error {
 	defer e.table.notifyAttrChange(f.handle)
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	f.ensureTransfer().evicting = false
 	if f.state != Evicting {
 		return refuse(ReasonChanged)

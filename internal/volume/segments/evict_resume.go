@@ -16,6 +16,8 @@ func (e *eviction) resume(ctx context.Context) error {
 	if err := e.keepIfLastCopy(ctx); err != nil {
 		return err
 	}
+
+	// An inode of the full size may have been interrupted before its dirty pages were drained.
 	var st unix.Stat_t
 	if err := unix.Fstat(e.fd, &st); err != nil {
 		return sys.PathError("stat", e.name, err)
@@ -25,43 +27,62 @@ func (e *eviction) resume(ctx context.Context) error {
 			return err
 		}
 	}
+
 	return e.finish()
 }
 
 // keepIfLastCopy checks that the store has the object of an interrupted file whose inode may still
 // have all the data. If the inode is the last readable copy, keepIfLastCopy makes it the segment's
 // local file again and fails with a [*Refused]. The next eviction then handles the lost object.
+//
+// For example, the machine crashes right after the rename to N.remote, and a lifecycle rule deletes
+// the object before the next mount. Finishing that eviction would destroy the only copy.
 func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 	f := e.s.File
 	f.mu.RLock()
 	rec := f.rec
 	state := f.state
 	f.mu.RUnlock()
+
 	var st unix.Stat_t
 	if err := unix.Fstat(e.fd, &st); err != nil {
 		return sys.PathError("stat", "", err)
 	}
-	if st.Size != rec.Size {
+	if st.Size != rec.Size { // the inode has no complete copy to keep
 		return nil
 	}
+
+	// An archived object cannot be read, so it is no better than a lost one.
 	stored, err := e.storeCheck.checkStored(ctx, rec)
 	why := ReasonLost
 	if errors.Is(err, objstore.ErrArchived) {
 		why = ReasonArchived
 		err = nil
 	}
-	if stored || err != nil {
+	if err != nil {
 		return err
 	}
+	if stored {
+		return nil
+	}
+
+	// In this state the right size proves nothing, because a download may have been unfinished.
 	if state == Rehydrating {
-		if complete, err := e.reader.IsLocalCopy(ctx, e.fd, rec); !complete || err != nil {
-			return refuseWithoutKey(err) // nil if the inode has no intact data to upload again
+		intact, err := e.reader.IsLocalCopy(ctx, e.fd, rec)
+		if err != nil {
+			return refuseWithoutKey(err)
 		}
-		if err := e.Rehydrate(ctx, f); err != nil {
+		if !intact {
+			return nil
+		}
+
+		if err := e.Rehydrate(ctx, f); err != nil { // an intact inode needs no download
 			return err
 		}
 		return refuse(why)
 	}
+
+	// In the state Evicting the data is untouched, and the file only needs its name back.
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.state != Evicting || f.transferInfo().evicting {
@@ -82,6 +103,8 @@ func (e *eviction) finish() error {
 	if !f.isInterrupted() {
 		return refuse(ReasonChanged)
 	}
+
+	// The rename to N.remote may not be durable yet, and must be before the truncation.
 	for _, l := range f.links {
 		if err := e.disk.Step("evict:dirsync", func() error { return e.disk.SyncDir(l.dir) }); err != nil {
 			return err

@@ -107,25 +107,18 @@ func (sc *StoreCheck) checkStored(ctx context.Context, rec marker.Marker) (bool,
 	if sc.store == nil {
 		return false, refuseUnavailable(errors.New("no store is configured"))
 	}
-	required := stored.Required()
 	if err := sc.backoffErr(); err != nil {
 		return false, refuseUnavailable(err)
 	}
+
 	// Use a reader's priority. These are small sequential requests, which may overtake uploads that
 	// take minutes.
 	wait, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), storeCheckTimeout)
 	defer cancel()
-	_, err = activeKey(wait, sc.store)
-	present := true
-	for i := 0; i < len(required) && present && err == nil; i++ {
-		present, err = sc.headObject(wait, required[i])
-	}
-	if present && err == nil && rec.Shared() {
-		present, err = sc.isUndamaged(wait, rec)
-	}
-	if present && err == nil {
-		present, err = canDecode(stored.CheckDecodable(wait, sc.store, sc.tables), stored, sc.log)
-	}
+	usable, err := sc.isUsable(wait, stored, rec)
+
+	// Only an outage starts the backoff, which stops all evictions. If an error of one object did,
+	// that object could fill the disk.
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return false, ctx.Err()
@@ -142,7 +135,38 @@ func (sc *StoreCheck) checkStored(ctx context.Context, rec marker.Marker) (bool,
 		return false, refuseUnavailable(err)
 	}
 	sc.recordResult(nil)
-	return present, nil
+	return usable, nil
+}
+
+// isUsable sends the requests of checkStored.
+func (sc *StoreCheck) isUsable(ctx context.Context, stored remote.Segment, rec marker.Marker) (bool, error) {
+	// A volume that has lost its encryption key must keep the data that it can still read.
+	if _, err := activeKey(ctx, sc.store); err != nil {
+		return false, err
+	}
+
+	for _, object := range stored.Required() {
+		present, err := sc.headObject(ctx, object)
+		if err != nil {
+			return false, err
+		}
+		if !present {
+			return false, nil
+		}
+	}
+
+	// Another replica may have found damage, and this volume may have the last good copy.
+	if rec.Shared() {
+		undamaged, err := sc.isUndamaged(ctx, rec)
+		if err != nil {
+			return false, err
+		}
+		if !undamaged {
+			return false, nil
+		}
+	}
+
+	return canDecode(stored.CheckDecodable(ctx, sc.store, sc.tables), stored, sc.log)
 }
 
 // storeReachable reports whether a request for the volume's owner object succeeds. This tells an

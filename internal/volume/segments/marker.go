@@ -98,6 +98,8 @@ func (ms *markerSteps) convertToMarker(op string, f *File, fd int) error {
 	if err := ms.checkRemoteNames(f); err != nil {
 		return err
 	}
+
+	// Keep the timestamps for the broker's retention. A rehydration has saved them already.
 	if f.state == Evicting {
 		var st unix.Stat_t
 		if err := unix.Fstat(fd, &st); err != nil {
@@ -105,6 +107,8 @@ func (ms *markerSteps) convertToMarker(op string, f *File, fd int) error {
 		}
 		f.ensureTransfer().times = sys.TimesOf(&st)
 	}
+
+	// N.uploaded is removed last, because it is the only marker while the inode is empty.
 	emptied, err := ms.writeInodeMarker(op+":empty", fd, f.rec, f.transferInfo().times)
 	switch {
 	case err == nil:

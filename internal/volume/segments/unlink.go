@@ -80,7 +80,10 @@ func (ns *Namespace) Unlink(d Dir, name string) error {
 	if err := ns.scanner.ensureDir(d); err != nil {
 		return err
 	}
+
+	// The backup's history must retain the upload before it has a tombstone.
 	ns.removals.beforeUnlink(d, name)
+
 	l, err := ns.lockName(d, name)
 	if err != nil {
 		return err
@@ -92,17 +95,20 @@ func (ns *Namespace) Unlink(d Dir, name string) error {
 	if l.file == nil {
 		return sys.Unlink(d.FD, name, 0)
 	}
-	remote := l.file.state.remoteNamed()
+
+	// Note the state and the size that the broker sees, before the unlink changes them.
 	st := l.stat
 	was := l.file.state
 	l.file.adjustStat(d.FD, l.backingName, &st)
+
 	if err := ns.unlinkLocked(l); err != nil {
 		return internalError(err)
 	}
+
 	if l.stat.Nlink == 1 {
 		ns.logBrokerDeletion(d, name, st.Size, was)
 	}
-	if remote {
+	if was.remoteNamed() {
 		ns.startFiles.Remove(d.FD, name)
 	}
 	ns.tombstoneHoleMarker(d, name)
@@ -111,34 +117,43 @@ func (ns *Namespace) Unlink(d Dir, name string) error {
 }
 
 // unlinkLocked removes one name of a locked file. If the name has the file's marker, the marker
-// becomes a tombstone.
+// becomes a tombstone, from which package deletion later deletes the object.
 func (ns *Namespace) unlinkLocked(l *lockedName) error {
 	f := l.file
+
+	// An evicting file still has its data, so it can be unlinked as an uploaded one.
 	if f.state == Evicting {
 		if err := ns.markers.undoEviction(f); err != nil {
 			return err
 		}
 		l.backingName = l.name
 	}
-	gone := false
+
+	// Of several hard links, only one has N.uploaded next to it.
+	hasMarkerFile := f.transferInfo().markerLink == l.link()
 	switch {
-	case f.state == Uploaded && f.transferInfo().markerLink == l.link():
+	case f.state == Uploaded && hasMarkerFile:
+		// The tombstone comes first. A crash then leaves a local segment, and not a marker without
+		// a file, which looks like lost data.
 		if err := ns.markers.tombstoneUpload("unlink:tombstone", f); err != nil {
 			return err
 		}
+
 	case f.state == Remote && l.stat.Nlink == 1:
+		// The inode is the marker, so one rename removes its last name and creates the tombstone.
 		if err := ns.deletions.MoveMarker("unlink:remote", l.dir.FD, l.backingName, f.rec); err != nil {
 			return err
 		}
-		gone = true
-	case f.state == Rehydrating && f.transferInfo().markerLink == l.link():
+		ns.table.removeName(f, l.link())
+		return nil
+
+	case f.state == Rehydrating && hasMarkerFile:
 		return ns.unlinkRehydrating(l)
 	}
-	if !gone {
-		unlink := func() error { return sys.Unlink(l.dir.FD, l.backingName, 0) }
-		if err := ns.disk.Step("unlink:name", unlink); err != nil {
-			return err
-		}
+
+	unlink := func() error { return sys.Unlink(l.dir.FD, l.backingName, 0) }
+	if err := ns.disk.Step("unlink:name", unlink); err != nil {
+		return err
 	}
 	ns.table.removeName(f, l.link())
 	return nil
@@ -156,6 +171,7 @@ func (ns *Namespace) unlinkRehydrating(l *lockedName) error {
 	} else {
 		ns.unlinked.retain(f)
 	}
+
 	if err := ns.disk.Step("unlink:name", func() error { return sys.Unlink(l.dir.FD, l.backingName, 0) }); err != nil {
 		ns.unlinked.unretain(f)
 		return err
@@ -164,6 +180,9 @@ func (ns *Namespace) unlinkRehydrating(l *lockedName) error {
 	if len(f.links) > 0 {
 		return nil
 	}
+
+	// Without the sync, a power failure could bring the name back without its marker. The broker's
+	// unlink has succeeded by now, so errors are only logged.
 	err := durable.SyncDir(l.dir.FD)
 	if err == nil {
 		err = ns.deletions.MoveMarker("unlink:tombstone", l.dir.FD, backing.UploadedName(l.name), f.rec)
