@@ -40,10 +40,11 @@ func (p *Policy) readsForFetches(tid uint32) bool {
 type fetchStep uint8
 
 const (
-	noStep        fetchStep = iota
-	lookupStep              // a batch header, or a batch
-	readAheadStep           // the kernel's read-ahead for a lookup
-	sendStep                // the records, or the kernel's read-ahead for them
+	noStep         fetchStep = iota
+	lookupStep               // a batch header, or a batch
+	readAheadStep            // the kernel's read-ahead for a lookup
+	beforeSendStep           // the records, while the lookup that has its own bytes waits for them
+	sendStep                 // the records, or the kernel's read-ahead for them
 )
 
 // findStep returns what the READ of a thread with the given name is for. If tierfs cannot inspect the

@@ -31,7 +31,7 @@ type facts struct {
 	// These fields describe the READ.
 	step         fetchStep
 	queued       bool          // see WithQueued
-	budget       time.Duration // what the thread of a send has left of its budget
+	budget       time.Duration // what the thread has left of its budget for sends
 	sendsFail    bool          // a send of the segment has recently failed
 	ringLimit    time.Duration // how long the thread's io_uring can spare its last worker, or 0
 	handlerWaits bool          // a request handler waits in the kernel for the same pages
@@ -41,13 +41,14 @@ type facts struct {
 type reader uint8
 
 const (
-	brokerReader    reader = iota // any other thread of the broker, or an unidentified thread
-	sendReader                    // Kafka's send, or read-ahead that is treated like one
-	essentialReader               // a startup, or a thread that never retries
-	startupReader                 // possibly a startup
-	lookupReader                  // Kafka's lookup
-	lastWorker                    // the last free worker of an io_uring
-	programReader                 // another program
+	brokerReader     reader = iota // any other thread of the broker, or an unidentified thread
+	sendReader                     // Kafka's send, or read-ahead that is treated like one
+	essentialReader                // a startup, or a thread that never retries
+	startupReader                  // possibly a startup
+	lookupReader                   // Kafka's lookup
+	beforeSendReader               // Kafka's lookup, for the records of its send
+	lastWorker                     // the last free worker of an io_uring
+	programReader                  // another program
 )
 
 // priority is the rank of a read's downloads.
@@ -67,6 +68,7 @@ const (
 	guardLookup        // as guardPages, but only while the store does not deliver
 	guardSenders       // network threads that wait for the same pages
 	guardPages         // those, and too many request handlers that wait for the same pages
+	guardSlots         // as guardPages, and the reads that need this one's borrowed slot
 	guardRing          // the workers of the thread's io_uring
 )
 
@@ -95,6 +97,9 @@ func decide(f facts) plan {
 	switch {
 	case f.step == sendStep:
 		return sendPlan(f)
+
+	case f.step == beforeSendStep:
+		return plan{reader: beforeSendReader, guard: guardSlots, delivering: f.budget, silent: f.budget}
 
 	case f.neverRetries || f.startup == certain:
 		return plan{reader: essentialReader, delivering: noLimit, silent: noLimit}

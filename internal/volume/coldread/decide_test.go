@@ -38,6 +38,10 @@ func TestDecide(t *testing.T) {
 		"a send with no timeout":     {kafka, facts{owner: broker, step: sendStep, budget: budget, timeout: noLimit}, row{normal, budget, minWait, 0, noGuard}},
 		"the read-ahead of a lookup": {kafka, facts{owner: broker, step: readAheadStep, budget: budget}, row{normal, budget, minWait, 0, noGuard}},
 
+		"a lookup before its send":  {kafka, facts{owner: broker, step: beforeSendStep, budget: handlerBudget}, row{normal, handlerBudget, handlerBudget, 0, guardSlots}},
+		"the same without a budget": {kafka, facts{owner: broker, step: beforeSendStep}, row{normal, 0, 0, 0, guardSlots}},
+		"the same during a startup": {kafka, facts{owner: broker, step: beforeSendStep, budget: budget, startup: certain}, row{normal, budget, budget, 0, guardSlots}},
+
 		"a startup":                 {kafka, facts{owner: broker, startup: certain, timeoutSet: true}, unlimited},
 		"a lookup during a startup": {kafka, facts{owner: broker, step: lookupStep, startup: certain}, unlimited},
 		"its read-ahead":            {kafka, facts{owner: broker, step: readAheadStep, startup: certain}, unlimited},

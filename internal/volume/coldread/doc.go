@@ -13,6 +13,7 @@
 //	a startup, a thread that never retries  normal    no limit      no limit        -
 //	possibly a startup                      normal    short (a)     short           no limit
 //	Kafka's lookup                          urgent    timeout       2 ms            timeout
+//	the same, for the records of its send   normal    5 s (d)       5 s (d)         -
 //	the last worker of an io_uring          normal    100 ms        100 ms          -
 //	another broker thread, unidentified     normal    short (a)     short           timeout
 //	another program                         low       no limit (b)  timeout         - (c)
@@ -21,6 +22,8 @@
 //	(a) Under Iggy, timeout.
 //	(b) timeout, if the user has set it.
 //	(c) No limit under Iggy while no server is known, because the program may be a starting one.
+//	(d) At most timeout. The lookups of one thread share that time, and wait only while a slot is
+//	    free. The lookup then succeeds without the records.
 //
 // A read ends earlier if it blocks threads that producers need: Kafka's threads that wait for the
 // same pages (threads.go), or the last worker of an io_uring (workers.go). It also does if it is beyond

@@ -98,21 +98,32 @@ func (r *coldRead) awaitSend(ctx context.Context) error {
 		return nil
 	}
 	defer p.sendWaits.Add(-1)
-	limit, end := p.budgets.begin(r.tid, min(handlerBudget, p.timeout()))
-	defer end()
-	if limit == 0 {
+
+	// The lookup has its own bytes, so a store error is not retried, and a timeout is no failure.
+	var fetchErr error
+	r.get = func(ctx context.Context) error {
+		fetchErr = r.getSend(ctx, size, failed)
 		return nil
 	}
-	wait, stop := watch(ctx, samplePeriod, r.mayWaitForSend)
-	defer stop()
-	wait, cancel := context.WithTimeout(wait, limit)
-	defer cancel()
-	err := p.opt.Cache.Prefetch(wait, r.Object, r.Off, size)
-	if err == nil && failed != nil && p.opt.Cache.Throttled() {
-		sleep.For(wait, time.Until(failed.at.Add(retryInterval)))
+	r.facts.step = beforeSendStep
+	_ = r.waitWithin(ctx, min(handlerBudget, p.timeout()))
+
+	if failed != nil && IsFinal(fetchErr) {
+		return fetchErr
 	}
-	if failed != nil && IsFinal(err) {
+	return nil
+}
+
+// getSend downloads size bytes from the READ's offset into the cache. failed is the send that the
+// client is retrying, or nil.
+func (r *coldRead) getSend(ctx context.Context, size int64, failed *failure) error {
+	cache := r.p.opt.Cache
+	if err := cache.Prefetch(ctx, r.Object, r.Off, size); err != nil {
 		return err
+	}
+
+	if failed != nil && cache.Throttled() {
+		sleep.For(ctx, time.Until(failed.at.Add(retryInterval)))
 	}
 	return nil
 }
@@ -140,16 +151,16 @@ func (r *coldRead) sendSize(failed *failure) int64 {
 	return min(size, r.Object.Size-r.Off)
 }
 
-// mayWaitForSend returns the time until the next check, or an error if the lookup must be answered
-// without the records of its send. The wait only borrows its slot, because it can end without an error.
-func (r *coldRead) mayWaitForSend(now time.Time) (time.Duration, error) {
+// beforeSendYields returns an error if the lookup must be answered without the records of its send.
+// The wait only borrows its slot, because it can end without an error.
+func (r *coldRead) beforeSendYields(now time.Time) error {
 	if r.turnedOutNoLookup() {
-		return 0, errNoLookup
+		return errNoLookup
 	}
 	if !r.p.hasSlotsFor(r.p.sendWaits.Load()) {
-		return 0, errNoSlot
+		return errNoSlot
 	}
-	return samplePeriod, r.queue(now).blocked(r.p.maxBlocked())
+	return r.queue(now).blocked(r.p.maxBlocked())
 }
 
 // turnedOutNoLookup inspects a thread again that was still running when its READ arrived, and reports

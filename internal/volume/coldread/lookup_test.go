@@ -181,6 +181,22 @@ func TestLookupWaitsForItsSend(t *testing.T) {
 	}
 }
 
+// A store error ends the wait for a send at once, and the lookup succeeds.
+func TestWaitForASendIsNotRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newFakeKafka(t)
+		k.cache.fetch = after(0)
+		k.cache.send = 1 << 20
+		k.cache.arrives = time.Second
+		k.cache.sendErr = errors.New("connection reset")
+
+		took, err := k.read(headerAt(0), 0, page)
+		if err != nil || took != time.Second || len(k.cache.awaited) != 1 {
+			t.Errorf("%v after %v; awaited %v", err, took, k.cache.awaited)
+		}
+	})
+}
+
 // A handler that has waited long for a header does not also wait for the send.
 func TestSlowLookupDoesNotWaitForItsSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -113,10 +113,11 @@ func (r *coldRead) storeDelivers() bool {
 // nextReview returns when to decide again although no limit has expired: after the short timeout, and
 // after each timeout. The cache reports the errors of a running download only when an attempt ends.
 // However, a new attempt queues behind all others, so a read of low priority is never interrupted.
+// Neither is a lookup's wait for its send, which has only one attempt.
 func (r *coldRead) nextReview(waited time.Duration) time.Duration {
 	timeout := r.p.timeout()
 	switch {
-	case r.plan.priority == low:
+	case r.plan.priority == low, r.plan.reader == beforeSendReader:
 		return noLimit
 	case waited < r.facts.short:
 		return r.facts.short
@@ -145,6 +146,8 @@ func (r *coldRead) mustYield(now time.Time) error {
 		return r.lookupYields(now)
 	case guardPages:
 		return r.pagesYield(now)
+	case guardSlots:
+		return r.beforeSendYields(now)
 	case guardSenders:
 		if r.queue(now).senders > 0 {
 			return errSenderWaits
