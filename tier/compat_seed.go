@@ -53,7 +53,13 @@ type Planting struct {
 //
 // Deprecated: Use Seeder.Seed of [Volume.Parts].
 func (v *Volume) Plant(ctx context.Context, p Planting) error {
+	mode := seed.ModeReplica
+	if p.Attach.Plan != "" {
+		mode = seed.ModeAttach
+	}
+
 	return v.parts.Seeder.Seed(ctx, seed.Request{
+		Mode: mode,
 		Name: p.Name, Shared: p.Shared, Manifest: p.Manifest, Sidecars: p.Beside, OnSegment: p.Planted,
 		Origins: p.Origins, Copy: p.Copy, Local: p.Local, Attach: p.Attach,
 	})

@@ -151,6 +151,7 @@ func (d *directory) adjust(ctx context.Context, _ *catalog.Log, r *seed.Request)
 	}
 	m.Records = records
 	*r = seed.Request{
+		Mode: seed.ModeAttach,
 		Name: d.Dir(), Manifest: m, Origins: origins, Sidecars: d.sidecars, OnSegment: d.progress.step,
 		Attach:    backing.Attachment{Plan: d.plan.ID, Digest: d.digest, End: m.Next},
 		CopySlots: d.copySlots,

@@ -98,6 +98,7 @@ func (r *run) adjust(ctx context.Context, l *catalog.Log, req *seed.Request, onS
 	o.Reserve = req.Reserve
 	o.OnSegment = onSegment
 	o.Local = map[int]func(context.Context, *os.File) error{}
+	req.Mode = seed.ModeRestore
 	req.Restore = &seed.Restoration{
 		Private: map[marker.Incarnation]storefmt.Registration{},
 		Write:   func(m *storefmt.Manifest) error { return r.rules.seed(ctx, l, m, o) },

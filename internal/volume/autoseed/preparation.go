@@ -101,6 +101,7 @@ func (s *Seeder) prepare(ctx context.Context, p *preparation) error {
 		defer releaseLarge()
 	}
 	err = p.found.SeedWith(ctx, s.opt.Volume, func(_ context.Context, l *catalog.Log, r *seed.Request) error {
+		r.Mode = seed.ModePrepare
 		r.Prepared = &p.prepared
 		r.Urgent = p.awaited
 		r.Sidecars = func(ctx context.Context, i int) (map[string][]byte, error) { return s.download(ctx, p, l, i) }

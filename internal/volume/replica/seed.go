@@ -14,6 +14,7 @@ import (
 // unusable, Seed uses other copies or ends the log before them, and updates f.
 func (f *Found) Seed(ctx context.Context, v *segments.Volume, onSegment func()) error {
 	return f.SeedWith(ctx, v, func(_ context.Context, _ *catalog.Log, r *seed.Request) error {
+		r.Mode = seed.ModeReplica
 		r.OnSegment = onSegment
 		return nil
 	})

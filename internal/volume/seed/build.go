@@ -10,7 +10,7 @@ import (
 
 // BuildOptions adapt [Seeder.Build] to a caller.
 type BuildOptions struct {
-	// Adjust changes the request for a log before each attempt.
+	// Adjust completes the request for a log before each attempt. It must set the mode.
 	Adjust func(context.Context, *catalog.Log, *Request) error
 	// Review is called with the log that the catalog has built without the unusable copies, which
 	// may have new gaps. It returns the log for the next attempt, or nil to build no directory.

@@ -2,6 +2,8 @@ package seed
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -10,8 +12,27 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
+// A Mode says what a [Request] builds. The zero value is invalid.
+type Mode string
+
+// The modes of a request.
+const (
+	// ModeReplica gives a running broker a replica of an existing partition.
+	ModeReplica Mode = "replica"
+	// ModeAttach gives a running broker a partition of a topic that an attach plan will create.
+	ModeAttach Mode = "attach"
+	// ModePrepare builds a replica that stays hidden until the broker creates its directory.
+	ModePrepare Mode = "prepare"
+	// ModeRestore continues a directory of a lost disk, in a volume that has no broker yet.
+	ModeRestore Mode = "restore"
+)
+
+// ErrInvalidRequest means that a [Request] is incomplete or contradicts itself.
+var ErrInvalidRequest = errors.New("invalid request to seed a partition")
+
 // A Request describes a partition of other volumes that is to be seeded into this volume.
 type Request struct {
+	Mode     Mode
 	Name     string             // name of the partition's directory
 	Shared   string             // key prefix of its objects, which are all shared
 	Manifest *storefmt.Manifest // the manifest that another volume wrote
@@ -35,13 +56,52 @@ type Request struct {
 	CopySlots chan struct{}
 	// Local writes local segments into the directory before it is synced. It may be nil.
 	Local func(o Options, dir int) error
-	// Attach is set for the directory of an attach plan, whose Manifest has no topic id. Such a
-	// partition is not tiered until the broker has written one.
+
+	// Attach identifies the plan in ModeAttach. Manifest then has no topic id, and the partition is
+	// not tiered until the broker has written one.
 	Attach backing.Attachment
-	// Restore is set if the volume is being restored, and so has no broker. It excludes Copy and Prepared.
-	Restore *Restoration
-	// Prepared, if it is not nil, receives the complete directory, which then stays hidden.
+	// Prepared receives the hidden directory in ModePrepare.
 	Prepared *Prepared
+	// Restore describes the lost directory in ModeRestore, which excludes Copy and Local.
+	Restore *Restoration
+}
+
+// validate fails if the request lacks what its mode needs, or has what belongs to another mode.
+func (r Request) validate() error {
+	for _, field := range []struct {
+		name  string
+		mode  Mode
+		isSet bool
+	}{
+		{"Attach", ModeAttach, r.Attach.Plan != ""},
+		{"Prepared", ModePrepare, r.Prepared != nil},
+		{"Restore", ModeRestore, r.Restore != nil},
+	} {
+		if r.Mode == field.mode && !field.isSet {
+			return r.invalid("needs " + field.name)
+		}
+		if r.Mode != field.mode && field.isSet {
+			return r.invalid("excludes " + field.name)
+		}
+	}
+
+	switch {
+	case r.Manifest == nil:
+		return r.invalid("needs Manifest")
+	case r.Origins != nil && len(r.Origins) != len(r.Manifest.Records):
+		return r.invalid("needs one origin for each segment")
+	case r.Mode != ModeRestore:
+		return nil
+	case r.Restore.Private == nil || r.Restore.Write == nil:
+		return r.invalid("needs Restore.Private and Restore.Write")
+	case r.Copy != nil || r.Local != nil: // a restore would not call them, and so omit their data
+		return r.invalid("excludes Copy and Local")
+	}
+	return nil
+}
+
+func (r Request) invalid(problem string) error {
+	return fmt.Errorf("%s: %w: mode %q %s", r.Name, ErrInvalidRequest, r.Mode, problem)
 }
 
 // A Restoration describes how a directory continues that of a lost disk. Only its shared markers get

@@ -119,20 +119,23 @@ func (s *Seeder) brokerRuns() bool {
 	return s.opt.Table.IsWritable(h)
 }
 
-// Seed seeds a partition from the objects of other volumes, so that a running broker finds the
-// data when the partition is assigned to it. It fails with [ErrExists] if a
-// directory of that name exists. After an error, nothing of the partition remains.
+// Seed builds a partition directory from objects in the store, as the request's [Mode] says. It
+// fails with [ErrInvalidRequest] before it changes anything, and with [ErrExists] if a directory is
+// in the way. After an error, nothing of the partition remains.
 func (s *Seeder) Seed(ctx context.Context, r Request) error {
-	run := newSeeding(s, r)
+	if err := r.validate(); err != nil {
+		return err
+	}
 
-	switch {
-	case r.Restore != nil:
-		return run.restore(ctx)
-	case r.Prepared != nil:
-		return run.prepare(ctx)
-	case r.Origins != nil:
-		return run.addFromOrigins(ctx)
-	default:
+	run := newSeeding(s, r)
+	switch r.Mode {
+	case ModeReplica, ModeAttach:
 		return run.add(ctx)
+	case ModePrepare:
+		return run.prepare(ctx)
+	case ModeRestore:
+		return run.restore(ctx)
+	default:
+		return r.invalid("is unknown")
 	}
 }

@@ -19,13 +19,8 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// seeding is one run of [Seeder.Seed]. Each of its four modes assigns incarnations, takes references
-// on the objects, and writes the directory:
-//
-//   - add gives a running broker a partition. A request without Origins needs nothing else.
-//   - addFromOrigins is add for a replica or an attached partition from the catalog.
-//   - prepare leaves the directory hidden until the broker creates the replica.
-//   - restore continues a directory of a lost disk, in a volume that has no broker yet.
+// seeding is one run of [Seeder.Seed]. In each [Mode], it assigns incarnations, takes references on
+// the objects, and writes the directory.
 type seeding struct {
 	Request
 	*Seeder
@@ -50,7 +45,13 @@ func newSeeding(s *Seeder, r Request) *seeding {
 }
 
 // add builds the directory, and moves it into the root.
-func (s *seeding) add(ctx context.Context) error {
+func (s *seeding) add(ctx context.Context) (err error) {
+	defer func() {
+		if err != nil {
+			s.vacate()
+		}
+	}()
+
 	if s.Attached().Exists(s.Name) {
 		return fmt.Errorf("%s: %w", s.Name, ErrExists)
 	}
@@ -69,16 +70,6 @@ func (s *seeding) add(ctx context.Context) error {
 		return errors.Join(err, refs.Abort())
 	}
 	return refs.Commit()
-}
-
-// addFromOrigins adds a directory whose objects may belong to other groups, which the volume must
-// be able to leave again after a failure.
-func (s *seeding) addFromOrigins(ctx context.Context) error {
-	err := s.add(ctx)
-	if err != nil {
-		s.vacate()
-	}
-	return err
 }
 
 // prepare builds a hidden directory for Request.Prepared. Its name may already exist in the root,
@@ -324,7 +315,7 @@ func (s *seeding) publish(ctx context.Context, staging int, replaced handle.Hand
 		s.opt.Log.Warn("a seeded partition may not be durable yet", "partition", s.Name, "err", err)
 	}
 
-	if s.Attach.Plan == "" {
+	if s.Mode != ModeAttach {
 		for _, rec := range s.manifest.Records {
 			s.seeded.Add(rec.Size)
 		}

@@ -50,7 +50,7 @@ func (s *seeding) saveOpenTransactions(ctx context.Context) error {
 // watermark of a new log is its start offset, and the leader looks up that offset on the metadata
 // thread.
 func (s *seeding) saveLogStart(ctx context.Context) error {
-	if s.Attach.Plan == "" || !s.opt.HasCache || len(s.manifest.Records) == 0 {
+	if s.Mode != ModeAttach || !s.opt.HasCache || len(s.manifest.Records) == 0 {
 		return nil
 	}
 	first := s.manifest.Records[0]

@@ -14,6 +14,7 @@ import (
 // prepare builds a hidden directory for u-1.
 func (p *seedWorld) prepare() (*seed.Prepared, error) {
 	r := p.request("u-1")
+	r.Mode = seed.ModePrepare
 	r.Prepared = &seed.Prepared{UID: os.Getuid(), GID: os.Getgid()}
 	return r.Prepared, p.v.Seeder.Seed(p.t.Context(), r)
 }

@@ -58,7 +58,7 @@ func (p *seedWorld) request(name string) seed.Request {
 	p.do(err)
 	m.Next = p.starts[2]
 	return seed.Request{
-		Name: name, Shared: storefmt.SharedKey("p", "c", "t-0"), Manifest: m,
+		Mode: seed.ModeReplica, Name: name, Shared: storefmt.SharedKey("p", "c", "t-0"), Manifest: m,
 		Sidecars: func(context.Context, int) (map[string][]byte, error) { return nil, nil },
 	}
 }
