@@ -82,7 +82,7 @@ func (tr *Transfers) Evict(ctx context.Context, p *Partition, s Segment) error {
 	}
 	defer unix.Close(fd)
 
-	// Flush the data now, while no lock is held that the broker's requests would wait for.
+	// Sync the data now, while no lock is held that the broker's requests would wait for.
 	if err := sys.PathError("fsync", "", unix.Fsync(fd)); err != nil {
 		return err
 	}
@@ -158,9 +158,7 @@ func (e *eviction) checkPreconditions() error {
 		return refuse(ReasonLinked)
 	}
 
-	// After an operator has taken ownership, the previous owner may still release the marker's
-	// reference. Nothing keeps the shared object until this volume has a new one.
-	if e.s.Record.Shared() && e.renewer.pending.Load() {
+	if e.awaitsRenewal() {
 		return refuse(ReasonRenewing)
 	}
 
@@ -387,3 +385,7 @@ func (tr *Transfers) cancelEviction(f *File) error {
 // function returns when that is done, or false if the kernel can no longer be reached. It is called
 // with no lock held.
 func (tr *Transfers) OnEvicting(f func(handle.Handle) bool) { tr.writeback.invalidateAttrs.Store(&f) }
+
+// awaitsRenewal reports whether a shared object may be unprotected. After an operator has taken
+// ownership, the previous owner may release the marker's reference before this volume has a new one.
+func (e *eviction) awaitsRenewal() bool { return e.s.Record.Shared() && e.renewer.pending.Load() }

@@ -7,6 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -52,18 +54,9 @@ func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 		return nil
 	}
 
-	// An archived object cannot be read, so it is no better than a lost one.
-	stored, err := e.storeCheck.checkStored(ctx, rec)
-	why := ReasonLost
-	if errors.Is(err, objstore.ErrArchived) {
-		why = ReasonArchived
-		err = nil
-	}
-	if err != nil {
+	why, err := e.whyKeep(ctx, rec)
+	if err != nil || why == "" {
 		return err
-	}
-	if stored {
-		return nil
 	}
 
 	// In this state the right size proves nothing, because a download may have been unfinished.
@@ -92,6 +85,22 @@ func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 		return err
 	}
 	return refuse(why)
+}
+
+// whyKeep returns why the store's object cannot replace the local data, or "" if it can.
+func (e *eviction) whyKeep(ctx context.Context, rec marker.Marker) (layout.Reason, error) {
+	if e.awaitsRenewal() {
+		return ReasonRenewing, nil
+	}
+
+	stored, err := e.storeCheck.checkStored(ctx, rec)
+	switch {
+	case errors.Is(err, objstore.ErrArchived): // it cannot be read, so it is no better than a lost one
+		return ReasonArchived, nil
+	case err != nil || stored:
+		return "", err
+	}
+	return ReasonLost, nil
 }
 
 // finish takes an interrupted file to the state Remote.

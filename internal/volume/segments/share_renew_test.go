@@ -129,3 +129,21 @@ func TestRemovedPartitionTakesNoReference(t *testing.T) {
 		})
 	}
 }
+
+func TestInterruptedEvictionAwaitsRenewal(t *testing.T) {
+	bubble(t, testInterruptedEvictionAwaitsRenewal)
+}
+
+func testInterruptedEvictionAwaitsRenewal(t *testing.T) {
+	w := replicas(t, 1, 3)[0]
+	evicting(w)
+	w.segment("t-0", 0).File.ensureTransfer().evicting = false // as if the eviction had failed
+	w.do(w.v.owned.NoteTakeover(time.Now()))
+	w.wantRefused(w.evict("t-0", 0), ReasonRenewing)
+
+	w.do(w.v.Renewer.Renew(t.Context()))
+	w.wantState("t-0", 0, Local)
+	w.remote(0)
+	w.reopen()
+	w.wantContent(w.dir("t-0"), name(0), w.logs[0])
+}
