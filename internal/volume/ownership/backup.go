@@ -50,7 +50,7 @@ func (m *Manager) protectBackup(ctx context.Context, previous storefmt.Owner) er
 		ErrNotOwner, m.name, endangered, remedy)
 }
 
-// endangeredCluster describes the cluster that the previous owner has backed up, for a message. It
+// endangeredCluster describes the cluster that the previous owner has backed up, if any. It
 // returns "" if that owner has left no backup, or one of ownCluster.
 func (m *Manager) endangeredCluster(ctx context.Context, indexes []objstore.Info, previous storefmt.Owner, ownCluster string) (string, error) {
 	endangered := ""

@@ -83,7 +83,7 @@ func (m *Manager) fork(ctx context.Context, from backing.Location, f force) erro
 	if ignoreNotFound(err) != nil {
 		return err
 	}
-	if f == forceSetting {
+	if f == forceSetting { // a setting may be stale, unlike an operator's command
 		if err := m.requireCopiedDisk(ctx, from); err != nil {
 			return err
 		}

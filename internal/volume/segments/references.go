@@ -55,7 +55,8 @@ func (rf *referenceFinder) inUse(candidates []marker.Marker) *deletion.Usage {
 	}
 	rf.blockDeletionsForHoles(usage, slices.Collect(maps.Values(dirOf)))
 
-	// The missing segment may be an attached one, so a directory's block extends to those.
+	// The missing segment may be an attached one, so also block the incarnations that are attached
+	// to a blocked directory.
 	for inc, dir := range dirOf {
 		isAttached := inc != dir
 		if isAttached && usage.Blocked(marker.Marker{Incarnation: dir}) {

@@ -23,8 +23,7 @@ import (
 )
 
 // These are the backoffs before the same segment is examined again. The backoff is longer after a
-// download has found the segment intact, so that a reader that keeps failing does not cause one
-// download after another.
+// download, so that a reader that keeps failing does not cause one download after another.
 const (
 	suspectBackoff  = time.Minute
 	verifiedBackoff = time.Hour
@@ -147,7 +146,7 @@ func (r *Repairer) examineShared(ctx context.Context, f *File, s suspicion) (lon
 
 // examinePrivate handles wrong bytes from an upload that is not shared. It has no other copy, so
 // only one cause can be repaired: a bad index, which makes reads look for batches at the wrong
-// positions of an intact object. longBackoff is set, also with an error, after a download.
+// positions of an intact object. longBackoff may be set together with an error.
 func (r *Repairer) examinePrivate(ctx context.Context, f *File, s suspicion) (longBackoff bool, err error) {
 	partition, err := r.registry.Lookup(s.rec)
 	if err != nil {

@@ -76,7 +76,7 @@ func (tr *Transfers) Verify(ctx context.Context, p *Partition, s Segment) (_ *Ve
 	}
 	u.changes = changes
 
-	// The same bytes would fail again. Read them only once they may be uploaded as they are.
+	// The same bytes would fail again. Do not read them until they may be uploaded unverified.
 	if u.failedVerification(s) {
 		if err := u.refuseIfRepairable(s); err != nil {
 			return nil, err
