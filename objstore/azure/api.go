@@ -1,72 +1,146 @@
 package azure
 
 import (
-	"context"
+	"bytes"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore/azure/form"
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/service"
+
+	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
 // apiVersion is the oldest API version with every feature that tierfs uses; the newest of these is
-// startFrom in listings. A server rejects all requests with a version that it does not know.
+// startFrom in listings. It replaces the SDK's version, which is always the latest, because a
+// server rejects all requests with a version that it does not know.
 const apiVersion = "2023-11-03"
 
-func (s *Store) containerURL() string { return s.endpointURL + "/" + s.cfg.Container }
+// expectContinue is the body size from which a request waits for 100 Continue, so that a rejection
+// arrives as a response and not as a broken connection.
+const expectContinue = 1 << 20
 
-func (s *Store) objectURL(key string) string { return s.containerURL() + "/" + url.PathEscape(key) }
-
-// request builds an unauthorized request; the sender calls authorize. body may be nil.
-func request(ctx context.Context, method, url string, body io.Reader) (*http.Request, error) {
-	req, err := http.NewRequestWithContext(ctx, method, url, body)
+// newClients creates the SDK's clients. It sends no request.
+func (s *Store) newClients(putPool, getPool *http.Transport) error {
+	put, err := s.newClient(documentTransport{wire.Client(putPool)})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	req.Header.Set("User-Agent", "tierfs")
-	req.Header.Set("x-ms-version", apiVersion)
-	return req, nil
-}
-
-// authorize sets the request's date, and adds either a bearer token or a signature over the
-// request.
-func (s *Store) authorize(req *http.Request) error {
-	req.Header.Set("x-ms-date", s.clock.now().UTC().Format(http.TimeFormat))
-	if s.tokens == nil {
-		form.Sign(req, s.cfg.Account, s.key)
-		return nil
-	}
-	token, err := s.tokens.get(req.Context())
+	get, err := s.newClient(rangeTransport{wire.Client(getPool)})
 	if err != nil {
-		return tokenError{err}
+		return err
 	}
-	req.Header.Set("Authorization", "Bearer "+token)
+	s.account, err = s.newClient(documentTransport{wire.Client(getPool)})
+	if err != nil {
+		return err
+	}
+
+	s.put = put.NewContainerClient(s.cfg.Container)
+	s.get = get.NewContainerClient(s.cfg.Container)
+	s.head = s.account.NewContainerClient(s.cfg.Container)
 	return nil
 }
 
-// roundTrip sends a request and returns the response with its whole body, which is never object
-// data. A success status other than status means that the server is not Azure.
-func (s *Store) roundTrip(c *http.Client, req *http.Request, status int) (*http.Response, []byte, error) {
-	if err := s.authorize(req); err != nil {
-		return nil, nil, err
+// newClient returns a client that sends each request once, through transport.
+func (s *Store) newClient(transport policy.Transporter) (*service.Client, error) {
+	options := &service.ClientOptions{}
+	options.Transport = transport
+	options.Retry.MaxRetries = -1 // 0 would select the SDK's default
+	options.PerCallPolicies = []policy.Policy{commonHeaders{s}}
+	options.Telemetry.ApplicationID = "tierfs"
+	options.ExpectContinueBehavior.Mode = service.ExpectContinueModeOn
+	options.ExpectContinueBehavior.ContentLengthThreshold = expectContinue
+
+	if s.cfg.AccountKey == "" { // commonHeaders adds the token
+		return service.NewClientWithNoCredential(s.endpointURL+"/", options)
 	}
-	resp, body, err := wire.Document(c, req)
-	if err == nil && resp.StatusCode != status {
-		err = errForeign
+
+	key, err := service.NewSharedKeyCredential(s.cfg.Account, s.cfg.AccountKey)
+	if err != nil {
+		return nil, errors.New("store.azure.account_key is not valid base64")
 	}
-	return resp, body, err
+	return service.NewClientWithSharedKeyCredential(s.endpointURL+"/", key, options)
 }
 
-// query is roundTrip for a GET or a HEAD.
-func (s *Store) query(ctx context.Context, c *http.Client, method, url string) (*http.Response, []byte, error) {
-	req, err := request(ctx, method, url, nil)
-	if err != nil {
-		return nil, nil, err
+// commonHeaders is the policy that sets a request's API version, date and bearer token. It runs
+// before the SDK signs the request.
+type commonHeaders struct{ store *Store }
+
+func (c commonHeaders) Do(req *policy.Request) (*http.Response, error) {
+	// The SDK keeps these names in lower case, so Header.Set would add a second header.
+	header := map[string][]string(req.Raw().Header)
+	header["x-ms-version"] = []string{apiVersion}
+	header["x-ms-date"] = []string{c.store.clock.now().UTC().Format(http.TimeFormat)}
+
+	if c.store.tokens != nil {
+		token, err := c.store.tokens.get(req.Raw().Context())
+		if err != nil {
+			return nil, sendError{tokenError{err}}
+		}
+		header["Authorization"] = []string{"Bearer " + token}
 	}
-	return s.roundTrip(c, req, http.StatusOK)
+	return req.Next()
+}
+
+// sendError marks a request that got no successful response. Any other error of the SDK means that
+// it could not decode such a response.
+type sendError struct{ error }
+
+func (e sendError) Unwrap() error { return e.error }
+
+// documentTransport sends the requests whose response is not object data. It reads the response
+// itself, because the SDK would read it without a size limit.
+type documentTransport struct{ client *http.Client }
+
+func (t documentTransport) Do(req *http.Request) (*http.Response, error) {
+	req.GetBody = nil // net/http must not resend a body, because wire watches only the first
+
+	resp, document, err := wire.Document(t.client, req)
+	if err != nil {
+		return nil, sendError{err}
+	}
+
+	resp.Body = io.NopCloser(bytes.NewReader(document))
+	return resp, nil
+}
+
+// rangeTransport sends ranged GETs, and leaves the response's body unread.
+type rangeTransport struct{ client *http.Client }
+
+func (t rangeTransport) Do(req *http.Request) (*http.Response, error) {
+	resp, err := wire.Send(t.client, req)
+	if err != nil {
+		return nil, sendError{err}
+	}
+
+	// The SDK would accept the whole object in place of the range.
+	if resp.StatusCode != http.StatusPartialContent {
+		resp.Body.Close()
+		err := fmt.Errorf("%w: a ranged GET returned %d, not 206", objstore.ErrUnsupported, resp.StatusCode)
+		return nil, sendError{wire.UnexpectedResponse{Err: err}}
+	}
+	return resp, nil
+}
+
+// value returns a field of one of the SDK's responses, or its zero value if the service omitted it.
+func value[T any](field *T) (v T) {
+	if field != nil {
+		v = *field
+	}
+	return v
+}
+
+// optional returns a parameter of one of the SDK's requests, which is omitted if it is empty.
+func optional[T ~string](parameter T) *T {
+	if parameter == "" {
+		return nil
+	}
+	return &parameter
 }
 
 // clock estimates the store's time.

@@ -1,9 +1,13 @@
 // Package azure is the backend for Azure Blob Storage.
 //
-// The package implements the few REST requests that tierfs needs, and uses the official SDK only to
-// find an identity. Every call makes a single attempt, except for one immediate retry after a clock
-// skew error or a renewal of credentials. Calls stream their data, and time out only when a
-// connection hangs.
+// Microsoft's SDK, azblob, builds and signs the requests and decodes the successful responses. It
+// runs over the transport of package wire, with its retries off. Every call makes a single attempt,
+// except for one immediate retry after a clock skew error or a renewal of credentials. Calls stream
+// their data, and time out only when a connection hangs.
+//
+// Two parts do not use azblob. Package form decodes error responses, because the SDK extracts only
+// their code, and its message repeats the whole response, which can contain a signature. The type
+// tokens caches azidentity's tokens, because the SDK's cache makes requests outlast their contexts.
 //
 // # Objects
 //
@@ -32,8 +36,6 @@
 package azure
 
 import (
-	"encoding/base64"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -41,6 +43,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/service"
 
 	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/objstore"
@@ -54,11 +59,12 @@ type Config = location.Azure
 // Store is an objstore.Store backed by a container. All methods are safe for concurrent use.
 type Store struct {
 	cfg         Config
-	endpointURL string       // URL of the account
-	put         *http.Client // Put, Delete, List: the response may take 60 s
-	get         *http.Client // GetRange, Head: the response must begin within 5 s
+	endpointURL string            // URL of the account
+	put         *container.Client // Put, Delete, List: the response may take 60 s
+	get         *container.Client // GetRange: the response must begin within 5 s
+	head        *container.Client // Head, Inspect: shares the connections of get
+	account     *service.Client   // the parent of head
 	pools       []*http.Transport
-	key         []byte  // the account key
 	tokens      *tokens // nil with an account key
 	creds       *wire.Renewable
 	clock       clock
@@ -91,14 +97,13 @@ func New(cfg Config) (*Store, error) {
 	getPool.ResponseHeaderTimeout = 5 * time.Second
 	s := &Store{
 		cfg: cfg, endpointURL: strings.TrimSuffix(cfg.Endpoint, "/"), pools: []*http.Transport{putPool, getPool},
-		put: wire.Client(putPool), get: wire.Client(getPool), creds: &wire.Renewable{}, stall: wire.StallTimeout,
+		creds: &wire.Renewable{}, stall: wire.StallTimeout,
 	}
 	if s.endpointURL == "" {
 		s.endpointURL = fmt.Sprintf("https://%s.blob.core.windows.net", cfg.Account)
 	}
-	s.key, err = base64.StdEncoding.DecodeString(cfg.AccountKey)
-	if err != nil {
-		return nil, errors.New("store.azure.account_key is not valid base64")
+	if err := s.newClients(putPool, getPool); err != nil {
+		return nil, err
 	}
 	if cfg.AccountKey == "" {
 		tokenPool, err := wire.Transport(connections, tokenTimeout)

@@ -23,6 +23,7 @@ func TestAzurite(t *testing.T) {
 		{"delete_together", deleteTogether}, {"delete_kept", deleteKept},
 		{"connections", connections}, {"probe", probe}, {"probe_unenforced", probeUnenforced},
 		{"keys", aliasedKeys}, {"archived", archivedTier}, {"permissions", permissions},
+		{"released_object", releasedObject}, {"soft_delete", softDelete},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.run(t, srv) })
 	}

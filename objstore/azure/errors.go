@@ -62,6 +62,13 @@ var codes = map[string]struct {
 // failure converts the error of a call to one of objstore's errors, with a one-line message that
 // contains no secrets.
 func (s *Store) failure(ctx context.Context, op, key string, err error) error {
+	if err == nil {
+		return nil
+	}
+	if _, ok := errors.AsType[sendError](err); !ok {
+		err = errForeign // a success with the wrong status, headers or document
+	}
+
 	return s.endpoint().Failed(ctx, op, key, err, func(err error) error {
 		if refusal, ok := errors.AsType[*wire.Refusal](err); ok {
 			text, kind := s.classify(refusal)

@@ -2,10 +2,9 @@ package azure
 
 import (
 	"context"
-	"fmt"
 	"io"
-	"net/http"
-	"strings"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure/form"
@@ -20,27 +19,18 @@ func (s *Store) GetRange(parent context.Context, key string, off, n int64) (io.R
 	}
 	r := wire.Range{Key: key, Off: off, Len: n, Stall: s.stall, Failure: s.endpoint().Failure}
 	return r.Get(parent, s.creds, func(ctx context.Context) (io.ReadCloser, error) {
-		resp, err := s.open(ctx, key, off, n)
+		options := &blob.DownloadStreamOptions{Range: blob.HTTPRange{Offset: off, Count: n}}
+		resp, err := s.get.NewBlobClient(key).DownloadStream(ctx, options)
 		if err != nil {
 			return nil, s.failure(parent, "get", key, err)
 		}
-		if resp.StatusCode != http.StatusPartialContent {
-			return resp.Body, fmt.Errorf("get %s: %w: a ranged GET returned %d, not 206", key, objstore.ErrUnsupported, resp.StatusCode)
-		}
-		return resp.Body, r.CheckResponse(resp.Header.Get("Content-Range"), resp.ContentLength)
-	})
-}
 
-func (s *Store) open(ctx context.Context, key string, off, n int64) (*http.Response, error) {
-	req, err := request(ctx, http.MethodGet, s.objectURL(key), nil)
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("x-ms-range", fmt.Sprintf("bytes=%d-%d", off, off+n-1))
-	if err := s.authorize(req); err != nil {
-		return nil, err
-	}
-	return wire.Send(s.get, req)
+		length := int64(-1) // a chunked response has none
+		if resp.ContentLength != nil {
+			length = *resp.ContentLength
+		}
+		return resp.Body, r.CheckResponse(value(resp.ContentRange), length)
+	})
 }
 
 // Head implements objstore.Store with Get Blob Properties. A 404 counts as ErrNotFound only if its
@@ -53,21 +43,20 @@ func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 }
 
 func (s *Store) headOnce(ctx context.Context, key string) (objstore.Info, error) {
-	resp, _, err := s.query(ctx, s.get, http.MethodHead, s.objectURL(key))
-	if err == nil && (resp.Header.Get("x-ms-blob-type") == "" || resp.ContentLength < 0) {
-		err = errForeign
-	}
+	resp, err := s.head.NewBlobClient(key).GetProperties(ctx, nil)
 	if err != nil {
 		return objstore.Info{}, s.failure(ctx, "head", key, err)
 	}
-	info := objstore.Info{Key: key, Size: resp.ContentLength, Archived: resp.Header.Get("x-ms-access-tier") == "Archive"}
-	info.Modified, _ = http.ParseTime(resp.Header.Get("Last-Modified")) // zero if the header is missing
-	metadata := map[string]*string{}
-	for name, values := range resp.Header {
-		if name, ok := strings.CutPrefix(strings.ToLower(name), metaPrefix); ok {
-			metadata[name] = &values[0]
-		}
+	if resp.BlobType == nil || resp.ContentLength == nil {
+		return objstore.Info{}, s.failure(ctx, "head", key, errForeign)
 	}
-	info.Metadata, info.CRC64NVME, info.HasCRC = form.ParseMetadata(metadata)
+
+	info := objstore.Info{
+		Key:      key,
+		Size:     *resp.ContentLength,
+		Modified: value(resp.LastModified).UTC(),
+		Archived: value(resp.AccessTier) == string(blob.AccessTierArchive),
+	}
+	info.Metadata, info.CRC64NVME, info.HasCRC = form.ParseMetadata(resp.Metadata)
 	return info, nil
 }

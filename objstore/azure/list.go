@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
-	"strconv"
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/azure/form"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
@@ -34,9 +30,7 @@ func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, 
 // listDelimited returns the objects and directories directly below a prefix if one response has them
 // all, and otherwise an ordinary first page.
 func (s *Store) listDelimited(ctx context.Context, prefix string) (objstore.Page, error) {
-	q := listQuery(prefix)
-	q.Set("delimiter", "/")
-	in, err := s.listPage(ctx, q)
+	in, err := s.delimitedPage(ctx, prefix, "")
 	if err != nil {
 		return objstore.Page{}, s.failure(ctx, "list", prefix, err)
 	}
@@ -73,22 +67,14 @@ func allBefore(prefix, after string) bool {
 	return after > prefix && !strings.HasPrefix(after, prefix)
 }
 
-func listQuery(prefix string) url.Values {
-	q := url.Values{"restype": {"container"}, "comp": {"list"}, "maxresults": {strconv.Itoa(objstore.PageSize)}}
-	if prefix != "" {
-		q.Set("prefix", prefix)
-	}
-	return q
-}
-
 // scan returns the first keys above after in the service's own order. A page with More is not empty.
 func (s *Store) scan(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	q := listQuery(prefix)
+	var startFrom, marker string
 	if after > prefix {
-		q.Set("startFrom", after)
+		startFrom = after
 	}
 	for {
-		in, err := s.listPage(ctx, q)
+		in, err := s.flatPage(ctx, prefix, startFrom, marker)
 		if err != nil {
 			return objstore.Page{}, s.failure(ctx, "list", prefix, err)
 		}
@@ -104,26 +90,12 @@ func (s *Store) scan(ctx context.Context, prefix, after string) (objstore.Page, 
 		if len(page.Objects) > 0 || !page.More {
 			return page, nil
 		}
-		q.Set("marker", in.Next)
-		if from := afterSiblings(in.Blobs, after); from > q.Get("startFrom") {
-			q.Set("startFrom", from)
-			q.Del("marker")
+		marker = in.Next
+		if from := afterSiblings(in.Blobs, after); from > startFrom {
+			startFrom = from
+			marker = ""
 		}
 	}
-}
-
-// listPage requests one page of a listing. A response that is not a listing is an error, so that it
-// is not mistaken for an empty listing.
-func (s *Store) listPage(ctx context.Context, q url.Values) (form.Listing, error) {
-	_, body, err := s.query(ctx, s.put, http.MethodGet, s.containerURL()+"?"+strings.ReplaceAll(q.Encode(), "+", "%20"))
-	if err != nil {
-		return form.Listing{}, err
-	}
-	l, err := form.ParseListing(body)
-	if err != nil {
-		return l, errForeign
-	}
-	return l, nil
 }
 
 // Delete implements objstore.Store with concurrent Delete Blob requests, one per key. The service's
@@ -139,10 +111,7 @@ func (s *Store) Delete(ctx context.Context, keys ...string) error {
 
 func (s *Store) deleteOne(ctx context.Context, key string) error {
 	err := s.creds.Try(func() error {
-		req, err := request(ctx, http.MethodDelete, s.objectURL(key), nil)
-		if err == nil {
-			_, _, err = s.roundTrip(s.put, req, http.StatusAccepted)
-		}
+		_, err := s.put.NewBlobClient(key).Delete(ctx, nil)
 		return s.failure(ctx, "delete", key, err)
 	})
 	if errors.Is(err, objstore.ErrNotFound) {

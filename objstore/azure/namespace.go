@@ -113,10 +113,9 @@ func (s *Store) inByteOrder(ctx context.Context, prefix, after string, scanned o
 
 // lowSiblings returns the prefixes that cover the low siblings of a directory.
 func (s *Store) lowSiblings(ctx context.Context, dir string) (prefixes []string, _ error) {
-	q := listQuery(dir)
-	q.Set("delimiter", "/")
+	marker := ""
 	for {
-		in, err := s.listPage(ctx, q)
+		in, err := s.delimitedPage(ctx, dir, marker)
 		if err != nil {
 			return nil, s.failure(ctx, "list", dir, err)
 		}
@@ -129,7 +128,7 @@ func (s *Store) lowSiblings(ctx context.Context, dir string) (prefixes []string,
 		if in.Next == "" {
 			return prefixes, nil
 		}
-		q.Set("marker", in.Next)
+		marker = in.Next
 	}
 }
 

@@ -1,13 +1,15 @@
 package azure
 
 import (
+	"bytes"
 	"context"
-	"encoding/base64"
 	"encoding/binary"
 	"fmt"
-	"io"
-	"net/http"
 	"strings"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
 
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure/form"
@@ -15,13 +17,6 @@ import (
 
 // maxBlob is the size limit of a Put Blob.
 const maxBlob = 5000 << 20
-
-// expectContinue is the body size from which a request waits for 100 Continue, so that a rejection
-// arrives as a response and not as a broken connection.
-const expectContinue = 1 << 20
-
-// metaPrefix is the prefix of metadata headers.
-const metaPrefix = "x-ms-meta-"
 
 // Put implements objstore.Store with one Put Blob. If a conditional Put has no clear result, a Head
 // decides: a rejection can appear as a broken connection, and after a lost response the retry fails
@@ -43,51 +38,36 @@ func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts ob
 func (s *Store) putOnce(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
 	r := body.Reader()
 	defer r.Close() // the transport may still be reading
-	req, err := s.upload(ctx, key, body, r, opts)
-	var resp *http.Response
-	if err == nil {
-		resp, _, err = s.roundTrip(s.put, req, http.StatusCreated)
+
+	resp, err := s.put.NewBlockBlobClient(key).Upload(ctx, r, uploadOptions(body, opts))
+	if err != nil {
+		if r.Err() != nil && ctx.Err() == nil { // the source failed, not the store
+			return fmt.Errorf("put %s: %w", key, r.Err())
+		}
+		return s.failure(ctx, "put", key, err)
 	}
-	if err != nil && r.Err() != nil && ctx.Err() == nil {
-		return fmt.Errorf("put %s: %w", key, r.Err())
-	}
-	if err == nil && resp.Header.Get("x-ms-version-id") != "" {
+
+	if resp.VersionID != nil {
 		s.versioned.Store(true)
 	}
-	if err == nil && resp.Header.Get("x-ms-content-crc64") == req.Header.Get("x-ms-content-crc64") {
+	if bytes.Equal(resp.ContentCRC64, binary.LittleEndian.AppendUint64(nil, body.CRC64NVME)) {
 		objstore.Confirm(ctx)
 	}
-	return s.failure(ctx, "put", key, err)
+	return nil
 }
 
-// upload builds a Put Blob request.
-func (s *Store) upload(ctx context.Context, key string, body objstore.Body, r io.Reader, opts objstore.PutOptions) (*http.Request, error) {
-	if body.Size == 0 {
-		r = http.NoBody
-	}
-	req, err := request(ctx, http.MethodPut, s.objectURL(key), r)
-	if err != nil {
-		return nil, err
-	}
-	req.ContentLength = body.Size
-	h := req.Header
-	h.Set("Content-Type", "application/octet-stream")
-	h.Set("x-ms-blob-type", "BlockBlob")
-	checksum := binary.LittleEndian.AppendUint64(nil, body.CRC64NVME)
-	h.Set("x-ms-content-crc64", base64.StdEncoding.EncodeToString(checksum))
-	for name, value := range form.Metadata(opts.Metadata, body.CRC64NVME) {
-		h.Set(metaPrefix+name, *value)
-	}
-	if opts.StorageClass != "" {
-		h.Set("x-ms-access-tier", opts.StorageClass)
+func uploadOptions(body objstore.Body, opts objstore.PutOptions) *blockblob.UploadOptions {
+	options := &blockblob.UploadOptions{
+		Metadata: form.Metadata(opts.Metadata, body.CRC64NVME),
+		Tier:     optional(blob.AccessTier(opts.StorageClass)),
+		// To compute the checksum itself, the SDK would read the whole body into memory.
+		TransactionalValidation: blob.TransferValidationTypeCRC64(body.CRC64NVME),
 	}
 	if opts.IfAbsent {
-		h.Set("If-None-Match", "*")
+		absent := &blob.ModifiedAccessConditions{IfNoneMatch: new(azcore.ETagAny)}
+		options.AccessConditions = &blob.AccessConditions{ModifiedAccessConditions: absent}
 	}
-	if body.Size >= expectContinue {
-		h.Set("Expect", "100-continue")
-	}
-	return req, nil
+	return options
 }
 
 // checkKey extends objstore.CheckKey to reject keys that the service silently changes: it turns a

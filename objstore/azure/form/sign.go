@@ -20,7 +20,7 @@ var signedHeaders = []string{
 }
 
 // Sign signs a request with an account key. All other headers, including x-ms-date, must already be
-// set.
+// set. It is for requests that are made without the SDK, such as those of package azuretest.
 func Sign(req *http.Request, account string, key []byte) {
 	lines := []string{req.Method}
 	for _, name := range signedHeaders {
