@@ -92,7 +92,8 @@ func (s *Store) insert(ctx context.Context, p *upload, r io.Reader) (*http.Reque
 		return nil, err
 	}
 	boundary := rand.Text() // occurs in an object with a probability of about 2^-128
-	head := fmt.Sprintf("--%s\r\nContent-Type: application/json\r\n\r\n%s\r\n--%[1]s\r\nContent-Type: %s\r\n\r\n", boundary, description, o.ContentType)
+	head := "--" + boundary + "\r\nContent-Type: application/json\r\n\r\n" + string(description)
+	head += "\r\n--" + boundary + "\r\nContent-Type: " + o.ContentType + "\r\n\r\n"
 	tail := "\r\n--" + boundary + "--\r\n"
 	q := url.Values{"uploadType": {"multipart"}, "name": {p.key}, "prettyPrint": {"false"}}
 	if p.opts.IfAbsent {
