@@ -7,7 +7,8 @@ SHELL := /bin/bash
 VERSION ?= $(file <cmd/tierfs/VERSION)
 # -trimpath lets clones in different directories share the build cache.
 export GOFLAGS := $(GOFLAGS) -trimpath
-GOFLAGS_BUILD := -ldflags "-s -w -X main.version=$(VERSION)"
+# grpcnotrace saves 15 MB. See the package comment of objstore/gcs.
+GOFLAGS_BUILD := -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION)"
 
 # The build tags of the slower tests. See scripts/test.sh.
 SUITES := ci,nightly

@@ -1,51 +1,99 @@
 package gcs
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/url"
-	"strings"
 
+	"google.golang.org/api/googleapi"
+	"google.golang.org/api/option"
+	"google.golang.org/api/storage/v1"
+
+	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/gcs/form"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// escape encodes a name, including its slashes, as one segment of a URL path.
-func escape(name string) string { return strings.ReplaceAll(url.QueryEscape(name), "+", "%20") }
+const userAgent = "tierfs"
 
-// bucketURL returns the bucket's URL in the JSON API.
-func (s *Store) bucketURL() string { return s.cfg.Endpoint + "/storage/v1/b/" + escape(s.cfg.Bucket) }
+// newService returns Google's client for a pool of connections. The client neither searches for
+// credentials nor retries.
+func newService(ctx context.Context, endpoint string, pool *http.Transport) (*storage.Service, error) {
+	service, err := storage.NewService(ctx,
+		option.WithEndpoint(endpoint+"/storage/v1/"),
+		option.WithHTTPClient(&http.Client{Transport: transport{wire.Client(pool)}}),
+		option.WithLogger(slog.New(slog.DiscardHandler)), // the default logger would log tokens
+	)
+	if err != nil {
+		return nil, fmt.Errorf("create the Cloud Storage client: %w", oneLineError{err})
+	}
 
-func (s *Store) objectURL(key string) string { return s.bucketURL() + "/o/" + escape(key) }
+	service.UserAgent = userAgent
+	return service, nil
+}
 
-// request builds an authorized request. body may be nil.
-func (s *Store) request(ctx context.Context, method, url string, body io.Reader) (*http.Request, error) {
-	req, err := http.NewRequestWithContext(ctx, method, url, body)
+// transport sends the requests of Google's client. It checks each document first, because the
+// client would take an error with status 200 for an empty listing or a successful deletion.
+type transport struct{ client *http.Client }
+
+func (t transport) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.URL.Query().Get("alt") == "media" { // object data is streamed
+		return wire.Send(t.client, req)
+	}
+
+	resp, document, err := wire.Document(t.client, req)
 	if err != nil {
 		return nil, err
 	}
-	req.Header.Set("User-Agent", "tierfs")
-	return req, s.creds.authorize(req)
+
+	check := form.CheckKind
+	if req.Method == http.MethodDelete {
+		check = form.CheckNothing
+	}
+	if err := check(document); err != nil {
+		return nil, wire.UnexpectedResponse{Err: err}
+	}
+
+	resp.Body = io.NopCloser(bytes.NewReader(document))
+	return resp, nil
 }
 
-// getResource fetches a JSON resource and decodes it into v, a pointer to a type of package form.
-func (s *Store) getResource(ctx context.Context, c *http.Client, url string, v any) error {
-	req, err := s.request(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return err
-	}
-	return roundTrip(c, req, func(b []byte) error { return form.Parse(b, v) })
+// resourceCall is a request of Google's client for a resource of type R.
+type resourceCall[R any] interface {
+	Header() http.Header
+	Do(...googleapi.CallOption) (*R, error)
 }
 
-// roundTrip sends a request and passes the response body, which is never object data, to parse.
-func roundTrip(c *http.Client, req *http.Request, parse func([]byte) error) error {
-	_, b, err := wire.Document(c, req)
-	if err != nil {
-		return err
+// getResource authorizes and sends a call that has the context ctx. The transport cannot authorize
+// it: once ctx has ended, the client discards the error that blames the token server.
+func getResource[R any](ctx context.Context, creds *credentials, call resourceCall[R]) (*R, error) {
+	if err := creds.authorize(ctx, call.Header()); err != nil {
+		return nil, err
 	}
-	if err := parse(b); err != nil {
-		return wire.UnexpectedResponse{Err: err}
+
+	resource, err := call.Do()
+	_, fromTransport := errors.AsType[*url.Error](err)
+	if err == nil || fromTransport || ctx.Err() != nil {
+		return resource, err
 	}
-	return nil
+	return nil, undecodable(err)
+}
+
+// undecodable returns the error for a resource with a malformed field.
+func undecodable(err error) error {
+	const problem = "store.gcs.endpoint: the response is not from Cloud Storage"
+	return wire.UnexpectedResponse{Err: fmt.Errorf("%w: %s: %w", objstore.ErrConfig, problem, oneLineError{err})}
+}
+
+// value returns a field of a resource, or its zero value if the service omitted it.
+func value[T any](field *T) (v T) {
+	if field != nil {
+		v = *field
+	}
+	return v
 }

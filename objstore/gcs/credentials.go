@@ -140,7 +140,7 @@ type grant struct{ authorization, quotaProject string }
 
 // authorize adds the authorization headers, or fails with a credentialsError. It returns when the
 // request's context ends; a search or fetch in flight continues for other requests.
-func (c *credentials) authorize(r *http.Request) error {
+func (c *credentials) authorize(ctx context.Context, header http.Header) error {
 	if c.find == nil {
 		return nil
 	}
@@ -150,13 +150,13 @@ func (c *credentials) authorize(r *http.Request) error {
 			return res.Err
 		}
 		g := res.Val.(grant)
-		r.Header.Set("Authorization", g.authorization)
+		header.Set("Authorization", g.authorization)
 		if g.quotaProject != "" {
-			r.Header.Set("X-Goog-User-Project", g.quotaProject)
+			header.Set("X-Goog-User-Project", g.quotaProject)
 		}
 		return nil
-	case <-r.Context().Done():
-		return credentialsError{context.Cause(r.Context()), c.source(), c.origin}
+	case <-ctx.Done():
+		return credentialsError{context.Cause(ctx), c.source(), c.origin}
 	}
 }
 

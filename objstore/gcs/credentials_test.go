@@ -132,7 +132,8 @@ func TestSecretsLogged(t *testing.T) {
 	s, err := gcs.New(t.Context(), gcs.Config{Bucket: c.store.Bucket(nil), Endpoint: c.URL, CAFile: c.ca, CredentialsFile: c.account(t, "a")})
 	if err == nil {
 		err = s.Put(t.Context(), "k", body(7, 1000), absent)
-		s.Close()
+		_, headErr := s.Head(t.Context(), "k") // unlike Put, it uses Google's client
+		err = errors.Join(err, headErr, s.Close())
 	}
 	os.Stdout, os.Stderr = stdout, stderr
 	printed, readErr := os.ReadFile(log.Name())

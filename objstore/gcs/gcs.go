@@ -1,9 +1,18 @@
 // Package gcs is the backend for Google Cloud Storage.
 //
-// The package implements the six JSON API requests that tierfs needs, and uses Google's library
-// cloud.google.com/go/auth only for credentials. Every call makes a single attempt, except for one
-// immediate retry after a renewal of credentials. Calls stream their data, and time out only when a
-// connection hangs.
+// Google's generated JSON client makes all requests but the upload, over the transport of package
+// wire, and cloud.google.com/go/auth supplies the credentials. Every call makes a single attempt,
+// except for one immediate retry after a renewal of credentials. Calls stream their data, and time
+// out only when a connection hangs.
+//
+// The client adds 3.2 MB to the stripped binary with the build tag grpcnotrace, which the releases
+// use, and 18.1 MB without it. It imports gRPC, whose debug pages execute templates, and those make
+// the linker keep the unused methods of all packages.
+//
+// The package builds the upload request itself, because the client streams without a
+// Content-Length, and ends the multipart body properly even if the source fails. Only the checksum
+// would then keep half an object out of the bucket. TestUploadOfGoogleClient shows both, and that
+// the two requests otherwise agree.
 //
 // An object is uploaded in a single request with an exact length and the CRC-32C of its bytes, so
 // the store rejects a corrupted or truncated upload. The store does not support CRC-64/NVME. Unless
@@ -26,6 +35,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/api/storage/v1"
+
 	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/location"
@@ -40,9 +51,10 @@ const defaultEndpoint = "https://storage.googleapis.com"
 // Store is an objstore.Store backed by a bucket. All methods are safe for concurrent use.
 type Store struct {
 	cfg   Config
-	where string       // endpoint for messages
-	put   *http.Client // Put, Delete, List: the response may take 60 s
-	get   *http.Client // GetRange, Head: the response must begin within 5 s
+	where string           // endpoint for messages
+	put   *http.Client     // Put: the response may take 60 s
+	list  *storage.Service // List, Delete: shares the connections of put
+	get   *storage.Service // GetRange, Head, Inspect: the response must begin within 5 s
 	pools []*http.Transport
 	creds *credentials
 	stall time.Duration // a body fails after this long without a byte
@@ -53,7 +65,7 @@ var _ objstore.Inspector = (*Store)(nil)
 
 // New returns the store for cfg. It validates the settings, reads the credentials file if one is
 // configured, and sends no request. Close releases idle connections.
-func New(_ context.Context, cfg Config) (*Store, error) {
+func New(ctx context.Context, cfg Config) (*Store, error) {
 	if cfg.Endpoint == "" {
 		cfg.Endpoint = defaultEndpoint
 	}
@@ -75,9 +87,19 @@ func New(_ context.Context, cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	list, err := newService(ctx, cfg.Endpoint, putPool)
+	if err != nil {
+		return nil, err
+	}
+	get, err := newService(ctx, cfg.Endpoint, getPool)
+	if err != nil {
+		return nil, err
+	}
+
 	return &Store{
 		cfg: cfg, where: strings.TrimPrefix(cfg.Endpoint, "https://"), creds: creds, stall: wire.StallTimeout,
-		put: wire.Client(putPool), get: wire.Client(getPool), pools: []*http.Transport{putPool, getPool, tokenPool},
+		put: wire.Client(putPool), list: list, get: get, pools: []*http.Transport{putPool, getPool, tokenPool},
 	}, nil
 }
 
@@ -93,7 +115,9 @@ func check(c *Config) error {
 	if err != nil || strings.Trim(u.Path, "/") != "" {
 		return errors.New("store.gcs.endpoint must have no path")
 	}
-	c.Endpoint = u.Scheme + "://" + u.Host
+
+	// String escapes the zone of an IPv6 address. Google's client panics on a malformed URL.
+	c.Endpoint = (&url.URL{Scheme: u.Scheme, Host: u.Host}).String()
 	return nil
 }
 

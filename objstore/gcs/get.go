@@ -2,10 +2,14 @@ package gcs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
+	"time"
+
+	"google.golang.org/api/storage/v1"
 
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/gcs/form"
@@ -33,12 +37,12 @@ func (s *Store) GetRange(parent context.Context, key string, off, n int64) (io.R
 }
 
 func (s *Store) media(ctx context.Context, key string, off, n int64) (*http.Response, error) {
-	req, err := s.request(ctx, http.MethodGet, s.objectURL(key)+"?alt=media", nil)
-	if err != nil {
+	call := s.get.Objects.Get(s.cfg.Bucket, key).Context(ctx)
+	call.Header().Set("Range", fmt.Sprintf("bytes=%d-%d", off, off+n-1))
+	if err := s.creds.authorize(ctx, call.Header()); err != nil {
 		return nil, err
 	}
-	req.Header.Set("Range", fmt.Sprintf("bytes=%d-%d", off, off+n-1))
-	return wire.Send(s.get, req)
+	return call.Download()
 }
 
 // Head implements objstore.Store. Modified is the time of the upload.
@@ -50,14 +54,18 @@ func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 }
 
 func (s *Store) headOnce(ctx context.Context, key string) (objstore.Info, error) {
-	var o form.Object
-	if err := s.getResource(ctx, s.get, s.objectURL(key)+"?prettyPrint=false", &o); err != nil {
+	o, err := getResource(ctx, s.creds, s.get.Objects.Get(s.cfg.Bucket, key).Context(ctx))
+	if err != nil {
 		return objstore.Info{}, s.failure(ctx, "head", key, err)
 	}
 	if o.Name != key {
 		return objstore.Info{}, fmt.Errorf("head %s: %w: the response describes %q", key, objstore.ErrTransient, o.Name)
 	}
-	info := objstore.Info{Key: key, Size: o.Size, Modified: o.Created}
+
+	info, err := infoOf(o)
+	if err != nil {
+		return objstore.Info{}, s.failure(ctx, "head", key, err)
+	}
 	for k, v := range o.Metadata {
 		if k == form.SumsKey {
 			continue
@@ -67,14 +75,28 @@ func (s *Store) headOnce(ctx context.Context, key string) (objstore.Info, error)
 		}
 		info.Metadata[strings.ToLower(k)] = v
 	}
+
 	put, ok := form.ParseSums(o.Metadata)
-	if !ok || o.CRC32C == "" { // not uploaded by tierfs, or the store keeps no CRC
+	if !ok || o.Crc32c == "" { // not uploaded by tierfs, or the store keeps no CRC
 		return info, nil
 	}
-	if want := form.EncodeCRC32C(put.CRC32C); o.CRC32C != want {
-		return objstore.Info{}, fmt.Errorf("head %s: %w: the stored object has CRC-32C %s, not %s", key, objstore.ErrChecksum, wire.OneLine(o.CRC32C), want)
+	if want := form.EncodeCRC32C(put.CRC32C); o.Crc32c != want {
+		return objstore.Info{}, fmt.Errorf("head %s: %w: the stored object has CRC-32C %s, not %s", key, objstore.ErrChecksum, wire.OneLine(o.Crc32c), want)
 	}
 	info.CRC64NVME = put.CRC64NVME
 	info.HasCRC = true
 	return info, nil
+}
+
+// infoOf returns an object's key, size and time. The time is zero if the service omits it.
+func infoOf(o *storage.Object) (objstore.Info, error) {
+	if o == nil {
+		return objstore.Info{}, undecodable(errors.New("an object is null"))
+	}
+
+	created, err := time.Parse(time.RFC3339, o.TimeCreated)
+	if err != nil && o.TimeCreated != "" {
+		return objstore.Info{}, undecodable(err)
+	}
+	return objstore.Info{Key: o.Name, Size: int64(o.Size), Modified: created}, nil
 }

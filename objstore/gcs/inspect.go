@@ -9,9 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/api/storage/v1"
+
 	"github.com/tierfs/tierfs/internal/base/lifecycle"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/gcs/form"
 )
 
 // Inspect implements objstore.Inspector. It warns about versioning, retention, soft delete, a
@@ -23,25 +24,25 @@ func (s *Store) Inspect(ctx context.Context, prefix string) []string {
 		return nil
 	}
 	var warnings []string
-	settled := slices.ContainsFunc(b.Lifecycle.Rules, func(rule lifecycleRule) bool {
+	settled := slices.ContainsFunc(rulesOf(b), func(rule lifecycleRule) bool {
 		return deletesVersions(rule, prefix)
 	})
-	if b.Versioning.Enabled && !settled {
+	if value(b.Versioning).Enabled && !settled {
 		warnings = append(warnings, "the bucket is versioned: deleted objects are billed until a lifecycle rule deletes noncurrent versions")
 	}
-	if n := b.RetentionPolicy.Seconds; n > 0 {
+	if n := value(b.RetentionPolicy).RetentionPeriod; n > 0 {
 		warnings = append(warnings, fmt.Sprintf("the bucket has a retention policy: objects cannot be deleted or replaced for %v", time.Duration(n)*time.Second))
 	}
 	if b.DefaultEventBasedHold {
 		warnings = append(warnings, "the bucket puts a hold on each new object: objects cannot be deleted or replaced")
 	}
-	if n := b.SoftDeletePolicy.Seconds; n > 0 {
+	if n := value(b.SoftDeletePolicy).RetentionDurationSeconds; n > 0 {
 		warnings = append(warnings, fmt.Sprintf("the bucket has soft delete: deleted objects are billed for %v", time.Duration(n)*time.Second))
 	}
-	if b.HierarchicalNamespace.Enabled {
+	if value(b.HierarchicalNamespace).Enabled {
 		warnings = append(warnings, "the bucket has a hierarchical namespace: folders are left behind when their objects are deleted")
 	}
-	for _, rule := range harmful(b.Lifecycle.Rules) {
+	for _, rule := range harmful(rulesOf(b)) {
 		if rule.Touches(prefix) && !slices.Contains(warnings, rule.Warning()) {
 			warnings = append(warnings, rule.Warning())
 		}
@@ -49,29 +50,24 @@ func (s *Store) Inspect(ctx context.Context, prefix string) []string {
 	return warnings
 }
 
-// bucketResource is form.Bucket with more conditions of the lifecycle rules. The type of form.Rule's
-// conditions is released, and cannot get further fields.
-type bucketResource struct {
-	form.Bucket
-	Lifecycle struct {
-		Rules []lifecycleRule `json:"rule"`
-	} `json:"lifecycle"`
-}
-
-// lifecycleRule has the service's field names, which the JSON decoder matches in any case.
+// lifecycleRule is a lifecycle rule of a bucket, without parts that can be nil.
 type lifecycleRule struct {
-	Action    struct{ Type string }
-	Condition struct {
-		IsLive                                                              *bool // nil matches both live and noncurrent versions
-		Age, NumNewerVersions, DaysSinceNoncurrentTime, DaysSinceCustomTime int64
-		CreatedBefore, NoncurrentTimeBefore, CustomTimeBefore               string
-		MatchesPrefix, MatchesSuffix, MatchesStorageClass                   []string
-	}
+	Action    storage.BucketLifecycleRuleAction
+	Condition storage.BucketLifecycleRuleCondition
 }
 
-func (s *Store) bucket(ctx context.Context) (b bucketResource, err error) {
+func rulesOf(b *storage.Bucket) (rules []lifecycleRule) {
+	for _, entry := range value(b.Lifecycle).Rule {
+		rule := value(entry)
+		rules = append(rules, lifecycleRule{value(rule.Action), value(rule.Condition)})
+	}
+	return rules
+}
+
+func (s *Store) bucket(ctx context.Context) (b *storage.Bucket, err error) {
 	err = objstore.RetryThrottled(ctx, func() error {
-		return s.failure(ctx, "inspect", "", s.getResource(ctx, s.get, s.bucketURL()+"?prettyPrint=false", &b))
+		b, err = getResource(ctx, s.creds, s.get.Buckets.Get(s.cfg.Bucket).Context(ctx))
+		return s.failure(ctx, "inspect", "", err)
 	})
 	return b, err
 }
@@ -83,7 +79,10 @@ func (s *Store) LifecycleRules(ctx context.Context) ([]lifecycle.Rule, error) {
 	if errors.Is(err, objstore.ErrAuth) {
 		return nil, fmt.Errorf("%w: the credentials lack storage.buckets.get", objstore.ErrAuth)
 	}
-	return harmful(b.Lifecycle.Rules), err
+	if err != nil {
+		return nil, err
+	}
+	return harmful(rulesOf(b)), nil
 }
 
 // harmful returns the rules that delete live objects, one for each of their prefixes. A change of
@@ -95,7 +94,7 @@ func harmful(all []lifecycleRule) (rules []lifecycle.Rule) {
 		if rule.Action.Type != "Delete" || onlyNoncurrent(rule) || customTime {
 			continue
 		}
-		r := lifecycle.Rule{Name: strconv.Itoa(i + 1), After: lifecycle.Days(c.Age), Conditional: conditional(rule)}
+		r := lifecycle.Rule{Name: strconv.Itoa(i + 1), After: lifecycle.Days(value(c.Age)), Conditional: conditional(rule)}
 		for _, prefix := range prefixesOf(rule) {
 			r.Prefix = prefix
 			rules = append(rules, r)

@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
-	"strconv"
 	"strings"
+
+	"google.golang.org/api/storage/v1"
 
 	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/gcs/form"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
@@ -34,58 +32,65 @@ func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, 
 // listDelimited returns the objects and directories directly below a prefix if one response has them
 // all, and otherwise an ordinary first page.
 func (s *Store) listDelimited(ctx context.Context, prefix string) (objstore.Page, error) {
-	q := url.Values{
-		"prefix": {prefix}, "delimiter": {"/"}, "maxResults": {strconv.Itoa(objstore.PageSize)}, "prettyPrint": {"false"},
-		"fields": {"kind,nextPageToken,prefixes,items(name,size,timeCreated)"},
-	}
-	var in struct {
-		form.Listing
-		Prefixes []string `json:"prefixes"`
-	}
-	if err := s.getResource(ctx, s.put, s.bucketURL()+"/o?"+q.Encode(), &in); err != nil {
+	call := s.list.Objects.List(s.cfg.Bucket).Prefix(prefix).Delimiter("/").MaxResults(objstore.PageSize)
+	entries, next, err := s.listPage(ctx, call)
+	if err != nil {
 		return objstore.Page{}, s.failure(ctx, "list", prefix, err)
 	}
-	if in.Next != "" {
+	if next != "" {
 		return s.listOnce(ctx, prefix, "", objstore.PageSize)
-	}
-	var entries []objstore.Info
-	for _, o := range in.Items {
-		entries = append(entries, objstore.Info{Key: o.Name, Size: o.Size, Modified: o.Created})
-	}
-	for _, dir := range in.Prefixes {
-		entries = append(entries, objstore.Info{Key: dir})
 	}
 	return objstore.Page{Objects: delimiter.Sorted(prefix, entries)}, nil
 }
 
 // listOnce makes one request, and further requests only while the pages are empty.
 func (s *Store) listOnce(ctx context.Context, prefix, after string, size int) (objstore.Page, error) {
-	q := url.Values{
-		"prefix": {prefix}, "startOffset": {after}, "maxResults": {strconv.Itoa(size)}, "prettyPrint": {"false"},
-		"fields": {"kind,nextPageToken,items(name,size,timeCreated)"},
-	}
+	call := s.list.Objects.List(s.cfg.Bucket).Prefix(prefix).StartOffset(after).MaxResults(int64(size))
 	for {
-		var in form.Listing
-		if err := s.getResource(ctx, s.put, s.bucketURL()+"/o?"+q.Encode(), &in); err != nil {
+		entries, next, err := s.listPage(ctx, call)
+		if err != nil {
 			return objstore.Page{}, s.failure(ctx, "list", prefix, err)
 		}
-		page := objstore.Page{More: in.Next != ""}
+		page := objstore.Page{More: next != ""}
 		last := after
-		for _, o := range in.Items {
-			if o.Name <= after || !strings.HasPrefix(o.Name, prefix) {
+		for _, o := range entries {
+			if o.Key <= after || !strings.HasPrefix(o.Key, prefix) {
 				continue
 			}
-			if o.Name <= last {
-				return objstore.Page{}, fmt.Errorf("list %s: %w: keys are not in ascending order: %q after %q", prefix, objstore.ErrUnsupported, o.Name, last)
+			if o.Key <= last {
+				return objstore.Page{}, fmt.Errorf("list %s: %w: keys are not in ascending order: %q after %q", prefix, objstore.ErrUnsupported, o.Key, last)
 			}
-			last = o.Name
-			page.Objects = append(page.Objects, objstore.Info{Key: o.Name, Size: o.Size, Modified: o.Created})
+			last = o.Key
+			page.Objects = append(page.Objects, o)
 		}
 		if len(page.Objects) > 0 || !page.More {
 			return page, nil
 		}
-		q.Set("pageToken", in.Next)
+		call.PageToken(next)
 	}
+}
+
+// listPage requests one page. It returns the objects, followed by the directories if the call has a
+// delimiter, and the token of the next page or "".
+func (s *Store) listPage(ctx context.Context, call *storage.ObjectsListCall) ([]objstore.Info, string, error) {
+	call.Fields("kind", "nextPageToken", "prefixes", "items(name,size,timeCreated)")
+	listing, err := getResource(ctx, s.creds, call.Context(ctx))
+	if err != nil {
+		return nil, "", err
+	}
+
+	var entries []objstore.Info
+	for _, o := range listing.Items {
+		info, err := infoOf(o)
+		if err != nil {
+			return nil, "", err
+		}
+		entries = append(entries, info)
+	}
+	for _, dir := range listing.Prefixes {
+		entries = append(entries, objstore.Info{Key: dir})
+	}
+	return entries, listing.NextPageToken, nil
 }
 
 // Delete implements objstore.Store with concurrent requests, one per key, because the service has
@@ -101,9 +106,10 @@ func (s *Store) Delete(ctx context.Context, keys ...string) error {
 
 func (s *Store) deleteOne(ctx context.Context, key string) error {
 	err := s.creds.renewable.Try(func() error {
-		req, err := s.request(ctx, http.MethodDelete, s.objectURL(key), nil)
+		call := s.list.Objects.Delete(s.cfg.Bucket, key).Context(ctx)
+		err := s.creds.authorize(ctx, call.Header())
 		if err == nil {
-			err = roundTrip(s.put, req, form.CheckNothing)
+			err = call.Do()
 		}
 		return s.failure(ctx, "delete", key, err)
 	})

@@ -61,11 +61,7 @@ func (p *upload) computeChecksums(ctx context.Context) error {
 func (s *Store) putOnce(ctx context.Context, p *upload) error {
 	r := p.body.Reader()
 	defer r.Close() // the transport may still be reading
-	req, err := s.insert(ctx, p, r)
-	var o form.Object
-	if err == nil {
-		err = roundTrip(s.put, req, func(b []byte) error { return form.Parse(b, &o) })
-	}
+	o, err := s.send(ctx, p, r)
 	switch {
 	case err != nil && r.Err() != nil && ctx.Err() == nil:
 		return fmt.Errorf("put %s: %w", p.key, r.Err())
@@ -78,6 +74,26 @@ func (s *Store) putOnce(ctx context.Context, p *upload) error {
 		objstore.Confirm(ctx)
 	}
 	return nil
+}
+
+// send uploads the bytes of r, and returns the service's description of the new object.
+func (s *Store) send(ctx context.Context, p *upload, r io.Reader) (o form.Object, _ error) {
+	req, err := s.insert(ctx, p, r)
+	if err != nil {
+		return o, err
+	}
+	if err := s.creds.authorize(ctx, req.Header); err != nil {
+		return o, err
+	}
+
+	_, document, err := wire.Document(s.put, req)
+	if err != nil {
+		return o, err
+	}
+	if err := form.Parse(document, &o); err != nil {
+		return o, wire.UnexpectedResponse{Err: err}
+	}
+	return o, nil
 }
 
 // insert builds an upload request. Its first part describes the object, and its second part
@@ -95,17 +111,18 @@ func (s *Store) insert(ctx context.Context, p *upload, r io.Reader) (*http.Reque
 	head := "--" + boundary + "\r\nContent-Type: application/json\r\n\r\n" + string(description)
 	head += "\r\n--" + boundary + "\r\nContent-Type: " + o.ContentType + "\r\n\r\n"
 	tail := "\r\n--" + boundary + "--\r\n"
-	q := url.Values{"uploadType": {"multipart"}, "name": {p.key}, "prettyPrint": {"false"}}
+	q := url.Values{"alt": {"json"}, "uploadType": {"multipart"}, "name": {p.key}, "prettyPrint": {"false"}}
 	if p.opts.IfAbsent {
 		q.Set("ifGenerationMatch", "0")
 	}
-	where := s.cfg.Endpoint + "/upload/storage/v1/b/" + escape(s.cfg.Bucket) + "/o?" + q.Encode()
+	where := s.cfg.Endpoint + "/upload/storage/v1/b/" + url.PathEscape(s.cfg.Bucket) + "/o?" + q.Encode()
 	content := io.MultiReader(strings.NewReader(head), r, strings.NewReader(tail))
-	req, err := s.request(ctx, http.MethodPost, where, content)
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, where, content)
 	if err != nil {
 		return nil, err
 	}
 	req.ContentLength = int64(len(head)) + p.body.Size + int64(len(tail))
+	req.Header.Set("User-Agent", userAgent)
 	req.Header.Set("Content-Type", "multipart/related; boundary="+boundary)
 	return req, nil
 }

@@ -50,6 +50,7 @@ var onlyFor = map[string][]string{
 	"github.com/aws/":                     {"objstore/s3", "objstore/s3/s3test", "internal/testutil/realstores"},
 	"github.com/Azure/":                   {"objstore/azure"},
 	"cloud.google.com/":                   {"objstore/gcs"},
+	"google.golang.org/api/":              {"objstore/gcs"},
 	"github.com/prometheus/client_golang": {"metrics", "admin", "internal/mount/daemon", "internal/mount/readreplica", "cmd/tierfs"},
 	"github.com/BurntSushi/toml":          {"config"},
 	"github.com/twmb/franz-go":            {"internal/broker/kafkaconn", "internal/recovery/clusterwatch", "internal/recovery/attach", "internal/recovery/realign", "internal/volume/autoseed", "internal/archive/records", "internal/archive/schemas", "internal/archive/kafkaserver", "internal/broker/kafkawire", "internal/broker/kafkagroup", "internal/testutil/fakekafka", "integration/bench", "integration/demo", "integration/kubernetes", "integration/internal/clients", "integration/internal/fixture", "integration/internal/ledger"},
