@@ -25,7 +25,7 @@ export GIT_CONFIG_GLOBAL=$work/gitconfig GIT_CONFIG_NOSYSTEM=1 GOPRIVATE=github.
 export CGO_ENABLED=0 GOFLAGS=${GOFLAGS--trimpath} GOCACHE=${COLD_CACHE:+$work/cache}
 [ -n "$GOCACHE" ] || unset GOCACHE
 TIMEFORMAT='it took %R s, and %U s of the processors'
-time go install "github.com/tierfs/tierfs/cmd/tierfs@$version"
+time go install -tags grpcnotrace "github.com/tierfs/tierfs/cmd/tierfs@$version"
 "$work/bin/tierfs" version | tee "$work/said"
 grep -q "$version" "$work/said" || {
   echo "FAIL: the program does not know its version" >&2
