@@ -23,10 +23,6 @@ const (
 	// that is faster than a healthy store makes a network thread wait most of the time, but in short
 	// intervals, between which other connections are served.
 	sendCredit = 25 * time.Millisecond
-	// gapCredit is the same for a READ that fills a gap, and covers one GET from a healthy store.
-	gapCredit = 50 * time.Millisecond
-	// socketBuffer is Kafka's default. A thread serves its other connections during a larger send.
-	socketBuffer = 100 << 10
 	// largestSend is the size in bytes of the largest send for which a lookup waits. Kafka's
 	// fetch.max.bytes is 55 MiB.
 	largestSend = 64 << 20
@@ -56,9 +52,6 @@ func (r *coldRead) send(ctx context.Context) error {
 	repeated := r.Segment.failedReadAhead.Load().covers(r.Off, len(r.Buf), began)
 	r.facts.sendsFail = r.Segment.recentFailedSend(began) != nil
 	err := r.waitWithin(ctx, r.sendBudget(repeated, began))
-	if err == nil && r.fillsGap() {
-		p.budgets.earn(r.tid, min(time.Since(began), gapCredit))
-	}
 	if IsFinal(err) {
 		r.Segment.recordFailure(r.Off, len(r.Buf), err, false)
 		r.prepareRetry(err)
@@ -76,11 +69,6 @@ func (r *coldRead) send(ctx context.Context) error {
 	}
 	return fmt.Errorf("%w: %w", errSend, err)
 }
-
-// fillsGap reports whether a READ is for a small part of a large send. Between two fetches of a wide
-// backfill, the kernel may reclaim some of the pages that it has read ahead. Such a READ earns hardly
-// any sendCredit, although the whole send follows it.
-func (r *coldRead) fillsGap() bool { return r.call.size > socketBuffer && len(r.Buf) < usualSend/4 }
 
 func (r *coldRead) failure(err error) *failure {
 	now := time.Now()
