@@ -83,7 +83,7 @@ func diskUnpacedRows(ctx context.Context, b bench) ([]row, error) {
 // backfillScenario has a Java consumer that reads 64 evicted partitions again and again.
 func (b bench) backfillScenario(name string) diskScenario {
 	s := b.backlogScenario(name)
-	s.readable, s.evicted = true, true
+	s.readable, s.evicted, s.cpuBound = true, true, true
 	s.old = topicShape{partitions: 64, segmentMiB: 32}
 	s.oldMiB = 64*32 + 4
 	s.duration = 30 * time.Second

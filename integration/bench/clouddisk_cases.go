@@ -46,7 +46,7 @@ func diskCases() []diskCase {
 			}
 		}},
 		{"the burst credit ends", false, func(s *diskScenario) {
-			s.oldMiB = 1050
+			s.oldMiB = 1560
 			after := s.limits
 			s.limits = loopdisk.Limits{MiB: 3 * cloudMiB, IOPS: 3 * cloudIOPS}
 			s.beside = func(ctx context.Context, r *diskRun) error {
@@ -68,8 +68,8 @@ func command(args ...string) func(context.Context, *diskRun) error {
 // the page cache with certainty, so they also show whether the disk has taken the broker's writes.
 func diskCasesRows(ctx context.Context, b bench) (rows []row, _ error) {
 	base := b.backlogScenario("")
-	base.oldMiB = 800
-	base.duration = 30 * time.Second
+	base.oldMiB = 1300
+	base.duration = 55 * time.Second
 	common, err := b.runOnDisk(ctx, base.with(nativeDir, ""))
 	if err != nil {
 		return nil, err

@@ -37,6 +37,7 @@ type diskScenario struct {
 	follower bool // the disk is that of a follower, whose leader has uploaded the old topic
 	outage   bool // the backlog is due to an unreachable store instead of a pause
 	readable bool // the store keeps the segments, at the cost of CPU time
+	cpuBound bool // the run leaves no core idle
 	evicted  bool // the old topic is evicted beforehand; the backup, which would lag behind that, is off
 
 	old, live topicShape
@@ -57,6 +58,7 @@ type diskResult struct {
 	produced, read, written float64
 	writes                  float64 // requests per second
 	backlog, backup         float64 // the disk reads of uploads, and of the backup
+	stolen                  float64 // cores that the hypervisor has withheld, which inflates the latencies
 	fetched                 float64 // from the store
 }
 
@@ -66,8 +68,8 @@ type diskRun struct {
 	*rig.Rig  // the broker on the disk
 	leader    *rig.Rig
 	disk      *loopdisk.Cloud
-	link      *proxy.Link  // nil unless the store is readable
-	proxy     *proxy.Proxy // nil without an outage
+	link      *proxy.Link // nil unless the store is readable
+	sink      *sink       // nil if the store is readable
 	bucketDir string
 	load      *liveLoad
 	closers   []func() error
@@ -99,6 +101,11 @@ func (r *diskRun) close() (err error) {
 func (r *diskRun) run(ctx context.Context, b bench) (diskResult, error) {
 	for _, step := range []func(context.Context, bench) error{r.startDisk, r.startBrokers, r.writeOldTopic, r.warmUp} {
 		if err := step(ctx, b); err != nil {
+			return diskResult{}, err
+		}
+	}
+	if !r.cpuBound {
+		if err := r.disk.UseIdleCPU(ctx); err != nil {
 			return diskResult{}, err
 		}
 	}
@@ -138,17 +145,9 @@ func (r *diskRun) startStore(ctx context.Context, b bench) (_ rig.Store, err err
 		return server.at(link.Endpoint), nil
 	}
 
-	s := startSink()
-	r.closers = append(r.closers, func() error { s.Close(); return nil })
-	if !r.outage {
-		return sinkStore(s.URL), nil
-	}
-	r.proxy, err = proxy.Start(s.URL)
-	if err != nil {
-		return rig.Store{}, err
-	}
-	r.closers = append(r.closers, r.proxy.Close)
-	return sinkStore(r.proxy.Endpoint), nil
+	r.sink = startSink()
+	r.closers = append(r.closers, func() error { r.sink.Close(); return nil })
+	return sinkStore(r.sink.URL), nil
 }
 
 // startBrokers starts Kafka, and tierfs with the settings of the README.
@@ -200,15 +199,16 @@ func (r *diskRun) startBrokers(ctx context.Context, b bench) error {
 
 // suspendUploads begins or ends the condition under which a backlog builds up.
 func (r *diskRun) suspendUploads(ctx context.Context, suspend bool) error {
-	mode, command := proxy.Pass, "resume"
+	command := "resume"
 	if suspend {
-		mode, command = proxy.Refuse, "pause"
+		command = "pause"
 	}
 	switch {
 	case r.Daemon == nil, r.evicted, r.oldMiB == 0:
 		return nil
 	case r.outage:
-		return r.proxy.Set(ctx, mode)
+		r.sink.down.Store(suspend)
+		return nil
 	}
 	_, err := r.Daemon.Do(ctx, command, r.View())
 	return err
@@ -251,8 +251,10 @@ func (r *diskRun) warmUp(ctx context.Context, _ bench) (err error) {
 	}
 	r.closers = append(r.closers, func() error { r.load.close(); return nil })
 	r.load.rate.Store(r.rate)
-	if _, err := r.load.run(ctx, diskLeadIn); err != nil {
-		return err
+	for range 1 + r.live.partitions/500 { // the broker is still creating the partitions
+		if _, err := r.load.run(ctx, diskLeadIn); err != nil {
+			return err
+		}
 	}
 
 	if r.evicted {
@@ -278,7 +280,7 @@ func (r *diskRun) measure(ctx context.Context) (result diskResult, _ error) {
 	if err != nil {
 		return result, err
 	}
-	downloaded := r.downloaded()
+	downloaded, stolen := r.downloaded(), stolenTime()
 
 	besideCtx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -310,6 +312,7 @@ func (r *diskRun) measure(ctx context.Context) (result diskResult, _ error) {
 	result.written = perSecond(after.WrittenBytes - before.WrittenBytes)
 	result.writes = float64(after.Writes-before.Writes) / seconds
 	result.fetched = perSecond(r.downloaded() - downloaded)
+	result.stolen = (stolenTime() - stolen).Seconds() / seconds
 	if n := len(latencies); n > 0 {
 		result.p99 = milliseconds(latencies[n*99/100])
 		result.longest = milliseconds(latencies[n-1])

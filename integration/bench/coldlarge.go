@@ -94,7 +94,7 @@ func (l largeRun) onCloudDisk(ctx context.Context) (_ []row, err error) {
 	}
 	defer func() { err = joined(err, joined(l.v.unmount(), disk.Close())) }()
 
-	if err := l.remount(ctx, l.store, fmt.Sprintf("[cache]\ndir = %q\n", filepath.Join(disk.Point, "cache"))); err != nil {
+	if err := l.remount(ctx, l.store, fmt.Sprintf("[cache]\npath = %q\n", filepath.Join(disk.Point, "cache"))); err != nil {
 		return nil, err
 	}
 	if err := disk.Limit(loopdisk.Limits{MiB: cloudMiB, IOPS: cloudIOPS}); err != nil {

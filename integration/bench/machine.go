@@ -57,3 +57,12 @@ func fsName(magic int64) string {
 	}
 	return fmt.Sprintf("file system %#x", magic)
 }
+
+// stolenTime returns for how long the cores of a virtual machine have waited for its host, or 0.
+func stolenTime() time.Duration {
+	stat, _ := os.ReadFile("/proc/stat")
+	var other string
+	var ticks time.Duration
+	_, _ = fmt.Sscan(string(stat), &other, &other, &other, &other, &other, &other, &other, &other, &ticks)
+	return ticks * 10 * time.Millisecond
+}

@@ -39,6 +39,7 @@ const (
 type sink struct {
 	*httptest.Server
 	discarded atomic.Int64 // bytes of segments, counted as they arrive
+	down      atomic.Bool  // each request ends its connection
 
 	mu      sync.Mutex
 	objects map[string]sinkObject
@@ -67,6 +68,8 @@ func (s *sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	hasRecords := strings.HasSuffix(key, ".log") || strings.Contains(key, "/pack-")
 	switch {
+	case s.down.Load():
+		panic(http.ErrAbortHandler)
 	case r.Method == http.MethodPut && hasRecords:
 		s.putSegment(w, r, key)
 	case r.Method == http.MethodPut:

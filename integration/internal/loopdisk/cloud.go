@@ -109,6 +109,16 @@ func (c *Cloud) set(name, savedAs string, value int) error {
 // Limit replaces the limits.
 func (c *Cloud) Limit(l Limits) error { return c.Send("%d %d", l.MiB, l.IOPS) }
 
+// UseIdleCPU makes the disk's server run only on cores that are idle, because a real volume takes no
+// CPU time from the broker. The disk is then too slow on a saturated machine.
+func (c *Cloud) UseIdleCPU(ctx context.Context) error {
+	out, err := exec.CommandContext(ctx, "chrt", "--idle", "--all-tasks", "--pid", "0", strconv.Itoa(c.server.PID())).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("chrt: %w: %s", err, out)
+	}
+	return nil
+}
+
 // Counters are the totals of a device.
 type Counters struct {
 	ReadBytes, WrittenBytes, Writes int64

@@ -38,7 +38,10 @@ func serve(ctx context.Context, dir, addr, region, access, secret string) error 
 	if err != nil {
 		return err
 	}
-	store, err := posix.New(dir, meta.XattrMeta{}, posix.PosixOpts{Concurrency: 64})
+
+	// The gateway allocates a buffer for each ranged GET. With its default of 1 MiB, that takes half of
+	// its CPU time.
+	store, err := posix.New(dir, meta.XattrMeta{}, posix.PosixOpts{Concurrency: 64, IOBufferSize: 64 << 10})
 	if err != nil {
 		return err
 	}
