@@ -99,6 +99,7 @@ func (w *fixture) freeSpace() {
 	fills, err := filepath.Glob(filepath.Join(w.path, "fill*"))
 	w.do(err)
 	for _, name := range fills {
+		w.do(os.Truncate(name, 0)) // XFS frees the blocks of a removed file in the background
 		w.do(os.Remove(name))
 	}
 	w.sync()
