@@ -165,7 +165,7 @@ func (f *fixture) waitForBackground() {
 	time.Sleep(time.Millisecond)
 	synctest.Wait()
 	for range maxTurnTimeout / scanTimeout {
-		if !f.hasBypassingLoads() {
+		if !f.hasLingeringLoads() {
 			break
 		}
 		time.Sleep(scanTimeout)
@@ -176,18 +176,11 @@ func (f *fixture) waitForBackground() {
 	}
 }
 
-// hasBypassingLoads reports whether data stays in memory until its scan times out.
-func (f *fixture) hasBypassingLoads() bool {
+// hasLingeringLoads reports whether data stays in memory until a timer expires.
+func (f *fixture) hasLingeringLoads() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, o := range f.objects {
-		for _, e := range o.extents {
-			if e.state == running && (e.load.bypasses() || e.load.awaitsTurn) {
-				return true
-			}
-		}
-	}
-	return false
+	return f.lingering > 0
 }
 
 // wantWaiting lets all goroutines block, and then checks how many readers wait for the store.
