@@ -19,6 +19,10 @@ import (
 // is needed because the kernel reports only the first signal, which need not be fatal.
 const killPoll = 250 * time.Millisecond
 
+// directKillPoll is the same for direct requests. Hundreds of them can wait at once, and at killPoll their
+// checks took a third of the daemon's CPU time.
+const directKillPoll = 2 * time.Second
+
 // A request is the context of a FUSE request. It is canceled when the mount ends, when its timeout
 // expires, or when the calling thread is being killed. Other signals cancel it only if it is
 // interruptible.
@@ -118,9 +122,11 @@ func (r *request) stop() {
 // watchCaller calls end when the caller of an interrupted or direct request is being killed.
 func (r *request) watchCaller(ctx context.Context, end context.CancelFunc) {
 	defer end()
+	period := killPoll
 	var firstCheck <-chan time.Time
 	if r.direct {
-		firstCheck = time.After(killPoll)
+		period = directKillPoll
+		firstCheck = time.After(period)
 	}
 	select {
 	case <-firstCheck:
@@ -128,7 +134,7 @@ func (r *request) watchCaller(ctx context.Context, end context.CancelFunc) {
 		return
 	case <-r.interrupted: // by a signal or an unmount
 	}
-	tick := time.NewTicker(killPoll)
+	tick := time.NewTicker(period)
 	defer tick.Stop()
 	for !r.callerKilled() && !(r.interruptible && r.pid == 0) && !disconnected(r.fs.fuseFD) {
 		select {

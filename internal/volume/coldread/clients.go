@@ -127,18 +127,22 @@ func (r *coldRead) inspect() (isLookup bool) {
 }
 
 // recoverFile calls Options.Recover for the descriptor that the thread is reading, if it refers to
-// the segment. After a read-ahead, the thread may be reading another file.
-func (r *coldRead) recoverFile(off, length int64) {
+// the segment, and reports whether it has. After a read-ahead, the thread may be reading another file.
+func (r *coldRead) recoverFile(off, length int64) bool {
 	p := r.p
 	if !r.call.readsFile() {
 		r.inspect()
 	}
 	if p.opt.Recover == nil || !r.call.readsFile() || p.threads.inodeOf(r.tid, r.call.fd) != r.Inode() {
-		return
+		return false
 	}
-	if pid, err := processID(r.tid); err == nil {
-		p.opt.Recover(int(pid), int(r.call.fd), off, length)
+
+	pid, err := processID(r.tid)
+	if err != nil {
+		return false
 	}
+	p.opt.Recover(int(pid), int(r.call.fd), off, length)
+	return true
 }
 
 // servingThreads returns the threads with which the volume's brokers serve their clients.

@@ -130,6 +130,27 @@ func TestSendHasASmallBudget(t *testing.T) {
 	}
 }
 
+// If the data arrives between a failed read-ahead and the kernel's second request, the remaining pages
+// are dropped, and only once.
+func TestReadAheadResumes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newFakeKafka(t)
+		if _, err := k.read(sendfile(segmentFD), 1<<20, 1<<20); !errors.Is(err, ErrReadAhead) {
+			t.Fatalf("read-ahead: %v", err)
+		}
+
+		k.cache.fetch = after(0)
+		for _, off := range []int64{0, 1 << 20, 1<<20 + page} {
+			if _, err := k.read(sendfile(segmentFD), off, page); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if want := [][2]int64{{1<<20 + page, 2 << 20}}; !slices.Equal(k.dropped, want) {
+			t.Errorf("dropped %v, want %v", k.dropped, want)
+		}
+	})
+}
+
 // A consumer that is faster than a healthy store keeps its connection. A consumer that a slow store
 // feeds in small pieces does not block the thread.
 func TestSendsEarnTime(t *testing.T) {

@@ -44,10 +44,28 @@ func (f *failedReads) add(off int64, size int) {
 	}
 }
 
+// remove forgets a result of find, unless a concurrent call changes the list.
+func (f *failedReads) remove(r byteRange) {
+	old := f.ranges.Load()
+	rest := slices.DeleteFunc(slices.Clone(*old), func(other byteRange) bool { return other == r })
+	f.ranges.CompareAndSwap(old, &rest)
+}
+
+// find returns the newest READ that covers a range.
+func (f *failedReads) find(off int64, size int) (_ byteRange, found bool) {
+	if ranges := f.ranges.Load(); ranges != nil {
+		for _, r := range *ranges {
+			if r.start <= off && off+int64(size) <= r.end {
+				return r, true
+			}
+		}
+	}
+	return byteRange{}, false
+}
+
 func (f *failedReads) contains(off int64, size int) bool {
-	ranges := f.ranges.Load()
-	covers := func(r byteRange) bool { return r.start <= off && off+int64(size) <= r.end }
-	return ranges != nil && slices.ContainsFunc(*ranges, covers)
+	_, found := f.find(off, size)
+	return found
 }
 
 // mayBeFailedFolio reports whether a READ may be the second request for a large folio. The size of a

@@ -184,6 +184,10 @@ func (p *Policy) Read(ctx context.Context, r Request) error {
 			return err
 		}
 	}
+
+	if len(r.Buf) == p.pageSize {
+		p.resumeReadAhead(tid, r)
+	}
 	p.startups.read(tid, len(r.Buf), time.Now())
 	p.budgets.earn(tid, sendCredit*time.Duration(len(r.Buf))/(1<<20))
 	return nil

@@ -21,6 +21,7 @@ type Segment struct {
 	openedBy   atomic.Uint64              // key of the last process to open the segment for writing, or 0
 
 	failedReadAhead atomic.Pointer[failure] // the latest read-ahead of a send that timed out, or nil
+	emptyPages      failedReads             // the read-ahead of sends that has timed out; see resumeReadAhead
 	failedFolios    failedReads             // only with large folios; these do not expire
 }
 

@@ -78,7 +78,25 @@ func (r *coldRead) failure(err error) *failure {
 // failReadAhead records that a read-ahead has timed out with err, and returns the error of its READ.
 func (r *coldRead) failReadAhead(err error) error {
 	r.Segment.failedReadAhead.Store(r.failure(err))
+	r.Segment.emptyPages.add(r.Off, len(r.Buf))
 	return fmt.Errorf("%w: %w", ErrReadAhead, err)
+}
+
+// resumeReadAhead is called after a successful READ of one page. A failed read-ahead leaves empty pages
+// in the page cache, which the kernel requests one by one. A send of 1 MiB then waits 256 times behind
+// all other requests, which can take half a minute on a busy mount, and no budget sees that time. Once
+// the empty pages are dropped, the kernel requests them together again.
+func (p *Policy) resumeReadAhead(tid uint32, r Request) {
+	empty, found := r.Segment.emptyPages.find(r.Off, len(r.Buf))
+	if !found {
+		return
+	}
+
+	read := &coldRead{Request: r, p: p, tid: tid}
+	next := r.Off + int64(len(r.Buf))
+	if p.ServesClients(tid) && read.recoverFile(next, empty.end-next) {
+		r.Segment.emptyPages.remove(empty)
+	}
 }
 
 // prepareRetry records a failed send, and drops its pages from the page cache. The lookup of the
