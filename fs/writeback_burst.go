@@ -1,11 +1,11 @@
 package fs
 
 import (
-	"bytes"
-	"fmt"
-	"os"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 const (
@@ -69,9 +69,5 @@ func (b *bursts) pauseFlusher(thread uint32) {
 // mayBeFlusher reports whether a thread is a worker of the kernel. Outside the daemon's PID namespace,
 // which the broker normally shares, all threads have the id 0.
 func mayBeFlusher(thread uint32) bool {
-	if thread == 0 {
-		return true
-	}
-	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", thread)) // fails if the thread has exited
-	return bytes.HasPrefix(name, []byte("kworker/"))
+	return thread == 0 || strings.HasPrefix(sys.ThreadName(thread), "kworker/")
 }

@@ -1,6 +1,7 @@
 package openfiles
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // inode identifies a file by its device and inode number, as statx reports them.
@@ -157,13 +160,7 @@ func isProcDir(path string) bool {
 }
 
 // Command returns the name of a process, for messages.
-func Command(pid int) string {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
-	if err != nil {
-		return "unknown"
-	}
-	return strings.TrimSpace(string(b))
-}
+func Command(pid int) string { return cmp.Or(sys.ThreadName(uint32(pid)), "unknown") }
 
 // InDirectory returns a process that has a regular file below a directory open or mapped. The
 // directory may have millions of files, so it is walked only if some process has a file on the same

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -44,7 +45,7 @@ func (p *Policy) identify(tid uint32, name string) identity {
 	case !found:
 	case isBroker:
 		id.owner = brokerProcess
-	case rules != nil && rules.Program() != "" && nameOf(process.pid) == rules.Program():
+	case rules != nil && rules.Program() != "" && sys.ThreadName(process.pid) == rules.Program():
 		id.isNewBroker = !isOlder
 	case rules != nil && rules.ServesClients(name):
 	case isOlder && p.startups.wroteUnnoticed(process):

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
@@ -254,5 +255,5 @@ func (p *Policy) maxBlocked() int {
 // of 0 means that the thread is unknown.
 func (p *Policy) ServesClients(tid uint32) bool {
 	rules := p.opt.Rules()
-	return tid != 0 && rules != nil && rules.ServesClients(nameOf(tid)) && p.current().isBroker(tid, time.Now())
+	return tid != 0 && rules != nil && rules.ServesClients(sys.ThreadName(tid)) && p.current().isBroker(tid, time.Now())
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -153,7 +154,7 @@ func TestDenied(t *testing.T) {
 		want bool
 	}{
 		"its thread":   {other, []string{"x", "a-long-name-for-a-process"}, true},
-		"its process":  {other, []string{nameOf(uint32(os.Getpid()))}, true},
+		"its process":  {other, []string{sys.ThreadName(uint32(os.Getpid()))}, true},
 		"another name": {other, []string{"a-long-name", "updatedb"}, false},
 		"no names":     {other, nil, false},
 		"the kernel":   {t.Context(), []string{"a-long-name-for"}, false},

@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -88,20 +87,6 @@ func startTime(pid uint32) (ticks uint64, err error) {
 	return strconv.ParseUint(string(fields[19]), 10, 64)
 }
 
-// nameOf returns the name of a thread or process, which the kernel truncates to 15 bytes. It
-// returns "" if the thread has exited.
-func nameOf(id uint32) string {
-	// os.ReadFile needs three times as many system calls, and each stat of a remote segment gets here.
-	fd, err := sys.Open(unix.AT_FDCWD, fmt.Sprintf("/proc/%d/comm", id), unix.O_RDONLY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return ""
-	}
-	defer unix.Close(fd)
-	var name [64]byte // kernel threads have longer names
-	n, _ := unix.Read(fd, name[:])
-	return strings.TrimSuffix(string(name[:max(n, 0)]), "\n")
-}
-
 // maxName is the length in bytes to which the kernel truncates a process name.
 const maxName = 15
 
@@ -111,7 +96,7 @@ func isNamed(tid uint32, names []string) bool {
 		return false
 	}
 	has := func(id uint32) bool {
-		name := nameOf(id)
+		name := sys.ThreadName(id)
 		return slices.ContainsFunc(names, func(n string) bool { return n[:min(len(n), maxName)] == name })
 	}
 	if has(tid) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -68,7 +69,7 @@ func (r *coldRead) observe() (name string) {
 		return ""
 	}
 
-	name = nameOf(r.tid)
+	name = sys.ThreadName(r.tid)
 	id := p.identify(r.tid, name)
 	f.neverRetries = layout.GivesUp(name)
 	f.owner = id.owner

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // workers limits how many workers of an io_uring wait for the store.
@@ -62,7 +64,7 @@ var errNoWorker = fmt.Errorf("%w while other requests need the waiting worker th
 
 // ringOf returns the thread that owns the ring of worker tid, or tid itself if it is not a worker.
 func ringOf(tid uint32) uint32 {
-	if number, ok := strings.CutPrefix(nameOf(tid), ringWorker); ok {
+	if number, ok := strings.CutPrefix(sys.ThreadName(tid), ringWorker); ok {
 		if owner, err := strconv.ParseUint(number, 10, 32); err == nil {
 			return uint32(owner)
 		}
