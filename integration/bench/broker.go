@@ -38,10 +38,14 @@ var brokerSettings = map[string]string{
 }
 
 // ofLastRelease returns b with the binary of the last release.
-func (b bench) ofLastRelease(ctx context.Context) (_ bench, err error) {
-	b.binary, err = b.built.Get(ctx, binaries.Commit(lastReleaseCommit))
+func (b bench) ofLastRelease(ctx context.Context) (bench, error) {
+	return b.ofRelease(ctx, lastRelease, lastReleaseCommit)
+}
+
+func (b bench) ofRelease(ctx context.Context, version, commit string) (_ bench, err error) {
+	b.binary, err = b.built.Get(ctx, binaries.Commit(commit))
 	if err != nil {
-		return b, fmt.Errorf("tierfs %s is built from commit %s, so this group needs a Git clone that is not shallow: %w", lastRelease, lastReleaseCommit, err)
+		return b, fmt.Errorf("tierfs %s is built from commit %s, so this group needs a Git clone that is not shallow: %w", version, commit, err)
 	}
 	return b, nil
 }

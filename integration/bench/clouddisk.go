@@ -15,6 +15,8 @@ const (
 	liveRate  = cloudMiB << 20 * 60 / 100
 )
 
+func cloudLimits() loopdisk.Limits { return loopdisk.Limits{MiB: cloudMiB, IOPS: cloudIOPS} }
+
 // cloudDisk selects the cloudDiskGroups. Each of their sides runs once, for a minute or two.
 const (
 	cloudDisk       = "cloud-disk"
@@ -24,7 +26,7 @@ const (
 // backlogScenario returns the scenario that the others vary: a backlog uploads beside the live load.
 func (b bench) backlogScenario(name string) diskScenario {
 	return diskScenario{
-		name: name, binary: b.binary, writes: "writeback", fsType: "xfs", limits: loopdisk.Limits{MiB: cloudMiB, IOPS: cloudIOPS},
+		name: name, binary: b.binary, writes: "writeback", fsType: "xfs", limits: cloudLimits(),
 		old: topicShape{partitions: 4, segmentMiB: 64}, oldMiB: 1536,
 		live: topicShape{partitions: 100, segmentMiB: 1024}, record: liveRecord, rate: liveRate, duration: 90 * time.Second,
 	}
@@ -67,11 +69,12 @@ func diskBacklogRows(ctx context.Context, b bench) ([]row, error) {
 
 // diskUnpacedRows shows that the scenario stalls a producer under 0.6.0, which has no pacer.
 func diskUnpacedRows(ctx context.Context, b bench) ([]row, error) {
-	released, err := b.ofLastRelease(ctx)
+	const unpaced, commit = "0.6.0", "d2129673"
+	released, err := b.ofRelease(ctx, unpaced, commit)
 	if err != nil {
 		return nil, err
 	}
-	s := released.backlogScenario(lastRelease)
+	s := released.backlogScenario(unpaced)
 	s.oldMiB = 2560
 	results, err := b.runOnDisk(ctx, s)
 	if err != nil {

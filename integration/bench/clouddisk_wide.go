@@ -48,7 +48,7 @@ func (b bench) wideScenario(partitions int) diskScenario {
 // backfillOnCloudDisk reads the old topic once. Its first row is the speed.
 func backfillOnCloudDisk(ctx context.Context, r *diskRun) ([]row, error) {
 	before := r.downloaded()
-	speed, err := r.backfill(ctx, loopdisk.Limits{MiB: cloudMiB, IOPS: cloudIOPS})
+	speed, err := r.backfill(ctx, cloudLimits())
 	if err != nil {
 		return nil, err
 	}

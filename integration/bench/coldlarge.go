@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/integration/internal/loopdisk"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
@@ -97,7 +96,7 @@ func (l largeRun) onCloudDisk(ctx context.Context) (_ []row, err error) {
 	if err := l.remount(ctx, l.store, fmt.Sprintf("[cache]\npath = %q\n", filepath.Join(disk.Point, "cache"))); err != nil {
 		return nil, err
 	}
-	if err := disk.Limit(loopdisk.Limits{MiB: cloudMiB, IOPS: cloudIOPS}); err != nil {
+	if err := disk.Limit(cloudLimits()); err != nil {
 		return nil, err
 	}
 	all := largeComparisons(", on a cloud disk")
