@@ -111,9 +111,9 @@ func (c *Cache) staysInMemory(l *load) bool { return l.bypasses() || c.takesTurn
 
 const (
 	// These limit what bypassed remembers. A scan leaves one span in each object, unless some of its
-	// chunks were written.
+	// chunks were written. Random reads of 1 MiB leave up to about 256 in a GiB.
 	maxBypassedObjects = 4 << 10
-	maxBypassedSpans   = 32
+	maxBypassedSpans   = 256
 )
 
 // bypassed has the ranges of each object that scans have dropped instead of writing them, the oldest

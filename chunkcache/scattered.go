@@ -3,6 +3,7 @@ package chunkcache
 import (
 	"math"
 	"slices"
+	"time"
 )
 
 const (
@@ -55,4 +56,40 @@ func (o *object) wasReadUpTo(pos int64) bool {
 // Among many random readers of large blocks that happens often to two reads, and hardly ever to three.
 func (s *stream) mayBeChance(n int64) bool {
 	return n > largeRead && s.from > 0 && s.reads < 3
+}
+
+// randomWrites counts the bytes of large random reads since they last paused. It is guarded by Cache.mu.
+type randomWrites struct {
+	bytes int64
+	last  time.Time
+}
+
+// bypassRandomRead reports whether a complete load bypasses the disk as part of a long run of large
+// random reads, and records that. Such a run is treated like a long scan, because its writes cost a
+// sixth of its speed.
+func (c *Cache) bypassRandomRead(e *extent, l *load) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	isLargeRandom := l.scattered && e.length() > largeRead
+	isWanted := l.keep || c.opts.KeepScans
+	if !isLargeRandom || isWanted || e.state == removed {
+		return false
+	}
+
+	run := &c.randomWrites
+	if time.Since(run.last) >= scanTimeout {
+		run.bytes = 0
+	}
+	run.bytes += e.length()
+	run.last = time.Now()
+
+	// Adjacent reads share a batch, so an overlap at either end is no repetition.
+	middle := e.start + e.length()/2
+	isRepeated := c.bypassed.overlaps(e.obj.hash, span{middle, middle + 1})
+	if run.bytes <= longScan || isRepeated {
+		return false
+	}
+	c.bypassed.add(e.obj.hash, span{e.start, e.end})
+	return true
 }

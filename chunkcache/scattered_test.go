@@ -1,6 +1,7 @@
 package chunkcache
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -61,6 +62,32 @@ func testLargeRandomReads(t *testing.T) {
 	}
 	if fetched, _ := f.settled(); fetched > reads*11/10 {
 		t.Errorf("%d MiB were fetched for %d", fetched, reads)
+	}
+}
+
+// A long run of large random reads is cached at its second pass, or with KeepScans at its first.
+func TestLongRandomRun(t *testing.T) {
+	const reads = 100
+	for keep, firstPass := range map[bool]int64{false: longScan / mib, true: reads} {
+		runInBubble(t, fmt.Sprint("keep=", keep), func(t *testing.T) {
+			f := newPacedFixture(t, 80*mib, 1000*mib, func(o *Options) {
+				o.ChunkSize, o.Size, o.Buffers, o.KeepScans = 8*mib, 1<<30, 32*mib, keep
+			})
+			o := Object{Key: "k", Size: 1 << 30, RandomAccess: true}
+			p := make([]byte, mib)
+
+			for pass, want := range []int64{firstPass, reads - 2} { // two may still be in memory
+				for _, block := range rand.New(rand.NewPCG(1, 2)).Perm(reads) {
+					if err := f.ReadAt(t.Context(), o, p, int64(1+4*block)*mib); err != nil {
+						t.Fatal(err)
+					}
+				}
+				f.waitForBackground()
+				if cached := f.onDisk() / mib; cached < want || cached > want+2 {
+					t.Errorf("pass %d: %d MiB are cached, want %d", pass+1, cached, want)
+				}
+			}
+		})
 	}
 }
 

@@ -56,6 +56,9 @@ func (c *Cache) persist(e *extent, l *load) {
 
 // write writes e's file. It returns nil if the write fails or is not allowed.
 func (c *Cache) write(e *extent, l *load) *chunkFile {
+	if c.bypassRandomRead(e, l) {
+		return nil
+	}
 	if !c.diskUsable() || !c.mayWrite(e, l) {
 		c.opts.Metrics.Bypass()
 		return nil
