@@ -1,9 +1,13 @@
 package disastertest
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/marker"
 )
 
 // evidence is what a reader of the bucket could know about a partition. It comes from the ledger
@@ -105,7 +109,26 @@ func (j *judge) revoked(o *object, p *partition) bool {
 
 func (j *judge) hasManifest(r *replica) bool {
 	name := r.partition.name
-	return len(j.ledger.all(func(o *object) bool { return o.exists() && o.describes(name) && o.state.replicas[name].replica == r })) > 0
+	return len(j.ledger.all(func(o *object) bool {
+		return o.exists() && o.describes(name) && o.state.replicas[name].replica == r && !j.mayListRemoved(o, r.partition)
+	})) > 0
+}
+
+// mayListRemoved reports whether the store cannot tell if a volume's manifest lists a partition's
+// new directory or the one that the broker has just removed. Directories without uploads have no
+// incarnation, and the volume may have read the old one before it stamped the manifest.
+func (j *judge) mayListRemoved(o *object, p *partition) bool {
+	if o.volume == nil || slices.Contains(slices.Collect(maps.Values(o.volume.Partitions)), p.name) {
+		return false
+	}
+	return len(j.ledger.all(func(removal *object) bool {
+		if removal.final == nil || *removal.final != p.key() || removal.writer != o.writer || !removal.exists() {
+			return false
+		}
+		inc, _ := marker.ParseIncarnation(removal.kept.Manifest.Incarnation)
+		// The exemption ends with the lag, after which the volume must write another manifest.
+		return inc.IsZero() && time.Since(removal.kept.Removed) <= storefmt.ManifestLag
+	})) > 0
 }
 
 // counts reports whether a replica was on the true lineage of the partition.
