@@ -36,7 +36,7 @@ func (k *Keeper) Adopt(args, env []string) error {
 	k.killSupervisors(true)
 	l, limit, err := k.startSupervisor(args, env)
 	if err == nil {
-		defer k.resignAsMain(l.pid) // after k.link is set
+		defer k.ResignAsMain(l.pid) // after k.link is set
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -112,11 +112,12 @@ func (k *Keeper) spawnSupervisor(sock int, args, env []string) (pid, pidfd int, 
 	}
 	defer closeFD(self)
 
-	// The supervisor may become the unit's main process (see resignAsMain), and must then be a child
+	// The supervisor may become the unit's main process (see ResignAsMain), and must then be a child
 	// of systemd. When the unit stops, systemd does not wait for any other main process, and with
-	// KillMode=process kills it at once. The kernel lets no process with pid 1 create a sibling.
+	// KillMode=process kills it at once. systemd is this process's parent, at the latest since the
+	// previous supervisor's death. The kernel lets no process with pid 1 create a sibling.
 	attr := &syscall.SysProcAttr{Setsid: true}
-	if k.isMain() && os.Getpid() != 1 {
+	if os.Getpid() != 1 {
 		attr.Cloneflags = unix.CLONE_PARENT
 	}
 

@@ -91,18 +91,11 @@ func (k *Keeper) storeLost(*link) {
 	}
 }
 
-// isMain reports whether this process is the main process of a unit.
-func (k *Keeper) isMain() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.notify != nil
-}
-
-// resignAsMain makes a new supervisor process the unit's main process, if this process had that
-// role until now. Otherwise systemd would stop the unit when this daemon dies. The supervisor also
+// ResignAsMain makes a new supervisor process the unit's main process, if this process had that
+// role until now. Otherwise systemd would stop the unit when this process ends. The supervisor also
 // replaces systemd's watchdog. The message reports readiness too, because systemd accepts no later
 // one from this process.
-func (k *Keeper) resignAsMain(supervisorPID int) {
+func (k *Keeper) ResignAsMain(supervisorPID int) {
 	k.mu.Lock()
 	n := k.notify
 	k.notify = nil
@@ -110,5 +103,6 @@ func (k *Keeper) resignAsMain(supervisorPID int) {
 	if n != nil {
 		// An error means that the service manager is gone or hung. The supervisor works without it.
 		_ = n.send("READY=1\nWATCHDOG_USEC=0\nMAINPID="+strconv.Itoa(supervisorPID), -1)
+		_ = n.barrier() // the caller may exit next, and systemd ignores a dead process's messages
 	}
 }

@@ -65,7 +65,7 @@ func (l *link) open() (err error) {
 }
 
 // watch waits for the supervisor process to exit. It reaps the process if that is a child of this
-// process, which can be the case if Adopt started it, even before an Exec.
+// process, which can be the case if an older version started it before an Exec.
 func (l *link) watch(lost func(*link)) {
 	for {
 		fds := []unix.PollFd{{Fd: int32(l.sock)}, {Fd: int32(l.wake), Events: unix.POLLIN}}

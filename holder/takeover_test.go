@@ -35,12 +35,6 @@ func waitFor(t *testing.T, pid int) {
 	}
 }
 
-// waitForExit waits until a process has ended and was reaped.
-func waitForExit(t *testing.T, pid int) {
-	t.Helper()
-	wait.Eventually(t, "process "+strconv.Itoa(pid)+" to be reaped", func() bool { return unix.Kill(pid, 0) != nil })
-}
-
 // copyOfBinary returns the path of a copy of this program.
 func (r *rig) copyOfBinary() string {
 	r.t.Helper()
@@ -96,7 +90,7 @@ func TestSupervisorDies(t *testing.T) {
 		pid := r.pidOf(d)
 		check(t, unix.Kill(pid, unix.SIGKILL))
 		d.request("lost")
-		waitForExit(t, pid)
+		waitFor(t, pid)
 	}
 	d.request("adopt")
 	d.request("put c 3")
@@ -284,7 +278,7 @@ func TestPutOfCrashingBinary(t *testing.T) {
 	r.next().want(copied, "exe")
 }
 
-// After an exec, a daemon still reaps the supervisor that it started earlier.
+// After an exec, a daemon still watches the supervisor that it started earlier.
 func TestExecAfterAdopt(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -298,7 +292,7 @@ func TestExecAfterAdopt(t *testing.T) {
 	d.request("ready")
 	check(t, unix.Kill(pid, unix.SIGKILL))
 	d.request("lost")
-	waitForExit(t, pid)
+	waitFor(t, pid)
 	d.request("adopt")
 	pid = r.pidOf(d)
 	d.request("stopping")

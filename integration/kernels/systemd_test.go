@@ -68,7 +68,8 @@ func TestUpgradeUnderSystemd(t *testing.T) {
 }
 
 // TestDroppedDescriptorsUnderSystemd has a real systemd drop the descriptors that tierfs sends. The
-// unit starts with a supervisor process, survives deaths of the daemon, and restarts.
+// unit starts with a supervisor process, survives deaths of the daemon and, from systemd 257 on, of
+// the supervisor, and restarts.
 func TestDroppedDescriptorsUnderSystemd(t *testing.T) {
 	onEachSystemd(t, "dropped.sh", func(string) {})
 }

@@ -34,6 +34,25 @@ done
 sleep 4 # longer than the unit's WatchdogSec in this test, which must not fire
 [ "$(pid $tierfs) $(pid $broker)" = "$main $before" ] || fail "systemd has restarted a unit"
 
+# An earlier systemd ends the mount when the main process dies, which trial.sh covers.
+if [ "$version" -ge 257 ]; then
+  supervisor() { tierfs status --json /var/lib/kafka | grep -A 1 '"kind": "process"' | grep -m 1 '"pid"' | tr -dc 0-9; }
+  replaced() { other_than "$main" $tierfs && [ "$(pid $tierfs)" = "$(supervisor)" ]; }
+  for _ in 1 2 3; do
+    kill -9 "$main"
+    until_true "the next supervisor is the main process" replaced
+    main=$(pid $tierfs)
+    grows
+  done
+  echo "killed the supervisor 3 times"
+
+  kill -9 "$(server)"
+  until_true "another daemon serves" serves 3
+  sleep 4 # the watchdog must not fire now either
+  grows
+  [ "$(pid $tierfs) $(pid $broker)" = "$main $before" ] || fail "systemd has restarted a unit"
+fi
+
 # The daemon cannot unmount while a process uses the mount, and systemd must wait for that.
 systemctl stop $broker
 exec 3</var/lib/kafka
@@ -41,6 +60,14 @@ sleep 1 &
 exec 3<&-
 systemctl stop $tierfs
 ! mounted /var/lib/kafka || fail "the unit has stopped before tierfs has unmounted"
+
+# The unit must not claim a mount that another service has started.
+tierfs mount --background --store fs:/trial/store /var/lib/kafka
+systemctl start --no-block $tierfs
+until_true "the unit refuses the mount" grep -q "is already mounted" /trial/log
+systemctl stop $tierfs
+tierfs unmount /var/lib/kafka
+systemctl reset-failed
 
 systemctl start $broker
 until_true "tierfs runs again" other_than "$main" $tierfs

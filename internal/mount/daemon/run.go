@@ -121,6 +121,9 @@ func Mount(ctx context.Context, in config.Input, o Options) (err error) {
 	if keeper.Kind() != holder.Systemd {
 		return p.runSupervisor(ctx, c, from, outer, log)
 	}
+	if err := p.rejoinUnit(ctx, keeper, c.Mount.Mountpoint, log); err != nil {
+		return err
+	}
 	origin, err := from.memfd()
 	if err != nil {
 		return err
