@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure/form"
@@ -65,8 +66,9 @@ func (s *Store) failure(ctx context.Context, op, key string, err error) error {
 	if err == nil {
 		return nil
 	}
-	if _, ok := errors.AsType[sendError](err); !ok {
-		err = errForeign // a success with the wrong status, headers or document
+	_, unsuccessful := errors.AsType[sendError](err)
+	if !unsuccessful && !errors.Is(err, errForeign) {
+		err = undecodable(err)
 	}
 
 	return s.endpoint().Failed(ctx, op, key, err, func(err error) error {
@@ -84,6 +86,16 @@ func (s *Store) endpoint() wire.Endpoint {
 
 // errForeign reports a response that cannot have come from Azure.
 var errForeign = wire.UnexpectedResponse{Err: fmt.Errorf("%w: %s: the response is not from Azure Blob Storage", objstore.ErrConfig, setting)}
+
+// undecodable converts the SDK's error for a successful response with the wrong status, headers or
+// document.
+func undecodable(err error) error {
+	cause := wire.OneLine(err.Error())
+	if wrong, ok := errors.AsType[*azcore.ResponseError](err); ok { // its message quotes the whole body
+		cause = fmt.Sprint("status ", wrong.StatusCode)
+	}
+	return wire.UnexpectedResponse{Err: fmt.Errorf("%w: %s", errForeign, cause)}
+}
 
 // classify classifies an error response by its error code, or else by its status.
 func (s *Store) classify(r *wire.Refusal) (text string, kind error) {

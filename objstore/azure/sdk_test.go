@@ -1,6 +1,7 @@
 package azure_test
 
 import (
+	"context"
 	"encoding/base64"
 	"fmt"
 	"io"
@@ -89,6 +90,35 @@ func TestForeignListing(t *testing.T) {
 		wantErr(t, err, objstore.ErrConfig)
 		_, err = s.List(delimiter.Allow(t.Context()), "a/", "")
 		wantErr(t, err, objstore.ErrConfig)
+	}
+}
+
+// The error says what the SDK could not decode.
+func TestMalformedListing(t *testing.T) {
+	s := fake(t, func(w http.ResponseWriter, _ *http.Request) {
+		io.WriteString(w, `<EnumerationResults><Blobs><Blob><Name>a</Name>
+			<Properties><Content-Length>seven</Content-Length></Properties></Blob></Blobs></EnumerationResults>`)
+	})
+
+	_, err := s.List(t.Context(), "", "")
+	wantErr(t, err, objstore.ErrConfig)
+	if !strings.Contains(fmt.Sprint(err), `"seven"`) {
+		t.Errorf("the cause is missing: %v", err)
+	}
+}
+
+// The SDK dereferences the text of an encoded name without a check, which must not panic.
+func TestEmptyEncodedName(t *testing.T) {
+	s := fake(t, func(w http.ResponseWriter, _ *http.Request) {
+		io.WriteString(w, `<EnumerationResults><Blobs><Blob><Name Encoded="true"/></Blob>
+			<BlobPrefix><Name Encoded="true"/></BlobPrefix></Blobs></EnumerationResults>`)
+	})
+
+	for _, ctx := range []context.Context{t.Context(), delimiter.Allow(t.Context())} {
+		page, _ := s.List(ctx, "a/", "") // an error would be acceptable too
+		if len(page.Objects) > 0 {
+			t.Errorf("%+v", page)
+		}
 	}
 }
 
