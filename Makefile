@@ -10,14 +10,14 @@ export GOFLAGS := $(GOFLAGS) -trimpath
 # grpcnotrace saves 15 MB. See the package comment of objstore/gcs.
 GOFLAGS_BUILD := -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION)"
 
-# The build tags of the slower tests. See scripts/test.sh.
-SUITES := ci,nightly
+# The build tags of the tests that `make test-unit` leaves out. See scripts/test.sh.
+SUITES := system,ci,nightly
 
 KAFKA_LIBS := build/kafka/libs
 DRIVER_SRC := $(wildcard integration/internal/kafka/driver/*.java)
 VERSITYGW := objstore/s3/s3test/versitygw
 
-.PHONY: build compiled reference setup lint lint-clients test test-ci test-all ci test-kernels test-systemd test-kubernetes test-stores test-cloud test-iggy demo status-page bench bench-cold soak fuzz clean packages test-packages release publish
+.PHONY: build compiled reference setup lint lint-clients test-unit test test-ci test-all ci test-kernels test-systemd test-kubernetes test-stores test-cloud test-iggy demo status-page bench bench-cold soak fuzz clean packages test-packages release publish
 
 # The binary is built without cgo, so it needs no libc.
 build:
@@ -130,8 +130,13 @@ lint-clients: build/clients.stamp
 	PYTHONPATH=build/clients/python python3 -m mypy --strict --cache-dir=/dev/null integration/internal/clients/*.py
 	node build/clients/node_modules/typescript/bin/tsc --project integration/internal/clients
 
-# The tests without a build tag, including a real mount under a real Kafka. On a new machine the
-# set-up mostly waits for downloads, so the code is compiled at the same time.
+# The tests without a build tag. They need only Go, and no privilege. Many of them wait, so more
+# packages run at a time than there are cores.
+test-unit:
+	RAPID_SEED=$${RAPID_SEED:-1} go test -vet=off -count=1 -p $$(($$(nproc) + 2)) ./...
+
+# Those and the tests with the tag system, including a real mount under a real Kafka. On a new machine
+# the set-up mostly waits for downloads, so the code is compiled at the same time.
 test:
 	@$(MAKE) --no-print-directory -j3 setup compiled
 	scripts/sandbox.sh --no-flush scripts/test.sh default

@@ -1,3 +1,5 @@
+//go:build system
+
 package fs
 
 import (
@@ -8,7 +10,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
@@ -19,18 +20,6 @@ import (
 func TestRepliesFromDownloads(t *testing.T) {
 	t.Run("buffered", func(t *testing.T) { testRepliesFromDownloads(t, 0) })
 	t.Run("direct", func(t *testing.T) { testRepliesFromDownloads(t, unix.O_DIRECT) })
-}
-
-// A direct READ cannot be repeated, so it is not answered from memory that is not locked.
-func TestDirectReadsNeedLockedLoans(t *testing.T) {
-	for _, locked := range []bool{false, true} {
-		l := &loans{locked: locked}
-		buffered := l.accepts(&fuse.ReadIn{Size: maxRequest})
-		direct := l.accepts(&fuse.ReadIn{Size: maxRequest, Flags: unix.O_DIRECT})
-		if !buffered || direct != locked {
-			t.Errorf("locked: %v, buffered: %v, direct: %v", locked, buffered, direct)
-		}
-	}
 }
 
 func testRepliesFromDownloads(t *testing.T, flags int) {

@@ -1,3 +1,5 @@
+//go:build system
+
 package fs
 
 import (
@@ -282,13 +284,6 @@ func dropPages(t testing.TB, path string) {
 	check(t, err)
 	defer unix.Close(fd)
 	check(t, unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED))
-}
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func wantErrno(t testing.TB, what string, err error, want unix.Errno) {

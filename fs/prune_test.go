@@ -2,8 +2,6 @@ package fs
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 
@@ -11,7 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
@@ -58,39 +55,5 @@ func TestPruneOldestUnopened(t *testing.T) {
 	add(40, 80)
 	if len(table.unopened.order) != 0 || prune() {
 		t.Error("nodes are still counted for an old kernel")
-	}
-}
-
-// A scan of very many files leaves the daemon with few nodes, and open files keep theirs.
-func TestPruneInKernel(t *testing.T) {
-	const files, most = 2000, 200
-	m := mountTest(t, func(c *mountConfig) {
-		c.prepare = func(src string) {
-			for i := range files {
-				check(t, os.WriteFile(filepath.Join(src, fmt.Sprint("f", i)), []byte("bytes"), 0o644))
-			}
-		}
-	})
-	if m.server.device.PruneNotify(nil) == fuse.EINVAL {
-		t.Skip("needs Linux 6.18")
-	}
-	table := m.server.fs.inodes
-	table.mu.Lock()
-	table.unopened.limit = most
-	table.mu.Unlock()
-	open, err := os.Open(filepath.Join(m.mnt, "f0"))
-	check(t, err)
-	defer open.Close()
-	for range 2 { // the second time they are looked up again
-		for i := range files {
-			if info, err := os.Stat(filepath.Join(m.mnt, fmt.Sprint("f", i))); err != nil || info.Size() != 5 {
-				t.Fatal(info, err)
-			}
-		}
-		wait.Eventually(t, "the kernel to forget inodes", func() bool { return table.size() <= most+10 })
-	}
-	b := make([]byte, 5)
-	if _, err := open.ReadAt(b, 0); err != nil || string(b) != "bytes" {
-		t.Errorf("read %q, %v", b, err)
 	}
 }

@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 # although no input has failed (golang/go#75804). Such a run counts as passed.
 run() {
   local out status=0
-  out=$(go test -tags ci,nightly -run '^$' -fuzz "^$1\$" -fuzztime "$duration" -parallel 2 "$2" 2>&1) || status=$?
+  out=$(go test -tags system,ci,nightly -run '^$' -fuzz "^$1\$" -fuzztime "$duration" -parallel 2 "$2" 2>&1) || status=$?
   echo "$out"
   if [[ $out != *"Failing input"* && $out != *"seed corpus entry"* ]] && grep -qxE ' +context deadline exceeded' <<<"$out"; then
     return 0

@@ -3,11 +3,29 @@
 # this tree, and prints a summary. With --status it runs nothing. The exit status is 0 if all jobs of
 # the selected parts have passed.
 #
+# A run continues after a failure, and records each job as soon as it ends, so you can interrupt it.
+# The next run keeps the seed, and begins with what has failed.
+#
+# A pass counts for the content of the working tree, so a commit does not affect it.
+#   - After a change of a _test.go file, its package and the part "checks" run again. So do the
+#     packages that may read Go source: those in internal/tools, and those with a string that ends
+#     in ".go".
+#   - All jobs run again after a change of any other file that git does not ignore, including the
+#     manual, or of the seed, the version or flags of Go, the kernel, or a TIERFS_ or RAPID_ variable.
+#   - A job gets no pass if such a file changes during the run.
+#   - Remove build/test-all after you upgrade other software on the machine, such as Java.
+#
 # build/test-all has the seed, and a file for each job with its last result, the hash of its inputs
 # and its seconds. Go's test cache cannot replace that: it does not know what child processes read,
 # and many tests build tierfs in one.
 set -euo pipefail
 shopt -s inherit_errexit
+
+if [[ ${1-} = --help || ${1-} = -h ]]; then
+  sed -nE '1d; /^#/!q; s/^# ?//p' "$0"
+  exit
+fi
+
 cd "$(dirname "$0")/.."
 
 state=build/test-all

@@ -1,4 +1,4 @@
-# The settings and the lists of packages that test.sh and test-jobs.sh share.
+# The settings and the lists of packages that the test scripts share.
 # shellcheck shell=bash disable=SC2034 # those scripts use the variables
 
 export GOFLAGS="${GOFLAGS-} -vet=off" # `make lint` runs vet
@@ -23,11 +23,11 @@ test_files() {
   grep -lP '^func (Test(?!Main\()|Fuzz|Example)' "${paths[@]}" | grep -Ff - <(echo "$files")
 }
 
-# tagged TAG prints those lines for the files that a tag adds.
+# tagged TAG prints those lines for the files that a tag adds to those of `make test`.
 tagged() {
   local without with
-  without=$(test_files "")
-  with=$(test_files "$1")
+  without=$(test_files system)
+  with=$(test_files "system,$1")
   comm -13 <(echo "$without") <(echo "$with") | grep .
 }
 

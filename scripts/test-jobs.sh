@@ -7,7 +7,7 @@
 #
 # The TARGET of the kind "make" is a target of the Makefile. The other kinds test one package:
 #
-#   test       the files without a tag, with ci and with nightly
+#   test       the files without a tag, and those with system, ci or nightly
 #   writeback  the same, with the file system's second write mode
 #   race       the same, with the race detector
 #   raced      the files with the tag raced, with the race detector in the daemon
@@ -53,7 +53,7 @@ jobs_of() {
 
 list() {
   local packages
-  packages=$(test_files ci,nightly | packages_of)
+  packages=$(test_files system,ci,nightly | packages_of)
 
   printf 'checks 1 make %s\n' lint build demo
   jobs_of test <<<"$packages"
@@ -76,10 +76,10 @@ kind=$1 target=${2-} times=${3-}
 case $kind in
 list) list ;;
 make) make --no-print-directory "$target" ;;
-test) run -tags ci,nightly ;;
-writeback) TIERFS_FS_TEST_WRITES=writeback run -tags ci,nightly ;;
-race) run -race -tags ci,nightly ;;
-raced) TIERFS_RACE=1 run -tags raced -exec "$only_tagged raced" ;;
+test) run -tags system,ci,nightly ;;
+writeback) TIERFS_FS_TEST_WRITES=writeback run -tags system,ci,nightly ;;
+race) run -race -tags system,ci,nightly ;;
+raced) TIERFS_RACE=1 run -tags system,raced -exec "$only_tagged raced" ;;
 *)
   echo "unknown kind of job '$kind'" >&2
   exit 2

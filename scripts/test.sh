@@ -2,10 +2,11 @@
 # test.sh SUITE: runs a suite of tests, and records the time of each test in build/times-SUITE.txt.
 # The Makefile runs it inside scripts/sandbox.sh. The build tag of a test's file selects its suite:
 #
-#   default   the files without a tag
+#   default   the files without a tag, and those with the tag system
 #   ci        the files with the tag ci, and the race detector on the data path
 #
-# scripts/test-all.sh also runs the files with the tags nightly and raced.
+# scripts/test-all.sh also runs the files with the tags nightly and raced. Every suite is
+# compiled with the tag system, because those files have helpers that the others use.
 set -euo pipefail
 shopt -s inherit_errexit
 cd "$(dirname "$0")/.."
@@ -52,12 +53,12 @@ run_all() {
 
 case $suite in
 default)
-  test_files "" | packages_of | run_all
+  test_files system | packages_of | run_all -tags system
   ;;
 ci)
-  tagged ci | packages_of | run_all -tags ci -exec "$only_tagged ci"
+  tagged ci | packages_of | run_all -tags system,ci -exec "$only_tagged ci"
   echo "== the race detector on the data path"
-  go list "${data_path[@]}" | run -race -p 3
+  go list "${data_path[@]}" | run -race -tags system -p 3
   ;;
 *)
   echo "unknown suite '$suite'; use default or ci" >&2

@@ -1,3 +1,5 @@
+//go:build system
+
 package main
 
 import (
@@ -10,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/internal/archive/inventory"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
@@ -51,14 +52,5 @@ func TestUndoCommandParses(t *testing.T) {
 	}
 	if !maps.Equal(r.TopicConfigs, map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}) {
 		t.Errorf("the copy gets the settings %v", r.TopicConfigs)
-	}
-}
-
-func TestHistorySaysHowCurrentItIs(t *testing.T) {
-	var out strings.Builder
-	history := &inventory.History{Latest: time.Date(2026, 3, 1, 8, 0, 0, 0, time.UTC)}
-	must(t, printTopicHistory(&out, []inventory.Topic{{Cluster: "C", History: history}, {Cluster: "C", History: history}}))
-	if strings.Count(out.String(), "cluster C are known up to 2026-03-01T08:00:00Z") != 1 {
-		t.Errorf("got\n%s", &out)
 	}
 }

@@ -1,3 +1,5 @@
+//go:build system
+
 package crash
 
 // These steps are reached only with the backup: when a topic is deleted, and when its period is

@@ -1,4 +1,4 @@
-//go:build !iggyserver
+//go:build !iggyserver && system
 
 package iggy
 

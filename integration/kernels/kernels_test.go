@@ -91,9 +91,9 @@ func newRoot(t *testing.T) string {
 	const module = "github.com/tierfs/tierfs/"
 	for _, build := range [][]string{
 		{"build", "-o", filepath.Join(root, "init"), module + "integration/kernels/guest"},
-		{"test", "-c", "-tags", "ci,nightly", "-o", filepath.Join(bin, "fs.test"), module + "fs"},
-		{"test", "-c", "-o", filepath.Join(bin, "session.test"), module + "internal/format/session"},
-		{"test", "-c", "-tags", "ci,nightly", "-o", filepath.Join(bin, "kernels.test"), module + "integration/kernels"},
+		{"test", "-c", "-tags", "system,ci,nightly", "-o", filepath.Join(bin, "fs.test"), module + "fs"},
+		{"test", "-c", "-tags", "system", "-o", filepath.Join(bin, "session.test"), module + "internal/format/session"},
+		{"test", "-c", "-tags", "system,ci,nightly", "-o", filepath.Join(bin, "kernels.test"), module + "integration/kernels"},
 	} {
 		if out, err := exec.Command("go", build...).CombinedOutput(); err != nil {
 			t.Fatalf("go %v: %v\n%s", build, err, out)

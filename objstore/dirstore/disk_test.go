@@ -11,8 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/testutil/disktest"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
@@ -279,22 +277,4 @@ func fds(t *testing.T) int {
 		t.Fatal(err)
 	}
 	return len(names)
-}
-
-// A large object does not stay in the page cache after its Put, and a small one does.
-func TestPutDropsLargeObjectsFromPageCache(t *testing.T) {
-	dir := disktest.Mount(t, disktest.Ext4, disktest.Smallest, "")
-	s := open(t, dir)
-	for size, want := range map[int]int64{64 << 10: 64 << 10, 4<<20 + 1: 0} {
-		key := fmt.Sprint(size)
-		put(t, s, key, strings.Repeat("x", size))
-		f, err := os.Open(filepath.Join(dir, key))
-		if err != nil {
-			t.Fatal(err)
-		}
-		cached, err := sys.CachedBytes(int(f.Fd()))
-		if err = errors.Join(err, f.Close()); err != nil || cached != want {
-			t.Errorf("an object of %d bytes has %d in the page cache, want %d; error: %v", size, cached, want, err)
-		}
-	}
 }

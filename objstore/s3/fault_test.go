@@ -1,10 +1,10 @@
+//go:build system
+
 package s3_test
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -15,25 +15,6 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
-
-func wantErr(t *testing.T, got, want error) {
-	t.Helper()
-	if !errors.Is(got, want) {
-		t.Fatalf("got %v, want %v", got, want)
-	}
-}
-
-func body(seed byte, n int) objstore.Body { return objstore.BytesBody(bytes.Repeat([]byte{seed}, n)) }
-
-func read(t *testing.T, s objstore.Store, key string, off, n int64) ([]byte, error) {
-	t.Helper()
-	r, err := s.GetRange(t.Context(), key, off, n)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	return io.ReadAll(r)
-}
 
 // slowDown answers with the code of an outage; only its message asks for fewer requests.
 func slowDown(w http.ResponseWriter, _ *http.Request) {

@@ -1,3 +1,5 @@
+//go:build system
+
 package s3_test
 
 import (
@@ -8,7 +10,6 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/proxytest"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
-	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // A connection that closes before the response does not fail the probe, at any step.
@@ -34,10 +35,4 @@ func TestProbeLosesConnections(t *testing.T) {
 	if !seen["PUT"] || !seen["GET"] || !seen["HEAD"] || !seen["POST"] {
 		t.Errorf("the only requests that were reset are %v", seen)
 	}
-}
-
-// checkLine is storetest.Line with the secrets of these tests.
-func checkLine(t *testing.T, err error, want ...string) {
-	t.Helper()
-	storetest.Line(t, err, []string{s3test.SecretKey, "wrong-secret"}, want...)
 }

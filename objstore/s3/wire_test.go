@@ -14,9 +14,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/proxytest"
 	"github.com/tierfs/tierfs/objstore/s3"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
@@ -97,15 +95,6 @@ func TestMemory(t *testing.T) {
 	defer srv.Close()
 	s := objstore.Decorate(open(t, s3.Config{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"}), objstore.Options{})
 	storetest.Memory(t, s, size, 8<<20)
-}
-
-// Uploads and reads have separate pools, and an idle connection is reused only until the idle
-// timeout.
-func TestConnections(t *testing.T) {
-	srv := s3test.Start(t)
-	proxytest.CheckPools(t, srv.Endpoint, func(p *proxytest.Proxy, idle time.Duration) objstore.Store {
-		return through(t, p, srv, func(c *s3.Config) { c.IdleTimeout = idle })
-	})
 }
 
 // The client learns the store's clock immediately from its error response.

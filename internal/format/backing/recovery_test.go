@@ -1,13 +1,9 @@
 package backing
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
-
-	"golang.org/x/sys/unix"
 )
 
 const (
@@ -41,57 +37,4 @@ func TestRecoveryPoints(t *testing.T) {
 			t.Errorf("again: %v, %v", restored, err)
 		}
 	}
-}
-
-// If restoring the checkpoint is interrupted, the file keeps the broker as its owner, and the next
-// mount completes the operation.
-func TestRecoveryPointsKeepOwner(t *testing.T) {
-	w := newTree(t)
-	path := filepath.Join(w.path, recoveryPoints)
-	want := func(content string) {
-		t.Helper()
-		var st unix.Stat_t
-		w.do(unix.Stat(path, &st))
-		got, err := os.ReadFile(path)
-		if err != nil || string(got) != content || st.Uid != 1001 || st.Gid != 1002 || st.Mode&0o7777 != 0o640 {
-			t.Errorf("%q, %v, owner %d:%d, mode %o; want %q", got, err, st.Uid, st.Gid, st.Mode, content)
-		}
-	}
-	putBack := func() error {
-		_, err := RestoreRecoveryPoints(w.root)
-		return err
-	}
-	w.do(Guard(w.root, ""))
-	w.write(recoveryPoints, savedPoints)
-	w.do(SaveRecoveryPoints(w.root))
-	w.write(recoveryPoints, noRecoveryPoints)
-	w.do(os.Chown(path, 1001, 1002))
-	w.do(os.Chmod(path, 0o640))
-
-	if err := withoutChown(putBack); !errors.Is(err, unix.EPERM) {
-		t.Fatalf("got %v, want EPERM", err)
-	}
-	want(noRecoveryPoints)
-	w.do(putBack())
-	want(savedPoints)
-}
-
-// withoutChown runs f on a thread that lacks CAP_CHOWN.
-func withoutChown(f func() error) error {
-	result := make(chan error)
-	go func() {
-		runtime.LockOSThread() // never unlocked, so that nothing else runs on this thread
-		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-		var caps [2]unix.CapUserData
-		err := unix.Capget(&header, &caps[0])
-		if err == nil {
-			caps[0].Effective &^= 1 << unix.CAP_CHOWN
-			err = unix.Capset(&header, &caps[0])
-		}
-		if err == nil {
-			err = f()
-		}
-		result <- err
-	}()
-	return <-result
 }

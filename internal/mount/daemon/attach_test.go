@@ -1,17 +1,10 @@
 package daemon
 
 import (
-	"context"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/internal/testutil/replicatest"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/upload"
 )
 
 // Only the bucket decides whether a plan's source is the mount's own store.
@@ -44,30 +37,4 @@ func TestWithBucket(t *testing.T) {
 	if _, err := withBucket(s3, "sim:"); err == nil {
 		t.Error("a simulated store is accepted")
 	}
-}
-
-func TestCopiesObeyTheUploadBandwidth(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const bandwidth = 100 << 10
-		store := sim.New(sim.Options{})
-		v := replicatest.New(t, store, "v", 0)
-		v.Start()
-		d := &daemon{conn: &storeconn.Conn{Uploads: store}, background: upload.New(upload.Options{Volume: v.Released, Store: store, Bandwidth: bandwidth})}
-		d.cfg = config.Default()
-		a := &attachCommands{settings: &liveSettings{initial: d.cfg}, conn: d.conn, uploads: d.uploadStore()}
-		began := time.Now()
-		err := a.putCopy(t.Context(), "copy", objstore.BytesBody(make([]byte, 10*bandwidth)), nil)
-		if took := time.Since(began); err != nil || took < 9*time.Second {
-			t.Errorf("the copy took %v: %v", took, err)
-		}
-
-		// The retries of the store for uploads end after a second cut.
-		store.SetHook(func(context.Context, string, string) error {
-			store.SetHook(nil)
-			return objstore.ErrTransient
-		})
-		if err := a.putCopy(t.Context(), "unlucky", objstore.BytesBody(nil), nil); err != nil {
-			t.Error(err)
-		}
-	})
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
-	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
 // deepChecked is like newChecked with real segment data. The first segment is remote, the second is
@@ -284,30 +283,3 @@ type beforeErr struct {
 }
 
 func (c *beforeErr) Err() error { c.do(); return c.Context.Err() }
-
-// The data that a check reads does not stay in the page cache.
-func TestDeepCheckLeavesNoPages(t *testing.T) {
-	d := newDeepChecked(t)
-	disk := tiertest.SmallDisk(t, 0)
-	path := filepath.Join(disk, segment.FormatBaseOffset(d.starts[2])+".log")
-	d.do(os.WriteFile(path, d.logs[2], 0o600))
-	f, err := os.Open(path)
-	d.do(err)
-	defer f.Close()
-	d.do(f.Sync())
-	fd := int(f.Fd())
-	d.do(unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED))
-	dir, err := unix.Open(disk, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	d.do(err)
-	defer unix.Close(dir)
-	c, in := &checker{Options: Options{Deep: true, Rules: d.rules()}}, &directory{path: "orders-0"}
-	d.do(c.deepLocal(t.Context(), dir, in, d.starts[2]))
-	if len(in.findings) > 0 {
-		t.Errorf("found %+v", in.findings)
-	}
-	var st unix.Cachestat_t
-	d.do(unix.Cachestat(uint(fd), &unix.CachestatRange{}, &st, 0))
-	if st.Cache != 0 {
-		t.Errorf("%d pages stay in memory", st.Cache)
-	}
-}

@@ -11,16 +11,6 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 )
 
-func TestRemovesClusterState(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.lost("a", 2)
-		w.put(storefmt.ClusterStateKey("p", "a"), "x")
-		time.Sleep(time.Hour)
-		w.remove("a", "t-0: offsets 0 to 79")
-		w.same("keys", w.Keys(), none)
-	})
-}
-
 // The points stay while the cluster has a volume, whichever volume has written them.
 func TestRemovesPointsWithTheLastVolume(t *testing.T) {
 	withBackups(t, func(w *world, _, _ *catalogtest.Replica) {

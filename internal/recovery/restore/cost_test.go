@@ -1,37 +1,18 @@
+//go:build system
+
 package restore
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"path"
 	"runtime"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/marker"
 )
-
-// uploaded returns a bucket with the given number of private segments in each partition.
-func uploaded(t testing.TB, partitions, each int, manifests bool) *catalogtest.Bucket {
-	b := catalogtest.New(t)
-	b.Payload, b.SidecarObject, b.Metadata = 10, true, map[string]string{layout.TopicIDKey: topicID, layout.LeaderEpochKey: "0:0"}
-	b.Claim(time.Hour)
-	for n := range partitions {
-		inc := marker.NewIncarnation()
-		for i := range each {
-			b.Segment(fmt.Sprint("a-", n), inc, uint64(i*catalogtest.PerSegment), catalogtest.First)
-		}
-	}
-	if manifests {
-		b.PutManifests(nil)
-	}
-	return b
-}
 
 // A segment costs one GET with manifests, and an additional HEAD without them. The number of other
 // requests does not depend on the number of segments.

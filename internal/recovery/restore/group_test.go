@@ -1,3 +1,5 @@
+//go:build system
+
 package restore
 
 import (
@@ -21,13 +23,6 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
-
-// group returns a bucket with the lost volume, and the options that restore it into a new directory.
-func group(t testing.TB) (b *catalogtest.Bucket, v *catalogtest.Replica, o Options, dir string) {
-	b, dir = catalogtest.New(t), t.TempDir()
-	o = Options{Root: open(t, dir), Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix, Volume: catalogtest.Volume}
-	return b, b.Replica(catalogtest.Volume, 1, time.Hour), o, dir
-}
 
 func content(t *testing.T, path ...string) string {
 	t.Helper()

@@ -1,3 +1,5 @@
+//go:build system
+
 package restore
 
 import (
@@ -15,57 +17,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
-
-const brokerUID, brokerGID = 1234, 5678
-
-func check(t *testing.T, errs ...error) {
-	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func statOf(t *testing.T, path string) *syscall.Stat_t {
-	t.Helper()
-	var st syscall.Stat_t
-	check(t, syscall.Lstat(path, &st))
-	return &st
-}
-
-// locked reports whether only root can access a directory.
-func locked(t *testing.T, dir string) bool {
-	st := statOf(t, dir)
-	return st.Uid == 0 && st.Mode&0o077 == 0
-}
-
-// eachVisible calls do for each file and directory that the broker sees in the named entries of dir.
-func eachVisible(t *testing.T, dir string, names []string, do func(path string, st *syscall.Stat_t)) {
-	t.Helper()
-	for _, name := range names {
-		check(t, filepath.WalkDir(filepath.Join(dir, name), func(path string, e fs.DirEntry, err error) error {
-			if err == nil && !strings.HasPrefix(e.Name(), backing.StateDir) {
-				do(path, statOf(t, path))
-			}
-			return err
-		}))
-	}
-}
-
-// wantOwner checks that the named entries of dir, and dir itself as a mount shows it, belong to the
-// broker.
-func wantOwner(t *testing.T, dir string, names ...string) {
-	t.Helper()
-	eachVisible(t, dir, names, func(path string, st *syscall.Stat_t) {
-		if st.Uid != brokerUID || st.Gid != brokerGID {
-			t.Errorf("%s belongs to %d:%d", path, st.Uid, st.Gid)
-		}
-	})
-	var saved backing.RootAttr
-	check(t, backing.ReadJSON(open(t, filepath.Join(dir, backing.StateDir)), backing.RootFile, &saved))
-	if saved.UID != brokerUID || saved.GID != brokerGID {
-		t.Errorf("a mount would show the root as %+v", saved)
-	}
-}
 
 // createPartition does what a broker does for a new topic.
 func createPartition(t *testing.T, dir, at string) {

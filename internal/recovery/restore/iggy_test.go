@@ -1,3 +1,5 @@
+//go:build system
+
 package restore
 
 import (
@@ -12,11 +14,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -311,19 +311,4 @@ func TestIggyWithoutImmutableAttribute(t *testing.T) {
 		t.Errorf("the notes do not warn: %q", got.Notes)
 	}
 	n.wantAll(t, dir)
-}
-
-func TestRefusesWhatHasNoEffect(t *testing.T) {
-	n := newNode(t)
-	n.upload(iggyPartition, 1)
-	n.describe(false)
-	o := n.options(t, t.TempDir())
-	o.BrokerOnly = true
-	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "are for Kafka") {
-		t.Errorf("--broker-only: %v", err)
-	}
-	storeManifest(n, storefmt.VolumeManifestKey(catalogtest.Prefix, n.name), storefmt.VolumeManifest{Volume: catalogtest.ID, Layout: layout.Generic})
-	if _, err := Run(t.Context(), n.options(t, t.TempDir())); err == nil || !strings.Contains(err.Error(), "generic layout") {
-		t.Errorf("the generic layout: %v", err)
-	}
 }

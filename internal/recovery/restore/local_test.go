@@ -1,3 +1,5 @@
+//go:build system
+
 package restore
 
 import (
@@ -64,16 +66,6 @@ func TestLostState(t *testing.T) {
 			t.Errorf("the active segment was %+v, is %+v, %v", before, after, err)
 		}
 	}
-}
-
-// unswept reports whether the next mount keeps unknown objects in the store.
-func unswept(t *testing.T, dir string) bool {
-	t.Helper()
-	var h backing.Housekeeping
-	if err := backing.ReadJSON(open(t, filepath.Join(dir, ".tierfs")), backing.HousekeepingFile, &h); err != nil {
-		t.Fatal(err)
-	}
-	return !h.Taken.IsZero()
 }
 
 // An older state receives the segments and partitions that were uploaded since. Data that the store

@@ -1,7 +1,8 @@
+//go:build system
+
 package restore
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,11 +12,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 )
-
-// checkpointOf is one of Kafka's checkpoints with these lines.
-func checkpointOf(lines ...string) []byte {
-	return fmt.Appendf(nil, "0\n%d\n%s\n", len(lines), strings.Join(lines, "\n"))
-}
 
 // Records that were not uploaded are reported by partition and offset. A partition that is complete
 // or was empty is not reported.

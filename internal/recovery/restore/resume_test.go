@@ -1,3 +1,5 @@
+//go:build system
+
 package restore
 
 import (
@@ -10,39 +12,11 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// crashAt runs a restore up to a step, and ends it there as a kill does.
-func crashAt(t *testing.T, o Options, step string) {
-	t.Helper()
-	type crash struct{}
-	o.Step = func(name string) {
-		if name == step {
-			panic(crash{})
-		}
-	}
-	defer func() {
-		if r := recover(); r != nil && r != (crash{}) {
-			panic(r)
-		}
-	}()
-	_, err := Run(t.Context(), o)
-	t.Fatalf("the restore has ended without step %s: %v", step, err)
-}
-
 // mustRunAlone runs a restore without a dry run, for a test that counts requests or makes a write
 // fail.
 func mustRunAlone(t *testing.T, o Options) Result {
 	t.Helper()
 	result, err := Run(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return result
-}
-
-// mustRun runs a restore, and compares it with a dry run.
-func mustRun(t *testing.T, o Options) Result {
-	t.Helper()
-	result, err := runAsPredicted(t, o)
 	if err != nil {
 		t.Fatal(err)
 	}

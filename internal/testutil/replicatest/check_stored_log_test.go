@@ -1,3 +1,5 @@
+//go:build system
+
 package replicatest_test
 
 import (

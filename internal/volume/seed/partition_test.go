@@ -6,12 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/testutil/disktest"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -33,37 +31,6 @@ func open(t *testing.T, dir string) int {
 	}
 	t.Cleanup(func() { unix.Close(fd) })
 	return fd
-}
-
-func index(context.Context, int) (map[string][]byte, error) {
-	return map[string][]byte{".index": []byte("index")}, nil
-}
-
-// On each file system, all files that a broker sees exist, belong to the broker, and have the times
-// of their records.
-func TestPartition(t *testing.T) {
-	disktest.Each(t, disktest.Smallest, func(t *testing.T, _ disktest.Kind, dir string) {
-		parent, m := open(t, dir), described()
-		o := Options{Parent: parent, UID: 12, GID: 34, Sidecars: index}
-		if err := Partition(t.Context(), m, o); err != nil {
-			t.Fatal(err)
-		}
-		for name, size := range map[string]int64{
-			"00000000000000000000.remote": 128, "00000000000000000010.remote": 128, "00000000000000000010.index": 5, "00000000000000000010.timeindex": 0,
-			"00000000000000000020.log": 0, "00000000000000000030.log": 0, "00000000000000000030.index": 0, "partition.metadata": 2,
-		} {
-			var st unix.Stat_t
-			if err := unix.Stat(filepath.Join(dir, "t-0", name), &st); err != nil || st.Size != size || st.Uid != 12 || st.Gid != 34 || st.Mode&0o777 != 0o644 {
-				t.Errorf("%s: %+v, %v", name, st, err)
-			}
-			if name == "00000000000000000010.remote" && st.Mtim.Sec != 1_600_000_000 {
-				t.Errorf("it was modified at %v", time.Unix(st.Mtim.Unix()))
-			}
-		}
-		if err := Partition(t.Context(), m, o); !errors.Is(err, ErrExists) {
-			t.Errorf("a second time: %v", err)
-		}
-	})
 }
 
 // After an error there is no partition, and RemovePartial removes the leftovers of a crash.

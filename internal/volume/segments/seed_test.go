@@ -1,3 +1,5 @@
+//go:build system
+
 package segments
 
 import (
@@ -207,12 +209,4 @@ func testCanSeed(t *testing.T) {
 	if p.v.Table.Broker().Kind() != layout.Kafka {
 		t.Error("no Kafka")
 	}
-}
-
-// The steps of seeding make many files durable with one syncfs, which traces do not show.
-// TestSeedCrash crashes at each of these steps.
-func init() {
-	notTraced = append(notTraced,
-		"boot:planting", "hold:abort", "hold:adopt", "hold:intents", "hold:intents-gone", "hold:registry", "hold:tombstones",
-		"plant:fresh", "plant:fresh-gone", "plant:make", "plant:note", "plant:recovery-points", "plant:rename", "plant:start", "plant:taken", "plant:uproot")
 }

@@ -9,11 +9,18 @@ import (
 	"testing"
 )
 
+const traceDir = "testdata/traces"
+
 // notTraced are the durable steps that no traced operation reaches.
 var notTraced = []string{
 	"evict:tombstone", "exchange:name", "exchange:tombstone", "keep:registry", "keep:tombstone", "rename:dir",
 	"retire:registry", "rmdir:hidden", "root:attr", "unlink:record", "upload:tombstone",
 	"plant:copy", "plant:copy-intent", // TestCrash of package attachdir crashes there
+
+	// The steps of seeding make many files durable with one syncfs, which traces do not show.
+	// TestSeedCrash crashes at each of these steps.
+	"boot:planting", "hold:abort", "hold:adopt", "hold:intents", "hold:intents-gone", "hold:registry", "hold:tombstones",
+	"plant:fresh", "plant:fresh-gone", "plant:make", "plant:note", "plant:recovery-points", "plant:rename", "plant:start", "plant:taken", "plant:uproot",
 }
 
 // Every durable step that the code names appears in a golden trace. Its order among the other steps

@@ -11,8 +11,8 @@ import (
 
 // TestTraces runs each operation under strace. It compares the system calls that write to the disk,
 // and the store requests between them, with the golden files in testdata/traces. `go test
-// -tags ci -run TestTraces -update` rewrites these files, which must then be reviewed against the
-// durable steps. The rules of checkTrace apply whatever the files contain.
+// -tags system,ci -run TestTraces -update` rewrites these files, which must then be reviewed
+// against the durable steps. The rules of checkTrace apply whatever the files contain.
 func TestTraces(t *testing.T) {
 	if os.Getenv(traceEnv) != "" {
 		traceChild(t)

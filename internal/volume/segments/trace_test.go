@@ -1,3 +1,5 @@
+//go:build system
+
 package segments
 
 import (
@@ -23,7 +25,6 @@ const (
 	traceEnv = "TIERFS_TRACE_CHILD"
 	// does not exist; the child sends messages to the trace by opening names under it
 	traceRoot = "/tierfs-trace"
-	traceDir  = "testdata/traces"
 )
 
 func golden(t *testing.T, file, got string) {

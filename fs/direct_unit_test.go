@@ -1,0 +1,37 @@
+package fs
+
+import (
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/tierfs/tierfs/internal/volume/coldread"
+)
+
+// Of the direct reads that queue for their handle, only those beyond half of the kernel's queue fail.
+func TestManyDirectReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var backlog coldread.Backlog
+		var reads directReads
+		var failed atomic.Int32
+		for range maxDirectRequests + maxBackground {
+			go func() {
+				if !reads.tryAcquire() && errors.Is(reads.acquire(&backlog), coldread.ErrBacklog) {
+					failed.Add(1)
+				}
+			}()
+		}
+
+		time.Sleep(time.Minute)
+		if n := failed.Load(); n != maxBackground/2 {
+			t.Errorf("%d of %d queued reads have failed", n, maxBackground)
+		}
+		for range maxBackground - failed.Load() {
+			reads.release(fuse.OK)
+		}
+	})
+}

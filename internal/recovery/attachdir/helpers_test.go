@@ -1,0 +1,54 @@
+package attachdir
+
+import (
+	"context"
+	"sync"
+
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// ring is a list of keys that can grow.
+type ring struct {
+	mu   sync.Mutex
+	keys keyring.Static
+}
+
+func (r *ring) Loaded() []*keyring.Key {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.keys
+}
+
+func (r *ring) Active(context.Context) (*keyring.Key, error) { return r.Loaded()[0], nil }
+
+func (r *ring) Lookup(ctx context.Context, name string) (*keyring.Key, error) {
+	return keyring.Static(r.Loaded()).Lookup(ctx, name)
+}
+
+func (r *ring) add(_ context.Context, keys ...*keyring.Key) error {
+	if r == nil {
+		return keyring.ErrKey
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.keys = append(r.keys, keys...)
+	return nil
+}
+
+func (r *ring) attachTo(s objstore.Store) objstore.Store {
+	if r == nil {
+		return s
+	}
+	return keyring.With(s, r)
+}
+
+// keyed returns the broker's store with its keys and its compression.
+func (b *broker) keyed() objstore.Store {
+	s := b.ring.attachTo(b.store)
+	if !b.compress {
+		return s
+	}
+	return remote.WithCompression(s, remote.NewCompression(remote.CompressionOptions{Mode: func(string) remote.Mode { return remote.CompressAlways }}))
+}
