@@ -82,7 +82,11 @@ func TestProxyWithTimeLimit(t *testing.T) {
 	}{{50, 0, 60, 5}, {50, 0, 30, 5}, {50, 40, 60, 5}, {20, 0, 60, 5}, {5, 0, 300, 5}, {100, 30, 60, 16}, {100, 0, 15, 16}} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &network{total: c.link << 20, perRequest: c.perRequest << 20}
-			took := putAll(t, behindProxy(sink{}, n, func() time.Duration { return c.seconds * time.Second }), c.segments)
+			cutting := proxy{networkStore{sink{}, n}, func() time.Duration { return c.seconds * time.Second }}
+
+			// A random backoff would change the number of cuts from run to run.
+			noBackoff := objstore.RetryOptions{Patience: StoreRetryTimeout, Max: time.Nanosecond}
+			took := putAll(t, objstore.WithRetry(cutting, noBackoff), c.segments)
 
 			size := int64(c.segments) << 30
 			sent, slowdown := float64(n.sent)/float64(size), took.Seconds()/timeFor(size, n.total).Seconds()
