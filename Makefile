@@ -131,9 +131,10 @@ lint-clients: build/clients.stamp
 	node build/clients/node_modules/typescript/bin/tsc --project integration/internal/clients
 
 # The tests without a build tag. They need only Go, and no privilege. Many of them wait, so more
-# packages run at a time than there are cores.
+# packages run at a time than there are cores. GOGC saves CPU time in the linker and in the tests.
 test-unit:
-	RAPID_SEED=$${RAPID_SEED:-1} go test -vet=off -count=1 -p $$(($$(nproc) + 2)) ./...
+	GOGC=400 RAPID_SEED=$${RAPID_SEED:-1} go test -vet=off -p $$(($$(nproc) + 2)) ./...
+	go test -vet=off -count=1 ./internal/tools/imports ./internal/tools/released # as in lint
 
 # Those and the tests with the tag system, including a real mount under a real Kafka. On a new machine
 # the set-up mostly waits for downloads, so the code is compiled at the same time.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# unprivileged.sh COMMAND...: runs a command as root, but the test binaries of its `go test -count=1`
-# as the user nobody. Root still compiles, so the build cache is reused.
+# unprivileged.sh COMMAND...: runs a command as root, but the test binaries of its `go test` as the
+# user nobody. Root still compiles, so the build cache is reused.
 #
 # The tests have no programs in PATH, and run in a copy of the tree without build/ and the git
 # history. The user nobody therefore needs access only to TMPDIR, not to the checkout or to Go.
@@ -26,7 +26,7 @@ run_test() {
 
   # The shell remains as the parent. Some tests inspect their parent, so it must have the same user.
   setpriv --reuid "$nobody" --regid "$nobody" --clear-groups \
-    /usr/bin/env -i PATH=/nonexistent HOME="$home" TMPDIR="$home" RAPID_SEED="$RAPID_SEED" \
+    /usr/bin/env -i PATH=/nonexistent HOME="$home" TMPDIR="$home" RAPID_SEED="$RAPID_SEED" GOGC="${GOGC-}" \
     /bin/sh -c '"$@" || exit' sh "$home/${binary##*/}" "$@"
   rm -rf "$home"
 }
@@ -46,4 +46,4 @@ mkdir "$work/tree"
 tar -c --exclude=./{.git,bin,build} . | tar -x -C "$work/tree"
 chown -R "$nobody:$nobody" "$work/tree"
 
-GOFLAGS="${GOFLAGS-} '-exec=$work/checkout/scripts/unprivileged.sh --test $work'" "$@"
+GOFLAGS="${GOFLAGS-} -count=1 '-exec=$work/checkout/scripts/unprivileged.sh --test $work'" "$@"

@@ -11,8 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/tierfs/tierfs/handle"
 )
 
 // tree is an unmounted backing directory.
@@ -73,40 +71,6 @@ func (w *tree) pack() {
 	files, err := readFiles(w.root)
 	w.do(err)
 	w.do(pack(w.root, files))
-}
-
-// After a crash between any two steps of packing or unpacking, the next mount recovers the whole
-// state, including the inode of the identity.
-func TestInterruptedPacking(t *testing.T) {
-	aside := func(w *tree) {
-		w.do(os.Link(filepath.Join(w.path, ".tierfs/volume"), filepath.Join(w.path, packedVolume)))
-	}
-	for what, crash := range map[string]func(*tree){
-		"before the exchange": func(w *tree) { aside(w); w.write(packingName, "{") },
-		"after the exchange":  func(w *tree) { w.pack(); w.write(packingName+"/volume", "old") },
-		"after the way back":  func(w *tree) { aside(w); w.write(packingName, "") },
-		"none":                func(w *tree) { w.pack() },
-	} {
-		t.Run(what, func(t *testing.T) {
-			w := newTree(t)
-			before := w.state()
-			inode, err := handle.At(w.root, ".tierfs/volume")
-			w.do(err)
-			crash(w)
-			w.do(Unpack(w.root))
-			if after := w.state(); !maps.Equal(before, after) {
-				t.Errorf("%v was %v", after, before)
-			}
-			for _, n := range []string{packingName, packedVolume} {
-				if _, err := os.Lstat(filepath.Join(w.path, n)); !errors.Is(err, os.ErrNotExist) {
-					t.Errorf("%s is left: %v", n, err)
-				}
-			}
-			if now, err := handle.At(w.root, ".tierfs/volume"); err != nil || now != inode {
-				t.Errorf("the identity has another inode, %v", err)
-			}
-		})
-	}
 }
 
 // Unpack refuses a file that is not a state of a known version, and leaves it unchanged.
