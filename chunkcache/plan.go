@@ -8,9 +8,12 @@ const headerPages = 4
 // sooner.
 const smallFetch = 64 << 10
 
-// minFetch returns the minimum fetch size for a read of n bytes.
-func (c *Cache) minFetch(n int64) int64 {
-	if n <= c.headerRead {
+// minFetch returns the minimum fetch size for a read of n bytes at off. The caller holds c.mu.
+func (c *Cache) minFetch(obj *object, off, n int64) int64 {
+	// If the kernel has reclaimed its read-ahead between two turns, it requests those bytes again in
+	// several READs. A send cannot wait for one GET after the other.
+	isReclaimed := c.isWide() && c.bypassed.overlaps(obj.hash, span{off, off + n})
+	if n <= c.headerRead || isReclaimed {
 		return c.opts.FirstFetch
 	}
 	return min(c.opts.FirstFetch, smallFetch)
@@ -25,7 +28,8 @@ func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 		c.noteSeek(obj, off)
 	}
 
-	c.dropMisaligned(obj, t, off, off+n+c.minFetch(n))
+	least := c.minFetch(obj, off, n)
+	c.dropMisaligned(obj, t, off, off+n+least)
 	for pos := off; pos < off+n; {
 		if e := obj.find(pos); e != nil {
 			pos = e.end
@@ -38,7 +42,7 @@ func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 		if l.scattered {
 			l.end = c.firstEnd(t, start, min(off+n, hi), hi, 0)
 		} else {
-			l.end = c.firstEnd(t, start, min(off+n, hi), hi, max(0, off-start)+c.minFetch(n))
+			l.end = c.firstEnd(t, start, min(off+n, hi), hi, max(0, off-start)+least)
 			l.fill = [2]int64{pos, min(off+n, l.end)}
 		}
 		if o.forLookup {

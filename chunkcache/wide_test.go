@@ -136,6 +136,25 @@ func testWideBackfillWithKeepScans(t *testing.T) {
 	}
 }
 
+// If the kernel reclaims its read-ahead, a turn waits for the store only once.
+func TestReclaimedReadAhead(t *testing.T) { bubble(t, testReclaimedReadAhead) }
+
+func testReclaimedReadAhead(t *testing.T) {
+	f := newWideFixture(t, func(o *Options) { o.Size = mib })
+	w := f.newWideConsumer("t", 400)
+	w.consume(3, 50*mib)
+
+	began, buf := time.Now(), make([]byte, 64<<10)
+	for off := w.read[0] - 2*wideRead; off < w.read[0]; off += int64(len(buf)) {
+		if err := w.ReadAt(t.Context(), w.segment(0, 0), buf, off); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if took := time.Since(began); took == 0 || took >= 2*f.recentLatency() {
+		t.Errorf("the turn took %v, with a latency of %v", took, f.recentLatency())
+	}
+}
+
 // A consumer gets the memory of one that has left.
 func TestAbandonedWideBackfill(t *testing.T) { bubble(t, testAbandonedWideBackfill) }
 
