@@ -165,6 +165,7 @@ func (r *diskRun) startBrokers(ctx context.Context, b bench) error {
 	o := rig.Options{
 		Install: b.install, Root: filepath.Join(b.root, "broker"), Binary: r.binary, Measured: true, Heap: "1g",
 		Store: store, Mount: writesSetting(r.writes), Settings: fmt.Sprintf("[backup]\nenabled = %v\n", !r.evicted), Connect: true,
+		ClientHeap:  "512m",                           // leaves the memory to the page cache
 		BackingDirs: map[int]string{0: data, 2: data}, // of the only broker, or of the follower
 		Broker: map[string]string{ // the tests' frequent checkpoints would load the disk
 			"log.flush.offset.checkpoint.interval.ms":       "5000",

@@ -56,7 +56,7 @@ func (b bench) withProducers(ctx context.Context, measure func(*outageRun) ([]ro
 	if err != nil {
 		return nil, err
 	}
-	clients, err := kafka.StartDriver(b.install, dir, true)
+	clients, err := kafka.StartDriver(b.install, dir, kafka.LargeHeap)
 	if err != nil {
 		return nil, err
 	}

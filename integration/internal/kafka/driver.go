@@ -66,16 +66,19 @@ func (r Reply) Duration(key string) time.Duration {
 	return time.Duration(r.Int(key)) * time.Millisecond
 }
 
-// StartDriver starts a client whose log goes to dir/driver.log. measured selects production JVM
-// flags instead of those for a quick startup.
-func StartDriver(install Install, dir string, measured bool) (*Driver, error) {
+// LargeHeap fits 20 consumers with fetches of 50 MiB.
+const LargeHeap = "3g"
+
+// StartDriver starts a client whose log goes to dir/driver.log. A measuredHeap such as "3g" selects
+// production JVM flags instead of those for a quick startup.
+func StartDriver(install Install, dir, measuredHeap string) (*Driver, error) {
 	log, err := child.NewOutput(filepath.Join(dir, "driver.log"))
 	if err != nil {
 		return nil, err
 	}
 	flags := install.quick("1g")
-	if measured {
-		flags = steady("3g") // 20 consumers with fetches of 50 MiB fit
+	if measuredHeap != "" {
+		flags = steady(measuredHeap)
 	}
 	cmd := install.java("WARN", flags, "tierfs.driver.Driver")
 	cmd.Stderr = log

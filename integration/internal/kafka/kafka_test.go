@@ -154,7 +154,7 @@ func newPair(t *testing.T, ctx context.Context) pair {
 	if err := os.Mkdir(data, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	d, err := StartDriver(install, dir, false)
+	d, err := StartDriver(install, dir, "")
 	if err != nil {
 		t.Fatal(err)
 	}

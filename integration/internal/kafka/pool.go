@@ -45,7 +45,7 @@ func (p *Pool) Get() (*Driver, error) {
 	if err != nil {
 		return nil, err
 	}
-	return StartDriver(p.install, dir, false)
+	return StartDriver(p.install, dir, "")
 }
 
 // newDir makes a directory for a process.

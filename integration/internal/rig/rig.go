@@ -36,6 +36,7 @@ type Options struct {
 	TLS                bool              // the broker has a second listener, with TLS
 	Measured           bool              // use JVMs with production flags
 	Heap               string            // of the broker
+	ClientHeap         string            // with Measured; kafka.LargeHeap if empty
 	// Connect sets kafka.bootstrap_servers of the daemon to the rig's broker.
 	Connect bool
 	// ClusterID is the id with which the broker is formatted; see [kafka.Config].
@@ -126,7 +127,10 @@ func (o Options) client() (*kafka.Driver, error) {
 	if o.Clients != nil {
 		return o.Clients.Get()
 	}
-	return kafka.StartDriver(o.Install, o.Root, o.Measured)
+	if o.Measured {
+		return kafka.StartDriver(o.Install, o.Root, cmp.Or(o.ClientHeap, kafka.LargeHeap))
+	}
+	return kafka.StartDriver(o.Install, o.Root, "")
 }
 
 // release returns a client to its pool, or closes it if there is no pool.
