@@ -2,6 +2,7 @@ package chunkcache
 
 import (
 	"errors"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -86,6 +87,9 @@ func (c *Cache) write(e *extent, l *load) *chunkFile {
 	return f
 }
 
+// writePiece is the number of bytes that are written back together.
+const writePiece = 1 << 20
+
 // writeData writes the bytes of a load at off, at the pace that the broker leaves.
 func (c *Cache) writeData(l *load, fd int, off int64) error {
 	work := diskpace.Cache
@@ -97,13 +101,23 @@ func (c *Cache) writeData(l *load, fd int, off int64) error {
 	if l.direct {
 		return diskpace.Write(ctx, off, l.length(), func(at, n int64) error { return pwriteDirect(fd, l.buf[at-off:][:n], at) })
 	}
-	if err := pwrite(fd, l.buf, off); err != nil || c.opts.Pacer == nil {
-		return err
+	if c.opts.Pacer == nil {
+		return pwrite(fd, l.buf, off)
 	}
-	if err := diskpace.WriteBack(ctx, fd, off, l.length()); c.ctx.Err() == nil {
-		return err
+
+	// Copying a whole chunk into the page cache at once would take a core from the broker for 10 ms.
+	for piece := range slices.Chunk(l.buf, writePiece) {
+		if err := pwrite(fd, piece, off); err != nil {
+			return err
+		}
+
+		// Close does not wait, and the kernel writes the rest.
+		if err := diskpace.WriteBack(ctx, fd, off, int64(len(piece))); err != nil && c.ctx.Err() == nil {
+			return err
+		}
+		off += int64(len(piece))
 	}
-	return nil // Close does not wait, and the kernel writes the rest
+	return nil
 }
 
 // fileOverhead is the disk space that a new file may take beyond its size: the rest of its last

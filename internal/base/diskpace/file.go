@@ -93,8 +93,8 @@ func (r *reader) takeCold(off, end int64) (bytes int64) {
 	return bytes
 }
 
-// ShareCPU is called before a read of n cached bytes at off. Nothing else interrupts work on such data,
-// so paced work yields the CPU once for each block.
+// ShareCPU is called before n bytes at off are copied from or to the page cache. Nothing else interrupts
+// such copying, so paced work yields the CPU once for each block.
 func ShareCPU(ctx context.Context, off int64, n int) {
 	if off%blockSize+int64(n) < blockSize {
 		return

@@ -65,6 +65,10 @@ var errSuperseded = errors.New("the rehydration is no longer needed")
 
 // Write appends p to the data that the rehydration has written into the inode.
 func (w *rehydration) Write(p []byte) (int, error) {
+	if w.pacing.Err() == nil {
+		diskpace.ShareCPU(w.pacing, w.off, len(p))
+	}
+
 	n, err := w.write(p)
 	if err == nil {
 		err = w.flushUpTo(w.off - w.off%flushChunkSize)
