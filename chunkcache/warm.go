@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 )
 
 // warmAttempts is how many times Warm fetches a chunk that does not reach the disk.
@@ -41,7 +43,7 @@ func (c *Cache) Warm(ctx context.Context, targets []PrefetchTarget, progress fun
 	c.mu.Unlock()
 	result := WarmResult{Capacity: w.space}
 	group, groupCtx := errgroup.WithContext(ctx)
-	w.slots = newWarmSlots(c.opts.Pacer, max(1, parallel))
+	w.slots = c.opts.Pacer.NewSlots(diskpace.Warm, max(1, parallel))
 	err := w.queue(groupCtx, group, targets)
 	err = cmp.Or(group.Wait(), err, w.unreadable)
 	result.Fetched = w.fetched
@@ -54,7 +56,7 @@ func (c *Cache) Warm(ctx context.Context, targets []PrefetchTarget, progress fun
 // warmer is the state of one call of Warm.
 type warmer struct {
 	c            *Cache
-	slots        *warmSlots
+	slots        *diskpace.Slots
 	space, files int64 // the remaining capacity of the cache, in bytes and files
 
 	mu            sync.Mutex // guards the following fields
@@ -95,9 +97,9 @@ func (w *warmer) queue(ctx context.Context, group *errgroup.Group, targets []Pre
 			if w.space < 0 || w.files < 0 || ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			w.slots.acquire()
+			w.slots.Acquire()
 			group.Go(func() error {
-				defer w.slots.release()
+				defer w.slots.Release()
 				fetched, err := w.c.warmRange(ctx, p.Object, t, lo, hi)
 				if w.skips(p.Object, err) {
 					skipped.Store(true)

@@ -63,7 +63,7 @@ func (e *NoSpaceError) Error() string {
 }
 
 const (
-	// rehydrateConcurrency is the number of segments in flight. Each also reads ahead with parallel
+	// rehydrateConcurrency is the most segments in flight. Each also reads ahead with parallel
 	// requests, as far as the store's memory budget allows.
 	rehydrateConcurrency = 8
 	// rehydrateTimeout is how long the store may keep failing before Rehydrate gives up.
@@ -157,13 +157,17 @@ func (r *rehydration) rehydrateAll(ctx context.Context, segs []storedSegment) er
 	})
 	defer r.watchdog.Stop()
 	g, each := errgroup.WithContext(objstore.WithPriority(ctx, objstore.Housekeeping))
-	g.SetLimit(rehydrateConcurrency)
+	slots := r.b.volume.Pacer.NewSlots(diskpace.Rehydrate, rehydrateConcurrency)
 	for _, s := range segs {
 		if each.Err() != nil {
 			break
 		}
 		if s.remote() || r.o.Off || r.o.Resumed {
-			g.Go(func() error { return r.segment(each, s) })
+			slots.Acquire()
+			g.Go(func() error {
+				defer slots.Release()
+				return r.segment(each, s)
+			})
 		}
 	}
 	err := g.Wait()
