@@ -11,8 +11,12 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// A dependency of the emulator in soak_test.go starts this goroutine and never stops it.
-	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("go.opencensus.io/stats/view.(*worker).start"))
+	goleak.VerifyTestMain(m,
+		// A dependency of the emulator in soak_test.go starts this goroutine and never stops it.
+		goleak.IgnoreTopFunction("go.opencensus.io/stats/view.(*worker).start"),
+		// After an aborted upload, the test's server sleeps for 500 ms, even if it is closed.
+		goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait"),
+	)
 }
 
 func open(t testing.TB, cfg gcs.Config) *gcs.Store {
