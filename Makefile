@@ -115,7 +115,7 @@ lint: build/packages.stamp lint-clients
 	@unformatted=$$(find . -path ./build -prune -o -name '*.go' -print0 | xargs -0 gofmt -l); \
 	if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
 	find .ci integration packaging scripts -type f \( -name '*.sh' -o -path .ci/run \) -print0 | xargs -0 shellcheck -x
-	go build -o build/lint ./internal/tools/lint
+	go build -buildvcs=false -o build/lint ./internal/tools/lint # a new stamp would invalidate vet's cache
 	go vet -vettool=$(CURDIR)/build/lint -tags $(SUITES) ./... # all checks of vet and staticcheck
 	go vet -vettool=$(CURDIR)/build/lint -tags kubernetes ./integration/kubernetes
 	go vet -vettool=$(CURDIR)/build/lint -tags $(SUITES),stores ./cmd/tierfs
