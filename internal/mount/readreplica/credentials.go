@@ -1,9 +1,12 @@
 package readreplica
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -25,6 +28,32 @@ func (e Endpoint) loadCertificate() error {
 		return fmt.Errorf("--tls-cert %s with --tls-key %s: %w", e.flags.Certificate, e.flags.Key, err)
 	}
 	e.certificate.Store(&pair)
+	return nil
+}
+
+// checkChain returns an error for a certificate file that crypto/tls loads, but that clients refuse.
+// Other faults are left to loadCertificate. The file must not be a pipe.
+func (n Network) checkChain() error {
+	rest, err := os.ReadFile(n.Certificate)
+	if err != nil {
+		return fmt.Errorf("--tls-cert: %w", err)
+	}
+
+	var leaf *x509.Certificate
+	for bytes.Contains(rest, []byte("-----BEGIN")) {
+		var block *pem.Block
+		block, rest = pem.Decode(rest)
+		if block == nil {
+			return fmt.Errorf("--tls-cert %s: the last PEM block is incomplete; copy the file again", n.Certificate)
+		}
+		if leaf == nil {
+			leaf, _ = x509.ParseCertificate(block.Bytes) // the block may be the key
+		}
+	}
+
+	if leaf != nil && time.Now().After(leaf.NotAfter) {
+		return fmt.Errorf("--tls-cert %s: the certificate expired on %s; renew it", n.Certificate, leaf.NotAfter.Format(time.DateOnly))
+	}
 	return nil
 }
 
@@ -72,7 +101,11 @@ func (c *credentials) run(ctx context.Context) {
 }
 
 func (c *credentials) reloadCertificate() {
-	if err := c.loadCertificate(); err != nil {
+	err := c.flags.checkChain()
+	if err == nil {
+		err = c.loadCertificate()
+	}
+	if err != nil {
 		c.log.Error("cannot load the changed certificate, so the previous one remains", "err", err)
 		return
 	}
@@ -96,8 +129,13 @@ func (c *credentials) checkCertificate() {
 	if c.certificate == nil {
 		return
 	}
+	leaf := c.certificate.Load().Leaf
+	if time.Now().After(leaf.NotAfter) {
+		c.log.Warn("the certificate has expired; renew it", "file", c.flags.Certificate, "expired", leaf.NotAfter)
+	}
+
 	host := c.peers.All[c.peers.Own].Host
-	if err := c.certificate.Load().Leaf.VerifyHostname(host); err != nil {
+	if err := leaf.VerifyHostname(host); err != nil {
 		c.log.Warn("clients may refuse the certificate; add the advertised host to its subject alternative names, or correct --advertise", "err", err)
 	}
 }

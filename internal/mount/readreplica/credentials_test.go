@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"golang.org/x/crypto/bcrypt"
 
@@ -37,7 +38,7 @@ func writeFile(t *testing.T, path, content string, mode os.FileMode) {
 
 func newCertificate(host string) (certificate, key string) {
 	public, private, _ := ed25519.GenerateKey(nil)
-	template := &x509.Certificate{DNSNames: []string{host}}
+	template := &x509.Certificate{DNSNames: []string{host}, NotAfter: time.Now().Add(time.Hour)}
 	encode := func(kind string, der []byte) string {
 		return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
 	}
@@ -93,5 +94,14 @@ func TestChangedFiles(t *testing.T) {
 		hash := must(bcrypt.GenerateFromPassword([]byte("my secret"), bcrypt.MinCost))
 		writeFile(t, n.Users, fmt.Sprintf("eve %s orders", hash), 0o644)
 		expect("other.invalid", "eve", "loaded the changed users")
+
+		certificate, key = newCertificate("localhost")
+		writeFile(t, n.Key, key, 0o600)
+		writeFile(t, n.Certificate, certificate+certificate[:100], 0o600)
+		expect("other.invalid", "eve", "is incomplete")
+
+		time.Sleep(2 * time.Hour)
+		writeFile(t, n.Certificate, certificate, 0o600)
+		expect("other.invalid", "eve", "expired on")
 	})
 }
