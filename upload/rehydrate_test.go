@@ -47,22 +47,26 @@ func TestRehydrateOldestFirst(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evicted("a-0", "a-1", "a-2", "a-3")
 		var mu sync.Mutex
-		var stems []string
+		waves := map[int64][]string{} // by the second in which the downloads begin
 		w.store.SetHook(func(_ context.Context, op, key string) error {
 			if op == "get" && path.Ext(key) == storefmt.LogSuffix {
 				stem, _, _ := strings.Cut(path.Base(key), "-")
 				mu.Lock()
-				stems = append(stems, stem)
+				now := time.Now().Unix()
+				waves[now] = append(waves[now], stem)
 				mu.Unlock()
 				time.Sleep(time.Second)
 			}
 			return nil
 		})
 		_, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{})
-		for together := range slices.Chunk(stems, rehydrateConcurrency) {
-			slices.Sort(together)
+
+		var stems []string
+		for _, second := range slices.Sorted(maps.Keys(waves)) {
+			slices.Sort(waves[second])
+			stems = append(stems, waves[second]...)
 		}
-		if err != nil || len(stems) != 4*3 || !slices.IsSorted(stems) {
+		if err != nil || len(stems) != 4*3 || len(waves) < 2 || !slices.IsSorted(stems) {
 			t.Errorf("fetched %v, %v", stems, err)
 		}
 	})

@@ -20,7 +20,7 @@ type Slots struct {
 
 // NewSlots returns slots for up to most downloads. If p is nil, that is their constant limit.
 func (p *Pacer) NewSlots(work Work, most int) *Slots {
-	s := &Slots{pacer: p, work: work, most: most, limit: 1}
+	s := &Slots{pacer: p, work: work, most: most, limit: min(minSlots, most)}
 	if p == nil {
 		s.limit = most
 	}
