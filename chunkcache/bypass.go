@@ -116,7 +116,7 @@ const (
 	maxBypassedSpans   = 256
 )
 
-// bypassed has the ranges of each object that scans have dropped instead of writing them, the oldest
+// bypassed has the ranges of each object that were dropped instead of written, the oldest
 // first. A forgotten range is only cached one scan later. It is guarded by Cache.mu.
 type bypassed map[hash]spans
 

@@ -60,6 +60,7 @@
 //   - Many scans divide the memory, and read ahead in smaller ranges than chunks (wide.go).
 //   - A long scan bypasses the disk. What it has consumed stays in memory for another 4 MiB and is then
 //     dropped, unless a second reader wants it or an earlier scan has dropped it too (bypass.go).
+//     A long run of large random reads bypasses the disk too (scattered.go).
 //
 // # Priorities and memory
 //

@@ -2,7 +2,6 @@ package chunkcache
 
 import (
 	"errors"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -87,7 +86,8 @@ func (c *Cache) write(e *extent, l *load) *chunkFile {
 	return f
 }
 
-// writePiece is the number of bytes that are written back together.
+// writePiece is the number of bytes that are written back together. The pieces are aligned like the
+// pacer's requests.
 const writePiece = 1 << 20
 
 // writeData writes the bytes of a load at off, at the pace that the broker leaves.
@@ -106,7 +106,8 @@ func (c *Cache) writeData(l *load, fd int, off int64) error {
 	}
 
 	// Copying a whole chunk into the page cache at once would take a core from the broker for 10 ms.
-	for piece := range slices.Chunk(l.buf, writePiece) {
+	for rest := l.buf; len(rest) > 0; {
+		piece := rest[:min(len(rest), int(writePiece-off%writePiece))]
 		if err := pwrite(fd, piece, off); err != nil {
 			return err
 		}
@@ -116,6 +117,7 @@ func (c *Cache) writeData(l *load, fd int, off int64) error {
 			return err
 		}
 		off += int64(len(piece))
+		rest = rest[len(piece):]
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ const (
 )
 
 // TestKilledReaders sends signals to readers that are blocked on an unresponsive store. A reader
-// that the signal kills exits immediately, even from a read without a timeout. A reader that
+// that the signal kills exits promptly, even from a read without a timeout. A reader that
 // catches the signal, as dd does with SIGINT, exits when its read times out. The mount and the
 // other readers are unaffected.
 func TestKilledReaders(t *testing.T) {
