@@ -4,7 +4,10 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
 const (
@@ -50,11 +53,36 @@ func (inv *inventory) dateStart() {
 	for _, r := range inv.replicas {
 		for _, one := range r.reports {
 			seen := one.since()
-			if one.start == inv.Start && (inv.startDate.IsZero() || seen.Before(inv.startDate)) {
+			earliest := inv.startDate.IsZero() || seen.Before(inv.startDate)
+			if one.start == inv.Start && earliest && !inv.mayPrecedeRewind(one) {
 				inv.startDate = seen
 			}
 		}
 	}
+}
+
+// mayPrecedeRewind reports whether the offsets below an empty replica's start may have been written
+// again since its report: their leader epoch is in no report yet, and has later records. Uploads
+// finish out of order, so the one that rewoundBelow needs may still be in flight.
+func (inv *inventory) mayPrecedeRewind(one *report) bool {
+	if one.start == 0 || len(one.epochs) > 0 {
+		return false
+	}
+
+	epoch := inv.lineage.At(one.start - 1)
+	hasEpoch := func(other *report) bool { return other.epochs.Last().Epoch >= epoch }
+	if epoch == tail.NoEpoch || slices.ContainsFunc(inv.reports(), hasEpoch) {
+		return false
+	}
+
+	since := one.since()
+	for _, s := range inv.segments {
+		storedLater := len(s.Copies) > 0 && s.Copies[0].stored.After(since)
+		if s.epoch == epoch && storedLater && timeOf(s.last).After(since) {
+			return true
+		}
+	}
+	return false
 }
 
 var errEnough = errors.New("the first batch was read")

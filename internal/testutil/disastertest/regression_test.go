@@ -76,6 +76,7 @@ func TestRegressions(t *testing.T) {
 		{63000324, backup, "an unclean election rewinds an empty log seconds before an attach with --until"},
 		{66000055, new(reorderCounts).configure, "an upload of a deleted topic finishes after the first ones of its successor"},
 		{67000528, plain, "only the batches of uploads that are pending deletion show an election"},
+		{71000029, new(reorderCounts).configure, "only an upload above the start of an empty log shows that an election has rewound it"},
 		{71000155, backup, "a restore begins seconds after a replica without uploads was created again"},
 		{208180806, plain, "only a running replica's private objects lead to a segment with other boundaries"},
 	} {
