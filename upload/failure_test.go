@@ -384,3 +384,38 @@ func TestTheNextOneStartsAfresh(t *testing.T) {
 		}
 	})
 }
+
+// After an outage, the partitions that only wait behind others do not count as failing. A partition
+// that the store still rejects does, also between its tries.
+func TestBacklogAfterAnOutageIsNoFailure(t *testing.T) {
+	for rejected, want := range map[string]int64{"no partition": 0, "c-0": 1} {
+		bubble(t, func(w *world) {
+			w.opt.Concurrency = 1
+			for _, partition := range []string{"a-0", "b-0", "c-0"} {
+				w.fill(partition, 6)
+			}
+			recovery := time.Now().Add(2 * time.Minute)
+			w.store.SetHook(func(_ context.Context, op, key string) error {
+				if op != "put" || !strings.HasSuffix(key, ".log") {
+					return nil
+				}
+				if time.Now().Before(recovery) || strings.Contains(key, rejected) {
+					return objstore.ErrTransient
+				}
+				time.Sleep(20 * time.Second)
+				return nil
+			})
+			w.open()
+			w.after(time.Until(recovery) + 35*time.Second + time.Duration(want)*time.Minute)
+
+			for range 60 {
+				s := w.b.Status()
+				if got := s.NotEvictable[ReasonFailing].Segments; got != want || s.Stalled != (want > 0) || s.Queued < 7 {
+					t.Errorf("the store rejects %s: %d of %d segments fail: %q", rejected, got, s.Queued, s.StalledWhy)
+					return
+				}
+				w.after(time.Second)
+			}
+		})
+	}
+}

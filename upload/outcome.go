@@ -158,6 +158,7 @@ func (u *uploader) failed(r result) {
 	failures := 1
 	if q.isFirst(r.a) {
 		q.fail(r.err, now.Add(-r.took), now, longest)
+		q.failsAlone = !outage || u.succeededAt.After(q.failingSince)
 		failures = q.failures
 	} else {
 		q.windowClosed = true
@@ -182,6 +183,14 @@ func (u *uploader) failed(r result) {
 	if shouldLog {
 		opt.Log.Warn("upload failed; retrying", "partition", r.a.p.Path(), "segment", r.a.s.Name(), "failures", failures, "of_all", all, "err", r.err)
 	}
+}
+
+// isFailing reports whether the status shows a queue's failures. Those of an outage are obsolete once
+// any upload has succeeded, because the queue's own next try may wait behind a long backlog. The
+// caller holds u.mu.
+func (u *uploader) isFailing(q *partitionQueue) bool {
+	isObsolete := !q.failsAlone && u.succeededAt.After(q.lastFailure)
+	return q.failures > 0 && !isObsolete
 }
 
 // makeUrgent gives a partition priority over the others for urgentTime.
@@ -217,7 +226,7 @@ func (u *uploader) reasonLocal(p *segments.Partition, s segments.Segment) layout
 	switch {
 	case q.waiting == 0 || q.next.Start != s.Start:
 		return segments.ReasonNotYet
-	case q.failures > 0:
+	case u.isFailing(q):
 		return ReasonFailing
 	case q.refused != "" && !q.isRunning(s):
 		return q.refused
@@ -263,7 +272,7 @@ func (u *uploader) stall(now time.Time) (time.Duration, string) {
 	u.mu.Lock()
 	var worst partitionQueue
 	for _, q := range u.queues {
-		if q.failures > 0 && (worst.p == nil || q.failingSince.Before(worst.failingSince)) {
+		if u.isFailing(q) && (worst.p == nil || q.failingSince.Before(worst.failingSince)) {
 			worst = *q
 		}
 	}

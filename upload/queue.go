@@ -37,6 +37,7 @@ type partitionQueue struct {
 	lastFailure  time.Time // time of the last failure
 	lastTry      time.Time // when the last failed try began
 	lastErr      error     // of the last failure
+	failsAlone   bool      // no outage of the store explains the last failure
 	logged       time.Time
 
 	refused      layout.Reason // why next cannot be uploaded now, though nothing failed; "" if it can
