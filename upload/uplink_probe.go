@@ -40,6 +40,7 @@ type sample struct {
 	needed     float64    // see neededRate
 	senders    float64    // the average number that had a slot
 	bottleneck flow.Limit // what the senders mostly waited for
+	cutBefore  time.Time  // of the last cut before the measurement
 }
 
 // minSlots returns the fewest slots that the rate calls for. Each request must still finish in half
@@ -110,7 +111,10 @@ func (l *uplink) tryMore(ctx context.Context, base sample) bool {
 		slots, bottleneck := l.state()
 		l.setSlots(2*slots, bottleneck)
 		more, ok := l.measure(ctx)
-		if !ok {
+
+		// The link is idle between a cut and its retry, so any further sender would seem to gain.
+		wasInterrupted := !l.lastCutAt().Equal(base.cutBefore)
+		if !ok || wasInterrupted {
 			l.setSlots(slots, bottleneck)
 			return true
 		}
@@ -179,7 +183,7 @@ func (l *uplink) measure(ctx context.Context) (_ sample, ok bool) {
 	}
 	tick()
 
-	began := time.Now()
+	began, cutBefore := time.Now(), l.lastCutAt()
 	sentBefore, readingBefore := l.sent.Load(), l.reading.Load()
 
 	for ticks, sum := 1, 0; ; ticks++ {
@@ -198,6 +202,7 @@ func (l *uplink) measure(ctx context.Context) (_ sample, ok bool) {
 
 		s := sample{rate: float64(sent) / took.Seconds(), senders: float64(sum) / float64(ticks), bottleneck: flow.Link}
 		s.needed = l.neededRate()
+		s.cutBefore = cutBefore
 		reading := time.Duration(l.reading.Load() - readingBefore)
 		if reading.Seconds() > s.senders*took.Seconds()/2 {
 			s.bottleneck = flow.DiskOrCPU

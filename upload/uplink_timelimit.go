@@ -134,6 +134,12 @@ func (l *uplink) recordCut(at time.Time, age time.Duration) {
 	l.timeLimit = age
 }
 
+func (l *uplink) lastCutAt() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lastCut.at
+}
+
 // limited reports whether a time limit is known.
 func (l *uplink) limited() bool {
 	l.mu.Lock()

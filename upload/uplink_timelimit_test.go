@@ -82,17 +82,43 @@ func TestProxyWithTimeLimit(t *testing.T) {
 	}{{50, 0, 60, 5}, {50, 0, 30, 5}, {50, 40, 60, 5}, {20, 0, 60, 5}, {5, 0, 300, 5}, {100, 30, 60, 16}, {100, 0, 15, 16}} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &network{total: c.link << 20, perRequest: c.perRequest << 20}
-			cutting := proxy{networkStore{sink{}, n}, func() time.Duration { return c.seconds * time.Second }}
-
-			// A random backoff would change the number of cuts from run to run.
-			noBackoff := objstore.RetryOptions{Patience: StoreRetryTimeout, Max: time.Nanosecond}
-			took := putAll(t, objstore.WithRetry(cutting, noBackoff), c.segments)
+			took := putAll(t, behindProxy(sink{}, n, func() time.Duration { return c.seconds * time.Second }), c.segments)
 
 			size := int64(c.segments) << 30
 			sent, slowdown := float64(n.sent)/float64(size), took.Seconds()/timeFor(size, n.total).Seconds()
 			t.Logf("%+v: %.2f bytes per byte, in %.2f times the link's time", c, sent, slowdown)
 			if sent > 1.3 || slowdown > 1.5 {
 				t.Error("too much")
+			}
+		})
+	}
+}
+
+// backingOff repeats a failed PUT after a fixed time.
+type backingOff struct {
+	objstore.Store
+	backoff time.Duration
+}
+
+func (b backingOff) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+	err := b.Store.Put(ctx, key, body, opts)
+	if errors.Is(err, objstore.ErrTransient) {
+		time.Sleep(b.backoff)
+	}
+	return err
+}
+
+// The link is idle between a cut and its retry, which must not look like a need for more slots.
+func TestBackoffAfterACut(t *testing.T) {
+	for backoff := time.Duration(0); backoff <= 200*time.Millisecond; backoff += 10 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			n := &network{total: 50 << 20}
+			cutting := proxy{networkStore{sink{}, n}, func() time.Duration { return 30 * time.Second }}
+			noJitter := objstore.RetryOptions{Patience: StoreRetryTimeout, Max: time.Nanosecond}
+			putAll(t, objstore.WithRetry(backingOff{cutting, backoff}, noJitter), 5)
+
+			if sent := float64(n.sent) / (5 << 30); sent > 1.3 {
+				t.Errorf("with a backoff of %v: %.2f bytes per byte", backoff, sent)
 			}
 		})
 	}
