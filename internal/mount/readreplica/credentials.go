@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/pem"
 	"fmt"
 	"log/slog"
@@ -21,40 +20,44 @@ import (
 // reloadInterval is the time between two checks of the certificate's and the users' files.
 const reloadInterval = 2 * time.Second
 
-// loadCertificate leaves the current certificate in place if it fails.
-func (e Endpoint) loadCertificate() error {
-	pair, err := tls.LoadX509KeyPair(e.flags.Certificate, e.flags.Key)
-	if err != nil {
-		return fmt.Errorf("--tls-cert %s with --tls-key %s: %w", e.flags.Certificate, e.flags.Key, err)
-	}
-	e.certificate.Store(&pair)
-	return nil
+// certificate is a certificate chain with its key.
+type certificate struct {
+	tls.Certificate
+	defect error // why clients refuse the chain although crypto/tls accepts it, or nil
 }
 
-// checkChain returns an error for a certificate file that crypto/tls loads, but that clients refuse.
-// Other faults are left to loadCertificate. The file must not be a pipe.
-func (n Network) checkChain() error {
-	rest, err := os.ReadFile(n.Certificate)
+func (n Network) readCertificate() (*certificate, error) {
+	chain, err := os.ReadFile(n.Certificate)
 	if err != nil {
-		return fmt.Errorf("--tls-cert: %w", err)
+		return nil, fmt.Errorf("--tls-cert: %w", err)
+	}
+	key, err := os.ReadFile(n.Key)
+	if err != nil {
+		return nil, fmt.Errorf("--tls-key: %w", err)
+	}
+	pair, err := tls.X509KeyPair(chain, key)
+	if err != nil {
+		return nil, fmt.Errorf("--tls-cert %s with --tls-key %s: %w", n.Certificate, n.Key, err)
 	}
 
-	var leaf *x509.Certificate
-	for bytes.Contains(rest, []byte("-----BEGIN")) {
-		var block *pem.Block
-		block, rest = pem.Decode(rest)
+	c := &certificate{Certificate: pair}
+	switch expiry := pair.Leaf.NotAfter; {
+	case isTruncatedPEM(chain):
+		c.defect = fmt.Errorf("--tls-cert %s: the last PEM block is incomplete; copy the file again", n.Certificate)
+	case time.Now().After(expiry):
+		c.defect = fmt.Errorf("--tls-cert %s: the certificate expired on %s; renew it", n.Certificate, expiry.Format(time.DateOnly))
+	}
+	return c, nil
+}
+
+func isTruncatedPEM(content []byte) bool {
+	for {
+		block, rest := pem.Decode(content)
 		if block == nil {
-			return fmt.Errorf("--tls-cert %s: the last PEM block is incomplete; copy the file again", n.Certificate)
+			return bytes.Contains(rest, []byte("-----BEGIN"))
 		}
-		if leaf == nil {
-			leaf, _ = x509.ParseCertificate(block.Bytes) // the block may be the key
-		}
+		content = rest
 	}
-
-	if leaf != nil && time.Now().After(leaf.NotAfter) {
-		return fmt.Errorf("--tls-cert %s: the certificate expired on %s; renew it", n.Certificate, leaf.NotAfter.Format(time.DateOnly))
-	}
-	return nil
 }
 
 func (n Network) readUsers() (kafkaserver.Users, error) {
@@ -101,15 +104,17 @@ func (c *credentials) run(ctx context.Context) {
 }
 
 func (c *credentials) reloadCertificate() {
-	err := c.flags.checkChain()
+	changed, err := c.flags.readCertificate()
 	if err == nil {
-		err = c.loadCertificate()
+		err = changed.defect
 	}
 	if err != nil {
 		c.log.Error("cannot load the changed certificate, so the previous one remains", "err", err)
 		return
 	}
-	c.log.Info("loaded the changed certificate", "expires", c.certificate.Load().Leaf.NotAfter)
+
+	c.certificate.Store(changed)
+	c.log.Info("loaded the changed certificate", "expires", changed.Leaf.NotAfter)
 	c.checkCertificate()
 }
 
@@ -129,13 +134,13 @@ func (c *credentials) checkCertificate() {
 	if c.certificate == nil {
 		return
 	}
-	leaf := c.certificate.Load().Leaf
-	if time.Now().After(leaf.NotAfter) {
-		c.log.Warn("the certificate has expired; renew it", "file", c.flags.Certificate, "expired", leaf.NotAfter)
+	current := c.certificate.Load()
+	if current.defect != nil {
+		c.log.Warn("clients may refuse the certificate", "err", current.defect)
 	}
 
 	host := c.peers.All[c.peers.Own].Host
-	if err := leaf.VerifyHostname(host); err != nil {
+	if err := current.Leaf.VerifyHostname(host); err != nil {
 		c.log.Warn("clients may refuse the certificate; add the advertised host to its subject alternative names, or correct --advertise", "err", err)
 	}
 }

@@ -100,6 +100,14 @@ func TestChangedFiles(t *testing.T) {
 		writeFile(t, n.Certificate, certificate+certificate[:100], 0o600)
 		expect("other.invalid", "eve", "is incomplete")
 
+		// A server that starts has no previous certificate, so it only warns.
+		log.Reset()
+		starting := &credentials{Endpoint: must(n.Resolve()), log: c.log}
+		starting.checkCertificate()
+		if !strings.Contains(log.String(), "is incomplete") {
+			t.Errorf("the startup logs %q", log.String())
+		}
+
 		time.Sleep(2 * time.Hour)
 		writeFile(t, n.Certificate, certificate, 0o600)
 		expect("other.invalid", "eve", "expired on")

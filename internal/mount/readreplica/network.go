@@ -30,8 +30,8 @@ type Endpoint struct {
 	flags Network
 	peers kafkaserver.Peers // the own port is 0 if the kernel chooses it
 
-	certificate *atomic.Pointer[tls.Certificate] // nil without TLS
-	users       kafkaserver.Users                // as of the start; may be nil
+	certificate *atomic.Pointer[certificate] // nil without TLS
+	users       kafkaserver.Users            // as of the start; may be nil
 	// These have the versions from before the files were read.
 	certificateFiles, usersFile watchedFiles
 }
@@ -62,10 +62,12 @@ func (n Network) Resolve() (e Endpoint, err error) {
 
 	e.certificateFiles, e.usersFile = watchFiles(n.Certificate, n.Key), watchFiles(n.Users)
 	if n.Certificate != "" {
-		e.certificate = new(atomic.Pointer[tls.Certificate])
-		if err := e.loadCertificate(); err != nil {
+		first, err := n.readCertificate()
+		if err != nil {
 			return e, err
 		}
+		e.certificate = new(atomic.Pointer[certificate])
+		e.certificate.Store(first)
 	}
 	e.users, err = n.readUsers()
 	return e, err
@@ -111,7 +113,7 @@ func (e Endpoint) open() (net.Listener, kafkaserver.Peers, error) {
 	own := &peers.All[peers.Own]
 	own.Port = cmp.Or(own.Port, int32(l.Addr().(*net.TCPAddr).Port))
 	if e.certificate != nil {
-		current := func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return e.certificate.Load(), nil }
+		current := func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &e.certificate.Load().Certificate, nil }
 		l = tls.NewListener(l, &tls.Config{GetCertificate: current, MinVersion: tls.VersionTLS12})
 	}
 	return l, peers, nil
