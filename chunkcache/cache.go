@@ -87,7 +87,7 @@ type Cache struct {
 	successors                 map[string]*scan   // by the key of the object in which each may continue
 	turns                      turns
 	scanWrites                 int64 // bytes written for scans since none was running
-	randomWrites               randomWrites
+	randomRun                  randomRun
 	bypassed                   bypassed
 	thrash                     thrash
 	space                      space

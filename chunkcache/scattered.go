@@ -58,8 +58,8 @@ func (s *stream) mayBeChance(n int64) bool {
 	return n > largeRead && s.from > 0 && s.reads < 3
 }
 
-// randomWrites counts the bytes of large random reads since they last paused. It is guarded by Cache.mu.
-type randomWrites struct {
+// randomRun counts the bytes of large random reads since they last paused. It is guarded by Cache.mu.
+type randomRun struct {
 	bytes int64
 	last  time.Time
 }
@@ -68,16 +68,18 @@ type randomWrites struct {
 // random reads, and records that. Such a run is treated like a long scan, because its writes cost a
 // sixth of its speed.
 func (c *Cache) bypassRandomRead(e *extent, l *load) bool {
+	if !l.scattered {
+		return false
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	isLargeRandom := l.scattered && e.length() > largeRead
 	isWanted := l.keep || c.opts.KeepScans
-	if !isLargeRandom || isWanted || e.state == removed {
+	if e.length() <= largeRead || isWanted || e.state == removed {
 		return false
 	}
 
-	run := &c.randomWrites
+	run := &c.randomRun
 	if time.Since(run.last) >= scanTimeout {
 		run.bytes = 0
 	}

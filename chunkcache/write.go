@@ -86,10 +86,6 @@ func (c *Cache) write(e *extent, l *load) *chunkFile {
 	return f
 }
 
-// writePiece is the number of bytes that are written back together. The pieces are aligned like the
-// pacer's requests.
-const writePiece = 1 << 20
-
 // writeData writes the bytes of a load at off, at the pace that the broker leaves.
 func (c *Cache) writeData(l *load, fd int, off int64) error {
 	work := diskpace.Cache
@@ -107,7 +103,7 @@ func (c *Cache) writeData(l *load, fd int, off int64) error {
 
 	// Copying a whole chunk into the page cache at once would take a core from the broker for 10 ms.
 	for rest := l.buf; len(rest) > 0; {
-		piece := rest[:min(len(rest), int(writePiece-off%writePiece))]
+		piece := rest[:min(len(rest), int(diskpace.MaxRequest-off%diskpace.MaxRequest))]
 		if err := pwrite(fd, piece, off); err != nil {
 			return err
 		}

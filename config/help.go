@@ -47,7 +47,7 @@ var help = map[string]string{
 	"cache.readahead_max":         "The maximum number of chunks that are prefetched for a sequential reader, up to 64. Below this limit, the number follows the speed of the reader and of the store. 0: no readahead.",
 	"cache.low_watermark_percent": "A full cache is trimmed to this percentage of its maximum size.",
 	"cache.trim_min_interval":     "The minimum time between two trims of the cache.",
-	"cache.keep_scans":            "Caches every scan that fits into the cache at its first read, which saves downloads if data is read twice. If false, a long scan bypasses the cache's disk, and is cached at its second read.",
+	"cache.keep_scans":            "Caches every scan that fits into the cache at its first read, which saves downloads if data is read twice. If false, a long scan or run of large random reads bypasses the cache's disk, and is cached at its second read.",
 	"cache.memory":                "The memory limit for the cache's index of chunks.",
 
 	"retention.tiered_storage":               "Enables tiering. If false, nothing is uploaded or evicted, and remote segments remain readable.",

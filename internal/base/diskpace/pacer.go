@@ -98,11 +98,11 @@ func (p *Pacer) yieldUntil() time.Time { return later(p.lagsUntil, p.throttledUn
 func (j job) nextRequest() (size int64, readAhead bool) {
 	p := j.pacer
 	if p.hasCredit(j.work) {
-		return maxRequest, true
+		return MaxRequest, true
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return min(p.window.size, maxRequest), p.window.isFast()
+	return min(p.window.size, MaxRequest), p.window.isFast()
 }
 
 // do calls transfer once the request is admitted. transfer must return only when the disk has

@@ -5,8 +5,9 @@ import "time"
 const (
 	// blockSize is the smallest request and the smallest window. A cloud volume counts a smaller
 	// request against its IOPS like one of this size.
-	blockSize  = 256 << 10
-	maxRequest = 1 << 20
+	blockSize = 256 << 10
+	// MaxRequest is the largest request. Callers align their write-backs with it.
+	MaxRequest = 1 << 20
 	maxWindow  = 8 << 20
 
 	// targetLatency is about the longest that a request of the broker waits behind background work.
@@ -36,7 +37,7 @@ func (w *window) grow(inFlight int64, latency time.Duration) {
 	hasHeadroom := fitsTarget && time.Since(w.brokerWaited) >= cautiousFor
 
 	// The latency may also be the network's and not a queue's, which only a larger window can show.
-	isFull := inFlight+maxRequest > w.size
+	isFull := inFlight+MaxRequest > w.size
 	mayProbe := isFull && time.Since(w.grown) >= probeInterval
 	if hasHeadroom || mayProbe {
 		w.size = min(larger, maxWindow)

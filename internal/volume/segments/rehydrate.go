@@ -71,7 +71,7 @@ func (w *rehydration) Write(p []byte) (int, error) {
 
 	n, err := w.write(p)
 	if err == nil {
-		err = w.flushUpTo(w.off - w.off%flushChunkSize)
+		err = w.flushUpTo(w.off - w.off%diskpace.MaxRequest)
 	}
 	return n, err
 }

@@ -39,9 +39,6 @@ func (p *pacedReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// flushChunkSize is the number of bytes that an operator's rehydration writes back at once.
-const flushChunkSize = 1 << 20
-
 // flushUpTo writes the downloaded data back and drops it from the page cache, so that it competes
 // with the broker neither for the disk nor for memory. It does nothing while the broker waits for the
 // segment. An error must fail the rehydration.

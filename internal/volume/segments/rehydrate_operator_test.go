@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 )
 
 // A large rehydration must not fill the memory that the write-back cache needs for the broker's
@@ -33,7 +34,7 @@ func TestFlushBehind(t *testing.T) {
 		}
 		most = max(most, (st.Dirty+st.Writeback)*uint64(os.Getpagesize()))
 	}
-	if most > 2*flushChunkSize {
+	if most > 2*diskpace.MaxRequest {
 		t.Errorf("%d bytes waited for the disk", most)
 	}
 }
