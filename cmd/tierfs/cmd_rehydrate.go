@@ -108,7 +108,7 @@ func (p *program) printRehydrated(result admin.RehydrateResult, off bool) error 
 			human.Quantity(result.Partitions, "partition"), human.Quantity(result.Deleted, "segment"))
 	}
 	if result.AllTopics {
-		fmt.Fprintln(p.stdout, "topics that are created later are not tiered either")
+		fmt.Fprintln(p.stdout, "topics that are created later are not tiered either, until you unmount; an unmount deletes the volume's objects at once")
 	}
 	if len(result.Stayed) == 0 {
 		return nil

@@ -84,7 +84,7 @@ func TestBackupNamesWhatItExcludes(t *testing.T) {
 			return strings.Contains(out, "orders") && strings.Contains(out, fix) && !strings.Contains(out, "all committed")
 		})
 	}
-	for fix, tiered := range map[string]bool{"turn-tiering-on-again": true, "change that setting": false} {
+	for fix, tiered := range map[string]bool{"turn-tiering-on-again": true, "change that setting, and follow": false} {
 		settings := filepath.Join(t.TempDir(), "tierfs.toml")
 		text := fmt.Appendf(nil, "[backup]\nenabled = true\ninterval = \"2 s\"\n[retention]\ntiered_storage = %t\n", tiered)
 		if err := os.WriteFile(settings, text, 0o600); err != nil {

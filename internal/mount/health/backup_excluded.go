@@ -15,26 +15,34 @@ const (
 	causeSetting   = "tiered_storage = false"
 )
 
+const undoRehydrate = "follow docs/reference/volumes.md#turn-tiering-on-again"
+
 // maxNamedTopics is the number of topics that an exclusion names.
 const maxNamedTopics = 5
 
 // BackupExclusions returns what the backup leaves out. ended has each topic of a log directory, and
 // whether `tierfs rehydrate --off` has ended its tiering. allEnded says that of future topics.
 func BackupExclusions(c *config.Config, ended map[string]bool, allEnded bool) (all []admin.Exclusion) {
-	var bySetting, byCommand []string
+	var bySetting, byCommand, byBoth []string
 	for topic, isEnded := range ended {
-		if !c.Retention.For(topic).TieredStorage {
+		switch isOff := !c.Retention.For(topic).TieredStorage; {
+		case isOff && isEnded:
+			byBoth = append(byBoth, topic)
+		case isOff:
 			bySetting = append(bySetting, topic)
-		} else if isEnded {
+		case isEnded:
 			byCommand = append(byCommand, topic)
 		}
 	}
 
 	if topics := topicsText(byCommand, allEnded && c.Retention.TieredStorage); topics != "" {
-		all = append(all, admin.Exclusion{Topics: topics, Cause: causeRehydrate, Fix: "follow docs/reference/volumes.md#turn-tiering-on-again"})
+		all = append(all, admin.Exclusion{Topics: topics, Cause: causeRehydrate, Fix: undoRehydrate})
 	}
 	if topics := topicsText(bySetting, false); topics != "" {
 		all = append(all, admin.Exclusion{Topics: topics, Cause: causeSetting, Fix: "change that setting, and run `tierfs reload`"})
+	}
+	if topics := topicsText(byBoth, false); topics != "" {
+		all = append(all, admin.Exclusion{Topics: topics, Cause: causeSetting, Fix: "change that setting, and " + undoRehydrate})
 	}
 	return all
 }

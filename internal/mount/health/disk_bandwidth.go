@@ -35,7 +35,7 @@ func diskTooSlow(m mount) finding {
 		return finding{}
 	}
 	return finding{
-		problem: fmt.Sprintf("the disk of %s is too slow for the uploads: the broker writes %s/s, which leaves %s/s to read the segments; %s",
+		problem: fmt.Sprintf("the disk of %s is too slow for the uploads: on average the broker writes %s/s, which leaves %s/s to read the segments; %s",
 			m.Source, size(t.Ingest), size(t.Upload), outlook),
 		fix: "raise the volume's throughput or IOPS until it carries twice the broker's average writes, or move partitions to other disks",
 	}
@@ -51,7 +51,7 @@ func DiskWait(s *admin.Status) string {
 		return ""
 	}
 
-	text := fmt.Sprintf("waits for the disk: the broker writes %s/s, which leaves %s/s; ", size(t.Ingest), size(t.Upload))
+	text := fmt.Sprintf("waits for the disk: on average the broker writes %s/s, which leaves %s/s; ", size(t.Ingest), size(t.Upload))
 	if t.Upload > t.Ingest {
 		return text + roughly(timeFor(s.UploadLagBytes, t.Upload-t.Ingest)) + " left"
 	}
