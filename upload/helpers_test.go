@@ -31,6 +31,12 @@ func timeFor(bytes, rate int64) time.Duration {
 // send transfers a body through a socket, which accepts 512 KiB ahead of the link.
 func (n *network) send(ctx context.Context, body io.ReaderAt, size int64) error {
 	sleepUntil := func(t time.Time) {
+		// Go 1.26 runs an expired timer on the goroutine that receives from it, but with the race
+		// context of the whole bubble. Two of those at once crash the race detector.
+		if !t.After(time.Now()) {
+			return
+		}
+
 		select {
 		case <-time.After(time.Until(t)):
 		case <-ctx.Done():
