@@ -69,5 +69,6 @@ const (
 	release040  = "ae4d5a9"
 	release050  = "3f40c2a7"
 	release060  = "d2129673"
-	lastRelease = release060
+	release070  = "0ee57847"
+	lastRelease = release070
 )
