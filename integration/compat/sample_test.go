@@ -100,6 +100,15 @@ func TestSampleOf060Opens(t *testing.T) {
 	s.hasHistory(t, "0.6.0")
 }
 
+// The sample of 0.7.0 is like that of 0.6.0.
+func TestSampleOf070Opens(t *testing.T) {
+	t.Parallel()
+	s := openSample(t, release070)
+	s.hasUnknownFile(t)
+	s.resumesGroup(t, "backfill", "t", 17)
+	s.hasHistory(t, "0.7.0")
+}
+
 // hasUnknownFile checks the content that the samples have since 0.5.0.
 func (s sample) hasUnknownFile(t *testing.T) {
 	key := storefmt.VolumeManifestKey(samplePrefix, "source")
