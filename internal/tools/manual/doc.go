@@ -1,2 +1,2 @@
-// Package manual has no code. Its tests check the size of the manual, and all links to it.
+// Package manual has no code. Its tests check the index of the manual, and all links to it.
 package manual
