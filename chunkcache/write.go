@@ -103,7 +103,7 @@ func (c *Cache) writeData(l *load, fd int, off int64) error {
 
 	// Copying a whole chunk into the page cache at once would take a core from the broker for 10 ms.
 	for rest := l.buf; len(rest) > 0; {
-		piece := rest[:min(len(rest), int(diskpace.MaxRequest-off%diskpace.MaxRequest))]
+		piece := rest[:min(len(rest), int(diskpace.MinRequest-off%diskpace.MinRequest))]
 		if err := pwrite(fd, piece, off); err != nil {
 			return err
 		}

@@ -26,7 +26,7 @@ var atOnce = []string{
 	"cache.size", "cache.size_percent", "cache.max_objects", "cache.keep_scans",
 	"store.ca_file", "store.proxy", "store.connection_idle_timeout", "store.s3.access_key", "store.s3.secret_key", "store.s3.credentials_source",
 	"store.s3.role_arn", "store.s3.external_id", "store.gcs.credentials_file", "store.azure.account_key",
-	"store.compression", "backup.history", "log.level", "admin.listen",
+	"mount.disk_pacing", "store.compression", "backup.history", "log.level", "admin.listen",
 }
 
 // EffectOf returns the effect of a key.

@@ -45,9 +45,10 @@ type Config struct {
 // Mount contains the settings of the mount itself.
 type Mount struct {
 	Source           string   `toml:"source"`
-	Mountpoint       string   `toml:"mountpoint"` // "" = over the backing directory
-	Layout           string   `toml:"layout"`     // auto, kafka, iggy, generic
-	Writes           string   `toml:"writes"`     // auto, through, writeback
+	Mountpoint       string   `toml:"mountpoint"`  // "" = over the backing directory
+	Layout           string   `toml:"layout"`      // auto, kafka, iggy, generic
+	Writes           string   `toml:"writes"`      // auto, through, writeback
+	DiskPacing       string   `toml:"disk_pacing"` // auto, off
 	ReadAhead        Bytes    `toml:"read_ahead"`
 	StateDir         string   `toml:"state_dir"` // "" = SOURCE/.tierfs
 	GenericQuietTime Duration `toml:"generic_quiet_time"`
@@ -195,6 +196,7 @@ func Default() *Config {
 		Mount: Mount{
 			Layout:           "auto",
 			Writes:           "auto",
+			DiskPacing:       "auto",
 			ReadAhead:        512 * KiB,
 			GenericQuietTime: Duration(60 * time.Second),
 		},

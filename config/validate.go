@@ -99,6 +99,7 @@ func (v *validator) mount() {
 	m := &v.cfg.Mount
 	v.word("mount.layout", m.Layout)
 	v.word("mount.writes", m.Writes)
+	v.word("mount.disk_pacing", m.DiskPacing)
 	v.size("mount.read_ahead", m.ReadAhead, 4*KiB, 16*MiB)
 	v.duration("mount.generic_quiet_time", m.GenericQuietTime, 0, year)
 }

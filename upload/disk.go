@@ -7,12 +7,12 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/retention"
 )
 
-// checkResources tells the pacer whether the disk is nearly full, and updates the memory for uploads.
+// checkResources tells the pacer how full the disk is, and updates the memory for uploads.
 // The evictor cannot do that, because it may be waiting for the pacer itself.
 func (b *Background) checkResources() {
 	disk, err := b.opt.Disk()
 	high := retention.DoubtLimit(b.options().Retention.DiskHigh)
-	b.volume.Pacer.SetUrgent(err == nil && disk.over(high) > 0)
+	b.volume.Pacer.SetUsage(disk.Used, disk.Total, err == nil && disk.over(high) > 0)
 
 	if b.volume.PageCache != nil {
 		b.uploader.memory.Store(b.volume.PageCache() / 2)

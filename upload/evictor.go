@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
@@ -51,6 +52,7 @@ func newEvictor(b *Background) *evictor {
 }
 
 func (e *evictor) run(ctx context.Context) {
+	ctx = diskpace.As(ctx, diskpace.Compare)
 	watch := e.b.volume.Table.Watch()
 	defer watch.Close()
 	pace := pacer{every: evictMinInterval}

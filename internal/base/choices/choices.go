@@ -23,6 +23,8 @@ func Of(path string) []string {
 		return names
 	case "mount.writes":
 		return []string{"auto", "through", "writeback"}
+	case "mount.disk_pacing":
+		return []string{"auto", "off"}
 	case "store.backend":
 		return location.Kinds()
 	case "store.verify_uploads":

@@ -6,40 +6,44 @@ import "time"
 // after a slow one.
 
 const (
-	// slowOperation is the time from which an operation of the broker has probably waited for the disk.
+	// slowOperation is the time from which an operation of the broker has probably used the disk.
 	slowOperation = 10 * time.Millisecond
+	// cautiousFor is how long background work keeps the disk's queue short after such an operation.
+	cautiousFor = time.Second
 	// maxLag is how long write-back may lag before background work yields, and for how long that
 	// work yields without further news.
 	maxLag = 250 * time.Millisecond
-
-	// urgentShare is how many bytes urgent uploads may read for each byte that the broker writes.
-	// One keeps up with the broker, and the other frees space.
-	urgentShare = 2
-	// maxCredit limits how much of that share they can save up, in bytes.
-	maxCredit = 128 << 20
+	// ingestHorizon covers several of the bursts in which the kernel sends the broker's writes.
+	ingestHorizon = 15 * time.Second
 )
 
 // BrokerWrote records a write of n bytes into the page cache. Such a write is slow if the kernel
 // throttles it, because write-back does not keep up.
 func (p *Pacer) BrokerWrote(n int, took time.Duration) {
-	if p.urgent.Load() && p.credit.Load() < maxCredit {
-		p.credit.Add(urgentShare * int64(n))
+	p.written.Add(int64(n))
+	if took < slowOperation {
+		return
 	}
-	if took >= slowOperation {
-		p.yield(min(took, maxLag))
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	// The write may also have read a page or some metadata, which takes the disk's own latency.
+	p.brokerWaited = time.Now()
+	base := max(p.baselines[reading].latency, p.baselines[writing].latency)
+	if throttled := took - 2*base; throttled >= slowOperation {
+		p.throttledUntil = later(p.throttledUntil, time.Now().Add(min(throttled, maxLag)))
 	}
 }
 
-// BrokerWaited records a read or an fsync. It only shrinks the window, because some disks are
-// always that slow, and background work must not stop on them.
+// BrokerWaited records a read or an fsync. Its duration does not show how much of it background work
+// has caused, so it only makes the pacer keep its own queue short.
 func (p *Pacer) BrokerWaited(took time.Duration) {
 	if took < slowOperation {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.window.shrink(took)
-	p.window.brokerWaited = time.Now()
+	p.brokerWaited = time.Now()
 }
 
 // WroteBack records how long some of the broker's bytes have waited for a place in the disk's queue.
@@ -50,26 +54,16 @@ func (p *Pacer) WroteBack(lag time.Duration) {
 
 	p.lagsUntil = time.Time{}
 	if lag > maxLag {
-		p.window.shrink(maxLag)
 		p.lagsUntil = time.Now().Add(maxLag)
+		p.congested = time.Now()
 	}
 	p.dispatch()
 }
 
-func (p *Pacer) yield(d time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.window.shrink(d)
-	p.throttledUntil = later(p.throttledUntil, time.Now().Add(d))
-}
-
-// SetUrgent says whether the disk is nearly full.
-func (p *Pacer) SetUrgent(urgent bool) {
-	p.urgent.Store(urgent)
-	if !urgent {
-		p.credit.Store(0)
+// ingestRate returns the bytes per second that the broker writes. The caller holds p.mu.
+func (p *Pacer) ingestRate(now time.Time) float64 {
+	if elapsed := now.Sub(p.ingest.updated); elapsed >= time.Second {
+		p.ingest.advance(now, float64(p.written.Swap(0))/elapsed.Seconds())
 	}
+	return p.ingest.value
 }
-
-// Urgent returns the value of SetUrgent.
-func (p *Pacer) Urgent() bool { return p.urgent.Load() }

@@ -3,15 +3,16 @@
 //
 // A [Pacer] needs no rate and knows nothing about the device. It has two controls:
 //
-//   - The window limits the bytes in flight to what the disk transfers in 20 ms. It halves whenever a
-//     request takes longer, or the broker waits for the disk. An idle disk is then fully used, but
-//     during a write-back, one request of 256 KiB queues behind all of the broker's.
+//   - The window limits the bytes in flight, so that they delay a request only a little beyond the
+//     disk's own latency, which the pacer measures. An idle disk is then fully used, however distant
+//     it is. Behind the broker's requests the window shrinks, but not below what keeps up with the
+//     broker's ingest, and never below one request of 1 MiB, which is worth a seek.
 //   - That is not enough if the kernel prefers reads, as its write-back throttling does. The pacer
-//     therefore also yields while write-back lags, and then admits only five requests a second.
+//     therefore also yields while write-back lags, and then admits only about 1 MiB a second.
 //
-// Waiting requests are admitted in the order of their [Work], but no kind of work starves. While the
-// disk is nearly full, uploads may read two bytes for each byte that the broker writes, regardless
-// of both controls.
+// Waiting requests are admitted in the order of their [Work], but no kind of work starves. On a
+// nearly full disk, the work that frees space comes first, and neither control applies to it while
+// the usage rises; see [Pacer.SetUsage].
 //
 // A context carries the pacer and the kind of work; see [Pacer.For]. I/O with any other context is
 // not paced, which is right for everything that a broker's thread waits for. Data in the page cache

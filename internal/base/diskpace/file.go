@@ -9,88 +9,90 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
-// These are the directions in the metrics.
+type direction int
+
 const (
-	reading = "read"
-	writing = "write"
+	reading direction = iota
+	writing
+	directions
 )
+
+// String returns the value of the metrics' label.
+func (d direction) String() string { return [directions]string{"read", "write"}[d] }
 
 // reader reads a file through the page cache, and paces what is not cached.
 type reader struct {
 	ctx context.Context
-	job job
 	fd  int
-	// cold has the uncached bytes of each block before a scan began, until the scan reaches that
-	// block. Without it, the kernel's read-ahead would make the whole file look cached. It is nil
-	// for other readers, which therefore get no read-ahead.
-	cold []int64
 }
 
-// NewReader returns a reader of an open file, which is safe for concurrent use. It changes the
-// descriptor's read-ahead.
+// NewReader returns a reader for passes over a whole open file, which is safe for concurrent use. It
+// replaces the descriptor's read-ahead with its own.
 func NewReader(ctx context.Context, fd int) io.ReaderAt {
-	j := jobOf(ctx)
-	if j.pacer == nil {
+	if jobOf(ctx).pacer == nil {
 		return sys.Reader(fd)
 	}
-	return &reader{ctx: ctx, job: j, fd: fd}
+	return reader{ctx, fd}
 }
 
 // Scan is like NewReader, for one pass over the first size bytes. The pass ends with ctx.
 func Scan(ctx context.Context, fd int, size int64) io.Reader {
-	file := NewReader(ctx, fd)
-	if r, paced := file.(*reader); paced {
-		for off := int64(0); off < size; off += blockSize {
-			r.cold = append(r.cold, sys.UncachedBytes(fd, off, min(blockSize, size-off)))
-		}
-	}
-	return sys.WithContext(ctx, io.NewSectionReader(file, 0, size))
+	return sys.WithContext(ctx, io.NewSectionReader(NewReader(ctx, fd), 0, size))
 }
 
 // ReadAt implements io.ReaderAt.
-func (r *reader) ReadAt(p []byte, off int64) (done int, err error) {
-	for done < len(p) && err == nil {
-		var n int
-		n, err = r.readSome(p[done:], off+int64(done))
-		done += n
+func (r reader) ReadAt(p []byte, off int64) (int, error) {
+	if _, err := Load(r.ctx, r.fd, off, int64(len(p)), MaxRequest); err != nil {
+		return 0, err
 	}
-	return done, err
+	return sys.Reader(r.fd).ReadAt(p, off)
 }
 
-// readSome reads the part of p that one request covers.
-func (r *reader) readSome(p []byte, off int64) (n int, err error) {
-	size, readAhead := r.job.nextRequest()
-	p = p[:min(int64(len(p)), size-off%blockSize)]
-	end := (off + int64(len(p)) + blockSize - 1) / blockSize * blockSize
-
-	uncached := sys.UncachedBytes(r.fd, off, end-off)
-	bytes := max(r.takeCold(off, end), uncached)
-	if bytes == 0 {
-		ShareCPU(r.ctx, off, len(p))
-		return sys.Reader(r.fd).ReadAt(p, off)
+// Load brings n bytes at off into the page cache. A request that it must send for them may cover up
+// to readAhead further bytes. Load returns the end of what it has loaded, or 0 if it has sent no
+// request. It fails only if ctx ends, and leaves the errors of the disk to the read that follows.
+func Load(ctx context.Context, fd int, off, n, readAhead int64) (end int64, err error) {
+	ShareCPU(ctx, off, int(n))
+	if sys.UncachedBytes(fd, off, n) == 0 {
+		return 0, nil
 	}
 
-	// The advice only shapes the requests, so its errors do not matter.
-	err = r.job.do(r.ctx, &request{direction: reading, bytes: bytes, readAhead: uncached < bytes}, func() error {
-		if readAhead && r.cold != nil {
-			_ = unix.Fadvise(r.fd, 0, 0, unix.FADV_NORMAL)
-		} else {
-			_ = unix.Fadvise(r.fd, 0, 0, unix.FADV_RANDOM)
-			_ = unix.Fadvise(r.fd, off, end-off, unix.FADV_WILLNEED)
+	for at := off - off%blockSize; at < off+n; at = max(at+blockSize, end) {
+		if sys.UncachedBytes(fd, at, blockSize) == 0 {
+			continue
 		}
-		n, err = sys.Reader(r.fd).ReadAt(p, off)
-		return err
-	})
-	return n, err
+
+		wanted := wholeBlocks(sys.UncachedBytes(fd, at, off+n+readAhead-at))
+		err := jobOf(ctx).do(ctx, reading, wanted, func(admitted int64) (int64, error) {
+			end = at + admitted
+			return loadBlocks(fd, at, end), nil
+		})
+		if err != nil {
+			return end, err
+		}
+	}
+	return end, nil
 }
 
-// takeCold removes the blocks of a range from r.cold, and returns their sum.
-func (r *reader) takeCold(off, end int64) (bytes int64) {
-	for i := off / blockSize; i < min(end/blockSize, int64(len(r.cold))); i++ {
-		bytes += r.cold[i]
-		r.cold[i] = 0
+func wholeBlocks(n int64) int64 { return (n + blockSize - 1) / blockSize * blockSize }
+
+// loadBlocks loads the blocks of a range, and returns how many bytes were not cached. The advice only
+// shapes the requests, so its errors do not matter.
+func loadBlocks(fd int, off, end int64) (uncached int64) {
+	uncached = sys.UncachedBytes(fd, off, end-off)
+	_ = unix.Fadvise(fd, 0, 0, unix.FADV_RANDOM) // the kernel's own read-ahead would not be paced
+
+	// The kernel shortens one advice to a single request of the device, so each block gets its own. All
+	// requests are then in flight together, and take the disk's latency only once.
+	for at := off; at < end; at += blockSize {
+		_ = unix.Fadvise(fd, at, blockSize, unix.FADV_WILLNEED)
 	}
-	return bytes
+
+	var first [1]byte
+	for at := off; at < end; at += blockSize {
+		_, _ = sys.Reader(fd).ReadAt(first[:], at) // waits for the block
+	}
+	return uncached
 }
 
 // ShareCPU is called before n bytes at off are copied from or to the page cache. Nothing else interrupts
@@ -99,7 +101,7 @@ func ShareCPU(ctx context.Context, off int64, n int) {
 	if off%blockSize+int64(n) < blockSize {
 		return
 	}
-	if p := jobOf(ctx).pacer; p != nil && !p.Urgent() {
+	if p := jobOf(ctx).pacer; p != nil && !p.Urgent() && !p.off.Load() {
 		sys.YieldCPU()
 	}
 }
@@ -108,14 +110,13 @@ func ShareCPU(ctx context.Context, off int64, n int) {
 // when the disk has the bytes.
 func Write(ctx context.Context, off, n int64, write func(off, n int64) error) error {
 	j := jobOf(ctx)
-	if j.pacer == nil {
-		return write(off, n)
-	}
-
-	for end := off + n; off < end; off += n {
-		size, _ := j.nextRequest()
-		n = min(end-off, size-off%blockSize)
-		if err := j.do(ctx, &request{direction: writing, bytes: n}, func() error { return write(off, n) }); err != nil {
+	for end := off + n; off < end; {
+		err := j.do(ctx, writing, end-off, func(n int64) (int64, error) {
+			at := off
+			off += n
+			return n, write(at, n)
+		})
+		if err != nil {
 			return err
 		}
 	}

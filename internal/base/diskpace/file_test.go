@@ -22,7 +22,7 @@ import (
 
 // While the pacer yields, a scan takes a trickle for each uncached block, and no time for cached ones.
 func TestScanPacesOnlyTheDisk(t *testing.T) {
-	const blocks = 13
+	const blocks = 21
 	want := make([]byte, blocks*blockSize-1001)
 	rand.Read(want)
 	size := int64(len(want))
@@ -39,17 +39,18 @@ func TestScanPacesOnlyTheDisk(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		p := New(nil)
-		p.yield(time.Hour)
+		p.throttledUntil = time.Now().Add(time.Hour)
 		ctx := p.For(t.Context(), Upload)
 
-		if _, err := NewReader(ctx, fd).ReadAt(make([]byte, 10), 0); err != nil {
-			t.Fatal(err)
+		if end, err := Load(ctx, fd, 5, 10, 0); err != nil || end != blockSize {
+			t.Fatal(end, err)
 		}
 		if cached, _ := sys.CachedBytes(fd); cached != blockSize {
 			t.Errorf("a small read loaded %d bytes", cached)
 		}
 
-		for _, wantTime := range []time.Duration{(blocks - 1) * trickleInterval, 0} {
+		// The last request has four blocks, for which only a further one would wait.
+		for _, wantTime := range []time.Duration{(blocks - 4) * trickleInterval, 0} {
 			began := time.Now()
 			var got bytes.Buffer
 			_, err := io.Copy(struct{ io.Writer }{&got}, iotest.HalfReader(Scan(ctx, fd, size)))

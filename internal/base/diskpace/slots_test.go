@@ -2,31 +2,42 @@ package diskpace
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
+// Each download takes a second for 8 MiB, so a disk needs an eighth as many as it takes MiB a second.
 func TestSlotsFollowTheDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		pacer := New(nil)
-		slots := pacer.NewSlots(Warm, 24)
-		limitWith := func(latency time.Duration) int {
-			for range 30 {
+	for name, c := range map[string]struct {
+		device
+		least, most int
+	}{
+		"a fast volume":    {device{mibPerSecond: 1000, iops: 16000, writeDepth: 1}, 23, 24},
+		"a small volume":   {device{mibPerSecond: 16, iops: 750, writeDepth: 1}, minSlots, 5},
+		"a distant volume": {distantVolume(), 10, 24},
+	} {
+		simulate(t, c.device, 0, func(t *testing.T, s *simulation) {
+			slots := s.NewSlots(Warm, 24)
+			const downloads = 600
+			limits := 0
+			for range downloads {
 				slots.Acquire()
-				err := Write(pacer.For(t.Context(), Warm), 0, mib, func(_, _ int64) error {
-					time.Sleep(latency)
-					return nil
-				})
-				if err != nil {
-					t.Fatal(err)
-				}
-				slots.Release()
-			}
-			return slots.limit
-		}
+				slots.mu.Lock()
+				limits += slots.limit
+				slots.mu.Unlock()
 
-		if fast, slow := limitWith(time.Millisecond), limitWith(50*time.Millisecond); fast != 24 || slow != minSlots {
-			t.Errorf("%d downloads at a time on a fast disk, and %d on a slow one", fast, slow)
-		}
-	})
+				s.running.Go(func() {
+					defer slots.Release()
+					time.Sleep(time.Second)
+					_ = Write(s.For(s.ctx, Warm), 0, 8*mib, func(_, n int64) error {
+						time.Sleep(time.Until(s.submit(writing, 0, n)))
+						return nil
+					})
+				})
+			}
+
+			if mean := limits / downloads; mean < c.least || mean > c.most {
+				t.Errorf("%d downloads at a time on %s", mean, name)
+			}
+		})
+	}
 }

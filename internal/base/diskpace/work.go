@@ -7,8 +7,9 @@ type Work int
 
 // The kinds of work, in order of decreasing priority.
 const (
-	Backup Work = iota
-	Evict       // the uploads and comparisons for which `tierfs evict` or a full disk waits
+	Backup  Work = iota
+	Compare      // of an uploaded segment with its marker, after which the evictor frees its space
+	Evict        // the uploads and comparisons for which `tierfs evict` or a full disk waits
 	Rehydrate
 	Warm
 	Check
@@ -20,10 +21,10 @@ const (
 
 // String returns the value of the metrics' label.
 func (w Work) String() string {
-	return [kinds]string{"backup", "evict", "rehydrate", "cache-warm", "check", "upload", "backup-merge", "cache"}[w]
+	return [kinds]string{"backup", "compare", "evict", "rehydrate", "cache-warm", "check", "upload", "backup-merge", "cache"}[w]
 }
 
-func (w Work) freesSpace() bool { return w == Evict || w == Upload }
+func (w Work) freesSpace() bool { return w == Compare || w == Evict || w == Upload }
 
 // job is the value that a context carries. Its pacer is nil for I/O that is not paced.
 type job struct {
@@ -57,5 +58,5 @@ func Saturated(ctx context.Context) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.window.isSaturated()
+	return p.isSaturated()
 }

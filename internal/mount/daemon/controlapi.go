@@ -65,7 +65,7 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 	api.reloader = &reloader{
 		settings: d.settings, options: d.options, keeper: d.keeper, log: d.log,
 		level: d.level, conn: d.conn, cache: d.cache, admin: d.admin, rules: d.topics, keys: api.keyMonitor, lifecycle: d.lifecycle,
-		clusterID: func() string { return d.metaProperties()["cluster.id"] },
+		pacers: &d.pacers, clusterID: func() string { return d.metaProperties()["cluster.id"] },
 	}
 	api.sampler = &sampler{
 		started: started, settings: d.settings, metrics: d.metrics, cache: d.cache, volume: d.volume, server: d.server, log: d.log,

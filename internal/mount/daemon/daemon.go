@@ -57,7 +57,7 @@ type daemon struct {
 	sysWasReadOnly bool
 	flusher        *flusher.Flusher
 	memory         *memoryLimit
-	pacer          *diskpace.Pacer // of the backing directory's disk
+	pacers         pacers
 	dir            *backingDir
 	table          *session.Table
 	conn           *storeconn.Conn
@@ -107,7 +107,8 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 	d.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	d.metrics = metrics.New(d.registry)
-	d.pacer = diskpace.New(d.metrics.BackgroundDisk)
+	d.pacers.backing = diskpace.New(d.metrics.BackgroundDisk)
+	d.pacers.apply(d.cfg)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, d.closers.closeAll())

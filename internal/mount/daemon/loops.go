@@ -51,7 +51,7 @@ func (d *daemon) runBackground() (stop func() error) {
 	running.Go(func() { d.manifests.Run(ctx) })
 	running.Go(func() { d.volume.Collector.Measure(ctx) })
 	if d.backup != nil {
-		running.Go(func() { d.backup.Run(d.pacer.For(ctx, diskpace.Backup)) })
+		running.Go(func() { d.backup.Run(d.pacers.backing.For(ctx, diskpace.Backup)) })
 	}
 	if d.autoSeeder != nil {
 		running.Go(func() { d.autoSeeder.Run(ctx) })

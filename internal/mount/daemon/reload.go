@@ -31,6 +31,7 @@ type reloader struct {
 	level     *slog.LevelVar
 	conn      *storeconn.Conn
 	cache     *chunkcache.Cache
+	pacers    *pacers
 	admin     *admin.Server
 	rules     *topicRules
 	keys      *keyMonitor
@@ -137,6 +138,7 @@ func (r *reloader) apply(ctx context.Context, c *config.Config, changes []config
 		Size: int64(c.Cache.Size), SizePercent: c.Cache.SizePercent, MaxObjects: c.Cache.MaxObjects,
 		Concurrency: c.Fetch.Concurrency, Bandwidth: int64(c.Fetch.Bandwidth), KeepScans: c.Cache.KeepScans,
 	})
+	r.pacers.apply(c)
 	r.rules.apply()
 	return nil
 }

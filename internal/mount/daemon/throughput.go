@@ -61,7 +61,7 @@ func (d *daemon) measureThroughput(ctx context.Context) {
 			s = d.backup.Flow()
 			s.Sent = d.throughput.backupSent.Load()
 			s.Read = s.Sent
-			s.WaitsForDisk = d.pacer.Limits(diskpace.Backup)
+			s.WaitsForDisk = d.pacers.backing.Limits(diskpace.Backup)
 			d.throughput.backup.Store(addSample(&backup, s, common))
 		}
 		d.throughput.limits.Store(&c.Upload)

@@ -25,7 +25,7 @@ import (
 func (d *daemon) openCache(dir int) (*chunkcache.Cache, error) {
 	o := settings.Cache(d.cfg)
 	o.Dir = dir
-	o.Pacer = d.pacerOf(dir)
+	o.Pacer = d.cachePacer(dir)
 	o.Store = d.conn.Store
 	o.Log = d.log
 	o.Metrics = d.metrics.Cache

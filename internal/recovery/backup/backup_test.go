@@ -87,7 +87,7 @@ func TestRoundEndsOnASaturatedDisk(t *testing.T) {
 		pacer := diskpace.New(nil)
 		p.Active().OnOpen = func() {
 			time.Sleep(time.Hour)
-			pacer.BrokerWaited(time.Second)
+			pacer.WroteBack(time.Second)
 		}
 		if err := w.nodes[0].Round(pacer.For(t.Context(), diskpace.Backup)); err != nil {
 			t.Fatal(err)

@@ -71,7 +71,7 @@ func (f *tieredFile) Close() error {
 
 // ReadAt reads from the store if the segment has been uploaded and evicted since it was opened.
 func (f *tieredFile) ReadAt(b []byte, off int64) (int, error) {
-	f.load(b, off)
+	f.load(off, int64(len(b)))
 
 	from := f.s.File.ReadLocation()
 	defer from.Release()
@@ -84,21 +84,25 @@ func (f *tieredFile) ReadAt(b []byte, off int64) (int, error) {
 }
 
 // load brings the range of a read into the page cache. ReadAt must not wait for the pacer itself,
-// because the broker may need the file's lock. Without that lock, the bytes and errors mean nothing.
-func (f *tieredFile) load(b []byte, off int64) {
-	if sys.UncachedBytes(f.fd, off, int64(len(b))) == 0 {
-		diskpace.ShareCPU(f.ctx, off, len(b))
+// because the broker may need the file's lock.
+func (f *tieredFile) load(off, n int64) {
+	// A backlog needs large requests on a distant disk, but a merge may want only a small piece. The
+	// read-ahead therefore grows with what has been loaded.
+	f.mu.Lock()
+	readAhead := min(max(f.end-f.from, diskpace.MinRequest), diskpace.MaxRequest)
+	f.mu.Unlock()
+
+	end, _ := diskpace.Load(f.ctx, f.fd, off, n, readAhead) // the callers check the context themselves
+	if end == 0 {
 		return
 	}
-	_ = unix.Fadvise(f.fd, 0, 0, unix.FADV_RANDOM) // read-ahead would load pages that Close does not know
-	_, _ = diskpace.NewReader(f.ctx, f.fd).ReadAt(b, off)
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.end == 0 || off < f.from {
 		f.from = off
 	}
-	f.end = max(f.end, off+int64(len(b)))
+	f.end = max(f.end, end)
 }
 
 // queued implements [Segment.Queued].
