@@ -12,6 +12,7 @@ import (
 const (
 	cloudMiB  = 32
 	cloudIOPS = 750
+	cloudSize = 32 << 30
 	liveRate  = cloudMiB << 20 * 60 / 100
 )
 
@@ -20,8 +21,11 @@ func cloudLimits() loopdisk.Limits { return loopdisk.Limits{MiB: cloudMiB, IOPS:
 // cloudDisk selects the cloudDiskGroups. Each of their sides runs once, for a minute or two.
 const (
 	cloudDisk       = "cloud-disk"
-	cloudDiskGroups = "disk-backlog,disk-backfill,disk-idle,disk-partitions,disk-rolling"
+	cloudDiskGroups = "disk-backlog,disk-distant,disk-distant-backlog,disk-distant-recovery,disk-backfill,disk-idle,disk-partitions,disk-rolling"
 )
+
+// unpaced is the last version without a pacer.
+const unpaced, unpacedCommit = "0.6.0", "d2129673"
 
 // backlogScenario returns the scenario that the others vary: a backlog uploads beside the live load.
 func (b bench) backlogScenario(name string) diskScenario {
@@ -69,8 +73,7 @@ func diskBacklogRows(ctx context.Context, b bench) ([]row, error) {
 
 // diskUnpacedRows shows that the scenario stalls a producer under 0.6.0, which has no pacer.
 func diskUnpacedRows(ctx context.Context, b bench) ([]row, error) {
-	const unpaced, commit = "0.6.0", "d2129673"
-	released, err := b.ofRelease(ctx, unpaced, commit)
+	released, err := b.ofRelease(ctx, unpaced, unpacedCommit)
 	if err != nil {
 		return nil, err
 	}

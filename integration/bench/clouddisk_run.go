@@ -117,16 +117,16 @@ func (r *diskRun) run(ctx context.Context, b bench) (diskResult, error) {
 }
 
 // startCloudDisk returns a new disk without limits, which the caller must close.
-func (b bench) startCloudDisk(ctx context.Context, fsType string) (*loopdisk.Cloud, error) {
+func (b bench) startCloudDisk(ctx context.Context, fsType string, size int64) (*loopdisk.Cloud, error) {
 	dir, err := os.MkdirTemp(b.root, "disk-")
 	if err != nil {
 		return nil, err
 	}
-	return loopdisk.StartCloud(ctx, exec.Command("/proc/self/exe", "disk", dir), dir, fsType)
+	return loopdisk.StartCloud(ctx, exec.Command("/proc/self/exe", "disk", dir), dir, fsType, size)
 }
 
 func (r *diskRun) startDisk(ctx context.Context, b bench) (err error) {
-	r.disk, err = b.startCloudDisk(ctx, r.fsType)
+	r.disk, err = b.startCloudDisk(ctx, r.fsType, cloudSize)
 	if err != nil {
 		return err
 	}

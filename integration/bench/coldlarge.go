@@ -87,7 +87,7 @@ func (l largeRun) withTLS(ctx context.Context) ([]row, error) {
 
 // onCloudDisk moves the chunk cache, to which random reads write. JuiceFS runs without a disk cache.
 func (l largeRun) onCloudDisk(ctx context.Context) (_ []row, err error) {
-	disk, err := l.b.startCloudDisk(ctx, "xfs")
+	disk, err := l.b.startCloudDisk(ctx, "xfs", cloudSize)
 	if err != nil {
 		return nil, err
 	}

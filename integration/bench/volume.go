@@ -70,6 +70,11 @@ func newVolume(root string) (*volume, error) {
 	return v, nil
 }
 
+// setClusterID gives the volume the cluster id "c", which the backup needs.
+func (v *volume) setClusterID() error {
+	return os.WriteFile(filepath.Join(v.backingDir, "meta.properties"), []byte("version=1\nnode.id=1\ncluster.id=c\n"), 0o644)
+}
+
 // coldVolume is a volume with a partition of segments of one piece each, for reading cold. It
 // returns their paths, too.
 func (b bench) coldVolume(name string) (v *volume, cold []string, err error) {

@@ -3,9 +3,11 @@
 package coldread
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/loopdisk"
@@ -18,7 +20,7 @@ func TestWorkOnACloudDisk(t *testing.T) {
 	dir := t.TempDir()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), cloudDiskAt+"="+dir)
-	disk, err := loopdisk.StartCloud(t.Context(), cmd, dir, "xfs")
+	disk, err := loopdisk.StartCloud(t.Context(), cmd, dir, "xfs", 1<<30)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,17 +38,17 @@ func TestWorkOnACloudDisk(t *testing.T) {
 	}
 	wantPaced := func(direction string, works ...string) {
 		t.Helper()
-		var bytes float64
+		var paced float64
 		for _, work := range works {
-			bytes += p.Metric("tierfs_background_disk_bytes_total", "work", work, "direction", direction)
+			paced += p.Metric("tierfs_background_disk_bytes_total", "work", work, "direction", direction)
 		}
-		if bytes < sealed {
-			t.Errorf("%v: %.0f of %.0f bytes were paced", works, bytes, sealed)
+		if paced < sealed {
+			t.Errorf("%v: %.0f of %.0f bytes were paced", works, paced, sealed)
 		}
 	}
 
 	p.Must(rig.DropPages(p.BackingDir))
-	p.Must(disk.Limit(loopdisk.Limits{MiB: 10, IOPS: 750}))
+	p.Must(disk.Limit(loopdisk.Limits{MiB: 10, IOPS: 750, Latency: 5 * time.Millisecond}))
 	p.Mount()
 	p.Evict()
 	wantPaced("read", "upload", "evict")
@@ -65,5 +67,23 @@ func TestWorkOnACloudDisk(t *testing.T) {
 		t.Errorf("check --deep finds %q", findings)
 	}
 	wantPaced("read", "check")
+
+	// Without pacing, the same work is counted, but is not held back.
+	const waited, transferred = "tierfs_background_disk_wait_seconds_total", "tierfs_background_disk_bytes_total"
+	settings, err := os.ReadFile(p.Daemon.Config())
+	p.Must(err)
+	settings = bytes.Replace(settings, []byte("[mount]\n"), []byte("[mount]\ndisk_pacing = \"off\"\n"), 1)
+	p.Must(os.WriteFile(p.Daemon.Config(), settings, 0o600))
+	_, err = p.Daemon.Do(p.Ctx, "reload", p.BackingDir)
+	p.Must(err)
+
+	waitedBefore, readBefore := p.Metric(waited), p.Metric(transferred)
+	p.Must(rig.DropPages(p.Path("large-0")))
+	if findings := p.Check("--deep"); len(findings) > 0 {
+		t.Errorf("check --deep finds %q", findings)
+	}
+	if wait, read := p.Metric(waited)-waitedBefore, p.Metric(transferred)-readBefore; wait != 0 || read < sealed {
+		t.Errorf("without pacing, %.0f bytes have waited for %v s", read, wait)
+	}
 	p.VerifyAll()
 }

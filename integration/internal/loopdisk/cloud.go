@@ -17,16 +17,21 @@ import (
 )
 
 const (
-	cloudSize = 32 << 30
 	// cloudBurst is how much unused time a cloud disk saves up.
 	cloudBurst = 20 * time.Millisecond
-	sectorSize = 512
+	// seekDistance is how far a request may begin from the end of the previous one without a seek.
+	seekDistance = 4 << 20
+	sectorSize   = 512
 )
 
 // Limits are the budget that the reads and writes of a cloud volume share. A request has at most
 // 256 KiB. The zero value means no limit.
 type Limits struct {
 	MiB, IOPS int // per second
+	// Latency is added to each request, and others proceed meanwhile, as on a network.
+	Latency time.Duration
+	// Seek occupies the disk before a request that does not continue the previous one, as on a spindle.
+	Seek time.Duration
 }
 
 // Cloud is a disk with the limits of a cloud volume, which serves requests in their order. It has no
@@ -37,11 +42,11 @@ type Cloud struct {
 	restore []func() error // a loop device keeps its settings after it is detached
 }
 
-// StartCloud creates a disk with "ext4" or "xfs" in the empty directory dir. cmd must call
-// [ServeCloud] with that directory. The caller must close the disk.
-func StartCloud(ctx context.Context, cmd *exec.Cmd, dir, fsType string) (*Cloud, error) {
+// StartCloud creates a disk of size bytes with "ext4" or "xfs" in the empty directory dir. cmd must
+// call [ServeCloud] with that directory. The caller must close the disk.
+func StartCloud(ctx context.Context, cmd *exec.Cmd, dir, fsType string, size int64) (*Cloud, error) {
 	view, point := filepath.Join(dir, "view"), filepath.Join(dir, "disk")
-	err := errors.Join(os.Mkdir(view, 0o755), os.Mkdir(point, 0o755), formatCloud(ctx, filepath.Join(dir, imageFile), fsType))
+	err := errors.Join(os.Mkdir(view, 0o755), os.Mkdir(point, 0o755), formatCloud(ctx, filepath.Join(dir, imageFile), fsType, size))
 	if err != nil {
 		return nil, err
 	}
@@ -60,11 +65,11 @@ func StartCloud(ctx context.Context, cmd *exec.Cmd, dir, fsType string) (*Cloud,
 	return c, nil
 }
 
-func formatCloud(ctx context.Context, image, fsType string) error {
+func formatCloud(ctx context.Context, image, fsType string, size int64) error {
 	if fsType == "ext4" {
-		return Format(ctx, image, cloudSize)
+		return Format(ctx, image, size)
 	}
-	out, err := exec.CommandContext(ctx, "mkfs.xfs", "-q", "-d", fmt.Sprintf("file,name=%s,size=%d", image, int64(cloudSize))).CombinedOutput()
+	out, err := exec.CommandContext(ctx, "mkfs.xfs", "-q", "-d", fmt.Sprintf("file,name=%s,size=%d", image, size)).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("mkfs.xfs: %w: %s", err, out)
 	}
@@ -107,7 +112,9 @@ func (c *Cloud) set(name, savedAs string, value int) error {
 }
 
 // Limit replaces the limits.
-func (c *Cloud) Limit(l Limits) error { return c.Send("%d %d", l.MiB, l.IOPS) }
+func (c *Cloud) Limit(l Limits) error {
+	return c.Send("%d %d %d %d", l.MiB, l.IOPS, l.Latency, l.Seek)
+}
 
 // UseIdleCPU makes the disk's server run only on cores that are idle, because a real volume takes no
 // CPU time from the broker. The disk is then too slow on a saturated machine.
@@ -157,7 +164,7 @@ func ServeCloud(dir string) error {
 	go b.follow(bufio.NewReader(os.Stdin)) // ends with the process
 	hook := func(r Request, work func() error) error {
 		if r.Kind == Read || r.Kind == Write {
-			time.Sleep(time.Until(b.reserve(r.Length)))
+			time.Sleep(time.Until(b.reserve(r.Offset, r.Length)))
 		}
 		return work()
 	}
@@ -169,13 +176,14 @@ type budget struct {
 	mu     sync.Mutex
 	limits Limits
 	free   time.Time // when all accepted requests are done
+	head   int64     // where the latest request ends
 }
 
 // follow applies the commands of [Cloud.Limit].
 func (b *budget) follow(commands *bufio.Reader) {
 	for {
 		var l Limits
-		if _, err := fmt.Fscanln(commands, &l.MiB, &l.IOPS); err != nil {
+		if _, err := fmt.Fscanln(commands, &l.MiB, &l.IOPS, &l.Latency, &l.Seek); err != nil {
 			return
 		}
 		b.mu.Lock()
@@ -184,8 +192,8 @@ func (b *budget) follow(commands *bufio.Reader) {
 	}
 }
 
-// reserve returns when a request of n bytes is done.
-func (b *budget) reserve(n int64) time.Time {
+// reserve returns when a request of n bytes at off is done.
+func (b *budget) reserve(off, n int64) time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.limits == (Limits{}) {
@@ -197,5 +205,15 @@ func (b *budget) reserve(n int64) time.Time {
 	}
 	byBytes := time.Duration(n) * time.Second / time.Duration(b.limits.MiB<<20)
 	b.free = b.free.Add(max(byBytes, time.Second/time.Duration(b.limits.IOPS)))
-	return b.free
+
+	if max(off-b.head, b.head-off) > seekDistance {
+		b.free = b.free.Add(b.limits.Seek)
+	}
+	b.head = off + n
+
+	// The saved-up time shortens the transfer, but not the latency.
+	if now := time.Now(); b.free.Before(now) {
+		return now.Add(b.limits.Latency)
+	}
+	return b.free.Add(b.limits.Latency)
 }
