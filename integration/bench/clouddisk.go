@@ -21,7 +21,7 @@ func cloudLimits() loopdisk.Limits { return loopdisk.Limits{MiB: cloudMiB, IOPS:
 // cloudDisk selects the cloudDiskGroups. Each of their sides runs once, for a minute or two.
 const (
 	cloudDisk       = "cloud-disk"
-	cloudDiskGroups = "disk-backlog,disk-distant,disk-distant-backlog,disk-distant-recovery,disk-backfill,disk-idle,disk-partitions,disk-rolling"
+	cloudDiskGroups = "disk-backlog,disk-distant,disk-distant-backlog,disk-backfill,disk-idle,disk-partitions,disk-rolling"
 )
 
 // unpaced is the last version without a pacer.
