@@ -82,15 +82,16 @@ func loadBlocks(fd int, off, end int64) (uncached int64) {
 	uncached = sys.UncachedBytes(fd, off, end-off)
 	_ = unix.Fadvise(fd, 0, 0, unix.FADV_RANDOM) // the kernel's own read-ahead would not be paced
 
-	// The kernel shortens one advice to a single request of the device, so each block gets its own. All
-	// requests are then in flight together, and take the disk's latency only once.
-	for at := off; at < end; at += blockSize {
-		_ = unix.Fadvise(fd, at, blockSize, unix.FADV_WILLNEED)
+	// The kernel shortens one advice to a single request of the device, so each step advises the rest of
+	// its block again. All requests are then in flight together, and take the disk's latency only once.
+	const step = blockSize / 4
+	for at := off; at < end; at += step {
+		_ = unix.Fadvise(fd, at, blockSize-at%blockSize, unix.FADV_WILLNEED)
 	}
 
 	var first [1]byte
-	for at := off; at < end; at += blockSize {
-		_, _ = sys.Reader(fd).ReadAt(first[:], at) // waits for the block
+	for at := off; at < end; at += step {
+		_, _ = sys.Reader(fd).ReadAt(first[:], at) // waits for the request
 	}
 	return uncached
 }

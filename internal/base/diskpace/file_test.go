@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -63,4 +64,38 @@ func TestScanPacesOnlyTheDisk(t *testing.T) {
 			t.Errorf("a read beyond the end: %d, %v", n, err)
 		}
 	})
+}
+
+// One request of the pacer loads its whole range, however small the requests of the device are.
+func TestLoadOnADeviceWithSmallRequests(t *testing.T) {
+	f, err := os.Create(filepath.Join(disktest.Mount(t, disktest.Ext4, disktest.Smallest, ""), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	fd := int(f.Fd())
+	var st unix.Stat_t
+	_, err = f.Write(make([]byte, 2*mib))
+	if err := errors.Join(err, f.Sync(), unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED), unix.Fstat(fd, &st)); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, name := range []string{"max_sectors_kb", "read_ahead_kb"} {
+		path := fmt.Sprintf("/sys/dev/block/%d:%d/queue/%s", unix.Major(st.Dev), unix.Minor(st.Dev), name)
+		before, err := os.ReadFile(path)
+		if err := errors.Join(err, os.WriteFile(path, []byte("64"), 0)); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = os.WriteFile(path, before, 0) }) // a loop device keeps its settings
+	}
+
+	reopened, err := os.Open(f.Name()) // a descriptor keeps the read-ahead of its opening
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reopened.Close()
+	loadBlocks(int(reopened.Fd()), 0, mib)
+	if cached, _ := sys.CachedBytes(fd); cached != mib {
+		t.Errorf("%d bytes are cached", cached)
+	}
 }

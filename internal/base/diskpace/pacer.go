@@ -149,6 +149,7 @@ func (p *Pacer) enqueue(r *request) {
 	defer p.mu.Unlock()
 
 	p.updateBusy()
+	r.work = p.queueOf(r.work)
 	q := &p.queues[r.work]
 	if len(q.waiting) == 0 {
 		q.since = time.Now()

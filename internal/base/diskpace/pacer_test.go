@@ -145,6 +145,19 @@ func TestPressure(t *testing.T) {
 	})
 }
 
+func TestEarlierUploadsAreUrgentToo(t *testing.T) {
+	simulate(t, cloudVolume(4), 60, func(t *testing.T, s *simulation) {
+		s.start(Upload, 4)
+		s.start(Evict, 4)
+		for _, used := range []int64{910, 920} {
+			s.SetUsage(used, 1000, true)
+			if rates := s.measure().rates; rates[Upload] < rates[Evict]/2 {
+				t.Errorf("got %.1f MiB/s", rates)
+			}
+		}
+	})
+}
+
 func TestPriorities(t *testing.T) {
 	simulate(t, device{mibPerSecond: 32, iops: 750, writeDepth: 16}, 8, func(t *testing.T, s *simulation) {
 		s.start(Upload, 4)

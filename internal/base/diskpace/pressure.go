@@ -32,15 +32,17 @@ func (p *Pacer) bypasses(work Work) bool {
 	if p.off.Load() {
 		return true
 	}
-	if !p.pressure.rising || !work.freesSpace() {
-		return false
+	yieldsToSooner := work == Evict && p.queues[Compare].isActive()
+	return p.pressure.rising && work.freesSpace() && !yieldsToSooner
+}
+
+// queueOf returns the queue for a new request. On a nearly full disk, an upload that began earlier may
+// be the one for which an eviction waits. The caller holds p.mu.
+func (p *Pacer) queueOf(work Work) Work {
+	if p.pressure.active && work == Upload {
+		return Evict
 	}
-	for sooner := range work {
-		if sooner.freesSpace() && p.queues[sooner].isActive() {
-			return false
-		}
-	}
-	return true
+	return work
 }
 
 // precedes reports whether some work has a higher priority than another. The caller holds p.mu.

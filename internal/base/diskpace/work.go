@@ -24,7 +24,7 @@ func (w Work) String() string {
 	return [kinds]string{"backup", "compare", "evict", "rehydrate", "cache-warm", "check", "upload", "backup-merge", "cache"}[w]
 }
 
-func (w Work) freesSpace() bool { return w == Compare || w == Evict || w == Upload }
+func (w Work) freesSpace() bool { return w == Compare || w == Evict }
 
 // job is the value that a context carries. Its pacer is nil for I/O that is not paced.
 type job struct {
