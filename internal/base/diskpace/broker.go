@@ -10,9 +10,11 @@ const (
 	slowOperation = 10 * time.Millisecond
 	// cautiousFor is how long background work keeps the disk's queue short after such an operation.
 	cautiousFor = time.Second
-	// maxLag is how long write-back may lag before background work yields, and for how long that
-	// work yields without further news.
+	// maxLag is how long write-back may lag before background work yields.
 	maxLag = 250 * time.Millisecond
+	// lagTimeout is for how long that work yields without further news. On a distant disk, a throttled
+	// write-back needs most of a second for one region.
+	lagTimeout = 2 * time.Second
 	// ingestHorizon covers several of the bursts in which the kernel sends the broker's writes.
 	ingestHorizon = 15 * time.Second
 )
@@ -54,7 +56,7 @@ func (p *Pacer) WroteBack(lag time.Duration) {
 
 	p.lagsUntil = time.Time{}
 	if lag > maxLag {
-		p.lagsUntil = time.Now().Add(maxLag)
+		p.lagsUntil = time.Now().Add(lagTimeout)
 		p.congested = time.Now()
 	}
 	p.dispatch()

@@ -85,6 +85,9 @@ func TestKeepsUpThenYields(t *testing.T) {
 
 		// The loads take up to 70 % of the disk's time, if each request needs a seek.
 		share := 0.7 * r.Float64()
+		if c.throttled { // the disk is partly idle while the kernel raises the write depth again
+			share *= 0.8
+		}
 		if c.syncs {
 			share *= 1 - 10*(c.occupied(4096)+c.seek).Seconds()
 		}

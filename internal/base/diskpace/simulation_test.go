@@ -23,8 +23,8 @@ type device struct {
 	latency            time.Duration // of the network, which adds to each request
 	seek               time.Duration // which occupies the disk whenever it turns to another file
 	writeDepth         int           // how many writes the kernel queues
-	// throttled makes the kernel queue only one write while it sees reads, and double that for each
-	// tenth of a second without any.
+	// throttled makes the kernel halve that number for each tenth of a second with a read, and double
+	// it for each without one, as its write-back throttling does.
 	throttled bool
 }
 
@@ -58,6 +58,7 @@ type simulation struct {
 	free     time.Time // when all accepted requests are done
 	head     int64     // the file of the latest request
 	lastRead time.Time // when the latest read is done
+	halvings int       // of the write depth
 }
 
 // simulate runs a test in a bubble, with a broker that writes ingest MiB/s.
@@ -72,6 +73,9 @@ func simulate(t *testing.T, d device, ingest int64, test func(*testing.T, *simul
 		filled := make(chan time.Time, 8*int(d.capacity(region))/2) // the limit on dirty pages: 8 s
 		s.running.Go(func() { s.produce(filled) })
 		s.running.Go(func() { s.writeBack(filled) })
+		if d.throttled {
+			s.running.Go(s.throttle)
+		}
 		test(t, s)
 	})
 }
@@ -140,11 +144,22 @@ func (s *simulation) writeBack(filled <-chan time.Time) {
 func (s *simulation) writeDepth() int {
 	s.deviceMu.Lock()
 	defer s.deviceMu.Unlock()
-	if !s.device.throttled {
-		return s.device.writeDepth
+	return s.device.writeDepth >> s.halvings
+}
+
+func (s *simulation) throttle() {
+	const window = 100 * time.Millisecond
+	for s.ctx.Err() == nil {
+		time.Sleep(window)
+		s.change(func(d *device) {
+			switch {
+			case time.Since(s.lastRead) >= window:
+				s.halvings = max(s.halvings-1, 0)
+			case d.writeDepth>>s.halvings > 1:
+				s.halvings++
+			}
+		})
 	}
-	steps := min(max(time.Since(s.lastRead)/(100*time.Millisecond), 0), 16)
-	return min(1<<steps, s.device.writeDepth)
 }
 
 // brokerRequest sends one request that the broker waits for, and returns how long it took.
