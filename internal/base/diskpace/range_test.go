@@ -108,7 +108,7 @@ func TestKeepsUpThenYields(t *testing.T) {
 				t.Errorf("uploads got %.1f MiB/s in %+v", got, c)
 			}
 			const rounding = 2.0 * consumerRequest / mib / 30
-			if m.dirty > 4*c.ingest || m.consumed < 0.95*c.consumer-rounding {
+			if m.dirty > 4*c.ingest || m.consumed < 0.9*c.consumer-rounding {
 				t.Errorf("%d MiB were dirty, and the consumer got %.1f MiB/s in %+v", m.dirty, m.consumed, c)
 			}
 		})

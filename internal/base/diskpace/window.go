@@ -22,6 +22,7 @@ const (
 	// One times the ingest keeps up, and the rest makes a backlog shrink.
 	keepUpDelay  = 250 * time.Millisecond
 	keepUpFactor = 1.5
+	aheadFactor  = 2.5
 )
 
 // window is the limit for the bytes in flight. Its methods read no clock.
@@ -39,7 +40,9 @@ type sample struct {
 // allowedDelay returns how much longer than the disk's own latency a request may take. A distant disk
 // needs a queue in proportion to its latency in order to stay busy, and its broker hardly notices.
 func (s sample) allowedDelay() time.Duration {
-	if s.cautious {
+	// A short queue costs throughput, which the work can spare only if it is well ahead of the broker.
+	isAhead := float64(s.inFlight) >= aheadFactor*s.ingest*s.latency.Seconds()
+	if s.cautious && isAhead {
 		return min(max(s.base, cautiousDelay), longestDelay)
 	}
 	return min(max(2*s.base, relaxedDelay), longestDelay)
