@@ -15,6 +15,9 @@ import (
 // distantRate is the ingest of their broker, in bytes per second.
 const distantRate = 14 << 20
 
+// keepLocal evicts segments only from a nearly full disk.
+const keepLocal = "[retention]\ndefault_local_retention_age = \"unlimited\"\n"
+
 func withLatency(latency time.Duration) loopdisk.Limits {
 	return loopdisk.Limits{MiB: 150, IOPS: 3000, Latency: latency}
 }

@@ -87,7 +87,7 @@ func (c backlogCase) measure(ctx context.Context, b bench, d diskVolume) (backlo
 	if err := joined(rig.DropPages(d.backingDir), d.disk.Limit(c.limits)); err != nil {
 		return backlogRates{}, err
 	}
-	if err := d.mount(ctx, b, sinkStore(d.sink.URL), `layout = "kafka"`, "[retention]\ndefault_local_retention_age = \"unlimited\"\n"+localTopics); err != nil {
+	if err := d.mount(ctx, b, sinkStore(d.sink.URL), `layout = "kafka"`, keepLocal+localTopics); err != nil {
 		return backlogRates{}, err
 	}
 

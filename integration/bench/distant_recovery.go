@@ -32,7 +32,7 @@ func distantRecoveryRows(ctx context.Context, b bench) (rows []row, _ error) {
 		measure          func(context.Context, bench, diskVolume) (float64, error)
 	}{
 		{"Time until the backup has caught up after a pause of a minute (120 means never)", "s", "below 120", cloudSize, catchUp},
-		{"Writes before ENOSPC after a restart on a nearly full disk (1,536 means no error)", "MiB", "1,536", 4 << 30, fillAfterRestart},
+		{"Writes before ENOSPC after a restart on a nearly full disk (2,048 means no error)", "MiB", "2,048", 4 << 30, fillAfterRestart},
 	} {
 		for _, v := range versions[:2] {
 			var result float64
@@ -86,30 +86,22 @@ func catchUp(ctx context.Context, b bench, d diskVolume) (seconds float64, err e
 	return seconds, err
 }
 
-// fillAfterRestart restarts the daemon of a nearly full disk with 1.5 GiB of uploaded segments, and
-// writes as much again at 20 MiB/s. It returns the MiB that were written.
+// fillAfterRestart restarts the daemon of a disk with 1.5 GiB of uploaded segments and 1.3 GiB of free
+// space, and writes 2 GiB to another topic at 20 MiB/s. It returns the MiB that were written.
 func fillAfterRestart(ctx context.Context, b bench, d diskVolume) (mib float64, err error) {
-	const uploaded = 1536 << 20
-	if err := allocate(filepath.Join(d.disk.Point, "other"), 1750<<20); err != nil {
+	const uploaded, written = 1536 << 20, 2 << 30
+	_, err = d.fill("big-0", uploaded/segmentBytes, 1, piece)
+	if err := joined(err, allocate(filepath.Join(d.disk.Point, "other"), 1<<30)); err != nil {
 		return 0, err
 	}
-	if err := d.mount(ctx, b, sinkStore(d.sink.URL), `layout = "kafka"`, ""); err != nil {
+	if err := d.mount(ctx, b, sinkStore(d.sink.URL), `layout = "kafka"`, keepLocal); err != nil {
 		return 0, err
 	}
-	topic, err := newHotTopic(d.backingDir, 4, segmentBytes)
-	if err != nil {
-		return 0, err
-	}
-	defer func() {
-		if closeErr := topic.close(); !errors.Is(closeErr, unix.ENOSPC) {
-			err = joined(err, closeErr)
-		}
-	}()
 
-	if err := topic.growTo(uploaded); err != nil {
-		return 0, err
-	}
-	err = until(ctx, 100*time.Millisecond, func() (bool, error) { return d.sink.discarded.Load() >= uploaded*99/100, nil })
+	err = until(ctx, 100*time.Millisecond, func() (bool, error) {
+		status, err := d.d.Status(ctx)
+		return status.Segments["uploaded"] == uploaded/segmentBytes, err
+	})
 	if err := errors.Join(err, rig.DropPages(d.backingDir), d.disk.Limit(withLatency(25*time.Millisecond))); err != nil {
 		return 0, err
 	}
@@ -117,11 +109,16 @@ func fillAfterRestart(ctx context.Context, b bench, d diskVolume) (mib float64, 
 		return 0, err
 	}
 
-	err = topic.produceUntil(ctx, 20<<20, func(time.Duration) (bool, error) { return topic.size() >= 2*uploaded, nil })
-	if errors.Is(err, unix.ENOSPC) {
+	topic, err := newHotTopic(d.backingDir, 4, segmentBytes)
+	if err != nil {
+		return 0, err
+	}
+	topic.sealed = []string{"big 0"}
+	err = topic.produceUntil(ctx, 20<<20, func(time.Duration) (bool, error) { return topic.size() >= written, nil })
+	if err = joined(err, topic.close()); errors.Is(err, unix.ENOSPC) {
 		err = nil
 	}
-	return float64(min(topic.size()-uploaded, uploaded) >> 20), err
+	return float64(min(topic.size(), written) >> 20), err
 }
 
 // allocate creates a file that occupies size bytes.

@@ -21,6 +21,8 @@ type hotTopic struct {
 	batches int
 
 	segmentBatches int64 // the number of batches after which a segment is sealed
+	// sealed lists the partitions of other topics, as "topic partition", that the checkpoints cover whole.
+	sealed []string
 }
 
 // newHotTopic creates the topic "hot" in a log directory. The caller must close it.
@@ -88,12 +90,15 @@ func (h *hotTopic) rollIfFull(partition int) error {
 		return err
 	}
 	h.logs[partition] = next
-	return errors.Join(sealed.Sync(), sealed.Close(), h.checkpoint("recovery-point-offset-checkpoint"))
+	return errors.Join(sealed.Close(), h.checkpoint("recovery-point-offset-checkpoint"))
 }
 
 // checkpoint writes the ends of the logs into one of Kafka's checkpoint files.
 func (h *hotTopic) checkpoint(name string) error {
-	checkpoint := fmt.Appendf(nil, "0\n%d\n", len(h.logs))
+	checkpoint := fmt.Appendf(nil, "0\n%d\n", len(h.logs)+len(h.sealed))
+	for _, partition := range h.sealed {
+		checkpoint = fmt.Appendf(checkpoint, "%s %d\n", partition, 1<<50)
+	}
 	for partition := range h.logs {
 		checkpoint = fmt.Appendf(checkpoint, "hot %d %d\n", partition, h.end(partition))
 	}
