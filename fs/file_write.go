@@ -127,6 +127,9 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fus
 		return f.changeStatus("fallocate", o.node, req.forCaller(err))
 	}
 	defer done()
+	if in.Mode&^unix.FALLOC_FL_KEEP_SIZE == 0 {
+		f.volume.Transfers.Allocated(o.file)
+	}
 	err = sys.Fallocate(o.fd, in.Mode, int64(in.Offset), int64(in.Length))
 	return f.changeStatus("fallocate", o.node, err)
 }

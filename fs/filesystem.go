@@ -120,7 +120,11 @@ func newDropper(opt Options) *pagedrop.Dropper {
 		}
 		return v.PageCache() / 4
 	}
-	return pagedrop.New(pagedrop.Options{Root: opt.Root, Budget: budget, KeepWrites: v.KeepWrites, WroteBack: v.Pacer.WroteBack})
+	options := pagedrop.Options{Root: opt.Root, Budget: budget, KeepWrites: v.KeepWrites, WroteBack: v.Pacer.WroteBack}
+	if v.Transfers != nil {
+		options.Consume = v.Transfers.HashWritten
+	}
+	return pagedrop.New(options)
 }
 
 // String returns the name of the file system, for go-fuse's messages.

@@ -176,5 +176,6 @@ func (f *fileSystem) write(req *request, o *openFile, in *fuse.WriteIn, data [][
 			return written, err
 		}
 	}
+	f.volume.Transfers.Wrote(o.file, int64(in.Offset), data)
 	return written, nil
 }

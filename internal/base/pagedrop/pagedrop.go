@@ -4,6 +4,7 @@
 // Files are tracked in regions. A region is dropped soon after it has been read or written to its end,
 // and otherwise when the kernel has written it back by itself. A slow partition therefore causes no
 // smaller writes than in a plain directory. Written regions can be kept longer, for the backup.
+// Before written pages are dropped, a consumer can read them.
 //
 // The package never waits for write-back. A system call that waits also marks a write-back error as
 // reported, and an fsync on a descriptor that is opened later would then succeed. All other errors
@@ -50,6 +51,9 @@ type Options struct {
 	// WroteBack is told how long after its last write a region has entered the disk's queue, or
 	// 0 if no further region waits.
 	WroteBack func(lag time.Duration)
+	// Consume, if not nil, may read a file's written pages. It is called soon after a write, and before
+	// pages are dropped. The pages from the position that it returns stay cached for up to a minute more.
+	Consume func(file handle.Handle) (needed int64)
 }
 
 // A Dropper keeps the cached bytes of a file system's files within one budget. It exceeds the budget
@@ -64,6 +68,8 @@ type Dropper struct {
 	total    int64 // the sum of the regions' bytes
 	budget   int64
 	finished int // regions that were accessed up to their end since the last search
+	// unconsumed has the files that were written since their last search, and when they are due.
+	unconsumed map[handle.Handle]time.Time
 }
 
 type regionID struct {
@@ -87,7 +93,7 @@ type region struct {
 func New(opt Options) *Dropper {
 	return &Dropper{
 		opt: opt, wake: make(chan struct{}, 1), filled: make(chan region, maxFilled),
-		regions: map[regionID]region{}, budget: opt.Budget(),
+		regions: map[regionID]region{}, budget: opt.Budget(), unconsumed: map[handle.Handle]time.Time{},
 	}
 }
 
@@ -116,6 +122,9 @@ func (d *Dropper) add(file handle.Handle, off, end int64, written bool) {
 		d.total, r.bytes = d.total+bytes-r.bytes, bytes
 		d.regions[id] = r
 
+		if written {
+			d.noteUnconsumed(r)
+		}
 		if off%regionBytes == 0 {
 			d.noteFinished(r, written)
 		}
@@ -165,8 +174,10 @@ func (d *Dropper) Run(stop <-chan struct{}) {
 		case <-check:
 		case <-expire.C:
 			d.refreshBudget()
+			d.consume(stop)
 			pending = append(pending, d.takeExpired()...)
 		case <-d.wake:
+			d.consume(stop)
 			pending = append(pending, d.takeExpired()...)
 			pending = append(pending, d.takeVictims()...)
 		}
@@ -267,7 +278,7 @@ func (d *Dropper) advance(r *region) (done bool) {
 	defer unix.Close(fd)
 	if r.written && r.checks == 0 {
 		_ = unix.SyncFileRange(fd, off, n, unix.SYNC_FILE_RANGE_WRITE)
-	} else {
+	} else if d.mayDrop(*r, off+n) {
 		Drop(fd, r.start, r.end)
 		if !r.written || !sys.AnyCached(fd, off, n) {
 			return true

@@ -2,6 +2,7 @@ package pagedrop
 
 import (
 	"os"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -69,5 +70,47 @@ func TestLifetimes(t *testing.T) {
 				t.Errorf("%s: %d expired early, %d in time, and %d were written back", name, len(early), len(due), len(d.filled))
 			}
 		})
+	}
+}
+
+// The consumer gets a filled region at once, and small writes after a delay that later ones do not extend.
+func TestWhenWritesAreConsumed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		opt := options(-1, 1<<30)
+		opt.Consume = func(handle.Handle) int64 { return 0 }
+		d, slow, fast := New(opt), handle.Handle{Bytes: "slow"}, handle.Handle{Bytes: "fast"}
+		want := func(files ...handle.Handle) {
+			t.Helper()
+			if got := d.takeUnconsumed(); !slices.Equal(got, files) {
+				t.Errorf("got %v, want %v", got, files)
+			}
+		}
+
+		d.Read(slow, 0, regionBytes)
+		d.Wrote(slow, regionBytes, 100)
+		d.Wrote(fast, 0, regionBytes+100)
+		want(fast)
+
+		time.Sleep(consumeAfter - time.Nanosecond)
+		d.Wrote(slow, regionBytes+100, 100)
+		want()
+		time.Sleep(time.Nanosecond)
+		want(slow)
+	})
+}
+
+// Pages that the consumer needs stay until the last attempt to drop them.
+func TestConsumerDelaysTheDrop(t *testing.T) {
+	opt := options(-1, 1<<30)
+	opt.Consume = func(handle.Handle) int64 { return regionBytes }
+	d := New(opt)
+	for _, c := range []struct {
+		end    int64
+		checks int
+		want   bool
+	}{{regionBytes, 1, true}, {2 * regionBytes, 1, false}, {2 * regionBytes, maxChecks, true}} {
+		if got := d.mayDrop(region{checks: c.checks}, c.end); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/volume/digest"
 	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
@@ -75,6 +76,9 @@ type fileUse struct {
 
 	// retained is the name of the file's link in .tierfs/unlinked. See unlinkedFiles.retain.
 	retained atomic.Pointer[string]
+
+	// digest is nil unless the file is a segment in the state Local that this process has created.
+	digest atomic.Pointer[digest.Running]
 
 	read reader.State // the state of remote reads
 	// archived is set if an eviction found the object in an archive storage class.

@@ -178,6 +178,7 @@ func (ns *Namespace) Create(d Dir, name string, flags int, mode uint32) (int, En
 	ns.table.addName(out.File, d, name)
 	out.File.mu.Unlock()
 	ns.table.detectLayout(name)
+	ns.table.transfers.startDigest(out.File, link{d.Handle, name})
 	ns.restoreWipeGuard(d, name)
 	return fd, out, nil
 }

@@ -50,6 +50,9 @@ func (f *File) Mutate(ctx context.Context, m Mutation) (done func(), err error) 
 			if m.Kind == Write {
 				f.table.startups.noteWriter(f, coldread.Caller(ctx))
 			}
+			if m.Kind == Truncate {
+				return func() { f.endTruncation(m.Size) }, nil
+			}
 			return f.doneFuncs().bytes, nil
 		case m.Kind == Attr && f.state != Evicting && f.state != Rehydrating:
 			return f.doneFuncs().attributes, nil

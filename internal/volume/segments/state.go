@@ -106,6 +106,7 @@ var legalTransitions = map[transition]bool{
 func (f *File) setState(to State, by stateCause) {
 	t := transition{by, f.state, to}
 	f.state = to
+	f.dropDigest() // in the other states, the data changes without a mutation
 	if !legalTransitions[t] {
 		t.reportIllegal(f.table.log, testing.Testing())
 	}

@@ -46,6 +46,7 @@ type Transfers struct {
 
 	keepingPages sync.Map // from an *Upload to its descriptor of the segment; see keepPages
 	verified     byteCounter
+	digests      runningDigests
 }
 
 // VerifiedBytes returns how many bytes the verification of segments has read so far.

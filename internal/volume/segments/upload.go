@@ -66,7 +66,8 @@ type Upload struct {
 	oldMessageFormat bool          // set if tierfs 0.1.0 cannot read the segment's message format
 	sparse           bool          // set if the log cleaner has removed records, or may have
 	content          remote.Content
-	encoded          *remote.Encoded // nil until the objects are built
+	reader           *verifyingReader // of content.Log; nil if the segment was verified in advance
+	encoded          *remote.Encoded  // nil until the objects are built
 	share            sharedUpload
 	fds              []int
 }
@@ -224,6 +225,9 @@ func (u *Upload) assignKeys() (err error) {
 // Close closes the upload's descriptors, and drops the backing file from the page cache.
 func (u *Upload) Close() {
 	u.dropPages()
+	if u.reader != nil {
+		u.reader.verifier.Close()
+	}
 	if u.encoded != nil {
 		u.encoded.Close()
 	}

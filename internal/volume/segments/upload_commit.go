@@ -24,6 +24,9 @@ func (u *Upload) Commit() error {
 }
 
 func (u *Upload) commit() error {
+	if err := u.refuseIfUnverified(); err != nil {
+		return err
+	}
 	f := u.file
 	dir, err := u.transfers.disk.OpenDir(u.logLink.dir)
 	if errors.Is(err, unix.ESTALE) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/stall"
@@ -34,12 +35,16 @@ func refuseWithoutKey(err error) error {
 	return err
 }
 
-// describe completes the content and the marker of a verified segment.
-func (u *Upload) describe(ctx context.Context, fd int, hasher *remote.Hasher) {
+// uploadReader returns a reader of the segment for an upload, which outlives ctx.
+func uploadReader(ctx context.Context, fd int) io.ReaderAt {
+	return diskpace.NewReader(context.WithoutCancel(ctx), fd)
+}
+
+// describe completes the content and the marker of a segment with the given body.
+func (u *Upload) describe(log objstore.Body) {
 	u.content.Topic = u.p.Name().Topic
 	u.content.SpoolDir = u.transfers.disk.State
-	file := diskpace.NewReader(context.WithoutCancel(ctx), fd) // the upload outlives the call of Verify
-	u.content.Log = hasher.Body(file, u.Record.Size)
+	u.content.Log = log
 	u.Record = u.content.Describe(u.Record)
 }
 
@@ -72,6 +77,13 @@ func (u *Upload) encode(ctx context.Context) error {
 		return refuse(ReasonChanged)
 	case u.encoded != nil:
 		return nil
+	}
+
+	// Without a key, only a compression reads the segment here, and the PUT then reads the spool file.
+	// The segment's pages would push that file out of the page cache.
+	if u.reader != nil && u.content.Key == nil {
+		u.reader.dropBehind.Store(true)
+		defer u.reader.dropBehind.Store(false)
 	}
 
 	resume := stall.Pause(ctx) // encoding needs only the local disk

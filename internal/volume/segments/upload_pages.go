@@ -2,7 +2,7 @@ package segments
 
 import "golang.org/x/sys/unix"
 
-// An upload reads a segment two or three times. Only the first pass reads the disk, because the
+// An upload reads a segment up to three times. Only the first pass reads the disk, because the
 // pages stay cached until the upload ends, unless the kernel needs the memory.
 
 // keepPages announces that the upload is about to read the segment from fd.
@@ -18,7 +18,15 @@ func (u *Upload) dropPages() {
 
 // KeepsPages reports whether an upload needs the cached pages of a backing file. Another reader need
 // not drop them then, because the upload drops all of them when it ends.
+//
+// The caller is about to drop pages, so KeepsPages first brings the running digest up to date. If
+// that has to wait for a late WRITE, the pages are needed too, and package pagedrop drops them later.
 func (tr *Transfers) KeepsPages(f *File) bool {
+	tr.hashWritten(f)
+	if running := f.runningDigest(); running != nil && running.HasGap() {
+		return true
+	}
+
 	for u := range tr.keepingPages.Range {
 		if u.(*Upload).file == f {
 			return true

@@ -43,7 +43,7 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Se
 	u.sparse = true
 	u.Record = marker.Marker{Start: s.Start, End: s.Next - 1, Size: size, LogHash: hasher.Digest()}
 	u.content.BlockChecksums = blocks
-	u.describe(ctx, fd, hasher)
+	u.describe(hasher.Body(uploadReader(ctx, fd), size))
 	return nil
 }
 

@@ -14,28 +14,31 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/digest"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
 
 // Verification is the first step of an upload. It reads the segment, and computes its marker: the
-// offsets, size and digest that stand for the data once the local copy is gone.
+// offsets, size and digest that stand for the data once the local copy is gone. A segment with a
+// running digest is not read in this step: see upload_digest.go.
 //
 // No lock is held meanwhile, so the broker can still change the file, as when a follower truncates
 // its log. Each change increments File.changes. The upload notes that counter before it reads, and
 // is refused if the counter differs later. Otherwise the marker could describe outdated bytes.
 
-// Verified is a sealed segment that is durable and verified, together with the checksums and
-// offsets that its upload needs. It has open descriptors, but has written nothing to the disk. The
-// caller must call Begin or Close.
+// Verified is a sealed segment that is durable, together with the checksums and offsets that its
+// upload needs. It is verified, or will be when the upload reads it. It has open descriptors, but has
+// written nothing to the disk. The caller must call Begin or Close.
 type Verified struct {
 	u *Upload
 }
 
 // Verify prepares a sealed segment for upload. It flushes the kernel's dirty pages, fsyncs the
-// segment, and verifies it in one pass over the data. A segment that fails verification is accepted
-// unchanged (see [Upload.Odd]), as soon as the broker will no longer truncate it.
+// segment, and verifies it in one pass over the data, unless it has a running digest. A segment that
+// fails verification is accepted unchanged (see [Upload.Odd]), as soon as the broker will no longer
+// truncate it.
 //
 // Verify fails with a [*Refused] if the segment must not be uploaded now. If the disk has no space
 // for an intent, it fails with ENOSPC before it reads anything.
@@ -205,12 +208,16 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 		return u.noteEmpty(s)
 	}
 
-	// One read from the disk serves the digest, the checks and, through the page cache, the PUT.
 	u.keepPages(fd)
+	if u.describeFromDigest(ctx, fd, s, size) {
+		return nil
+	}
+
+	// One read from the disk serves the digest, the checks and, through the page cache, the PUT.
 	hasher := remote.NewHasher(u.transfers.store)
 	index := u.newIndexVerifier(size)
 	data := io.TeeReader(diskpace.Scan(ctx, fd, size), io.MultiWriter(hasher, &u.transfers.verified))
-	summary, err := u.walkBatches(data, size, s.Start, index)
+	summary, err := digest.Walk(data, size, s.Start, u.broker.Format(), index)
 
 	// Rule out the other causes of an error before the segment counts as corrupt.
 	switch {
@@ -241,15 +248,21 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 		u.Odd = &VerificationError{fault}
 	}
 
-	u.oldMessageFormat = summary.Old
-	u.Record = marker.Marker{
-		Start: s.Start, End: summary.End, Size: size,
-		FirstTimestamp: summary.FirstTimestamp, MaxTimestamp: summary.MaxTimestamp,
-		LogHash: hasher.Digest(),
-	}
+	u.setRecord(summary, hasher.Digest())
 	u.useIndex(index)
-	u.describe(ctx, fd, hasher)
+	u.describe(hasher.Body(uploadReader(ctx, fd), size))
 	return nil
+}
+
+// setRecord begins the marker of a segment whose batches are valid.
+func (u *Upload) setRecord(c digest.Contents, hash marker.Digest) {
+	u.oldMessageFormat = c.Old
+	u.sparse = c.Sparse
+	u.Record = marker.Marker{
+		Start: c.Start, End: c.End, Size: c.Size,
+		FirstTimestamp: c.FirstTimestamp, MaxTimestamp: c.MaxTimestamp,
+		LogHash: hash,
+	}
 }
 
 // sealedSize returns the segment's size. It fails with a [*Refused] if the segment is too large for
@@ -269,19 +282,6 @@ func (u *Upload) sealedSize(fd int) (int64, error) {
 		return 0, refuse(ReasonWriting)
 	}
 	return st.Size, nil
-}
-
-// walkBatches verifies each batch of the segment with the base offset start, and compares the index
-// with it. It sets u.sparse if the log cleaner has changed a batch, or offsets are missing.
-func (u *Upload) walkBatches(data io.Reader, size int64, start uint64, index *backing.IndexVerifier) (segment.Summary, error) {
-	next := start
-	return segment.Walk(data, size, start, u.broker.Format(), func(b segment.Batch) error {
-		if b.Cleaned || b.Base != next {
-			u.sparse = true
-		}
-		next = b.Last + 1
-		return index.Visit(b)
-	})
 }
 
 // newIndexVerifier returns a verifier for the segment's index. An unreadable index is left out of
