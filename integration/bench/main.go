@@ -98,6 +98,7 @@ var groups = []group{
 	{"disk-rolling", diskRollingRows},
 	{"disk-unpaced", diskUnpacedRows},
 	{"disk-cases", diskCasesRows},
+	{"disk-reads", diskReadsRows},
 	{"metadata-fsync", metadataFsyncRows},
 	{"cold-parallel", coldParallelRows},
 	{"cold-saturated", saturatedRows},
