@@ -135,10 +135,7 @@ func TestMismatchDuringTheUpload(t *testing.T) {
 		for encoding, mode := range map[string]remote.Mode{"plain": remote.CompressOff, "compressed": remote.CompressAlways} {
 			runInBubble(t, fault+", "+encoding, func(t *testing.T) {
 				w := newWorld(t, 0)
-				w.tune = func(opt *Options) {
-					compression := remote.NewCompression(remote.CompressionOptions{Mode: func(string) remote.Mode { return mode }})
-					opt.Store = remote.WithCompression(opt.Store, compression)
-				}
+				w.tune = compressing(mode)
 				sharing(w)
 				w.writeSegment(c.alter)
 				if c.damageAt > 0 {
@@ -237,6 +234,32 @@ func TestHashingNeverReadsTheDisk(t *testing.T) {
 	w.v.Transfers.HashWritten(w.written().File.Handle())
 	if pages := w.resident(path); slices.Max(pages) > 0 || !w.verifiesFirst() {
 		t.Errorf("the pages %v were read, or the digest was kept", pages)
+	}
+}
+
+// The PUT reads the spool file, so the segment's pages must not push that out of the page cache.
+func TestCompressionDropsPagesBehindIt(t *testing.T) {
+	w := newFullWorld(t, 0, 0, 0)
+	w.tune = compressing(remote.CompressAlways)
+	w.reopen()
+	w.createSegment(nil)
+	log, _, _ := segmenttest.Kafka(writtenStart, 40, 5, dropStep/190) // the same offsets, in larger records
+	w.do(os.Remove(filepath.Join(w.path, "t-0", segment.FormatBaseOffset(writtenStart)+".index")))
+	w.writeReported(0, log)
+
+	u, err := w.prepare(w.partition("t-0"), w.written())
+	w.do(err)
+	defer u.Close()
+	pages := w.resident(filepath.Join(w.path, "t-0", name(writtenStart)))
+	if u.reader == nil || pages[0] > 0 {
+		t.Errorf("the pages %v are cached", pages)
+	}
+}
+
+func compressing(mode remote.Mode) func(*Options) {
+	return func(opt *Options) {
+		compression := remote.NewCompression(remote.CompressionOptions{Mode: func(string) remote.Mode { return mode }})
+		opt.Store = remote.WithCompression(opt.Store, compression)
 	}
 }
 
