@@ -130,6 +130,7 @@ func SaveState(root int) error {
 	if err != nil {
 		return err
 	}
+	delete(files, CleanUnmountFile) // the copy may be restored after a later mount has crashed
 	data, err := json.Marshal(newPackedState("A copy of .tierfs, in the form that `tierfs mount` takes.", files))
 	if err != nil {
 		return err

@@ -16,6 +16,8 @@ package session
 //	88      8     1 while background work is paused, else 0
 //	96      8     inode slots that were ever in use, u64
 //	104     8     handle slots that were ever in use, u64
+//	112     8     the series of the segments' stamps, u64; 0: not set.
+//	              Binaries that do not know it ignore it.
 //	512     272   text: the kernel's INIT request
 //	784     272   text: the reply to it
 //	1056    272   text: the mount's device, as in mountinfo
@@ -74,6 +76,7 @@ const (
 	lastNodeAt, lastHandleAt,
 	takeoversAt, pausedAt,
 	usedInodesAt, usedHandlesAt = 64, 72, 80, 88, 96, 104
+	stampSeriesAt = 112
 
 	maxTextBytes = 256 // the longest text, in bytes
 	textSize     = 16 + maxTextBytes

@@ -245,6 +245,13 @@ func (t *Table) SetPaused(paused bool) {
 	t.mem.set64(pausedAt, v)
 }
 
+// StampSeries returns the number with which the mount's daemons stamp the segments that they have
+// verified, or 0 if none has set it. It is no method, because package holder releases those.
+func StampSeries(t *Table) uint64 { return t.mem.get64(stampSeriesAt) }
+
+// SetStampSeries records the [StampSeries] for the next daemon.
+func SetStampSeries(t *Table, series uint64) { t.mem.set64(stampSeriesAt, series) }
+
 // NextNode returns an inode number that was never used before.
 func (t *Table) NextNode() uint64 { return t.mem.increment(lastNodeAt) }
 

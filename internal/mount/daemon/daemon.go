@@ -223,6 +223,8 @@ func (d *daemon) openVolume(ctx context.Context) error {
 	}
 	d.volume = d.released.Parts()
 	d.closers.push(d.volume.Close)
+	series := d.volume.Stamps.Inherit(session.StampSeries(d.table))
+	session.SetStampSeries(d.table, series)
 	if d.takeover {
 		return nil
 	}

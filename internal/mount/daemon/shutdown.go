@@ -32,11 +32,22 @@ func (d *daemon) end() error {
 	d.ended = true
 	stopped := d.closers.closeLast() // stops the background loops, which must no longer use the volume
 	d.decommission()
+	d.recordCleanUnmount()
 	if err := errors.Join(stopped, d.closers.closeAll(), d.stillMounted(), d.keeper.DropAll()); err != nil {
 		return err
 	}
 	d.log.Info("unmounted", "mountpoint", d.cfg.Mount.Mountpoint)
 	return nil
+}
+
+// recordCleanUnmount lets the next mount evict the uploaded segments without reading them again.
+func (d *daemon) recordCleanUnmount() {
+	if !d.unmounted() {
+		return
+	}
+	if err := d.volume.Stamps.Unmounted(); err != nil {
+		d.log.Warn("cannot record the unmount; the next mount will read uploaded segments again before it evicts them", "err", err)
+	}
 }
 
 // finishManifests uploads the final manifests after the unmount.

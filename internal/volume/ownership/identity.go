@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -41,6 +42,16 @@ func (m *Manager) snapshot() state {
 
 // Identity returns the current identity.
 func (m *Manager) Identity() Identity { return m.snapshot().Identity }
+
+// HostFingerprint returns a text that changes when the backing directory is copied, or moves to
+// another device or host. A reboot changes it only if the device gets another number.
+func (m *Manager) HostFingerprint() string {
+	host := m.snapshot().host
+	return strings.Join([]string{host.instance.String(), host.Disk, host.Device, host.Hardware}, "/")
+}
+
+// SavedNonce returns the nonce of the last claim that was attempted from this backing directory.
+func (m *Manager) SavedNonce() string { return m.snapshot().saved.Nonce }
 
 // Name returns the volume's name in keys, which never changes. It takes no lock.
 func (m *Manager) Name() string { return m.name }

@@ -23,7 +23,7 @@ func newVolume(opt Options) *Volume {
 		StoreCheck: new(StoreCheck), Startups: new(Startups), Repairer: new(Repairer), Renewer: new(Renewer), Sweeper: new(Sweeper),
 		markers: new(markerSteps), references: new(referenceFinder), compaction: new(compactionTracker),
 		owned: new(ownedVolume), seeded: new(seededVolume), deletedTopics: new(deletedTopics), Removals: newRemovals(),
-		Pacer: diskpace.New(nil), opt: opt, log: opt.Log,
+		Stamps: new(Stamps), Pacer: diskpace.New(nil), opt: opt, log: opt.Log,
 	}
 	cold := coldread.Options{
 		Cache: opt.Cache, Rules: v.Table.Broker, Root: opt.Root, Startups: opt.Starts, Log: opt.Log,
@@ -93,7 +93,7 @@ func (v *Volume) connectLocalParts() {
 	}
 	v.Table.delegates = delegates{
 		transfers: v.Transfers, storeCheck: v.StoreCheck, startups: v.Startups, repairer: v.Repairer,
-		reader: v.reader, manifests: v.manifests, cold: v.Cold,
+		reader: v.reader, manifests: v.manifests, cold: v.Cold, stamps: v.Stamps,
 	}
 	v.Scanner.scanParts = scanParts{
 		table: v.Table, markers: v.markers, references: v.references, compaction: v.compaction, disk: v.Disk,
@@ -110,6 +110,7 @@ func (v *Volume) connectLocalParts() {
 		table: v.Table, disk: v.Disk, startFiles: v.reader.StartFiles, deletions: v.Deletions,
 		unlinked: v.unlinked, log: v.log,
 	}
+	*v.Stamps = Stamps{disk: v.Disk, owner: v.Owner, log: v.log}
 	*v.Startups = Startups{disk: v.Disk, tracker: v.Tracker, cold: v.Cold, log: v.log}
 	*v.references = referenceFinder{
 		table: v.Table, scanner: v.Scanner, disk: v.Disk, registry: v.registry, deletions: v.Deletions,

@@ -32,6 +32,9 @@ func SaveCtime(f *File) {
 		return
 	}
 
+	renewStamp := f.table.stamps.keep(f) // a new attribute changes the ctime again
+	defer renewStamp()
+
 	fd, err := f.open(unix.O_PATH)
 	if err != nil {
 		return

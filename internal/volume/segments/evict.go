@@ -174,9 +174,11 @@ func (e *eviction) checkPreconditions() error {
 //
 //   - A cleanup job or a lifecycle rule has deleted the object since the upload.
 //   - The file has changed while tierfs was not mounted, so that its marker is outdated. A file
-//     that the scan has found with a marker is therefore compared with the marker's digest, once.
+//     that the scan has found with a marker is therefore compared with the marker's digest, once,
+//     unless its stamp rules that out (see [Stamps]).
 func (e *eviction) verifyStored(ctx context.Context) error {
 	f := e.s.File
+	e.acceptStamp()
 	if f.needsCompare() { // the comparison must see all that the broker has written
 		if err := e.writeback.flushSegment(ctx, e.p, e.s, e.fd); err != nil {
 			return err
@@ -235,6 +237,16 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 
 	f.ensureTransfer().needsCompare = false
 	return nil
+}
+
+// acceptStamp spares the segment its comparison if it has a valid stamp.
+func (e *eviction) acceptStamp() {
+	f := e.s.File
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.transferInfo().needsCompare && e.table.stamps.isValid(f) {
+		f.ensureTransfer().needsCompare = false
+	}
 }
 
 // discardMarker makes the segment Local, and refuses its eviction. The caller holds File.mu.

@@ -55,7 +55,7 @@ func (f *File) Mutate(ctx context.Context, m Mutation) (done func(), err error) 
 			}
 			return f.doneFuncs().bytes, nil
 		case m.Kind == Attr && f.state != Evicting && f.state != Rehydrating:
-			return f.doneFuncs().attributes, nil
+			return f.beginSharedAttrMutation(), nil
 		case f.state == Quarantined:
 			why := f.transferInfo().quarantineReason
 			f.mu.RUnlock()

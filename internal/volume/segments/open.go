@@ -77,7 +77,11 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 	if err := v.Tracker.Load(v.opt.Takeover); err != nil {
 		return fmt.Errorf("seeded partitions: %w", err)
 	}
-	return v.Scanner.scan(ctx)
+	if err := v.Scanner.scan(ctx); err != nil {
+		return err
+	}
+	v.Stamps.open(v.opt.Takeover) // comes last, because a volume that is refused must stay unchanged
+	return nil
 }
 
 // ownershipOptions connects an ownership.Manager to a volume whose registry is loaded.

@@ -79,6 +79,7 @@ func (o *ownedVolume) requestRenewal(change func(*backing.Housekeeping)) error {
 	if err := o.disk.Housekeeping.Update(change); err != nil {
 		return err
 	}
+	o.table.stamps.updateScope()
 	o.renewer.pending.Store(true)
 	return nil
 }

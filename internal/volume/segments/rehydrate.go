@@ -313,5 +313,11 @@ func (tr *Transfers) endRehydration(w *rehydration, failed error) error {
 	if err == nil && len(f.links) == 0 { // the tombstone already exists
 		tr.unlinked.makeLocal(f)
 	}
+
+	// A resumed rehydration may have kept the inode's data, which for an attached segment is checked
+	// less strictly than a download.
+	if err == nil && !w.resumed {
+		tr.table.stamps.write(f)
+	}
 	return err
 }

@@ -204,6 +204,8 @@ func (ns *Namespace) renameFile(src, dst *lockedName, to nameIn, flags uint32) e
 		}
 		src.backingName = src.name
 	}
+	renewStamp := ns.table.stamps.keep(f)
+	defer renewStamp()
 	newBacking := to.name
 	if f.state != Local {
 		if err := ns.checkMarkerName(to.dir.FD, to.name); err != nil {

@@ -58,8 +58,8 @@ func (s *dirScan) lock(d Dir, backing string, found *foundMarker) (f *File, unlo
 }
 
 // recoverUploaded handles an N.log that has an N.uploaded. If the marker is plausible, the file
-// becomes Uploaded, and its data is compared with the marker before an eviction. A stale marker
-// becomes a tombstone.
+// becomes Uploaded, and its data is compared with the marker before an eviction, unless it has a
+// valid stamp. A stale marker becomes a tombstone.
 func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
 	rec, err := marker.Read(d.FD, backing.UploadedName(name))
 	if err != nil {

@@ -53,6 +53,7 @@ type delegates struct {
 	reader       *reader.Reader
 	manifests    *manifest.Builder
 	cold         *coldread.Policy
+	stamps       *Stamps
 	moveThrottle moveThrottle
 }
 

@@ -65,6 +65,7 @@ func (u *Upload) commit() error {
 	f.rec = u.Record
 	f.adopted = len(u.Objects) == 0
 	*f.ensureTransfer() = fileTransfer{markerLink: u.logLink}
+	u.transfers.table.stamps.write(f)
 	u.transfers.table.fileChangedLocked(f)
 	return nil
 }

@@ -28,6 +28,7 @@ type Volume struct {
 	Scanner    *Scanner    // builds the table, and recovers from a crash
 	Transfers  *Transfers  // uploads, evictions and rehydrations
 	StoreCheck *StoreCheck // the store requests before an eviction
+	Stamps     *Stamps     // spares evictions a second verification
 	Startups   *Startups   // the rules for a starting broker
 	Repairer   *Repairer   // replaces damaged uploads
 	Renewer    *Renewer    // renews references after a change of the owner
