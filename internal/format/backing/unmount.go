@@ -32,21 +32,6 @@ func WriteCleanUnmount(state int, unmount CleanUnmount) error {
 	return WriteJSON(state, CleanUnmountFile, unmount)
 }
 
-// TakeCleanUnmount reads the [CleanUnmountFile] and durably removes it. After an error, the result is
-// zero.
-func TakeCleanUnmount(state int) (CleanUnmount, error) {
-	var unmount CleanUnmount
-	errRead := ReadJSON(state, CleanUnmountFile, &unmount)
-	if errors.Is(errRead, unix.ENOENT) {
-		return CleanUnmount{}, errRead
-	}
-
-	if err := errors.Join(errRead, durable.Unlink(state, CleanUnmountFile)); err != nil {
-		return CleanUnmount{}, err
-	}
-	return unmount, nil
-}
-
 // awaitNewTimestamp touches a directory until its ctime changes. Timestamps advance in ticks of a few
 // milliseconds, or of a second on ext4 with small inodes, and two changes in one tick look like one.
 func awaitNewTimestamp(dir int) error {

@@ -152,6 +152,9 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 		return nil, err
 	}
 	d.killEarlyBroker()
+	if err := d.volume.Stamps.Mounted(); err != nil {
+		log.Warn("cannot remove the record of the last unmount", "err", err)
+	}
 	d.warnOfRelabeling("/proc/self/mountinfo")
 	d.serve()
 	return d, nil

@@ -130,6 +130,7 @@ func operations() []operation {
 		{"rename remote over uploaded", both(remoteOnly, func(w *world) { w.do(w.upload("t-0", w.starts[1])) }), rename(first, second), over},
 		{"sweep", both(both(uploaded, claimed), withOrphan), sweepAll, sweptAgain},
 		{"sweep a lost partition", both(both(uploaded, claimed), withLostOrphan), sweepAll, sweptAgain},
+		{"mount", func(w *world) { w.do(unmountCleanly(w)) }, noteMount, whole},
 		{"unmount", uploaded, unmountCleanly, whole},
 		{"sign", claimed, finalHeartbeat, whole},
 		{"epoch", local, func(w *world) error {

@@ -77,11 +77,8 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 	if err := v.Tracker.Load(v.opt.Takeover); err != nil {
 		return fmt.Errorf("seeded partitions: %w", err)
 	}
-	if err := v.Scanner.scan(ctx); err != nil {
-		return err
-	}
-	v.Stamps.open(v.opt.Takeover) // comes last, because a volume that is refused must stay unchanged
-	return nil
+	v.Stamps.open(v.opt.Takeover)
+	return v.Scanner.scan(ctx)
 }
 
 // ownershipOptions connects an ownership.Manager to a volume whose registry is loaded.

@@ -11,6 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
@@ -40,7 +41,8 @@ type Stamps struct {
 
 // open continues the series of the last mount if that mount ended cleanly, and otherwise begins one.
 func (st *Stamps) open(takeover bool) {
-	last, err := backing.TakeCleanUnmount(st.disk.State)
+	var last backing.CleanUnmount
+	err := backing.ReadJSON(st.disk.State, backing.CleanUnmountFile, &last)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		st.log.Warn("cannot tell how the last mount ended; uploaded segments will be read again before their eviction", "err", err)
 	}
@@ -48,7 +50,7 @@ func (st *Stamps) open(takeover bool) {
 	// Older versions leave the file in place, however their mount ends, but they claim the volume.
 	olderVersionRan := takeover || last.Nonce != st.owner.SavedNonce()
 	st.series = last.Series
-	if st.series == 0 || olderVersionRan {
+	if err != nil || st.series == 0 || olderVersionRan {
 		st.series = rand.Uint64() | 1
 	}
 	st.updateScope()
@@ -62,6 +64,14 @@ func (st *Stamps) Inherit(series uint64) uint64 {
 		st.updateScope()
 	}
 	return st.series
+}
+
+// Mounted durably removes the record of the last unmount, so that the series ends if this mount dies.
+// It is no part of [Open], because a mount that fails must leave the directory unchanged.
+func (st *Stamps) Mounted() error {
+	return st.disk.Point("mount:record", func() error {
+		return disk.IgnoreENOENT(durable.Unlink(st.disk.State, backing.CleanUnmountFile))
+	})
 }
 
 // Unmounted passes the series on to the next mount. The caller has unmounted the volume and stopped

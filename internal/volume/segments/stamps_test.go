@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
 
+func noteMount(w *world) error      { return w.v.Stamps.Mounted() }
 func unmountCleanly(w *world) error { return w.v.Stamps.Unmounted() }
 
 // These functions end one daemon, and start the next.
@@ -36,6 +37,7 @@ func whileUnmounted(do func(*world)) func(*world) {
 		w.close()
 		do(w)
 		w.open()
+		w.do(noteMount(w))
 	}
 }
 
@@ -49,20 +51,14 @@ func whileHandedBack(do func(*world)) func(*world) {
 		do(w)
 		w.do(backing.Unpack(w.root))
 		w.open()
+		w.do(noteMount(w))
 	}
 }
 
-// underOlderVersion mounts as a version that leaves .tierfs/unmounted in place.
-func underOlderVersion(do func(*world)) func(*world) {
-	return whileUnmounted(func(w *world) {
-		path := filepath.Join(backing.StateDir, backing.CleanUnmountFile)
-		content, err := os.ReadFile(filepath.Join(w.path, path))
-		w.do(err)
-		w.open()
-		do(w)
-		w.close()
-		w.write(path, content)
-	})
+// withoutNotingMount opens the volume as an older version or a failed mount does, which both leave
+// .tierfs/unmounted in place.
+func withoutNotingMount(do func(*world)) func(*world) {
+	return whileUnmounted(inOrder((*world).open, do, (*world).close))
 }
 
 func inOrder(steps ...func(*world)) func(*world) {
@@ -164,6 +160,7 @@ func TestVerifiedSegmentIsNotReadAgain(t *testing.T) {
 		"remount":              remount,
 		"takeover":             crashDaemon,
 		"hand-back":            whileHandedBack(local),
+		"failed mount":         withoutNotingMount(local),
 		"many daemons":         inOrder(claimed, crashDaemon, claimed, remount, claimed, crashDaemon, crashDaemon, remount),
 		"chmod":                inOrder(chmodFirst, remount),
 		"chown":                inOrder(chown, crashDaemon),
@@ -220,7 +217,7 @@ func TestSegmentInDoubtIsCompared(t *testing.T) {
 		"unclean end, then clean ones": inOrder(crashMount, remount, crashDaemon),
 		"unclean end, then chmod":      inOrder(crashMount, chmodFirst, renameAndBack, remount),
 		"upload by an older version":   whileUnmounted(unstamp),
-		"mount by an older version":    underOlderVersion(claimed),
+		"mount by an older version":    withoutNotingMount(claimed),
 		"upgrade from an older one":    upgradeFromOlder,
 		"damaged record":               whileUnmounted(damageRecord),
 		"chmod without the mount":      whileUnmounted(func(w *world) { w.do(os.Chmod(firstPath(w), 0o640)) }),

@@ -49,6 +49,7 @@ func tracedUploads() []tracedOperation {
 		{name: "evict of Iggy", prepare: iggyUploaded, run: evictIggy},
 		{name: "evict open", prepare: uploadedAndOpen, run: evictFirst},
 		{name: "evict what was found", prepare: both(uploaded, (*world).reopen), run: evictFirst},
+		{name: "mount", prepare: func(w *world) { w.do(unmountCleanly(w)) }, run: noteMount},
 		{name: "unmount", prepare: uploaded, run: unmountCleanly},
 		{name: "retire", prepare: func(w *world) {
 			uploaded(w)
