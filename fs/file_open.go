@@ -32,6 +32,7 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 	}
 	if n.isRegular() && in.Flags&unix.O_ACCMODE != unix.O_RDONLY {
 		n.file.OpenedBy(in.Pid, false)
+		f.activity.writer.Store(in.Pid)
 		if err := n.file.AdmitStartup(in.Pid); err != nil && !isReplayed(in.Unique) {
 			return f.status("open", n, err)
 		}

@@ -42,6 +42,7 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]b
 			o.node.mtime.restore(o.fd)
 			return err
 		})
+		f.activity.wrote(o.file, written)
 	} else {
 		err = f.writeThrough(req, in, write)
 		if written > 0 && !req.writeback && !req.direct {

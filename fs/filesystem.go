@@ -52,6 +52,7 @@ type fileSystem struct {
 	aborts       coldread.Aborts
 	direct       directLoad
 	bursts       bursts
+	activity     writeActivity
 	loans        *loans // of the device; nil without one
 
 	writebackTimeout time.Duration // see the constant writebackTimeout

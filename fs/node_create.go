@@ -61,6 +61,7 @@ func (f *fileSystem) finishCreate(n *node, fd int, in *fuse.CreateIn, out *fuse.
 	}
 	if o.file != nil && o.writes() {
 		o.file.OpenedBy(in.Pid, true)
+		f.activity.writer.Store(in.Pid)
 	}
 	out.OpenOut = fuse.OpenOut{Fh: o.id, OpenFlags: fuse.FOPEN_KEEP_CACHE}
 	return fuse.OK

@@ -121,6 +121,7 @@ type Server struct {
 	device     *device
 	volume     *segments.Volume
 	limit      dirtyLimit
+	raised     raisedLimit   // decides limit.maxBytes
 	limitPoll  time.Duration // how often limit is checked
 	onAlive    func()        // Options.Alive; may be nil
 	tuned      chan struct{} // closed when limit is set
@@ -182,7 +183,8 @@ func newServer(ctx context.Context, opt *Options) (*Server, error) {
 	}
 	return &Server{
 		mountpoint: point, fs: f, stop: stop, volume: opt.Volume.Parts(), limitPoll: poll, onAlive: opt.Alive,
-		tuned: make(chan struct{}), abandoned: make(chan struct{}), done: make(chan struct{}),
+		raised: raisedLimit{base: opt.MaxDirty, limit: opt.MaxDirty, dirty: opt.MaxDirty},
+		tuned:  make(chan struct{}), abandoned: make(chan struct{}), done: make(chan struct{}),
 	}, nil
 }
 
@@ -288,7 +290,7 @@ func (s *Server) tune(opt Options) {
 			}
 		}
 		if s.Writeback() {
-			s.limit = dirtyLimit{own.Device, opt.MaxDirty, opt.DirtyRoom, opt.DirtyRoomChanged}
+			s.limit = dirtyLimit{own.Device, s.raised.limit, opt.DirtyRoom, opt.DirtyRoomChanged}
 			switch err := s.limit.set(); {
 			case errors.Is(err, errNoMinimum):
 				opt.Log.Warn("cannot set the mount's minimum share of dirty pages; appends may be slower", "err", err)
@@ -303,7 +305,7 @@ func (s *Server) tune(opt Options) {
 	}
 }
 
-// maintainLimit sets the dirty page limit again whenever it has drifted.
+// maintainLimit sets the dirty page limit again whenever it has changed or drifted.
 func (s *Server) maintainLimit(tick <-chan time.Time) {
 	select {
 	case <-s.tuned:
@@ -316,6 +318,9 @@ func (s *Server) maintainLimit(tick <-chan time.Time) {
 		case <-s.limit.changed:
 		case <-s.device.ended:
 			return
+		}
+		if s.raisesLimit() {
+			s.limit.maxBytes = s.adjustLimit(!failed)
 		}
 		err := s.limit.refresh()
 		logged := failed

@@ -48,6 +48,15 @@ func NewWatcher() (*Watcher, error) {
 // Limit returns the lowest limit that applied to this process at the last check.
 func (w *Watcher) Limit() MemoryLimit { return *w.limit.Load() }
 
+// LimitOf returns the lowest limit of any thread, as far as this process can see its cgroups.
+func (w *Watcher) LimitOf(thread uint32) (MemoryLimit, error) {
+	groups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", thread))
+	if err != nil {
+		return MemoryLimit{}, fmt.Errorf("cgroups of thread %d: %w", thread, err)
+	}
+	return lowest(string(groups), w.mounts), nil
+}
+
 // check reads the limit again. After an error the previous limit stays.
 func (w *Watcher) check() error {
 	groups, err := os.ReadFile(w.groups)

@@ -309,6 +309,9 @@ func (d *daemon) mount(ctx context.Context) error {
 		Metrics:     d.metrics.Fuse,
 	}
 	o.DirtyRoom = d.dirtyLimit()
+	if fs.HasDirtyLimit() {
+		d.volume.MaxRaisedDirty = maxRaisedDirty(o.DirtyRoom, d.memory.watcher.LimitOf)
+	}
 	o.DirtyRoomChanged = d.memory.changed
 	o.LowMemory = settings.IsLowMemory(d.memory.atStart)
 	var why string

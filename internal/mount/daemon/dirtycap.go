@@ -10,7 +10,8 @@ import (
 
 // The cap on dirty bytes, which the kernel has accepted but not yet written back to the backing
 // file, is 1/dirtyDiskDivisor of the disk, within these bounds. The cap must be high enough to keep
-// a disk busy, but the reserve has to absorb that many bytes when the disk is full.
+// a disk busy, but the reserve has to absorb that many bytes when the disk is full. With many
+// active partitions, the cap rises further: see maxRaisedDirty.
 const (
 	maxDirtyCap      = 128 << 20
 	minDirtyCap      = 4 << 20

@@ -3,6 +3,7 @@ package daemon
 import (
 	"math"
 
+	"github.com/tierfs/tierfs/internal/base/cgroup"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -26,4 +27,29 @@ func brokerDirtyLimit(broker *layout.Broker) int64 {
 		return dirtyAtClose
 	}
 	return math.MaxInt64
+}
+
+// maxRaisedCap replaces maxDirtyCap on a mount with many active partitions.
+const maxRaisedCap = 1 << 30
+
+// maxRaisedDirty returns [segments.Volume.MaxRaisedDirty]. current is the result of dirtyLimit. The
+// kernel charges dirty pages to the writer's cgroup, which need not be the daemon's.
+func maxRaisedDirty(current func() int64, limitOf func(thread uint32) (cgroup.MemoryLimit, error)) func(uint32) int64 {
+	var broker cgroup.MemoryLimit
+	return func(writer uint32) int64 {
+		// The last limit stays if the thread has exited, or is in another PID namespace.
+		if limit, err := limitOf(writer); err == nil {
+			broker = limit
+		}
+
+		most := min(maxRaisedCap, current())
+		if broker.Bytes == 0 {
+			return most
+		}
+		left, err := broker.ForCache()
+		if err != nil {
+			return 0
+		}
+		return min(most, left/dirtyMemoryDivisor)
+	}
 }

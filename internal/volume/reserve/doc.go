@@ -7,7 +7,8 @@
 //   - tierfs's own durable steps. Uploads and evictions free a full disk, but need a little space
 //     themselves: [Reserve.Step].
 //   - Write-back. The kernel has already accepted the data from the broker, so an error would no
-//     longer reach the writer: [Reserve.Writeback].
+//     longer reach the writer: [Reserve.Writeback]. This part follows the limit on dirty pages:
+//     [Reserve.Cover].
 //   - A broker during startup. Kafka treats a write error at that time as corruption, and truncates
 //     its log: [Reserve.WithSpace].
 //

@@ -58,6 +58,8 @@ type Reserve struct {
 	large     ballast
 	writeback int64 // size of the part for write-back; 0 without a write-back cache
 	size      int64 // target size of the large file
+	// initialDirty is the argument of Begin, or 0 without a write-back cache.
+	initialDirty int64
 }
 
 // Open opens the existing reserve files; no file is created before [Reserve.Begin]. A volume
@@ -82,7 +84,8 @@ func (r *Reserve) Begin(dirty int64) {
 	r.steps.fill()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	need := dirty + dirty/4
+	r.initialDirty = dirty
+	need := partFor(dirty)
 	switch {
 	case r.large.exists():
 		if !r.openLarge() {
@@ -123,7 +126,7 @@ func (r *Reserve) NoWriteback() {
 	defer r.notify()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.writeback = 0
+	r.writeback, r.initialDirty = 0, 0
 	r.state.end()
 }
 

@@ -50,6 +50,9 @@ type Volume struct {
 	Pacer      *diskpace.Pacer // of the disk
 	PageCache  func() int64    // returns the bytes of memory that the page cache can use; may be nil
 	KeepWrites time.Duration   // how long the backup needs the broker's writes in the page cache
+	// MaxRaisedDirty returns the bytes up to which the mount may raise its limit on dirty pages, given
+	// a thread of the broker or 0. If it is nil, the limit never rises.
+	MaxRaisedDirty func(writer uint32) int64
 
 	registry      *backing.Registry
 	tables        *remote.Tables
