@@ -95,42 +95,57 @@ func (r *raisedLimit) approach(target int64, cover func(dirty int64) int64) {
 	r.dirty = max(r.dirty, r.limit)
 }
 
-// inheritLimit continues with the limit and the reserve of the previous daemon.
-func (s *Server) inheritLimit() {
-	if !s.raisesLimit() {
+// limitRaiser connects a raisedLimit to the mount, the machine and the disk.
+type limitRaiser struct {
+	raisedLimit
+	volume   *segments.Volume
+	activity *writeActivity
+
+	ceiling  int64 // the highest limit that the memory allows
+	measured time.Time
+}
+
+func newLimitRaiser(f *fileSystem, base int64) limitRaiser {
+	return limitRaiser{raisedLimit: raisedLimit{base: base, limit: base, dirty: base}, volume: f.volume, activity: &f.activity}
+}
+
+func (r *limitRaiser) isEnabled() bool { return r.base > 0 && r.volume.MaxRaisedDirty != nil }
+
+// inherit continues with the limit and the reserve of the previous daemon.
+func (r *limitRaiser) inherit(device string) {
+	if !r.isEnabled() {
 		return
 	}
-	r := &s.raised
-	r.dirty = max(s.volume.Disk.Reserve.Inherit(), r.base)
+	r.dirty = max(r.volume.Disk.Reserve.Inherit(), r.base)
 
 	// A small excess is only the drift of a limit that was not raised.
-	previous, err := readNumber(sys.BDIFile(s.name, "max_bytes"))
+	previous, err := readNumber(sys.BDIFile(device, "max_bytes"))
 	if err == nil && previous > r.base+r.base/fallDivisor {
 		r.limit = min(previous, r.dirty)
 	}
 }
 
-func (s *Server) raisesLimit() bool {
-	return s.volume.MaxRaisedDirty != nil && s.Writeback() && s.raised.base > 0
-}
-
-// adjustLimit returns the next limit, whose reserve is allocated. applied says whether the kernel
-// has accepted the previous limit.
-func (s *Server) adjustLimit(applied bool) int64 {
-	r, activity, reserve := &s.raised, &s.fs.activity, s.volume.Disk.Reserve
-	written := activity.written.Swap(0)
-	target := activity.partitions() * dirtyPerPartition
-
-	if target > r.base || r.dirty > r.base {
-		machine, ok := readMachineDirty("/proc/vmstat")
-		if ok && applied {
-			r.drained(written, machine.dirty)
-		}
-		share := (machine.limit - minimumsBesides(s.name)) / machineDivisor
-		target = min(target, share, reserve.Affordable(), s.volume.MaxRaisedDirty(activity.writer.Load()))
+// next returns the next limit, whose reserve is allocated. applied says whether the kernel has
+// accepted the previous limit.
+func (r *limitRaiser) next(device string, applied bool) int64 {
+	written := r.activity.written.Swap(0)
+	target := r.activity.partitions() * dirtyPerPartition
+	if target <= r.base && r.dirty == r.base {
+		return r.base
 	}
 
-	r.approach(target, reserve.Cover)
+	machine, ok := readMachineDirty("/proc/vmstat")
+	if ok && applied {
+		r.drained(written, machine.dirty)
+	}
+	if time.Since(r.measured) >= limitPoll {
+		share := (machine.limit - minimumsBesides(device)) / machineDivisor
+		r.ceiling = min(share, r.volume.MaxRaisedDirty(r.activity.writer.Load()))
+		r.measured = time.Now()
+	}
+
+	reserve := r.volume.Disk.Reserve
+	r.approach(min(target, r.ceiling, reserve.Affordable()), reserve.Cover)
 	return r.limit
 }
 

@@ -121,7 +121,7 @@ type Server struct {
 	device     *device
 	volume     *segments.Volume
 	limit      dirtyLimit
-	raised     raisedLimit   // decides limit.maxBytes
+	raiser     limitRaiser   // decides limit.maxBytes
 	limitPoll  time.Duration // how often limit is checked
 	onAlive    func()        // Options.Alive; may be nil
 	tuned      chan struct{} // closed when limit is set
@@ -183,7 +183,7 @@ func newServer(ctx context.Context, opt *Options) (*Server, error) {
 	}
 	return &Server{
 		mountpoint: point, fs: f, stop: stop, volume: opt.Volume.Parts(), limitPoll: poll, onAlive: opt.Alive,
-		raised: raisedLimit{base: opt.MaxDirty, limit: opt.MaxDirty, dirty: opt.MaxDirty},
+		raiser: newLimitRaiser(f, opt.MaxDirty),
 		tuned:  make(chan struct{}), abandoned: make(chan struct{}), done: make(chan struct{}),
 	}, nil
 }
@@ -290,7 +290,7 @@ func (s *Server) tune(opt Options) {
 			}
 		}
 		if s.Writeback() {
-			s.limit = dirtyLimit{own.Device, s.raised.limit, opt.DirtyRoom, opt.DirtyRoomChanged}
+			s.limit = dirtyLimit{own.Device, s.raiser.limit, opt.DirtyRoom, opt.DirtyRoomChanged}
 			switch err := s.limit.set(); {
 			case errors.Is(err, errNoMinimum):
 				opt.Log.Warn("cannot set the mount's minimum share of dirty pages; appends may be slower", "err", err)
@@ -319,8 +319,8 @@ func (s *Server) maintainLimit(tick <-chan time.Time) {
 		case <-s.device.ended:
 			return
 		}
-		if s.raisesLimit() {
-			s.limit.maxBytes = s.adjustLimit(!failed)
+		if s.limit.maxBytes > 0 && s.raiser.isEnabled() {
+			s.limit.maxBytes = s.raiser.next(s.name, !failed)
 		}
 		err := s.limit.refresh()
 		logged := failed

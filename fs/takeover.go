@@ -43,7 +43,7 @@ func TakeOver(ctx context.Context, opt Options) (*Server, error) {
 	}
 	opt.Table.CountTakeover()
 	unanswered = s.device.refusePoisonRequest(unanswered, s.fs.pathOf)
-	s.inheritLimit()
+	s.raiser.inherit(s.name)
 	s.serve()
 	s.device.resume(unanswered, s.Alive)
 	// The earlier daemon's value stays, because its version may have had another default.

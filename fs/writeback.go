@@ -132,7 +132,7 @@ func (m *mtime) restore(fd int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.known {
-		_ = utimens(fd, []unix.Timespec{{Nsec: timeOmit}, m.last})
+		_ = utimens(fd, [2]unix.Timespec{{Nsec: timeOmit}, m.last})
 	}
 }
 
