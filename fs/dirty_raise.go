@@ -130,7 +130,8 @@ func (r *limitRaiser) inherit(device string) {
 func (r *limitRaiser) next(device string, applied bool) int64 {
 	written := r.activity.written.Swap(0)
 	target := r.activity.partitions() * dirtyPerPartition
-	if target <= r.base && r.dirty == r.base {
+	staysAtBase := target <= r.base && r.dirty == r.base
+	if staysAtBase || !r.isEnabled() {
 		return r.base
 	}
 

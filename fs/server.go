@@ -121,7 +121,7 @@ type Server struct {
 	device     *device
 	volume     *segments.Volume
 	limit      dirtyLimit
-	raiser     limitRaiser   // decides limit.maxBytes
+	raiser     limitRaiser   // replaces limit.maxBytes once the mount is serving
 	limitPoll  time.Duration // how often limit is checked
 	onAlive    func()        // Options.Alive; may be nil
 	tuned      chan struct{} // closed when limit is set
@@ -319,10 +319,11 @@ func (s *Server) maintainLimit(tick <-chan time.Time) {
 		case <-s.device.ended:
 			return
 		}
-		if s.limit.maxBytes > 0 && s.raiser.isEnabled() {
-			s.limit.maxBytes = s.raiser.next(s.name, !failed)
+		limit := s.limit
+		if next := s.raiser.next(limit.device, !failed); limit.maxBytes > 0 {
+			limit.maxBytes = next
 		}
-		err := s.limit.refresh()
+		err := limit.refresh()
 		logged := failed
 		if failed = err != nil && !errors.Is(err, errNoMinimum); failed && !logged { // errNoMinimum was logged by tune
 			s.device.log.Warn("cannot update the mount's dirty page limit", "err", err)

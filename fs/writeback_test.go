@@ -237,3 +237,17 @@ func TestDirtyLimitIsMaintained(t *testing.T) {
 	m.close()
 	<-stopped
 }
+
+// Only segments make a partition active, and only once, however often they roll.
+func TestActivePartitions(t *testing.T) {
+	m := mountTest(t, withWriteback)
+	for _, name := range []string{
+		"a-0/00000000000000000000.log", "a-0/00000000000000000007.log", "a-1/00000000000000000000.log", "a-2/00000000000000000000.index",
+	} {
+		check(t, os.MkdirAll(filepath.Dir(m.path(name)), 0o777))
+		check(t, os.WriteFile(m.path(name), pattern(5000, 1), 0o644))
+	}
+	if got := m.server.fs.activity.partitions(); got != 2 {
+		t.Errorf("%d active partitions, want 2", got)
+	}
+}

@@ -95,6 +95,7 @@ var groups = []group{
 	{"disk-backfill", diskBackfillRows},
 	{"disk-idle", diskIdleRows},
 	{"disk-partitions", diskPartitionsRows},
+	{"disk-requests", diskRequestsRows},
 	{"disk-rolling", diskRollingRows},
 	{"disk-unpaced", diskUnpacedRows},
 	{"disk-cases", diskCasesRows},

@@ -1,8 +1,12 @@
 package daemon
 
 import (
+	"math"
+	"os"
+	"path/filepath"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/base/cgroup"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -20,5 +24,46 @@ func TestDirtyLimitByBroker(t *testing.T) {
 	}
 	if got := brokerDirtyLimit(nil); got < maxDirtyCap {
 		t.Errorf("an unknown broker: %d bytes", got)
+	}
+}
+
+// TestMaxRaisedDirty checks that the cap rises only as far as the daemon's and the broker's memory allow.
+func TestMaxRaisedDirty(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{"memory.current": "1073741824", "memory.stat": "active_file 0\n"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const unknown, unlimited, limited, unreadable = 0, 1, 2, 3 // threads
+	limits := map[uint32]cgroup.MemoryLimit{
+		unlimited:  {},
+		limited:    {Bytes: 2 << 30, File: filepath.Join(dir, "memory.max")},
+		unreadable: {Bytes: 2 << 30, File: filepath.Join(dir, "gone", "memory.max")},
+	}
+	var own int64
+	most := maxRaisedDirty(func() int64 { return own }, func(thread uint32) (cgroup.MemoryLimit, error) {
+		if thread == unknown {
+			return cgroup.MemoryLimit{}, os.ErrNotExist
+		}
+		return limits[thread], nil
+	})
+
+	for i, c := range []struct {
+		thread    uint32
+		own, want int64
+	}{
+		{unknown, math.MaxInt64, maxRaisedCap},
+		{unlimited, dirtyAtClose, dirtyAtClose},
+		{limited, math.MaxInt64, 256 << 20},
+		{unknown, math.MaxInt64, 256 << 20},
+		{limited, 200 << 20, 200 << 20},
+		{unreadable, math.MaxInt64, 0},
+		{unlimited, math.MaxInt64, maxRaisedCap},
+	} {
+		own = c.own
+		if got := most(c.thread); got != c.want {
+			t.Errorf("step %d: %d bytes, want %d", i, got, c.want)
+		}
 	}
 }
