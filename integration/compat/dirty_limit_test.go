@@ -64,6 +64,7 @@ func TestFullDiskUnderRaisedLimit(t *testing.T) {
 
 			fill := filepath.Join(disk, "fill")
 			p.Must(disktest.Fill(fill))
+			t.Logf("the disk is full, and has %d of %d MiB", storedBytes(p)>>20, (1+dirtyRounds)*manyPartitions*appendBytes>>20)
 			takeOver(p)
 			total, err := strconv.Atoi(broker.do("fill"))
 			p.Must(err)
@@ -109,6 +110,16 @@ func segmentOf(partition int) string { return fmt.Sprintf("many-%d/%020d.log", p
 
 // appendOf returns the content of the nth append, which goes to partition n % manyPartitions.
 func appendOf(n int) []byte { return bytes.Repeat(fmt.Appendf(nil, "%7d\n", n), appendBytes/8) }
+
+func storedBytes(p *fixture.Plain) (sum int64) {
+	p.T.Helper()
+	for partition := range manyPartitions {
+		info, err := os.Stat(p.Path(segmentOf(partition)))
+		p.Must(err)
+		sum += info.Size()
+	}
+	return sum
+}
 
 // verifyAppends checks that the backing files contain exactly total appends.
 func verifyAppends(p *fixture.Plain, total int) {
