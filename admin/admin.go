@@ -202,6 +202,9 @@ type Status struct {
 	IdleRuleWarnings []string `json:"idle_rule_warnings,omitempty"`
 	// Fenced lists the partition directories that the broker has fenced, below the mount point.
 	Fenced []string `json:"fenced,omitempty"`
+	// Overflowing lists the directories of compacted partitions that are evicted as a last resort,
+	// because they do not fit on the disk.
+	Overflowing []string `json:"overflowing,omitempty"`
 	// Strays are the partition directories that Kafka has renamed to end in -stray, sorted by path.
 	Strays []Stray `json:"strays,omitempty"`
 	// SetAside are the directories with segments that followed an offset gap, below the mount point.

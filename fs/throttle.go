@@ -1,8 +1,12 @@
 package fs
 
-import "github.com/hanwen/go-fuse/v2/fuse"
+import (
+	"github.com/hanwen/go-fuse/v2/fuse"
 
-// When the broker moves a partition here from another log directory, its writes are throttled so
+	"github.com/tierfs/tierfs/internal/volume/segments"
+)
+
+// When the broker moves a partition here or compacts evicted segments, its writes are throttled so
 // that the disk does not fill up: see [segments.File.Pace]. With the write-back cache, the delay must
 // happen before the kernel accepts the data. The kernel is therefore not allowed to cache the
 // attributes of such a segment, which makes it send a GETATTR before each write(2).
@@ -10,7 +14,7 @@ import "github.com/hanwen/go-fuse/v2/fuse"
 // throttled reports whether writes to a file may be delayed, so that the kernel must send a GETATTR
 // before each write(2).
 func (f *fileSystem) throttled(n *node) bool {
-	return f.writeback && n.file != nil && n.file.Moving()
+	return f.writeback && n.file != nil && segments.Paced(n.file)
 }
 
 // throttle delays the GETATTR that precedes a write(2).

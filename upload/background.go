@@ -140,6 +140,7 @@ func New(opt Options) *Background {
 	b.evictor = newEvictor(b)
 	b.collector = &collector{b: b, wakeup: newWakeup()}
 	b.housekeeper = &housekeeper{b: b, opt: b.opt.Housekeeping}
+	b.volume.Table.SetSpaceRequest(b.requestSpace)
 	return b
 }
 

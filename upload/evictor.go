@@ -111,6 +111,7 @@ func (e *evictor) tick(ctx context.Context) {
 	e.evictAllDue(ctx, due, pass)
 	e.evictMoving(ctx, pass)
 	e.evictForSpace(ctx, pass)
+	e.endOverflows()
 }
 
 // evictDue evicts the segments of a partition that local retention does not keep, and finishes

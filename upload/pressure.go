@@ -43,7 +43,7 @@ func (e *evictor) evictForSpace(ctx context.Context, pass *pass) {
 		e.underPressure.Store(false)
 	}
 	if enabled && e.underPressure.Load() {
-		e.free(ctx, disk.over(low), pass, func(*segments.Partition) bool { return true })
+		e.relieve(ctx, disk, high, low, pass)
 	}
 }
 
@@ -69,12 +69,12 @@ type candidate struct {
 }
 
 // free evicts segments of the selected partitions, oldest first, until the given number of bytes is
-// freed.
-func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, selected func(*segments.Partition) bool) {
+// freed. It returns how many it has freed.
+func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, selected func(*segments.Partition) bool) (freed int64) {
 	stuck := map[*segments.Partition]bool{}
 	for _, c := range e.candidates(selected) {
-		if bytes <= 0 || ctx.Err() != nil || !e.b.mayAct() {
-			return
+		if freed >= bytes || ctx.Err() != nil || !e.b.mayAct() {
+			break
 		}
 		state := e.partitions[c.p]
 		if stuck[c.p] || state.notBefore.After(time.Now()) {
@@ -85,8 +85,9 @@ func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, selected fu
 			stuck[c.p] = true
 			continue
 		}
-		bytes -= use.Allocated
+		freed += use.Allocated
 	}
+	return freed
 }
 
 // candidates lists the uploaded segments by age, and by offset within a partition. It marks a

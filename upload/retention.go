@@ -58,8 +58,13 @@ func (b *Background) rule(p *segments.Partition) (rule Rule, keeps layout.Reason
 	if r.ForPartition != nil && rule.Tiered {
 		rule, known = r.ForPartition(p, rule)
 	}
-	if !known {
-		return Rule{Tiered: true, Age: time.Duration(Unlimited), Size: Unlimited}, ReasonTopicUnknown
+
+	onlyUnderPressure := Rule{Tiered: true, Age: time.Duration(Unlimited), Size: Unlimited}
+	switch {
+	case !known:
+		return onlyUnderPressure, ReasonTopicUnknown
+	case rule.Tiered && b.volume.Table.Overflows(p):
+		return onlyUnderPressure, layout.Compaction
 	}
 	return rule, ReasonRetention
 }

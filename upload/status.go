@@ -44,6 +44,7 @@ type Status struct {
 	Stored       Stored
 	Encrypted    Amount   // segments whose objects are encrypted, also those of kept deleted topics
 	Fenced       []string // sorted directories of partitions that the broker has fenced
+	Overflowing  []string // sorted directories of compacted partitions that are evicted as a last resort
 	// Strays maps the path of each stray partition directory to its remote bytes.
 	Strays     map[string]int64
 	Redundancy redundancy.Report // as of the last measurement
@@ -105,6 +106,7 @@ func (b *Background) Status() Status {
 	}
 	slices.SortFunc(s.Topics, func(a, c Topic) int { return cmp.Compare(a.Name, c.Name) })
 	slices.Sort(s.Fenced)
+	slices.Sort(s.Overflowing)
 	kept, keptBytes := b.volume.Deleted.Encrypted()
 	s.Encrypted.Segments += kept
 	s.Encrypted.Bytes += keptBytes
@@ -200,6 +202,9 @@ func (s *survey) partition(p *segments.Partition) {
 	t.Partitions++
 	if p.Reason() == layout.Fenced {
 		s.Fenced = append(s.Fenced, p.Path())
+	}
+	if s.b.volume.Table.Overflows(p) {
+		s.Overflowing = append(s.Overflowing, p.Path())
 	}
 	s.Quarantined += int64(len(p.Holes()))
 	tiered := s.b.untieredReason(p) == ""

@@ -80,6 +80,10 @@ type PartitionState struct {
 	// LastPass is the log cleaner's progress at the beginning of its last pass over a log that is
 	// uploaded as a compacted one.
 	LastPass storefmt.CleanerProgress `json:"last_pass,omitzero"`
+	// HadRemote is set once the log cleaner has worked on the partition while it had remote segments.
+	HadRemote bool `json:"had_remote,omitempty"`
+	// Overflowed is set while the partition is compacted, and is evicted because the disk is too small.
+	Overflowed bool `json:"overflowed,omitempty"`
 }
 
 // PartitionStateOf returns the state of a directory that is built from a manifest.

@@ -57,6 +57,7 @@ func (h *healthReporter) addTo(s *admin.Status, b *upload.Status) {
 	s.Started = h.sampler.started
 	s.SetAside = h.setAside()
 	s.Fenced = b.Fenced
+	s.Overflowing = b.Overflowing
 	s.SilentVolumes = silentList(b.Silent)
 	for _, dir := range slices.Sorted(maps.Keys(b.Strays)) {
 		s.Strays = append(s.Strays, admin.Stray{Path: dir, RemoteBytes: b.Strays[dir]})

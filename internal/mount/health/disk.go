@@ -63,6 +63,20 @@ func diskHigh(m mount) finding {
 	return f
 }
 
+// compactedEvicted finds compacted partitions that are evicted because they do not fit on the disk.
+func compactedEvicted(m mount) finding {
+	if len(m.Overflowing) == 0 {
+		return finding{}
+	}
+	return finding{
+		problem: fmt.Sprintf("the disk of %s has no space for %s, such as %s: as a last resort tierfs evicts the log cleaner's output, "+
+			"so each compaction downloads it again, and waits while the store is unreachable",
+			m.Source, count(int64(len(m.Overflowing)), "compacted partition", "compacted partitions"), m.Overflowing[0]),
+		fix: "enlarge the disk and run " + m.command("rehydrate --topic TOPIC") + ", or remove compact from the topic's cleanup.policy; " +
+			"to accept the evictions, set evict_compacted = true in a rule for the topic",
+	}
+}
+
 // whyKept explains the reasons for which segments stay local.
 var whyKept = map[string]string{
 	string(segments.ReasonActive):      "are being written",

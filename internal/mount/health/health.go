@@ -62,6 +62,7 @@ var rules = []rule{
 	{"segments-set-aside", admin.SeverityWarning, segmentsSetAside},
 	{"disk-too-slow", admin.SeverityWarning, diskTooSlow},
 	{"disk-high", admin.SeverityWarning, diskHigh},
+	{"compacted-evicted", admin.SeverityWarning, compactedEvicted},
 	{"paused", admin.SeverityWarning, paused},
 	{"reads-slow", admin.SeverityWarning, readsSlow},
 	{"reads-failed", admin.SeverityWarning, readsFailed},

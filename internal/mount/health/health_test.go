@@ -69,6 +69,8 @@ var problemCases = map[string]struct {
 	"disk-high": {func(s *admin.Status) {
 		s.Disk.Used, s.Disk.Available, s.NotEvictableBytes["active"] = 950<<30, 50<<30, 400<<30
 	}, "95 %|disk_high_percent = 90|400 GiB of segments are being written"},
+	"compacted-evicted": {func(s *admin.Status) { s.Overflowing = []string{"a-0", "b-0"} },
+		"2 compacted partitions, such as a-0|last resort|tierfs rehydrate --topic TOPIC /var/lib/kafka|evict_compacted = true"},
 	"paused":                 {func(s *admin.Status) { s.Paused = true }, "tierfs resume /var/lib/kafka"},
 	"uploads-behind":         {waiting("not uploaded yet"), "uploads are behind|1.0 GiB|if the backlog shrinks"},
 	"recovery-point":         {waiting("recovery point"), "recovery point|stop the broker cleanly"},

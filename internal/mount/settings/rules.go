@@ -109,6 +109,7 @@ func (r *Rules) Compaction(name, id string) retention.Compaction {
 		return retention.Compaction{}
 	}
 	out := retention.Compaction{Upload: c.Backup.Enabled || rule.EvictCompacted, Evict: rule.EvictCompacted}
+	out.EvictIfFull = rule.EvictCompacted || !ruleSets(c, name, "evict_compacted")
 	t, at := r.topic(name, id)
 	if t == nil {
 		return out

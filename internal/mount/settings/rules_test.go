@@ -126,25 +126,35 @@ func TestCompactionRule(t *testing.T) {
 				t.Errorf("%s: %+v, want %+v", topic, got, want)
 			}
 		}
-		want(r, "t", "ID", retention.Compaction{})
-		want(r, "evicted", "ID", retention.Compaction{Upload: true, Evict: true})
-		want(backup, "t", "ID", retention.Compaction{Upload: true})
+		want(r, "t", "ID", retention.Compaction{EvictIfFull: true})
+		want(r, "evicted", "ID", retention.Compaction{Upload: true, Evict: true, EvictIfFull: true})
+		want(backup, "t", "ID", retention.Compaction{Upload: true, EvictIfFull: true})
 		want(backup, "off", "ID", retention.Compaction{})
 
 		r.Update(reported("t", configs{"cleanup.policy": "delete, compact"}, nil))
 		time.Sleep(time.Hour)
-		want(r, "t", "ID", retention.Compaction{Policy: retention.PolicyCompact})
-		want(r, "t", "new", retention.Compaction{})
+		want(r, "t", "ID", retention.Compaction{EvictIfFull: true, Policy: retention.PolicyCompact})
+		want(r, "t", "new", retention.Compaction{EvictIfFull: true})
 
 		state := reported("t", nil, nil)
 		r.Update(state)
-		want(r, "t", "ID", retention.Compaction{Policy: retention.PolicyDelete, Reported: state.Captured})
+		want(r, "t", "ID", retention.Compaction{EvictIfFull: true, Policy: retention.PolicyDelete, Reported: state.Captured})
 		time.Sleep(5 * time.Minute)
-		want(r, "t", "ID", retention.Compaction{})
+		want(r, "t", "ID", retention.Compaction{EvictIfFull: true})
 
 		state = reported("t", nil, nil)
 		state.Failures = []clusterstate.Failure{{Part: clusterstate.PartConfigs, Complete: time.Now().Add(-time.Hour)}}
 		r.Update(state)
-		want(r, "t", "ID", retention.Compaction{})
+		want(r, "t", "ID", retention.Compaction{EvictIfFull: true})
 	})
+}
+
+// Only a rule that the operator has written keeps a compacted topic on a full disk.
+func TestEvictIfFull(t *testing.T) {
+	r, _ := loadRules(t, "[[retention.topic]]\nname = \"kept\"\nevict_compacted = false\n")
+	for topic, want := range map[string]bool{"t": true, "ruled": true, "evicted": true, "off": false, "kept": false} {
+		if got := r.Compaction(topic, "").EvictIfFull; got != want {
+			t.Errorf("%s: %v", topic, got)
+		}
+	}
 }

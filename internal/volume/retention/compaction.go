@@ -20,6 +20,10 @@ const (
 type Compaction struct {
 	Upload bool // a compacted partition is uploaded
 	Evict  bool // a compacted partition is also evicted; implies Upload
+	// EvictIfFull allows both as a last resort, for a partition that had remote segments. Evict
+	// implies it.
+	EvictIfFull bool
+
 	Policy Policy
 	// Reported is when Kafka reported Policy. Later work of the log cleaner overrides PolicyDelete.
 	Reported time.Time

@@ -30,7 +30,7 @@ import (
 //
 // Segments that were evicted earlier stay remote and readable, because rehydrating them
 // automatically could fill the disk. The cleaner's next pass reads them from the store and writes
-// the surviving records to the local disk.
+// the surviving records to the local disk. See compacted_overflow.go for a disk that is too small.
 
 // A compactionTracker decides which partitions count as compacted, and follows the log cleaner's
 // passes over them. It has no lock of its own.
@@ -66,8 +66,18 @@ type cleanerState struct {
 	released bool // uploaded was cleared, and the deletion queue has not been told yet
 }
 
-// ruleOf returns the current rule for the partition's topic. The caller holds Table.mu.
+// ruleOf returns the rule that applies to the partition now. The caller holds Table.mu.
 func (ct *compactionTracker) ruleOf(p *Partition) retention.Compaction {
+	rule := ct.configuredRule(p)
+	if p.overflowsUnder(rule) {
+		rule.Upload = true
+		rule.Evict = true
+	}
+	return rule
+}
+
+// configuredRule returns the current rule for the partition's topic. The caller holds Table.mu.
+func (ct *compactionTracker) configuredRule(p *Partition) retention.Compaction {
 	if ct.rule == nil || p.name.Topic == "" {
 		return retention.Compaction{}
 	}
@@ -257,6 +267,7 @@ func (ct *compactionTracker) noteCleanerFile(p *Partition, name string) {
 // a restart of the daemon. It does so for any partition, because uploads may begin during the pass.
 func (ct *compactionTracker) recordPass(p *Partition) error {
 	return p.saveState("partition:never", func(s *backing.PartitionState) {
+		s.HadRemote = p.hadRemote()
 		if progress := ct.cleanerProgress(p); !progress.InPass {
 			s.LastPass = storefmt.CleanerProgress{Offset: progress.Offset, InPass: true}
 			p.cleaner.unswapped = true

@@ -40,13 +40,17 @@ type moveThrottle struct {
 	logged      time.Time // when throttling was last logged
 }
 
-// Pace delays a write into a segment of a partition that is moving here, for as long as the free
-// space requires or until ctx ends. It returns immediately for all other files.
+// Paced reports whether [File.Pace] may delay a write to f.
+func Paced(f *File) bool { return f.Moving() || f.table.cleanerOutputOf(f) != nil }
+
+// Pace delays a write into a segment of a partition that is moving here, or into the log cleaner's
+// output for a partition that had remote segments. It waits for as long as the free space requires,
+// or until ctx ends. It returns immediately for all other files.
 func (f *File) Pace(ctx context.Context) {
-	if !f.Moving() {
-		return
+	delay := f.table.cleanerWriteDelay(f)
+	if f.Moving() {
+		delay = f.table.moveThrottle.admit(f.table.disk.Reserve.UntilFull(), f.table.MovingBytes, f.table.log)
 	}
-	delay := f.table.moveThrottle.admit(f.table.disk.Reserve.UntilFull(), f.table.MovingBytes, f.table.log)
 	if delay <= 0 {
 		return
 	}

@@ -3,6 +3,7 @@ package segments
 import (
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
@@ -32,7 +33,8 @@ type Table struct {
 	quietTime  time.Duration
 	log        *slog.Logger
 	delegates
-	watches watchSet
+	watches      watchSet
+	requestSpace atomic.Pointer[func() bool] // see SetSpaceRequest
 
 	mu         sync.RWMutex   // guards the fields below, and most fields of each Partition
 	broker     *layout.Broker // nil while the layout is undecided

@@ -1,0 +1,54 @@
+package upload
+
+import (
+	"context"
+
+	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/internal/volume/segments"
+)
+
+// relieve evicts until the disk usage is at most low percent. Compacted partitions that overflow
+// come last, because the log cleaner downloads them again in each pass. Further ones begin to
+// overflow only if the usage would otherwise stay above high percent.
+func (e *evictor) relieve(ctx context.Context, disk Disk, high, low int, pass *pass) {
+	table := e.b.volume.Table
+	freed := e.free(ctx, disk.over(low), pass, func(p *segments.Partition) bool { return !table.Overflows(p) })
+	if freed < disk.over(low) {
+		freed += e.free(ctx, disk.over(low)-freed, pass, table.Overflows)
+	}
+
+	// An outage or a pause does not show that the other partitions are exhausted.
+	couldEvict := ctx.Err() == nil && e.b.mayAct() && e.b.unreachableReason() == ""
+	if !couldEvict || freed >= disk.over(high) {
+		return
+	}
+	for _, p := range table.Partitions() {
+		table.BeginOverflow(p)
+	}
+}
+
+// endOverflows keeps the compacted partitions local again that fit on the disk now.
+func (e *evictor) endOverflows() {
+	if e.underPressure.Load() {
+		return
+	}
+	for p := range e.partitions {
+		e.b.volume.Table.EndOverflow(p)
+	}
+}
+
+// requestSpace reports whether the disk is above [Retention.DiskHigh], and then wakes the evictor,
+// because the log cleaner can fill the rest before the next tick.
+func (b *Background) requestSpace() (nearlyFull bool) {
+	high := b.options().Retention.DiskHigh
+	if high != retention.DoubtLimit(high) { // eviction by usage is off
+		return false
+	}
+
+	disk, err := b.opt.Disk()
+	if err != nil || disk.over(high) <= 0 {
+		return false
+	}
+	b.evictor.wakeup.wake()
+	return true
+}

@@ -1,0 +1,189 @@
+//go:build system
+
+package upload
+
+import (
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/layout"
+)
+
+func anyOffset(uint64) bool { return true }
+
+// smallDisk makes the disk nearly full while it has more local segments than the result, including
+// the active ones. An eviction for space then frees one segment.
+func (w *world) smallDisk() (capacity *atomic.Int64, path *atomic.Pointer[string]) {
+	capacity, path = new(atomic.Int64), new(atomic.Pointer[string])
+	capacity.Store(1000)
+	path.Store(&w.path)
+	w.opt.Retention.DiskHigh, w.opt.Retention.DiskLow = 50, 50
+	w.opt.Disk = func() (Disk, error) {
+		local, err := filepath.Glob(filepath.Join(*path.Load(), "*", "*.log"))
+		return Disk{Used: 5000 + int64(len(local)) - capacity.Load(), Total: 10000}, err
+	}
+	return capacity, path
+}
+
+// evictedTable returns a replica that has become compacted after its four sealed segments were evicted.
+func evictedTable(w *world, rule retention.Compaction) (r *table, capacity *atomic.Int64) {
+	w.evictAtOnce()
+	capacity, path := w.smallDisk()
+	r = newTable(w, 1, membership.Sharing{}, rule)
+	path.Store(&r.path)
+	r.rollTimes(4)
+	r.after(2 * time.Minute)
+	r.want("t-0", "rrrrl")
+	return r, capacity
+}
+
+func (r *table) wantOverflowing(want ...string) {
+	r.t.Helper()
+	if got := r.b.Status().Overflowing; !slices.Equal(got, want) {
+		r.t.Errorf("overflowing: %v, want %v", got, want)
+	}
+}
+
+func (r *table) restart() {
+	r.crash()
+	r.mount()
+}
+
+// The cleaner's output stays local while it fits, and only the excess is evicted. The daemon restarts
+// when no segment is remote any more, and again during the overflow.
+func TestOverflow(t *testing.T) {
+	for name, backup := range map[string]bool{"with the backup": true, "without": false} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(w *world) {
+				r, capacity := evictedTable(w, retention.Compaction{Upload: backup, EvictIfFull: true})
+				defer r.crash()
+				r.pass(1, anyOffset)
+				r.after(2 * time.Minute)
+				r.want("t-0", map[bool]string{true: "uuuul", false: "lllll"}[backup])
+				r.wantOverflowing()
+
+				r.restart()
+				capacity.Store(3)
+				r.after(2 * time.Minute)
+				r.want("t-0", "rruul")
+				r.wantOverflowing("t-0")
+				r.wantRecovered()
+
+				r.restart()
+				capacity.Store(1000)
+				r.after(time.Hour)
+				r.want("t-0", "rruul")
+				r.wantOverflowing("t-0")
+
+				r.pass(1, even)
+				r.after(2 * time.Minute)
+				r.wantOverflowing()
+				r.wantWhy(layout.Compaction)
+			})
+		})
+	}
+}
+
+func TestNoOverflow(t *testing.T) {
+	allowed := retention.Compaction{EvictIfFull: true}
+	for name, prepare := range map[string]func(r *table){
+		"the rule forbids it":      func(r *table) { r.rule.Store(&retention.Compaction{}) },
+		"eviction by usage is off": func(r *table) { r.b.Tune(Tuning{}) },
+		"tiering was turned off":   func(r *table) { r.do(r.partition("t-0").EndTiering()) },
+		"paused":                   func(r *table) { r.b.Pause() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(w *world) {
+				r, capacity := evictedTable(w, allowed)
+				defer r.crash()
+				r.pass(1, anyOffset)
+				prepare(r)
+				capacity.Store(1)
+				r.after(time.Hour)
+				r.want("t-0", "lllll")
+				r.wantOverflowing()
+			})
+		})
+	}
+
+	t.Run("no segment was remote", func(t *testing.T) {
+		bubble(t, func(w *world) {
+			capacity, path := w.smallDisk()
+			r := newTable(w, 1, membership.Sharing{}, retention.Compaction{EvictIfFull: true, Policy: retention.PolicyCompact})
+			defer r.crash()
+			path.Store(&r.path)
+			r.rollTimes(2)
+			r.pass(1, anyOffset)
+			capacity.Store(1)
+			r.after(time.Hour)
+			r.want("t-0", "lll")
+			r.wantOverflowing()
+		})
+	})
+}
+
+// Other topics are evicted first, although their records are newer.
+func TestOverflowIsTheLastResort(t *testing.T) {
+	bubble(t, func(w *world) {
+		r, capacity := evictedTable(w, retention.Compaction{Upload: true, EvictIfFull: true})
+		defer r.crash()
+		r.pass(1, anyOffset)
+		r.crash()
+		r.opt.Retention.For = func(string) Rule { return Rule{Tiered: true, Age: time.Duration(Unlimited), Size: Unlimited} }
+		r.fill("u-0", 2)
+		r.mount()
+		r.checkpoint(map[string]uint64{"t-0": 16, "u-0": 2 * perSegment})
+		r.after(2 * time.Minute)
+
+		capacity.Store(6)
+		r.after(time.Minute)
+		r.want("u-0", "rrl")
+		r.want("t-0", "uuuul")
+
+		capacity.Store(5)
+		r.after(time.Minute)
+		r.want("t-0", "ruuul")
+	})
+}
+
+// A write of the cleaner waits only while the disk is nearly full and the partition has something to
+// evict. It starts the evictions before their next tick.
+func TestCleanerWaitsForEvictions(t *testing.T) {
+	bubble(t, func(w *world) {
+		r, capacity := evictedTable(w, retention.Compaction{EvictIfFull: true})
+		defer r.crash()
+		r.pass(1, anyOffset)
+		name := r.segments[0].name(".log.cleaned")
+		r.put(name, nil)
+		output, err := r.v.Lookup(r.dir("t-0"), name)
+		r.do(err)
+		defer output.File.Release()
+		waits := func(f *segments.File) bool {
+			began := time.Now()
+			f.Pace(w.t.Context())
+			return time.Since(began) > 0
+		}
+		active := r.partition("t-0").Segments()[4].File
+		if !segments.Paced(output.File) || segments.Paced(active) || waits(output.File) {
+			t.Error("the wrong writes are paced on a disk with free space")
+		}
+
+		capacity.Store(0)
+		if waits(active) || !waits(output.File) {
+			t.Error("the wrong writes wait on a nearly full disk")
+		}
+		r.wantOverflowing("t-0")
+
+		r.after(time.Minute)
+		r.want("t-0", "rrrrl")
+		if waits(output.File) {
+			t.Error("the cleaner waits although nothing is left to evict")
+		}
+	})
+}
