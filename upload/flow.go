@@ -34,16 +34,24 @@ func (b *Background) Flow() (s flow.Sample, atBandwidth bool) {
 	if s.WaitsForDisk {
 		s.Limit = cmp.Or(s.Limit, flow.DiskOrCPU)
 	}
-	if s.Limit == flow.None {
+	if s.Limit == flow.None && u.isIdle() {
 		return s, atBandwidth
 	}
 	s.Read = b.volume.Transfers.VerifiedBytes()
 	s.Sent = u.flow.sent.Load()
 	finished := u.flow.finished.Load()
 	sealed, active := b.unuploadedBytes()
+	s.Waiting = sealed
 	s.Due = finished + sealed
 	s.Written = s.Due + active
 	return s, atBandwidth
+}
+
+// isIdle reports whether no segment awaits its upload, not even a rejected one.
+func (u *uploader) isIdle() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return len(u.queues) == 0
 }
 
 // unuploadedBytes returns the size of the tiered partitions' segments that have no upload.

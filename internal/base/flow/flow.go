@@ -1,6 +1,6 @@
 // Package flow measures whether uploads keep up with the broker's writes, and what limits them. The
 // uploads of segments and the backup each supply a [Sample] at regular times, and a [Window] turns
-// those into rates.
+// those into rates. A [Backlog] finds the trend of the last hour.
 package flow
 
 import (
@@ -36,9 +36,12 @@ type Sample struct {
 	Due     int64 // the part of Written that is ready to be sent, or has been sent
 	Sent    int64 // including the progress of the requests in flight
 
-	WaitsForDisk bool
-	// Read replaces Sent while the disk is the limit, because a large segment is then read for minutes
-	// before any of it is sent.
+	// Waiting is the size of the backlog, for a [Backlog]. It is also valid without a limit.
+	Waiting int64
+
+	WaitsForDisk bool // the disk is saturated
+	// Read can replace Sent while the disk is the limit, because a large segment may then be read for
+	// minutes before any of it is sent.
 	Read int64
 }
 
@@ -90,7 +93,7 @@ func (w *Window) Add(s Sample, now time.Time) (Rates, bool) {
 	if waitedForDisk(w.samples[recent:]) {
 		// A single minute may be spent on other I/O for one large segment, such as its spool.
 		from = w.limitedSince()
-		r = Rates{Ingest: perSecond(s.Written - from.Written), Upload: perSecond(s.Read - from.Read), Limit: Disk}
+		r = Rates{Ingest: perSecond(s.Written - from.Written), Upload: perSecond(max(s.Read-from.Read, s.Sent-from.Sent)), Limit: Disk}
 	}
 
 	r.FallingBehind = s.backlog() > oldest.backlog() && r.Ingest > r.Upload

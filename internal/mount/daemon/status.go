@@ -116,6 +116,7 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 		UploadsQueued:       int64(b.Queued),
 		UploadsRunning:      int64(b.Running),
 		UploadThroughput:    rates,
+		UploadTrend:         string(r.throughput.uploadTrend()),
 		Tombstones:          b.Tombstones,
 		Shared:              sharedStatus(b),
 		Odd:                 b.Odd,

@@ -16,6 +16,7 @@ import (
 // throughput has the rates of the uploads and of the backup for the status.
 type throughput struct {
 	uploads, backup atomic.Pointer[admin.Throughput]
+	trend           atomic.Pointer[flow.Trend]    // of the uploads; nil before the first sample
 	backupSent      atomic.Int64                  // bytes
 	limits          atomic.Pointer[config.Upload] // the settings under which the rates were measured
 }
@@ -29,6 +30,13 @@ func (t *throughput) under(c *config.Config) (uploads, backup *admin.Throughput)
 	return t.uploads.Load(), t.backup.Load()
 }
 
+func (t *throughput) uploadTrend() flow.Trend {
+	if trend := t.trend.Load(); trend != nil {
+		return *trend
+	}
+	return flow.Brief
+}
+
 func (t *throughput) measuredUnder(c *config.Config) bool {
 	limits := t.limits.Load()
 	return limits != nil && *limits == c.Upload
@@ -39,6 +47,7 @@ func (d *daemon) measureThroughput(ctx context.Context) {
 	tick := time.NewTicker(health.SampleInterval)
 	defer tick.Stop()
 	var uploads, backup flow.Window
+	var backlog flow.Backlog
 	for {
 		select {
 		case <-ctx.Done():
@@ -49,6 +58,7 @@ func (d *daemon) measureThroughput(ctx context.Context) {
 		c := d.settings.current()
 		if !d.throughput.measuredUnder(c) {
 			uploads, backup = flow.Window{}, flow.Window{}
+			backlog = flow.Backlog{}
 		}
 
 		s, atBandwidth := d.background.Flow()
@@ -56,6 +66,7 @@ func (d *daemon) measureThroughput(ctx context.Context) {
 		if atBandwidth {
 			common = flow.Bandwidth
 		}
+		d.throughput.trend.Store(new(backlog.Add(s.Waiting, time.Now())))
 		d.throughput.uploads.Store(addSample(&uploads, s, common))
 		if d.backup != nil {
 			s = d.backup.Flow()
@@ -74,6 +85,12 @@ func addSample(w *flow.Window, s flow.Sample, common flow.Limit) *admin.Throughp
 	if s.Limit != flow.None {
 		s.Limit = cmp.Or(common, s.Limit)
 	}
+	// A faster disk would not help either. The link is no such limit, because slow reads also make
+	// requests slow.
+	if common == flow.Bandwidth || common == flow.Throttling {
+		s.WaitsForDisk = false
+	}
+
 	r, ok := w.Add(s, time.Now())
 	if !ok {
 		return nil

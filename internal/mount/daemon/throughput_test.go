@@ -2,9 +2,12 @@ package daemon
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/flow"
 )
 
 func TestRatesEndWithTheirLimit(t *testing.T) {
@@ -20,5 +23,24 @@ func TestRatesEndWithTheirLimit(t *testing.T) {
 	}
 	if uploads, backup := measured.under(&config.Config{}); uploads != nil || backup != nil {
 		t.Errorf("under other limits: %v, %v", uploads, backup)
+	}
+}
+
+// A saturated disk is not the limit while the uploads use all that a setting or the store allows.
+func TestDiskYieldsToCommonLimits(t *testing.T) {
+	for common, want := range map[flow.Limit]flow.Limit{
+		flow.None: flow.Disk, flow.Link: flow.Disk, flow.Bandwidth: flow.Bandwidth, flow.Throttling: flow.Throttling,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var w flow.Window
+			var got *admin.Throughput
+			for range 7 {
+				got = addSample(&w, flow.Sample{Limit: flow.DiskOrCPU, WaitsForDisk: true}, common)
+				time.Sleep(10 * time.Second)
+			}
+			if got == nil || flow.Limit(got.Limit) != want {
+				t.Errorf("under %q: %+v", common, got)
+			}
+		})
 	}
 }

@@ -32,7 +32,8 @@ func backupBehind(m mount) finding {
 	f := finding{
 		problem: fmt.Sprintf("the backup %s: committed records of %s have been in no store for %s, and would be lost with the cluster",
 			state, b.Oldest, age.Round(time.Second)),
-		fix:    backlogFix("after an outage, a pause, or turning backup.enabled on"),
+		fix: "no action is needed if the backlog shrinks, as it does after an outage, a pause, or turning backup.enabled on; " +
+			"if a limit slows the uploads for a minute, this warning names it",
 		detail: b.Error, since: m.now.Add(-age),
 	}
 	if rates == nil && waitsForDisk(m.UploadThroughput) { // the backup leaves old segments to the uploads

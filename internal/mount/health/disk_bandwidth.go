@@ -8,9 +8,9 @@ import (
 	"github.com/tierfs/tierfs/internal/base/flow"
 )
 
-// longestPeak is how long the busy hours of a day may last. A backlog that grows during them is no
-// problem, if the disk has the space for it and the quiet hours remove it.
-const longestPeak = 12 * time.Hour
+// fullSoon is the time until a full disk below which a growing backlog is reported at once, instead
+// of after an hour.
+const fullSoon = 12 * time.Hour
 
 const uploadsFirst = "uploads no longer yield the disk to the broker, which may slow producers"
 
@@ -18,7 +18,7 @@ func uploadsGoFirst(s *admin.Status) bool { return s.Disk.UploadsFirst && s.Uplo
 
 func waitsForDisk(t *admin.Throughput) bool { return t != nil && flow.Limit(t.Limit) == flow.Disk }
 
-// diskTooSlow finds a disk that cannot carry the broker's writes and one read of them.
+// diskTooSlow finds a backlog that waits for a saturated disk, and does not go away.
 func diskTooSlow(m mount) finding {
 	t := m.UploadThroughput
 	if !waitsForDisk(t) || m.Paused || m.Disowned || m.unreachable() {
@@ -27,18 +27,33 @@ func diskTooSlow(m mount) finding {
 
 	var outlook string
 	switch untilFull := timeFor(m.Disk.Available+m.freeable(), t.Ingest-t.Upload); {
-	case t.FallingBehind && untilFull < longestPeak:
+	case t.FallingBehind && untilFull < fullSoon:
 		outlook = "at these rates the disk is full in " + roughly(untilFull)
+	case m.backlogGrows():
+		outlook = "the backlog has been growing for an hour"
+	case m.backlogStays():
+		outlook = "the backlog has not shrunk for an hour"
 	case t.GrownInADay:
 		outlook = "the backlog is larger than a day ago"
 	default:
 		return finding{}
 	}
 	return finding{
-		problem: fmt.Sprintf("the disk of %s is too slow for the uploads: on average the broker writes %s/s, which leaves %s/s to read the segments; %s",
+		problem: fmt.Sprintf("the disk of %s is too slow for the uploads: it is saturated while on average the broker writes %s/s and tierfs uploads %s/s; %s",
 			m.Source, size(t.Ingest), size(t.Upload), outlook),
-		fix: "raise the volume's throughput or IOPS until it carries twice the broker's average writes, or move partitions to other disks",
+		fix: m.fasterDisk(),
 	}
+}
+
+// fasterDisk is the fix for a backlog that waits for a saturated disk.
+func (m mount) fasterDisk() string {
+	return "raise the volume's throughput or IOPS until it also carries tierfs' reads (see docs/reference/limits.md#disk-bandwidth), " +
+		"or move partitions to other disks; " + m.unlessIdle()
+}
+
+// unlessIdle is the fix for a disk that the pacer misjudges.
+func (m mount) unlessIdle() string {
+	return `if the disk is in fact idle, set mount.disk_pacing = "off" and run ` + m.command("reload")
 }
 
 // DiskWait describes a backlog that waits for the disk. It returns "" if there is none.
@@ -51,7 +66,7 @@ func DiskWait(s *admin.Status) string {
 		return ""
 	}
 
-	text := fmt.Sprintf("waits for the disk: on average the broker writes %s/s, which leaves %s/s; ", size(t.Ingest), size(t.Upload))
+	text := fmt.Sprintf("waits for the disk: on average the broker writes %s/s and tierfs uploads %s/s; ", size(t.Ingest), size(t.Upload))
 	if t.Upload > t.Ingest {
 		return text + roughly(timeFor(s.UploadLagBytes, t.Upload-t.Ingest)) + " left"
 	}

@@ -15,10 +15,10 @@ func TestBacklogThatWaitsForTheDisk(t *testing.T) {
 		freeGiB       int64
 		wait, problem string
 	}{
-		"it shrinks":       {admin.Throughput{Ingest: 50 << 20, Upload: 75 << 20}, 1, "about 68 minutes left", ""},
-		"a peak that fits": {peak, 2000, "about 34 minutes left for the waiting segments", ""},
+		"it shrinks":   {admin.Throughput{Ingest: 50 << 20, Upload: 75 << 20}, 1, "about 68 minutes left", ""},
+		"a short peak": {peak, 2000, "about 34 minutes left for the waiting segments", ""},
 		// Evictions can free another 400 GiB.
-		"the disk fills": {peak, 500, "leaves 50 MiB/s", "writes 75 MiB/s, which leaves 50 MiB/s to read the segments; at these rates the disk is full in about 10 hours"},
+		"the disk fills": {peak, 500, "uploads 50 MiB/s", "writes 75 MiB/s and tierfs uploads 50 MiB/s; at these rates the disk is full in about 10 hours"},
 		"day after day":  {admin.Throughput{Ingest: 60 << 20, Upload: 65 << 20, GrownInADay: true}, 2000, "left", "larger than a day ago"},
 	} {
 		c.rates.Limit = "disk"

@@ -72,7 +72,7 @@ var problemCases = map[string]struct {
 	"compacted-evicted": {func(s *admin.Status) { s.Overflowing = []string{"a-0", "b-0"} },
 		"2 compacted partitions, such as a-0|last resort|tierfs rehydrate --topic TOPIC /var/lib/kafka|evict_compacted = true"},
 	"paused":                 {func(s *admin.Status) { s.Paused = true }, "tierfs resume /var/lib/kafka"},
-	"uploads-behind":         {waiting("not uploaded yet"), "uploads are behind|1.0 GiB|if the backlog shrinks"},
+	"uploads-behind":         {waiting("not uploaded yet"), "uploads are behind|1.0 GiB|no limit has lasted"},
 	"recovery-point":         {waiting("recovery point"), "recovery point|stop the broker cleanly"},
 	"high-watermark":         {waiting("high watermark"), "replicas|--under-replicated-partitions"},
 	"checkpoints-unreadable": {waiting("checkpoints cannot be read"), "checkpoint"},
@@ -188,7 +188,7 @@ func TestFencedPartitionsAreNamed(t *testing.T) {
 func waiting(why string) func(s *admin.Status) {
 	return func(s *admin.Status) {
 		s.NotEvictableBytes[why], s.WaitingSince[why] = 1<<30, now.Add(-2*time.Hour)
-		s.UploadLagBytes = 1 << 30
+		s.UploadLagBytes, s.UploadTrend = 1<<30, "steady"
 	}
 }
 

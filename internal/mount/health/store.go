@@ -20,8 +20,6 @@ const (
 	unreadableOver = 5 * time.Minute
 	// unavailableOver is how long after the last read that timed out the store counts as recovered.
 	unavailableOver = 30 * time.Second
-	// behindAfter is how long a sealed segment may wait for its upload before that is a problem.
-	behindAfter = time.Hour
 )
 
 // A storeCause is what the store does wrong, and the fix.
@@ -106,27 +104,6 @@ func uploadsFail(m mount) finding {
 		problem: fmt.Sprintf("uploads fail, and %s are waiting to be uploaded", size(m.UploadLagBytes)), detail: m.UploadStalledWhy,
 		fix: fix + "; tierfs retries the uploads automatically",
 	}
-}
-
-func uploadsBehind(m mount) finding {
-	since := m.WaitingSince["not uploaded yet"]
-	if m.UploadLagBytes == 0 || m.UploadStalled || m.Paused || m.Disowned || m.unreachable() {
-		return finding{}
-	}
-	if waitsForDisk(m.UploadThroughput) { // see diskTooSlow
-		return finding{}
-	}
-	state := "are behind"
-	if fallingBehind(m.UploadThroughput) {
-		state = "cannot keep up"
-	} else if !m.lasts(since, behindAfter) {
-		return finding{}
-	}
-	f := finding{
-		problem: fmt.Sprintf("uploads %s: %s are still only on this disk", state, size(m.UploadLagBytes)), since: since,
-		fix: backlogFix("after an outage, a pause, or the first mount"),
-	}
-	return m.withThroughput(f, m.UploadThroughput)
 }
 
 // unavailableReads returns the reads that the store fails to serve, if they have been failing for

@@ -9,11 +9,6 @@ import (
 
 func fallingBehind(t *admin.Throughput) bool { return t != nil && t.FallingBehind }
 
-// backlogFix is the fix for a backlog whose limit is unknown. usual says when a backlog is normal.
-func backlogFix(usual string) string {
-	return "no action is needed if the backlog shrinks, as it does " + usual + "; if a limit slows the uploads for a minute, this warning names it"
-}
-
 // withThroughput adds both rates and the limit to a finding, unless t is nil.
 func (m mount) withThroughput(f finding, t *admin.Throughput) finding {
 	if t == nil {
@@ -37,13 +32,16 @@ func (m mount) withThroughput(f finding, t *admin.Throughput) finding {
 		f.fix = "use a faster network or store, or move partitions to other brokers"
 	case flow.Disk:
 		limit = "the bandwidth that the broker leaves of the disk"
-		f.fix = "no action is needed if the backlog shrinks; otherwise raise the volume's throughput or IOPS"
+		f.fix = m.fasterDisk()
+		if t.Upload > t.Ingest {
+			f.fix = "no action is needed, because the backlog shrinks at these rates"
+		}
 	case flow.Memory:
 		limit = "the memory in which segments stay cached until they are sent"
 		f.fix = "give tierfs more memory, or lower the segment size of the busiest topics"
 	case flow.DiskOrCPU:
 		limit = "this machine's disk or CPU"
-		f.fix = "check the load of the disk and the CPU limit of tierfs; compression and encryption need CPU time"
+		f.fix = "check the load of the disk and the CPU limit of tierfs; compression and encryption need CPU time; " + m.unlessIdle()
 	}
 	f.problem += fmt.Sprintf("; the broker writes %s/s and tierfs uploads %s/s, limited by %s", size(t.Ingest), size(t.Upload), limit)
 	return f
