@@ -39,8 +39,8 @@ func printEstimatedPeak(w io.Writer, r estimate.Result) {
 // printEstimatedBandwidth prints the disk bandwidth to plan for. Each log directory has its own
 // figures, because it usually has its own disk.
 func printEstimatedBandwidth(w io.Writer, dirs []estimate.Directory) {
-	fmt.Fprintln(w, "I/O:    tierfs reads each segment once on every replica, with the disk bandwidth that the broker leaves,")
-	fmt.Fprintln(w, "        so a disk needs twice the average ingest of its tiered topics")
+	fmt.Fprintln(w, "I/O:    of the replicas that share a segment, only the one that uploads it reads it;")
+	fmt.Fprintln(w, "        replicas in log directories that you have not named would take their part of these reads")
 	for _, d := range dirs {
 		if d.IngestRate == 0 {
 			fmt.Fprintf(w, "        %s has too few recent records to show its ingest\n", d.Path)
@@ -48,6 +48,9 @@ func printEstimatedBandwidth(w io.Writer, dirs []estimate.Directory) {
 		}
 		fmt.Fprintf(w, "        %s needs at least %s/s: the broker writes about %s/s, and tierfs would read %s/s\n",
 			d.Path, human.Size(d.IngestRate+d.ReadRate), human.Size(d.IngestRate), human.Size(d.ReadRate))
+		if d.MergeRate > 0 {
+			fmt.Fprintf(w, "          of which up to %s/s for the backup's merges\n", human.Size(d.MergeRate))
+		}
 	}
 	fmt.Fprintln(w, "        a smaller cloud volume can be a slower one: check its bandwidth before you shrink a disk")
 }

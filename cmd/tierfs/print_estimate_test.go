@@ -81,10 +81,11 @@ func TestEstimateOfThePeak(t *testing.T) {
 
 func TestEstimateOfTheBandwidth(t *testing.T) {
 	r := estimateOf(85<<30, nil)
-	r.Directories = []estimate.Directory{{Path: "/busy", IngestRate: 40 << 20, ReadRate: 30 << 20}, {Path: "/idle"}}
+	r.Directories = []estimate.Directory{{Path: "/busy", IngestRate: 40 << 20, ReadRate: 30 << 20, MergeRate: 10 << 20}, {Path: "/idle"}}
 	out := printedEstimate(t, r)
 	for _, want := range []string{
 		"/busy needs at least 70 MiB/s: the broker writes about 40 MiB/s, and tierfs would read 30 MiB/s\n",
+		"of which up to 10 MiB/s for the backup's merges\n",
 		"/idle has too few recent records",
 		"a smaller cloud volume can be a slower one",
 	} {

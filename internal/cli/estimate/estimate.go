@@ -128,9 +128,11 @@ type Directory struct {
 	Path   string      `json:"path"`
 	Layout layout.Kind `json:"layout"`
 	// IngestRate is the average at which the broker appends to its replicas, without internal topics.
-	// ReadRate is the part that tierfs would read back to upload or share it.
+	// ReadRate is the average at which tierfs would read the disk. MergeRate is the part of it for the
+	// backup's merges, and the rest is for uploads.
 	IngestRate int64 `json:"ingest_bytes_per_second"`
 	ReadRate   int64 `json:"read_bytes_per_second"`
+	MergeRate  int64 `json:"merge_bytes_per_second,omitempty"`
 }
 
 // Report is the result of Run.
@@ -168,6 +170,7 @@ func Run(ctx context.Context, paths []string, o Options) (*Report, error) {
 		topics: map[string]*Topic{}, stored: map[objectID]bool{}, young: map[string]bool{}, uploads: map[string][]upload{},
 		history: map[string]float64{}, backedUp: map[objectID]bool{},
 	}
+	t.Directories = describeAll(dirs, o)
 	for _, d := range dirs {
 		t.addLogDir(d, o)
 		t.addBackup(d, o)
@@ -248,24 +251,7 @@ type totals struct {
 	backedUp map[objectID]bool   // the partitions whose tail and history are counted
 }
 
-// describe returns a measured directory with the load on its disk. Sharing saves no read, because a
-// replica has to hash its segment to find the shared object.
-func (d *logDir) describe() Directory {
-	var ingest, read float64
-	for _, p := range d.partitions {
-		if p.err != nil {
-			continue
-		}
-		ingest += p.growth.rate
-		if p.uploaded {
-			read += p.growth.rate
-		}
-	}
-	return Directory{Path: d.path, Layout: d.broker.Kind(), IngestRate: int64(ingest), ReadRate: int64(read)}
-}
-
 func (t *totals) addLogDir(d *logDir, o Options) {
-	t.Directories = append(t.Directories, d.describe())
 	t.Warnings = append(t.Warnings, d.warnings...)
 	t.Store.Sharing = t.Store.Sharing || d.group != ""
 	var moved, peakBefore, peakAfter int64
@@ -354,12 +340,12 @@ func (t *totals) addUploads(p *partition) {
 
 // addBackup adds the tails and the history of a log directory. Only one replica uploads a tail.
 func (t *totals) addBackup(d *logDir, o Options) {
-	if o.BackupInterval == 0 || d.broker.Kind() != layout.Kafka {
+	if !d.isBackedUp(o) {
 		return
 	}
 	var tails []backup.Growth
 	for _, p := range d.partitions {
-		id := objectID{group: d.cluster, partition: p.name}
+		id := p.tailID()
 		if p.err != nil || !p.uploaded {
 			continue
 		}

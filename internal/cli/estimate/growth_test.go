@@ -132,29 +132,45 @@ func TestPeakOfACompactedTopic(t *testing.T) {
 	}
 }
 
-// Each replica reads its segments, although the replicas share one object.
+// Replicas divide the reads of the segments that they share, and of the backup's merges.
 func TestDiskBandwidth(t *testing.T) {
-	const ingest = 1000 // bytes per second
-	for tiered, read := range map[bool]int64{true: ingest, false: 0} {
+	const ingest = 100 // bytes per second; a segment has the records of an hour
+	for name, c := range map[string]struct {
+		replicas              int
+		off, unshared, backup bool
+		read, merged          int64
+	}{
+		"one broker":       {replicas: 1, read: ingest},
+		"two replicas":     {replicas: 2, read: ingest / 2},
+		"without sharing":  {replicas: 2, unshared: true, read: ingest},
+		"not tiered":       {replicas: 2, off: true, backup: true},
+		"backup":           {replicas: 1, backup: true, read: 2 * ingest, merged: ingest},
+		"backup, replicas": {replicas: 2, backup: true, read: ingest, merged: ingest / 2},
+	} {
 		o := options()
-		o.Rule = func(string) retention.Rule { return retention.Rule{Tiered: tiered} }
-		replica := func() string {
+		o.Rule = func(string) retention.Rule { return retention.Rule{Tiered: !c.off} }
+		if c.unshared {
+			o.ShareGroup = func(string) string { return "" }
+		}
+		if c.backup {
+			o.BackupInterval = time.Minute
+			o.History = func(string) time.Duration { return 0 }
+		}
+		var dirs []string
+		for range c.replicas {
 			dir := kafkaDir(t, "c", 0, "t-0")
-			for i, age := range []time.Duration{20 * time.Minute, 10 * time.Minute} {
+			for i, age := range []time.Duration{2 * time.Hour, time.Hour} {
 				base := uint64(i + 1)
-				batch := segmenttest.KafkaBatch(base, o.Now.Add(-age), [][]byte{make([]byte, 600*ingest)})
+				batch := segmenttest.KafkaBatch(base, o.Now.Add(-age), [][]byte{make([]byte, 3600*ingest)})
 				write(t, dir+"/t-0/"+segment.FormatBaseOffset(base)+".log", batch)
 			}
-			return dir
+			dirs = append(dirs, dir)
 		}
 
-		r := run(t, o, replica(), replica())
-		if tiered && r.Store.SharedBytes == 0 {
-			t.Error("the replicas share nothing")
-		}
-		for _, d := range r.Directories {
-			near(t, "the ingest", d.IngestRate, ingest)
-			near(t, "the reads", d.ReadRate, read)
+		for _, d := range run(t, o, dirs...).Directories {
+			near(t, name+": the ingest", d.IngestRate, ingest)
+			near(t, name+": the reads", d.ReadRate, c.read)
+			near(t, name+": the merges", d.MergeRate, c.merged)
 		}
 	}
 }
