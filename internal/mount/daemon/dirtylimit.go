@@ -35,11 +35,14 @@ const maxRaisedCap = 1 << 30
 // maxRaisedDirty returns [segments.Volume.MaxRaisedDirty]. current is the result of dirtyLimit. The
 // kernel charges dirty pages to the writer's cgroup, which need not be the daemon's.
 func maxRaisedDirty(current func() int64, limitOf func(thread uint32) (cgroup.MemoryLimit, error)) func(uint32) int64 {
-	var broker cgroup.MemoryLimit
+	var broker *cgroup.MemoryLimit
 	return func(writer uint32) int64 {
-		// The last limit stays if the thread has exited, or is in another PID namespace.
+		// The last limit stays if the thread has exited. A broker in another PID namespace may have any limit.
 		if limit, err := limitOf(writer); err == nil {
-			broker = limit
+			broker = &limit
+		}
+		if broker == nil {
+			return 0
 		}
 
 		most := min(maxRaisedCap, current())

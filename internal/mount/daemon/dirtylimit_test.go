@@ -53,7 +53,7 @@ func TestMaxRaisedDirty(t *testing.T) {
 		thread    uint32
 		own, want int64
 	}{
-		{unknown, math.MaxInt64, maxRaisedCap},
+		{unknown, math.MaxInt64, 0},
 		{unlimited, dirtyAtClose, dirtyAtClose},
 		{limited, math.MaxInt64, 256 << 20},
 		{unknown, math.MaxInt64, 256 << 20},
