@@ -22,6 +22,12 @@ func (e *evictor) relieve(ctx context.Context, disk Disk, high, low int, pass *p
 	if !couldEvict || freed >= disk.over(high) {
 		return
 	}
+
+	// Neither does a backlog, whose segments are evicted as soon as they are uploaded.
+	if backlog, _ := e.b.unuploadedBytes(); freed+backlog >= disk.over(high) {
+		return
+	}
+
 	for _, p := range table.Partitions() {
 		table.BeginOverflow(p)
 	}

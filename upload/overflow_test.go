@@ -3,8 +3,10 @@
 package upload
 
 import (
+	"context"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -152,6 +154,32 @@ func TestOverflowIsTheLastResort(t *testing.T) {
 	})
 }
 
+// The backlog of another topic will free the space, however long its uploads take.
+func TestBacklogIsNoOverflow(t *testing.T) {
+	bubble(t, func(w *world) {
+		r, capacity := evictedTable(w, retention.Compaction{EvictIfFull: true})
+		defer r.crash()
+		r.pass(1, anyOffset)
+		r.crash()
+		r.store.SetHook(func(_ context.Context, op, key string) error {
+			if op == "put" && strings.HasSuffix(key, ".log") {
+				time.Sleep(20 * time.Second)
+			}
+			return nil
+		})
+		r.fill("u-0", 2)
+		capacity.Store(6)
+		r.mount()
+		r.checkpoint(map[string]uint64{"t-0": 16, "u-0": 2 * perSegment})
+
+		r.after(15 * time.Second)
+		r.wantOverflowing()
+		r.after(2 * time.Minute)
+		r.want("u-0", "rrl")
+		r.want("t-0", "lllll")
+	})
+}
+
 // A write of the cleaner waits only while the disk is nearly full and the partition has something to
 // evict. It starts the evictions before their next tick.
 func TestCleanerWaitsForEvictions(t *testing.T) {
@@ -174,7 +202,16 @@ func TestCleanerWaitsForEvictions(t *testing.T) {
 			t.Error("the wrong writes are paced on a disk with free space")
 		}
 
+		// A partition that is all local does not grow, so it waits only once it overflows.
 		capacity.Store(0)
+		if waits(output.File) {
+			t.Error("the cleaner waits before the overflow")
+		}
+		r.store.SetHook(func(context.Context, string, string) error {
+			time.Sleep(time.Second)
+			return nil
+		})
+		r.after(time.Millisecond)
 		if waits(active) || !waits(output.File) {
 			t.Error("the wrong writes wait on a nearly full disk")
 		}

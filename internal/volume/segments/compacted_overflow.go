@@ -117,7 +117,15 @@ func (t *Table) cleanerOutputOf(f *File) *Partition {
 func (t *Table) cleanerWriteDelay(f *File) time.Duration {
 	p := t.cleanerOutputOf(f)
 	request := t.requestSpace.Load()
-	if p == nil || request == nil || !(*request)() || !p.hasSealedLocal() {
+	if p == nil || request == nil || !(*request)() {
+		return 0
+	}
+
+	// Kafka's cleaner has one thread for all topics, so a pass that downloads nothing must not wait.
+	t.mu.RLock()
+	isEvicted := p.segments.tally.Segments > 0 || p.state.Overflowed
+	t.mu.RUnlock()
+	if !isEvicted || !p.hasSealedLocal() {
 		return 0
 	}
 	return cleanerDelay
