@@ -60,9 +60,10 @@ func (b *Backlog) Add(size int64, now time.Time) Trend {
 
 // hasTurned reports whether the backlog has been much further below its peak for a minute than in the
 // dips before that peak. That shows the end of an outage: 1 2 3 4 3 has turned, but 2 1 3 2 4 3 has not.
+// Only the last third of the hour counts, so that one peak does not excuse a backlog that stays.
 func (b *Backlog) hasTurned(now time.Time) bool {
 	var peak, dip, deepest int64
-	for _, size := range b.sizes {
+	for _, size := range b.sizes[len(b.sizes)*2/3:] {
 		if size >= peak {
 			peak = size
 			deepest = dip

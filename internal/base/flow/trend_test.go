@@ -46,7 +46,10 @@ func TestTrend(t *testing.T) {
 	}{
 		"stuck":            {func(int64) int64 { return 5 }, map[int]Trend{59: Brief, 60: Steady}},
 		"stuck, and rolls": {func(s int64) int64 { return 1 + s/1500 }, map[int]Trend{59: Brief, 60: Growing, 170: Growing}},
-		"empty at times":   {func(s int64) int64 { return s % 3000 }, map[int]Trend{60: Brief, 99: Brief, 149: Brief}},
+		"stuck, with one peak": {
+			func(s int64) int64 { return map[bool]int64{true: 6, false: 5}[s == 3000] }, map[int]Trend{75: Steady},
+		},
+		"empty at times": {func(s int64) int64 { return s % 3000 }, map[int]Trend{60: Brief, 99: Brief, 149: Brief}},
 		"an outage of 90 minutes": {
 			func(s int64) int64 { return 1 + min(s, 2*5400-s) }, map[int]Trend{90: Growing, 91: Shrinking, 170: Shrinking},
 		},

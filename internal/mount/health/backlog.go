@@ -56,7 +56,8 @@ func (m mount) longWait() (_ uploadWait, found bool) {
 // backlogGrows reports whether the backlog of uploads has been growing for an hour.
 func (m mount) backlogGrows() bool {
 	_, waitsLong := m.longWait()
-	return flow.Trend(m.UploadTrend) == flow.Growing && (waitsLong || m.UploadThroughput != nil)
+	isSlower := m.UploadThroughput != nil && m.UploadThroughput.Upload < m.UploadThroughput.Ingest
+	return flow.Trend(m.UploadTrend) == flow.Growing && (waitsLong || isSlower)
 }
 
 // backlogStays reports whether the backlog of uploads is old, and neither grows nor shrinks.
