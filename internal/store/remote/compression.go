@@ -133,9 +133,6 @@ func (s *memorySpool) ReadAt(p []byte, off int64) (int, error) {
 	return bytes.NewReader(s.Bytes()).ReadAt(p, off)
 }
 
-// spoolFlush is the number of bytes that a paced spool writes back at once.
-const spoolFlush = 1 << 20
-
 type fileSpool struct {
 	*os.File
 	of   *Compression
@@ -154,7 +151,7 @@ func (s *fileSpool) Write(p []byte) (int, error) {
 		return 0, spoolError{ErrPressure}
 	}
 	n, err := s.File.Write(p)
-	if end := s.size - s.size%spoolFlush; err == nil && end > s.flushed && diskpace.Saturated(s.ctx) {
+	if end := s.size - s.size%diskpace.MaxRequest; err == nil && end > s.flushed && diskpace.Saturated(s.ctx) {
 		err = diskpace.WriteBack(s.ctx, int(s.Fd()), s.flushed, end-s.flushed)
 		s.flushed = end
 	}
