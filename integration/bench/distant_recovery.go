@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -32,7 +30,7 @@ func distantRecoveryRows(ctx context.Context, b bench) (rows []row, _ error) {
 		measure          func(context.Context, bench, diskVolume) (float64, error)
 	}{
 		{"Time until the backup has caught up after a pause of a minute (120 means never)", "s", "below 120", cloudSize, catchUp},
-		{"Writes before ENOSPC after a restart on a nearly full disk (2,048 means no error)", "MiB", "2,048", 4 << 30, fillAfterRestart},
+		{"Writes before ENOSPC after a restart on a nearly full disk (3,072 means no error)", "MiB", "3,072", 4 << 30, fillAfterRestart},
 	} {
 		for _, v := range versions[:2] {
 			var result float64
@@ -86,12 +84,11 @@ func catchUp(ctx context.Context, b bench, d diskVolume) (seconds float64, err e
 	return seconds, err
 }
 
-// fillAfterRestart restarts the daemon of a disk with 1.5 GiB of uploaded segments and 1.3 GiB of free
-// space, and writes 2 GiB to another topic at 20 MiB/s. It returns the MiB that were written.
+// fillAfterRestart restarts the daemon of a disk with 1.5 GiB of uploaded segments, and writes
+// 3 GiB to another topic at 20 MiB/s. It returns the MiB that were written.
 func fillAfterRestart(ctx context.Context, b bench, d diskVolume) (mib float64, err error) {
-	const uploaded, written = 1536 << 20, 2 << 30
-	_, err = d.fill("big-0", uploaded/segmentBytes, 1, piece)
-	if err := joined(err, allocate(filepath.Join(d.disk.Point, "other"), 1<<30)); err != nil {
+	const uploaded, written = 1536 << 20, 3 << 30
+	if _, err := d.fill("big-0", uploaded/segmentBytes, 1, piece); err != nil {
 		return 0, err
 	}
 	if err := d.mount(ctx, b, sinkStore(d.sink.URL), `layout = "kafka"`, keepLocal); err != nil {
@@ -109,7 +106,7 @@ func fillAfterRestart(ctx context.Context, b bench, d diskVolume) (mib float64, 
 		return 0, err
 	}
 
-	topic, err := newHotTopic(d.backingDir, 4, segmentBytes)
+	topic, err := newHotTopic(d.backingDir, 8, segmentBytes/2)
 	if err != nil {
 		return 0, err
 	}
@@ -119,13 +116,4 @@ func fillAfterRestart(ctx context.Context, b bench, d diskVolume) (mib float64, 
 		err = nil
 	}
 	return float64(min(topic.size(), written) >> 20), err
-}
-
-// allocate creates a file that occupies size bytes.
-func allocate(path string, size int64) error {
-	f, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	return joined(unix.Fallocate(int(f.Fd()), 0, 0, size), f.Close())
 }
