@@ -7,7 +7,7 @@ var help = map[string]string{
 	"mount.mountpoint":         "The path at which the broker sees the directory. If empty: tierfs is mounted over mount.source.",
 	"mount.layout":             "The broker's directory layout: auto, kafka, iggy or generic.",
 	"mount.writes":             "The write mode. writeback: the kernel's write-back cache batches appends. through: each write reaches the backing file before it returns. auto: writeback where that is safe.",
-	"mount.disk_pacing":        "auto: uploads, the backup and other background work take only the disk bandwidth that the broker leaves. off: they do not yield, and can stall producers on a busy disk.",
+	"mount.disk_pacing":        "auto: uploads, the backup and other background work yield the disk to the broker, unless the disk is about to fill. off: they never yield, and can stall producers on a busy disk.",
 	"mount.read_ahead":         "The kernel's readahead for sequential reads. A larger value delays the first record of a consumer of many evicted partitions.",
 	"mount.state_dir":          "The parent directory of the chunk cache, unless cache.path is set. If empty: .tierfs in the backing directory.",
 	"mount.sidecar":            "Run in a container next to the broker's: create the log directory, restart a broker that has lost the mount, and reload changed settings. See docs/kubernetes.md.",

@@ -39,8 +39,7 @@ func printEstimatedPeak(w io.Writer, r estimate.Result) {
 // printEstimatedBandwidth prints the disk bandwidth to plan for. Each log directory has its own
 // figures, because it usually has its own disk.
 func printEstimatedBandwidth(w io.Writer, dirs []estimate.Directory) {
-	fmt.Fprintln(w, "I/O:    of the replicas that share a segment, only the one that uploads it reads it;")
-	fmt.Fprintln(w, "        replicas in log directories that you have not named would take their part of these reads")
+	fmt.Fprintln(w, "I/O:    each disk must carry the broker's writes and tierfs' reads")
 	for _, d := range dirs {
 		if d.IngestRate == 0 {
 			fmt.Fprintf(w, "        %s has too few recent records to show its ingest\n", d.Path)
@@ -52,6 +51,7 @@ func printEstimatedBandwidth(w io.Writer, dirs []estimate.Directory) {
 			fmt.Fprintf(w, "          of which up to %s/s for the backup's merges\n", human.Size(d.MergeRate))
 		}
 	}
+	fmt.Fprintln(w, "        replicas that share their objects divide the reads, but only those in the named directories count here")
 	fmt.Fprintln(w, "        a smaller cloud volume can be a slower one: check its bandwidth before you shrink a disk")
 }
 
