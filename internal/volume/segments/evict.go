@@ -242,9 +242,13 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 // acceptStamp spares the segment its comparison if it has a valid stamp.
 func (e *eviction) acceptStamp() {
 	f := e.s.File
+	if !f.needsCompare() { // the exclusive lock would wait for the broker's reads
+		return
+	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.transferInfo().needsCompare && e.table.stamps.isValid(f) {
+	if e.table.stamps.isValid(f) {
 		f.ensureTransfer().needsCompare = false
 	}
 }
