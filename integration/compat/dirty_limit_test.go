@@ -220,7 +220,8 @@ func runAppender(dir string) error {
 		case "append":
 			err = each(appendTo)
 		case "sync":
-			err = each((*os.File).Sync)
+			// Like Kafka's checkpoints, the file shows a new daemon which process is the broker.
+			err = errors.Join(each((*os.File).Sync), os.WriteFile(filepath.Join(dir, "checkpoint"), nil, 0o644))
 		case "fill":
 			for err == nil {
 				err = each(appendTo)
