@@ -117,7 +117,7 @@ func (t *Table) cleanerOutputOf(f *File) *Partition {
 func (t *Table) cleanerWriteDelay(f *File) time.Duration {
 	p := t.cleanerOutputOf(f)
 	request := t.requestSpace.Load()
-	if p == nil || request == nil || !(*request)() {
+	if p == nil || request == nil {
 		return 0
 	}
 
@@ -125,7 +125,9 @@ func (t *Table) cleanerWriteDelay(f *File) time.Duration {
 	t.mu.RLock()
 	isEvicted := p.segments.tally.Segments > 0 || p.state.Overflowed
 	t.mu.RUnlock()
-	if !isEvicted || !p.hasSealedLocal() {
+
+	nearlyFull := (*request)()
+	if !nearlyFull || !isEvicted || !p.hasSealedLocal() {
 		return 0
 	}
 	return cleanerDelay
