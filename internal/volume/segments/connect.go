@@ -3,6 +3,7 @@ package segments
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
@@ -127,7 +128,7 @@ func (v *Volume) connectStoreParts() {
 		compaction: v.compaction, disk: v.Disk, reader: v.reader, startFiles: v.reader.StartFiles,
 		member: v.Member, group: v.Member.Group, owner: v.Owner, registry: v.registry, deletions: v.Deletions,
 		unlinked: v.unlinked, writeback: v.writeback, store: v.opt.Store, cache: v.opt.Cache,
-		metrics: v.opt.Metrics, prefix: v.opt.Prefix, log: v.log,
+		metrics: v.opt.Metrics, prefix: v.opt.Prefix, log: v.log, digests: runningDigests{count: new(atomic.Int32)},
 	}
 	*v.StoreCheck = StoreCheck{
 		reader: v.reader, group: v.Member.Group, owner: v.Owner, registry: v.registry, tables: v.tables,

@@ -29,7 +29,9 @@ const (
 
 // runningDigests has what the running digests of a volume share.
 type runningDigests struct {
-	count   atomic.Int32
+	// count is allocated by itself, because the digests' cleanups refer to it. Inside the volume, it
+	// would keep the volume and thus the digests reachable for ever.
+	count   *atomic.Int32
 	buffers sync.Pool // of *[digestChunk]byte
 }
 
@@ -44,7 +46,7 @@ func (tr *Transfers) startDigest(f *File, l link) {
 		return
 	}
 	format := tr.table.Broker().Format()
-	count := &tr.digests.count
+	count := tr.digests.count
 	if format == segment.Generic || count.Load() >= maxDigests {
 		return
 	}
