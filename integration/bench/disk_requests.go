@@ -124,10 +124,12 @@ func costSoFar(ctx context.Context, r *rig.Rig) (cost writeCost, _ error) {
 	}
 
 	const requests = "tierfs_fuse_requests_total"
-	if cost.writes, err = r.Daemon.Metric(ctx, requests, "op", "write"); err != nil {
+	cost.writes, err = r.Daemon.Metric(ctx, requests, "op", "write")
+	if err != nil {
 		return cost, err
 	}
-	if cost.setAttrs, err = r.Daemon.Metric(ctx, requests, "op", "setattr"); err != nil {
+	cost.setAttrs, err = r.Daemon.Metric(ctx, requests, "op", "setattr")
+	if err != nil {
 		return cost, err
 	}
 	cost.cpuSeconds, err = r.Daemon.Metric(ctx, "process_cpu_seconds_total")
