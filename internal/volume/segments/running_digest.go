@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -144,8 +145,13 @@ var errUncached = errors.New("not in the page cache")
 type cachedReader int
 
 func (fd cachedReader) ReadAt(p []byte, off int64) (int, error) {
-	if sys.UncachedBytes(int(fd), off, int64(len(p))) > 0 {
-		return 0, errUncached
+	// The kernel counts without a lock, and sometimes misses cached pages of a file that is being written.
+	const counts, backoff = 4, 250 * time.Microsecond
+	for range counts {
+		if sys.UncachedBytes(int(fd), off, int64(len(p))) == 0 {
+			return sys.Reader(fd).ReadAt(p, off)
+		}
+		time.Sleep(backoff)
 	}
-	return sys.Reader(fd).ReadAt(p, off)
+	return 0, errUncached
 }
