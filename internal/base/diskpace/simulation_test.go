@@ -174,7 +174,7 @@ func (s *simulation) brokerRequest(d direction, file, bytes int64) time.Duration
 func (s *simulation) startSyncs() {
 	file := s.files.Add(1)
 	s.running.Go(func() {
-		for s.ctx.Err() == nil {
+		for s.ctx.Err() == nil { // testrules: a simulated broker's load, in a bubble
 			time.Sleep(100*time.Millisecond - s.brokerRequest(writing, file, 4096))
 		}
 	})
