@@ -70,9 +70,12 @@ func damaging(t *testing.T, at point) {
 	v := newVolume(t, "", crash, through)
 	v.must(v.restart())
 	process, from := v.daemon.Process(), v.daemon.Log().Len()
-	v.order(at.order(crash))
 	p := v.newPartition(uploaded.prefix())
 	p.damaged = true
+
+	// The daemon may die before fill has written the checkpoints, for which a damaged segment waits.
+	v.must(v.flushedTo(p.dir, 1<<40))
+	v.order(at.order(crash))
 	if err := p.fill(); !v.explainedByDeath(err) {
 		v.must(err)
 	}
