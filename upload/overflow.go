@@ -11,6 +11,10 @@ import (
 // come last, because the log cleaner downloads them again in each pass. Further ones begin to
 // overflow only if the usage would otherwise stay above high percent.
 func (e *evictor) relieve(ctx context.Context, disk Disk, high, low int, pass *pass) {
+	// The backlog is counted first. A segment whose upload ends during the evictions would otherwise
+	// count neither as freed nor as waiting.
+	backlog, _ := e.b.unuploadedBytes()
+
 	table := e.b.volume.Table
 	freed := e.free(ctx, disk.over(low), pass, func(p *segments.Partition) bool { return !table.Overflows(p) })
 	if freed < disk.over(low) {
@@ -24,7 +28,7 @@ func (e *evictor) relieve(ctx context.Context, disk Disk, high, low int, pass *p
 	}
 
 	// Neither does a backlog, whose segments are evicted as soon as they are uploaded.
-	if backlog, _ := e.b.unuploadedBytes(); freed+backlog >= disk.over(high) {
+	if freed+backlog >= disk.over(high) {
 		return
 	}
 
