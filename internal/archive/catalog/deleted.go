@@ -103,12 +103,30 @@ func (set *replicaSet) findRemovals() {
 			continue
 		}
 		for _, r := range v.removals[set.Name] {
-			if r.topicID == set.TopicID && r.inCluster(set.q.Cluster) {
-				set.removed = append(set.removed, r.state)
-				set.lineageParts = append(set.lineageParts, r.state.epochs)
+			if r.topicID != set.TopicID || !r.inCluster(set.q.Cluster) {
+				continue
+			}
+			for _, state := range r.states(v.dirs[set.Name]) {
+				set.removed = append(set.removed, state)
+				set.lineageParts = append(set.lineageParts, state.epochs)
 			}
 		}
 	}
+}
+
+// states returns the last state of the removed replica, and that of a directory which counts as
+// removed although its manifest is newer. The broker may have created that directory again, and then
+// only this manifest may show an election.
+func (r *removal) states(dirs []*directory) []*report {
+	states := []*report{r.state}
+	for _, d := range dirs {
+		if d.state != nil && r.ended(d) && !d.at.written.Before(r.at) {
+			state := *d.state
+			state.start = max(state.start, d.logStart)
+			states = append(states, &state)
+		}
+	}
+	return states
 }
 
 // inCluster reports whether the replica may have been in a cluster. An empty id stands for any.

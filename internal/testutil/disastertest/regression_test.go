@@ -79,6 +79,7 @@ func TestRegressions(t *testing.T) {
 		{71000029, new(reorderCounts).configure, "only an upload above the start of an empty log shows that an election has rewound it"},
 		{71000155, backup, "a restore begins seconds after a replica without uploads was created again"},
 		{208180806, plain, "only a running replica's private objects lead to a segment with other boundaries"},
+		{208210065, backup, "only the manifest of a replica that was created again seconds after its removal shows an election"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()
