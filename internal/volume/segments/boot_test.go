@@ -43,7 +43,7 @@ func testPairFoundAtBootIsCompared(t *testing.T) {
 	w.close()
 	path := filepath.Join(w.path, "t-0", name(start))
 	changed := bytes.Clone(w.logs[start])
-	changed[len(changed)-1] ^= 1
+	changed[15]++ // the leader epoch, which leaves the batch valid
 	w.do(os.WriteFile(path, changed, 0o644))
 	w.open()
 	w.wantState("t-0", start, Uploaded)

@@ -10,10 +10,13 @@ import (
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
 )
 
 // These are the reasons for which a segment is not evicted.
@@ -176,6 +179,8 @@ func (e *eviction) checkPreconditions() error {
 //   - The file has changed while tierfs was not mounted, so that its marker is outdated. A file
 //     that the scan has found with a marker is therefore compared with the marker's digest, once,
 //     unless its stamp rules that out (see [Stamps]).
+//
+// A file that differs because the disk has damaged it is evicted, since its object is the better copy.
 func (e *eviction) verifyStored(ctx context.Context) error {
 	f := e.s.File
 	e.acceptStamp()
@@ -216,7 +221,17 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 		}
 	}
 
-	// Both checks ran without the lock. Their results say nothing about newer data or a new upload.
+	damaged := false
+	if stored && !matches {
+		damaged, err = e.isDamaged(ctx, rec)
+		if err != nil {
+			return err
+		}
+	}
+
+	segmentPath := join(e.p.Path(), e.name) // Path takes the table's lock
+
+	// These checks ran without the lock. Their results say nothing about newer data or a new upload.
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.state != Uploaded || f.rec != rec || f.changes.Load() != changes {
@@ -225,6 +240,9 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 
 	name := f.transferInfo().markerLink.name
 	switch {
+	case damaged:
+		e.log.Error("the disk has damaged a segment; its intact object replaces it; check the disk",
+			"segment", segmentPath, alert.Event())
 	case !matches:
 		e.log.Warn("a segment does not match its marker; it will be uploaded again", "segment", name)
 		return e.discardMarker(ReasonChanged)
@@ -237,6 +255,26 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 
 	f.ensureTransfer().needsCompare = false
 	return nil
+}
+
+// isDamaged reports whether the file has the size of its verified object, but a corrupt batch. A
+// broker that has run without the mount leaves valid batches below its recovery point.
+func (e *eviction) isDamaged(ctx context.Context, rec marker.Marker) (bool, error) {
+	var st unix.Stat_t
+	if err := unix.Fstat(e.fd, &st); err != nil {
+		return false, sys.PathError("stat", e.name, err)
+	}
+	objectIsVerified := rec.Flags&marker.FlagBlockChecksums == 0
+	if !objectIsVerified || st.Size != rec.Size {
+		return false, nil
+	}
+
+	data := diskpace.Scan(ctx, e.fd, rec.Size)
+	_, err := segment.Walk(data, rec.Size, rec.Start, e.table.Broker().Format(), nil)
+	if readFailure := unix.Errno(0); errors.As(err, &readFailure) {
+		return false, err
+	}
+	return err != nil, ctx.Err()
 }
 
 // acceptStamp spares the segment its comparison if it has a valid stamp.

@@ -5,6 +5,7 @@ package segments
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -23,7 +24,8 @@ func testEvictionChecksTheStoreFirst(t *testing.T) {
 		w.do(w.upload("t-0", start))
 	}
 	w.close()
-	differs := append([]byte("differs"), w.logs[0][7:]...)
+	differs := slices.Clone(w.logs[0])
+	differs[15]++ // the leader epoch, which leaves the batch valid
 	w.write("t-0/"+name(0), differs)
 	w.open()
 	w.store.SetHook(func(ctx context.Context, op, _ string) error {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -239,6 +240,21 @@ func TestChangeBehindMountIsCaught(t *testing.T) {
 		"before a chmod":    inOrder(changeBehindMount, chmodFirst, remount),
 		"before a rename":   inOrder(changeBehindMount, renameAndBack, remount),
 	}, (*world).wantChangeCaught)
+}
+
+// A replica that adopts an object never reads its own copy, so the disk's damage shows only here.
+func TestDamagedSegmentDoesNotReplaceItsObject(t *testing.T) {
+	damage := func(change func(data []byte)) func(*world) {
+		return inOrder(func(w *world) {
+			data := slices.Clone(firstLog(w))
+			change(data)
+			w.do(os.WriteFile(firstPath(w), data, 0))
+		}, crashMount)
+	}
+	runAfterUpload(t, map[string]func(*world){
+		"a flipped bit": damage(func(data []byte) { data[len(data)-1] ^= 1 }),
+		"a lost block":  damage(func(data []byte) { clear(data[:len(data)/2]) }),
+	}, func(w *world) { w.wantEvicted(true) })
 }
 
 // On ext4 with inodes of 128 bytes, a change in the second of the upload would keep the ctime.
