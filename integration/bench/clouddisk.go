@@ -21,7 +21,7 @@ func cloudLimits() loopdisk.Limits { return loopdisk.Limits{MiB: cloudMiB, IOPS:
 // cloudDisk selects the cloudDiskGroups. Each of their sides runs once, for a minute or two.
 const (
 	cloudDisk       = "cloud-disk"
-	cloudDiskGroups = "disk-backlog,disk-distant,disk-distant-backlog,disk-backfill,disk-idle,disk-partitions,disk-rolling"
+	cloudDiskGroups = "disk-backlog,disk-distant,disk-distant-backlog,disk-backfill,disk-idle,disk-fast,disk-partitions,disk-rolling"
 )
 
 // unpaced is the last version without a pacer.
@@ -129,8 +129,11 @@ func diskIdleRows(ctx context.Context, b bench) ([]row, error) {
 		return nil, err
 	}
 
-	fast, err := b.fastBacklogRow(ctx)
-	return []row{ratioRow("The backlog's rate on an idle broker", "MiB/s", "at least 0.9", "tierfs", results[0].backlog, "the disk", cloudMiB), fast}, err
+	got := results[0]
+	return []row{
+		ratioRow("The backlog's rate on an idle broker", "MiB/s", "at least 0.9", "tierfs", got.backlog, "the disk", cloudMiB),
+		ratioRow("The same with the backup's reads, which come first", "MiB/s", "", "tierfs", got.backlog+got.backup, "the disk", cloudMiB),
+	}, nil
 }
 
 func diskPartitionsRows(ctx context.Context, b bench) ([]row, error) {

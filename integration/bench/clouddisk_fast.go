@@ -9,15 +9,16 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
-// fastBacklogRow compares the rate of a backlog on this machine's own disk with that of the last
+// diskFastRows compares the rate of a backlog on this machine's own disk with that of the last
 // release.
-func (b bench) fastBacklogRow(ctx context.Context) (row, error) {
+func diskFastRows(ctx context.Context, b bench) ([]row, error) {
 	released, err := b.ofLastRelease(ctx)
 	if err != nil {
-		return row{}, err
+		return nil, err
 	}
-	return compare(ctx, b.rounds, "The same on a fast disk", "MiB/s", "at least 0.95",
+	rate, err := compare(ctx, b.rounds, "A backlog's rate on a fast disk", "MiB/s", "at least 0.95",
 		side{name: "tierfs", run: b.uploadFromDisk}, side{name: lastRelease, run: released.uploadFromDisk})
+	return []row{rate}, err
 }
 
 // uploadFromDisk uploads a new volume that is not in the page cache, and returns the MiB/s.

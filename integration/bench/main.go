@@ -94,6 +94,7 @@ var groups = []group{
 	{"disk-distant-recovery", distantRecoveryRows},
 	{"disk-backfill", diskBackfillRows},
 	{"disk-idle", diskIdleRows},
+	{"disk-fast", diskFastRows},
 	{"disk-partitions", diskPartitionsRows},
 	{"disk-requests", diskRequestsRows},
 	{"disk-rolling", diskRollingRows},
