@@ -14,6 +14,9 @@
 // nearly full disk, the work that frees space comes first, and neither control applies to it while
 // the usage rises; see [Pacer.SetUsage].
 //
+// Reads of a file replace the kernel's read-ahead with requests of up to 8 MiB, except on a disk that
+// is both near and fast, where the kernel's costs less CPU time.
+//
 // A context carries the pacer and the kind of work; see [Pacer.For]. I/O with any other context is
 // not paced, which is right for everything that a broker's thread waits for. Data in the page cache
 // is not paced either; see [ShareCPU]. The package stores nothing.

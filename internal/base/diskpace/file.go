@@ -3,6 +3,7 @@ package diskpace
 import (
 	"context"
 	"io"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -24,15 +25,24 @@ func (d direction) String() string { return [directions]string{"read", "write"}[
 type reader struct {
 	ctx context.Context
 	fd  int
+	// cold has the uncached bytes of each block when the reader was created, until a request covers
+	// that block. The kernel's read-ahead would otherwise make the whole file look cached.
+	cold []atomic.Int64
 }
 
 // NewReader returns a reader for passes over a whole open file, which is safe for concurrent use. It
-// replaces the descriptor's read-ahead with its own.
+// changes the descriptor's read-ahead.
 func NewReader(ctx context.Context, fd int) io.ReaderAt {
-	if jobOf(ctx).pacer == nil {
+	var st unix.Stat_t
+	if jobOf(ctx).pacer == nil || unix.Fstat(fd, &st) != nil {
 		return sys.Reader(fd)
 	}
-	return reader{ctx, fd}
+
+	cold := make([]atomic.Int64, wholeBlocks(st.Size)/blockSize)
+	for i := range cold {
+		cold[i].Store(sys.UncachedBytes(fd, int64(i)*blockSize, blockSize))
+	}
+	return reader{ctx, fd, cold}
 }
 
 // Scan is like NewReader, for one pass over the first size bytes. The pass ends with ctx.
@@ -42,36 +52,85 @@ func Scan(ctx context.Context, fd int, size int64) io.Reader {
 
 // ReadAt implements io.ReaderAt.
 func (r reader) ReadAt(p []byte, off int64) (int, error) {
-	if _, err := Load(r.ctx, r.fd, off, int64(len(p)), MaxRequest); err != nil {
+	n := int64(len(p))
+	if n <= MinRequest && r.coldBytes(off, n) > 0 && jobOf(r.ctx).pacer.isFast() {
+		return r.readWithKernelReadAhead(p, off)
+	}
+
+	if _, err := r.load(off, n, MaxRequest); err != nil {
 		return 0, err
 	}
 	return sys.Reader(r.fd).ReadAt(p, off)
+}
+
+// readWithKernelReadAhead makes the read itself the request. The kernel then loads large pages while
+// the caller works, which is twice as fast as load on a disk that never makes it wait.
+func (r reader) readWithKernelReadAhead(p []byte, off int64) (n int, err error) {
+	size := int64(len(p))
+	err = jobOf(r.ctx).do(r.ctx, reading, wholeBlocks(size), func(int64) (int64, error) {
+		_ = unix.Fadvise(r.fd, 0, 0, unix.FADV_NORMAL)
+		n, err = sys.Reader(r.fd).ReadAt(p, off)
+		return r.takeCold(off, size), err
+	})
+	return n, err
 }
 
 // Load brings n bytes at off into the page cache. A request that it must send for them may cover up
 // to readAhead further bytes. Load returns the end of what it has loaded, or 0 if it has sent no
 // request. It fails only if ctx ends, and leaves the errors of the disk to the read that follows.
 func Load(ctx context.Context, fd int, off, n, readAhead int64) (end int64, err error) {
-	ShareCPU(ctx, off, int(n))
-	if sys.UncachedBytes(fd, off, n) == 0 {
+	return reader{ctx: ctx, fd: fd}.load(off, n, readAhead)
+}
+
+func (r reader) load(off, n, readAhead int64) (end int64, err error) {
+	ShareCPU(r.ctx, off, int(n))
+	if r.unpacedBytes(off, n) == 0 {
 		return 0, nil
 	}
 
 	for at := off - off%blockSize; at < off+n; at = max(at+blockSize, end) {
-		if sys.UncachedBytes(fd, at, blockSize) == 0 {
+		if r.unpacedBytes(at, blockSize) == 0 {
 			continue
 		}
 
-		wanted := wholeBlocks(sys.UncachedBytes(fd, at, off+n+readAhead-at))
-		err := jobOf(ctx).do(ctx, reading, wanted, func(admitted int64) (int64, error) {
+		wanted := wholeBlocks(r.unpacedBytes(at, off+n+readAhead-at))
+		err := jobOf(r.ctx).do(r.ctx, reading, wanted, func(admitted int64) (int64, error) {
 			end = at + admitted
-			return loadBlocks(fd, at, end), nil
+			return max(loadBlocks(r.fd, at, end), r.takeCold(at, admitted)), nil
 		})
 		if err != nil {
 			return end, err
 		}
 	}
 	return end, nil
+}
+
+// unpacedBytes returns the bytes of a range that need the disk, or that the kernel has read ahead.
+func (r reader) unpacedBytes(off, n int64) int64 {
+	return max(sys.UncachedBytes(r.fd, off, n), r.coldBytes(off, n))
+}
+
+func (r reader) coldBytes(off, n int64) (bytes int64) {
+	blocks := r.blocks(off, n)
+	for i := range blocks {
+		bytes += blocks[i].Load()
+	}
+	return bytes
+}
+
+// takeCold is like coldBytes, and records that a request has covered the blocks.
+func (r reader) takeCold(off, n int64) (bytes int64) {
+	blocks := r.blocks(off, n)
+	for i := range blocks {
+		bytes += blocks[i].Swap(0)
+	}
+	return bytes
+}
+
+// blocks returns the entries of r.cold that a range touches.
+func (r reader) blocks(off, n int64) []atomic.Int64 {
+	count := int64(len(r.cold))
+	return r.cold[min(off/blockSize, count):min(wholeBlocks(off+n)/blockSize, count)]
 }
 
 func wholeBlocks(n int64) int64 { return (n + blockSize - 1) / blockSize * blockSize }

@@ -17,6 +17,9 @@ const (
 	// needed it for at least busyShare of the last second or so.
 	congestedFor = 3 * time.Second
 	busyShare    = 0.75
+
+	// nearLatency is the time for one block below which a disk counts as near; see isFast.
+	nearLatency = 4 * time.Millisecond
 )
 
 // A Pacer admits the background requests to one disk. It is safe for concurrent use.
@@ -89,6 +92,18 @@ func (p *Pacer) isSaturated() bool {
 	p.updateBusy()
 	isCongested := time.Since(p.congested) < congestedFor
 	return p.isYielding() || (isCongested && p.busy.value >= busyShare)
+}
+
+// isFast reports whether the disk is near, and has bandwidth for more than the smallest window. The
+// kernel's read-ahead is too small for a distant disk, and too large for a slow one. Late requests
+// shrink the window, and so end the read-ahead.
+func (p *Pacer) isFast() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	base := &p.baselines[reading]
+	isNear := base.latencies != nil && base.latency < nearLatency
+	return isNear && p.window >= 2*MinRequest && !p.isYielding()
 }
 
 // updateBusy must precede each change of the number of requests. The caller holds p.mu.
