@@ -9,6 +9,11 @@ type Host struct {
 	MemoryLimitFile string `json:"memory_limit_file,omitempty"`
 	// MemoryNeeds is empty if the mount fits MemoryLimit. Otherwise it is the action that makes it fit.
 	MemoryNeeds string `json:"memory_needs,omitempty"`
+	// ClockSkewSeconds is by how much this machine's clock is ahead of the store's, or 0 if they agree
+	// within a minute. ClockStepSeconds is by how much it has stepped forward in the last hour. Both
+	// can be negative.
+	ClockSkewSeconds float64 `json:"clock_skew_seconds,omitempty"`
+	ClockStepSeconds float64 `json:"clock_step_seconds,omitempty"`
 }
 
 // Values of [Host.MemoryNeeds].

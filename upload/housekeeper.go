@@ -209,7 +209,7 @@ func (k *housekeeper) compare(ctx context.Context, comparison backing.Comparison
 	}
 	r, err := sweep.Run(ctx, sweep.Options{
 		Store: k.opt.Store, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: storefmt.OwnerKey(k.opt.Prefix, v.Owner.Identity().Name),
-		Shared: shared, DeleteOrphans: comparison.Sweep, MinAge: k.opt.MinAge, Verify: comparison.Verify, RequestBudget: k.opt.Requests, Log: k.b.opt.Log,
+		Shared: shared, DeleteOrphans: comparison.Sweep, MinAge: k.opt.MinAge, Clock: v.Clock, Verify: comparison.Verify, RequestBudget: k.opt.Requests, Log: k.b.opt.Log,
 	}, comparison.At)
 	r.Requests += ownerRequests
 	if err == nil && comparison.Verify {

@@ -268,7 +268,7 @@ func (m *Manifests) partition(ctx context.Context, p *segments.Partition, manife
 	if manifest == nil {
 		err = m.b.opt.Store.Delete(ctx, key)
 	} else {
-		manifest.Written = time.Now()
+		manifest.Written = m.now(manifest.Layout)
 		err = put(ctx, m.b.opt.Store, key, *manifest)
 	}
 	if err != nil { // the store may have either version, so the next round must write in any case
@@ -304,7 +304,7 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error, last boo
 	if err := confirmed(); err != nil {
 		return err
 	}
-	manifest.Written = time.Now()
+	manifest.Written = m.now(manifest.Layout)
 	if err := put(ctx, m.b.opt.Store, key, *manifest); err != nil {
 		return err
 	}
@@ -313,6 +313,15 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error, last boo
 	m.summary = summary
 	m.volumeWritten = manifest.Written
 	return nil
+}
+
+// now returns the date of a manifest. The catalog compares that of Iggy with the timestamps of the
+// records, which the server takes from the machine's clock.
+func (m *Manifests) now(kind layout.Kind) time.Time {
+	if kind == layout.Iggy {
+		return time.Now()
+	}
+	return m.b.volume.Clock.Now()
 }
 
 // carryOver completes a manifest with what the previous one has.
@@ -345,7 +354,7 @@ func (m *Manifests) recordLogStartTimes(manifest *storefmt.VolumeManifest) {
 		if sameTopic && before.Start == state.Start {
 			state.StartSeen = before.StartSeen
 		} else if state.Start > 0 {
-			state.StartSeen = time.Now()
+			state.StartSeen = m.now(manifest.Layout)
 		}
 		manifest.Logs[at] = state
 	}

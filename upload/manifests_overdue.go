@@ -44,5 +44,5 @@ func (m *Manifests) writeOverdue(ctx context.Context) error {
 // content does not change if the broker removes a partition without uploads, and creates it again.
 func (m *Manifests) predatesRemoval() bool {
 	outranks := m.b.volume.Deleted.LastRemoval().Add(storefmt.ManifestLag)
-	return !m.volumeWritten.IsZero() && !m.volumeWritten.After(outranks) && time.Now().After(outranks)
+	return !m.volumeWritten.IsZero() && !m.volumeWritten.After(outranks) && m.b.volume.Clock.Now().After(outranks)
 }

@@ -42,7 +42,7 @@ func (c *Catalog) addRemovals(ctx context.Context, v *Volume, objects []objstore
 			return err
 		}
 		name, _, _ := partitionName(m.Manifest.Path)
-		r := &removal{object: o, cluster: m.Cluster, topicID: topicIn(m.Manifest.Files), at: m.Removed, until: m.Until, moved: m.Moved}
+		r := &removal{object: o, cluster: m.Cluster, topicID: topicIn(m.Manifest.Files), at: stamp{m.Removed, o.Modified}.date(), until: m.Until, moved: m.Moved}
 		if name != m.Manifest.Path || name == "" || r.topicID == "" {
 			v.removalFindings = append(v.removalFindings, PartitionFinding(BadObject, "", "%s cannot be used: it describes no Kafka partition", o.Key))
 			return nil
@@ -69,14 +69,14 @@ func (r *removal) ended(d *directory) bool {
 	switch {
 	case d.topicID != r.topicID:
 		return false
-	case d.at.written.Before(r.at):
+	case d.at.date().Before(r.at):
 		return true
 	case d.inc.IsZero() && d.indexed.After(r.at): // only the index shows that it was created again
 		return false
-	case d.at.written.Equal(r.at):
+	case d.at.date().Equal(r.at):
 		return true
 	}
-	return d.inc == r.inc && d.at.written.Sub(r.at) <= storefmt.ManifestLag
+	return d.inc == r.inc && d.at.date().Sub(r.at) <= storefmt.ManifestLag
 }
 
 // hasRemoved reports whether a directory that only an upload shows is one that the broker has removed.

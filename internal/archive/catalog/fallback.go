@@ -153,13 +153,11 @@ func (cb *chainBuilder) wholeGenerations(all []*generation, parts []*part) []*ge
 func (inv *inventory) firstRecentPiece() uint64 {
 	var newest time.Time
 	for _, t := range inv.tails {
-		if t.view.Written.After(newest) {
-			newest = t.view.Written
-		}
+		newest = latest(newest, t.view.at.date())
 	}
 	first := Unbounded
 	for _, t := range slices.Concat(inv.tails, inv.removedTails) {
-		if newest.Sub(t.view.Written) > 2*tail.ReplicationLag {
+		if newest.Sub(t.view.at.date()) > 2*tail.ReplicationLag {
 			continue
 		}
 		for _, p := range t.Pieces {

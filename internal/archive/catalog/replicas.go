@@ -48,7 +48,9 @@ type report struct {
 }
 
 // since returns the earliest time at which the log is known to have had its start, or zero.
-func (r *report) since() time.Time { return cmp.Or(r.startSeen, r.at.written) }
+func (r *report) since() time.Time {
+	return stamp{cmp.Or(r.startSeen, r.at.written), r.at.stored}.date()
+}
 
 // findReplicas reads the manifests of the volumes that have the partition, and decides its topic id.
 func (set *replicaSet) findReplicas(ctx context.Context) error {

@@ -302,7 +302,7 @@ func (inv *inventory) rewoundBelow(start uint64) (rewound bool) {
 		if epochs.Last().Epoch < epoch {
 			continue
 		}
-		if !one.at.written.After(since) {
+		if !one.at.date().After(since) {
 			return false
 		}
 		rewound = rewound || epochs.At(start-1) == epoch

@@ -162,9 +162,9 @@ func (v *Volume) addIndexed(view *backupView) {
 		}
 		known := func(d *directory) bool { return d.current && cmp.Or(d.topicID, p.TopicID) == p.TopicID }
 		if i := slices.IndexFunc(v.dirs[p.Name], known); i >= 0 {
-			v.dirs[p.Name][i].indexed = view.Written
+			v.dirs[p.Name][i].indexed = view.at.date()
 		} else if newer {
-			v.add(p.Name, &directory{topicID: p.TopicID, at: view.at, indexed: view.Written, current: true})
+			v.add(p.Name, &directory{topicID: p.TopicID, at: view.at, indexed: view.at.date(), current: true})
 		}
 	}
 }

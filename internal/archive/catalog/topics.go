@@ -248,7 +248,7 @@ func (c *Catalog) addDirectories(ctx context.Context, s *topicSet, v *Volume) er
 			t.Partitions = append(t.Partitions, number)
 			t.Volumes = append(t.Volumes, v)
 			if d.stray {
-				t.strayed = latest(t.strayed, d.at.written)
+				t.strayed = latest(t.strayed, d.at.date())
 			} else {
 				t.listed, t.active = true, latest(t.active, v.activeUntil())
 			}
@@ -292,7 +292,7 @@ func (s *topicSet) addEarlierBackups(v *Volume) {
 			t, number := s.topic(nil, view.Cluster, p.TopicID, p.Name)
 			t.Partitions = append(t.Partitions, number)
 			t.Volumes = append(t.Volumes, v)
-			t.listed, t.active = true, latest(t.active, view.Written.Add(storefmt.HeartbeatTimeout))
+			t.listed, t.active = true, latest(t.active, view.at.date().Add(storefmt.HeartbeatTimeout))
 		}
 	}
 }

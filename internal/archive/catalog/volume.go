@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -94,8 +95,11 @@ func (s stamp) compare(other stamp) int {
 	if s.written.IsZero() || other.written.IsZero() {
 		return s.stored.Compare(other.stored)
 	}
-	return s.written.Compare(other.written)
+	return s.date().Compare(other.date())
 }
+
+// date returns the writer's time, or the store's if the writer's clock was ahead.
+func (s stamp) date() time.Time { return clock.NotAfter(s.written, cmp.Or(s.stored, s.written)) }
 
 // Clone reports whether the volume has a separate lineage, after `restore --as` or a fork of its disk.
 func (v *Volume) Clone() bool { return v.Owner.CloneOf != "" || v.legacyClone }

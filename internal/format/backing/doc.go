@@ -16,6 +16,7 @@
 //	.tierfs/root                      JSON: [RootAttr]
 //	.tierfs/tiering-off               empty; see [TieringOffFile]
 //	.tierfs/tails                     empty; see [TailsFile]
+//	.tierfs/backlog                   JSON: [Backlog]
 //	.tierfs/unmounted                 JSON: [CleanUnmount]
 //	.tierfs/partitions/{incarnation}  JSON: [storefmt.Registration]
 //	.tierfs/intents/{upload}          marker of an upload that has begun

@@ -14,6 +14,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -92,7 +93,8 @@ type saved struct {
 	key      string
 	size     int64
 	captured time.Time
-	coverage string // unique if the writer has recorded none
+	stored   time.Time // by the store's clock
+	coverage string    // unique if the writer has recorded none
 
 	state *State // once it is read
 	err   error
@@ -124,6 +126,7 @@ func Load(ctx context.Context, store objstore.Store, prefix string, volumes []st
 				return nil, s.err
 			case s.state != nil:
 				used[s.coverage]++
+				s.state.place(cmp.Or(s.stored, s.state.Captured))
 				states = slices.Concat(states, []*State{s.state}, s.state.Earlier)
 			}
 		}
@@ -144,6 +147,14 @@ func Load(ctx context.Context, store objstore.Store, prefix string, volumes []st
 	return merged, nil
 }
 
+// place corrects the dates that are after the state's upload, because the writer's clock was ahead.
+func (s *State) place(stored time.Time) {
+	s.Captured = clock.NotAfter(s.Captured, stored)
+	for i, t := range s.Topics {
+		s.Topics[i].Deleted = clock.NotAfter(t.Deleted, stored)
+	}
+}
+
 // findSaved returns the state objects of the volumes, the newest first.
 func findSaved(ctx context.Context, store objstore.Store, prefix string, volumes []string) ([]saved, error) {
 	all := make([]saved, len(volumes))
@@ -158,9 +169,9 @@ func findSaved(ctx context.Context, store objstore.Store, prefix string, volumes
 			} else if err != nil && !objread.IsObjectFault(err) { // the read reports a fault
 				return fmt.Errorf("%s: %w", key, err)
 			}
-			all[i] = saved{key: key, size: info.Size, captured: info.Modified, coverage: key}
+			all[i] = saved{key: key, size: info.Size, captured: info.Modified, stored: info.Modified, coverage: key}
 			if nanos, err := strconv.ParseInt(info.Metadata[capturedKey], 10, 64); err == nil {
-				all[i].captured = time.Unix(0, nanos)
+				all[i].captured = clock.NotAfter(time.Unix(0, nanos), info.Modified)
 				all[i].coverage = cmp.Or(info.Metadata[coverageKey], key)
 			}
 			return nil

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -34,7 +36,8 @@ func (s *State) Series() Series {
 // StoredPoint is a point as a listing shows it.
 type StoredPoint struct {
 	objstore.Info
-	Ended  time.Time // [Point.Ended], in whole milliseconds
+	// Ended is [Point.Ended] in whole milliseconds, or the store's time if the writer's clock was ahead.
+	Ended  time.Time
 	Series Series
 }
 
@@ -56,7 +59,7 @@ func parsePoint(dir string, o objstore.Info) (StoredPoint, bool) {
 	ended, _ := time.Parse(keyTime, parts[0])
 	series, _ := strconv.ParseUint(parts[1], 16, 64)
 	writer, _ := strconv.ParseUint(parts[2], 16, 64)
-	return StoredPoint{o, ended, Series(series)}, o.Key == pointKey(dir, ended, Series(series), writer)
+	return StoredPoint{o, clock.NotAfter(ended, o.Modified).UTC(), Series(series)}, o.Key == pointKey(dir, ended, Series(series), writer)
 }
 
 // WritePoint stores a point under a new key. volume is the name of the writer's volume.
@@ -83,6 +86,7 @@ func ListPoints(ctx context.Context, store objstore.Store, prefix, cluster strin
 	if err != nil {
 		return nil, lease, fmt.Errorf("list the recovery points: %w", err)
 	}
+	slices.SortStableFunc(points, func(a, b StoredPoint) int { return a.Ended.Compare(b.Ended) })
 	return points, lease, nil
 }
 
@@ -98,5 +102,8 @@ func ReadPoint(ctx context.Context, store objstore.Store, listed StoredPoint) (*
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", listed.Key, err)
 	}
+
+	p.Ended = clock.NotAfter(p.Ended, listed.Ended)
+	p.State.place(p.Ended)
 	return p, nil
 }

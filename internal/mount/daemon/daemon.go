@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/flusher"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -45,6 +46,7 @@ type daemon struct {
 	step     func(string) // see segments.Options.Step
 	registry *prometheus.Registry
 	metrics  *metrics.Metrics
+	clock    *clock.Clock
 
 	keeper         *holder.Keeper
 	supervisor     *supervisorLink
@@ -96,7 +98,8 @@ type daemon struct {
 // are undone. After a failed takeover, the supervisor keeps all descriptors for the next daemon.
 func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *config.Config, log *slog.Logger) (_ *daemon, err error) {
 	d := &daemon{
-		cfg: c, log: log, keeper: keeper, takeover: keeper.Has(keptFuse), drained: p.handedOver, options: p.Options,
+		clock: clock.New(clock.System),
+		cfg:   c, log: log, keeper: keeper, takeover: keeper.Has(keptFuse), drained: p.handedOver, options: p.Options,
 		step: crashpoint.Hook(p.Environ, p.Stderr, keeper.PID()), registry: prometheus.NewRegistry(), level: &p.level,
 		cores: p.cores, settings: &liveSettings{initial: c}, supervisor: &supervisorLink{keeper: keeper, environ: p.Environ, log: log},
 	}

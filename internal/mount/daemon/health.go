@@ -113,7 +113,9 @@ func (h *healthReporter) hostStatus() admin.Host {
 	if h.server.Writeback() && limit.Bytes > 0 && !fs.HasDirtyLimit() {
 		fixedDirty = h.maxDirty
 	}
+	clocks := h.volume.Clock.Status()
 	return admin.Host{
+		ClockSkewSeconds: clocks.Skew.Seconds(), ClockStepSeconds: clocks.Step.Seconds(),
 		SysReadOnly: h.sysWasReadOnly || preflight.SysReadOnly(),
 		MemoryLimit: limit.Bytes, MemoryLimitFile: limit.File,
 		MemoryNeeds: memoryNeeds(h.memory.atStart, limit.Bytes, fixedDirty),

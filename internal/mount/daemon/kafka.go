@@ -45,7 +45,7 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 		return nil
 	}
 	o := clusterwatch.Options{
-		Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Interval: c.Backup.Interval.Std(), Log: d.log,
+		Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Interval: c.Backup.Interval.Std(), Clock: d.clock, Log: d.log,
 		Identity: func() (cluster, directory string) {
 			meta := d.metaProperties()
 			return meta["cluster.id"], d.volume.Owner.Identity().ID + "/" + meta["directory.id"]
@@ -80,6 +80,9 @@ func (r *statusReporter) kafkaStatus() *admin.KafkaConnection {
 		return nil
 	}
 	s := r.kafka.Status()
+	if !s.Captured.IsZero() { // readers compute its age with this machine's clock
+		s.Captured = s.Captured.Add(time.Since(r.volume.Clock.Now()).Round(time.Second))
+	}
 	return &admin.KafkaConnection{
 		BootstrapServers: r.settings.initial.Kafka.BootstrapServers, IntervalSeconds: r.settings.initial.Backup.Interval.Std().Seconds(),
 		Captured: s.Captured, Saved: s.Saved, Topics: int64(s.Topics), Groups: int64(s.Groups),

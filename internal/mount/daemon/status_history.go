@@ -38,7 +38,7 @@ func (r *statusReporter) addHistory(s *admin.Status) {
 	if r.kafka != nil {
 		f.watcher = r.kafka.Status()
 	}
-	f.addTo(s, r.settings.current(), time.Now())
+	f.addTo(s, r.settings.current(), r.volume.Clock.Now())
 }
 
 func (f historyFacts) addTo(s *admin.Status, c *config.Config, now time.Time) {

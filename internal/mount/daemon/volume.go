@@ -101,6 +101,7 @@ func (d *daemon) volumeOptions() segments.Options {
 		DeletePending:    c.Retention.DeletePendingPerPartition,
 		KeepDeleted:      keepDeleted(c),
 		Compaction:       d.rules.Compaction,
+		Clock:            d.clock,
 		Log:              d.log,
 		Metrics:          d.metrics.Tier,
 		Step:             d.step,

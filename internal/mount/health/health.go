@@ -70,6 +70,7 @@ var rules = []rule{
 	{"startup-needs-store", admin.SeverityWarning, startupNeedsStore},
 	{"housekeeping-fails", admin.SeverityWarning, housekeepingFails},
 	{"needs-attention", admin.SeverityWarning, needsAttention},
+	{"clock-wrong", admin.SeverityWarning, clockWrong},
 	{"backup-behind", admin.SeverityWarning, backupBehind},
 	{"backup-fails", admin.SeverityWarning, backupFails},
 	{"backup-incomplete", admin.SeverityWarning, backupIncomplete},

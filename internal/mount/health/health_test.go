@@ -84,6 +84,7 @@ var problemCases = map[string]struct {
 	"sys-read-only": {func(s *admin.Status) {
 		s.Host.SysReadOnly = true
 	}, "write-back|read-ahead|--privileged|remount,rw"},
+	"clock-wrong": {func(s *admin.Status) { s.Host.ClockSkewSeconds = -7200.2 }, "2h0m0s behind the store's|timedatectl"},
 	"backup-behind": {func(s *admin.Status) {
 		s.Backup = &admin.Backup{State: "on", IntervalSeconds: 60, AgeSeconds: 600, Oldest: "orders-0", Error: "too large"}
 	}, "orders-0|10m0s|too large"},

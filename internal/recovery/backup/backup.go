@@ -11,7 +11,7 @@
 //
 // The store never has an index that refers to a missing pack: a pack is stored before the first
 // index that has it, and deleted a grace period after an index without it was stored. The backup
-// keeps no state on the local disk other than a flag, and resumes from the stored index.
+// keeps no state on the local disk other than a flag and its age, and resumes from the stored index.
 package backup
 
 import (
@@ -22,7 +22,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -41,6 +43,8 @@ type Options struct {
 	Unsaved <-chan struct{}
 	// Points is nil without a connection to Kafka. The rounds are then simply an interval apart.
 	Points *Points
+	// Backlog keeps the age across restarts. It may be nil.
+	Backlog *backing.BacklogFile
 	// Disabled makes the backup delete the tails that an earlier mount has stored. It first gives the
 	// other replicas the time to upload those records.
 	Disabled bool
@@ -56,7 +60,9 @@ type Options struct {
 	// PUT. 0 means [DefaultMinSavings].
 	MinSavings int64
 	Now        func() time.Time // nil means time.Now
-	Log        *slog.Logger     // may be nil
+	// Clock dates the index and the removals, and decides when those expire. If it is nil, Now does.
+	Clock *clock.Clock
+	Log   *slog.Logger // may be nil
 }
 
 // DefaultMinSavings is the default of [Options.MinSavings].
@@ -107,7 +113,11 @@ func New(o Options) *Backup {
 	o.MaxPack = cmp.Or(o.MaxPack, 1<<30)
 	o.MinRound = cmp.Or(o.MinRound, 1<<30)
 	o.MinSavings = cmp.Or(o.MinSavings, DefaultMinSavings)
-	return &Backup{opt: o, mergeBudget: o.MinRound, progress: progress{logs: map[string]*marks{}}}
+	b := &Backup{opt: o, mergeBudget: o.MinRound, progress: progress{logs: map[string]*marks{}}}
+	if o.Backlog != nil && !o.Disabled {
+		b.progress.inherited = o.Backlog.Read()
+	}
+	return b
 }
 
 // Status returns the current status. Its age continues to grow while a round hangs.
@@ -115,9 +125,9 @@ func (b *Backup) Status() Status {
 	b.mu.Lock()
 	s := b.status
 	b.mu.Unlock()
-	if since, name := b.progress.oldest(); name != "" {
-		s.Age = max(0, b.opt.Now().Sub(since))
-		s.Oldest = name
+	if oldest := b.progress.oldest(); oldest.Partition != "" {
+		s.Age = max(0, b.opt.Now().Sub(oldest.Since))
+		s.Oldest = oldest.Partition
 	}
 	return s
 }
@@ -193,6 +203,17 @@ func (b *Backup) watch(ctx context.Context) {
 		if watermarks, err := b.opt.Volume.Watermarks(); err == nil { // the next round reports an error
 			b.progress.observe(watermarks, b.opt.Now())
 		}
+		b.saveBacklog()
+	}
+}
+
+// saveBacklog lets the next daemon continue the age.
+func (b *Backup) saveBacklog() {
+	if b.opt.Backlog == nil {
+		return
+	}
+	if err := b.opt.Backlog.Update(b.progress.oldest); err != nil {
+		b.opt.Log.Debug("cannot save the backup's age; a restart would reset it", "err", err)
 	}
 }
 
@@ -200,6 +221,7 @@ func (b *Backup) watch(ctx context.Context) {
 func (b *Backup) run(ctx context.Context, r *round) error {
 	r.Backup = b
 	err := r.run(ctx)
+	b.saveBacklog()
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return err
 	}

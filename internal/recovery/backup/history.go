@@ -126,7 +126,7 @@ const startMarks = 24
 // needs few marks.
 func (r *round) markTime(name string) time.Time {
 	step := r.period(name) / startMarks
-	return r.now.Truncate(step).Add(step)
+	return r.latest.Truncate(step).Add(step)
 }
 
 // markStarts records when DeleteRecords has moved a log start offset within the tail.
@@ -159,7 +159,7 @@ func (r *round) markStarts() {
 func (r *round) expireHistory() {
 	r.state.history = slices.DeleteFunc(r.state.history, func(one *removal) bool {
 		r.setUntil(one)
-		ended := !one.until.After(one.Removed) || !one.until.After(r.now)
+		ended := !one.until.After(one.Removed) || !one.until.After(r.earliest)
 		rep := r.state.replicas[one.key()]
 		if rep == nil || one.Start == 0 {
 			return ended || one.isEmpty()

@@ -1,10 +1,13 @@
 package backup
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // progress tracks when the backup first saw each committed record, by its own clock. The records'
@@ -12,6 +15,11 @@ import (
 type progress struct {
 	mu   sync.Mutex
 	logs map[string]*marks // by partition name
+
+	// inherited is the backlog that an earlier daemon has left. It dates the records that this one has
+	// seen in its first round, at the time first.
+	inherited backing.Backlog
+	first     time.Time
 }
 
 // marks is the progress of one partition.
@@ -70,6 +78,7 @@ func (m *marks) lower(watermark uint64) {
 func (p *progress) track(logs []Log, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.first = cmp.Or(p.first, now)
 	known := make(map[string]bool, len(logs))
 	for _, l := range logs {
 		if l.Off {
@@ -128,19 +137,29 @@ func (p *progress) watermarkAt(name string, t time.Time) uint64 {
 }
 
 // oldest returns when the oldest record that is not stored was first seen, and its partition. The
-// name is empty if there is no such record.
-func (p *progress) oldest() (since time.Time, name string) {
+// result is zero if there is no such record.
+func (p *progress) oldest() (b backing.Backlog) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for one, m := range p.logs {
+	if p.first.IsZero() {
+		return p.inherited
+	}
+
+	for name, m := range p.logs {
 		i := slices.IndexFunc(m.list, func(k mark) bool { return k.next > m.stored })
 		if i < 0 {
 			continue
 		}
-		if at := m.list[i].at; name == "" || at.Before(since) || (at.Equal(since) && one < name) {
-			since = at
-			name = one
+		at := m.list[i].at
+		if at.Equal(p.first) && p.inherited.Partition != "" {
+			if name == p.inherited.Partition {
+				return p.inherited
+			}
+			at = p.inherited.Since
+		}
+		if b.Partition == "" || at.Before(b.Since) || (at.Equal(b.Since) && name < b.Partition) {
+			b = backing.Backlog{Since: at, Partition: name}
 		}
 	}
-	return since, name
+	return b
 }

@@ -23,7 +23,9 @@ type round struct {
 	last  bool      // the volume is unmounted
 	due   time.Time // when the next round begins, by the real clock; zero if that is unknown
 
-	now time.Time
+	now time.Time // for times that stay in memory
+	// These are the readings of [Options.Clock] at now, for times that are stored.
+	date, latest, earliest time.Time
 	// old is the time before which a record is overdue if it is in no store. The first replica has had
 	// a round for it since. A replica that steps in then uploads it within three intervals of its
 	// commit.
@@ -42,7 +44,7 @@ func (r *round) run(ctx context.Context) error {
 		return err
 	}
 	notReady := r.opt.Volume.Prepare(ctx)
-	r.now = r.opt.Now() // first, so that the index never lists a replica that was removed before its time
+	r.readClocks() // first, so that the index never lists a replica that was removed before its time
 	logs, err := r.opt.Volume.Logs()
 	if err != nil {
 		return err
@@ -61,7 +63,7 @@ func (r *round) run(ctx context.Context) error {
 			return err
 		}
 	}
-	added := r.state.follow(logs, r.now)
+	added := r.state.follow(logs, r.latest)
 	r.markStarts()
 	r.expireHistory()
 	r.state.expireReplaced(r.now)
@@ -82,6 +84,14 @@ func (r *round) run(ctx context.Context) error {
 		return r.problem()
 	}
 	return cmp.Or(r.problem(), listing, r.deleteUnused(ctx), r.mergePieces(ctx))
+}
+
+func (r *round) readClocks() {
+	r.now = r.opt.Now()
+	r.date, r.latest, r.earliest = r.now, r.now, r.now
+	if c := r.opt.Clock; c != nil {
+		r.date, r.latest, r.earliest = c.Now(), c.Latest(), c.Earliest()
+	}
 }
 
 // fail notes an error that concerns one partition.
@@ -136,13 +146,14 @@ func (r *round) expireRemoved() {
 		}
 		others := s.peers.coverage(rep)
 		listed, _ := s.peers.lastListed(rep)
-		covered := listed.After(rep.Removed.Add(2*r.opt.Interval)) &&
+		listedLater := r.now.Sub(listed) < r.latest.Sub(rep.Removed.Add(2*r.opt.Interval))
+		covered := listedLater &&
 			!slices.ContainsFunc(rep.Pieces, func(p tail.Piece) bool { return !others.covers(span{p.From, p.Next}) })
 		moved := rep.handedOver(covered, r.now)
 		if moved && r.period(rep.Name) > 0 {
 			r.keepDeletedPieces(rep)
 		}
-		expired := r.now.Sub(rep.Removed) >= max(r.opt.KeepDeleted, handoverRounds*r.opt.Interval)
+		expired := r.earliest.Sub(rep.Removed) >= max(r.opt.KeepDeleted, handoverRounds*r.opt.Interval)
 		if moved || (expired && !covered) {
 			delete(s.replicas, key)
 		}
@@ -318,6 +329,7 @@ func (r *round) writeIndex(ctx context.Context, writer tail.State) error {
 		if err := r.confirmOwner(ctx); err != nil {
 			return err
 		}
+		x.Written = r.date
 		x.Summary = r.writeSummary(ctx, x)
 		s.uncertain = true
 		if err := s.at.WriteIndex(ctx, r.opt.Store, x); err != nil {

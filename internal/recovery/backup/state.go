@@ -124,7 +124,7 @@ func compareEntries(a, b tail.Partition) int {
 // index returns the index that describes the state.
 func (s *state) index(writer tail.State, now time.Time) *tail.Index {
 	x := &tail.Index{
-		Volume: s.id.ID, Cluster: s.id.Cluster, Node: s.id.Node, Clone: s.id.Clone, State: writer, Written: now,
+		Volume: s.id.ID, Cluster: s.id.Cluster, Node: s.id.Node, Clone: s.id.Clone, State: writer,
 		Packs: map[tail.PackID]int64{},
 	}
 	for _, r := range s.sorted() {

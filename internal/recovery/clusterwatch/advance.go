@@ -146,7 +146,8 @@ func (t *transition) missingTopics() {
 			topic.ACLs = t.previous.TopicACLs(&topic)
 			topic.Deleted = t.at
 		}
-		if topic.Deleted.IsZero() || t.at.Sub(topic.Deleted) < t.keepDeleted {
+		isKept := t.keepDeleted > 0 && t.earliest.Sub(topic.Deleted) < t.keepDeleted
+		if topic.Deleted.IsZero() || isKept {
 			t.next.Topics = append(t.next.Topics, topic)
 			t.frozen[topic.ID] = true
 		}

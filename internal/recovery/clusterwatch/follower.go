@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
@@ -41,7 +42,7 @@ func (w *Watcher) chooseRole(ctx context.Context, current *clusterstate.State) *
 	if l.Volume == b.Volume() {
 		return nil
 	}
-	valid := changed || time.Since(l.Written).Abs() < l.Timeout
+	valid := changed || w.opt.Clock.Now().Sub(l.Written).Abs() < l.Timeout
 	// The writer decides how long the state and the points keep a deleted topic, and the history.
 	follows := valid && l.KeepDeleted >= b.KeepDeleted && l.History >= b.History()
 	if !l.Saved.Equal(w.copied) && (!follows || w.copyIsDue(l)) {
@@ -82,7 +83,7 @@ func (w *Watcher) copyIsDue(l *clusterstate.Lease) bool {
 		return false
 	}
 	topics, _ := knownNames(w.state)
-	return len(topics) != l.Topics || l.Saved.Sub(w.state.Captured) >= clusterstate.RefreshIntervals*w.opt.Interval
+	return len(topics) != l.Topics || l.Saved.Sub(w.state.Captured).Abs() >= clusterstate.RefreshIntervals*w.opt.Interval
 }
 
 // copyState continues the state that the lease's volume has saved. Unless the lease is valid, that
@@ -103,14 +104,15 @@ func (w *Watcher) copyState(ctx context.Context, l *clusterstate.Lease, current 
 	other.Directory = current.Directory
 	own := predecessor(w.state, other)
 	newer, older := other, own
-	if own.Captured.After(other.Captured) {
+	isMisdated := own.Captured.Sub(w.opt.Clock.Now()) > clock.Tolerance
+	if own.Captured.After(other.Captured) && !isMisdated {
 		newer, older = own, other
 	}
 	// The older state contributes only deleted topics. Any other topic would return after it has
 	// expired from the newer state.
 	deleted := *older
 	deleted.Topics = slices.DeleteFunc(slices.Clone(older.Topics), func(t clusterstate.Topic) bool {
-		return t.Deleted.IsZero() || time.Since(t.Deleted) >= b.KeepDeleted
+		return t.Deleted.IsZero() || w.opt.Clock.Earliest().Sub(t.Deleted) >= b.KeepDeleted
 	})
 	w.state = clusterstate.Merge(newer, &deleted)
 	w.state.Earlier = own.Earlier

@@ -35,6 +35,7 @@ var errOtherCluster = errors.New("kafka.bootstrap_servers leads to another clust
 type reading struct {
 	cluster, directory string
 	at                 time.Time // when the capture began
+	earliest           time.Time // the same, by the clock that is furthest behind
 
 	before, after listing
 	configs       map[string]topicConfigs // by topic name

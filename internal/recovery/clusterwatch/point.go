@@ -181,14 +181,14 @@ type finished struct {
 }
 
 // finish is step 5. It lists the topics once more, because ListOffsets identifies a topic by name.
-func (d *draft) finish(ctx context.Context, c *capture) (*finished, error) {
+func (d *draft) finish(ctx context.Context, c *capture, now func() time.Time) (*finished, error) {
 	ends := c.listOffsets(ctx, highWatermark, d.readable())
 	after, err := c.listTopics(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
 	f := &finished{
-		Point:  &clusterstate.Point{State: d.pointState(), Ended: time.Now().UTC(), Logs: map[string][]clusterstate.Log{}},
+		Point:  &clusterstate.Point{State: d.pointState(), Ended: now().UTC(), Logs: map[string][]clusterstate.Log{}},
 		unread: map[string]error{},
 	}
 	f.Bootstrap = after.bootstrap

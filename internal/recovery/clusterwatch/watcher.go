@@ -23,6 +23,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/summary"
@@ -41,6 +42,7 @@ type Options struct {
 	LocalTopics func() []string
 	// Backup is nil if backups are off. The watcher then reads only topics and their settings.
 	Backup *Backup
+	Clock  *clock.Clock // dates the states and the points, and decides when they expire; may be nil
 	Log    *slog.Logger
 }
 
@@ -139,7 +141,8 @@ func (w *Watcher) untilNextRound() time.Duration {
 	if w.opt.Backup == nil || w.followed.Load() != nil {
 		return w.opt.Interval
 	}
-	return time.Until(intervalOf(time.Now(), w.opt.Interval).Add(w.opt.Interval))
+	now := time.Now()
+	return intervalOf(now, w.opt.Interval).Add(w.opt.Interval).Sub(now)
 }
 
 // intervalOf returns the multiple of the interval that a time belongs to. A timer can fire slightly
@@ -202,7 +205,7 @@ func (w *Watcher) connect(c *capture) (err error) {
 
 // capture reads as much of the state as the mount's role needs, and publishes it.
 func (w *Watcher) capture(ctx context.Context, c *capture) (err error) {
-	r := &reading{cluster: c.cluster, directory: c.directory, at: time.Now().UTC()}
+	r := &reading{cluster: c.cluster, directory: c.directory, at: w.opt.Clock.Now().UTC(), earliest: w.opt.Clock.Earliest()}
 	r.before, err = c.listTopics(ctx, nil)
 	if err != nil {
 		return err

@@ -78,7 +78,7 @@ func (w *Watcher) readPoint(ctx context.Context, c *capture) (_ *clusterstate.Po
 	if delay := w.draft.awaitTransactions(ctx, c, min(w.opt.Interval/4, maxTransactionWait)); delay != "" {
 		return nil, delay, true
 	}
-	f, err := w.draft.finish(ctx, c)
+	f, err := w.draft.finish(ctx, c, w.opt.Clock.Now)
 	w.draft = nil
 	if err != nil {
 		return nil, "the topics cannot be listed: " + err.Error(), false
@@ -93,7 +93,7 @@ func (w *Watcher) renewLease(ctx context.Context, c *capture, progress clusterst
 	b := w.opt.Backup
 	topics, groups := knownNames(w.state)
 	l := &clusterstate.Lease{
-		Volume: b.Volume(), Series: w.state.Series(), Written: time.Now().UTC(), Timeout: 2 * (w.opt.Interval + time.Since(c.began)),
+		Volume: b.Volume(), Series: w.state.Series(), Written: w.opt.Clock.Now().UTC(), Timeout: 2 * (w.opt.Interval + time.Since(c.began)),
 		Topics: len(topics), Groups: len(groups), Progress: progress, KeepDeleted: b.KeepDeleted, History: b.History(),
 	}
 	if stored := w.saver.stored.Load(); stored != nil {
@@ -113,15 +113,14 @@ func (w *Watcher) expirePoints(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	now := time.Now()
-	keys := expired(points, w.state, now, w.opt.Interval, b.History(), max(minMaxAge, b.KeepDeleted))
+	keys := expired(points, w.state, w.opt.Clock.Earliest(), w.opt.Interval, b.History(), max(minMaxAge, b.KeepDeleted))
 	if len(keys) > 0 {
 		if err := b.Store.Delete(ctx, keys...); err != nil {
 			return fmt.Errorf("delete the expired recovery points: %w", err)
 		}
 	}
 	if pages := len(points)/listPage + 1; pages > 1 {
-		w.expiryDue = now.Add(time.Duration(pages) * w.opt.Interval)
+		w.expiryDue = time.Now().Add(time.Duration(pages) * w.opt.Interval)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -45,8 +46,8 @@ func (o Options) progress(step string, done, total int64) {
 	}
 }
 
-// open returns the catalog, and the time by the store's clock. With read-only credentials that is
-// this machine's time.
+// open returns the catalog, and the time by the store's clock or this machine's, whichever is earlier.
+// With read-only credentials it is this machine's time.
 func (o Options) open(ctx context.Context) (*catalog.Catalog, time.Time, error) {
 	now, err := objstore.Clock(ctx, o.Store, o.Prefix)
 	if errors.Is(err, objstore.ErrAuth) {
@@ -56,6 +57,8 @@ func (o Options) open(ctx context.Context) (*catalog.Catalog, time.Time, error) 
 	if err != nil {
 		return nil, now, fmt.Errorf("read the store's clock: %w", err)
 	}
+	now = clock.NotAfter(now, time.Now())
+
 	c, err := catalog.Open(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix, Now: now})
 	return c, now, err
 }

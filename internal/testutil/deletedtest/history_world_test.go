@@ -72,6 +72,7 @@ func (b *broker) newBackup(store objstore.Store) *backup.Backup {
 			KeepsHistory: func(topic string) bool { return b.historyOf(topic) > 0 },
 		},
 		Store: store, Interval: time.Minute, KeepDeleted: b.keep, History: b.historyOf, Unsaved: b.volume.Parts().Removals.Unsaved(),
+		Clock: b.volume.Parts().Clock,
 	})
 }
 

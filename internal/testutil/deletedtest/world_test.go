@@ -25,6 +25,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
+	"github.com/tierfs/tierfs/internal/testutil/clocktest"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -156,6 +157,8 @@ type broker struct {
 	backup    *backup.Backup // nil without tails
 	stop      func()
 
+	machine *clocktest.Machine // nil unless the clock can be wrong
+
 	active, end uint64 // the base offset of the last segment, and the log end offset
 }
 
@@ -236,6 +239,9 @@ func (b *broker) mount() {
 		store = keyring.With(store, b.mountKeys)
 	}
 	o := segments.Options{Root: b.root, Store: store, Prefix: prefix, Name: b.name, DeleteGrace: gracePeriod, KeepDeleted: b.keep, Step: b.step}
+	if b.machine != nil {
+		o.Clock = b.machine.NewClock()
+	}
 	if b.shares {
 		o.Share = membership.Sharing{Group: cluster, Prefix: prefix, Wait: time.Second}
 	}

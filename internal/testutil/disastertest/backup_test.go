@@ -19,6 +19,7 @@ const (
 func (b *broker) newBackup() *backup.Backup {
 	volume := &backup.Tiered{Volume: b.volume.Parts(), Root: b.root, Prefix: b.prefix, Manifests: b.manifests, ManifestTimeout: backupInterval / 4}
 	options := backup.Options{Volume: volume, Store: b.store(), Interval: backupInterval, KeepDeleted: keepDeleted, Log: b.w.logger(b.name)}
+	options.Clock = b.volume.Parts().Clock
 	if b.w.period > 0 {
 		volume.KeepsHistory = func(string) bool { return true }
 		options.History = b.w.periodOf

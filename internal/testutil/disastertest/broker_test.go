@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/testutil/clocktest"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -47,6 +48,8 @@ type broker struct {
 	shares  bool
 	evicts  bool
 	clone   bool // a rehearsal, a copied disk or a broker with an attached topic, which is not part of the cluster
+
+	machine clocktest.Machine
 
 	compacts bool // all its topics are compacted
 
@@ -123,7 +126,9 @@ func (b *broker) open() {
 		Root: m.root, Layout: "kafka", Store: b.store(), Cache: m.cache, Prefix: b.prefix, Name: b.name,
 		Location:    location(b.prefix),
 		DeleteGrace: cmp.Or(w.deleteGrace, deleteGrace), FetchTimeout: fetchTimeout, Log: w.logger(b.name),
+		Clock: b.machine.NewClock(),
 	}
+	w.clocks.startedAhead = w.clocks.startedAhead || b.machine.Ahead() > 0
 	if w.period > 0 {
 		options.History = w.periodOf
 		options.Compaction = func(string, string) retention.Compaction { return retention.Compaction{Upload: true} }

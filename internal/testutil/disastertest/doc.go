@@ -18,6 +18,8 @@
 //
 // In others, the PUTs of segments and packs finish or fail out of order (reorder_test.go).
 //
+// In half of all seeds, the clocks of brokers are wrong at times, by up to 20 years (clock_test.go).
+//
 // The oracle excuses only what no reader of the bucket could know, such as an election that never
 // reached the store. It decides that from its own ledger of the writes to the store.
 //

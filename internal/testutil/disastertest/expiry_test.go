@@ -22,6 +22,7 @@ func (w *world) outlive(period time.Duration) {
 		return
 	}
 	for _, b := range w.brokers {
+		w.setClock(b, 0)
 		switch {
 		case b.ended():
 			w.loseDisk(b)
@@ -37,6 +38,9 @@ func (w *world) outlive(period time.Duration) {
 		if b.ended() {
 			w.collectVolume(b)
 		}
+	}
+	if w.clocks.startedAhead {
+		return
 	}
 	w.judgeExpired(w.bucket.ledger())
 

@@ -137,6 +137,8 @@ type world struct {
 	names    []string  // of the partitions; nil for one or two short names
 	oneTopic bool      // the partitions belong to one topic, which is never deleted
 
+	clocks wrongClocks
+
 	reordering *reordering // nil if every PUT succeeds at once
 
 	deleteGrace time.Duration // 0 for the model's default
@@ -159,7 +161,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 		t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir(), began: time.Now(), prefix: "prod",
 		bucket: &bucket{store: sim.New(sim.Options{}), objects: map[string]*object{}, batches: map[string]*batch{}},
 
-		scheduler: startScheduler(seed),
+		scheduler: startScheduler(seed), clocks: newWrongClocks(seed),
 	}
 }
 

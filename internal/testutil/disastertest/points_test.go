@@ -46,8 +46,9 @@ func (w *world) writePoint() {
 	if len(writers) == 0 || (last != nil && (last.time.Equal(now.time) || (maps.Equal(last.logs, now.logs) && time.Since(last.time) < pointInterval))) {
 		return
 	}
-	state := &clusterstate.State{Cluster: clusterID, Captured: now.time}
-	stored := &clusterstate.Point{State: state, Ended: now.time, Logs: map[string][]clusterstate.Log{}}
+	date := writers[0].pointDate()
+	state := &clusterstate.State{Cluster: clusterID, Captured: date}
+	stored := &clusterstate.Point{State: state, Ended: date, Logs: map[string][]clusterstate.Log{}}
 	for p, l := range now.logs {
 		settings := map[string]string{"cleanup.policy": "delete"}
 		if l.compacted {

@@ -76,6 +76,7 @@ func (w *world) apply(events []event) {
 	if w.settings != nil {
 		w.settings.change()
 	}
+	w.stepClock()
 	pick(w, weighted)()
 	w.settle()
 	if w.chance(70) { // the others share an instant with the next event

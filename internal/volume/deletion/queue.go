@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/marker"
@@ -21,6 +22,9 @@ type Tombstone struct {
 	Record marker.Marker
 	// Due is the end of the grace period, or the time of the next attempt.
 	Due time.Time
+
+	// loaded is when Load has found the file, or zero. graceEnd follows from its change time.
+	loaded, graceEnd time.Time
 
 	inode   handle.Handle // of an unlinked segment that a previous daemon may have left open
 	blocked bool          // by a missing or quarantined segment; see [Queue.Unblock]
@@ -39,6 +43,8 @@ type QueueOptions struct {
 	Dir int
 	// Grace is how long an object outlives its segment.
 	Grace time.Duration
+	// Clock confirms the grace periods that began before [Queue.Load]. It may be nil.
+	Clock *clock.Clock
 	// Step runs a durable step on the local disk. It may run the step again after ENOSPC.
 	Step backing.StepFunc
 	Log  *slog.Logger
@@ -134,6 +140,7 @@ func (q *Queue) Due(now time.Time, limit int) (due []Tombstone, next time.Time) 
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, t := range q.tombstones {
+		q.awaitClocks(t, now)
 		switch {
 		case t.suspended:
 		case t.Due.After(now):

@@ -2,6 +2,7 @@ package deletion
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -14,7 +15,8 @@ import (
 )
 
 // Load queues the tombstones on disk. Each grace period continues from the file's change time. A
-// clock jump can restart a grace period, but cannot make it end more than one period from now.
+// clock jump can restart a grace period, but cannot make it end more than one period from now. It
+// cannot shorten one either; see [Queue.awaitClocks].
 //
 // A tombstone that contains a marker may be the inode of a remote segment that the broker unlinked
 // and still has open. Load calls found for each such inode.
@@ -36,8 +38,10 @@ func (q *Queue) Load(found func(inode handle.Handle, rec marker.Marker)) error {
 		if err := sys.Stat(dir, name, &st); err != nil {
 			return err
 		}
-		age := now.Sub(time.Unix(st.Ctim.Unix()))
+		changed := time.Unix(st.Ctim.Unix())
+		age := now.Sub(changed)
 		t := Tombstone{name: name, Record: rec, Due: now.Add(gracePeriod - min(max(age, 0), gracePeriod)), uncertain: true}
+		t.graceEnd, t.loaded = changed.Add(gracePeriod), now
 		if rec, err := marker.Read(dir, name); err == nil {
 			if inode, err := handle.At(dir, name); err == nil {
 				t.Record = rec
@@ -48,6 +52,16 @@ func (q *Queue) Load(found func(inode handle.Handle, rec marker.Marker)) error {
 		q.put(t)
 	}
 	return nil
+}
+
+// awaitClocks postpones a loaded tombstone that is due until all clocks have reached the end of its
+// grace period, or a whole period has passed since it was loaded. The caller holds q.mu.
+func (q *Queue) awaitClocks(t *Tombstone, now time.Time) {
+	limit := t.loaded.Add(q.opt.Grace)
+	needsCheck := q.opt.Clock != nil && !t.Due.After(now) && now.Before(limit)
+	if needsCheck && q.opt.Clock.Earliest().Before(t.graceEnd) {
+		t.Due = slices.MinFunc([]time.Time{q.opt.Clock.Deadline(t.graceEnd), limit}, time.Time.Compare)
+	}
 }
 
 // MoveMarker runs [MoveMarker] as the durable step with this name, and queues the tombstone.

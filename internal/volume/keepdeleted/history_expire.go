@@ -25,7 +25,7 @@ func nextExpiry(m *storefmt.FinalManifest) time.Time {
 // expireSegments releases the removed segments whose period is over.
 func (p *pass) expireSegments(ctx context.Context, e *entry) error {
 	old := e.manifest
-	now := time.Now()
+	now := p.opt.Clock.Earliest()
 	if old.History == nil || old.History.Cleaned || now.Before(nextExpiry(old)) {
 		return nil
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -51,6 +52,7 @@ type Options struct {
 	Prefix, SharePrefix string
 	Volume              Volume
 	Queue               *deletion.Queue
+	Clock               *clock.Clock // may be nil
 	// Step runs a durable step on the local disk, and Point a request between two crash points.
 	Step, Point backing.StepFunc
 	Log         *slog.Logger
@@ -225,7 +227,7 @@ func (k *Keeper) stamp(m *storefmt.FinalManifest, period time.Duration) {
 	id := k.opt.Volume.Identity()
 	m.Volume = id.ID
 	m.Home = storefmt.JoinKey(k.opt.Prefix, id.Name)
-	m.Removed = time.Now().Round(0) // without the monotonic reading, as after a restart
+	m.Removed = k.opt.Clock.Latest().Round(0) // without the monotonic reading, as after a restart
 	m.Until = m.Removed.Add(period)
 	m.Manifest.Written = m.Removed
 }

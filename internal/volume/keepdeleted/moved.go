@@ -46,7 +46,7 @@ func (k *Keeper) nextCheck() (next time.Time) {
 // findMoved searches the catalog for replicas that have moved, if a search is due. It returns when
 // the next one is due.
 func (p *pass) findMoved(ctx context.Context) (next time.Time, err error) {
-	began := time.Now()
+	began := p.opt.Clock.Earliest()
 	if next = p.nextCheck(); next.IsZero() || began.Before(next) {
 		return next, nil
 	}
@@ -95,7 +95,7 @@ func scopeOf(entries []*entry) catalog.Scope {
 // replica had moved. The new replica may have deleted them before it could upload them.
 func (k *Keeper) needsHistory(m *storefmt.FinalManifest) bool {
 	topic := catalog.TopicOf(m.Manifest.Path)
-	return k.KeepsHistory(topic) && time.Since(m.Removed) < firstCheck+k.opt.History(topic)
+	return k.KeepsHistory(topic) && k.opt.Clock.Earliest().Sub(m.Removed) < firstCheck+k.opt.History(topic)
 }
 
 // markMoved records that a replica has moved, and releases its uploads if the remaining replicas

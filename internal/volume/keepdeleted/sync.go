@@ -49,7 +49,10 @@ func (k *Keeper) Sync(ctx context.Context) (next time.Time, err error) {
 			next = due
 		}
 	}
-	return next, nil
+	if next.IsZero() {
+		return next, nil
+	}
+	return k.opt.Clock.Deadline(next), nil
 }
 
 // Drain prepares the decommissioning of the volume, and deletes the history and the manifests that
@@ -149,7 +152,7 @@ func (p *pass) sync(ctx context.Context, e *entry) error {
 	switch {
 	case !p.owns(&m):
 		return p.forget(e)
-	case period == 0 || !time.Now().Before(m.Until):
+	case period == 0 || !p.opt.Clock.Earliest().Before(m.Until):
 		return p.expire(ctx, e)
 	case !m.Until.Equal(e.manifest.Until):
 		e.saved, e.stored = false, false

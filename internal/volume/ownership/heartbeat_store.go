@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -24,6 +25,7 @@ type heartbeats struct {
 	state  func() state              // returns the mount's current state
 	point  backing.StepFunc
 	log    *slog.Logger
+	mount  *clock.Clock // may be nil
 
 	last  atomic.Pointer[time.Time] // nil if the next heartbeat is due at once
 	clock storeClock                // guarded by Manager.checking
@@ -43,6 +45,7 @@ func (h *heartbeats) put(ctx context.Context, unmounted bool) error {
 		if err := h.store.Put(ctx, h.key(s.Epoch), objstore.BytesBody(body), objstore.PutOptions{}); err != nil {
 			return err
 		}
+		h.compareClocks(ctx, h.key(s.Epoch), began)
 		if l := s.saved.Location; l != nil {
 			h.copy(ctx, l.Heartbeats, body)
 		}
@@ -53,6 +56,20 @@ func (h *heartbeats) put(ctx context.Context, unmounted bool) error {
 		}
 		return nil
 	})
+}
+
+// compareClocks tells the mount's clock the store's time of a heartbeat whose PUT began at a time.
+// After an error, the next heartbeat does so.
+func (h *heartbeats) compareClocks(ctx context.Context, key string, began time.Time) {
+	if h.mount == nil {
+		return
+	}
+	info, err := h.store.Head(ctx, key)
+	if err != nil {
+		h.log.Debug("cannot read the store's time of the heartbeat", "err", err)
+		return
+	}
+	h.mount.CompareWithStore(info.Modified, time.Since(began))
 }
 
 // copy writes a heartbeat to its keys under the volume's former prefixes.

@@ -33,6 +33,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
@@ -87,6 +88,9 @@ type Options struct {
 	// Takeover is set if this process continues the mount of an earlier daemon.
 	Takeover bool
 
+	// Clock learns the store's time from each heartbeat. It may be nil.
+	Clock *clock.Clock
+
 	// Step runs a durable step on the disk, and may use the space reserve. Point runs any other
 	// operation between its crash points.
 	Step, Point backing.StepFunc
@@ -125,7 +129,7 @@ func Open(opt Options) (*Manager, error) {
 		checking: make(chan struct{}, 1),
 		verdict:  errors.New("ownership has not been checked with the store yet"),
 	}
-	m.heartbeats = &heartbeats{store: opt.Store, prefix: opt.Location.Prefix, key: m.HeartbeatKey, state: m.snapshot, point: opt.Point, log: opt.Log}
+	m.heartbeats = &heartbeats{store: opt.Store, prefix: opt.Location.Prefix, key: m.HeartbeatKey, state: m.snapshot, point: opt.Point, log: opt.Log, mount: opt.Clock}
 	if err := m.loadIdentity(); err != nil {
 		return nil, err
 	}

@@ -23,6 +23,7 @@ import (
 // serving the volume.
 func Open(ctx context.Context, opt Options) (*Volume, error) {
 	v := newVolume(opt)
+	v.Clock = opt.Clock
 	var err error
 	v.Disk, err = disk.Open(disk.Options{
 		Root: opt.Root, Lock: opt.Lock, Partitions: v.Table.countPartitions, Hook: opt.Step, Log: v.log,
@@ -32,7 +33,7 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 		return nil, err
 	}
 	v.tables = &remote.Tables{StateDir: v.Disk.State, MayWrite: func() bool { return !v.Disk.Reserve.Full() }}
-	v.Deletions = deletion.NewQueue(deletion.QueueOptions{Dir: v.Disk.Tombstones, Grace: opt.DeleteGrace, Step: v.Disk.Step, Log: v.log})
+	v.Deletions = deletion.NewQueue(deletion.QueueOptions{Dir: v.Disk.Tombstones, Grace: opt.DeleteGrace, Clock: v.Clock, Step: v.Disk.Step, Log: v.log})
 	v.Deletions.Retain(v.compaction.retainsForManifest) // before the keeper, which takes its uploads over
 	v.unlinked = newUnlinkedFiles(v.Disk, v.Deletions, v.log)
 	v.Tracker = seed.NewTracker(v.Disk, v.seeded, v.log)
@@ -90,7 +91,7 @@ func (v *Volume) ownershipOptions() ownership.Options {
 	return ownership.Options{
 		Root: v.Disk.Root, StateDir: v.Disk.State, Volume: v.owned, Registry: v.registry,
 		Store: v.opt.Store, Unconditional: v.opt.Unconditional, Location: location, Name: v.opt.Name,
-		TakeOwnership: v.opt.TakeOwnership, Takeover: v.opt.Takeover,
+		TakeOwnership: v.opt.TakeOwnership, Takeover: v.opt.Takeover, Clock: v.Clock,
 		Step: v.Disk.Step, Point: v.Disk.Point, Log: v.log,
 	}
 }
@@ -102,7 +103,7 @@ func (v *Volume) openKeeper() (*keepdeleted.Keeper, error) {
 	}
 	return keepdeleted.Open(keepdeleted.Options{
 		Period: v.opt.KeepDeleted, History: v.opt.History, StateDir: v.Disk.State, Store: v.opt.Store, Prefix: v.opt.Prefix, SharePrefix: sharePrefix,
-		Queue: v.Deletions, Step: v.Disk.Step, Point: v.Disk.Point, Log: v.log,
+		Queue: v.Deletions, Clock: v.Clock, Step: v.Disk.Step, Point: v.Disk.Point, Log: v.log,
 		Volume: keepdeleted.Volume{
 			Identity: func() backing.Identity {
 				id := v.Owner.Identity()

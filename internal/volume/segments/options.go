@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
@@ -124,6 +125,9 @@ type Options struct {
 	// is unknown. The function is called often, with the segment table's lock held, and must not
 	// block. If it is nil, compacted partitions are not tiered. See [Partition.ApplyCompaction].
 	Compaction func(topic, topicID string) retention.Compaction
+
+	// Clock dates what the volume stores, and decides when it expires. It may be nil.
+	Clock *clock.Clock
 
 	Log     *slog.Logger
 	Metrics *metrics.Tier // may be nil

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -35,6 +36,7 @@ type Volume struct {
 	Sweeper    *Sweeper    // finds orphans
 
 	// These parts are in packages of their own.
+	Clock     *clock.Clock // may be nil
 	Disk      *disk.Disk
 	Owner     *ownership.Manager
 	Member    *membership.Member

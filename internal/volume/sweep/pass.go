@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/counting"
@@ -44,7 +45,8 @@ type Options struct {
 	Shared *Shared  // nil if the volume shares nothing
 
 	DeleteOrphans bool          // delete orphans
-	MinAge        time.Duration // of an orphan, by the store's clock
+	MinAge        time.Duration // of an orphan, by the store's clock and by Clock
+	Clock         *clock.Clock  // may be nil
 	Verify        bool          // count missing objects
 	RequestBudget int           // approximate limit on the requests of one pass
 
@@ -274,6 +276,8 @@ func (p *pass) collectGarbage(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read the store's clock: %w", err)
 	}
+	now = clock.NotAfter(now, p.Clock.Earliest())
+
 	if len(p.orphans) > 0 {
 		p.otherRequests += 2 // made by TombstoneOrphans
 		p.Orphans, err = p.Volume.TombstoneOrphans(ctx, p.orphans, now.Add(-p.MinAge))

@@ -135,14 +135,14 @@ func TestOrphans(t *testing.T) {
 	}
 }
 
-// The age of an orphan is measured by the store's clock, even if the local clock is a day behind or
-// ahead.
+// An orphan must be old enough by both clocks, of which one is a day ahead.
 func TestOrphansWithWrongClock(t *testing.T) {
 	for _, skew := range []time.Duration{-24 * time.Hour, 24 * time.Hour} {
 		w := newWorld(t, 1, 1)
 		w.opt.Store = sim.WithFaults(w.store, sim.Faults{Skew: skew})
-		want := w.orphan(w.incs[0], 200, w.opt.MinAge+time.Hour, ".log")
-		w.orphan(w.incs[0], 300, w.opt.MinAge-time.Hour, ".log")
+		minAge := w.opt.MinAge + max(skew, 0)
+		want := w.orphan(w.incs[0], 200, minAge+time.Hour, ".log")
+		w.orphan(w.incs[0], 300, minAge-time.Hour, ".log")
 		w.run("")
 		if len(w.tombstoned) != 1 || w.tombstoned[0].Record != want {
 			t.Errorf("the store's clock is %v ahead: tombstones for %v", skew, w.tombstoned)
