@@ -97,8 +97,11 @@ func TestChoiceOfThePoint(t *testing.T) {
 			p[0].Logs[usersID][0].End = 11
 			p[1].Logs[usersID][0].End = 11
 		}, want: []string{"left out users", "orders-1 at 18\n", "chosen without regard to users,"}},
-		{name: "stale point", options: Options{Selection: Selection{Topics: []string{"orders"}}}, change: func(s *lostCluster, _ []*clusterstate.Point) {
-			s.state.Captured = s.state.Captured.Add(time.Hour)
+		{name: "stale point", options: Options{Selection: Selection{Topics: []string{"orders"}}}, change: func(_ *lostCluster, points []*clusterstate.Point) {
+			for _, p := range points {
+				p.Ended = p.Ended.Add(-time.Hour)
+				p.State.Captured = p.Ended
+			}
 		}, want: []string{"the recovery point is 1h10m0s older than the saved state", "!holds"}},
 		{name: "point with a missing key", change: func(s *lostCluster, _ []*clusterstate.Point) {
 			encrypted := keyring.With(s.Bucket, keyring.Static{must(keyring.NewKey())})
