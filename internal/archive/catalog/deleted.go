@@ -120,7 +120,7 @@ func (set *replicaSet) findRemovals() {
 func (r *removal) states(dirs []*directory) []*report {
 	states := []*report{r.state}
 	for _, d := range dirs {
-		if d.state != nil && r.ended(d) && !d.at.written.Before(r.at) {
+		if d.state != nil && r.ended(d) && !d.at.date().Before(r.at) {
 			state := *d.state
 			state.start = max(state.start, d.logStart)
 			states = append(states, &state)
