@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -99,65 +101,96 @@ func lacksAddressSpace(dir string) bool {
 	return err == nil && strings.HasPrefix(string(statm), "0 ")
 }
 
-// inspectTimeout is how long the inspection of one process may take.
-const inspectTimeout = 5 * time.Second
+// An inspection fails after stalledChecks checks in a row without progress. Counting the checks
+// leaves out the time in which this process did not run.
+const (
+	checkInterval = 100 * time.Millisecond
+	stalledChecks = 50
+)
 
-// findLinks inspects the links of one process. Reading them may block if the process is stuck in
-// the kernel, for example on a hung disk. findLinks then returns an error after inspectTimeout, and
-// leaks its goroutine.
+// findLinks inspects the links of one process. That may take any time, because a process can have
+// 100,000 descriptors and mappings. A single step blocks only if the process is stuck in the kernel,
+// for example on a hung disk. findLinks then returns an error, and leaks its goroutine.
 func findLinks(proc string, pid int, links []string, wanted func(id inode, kind uint16) bool) (path string, ok bool, err error) {
+	var progress atomic.Bool
 	found := make(chan string, 1)
 	go func() {
-		for _, link := range links {
-			if path, ok := findLink(filepath.Join(proc, strconv.Itoa(pid), link), wanted); ok {
-				found <- path
+		defer close(found)
+		for link := range eachLink(filepath.Join(proc, strconv.Itoa(pid)), links) {
+			progress.Store(true)
+			if target, ok := matchLink(link, wanted); ok {
+				found <- target
 				return
 			}
 		}
-		close(found)
 	}()
-	timeout := time.NewTimer(inspectTimeout)
-	defer timeout.Stop()
-	select {
-	case path, ok = <-found:
-		return path, ok, nil
-	case <-timeout.C:
-		return "", false, fmt.Errorf("process %d (%s) is blocked in the kernel, so tierfs cannot list its open files; unblock the process, and try again", pid, Command(pid))
+
+	check := time.NewTicker(checkInterval)
+	defer check.Stop()
+	for stalled := 0; stalled < stalledChecks; stalled++ {
+		select {
+		case path, ok = <-found:
+			return path, ok, nil
+		case <-check.C:
+		}
+		if progress.Swap(false) {
+			stalled = 0
+		}
+	}
+	return "", false, fmt.Errorf("tierfs cannot list the open files of process %d (%s): /proc has not responded for %v; "+
+		"check whether that process waits for a hung disk or mount, and try again", pid, Command(pid), stalledChecks*checkInterval)
+}
+
+// eachLink yields the named links of the directory /proc/PID, and the entries of those names that are
+// directories of links.
+func eachLink(process string, names []string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, name := range names {
+			if !yieldLinks(filepath.Join(process, name), yield) {
+				return
+			}
+		}
 	}
 }
 
-// findLink inspects one link of /proc/PID, or all links in a directory there. A process that has
-// exited has no open files.
-func findLink(path string, wanted func(id inode, kind uint16) bool) (target string, ok bool) {
-	links := []string{path}
-	if isProcDir(path) {
-		entries, err := os.ReadDir(path)
+// yieldLinks yields one link, or all links in a directory, and returns false if yield does. It reads
+// a directory in batches, so that a long listing shows progress.
+func yieldLinks(path string, yield func(string) bool) bool {
+	if !isProcDir(filepath.Base(path)) {
+		return yield(path)
+	}
+	dir, err := os.Open(path)
+	if err != nil { // a process that has exited has no open files
+		return true
+	}
+	defer dir.Close()
+
+	for {
+		names, err := dir.Readdirnames(128)
+		for _, name := range names {
+			if !yield(filepath.Join(path, name)) {
+				return false
+			}
+		}
 		if err != nil {
-			return "", false
-		}
-		links = links[:0]
-		for _, e := range entries {
-			links = append(links, filepath.Join(path, e.Name()))
+			return true
 		}
 	}
-	for _, link := range links {
-		target, err := os.Readlink(link)
-		if err != nil || !strings.HasPrefix(target, "/") { // pipes and sockets
-			continue
-		}
-		if id, kind, err := statx(link, 0); err == nil && wanted(id, kind) {
-			return target, true
-		}
+}
+
+// matchLink returns the target of a link in /proc/PID, if that is a wanted inode.
+func matchLink(link string, wanted func(id inode, kind uint16) bool) (target string, ok bool) {
+	target, err := os.Readlink(link)
+	if err != nil || !strings.HasPrefix(target, "/") { // pipes and sockets
+		return "", false
 	}
-	return "", false
+	id, kind, err := statx(link, 0)
+	return target, err == nil && wanted(id, kind)
 }
 
 // isProcDir reports whether a name below /proc/PID is a directory of links. It decides by the name
 // alone, because cwd and root may lead into an unresponsive mount.
-func isProcDir(path string) bool {
-	base := filepath.Base(path)
-	return base == "fd" || base == "map_files"
-}
+func isProcDir(name string) bool { return name == "fd" || name == "map_files" }
 
 // Command returns the name of a process, for messages.
 func Command(pid int) string { return cmp.Or(sys.ThreadName(uint32(pid)), "unknown") }

@@ -1,11 +1,15 @@
 package openfiles
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
+	"time"
 )
 
 // newBackingDir creates a backing directory with one segment.
@@ -36,4 +40,49 @@ func TestScanSkipsKernelThreads(t *testing.T) {
 	if !ok || err != nil || u.PID != 5000002 {
 		t.Errorf("got %v, %v, %v", u, ok, err)
 	}
+}
+
+// procWithDescriptors returns a stand-in for /proc, whose only process has a file open n times.
+func procWithDescriptors(t *testing.T, n int) string {
+	t.Helper()
+	_, file := newBackingDir(t)
+	links := fstest.MapFS{}
+	for fd := range n {
+		links[fmt.Sprint("5000001/fd/", fd)] = &fstest.MapFile{Mode: fs.ModeSymlink, Data: []byte(file)}
+	}
+	proc := t.TempDir()
+	if err := os.CopyFS(proc, links); err != nil {
+		t.Fatal(err)
+	}
+	return proc
+}
+
+// On a busy machine, the inspection of a process with many files takes long, and still succeeds.
+func TestSlowInspectionSucceeds(t *testing.T) {
+	const descriptors = 200 // more than one batch
+	proc := procWithDescriptors(t, descriptors)
+	synctest.Test(t, func(t *testing.T) {
+		inspected := 0
+		_, ok, err := findProcess(proc, []string{"fd"}, func(inode, uint16) bool {
+			time.Sleep(time.Second)
+			inspected++
+			return false
+		})
+		if ok || err != nil || inspected != descriptors {
+			t.Errorf("got %v, %v after %d links", ok, err, inspected)
+		}
+	})
+}
+
+// A process that cannot be inspected may have the files open, so the scan fails and names it.
+func TestStalledInspectionFails(t *testing.T) {
+	proc := procWithDescriptors(t, 1)
+	synctest.Test(t, func(t *testing.T) {
+		unblock := make(chan bool)
+		defer close(unblock)
+		_, _, err := findProcess(proc, []string{"fd"}, func(inode, uint16) bool { return <-unblock })
+		if err == nil || !strings.Contains(err.Error(), "process 5000001") {
+			t.Errorf("got %v", err)
+		}
+	})
 }
