@@ -37,9 +37,11 @@ type Disk struct {
 	LowPercent  int `json:"low_percent"`
 	// UploadsFirst is set while the disk is so full that uploads do not yield to the broker.
 	UploadsFirst bool `json:"uploads_first,omitempty"`
-	// Full is set while the broker's writes fail, and FullWhy is their error.
+	// Full is set while the broker's writes fail for lack of space, and FullWhy is their error.
 	Full    bool   `json:"full"`
 	FullWhy string `json:"full_why,omitempty"`
+	// Failure is the error of a disk that rejects writes for another reason, such as an I/O error.
+	Failure string `json:"failure,omitempty"`
 }
 
 // UsedPercent returns the disk usage as df(1) computes it.

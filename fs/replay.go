@@ -201,6 +201,7 @@ func (f *fileSystem) sync(o *openFile, in *fuse.FsyncIn) error {
 		return errno
 	}
 	err := syncFD(o.fd, in.FsyncFlags)
+	f.volume.Disk.Synced(err)
 	if err != nil {
 		f.inodes.syncFailed(o.node, err)
 	}

@@ -42,7 +42,7 @@ func TestEmptyDisk(t *testing.T) {
 	s.replaceNamedDisk()
 
 	s.MustEach(func(r *rig.Rig) error { return r.Broker.Kill() })
-	s.awaitClusterStatus("broker 1: the mount is running, but its broker is not", "also on broker 2")
+	s.awaitClusterStatus("broker 1: no broker has the log directory open", "also on broker 2")
 }
 
 func wholeStatus(f *fixture.Node) (s admin.Status) {

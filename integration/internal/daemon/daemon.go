@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/mountinfo"
 )
 
 // busyTimeout is how long a daemon may keep retrying to unmount a busy mount. A child that another
@@ -154,7 +156,7 @@ func (d *Daemon) stop() error {
 	if err := d.process.Err(); err != nil {
 		return fmt.Errorf("tierfs mount ended with %w; its last lines:\n%s", err, d.output.Tail(20))
 	}
-	if mounted, err := Mounted(d.Mountpoint()); err != nil || mounted {
+	if mounted, err := d.mounted(); err != nil || mounted {
 		return errors.Join(err, fmt.Errorf("%s is still mounted after a clean stop", d.Mountpoint()))
 	}
 	return nil
@@ -180,7 +182,7 @@ func (d *Daemon) Close() error {
 		err = errors.Join(err, d.Kill())
 	}
 	for range 4 { // a mount may have been made over another one
-		mounted, checkErr := Mounted(d.Mountpoint())
+		mounted, checkErr := d.mounted()
 		if checkErr != nil || !mounted {
 			err = errors.Join(err, checkErr)
 			break
@@ -256,6 +258,13 @@ func (d *Daemon) command(args []string) *exec.Cmd {
 	cmd.Dir = d.options.Dir
 	cmd.Env = append(os.Environ(), d.options.Env...)
 	return cmd
+}
+
+// mounted reports whether a tierfs is at the mount point, which may also be that of a disk.
+func (d *Daemon) mounted() (bool, error) {
+	mounts, err := mountinfo.Mounts()
+	isOurs := func(m mountinfo.Mount) bool { return m.Point == d.Mountpoint() && m.Type == mountinfo.FSType }
+	return slices.ContainsFunc(mounts, isOurs), err
 }
 
 // Mounted reports whether the kernel's mount table has a mount at path.

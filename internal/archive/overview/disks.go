@@ -30,6 +30,28 @@ func (c *Cluster) compareDisks() {
 	}
 }
 
+// findOfflineDirs replaces broker-down for a volume whose broker has another log directory open.
+func (c *Cluster) findOfflineDirs() {
+	running := c.reporting()
+	for _, v := range running {
+		brokerUses := func(other *Volume) bool {
+			sibling := v.Node != "" && v.Node == other.Node && !v.sameLogDir(other)
+			// A mount cannot see its broker on a failed disk.
+			return sibling && !other.Summary.BrokerStopped && !other.has("disk-failed")
+		}
+		down := slices.IndexFunc(v.problems, func(p admin.Problem) bool { return p.Code == "broker-down" })
+		if down < 0 || !slices.ContainsFunc(running, brokerUses) {
+			continue
+		}
+
+		v.problems[down] = admin.Problem{
+			Code: "log-dir-offline", Severity: admin.SeverityWarning,
+			Problem: "the broker is running, but does not use the log directory of volume " + v.Name,
+			Cure:    "find the cause in the broker's log, fix it, and restart the broker",
+		}
+	}
+}
+
 // sameLogDir reports whether two volumes have one place in one broker. The several log directories
 // of a broker differ in their mount points and in their directory ids.
 func (v *Volume) sameLogDir(other *Volume) bool {

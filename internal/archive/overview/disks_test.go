@@ -102,3 +102,28 @@ func TestAllBrokersAreDown(t *testing.T) {
 		w.expect("0 ok; 1 warning broker-down")
 	})
 }
+
+// A broker that serves one of its log directories is not down.
+func TestOfflineLogDir(t *testing.T) {
+	failed := []admin.Problem{{Code: "disk-failed", Severity: admin.SeverityError}}
+	down := []admin.Problem{{Code: "broker-down", Severity: admin.SeverityWarning}}
+	for _, c := range []struct {
+		disks [2]summary.Summary
+		want  string
+	}{
+		{[2]summary.Summary{{}, {BrokerStopped: true}}, "3 ok; 3 warning log-dir-offline"},
+		{[2]summary.Summary{{}, {BrokerStopped: true, Problems: down}}, "3 ok; 3 warning log-dir-offline"},
+		{[2]summary.Summary{{}, {BrokerStopped: true, Problems: failed}}, "3 ok; 3 error disk-failed"},
+		{[2]summary.Summary{{BrokerStopped: true}, {BrokerStopped: true}}, "3 warning broker-down; 3 warning broker-down"},
+		{[2]summary.Summary{{BrokerStopped: true}, {Problems: failed}}, "3 warning broker-down; 3 error disk-failed"},
+	} {
+		inWorld(t, func(w *world) {
+			for i, name := range []string{"a", "b"} {
+				r, s := w.Replica(name, 3, 0), c.disks[i]
+				s.VolumeID, s.Epoch, s.Directory, s.Mountpoint, s.Version = r.Owner.Volume, r.Owner.Epoch, name, "/"+name, "0.4.0"
+				w.do(summary.Write(t.Context(), w.store, prefix, name, &s))
+			}
+			w.expect(c.want)
+		})
+	}
+}

@@ -24,6 +24,7 @@ func (c *Cluster) evaluate(now time.Time) {
 	}
 	c.adviseAttach()
 	c.compareDisks()
+	c.findOfflineDirs()
 	c.compareVersions()
 	c.compareBrokers()
 	slices.SortFunc(c.Volumes, func(a, b Volume) int {
@@ -101,10 +102,8 @@ func (v *Volume) evaluate(now time.Time) {
 	default:
 		v.Health = OK
 		v.problems = slices.Clone(v.Summary.Problems)
-		down := brokerDown("the mount is running, but its broker is not")
-		reported := slices.ContainsFunc(v.problems, func(p admin.Problem) bool { return p.Code == down.Code })
-		if v.Summary.BrokerStopped && !reported {
-			v.add(down)
+		if v.Summary.BrokerStopped && !v.has("broker-down") && !v.has("disk-failed") {
+			v.add(brokerDown("no broker has the log directory open"))
 		}
 	}
 }
@@ -124,6 +123,10 @@ func unreadable(err error) admin.Problem {
 }
 
 func (v *Volume) add(p admin.Problem) { v.problems = append(v.problems, p) }
+
+func (v *Volume) has(code string) bool {
+	return slices.ContainsFunc(v.problems, func(p admin.Problem) bool { return p.Code == code })
+}
 
 // reporting returns the cluster's own volumes whose mounts are running and have a current summary.
 func (c *Cluster) reporting() (volumes []*Volume) {
@@ -181,8 +184,7 @@ func (c *Cluster) compareBrokers() {
 		host, listed := hosts[v.Node]
 		v.Host = cmp.Or(v.Host, host)
 		running := v.Health == OK || v.Health == Unknown
-		reported := v.Summary != nil && v.Summary.BrokerStopped
-		if !listed && v.Node != "" && running && !reported {
+		if !listed && v.Node != "" && running && !v.has("broker-down") {
 			v.add(brokerDown("Kafka does not list the broker as running"))
 		}
 	}

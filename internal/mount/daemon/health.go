@@ -132,11 +132,11 @@ func readSeries(r *fs.ReadFailures) admin.ReadSeries {
 // reserve does not report a full disk.
 const fullBelow = 1 << 20
 
-// diskStatus returns the usage of the backing disk.
+// diskStatus returns the usage and the condition of the backing disk.
 func diskStatus(volume *segments.Volume, c *config.Config) admin.Disk {
 	space, err := sys.SpaceOf(volume.Disk.State)
 	if err != nil {
-		return admin.Disk{Full: true, FullWhy: err.Error()}
+		return admin.Disk{Failure: err.Error()}
 	}
 	used := space.Size - space.Free
 	disk := admin.Disk{
@@ -144,7 +144,9 @@ func diskStatus(volume *segments.Volume, c *config.Config) admin.Disk {
 		HighPercent: c.Retention.DiskHighPercent, LowPercent: c.Retention.DiskLowPercent,
 		UploadsFirst: volume.Pacer.Urgent(),
 	}
-	switch {
+	switch failure := volume.Disk.Failure(); {
+	case failure != nil:
+		disk.Failure = failure.Error()
 	case volume.Disk.Reserve.Full():
 		disk.Full, disk.FullWhy = true, volume.Disk.Reserve.WhyFull().Error()
 	case space.Available < fullBelow:

@@ -29,7 +29,7 @@ func (m mount) referToCauses(found []admin.Problem) {
 
 // possibleCauses returns the codes of the problems of which any one explains p.
 func (m mount) possibleCauses(p admin.Problem) []string {
-	nothingUploaded := []string{"store-away", "not-owner", "encryption-key", "paused"}
+	nothingUploaded := []string{"disk-failed", "store-away", "not-owner", "encryption-key", "paused"}
 
 	switch p.Code {
 	case "backup-behind", "uploads-behind", "uploads-fail":
@@ -61,7 +61,7 @@ func (m mount) possibleCauses(p admin.Problem) []string {
 	case "few-handlers", "silent-volumes":
 		return []string{"store-away"}
 	case "recovery-point", "high-watermark", "checkpoints-unreadable": // the broker writes the checkpoints
-		return []string{"broker-down"}
+		return []string{"disk-failed", "broker-down"}
 	case "broker-down":
 		return []string{"disk-full"}
 	case "cache-small":

@@ -21,15 +21,21 @@ func (m mount) freeable() int64 {
 // littleFreeable is the amount up to which the fix does not suggest an eviction.
 const littleFreeable = 64 << 20
 
+// diskFailed finds a disk that rejects writes although it may have free space.
+func diskFailed(m mount) finding {
+	if m.Disk.Failure == "" {
+		return finding{}
+	}
+	return finding{
+		problem: fmt.Sprintf("the disk of %s has failed: %s; the broker cannot use this log directory", m.Source, m.Disk.Failure),
+		fix: "find the cause with `dmesg`; stop the broker and this mount, repair or replace the disk, " +
+			"and start both again (docs/troubleshoot.md#a-disk-has-failed)",
+	}
+}
+
 func diskFull(m mount) finding {
 	if !m.Disk.Full {
 		return finding{}
-	}
-	if m.Disk.FullWhy == "read-only file system" {
-		return finding{
-			problem: "the broker's writes fail: the disk of " + m.Source + " has become read-only",
-			fix:     "find the cause with `dmesg` (usually a disk failure), repair and remount the file system, then restart tierfs and the broker",
-		}
 	}
 	f := finding{problem: fmt.Sprintf("the broker's writes fail: %s on the disk of %s (%s free)", m.Disk.FullWhy, m.Source, size(m.Disk.Available))}
 	switch free := m.freeable(); {
@@ -45,7 +51,8 @@ func diskFull(m mount) finding {
 
 func diskHigh(m mount) finding {
 	d := m.Disk
-	if d.Full || d.HighPercent <= 0 || d.Size == 0 || d.UsedPercent() <= float64(d.HighPercent) {
+	writesFail := d.Full || d.Failure != ""
+	if writesFail || d.HighPercent <= 0 || d.Size == 0 || d.UsedPercent() <= float64(d.HighPercent) {
 		return finding{}
 	}
 	f := finding{problem: fmt.Sprintf("the disk of %s is %.0f %% full, above disk_high_percent = %d; %s are free", m.Source, d.UsedPercent(), d.HighPercent, size(d.Available))}

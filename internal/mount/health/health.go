@@ -44,6 +44,7 @@ type mount struct {
 
 // rules is in reporting order: errors come first, and causes precede their effects.
 var rules = []rule{
+	{"disk-failed", admin.SeverityError, diskFailed},
 	{"disk-full", admin.SeverityError, diskFull},
 	{"store-away", admin.SeverityError, storeUnreachable},
 	{"not-owner", admin.SeverityError, notOwner},

@@ -33,6 +33,8 @@ var problemCases = map[string]struct {
 	change func(s *admin.Status)
 	words  string
 }{
+	"disk-failed": {func(s *admin.Status) { s.Disk.Failure, s.BrokerStopped = "input/output error", true },
+		"has failed|input/output error|dmesg"},
 	"disk-full": {func(s *admin.Status) { s.Disk.Full, s.Disk.FullWhy = true, "no space left on device" },
 		"writes fail|no space left on device|tierfs evict --all /var/lib/kafka|400 GiB"},
 	"store-away": {func(s *admin.Status) {
@@ -104,7 +106,7 @@ var problemCases = map[string]struct {
 	"point-delayed": {func(s *admin.Status) {
 		s.Kafka = &admin.KafkaConnection{Captured: now, PointDelay: "the transaction at offset 7 of out-0 is open", PointDelayed: now.Add(-time.Hour)}
 	}, "out-0|find-hanging --topic out`"},
-	"broker-down": {func(s *admin.Status) { s.BrokerStopped = true }, "its broker is not|start the broker"},
+	"broker-down": {func(s *admin.Status) { s.BrokerStopped = true }, "no broker has the log directory open|start it|offline"},
 	"stray-partitions": {func(s *admin.Status) {
 		s.Strays = []admin.Stray{{Path: "a-0.1-stray", RemoteBytes: 1 << 30}, {Path: "a-1.2-stray", RemoteBytes: 2 << 30}}
 	}, "2 stray partition directories|a-0.1-stray, a-1.2-stray|3.0 GiB of that data are only in the store|removing it deletes its objects"},

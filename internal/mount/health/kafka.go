@@ -69,10 +69,14 @@ func pointDelayed(m mount) finding {
 // brokerStartGrace is how long a new mount may be without its broker, which has to start second.
 const brokerStartGrace = time.Minute
 
-// brokerDown finds a mount whose broker is not running.
+// brokerDown finds a mount that no broker uses. The mount cannot tell whether the broker has stopped,
+// or has taken this directory offline and serves its others.
 func brokerDown(m mount) finding {
-	if !m.BrokerStopped || !m.lasts(m.Started, brokerStartGrace) {
+	if !m.BrokerStopped || m.Disk.Failure != "" || !m.lasts(m.Started, brokerStartGrace) {
 		return finding{}
 	}
-	return finding{problem: "the mount is running, but its broker is not", fix: "unless you have stopped it, read its log and start the broker"}
+	return finding{
+		problem: "no broker has the log directory open",
+		fix:     "unless you have stopped the broker, read its log and start it; restart a broker that has taken this directory offline",
+	}
 }

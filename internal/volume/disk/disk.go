@@ -4,6 +4,7 @@ import (
 	"errors"
 	"hash/maphash"
 	"log/slog"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -45,6 +46,8 @@ type Disk struct {
 	lock  int
 	hook  backing.Steps
 	swaps swaps
+
+	syncFails atomic.Bool // see Synced
 }
 
 // Known reports whether tierfs has mounted the backing directory before.
