@@ -92,6 +92,34 @@ chmod -R a+rX "$0/sample/bucket"`
 	})
 }
 
+// TestSeveralDisksUnderSystemd gives a broker the manual's drop-ins for two log directories. The
+// broker starts if one of them cannot be mounted, and cannot write to that one.
+func TestSeveralDisksUnderSystemd(t *testing.T) {
+	onEachSystemd(t, "disks.sh", func(work string) {
+		check(t, os.CopyFS(filepath.Join(work, "systemd"), os.DirFS(unitsDir)))
+		for name, text := range severalDisks(t) {
+			check(t, os.WriteFile(filepath.Join(work, name), []byte(text), 0o644))
+		}
+	})
+}
+
+// TestKafkaWithFailedDisk checks that a real Kafka then serves its other disk.
+func TestKafkaWithFailedDisk(t *testing.T) {
+	files := severalDisks(t)
+	files["run.sh"] = readText(t, "testdata/disks_kafka.sh")
+	runManual(t, files, "kafka.service")
+}
+
+// severalDisks returns the scripts that set up a machine with two disks as the manual says.
+func severalDisks(t *testing.T) map[string]string {
+	t.Helper()
+	_, section, _ := strings.Cut(readText(t, "../../docs/install.md"), "\n## Several disks\n")
+	commands := blocks(section, "sh")
+	return map[string]string{
+		"two_disks.sh": readText(t, "testdata/two_disks.sh"), "drop-ins.sh": commands[0], "before-257.sh": commands[1],
+	}
+}
+
 // fstabVar enables the tests of mounts in /etc/fstab, which take half a minute for each systemd.
 const fstabVar = "TIERFS_SYSTEMD_FSTAB"
 
