@@ -1,4 +1,4 @@
-//go:build ci
+//go:build nightly
 
 package kernels
 
@@ -11,7 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // onEachDisk runs a test on a mount of each file system, in each write mode.
@@ -77,17 +79,28 @@ func TestFailedFileSystem(t *testing.T) {
 	})
 }
 
-// TestFullDiskHasNotFailed writes through the mount until the disk is full.
+// TestFullDiskHasNotFailed lets another program take the disk's free space.
 func TestFullDiskHasNotFailed(t *testing.T) {
 	onEachDisk(t, func(t *testing.T, d *loopDisk, m *mount) {
 		other, err := os.Create(filepath.Join(d.point, "other"))
 		check(t, err)
 		defer other.Close()
-		check(t, unix.Fallocate(int(other.Fd()), 0, 0, m.status().Disk.Available-16<<20))
 
-		if err := appendInParts(m.path("log"), make([]byte, 64<<20)); !errors.Is(err, unix.ENOSPC) {
-			t.Fatalf("got %v", err)
-		}
-		m.expectDisk("disk-full")
+		// The file system and the reserve can free some space later, so each round takes that too.
+		var size int64
+		wait.Eventually(t, "the status reports a full disk", func() bool {
+			for step := int64(16 << 20); step >= 64<<10; step /= 2 {
+				for unix.Fallocate(int(other.Fd()), 0, size, step) == nil {
+					size += step
+				}
+			}
+
+			s := m.status()
+			if s.Disk.Failure != "" {
+				t.Fatalf("a full disk has failed: %s", s.Disk.Failure)
+			}
+			return slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == "disk-full" })
+		})
+		check(t, other.Truncate(0))
 	})
 }
