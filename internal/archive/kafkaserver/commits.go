@@ -143,7 +143,24 @@ func (s *session) commit(request *kmsg.OffsetCommitRequest, offsets groupoffsets
 	if refusal := s.Groups.Members.CheckCommit(name, from); refusal != nil {
 		return refusal
 	}
-	return s.storageError(s.Groups.Offsets.Commit(name, offsets))
+
+	err := s.Groups.Offsets.Commit(name, offsets)
+	if errors.Is(err, groupoffsets.ErrFull) && s.deleteRemovedUsers() {
+		err = s.Groups.Offsets.Commit(name, offsets)
+	}
+	return s.storageError(err)
+}
+
+// deleteRemovedUsers deletes the offsets of the users who no longer exist, and reports whether there
+// were any. It runs only when the space is needed, so that a mistake in the users' file costs no offsets.
+func (s *session) deleteRemovedUsers() bool {
+	users := *s.users.Load()
+	deleted, err := s.Groups.Offsets.DeleteUsers(func(name string) bool { return name != s.client.User && users[name] == nil })
+	if s.storageError(err) != nil || deleted == 0 {
+		return false
+	}
+	s.Log.Warn("deleted the offsets of removed users, because the offsets of all groups have reached their size limit", "groups", deleted)
+	return true
 }
 
 // storageError logs an error of the file of offsets, and returns what the client is told.

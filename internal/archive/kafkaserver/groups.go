@@ -3,6 +3,7 @@ package kafkaserver
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -18,6 +19,14 @@ import (
 type Groups struct {
 	Members *kafkagroup.Coordinator
 	Offsets *groupoffsets.Store
+}
+
+// setUsers divides the limits among the users. g may be nil.
+func (g *Groups) setUsers(users Users) {
+	if g != nil {
+		g.Members.SetUsers(slices.Collect(maps.Keys(users)))
+		g.Offsets.SetUsers(len(users))
+	}
 }
 
 // The states of a group without members: it has offsets, or it does not exist.

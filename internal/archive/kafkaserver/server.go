@@ -86,6 +86,7 @@ func routes() []route {
 type Server struct {
 	*kafkawire.Server
 	routes []route
+	groups *Groups // may be nil
 	users  atomic.Pointer[Users]
 	// These limit the log lines about the file of offsets, and about two kinds of commits.
 	storageLog, staleLog, aheadLog *rate.Sometimes
@@ -99,10 +100,11 @@ type Server struct {
 func New(o Options) *Server {
 	limited := func() *rate.Sometimes { return &rate.Sometimes{Interval: time.Minute} }
 	server := &Server{
-		routes: routes(), sessions: map[*session]bool{}, readers: map[readerKey]*reader{},
+		routes: routes(), groups: o.Groups, sessions: map[*session]bool{}, readers: map[readerKey]*reader{},
 		storageLog: limited(), staleLog: limited(), aheadLog: limited(),
 	}
 	server.users.Store(&o.Users)
+	o.Groups.setUsers(o.Users)
 
 	wire := kafkawire.Options{Memory: o.Memory, Log: o.Log}
 	for _, r := range server.routes {
@@ -114,7 +116,9 @@ func New(o Options) *Server {
 		return s.handle, s.close
 	}
 	if o.Users != nil {
-		wire.Authenticate = func(name, password string) bool { return server.users.Load().authenticate(name, password) }
+		wire.Authenticate = func(ctx context.Context, name, password string) bool {
+			return server.users.Load().authenticate(ctx, name, password)
+		}
 	}
 
 	server.Server = kafkawire.New(wire)
@@ -124,6 +128,7 @@ func New(o Options) *Server {
 // SetUsers replaces the users of a server that has some. It closes the connections of those who
 // were removed, or whose password has changed. New globs apply from the next request on.
 func (s *Server) SetUsers(users Users) {
+	defer s.groups.setUsers(users) // after the disconnects, and without the lock, because it waits for a commit
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := *s.users.Swap(&users)

@@ -1,6 +1,7 @@
 package kafkaserver
 
 import (
+	"context"
 	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
@@ -8,7 +9,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"unicode/utf8"
 
 	"golang.org/x/crypto/bcrypt"
@@ -18,6 +18,9 @@ import (
 
 // maxCredentials is the size of a user's name and password together. A login has only a few more bytes.
 const maxCredentials = 400
+
+// maxRejected is the number of wrong passwords that are remembered for a user.
+const maxRejected = 64
 
 // notInGlob matches a character that is neither a wildcard nor valid in the name of a Kafka topic.
 var notInGlob = regexp.MustCompile(`[^a-zA-Z0-9._*?-]`)
@@ -39,11 +42,16 @@ type user struct {
 	// accepted is the SHA-256 of the right password, so that comparisons take the same time for all
 	// lengths. For a hash it is nil until the first login, and spares the later ones bcrypt.
 	accepted []byte
-	hashing  sync.Mutex // guards accepted, so the logins of a user take only one core
+	// rejected has the SHA-256 of wrong passwords, so that clients with an old one cost one bcrypt in all.
+	rejected map[[sha256.Size]byte]bool
+	// hashing has a value during a login. It guards the two fields above, so the logins of a user take
+	// only one core.
+	hashing chan struct{}
 }
 
 func newUser(password string, topics topicfilter.Filter) *user {
 	u := &user{password: password, isHashed: bcryptHash.MatchString(password), topics: topics}
+	u.rejected, u.hashing = map[[sha256.Size]byte]bool{}, make(chan struct{}, 1)
 	if !u.isHashed {
 		sum := sha256.Sum256([]byte(password))
 		u.accepted = sum[:]
@@ -127,17 +135,29 @@ func (u Users) HasPlainPasswords() bool {
 	return false
 }
 
-func (u Users) authenticate(name, password string) bool {
+// authenticate returns false if ctx ends while it waits for the user's other logins.
+func (u Users) authenticate(ctx context.Context, name, password string) bool {
 	known := u[name]
 	if known == nil {
 		return false
 	}
+	select {
+	case known.hashing <- struct{}{}:
+		defer func() { <-known.hashing }()
+	case <-ctx.Done():
+		return false
+	}
 
 	given := sha256.Sum256([]byte(password))
-	known.hashing.Lock()
-	defer known.hashing.Unlock()
-	if known.accepted == nil && bcrypt.CompareHashAndPassword([]byte(known.password), []byte(password)) == nil {
-		known.accepted = given[:]
+	if known.accepted == nil && !known.rejected[given] {
+		if len(known.rejected) >= maxRejected {
+			clear(known.rejected)
+		}
+		if bcrypt.CompareHashAndPassword([]byte(known.password), []byte(password)) == nil {
+			known.accepted = given[:]
+		} else {
+			known.rejected[given] = true
+		}
 	}
 	return subtle.ConstantTimeCompare(given[:], known.accepted) == 1
 }

@@ -11,13 +11,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/crypto/bcrypt"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/broker/groupoffsets"
+	"github.com/tierfs/tierfs/internal/broker/kafkagroup"
 )
 
 func TestParseUsers(t *testing.T) {
 	users := must(ParseUsers("# a comment\n\nann pass#word orders* carts\r\nbob 'b A.b_0-?"))
-	if !users.authenticate("ann", "pass#word") || users.authenticate("ann", "pass") || users.authenticate("", "") || len(users["ann"].topics) != 2 {
+	if !users.authenticate(t.Context(), "ann", "pass#word") || users.authenticate(t.Context(), "ann", "pass") || users.authenticate(t.Context(), "", "") || len(users["ann"].topics) != 2 {
 		t.Errorf("got %+v", users)
 	}
 
@@ -139,7 +142,7 @@ func TestHashedPassword(t *testing.T) {
 	const hash = "$2y$05$abcdefghijklmnopqrstuui1aZoGm.TfLbvn6uP1mJteZrJzVyaTS"
 	users := must(ParseUsers("ann " + hash + " *"))
 	for _, password := range []string{hash, "", "two words", "two", "two words"} {
-		if got := users.authenticate("ann", password); got != (password == "two words") {
+		if got := users.authenticate(t.Context(), "ann", password); got != (password == "two words") {
 			t.Errorf("%q: got %v", password, got)
 		}
 	}
@@ -190,5 +193,96 @@ func TestChangedUsers(t *testing.T) {
 				t.Errorf("a connection has outlived %s", change)
 			}
 		}
+	})
+}
+
+func hashOf(password string) string {
+	return string(must(bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)))
+}
+
+func TestWrongPasswordIsHashedOnce(t *testing.T) {
+	users := must(ParseUsers("ann " + hashOf("new") + " *"))
+	users.authenticate(t.Context(), "ann", "old")
+
+	// From now on, bcrypt would accept the old password.
+	users["ann"].password = hashOf("old")
+	if users.authenticate(t.Context(), "ann", "old") {
+		t.Error("the password was hashed again")
+	}
+}
+
+func TestAbandonedLoginsAreNotHashed(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.replica.Log("t-0").Tail(0, 10)
+		w.store()
+		w.server.Users = must(ParseUsers("ann " + hashOf("ann") + " *"))
+		first, ann := w.start(), w.server.Users["ann"]
+
+		ann.hashing <- struct{}{} // as during a slow hash
+		for i := range 100 {
+			c := first.another()
+			ask[kmsg.Response](c, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"})
+			login := &kmsg.SASLAuthenticateRequest{SASLAuthBytes: fmt.Appendf(nil, "\x00ann\x00old-%d", i)}
+			must(c.conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, login, 1)))
+			c.conn.Close()
+		}
+		synctest.Wait()
+		<-ann.hashing
+
+		first.as("ann").expect(0, 10, nil)
+		if len(ann.rejected) > 0 {
+			t.Errorf("%d abandoned passwords were hashed", len(ann.rejected))
+		}
+	})
+}
+
+func TestOneUserCannotUseUpTheOffsets(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.replica.Log("t-0").Tail(0, 10)
+		w.store()
+		w.server.Users = must(ParseUsers("ann ann *\nbob bob *\neve eve *"))
+		ann := w.start().as("ann")
+		offsets := w.started.groups.Offsets
+		fill := func(user string, size int) error {
+			return offsets.Commit(kafkagroup.Name{User: user, Group: "large"}, groupoffsets.Offsets{{}: {Metadata: strings.Repeat("x", size)}})
+		}
+		const limit, share, overhead = 16 << 20, 4 << 20 / 3, 168
+		if err := fill("eve", limit-overhead); err != nil {
+			t.Fatal(err)
+		}
+		wantCode(t, "a commit within the share", ann.commit(5, ""), nil)
+
+		// A removed user keeps its offsets until their space is needed.
+		w.started.SetUsers(must(ParseUsers("ann ann *\nbob bob *\njoe joe *")))
+		if err := fill("bob", share-overhead); err != nil || offsets.Groups("eve") == nil {
+			t.Fatalf("got %v, and the removed user has the groups %v", err, offsets.Groups("eve"))
+		}
+		wantCode(t, "a commit beyond the share", ann.as("bob").commit(5, ""), nil)
+		if offsets.Groups("eve") != nil || !strings.Contains(w.log.String(), "removed users") {
+			t.Errorf("the removed user has the groups %v, and the log is %q", offsets.Groups("eve"), w.log.String())
+		}
+		ann.wantCommitted(5)
+	})
+}
+
+func TestOneUserCannotUseUpTheMembers(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.replica.Log("t-0").Tail(0, 10)
+		w.store()
+		w.server.Users = must(ParseUsers("ann ann *\neve eve *"))
+		w.start()
+		members := w.started.groups.Members
+		join := func(user string, size int) int16 {
+			request := &kmsg.JoinGroupRequest{SessionTimeoutMillis: 60_000, ProtocolType: "c", Protocols: []kmsg.JoinGroupRequestProtocol{{Metadata: make([]byte, size)}}}
+			_, refusal := members.Join(kafkagroup.Name{User: user, Group: "g"}, kafkagroup.Client{}, request)
+			return code(refusal)
+		}
+
+		wantCode(t, "a member that takes the limit", join("eve", 32<<20-3<<10), nil)
+		wantCode(t, "another member of that user", join("eve", 0), kerr.GroupMaxSizeReached)
+		wantCode(t, "a member within its share", join("ann", 3<<20), nil)
+		wantCode(t, "a member beyond its share", join("ann", 9<<20), kerr.GroupMaxSizeReached)
+		w.started.SetUsers(must(ParseUsers("ann ann *")))
+		wantCode(t, "the same after the removal", join("ann", 9<<20), nil)
 	})
 }

@@ -6,10 +6,12 @@
 //		{"topic_id": "...", "partition": 0, "offset": 1500, "metadata": "", "leader_epoch": 3}]}]}
 //
 // A change is durable before it is visible or acknowledged. Changes that arrive during a write share
-// the next one. A lock on the directory keeps a second process out.
+// the next one, which encodes only the groups that have changed. A lock on the directory keeps a
+// second process out.
 package groupoffsets
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -32,10 +34,11 @@ const (
 	FileName = "offsets.json"
 	version  = 1
 
-	// maxSize bounds the offsets of all groups, in bytes. Each counts offsetSize and its metadata.
+	// maxSize bounds the offsets of all groups, in bytes; see [kafkagroup.Quota]. Each offset
+	// counts offsetSize and its metadata.
 	maxSize    = 16 << 20
 	offsetSize = 80
-	// maxFileSize allows for characters that JSON escapes.
+	// maxFileSize allows for the quota's reserve, and for characters that JSON escapes.
 	maxFileSize = 8 * maxSize
 )
 
@@ -64,14 +67,19 @@ type Offset struct {
 type Offsets map[Partition]Offset
 
 // groups is immutable once it is published, and so are its values.
-type groups map[kafkagroup.Name]Offsets
+type groups map[kafkagroup.Name]group
+
+type group struct {
+	offsets Offsets
+	encoded []byte // its element of the file
+}
 
 // Store is the open file. It is safe for concurrent use.
 type Store struct {
 	dir *os.File
 
-	writing sync.Mutex // held while changes are applied and written; taken before mu
-	size    int64      // of durable; guarded by writing
+	writing sync.Mutex       // held while changes are applied and written; taken before mu
+	quota   kafkagroup.Quota // of durable; guarded by writing
 
 	mu      sync.Mutex // guards the fields below
 	durable groups
@@ -95,7 +103,7 @@ func Open(dir string) (*Store, error) {
 		return nil, err
 	}
 
-	s := &Store{dir: opened, durable: groups{}}
+	s := &Store{dir: opened, durable: groups{}, quota: kafkagroup.NewQuota(maxSize)}
 	if err := s.load(); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", dir, err), opened.Close())
 	}
@@ -127,7 +135,7 @@ func makeDir(dir string) error {
 func (s *Store) Close() error { return s.dir.Close() }
 
 // Fetch returns the offsets of a group, or nil. The caller must not modify them.
-func (s *Store) Fetch(name kafkagroup.Name) Offsets { return s.current()[name] }
+func (s *Store) Fetch(name kafkagroup.Name) Offsets { return s.current()[name].offsets }
 
 // Groups returns the names of a user's groups that have offsets, in no order.
 func (s *Store) Groups(user string) (names []string) {
@@ -156,12 +164,34 @@ func (s *Store) Commit(name kafkagroup.Name, offsets Offsets) error {
 // Delete removes all offsets of a group, and returns when that is durable.
 func (s *Store) Delete(name kafkagroup.Name) error { return s.submit(&change{name: name}) }
 
-func (s *Store) submit(own *change) error {
+// SetUsers sets the number of users among whom the size limit is divided.
+func (s *Store) SetUsers(count int) {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.quota.Users = count
+}
+
+// DeleteUsers removes the groups of the users for whom isRemoved returns true, and counts them.
+func (s *Store) DeleteUsers(isRemoved func(user string) bool) (deleted int, _ error) {
+	var changes []*change
+	for name := range s.current() {
+		if isRemoved(name.User) {
+			changes = append(changes, &change{name: name})
+		}
+	}
+	if len(changes) == 0 {
+		return 0, nil
+	}
+	return len(changes), s.submit(changes...)
+}
+
+// submit writes changes together, and returns the error of the first.
+func (s *Store) submit(own ...*change) error {
 	s.mu.Lock()
-	s.pending = append(s.pending, own)
+	s.pending = append(s.pending, own...)
 	s.mu.Unlock()
 
-	// The previous holder of the lock may have written this change with its own.
+	// The previous holder of the lock may have written these changes with its own.
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	s.mu.Lock()
@@ -171,28 +201,32 @@ func (s *Store) submit(own *change) error {
 	if len(changes) > 0 {
 		s.write(before, changes)
 	}
-	return own.err
+	return own[0].err
 }
 
 // write applies changes, and sets their errors.
 func (s *Store) write(before groups, changes []*change) {
-	after, size, differs := maps.Clone(before), s.size, false
+	after, quota, differs := maps.Clone(before), s.quota.Clone(), false
 	for _, c := range changes {
-		offsets := c.applyTo(after[c.name])
-		growth := sizeOf(c.name, offsets) - sizeOf(c.name, after[c.name])
-		if growth > 0 && size+growth > maxSize {
+		old := after[c.name].offsets
+		offsets := c.applyTo(old)
+		if maps.Equal(offsets, old) { // consumers at the end of their logs repeat their commits
+			continue
+		}
+		growth := sizeOf(c.name, offsets) - sizeOf(c.name, old)
+		if !quota.Allows(c.name.User, growth) {
 			c.err = ErrFull
 			continue
 		}
 
-		differs = differs || !maps.Equal(offsets, after[c.name])
-		size += growth
-		after[c.name] = offsets
+		differs = true
+		quota.Add(c.name.User, growth)
+		after[c.name] = group{offsets: offsets}
 		if offsets == nil {
 			delete(after, c.name)
 		}
 	}
-	if !differs { // consumers at the end of their logs repeat their commits
+	if !differs {
 		return
 	}
 
@@ -204,7 +238,7 @@ func (s *Store) write(before groups, changes []*change) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.durable, s.size = after, size
+	s.durable, s.quota = after, quota
 }
 
 func (c *change) applyTo(before Offsets) Offsets {
@@ -280,29 +314,41 @@ func (s *Store) load() error {
 			o.LeaderEpoch = *cmp.Or(o.Epoch, new(int32(-1)))
 			offsets[o.Partition] = o.Offset
 		}
-		s.durable[name] = offsets
-		s.size += sizeOf(name, offsets)
+		s.durable[name] = group{offsets: offsets}
+		s.quota.Add(name.User, sizeOf(name, offsets))
 	}
 	return nil
 }
 
-func (s *Store) save(all groups) error {
-	f := file{Version: version}
-	for name, offsets := range all {
-		g := fileGroup{User: name.User, Group: name.Group}
-		for p, o := range offsets {
-			g.Offsets = append(g.Offsets, fileOffset{p, o, &o.LeaderEpoch})
+// save replaces the file with groups that are not published yet. It encodes those that are not encoded.
+func (s *Store) save(all groups) (err error) {
+	size := 0
+	for name, g := range all {
+		if g.encoded == nil {
+			if g.encoded, err = encodeGroup(name, g.offsets); err != nil {
+				return err
+			}
+			all[name] = g
 		}
-		slices.SortFunc(g.Offsets, func(a, b fileOffset) int {
-			return cmp.Or(cmp.Compare(a.TopicID, b.TopicID), cmp.Compare(a.Number, b.Number))
-		})
-		f.Groups = append(f.Groups, g)
+		size += len(g.encoded) + len(",")
 	}
-	slices.SortFunc(f.Groups, func(a, b fileGroup) int { return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Group, b.Group)) })
 
-	content, err := json.Marshal(f)
-	if err != nil {
-		return err
+	content := fmt.Appendf(nil, `{"version":%d,"groups":[`, version)
+	content = slices.Grow(content, size+len("]}"))
+	for _, g := range all {
+		content = append(append(content, g.encoded...), ',')
 	}
+	content = append(bytes.TrimSuffix(content, []byte(",")), "]}"...)
 	return durable.WriteFile(int(s.dir.Fd()), FileName, content, 0o600)
+}
+
+func encodeGroup(name kafkagroup.Name, offsets Offsets) ([]byte, error) {
+	g := fileGroup{User: name.User, Group: name.Group}
+	for p, o := range offsets {
+		g.Offsets = append(g.Offsets, fileOffset{p, o, &o.LeaderEpoch})
+	}
+	slices.SortFunc(g.Offsets, func(a, b fileOffset) int {
+		return cmp.Or(cmp.Compare(a.TopicID, b.TopicID), cmp.Compare(a.Number, b.Number))
+	})
+	return json.Marshal(g)
 }

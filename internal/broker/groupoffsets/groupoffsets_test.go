@@ -95,3 +95,59 @@ func TestFileWithoutLeaderEpochs(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+// A commit encodes only its own group. Encoding the others would allocate for each of them.
+func TestCommitDoesNotEncodeOtherGroups(t *testing.T) {
+	const others = 1000
+	dir := t.TempDir()
+	s := open(t, dir)
+	var changes []*change
+	for i := range others {
+		changes = append(changes, &change{name: kafkagroup.Name{Group: fmt.Sprint(i)}, offsets: Offsets{{}: {Offset: 1}}})
+	}
+	must(t, s.submit(changes...))
+
+	name, offset := kafkagroup.Name{Group: "0"}, int64(1)
+	allocations := testing.AllocsPerRun(2, func() {
+		offset++
+		must(t, s.Commit(name, Offsets{{}: {Offset: offset}}))
+	})
+	if allocations >= others {
+		t.Errorf("a commit has allocated %v times", allocations)
+	}
+
+	must(t, s.Close())
+	s = open(t, dir)
+	if got := s.Fetch(name)[Partition{}].Offset; got != offset || len(s.Groups("")) != others {
+		t.Errorf("got the offset %d, and %d groups", got, len(s.Groups("")))
+	}
+}
+
+// BenchmarkCommit changes one offset among 209,000.
+func BenchmarkCommit(b *testing.B) {
+	for _, groups := range []int{1, 209} {
+		b.Run(fmt.Sprint(groups, " groups"), func(b *testing.B) {
+			s, err := Open(b.TempDir())
+			if err != nil {
+				b.Fatal(err)
+			}
+			defer s.Close()
+			offsets := Offsets{}
+			for number := range int32(209_000 / groups) {
+				offsets[Partition{"AAAAAAAAAAAAAAAAAAAAAA", number}] = Offset{Offset: 1e9}
+			}
+			var changes []*change
+			for i := range groups {
+				changes = append(changes, &change{name: kafkagroup.Name{Group: fmt.Sprint(i)}, offsets: offsets})
+			}
+
+			err = s.submit(changes...)
+			for offset := int64(0); b.Loop() && err == nil; offset++ {
+				err = s.Commit(kafkagroup.Name{Group: "0"}, Offsets{{"AAAAAAAAAAAAAAAAAAAAAA", 0}: {Offset: offset}})
+			}
+			if err != nil {
+				b.Fatal(err)
+			}
+		})
+	}
+}

@@ -27,7 +27,7 @@ const (
 	// InitialDelay is the default of Kafka's group.initial.rebalance.delay.ms.
 	InitialDelay = 3 * time.Second
 
-	// maxMemory bounds the subscriptions and assignments of all members, in bytes.
+	// maxMemory bounds the subscriptions and assignments of all members, in bytes; see [Quota].
 	maxMemory = 32 << 20
 	// memberMemory is what a member costs besides those.
 	memberMemory = 2 << 10
@@ -57,13 +57,13 @@ type Coordinator struct {
 	mu     sync.Mutex // guards the fields below, and all groups and members
 	groups map[Name]*group
 	issued []string // the member ids with which no member has joined yet, the oldest first
-	memory int64
+	memory Quota
 }
 
 // New returns a coordinator. A new group waits initialDelay for further members before it assigns
 // partitions. The caller must close the coordinator.
 func New(initialDelay time.Duration) *Coordinator {
-	return &Coordinator{initialDelay: initialDelay, groups: map[Name]*group{}}
+	return &Coordinator{initialDelay: initialDelay, groups: map[Name]*group{}, memory: NewQuota(maxMemory)}
 }
 
 // Close forgets all groups, and stops their timers. No other method may be running.
@@ -74,6 +74,22 @@ func (c *Coordinator) Close() {
 		g.timer.Stop()
 	}
 	clear(c.groups)
+}
+
+// SetUsers names the users among whom the memory is divided, and removes the members of all others.
+func (c *Coordinator) SetUsers(users []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.memory.Users = len(users)
+	for name, g := range c.groups {
+		if slices.Contains(users, name.User) {
+			continue
+		}
+		for _, m := range slices.Clone(g.members) {
+			g.remove(m)
+		}
+		g.advance()
+	}
 }
 
 // Join adds a member or updates it. The promise is fulfilled when the rebalance has all members. Join
@@ -102,7 +118,7 @@ func (c *Coordinator) Join(name Name, from Client, request *kmsg.JoinGroupReques
 		return nil, refusal
 	case !g.accepts(m, before):
 		return nil, kerr.InconsistentGroupProtocol
-	case c.memory+m.size()-before.size() > maxMemory:
+	case !c.memory.Allows(name.User, m.size()-before.size()):
 		return nil, kerr.GroupMaxSizeReached
 	}
 

@@ -43,8 +43,8 @@ func inBubble(t *testing.T, test func(t *testing.T, newConsumer func() *consumer
 		time.Sleep(2 * rebalanceTimeout)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if len(c.groups) > 0 || c.memory != 0 {
-			t.Errorf("%d groups and %d bytes have outlived their members", len(c.groups), c.memory)
+		if len(c.groups) > 0 || c.memory.total != 0 {
+			t.Errorf("%d groups and %d bytes have outlived their members", len(c.groups), c.memory.total)
 		}
 	})
 }

@@ -119,14 +119,14 @@ func (g *group) add(m *member) {
 		g.earliest = time.Now().Add(g.initialDelay)
 	}
 	g.members = append(g.members, m)
-	g.memory += m.size()
+	g.memory.Add(g.name.User, m.size())
 	g.rebalance()
 }
 
 // replace handles a member that has joined again, or a static one that has restarted with a new id.
 func (g *group) replace(before, m *member) {
 	m.assignment = before.assignment
-	g.memory += m.size() - before.size()
+	g.memory.Add(g.name.User, m.size()-before.size())
 	g.members[slices.Index(g.members, before)] = m
 
 	hasRestarted, isLeader := m.id != before.id, m == g.members[0]
@@ -167,7 +167,7 @@ func (g *group) remove(m *member) {
 	m.joining.refuse(kerr.UnknownMemberID)
 	m.syncing.refuse(kerr.UnknownMemberID)
 	g.members = slices.DeleteFunc(g.members, func(other *member) bool { return other == m })
-	g.memory -= m.size()
+	g.memory.Add(g.name.User, -m.size())
 	g.rebalance()
 }
 
@@ -204,14 +204,14 @@ func (g *group) assign(assignments []kmsg.SyncGroupRequestGroupAssignment) *kerr
 	for _, m := range g.members {
 		size += int64(len(byMember[m.id]) - len(m.assignment))
 	}
-	if g.memory+size > maxMemory {
+	if !g.memory.Allows(g.name.User, size) {
 		return kerr.GroupMaxSizeReached
 	}
 
 	for _, m := range g.members {
 		m.assignment = bytes.Clone(byMember[m.id])
 	}
-	g.memory += size
+	g.memory.Add(g.name.User, size)
 	g.state = stable
 	return nil
 }

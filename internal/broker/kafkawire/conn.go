@@ -1,6 +1,7 @@
 package kafkawire
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
@@ -35,6 +36,7 @@ var errGone = errors.New("the client has gone")
 type conn struct {
 	*Server
 	socket net.Conn
+	in     *bufio.Reader // reads socket
 	client Client
 }
 
@@ -50,7 +52,7 @@ func (s *Server) serveConn(ctx context.Context, socket net.Conn) {
 		}
 	}()
 
-	c := &conn{Server: s, socket: socket, client: Client{Disconnect: disconnect}}
+	c := &conn{Server: s, socket: socket, in: bufio.NewReaderSize(socket, 1), client: Client{Disconnect: disconnect}}
 	c.client.Host, _, _ = net.SplitHostPort(socket.RemoteAddr().String())
 	err := c.serve(ctx)
 	if !errors.Is(err, errGone) && ctx.Err() == nil {
@@ -74,7 +76,7 @@ func (c *conn) serve(ctx context.Context) error {
 	defer closed()
 
 	// Until now, a change of the users could not disconnect this client.
-	if l.done && !c.opt.Authenticate(c.client.User, l.password) {
+	if l.done && !c.opt.Authenticate(ctx, c.client.User, l.password) {
 		return fmt.Errorf("the password of the user %q was revoked during its login", c.client.User)
 	}
 
@@ -193,7 +195,7 @@ func (s *Server) apiVersions(version, errorCode int16) kmsg.Response {
 func (c *conn) readSize(limit int64, timeout time.Duration) (int64, error) {
 	var prefix [4]byte
 	_ = c.socket.SetDeadline(time.Now().Add(timeout)) // it fails only if the read does
-	if _, err := io.ReadFull(c.socket, prefix[:]); err != nil {
+	if _, err := io.ReadFull(c.in, prefix[:]); err != nil {
 		return 0, fmt.Errorf("%w: %w", errGone, err)
 	}
 
@@ -211,7 +213,7 @@ func (c *conn) readSize(limit int64, timeout time.Duration) (int64, error) {
 func (c *conn) readFrame(size int64) ([]byte, error) {
 	frame := make([]byte, size)
 	_ = c.socket.SetDeadline(time.Now().Add(stallTimeout))
-	if _, err := io.ReadFull(c.socket, frame); err != nil {
+	if _, err := io.ReadFull(c.in, frame); err != nil {
 		return nil, fmt.Errorf("an incomplete request: %w", err)
 	}
 	return frame, nil

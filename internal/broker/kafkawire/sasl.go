@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -109,11 +110,38 @@ func (l *login) check(ctx context.Context, token []byte) {
 	user, password, _ := strings.Cut(rest, "\x00")
 
 	began := time.Now()
-	actsAsItself := actAs == "" || actAs == user
-	if actsAsItself && l.opt.Authenticate(user, password) {
+	l.failure = errors.New("the client wants to act as another user")
+	if actAs == "" || actAs == user {
+		l.failure = l.verify(ctx, user, password)
+	}
+	if l.failure == nil {
 		l.client.User, l.password, l.done = user, password, true
 		return
 	}
-	l.failure = fmt.Errorf("the user %q is unknown, or its password is wrong", user)
 	sleep.For(ctx, FailureDelay-time.Since(began)) // the time for a hash must not reveal the user
+}
+
+// verify checks a password, and meanwhile watches the connection. A check may wait for other logins, and
+// the later ones must not wait for a client that has gone.
+func (l *login) verify(ctx context.Context, user, password string) error {
+	ctx, abandon := context.WithCancel(ctx)
+	defer abandon()
+
+	_ = l.socket.SetReadDeadline(time.Time{})
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		if _, err := l.in.Peek(1); err != nil {
+			abandon()
+		}
+	})
+	defer watching.Wait()
+	defer l.socket.SetReadDeadline(time.Unix(1, 0)) // ends the watch; each later read sets its own deadline
+
+	switch {
+	case l.opt.Authenticate(ctx, user, password):
+		return nil
+	case ctx.Err() != nil:
+		return fmt.Errorf("a client of the user %q has given up its login", user)
+	}
+	return fmt.Errorf("the user %q is unknown, or its password is wrong", user)
 }

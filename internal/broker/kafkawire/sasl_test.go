@@ -1,11 +1,15 @@
 package kafkawire
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tierfs/tierfs/internal/base/sleep"
 )
 
 func TestAuthentication(t *testing.T) {
@@ -38,7 +42,7 @@ func TestAuthentication(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				conn := startServer(t, Options{Authenticate: func(user, password string) bool { return user == "u" && password == "p" }}).Dial()
+				conn := startServer(t, Options{Authenticate: func(_ context.Context, user, password string) bool { return user == "u" && password == "p" }}).Dial()
 				began := time.Now()
 				for _, request := range c.requests {
 					exchange(conn, request)
@@ -49,4 +53,38 @@ func TestAuthentication(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAbandonedLoginStopsWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var waiting atomic.Int64
+		conn := startServer(t, Options{Authenticate: func(ctx context.Context, _, _ string) bool {
+			waiting.Add(1)
+			defer waiting.Add(-1)
+			<-ctx.Done()
+			return false
+		}}).Dial()
+		exchange(conn, encode(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: mechanism}))
+		conn.Write(encode(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00u\x00p")}))
+
+		time.Sleep(2 * stallTimeout)
+		connected := waiting.Load()
+		conn.Close()
+		synctest.Wait()
+		if connected != 1 || waiting.Load() != 0 {
+			t.Errorf("%d checks waited while the client was connected, and %d afterwards", connected, waiting.Load())
+		}
+	})
+}
+
+func TestRequestDuringTheLoginIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conn := startServer(t, Options{Authenticate: func(ctx context.Context, _, _ string) bool { return sleep.For(ctx, time.Second) }}).Dial()
+		exchange(conn, encode(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: mechanism}))
+		both := append(encode(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00u\x00p")}), fetch(0, 0)...)
+		exchange(conn, both)
+		if _, err := conn.Read(make([]byte, 1)); err != nil {
+			t.Errorf("the fetch has no response: %v", err)
+		}
+	})
 }

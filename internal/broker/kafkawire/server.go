@@ -54,8 +54,8 @@ type Options struct {
 	// APIs are those of the handlers. The server answers ApiVersions and SASL itself.
 	APIs []API
 	// Authenticate checks a password of SASL/PLAIN, at the login and again after NewHandler. If it
-	// is nil, clients need none.
-	Authenticate func(user, password string) bool
+	// is nil, clients need none. ctx ends if the client gives the login up.
+	Authenticate func(ctx context.Context, user, password string) bool
 	// NewHandler is called for each connection, after its authentication. closed is called when the
 	// connection has ended.
 	NewHandler func(Client) (_ Handler, closed func())

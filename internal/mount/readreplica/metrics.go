@@ -23,7 +23,11 @@ const (
 	maxTopicSeries = 200
 	otherTopics    = "(other)"
 
-	adminTimeout = 30 * time.Second
+	// The clients of the metrics and health checks are not authenticated. They get a mount's limits.
+	adminConnections  = 128
+	adminHeaderBytes  = 32 << 10
+	adminReadTimeout  = 2 * time.Second
+	adminWriteTimeout = 30 * time.Second
 )
 
 // Metrics are those of a read replica.
@@ -112,7 +116,7 @@ func startAdmin(address string, log *slog.Logger) (_ *Metrics, stop func(), err 
 		fmt.Fprintln(w, "ready")
 	})
 
-	server := &http.Server{Handler: mux, ReadTimeout: adminTimeout, WriteTimeout: adminTimeout, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn)}
+	server := newAdminServer(mux, log)
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -123,4 +127,27 @@ func startAdmin(address string, log *slog.Logger) (_ *Metrics, stop func(), err 
 		server.Close()
 		serving.Wait()
 	}, nil
+}
+
+// newAdminServer returns a server that closes each connection after one request, and those beyond
+// adminConnections at once.
+func newAdminServer(h http.Handler, log *slog.Logger) *http.Server {
+	var open atomic.Int64
+	limit := func(conn net.Conn, state http.ConnState) {
+		switch state {
+		case http.StateNew:
+			if open.Add(1) > adminConnections {
+				conn.Close()
+			}
+		case http.StateClosed:
+			open.Add(-1)
+		}
+	}
+
+	server := &http.Server{
+		Handler: h, ConnState: limit, MaxHeaderBytes: adminHeaderBytes, ReadTimeout: adminReadTimeout, WriteTimeout: adminWriteTimeout,
+		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn),
+	}
+	server.SetKeepAlivesEnabled(false)
+	return server
 }
