@@ -51,7 +51,7 @@ func parseAccess(b []byte) (accessTable, error) {
 
 // loadAccess reads the access table of the previous run. It returns nil if there is none.
 func (c *Cache) loadAccess() (accessTable, error) {
-	fd, err := c.disk.open(accessFile, unix.O_RDONLY|unix.O_NONBLOCK)
+	fd, err := c.disk.open(accessFile, unix.O_RDONLY)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -63,8 +63,8 @@ func (c *Cache) loadAccess() (accessTable, error) {
 	if err := unix.Fstat(fd, &st); err != nil {
 		return nil, fmt.Errorf("stat %s: %w", accessFile, err)
 	}
-	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Size > maxLength {
-		return nil, fmt.Errorf("%w: mode %o, %d bytes", errAccess, st.Mode, st.Size)
+	if st.Size > maxLength {
+		return nil, fmt.Errorf("%w: %d bytes", errAccess, st.Size)
 	}
 	b := make([]byte, st.Size)
 	if err := pread(fd, b, 0); err != nil {

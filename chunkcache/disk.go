@@ -54,18 +54,7 @@ func parseDirName(name string) (h hash, ok bool) {
 // filePath returns the path of e's file in the cache's directory.
 func filePath(e *extent) string { return chunksDir + "/" + e.obj.dir + "/" + fileName(e) }
 
-func (d disk) open(path string, flags int) (int, error) {
-	for {
-		fd, err := unix.Openat(d.dir, path, flags|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0o600)
-		switch err {
-		case nil:
-			return fd, nil
-		case unix.EINTR:
-		default:
-			return -1, fmt.Errorf("open %s: %w", path, err)
-		}
-	}
-}
+func (d disk) open(path string, flags int) (int, error) { return sys.Open(d.dir, path, flags, 0o600) }
 
 // create creates a new file, and its directories if they are missing. It retries because another
 // goroutine may be removing the directories concurrently.
@@ -77,8 +66,9 @@ func (d disk) create(dir, name string) (fd int, err error) {
 			return fd, err
 		}
 		for _, p := range []string{chunksDir, object} {
-			if err := unix.Mkdirat(d.dir, p, 0o700); err != nil && err != unix.EEXIST && err != unix.ENOENT {
-				return -1, fmt.Errorf("mkdir %s: %w", p, err)
+			err := sys.Mkdir(d.dir, p, 0o700)
+			if err != nil && !errors.Is(err, unix.EEXIST) && !errors.Is(err, unix.ENOENT) {
+				return -1, err
 			}
 		}
 	}
@@ -123,11 +113,11 @@ func (d disk) write(e *extent, l *load, writeData func(fd int, off int64) error)
 		err = pwrite(fd, b, 0)
 	}
 	if err == nil {
-		err = unix.Renameat(d.dir, path+partSuffix, d.dir, path)
+		err = sys.Rename(d.dir, path+partSuffix, d.dir, path, 0)
 	}
 	if err != nil {
 		unix.Close(fd)
-		unix.Unlinkat(d.dir, path+partSuffix, 0)
+		sys.Unlink(d.dir, path+partSuffix, 0)
 		return nil, fmt.Errorf("write %s: %w", path, err)
 	}
 	return &chunkFile{fd: fd, start: e.start, end: e.end, sums: h.sums}, nil
@@ -138,7 +128,7 @@ func (d disk) write(e *extent, l *load, writeData func(fd int, off int64) error)
 // throughput, and larger values of mount.read_ahead made no reliable difference.
 func (d disk) read(e *extent, sums []uint64) (*chunkFile, error) {
 	path := filePath(e)
-	fd, err := d.open(path, unix.O_RDONLY|unix.O_NONBLOCK)
+	fd, err := d.open(path, unix.O_RDONLY)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errBadChunk, err)
 	}
@@ -155,8 +145,8 @@ func (f *chunkFile) check(e *extent) error {
 	if err := unix.Fstat(f.fd, &st); err != nil {
 		return fmt.Errorf("%w: %w", errBadChunk, err)
 	}
-	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Size != fileSize(e.start, e.length()) {
-		return fmt.Errorf("%w: mode %o, %d bytes", errBadChunk, st.Mode, st.Size)
+	if st.Size != fileSize(e.start, e.length()) {
+		return fmt.Errorf("%w: %d bytes", errBadChunk, st.Size)
 	}
 	if f.sums != nil {
 		return nil
@@ -180,22 +170,22 @@ func (f *chunkFile) check(e *extent) error {
 // by something else.
 func (d disk) unlink(dir, name string) error {
 	path := chunksDir + "/" + dir + "/" + name
-	err := unix.Unlinkat(d.dir, path, 0)
-	if err == unix.EISDIR {
-		err = unix.Unlinkat(d.dir, path, unix.AT_REMOVEDIR)
-		if err == unix.ENOTEMPTY {
+	err := sys.Unlink(d.dir, path, 0)
+	if errors.Is(err, unix.EISDIR) {
+		err = sys.Unlink(d.dir, path, unix.AT_REMOVEDIR)
+		if errors.Is(err, unix.ENOTEMPTY) {
 			return nil
 		}
 	}
-	if err != nil && err != unix.ENOENT && err != unix.ENOTDIR {
-		return fmt.Errorf("unlink %s: %w", path, err)
+	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) {
+		return nil
 	}
-	return nil
+	return err
 }
 
 // rmdir removes an object's directory if it is empty.
 func (d disk) rmdir(dir string) {
-	unix.Unlinkat(d.dir, chunksDir+"/"+dir, unix.AT_REMOVEDIR)
+	sys.Unlink(d.dir, chunksDir+"/"+dir, unix.AT_REMOVEDIR)
 }
 
 // list opens a directory to read its entries.

@@ -258,3 +258,20 @@ func (c *Cache) retryNow() {
 		c.retryAt.CompareAndSwap(retryAt, &time.Time{})
 	}
 }
+
+// The broker's user may have made the cache's directory before the first mount.
+func TestLinkedChunksAreNotUsed(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		dir, outside := t.TempDir(), t.TempDir()
+		if err := os.Symlink(outside, filepath.Join(dir, chunksDir)); err != nil {
+			t.Fatal(err)
+		}
+		f := newFixtureAt(t, dir, nil)
+		o, data := f.store.object("a", 20<<10, 3000)
+		f.read(o, data, 0, o.Size)
+		f.waitForBackground()
+		if written, err := os.ReadDir(outside); err != nil || len(written) > 0 {
+			t.Errorf("the cache has written %v outside, %v", written, err)
+		}
+	})
+}

@@ -10,6 +10,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // walk scans the cache directory at startup to find the extents of earlier runs. Nothing new is
@@ -173,7 +175,7 @@ func (c *Cache) lastAccess(dir, name string, nonce uint64) int64 {
 		return at
 	}
 	var st unix.Stat_t
-	if err := unix.Fstatat(c.opts.Dir, dir+"/"+name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+	if err := sys.Stat(c.opts.Dir, dir+"/"+name, &st); err != nil {
 		return 0
 	}
 	return st.Mtim.Nano()
@@ -186,7 +188,7 @@ func (c *Cache) removeForeign(dir string, d fs.DirEntry) {
 	if d.IsDir() {
 		flags = unix.AT_REMOVEDIR
 	}
-	if err := unix.Unlinkat(c.opts.Dir, dir+"/"+d.Name(), flags); err != nil && err != unix.ENOENT {
+	if err := sys.Unlink(c.opts.Dir, dir+"/"+d.Name(), flags); err != nil && !errors.Is(err, unix.ENOENT) {
 		c.log.Warn("cannot remove an unknown file from the cache directory", "name", dir+"/"+d.Name(), "err", err)
 	}
 }

@@ -1,6 +1,7 @@
 // Package sys wraps the system calls that access files relative to an open directory, and open
 // files at offsets. The wrappers retry on EINTR, and return a *fs.PathError that names the file.
-// They do not make changes durable; see package durable for that.
+// They never follow a symlink or leave the directory. They do not make changes durable; see package
+// durable for that.
 package sys
 
 import (
@@ -28,31 +29,6 @@ func PathError(op, name string, err error) error {
 		return nil
 	}
 	return &fs.PathError{Op: op, Path: name, Err: err}
-}
-
-// Stat reads the attributes of name, without following a symlink.
-func Stat(dir int, name string, st *unix.Stat_t) error {
-	return PathError("stat", name, Retry(func() error { return unix.Fstatat(dir, name, st, unix.AT_SYMLINK_NOFOLLOW) }))
-}
-
-// Open opens name; flags and mode are as for openat(2).
-func Open(dir int, name string, flags int, mode uint32) (fd int, err error) {
-	err = Retry(func() error {
-		fd, err = unix.Openat(dir, name, flags, mode)
-		return err
-	})
-	return fd, PathError("open", name, err)
-}
-
-// Unlink removes name; flags are as for unlinkat(2).
-func Unlink(dir int, name string, flags int) error {
-	return PathError("unlink", name, Retry(func() error { return unix.Unlinkat(dir, name, flags) }))
-}
-
-// Rename renames a file; flags are as for renameat2(2).
-func Rename(oldDir int, oldName string, newDir int, newName string, flags uint) error {
-	err := Retry(func() error { return unix.Renameat2(oldDir, oldName, newDir, newName, flags) })
-	return PathError("rename", oldName, err)
 }
 
 // Link creates a hard link to an open inode.

@@ -11,7 +11,7 @@ import (
 // returns "" if the thread has exited.
 func ThreadName(id uint32) string {
 	// os.ReadFile needs three times as many system calls, and each stat of a remote segment gets here.
-	fd, err := Open(unix.AT_FDCWD, fmt.Sprintf("/proc/%d/comm", id), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	fd, err := unix.Open(fmt.Sprintf("/proc/%d/comm", id), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return ""
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -61,7 +62,7 @@ func TestWhichFiles(t *testing.T) {
 	if files, err := PartitionFiles(int(root.Fd())); err != nil || !slices.Equal(slices.Sorted(maps.Keys(files)), partition) {
 		t.Errorf("of the partition: %q, %v", files, err)
 	}
-	if files, err := Metadata(int(root.Fd())); err != nil || !slices.Equal(slices.Sorted(maps.Keys(files)), metadata) {
+	if files, err := Metadata(int(root.Fd()), sys.Owner{}); err != nil || !slices.Equal(slices.Sorted(maps.Keys(files)), metadata) {
 		t.Errorf("of the metadata: %q, %v", files, err)
 	}
 	for _, name := range []string{"offsets/groups/../../../x", "offsets/groups/x/../y", "metadata/../x", "/metadata/x"} {

@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
@@ -32,15 +31,15 @@ const (
 var ErrChanging = errors.New("the server's metadata changed during every attempt to copy it")
 
 // Metadata returns the files of [MetadataDir] by their paths from the root. It returns none if the
-// directory does not exist.
+// directory does not exist, and fails if the root's owner could not read one.
 //
 // A checkpoint replaces the snapshot, a superblock and the journal one after the other, so one pass
 // can mix two states. The files never return to an earlier content. Two equal passes therefore show
 // a state that existed between them, and the server recovers from that as from a crash.
-func Metadata(root int) (map[string][]byte, error) {
+func Metadata(root int, owner sys.Owner) (map[string][]byte, error) {
 	return stable(func() (map[string][]byte, error) {
 		files := map[string][]byte{}
-		return files, readFiles(root, MetadataDir, files, maxMetadataFile, IsMetadataFile)
+		return files, readFiles(owner, root, MetadataDir, files, maxMetadataFile, IsMetadataFile)
 	})
 }
 
@@ -94,8 +93,8 @@ func sequence(files map[string][]byte) (n uint64) {
 
 // readFiles adds the wanted regular files of the directory at to files, by their paths from parent.
 // It skips a directory or a file that does not exist.
-func readFiles(parent int, at string, files map[string][]byte, limit int64, wanted func(string) bool) error {
-	dir, err := sys.Open(parent, at, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+func readFiles(owner sys.Owner, parent int, at string, files map[string][]byte, limit int64, wanted func(string) bool) error {
+	dir, err := owner.Open(parent, at, unix.O_DIRECTORY)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
 		return nil
 	}
@@ -112,7 +111,7 @@ func readFiles(parent int, at string, files map[string][]byte, limit int64, want
 		if !e.Type().IsRegular() || !wanted(name) {
 			continue
 		}
-		content, err := durable.ReadFile(dir, e.Name(), limit)
+		content, err := owner.ReadFile(dir, e.Name(), limit)
 		if err == nil {
 			files[name] = content
 		} else if !errors.Is(err, fs.ErrNotExist) {

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -28,9 +29,14 @@ func OffsetDirs() []string { return []string{"offsets/consumers", "offsets/group
 // The superblocks are left out. They record the next offset, which may be beyond a restored log, and
 // the server would then continue there without having the messages in between.
 func PartitionFiles(dir int) (map[string][]byte, error) {
+	owner, err := sys.OwnerOf(dir)
+	if err != nil {
+		return nil, err
+	}
+
 	files := map[string][]byte{}
 	for _, at := range append(OffsetDirs(), ".") {
-		if err := readFiles(dir, at, files, maxPartitionFile, IsPartitionFile); err != nil {
+		if err := readFiles(owner, dir, at, files, maxPartitionFile, IsPartitionFile); err != nil {
 			return nil, err
 		}
 	}

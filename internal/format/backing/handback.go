@@ -2,8 +2,10 @@ package backing
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -251,19 +253,44 @@ func (n dirFiles) makeReadable(root int) error {
 			temporary = true
 			continue
 		}
-		var st unix.Stat_t
-		if err := sys.Stat(dir, name, &st); err != nil {
-			return err
-		}
-		if st.Mode&0o444 == 0o444 {
-			continue
-		}
-		if err := unix.Fchmodat(dir, name, st.Mode&0o7777|0o444, 0); err != nil {
-			return sys.PathError("chmod", path.Join(n.path, name), err)
+		if err := makeOwnFileReadable(dir, name); err != nil {
+			return fmt.Errorf("%s: %w", path.Join(".", n.path), err)
 		}
 	}
 	if temporary {
 		return durable.RemoveTemp(dir)
 	}
 	return nil
+}
+
+// makeOwnFileReadable makes a file with a reserved name world-readable if tierfs has written it. The
+// name does not show that, because the broker's user can rename any file before a mount.
+func makeOwnFileReadable(dir int, name string) error {
+	fd, err := sys.Open(dir, name, unix.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil || st.Mode&0o444 == 0o444 {
+		return sys.PathError("stat", name, err)
+	}
+	content, err := io.ReadAll(io.NewSectionReader(sys.Reader(fd), 0, maxFile))
+	if err != nil || !isOwnContent(content) {
+		return sys.PathError("read", name, err)
+	}
+	return sys.PathError("chmod", name, unix.Fchmod(fd, st.Mode&0o7777|0o444))
+}
+
+// isOwnContent reports whether a file begins like a marker, a start file or a [PartitionFile]. It also
+// accepts a file that a crash has left without content.
+func isOwnContent(content []byte) bool {
+	const magicPrefix = "TIERFS" // of markers and start files
+	text := strings.Trim(string(content), "\x00\n")
+	if text == "" || text == "{}" || strings.HasPrefix(text, magicPrefix) {
+		return true
+	}
+	var state PartitionState
+	return json.Unmarshal(content, &state) == nil && state != PartitionState{}
 }

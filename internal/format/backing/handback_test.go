@@ -101,7 +101,7 @@ func TestHandBackMakesFilesReadable(t *testing.T) {
 	for _, evicted := range []bool{false, true} {
 		w := newTree(t)
 		markerFile, temporary := "t-0/00000000000000000000.uploaded", "t-0/.tierfs-tmp-0123456789abcdef"
-		w.write(markerFile, "x")
+		w.write(markerFile, "TIERFSMK")
 		w.write(temporary, "x")
 		if evicted {
 			w.write("u-0/00000000000000000000.remote", "x")
@@ -197,5 +197,36 @@ func TestHistoryIsPacked(t *testing.T) {
 	w.do(Unpack(w.root))
 	if got := w.state(); !maps.Equal(got, want) {
 		t.Errorf("the unpacked state has %v", slices.Collect(maps.Keys(got)))
+	}
+}
+
+// The broker's user can give another user's file a reserved name before a mount.
+func TestHandBackOpensOnlyOwnFiles(t *testing.T) {
+	const log = "t-0/00000000000000000000"
+	for _, c := range []struct {
+		name, content string
+		want          fs.FileMode
+	}{
+		{WipeGuard, "password", 0o600},
+		{"t-0/" + PartitionFile, `{"password":"x"}`, 0o600},
+		{log + UploadedSuffix, "password", 0o600},
+		{"t-0/" + StartPrefix + "00000000000000000000", "password", 0o600},
+		{"t-0/" + PartitionFile, `{"incarnation":"` + incarnation + `","of_a_later_version":1}`, 0o644},
+		{"t-0/" + PartitionFile, "{}\n", 0o644},
+		{log + UploadedSuffix, "TIERFSMK, but damaged", 0o644},
+		{log + UploadedSuffix, "\x00\x00", 0o644},
+		{"t-0/" + StartPrefix + "00000000000000000000", startMagic, 0o644},
+	} {
+		w := newTree(t)
+		w.write(c.name, c.content)
+		own := ownFiles{}
+		w.do(walk(t.Context(), w.root, "", own.visit))
+		w.do(own.dirs[0].makeReadable(w.root))
+
+		info, err := os.Stat(filepath.Join(w.path, c.name))
+		w.do(err)
+		if info.Mode() != c.want {
+			t.Errorf("%s with %q has the mode %v", c.name, c.content, info.Mode())
+		}
 	}
 }

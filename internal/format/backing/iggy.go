@@ -9,9 +9,19 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
+
+// IggyMetadata returns the files of [iggylog.Metadata], provided that the root's owner could read them.
+func IggyMetadata(root int) (map[string][]byte, error) {
+	owner, err := OwnerOf(root)
+	if err != nil {
+		return nil, err
+	}
+	return iggylog.Metadata(root, owner)
+}
 
 // IggyFirstTimestamp returns the time of a segment's first message, in microseconds, whether the
 // segment is local or evicted. It returns 0 if the segment is gone or does not begin with a whole

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -74,6 +75,26 @@ func BrokerRootAttr(root int) (a RootAttr, known bool, err error) {
 	}
 	a, err = WithOwnerChanges(root, a)
 	return a, true, err
+}
+
+// OwnerOf returns the owner that the broker sees for a backing directory, or for a directory in it.
+func OwnerOf(dir int) (sys.Owner, error) {
+	owner, err := sys.OwnerOf(dir)
+	if err != nil || owner.UID != 0 {
+		return owner, err
+	}
+	a, _, err := BrokerRootAttr(dir) // it may be a restricted root
+	return sys.Owner{UID: a.UID, GID: a.GID}, err
+}
+
+// ReadAsOwner reads a file at a path relative to dir, provided that the directory's owner could. It
+// is for content that leaves the directory, or that the broker will be able to read.
+func ReadAsOwner(dir int, name string, limit int64) ([]byte, error) {
+	owner, err := OwnerOf(dir)
+	if err != nil {
+		return nil, err
+	}
+	return owner.ReadFile(dir, name, limit)
 }
 
 // SaveAndRestrict saves the attributes that the next mount shows to the broker, and then calls

@@ -26,7 +26,7 @@ func visibleNames(root int, dir string) ([]string, error) {
 	if dir == "" {
 		dir = "."
 	}
-	fd, err := unix.Openat(root, dir, unix.O_DIRECTORY|unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0)
+	fd, err := openDir(root, dir)
 	if err != nil {
 		return nil, err
 	}

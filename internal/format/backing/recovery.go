@@ -34,7 +34,7 @@ func SaveRecoveryPoints(root int) error {
 }
 
 func saveFile(root, to int, name, empty string) error {
-	b, err := durable.ReadFile(root, name, MaxCheckpoint)
+	b, err := ReadAsOwner(root, name, MaxCheckpoint)
 	isEmpty := err == nil && string(b) == empty
 	if errors.Is(err, fs.ErrNotExist) || isEmpty {
 		return nil
@@ -42,7 +42,7 @@ func saveFile(root, to int, name, empty string) error {
 	if err != nil {
 		return err
 	}
-	return durable.WriteFile(to, name, b, 0o600)
+	return durable.WriteFile(to, name, b, 0o644) // for ReadAsOwner, also after a chown of the guard
 }
 
 // RestoreRecoveryPoints restores the files that a failed broker startup has emptied, and reports
@@ -79,14 +79,24 @@ func ReadCheckpoint(root int, name string) ([]byte, error) {
 		return now, err
 	}
 	defer unix.Close(from)
-	if saved, err := durable.ReadFile(from, name, MaxCheckpoint); !errors.Is(err, fs.ErrNotExist) {
+	if saved, err := readSaved(from, name); !errors.Is(err, fs.ErrNotExist) {
 		return saved, err
 	}
 	return now, nil
 }
 
+// readSaved reads a copy in the guard. The broker's user may have made the guard, and have moved
+// another user's private file into it. Such a file is no copy, so the error is fs.ErrNotExist.
+func readSaved(from int, name string) ([]byte, error) {
+	saved, err := ReadAsOwner(from, name, MaxCheckpoint)
+	if errors.Is(err, sys.ErrPrivate) {
+		return nil, fs.ErrNotExist
+	}
+	return saved, err
+}
+
 func restoreFile(from, root int, name, empty string) (restored bool, err error) {
-	saved, err := durable.ReadFile(from, name, MaxCheckpoint)
+	saved, err := readSaved(from, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}

@@ -64,3 +64,25 @@ func withoutChown(f func() error) error {
 	}()
 	return <-result
 }
+
+// A copy in a guard of the broker's user is restored only if that user could read it.
+func TestRecoveryPointsInTheBrokersGuard(t *testing.T) {
+	for _, isOwnCopy := range []bool{true, false} {
+		w := newTree(t)
+		w.do(Guard(w.root, ""))
+		w.write(recoveryPoints, savedPoints)
+		w.do(SaveRecoveryPoints(w.root))
+		guard, err := findGuard(w.root)
+		w.do(err)
+		copies := filepath.Join(w.path, guard, guardCopy)
+		w.do(os.Chown(copies, 1001, 1002))
+		if !isOwnCopy {
+			w.do(os.Chmod(filepath.Join(copies, recoveryPoints), 0o600))
+		}
+
+		w.write(recoveryPoints, noRecoveryPoints)
+		if restored, err := RestoreRecoveryPoints(w.root); restored != isOwnCopy || err != nil {
+			t.Errorf("a copy by tierfs: %v; got %v, %v", isOwnCopy, restored, err)
+		}
+	}
+}

@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -55,6 +54,7 @@ type entry struct {
 // scan is the state of one call of [Scanner.Scan].
 type scan struct {
 	root                 int
+	owner                sys.Owner // of the root
 	broker               *layout.Broker
 	previous, listings   map[version][]entry
 	queue                []location // breadth first, so that the limits affect the deepest files
@@ -68,8 +68,14 @@ func (s *Scanner) Scan(root int, broker *layout.Broker) map[string]storefmt.Unkn
 	if broker.Kind() == layout.Generic {
 		return nil
 	}
+	owner, err := backing.OwnerOf(root)
 	listings := map[version][]entry{}
-	c := scan{root: root, broker: broker, listings: listings, found: map[string]storefmt.UnknownFiles{}}
+	c := scan{root: root, owner: owner, broker: broker, listings: listings, found: map[string]storefmt.UnknownFiles{}}
+	if err != nil {
+		c.omit(location{Root, "*"}, err.Error())
+		return c.found
+	}
+
 	if previous := s.listings.Load(); previous != nil {
 		c.previous = *previous
 	}
@@ -86,8 +92,7 @@ func (l location) all() location { return location{l.partition, path.Join(l.name
 
 // visit records the files of a directory, and queues its subdirectories.
 func (c *scan) visit(at location) error {
-	how := unix.OpenHow{Flags: unix.O_RDONLY | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_SYMLINKS}
-	dir, err := unix.Openat2(c.root, at.path(), &how)
+	dir, err := c.open(at)
 	if err != nil {
 		return err
 	}
@@ -112,6 +117,14 @@ func (c *scan) visit(at location) error {
 		}
 	}
 	return err
+}
+
+// open opens a directory that the owner could search. The root itself may be restricted.
+func (c *scan) open(at location) (int, error) {
+	if at.path() == "." {
+		return sys.Open(c.root, ".", unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	}
+	return c.owner.Open(c.root, at.path(), unix.O_DIRECTORY)
 }
 
 // list returns the sorted entries of a directory that are not known.
@@ -151,29 +164,18 @@ func (c *scan) copy(dir int, l location) error {
 		return err
 	case st.Mode&unix.S_IFMT != unix.S_IFREG:
 		c.omit(l, "not a regular file")
-	case c.isOnlyForRoot(&st):
-		c.omit(l, "only root may read it")
 	case st.Size > maxFile:
 		c.omit(l, "larger than 64 KiB")
 	case !c.reserve(l, int(st.Size)):
 		c.omit(l, "over the total size limit")
 	default:
-		content, err := durable.ReadFile(dir, path.Base(l.name), maxFile)
+		content, err := c.owner.ReadFile(dir, path.Base(l.name), maxFile)
 		if err != nil {
 			return err
 		}
 		c.record(l, storefmt.UnknownFile{Content: content, Mode: st.Mode & 0o666})
 	}
 	return nil
-}
-
-// isOnlyForRoot reports whether a file is private to root, although the broker has its own user.
-func (c *scan) isOnlyForRoot(st *unix.Stat_t) bool {
-	if st.Uid != 0 || st.Mode&0o004 != 0 {
-		return false
-	}
-	owner, _, err := backing.BrokerRootAttr(c.root)
-	return err != nil || owner.UID != 0
 }
 
 // reserve counts bytes against the limit for a location, if they fit.
@@ -190,7 +192,10 @@ func (c *scan) reserve(l location, bytes int) bool {
 }
 
 func (c *scan) omitIfFailed(l location, err error) {
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the broker may have just removed the entry
+	switch {
+	case errors.Is(err, sys.ErrPrivate):
+		c.omit(l, "the directory's owner may not read it")
+	case err != nil && !errors.Is(err, fs.ErrNotExist): // the broker may have just removed the entry
 		c.omit(l, err.Error())
 	}
 }

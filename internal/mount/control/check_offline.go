@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"os"
 
 	"golang.org/x/sys/unix"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/check"
+	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -119,9 +119,7 @@ func sharedDir(c *config.Config, rules layout.Rules, root int) string {
 		if !ok {
 			return ""
 		}
-		group = broker.Cluster(func(name string) ([]byte, error) {
-			return os.ReadFile(fmt.Sprintf("/proc/self/fd/%d/%s", root, name))
-		})
+		group = broker.Cluster(func(name string) ([]byte, error) { return disk.ReadSmallFile(root, name) })
 	}
 	if group == "" {
 		return ""

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/deadmount"
 	"github.com/tierfs/tierfs/internal/base/openfiles"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/mountinfo"
@@ -118,12 +119,12 @@ func (s *BackingDir) lock(path string) (err error) {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	s.Older = s.Known && !guarded
-	lock, err := unix.Openat(s.FD, ".tierfs/lock", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0)
+	lock, err := sys.Open(s.FD, ".tierfs/lock", unix.O_RDWR, 0)
 	if errors.Is(err, unix.ENOENT) {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("%s/.tierfs/lock: %w", path, err)
+		return fmt.Errorf("%s: %w", path, err)
 	}
 	defer unix.Close(lock)
 	if err := unix.Flock(lock, unix.LOCK_EX|unix.LOCK_NB); err != nil {

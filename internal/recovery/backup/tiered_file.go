@@ -41,6 +41,9 @@ func (t *Tiered) open(ctx context.Context, p *segments.Partition, s segments.Seg
 	if err != nil {
 		return nil, err
 	}
+	if err := p.CheckReadable(fd, s.Name()); err != nil {
+		return nil, errors.Join(err, unix.Close(fd))
+	}
 	return &tieredFile{ctx: ctx, t: t, p: p, s: s, fd: fd}, nil
 }
 
@@ -51,6 +54,9 @@ func (t *Tiered) openRemoved(ctx context.Context, p *segments.Partition, s segme
 		return nil, fs.ErrNotExist
 	} else if err != nil {
 		return nil, err
+	}
+	if err := p.CheckReadable(fd, s.Name()); err != nil {
+		return nil, errors.Join(err, unix.Close(fd))
 	}
 	f := t.Volume.Table.FileOf(s.Inode)
 	segment := segments.Segment{File: f, Start: s.Start}

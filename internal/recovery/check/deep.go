@@ -61,7 +61,7 @@ func (c *checker) deepPartition(ctx context.Context, fd int, d *directory, files
 func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start uint64) error {
 	stem := segment.FormatBaseOffset(start)
 	at := path.Join(d.path, stem)
-	fd, err := unix.Openat(dir, stem+storefmt.LogSuffix, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	fd, err := sys.Open(dir, stem+storefmt.LogSuffix, unix.O_RDONLY, 0)
 	if errors.Is(err, unix.ENOENT) {
 		return nil // deleted or evicted meanwhile
 	}

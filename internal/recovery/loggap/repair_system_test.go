@@ -3,11 +3,14 @@
 package loggap
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 func TestBrokerOwnsSetAsideDirectories(t *testing.T) {
@@ -21,5 +24,23 @@ func TestBrokerOwnsSetAsideDirectories(t *testing.T) {
 		if st.Uid != 1234 || st.Gid != 5678 || st.Mode&0o777 != 0o750 {
 			t.Errorf("%s: owner %d:%d, mode %o", name, st.Uid, st.Gid, st.Mode)
 		}
+	}
+}
+
+// The broker's user can rename another user's directory in a partition.
+func TestForeignDirectoryKeepsItsOwner(t *testing.T) {
+	path := t.TempDir()
+	parent, err := os.Open(path)
+	if err := errors.Join(err, os.Chown(path, 1234, 1234), os.MkdirAll(filepath.Join(path, asideDir, "private"), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	defer parent.Close()
+	dir, err := mkdirAsOwner(int(parent.Fd()), asideDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(dir)
+	if owner, err := sys.OwnerOf(dir); owner.UID != 0 || err != nil {
+		t.Errorf("the directory belongs to %v, %v", owner, err)
 	}
 }

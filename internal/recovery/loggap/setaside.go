@@ -76,9 +76,15 @@ func mkdirAsOwner(parent int, name string) (int, error) {
 	if err != nil {
 		return -1, err
 	}
-	if err := unix.Fchown(dir, int(st.Uid), int(st.Gid)); err != nil {
+
+	// A directory with entries has its owner already, or is another user's that was renamed.
+	names, err := sys.Names(dir)
+	if err == nil && len(names) == 0 {
+		err = sys.PathError("chown", name, unix.Fchown(dir, int(st.Uid), int(st.Gid)))
+	}
+	if err != nil {
 		_ = unix.Close(dir)
-		return -1, sys.PathError("chown", name, err)
+		return -1, err
 	}
 	return dir, nil
 }

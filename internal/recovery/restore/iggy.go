@@ -45,7 +45,7 @@ func newIggy(r *run) (rules, error) {
 	var local map[string][]byte
 	var err error
 	if !r.Absent {
-		local, err = iggylog.Metadata(r.Root)
+		local, err = iggylog.Metadata(r.Root, sys.Owner{}) // as root, because it is only compared
 	}
 	b.hasMetadata = len(local) > 0
 	b.order = iggylog.CompareMetadata(local, b.metadata)

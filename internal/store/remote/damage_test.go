@@ -4,8 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/keyring"
@@ -145,4 +149,23 @@ func TestWrongKey(t *testing.T) {
 	if s.Marker.LogHash == h.Digest() || !s.HasDigest(store, h.Digest()) || s.HasDigest(store, s.Marker.LogHash) {
 		t.Error("the marker's digest is not keyed")
 	}
+}
+
+// The broker's user may have made .tierfs before the first mount.
+func TestLinkedTablesAreNotUsed(t *testing.T) {
+	forEncodings(t, encodings(), func(t *testing.T, encoding uint32) {
+		log := text(codec.FrameSize)
+		_, store, s := upload(t, encoding, log, log[:16])
+		tables := &remote.Tables{StateDir: tempDir(t), MayWrite: func() bool { return true }}
+		outside := t.TempDir()
+		file := filepath.Join(outside, s.Marker.UploadID.String())
+		must(t, os.WriteFile(file, []byte("private"), 0o600))
+		must(t, unix.Symlinkat(outside, tables.StateDir, "tables"))
+
+		must(t, s.CheckDecodable(t.Context(), store, tables))
+		tables.Remove(s.Marker)
+		if got, err := os.ReadFile(file); string(got) != "private" {
+			t.Errorf("the file outside has %d bytes, %v", len(got), err)
+		}
+	})
 }

@@ -74,7 +74,7 @@ func (t *Tables) save(rec marker.Marker, table []byte) {
 // Remove deletes the table of an upload, if there is one.
 func (t *Tables) Remove(rec marker.Marker) {
 	if t != nil && rec.Encoding != Plain {
-		_ = unix.Unlinkat(t.StateDir, tableFile(rec), 0)
+		_ = sys.Unlink(t.StateDir, tableFile(rec), 0)
 	}
 }
 

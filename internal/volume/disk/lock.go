@@ -20,7 +20,7 @@ func takeLock(base, inherited int) (fd int, err error) {
 	if inherited > 0 {
 		fd, err = dupInheritedLock(base, inherited)
 	} else {
-		fd, err = unix.Openat(base, backing.LockFile, unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0o600)
+		fd, err = sys.Open(base, backing.LockFile, unix.O_CREAT|unix.O_RDWR, 0o600)
 	}
 	if err != nil {
 		return -1, fmt.Errorf("open %s/%s: %w", backing.StateDir, backing.LockFile, err)

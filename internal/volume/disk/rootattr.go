@@ -50,5 +50,21 @@ func (d *Disk) RestrictAccess() error {
 			return err
 		}
 	}
+	if err := d.reclaimState(); err != nil {
+		return err
+	}
 	return backing.RestrictAccess(d.Root)
+}
+
+// reclaimState gives .tierfs and the saved attributes to root alone. The broker's user has them after
+// a chown -R, or if it has created them, and could otherwise name another owner while the mount runs.
+func (d *Disk) reclaimState() error {
+	saved, err := sys.Open(d.State, backing.RootFile, unix.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(saved)
+
+	err = errors.Join(unix.Fchown(d.State, 0, 0), unix.Fchmod(d.State, 0o700), unix.Fchown(saved, 0, 0), unix.Fchmod(saved, 0o600))
+	return sys.PathError("restrict", backing.StateDir, err)
 }

@@ -3,12 +3,12 @@ package disk
 import (
 	"errors"
 	"io/fs"
-	"path"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // MaxSmallFile is the limit for a broker's metadata file, in bytes.
@@ -31,18 +31,14 @@ func ReadSmallFiles(dir int, paths []string) (map[string][]byte, error) {
 	return out, nil
 }
 
-// ReadSmallFile returns the content of the file at a path relative to dir.
+// ReadSmallFile returns the content of the file at a path relative to dir, provided that the
+// directory's owner could read it.
 func ReadSmallFile(dir int, name string) ([]byte, error) {
-	parent, base := path.Split(name)
-	if parent != "" {
-		fd, err := sys.Open(dir, parent, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-		if err != nil {
-			return nil, err
-		}
-		defer unix.Close(fd)
-		dir = fd
+	content, err := backing.ReadAsOwner(dir, name, MaxSmallFile)
+	if errors.Is(err, unix.ENOTDIR) { // a file behind a symlink is not in the directory
+		return nil, sys.PathError("open", name, unix.ENOENT)
 	}
-	return durable.ReadFile(dir, base, MaxSmallFile)
+	return content, err
 }
 
 // ReadCheckpoint reads a broker's checkpoint file.

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/broker/iggylog"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/layout"
@@ -35,7 +35,7 @@ func (b *Builder) Volume(broker *layout.Broker, partitions []func() Snapshot) (m
 	}
 	// Read last, so that the log start offsets are no older than the partitions' own files.
 	if m.Layout == layout.Iggy {
-		m.Files, err = iggylog.Metadata(b.opt.Disk.Root)
+		m.Files, err = backing.IggyMetadata(b.opt.Disk.Root)
 		b.omitChangedRevisions(m)
 	} else {
 		m.Files, err = disk.ReadSmallFiles(b.opt.Disk.Root, broker.RootFiles())

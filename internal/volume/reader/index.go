@@ -109,9 +109,9 @@ func (r *Reader) WithTimeIndex(partition handle.Handle, baseOffset uint64, use f
 	var sizes [2]int64
 	for i, suffix := range []string{r.opt.Broker().IndexSuffix(), timeIndexSuffix} {
 		name := segment.FormatBaseOffset(baseOffset) + suffix
-		fd, err := unix.Openat(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+		fd, err := sys.Open(dir, name, unix.O_RDONLY, 0)
 		if err != nil {
-			return sys.PathError("open", name, err)
+			return err
 		}
 		defer unix.Close(fd)
 		var st unix.Stat_t

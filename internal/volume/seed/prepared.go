@@ -55,7 +55,12 @@ func (p *Prepared) Replace(ctx context.Context, empty disk.Dir) error {
 		return err
 	}
 	defer unix.Close(staging)
-	if err := unix.Fchmodat(staging, s.staged, st.Mode&0o7777, 0); err != nil {
+	staged, err := sys.Open(staging, s.staged, unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(staged)
+	if err := unix.Fchmod(staged, st.Mode&0o7777); err != nil {
 		return sys.PathError("chmod", s.Name, err)
 	}
 	if err := s.publish(ctx, staging, empty.Handle); err != nil {

@@ -273,7 +273,7 @@ func readInodeMarker(dir int, name string) *foundMarker {
 	}
 	defer unix.Close(fd)
 	var st unix.Stat_t
-	if unix.Fstat(fd, &st) != nil || st.Size != marker.Size || st.Mode&unix.S_IFMT != unix.S_IFREG {
+	if unix.Fstat(fd, &st) != nil || st.Size != marker.Size {
 		return nil
 	}
 	var b [marker.Size]byte

@@ -75,24 +75,23 @@ func (u *Upload) openSidecars(dir int, s Segment) error {
 // be the broker's and is skipped. Opening such a file never blocks.
 func (u *Upload) openSidecar(dir int, stem, suffix string) error {
 	name := stem + suffix
-	fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	fd, err := sys.Open(dir, name, unix.O_RDONLY, 0)
 	switch {
 	case errors.Is(err, unix.ENOENT):
 		return nil
-	case errors.Is(err, unix.ELOOP), errors.Is(err, unix.ENXIO): // a symbolic link or a socket
+	case errors.Is(err, unix.ELOOP), errors.Is(err, unix.ENXIO), errors.Is(err, sys.ErrNotRegular): // ENXIO is for a socket
 		u.transfers.log.Warn("a segment's sidecar file is not a regular file and is not uploaded", "file", name)
 		return nil
 	case err != nil:
 		return err
 	}
 	u.fds = append(u.fds, fd)
+	if err := u.p.CheckReadable(fd, name); err != nil {
+		return err
+	}
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return sys.PathError("stat", name, err)
-	}
-	if st.Mode&unix.S_IFMT != unix.S_IFREG {
-		u.transfers.log.Warn("a segment's sidecar file is not a regular file and is not uploaded", "file", name)
-		return nil
 	}
 	if st.Size <= maxSidecarSize {
 		u.content.Others = append(u.content.Others, remote.SidecarFile{Suffix: suffix, Size: st.Size, R: sys.Reader(fd)})

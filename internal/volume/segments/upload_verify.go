@@ -159,6 +159,9 @@ func (u *Upload) openFiles(dir int, s Segment) (fd int, err error) {
 	if err != nil {
 		return -1, err
 	}
+	if err := u.p.CheckReadable(fd, s.Name()); err != nil {
+		return -1, err
+	}
 
 	// Note the sidecar files' attributes before opening them, so that the upload is refused later
 	// if the broker rewrites or replaces one from now on.

@@ -1,0 +1,45 @@
+//go:build system
+
+package backup_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/recovery/backup"
+	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/upload"
+)
+
+// The backup copies a segment only once the owner of its directory can read it.
+func TestPrivateSegmentIsNotBackedUp(t *testing.T) {
+	w := &world{T: t, store: sim.New(sim.Options{})}
+	v := replicatest.New(t, w.store, "v", 2)
+	v.Start()
+	manifests := upload.New(upload.Options{Volume: v.Released, Store: w.store}).Manifests(time.Hour)
+	b := backup.New(backup.Options{
+		Volume: &backup.Tiered{Volume: v.Volume, Root: v.Root, Prefix: replicatest.Prefix, Manifests: manifests, ManifestTimeout: time.Hour},
+		Store:  w.store, Interval: interval,
+	})
+	partition := filepath.Join(v.Dir, replicatest.Partition)
+	w.must(os.Chown(partition, 1234, 1234))
+	w.must(os.WriteFile(filepath.Join(v.Dir, storefmt.WatermarkFile), []byte("0\n1\nt 0 20\n"), 0o644))
+	w.must(os.Chtimes(filepath.Join(v.Dir, storefmt.WatermarkFile), time.Time{}, time.Now().Add(time.Second)))
+
+	at := tail.Location{Dir: "p/v", ID: tail.IDOf(v.Owner.Identity().ID, replicatest.Group)}
+	for _, mode := range []os.FileMode{0o600, 0o644} {
+		w.must(os.Chmod(filepath.Join(partition, backing.SegmentName(0)), mode))
+		roundErr := b.Round(t.Context())
+		x, err := at.ReadIndex(t.Context(), w.store, 0)
+		w.must(err)
+		if pieces := x.Partitions[0].Pieces; (len(pieces) > 0) != (mode == 0o644) {
+			t.Errorf("with the mode %v the backup has %v, after the error %v", mode, pieces, roundErr)
+		}
+	}
+}
