@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // openCacheDir creates, opens and locks the cache's directory, before the mount covers its path.
@@ -23,7 +24,7 @@ func openCacheDir(c *config.Config, root int) (int, error) {
 	if err != nil {
 		return -1, err
 	}
-	if err := lockCacheDir(c, fd); err != nil {
+	if err := claimCacheDir(c, fd); err != nil {
 		return -1, errors.Join(err, unix.Close(fd))
 	}
 	return fd, nil
@@ -37,13 +38,16 @@ func warnOfCachePath(c *config.Config, log *slog.Logger) {
 	}
 }
 
-// lockCacheDir locks a cache directory. Two caches in the same directory would delete each other's
-// chunks.
-func lockCacheDir(c *config.Config, fd int) error {
+// claimCacheDir locks a cache directory, because two caches in the same directory would delete each
+// other's chunks. It refuses a directory that has another purpose.
+func claimCacheDir(c *config.Config, fd int) error {
 	if err := unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return fmt.Errorf("cache.path = %q: another tierfs mount uses this cache directory; give each mount its own directory", c.Cache.Path)
 	}
-	return nil
+	if ownCachePath(c) == "cache" {
+		return nil
+	}
+	return checkCacheContent(fd, c.Cache.Path)
 }
 
 // ownCachePath returns the cache's path relative to .tierfs in the backing directory, or "" if the
@@ -57,13 +61,8 @@ func ownCachePath(c *config.Config) string {
 }
 
 func makeCacheDir(c *config.Config, root int) (int, error) {
-	state, err := durable.Mkdir(root, ".tierfs", 0o700)
-	if err != nil {
-		return -1, fmt.Errorf("%s/.tierfs: %w", c.Mount.Source, err)
-	}
-	defer unix.Close(state)
-	if ownCachePath(c) == "cache" {
-		fd, err := durable.Mkdir(state, "cache", 0o700)
+	if relative := ownCachePath(c); relative != "" {
+		fd, err := makeDirs(root, ".tierfs/"+relative)
 		if err != nil {
 			return -1, fmt.Errorf("%s: %w", c.Cache.Path, err)
 		}
@@ -77,6 +76,17 @@ func makeCacheDir(c *config.Config, root int) (int, error) {
 		return -1, &os.PathError{Op: "open cache.path", Path: c.Cache.Path, Err: err}
 	}
 	return fd, nil
+}
+
+// makeDirs opens a path beneath a directory without following symlinks, and creates what is missing.
+func makeDirs(parent int, path string) (int, error) {
+	name, rest, nested := strings.Cut(path, "/")
+	dir, err := durable.Mkdir(parent, name, 0o700)
+	if err != nil || !nested {
+		return dir, err
+	}
+	defer unix.Close(dir)
+	return makeDirs(dir, rest)
 }
 
 // cacheCheckInterval is the time between two checks of the cache directory.
@@ -105,7 +115,7 @@ func (w *cacheDirWatcher) run(ctx context.Context, interval time.Duration) {
 		switch {
 		case err != nil && err.Error() != lastErr:
 			lastErr = err.Error()
-			w.log.Warn("the cache directory is gone and cannot be recreated; reads bypass the cache", "err", err)
+			w.log.Warn("cannot use the directory at cache.path; if the previous one is gone, reads bypass the cache", "err", err)
 		case moved:
 			lastErr = ""
 			w.log.Info("switched to a new cache directory", "cache.path", w.cfg.Cache.Path)
@@ -120,10 +130,10 @@ func (w *cacheDirWatcher) reopen() (moved bool, err error) {
 	if err := unix.Fstat(w.dir, &has); err != nil {
 		return false, err
 	}
-	at := unix.AT_FDCWD
+	at, mkdir, open := unix.AT_FDCWD, unix.Mkdirat, unix.Openat
 	path := w.cfg.Cache.Path
 	if relative := ownCachePath(w.cfg); relative != "" { // the path leads into the mount
-		at = w.root
+		at, mkdir, open = w.root, sys.Mkdir, sys.Open
 		path = filepath.Join(".tierfs", relative)
 	}
 	err = unix.Fstatat(at, path, &named, 0)
@@ -133,17 +143,17 @@ func (w *cacheDirWatcher) reopen() (moved bool, err error) {
 	case err == unix.ENOENT && has.Nlink > 0: // the directory was renamed
 		return false, nil
 	case err == unix.ENOENT:
-		err = unix.Mkdirat(at, path, 0o700) // no parents: a disk may be missing there
+		err = mkdir(at, path, 0o700) // no parents: a disk may be missing there
 	}
 	if err != nil {
 		return false, fmt.Errorf("cache.path %s: %w", w.cfg.Cache.Path, err)
 	}
-	next, err := unix.Openat(at, path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	next, err := open(at, path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false, fmt.Errorf("cache.path %s: %w", w.cfg.Cache.Path, err)
 	}
 	defer unix.Close(next)
-	if err := lockCacheDir(w.cfg, next); err != nil {
+	if err := claimCacheDir(w.cfg, next); err != nil {
 		return false, err
 	}
 	// The cache keeps its descriptor number, and downloads the missing chunks again.
