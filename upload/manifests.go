@@ -2,9 +2,11 @@ package upload
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -172,7 +174,7 @@ func (m *Manifests) writeFinalHeartbeat(ctx context.Context) {
 	}
 }
 
-// round writes the manifests that are due. The volume manifest is written after all partition
+// round writes the manifests that are due. The volume manifest is written after the partition
 // manifests, because a restore treats a partition that it does not list as removed.
 func (m *Manifests) round(ctx context.Context, last bool) (ok bool) {
 	began := time.Now()
@@ -191,9 +193,8 @@ func (m *Manifests) round(ctx context.Context, last bool) (ok bool) {
 	confirmed := sync.OnceValue(func() error { return m.b.volume.Owner.Check(ctx) })
 	changed, err := m.partitions(ctx, confirmed)
 	m.volumeStale = m.volumeStale || changed
-	if err == nil {
-		err = m.volume(ctx, confirmed, last)
-	}
+	// A partition whose manifest has failed stays due, and must not hold back the others.
+	err = cmp.Or(m.volume(ctx, confirmed, last), err)
 	m.report(ctx, err)
 	if err != nil {
 		return false
@@ -233,10 +234,11 @@ func (m *Manifests) partitions(ctx context.Context, confirmed func() error) (cha
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			changed = changed || news
-			if err == nil {
-				delete(m.due, p)
+			if err != nil {
+				return fmt.Errorf("%s: %w", p.Path(), err)
 			}
-			return err
+			delete(m.due, p)
+			return nil
 		})
 	}
 	err = g.Wait()

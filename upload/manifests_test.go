@@ -196,7 +196,6 @@ func TestFirstManifests(t *testing.T) {
 }
 
 // A store that rejects manifests blocks no upload, is logged once, and gets the manifests later.
-// The volume manifest is never written while a partition manifest is missing.
 func TestManifestsFail(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
@@ -212,8 +211,8 @@ func TestManifestsFail(t *testing.T) {
 		finish := w.manifests()
 		w.after(5 * manifestPace)
 		w.want("a-0", "uul")
-		if _, root := w.stored(); len(root.Partitions) > 0 || strings.Count(w.logs.String(), "cannot write manifests") != 1 {
-			t.Errorf("the volume's manifest has %v; log %s", root.Partitions, w.logs.String())
+		if parts, _ := w.stored(); len(parts) > 0 || strings.Count(w.logs.String(), "cannot write manifests") != 1 {
+			t.Errorf("the store has the manifests %v; log %s", parts, w.logs.String())
 		}
 		allowed.Store(true)
 		w.after(2 * manifestPace)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // chainBuilder picks the segments and the tail of a log whose lineage and start are decided.
@@ -110,9 +109,7 @@ func (cb *chainBuilder) readManifestsOnLineage() {
 			cb.skips = append(cb.skips, skip{from, r.manifest.Next, r})
 		}
 		cb.Empty = append(cb.Empty, r.manifest.Empty...)
-		if snapshot := r.manifest.Files[segment.FormatBaseOffset(r.manifest.Next)+snapshotSuffix]; len(snapshot) > 0 {
-			cb.snapshots[r.manifest.Next] = snapshot
-		}
+		cb.addSnapshot(r.manifest)
 	}
 	// A replica that was restored with a gap skips offsets that others have.
 	starts := map[uint64]bool{}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // Each replica of a compacted partition cleans its log at other times, and the store also has
@@ -187,9 +186,7 @@ func (cb *chainBuilder) generationOf(r *replica) *generation {
 		return g
 	}
 	g.next = manifest.Next
-	if snapshot := manifest.Files[segment.FormatBaseOffset(g.next)+snapshotSuffix]; len(snapshot) > 0 {
-		cb.snapshots[g.next] = snapshot
-	}
+	cb.addSnapshot(manifest)
 	return g
 }
 

@@ -155,6 +155,9 @@ type Log struct {
 	// CreatedAfter is the time, in microseconds, of a copy of the server's metadata that does not have
 	// the partition yet. It is 0 if the last copy has the partition, or if that is unknown.
 	CreatedAfter int64
+	// RebuildsSnapshot is set by [Log.CheckProducerState] if Kafka must read the last segment at startup
+	// to rebuild the producer snapshot at Next.
+	RebuildsSnapshot bool
 
 	c              *Catalog
 	q              Query
@@ -162,6 +165,7 @@ type Log struct {
 	remote         *remoteSigns      // nil for an ordinary log
 	startHasEntry  bool              // a replica's checkpoint of log start offsets has RemovedBelow
 	snapshots      map[uint64][]byte // producer snapshots from manifests, by offset
+	largeSnapshots bool              // one of those manifests has omitted its snapshot
 	references     []reference
 	parts          []*part // ascending; all that have offsets from partsFrom on
 	partsFrom      uint64

@@ -93,7 +93,7 @@ func sequence(files map[string][]byte) (n uint64) {
 }
 
 // readFiles adds the wanted regular files of the directory at to files, by their paths from parent.
-// It skips a directory or a file that does not exist.
+// It skips a directory or a file that does not exist, and continues after an unreadable file.
 func readFiles(parent int, at string, files map[string][]byte, limit int64, wanted func(string) bool) error {
 	dir, err := sys.Open(parent, at, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
@@ -107,6 +107,7 @@ func readFiles(parent int, at string, files map[string][]byte, limit int64, want
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	var failure error
 	for _, e := range entries {
 		name := path.Join(at, e.Name())
 		if !e.Type().IsRegular() || !wanted(name) {
@@ -116,8 +117,8 @@ func readFiles(parent int, at string, files map[string][]byte, limit int64, want
 		if err == nil {
 			files[name] = content
 		} else if !errors.Is(err, fs.ErrNotExist) {
-			return err
+			failure = cmp.Or(failure, err)
 		}
 	}
-	return nil
+	return failure
 }

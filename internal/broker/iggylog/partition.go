@@ -1,6 +1,7 @@
 package iggylog
 
 import (
+	"cmp"
 	"encoding/binary"
 	"io"
 	"io/fs"
@@ -23,18 +24,17 @@ const (
 func OffsetDirs() []string { return []string{"offsets/consumers", "offsets/groups"} }
 
 // PartitionFiles returns purge.gen, the anchors and the consumer offsets of a partition, by their
-// paths from its directory.
+// paths from its directory. If a file cannot be read, it returns the others with the first error.
 //
 // The superblocks are left out. They record the next offset, which may be beyond a restored log, and
 // the server would then continue there without having the messages in between.
 func PartitionFiles(dir int) (map[string][]byte, error) {
 	files := map[string][]byte{}
+	var failure error
 	for _, at := range append(OffsetDirs(), ".") {
-		if err := readFiles(dir, at, files, maxPartitionFile, IsPartitionFile); err != nil {
-			return nil, err
-		}
+		failure = cmp.Or(failure, readFiles(dir, at, files, maxPartitionFile, IsPartitionFile))
 	}
-	return files, nil
+	return files, failure
 }
 
 // IsPartitionFile reports whether [PartitionFiles] would copy the file with this path.

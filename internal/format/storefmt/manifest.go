@@ -40,6 +40,8 @@ type Manifest struct {
 	// Files contains the broker's small files in the directory, by name. For Kafka these are
 	// partition.metadata, leader-epoch-checkpoint, and the producer snapshot at the offset Next.
 	Files map[string][]byte `json:"files,omitempty"`
+	// SnapshotOmitted is set if Files lacks the producer snapshot because it is too large or unreadable.
+	SnapshotOmitted bool `json:"snapshot_omitted,omitempty"`
 }
 
 // Attached reports whether the manifest has a registry entry with a [Registration.Shift].

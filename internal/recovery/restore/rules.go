@@ -63,6 +63,9 @@ func (k kafka) finalize(ctx context.Context, l *catalog.Log) (bool, error) {
 	if k.As != "" { // a clone cannot fetch from the original's replicas
 		l.Running = nil
 	}
+	if err := l.CheckProducerState(ctx); err != nil {
+		return true, err
+	}
 	if l.Tail != nil { // its open transactions are found while it is downloaded
 		return true, nil
 	}
@@ -81,6 +84,10 @@ func (k kafka) advise() {
 	if slices.ContainsFunc(k.journal.Findings, isRemoteStorage) {
 		k.note("Kafka finds the segments in its own remote storage through the topic __remote_log_metadata. " +
 			"If no other replica has that topic's records that were not in the store, consumers cannot read those segments")
+	}
+	if i := slices.IndexFunc(k.logs, func(l *catalog.Log) bool { return l.RebuildsSnapshot }); i >= 0 {
+		k.note("the manifests lack the newest producer snapshot of some partitions, such as %s, because it is above 4 MiB or was unreadable. "+
+			"At its first startup, Kafka rebuilds it from the previous snapshot and the last uploaded segment", k.logs[i].Name)
 	}
 	if k.BrokerOnly && (k.inUse() || k.As != "") {
 		k.note("--broker-only has no effect: meta.properties is written only into an empty directory, and not for a clone")

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"path"
@@ -15,8 +16,9 @@ import (
 const MaxSmallFile = 4 << 20
 
 // ReadSmallFiles returns the contents of the files at these paths relative to dir. It skips missing
-// files.
+// files. If a file cannot be read, it returns the other files together with the first error.
 func ReadSmallFiles(dir int, paths []string) (map[string][]byte, error) {
+	var failure error
 	out := map[string][]byte{}
 	for _, name := range paths {
 		b, err := ReadSmallFile(dir, name)
@@ -24,11 +26,12 @@ func ReadSmallFiles(dir int, paths []string) (map[string][]byte, error) {
 			continue
 		}
 		if err != nil {
-			return nil, err
+			failure = cmp.Or(failure, err)
+			continue
 		}
 		out[name] = b
 	}
-	return out, nil
+	return out, failure
 }
 
 // ReadSmallFile returns the content of the file at a path relative to dir.

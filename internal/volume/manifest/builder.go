@@ -3,6 +3,7 @@ package manifest
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -27,6 +28,7 @@ type Options struct {
 type Builder struct {
 	opt     Options
 	unknown unknownfiles.Scanner
+	faulty  atomic.Int64 // how many partitions lacked a file in the last volume manifest
 }
 
 // New returns the Builder of a volume.

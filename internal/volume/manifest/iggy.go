@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"path"
 
@@ -20,20 +21,17 @@ func (b *Builder) addIggyPartition(m *storefmt.VolumeManifest, p Snapshot, snaps
 	if _, why := broker.Classify(p.Path); why == layout.NotPartition {
 		return nil
 	}
-	dir, err := b.opt.Disk.OpenDir(p.Dir)
-	if errors.Is(err, unix.ESTALE) { // the broker has just removed the directory
+	dir, failure := b.opt.Disk.OpenDir(p.Dir)
+	if errors.Is(failure, unix.ESTALE) { // the broker has just removed the directory
 		return nil
 	}
-	if err != nil {
-		return err
-	}
-	defer unix.Close(dir)
+	opened := failure == nil
 	// Read purge.gen before the segments. With a new purge.gen and old segments, a restore would
 	// bring the purged messages back. The opposite combination only makes the server purge again.
 	var state storefmt.LogState
-	state.Files, err = iggylog.PartitionFiles(dir)
-	if err != nil {
-		return err
+	if opened {
+		defer unix.Close(dir)
+		state.Files, failure = iggylog.PartitionFiles(dir)
 	}
 	now := snapshot()
 	state.Start = now.Oldest
@@ -43,18 +41,17 @@ func (b *Builder) addIggyPartition(m *storefmt.VolumeManifest, p Snapshot, snaps
 	for s := range now.Segments {
 		if s.Uploaded {
 			state.FirstTimestamp = s.Marker.FirstTimestamp
-		} else {
+		} else if opened {
+			var err error
 			state.FirstTimestamp, err = backing.IggyFirstTimestamp(dir, s.Start)
-			if err != nil {
-				return err
-			}
+			failure = cmp.Or(failure, err)
 		}
 		if state.FirstTimestamp != 0 {
 			break
 		}
 	}
 	m.Logs[p.Path] = state
-	return nil
+	return failure
 }
 
 // omitChangedRevisions leaves out the revision of each partition that was recreated while the manifest

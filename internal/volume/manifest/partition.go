@@ -7,7 +7,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/disk"
 )
 
 // ErrUnsettled means that a compacted partition has no consistent manifest now, because the log
@@ -16,6 +15,7 @@ var ErrUnsettled = errors.New("the log cleaner's changes are not uploaded yet")
 
 // Partition returns the manifest of a partition's uploaded segments, without a timestamp. It
 // returns nil if no segment is uploaded. It never fails with [ErrUnsettled] unless settled is set.
+// If only a small file cannot be read, it returns the manifest together with the error.
 func (b *Builder) Partition(p Snapshot, settled bool) (*storefmt.Manifest, error) {
 	m := &storefmt.Manifest{Path: p.Path, Incarnation: p.State.Incarnation, Compacted: p.Compacted, Registry: map[string]storefmt.Registration{}}
 	if m.Compacted {
@@ -41,8 +41,7 @@ func (b *Builder) Partition(p Snapshot, settled bool) (*storefmt.Manifest, error
 		return nil, err
 	}
 	defer unix.Close(dir)
-	m.Files, err = disk.ReadSmallFiles(dir, p.Broker.PartitionFiles(m.Next))
-	return m, err
+	return m, AddFiles(m, dir, p.Broker)
 }
 
 // addSegments adds a partition's segments, and the registry entries of their objects, to a manifest.

@@ -1,16 +1,16 @@
 package manifest
 
 import (
+	"cmp"
 	"errors"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // Volume returns the volume's manifest, without a timestamp, and its key. broker is nil while the
@@ -25,11 +25,7 @@ func (b *Builder) Volume(broker *layout.Broker, partitions []func() Snapshot) (m
 	m.Layout = broker.Kind()
 	m.Logs = map[string]storefmt.LogState{}
 	m.Unknown = b.unknown.Scan(b.opt.Disk.Root, broker)
-	for _, snapshot := range partitions {
-		if err := b.addPartition(m, snapshot, broker); err != nil {
-			return nil, key, err
-		}
-	}
+	b.addPartitions(m, partitions, broker)
 	for _, reg := range b.opt.Registry.All() {
 		m.AttachedCopies = m.AttachedCopies || (reg.Shift != 0 && reg.Shared == "")
 	}
@@ -43,19 +39,47 @@ func (b *Builder) Volume(broker *layout.Broker, partitions []func() Snapshot) (m
 	return m, key, err
 }
 
-// addPartition adds a partition to its volume's manifest.
-func (b *Builder) addPartition(m *storefmt.VolumeManifest, snapshot func() Snapshot, broker *layout.Broker) error {
-	p := snapshot()
+// filesAlert is the condition of a volume manifest that lacks files of a partition.
+const filesAlert = "manifest-files"
+
+// addPartitions adds all partitions to their volume's manifest. A file that cannot be read must not
+// hold back the other partitions, so it is reported in the status, and recorded for a restore's report.
+func (b *Builder) addPartitions(m *storefmt.VolumeManifest, partitions []func() Snapshot, broker *layout.Broker) {
+	var faulty []string
+	var failure error
+	for _, snapshot := range partitions {
+		p := snapshot()
+		err := b.addPartition(m, p, snapshot, broker)
+		if err == nil {
+			continue
+		}
+		faulty = append(faulty, p.Path)
+		failure = cmp.Or(failure, err)
+		if m.Unknown[p.Path] == nil {
+			m.Unknown[p.Path] = storefmt.UnknownFiles{}
+		}
+		m.Unknown[p.Path]["*"] = storefmt.UnknownFile{Omitted: err.Error()}
+	}
+
+	changed := b.faulty.Swap(int64(len(faulty))) != int64(len(faulty))
+	if failure == nil {
+		alert.Clear(b.opt.Log, filesAlert)
+	} else if changed {
+		b.opt.Log.Warn("cannot read a file of a partition; the volume's manifest is written without it",
+			"partition", faulty[0], "partitions", len(faulty), "err", failure, alert.Ongoing(filesAlert))
+	}
+}
+
+// addPartition adds a partition to its volume's manifest. After an error, the manifest lists the
+// partition with the files that could be read.
+func (b *Builder) addPartition(m *storefmt.VolumeManifest, p Snapshot, snapshot func() Snapshot, broker *layout.Broker) error {
 	if inc := p.State.ID(); !inc.IsZero() && !p.AwaitsTopicID && (p.Retained || p.hasUploads()) {
 		m.Partitions[inc.String()] = p.Path
 	}
 	if m.Layout == layout.Iggy {
 		return b.addIggyPartition(m, p, snapshot, broker)
 	}
-	names := slices.DeleteFunc(broker.PartitionFiles(0), func(name string) bool {
-		_, _, perSegment := segment.ParseBaseOffset(name)
-		return perSegment
-	})
+	names := fixedFiles(broker)
 	if !p.Tiered || p.Count == 0 || len(names) == 0 {
 		return nil
 	}
@@ -63,11 +87,11 @@ func (b *Builder) addPartition(m *storefmt.VolumeManifest, snapshot func() Snaps
 	if errors.Is(err, unix.ESTALE) { // the broker has just removed the directory
 		return nil
 	}
-	if err != nil {
-		return err
+	state := storefmt.LogState{Start: p.First, Active: p.Active, Compacted: p.Compacted}
+	if err == nil {
+		defer unix.Close(dir)
+		state.Files, err = disk.ReadSmallFiles(dir, names)
 	}
-	defer unix.Close(dir)
-	files, err := disk.ReadSmallFiles(dir, names)
-	m.Logs[p.Path] = storefmt.LogState{Start: p.First, Active: p.Active, Files: files, Compacted: p.Compacted}
+	m.Logs[p.Path] = state
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
+	"github.com/tierfs/tierfs/internal/volume/manifest"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -65,7 +66,7 @@ func (dt *deletedTopics) renameKeeping(dir handle.Handle, to string, rename func
 func (dt *deletedTopics) finalManifest(p *Partition, broker *layout.Broker) (*storefmt.FinalManifest, error) {
 	first := p.FirstOffset()
 	m, err := p.lastManifest()
-	if err != nil {
+	if err != nil && !manifest.Identified(m) {
 		return nil, err
 	}
 	if m == nil { // no segment is uploaded, but the partition may have a tail
@@ -77,8 +78,8 @@ func (dt *deletedTopics) finalManifest(p *Partition, broker *layout.Broker) (*st
 	}
 	defer unix.Close(dir)
 	// The manifest of a compacted partition may be an earlier one, with outdated leader epochs.
-	m.Files, err = disk.ReadSmallFiles(dir, broker.PartitionFiles(m.Next))
-	if err != nil {
+	err = manifest.AddFiles(m, dir, broker)
+	if err != nil && !manifest.Identified(m) {
 		return nil, err
 	}
 	return keepdeleted.Describe(keepdeleted.Replica{

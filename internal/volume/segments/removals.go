@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
+	"github.com/tierfs/tierfs/internal/volume/manifest"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -133,7 +134,7 @@ func (rs *Removals) before(from, to nameIn) *removal {
 		r.release = rs.keeper.RetainAll()
 		var err error
 		r.version, err = rs.table.compaction.version(p, unswapped)
-		if err != nil {
+		if err != nil && !manifest.Identified(r.version) {
 			rs.log.Error("cannot describe a compacted log; this version of it is not kept", "partition", p.Path(), "err", err, alert.Event())
 		}
 	}
@@ -250,8 +251,11 @@ func (rs *Removals) cluster() string { return rs.table.Broker().Cluster(rs.disk.
 func (r *removal) manifest(rec marker.Marker) (m storefmt.Manifest, err error) {
 	m = storefmt.Manifest{Path: r.p.Path(), Layout: layout.Kafka}
 	m.Files, err = disk.ReadSmallFiles(r.dir.FD, []string{storefmt.TopicFile, storefmt.LeaderEpochFile})
-	if err != nil || !r.segment.Uploaded {
+	if err != nil && !manifest.Identified(&m) {
 		return m, err
+	}
+	if !r.segment.Uploaded {
+		return m, nil
 	}
 	reg, err := r.registry.Lookup(rec)
 	m.Records = storefmt.Markers{rec}

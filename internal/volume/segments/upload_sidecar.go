@@ -5,6 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/segment"
@@ -96,6 +97,9 @@ func (u *Upload) openSidecar(dir int, stem, suffix string) error {
 	}
 	if st.Size <= maxSidecarSize {
 		u.content.Others = append(u.content.Others, remote.SidecarFile{Suffix: suffix, Size: st.Size, R: sys.Reader(fd)})
+		return nil
 	}
+	u.transfers.log.Warn("an index file or producer snapshot is larger than 64 MiB and is not uploaded; a restore will lack it",
+		"partition", u.p.Path(), "file", name, "bytes", st.Size, alert.Event())
 	return nil
 }

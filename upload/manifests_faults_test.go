@@ -1,0 +1,70 @@
+//go:build system
+
+package upload
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Whatever keeps one partition's manifest from the store, the other manifests are written. The fault
+// is logged with its partition, and the manifest follows when the fault has ended.
+func TestManifestFaultStaysInItsPartition(t *testing.T) {
+	const epochs = "a-0/leader-epoch-checkpoint"
+	for name, fault := range map[string]func(w *world) (repair func()){
+		"large file": func(w *world) func() {
+			w.write(epochs, make([]byte, 5<<20))
+			return func() { w.write(epochs, []byte("0\n0\n")) }
+		},
+		"unreadable file": func(w *world) func() {
+			w.do(os.Mkdir(filepath.Join(w.path, epochs), 0o755))
+			return func() { w.do(os.Remove(filepath.Join(w.path, epochs))) }
+		},
+		"refused object": func(w *world) func() {
+			var repaired atomic.Bool
+			key, _ := w.partition("a-0").ManifestKey()
+			w.store.SetHook(func(_ context.Context, op, asked string) error {
+				if op == "put" && asked == key && !repaired.Load() {
+					return objstore.ErrTooLarge
+				}
+				return nil
+			})
+			return func() { repaired.Store(true) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(w *world) {
+				w.fill("a-0", 2)
+				w.fill("b-0", 2)
+				w.open()
+				w.after(manifestPace)
+				repair := fault(w)
+				defer w.manifests()()
+				w.after(3 * manifestPace)
+
+				parts, root := w.stored()
+				if len(parts["b-0"].Records) != 2 || len(root.Partitions) != 2 || len(root.Logs) != 2 {
+					w.t.Errorf("the store has %d partition manifests, and the volume's has %v and %v", len(parts), root.Partitions, root.Logs)
+				}
+				if recorded := strings.Contains(root.Unknown["a-0"]["*"].Omitted, "leader-epoch"); recorded != strings.HasSuffix(name, "file") {
+					w.t.Errorf("the volume's manifest records the omissions %v", root.Unknown)
+				}
+				if log := w.logs.String(); strings.Count(log, `err="a-0: `) != 1 || strings.Count(log, "cannot read a file") > 1 {
+					w.t.Errorf("the log has %s", log)
+				}
+
+				repair()
+				w.after(2 * manifestPace)
+				if parts, root := w.stored(); len(parts) != 2 || len(root.Unknown) > 0 {
+					w.t.Errorf("after the repair, the store has %d partition manifests and the omissions %v", len(parts), root.Unknown)
+				}
+			})
+		})
+	}
+}
