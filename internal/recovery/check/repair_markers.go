@@ -167,14 +167,16 @@ func (r *repairer) closeHole(dir int, l *dirScan, index string) (string, error) 
 		return "", nil // without a marker, the object is unknown
 	}
 	partition, ok := r.c.registry[rec.Incarnation]
-	var st unix.Stat_t
-	if !ok || segment.FormatBaseOffset(rec.Start) != stem || l.files[stem+backing.RemoteSuffix] ||
-		sys.Stat(r.tombstones, backing.UploadFile(rec), &st) == nil {
+	if !ok || segment.FormatBaseOffset(rec.Start) != stem || l.files[stem+backing.RemoteSuffix] {
 		return "", nil
+	}
+	if usable, err := r.lacksTombstone(rec); !usable {
+		return "", err
 	}
 	if exists, err := r.objectExists(r.ctx, remote.Of(partition, rec).Log()); !exists || err != nil {
 		return "", err
 	}
+	var st unix.Stat_t
 	if err := sys.Stat(dir, index, &st); err != nil {
 		return "", err
 	}

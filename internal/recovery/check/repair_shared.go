@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -160,9 +158,18 @@ func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Inc
 	rec.Flags |= marker.FlagShared
 	rec.Incarnation = inc
 	rec.Hold = refID
-	var st unix.Stat_t
-	return rec, partition.Key(rec, storefmt.LogSuffix) == key && remote.StoredSize(rec) == info.Size &&
-		sys.Stat(r.tombstones, backing.UploadFile(rec), &st) != nil, nil
+	if partition.Key(rec, storefmt.LogSuffix) != key || remote.StoredSize(rec) != info.Size {
+		return rec, false, nil
+	}
+	ok, err = r.lacksTombstone(rec)
+	return rec, ok, err
+}
+
+// lacksTombstone reports whether an upload is known to have no tombstone. A marker for an upload that
+// has one would lose its object to the next garbage collection.
+func (r *repairer) lacksTombstone(rec marker.Marker) (bool, error) {
+	exists, err := sys.Exists(r.tombstones, backing.UploadFile(rec))
+	return err == nil && !exists, err
 }
 
 // recreateReference writes the volume's reference to the shared object of a marker again.

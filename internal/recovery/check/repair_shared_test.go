@@ -2,12 +2,15 @@ package check
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -199,5 +202,34 @@ func TestRepairWithTruncatedName(t *testing.T) {
 				t.Errorf("found %q, repaired %q, %v", found, repaired, err)
 			}
 		})
+	}
+}
+
+// A repair stops if it cannot tell whether an upload has a tombstone, or whether a file exists.
+func TestRepairWithFailingStat(t *testing.T) {
+	const broken = -1 // every system call on this descriptor fails
+	newRepairer := func(d *deepChecked, reg storefmt.Registration) *repairer {
+		r := &repairer{ctx: t.Context(), tombstones: broken, c: &checker{registry: map[marker.Incarnation]storefmt.Registration{d.inc: reg}}}
+		r.Store, r.Rules = d.store, d.rules()
+		return r
+	}
+	shared, reg := newShared(t)
+	r := newRepairer(shared, reg)
+	rec := shared.markers[0]
+	if _, ok, err := r.markerFromRef(reg, shared.inc, reg.Key(rec, ".log"), rec.Hold); ok || !errors.Is(err, unix.EBADF) {
+		t.Errorf("a shared upload: %t, %v", ok, err)
+	}
+
+	d := newRepaired(t)
+	r = newRepairer(d, storefmt.Registration{Prefix: d.prefix()})
+	if found, err := r.uploadsOf(d.inc, d.starts[0]); len(found) > 0 || !errors.Is(err, unix.EBADF) {
+		t.Errorf("a private upload: %v, %v", found, err)
+	}
+	index := filepath.Base(d.name(1, ".index"))
+	if _, err := r.repairIndex(broken, index); !errors.Is(err, unix.EBADF) {
+		t.Errorf("an index: %v", err)
+	}
+	if _, err := r.closeHole(d.open(d.partition), &dirScan{}, index); !errors.Is(err, unix.EBADF) {
+		t.Errorf("a hole: %v", err)
 	}
 }

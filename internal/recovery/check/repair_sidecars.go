@@ -55,8 +55,10 @@ func (r *repairer) fetchSidecars(dir int, name string, replace bool) (string, er
 	var done []string
 	// Write the index last, because a check detects only a missing index.
 	for _, suffix := range append(without(r.Rules.SideSuffixes(), index), index) {
-		var st unix.Stat_t
-		exists := sys.Stat(dir, stem+suffix, &st) == nil
+		exists, err := sys.Exists(dir, stem+suffix)
+		if err != nil {
+			return "", err
+		}
 		keep := exists && (!replace || suffix != index)
 		if files[suffix] == nil || keep {
 			continue
@@ -143,11 +145,14 @@ func createLike(dir int, name string, content []byte, like *unix.Stat_t) error {
 // removed instead, unless the broker requires the file.
 func (r *repairer) repairIndex(dir int, index string) (string, error) {
 	stem := strings.TrimSuffix(index, path.Ext(index))
-	var st unix.Stat_t
+	isRemote, errRemote := sys.Exists(dir, stem+backing.RemoteSuffix)
+	isLocal, errLocal := sys.Exists(dir, stem+storefmt.LogSuffix)
 	switch {
-	case sys.Stat(dir, stem+backing.RemoteSuffix, &st) == nil:
+	case errRemote != nil || errLocal != nil:
+		return "", errors.Join(errRemote, errLocal)
+	case isRemote:
 		return r.restoreIndex(dir, stem+backing.RemoteSuffix, true)
-	case sys.Stat(dir, stem+storefmt.LogSuffix, &st) != nil:
+	case !isLocal:
 		return "", nil
 	case needsIndex(r.Rules):
 		return r.restoreIndex(dir, stem+storefmt.LogSuffix, true)

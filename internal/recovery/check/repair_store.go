@@ -205,10 +205,15 @@ func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []mark
 			return nil, fmt.Errorf("look for %s: %w", key, err)
 		}
 		rec, err := remote.MarkerOf(r.Store, info.Metadata)
-		var st unix.Stat_t
-		if err == nil && partition.Key(rec, storefmt.LogSuffix) == key &&
-			rec.Incarnation == inc && remote.StoredSize(rec) == info.Size &&
-			sys.Stat(r.tombstones, backing.UploadFile(rec), &st) != nil {
+		matches := err == nil && partition.Key(rec, storefmt.LogSuffix) == key && rec.Incarnation == inc
+		if !matches || remote.StoredSize(rec) != info.Size {
+			continue
+		}
+		usable, err := r.lacksTombstone(rec)
+		if err != nil {
+			return nil, err
+		}
+		if usable {
 			found = append(found, rec)
 		}
 	}

@@ -1,6 +1,7 @@
 package loggap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,8 +38,10 @@ type Options struct {
 // fails with [backing.ErrServed] if the directory is mounted already. After any other error the
 // broker must not start. The next call completes a repair that failed or was interrupted.
 func Repair(ctx context.Context, o Options) error {
-	if exists(o.Root, cleanShutdownFile) || !exists(o.Root, recoveryPointFile) {
-		return nil
+	clean, errClean := sys.Exists(o.Root, cleanShutdownFile)
+	used, errUsed := sys.Exists(o.Root, recoveryPointFile)
+	if err := cmp.Or(errClean, errUsed); err != nil || clean || !used {
+		return err
 	}
 	broker, err := backing.BrokerOf(o.Root, o.Layout, 0)
 	if err != nil || broker == nil || broker.Kind() != layout.Kafka {
@@ -143,5 +146,3 @@ func (r *repairer) firstGap(ctx context.Context, p *partition, id layout.Partiti
 	}
 	return nil, nil
 }
-
-func exists(dir int, name string) bool { return sys.Stat(dir, name, new(unix.Stat_t)) == nil }

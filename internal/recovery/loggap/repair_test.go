@@ -328,3 +328,15 @@ func TestUsesSavedRecoveryPoints(t *testing.T) {
 	d.write(recoveryPointFile, []byte("0\n0\n"))
 	d.repairs(d.files(), "170-199", 200)
 }
+
+// A file that cannot be inspected is not a missing one: the broker must not start unrepaired, and the
+// records that an earlier repair has set aside must not be overwritten.
+func TestFailingStat(t *testing.T) {
+	const broken = -1 // every system call on this descriptor fails
+	if err := Repair(t.Context(), Options{Root: broken}); !errors.Is(err, unix.EBADF) {
+		t.Errorf("the repair returns %v", err)
+	}
+	if name, err := asideName(broken, gap{}, []string{"0.log"}); !errors.Is(err, unix.EBADF) {
+		t.Errorf("the files go to %q: %v", name, err)
+	}
+}

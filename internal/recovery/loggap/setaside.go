@@ -26,10 +26,9 @@ func (r *repairer) setAside(p *partition, g gap) (string, error) {
 		return "", err
 	}
 	defer unix.Close(parent)
-	// An interrupted repair continues in its directory. A gap that has recurred gets a new one.
-	name := g.String()
-	for k := 2; slices.ContainsFunc(names, func(n string) bool { return exists(parent, path.Join(name, n)) }); k++ {
-		name = fmt.Sprintf("%s.%d", g, k)
+	name, err := asideName(parent, g, names)
+	if err != nil {
+		return "", err
 	}
 	dir, err := mkdirAsOwner(parent, name)
 	if err != nil {
@@ -46,6 +45,26 @@ func (r *repairer) setAside(p *partition, g gap) (string, error) {
 		}
 	}
 	return path.Join(asideDir, name), nil
+}
+
+// asideName returns the first directory for a gap that has none of the files. An interrupted repair
+// thus continues in its directory, and a gap that has recurred gets a new one.
+func asideName(parent int, g gap, files []string) (string, error) {
+	name := g.String()
+	for k := 2; ; k++ {
+		taken := false
+		for _, file := range files {
+			exists, err := sys.Exists(parent, path.Join(name, file))
+			if err != nil {
+				return "", err
+			}
+			taken = taken || exists
+		}
+		if !taken {
+			return name, nil
+		}
+		name = fmt.Sprintf("%s.%d", g, k)
+	}
 }
 
 // moveOrder lists Kafka's files from a base offset on: the sidecar files, then the log files, newest
@@ -89,7 +108,8 @@ func mkdirAsOwner(parent int, name string) (int, error) {
 func Watch(root int) func() []string {
 	parents := sync.OnceValue(func() (found []string) {
 		for _, name := range list(root, ".") {
-			if parent := path.Join(name, asideDir); exists(root, parent) {
+			parent := path.Join(name, asideDir)
+			if exists, _ := sys.Exists(root, parent); exists { // the name may be that of a file
 				found = append(found, parent)
 			}
 		}

@@ -1,11 +1,10 @@
 package restore
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/sys"
@@ -38,8 +37,9 @@ type stopped struct {
 func ReadIncomplete(root int) (in Incomplete, err error) {
 	err = backing.ReadStopped(root, &in)
 	maps.DeleteFunc(in.Partitions, func(name string, _ stopped) bool {
-		var st unix.Stat_t
-		return sys.Stat(root, name, &st) == nil
+		created, failed := sys.Exists(root, name)
+		err = cmp.Or(err, failed)
+		return created
 	})
 	return in, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 
 	"golang.org/x/sys/unix"
@@ -75,8 +76,10 @@ func (r *run) checkSameVolume() error {
 	case identified || r.claims.attempted:
 		return nil
 	}
-	// without the file, no difference is found
-	meta, _ := durable.ReadFile(r.Root, metaFile, backing.MaxCheckpoint)
+	meta, err := readOptional(r.Root, metaFile) // without the file, no difference is found
+	if err != nil {
+		return err
+	}
 	if own, other := r.volume.Differs(meta); own != "" {
 		return fmt.Errorf("volume %s has %s, but the directory's %s has %s; `tierfs restore --from STORE` lists the volumes; nothing was changed", r.Volume, own, metaFile, other)
 	}
@@ -134,6 +137,15 @@ func (o *Options) foreignMarker(at string) (foreign *marker.Marker, err error) {
 		return err
 	})
 	return foreign, err
+}
+
+// readOptional returns the content of one of the broker's files, or nil if it does not exist.
+func readOptional(dir int, name string) ([]byte, error) {
+	b, err := durable.ReadFile(dir, name, backing.MaxCheckpoint)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return b, err
 }
 
 // checkpoint returns the offsets in one of the directory's checkpoint files. The map is empty if

@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -52,8 +51,11 @@ func (r kafka) compareLocal(l *catalog.Log) (*localLog, error) {
 	}
 	defer unix.Close(dir)
 	// Without these files the topic and the epochs are unknown.
-	metadata, _ := durable.ReadFile(dir, storefmt.TopicFile, backing.MaxCheckpoint)
-	epochs, _ := durable.ReadFile(dir, storefmt.LeaderEpochFile, backing.MaxCheckpoint)
+	metadata, errMetadata := readOptional(dir, storefmt.TopicFile)
+	epochs, errEpochs := readOptional(dir, storefmt.LeaderEpochFile)
+	if err := errors.Join(errMetadata, errEpochs); err != nil {
+		return nil, err
+	}
 	local := &localLog{
 		topicID: catalog.TopicID(metadata), first: slices.Min(append(starts, active)),
 		end: active, unknownTopicID: l.TopicID == "",

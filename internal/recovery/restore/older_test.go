@@ -115,3 +115,23 @@ func TestDirectoryOfAnotherVolume(t *testing.T) {
 	o.Volume = v.Name
 	mustRun(t, o)
 }
+
+// An unreadable file is not a missing one, without which the directory's state would be replaced.
+func TestOlderStateWithUnreadableFile(t *testing.T) {
+	for _, name := range []string{"t-0/" + storefmt.TopicFile, "t-0/" + storefmt.LeaderEpochFile, storefmt.WatermarkFile} {
+		t.Run(name, func(t *testing.T) {
+			_, v, o, dir := group(t)
+			l := v.Log("t-0").Upload(0, 10)
+			v.PutManifests()
+			mustRun(t, o)
+			l.Upload(10, 30)
+			v.PutManifests()
+			check(t, os.Truncate(filepath.Join(dir, name), backing.MaxCheckpoint+1))
+
+			o.Older = true
+			if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), name) {
+				t.Errorf("the restore returns %v", err)
+			}
+		})
+	}
+}

@@ -56,6 +56,10 @@ func (r kafka) writeRoot() error {
 		files[metaFile] = r.meta
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
+		// The new file would lack the entries of the partitions that stay.
+		if _, err := readOptional(r.Root, name); err != nil {
+			return err
+		}
 		write := func() error { return r.writeFile(r.staging, name, files[name], 0o644) }
 		if err := r.Step.Do("root:"+name, write); err != nil {
 			return err
