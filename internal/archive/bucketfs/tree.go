@@ -24,9 +24,6 @@ var ErrNoVolumes = errors.New("the store has no volume")
 // deletedDir contains a directory for each deleted topic, named by the topic id.
 const deletedDir = "deleted"
 
-// maxPartitions bounds the partition count that a damaged object can make the tree enumerate.
-const maxPartitions = 1 << 16
-
 // bucket is the file system, without FUSE.
 type bucket struct {
 	Options
@@ -217,7 +214,7 @@ func (b *bucket) addTopics(ctx context.Context, t *tree, c *catalog.Catalog, all
 			}
 		}
 		count := max(topic.Partitions[len(topic.Partitions)-1]+1, counts[topic.Cluster][topic.ID])
-		for number := range min(count, maxPartitions) {
+		for number := range min(count, catalog.MaxPartitions) {
 			if topic.Clone == nil || slices.Contains(topic.Partitions, number) { // a clone has those of one broker
 				b.add(t, dir, topic.PartitionName(number), topicLog(c, topic, number, ambiguous))
 			}

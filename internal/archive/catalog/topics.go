@@ -15,6 +15,10 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
+// MaxPartitions bounds the partition count of a topic. Readers enumerate all partitions up to the
+// highest, whose number may come from a copy such as orders-20260101, or from a damaged object.
+const MaxPartitions = 100_000
+
 // Topic is a topic of which the store has at least one partition. A topic that was deleted
 // and created again is two topics with one name. [Topic.Query] asks for the log of a partition.
 type Topic struct {
@@ -195,6 +199,13 @@ func (c *Catalog) decideTopics(ctx context.Context, s *topicSet) ([]*topicEviden
 		slices.SortFunc(t.Volumes, func(a, b *Volume) int { return cmp.Compare(a.Name, b.Name) })
 		t.Partitions = slices.Compact(t.Partitions)
 		t.Volumes = slices.Compact(t.Volumes)
+
+		plausible, _ := slices.BinarySearch(t.Partitions, MaxPartitions)
+		for _, number := range t.Partitions[plausible:] {
+			s.findings = append(s.findings, PartitionFinding(LeftOut, t.PartitionName(number),
+				"the directory is ignored, because partition numbers must be below %d (if it is a copy, move it out of the log directory)", MaxPartitions))
+		}
+		t.Partitions = t.Partitions[:plausible]
 	}
 	slices.SortFunc(s.findings, func(a, b Finding) int { return cmp.Compare(a.String(), b.String()) })
 	return slices.Collect(maps.Values(s.topics)), slices.Compact(s.findings), nil

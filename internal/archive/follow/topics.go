@@ -17,9 +17,6 @@ import (
 	"github.com/tierfs/tierfs/internal/base/human"
 )
 
-// maxPartitions bounds the partition count that a damaged object can give a topic.
-const maxPartitions = 1 << 16
-
 // Past has the topics of a recovery point, by name.
 type Past struct {
 	Cluster string
@@ -222,7 +219,7 @@ func (b *Bucket) addPartitions(t *Topic, count int32, earlier *Topic) {
 	} else if earlier != nil {
 		b.opt.Log.Warn("a topic was recreated, so its consumers reset their offsets", "topic", t.Name, "id", t.ID)
 	}
-	for number := int32(len(t.Partitions)); number < min(count, maxPartitions); number++ {
+	for number := int32(len(t.Partitions)); number < min(count, catalog.MaxPartitions); number++ {
 		t.Partitions = append(t.Partitions, &Partition{bucket: b, Topic: t.Name, TopicID: t.ID, Number: number})
 	}
 }

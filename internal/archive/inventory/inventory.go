@@ -194,9 +194,6 @@ func (r *Report) find(ctx context.Context, c *catalog.Catalog, o Options) ([]cat
 	return slices.DeleteFunc(all, func(t catalog.Topic) bool { return o.Match != nil && !o.Match(t.Name) }), states, nil
 }
 
-// maxPartitions bounds the partition count that a damaged object can make a report enumerate.
-const maxPartitions = 1 << 20
-
 // describe returns what is known of a topic without its logs. state may be nil.
 func describe(t catalog.Topic, state *clusterstate.State) Topic {
 	out := Topic{
@@ -210,10 +207,10 @@ func describe(t catalog.Topic, state *clusterstate.State) Topic {
 		return out
 	}
 	if n := len(t.Partitions); n > 0 {
-		out.PartitionCount = min(t.Partitions[n-1], maxPartitions) + 1
+		out.PartitionCount = t.Partitions[n-1] + 1
 	}
 	if saved := state.Topic(t.ID); saved != nil && saved.Partitions >= out.PartitionCount {
-		out.PartitionCount = min(saved.Partitions, maxPartitions)
+		out.PartitionCount = min(saved.Partitions, catalog.MaxPartitions)
 		out.CountKnown = true
 	}
 	for number := range out.PartitionCount {

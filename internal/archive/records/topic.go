@@ -14,9 +14,6 @@ import (
 	"github.com/tierfs/tierfs/internal/base/suggest"
 )
 
-// maxPartitions bounds the partition count that a damaged object can make a report enumerate.
-const maxPartitions = 1 << 20
-
 // topic is the chosen topic.
 type topic struct {
 	cluster string
@@ -145,7 +142,7 @@ func (j *job) missingPartitions(ctx context.Context, t catalog.Topic) (missing [
 	if saved := state.Topic(t.ID); saved != nil {
 		count = max(count, saved.Partitions)
 	}
-	for number := range min(count, maxPartitions) {
+	for number := range min(count, catalog.MaxPartitions) {
 		if _, stored := slices.BinarySearch(t.Partitions, number); !stored {
 			missing = append(missing, number)
 		}

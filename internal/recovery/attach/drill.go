@@ -26,12 +26,8 @@ func (t Target) resolve(ctx context.Context, l *catalog.Log, until time.Time) (a
 
 // ByCluster returns the sorted names of the topics that [Generate] would select, for each cluster
 // that has some. If a pattern selects no topic in any cluster, ByCluster returns the others' topics
-// together with an error.
-func (s Selection) ByCluster(ctx context.Context, c *catalog.Catalog) (map[string][]string, error) {
-	topics, findings, err := c.Topics(ctx)
-	if err != nil {
-		return nil, err
-	}
+// together with an error. topics and findings are the results of [catalog.Catalog.Topics].
+func (s Selection) ByCluster(ctx context.Context, c *catalog.Catalog, topics []catalog.Topic, findings []catalog.Finding) (map[string][]string, error) {
 	topics = slices.DeleteFunc(topics, func(t catalog.Topic) bool { return t.Clone != nil })
 	var clusters, all []string
 	for _, t := range topics {

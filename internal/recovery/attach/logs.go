@@ -108,7 +108,7 @@ func (c *candidate) partitionCount() (n int32) {
 		n = c.Partitions[len(c.Partitions)-1] + 1
 	}
 	if c.saved != nil {
-		n = max(n, c.saved.Partitions)
+		n = max(n, min(c.saved.Partitions, catalog.MaxPartitions))
 	}
 	return n
 }

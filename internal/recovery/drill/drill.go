@@ -56,7 +56,16 @@ func Run(ctx context.Context, o Options) *Report {
 			r.NotChecked = append(r.NotChecked, fmt.Sprintf("the volume %s, which is not Kafka's", v.Name))
 		}
 	}
-	selected, err := attach.Selection{Topics: o.Topics}.ByCluster(ctx, c)
+	topics, findings, err := c.Topics(ctx)
+	if err != nil {
+		return r.Fail(fmt.Errorf("%s: %w", o.Source.URL, err))
+	}
+	for _, f := range findings {
+		if f.Kind == catalog.LeftOut && f.Partition != "" && o.Topics.Match(catalog.TopicOf(f.Partition)) {
+			r.NotChecked = append(r.NotChecked, f.String())
+		}
+	}
+	selected, err := attach.Selection{Topics: o.Topics}.ByCluster(ctx, c, topics, findings)
 	if err != nil {
 		r.Fail(fmt.Errorf("%s: %w", o.Source.URL, err))
 	}

@@ -172,6 +172,15 @@ func TestVerdicts(t *testing.T) {
 		says        string // in the JSON of the deep drill; a leading ! negates
 	}{
 		{"healthy", func(*source) {}, nil, passes, passes, "!findings"},
+		{"directory with a date", func(s *source) {
+			s.broker.Topic = "AAAAAAAAAAAAAAAAAAAAAw"
+			s.broker.Log("bad-20260101").Upload(0, 10)
+			s.publish()
+		}, nil, passes, passes, "bad-20260101: the directory is ignored"},
+		{"copy of a partition", func(s *source) {
+			s.broker.Log("users-2147483647").Upload(0, 10)
+			s.publish()
+		}, nil, passes, passes, "users-2147483647: the directory is ignored"},
 		{"missing segment", func(s *source) { s.remove(s.segment(1)) }, nil, fails, fails, "offsets 10 to 19 are missing"},
 		{"archived segment", func(s *source) { s.Archive(s.segment(0), true) }, nil, fails, fails, "offsets 0 to 9 are missing"},
 		{"flipped byte in a segment", func(s *source) { s.flip(s.segment(1)) }, nil, passes, fails, "does not match the digest"},
