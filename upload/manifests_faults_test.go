@@ -10,7 +10,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // Whatever keeps one partition's manifest from the store, the other manifests are written. The fault
@@ -67,4 +69,26 @@ func TestManifestFaultStaysInItsPartition(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A restore treats an Iggy partition that the volume's manifest lacks as deleted.
+func TestIggyPartitionWithLargeFile(t *testing.T) {
+	bubble(t, func(w *world) {
+		const dir = "streams/0/topics/0/partitions/0"
+		w.tier.Layout = layout.Iggy
+		w.do(os.MkdirAll(filepath.Join(w.path, dir, "offsets/consumers"), 0o755))
+		log, _, _ := segmenttest.Iggy(0, 2, 5, 1000)
+		w.write(logName(dir, 0), log)
+		w.write(dir+"/offsets/consumers/1", make([]byte, 1<<20))
+		w.write(dir+"/offsets/consumers/2", []byte("12345678"))
+		w.write(dir+"/purge.gen", []byte("12345678"))
+		w.open()
+		defer w.manifests()()
+		w.after(2 * manifestPace)
+
+		_, root := w.stored()
+		if state := root.Logs[dir]; len(state.Files) != 2 || state.FirstTimestamp == 0 || root.Unknown[dir]["*"].Omitted == "" {
+			t.Errorf("the volume's manifest has %+v and the omissions %v", state, root.Unknown)
+		}
+	})
 }
