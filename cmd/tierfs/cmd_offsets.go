@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -123,7 +124,28 @@ func (p *program) printReset(saved *inventory.Offsets) error {
 	if len(offsets) == 0 {
 		return errors.New("there is nothing to reset, because all these topics are deleted; attach them first")
 	}
+	offsets, problems := csvRows(offsets, isTerminal(p.stdout))
+	saved.Problems = append(saved.Problems, problems...)
 	return printOffsetsCSV(p.stdout, offsets)
+}
+
+// csvRows handles the control characters in names. Kafka's tool needs the exact name, so they are
+// escaped only for a terminal. The tool splits the file into lines first, and would refuse all of it for
+// a name with a line break.
+func csvRows(offsets []inventory.GroupOffset, terminal bool) (rows []inventory.GroupOffset, problems []string) {
+	for _, o := range offsets {
+		name := o.Group + o.Topic
+		if strings.Contains(name, "\n") {
+			problems = append(problems, fmt.Sprintf("group %q is left out, because Kafka's tool cannot read a line break; use --json and Kafka's Admin API", o.Group))
+			continue
+		}
+		if terminal && printable(name) != name {
+			problems = append(problems, fmt.Sprintf("group %q is shown with escapes; redirect the output to a file for Kafka's tool", o.Group))
+			o.Group, o.Topic = printable(o.Group), printable(o.Topic)
+		}
+		rows = append(rows, o)
+	}
+	return rows, slices.Compact(problems)
 }
 
 // printByGroup prints a line with the name and the partitions of each group of the sorted offsets.

@@ -12,6 +12,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"golang.org/x/term"
+
+	"github.com/tierfs/tierfs/internal/base/text"
 )
 
 func printJSON(w io.Writer, v any) error {
@@ -21,8 +23,8 @@ func printJSON(w io.Writer, v any) error {
 }
 
 // warn prints a warning that does not change the exit status.
-func (p *program) warn(text string) {
-	fmt.Fprintln(p.stderr, "tierfs: warning: "+p.advice.Complete(text))
+func (p *program) warn(message string) {
+	fmt.Fprintln(p.stderr, "tierfs: warning: "+text.WithoutControls(p.advice.Complete(message)))
 }
 
 // printable quotes a text with control characters, which would break a table. The directory names

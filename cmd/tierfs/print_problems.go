@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/text"
 )
 
 // hasErrors reports whether any problem is an error rather than a warning.
@@ -99,18 +99,12 @@ func newTextBlock(w io.Writer) textBlock {
 }
 
 // line prints a text, which may quote the store, without its control characters.
-func (b textBlock) line(colour, heading, text string) {
-	text = strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) && r != '\n' && r != '\t' {
-			return unicode.ReplacementChar
-		}
-		return r
-	}, text)
+func (b textBlock) line(colour, heading, message string) {
 	head := fmt.Sprintf("%-*s", headingWidth, heading)
 	if b.colour && colour != "" {
 		head = colour + head + plain
 	}
-	for i, part := range wrapText(text, b.width-headingWidth) {
+	for i, part := range wrapText(text.WithoutControls(message), b.width-headingWidth) {
 		if i > 0 {
 			head = strings.Repeat(" ", headingWidth)
 		}

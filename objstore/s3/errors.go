@@ -100,7 +100,7 @@ func (s *Store) classify(op string, err error) error {
 	}
 	r := refusal{op: op, status: status}
 	if apiErr, ok := errors.AsType[smithy.APIError](err); ok {
-		r.code, r.message = apiErr.ErrorCode(), wire.OneLine(apiErr.ErrorMessage())
+		r.code, r.message = wire.OneLine(apiErr.ErrorCode()), wire.OneLine(apiErr.ErrorMessage())
 	}
 	text, kind := s.classifyRefusal(r)
 	r.error = fmt.Errorf("%w: %s", kind, s.origins.Replace(text))

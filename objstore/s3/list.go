@@ -14,6 +14,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 	"github.com/dustin/go-humanize/english"
 	"github.com/tierfs/tierfs/internal/base/delimiter"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
@@ -177,7 +178,7 @@ func (s *Store) deleteMany(ctx context.Context, d *dialect, keys []string) error
 		return s.failure(ctx, "delete", fmt.Sprintf("%s from %s", english.Plural(len(keys), "key", ""), keys[0]), err)
 	}
 	for _, e := range out.Errors {
-		code := aws.ToString(e.Code)
+		code := wire.OneLine(aws.ToString(e.Code))
 		if code == "NoSuchKey" {
 			continue
 		}
@@ -192,7 +193,7 @@ func (s *Store) deleteMany(ctx context.Context, d *dialect, keys []string) error
 		} else if code == "" {
 			kind = objstore.ErrTransient
 		}
-		return fmt.Errorf("delete %s (and %d more of %d): %w: %s returned %s: %s", aws.ToString(e.Key), len(out.Errors)-1,
+		return fmt.Errorf("delete %s (and %d more of %d): %w: %s returned %s: %s", text.WithoutControls(aws.ToString(e.Key)), len(out.Errors)-1,
 			len(keys), kind, s.where, code, message)
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/base/truststore"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -149,7 +150,8 @@ func Cause(err error) string {
 // credentials matches the reusable credentials in an Authorization header.
 var credentials = regexp.MustCompile(`(?i)\b(bearer|basic) [a-z0-9._~+/=-]{8,}`)
 
-// OneLine shortens a response from a store or a proxy to one line, and hides any token in it.
+// OneLine shortens a response from a store or a proxy to one line without control characters, and
+// hides any token in it.
 func OneLine(s string) string { return shortLine(s, 300) }
 
 // shortLine is like OneLine, with a limit in bytes.
@@ -158,7 +160,7 @@ func shortLine(s string, limit int) string {
 	if len(s) > limit {
 		s = s[:limit] + "…"
 	}
-	return s
+	return text.WithoutControls(s)
 }
 
 // RetryAfter parses the Retry-After header, which is a number of seconds or a date. It returns 0 if

@@ -9,6 +9,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/objstore/location"
 )
 
@@ -53,8 +54,8 @@ func WithAdvice(problem, advice string) string {
 	return problem + " (" + advice + ")"
 }
 
-// OneLine formats an error as a single line, with the credentials of URLs removed.
+// OneLine formats an error as a single line, without control characters and the credentials of URLs.
 func OneLine(err error) string {
 	lines := strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' })
-	return location.Redact(strings.Join(lines, "; "))
+	return text.WithoutControls(location.Redact(strings.Join(lines, "; ")))
 }
