@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"github.com/tierfs/tierfs/internal/base/suggest"
+	"github.com/tierfs/tierfs/internal/base/text"
 )
 
 // FileVariable is the environment variable that names the settings file, as --config does.
@@ -94,11 +94,11 @@ func (l *loader) secretFile(path, file string, origin Origin) error {
 	if other := l.cfg.origins[path]; other.Where == l.keys[path].env() {
 		return &Error{Where: origin.Where, Key: path, Problem: "is also set by " + other.Where, Remedy: "remove one of the two variables"}
 	}
-	data, err := os.ReadFile(file)
+	content, err := text.ReadFile(file, text.MaxSettings)
 	if err != nil {
 		return &Error{Where: origin.Where, Key: path, Problem: "cannot be read: " + err.Error(), Remedy: "name a file that contains the value"}
 	}
-	value := strings.TrimSpace(Text(data))
+	value := strings.TrimSpace(content)
 	if value == "" {
 		return &Error{Where: origin.Where, Key: path, Problem: "is empty in " + file, Remedy: "write the value into the file"}
 	}

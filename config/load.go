@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/BurntSushi/toml"
 
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/objstore/location"
 )
 
@@ -92,19 +92,18 @@ func (l *loader) file(path string) error {
 	if name == "" {
 		name = DefaultFile
 	}
-	data, err := os.ReadFile(name)
+	content, err := text.ReadFile(name, text.MaxSettings)
 	if path == "" && errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("settings: %w", err)
 	}
-	text := Text(data)
 	var root map[string]any
-	if _, err := toml.Decode(text, &root); err != nil {
-		return l.tomlError(name, text, err)
+	if _, err := toml.Decode(content, &root); err != nil {
+		return l.tomlError(name, content, err)
 	}
-	at := scanLines(text)
+	at := scanLines(content)
 	origin := func(path string) Origin {
 		return Origin{FromFile, fmt.Sprintf("%s:%d", name, max(1, at.of(path)))}
 	}

@@ -85,7 +85,7 @@ func (c *credentials) detect(opts sdk.DetectOptions, file string) (*auth.Credent
 		return c.machine.credentials()
 	}
 
-	content, err := text.ReadFile(file)
+	content, err := text.ReadFile(file, text.MaxSettings)
 	if err != nil {
 		return nil, err
 	}

@@ -5,7 +5,6 @@ package text
 import (
 	"bytes"
 	"encoding/binary"
-	"os"
 	"strings"
 	"unicode/utf16"
 )
@@ -19,12 +18,6 @@ func Decode(file []byte) string {
 	s := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(toUTF8(file))
 	s = strings.ReplaceAll(s, "\n"+byteOrderMark, "\n")
 	return strings.TrimLeft(s, byteOrderMark)
-}
-
-// ReadFile reads and decodes a file.
-func ReadFile(name string) (string, error) {
-	file, err := os.ReadFile(name)
-	return Decode(file), err
 }
 
 func toUTF8(file []byte) string {

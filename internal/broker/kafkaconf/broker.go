@@ -16,11 +16,11 @@ import (
 
 // ReadReassignment reads a plan for kafka-reassign-partitions.sh.
 func ReadReassignment(file string) (Reassignment, error) {
-	raw, err := os.ReadFile(file)
+	content, err := text.ReadFile(file, text.MaxPlan)
 	if err != nil {
 		return nil, err
 	}
-	plan, err := ParseReassignment(text.Decode(raw))
+	plan, err := ParseReassignment(content)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}

@@ -57,7 +57,7 @@ func (t topicList) addID(topic, id string) error {
 
 // addFile reads the saved output of kafka-topics.sh --describe.
 func (t topicList) addFile(name string) error {
-	content, err := text.ReadFile(name)
+	content, err := text.ReadFile(name, text.MaxPlan)
 	if err != nil {
 		return err
 	}

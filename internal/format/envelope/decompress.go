@@ -11,18 +11,43 @@ import (
 	"github.com/klauspost/compress/gzip" // decompresses faster than the standard library
 )
 
+// A document above anyRatioBelow bytes may be at most maxRatio times as large as its object. Only long
+// runs of the same few bytes compress better, up to 1,000 times.
+const (
+	anyRatioBelow = 64 << 20
+	maxRatio      = 200
+)
+
+// plainLimit returns the largest size of the document in an object of the given size.
+func (f Format) plainLimit(stored int) int64 {
+	return min(f.MaxPlain, max(anyRatioBelow, maxRatio*int64(stored)))
+}
+
+// open returns a reader of the document in an object, and the size that gzip's trailer declares. The
+// reader ends one byte after that size, so an inflated object costs little even if its trailer is wrong.
+func (f Format) open(b []byte) (*io.LimitedReader, int64, error) {
+	r, err := gzip.NewReader(bytes.NewReader(b))
+	if err != nil {
+		return nil, 0, err
+	}
+	declared := int64(binary.LittleEndian.Uint32(b[len(b)-4:]))
+	if limit := f.plainLimit(len(b)); declared > limit {
+		return nil, 0, fmt.Errorf("its %d bytes would expand to %d, and the limit is %d", len(b), declared, limit)
+	}
+	return &io.LimitedReader{R: r, N: declared + 1}, declared, nil
+}
+
 // decompress returns the document in a result of [Format.Encode].
 func (f Format) decompress(b []byte) ([]byte, error) {
-	r, err := gzip.NewReader(bytes.NewReader(b))
+	r, declared, err := f.open(b)
 	if err != nil {
 		return nil, err
 	}
 	const plausibleRatio = 32 // limits the allocation for a damaged object
-	declared := int64(binary.LittleEndian.Uint32(b[len(b)-4:]))
-	plain := bytes.NewBuffer(make([]byte, 0, min(declared, plausibleRatio*int64(len(b)), f.MaxPlain)+bytes.MinRead))
-	size, err := plain.ReadFrom(io.LimitReader(r, f.MaxPlain+1))
-	if err == nil && size > f.MaxPlain {
-		err = errors.New("too large")
+	plain := bytes.NewBuffer(make([]byte, 0, min(declared, plausibleRatio*int64(len(b)))+bytes.MinRead))
+	size, err := plain.ReadFrom(r)
+	if err == nil && size > declared {
+		err = errors.New("it expands to more than it declares")
 	}
 	return plain.Bytes(), err
 }
@@ -57,11 +82,10 @@ func (f Format) Content(b []byte) []byte {
 // part until that returns false. Every string of less than 4 KiB that needs no escaping is one of the
 // parts. Scan fails with f.Corrupt, or with f.Newer if only [Format.Decode] can tell the format version.
 func (f Format) Scan(b []byte, visit func(part []byte) bool) error {
-	r, err := gzip.NewReader(bytes.NewReader(b))
+	limited, _, err := f.open(b)
 	if err != nil {
 		return fmt.Errorf("%w: %w", f.Corrupt, err)
 	}
-	limited := &io.LimitedReader{R: r, N: f.MaxPlain + 1}
 	in := bufio.NewReader(limited)
 	header, _ := in.Peek(maxHeader) // the reads below repeat an error
 	if !f.hasKnownHeader(header) {

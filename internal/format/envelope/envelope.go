@@ -43,15 +43,25 @@ func (f Format) Encode(version int, content any) ([]byte, error) {
 		return nil, err
 	}
 	plain = append(plain, '\n')
-	var out bytes.Buffer
 	w := compressors.Get().(*gzip.Writer)
 	defer compressors.Put(w)
-	w.Reset(&out)
-	_, err = w.Write(plain)
-	err = errors.Join(err, w.Close())
-	if err == nil && (int64(len(plain)) > f.MaxPlain || int64(out.Len()) > f.MaxStored) {
-		err = fmt.Errorf("the object is too large to store: %d bytes, or %d after compression", len(plain), out.Len())
+	out, err := compress(w, plain)
+	size := int64(len(plain))
+	if size <= f.MaxPlain && size > f.plainLimit(len(out)) { // a reader would refuse it as inflated
+		weak, _ := gzip.NewWriterLevel(nil, gzip.HuffmanOnly) // the level is valid
+		out, err = compress(weak, plain)
 	}
+	if err == nil && (size > f.MaxPlain || int64(len(out)) > f.MaxStored) {
+		err = fmt.Errorf("the object is too large to store: %d bytes, or %d after compression", size, len(out))
+	}
+	return out, err
+}
+
+func compress(w *gzip.Writer, plain []byte) ([]byte, error) {
+	var out bytes.Buffer
+	w.Reset(&out)
+	_, err := w.Write(plain)
+	err = errors.Join(err, w.Close())
 	return out.Bytes(), err
 }
 

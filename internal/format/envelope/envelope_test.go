@@ -108,3 +108,20 @@ func TestEncrypted(t *testing.T) {
 		t.Errorf("truncated: %v", err)
 	}
 }
+
+// An inflated object is refused without its expansion, also if its trailer hides the size.
+func TestInflatedObject(t *testing.T) {
+	large := format
+	large.MaxStored, large.MaxPlain = 256<<20, 1<<30
+	honest := compressed(`{"version":1,"content":"` + strings.Repeat("a", anyRatioBelow) + `"}`)
+	hidden := append(bytes.Clone(honest[:len(honest)-4]), 0, 1, 0, 0)
+
+	for name, b := range map[string][]byte{"honest": honest, "hidden": hidden} {
+		if plain, err := large.decompress(b); err == nil || len(plain) > 1<<10 {
+			t.Errorf("%s: %d bytes were expanded: %v", name, len(plain), err)
+		}
+		if err := large.Scan(b, func([]byte) bool { return true }); !errors.Is(err, large.Corrupt) {
+			t.Errorf("%s: the scan returns %v", name, err)
+		}
+	}
+}

@@ -27,11 +27,11 @@ type certificate struct {
 }
 
 func (n Network) readCertificate() (*certificate, error) {
-	chain, err := os.ReadFile(n.Certificate)
+	chain, err := text.ReadBytes(n.Certificate, text.MaxSettings)
 	if err != nil {
 		return nil, fmt.Errorf("--tls-cert: %w", err)
 	}
-	key, err := os.ReadFile(n.Key)
+	key, err := text.ReadBytes(n.Key, text.MaxSettings)
 	if err != nil {
 		return nil, fmt.Errorf("--tls-key: %w", err)
 	}
@@ -64,7 +64,7 @@ func (n Network) readUsers() (kafkaserver.Users, error) {
 	if n.Users == "" {
 		return nil, nil
 	}
-	content, err := text.ReadFile(n.Users)
+	content, err := text.ReadFile(n.Users, text.MaxSettings)
 	if err != nil {
 		return nil, fmt.Errorf("--users: %w", err)
 	}
@@ -183,7 +183,7 @@ func watchFiles(paths ...string) watchedFiles {
 func (w *watchedFiles) version() [sha256.Size]byte {
 	var all []byte
 	for _, path := range w.paths {
-		content, err := os.ReadFile(path)
+		content, err := text.ReadBytes(path, text.MaxSettings)
 		all = fmt.Appendf(all, "%q %v", content, err)
 	}
 	return sha256.Sum256(all)

@@ -5,17 +5,17 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 )
 
 // ReadPlan reads a plan, which a shell or an editor may have saved with a byte-order mark.
 func ReadPlan(name string) (*attachplan.Plan, error) {
-	content, err := os.ReadFile(name)
+	content, err := text.ReadFile(name, text.MaxPlan)
 	if err != nil {
 		return nil, err
 	}
-	plan, err := attachplan.Parse([]byte(config.Text(content)))
+	plan, err := attachplan.Parse([]byte(content))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
@@ -28,6 +28,9 @@ func WritePlan(name string, plan *attachplan.Plan) error {
 	content, err := plan.Marshal()
 	if err != nil {
 		return err
+	}
+	if len(content) > text.MaxPlan {
+		return fmt.Errorf("--plan: %w: the limit is %d MiB; select fewer topics with --topic", text.ErrTooLarge, text.MaxPlan>>20)
 	}
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
