@@ -33,7 +33,7 @@ func TestRestoreWithAMillionProducers(t *testing.T) {
 	sendAs(f, topic, early)
 
 	// A request has one batch for a partition, so a million producers would take many minutes.
-	f.Must(f.Broker.Stop(f.Ctx))
+	f.Must(f.Broker.Stop())
 	addProducers(f, newestSnapshot(f, topic), ids)
 	f.Must(f.Broker.Start(f.Ctx))
 	sendAs(f, topic, late+1)
@@ -53,7 +53,7 @@ func TestRestoreWithAMillionProducers(t *testing.T) {
 			t.Errorf("the repeated batch of producer %d is at offset %d, want %d", producer, got, want)
 		}
 	}
-	f.Must(f.Broker.Stop(f.Ctx))
+	f.Must(f.Broker.Stop())
 	snapshot, err := os.ReadFile(newestSnapshot(f, topic))
 	f.Must(err)
 	if got := binary.BigEndian.Uint32(snapshot[6:]); got != ids+3 {
