@@ -92,7 +92,7 @@ func sequence(files map[string][]byte) (n uint64) {
 }
 
 // readFiles adds the wanted regular files of the directory at to files, by their paths from parent.
-// It skips a directory or a file that does not exist.
+// It skips a directory or a file that does not exist, and continues after an unreadable file.
 func readFiles(owner sys.Owner, parent int, at string, files map[string][]byte, limit int64, wanted func(string) bool) error {
 	dir, err := owner.Open(parent, at, unix.O_DIRECTORY)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
@@ -106,6 +106,7 @@ func readFiles(owner sys.Owner, parent int, at string, files map[string][]byte, 
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	var failure error
 	for _, e := range entries {
 		name := path.Join(at, e.Name())
 		if !e.Type().IsRegular() || !wanted(name) {
@@ -115,8 +116,8 @@ func readFiles(owner sys.Owner, parent int, at string, files map[string][]byte, 
 		if err == nil {
 			files[name] = content
 		} else if !errors.Is(err, fs.ErrNotExist) {
-			return err
+			failure = cmp.Or(failure, err)
 		}
 	}
-	return nil
+	return failure
 }
