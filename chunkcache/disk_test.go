@@ -261,17 +261,20 @@ func (c *Cache) retryNow() {
 
 // The broker's user may have made the cache's directory before the first mount.
 func TestLinkedChunksAreNotUsed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		dir, outside := t.TempDir(), t.TempDir()
-		if err := os.Symlink(outside, filepath.Join(dir, chunksDir)); err != nil {
-			t.Fatal(err)
-		}
-		f := newFixtureAt(t, dir, nil)
-		o, data := f.store.object("a", 20<<10, 3000)
-		f.read(o, data, 0, o.Size)
-		f.waitForBackground()
-		if written, err := os.ReadDir(outside); err != nil || len(written) > 0 {
-			t.Errorf("the cache has written %v outside, %v", written, err)
-		}
-	})
+	path, outside := t.TempDir(), t.TempDir()
+	dir, err := os.Open(path)
+	err = errors.Join(err, os.Symlink(outside, filepath.Join(path, chunksDir)), os.MkdirAll(filepath.Join(outside, "old", "entry"), 0o700))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+
+	d := disk{int(dir.Fd())}
+	if _, err := d.create("new", "file"); err == nil {
+		t.Error("the cache has created a file outside")
+	}
+	_ = d.unlink("old", "entry")
+	if _, err := os.Stat(filepath.Join(outside, "old", "entry")); err != nil {
+		t.Errorf("the cache has removed an entry outside: %v", err)
+	}
 }

@@ -30,7 +30,6 @@ func TestPrivateSegmentIsNotBackedUp(t *testing.T) {
 	partition := filepath.Join(v.Dir, replicatest.Partition)
 	w.must(os.Chown(partition, 1234, 1234))
 	w.must(os.WriteFile(filepath.Join(v.Dir, storefmt.WatermarkFile), []byte("0\n1\nt 0 20\n"), 0o644))
-	w.must(os.Chtimes(filepath.Join(v.Dir, storefmt.WatermarkFile), time.Time{}, time.Now().Add(time.Second)))
 
 	at := tail.Location{Dir: "p/v", ID: tail.IDOf(v.Owner.Identity().ID, replicatest.Group)}
 	for _, mode := range []os.FileMode{0o600, 0o644} {
