@@ -258,3 +258,23 @@ func (c *Cache) retryNow() {
 		c.retryAt.CompareAndSwap(retryAt, &time.Time{})
 	}
 }
+
+// The broker's user may have made the cache's directory before the first mount.
+func TestLinkedChunksAreNotUsed(t *testing.T) {
+	path, outside := t.TempDir(), t.TempDir()
+	dir, err := os.Open(path)
+	err = errors.Join(err, os.Symlink(outside, filepath.Join(path, chunksDir)), os.MkdirAll(filepath.Join(outside, "old", "entry"), 0o700))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+
+	d := disk{int(dir.Fd())}
+	if _, err := d.create("new", "file"); err == nil {
+		t.Error("the cache has created a file outside")
+	}
+	_ = d.unlink("old", "entry")
+	if _, err := os.Stat(filepath.Join(outside, "old", "entry")); err != nil {
+		t.Errorf("the cache has removed an entry outside: %v", err)
+	}
+}

@@ -1,22 +1,24 @@
 package disk
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
-	"path"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // MaxSmallFile is the limit for a broker's metadata file, in bytes.
 const MaxSmallFile = 4 << 20
 
 // ReadSmallFiles returns the contents of the files at these paths relative to dir. It skips missing
-// files.
+// files. If a file cannot be read, it returns the other files together with the first error.
 func ReadSmallFiles(dir int, paths []string) (map[string][]byte, error) {
+	var failure error
 	out := map[string][]byte{}
 	for _, name := range paths {
 		b, err := ReadSmallFile(dir, name)
@@ -24,25 +26,22 @@ func ReadSmallFiles(dir int, paths []string) (map[string][]byte, error) {
 			continue
 		}
 		if err != nil {
-			return nil, err
+			failure = cmp.Or(failure, err)
+			continue
 		}
 		out[name] = b
 	}
-	return out, nil
+	return out, failure
 }
 
-// ReadSmallFile returns the content of the file at a path relative to dir.
+// ReadSmallFile returns the content of the file at a path relative to dir, provided that the
+// directory's owner could read it.
 func ReadSmallFile(dir int, name string) ([]byte, error) {
-	parent, base := path.Split(name)
-	if parent != "" {
-		fd, err := sys.Open(dir, parent, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-		if err != nil {
-			return nil, err
-		}
-		defer unix.Close(fd)
-		dir = fd
+	content, err := backing.ReadAsOwner(dir, name, MaxSmallFile)
+	if errors.Is(err, unix.ENOTDIR) { // a file behind a symlink is not in the directory
+		return nil, sys.PathError("open", name, unix.ENOENT)
 	}
-	return durable.ReadFile(dir, base, MaxSmallFile)
+	return content, err
 }
 
 // ReadCheckpoint reads a broker's checkpoint file.
