@@ -99,6 +99,9 @@ func (l *loader) file(path string) error {
 	if err != nil {
 		return fmt.Errorf("settings: %w", err)
 	}
+	if nestsTooDeeply(content) {
+		return &Error{Where: name, Problem: fmt.Sprintf("has brackets or keys more than %d levels deep", maxNesting), Remedy: "check that this is the right file"}
+	}
 	var root map[string]any
 	if _, err := toml.Decode(content, &root); err != nil {
 		return l.tomlError(name, content, err)
