@@ -25,6 +25,7 @@ import (
 // TestRestoreWithAMillionProducers gives a partition a million producer ids. After a restore, Kafka has
 // all of them, and recognizes a repeated batch from before and from within the last uploaded segment.
 func TestRestoreWithAMillionProducers(t *testing.T) {
+	// Kafka 4.4 cannot load a snapshot with more ids. The test sends as three of them.
 	const topic, ids, early, late = "ids", 1_000_000, 5_000_000, 5_000_001
 	f := fixture.NewNode(t, fixture.FSStore(t), rig.Options{Connect: true, Broker: map[string]string{"log.segment.bytes": "1048576"}})
 	f.MustUp()
@@ -34,18 +35,20 @@ func TestRestoreWithAMillionProducers(t *testing.T) {
 
 	// A request has one batch for a partition, so a million producers would take many minutes.
 	f.Must(f.Broker.Stop())
-	addProducers(f, newestSnapshot(f, topic), ids)
+	addProducers(f, newestSnapshot(f, topic), ids-3)
 	f.Must(f.Broker.Start(f.Ctx))
 	sendAs(f, topic, late+1)
 	sendAs(f, topic, late)
-	sendAs(f, topic, late+2)
+	sendAs(f, topic, late+2) // in the active segment, which is lost
 	f.Evict()
 
 	restore := []string{"restore", "--config", f.Daemon.Config(), "--volume", f.Status().Volume, "--take-ownership", f.BackingDir}
 	f.Must(f.Broker.Kill())
 	f.Must(f.Daemon.Stop())
 	f.Wipe()
-	t.Log(f.Tierfs(restore...))
+	if report := f.Tierfs(restore...); !strings.Contains(report, "Kafka rebuilds it from the previous snapshot") {
+		t.Errorf("the restore prints %s", report)
+	}
 	f.MustUp()
 
 	for producer, want := range map[int64]int64{early: 0, late: 2} {
@@ -56,8 +59,8 @@ func TestRestoreWithAMillionProducers(t *testing.T) {
 	f.Must(f.Broker.Stop())
 	snapshot, err := os.ReadFile(newestSnapshot(f, topic))
 	f.Must(err)
-	if got := binary.BigEndian.Uint32(snapshot[6:]); got != ids+3 {
-		t.Errorf("Kafka has %d producers, want %d", got, ids+3)
+	if got := binary.BigEndian.Uint32(snapshot[6:]); got != ids {
+		t.Errorf("Kafka has %d producers, want %d", got, ids)
 	}
 }
 
