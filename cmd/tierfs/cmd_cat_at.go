@@ -42,7 +42,7 @@ func (p *program) returnToPoint(ctx context.Context, c *catalog.Catalog, r *catR
 	for name, t := range past.Topics {
 		one := &records.Past{TopicID: t.ID}
 		for _, l := range t.Logs {
-			one.Ranges = append(one.Ranges, records.Range{Start: l.Start, End: l.End, Losses: l.Losses})
+			one.Ranges = append(one.Ranges, records.Range{Start: l.Start, End: l.End, Losses: l.Losses, PointEpoch: l.PointEpoch})
 		}
 		r.past[name] = one
 	}

@@ -187,8 +187,10 @@ func storedTopicState(t inventory.Topic) string {
 		return "in the clone " + t.Clone
 	case t.Volume != "":
 		return "in the volume " + t.Volume
-	case t.Deleted.IsZero():
+	case t.Deleted.IsZero() && t.KeptUntil.IsZero():
 		return "-"
+	case t.Deleted.IsZero():
+		return "removed from all disks, kept until " + human.Minute(t.KeptUntil)
 	case t.KeptUntil.IsZero():
 		return "deleted"
 	}

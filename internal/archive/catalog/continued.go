@@ -15,10 +15,12 @@ import (
 //
 // A volume whose broker is down also lists a deleted topic. The evidence is therefore a later leader
 // epoch, which every reassignment that removes a replica begins, or another log directory of the
-// same broker.
+// same broker. After a manual removal, the volume's own new directory is evidence too, but no log
+// that has other records at the same offsets.
 func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.FinalManifest, needsHistory bool) (moved bool, uploaded uint64, err error) {
 	topicID := topicIn(final.Manifest.Files)
-	epoch := epochsIn(final.Manifest.Files).Last().Epoch
+	epochs := epochsIn(final.Manifest.Files)
+	epoch := epochs.Last().Epoch
 	kept := Unbounded
 	if needsHistory {
 		kept, err = c.historyEnd(ctx, final)
@@ -34,9 +36,14 @@ func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.Fina
 			if !d.current || d.stray || d.future || d.topicID != topicID || d.state == nil {
 				continue
 			}
+			overwrites := divergence(epochs, d.state.epochs, final.Manifest.Compacted) < max(final.Watermark, final.Manifest.Next)
+			if final.Manual && (overwrites || len(d.state.epochs) == 0) {
+				continue
+			}
+			rebuilt := final.Manual && other == v
 			later := epoch != tail.NoEpoch && d.state.epochs.Last().Epoch > epoch
 			otherLogDir := other.sameNode(v) && !other.sameLogDir(v)
-			moved = moved || later || otherLogDir
+			moved = moved || later || otherLogDir || rebuilt
 			m, _, err := readManifest[storefmt.Manifest](ctx, c.opt.Store, other.manifests[d.inc])
 			if err != nil {
 				return false, 0, err

@@ -19,7 +19,8 @@ type removal struct {
 	cluster, topicID string
 	inc              marker.Incarnation
 	at, until        time.Time // by the writer's clock
-	moved            bool
+	moved, manual    bool
+	entry            manifestEntry // for the removed replica itself
 	// state has the start from Kafka's checkpoint. The manifest's own log start must not cut off other
 	// replicas: it may be only the local one, or derived from the leader epochs.
 	state *report
@@ -42,7 +43,7 @@ func (c *Catalog) addRemovals(ctx context.Context, v *Volume, objects []objstore
 			return err
 		}
 		name, _, _ := partitionName(m.Manifest.Path)
-		r := &removal{object: o, cluster: m.Cluster, topicID: topicIn(m.Manifest.Files), at: m.Removed, until: m.Until, moved: m.Moved}
+		r := &removal{object: o, cluster: m.Cluster, topicID: topicIn(m.Manifest.Files), at: m.Removed, until: m.Until, moved: m.Moved, manual: m.Manual}
 		if name != m.Manifest.Path || name == "" || r.topicID == "" {
 			v.removalFindings = append(v.removalFindings, PartitionFinding(BadObject, "", "%s cannot be used: it describes no Kafka partition", o.Key))
 			return nil
@@ -55,6 +56,8 @@ func (c *Catalog) addRemovals(ctx context.Context, v *Volume, objects []objstore
 		if m.Checkpointed != nil {
 			r.state.start = *m.Checkpointed
 		}
+		own := &report{at: r.state.at, start: m.LogStart, epochs: r.state.epochs}
+		r.entry = manifestEntry{listed: true, state: own, logStart: m.LogStart, checkpointed: m.Checkpointed, watermark: m.Watermark}
 		v.removals[name] = append(v.removals[name], r)
 		for _, d := range v.dirs[name] {
 			d.current = d.current && !r.ended(d)
@@ -62,6 +65,11 @@ func (c *Catalog) addRemovals(ctx context.Context, v *Volume, objects []objstore
 		slices.SortStableFunc(v.dirs[name], func(a, b *directory) int { return rank(a.current, b.current) })
 		return nil
 	})
+}
+
+// directory returns the replica as it was at the removal.
+func (r *removal) directory() *directory {
+	return &directory{inc: r.inc, topicID: r.topicID, at: r.state.at, removal: r, manifestEntry: r.entry}
 }
 
 // ended reports whether the removal ended a directory of its volume.
@@ -105,6 +113,7 @@ func (set *replicaSet) findRemovals() {
 		for _, r := range v.removals[set.Name] {
 			if r.topicID == set.TopicID && r.inCluster(set.q.Cluster) {
 				set.removed = append(set.removed, r.state)
+				set.removedManually = set.removedManually || r.manual
 				set.lineageParts = append(set.lineageParts, r.state.epochs)
 			}
 		}
@@ -116,18 +125,17 @@ func (r *removal) inCluster(id string) bool { return id == "" || r.cluster == ""
 
 // addRemovedReplicas adds the replicas that brokers have removed, for a query that names a topic id
 // and is on behalf of no volume. The log start offset of a replica that has only moved is outdated,
-// but the highest one of all replicas counts.
+// but the highest one of all replicas counts. A restore gets those that an operator has removed.
 func (set *replicaSet) addRemovedReplicas(ctx context.Context) error {
-	if set.q.Volume != nil || set.q.TopicID == "" {
-		return nil
-	}
+	named := set.q.Volume == nil && set.q.TopicID != ""
+	restores := set.own != nil && set.q.Group == ""
 	var removed []*replica
 	for _, v := range set.c.volumes {
 		for _, r := range v.removals[set.Name] {
-			sameTopic := r.topicID == set.q.TopicID && r.inCluster(set.q.Cluster)
-			if sameTopic && !v.Clone() && v != set.q.Except && set.q.unusable[r.object.Key] == "" {
-				at := stamp{r.at, r.object.Modified}
-				removed = append(removed, &replica{volume: v, topic: r.topicID, directory: &directory{inc: r.inc, topicID: r.topicID, at: at, removal: r}})
+			wanted := named || (restores && r.manual && v != set.q.Volume && set.mayUse(v))
+			sameTopic := r.topicID == set.TopicID && r.inCluster(set.q.Cluster)
+			if wanted && sameTopic && !v.Clone() && v != set.q.Except && set.q.unusable[r.object.Key] == "" {
+				removed = append(removed, &replica{volume: v, topic: r.topicID, directory: r.directory()})
 			}
 		}
 	}
@@ -156,9 +164,7 @@ func (c *Catalog) readRemovedReplica(ctx context.Context, r *replica) error {
 		return err
 	}
 	r.manifest = &final.Manifest
-	state := &report{at: r.at, start: final.LogStart, epochs: epochsIn(final.Manifest.Files)}
-	r.manifestEntry = manifestEntry{listed: true, state: state, logStart: final.LogStart, checkpointed: final.Checkpointed, watermark: final.Watermark}
-	r.reports = []*report{state}
+	r.reports = []*report{r.removal.entry.state}
 	return nil
 }
 

@@ -63,6 +63,7 @@ func (inv *inventory) decideLineage() {
 		}
 	}
 	inv.lineage = mergeEpochs(inv.lineageParts)
+	inv.undoOverwrite()
 }
 
 // newest returns the replica's latest report, or nil.

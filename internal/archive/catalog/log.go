@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/share"
@@ -37,6 +38,9 @@ type Query struct {
 	// End, unless it is 0, is the offset before which the caller stops. The log may have later segments,
 	// but no findings about them.
 	End uint64
+	// Point is the log at the recovery point to which the caller returns, or zero. If a broker has
+	// used its offsets again after a manual removal, the query returns the point's records.
+	Point clusterstate.Log
 	// KeepHoles reports an upload that had not finished like any other hole, for a caller that wants
 	// the later segments. The log otherwise ends there with the notice [NotUploaded].
 	KeepHoles bool
@@ -96,6 +100,8 @@ type Log struct {
 	// RemovedBelow is Kafka's last known log start offset. It differs from Start for a query with a seek,
 	// with KeepStart or with IncludeRemoved.
 	RemovedBelow uint64
+	// Overwritten is set if only a query with this [Query.Point] returns these records.
+	Overwritten bool
 	// Limit is [Query.End].
 	Limit uint64
 	// CleanedTo is an offset from which on the log cleaner has used no record to supersede another. It

@@ -17,7 +17,8 @@ import (
 )
 
 // Partitions returns the sorted names of the partitions that a volume had: those in its newest
-// manifest, and those whose uploads are newer than that. The findings name what is left out.
+// manifest, those whose uploads are newer than that, and those that an operator has removed. The
+// findings name what is left out.
 //
 // It lists all of the volume's objects and all shared ones. No other method may run meanwhile.
 func (c *Catalog) Partitions(ctx context.Context, v *Volume) (names []string, findings []Finding, err error) {
@@ -25,6 +26,7 @@ func (c *Catalog) Partitions(ctx context.Context, v *Volume) (names []string, fi
 	if err != nil {
 		return nil, nil, err
 	}
+	v.addRemovedManually()
 	if findings, err = c.findPrivate(ctx, v); err != nil {
 		return nil, nil, err
 	}

@@ -212,6 +212,11 @@ func (inv *inventory) readRemovedEpochs(ctx context.Context) error {
 	for _, one := range inv.reports() {
 		trimmed = max(trimmed, one.start, one.epochs.FirstOffset())
 	}
+	for _, h := range inv.histories { // an operator can also remove segments above the log start
+		if n := len(h.Manifest.Records); n > 0 && !h.History.Cleaned {
+			trimmed = max(trimmed, h.Manifest.Records[n-1].End+1)
+		}
+	}
 	wanted := span{inv.q.floor(), trimmed}
 	if err := inv.readPieceEpochs(ctx, wanted); err != nil {
 		return err

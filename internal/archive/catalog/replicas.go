@@ -23,6 +23,8 @@ type replicaSet struct {
 	own          *replica         // of the query's volume; it may be nil
 	clones       map[*Volume]bool // volumes that this partition's manifests reveal as clones
 	lineageParts []tail.Epochs    // parts of the replicas' lineages; later stages add to them
+
+	removedManually bool // an operator has removed a replica, or some of its files
 }
 
 // replica is one volume's directory of the partition.
@@ -115,6 +117,9 @@ func (set *replicaSet) mayUse(v *Volume) bool {
 }
 
 func (c *Catalog) readReplica(ctx context.Context, r *replica) (err error) {
+	if r.removal != nil {
+		return c.readRemovedReplica(ctx, r)
+	}
 	if r.state != nil {
 		r.reports = append(r.reports, r.state)
 	}

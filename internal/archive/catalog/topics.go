@@ -27,7 +27,8 @@ type Topic struct {
 	// Deleted is when the topic was deleted, by a broker's clock. It is zero unless the topic is
 	// known to be deleted. KeptUntil is then the time at which the first partition is deleted from
 	// the store. It is zero if no volume keeps the topic for a period: the store then has only what
-	// a dead volume or a stray directory has left.
+	// a dead volume or a stray directory has left. A topic whose replicas an operator has all
+	// removed is not deleted, but has a KeptUntil.
 	Deleted, KeptUntil time.Time
 	// Clone is the volume whose separate lineage this is. It is nil for a cluster's own
 	// topics, which include attached ones. A clone's topic has the ids of its original.
@@ -267,7 +268,7 @@ func (c *Catalog) addRemovalsTo(s *topicSet, v *Volume) {
 			if r.moved {
 				continue
 			}
-			t, number := s.topic(nil, r.cluster, r.topicID, name)
+			t, number := s.topic(nil, cmp.Or(r.cluster, v.Cluster), r.topicID, name)
 			t.removals[number] = append(t.removals[number], r)
 			if c.keeps(r) {
 				t.Partitions = append(t.Partitions, number)
@@ -319,7 +320,10 @@ func (t *topicEvidence) decideDeleted(state *clusterstate.State) {
 	for _, removals := range t.removals {
 		var kept time.Time
 		for _, r := range removals {
-			removed, kept = latest(removed, r.at), latest(kept, r.until)
+			kept = latest(kept, r.until)
+			if !r.manual {
+				removed = latest(removed, r.at)
+			}
 		}
 		if until.IsZero() || kept.Before(until) {
 			until = kept
@@ -332,9 +336,10 @@ func (t *topicEvidence) decideDeleted(state *clusterstate.State) {
 	switch saved := state.Topic(t.ID); {
 	case saved != nil && !saved.Deleted.IsZero():
 		t.Deleted = saved.Deleted
-		if len(t.removals) > 0 && removed.Before(t.Deleted) && !outlived {
+		if len(t.removals) > 0 && !removed.IsZero() && removed.Before(t.Deleted) && !outlived {
 			t.Deleted = removed // the state noticed it later
 		}
+	case removed.IsZero() && !t.listed: // an operator has removed all replicas
 	case removed.IsZero(), outlived, saved != nil && state.Captured.Sub(removed) > storefmt.ManifestLag:
 		return
 	default:

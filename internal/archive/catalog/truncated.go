@@ -51,7 +51,7 @@ func (c *Catalog) namesByID(ctx context.Context) (map[string]string, error) {
 		}
 		for name, removals := range v.removals {
 			for _, r := range removals {
-				names[&replica{volume: v, directory: &directory{inc: r.inc, removal: r}}] = name
+				names[&replica{volume: v, directory: r.directory()}] = name
 			}
 		}
 	}
@@ -59,11 +59,7 @@ func (c *Catalog) namesByID(ctx context.Context) (map[string]string, error) {
 	byID := map[string]string{}
 	var mu sync.Mutex
 	err := each(ctx, slices.Collect(maps.Keys(names)), func(ctx context.Context, r *replica) error {
-		read := c.readReplica
-		if r.removal != nil {
-			read = c.readRemovedReplica
-		}
-		err := read(ctx, r)
+		err := c.readReplica(ctx, r)
 		mu.Lock()
 		defer mu.Unlock()
 		byID[r.inc.String()] = names[r]

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
 // Past is a Kafka topic as it was at a recovery point. As in an attached topic, a transaction that is
@@ -19,6 +20,7 @@ type Past struct {
 type Range struct {
 	Start, End uint64
 	Losses     []string
+	PointEpoch *int32 // nil unless the log is [catalog.Log.Overwritten]
 }
 
 // limit gives a topic the partitions that it had.
@@ -38,6 +40,9 @@ func (j *job) readPast(ctx context.Context, q catalog.Query, number int32, found
 		q.KeepStart = true
 		q.Start = &r.Start
 		q.End = r.End
+		if r.PointEpoch != nil {
+			q.Point = clusterstate.Log{End: int64(r.End), Epoch: *r.PointEpoch}
+		}
 		p, err = j.readPartition(ctx, q, number, found)
 	} else {
 		close(found)

@@ -95,6 +95,9 @@ type Partition struct {
 	Compaction string `json:"compaction,omitempty"`
 	// FromHistory is like [Plan.UsesHistory] for this partition alone. Version 0.4.0 refuses such a plan.
 	FromHistory bool `json:"from_history,omitempty"`
+	// PointEpoch is nil unless the source has used the offsets again after a manual removal. It is then
+	// the leader epoch at the recovery point. Version 0.7.0 refuses such a plan.
+	PointEpoch *int32 `json:"point_epoch,omitempty"`
 	// Aborts and Commits are the transactions that are open at End. Each gets one marker, in this
 	// order. Commits has those that the source's log cleaner has treated as committed.
 	Aborts  []Transaction `json:"aborts,omitempty"`

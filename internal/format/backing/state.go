@@ -84,6 +84,9 @@ type PartitionState struct {
 	HadRemote bool `json:"had_remote,omitempty"`
 	// Overflowed is set while the partition is compacted, and is evicted because the disk is too small.
 	Overflowed bool `json:"overflowed,omitempty"`
+	// RemovedManually is set while the replica counts as removed, because it has lost a file without
+	// Kafka's rename, and no broker has served it since.
+	RemovedManually bool `json:"removed_manually,omitempty"`
 }
 
 // PartitionStateOf returns the state of a directory that is built from a manifest.

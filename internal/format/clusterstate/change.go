@@ -23,6 +23,10 @@ type Change struct {
 	Seen   time.Time `json:"seen"`
 	// Until is Read plus the topic's history. It follows the writer's settings until it has passed.
 	Until time.Time `json:"until"`
+	// Verified is when the writer has last searched the store for the records of an accident, or zero.
+	// Missing is set if it has not found them all.
+	Verified time.Time `json:"verified,omitzero"`
+	Missing  bool      `json:"missing,omitempty"`
 
 	Settings []Setting `json:"settings,omitempty"`
 	// Cause is the setting that makes Kafka remove more records, or zero. It is among the Settings of

@@ -31,6 +31,9 @@ type FinalManifest struct {
 	Until   time.Time `json:"until"`
 	// Moved is set once the volume has seen that the partition continued on other volumes.
 	Moved bool `json:"moved,omitempty"`
+	// Manual is set if an operator has removed the directory or some of its files. The cluster then
+	// still has the topic, and expects the replica on this broker.
+	Manual bool `json:"manual,omitempty"`
 	// LogStart is the log start offset, and Watermark is the last high watermark in the broker's
 	// checkpoint.
 	LogStart  uint64 `json:"log_start"`

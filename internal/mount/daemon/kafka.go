@@ -69,6 +69,7 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 				_, unreachable := d.conn.BreakerOpen()
 				return unreachable || d.background.Paused() || errors.Is(d.volume.Owner.Err(), ownership.ErrNotOwner)
 			},
+			OpenCatalog: d.openCatalog,
 		}
 	}
 	return clusterwatch.New(o)

@@ -1,11 +1,14 @@
 package daemon
 
 import (
+	"context"
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 )
 
@@ -18,6 +21,11 @@ func longestHistory(c *config.Config) time.Duration {
 		}
 	}
 	return longest.Std()
+}
+
+// openCatalog reads what the store has of some partitions.
+func (d *daemon) openCatalog(ctx context.Context, scope catalog.Scope) (*catalog.Catalog, error) {
+	return catalog.Open(ctx, catalog.Options{Store: d.conn.Checks, Prefix: d.cfg.Store.Prefix, SharePrefix: settings.SharePrefix(d.cfg), Scope: scope})
 }
 
 // historyFacts is what the components know about the history.
@@ -52,8 +60,12 @@ func (f historyFacts) addTo(s *admin.Status, c *config.Config, now time.Time) {
 		}
 		lost := admin.LostRecords{Topic: a.Topic, Description: a.String(), Since: a.Seen}
 		if now.Before(a.Until) {
-			lost.RecoverableUntil = a.Until
 			lost.Command = a.UndoCommand(health.Advice(s), f.watcher.Cluster)
+			if a.Missing {
+				lost.Command += " --accept-loss"
+			} else {
+				lost.RecoverableUntil = a.Until
+			}
 		}
 		s.LostRecords = append(s.LostRecords, lost)
 		s.MoreLostRecords = f.watcher.MoreAccidents

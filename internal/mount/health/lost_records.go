@@ -43,6 +43,9 @@ func recordsLost(m mount) finding {
 
 // LostText describes a loss, and until when it can be undone.
 func LostText(l admin.LostRecords) string {
+	if l.RecoverableUntil.IsZero() && l.Command != "" {
+		return l.Description + "; tierfs has not found all of these records in the store"
+	}
 	if l.RecoverableUntil.IsZero() {
 		return l.Description + "; the records cannot be recovered, because they are not in backup.history"
 	}

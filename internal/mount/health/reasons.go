@@ -65,6 +65,8 @@ func ExplainReason(reason string) string {
 		segments.ReasonHiddenFile: "The partition's .tierfs-partition file is unreadable. See docs/reference/problems.md#partition-file.",
 		segments.ReasonHiddenName: "Directories with such a name are never tiered. Rename the directory.",
 
+		segments.ReasonRemovedManually: "Files of the partition were removed through the mount. Tiering continues when the broker serves it again.",
+
 		upload.ReasonFailing:        "The upload failed." + seeStatus,
 		upload.ReasonEvictionFailed: "The eviction failed. The daemon's log shows the error.",
 		segments.ReasonUnreachable:  "The store is unreachable, so tierfs cannot confirm that it has the segment." + seeStatus,

@@ -132,6 +132,9 @@ func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (re
 func (c *candidate) logQuery(number int32) catalog.Query {
 	q := c.Query(number)
 	q.Tails, q.Download = true, true
+	if int(number) < len(c.logs) {
+		q.Point = c.logs[number]
+	}
 	return q
 }
 
@@ -143,6 +146,9 @@ func (g *generator) query(ctx context.Context, c *candidate, number int32, q cat
 		if r, err = g.resolve(ctx, l); try == maxRetries || !l.CanRetry(err) {
 			r.extent = c.Extent(number, l)
 			r.extent.End = r.End
+			if l.Overwritten {
+				r.PointEpoch = &q.Point.Epoch
+			}
 			return r, err
 		}
 		l, err = l.Retry(ctx)
@@ -214,6 +220,7 @@ func (g *generator) planPartition(number int32, r resolved) attachplan.Partition
 	p := attachplan.Partition{
 		Number: number, Start: int64(r.Start), End: int64(r.End), Compaction: r.Compaction, Absent: r.absent,
 		CopiedBytes: r.Shared + r.Private + r.Local, Findings: slices.Concat(r.Losses, r.notices), Aborts: r.Aborts, Commits: r.Commits,
+		PointEpoch: r.PointEpoch,
 	}
 	if r.End > r.Start {
 		p.FirstSegmentBytes, p.FirstSegmentTime = r.firstSize, max(0, r.Oldest.UnixMilli())

@@ -76,6 +76,7 @@ type candidate struct {
 	catalog.Topic
 	saved *clusterstate.Topic // nil if the saved state does not have it
 	state *clusterstate.State // of the cluster's incarnation that had the topic; nil if saved is
+	logs  []clusterstate.Log  // at the point of --at, by partition number
 }
 
 // chooseCluster returns the id of the only cluster that has selected topics. A topic in done

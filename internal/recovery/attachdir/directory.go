@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
@@ -62,6 +63,9 @@ func (d *directory) load(ctx context.Context, c *catalog.Catalog, clone *catalog
 	if d.plan.UsesHistory() || d.Partition.FromHistory {
 		q.IncludeRemoved = true
 		q.End = d.end
+	}
+	if epoch := d.Partition.PointEpoch; epoch != nil {
+		q.Point = clusterstate.Log{End: d.Partition.End, Epoch: *epoch}
 	}
 	l, err := c.Log(ctx, q)
 	if err != nil {

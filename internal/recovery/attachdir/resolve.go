@@ -20,6 +20,8 @@ type Range struct {
 	// First is the base offset of the first attached batch, at which the new log begins. It is
 	// below Start if Start is inside that batch; DeleteRecords must then remove the difference.
 	First uint64
+	// PointEpoch is [attachplan.Partition.PointEpoch].
+	PointEpoch *int32
 	// Aborts and Commits have the transactions that are open at End, with their producer ids as the
 	// source serves them. Each gets a marker, which takes one offset.
 	Aborts, Commits []attachplan.Transaction

@@ -84,6 +84,23 @@ func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, before tail.
 	s.history = append(s.history, removed)
 }
 
+// keepOverwritten adds those pieces to the history whose offsets the broker uses again after a manual
+// removal. It must precede follow, which would drop them as truncated.
+func (s *state) keepOverwritten(rep *replica, l *Log, now time.Time) {
+	at := rep.Epochs.DivergesAt(l.Epochs)
+	newLeader := l.Epochs.Last().Epoch > rep.Epochs.Last().Epoch
+	if !l.RemovedManually || !newLeader {
+		return
+	}
+
+	kept := slices.DeleteFunc(slices.Clone(rep.Pieces), func(p tail.Piece) bool { return p.Next <= at })
+	if len(kept) > 0 {
+		removed := newRemoval(tail.Removal{Name: rep.Name, TopicID: rep.TopicID, Removed: now, Pieces: kept})
+		removed.suspect = true
+		s.history = append(s.history, removed)
+	}
+}
+
 // keepDeletedPieces adds those pieces of a replica that has moved to the history which begin below
 // the log start offset of another replica. That one may never have had them.
 func (r *round) keepDeletedPieces(rep *replica) {

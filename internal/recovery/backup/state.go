@@ -100,6 +100,7 @@ func (s *state) follow(logs []Log, now time.Time) (added bool) {
 			}
 		case l != nil && l.TopicID == r.TopicID:
 			r.skipExpired(l)
+			s.keepOverwritten(r, l, now)
 			epochs := r.Epochs
 			s.keepUnreplaced(r, r.follow(l), epochs, now)
 		case r.Removed.IsZero():

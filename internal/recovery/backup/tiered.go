@@ -186,9 +186,11 @@ func (t *Tiered) Logs() ([]Log, error) {
 	}
 	broker := t.Volume.Table.Broker()
 	cleaned, _ := t.datedCheckpoint(broker.CompactedFile()) // if it is unreadable, the cleaner cannot run
+	removed := t.Volume.Deleted.RemovedManually()
 	var logs []Log
 	for _, p := range t.Volume.Table.Partitions() {
 		l := Log{Name: p.Path()}
+		l.RemovedManually = removed[l.Name]
 		name, excluded := broker.Classify(l.Name)
 		if excluded != "" || broker.Moving(l.Name) {
 			continue
@@ -201,7 +203,9 @@ func (t *Tiered) Logs() ([]Log, error) {
 			l.Compacted, l.Cleaned = p.Compacted(), cleaned.offset(l.Name, created)
 			l.Err = cmp.Or(l.Err, t.addSegments(&l, p))
 		}
-		if p.Path() == l.Name { // otherwise the files were of a directory that has taken its name
+		// These checks come last. The files may have been those of a directory that has taken the
+		// name, or what remains of a replica that counts as removed.
+		if p.Path() == l.Name && p.Reason() != segments.ReasonRemovedManually {
 			logs = append(logs, l)
 		}
 	}

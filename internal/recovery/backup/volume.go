@@ -76,6 +76,8 @@ type Log struct {
 	KeepsHistory bool             // the topic has a history
 	First        uint64           // the base offset of the first segment
 	Removed      []RemovedSegment // the recently removed segments, if the topic has a history
+	// RemovedManually is set if an operator has recently removed the directory or some of its files.
+	RemovedManually bool
 }
 
 // RemovedSegment is a segment that retention has removed, or that the log cleaner has replaced.

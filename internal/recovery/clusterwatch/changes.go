@@ -47,6 +47,7 @@ func (w *Watcher) addChanges(ctx context.Context, p *clusterstate.Point) error {
 	}
 	if c.previous != nil {
 		c.run(ctx)
+		c.verifyAccidents(ctx)
 	} else if ctx.Err() == nil {
 		return c.err
 	}

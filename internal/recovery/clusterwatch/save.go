@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/objstore"
@@ -31,6 +32,8 @@ type Backup struct {
 	Clone func() bool
 	// Excluded reports whether a topic is outside this mount's backup. It does not delay a point.
 	Excluded func(topic string) bool
+	// OpenCatalog reads a part of the store, to verify that lost records can be recovered. It may be nil.
+	OpenCatalog func(context.Context, catalog.Scope) (*catalog.Catalog, error)
 }
 
 // errSuspended means that nothing was attempted.

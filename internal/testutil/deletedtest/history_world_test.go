@@ -225,8 +225,13 @@ func ranges(bases []uint64) string {
 // their bytes with those produced.
 func (w *world) read(includeRemoved bool) (bases []uint64) {
 	w.t.Helper()
+	return w.readQuery(catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster, Tails: true, IncludeRemoved: includeRemoved})
+}
+
+func (w *world) readQuery(q catalog.Query) (bases []uint64) {
+	w.t.Helper()
 	ctx := w.t.Context()
-	l, err := w.catalog().Log(ctx, catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster, Tails: true, IncludeRemoved: includeRemoved})
+	l, err := w.catalog().Log(ctx, q)
 	w.must(err)
 	var data bytes.Buffer
 	for _, s := range l.Segments {

@@ -21,6 +21,7 @@ type Replica struct {
 	Name      layout.Partition
 	Cluster   string
 	First     uint64 // base offset of the first segment
+	Stray     bool   // the entries in the broker's checkpoints are of another directory
 	// Manifest has the directory's path and small files, and its uploads if there are any.
 	Manifest storefmt.Manifest
 }
@@ -55,7 +56,7 @@ func (r Replica) logStart() uint64 {
 // that is missing or unreadable has no offsets.
 func (r Replica) checkpoint(file string) map[layout.Partition]uint64 {
 	b, err := durable.ReadFile(r.Root, file, maxCheckpoint)
-	if err != nil {
+	if err != nil || r.Stray {
 		return nil
 	}
 	offsets, _ := layout.ParseCheckpoint(b)

@@ -8,6 +8,9 @@
 // always. The tombstones protect the objects from the volume's orphan sweep, and the unreleased
 // references protect shared objects from all other volumes.
 //
+// An operator's rm renames nothing. The volume then describes the replica before its first file is
+// removed, in a manifest with [storefmt.FinalManifest.Manual].
+//
 // A volume cannot tell from the rename whether the topic was deleted or the replica has moved. It
 // therefore looks into the catalog later, and releases the uploads of a replica that has moved once
 // the remaining replicas have uploaded the same offsets.

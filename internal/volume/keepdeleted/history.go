@@ -24,7 +24,7 @@ type Removal struct {
 	// Manifest has the directory's path and small files, and the segment's upload if there is one. It can
 	// also be the manifest of a whole compacted log. Cleaned is then set, and Next is 0.
 	Manifest storefmt.Manifest
-	Next     uint64 // the base offset of the following segment
+	Next     uint64 // the base offset of the following segment; 0 if the log start offset does not move
 	Cleaned  bool   // the log cleaner replaces the segment
 	// TrimmedEpochs is a result of [TrimmedEpochs]. If it is set, there is no segment, and Next is 0.
 	TrimmedEpochs string
@@ -69,8 +69,13 @@ func (k *Keeper) Note(r Removal) {
 		k.pending[keyOf(m)] = m
 	}
 	k.count(m, 1)
+	k.markUnsynced(r.Manifest.Path)
+}
+
+// markUnsynced makes [Keeper.SyncRemovals] run a pass for a partition. The caller holds k.mu.
+func (k *Keeper) markUnsynced(path string) {
 	k.notes++
-	k.unsynced[r.Manifest.Path] = k.notes
+	k.unsynced[path] = k.notes
 }
 
 // SyncRemovals stores the history manifests if a partition has removals that no pass has tried to

@@ -102,7 +102,7 @@ func absorb(m, later *storefmt.FinalManifest) (added []marker.Marker) {
 		return added
 	}
 	m.Removed, m.Until = later.Removed, later.Until
-	if !h.Cleaned && later.LogStart > 0 { // trimmed epochs come without a log start offset
+	if !h.Cleaned && later.LogStart > 0 { // trimmed epochs and manual removals have none
 		m.LogStart = later.LogStart
 		m.Manifest.Files = later.Manifest.Files
 	}

@@ -213,11 +213,32 @@ func (k *Keeper) Keep(m *storefmt.FinalManifest, rename func() error) error {
 	if !e.saved {
 		k.opt.Log.Error("cannot persist the manifest of a removed partition; retrying", "partition", m.Manifest.Path, "err", saveErr, alert.Event())
 	}
-	k.opt.Log.Info("the broker has removed a partition; its objects are kept in case the topic was deleted",
-		"partition", m.Manifest.Path, "segments", len(m.Manifest.Records), "until", m.Until)
 	k.add(e)
-	k.Wake()
+	defer k.Wake()
+
+	message := "the broker has removed a partition; its objects are kept in case the topic was deleted"
+	if m.Manual {
+		message = "files of a partition are being removed, and not by the broker; its objects are kept"
+		k.mu.Lock()
+		k.markUnsynced(m.Manifest.Path) // the partition's own manifest is deleted next
+		k.mu.Unlock()
+	}
+	k.opt.Log.Info(message, "partition", m.Manifest.Path, "segments", len(m.Manifest.Records), "until", m.Until)
 	return nil
+}
+
+// RemovedManually returns the paths of the partitions that have a final manifest with
+// [storefmt.FinalManifest.Manual].
+func (k *Keeper) RemovedManually() map[string]bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	paths := map[string]bool{}
+	for _, e := range k.entries {
+		if e.manifest.Manual {
+			paths[e.manifest.Manifest.Path] = true
+		}
+	}
+	return paths
 }
 
 // stamp completes the manifest of a removal that happens now.

@@ -17,7 +17,8 @@ type Snapshot struct {
 	Path   string // relative to the volume's root
 	State  backing.PartitionState
 	Tiered bool
-	// AwaitsTopicID is set for an attached partition until the broker has written its topic id.
+	// AwaitsTopicID is set for an attached partition until the broker has written its topic id, and
+	// for one that counts as removed. No manifest lists such a partition.
 	AwaitsTopicID bool
 
 	Compacted bool // the uploads are those of a compacted log

@@ -153,6 +153,6 @@ func (v *Volume) connectStoreParts() {
 	}
 	*v.deletedTopics = deletedTopics{
 		table: v.Table, references: v.references, disk: v.Disk, owner: v.Owner, registry: v.registry,
-		deletions: v.Deletions, store: v.opt.Store, log: v.log,
+		deletions: v.Deletions, removals: v.Removals, store: v.opt.Store, log: v.log,
 	}
 }

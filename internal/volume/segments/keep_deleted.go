@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -32,33 +33,58 @@ type deletedTopics struct {
 	registry   *backing.Registry
 	deletions  *deletion.Queue
 	deleted    *keepdeleted.Keeper
+	removals   *Removals
 	store      objstore.Store
 	log        *slog.Logger
+
+	manual sync.Mutex // held by keepManual; taken before the locks of files
 }
 
-// renameKeeping calls rename, which gives a directory the path to. If the broker thereby removes a
-// tiered partition, the partition's uploads are kept.
+// renameKeeping calls rename, which gives a directory the path to. If the broker or an operator
+// thereby removes a partition, the partition's uploads are kept.
 func (dt *deletedTopics) renameKeeping(dir handle.Handle, to string, rename func() error) error {
-	if !dt.deleted.Enabled() || dt.store == nil || dt.owner.IsClone() {
-		return rename()
-	}
-	broker := dt.table.Broker()
 	p := dt.table.loadedPartition(dir)
-	if broker == nil || broker.Kind() != layout.Kafka || p == nil || p.Reason() != "" || broker.Moving(p.Path()) {
+	if p == nil || !dt.keeps(p) {
 		return rename()
 	}
-	if _, reason := broker.Classify(to); reason != layout.Deleted {
+	name, reason := dt.table.Broker().Classify(to)
+	byBroker := reason == layout.Deleted
+	staysPartition := name == p.Name() || reason == layout.Stray
+	if !byBroker && staysPartition {
 		return rename()
 	}
+
 	defer dt.deleted.RetainAll()()
-	m, err := dt.finalManifest(p, broker)
-	if err != nil {
-		dt.log.Error("cannot describe a partition that the broker removes; its objects are not kept", "partition", p.Path(), "err", err, alert.Event())
-	}
+	m := dt.describe(p, !byBroker)
 	if m == nil {
 		return rename()
 	}
 	return dt.deleted.Keep(m, rename)
+}
+
+// keeps reports whether a partition needs a final manifest if it is removed now.
+func (dt *deletedTopics) keeps(p *Partition) bool {
+	if !dt.deleted.Enabled() || dt.store == nil || dt.owner.IsClone() {
+		return false
+	}
+	state, path, broker := p.savedState()
+	if broker == nil || broker.Kind() != layout.Kafka || broker.Moving(path) || state.RemovedManually {
+		return false
+	}
+	stray := p.Reason() == layout.Stray && !state.ID().IsZero() && !p.isTieringOff()
+	return p.Reason() == "" || stray
+}
+
+// describe returns the final manifest of a partition. It returns nil if there is nothing to keep.
+func (dt *deletedTopics) describe(p *Partition, manual bool) *storefmt.FinalManifest {
+	m, err := dt.finalManifest(p, dt.table.Broker())
+	if err != nil {
+		dt.log.Error("cannot describe a partition that the broker removes; its objects are not kept", "partition", p.Path(), "err", err, alert.Event())
+	}
+	if m != nil {
+		m.Manual = manual && p.Reason() != layout.Stray // the broker itself has given up a stray
+	}
+	return m
 }
 
 // finalManifest describes the partition as it is now. It returns nil if there is nothing to keep.
@@ -69,8 +95,9 @@ func (dt *deletedTopics) finalManifest(p *Partition, broker *layout.Broker) (*st
 		return nil, err
 	}
 	if m == nil { // no segment is uploaded, but the partition may have a tail
-		m = &storefmt.Manifest{Path: p.Path(), Layout: broker.Kind(), Next: first, Compacted: p.Compacted()}
+		m = &storefmt.Manifest{Layout: broker.Kind(), Next: first, Compacted: p.Compacted()}
 	}
+	m.Path = p.currentReplicaPath()
 	dir, err := dt.disk.OpenDir(p.dir)
 	if err != nil {
 		return nil, err
@@ -82,7 +109,8 @@ func (dt *deletedTopics) finalManifest(p *Partition, broker *layout.Broker) (*st
 		return nil, err
 	}
 	return keepdeleted.Describe(keepdeleted.Replica{
-		Root: dt.disk.Root, Dir: dir, Name: p.Name(), Cluster: broker.Cluster(dt.disk.ReadCheckpoint), First: first, Manifest: *m,
+		Root: dt.disk.Root, Dir: dir, Name: p.Name(), Cluster: dt.removals.cluster(), First: first, Manifest: *m,
+		Stray: p.Reason() == layout.Stray,
 	}), nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -38,6 +39,7 @@ type Partition struct {
 	holes           map[uint64]hole     // by base offset
 	holeMarkers     map[uint64]struct{} // the holes whose marker the scan has kept
 	removed         removedSegments
+	removedAt       time.Time // of the last manual removal that this process has seen
 	cleaner         cleanerState
 }
 

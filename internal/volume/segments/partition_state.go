@@ -40,6 +40,8 @@ func (p *Partition) classify() {
 		p.reason = ReasonHiddenFile
 	case p.awaitsTopicID:
 		p.reason = reasonNoTopicID
+	case p.state.RemovedManually:
+		p.reason = ReasonRemovedManually
 	}
 	p.table.compaction.classify(p)
 }

@@ -1,6 +1,7 @@
 package segments
 
 import (
+	"cmp"
 	"log/slog"
 	"strings"
 	"sync"
@@ -37,6 +38,8 @@ type Removals struct {
 	seen   map[handle.Handle]bool          // the N.log.deleted files that this process has renamed
 	recent map[*Partition][]RemovedSegment // in the order of their removal
 	pruned time.Time
+	// lastCluster is the cluster id that meta.properties had last.
+	lastCluster string
 }
 
 func newRemovals() *Removals {
@@ -66,15 +69,20 @@ func (rs *Removals) partitionOf(n nameIn) (*Partition, uint64) {
 
 // partitionWithHistory returns the partition in a directory, or nil if it has no history.
 func (rs *Removals) partitionWithHistory(d Dir) *Partition {
-	broker := rs.table.Broker()
 	p := rs.table.loadedPartition(d.Handle)
-	if p == nil || broker == nil || broker.Kind() != layout.Kafka || !rs.keeper.KeepsHistory(p.Name().Topic) {
-		return nil
-	}
-	if p.Reason() != "" || broker.Moving(p.Path()) || rs.owner.IsClone() || p.TopicID() == "" {
+	if p == nil || p.Reason() != "" || !rs.hasHistory(p) {
 		return nil
 	}
 	return p
+}
+
+// hasHistory reports whether a partition has a history while it is tiered.
+func (rs *Removals) hasHistory(p *Partition) bool {
+	broker := rs.table.Broker()
+	if broker == nil || broker.Kind() != layout.Kafka || !rs.keeper.KeepsHistory(p.Name().Topic) {
+		return false
+	}
+	return !broker.Moving(p.Path()) && !rs.owner.IsClone() && p.TopicID() != ""
 }
 
 // noteTrimmedEpochs is called before each rename, with no lock held. If the rename replaces a
@@ -102,13 +110,15 @@ func (rs *Removals) noteTrimmedEpochs(from, to nameIn) {
 	rs.keeper.Note(keepdeleted.Removal{Cluster: rs.cluster(), Manifest: m, TrimmedEpochs: trimmed})
 }
 
-// A removal is a rename to N.log.deleted that is in progress. Its methods do nothing if it is nil.
+// A removal is a rename to N.log.deleted, or a manual removal, that is in progress. Its methods do
+// nothing if it is nil.
 type removal struct {
 	*Removals
 	p         *Partition
 	dir       Dir
 	segment   RemovedSegment
 	file      *File
+	manual    bool // see manual_removal.go
 	truncated bool
 	version   *storefmt.Manifest // the compacted log before the removal; it may be nil
 	release   func()
@@ -122,7 +132,12 @@ func (rs *Removals) before(from, to nameIn) *removal {
 		return nil
 	}
 	rs.beforeUnlink(to.dir, to.name) // the file of the cleaner's previous pass may still have the name
-	r := &removal{Removals: rs, p: p, dir: to.dir}
+	return rs.begin(&removal{Removals: rs, p: p, dir: to.dir}, start)
+}
+
+// begin completes the removal of the segment at a base offset. It returns nil if there is none.
+func (rs *Removals) begin(r *removal, start uint64) *removal {
+	p := r.p
 	if !r.locate(start) {
 		return nil
 	}
@@ -154,7 +169,8 @@ func (r *removal) locate(start uint64) bool {
 		Inode: e.file.handle, Start: start, Next: e.next, at: time.Now(),
 		Cleaned: len(r.p.cleaner.swaps) > 0, Original: start >= r.table.compaction.checkpoint[r.p.name],
 	}
-	r.truncated = e.active || (i > 0 && !r.segment.Cleaned)
+	fromEnd := e.active || (i > 0 && !r.segment.Cleaned)
+	r.truncated = fromEnd && !r.manual
 	return true
 }
 
@@ -185,8 +201,11 @@ func (r *removal) renamed() {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.seen[r.segment.Inode] = true
-	if r.truncated {
+	if !r.manual {
+		r.seen[r.segment.Inode] = true
+	}
+	wasActive := r.segment.Next == 0
+	if r.truncated || wasActive {
 		return
 	}
 	r.prune()
@@ -241,10 +260,21 @@ func (r *removal) note(rec marker.Marker) {
 		r.log.Error("cannot describe a segment that the broker removes; it is not kept", "partition", r.p.Path(), "segment", r.segment.Name(), "err", err, alert.Event())
 		return
 	}
-	r.keeper.Note(keepdeleted.Removal{Cluster: r.cluster(), Manifest: m, Next: r.segment.Next, Cleaned: r.segment.Cleaned})
+	removed := keepdeleted.Removal{Cluster: r.cluster(), Manifest: m, Next: r.segment.Next, Cleaned: r.segment.Cleaned}
+	if r.manual && !removed.Cleaned { // only the broker moves the log start offset
+		removed.Next = 0
+	}
+	r.keeper.Note(removed)
 }
 
-func (rs *Removals) cluster() string { return rs.table.Broker().Cluster(rs.disk.ReadCheckpoint) }
+// cluster returns the cluster id, also after meta.properties has been removed.
+func (rs *Removals) cluster() string {
+	id := rs.table.Broker().Cluster(rs.disk.ReadCheckpoint)
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.lastCluster = cmp.Or(id, rs.lastCluster)
+	return rs.lastCluster
+}
 
 // manifest returns a manifest that has only the removed segment.
 func (r *removal) manifest(rec marker.Marker) (m storefmt.Manifest, err error) {

@@ -33,6 +33,9 @@ func (ns *Namespace) Rename(od Dir, oldName string, nd Dir, newName string, flag
 		return err
 	}
 	ns.removals.noteTrimmedEpochs(nameIn{od, oldName}, nameIn{nd, newName})
+	if od.Handle != nd.Handle || newName != oldName+deletedSuffix {
+		ns.beforeManualRemoval(od, oldName)
+	}
 	removal := ns.removals.before(nameIn{od, oldName}, nameIn{nd, newName})
 	defer removal.close()
 	err := ns.rename(nameIn{od, oldName}, nameIn{nd, newName}, flags)
@@ -302,6 +305,9 @@ func (ns *Namespace) afterRename(d Dir, name string) {
 	}
 	if name == rules.CompactedFile() && ns.disk.IsRoot(d) {
 		ns.compaction.loadCompacted()
+	}
+	if name == rules.ServingFile() && ns.disk.IsRoot(d) {
+		ns.deletedTopics.resumeRemoved()
 	}
 	ns.table.noteManifestFileReplaced(d, name, rules)
 }

@@ -83,6 +83,7 @@ func (ns *Namespace) Unlink(d Dir, name string) error {
 
 	// The backup's history must retain the upload before it has a tombstone.
 	ns.removals.beforeUnlink(d, name)
+	ns.beforeManualRemoval(d, name)
 
 	l, err := ns.lockName(d, name)
 	if err != nil {

@@ -1,0 +1,49 @@
+package catalog
+
+import (
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/tail"
+)
+
+// A replica that an operator has removed differs from one that the broker has removed, because the
+// cluster still has its topic. A restore brings it back. If the broker starts without it and no
+// other replica has the records, the partition's offsets begin again in a new leader epoch.
+
+// addRemovedManually gives the volume the directories back that an operator has removed, unless the
+// broker has created or removed the partition since.
+func (v *Volume) addRemovedManually() {
+	for name, removals := range v.removals {
+		last := slices.MaxFunc(removals, func(a, b *removal) int { return a.at.Compare(b.at) })
+		if last.manual && last.inCluster(v.Cluster) && !v.Has(name) {
+			d := last.directory()
+			d.current = true
+			v.add(name, d)
+		}
+	}
+}
+
+// undoOverwrite returns to the lineage of [Query.Point], if the broker has used the point's offsets
+// again after a manual removal.
+//
+// For example, the point ends at 6000 in epoch 0. The directory is removed, and the broker creates
+// it again with [2:0]. Epoch 2 is then left out, and the lineage is [0:0].
+func (inv *inventory) undoOverwrite() {
+	point := inv.q.Point
+	known := point.End > 0 && point.Epoch != tail.NoEpoch
+	if !inv.removedManually || !known || inv.lineage.At(uint64(point.End)-1) <= point.Epoch {
+		return
+	}
+
+	later := func(e tail.Epoch) bool { return e.Epoch > point.Epoch }
+	var parts []tail.Epochs
+	for _, part := range inv.lineageParts {
+		parts = append(parts, slices.DeleteFunc(slices.Clone(part), later))
+	}
+
+	// A lineage that does not reach back to the point would allow the later records too.
+	if earlier := mergeEpochs(parts); earlier.At(uint64(point.End)-1) != tail.NoEpoch {
+		inv.lineage = earlier
+		inv.Overwritten = true
+	}
+}

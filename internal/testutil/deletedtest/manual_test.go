@@ -1,0 +1,326 @@
+//go:build system
+
+package deletedtest
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/segments"
+)
+
+// longKeep makes a removed partition outlast its history.
+func longKeep(b *broker) { b.keep = 3 * period }
+
+// everyState returns a broker whose log has evicted segments up to offset 40, an uploaded one, a
+// local one, and an active one that ends at 65. The store refuses further segments.
+func (w *world) everyState(name string, node int) *broker {
+	w.store.SetHook(nil)
+	b := w.keeping(name, node, withTails, longKeep)
+	b.produce(50)
+	b.roll()
+	b.checkpoint("recovery-point-offset-checkpoint", 40)
+	w.after(settle)
+	w.refuseSegments()
+	b.produce(60)
+	b.roll()
+	b.produce(65)
+	b.checkpoint("recovery-point-offset-checkpoint", 40)
+	w.after(settle)
+	return b
+}
+
+// files returns the sorted paths of the files that the mount shows in a directory.
+func (b *broker) files(dir string) (paths []string) {
+	b.in(dir, func(d segments.Dir) {
+		entries, err := b.volume.Parts().Namespace.List(d)
+		b.must(err)
+		for _, e := range entries {
+			info, err := os.Stat(filepath.Join(b.dir, dir, e.Name))
+			if err != nil || !info.IsDir() { // an evicted segment has another name on the disk
+				paths = append(paths, filepath.Join(dir, e.Name))
+			}
+		}
+	})
+	slices.Sort(paths)
+	return paths
+}
+
+func (b *broker) rm(paths ...string) {
+	b.t.Helper()
+	for _, path := range paths {
+		b.in(filepath.Dir(path), func(d segments.Dir) { b.must(b.volume.Unlink(d, filepath.Base(path))) })
+	}
+}
+
+func (b *broker) rmSegments(starts ...uint64) {
+	b.t.Helper()
+	for _, start := range starts {
+		b.rm(partition + "/" + backing.SegmentName(start))
+	}
+}
+
+func (b *broker) rmDir(dir string) {
+	b.t.Helper()
+	b.rm(b.files(dir)...)
+	b.in(".", func(root segments.Dir) { b.must(b.volume.Rmdir(root, dir)) })
+}
+
+// serve replaces the checkpoint of the high watermarks, as a running broker does all the time.
+func (b *broker) serve() {
+	b.after(5 * time.Second)
+	const file = storefmt.WatermarkFile
+	b.appendTo(".", file+".tmp", fmt.Appendf(nil, "0\n1\nt 0 %d\n", b.end))
+	b.in(".", func(d segments.Dir) { b.must(b.volume.Rename(d, file+".tmp", d, file, 0)) })
+}
+
+func TestRemoveSegments(t *testing.T) {
+	for name, c := range map[string]struct {
+		starts         []uint64
+		current, later string
+	}{
+		"oldest":       {[]uint64{0, 10, 20, 30, 40, 50}, "60-65", "50-65"}, // 50 is in the pack of 60
+		"newest first": {[]uint64{20, 10, 0}, "30-65", "30-65"},
+		"middle":       {[]uint64{10}, "0-65", "0-10 20-65"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachMode(t, func(t *testing.T, w *world) {
+				b := w.everyState("a", 1)
+				b.rmSegments(c.starts...)
+				w.after(settle)
+				w.wantLogs("0-65", "0-65") // no broker has moved the log start offset
+
+				b.serve()
+				w.after(period * 3 / 4)
+				w.wantLogs(c.current, "0-65")
+				if usage := b.volume.Parts().Deleted.HistoryUsage(); usage.Segments == 0 {
+					t.Error("the history has no segment")
+				}
+				w.after(3 * period)
+				w.wantInBucket(c.later)
+			})
+		})
+	}
+}
+
+// The seed decides the order of the unlinks, the pauses between them, and the daemon's restarts.
+func TestRemoveEverything(t *testing.T) {
+	for seed := range uint64(6) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			bubble(t, seed%2 == 0, func(t *testing.T, w *world) {
+				random := rand.New(rand.NewPCG(seed, 0))
+				b := w.everyState("a", 1)
+				paths := slices.Concat(b.files("."), b.files(partition))
+				random.Shuffle(len(paths), func(i, j int) { paths[i], paths[j] = paths[j], paths[i] })
+				for _, path := range paths {
+					b.rm(path)
+					switch pause := random.IntN(6); {
+					case seed < 2 || pause > 1:
+					case pause == 0:
+						w.after(settle)
+					default:
+						b.remount()
+					}
+				}
+				b.rmDir(partition)
+
+				w.after(period + 2*settle)
+				w.wantLogs("0-65", "0-65")
+				topics, _, err := w.catalog().Topics(t.Context())
+				w.must(err)
+				if len(topics) != 1 || topics[0].Cluster != cluster || !topics[0].Deleted.IsZero() || topics[0].KeptUntil.IsZero() {
+					t.Fatalf("the topics are %+v; want one that exists, and is kept for a time", topics)
+				}
+
+				w.store.SetHook(nil)
+				next := b.replacement()
+				next.tails = true
+				next.mount()
+				w.after(2 * period) // the final manifest ends, and must not take the restored uploads along
+				w.wantLogs("0-65", "0-65")
+			})
+		})
+	}
+}
+
+func TestRemovedDirectoryExpires(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		b := w.everyState("a", 1)
+		b.rmDir(partition)
+		w.after(b.keep - settle)
+		w.wantLogs("0-65", "0-65")
+		w.after(period + 3*settle) // packs have a longer grace period
+		w.wantInBucket("")
+		w.wantNothing()
+	})
+}
+
+// The disk still has the tombstones of all uploads.
+func TestRestoreIntoEmptiedDirectory(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		b := w.everyState("a", 1)
+		b.rmDir(partition)
+		b.rm(b.files(".")...)
+		w.after(settle)
+		b.unmount()
+		w.store.SetHook(nil)
+		if restored, err := b.restore(); !restored || err != nil {
+			t.Fatalf("restored is %v, with the error %v", restored, err)
+		}
+		b.mount()
+		w.after(b.keep + settle)
+		w.wantLogs("0-65", "0-65")
+		b.retention(0)
+		w.after(period + 2*settle)
+		w.wantInBucket("10-65")
+	})
+}
+
+func TestRemoveOneReplica(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		a, b := w.keeping("a", 1, longKeep), w.keeping("b", 2, longKeep)
+		a.rmSegments(0, 10)
+		w.after(settle)
+		w.wantLogs("0-40", "0-40") // a's remains must not raise the log start offset of b
+		a.rmDir(partition)
+
+		a.kill()
+		a.fill(oldID, 0, 40, "0 0")
+		a.mount()
+		w.after(storefmt.HeartbeatTimeout + 2*period)
+		w.wantLogs("0-40", "0-40")
+		if usage := a.volume.Parts().Deleted.RemovedUsage(); usage.Segments > 0 {
+			t.Errorf("the rebuilt broker still keeps %d segments of its former directory", usage.Segments)
+		}
+
+		// b's removal is long before a's, so b has released its uploads.
+		b.rmDir(partition)
+		a.epochs("0 0", "1 40")
+		a.remount()
+		w.after(storefmt.HeartbeatTimeout + period + settle)
+		a.rmDir(partition)
+		w.after(settle)
+		a.kill()
+		next := b.replacement()
+		next.mount()
+		restored, _ := next.volume.Parts().Table.PartitionOf(partition)
+		if got := len(restored.Segments()); got != 5 {
+			t.Errorf("b is restored with %d segments, want 5", got)
+		}
+	})
+}
+
+func TestMoveAside(t *testing.T) {
+	for name, remove := range map[string]func(*broker){
+		"directory": func(b *broker) {
+			b.rename("aside")
+			b.rmDir("aside")
+		},
+		"segment": func(b *broker) {
+			b.renameSegments("", ".bak", 0)
+			b.rm(partition + "/" + backing.SegmentName(0) + ".bak")
+		},
+		"stray": func(b *broker) {
+			const stray = partition + ".0123456789abcdef0123456789abcdef-stray"
+			b.rename(stray)
+			b.after(settle)
+			b.rmDir(stray)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, true, func(t *testing.T, w *world) {
+				remove(w.keeping("a", 1))
+				w.after(period / 2)
+				w.wantLogs("0-40", "0-40")
+			})
+		})
+	}
+}
+
+// The only replica loses its last segments or its directory, and the broker uses the offsets again.
+func TestOffsetsAreUsedAgain(t *testing.T) {
+	for name, from := range map[string]uint64{"directory": 0, "last segments": 30} {
+		t.Run(name, func(t *testing.T) {
+			eachMode(t, func(t *testing.T, w *world) {
+				b := w.everyState("a", 1)
+				w.store.SetHook(nil)
+				epochs := []string{"2 0"}
+				if from == 0 {
+					b.rmDir(partition)
+				} else {
+					b.rmSegments(60, 50, 40, 30)
+					epochs = []string{"0 0", "2 30"}
+				}
+				b.kill()
+				b.fill(newID, from, from+20, epochs...) // records that differ from the removed ones
+				b.write(partition+"/"+storefmt.TopicFile, "version: 0\ntopic_id: "+oldID)
+				b.mount()
+				b.serve()
+				w.after(period * 3 / 4)
+
+				q := catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster, Tails: true}
+				for _, q.IncludeRemoved = range []bool{false, true} {
+					l, err := w.catalog().Log(t.Context(), q)
+					w.must(err)
+					if l.End() != from+20 || len(l.Findings()) > 0 {
+						t.Errorf("with the history %v, the log ends at %d with the findings %v", q.IncludeRemoved, l.End(), l.Findings())
+					}
+				}
+
+				q.Start, q.KeepStart, q.End = new(uint64(0)), true, 65
+				q.Point = clusterstate.Log{End: 65, Epoch: 0}
+				if got := ranges(w.readQuery(q)); got != "0-65" {
+					t.Errorf("the log of the point before the removal is %q", got)
+				}
+			})
+		})
+	}
+}
+
+func TestRemoveWithoutBackup(t *testing.T) {
+	for name, turnOff := range map[string]func(*broker){
+		"no backup": func(b *broker) {
+			b.keep, b.history = 0, nil
+			b.remount()
+		},
+		"tiering off": func(b *broker) {
+			b.kill()
+			b.write(partition+"/"+backing.PartitionFile, fmt.Sprintf(`{"never":%q}`, segments.ReasonTieringOff))
+			b.mount()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, true, func(t *testing.T, w *world) {
+				b := w.keeping("a", 1)
+				turnOff(b)
+				b.rmDir(partition)
+				w.after(settle)
+				w.wantNoHistory("", b)
+			})
+		})
+	}
+}
+
+func TestRemoveCompacted(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		b := w.keeping("a", 1, compacted, longKeep)
+		b.rmSegments(0, 10)
+		b.serve()
+		w.after(period * 3 / 4)
+		w.wantLogs("20-40", "0-40")
+		b.rmDir(partition)
+		w.after(2 * period)
+		if got := ranges(w.read(false)); got != "20-40" {
+			t.Errorf("the log is %q", got)
+		}
+	})
+}

@@ -1,0 +1,118 @@
+package segments
+
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// Kafka renames a segment or a directory before it deletes it, and rm does not. When rm takes the
+// first file of a partition, the volume cannot know whether the whole directory will follow, or in
+// which order. It therefore assumes both:
+//
+//   - Each removed segment goes into the history.
+//   - The replica counts as removed, and gets its final manifest while it is still complete. From
+//     then on, no manifest and no tail index describes what remains of it. They would report a
+//     higher log start offset, which also cuts off the records of all other replicas.
+//
+// If a broker serves the directory afterwards, the replica is back, like one that has moved away
+// and returned.
+
+// ReasonRemovedManually applies from a manual removal until a broker serves the partition again.
+const ReasonRemovedManually layout.Reason = "files were removed, and the broker has not run since"
+
+// removalQuietTime is how long no file of a partition must have been removed before a running
+// broker brings the replica back.
+const removalQuietTime = 2 * time.Second
+
+// beforeManualRemoval is called with no lock held before a name is unlinked, or is renamed in a way
+// in which Kafka does not.
+func (ns *Namespace) beforeManualRemoval(d Dir, name string) {
+	if name == storefmt.MetaFile && ns.table.Broker() != nil {
+		ns.removals.cluster() // remembers the id for the partitions that follow
+	}
+
+	start, isSegment := backing.SegmentBaseOffset(name)
+	describesLog := name == storefmt.TopicFile || name == storefmt.LeaderEpochFile
+	if !isSegment && !describesLog {
+		return
+	}
+	p := ns.table.loadedPartition(d.Handle)
+	if p == nil {
+		return
+	}
+
+	if isSegment {
+		ns.removals.noteManual(p, d, start)
+	}
+	ns.deletedTopics.keepManual(p)
+}
+
+// noteManual durably adds a segment to the history before it is removed.
+func (rs *Removals) noteManual(p *Partition, d Dir, start uint64) {
+	if reason := p.Reason(); reason != "" && reason != ReasonRemovedManually {
+		return
+	}
+	// Without its topic id, the segment belongs to a directory that is being removed.
+	var st unix.Stat_t
+	if !rs.hasHistory(p) || sys.Stat(d.FD, storefmt.TopicFile, &st) != nil {
+		return
+	}
+
+	r := rs.begin(&removal{Removals: rs, p: p, dir: d, manual: true}, start)
+	defer r.close()
+	r.renamed()
+	rs.keeper.Persist(storefmt.HashPartition(p.TopicID(), p.Path()))
+}
+
+// keepManual keeps the uploads of a partition that is about to lose a file, and marks it as removed.
+func (dt *deletedTopics) keepManual(p *Partition) {
+	dt.manual.Lock() // a parallel removal must wait until the partition is described
+	defer dt.manual.Unlock()
+
+	dt.table.mu.Lock()
+	p.removedAt = time.Now()
+	swapping := len(p.cleaner.swaps) > 0 // log recovery unlinks the segments that a swap replaces
+	dt.table.mu.Unlock()
+	if swapping || !dt.keeps(p) {
+		return
+	}
+
+	defer dt.deleted.RetainAll()()
+	m := dt.describe(p, true)
+	if m == nil {
+		return
+	}
+	_ = dt.deleted.Keep(m, func() error { return nil }) // returns only the function's error
+	dt.markRemoved(p, true)
+}
+
+// resumeRemoved is called when the broker shows that it serves its partitions. It brings back those
+// that count as removed.
+func (dt *deletedTopics) resumeRemoved() {
+	var resumed []*Partition
+	dt.table.mu.RLock()
+	for _, p := range dt.table.partitions {
+		if p.state.RemovedManually && !p.scanning && time.Since(p.removedAt) >= removalQuietTime {
+			resumed = append(resumed, p)
+		}
+	}
+	dt.table.mu.RUnlock()
+
+	for _, p := range resumed {
+		dt.markRemoved(p, false)
+	}
+}
+
+func (dt *deletedTopics) markRemoved(p *Partition, removed bool) {
+	err := p.saveState("partition:never", func(s *backing.PartitionState) { s.RemovedManually = removed })
+	if err != nil {
+		dt.log.Error("cannot persist whether files of a partition were removed", "partition", p.Path(), "err", err, alert.Event())
+	}
+}
