@@ -80,6 +80,13 @@ func TestHistoryInTheStatus(t *testing.T) {
 	if len(list) != 2 || list[0].Command != "" || !list[0].RecoverableUntil.IsZero() || list[1].Command != want || !recoverableUntil(list).Equal(now.Add(time.Hour)) {
 		t.Errorf("got %+v", list)
 	}
+
+	f.watcher.Accidents[1].Missing = true
+	s.LostRecords = nil
+	f.addTo(&s, c, now)
+	if l := s.LostRecords[1]; !l.RecoverableUntil.IsZero() || l.Command != want+" --accept-loss" {
+		t.Errorf("the status promises records that the store lacks: %+v", l)
+	}
 }
 
 func TestLongestHistory(t *testing.T) {

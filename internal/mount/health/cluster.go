@@ -43,7 +43,7 @@ func strayPartitions(m mount) finding {
 		problem: fmt.Sprintf("Kafka does not serve %s in %s (%s); %s of that data are only in the store",
 			count(int64(len(dirs)), "stray partition directory", "stray partition directories"), m.Mountpoint, abbreviateNames(dirs), size(remote)),
 		fix: "keep a directory if its records may be needed, for example after the cluster's metadata was lost; " +
-			"removing it deletes its objects from the store, except those that another volume references",
+			"removing it deletes its objects from the store, except those that another volume references; the backup delays that by backup.keep_deleted",
 	}
 }
 

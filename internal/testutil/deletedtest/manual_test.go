@@ -185,6 +185,18 @@ func TestRestoreIntoEmptiedDirectory(t *testing.T) {
 	})
 }
 
+func TestEmptiedDirectoryJoinsAnotherCluster(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		b := w.everyState("a", 1)
+		b.rm(b.files(".")...)
+		b.rmDir(partition)
+		b.write(storefmt.MetaFile, "version=1\ncluster.id=other\nnode.id=1\n")
+		b.remount()
+		w.after(period + 2*settle)
+		w.wantLogs("0-65", "0-65")
+	})
+}
+
 func TestRemoveOneReplica(t *testing.T) {
 	eachMode(t, func(t *testing.T, w *world) {
 		a, b := w.keeping("a", 1, longKeep), w.keeping("b", 2, longKeep)
