@@ -43,10 +43,6 @@ func TestRemoveFilesOfStoppedBroker(t *testing.T) {
 	o.Write("removed", later, false, 1200)
 	o.Must(store.AwaitRecords(o.Ctx, o.ID, "removed", o.Offsets("removed", later).End))
 	awaitManifest(o.Node, o.Status().Volume, "cleaned", bases[len(bases)-2:])
-	o.Eventually("the status promises the recovery", func() (bool, error) {
-		r, err := o.Daemon.Run(o.Ctx, "status", o.View())
-		return strings.Contains(r.Stdout, "the records can be recovered until"), err
-	})
 
 	for name, l := range topics {
 		if n := strings.Count(o.Tierfs("cat", "--from", store.URL(), "--at", at, name), "\n"); n != 6000 {
@@ -61,14 +57,26 @@ func TestRemoveFilesOfStoppedBroker(t *testing.T) {
 		r, err := o.Daemon.Run(o.Ctx, "cat", "--from", store.URL(), "--include-removed", "removed")
 		return r.Code == 0 && strings.Count(r.Stdout, "\n") == 1200, err
 	})
+
+	// A recovery point from the broker's startup can lack the offsets that would show the removal.
+	o.saved()
+	o.MustDo("trim", "topic=cleaned", "offset=5999")
+	o.Eventually("the status finds the lost records in the store", func() (bool, error) {
+		r, err := o.Daemon.Run(o.Ctx, "status", o.View())
+		found := strings.Contains(r.Stdout, "the records can be recovered until")
+		return found && !strings.Contains(r.Stdout, "has not found"), err
+	})
 }
 
 // TestEmptyAllLogDirectories runs rm -rf on the mounts of three stopped brokers. It attaches their
 // topics to a new cluster, and then restores the brokers, whose controller has survived.
 func TestEmptyAllLogDirectories(t *testing.T) {
 	t.Parallel()
+	fixture.ReserveBrokers(t, 4)
 	store := fixture.FSStore(t)
-	c := fixture.NewCluster(t, 3, fixture.BackupOptions(store, "emptied"))
+	o := fixture.BackupOptions(store, "emptied")
+	o.Settings += fixture.PromptManifests
+	c := fixture.NewCluster(t, 3, o)
 	c.Nodes[0].Must(c.Up(c.Ctx))
 	s := fixture.NewSite(c.Nodes[0], "emptied")
 	topics := map[string]*ledger.Ledger{
@@ -119,6 +127,7 @@ func TestEmptyAllLogDirectories(t *testing.T) {
 	for _, f := range c.Nodes {
 		volumes[f] = f.Status().Volume
 		f.Must(f.Daemon.Stop())
+		f.Wipe() // only .tierfs is left
 	}
 	for f, volume := range volumes {
 		t.Log(f.Tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--broker-only", f.BackingDir))

@@ -65,6 +65,9 @@ func (c *comparison) queriesBefore(ctx context.Context, one clusterstate.Change)
 	}
 	for number, l := range before.Logs[one.TopicID] {
 		current, _ := c.next.Log(one.TopicID, int32(number))
+		if l.End == clusterstate.UnknownEnd { // the log had at least the offsets that it has lost
+			l.End = current.Start
+		}
 		changed := one.Compacts || current.Start != l.Start
 		if !changed || l.End <= l.Start || len(queries) == maxVerified {
 			continue

@@ -147,6 +147,10 @@ func TestRemoveEverything(t *testing.T) {
 				next.mount()
 				w.after(2 * period) // the final manifest ends, and must not take the restored uploads along
 				w.wantLogs("0-65", "0-65")
+
+				next.retention(0) // nothing of the removed replica keeps the segment
+				w.after(period + 2*settle)
+				w.wantInBucket("10-65")
 			})
 		})
 	}
@@ -161,27 +165,6 @@ func TestRemovedDirectoryExpires(t *testing.T) {
 		w.after(period + 3*settle) // packs have a longer grace period
 		w.wantInBucket("")
 		w.wantNothing()
-	})
-}
-
-// The disk still has the tombstones of all uploads.
-func TestRestoreIntoEmptiedDirectory(t *testing.T) {
-	eachMode(t, func(t *testing.T, w *world) {
-		b := w.everyState("a", 1)
-		b.rmDir(partition)
-		b.rm(b.files(".")...)
-		w.after(settle)
-		b.unmount()
-		w.store.SetHook(nil)
-		if restored, err := b.restore(); !restored || err != nil {
-			t.Fatalf("restored is %v, with the error %v", restored, err)
-		}
-		b.mount()
-		w.after(b.keep + settle)
-		w.wantLogs("0-65", "0-65")
-		b.retention(0)
-		w.after(period + 2*settle)
-		w.wantInBucket("10-65")
 	})
 }
 
