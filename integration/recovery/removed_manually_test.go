@@ -130,7 +130,10 @@ func TestEmptyAllLogDirectories(t *testing.T) {
 		f.Wipe() // only .tierfs is left
 	}
 	for f, volume := range volumes {
-		t.Log(f.Tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--broker-only", f.BackingDir))
+		out := f.Tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--broker-only", f.BackingDir)
+		if strings.Contains(out, "not in the store") || !strings.Contains(out, "--cluster-id "+s.ID) {
+			t.Errorf("the restore of broker %d prints\n%s", c.ID(f), out)
+		}
 	}
 	c.MustEach(func(r *rig.Rig) error { return r.Up(c.Ctx) })
 	c.AwaitInSync()

@@ -74,7 +74,8 @@ func (set *replicaSet) findReplicas(ctx context.Context) error {
 		return err
 	}
 	set.own = set.ownReplica(all)
-	if set.own != nil && isLegacyClone(set.own.volume, set.own.manifest) {
+	// A removed replica looks like a clone, because its volume has deleted the partition's manifest.
+	if set.own != nil && set.own.removal == nil && isLegacyClone(set.own.volume, set.own.manifest) {
 		set.q.Alone = true
 	}
 	all = slices.DeleteFunc(all, func(r *replica) bool {

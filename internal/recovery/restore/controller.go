@@ -56,7 +56,7 @@ func (r *run) metaProperties() []byte {
 		content = []byte(strings.Join(lines, "\n") + "\n")
 	}
 	q := quorumOf(r.volume.Files, value("node.id"))
-	format := formatCommand(cmp.Or(value("cluster.id"), "CLUSTER-ID"), q)
+	format := formatCommand(cmp.Or(value("cluster.id"), r.volume.Cluster, "CLUSTER-ID"), q)
 	switch {
 	case r.As != "":
 		r.note("meta.properties was not written, so that no second broker joins the cluster under the same node id")

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
@@ -168,6 +169,22 @@ func TestRemovedDirectoryExpires(t *testing.T) {
 	})
 }
 
+// A restore into the directory must be able to tell the operator that .tierfs is left.
+func TestEmptiedDirectoryIsKnown(t *testing.T) {
+	bubble(t, true, func(t *testing.T, w *world) {
+		b := w.keeping("a", 1)
+		b.rmDir(partition)
+		b.unmount()
+		_, err := backing.HandBack(t.Context(), b.root)
+		w.must(err)
+		packed, err := backing.IsPacked(b.root)
+		w.must(err)
+		if known, err := disk.Known(b.root); !packed || !known || err != nil {
+			t.Errorf("packed is %v, and known is %v, with the error %v", packed, known, err)
+		}
+	})
+}
+
 func TestEmptiedDirectoryJoinsAnotherCluster(t *testing.T) {
 	eachMode(t, func(t *testing.T, w *world) {
 		b := w.everyState("a", 1)
@@ -177,6 +194,27 @@ func TestEmptiedDirectoryJoinsAnotherCluster(t *testing.T) {
 		b.remount()
 		w.after(period + 2*settle)
 		w.wantLogs("0-65", "0-65")
+	})
+}
+
+// Only one replica has uploaded the tail, and each restored one needs it.
+func TestRestoreEachRemovedReplica(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		all := []*broker{w.keeping("a", 1, withTails), w.keeping("b", 2, withTails)}
+		for _, b := range all {
+			b.produce(45)
+		}
+		w.after(settle)
+		for _, b := range all {
+			b.rmDir(partition)
+		}
+		w.after(settle)
+		for _, b := range all {
+			active, err := os.ReadFile(filepath.Join(b.replacement().dir, partition, backing.SegmentName(40)))
+			if err != nil || !slices.Equal(active, batch(40)) {
+				t.Errorf("%s is restored with a tail of %d bytes, and the error %v", b.name, len(active), err)
+			}
+		}
 	})
 }
 

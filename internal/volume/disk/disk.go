@@ -54,6 +54,9 @@ func Known(root int) (bool, error) {
 	if errors.Is(err, unix.ENOENT) {
 		return false, nil
 	}
+	if errors.Is(err, unix.ENOTDIR) { // an unmount packs .tierfs into a file if no segment is evicted
+		return backing.IsPacked(root)
+	}
 	return err == nil, err
 }
 
