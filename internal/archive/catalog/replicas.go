@@ -23,6 +23,8 @@ type replicaSet struct {
 	own          *replica         // of the query's volume; it may be nil
 	clones       map[*Volume]bool // volumes that this partition's manifests reveal as clones
 	lineageParts []tail.Epochs    // parts of the replicas' lineages; later stages add to them
+
+	removedManually bool // an operator has removed a replica, or some of its files
 }
 
 // replica is one volume's directory of the partition.
@@ -74,7 +76,8 @@ func (set *replicaSet) findReplicas(ctx context.Context) error {
 		return err
 	}
 	set.own = set.ownReplica(all)
-	if set.own != nil && isLegacyClone(set.own.volume, set.own.manifest) {
+	// A removed replica looks like a clone, because its volume has deleted the partition's manifest.
+	if set.own != nil && set.own.removal == nil && isLegacyClone(set.own.volume, set.own.manifest) {
 		set.q.Alone = true
 	}
 	all = slices.DeleteFunc(all, func(r *replica) bool {
@@ -117,6 +120,9 @@ func (set *replicaSet) mayUse(v *Volume) bool {
 }
 
 func (c *Catalog) readReplica(ctx context.Context, r *replica) (err error) {
+	if r.removal != nil {
+		return c.readRemovedReplica(ctx, r)
+	}
 	if r.state != nil {
 		r.reports = append(r.reports, r.state)
 	}
