@@ -329,6 +329,7 @@ func (m *Manifests) now(kind layout.Kind) time.Time {
 // carryOver completes a manifest with what the previous one has.
 func (m *Manifests) carryOver(manifest *storefmt.VolumeManifest) {
 	m.fillTruncated(manifest)
+	m.fillUnreadable(manifest)
 	m.recordLogStartTimes(manifest)
 	m.logs = manifest.Logs
 }
@@ -345,6 +346,25 @@ func (m *Manifests) fillTruncated(manifest *storefmt.VolumeManifest) {
 				state.Files[name] = m.logs[at].Files[name]
 			}
 		}
+	}
+}
+
+// fillUnreadable gives an Iggy partition the previous content of the files that could not be read.
+// Without its purge.gen, the server would purge a restored partition again.
+func (m *Manifests) fillUnreadable(manifest *storefmt.VolumeManifest) {
+	if manifest.Layout != layout.Iggy {
+		return
+	}
+	for at, state := range manifest.Logs {
+		if manifest.Unknown[at]["*"].Omitted == "" {
+			continue
+		}
+		files := map[string][]byte{}
+		maps.Copy(files, m.logs[at].Files)
+		maps.Copy(files, state.Files)
+		state.Files = files
+		state.FirstTimestamp = cmp.Or(state.FirstTimestamp, m.logs[at].FirstTimestamp)
+		manifest.Logs[at] = state
 	}
 }
 

@@ -90,5 +90,14 @@ func TestIggyPartitionWithLargeFile(t *testing.T) {
 		if state := root.Logs[dir]; len(state.Files) != 2 || state.FirstTimestamp == 0 || root.Unknown[dir]["*"].Omitted == "" {
 			t.Errorf("the volume's manifest has %+v and the omissions %v", state, root.Unknown)
 		}
+
+		// A file that has become unreadable keeps its content, when another one changes.
+		w.write(dir+"/purge.gen", make([]byte, 1<<20))
+		w.write(dir+"/offsets/consumers/2", []byte("87654321"))
+		w.after(2 * manifestPace)
+		_, root = w.stored()
+		if files := root.Logs[dir].Files; string(files["purge.gen"]) != "12345678" || string(files["offsets/consumers/2"]) != "87654321" {
+			t.Errorf("the volume's manifest has %q", files)
+		}
 	})
 }
