@@ -1,6 +1,7 @@
 package backing
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -26,6 +27,9 @@ type HandBackResult struct {
 	More    bool   // counting stopped early, so there may be more evicted segments
 	First   string // path of one evicted segment
 	Uploads bool   // .tierfs was packed into a file for the next mount
+	// Unreadable is the path of one file with a reserved name that is damaged, or not from tierfs. The
+	// broker cannot read it.
+	Unreadable string
 }
 
 // maxEvictedCount is the number of evicted segments after which HandBack stops counting. A volume
@@ -80,29 +84,29 @@ func HandBack(ctx context.Context, root int) (HandBackResult, error) {
 	if err != nil {
 		return HandBackResult{}, err
 	}
-	if uploads {
-		return HandBackResult{Uploads: true}, handBackWithState(root, files, own.dirs, attr)
-	}
+
+	result := HandBackResult{Uploads: uploads}
 	for _, dir := range own.dirs { // even a partition that is never tiered has a .tierfs-partition
-		if err := dir.makeReadable(root); err != nil {
-			return HandBackResult{}, err
+		unreadable, err := dir.makeReadable(root)
+		if err != nil {
+			return result, err
 		}
+		result.Unreadable = cmp.Or(result.Unreadable, unreadable)
 	}
+	if uploads {
+		return result, handBackWithState(root, files, attr)
+	}
+
 	// Restore access before .tierfs is removed, because only .tierfs records the attributes.
 	if err := restoreAccess(root, attr); err != nil {
-		return HandBackResult{}, err
+		return result, err
 	}
-	return HandBackResult{}, errors.Join(removeAll(root, StateDir), Unguard(root))
+	return result, errors.Join(removeAll(root, StateDir), Unguard(root))
 }
 
 // handBackWithState finishes HandBack for a volume whose state the next mount needs. files is the
-// content of .tierfs, and own lists the other files of tierfs.
-func handBackWithState(root int, files map[string][]byte, own []dirFiles, attr *RootAttr) error {
-	for _, dir := range own {
-		if err := dir.makeReadable(root); err != nil {
-			return err
-		}
-	}
+// content of .tierfs.
+func handBackWithState(root int, files map[string][]byte, attr *RootAttr) error {
 	if err := unix.Syncfs(root); err != nil { // before the broker gets access
 		return sys.PathError("syncfs", "", err)
 	}
@@ -240,11 +244,11 @@ func (o *ownFiles) visit(dir int, at string, entries []os.DirEntry) error {
 }
 
 // makeReadable makes the files world-readable, and removes temporary files. Kafka does not load a
-// partition that contains a file that it cannot read.
-func (n dirFiles) makeReadable(root int) error {
+// partition that contains a file that it cannot read, so the result names one that remains so.
+func (n dirFiles) makeReadable(root int) (unreadable string, err error) {
 	dir, err := openDir(root, path.Join(".", n.path))
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer unix.Close(dir)
 	temporary := false
@@ -253,15 +257,20 @@ func (n dirFiles) makeReadable(root int) error {
 			temporary = true
 			continue
 		}
-		if err := makeOwnFileReadable(dir, name); err != nil {
-			return fmt.Errorf("%s: %w", path.Join(".", n.path), err)
+		err := makeOwnFileReadable(dir, name)
+		if errors.Is(err, errNotOwn) {
+			unreadable = path.Join(n.path, name)
+		} else if err != nil {
+			return "", fmt.Errorf("%s: %w", path.Join(".", n.path), err)
 		}
 	}
 	if temporary {
-		return durable.RemoveTemp(dir)
+		return unreadable, durable.RemoveTemp(dir)
 	}
-	return nil
+	return unreadable, nil
 }
+
+var errNotOwn = errors.New("the file is not from tierfs")
 
 // makeOwnFileReadable makes a file with a reserved name world-readable if tierfs has written it. The
 // name does not show that, because the broker's user can rename any file before a mount.
@@ -277,8 +286,11 @@ func makeOwnFileReadable(dir int, name string) error {
 		return sys.PathError("stat", name, err)
 	}
 	content, err := io.ReadAll(io.NewSectionReader(sys.Reader(fd), 0, maxFile))
-	if err != nil || !isOwnContent(content) {
+	if err != nil {
 		return sys.PathError("read", name, err)
+	}
+	if !isOwnContent(content) {
+		return errNotOwn
 	}
 	return sys.PathError("chmod", name, unix.Fchmod(fd, st.Mode&0o7777|0o444))
 }

@@ -221,7 +221,11 @@ func TestHandBackOpensOnlyOwnFiles(t *testing.T) {
 		w.write(c.name, c.content)
 		own := ownFiles{}
 		w.do(walk(t.Context(), w.root, "", own.visit))
-		w.do(own.dirs[0].makeReadable(w.root))
+		unreadable, err := own.dirs[0].makeReadable(w.root)
+		w.do(err)
+		if (unreadable == c.name) != (c.want == 0o600) {
+			t.Errorf("%s with %q: the result names %q", c.name, c.content, unreadable)
+		}
 
 		info, err := os.Stat(filepath.Join(w.path, c.name))
 		w.do(err)

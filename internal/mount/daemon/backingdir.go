@@ -62,6 +62,11 @@ func (d *backingDir) restrict(volume *segments.Volume) error {
 func (d *backingDir) handBack(served, decommissioned bool) {
 	path := d.cfg.Mount.Source
 	left, err := backing.HandBack(context.Background(), d.FD)
+	if left.Unreadable != "" {
+		d.log.Warn("a file has a name of tierfs but other content, and the broker cannot read it; remove it before the broker runs without tierfs",
+			"source", path, "file", left.Unreadable)
+	}
+
 	switch {
 	case err != nil:
 		d.log.Warn("the backing directory may remain inaccessible to the broker; to fix that, mount and unmount again", "source", path, "err", err)
