@@ -325,7 +325,8 @@ func (s *Store) save(all groups) (err error) {
 	size := 0
 	for name, g := range all {
 		if g.encoded == nil {
-			if g.encoded, err = encodeGroup(name, g.offsets); err != nil {
+			g.encoded, err = encodeGroup(name, g.offsets)
+			if err != nil {
 				return err
 			}
 			all[name] = g

@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -88,7 +87,7 @@ func valueOf(file []byte, key string) string {
 
 // readOptional returns no bytes for a file that does not exist.
 func readOptional(dir int, name string) ([]byte, error) {
-	b, err := durable.ReadFile(dir, name, maxFile)
+	b, err := backing.ReadAsOwner(dir, name, maxFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

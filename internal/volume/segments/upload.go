@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -199,7 +198,7 @@ func (u *Upload) assignKeys() (err error) {
 		return err
 	}
 	defer unix.Close(dir)
-	read := func(name string) ([]byte, error) { return durable.ReadFile(dir, name, disk.MaxSmallFile) }
+	read := func(name string) ([]byte, error) { return disk.ReadSmallFile(dir, name) }
 	reg, err := u.transfers.registry.Lookup(u.Record)
 	if err != nil {
 		return err
