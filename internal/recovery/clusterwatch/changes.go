@@ -97,6 +97,7 @@ func (c *comparison) pointSince(ctx context.Context, since time.Time) *clusterst
 	}
 	i := len(c.stored) - 1
 	if !since.IsZero() {
+		since = since.Truncate(time.Millisecond) // as the times in the keys
 		i = sort.Search(len(c.stored), func(i int) bool { return !c.stored[i].Ended.Before(since) })
 	}
 	if i < 0 || i == len(c.stored) {

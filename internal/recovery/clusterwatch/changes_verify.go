@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -27,14 +28,18 @@ func (c *comparison) verifyAccidents(ctx context.Context) {
 	now := c.next.Ended
 	queries := map[*clusterstate.Change][]catalog.Query{}
 	var names []string
-	for i := range c.next.Changes {
+	for i := range slices.Backward(c.next.Changes) { // the status shows the newest
 		one := &c.next.Changes[i]
 		due := one.Verified.IsZero() || now.Sub(one.Verified) >= one.Verified.Sub(one.Seen)
 		if !due || !one.IsAccident() || !now.Before(one.Until) || len(queries) == maxAccidents {
 			continue
 		}
-		queries[one] = c.queriesBefore(ctx, *one)
-		for _, q := range queries[one] {
+		all := c.queriesBefore(ctx, *one)
+		if c.err != nil && !one.Verified.IsZero() { // the earlier result stays
+			continue
+		}
+		queries[one] = all
+		for _, q := range all {
 			names = append(names, q.Name)
 		}
 	}

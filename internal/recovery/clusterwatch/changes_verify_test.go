@@ -14,8 +14,12 @@ func TestLossIsSearchedInTheStore(t *testing.T) {
 		searches := 0
 		w.opt.Backup.OpenCatalog = func(ctx context.Context, scope catalog.Scope) (*catalog.Catalog, error) {
 			searches++
+			if !scope("t-0") {
+				w.t.Error("the search leaves out the partition")
+			}
 			return catalog.Open(ctx, catalog.Options{Store: w.store, Scope: scope})
 		}
+		time.Sleep(time.Millisecond / 2) // a point's key has only whole milliseconds
 		w.history = 24 * time.Hour
 		w.create("t", week)
 		w.rounds(w.Watcher)
