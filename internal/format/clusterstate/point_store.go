@@ -39,6 +39,8 @@ type StoredPoint struct {
 	// Ended is [Point.Ended] in whole milliseconds, or the store's time if the writer's clock was ahead.
 	Ended  time.Time
 	Series Series
+	// Dated is the writer's time. It is later than Ended if its clock was ahead, or the store's behind.
+	Dated time.Time
 }
 
 // keyTime is the layout of the time in a point's key. The keys sort by it.
@@ -59,7 +61,7 @@ func parsePoint(dir string, o objstore.Info) (StoredPoint, bool) {
 	ended, _ := time.Parse(keyTime, parts[0])
 	series, _ := strconv.ParseUint(parts[1], 16, 64)
 	writer, _ := strconv.ParseUint(parts[2], 16, 64)
-	return StoredPoint{o, clock.NotAfter(ended, o.Modified).UTC(), Series(series)}, o.Key == pointKey(dir, ended, Series(series), writer)
+	return StoredPoint{o, clock.NotAfter(ended, o.Modified).UTC(), Series(series), ended}, o.Key == pointKey(dir, ended, Series(series), writer)
 }
 
 // WritePoint stores a point under a new key. volume is the name of the writer's volume.

@@ -80,3 +80,21 @@ func TestMisdatedByEarlierVersion(t *testing.T) {
 		}
 	})
 }
+
+// The store has dated the points of the last hours a month ago, and its clock is correct again.
+func TestPointsOfAStoreThatWasBehind(t *testing.T) {
+	now := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	var points []clusterstate.StoredPoint
+	for i := range 200 {
+		dated := now.Add(time.Duration(i-200) * time.Minute)
+		points = append(points, clusterstate.StoredPoint{Ended: dated.AddDate(0, -1, 0), Dated: dated})
+	}
+
+	state := &clusterstate.State{}
+	if keys := expired(points, state, now, time.Minute, 24*time.Hour, minMaxAge); len(keys) > 0 {
+		t.Errorf("%d points expire within the history", len(keys))
+	}
+	if keys := expired(points, state, now.Add(48*time.Hour), time.Minute, 24*time.Hour, minMaxAge); len(keys) == 0 {
+		t.Error("no point expires after the history")
+	}
+}

@@ -43,7 +43,9 @@ func expired(points []clusterstate.StoredPoint, state *clusterstate.State, now t
 		// Each step begins at a multiple of its length, so its first point is the first of all shorter
 		// steps too, and has not been deleted at a lower age.
 		first := i == 0 || previous.UnixMilli()/step != p.Ended.UnixMilli()/step
-		if !pinned[i] && (!first || age > maxAge) {
+		// The store's clock may have been behind. A date in the future is certainly the wrong one.
+		mayBeRecent := !p.Dated.After(now) && now.Sub(p.Dated) < history
+		if !pinned[i] && !mayBeRecent && (!first || age > maxAge) {
 			keys = append(keys, p.Key)
 		}
 		previous = p.Ended
