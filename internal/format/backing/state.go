@@ -87,6 +87,8 @@ type PartitionState struct {
 	// RemovedManually is set while the replica counts as removed, because it has lost a file without
 	// Kafka's rename, and no broker has served it since.
 	RemovedManually bool `json:"removed_manually,omitempty"`
+	// TopicID is the id at the last such removal, which may have taken partition.metadata.
+	TopicID string `json:"topic_id,omitempty"`
 }
 
 // PartitionStateOf returns the state of a directory that is built from a manifest.

@@ -249,3 +249,25 @@ func TestRemoveCompacted(t *testing.T) {
 		}
 	})
 }
+
+// A cleanup job takes partition.metadata, which is the oldest file, and the broker keeps running.
+func TestRemovalsAfterTheTopicFile(t *testing.T) {
+	bubble(t, true, func(t *testing.T, w *world) {
+		b := w.keeping("a", 1)
+		b.rm(partition + "/" + storefmt.TopicFile)
+		b.serve()
+		b.produce(50)
+		b.roll()
+		w.after(settle)
+		b.remount()
+
+		b.rmSegments(0)
+		if usage := b.volume.Parts().Deleted.HistoryUsage(); usage.Segments != 1 {
+			t.Errorf("the history has %d segments", usage.Segments)
+		}
+		w.after(settle)
+		if finals := w.keys("/deleted-"); len(finals) < 2 {
+			t.Errorf("the final manifests are %v, want one for each removal", finals)
+		}
+	})
+}

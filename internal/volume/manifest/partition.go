@@ -21,7 +21,7 @@ func (b *Builder) Partition(p Snapshot, settled bool) (*storefmt.Manifest, error
 	if m.Compacted {
 		m.Cleaner = new(p.Cleaner)
 	}
-	if p.Broker == nil || m.Incarnation == "" || p.AwaitsTopicID {
+	if p.Broker == nil || m.Incarnation == "" || p.Unlisted {
 		return nil, nil
 	}
 	m.Layout = p.Broker.Kind()

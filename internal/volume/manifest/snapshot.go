@@ -17,9 +17,9 @@ type Snapshot struct {
 	Path   string // relative to the volume's root
 	State  backing.PartitionState
 	Tiered bool
-	// AwaitsTopicID is set for an attached partition until the broker has written its topic id, and
+	// Unlisted is set for an attached partition until the broker has written its topic id, and
 	// for one that counts as removed. No manifest lists such a partition.
-	AwaitsTopicID bool
+	Unlisted bool
 
 	Compacted bool // the uploads are those of a compacted log
 	Retained  bool // the stored manifest stays valid while the log cleaner replaces all segments

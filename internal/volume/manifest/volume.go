@@ -73,7 +73,7 @@ func (b *Builder) addPartitions(m *storefmt.VolumeManifest, partitions []func() 
 // addPartition adds a partition to its volume's manifest. After an error, the manifest lists the
 // partition with the files that could be read.
 func (b *Builder) addPartition(m *storefmt.VolumeManifest, p Snapshot, snapshot func() Snapshot, broker *layout.Broker) error {
-	if inc := p.State.ID(); !inc.IsZero() && !p.AwaitsTopicID && (p.Retained || p.hasUploads()) {
+	if inc := p.State.ID(); !inc.IsZero() && !p.Unlisted && (p.Retained || p.hasUploads()) {
 		m.Partitions[inc.String()] = p.Path
 	}
 	if m.Layout == layout.Iggy {

@@ -167,6 +167,7 @@ func (p *Partition) blockedBy(bounds layout.Bounds, next uint64) layout.Reason {
 func (p *Partition) TopicID() string {
 	p.table.mu.RLock()
 	id := p.cleaner.topicID
+	saved := p.state.TopicID
 	broker := p.table.broker
 	p.table.mu.RUnlock()
 	if id != "" || broker == nil {
@@ -178,7 +179,7 @@ func (p *Partition) TopicID() string {
 	}
 	defer unix.Close(dir)
 	readFile := func(name string) ([]byte, error) { return disk.ReadSmallFile(dir, name) }
-	id = broker.SegmentMetadata(readFile, 0, 0)[layout.TopicIDKey]
+	id = cmp.Or(broker.SegmentMetadata(readFile, 0, 0)[layout.TopicIDKey], saved)
 	p.table.mu.Lock()
 	defer p.table.mu.Unlock()
 	p.cleaner.topicID = cmp.Or(p.cleaner.topicID, id)

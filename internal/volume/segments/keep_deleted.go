@@ -106,6 +106,7 @@ func (dt *deletedTopics) finalManifest(p *Partition, broker *layout.Broker) (*st
 	defer unix.Close(dir)
 	// The manifest of a compacted partition may be an earlier one, with outdated leader epochs.
 	err = manifest.AddFiles(m, dir, broker)
+	p.addRemovedTopicFile(m.Files)
 	if err != nil && !manifest.Identified(m) {
 		return nil, err
 	}

@@ -52,8 +52,8 @@ func (p *Partition) manifestSnapshot() manifest.Snapshot {
 	entries := slices.Clone(p.segments.entries)
 	s := manifest.Snapshot{
 		Broker: p.table.broker, Dir: p.dir, Path: p.path, State: p.state, Tiered: p.reason == "",
-		AwaitsTopicID: p.awaitsTopicID || p.state.RemovedManually,
-		Compacted:     p.isCompacted(), Retained: p.cleaner.uploaded, Cleaner: p.table.compaction.cleanerProgress(p), SettledAt: p.settledAt(),
+		Unlisted:  p.awaitsTopicID || p.state.RemovedManually,
+		Compacted: p.isCompacted(), Retained: p.cleaner.uploaded, Cleaner: p.table.compaction.cleanerProgress(p), SettledAt: p.settledAt(),
 		First: p.firstOffset(), Count: len(entries), Active: p.segments.activeStart(), Segments: manifestSegments(entries),
 	}
 	if len(entries) > 0 {

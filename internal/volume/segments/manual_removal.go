@@ -3,10 +3,7 @@ package segments
 import (
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
@@ -30,6 +27,9 @@ const ReasonRemovedManually layout.Reason = "files were removed, and the broker 
 // removalQuietTime is how long no file of a partition must have been removed before a running
 // broker brings the replica back.
 const removalQuietTime = 2 * time.Second
+
+// maxResumed is how many replicas come back at a time, because the broker waits for an fsync for each.
+const maxResumed = 100
 
 // beforeManualRemoval is called with no lock held before a name is unlinked, or is renamed in a way
 // in which Kafka does not.
@@ -59,9 +59,7 @@ func (rs *Removals) noteManual(p *Partition, d Dir, start uint64) {
 	if reason := p.Reason(); reason != "" && reason != ReasonRemovedManually {
 		return
 	}
-	// Without its topic id, the segment belongs to a directory that is being removed.
-	var st unix.Stat_t
-	if !rs.hasHistory(p) || sys.Stat(d.FD, storefmt.TopicFile, &st) != nil {
+	if !rs.hasHistory(p) {
 		return
 	}
 
@@ -105,14 +103,27 @@ func (dt *deletedTopics) resumeRemoved() {
 	}
 	dt.table.mu.RUnlock()
 
-	for _, p := range resumed {
+	for _, p := range resumed[:min(len(resumed), maxResumed)] {
 		dt.markRemoved(p, false)
 	}
 }
 
 func (dt *deletedTopics) markRemoved(p *Partition, removed bool) {
-	err := p.saveState("partition:never", func(s *backing.PartitionState) { s.RemovedManually = removed })
+	id := p.TopicID()
+	err := p.saveState("partition:never", func(s *backing.PartitionState) {
+		s.RemovedManually = removed
+		s.TopicID = id
+	})
 	if err != nil {
 		dt.log.Error("cannot persist whether files of a partition were removed", "partition", p.Path(), "err", err, alert.Event())
+	}
+}
+
+// addRemovedTopicFile completes the small files of a partition whose partition.metadata an operator
+// has removed. A running broker does not write that file again.
+func (p *Partition) addRemovedTopicFile(files map[string][]byte) {
+	state, _, _ := p.savedState()
+	if state.TopicID != "" && files[storefmt.TopicFile] == nil {
+		files[storefmt.TopicFile] = []byte("version: 0\ntopic_id: " + state.TopicID)
 	}
 }

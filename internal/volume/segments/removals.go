@@ -281,6 +281,7 @@ func (rs *Removals) cluster() string {
 func (r *removal) manifest(rec marker.Marker) (m storefmt.Manifest, err error) {
 	m = storefmt.Manifest{Path: r.p.Path(), Layout: layout.Kafka}
 	m.Files, err = disk.ReadSmallFiles(r.dir.FD, []string{storefmt.TopicFile, storefmt.LeaderEpochFile})
+	r.p.addRemovedTopicFile(m.Files)
 	if err != nil && !manifest.Identified(&m) {
 		return m, err
 	}
