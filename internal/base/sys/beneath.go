@@ -22,11 +22,7 @@ func Open(dir int, name string, flags int, mode uint32) (int, error) {
 		flags |= unix.O_NONBLOCK
 	}
 
-	fd := -1
-	err := inParent(dir, name, func(parent int, base string) (err error) {
-		fd, err = unix.Openat(parent, base, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
-		return err
-	})
+	fd, err := openBeneath(dir, name, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
 	if err != nil || !mayHaveAnyType {
 		return fd, PathError("open", name, err)
 	}
@@ -41,6 +37,27 @@ func Open(dir int, name string, flags int, mode uint32) (int, error) {
 		return -1, PathError("open", name, err)
 	}
 	return fd, nil
+}
+
+// openBeneath prefers openat2 for a path, because that needs no descriptors for the parents, of which
+// the process may have none left. A seccomp filter may refuse it, and its errors are less precise.
+func openBeneath(dir int, name string, flags int, mode uint32) (fd int, err error) {
+	if strings.Contains(name, "/") {
+		how := unix.OpenHow{Flags: uint64(flags), Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS}
+		if flags&unix.O_CREAT != 0 {
+			how.Mode = uint64(mode)
+		}
+		if fd, err := unix.Openat2(dir, name, &how); err == nil {
+			return fd, nil
+		}
+	}
+
+	fd = -1
+	err = inParent(dir, name, func(parent int, base string) (err error) {
+		fd, err = unix.Openat(parent, base, flags, mode)
+		return err
+	})
+	return fd, err
 }
 
 // Stat reads the attributes of name, which may be a symlink.
