@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 const (
@@ -184,6 +186,13 @@ func (c *Clock) Status() (s Status) {
 		s.Skew = c.machine - c.store
 	}
 	return s
+}
+
+// Ping acquires and releases the clock's lock, for a liveness probe.
+func (c *Clock) Ping() {
+	if c != nil {
+		sys.PingLocks(&c.mu)
+	}
 }
 
 // NotAfter returns t, or limit if t is more than [Tolerance] later. A reader limits the date in an object

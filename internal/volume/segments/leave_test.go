@@ -83,7 +83,7 @@ func testHandBackWithUploads(t *testing.T) {
 		t.Error(err)
 	}
 	changed := slices.Clone(w.logs[w.starts[1]])
-	changed[len(changed)-1]++
+	changed[15]++                              // the leader epoch, which leaves the batch valid
 	w.write("t-0/"+name(w.starts[1]), changed) // without tierfs
 
 	w.do(backing.Unpack(w.root))

@@ -9,36 +9,39 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // notPinged lists the locks that Ping must not wait for, each with the I/O that runs under it.
 var notPinged = map[string]string{
-	"backing.Registry.changing":    "writes and removes registry entries",
-	"coldread.startups.deciding":   "reads /proc of a process that may be blocked on the mount",
-	"coldread.startups.mu":         "reads /proc of a process that may be blocked on the mount",
-	"coldread.threads.sampling":    "reads /proc of threads that may be blocked on the mount",
-	"digest.Running.mu":            "reads the backing file",
-	"digest.changeLog.mu":          "belongs to one file, as File.mu does",
-	"disk.Format.mu":               "writes the format version",
-	"disk.Housekeeping.mu":         "reads and writes the housekeeping file",
-	"disk.swaps.listing":           "lists a directory or renames a segment",
-	"keepdeleted.Keeper.flushing":  "writes a history manifest",
-	"reserve.Reserve.mu":           "allocates and truncates the ballast file",
-	"reserve.fullness.notifying":   "runs the OnFull callback, which calls the kernel",
-	"reserve.steps.mu":             "creates and removes ballast files",
-	"seed.Tracker.mu":              "writes notes and renames seeded partitions",
-	"seed.groupSync.mu":            "calls syncfs",
-	"segments.File.mu":             "reads, writes and renames the backing file",
-	"segments.Partition.saving":    "writes the partition's state file",
-	"segments.moveThrottle.mu":     "calls statfs, and stat on segments",
-	"segments.unlinkedFiles.dirMu": "creates and opens .tierfs/unlinked",
-	"segments.usageCache.mu":       "calls stat on the backing file",
+	"backing.Registry.changing":     "writes and removes registry entries",
+	"coldread.startups.deciding":    "reads /proc of a process that may be blocked on the mount",
+	"coldread.startups.mu":          "reads /proc of a process that may be blocked on the mount",
+	"coldread.threads.sampling":     "reads /proc of threads that may be blocked on the mount",
+	"digest.Running.mu":             "reads the backing file",
+	"digest.changeLog.mu":           "belongs to one file, as File.mu does",
+	"disk.Format.mu":                "writes the format version",
+	"disk.Housekeeping.mu":          "reads and writes the housekeeping file",
+	"disk.swaps.listing":            "lists a directory or renames a segment",
+	"keepdeleted.Keeper.flushing":   "writes a history manifest",
+	"reserve.Reserve.mu":            "allocates and truncates the ballast file",
+	"reserve.fullness.notifying":    "runs the OnFull callback, which calls the kernel",
+	"reserve.steps.mu":              "creates and removes ballast files",
+	"seed.Tracker.mu":               "writes notes and renames seeded partitions",
+	"seed.groupSync.mu":             "calls syncfs",
+	"segments.File.mu":              "reads, writes and renames the backing file",
+	"segments.Partition.saving":     "writes the partition's state file",
+	"segments.deletedTopics.manual": "writes a final manifest and the partition's state file",
+	"segments.moveThrottle.mu":      "calls statfs, and stat on segments",
+	"segments.unlinkedFiles.dirMu":  "creates and opens .tierfs/unlinked",
+	"segments.usageCache.mu":        "calls stat on the backing file",
 }
 
 // Every mutex that is reachable from a Volume either blocks Ping or is listed in notPinged.
 func TestPing(t *testing.T) {
 	w := newRealTimeWorld(t, 2, "Ping blocks on mutexes, which stops the clock of a bubble")
+	w.v.Clock = clock.New(clock.System)
 	found := lockFinder{locks: map[string][]sync.Locker{}, seen: map[visitedValue]bool{}}
 	found.walk("", reflect.TypeOf(w.v), reflect.ValueOf(w.v))
 	for name := range notPinged {

@@ -97,6 +97,7 @@ func (v *Volume) Ping() {
 	v.registry.Ping()
 	v.Owner.Ping()
 	v.Pacer.Ping()
+	v.Clock.Ping()
 	v.Cold.Ping()
 	v.Member.Ping()
 	v.Deletions.Ping()
