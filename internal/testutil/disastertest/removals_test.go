@@ -91,17 +91,20 @@ type delayedUnlink struct {
 	due       time.Time
 }
 
-// deleteFile deletes a file of a segment, if it exists.
+// deleteFile deletes a file of a segment, if it exists. Without Kafka's rename, the volume would take
+// that for an operator's rm.
 func (b *broker) deleteFile(dir, name string) {
-	if b.w.period == 0 {
-		b.unlink(dir, name)
+	err := b.in(dir, func(d segments.Dir) error { return b.volume.Rename(d, name, d, name+".deleted", 0) })
+	if errors.Is(err, unix.ENOENT) {
 		return
 	}
-	err := b.in(dir, func(d segments.Dir) error { return b.volume.Rename(d, name, d, name+".deleted", 0) })
-	if !errors.Is(err, unix.ENOENT) {
-		b.w.must(err)
-		b.unlinks = append(b.unlinks, delayedUnlink{dir, name + ".deleted", time.Now().Add(unlinkDelay)})
+	b.w.must(err)
+
+	if b.w.period == 0 {
+		b.unlink(dir, name+".deleted")
+		return
 	}
+	b.unlinks = append(b.unlinks, delayedUnlink{dir, name + ".deleted", time.Now().Add(unlinkDelay)})
 }
 
 // unlinkDue unlinks the renamed files whose delay is over at a time.
