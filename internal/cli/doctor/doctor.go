@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -131,7 +132,7 @@ func diagnoseDirectory(ctx context.Context, runDir string, c *config.Config) []D
 	if used, ok := errors.AsType[*preflight.OpenFilesError](err); ok {
 		what := fmt.Sprintf("%s can be mounted when process %d (%s) has been stopped", backingDir, used.By.PID, used.By.Command)
 		fix := "stop the process just before you mount, and start it again afterwards"
-		return slices.Concat(diagnoseFormat(backingDir), diagnoseController(backingDir), diagnoseUnmountedBackup(c),
+		return slices.Concat(diagnoseFormat(backingDir), diagnoseController(backingDir), diagnoseUnmountedBackup(c), diagnoseCache(c),
 			[]Diagnosis{{Finding: what, Fix: fix, Warning: true}})
 	}
 	if err != nil {
@@ -140,7 +141,25 @@ func diagnoseDirectory(ctx context.Context, runDir string, c *config.Config) []D
 	defer unix.Close(dir.FD)
 	found := []Diagnosis{{Finding: backingDir + " can be mounted"}, diagnoseFileSystem(dir.FD, backingDir)}
 	return slices.Concat(found, diagnoseFormat(backingDir), diagnoseController(backingDir),
-		diagnoseLocation(c, dir.FD), diagnoseKeyless(ctx, c, dir.FD), diagnoseUnmountedBackup(c))
+		diagnoseLocation(c, dir.FD), diagnoseKeyless(ctx, c, dir.FD), diagnoseUnmountedBackup(c), diagnoseCache(c))
+}
+
+// diagnoseCache finds a cache directory that the mount would refuse. The mount creates a missing one,
+// and the default one inside .tierfs is always its own.
+func diagnoseCache(c *config.Config) []Diagnosis {
+	if c.Cache.Path == filepath.Join(c.Mount.Source, backing.StateDir, "cache") {
+		return nil
+	}
+	fd, err := unix.Open(c.Cache.Path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil
+	}
+	defer unix.Close(fd)
+
+	if err := preflight.CheckCacheContent(fd, c.Cache.Path); err != nil {
+		return []Diagnosis{{Finding: "the mount would refuse its cache directory", Fix: human.OneLine(err)}}
+	}
+	return nil
 }
 
 // diagnoseFormat warns if a directory that is not mounted has an untested storage format.

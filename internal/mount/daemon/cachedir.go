@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/mount/preflight"
 )
 
 // openCacheDir creates, opens and locks the cache's directory, before the mount covers its path.
@@ -47,7 +48,7 @@ func claimCacheDir(c *config.Config, fd int) error {
 	if ownCachePath(c) == "cache" {
 		return nil
 	}
-	return checkCacheContent(fd, c.Cache.Path)
+	return preflight.CheckCacheContent(fd, c.Cache.Path)
 }
 
 // ownCachePath returns the cache's path relative to .tierfs in the backing directory, or "" if the

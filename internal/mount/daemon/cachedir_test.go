@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
@@ -110,7 +111,7 @@ func TestCacheIsRecognized(t *testing.T) {
 
 			w.write("notes", "x")
 			w.must(os.Remove(filepath.Join(w.cfg.Cache.Path, lost)))
-			w.must(checkCacheContent(fd, w.cfg.Cache.Path))
+			w.must(preflight.CheckCacheContent(fd, w.cfg.Cache.Path))
 		})
 	}
 }

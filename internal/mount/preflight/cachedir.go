@@ -1,4 +1,4 @@
-package daemon
+package preflight
 
 import (
 	"fmt"
@@ -24,9 +24,9 @@ const (
 
 var cacheObjectDir = regexp.MustCompile(`^[0-9a-f]{32}-`)
 
-// checkCacheContent fails unless a directory is a cache or is empty. The cache would delete the other
+// CheckCacheContent fails unless a directory is a cache or is empty. The cache would delete the other
 // files in chunks/, overwrite access, and tell backup programs to skip the whole directory.
-func checkCacheContent(dir int, path string) error {
+func CheckCacheContent(dir int, path string) error {
 	tag, _ := headOf(dir, cacheTagFile)
 	access, _ := headOf(dir, cacheAccessFile)
 	if strings.HasPrefix(tag, cacheTagText) || strings.HasPrefix(access, cacheAccessMagic) {
