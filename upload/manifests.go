@@ -47,6 +47,7 @@ type Manifests struct {
 	key         string // the name of the key with which the manifests are written, or ""
 
 	logs          map[string]storefmt.LogState // from the volume manifest that was last built
+	rootFiles     map[string][]byte            // from the same one
 	volumeWritten time.Time                    // the stamp of the one that was last stored
 
 	mu        sync.Mutex                       // guards the fields below
@@ -330,8 +331,29 @@ func (m *Manifests) now(kind layout.Kind) time.Time {
 func (m *Manifests) carryOver(manifest *storefmt.VolumeManifest) {
 	m.fillTruncated(manifest)
 	m.fillUnreadable(manifest)
+	m.fillRemovedIdentity(manifest)
 	m.recordLogStartTimes(manifest)
 	m.logs = manifest.Logs
+	m.rootFiles = manifest.Files
+}
+
+// fillRemovedIdentity keeps the files that say which broker the volume belongs to, after an operator
+// has emptied the log directory. A restore would otherwise get a new directory id, or would not know
+// that the directory had a controller's metadata log.
+func (m *Manifests) fillRemovedIdentity(manifest *storefmt.VolumeManifest) {
+	if manifest.Layout != layout.Kafka {
+		return
+	}
+	meta := manifest.Files[storefmt.MetaFile]
+	if formattedAgain := meta != nil && !bytes.Equal(meta, m.rootFiles[storefmt.MetaFile]); formattedAgain {
+		return
+	}
+
+	for _, name := range []string{storefmt.MetaFile, storefmt.QuorumFile} {
+		if manifest.Files[name] == nil && m.rootFiles[name] != nil {
+			manifest.Files[name] = m.rootFiles[name]
+		}
+	}
 }
 
 // fillTruncated gives the empty files of Iggy's partitions their previous content. The server

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -98,6 +99,26 @@ func TestIggyPartitionWithLargeFile(t *testing.T) {
 		_, root = w.stored()
 		if files := root.Logs[dir].Files; string(files["purge.gen"]) != "12345678" || string(files["offsets/consumers/2"]) != "87654321" {
 			t.Errorf("the volume's manifest has %q", files)
+		}
+	})
+}
+
+// A restore after rm -rf needs the broker's identity, and must know that it was a controller.
+func TestManifestKeepsRemovedIdentity(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.fill("a-0", 1)
+		w.write(storefmt.MetaFile, []byte("node.id=1\n"))
+		w.do(os.MkdirAll(filepath.Dir(filepath.Join(w.path, storefmt.QuorumFile)), 0o755))
+		w.write(storefmt.QuorumFile, []byte("{}"))
+		w.open()
+		stop := w.manifests()
+		w.after(2 * manifestPace)
+
+		w.do(os.Remove(filepath.Join(w.path, storefmt.QuorumFile)))
+		w.do(os.Remove(filepath.Join(w.path, storefmt.MetaFile)))
+		stop() // writes the manifest once more
+		if _, root := w.stored(); string(root.Files[storefmt.MetaFile]) != "node.id=1\n" || root.Files[storefmt.QuorumFile] == nil {
+			t.Errorf("the volume's manifest has %q", root.Files)
 		}
 	})
 }

@@ -114,6 +114,7 @@ type LogState struct {
 // These are the names of the Kafka files that manifests contain.
 const (
 	MetaFile      = "meta.properties"
+	QuorumFile    = "__cluster_metadata-0/quorum-state"
 	WatermarkFile = "replication-offset-checkpoint"
 	LogStartFile  = "log-start-offset-checkpoint"
 

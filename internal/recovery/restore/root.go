@@ -25,7 +25,7 @@ const (
 	watermarkFile = storefmt.WatermarkFile
 	logStartFile  = storefmt.LogStartFile
 	// quorumFile lists the voters of the metadata log, if that log was in the directory.
-	quorumFile = "__cluster_metadata-0/quorum-state"
+	quorumFile = storefmt.QuorumFile
 )
 
 // writeRoot writes the broker's files in the root.
