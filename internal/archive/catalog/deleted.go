@@ -118,6 +118,9 @@ func (set *replicaSet) findRemovals() {
 				continue
 			}
 			set.removedManually = set.removedManually || r.manual
+			if r.manual && set.c.keeps(r) {
+				set.startsAtRemoval = append(set.startsAtRemoval, r.entry.logStart)
+			}
 			for _, state := range r.states(v.dirs[set.Name]) {
 				set.removed = append(set.removed, state)
 				set.lineageParts = append(set.lineageParts, state.epochs)

@@ -165,22 +165,23 @@ type Log struct {
 	// to rebuild the producer snapshot at Next.
 	RebuildsSnapshot bool
 
-	c              *Catalog
-	q              Query
-	lineage        tail.Epochs       // the leader epochs of the log
-	remote         *remoteSigns      // nil for an ordinary log
-	startHasEntry  bool              // a replica's checkpoint of log start offsets has RemovedBelow
-	snapshots      map[uint64][]byte // producer snapshots from manifests, by offset
-	largeSnapshots bool              // one of those manifests has omitted its snapshot
-	references     []reference
-	parts          []*part // ascending; all that have offsets from partsFrom on
-	partsFrom      uint64
-	missing        []*Segment // those in gaps that have no usable copy
-	unlinked       []uint64   // the starts of the epochs before which reportUnlinked has added a gap
-	cleaning       cleaning
-	earlierVersion bool      // the fallback has chosen no current manifest
-	wholeVersion   bool      // see [chainBuilder.wholeGenerations]
-	startDate      time.Time // the earliest time at which the log is known to have had this Start, or zero
+	c               *Catalog
+	q               Query
+	lineage         tail.Epochs       // the leader epochs of the log
+	remote          *remoteSigns      // nil for an ordinary log
+	startHasEntry   bool              // a replica's checkpoint of log start offsets has RemovedBelow
+	snapshots       map[uint64][]byte // producer snapshots from manifests, by offset
+	largeSnapshots  bool              // one of those manifests has omitted its snapshot
+	references      []reference
+	startsAtRemoval []uint64 // the log start offsets of the replicas that an operator has removed
+	parts           []*part  // ascending; all that have offsets from partsFrom on
+	partsFrom       uint64
+	missing         []*Segment // those in gaps that have no usable copy
+	unlinked        []uint64   // the starts of the epochs before which reportUnlinked has added a gap
+	cleaning        cleaning
+	earlierVersion  bool      // the fallback has chosen no current manifest
+	wholeVersion    bool      // see [chainBuilder.wholeGenerations]
+	startDate       time.Time // the earliest time at which the log is known to have had this Start, or zero
 
 	sources   fingerprint // zero unless the log is a result of [Catalog.Follow]
 	hasClones bool        // its manifests have revealed a volume as a clone

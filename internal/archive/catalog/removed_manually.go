@@ -47,3 +47,14 @@ func (inv *inventory) undoOverwrite() {
 		inv.Overwritten = true
 	}
 }
+
+// ReportManualRemoval adds a notice if the log begins later than when an operator removed its files.
+// The broker has then run without them, which the store cannot tell from retention.
+func (l *Log) ReportManualRemoval() {
+	if len(l.startsAtRemoval) == 0 || slices.Min(l.startsAtRemoval) >= l.Start {
+		return
+	}
+	from := slices.Min(l.startsAtRemoval)
+	l.add(LeftOut, from, l.Start-1, "offsets %d to %d are not restored: the log had them when some of its files were removed through the mount, "+
+		"and a broker has run without them since. Within backup.history, `tierfs attach --at` with a time before the removal recovers them", from, l.Start-1)
+}

@@ -71,6 +71,8 @@ func (t *Tiered) Identity() (Identity, error) {
 		return id, nil
 	case len(t.Volume.Table.Partitions()) == 0:
 		return Identity{}, ErrNotReady
+	case meta == nil:
+		return Identity{}, fmt.Errorf("%s is missing, and Kafka will not start without it; stop the broker, and see docs/recover.md#removed-files", storefmt.MetaFile)
 	}
 	return Identity{}, fmt.Errorf("%s has no cluster.id, which the backup needs", storefmt.MetaFile)
 }
@@ -277,6 +279,11 @@ func (t *Tiered) Lineage(name string) (h Lineage, err error) {
 		return h, err
 	}
 	h.TopicID = valueOf(b, "topic_id:")
+	if b == nil { // an operator may have removed the file beside a running broker
+		if p, ok := t.Volume.Table.PartitionOf(name); ok {
+			h.TopicID = p.TopicID()
+		}
+	}
 	if b, err = readOptional(dir, storefmt.LeaderEpochFile); err != nil || len(b) == 0 {
 		return h, err
 	}

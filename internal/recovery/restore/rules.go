@@ -63,6 +63,7 @@ func (k kafka) finalize(ctx context.Context, l *catalog.Log) (bool, error) {
 	if k.As != "" { // a clone cannot fetch from the original's replicas
 		l.Running = nil
 	}
+	l.ReportManualRemoval()
 	if err := l.CheckProducerState(ctx); err != nil {
 		return true, err
 	}

@@ -253,13 +253,16 @@ func TestRemoveCompacted(t *testing.T) {
 // A cleanup job takes partition.metadata, which is the oldest file, and the broker keeps running.
 func TestRemovalsAfterTheTopicFile(t *testing.T) {
 	bubble(t, true, func(t *testing.T, w *world) {
-		b := w.keeping("a", 1)
+		b := w.keeping("a", 1, withTails)
 		b.rm(partition + "/" + storefmt.TopicFile)
 		b.serve()
 		b.produce(50)
 		b.roll()
+		b.produce(55)
 		w.after(settle)
 		b.remount()
+		w.after(settle)
+		w.wantLogs("0-55", "0-55")
 
 		b.rmSegments(0)
 		if usage := b.volume.Parts().Deleted.HistoryUsage(); usage.Segments != 1 {
@@ -268,6 +271,15 @@ func TestRemovalsAfterTheTopicFile(t *testing.T) {
 		w.after(settle)
 		if finals := w.keys("/deleted-"); len(finals) < 2 {
 			t.Errorf("the final manifests are %v, want one for each removal", finals)
+		}
+
+		b.serve()
+		w.after(settle)
+		l, err := w.catalog().Log(t.Context(), catalog.Query{Name: partition, TopicID: oldID})
+		w.must(err)
+		l.ReportManualRemoval()
+		if f := l.Findings(); len(f) != 1 || f[0].Kind != catalog.LeftOut || f[0].From != 0 || f[0].To != 9 {
+			t.Errorf("a restore would report %v, want the offsets 0 to 9", f)
 		}
 	})
 }

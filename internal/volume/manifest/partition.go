@@ -41,7 +41,9 @@ func (b *Builder) Partition(p Snapshot, settled bool) (*storefmt.Manifest, error
 		return nil, err
 	}
 	defer unix.Close(dir)
-	return m, AddFiles(m, dir, p.Broker)
+	err = AddFiles(m, dir, p.Broker)
+	p.State.AddTopicFile(m.Files)
+	return m, err
 }
 
 // addSegments adds a partition's segments, and the registry entries of their objects, to a manifest.

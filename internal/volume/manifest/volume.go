@@ -91,6 +91,7 @@ func (b *Builder) addPartition(m *storefmt.VolumeManifest, p Snapshot, snapshot 
 	if err == nil {
 		defer unix.Close(dir)
 		state.Files, err = disk.ReadSmallFiles(dir, names)
+		p.State.AddTopicFile(state.Files)
 	}
 	m.Logs[p.Path] = state
 	return err

@@ -106,7 +106,8 @@ func (dt *deletedTopics) finalManifest(p *Partition, broker *layout.Broker) (*st
 	defer unix.Close(dir)
 	// The manifest of a compacted partition may be an earlier one, with outdated leader epochs.
 	err = manifest.AddFiles(m, dir, broker)
-	p.addRemovedTopicFile(m.Files)
+	state, _, _ := p.savedState()
+	state.AddTopicFile(m.Files)
 	if err != nil && !manifest.Identified(m) {
 		return nil, err
 	}

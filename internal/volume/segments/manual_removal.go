@@ -118,12 +118,3 @@ func (dt *deletedTopics) markRemoved(p *Partition, removed bool) {
 		dt.log.Error("cannot persist whether files of a partition were removed", "partition", p.Path(), "err", err, alert.Event())
 	}
 }
-
-// addRemovedTopicFile completes the small files of a partition whose partition.metadata an operator
-// has removed. A running broker does not write that file again.
-func (p *Partition) addRemovedTopicFile(files map[string][]byte) {
-	state, _, _ := p.savedState()
-	if state.TopicID != "" && files[storefmt.TopicFile] == nil {
-		files[storefmt.TopicFile] = []byte("version: 0\ntopic_id: " + state.TopicID)
-	}
-}

@@ -281,7 +281,8 @@ func (rs *Removals) cluster() string {
 func (r *removal) manifest(rec marker.Marker) (m storefmt.Manifest, err error) {
 	m = storefmt.Manifest{Path: r.p.Path(), Layout: layout.Kafka}
 	m.Files, err = disk.ReadSmallFiles(r.dir.FD, []string{storefmt.TopicFile, storefmt.LeaderEpochFile})
-	r.p.addRemovedTopicFile(m.Files)
+	state, _, _ := r.p.savedState()
+	state.AddTopicFile(m.Files)
 	if err != nil && !manifest.Identified(&m) {
 		return m, err
 	}

@@ -199,6 +199,7 @@ func (u *Upload) assignKeys() (err error) {
 	}
 	defer unix.Close(dir)
 	read := func(name string) ([]byte, error) { return disk.ReadSmallFile(dir, name) }
+	state, _, _ := u.p.savedState()
 	reg, err := u.transfers.registry.Lookup(u.Record)
 	if err != nil {
 		return err
@@ -208,6 +209,9 @@ func (u *Upload) assignKeys() (err error) {
 		if o.Log {
 			o.Metadata = remote.Metadata(u.Record)
 			o.Metadata[storefmt.UploadedBelowKey] = strconv.FormatUint(u.p.uploadedBelow(u.Record.Start), 10)
+			if state.TopicID != "" { // partition.metadata may be gone
+				o.Metadata[layout.TopicIDKey] = state.TopicID
+			}
 			maps.Copy(o.Metadata, u.broker.SegmentMetadata(read, u.Record.Start, u.Record.End))
 			if u.p.Compacted() {
 				o.Metadata[storefmt.CompactedKey] = storefmt.CompactedValue(u.sparse)
