@@ -128,7 +128,7 @@ func (b *broker) open() {
 		DeleteGrace: cmp.Or(w.deleteGrace, deleteGrace), FetchTimeout: fetchTimeout, Log: w.logger(b.name),
 		Clock: b.machine.NewClock(),
 	}
-	w.clocks.startedAhead = w.clocks.startedAhead || b.machine.Ahead() > 0
+	w.clocks.startedWrong = w.clocks.startedWrong || b.machine.Ahead() != 0
 	if w.period > 0 {
 		options.History = w.periodOf
 		options.Compaction = func(string, string) retention.Compaction { return retention.Compaction{Upload: true} }

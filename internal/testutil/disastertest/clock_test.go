@@ -15,9 +15,9 @@ type wrongClocks struct {
 	enabled bool
 	// oldPoints is set if the recovery points have the date of a clock that is ahead, as those of 0.7.0.
 	oldPoints bool
-	// startedAhead is set once a mount has started with a clock that is ahead. It cannot tell which
-	// clock is right, and keeps the history by the later one.
-	startedAhead bool
+	// startedWrong and wasAhead excuse a longer history if both are set. A mount that has never seen the
+	// two clocks agree cannot tell which is right, and keeps the history by the later one.
+	startedWrong, wasAhead bool
 }
 
 func newWrongClocks(seed uint64) wrongClocks {
@@ -44,6 +44,7 @@ func (w *world) setClock(b *broker, ahead time.Duration) {
 	if ahead != b.machine.Ahead() {
 		w.note("the clock of %s is ahead by %s", b.name, ahead)
 		b.machine.Set(ahead)
+		w.clocks.wasAhead = w.clocks.wasAhead || ahead > 0
 	}
 }
 

@@ -39,7 +39,7 @@ func (w *world) outlive(period time.Duration) {
 			w.collectVolume(b)
 		}
 	}
-	if w.clocks.startedAhead {
+	if w.clocks.startedWrong && w.clocks.wasAhead {
 		return
 	}
 	w.judgeExpired(w.bucket.ledger())
