@@ -77,8 +77,12 @@ func (r *removal) directory() *directory {
 
 // ended reports whether the removal ended a directory of its volume.
 func (r *removal) ended(d *directory) bool {
+	// The store's times must not overrule this. If its clock is behind, they replace the writer's, and
+	// a final manifest is stored again long after its removal.
+	isSuccessor := d.inc != r.inc && d.at.written.After(r.state.at.written)
+
 	switch {
-	case d.topicID != r.topicID:
+	case d.topicID != r.topicID || isSuccessor:
 		return false
 	case d.at.date().Before(r.at):
 		return true

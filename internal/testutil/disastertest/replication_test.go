@@ -34,6 +34,11 @@ func TestReplicatedBucketWithoutRecentVersion(t *testing.T) {
 	runReplicatedSeed(t, prepareSeeds(t), 208200057)
 }
 
+// In this seed a replica moves away and back, and the copy's clock is behind.
+func TestReplicatedBucketWithReturnedReplica(t *testing.T) {
+	runReplicatedSeed(t, prepareSeeds(t), 320300030)
+}
+
 func runReplicatedSeed(t *testing.T, ids *seededIDs, seed uint64) *world {
 	return runWorld(t, ids, seed, func(w *world) {
 		w.backup = true
