@@ -56,5 +56,5 @@ func (l *Log) ReportManualRemoval() {
 	}
 	from := slices.Min(l.startsAtRemoval)
 	l.add(LeftOut, from, l.Start-1, "offsets %d to %d are not restored: the log had them when some of its files were removed through the mount, "+
-		"and a broker has run without them since. Within backup.history, `tierfs attach --at` with a time before the removal recovers them", from, l.Start-1)
+		"and a broker has run without them since. Within backup.history, an attach with --at and a time before the removal recovers them (docs/recover.md#removed-files)", from, l.Start-1)
 }
