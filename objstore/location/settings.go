@@ -43,10 +43,8 @@ type FS struct {
 
 // S3 contains the settings of Amazon S3 or an S3-compatible store.
 type S3 struct {
-	Bucket string `toml:"bucket" help:"The bucket."`
-	// If Region is empty and Endpoint is set, the region is AWS_REGION or the region that the store
-	// requests.
-	Region            string `toml:"region" help:"The bucket's region. If empty, the AWS SDK's default region is used, or else the region that Amazon S3 names. A server at store.s3.endpoint is not asked."`
+	Bucket            string `toml:"bucket" help:"The bucket."`
+	Region            string `toml:"region" help:"The bucket's region. If empty, the AWS SDK's default region is used, or else the region that Amazon S3 names. With store.s3.endpoint, tierfs tries AWS_REGION or us-east-1, and then the region that the server's error names."`
 	Endpoint          string `toml:"endpoint" secret:"user" help:"The URL of an S3-compatible store other than AWS."`
 	URLStyle          string `toml:"url_style" help:"path: endpoint/bucket/key. virtual: bucket.endpoint/key. auto: virtual for AWS and for stores that reject path-style URLs, otherwise path."`
 	AccessKey         string `toml:"access_key" help:"The access key ID of static credentials."`

@@ -106,8 +106,9 @@ func (s *Store) adapt(d *dialect, err error) bool {
 }
 
 // expecting matches the region in a store's response to a signature for the wrong region:
-// "expecting 'REGION'" or, from Garage, "expected: 'DATE/REGION/s3/aws4_request'".
-var expecting = regexp.MustCompile(`expect(?:ing|ed:) '(?:[0-9]{8}/)?([a-z0-9-]+)['/]`)
+// "expecting 'REGION'", which versitygw writes with double quotes, or, from Garage,
+// "expected: 'DATE/REGION/s3/aws4_request'".
+var expecting = regexp.MustCompile(`expect(?:ing|ed:) ['"](?:[0-9]{8}/)?([a-z0-9-]+)['"/]`)
 
 // nextDialect returns the dialect to use after a request in dialect d was rejected, or nil for no
 // change. why describes the change, and is "" if the request should not be retried. Explicit

@@ -6,10 +6,14 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/testutil/testserver"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/proxytest"
 	"github.com/tierfs/tierfs/objstore/s3"
@@ -56,5 +60,35 @@ func TestProbe(t *testing.T) {
 			checkLine(t, err, c.want...)
 			t.Log(err)
 		})
+	}
+}
+
+// Without a region in the settings, the client uses the one that a real server's error names.
+func TestRegionOfARealServer(t *testing.T) {
+	t.Setenv("AWS_REGION", "")
+	t.Setenv("AWS_DEFAULT_REGION", "")
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "bucket"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+
+	program, err := testserver.Program("versitygw")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(program, dir, "127.0.0.1:0", "eu-west-1", s3test.AccessKey, s3test.SecretKey)
+	server, endpoint, err := testserver.Start(cmd, "listening on ")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := server.Stop(); err != nil {
+			t.Error(err)
+		}
+	})
+
+	store := open(t, s3.Config{Bucket: "bucket", Endpoint: endpoint, AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey})
+	if _, err := objstore.Probe(t.Context(), store, "tierfs"); err != nil {
+		t.Error(err)
 	}
 }
