@@ -76,6 +76,25 @@ func TestStartWithFullStore(t *testing.T) {
 	}
 }
 
+// The limit of startups also applies if the store has become full since the last successful one.
+func TestStartsAreCountedInAFullStore(t *testing.T) {
+	keeper, err := holder.Connect(func(string) string { return "" })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer keeper.Close()
+	if err := resetStarts(keeper); err != nil {
+		t.Fatal(err)
+	}
+	fillStore(t, keeper)
+
+	for want := int64(1); want <= maxStarts+1; want++ {
+		if starts, err := countStart(keeper); starts != want || err != nil {
+			t.Fatalf("got %d starts and %v, want %d", starts, err, want)
+		}
+	}
+}
+
 // fillStore takes all of the supervisor's capacity, as files that are open but unlinked can.
 func fillStore(t *testing.T, keeper *holder.Keeper) {
 	t.Helper()

@@ -47,7 +47,7 @@ func (p *process) resume(ctx context.Context, keeper *holder.Keeper, log *slog.L
 // The counter is stored as the size of a memfd.
 func countStart(keeper *holder.Keeper) (int64, error) {
 	f, err := keptMemfd(keeper, keptStarts)
-	if errors.Is(err, holder.ErrFull) { // open but unlinked files can fill the store, which must not end the mount
+	if errors.Is(err, holder.ErrFull) { // versions before 0.8.0 did not store the counter in advance
 		return 1, nil
 	}
 	if err != nil {
@@ -77,13 +77,14 @@ func keptMemfd(keeper *holder.Keeper, name string) (*os.File, error) {
 	return f, nil
 }
 
-// resetStarts resets the counter of countStart.
+// resetStarts resets the counter of countStart. It stores a missing counter now, because open but
+// unlinked files may fill the supervisor's store before the next crash.
 func resetStarts(keeper *holder.Keeper) error {
-	fd, ok := keeper.Take(keptStarts)
-	if !ok {
-		return nil
+	f, err := keptMemfd(keeper, keptStarts)
+	if err != nil {
+		return err
 	}
-	return errors.Join(unix.Ftruncate(fd, 0), unix.Close(fd))
+	return errors.Join(f.Truncate(0), f.Close())
 }
 
 // abortMount ends a mount that no daemon can take over. System calls that are blocked in the mount
