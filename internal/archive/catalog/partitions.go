@@ -330,7 +330,7 @@ func (c *Catalog) Registration(ctx context.Context, v *Volume, inc marker.Incarn
 			}
 			if named.Shift == 0 {
 				reg.Shared = cmp.Or(reg.Shared, named.Shared)
-			} else if named.Shared != "" {
+			} else if named.Shared != "" && !slices.Contains(sources, named.Shared) {
 				sources = append(sources, named.Shared)
 			}
 		}
