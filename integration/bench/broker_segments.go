@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/kafka"
 	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/segment"
@@ -28,9 +29,6 @@ import (
 
 // agedPartitions is the number of partitions in the group "broker-segments".
 const agedPartitions = 20
-
-// emptySnapshot is a producer snapshot without producers: the version, a CRC-32C and the count.
-const emptySnapshot = "\x00\x01" + "\x48\x67\x4b\xc7" + "\x00\x00\x00\x00"
 
 // brokerSegmentsRows measures what evicted segments cost a real Kafka. It uses fewer than 100,000 if
 // the machine's limits or the flag -segments require that.
@@ -158,7 +156,7 @@ func (a *agedBroker) generate(bucket string) error {
 			files[sealed] = timeEntry
 		}
 		for _, rolled := range indexes[1:] {
-			files[strings.TrimSuffix(rolled, ".timeindex")+".snapshot"] = []byte(emptySnapshot)
+			files[strings.TrimSuffix(rolled, ".timeindex")+".snapshot"] = kafkalog.EmptySnapshot()
 		}
 		end, _, _ := segment.ParseBaseOffset(filepath.Base(indexes[plan.Segments]))
 		checkpoint = fmt.Appendf(checkpoint, "t %d %d\n", n, end)

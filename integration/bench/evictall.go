@@ -20,11 +20,6 @@ func largeRows(ctx context.Context, b bench) ([]row, error) {
 	if err != nil {
 		return rows, err
 	}
-	open, err := openSegmentRows(ctx, b)
-	rows = append(rows, open...)
-	if err != nil {
-		return rows, err
-	}
 	segments := b.segments / 20 * 4 // the same number in each of four partitions
 	took, peak, err := evictAll(ctx, b, segments)
 	if err != nil {
