@@ -19,8 +19,8 @@ import (
 
 // TestEveryClient has 50 consumers of five libraries each read eight evicted partitions, with the
 // default settings of tierfs, the broker and the libraries. While the store responds, no application
-// gets an error. In an outage each library behaves as docs/reference/limits.md says. In every case all
-// records arrive as they were produced.
+// gets an error. In an outage, with a short fetch.timeout, each library behaves as
+// docs/reference/limits.md says. In every case all records arrive as they were produced.
 //
 // The test is not parallel, because its consumers would starve the brokers of other tests.
 func TestEveryClient(t *testing.T) {
@@ -55,16 +55,22 @@ func (e *everyClient) healthy(libraries []consumers.Library, over listener) {
 // throttled limits the downloads to less than 200 KiB/s for each consumer.
 func (e *everyClient) throttled() {
 	e.proxy.Latency(30 * time.Millisecond)
-	settings, err := os.ReadFile(e.Daemon.Config())
-	e.Must(err)
-	e.reload(string(settings) + "\n[fetch]\nbandwidth = \"8 MiB/s\"\n")
-	defer e.reload(string(settings))
+	restore := e.setFetch(`bandwidth = "8 MiB/s"`)
+	defer restore()
 	e.healthy(libraries, plaintext)
 }
 
-func (e *everyClient) reload(settings string) {
-	e.Must(os.WriteFile(e.Daemon.Config(), []byte(settings), 0o600))
-	e.Tierfs("reload", e.View())
+// setFetch applies a line of the table [fetch], with a reload that has the given flags.
+func (e *everyClient) setFetch(line string, flags ...string) (restore func()) {
+	reload := func(settings string) {
+		e.Must(os.WriteFile(e.Daemon.Config(), []byte(settings), 0o600))
+		e.Tierfs(slices.Concat([]string{"reload"}, flags, []string{e.View()})...)
+	}
+
+	settings, err := os.ReadFile(e.Daemon.Config())
+	e.Must(err)
+	reload(fmt.Sprintf("%s\n[fetch]\n%s\n", settings, line))
+	return func() { reload(string(settings)) }
 }
 
 // shareGroup replaces the Java consumers with the members of a share group. A record that Kafka
@@ -127,6 +133,12 @@ func (e *everyClient) outage() {
 		consumers.KafkaPython: "UnknownError",
 		consumers.KafkaJS:     "crash: KafkaJSNonRetriableError",
 	}
+
+	// A fetch that keeps its slot waits for fetch.timeout in each of its eight partitions. With the
+	// default, the client's request times out first, and the client may not see an error for minutes.
+	restore := e.setFetch(`timeout = "1s"`, "--restart")
+	defer restore()
+
 	e.proxy.Latency(time.Hour)
 	var running []*consumers.Consumers
 	for _, library := range libraries {
