@@ -219,7 +219,12 @@ func TestProgressTopicFromHistory(t *testing.T) {
 	args := s.AttachArgs(store, "own", "--topic", "data", "--topic", "progress", "--progress-topic", "progress", "--rename", "progress=earlier")
 	args = append(args, "--topic-config", "min.compaction.lag.ms=86400000") // the cleaner must leave the copy alone
 	s.Eventually("the store has the cleaned log", func() (bool, error) {
-		return strings.Contains(s.Tierfs(append(args, "--generate")...), "from_history"), nil
+		plan, err := s.Daemon.Do(s.Ctx, append(args, "--generate")...)
+		if err != nil && strings.Contains(err.Error(), "although the backup has had later records") {
+			t.Log("the cleaner was faster than the backup, so the log has a gap until its output is uploaded")
+			return false, nil
+		}
+		return strings.Contains(plan, "from_history"), err
 	})
 	t.Log(s.Tierfs(append(args, s.View())...))
 	if n := s.Matches("earlier", then); n != 300 {
