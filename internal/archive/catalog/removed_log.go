@@ -209,14 +209,16 @@ func haveHistory(volumes []*Volume, q Query) bool {
 }
 
 // exclusiveHistory returns the removed offsets that a log has within their period, and would lack
-// without some objects of the volumes. It does not compare the versions of a compacted log.
+// without some objects of the volumes. For a deleted topic, it includes all that an attach reaches. It
+// does not compare the versions of a compacted log.
 func (c *Catalog) exclusiveHistory(ctx context.Context, volumes []*Volume, q Query, deleted map[string]string, referrers map[string][]*Volume) ([]Range, error) {
 	if q.Volume != nil || !haveHistory(volumes, q) {
 		return nil, nil
 	}
 	q.Tails = true
 	q.IncludeRemoved = true
-	q.onlyKept = true
+	// The backup of a deleted topic may have ended before it recorded the period of the last removal.
+	q.onlyKept = !q.topicDeleted
 	before, err := c.Log(ctx, q)
 	if err != nil || before.Compacted {
 		return nil, err

@@ -45,6 +45,7 @@ func TestHistoryRegressions(t *testing.T) {
 		{60010013, false, "a disk is lost with the tombstone of an upload that another history keeps"},
 		{69000143, false, "a restore replaces the segment that crosses the log start offset by a new replica's"},
 		{504104025, false, "the recovery point ends in a hole that has the marker of a transaction"},
+		{527400156, false, "a topic is deleted seconds after retention has emptied it, and gc removes its volume"},
 		{43, true, "the daemon crashes after the cleaner's first swap"},
 		{136, true, "the daemon crashes after the cleaner has replaced a segment without an upload"},
 		{247, true, "the oldest version of a compacted log ends at a gap"},
