@@ -40,6 +40,7 @@ func TestMountByLink(t *testing.T) {
 func TestUnmountCovered(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), []byte("x"), 0o644))
+	serial.Lock(t, serial.Unmount) // a new mount namespace would drop only its copy of the cover
 	check(t, unix.Mount("cover", m.mnt, "tmpfs", 0, ""))
 	wantErrno(t, "unmount", m.server.Unmount(), unix.EBUSY)
 	if err := unix.Unmount(m.mnt, 0); err != nil {
