@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/preflight"
 )
 
 // runHere runs a command in this process.
@@ -61,7 +62,14 @@ func TestVersionCommand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, word := range []string{"tierfs ", "commit ", "go1.", "kernel ", "fuse ", "7."} {
+
+	// The kernel reveals its protocol only to a user who may mount.
+	fuse := "fuse    7."
+	if _, _, err := preflight.FUSEVersion(); err != nil {
+		fuse = "fuse    unknown (" + err.Error()
+	}
+
+	for _, word := range []string{"tierfs ", "commit ", "go1.", "kernel ", fuse} {
 		if !strings.Contains(out, word) {
 			t.Errorf("%q is missing in\n%s", word, out)
 		}
