@@ -70,5 +70,6 @@ const (
 	release050  = "3f40c2a7"
 	release060  = "d2129673"
 	release070  = "0ee57847"
-	lastRelease = release070
+	release080  = "d6e34c0d"
+	lastRelease = release080
 )
