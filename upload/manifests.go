@@ -286,6 +286,11 @@ func (m *Manifests) partition(ctx context.Context, p *segments.Partition, manife
 	if err := m.b.volume.Deleted.SyncRemovals(ctx, p.Path()); err != nil {
 		m.b.volume.Deleted.Wake()
 	}
+	if m.b.volume.Deleted.Unstored()[p.Path()] { // the stored manifest still describes the whole replica
+		if err := m.b.volume.Deleted.StoreFinal(ctx); err != nil {
+			return false, err
+		}
+	}
 	if manifest == nil {
 		err = m.b.opt.Store.Delete(ctx, key)
 	} else {
@@ -318,6 +323,10 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error, last boo
 	m.mu.Unlock()
 	manifest, key, err := m.b.volume.Manifest()
 	if err != nil {
+		return err
+	}
+	// Only now have all replicas that the manifest omits a final manifest, which must be stored first.
+	if err := m.b.volume.Deleted.StoreFinal(ctx); err != nil {
 		return err
 	}
 	m.recordLogStartTimes(manifest)

@@ -203,7 +203,22 @@ func (t *Tiered) Logs() ([]Log, error) {
 			logs = append(logs, l)
 		}
 	}
-	return logs, nil
+	return t.addUnstored(logs), nil
+}
+
+var errUnstored = errors.New("the replica was removed, and its final manifest is not stored yet")
+
+// addUnstored adds the removed replicas whose final manifests the store may lack. Their entries in the
+// index stay unchanged, like those of any log with an error.
+func (t *Tiered) addUnstored(logs []Log) []Log {
+	unstored := t.Volume.Deleted.Unstored()
+	for _, l := range logs {
+		delete(unstored, l.Name)
+	}
+	for name := range unstored {
+		logs = append(logs, Log{Name: name, Err: errUnstored})
+	}
+	return logs
 }
 
 // addSegments completes a log from its partition's segments.

@@ -24,6 +24,8 @@
 //   - A final manifest is on the local disk before the rename, so no crash loses it. A manifest
 //     whose rename never happened is harmless: the volume still lists the partition, so the catalog
 //     does not take it for deleted.
+//   - A final manifest is in the store before a manifest or a tail index that omits its replica; see
+//     [Keeper.Unstored].
 //   - A history manifest is on the local disk before the broker unlinks a segment that it names.
 //   - An upload is released only after the store's copy of the manifest has stopped naming it.
 //   - Every released upload has a marker or a tombstone, also if the manifest comes from a disk

@@ -69,13 +69,8 @@ func (k *Keeper) Note(r Removal) {
 		k.pending[keyOf(m)] = m
 	}
 	k.count(m, 1)
-	k.markUnsynced(r.Manifest.Path)
-}
-
-// markUnsynced makes [Keeper.SyncRemovals] run a pass for a partition. The caller holds k.mu.
-func (k *Keeper) markUnsynced(path string) {
 	k.notes++
-	k.unsynced[path] = k.notes
+	k.unsynced[r.Manifest.Path] = k.notes
 }
 
 // SyncRemovals stores the history manifests if a partition has removals that no pass has tried to

@@ -83,6 +83,8 @@ type Keeper struct {
 	// note, until a pass has tried to store that.
 	notes    uint64
 	unsynced map[string]uint64
+	// unstored has the entries of removed replicas of which the store may have no version.
+	unstored map[*entry]bool
 	// encrypted and encryptedBytes are the number and the size of the encrypted ones among uploads.
 	encrypted, encryptedBytes int64
 	// damaged has the manifests whose files are unreadable. All uploads are retained until Sync has
@@ -115,7 +117,8 @@ type entry struct {
 // does not use the store.
 func Open(opt Options) (*Keeper, error) {
 	k := &Keeper{
-		opt: opt, wake: make(chan struct{}, 1), syncing: make(chan struct{}, 1), unsynced: map[string]uint64{},
+		opt: opt, wake: make(chan struct{}, 1), syncing: make(chan struct{}, 1),
+		unsynced: map[string]uint64{}, unstored: map[*entry]bool{},
 		entries: map[name]*entry{}, pending: map[historyKey]*storefmt.FinalManifest{}, uploads: map[deletion.UploadKey]int{},
 	}
 	for _, dir := range []string{storefmt.DeletedDir, storefmt.HistoryDir} {
@@ -225,9 +228,6 @@ func (k *Keeper) Keep(m *storefmt.FinalManifest, rename func() error) error {
 	message := "the broker has removed a partition; its objects are kept in case the topic was deleted"
 	if m.Manual {
 		message = "files of a partition were removed, and not by the broker; its objects are kept"
-		k.mu.Lock()
-		k.markUnsynced(m.Manifest.Path) // the partition's own manifest is deleted next
-		k.mu.Unlock()
 	}
 	k.opt.Log.Info(message, "partition", m.Manifest.Path, "segments", len(m.Manifest.Records), "until", m.Until)
 	return nil
@@ -299,6 +299,9 @@ func (k *Keeper) add(e *entry) {
 	defer k.mu.Unlock()
 	k.entries[e.id] = e
 	k.count(e.manifest, 1)
+	if e.manifest.History == nil && !e.stored {
+		k.unstored[e] = true
+	}
 }
 
 // replace gives an entry another manifest, or removes the entry if m is nil.
@@ -309,6 +312,7 @@ func (k *Keeper) replace(e *entry, m *storefmt.FinalManifest) {
 	k.count(e.manifest, -1)
 	if m == nil {
 		delete(k.entries, e.id)
+		delete(k.unstored, e)
 		return
 	}
 	e.manifest = m

@@ -55,6 +55,42 @@ func (k *Keeper) Sync(ctx context.Context) (next time.Time, err error) {
 	return k.opt.Clock.Deadline(next), nil
 }
 
+// Unstored returns the paths of the removed replicas whose final manifests the store may lack. Until it
+// has them, only the earlier manifests and the tail index show that such a replica has existed, so
+// the caller must store nothing that omits it.
+func (k *Keeper) Unstored() map[string]bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	paths := map[string]bool{}
+	for e := range k.unstored {
+		paths[e.manifest.Manifest.Path] = true
+	}
+	return paths
+}
+
+// StoreFinal stores the final manifests of [Keeper.Unstored].
+func (k *Keeper) StoreFinal(ctx context.Context) error {
+	if len(k.Unstored()) == 0 {
+		return nil
+	}
+	p, err := k.beginPass(ctx)
+	if err != nil {
+		return err
+	}
+	defer p.end()
+
+	k.mu.Lock()
+	due := slices.Collect(maps.Keys(k.unstored))
+	k.mu.Unlock()
+	return each(due, func(e *entry) error {
+		err := p.sync(ctx, e)
+		if err == nil || e.stored { // Sync retries what the disk has refused
+			return nil
+		}
+		return fmt.Errorf("final manifest of %s: %w", e.manifest.Manifest.Path, err)
+	})
+}
+
 // Drain prepares the decommissioning of the volume, and deletes the history and the manifests that
 // keep nothing. It fails with [ErrKept] while any other manifest exists.
 func (k *Keeper) Drain(ctx context.Context) error {
@@ -79,7 +115,7 @@ func (k *Keeper) Drain(ctx context.Context) error {
 	return each(all, func(e *entry) error { return p.expire(ctx, e) })
 }
 
-// pass is one call of [Keeper.Sync], [Keeper.SyncRemovals] or [Keeper.Drain].
+// pass is one call of [Keeper.Sync], [Keeper.SyncRemovals], [Keeper.StoreFinal] or [Keeper.Drain].
 type pass struct {
 	*Keeper
 	checkOwner func() error // asks the store only once
@@ -198,7 +234,15 @@ func (p *pass) put(ctx context.Context, e *entry, m *storefmt.FinalManifest) err
 		return err
 	}
 	e.fresh = false
-	return p.opt.Point("keep:put", func() error { return envelope.Put(ctx, p.opt.Store, p.key(e.id), b) })
+	err = p.opt.Point("keep:put", func() error { return envelope.Put(ctx, p.opt.Store, p.key(e.id), b) })
+	if err != nil {
+		return err
+	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.unstored, e)
+	return nil
 }
 
 // expire deletes a manifest, and releases its uploads.
