@@ -78,6 +78,8 @@ type privateDir struct {
 	prefix  string // key prefix, without the final slash
 	uploads []*upload
 	newest  *upload // by the store's clock; nil if no upload has its segment
+	// lastBegan is when the most recently begun upload stored its first object, by the store's clock.
+	lastBegan time.Time
 }
 
 // listPrivate reads the private uploads in a listing. dir is the key prefix of their volume. Keys
@@ -101,6 +103,8 @@ func listPrivate(ctx context.Context, list *listing.Pager, dir string) (privateD
 		}
 		u.private = l
 		l.uploads = append(l.uploads, u)
+		first := slices.MinFunc(listed.Objects, func(a, b listing.Object) int { return a.Modified.Compare(b.Modified) })
+		l.lastBegan = latest(l.lastBegan, first.Modified)
 		for _, o := range listed.Objects {
 			if o.Kind != sharekey.Log { // with a copy of the suffix, which does not keep its key in memory
 				u.sidecars = append(u.sidecars, sidecar{unique.Make(o.Suffix).Value(), o.Size})

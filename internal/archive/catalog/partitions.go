@@ -290,8 +290,17 @@ func (c *Catalog) addUploaded(ctx context.Context, v *Volume, name string, u *up
 			return nil
 		}
 	}
-	v.add(name, d)
+	if u.private == nil || !v.removedDuringUpload(u.private) {
+		v.add(name, d)
+	}
 	return nil
+}
+
+// removedDuringUpload reports whether all uploads of a directory that the volume's manifest lacks had
+// begun before that manifest. The PUT of a segment can outlast its directory.
+func (v *Volume) removedDuringUpload(l *privateDir) bool {
+	listsAllDirectories := v.checkpointOnly == nil // the old format has only those with uploads
+	return listsAllDirectories && l.lastBegan.Before(v.manifestStamp.stored)
 }
 
 // winsTie reports whether a manifest is newer than an upload of another topic that has the same time

@@ -81,6 +81,7 @@ func TestRegressions(t *testing.T) {
 		{71000155, backup, "a restore begins seconds after a replica without uploads was created again"},
 		{208180806, plain, "only a running replica's private objects lead to a segment with other boundaries"},
 		{208210065, backup, "only the manifest of a replica that was created again seconds after its removal shows an election"},
+		{208220102, new(reorderCounts).configure, "a slow PUT finishes after a manifest without its partition"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()
