@@ -159,7 +159,7 @@ func (p *program) servedPoint(ctx context.Context, c *catalog.Catalog, r *serveR
 	for name, t := range point.Topics {
 		topic := follow.PastTopic{ID: t.ID}
 		for _, l := range t.Logs {
-			topic.Ranges = append(topic.Ranges, logview.Range{Start: l.Start, End: l.End, Losses: l.Losses})
+			topic.Ranges = append(topic.Ranges, logview.Range{Start: l.Start, End: l.End, Losses: l.Losses, PointEpoch: l.PointEpoch})
 		}
 		past.Topics[name] = topic
 	}

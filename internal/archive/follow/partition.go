@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/logview"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
 const (
@@ -250,6 +251,9 @@ func (p *Partition) build(earlier *catalog.Log, afterPoll bool) (*catalog.Log, *
 	if past := p.pastRange(); past != nil {
 		q.IncludeRemoved, q.KeepStart = true, true
 		q.Start, q.End = &past.Start, past.End
+		if past.PointEpoch != nil {
+			q.Point = clusterstate.Log{End: int64(past.End), Epoch: *past.PointEpoch}
+		}
 	}
 	l, err := s.catalog.Follow(b.ctx, q, earlier)
 	return l, s, err

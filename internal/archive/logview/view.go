@@ -28,6 +28,7 @@ var (
 type Range struct {
 	Start, End uint64
 	Losses     []string
+	PointEpoch *int32 // nil unless the log is [catalog.Log.Overwritten]
 }
 
 // View is one version of a partition's log. It is safe for concurrent use.
