@@ -109,6 +109,31 @@ func TestSampleOf070Opens(t *testing.T) {
 	s.hasHistory(t, "0.7.0")
 }
 
+// The sample of 0.8.0 is like that of 0.7.0. In addition, local-0 has an uploaded segment that is not
+// evicted and has a stamp, and the directory removed-0 was removed while the broker was stopped.
+func TestSampleOf080Opens(t *testing.T) {
+	t.Parallel()
+	s := openSample(t, release080)
+	s.hasUnknownFile(t)
+	s.hasManualRemoval(t, "removed-0")
+	s.resumesGroup(t, "backfill", "t", 17)
+	s.hasHistory(t, "0.8.0")
+}
+
+// hasManualRemoval checks that the only final manifest describes the manual removal of a directory.
+func (s sample) hasManualRemoval(t *testing.T, dir string) {
+	finals, err := s.store().Objects("/deleted-", "")
+	if err != nil || len(finals) != 1 {
+		t.Fatalf("the final manifests are %v: %v", finals, err)
+	}
+	for key := range finals {
+		m, err := storefmt.ReadManifest[storefmt.FinalManifest](t.Context(), s.decrypted(t), objstore.Info{Key: key})
+		if err != nil || !m.Manual || m.Manifest.Path != dir {
+			t.Errorf("the final manifest is %+v: %v", m, err)
+		}
+	}
+}
+
 // hasUnknownFile checks the content that the samples have since 0.5.0.
 func (s sample) hasUnknownFile(t *testing.T) {
 	key := storefmt.VolumeManifestKey(samplePrefix, "source")
