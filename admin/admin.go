@@ -169,6 +169,8 @@ type Status struct {
 	Missing      int64     `json:"missing"`
 	MissingFirst string    `json:"missing_first,omitempty"`
 	Verified     time.Time `json:"verified,omitzero"`
+	// Damaged lists the partitions with segments that differ from their objects, sorted by path.
+	Damaged []Damaged `json:"damaged,omitempty"`
 	// Odd counts the segments that failed verification against their broker's format. tierfs
 	// preserves them unchanged.
 	Odd   int64 `json:"odd"`

@@ -30,6 +30,8 @@ type EvictResult struct {
 	UploadedBeforeBytes int64    `json:"uploaded_before_bytes"`
 	Evicted             int64    `json:"evicted"`
 	EvictedBytes        int64    `json:"evicted_bytes"`
+	Repaired            int64    `json:"repaired,omitempty"` // damaged segments that their objects have replaced
+	RepairedBytes       int64    `json:"repaired_bytes,omitempty"`
 	EvictedBefore       int64    `json:"evicted_before"` // in the requested topics
 	EvictedBeforeBytes  int64    `json:"evicted_before_bytes"`
 	Stayed              []Stayed `json:"stayed"`

@@ -6,6 +6,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -23,7 +24,7 @@ func backingFlags(flags uint32) int {
 }
 
 // Open opens a regular file. The kernel has already checked the permissions, and sends a separate
-// SETATTR for O_TRUNC. The file's cached pages stay valid.
+// SETATTR for O_TRUNC. The file's cached pages stay valid, unless an eviction drops them.
 func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	defer f.recordRequest(metrics.OpOpen, time.Now())
 	n := f.node(in.NodeId)
@@ -59,7 +60,10 @@ func (f *fileSystem) open(n *node, in *fuse.InHeader, flags uint32, out *fuse.Op
 	if err != nil {
 		return f.status("open", n, err)
 	}
-	*out = fuse.OpenOut{Fh: o.id, OpenFlags: fuse.FOPEN_KEEP_CACHE}
+	*out = fuse.OpenOut{Fh: o.id}
+	if segments.KeepsPages(n.file) {
+		out.OpenFlags = fuse.FOPEN_KEEP_CACHE
+	}
 	return fuse.OK
 }
 

@@ -48,6 +48,9 @@ func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, 
 		began := time.Now()
 		n, err := readLocal(l.fd, buf, int64(in.Offset))
 		f.volume.Pacer.BrokerWaited(time.Since(began))
+		if errors.Is(err, unix.EIO) { // if the file is uploaded, its object can replace it
+			f.volume.Damage.Suspect(o.node.file)
+		}
 		if err != nil {
 			return nil, f.status("read", o.node, err)
 		}

@@ -155,7 +155,7 @@ func (b *Background) Run(ctx context.Context) error {
 	var g errgroup.Group
 	for _, loop := range []func(context.Context){
 		b.keepOwnership, b.uploader.run, b.evictor.run, b.collector.run, b.maintainReserve, b.housekeeper.run, b.announce, b.observeSharing, b.observeVolumes,
-		b.keepDeleted, b.keepBrokerReadsLocal, b.uploader.link.run,
+		b.keepDeleted, b.keepBrokerReadsLocal, b.watchDamage, b.uploader.link.run,
 	} {
 		g.Go(func() error {
 			loop(ctx)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sort"
 	"time"
 
@@ -39,6 +40,7 @@ type Step struct {
 // the work that was already done when the call began.
 type Result struct {
 	Uploaded, Evicted             Amount
+	Repaired                      Amount // damaged segments that were evicted, and are not included in Evicted
 	Shared                        Amount // uploaded by another volume, and not included in Uploaded
 	UploadedBefore, EvictedBefore Amount // among the segments to evict, and among the selected topics
 	Stayed                        map[layout.Reason]Amount
@@ -60,7 +62,8 @@ const (
 
 // EvictNow uploads and evicts segments of the selected topics, or of all topics if topics is nil.
 // It evicts the segments that are due under local retention or, if all is set, every evictable
-// segment. Segments that are sealed after the call are ignored. EvictNow returns when each segment
+// segment. It first repairs the damaged segments, by evicting them whatever their retention is.
+// Segments that are sealed after the call are ignored. EvictNow returns when each segment
 // is remote or is known to stay local. The Result gives the reasons for staying, such as the
 // broker's checkpoints or an upload that kept failing during the call. If progress is not nil, the
 // calling goroutine calls it for each step.
@@ -70,16 +73,19 @@ const (
 // makes no progress (see stallTimeout), EvictNow finishes the other partitions and then fails.
 func (b *Background) EvictNow(ctx context.Context, topics func(string) bool, all bool, progress func(Step)) (Result, error) {
 	ctx = b.volume.Pacer.For(ctx, diskpace.Evict)
-	r, err := b.newRequest(ctx, topics, all)
+	r, err := b.newRequest(ctx)
 	if err != nil {
 		return r.result, err
 	}
+	r.progress = progress
+	b.volume.StoreCheck.EndBackoff()
+	r.repairAll(ctx, topics, false)
+
+	r.collect(topics, all)
 	for _, t := range r.targets {
 		b.uploader.makeUrgent(t.p)
 	}
-	r.progress = progress
 	r.noticed = time.Now()
-	b.volume.StoreCheck.EndBackoff()
 	for {
 		uploaded := b.uploader.changed.wait()
 		changed := b.changed.wait()
@@ -118,22 +124,21 @@ type request struct {
 	targets     []*target
 	done, total int64
 	result      Result
-	noticed     time.Time // when the caller last got a step
-	stalls      []error   // one for each partition that was abandoned
+	counted     map[*segments.File]bool // the damaged segments, which result already includes
+	noticed     time.Time               // when the caller last got a step
+	stalls      []error                 // one for each partition that was abandoned
 }
 
-// newRequest lists the segments that are to be evicted. The request is not nil even if there is an
-// error.
-func (b *Background) newRequest(ctx context.Context, topics func(string) bool, all bool) (*request, error) {
-	r := &request{b: b, began: time.Now(), result: Result{Stayed: map[layout.Reason]Amount{}, NotDue: map[layout.Reason]Amount{}}}
+// newRequest waits until segments may be evicted. The request is not nil even if there is an error.
+func (b *Background) newRequest(ctx context.Context) (*request, error) {
+	r := &request{
+		b: b, began: time.Now(), counted: map[*segments.File]bool{},
+		result: Result{Stayed: map[layout.Reason]Amount{}, NotDue: map[layout.Reason]Amount{}},
+	}
 	if err := b.waitForOwner(ctx); err != nil {
 		return r, err
 	}
-	if err := b.awaitScan(ctx); err != nil {
-		return r, err
-	}
-	r.collect(topics, all)
-	return r, nil
+	return r, b.awaitScan(ctx)
 }
 
 // target is a partition with its segments that are to be evicted.
@@ -163,7 +168,7 @@ func (r *request) collect(topics func(string) bool, all bool) {
 		if topics != nil && !topics(topic) {
 			continue
 		}
-		segs := p.Segments()
+		segs := slices.DeleteFunc(p.Segments(), func(s segments.Segment) bool { return r.counted[s.File] })
 		r.countRemote(segs)
 		untiered := r.b.unevictedReason(p)
 		if !all {
@@ -342,7 +347,7 @@ func (r *request) evict(ctx context.Context, t *target, s segments.Segment, pass
 		why, final := r.b.uploader.shouldStopWaiting(t.p, s, r.began, refusalTimeout)
 		return why, !final
 	}
-	why, err := r.b.evict(ctx, t.p, s, pass, evictRehydrated)
+	why, err := r.b.evict(ctx, t.p, s, pass, evictOnRequest)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return "", true

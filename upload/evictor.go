@@ -188,7 +188,11 @@ func (e *evictor) evict(ctx context.Context, state *evictionState, p *segments.P
 // allowsLaterEvictions reports whether later segments may be evicted although a segment stays local for this
 // reason.
 func allowsLaterEvictions(reason layout.Reason) bool {
-	return reason == segments.ReasonArchived || reason == segments.ReasonStartFile
+	switch reason {
+	case segments.ReasonArchived, segments.ReasonStartFile, segments.ReasonDamaged, segments.ReasonWrongSizeLoaded:
+		return true
+	}
+	return false
 }
 
 // logReachability logs that the store is unreachable, once a minute for all partitions together,
@@ -285,7 +289,13 @@ func (b *Background) evict(ctx context.Context, p *segments.Partition, s segment
 	if policy == keepRehydrated && time.Now().Before(keptUntil(s)) {
 		return ReasonRetention, nil
 	}
-	err = b.volume.Transfers.Evict(ctx, p, s)
+
+	evict := b.volume.Transfers.Evict
+	if policy == evictOnRequest {
+		evict = b.volume.Transfers.EvictOnRequest
+	}
+	err = evict(ctx, p, s)
+
 	var refused *segments.Refused
 	switch {
 	case err == nil:

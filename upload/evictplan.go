@@ -42,12 +42,18 @@ func (r *request) due(p *segments.Partition, segs []segments.Segment, partitions
 // last upload attempts. It changes nothing and sends no request to the store, so Uploaded may
 // include segments that turn out to be shared.
 func (b *Background) PlanEviction(ctx context.Context, topics func(string) bool, all bool) (Result, error) {
-	r, err := b.newRequest(ctx, topics, all)
+	r, err := b.newRequest(ctx)
+	if err != nil {
+		return r.result, err
+	}
+	r.repairAll(ctx, topics, true)
+
+	r.collect(topics, all)
 	pass := &pass{v: b.volume}
 	for _, t := range r.targets {
 		r.predict(t, pass)
 	}
-	return r.result, err
+	return r.result, nil
 }
 
 // predict counts what advance would do with a target.

@@ -86,7 +86,12 @@ func (r *rehydration) segment(ctx context.Context, s storedSegment) error {
 	if !r.o.Off {
 		return nil
 	}
-	if err := r.b.volume.Transfers.DiscardUpload(s.File); err != nil && !s.gone() {
+	err := r.b.volume.Transfers.ReleaseUpload(ctx, s.File)
+	if r.b.volume.Damage.Has(s.File) {
+		r.stayed(s, segments.ReasonDamaged)
+		return nil
+	}
+	if err != nil && !s.gone() {
 		return fmt.Errorf("%s: %w", s, err)
 	}
 	r.count(&r.result.GivenUp, s)

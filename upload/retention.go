@@ -87,7 +87,8 @@ type rehydratedPolicy int
 
 const (
 	keepRehydrated  rehydratedPolicy = iota // for local retention
-	evictRehydrated                         // for a full disk, or an operator's request
+	evictRehydrated                         // for a full disk
+	evictOnRequest                          // for an operator
 )
 
 // keptUntil returns when the rehydratedRetention of a segment ends. The time is in the distant past

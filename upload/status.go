@@ -42,7 +42,8 @@ type Status struct {
 	Unstored     Unstored
 	Shared       Shared
 	Stored       Stored
-	Encrypted    Amount   // segments whose objects are encrypted, also those of kept deleted topics
+	Encrypted    Amount // segments whose objects are encrypted, also those of kept deleted topics
+	Damaged      []DamagedSegment
 	Fenced       []string // sorted directories of partitions that the broker has fenced
 	Overflowing  []string // sorted directories of compacted partitions that are evicted as a last resort
 	// Strays maps the path of each stray partition directory to its remote bytes.
@@ -105,6 +106,7 @@ func (b *Background) Status() Status {
 		s.Topics = append(s.Topics, *t)
 	}
 	slices.SortFunc(s.Topics, func(a, c Topic) int { return cmp.Compare(a.Name, c.Name) })
+	s.Damaged = b.damaged()
 	slices.Sort(s.Fenced)
 	slices.Sort(s.Overflowing)
 	kept, keptBytes := b.volume.Deleted.Encrypted()
@@ -330,6 +332,8 @@ func (b *Background) explain(p *segments.Partition, segs []segments.Segment, pas
 			out[i].Why = segments.ReasonQuarantine
 		case !local(s), s.Empty:
 			continue
+		case b.volume.Damage.Has(s.File):
+			out[i].Why = segments.ReasonDamaged
 		case untiered != "":
 			out[i].Why = untiered
 		case s.Active:

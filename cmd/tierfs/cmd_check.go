@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 
 	"github.com/dustin/go-humanize/english"
@@ -46,8 +47,9 @@ DIR may be mounted or unmounted, and can be omitted if there is exactly one moun
 directory is checked by its daemon, with the mount's settings, while the broker keeps running. For
 an unmounted directory, name the store with --store or --config.
 
-Each finding names the file, the problem and the fix. Only --repair changes anything. The exit
-status is 1 if there are findings.
+Each finding names the file, the problem and the fix. Only --repair changes anything, but a mount
+evicts a segment that --deep finds corrupt to its intact object. The exit status is 1 if there are
+findings.
 
 With --from and without DIR, check is a drill: it says whether "tierfs attach" could recover every
 topic in the store with these credentials and this identity, and up to which time. It needs no
@@ -72,6 +74,7 @@ exit status is 1 unless all selected topics could be attached completely. See do
 	var what admin.CheckRequest
 	var show checkOptions
 	var topics topicfilter.Filter
+	var keepLocal []string
 	from := cmd.Flags().Lookup("from")
 	from.Hidden = false
 	from.Usage = "without DIR, test whether the topics in this store could be attached; with DIR, the same as --store"
@@ -80,7 +83,12 @@ exit status is 1 unless all selected topics could be attached completely. See do
 	cmd.Flags().BoolVar(&show.all, "all", false, fmt.Sprintf("print every finding, not only the first %d of each kind", findingsPerKind))
 	cmd.Flags().BoolVar(&show.json, "json", false, "print JSON: one line for each finding, and one for the result; for a drill, one object")
 	cmd.Flags().BoolVar(&show.repair, "repair", false, "make the repairs that lose no data, and list them; the directory must be unmounted")
+	cmd.Flags().StringArrayVar(&keepLocal, "keep-local", nil,
+		"with --repair, accept the changes to the damaged segment `FILE` in DIR, and have its intact object deleted; may be repeated")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(keepLocal) > 0 && !show.repair {
+			return exitcode.Usage(errors.New("--keep-local needs --repair"))
+		}
 		if len(args) == 0 && from.Changed {
 			return p.runDrill(cmd, flags, drill.Options{Topics: topics, Deep: what.Deep}, show.json)
 		}
@@ -92,14 +100,26 @@ exit status is 1 unless all selected topics could be attached completely. See do
 			return err
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
-			return p.check(ctx, flags, dir, what, show)
+			return p.check(ctx, flags, dir, what, show, keepLocal)
 		})
 	}
 	return cmd
 }
 
+// relativeTo makes the absolute paths among files relative to dir.
+func relativeTo(dir string, files []string) (relative []string) {
+	dir, _ = filepath.Abs(dir) // after an error, the paths stay absolute, and are refused
+	for _, file := range files {
+		if below, err := filepath.Rel(dir, file); err == nil {
+			file = below
+		}
+		relative = append(relative, file)
+	}
+	return relative
+}
+
 // check prints the findings and repairs as they are made, and then the result.
-func (p *program) check(ctx context.Context, flags *settingFlags, dir string, what admin.CheckRequest, show checkOptions) error {
+func (p *program) check(ctx context.Context, flags *settingFlags, dir string, what admin.CheckRequest, show checkOptions, keepLocal []string) error {
 	if !show.all && !show.json {
 		what.Each = findingsPerKind
 	}
@@ -130,6 +150,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 		Progress: func(at admin.Progress) { showProgress(bar, at.Done, at.Total) },
 	}
 	if show.repair {
+		run.KeepLocal = relativeTo(dir, keepLocal)
 		run.Repaired = func(r admin.Repair) { printEither(admin.Line{Repaired: &r}, r.Path+": repaired: "+r.Done) }
 	}
 	result, err := acrossTakeovers(p, bar, func() (admin.CheckResult, error) {

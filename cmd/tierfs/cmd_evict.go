@@ -28,13 +28,16 @@ func evictCommand(p *program) *cobra.Command {
 	cmd.Long = `Upload the segments whose local retention has expired, and free their disk space. The daemon does
 the same in the background; this command waits for the result. With --all, retention is ignored.
 
+Evict also repairs the segments that the status reports as damaged, whatever their retention is. The
+object in the store replaces the local file, and the changes to that file are lost.
+
 The output lists the segments that stayed local, with the reason and the fix.
 
-The exit status is 1 if an upload or an eviction failed, if the store is unreachable, if the
-encryption key is missing or wrong, if a problem in the status restricts eviction, or if the
+The exit status is 1 if an upload, an eviction or a repair failed, if the store is unreachable, if
+the encryption key is missing or wrong, if a problem in the status restricts eviction, or if the
 broker's checkpoints or a partition's .tierfs-partition file cannot be read. Status 0 does not mean
-that everything was evicted: segments can stay local for the other reasons in the output,
-including damage. With --dry-run, predicted failures do not change the exit status.`
+that everything was evicted: segments can stay local for the other reasons in the output.
+With --dry-run, predicted failures do not change the exit status.`
 	cmd.Example = `  # Show what could be evicted, without changing anything
   tierfs evict --all --dry-run
 
@@ -60,7 +63,7 @@ func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) er
 	eviction := mountctl.Eviction{EvictRequest: o.EvictRequest, DryRun: o.dryRun, Step: step, Warn: p.warn}
 	result, err := acrossTakeovers(p, bar, func() (admin.EvictResult, error) { return eviction.Run(ctx, c) })
 	err = errors.Join(err, bar.Exit())
-	if err != nil && len(result.Stayed) == 0 && result.Uploaded+result.Shared+result.Evicted == 0 {
+	if err != nil && len(result.Stayed) == 0 && result.Uploaded+result.Shared+result.Evicted+result.Repaired == 0 {
 		return err
 	}
 	if err == nil && result.ManifestsPending {
@@ -93,15 +96,20 @@ func (p *program) printEvicted(r evictReport) {
 	uploaded := "uploaded"
 	shared := "shared"
 	evicted := "evicted"
+	repaired := "repaired"
 	stayed := "stayed"
 	if r.DryRun {
 		uploaded = "would upload"
 		shared = "would share"
 		evicted = "would evict"
+		repaired = "would repair"
 		stayed = "would stay"
 	}
 	if r.DryRun && r.Uploaded > 0 {
 		uploaded += " at most" // another replica may have uploaded them
+	}
+	if r.Repaired > 0 {
+		fmt.Fprintf(p.stdout, "%s %s (replaced by the intact objects)\n", repaired, human.Segments(r.Repaired, r.RepairedBytes))
 	}
 	fmt.Fprintf(p.stdout, "%s %s%s\n", uploaded, human.Segments(r.Uploaded, r.UploadedBytes),
 		already("in the store", r.UploadedBefore, r.UploadedBeforeBytes))

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/cli/mountctl"
 	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 func rehydrateCommand(p *program) *cobra.Command {
@@ -97,6 +98,9 @@ func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.Reh
 	var failed int64
 	for _, s := range result.Stayed {
 		failed += s.Segments
+		if s.Reason == string(segments.ReasonDamaged) {
+			err = errors.Join(err, errors.New("the objects of damaged segments are kept; run `tierfs evict` to repair the segments, and this command again"))
+		}
 	}
 	return errors.Join(err, fmt.Errorf("%s could not be rehydrated; `tierfs check --deep` has the details", human.Quantity(failed, "segment")))
 }

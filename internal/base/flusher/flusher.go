@@ -81,6 +81,15 @@ func (f *Flusher) WriteBack(ctx context.Context, path string, inode uint64) erro
 	return nil
 }
 
+// Resize truncates or extends a file to a positive size, and then flushes it.
+func (f *Flusher) Resize(ctx context.Context, path string, inode uint64, size int64) error {
+	file := &syncFile{Mountpoint: f.mountpoint, Path: path, Inode: inode, Size: size}
+	if err := f.run(ctx, request{Sync: file}); err != nil {
+		return fmt.Errorf("resize %s: %w", path, err)
+	}
+	return nil
+}
+
 // run has the helper carry out one request.
 func (f *Flusher) run(ctx context.Context, r request) error {
 	select {

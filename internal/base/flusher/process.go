@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 
 	"golang.org/x/sys/unix"
 )
@@ -24,6 +25,8 @@ type syncFile struct {
 	Inode      uint64 `json:"inode"`
 	// OnlyWriteBack omits the sync of the backing file.
 	OnlyWriteBack bool `json:"only_write_back,omitempty"`
+	// Size, unless it is 0, is the size that the file gets first.
+	Size int64 `json:"size,omitempty"`
 }
 
 // recoverFile names a descriptor of another process, and a byte range of its file.
@@ -112,6 +115,11 @@ func (r syncFile) do() error {
 	}
 	if st.Ino != r.Inode {
 		return fmt.Errorf("%s: is now inode %d, not %d", path, st.Ino, r.Inode)
+	}
+	if r.Size != 0 { // by path, because a process that opens a segment for writing counts as a broker
+		if err := unix.Truncate("/proc/self/fd/"+strconv.Itoa(fd), r.Size); err != nil {
+			return &os.PathError{Op: "truncate", Path: path, Err: err}
+		}
 	}
 	if r.OnlyWriteBack {
 		return os.NewSyscallError("sync_file_range", unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT))

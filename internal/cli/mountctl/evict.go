@@ -3,6 +3,7 @@ package mountctl
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -41,6 +42,15 @@ func (e Eviction) Run(ctx context.Context, c *admin.Client) (result admin.EvictR
 
 // evictionError returns an error if a failure or a problem of the mount has kept a segment local.
 func evictionError(result admin.EvictResult) error {
+	for _, s := range result.Stayed {
+		switch layout.Reason(s.Reason) {
+		case segments.ReasonDamaged:
+			return fmt.Errorf("not all damaged segments were repaired: %s; run the command again", cmp.Or(result.Cause, "they have changed meanwhile"))
+		case segments.ReasonWrongSizeLoaded:
+			return errors.New("not all damaged segments were repaired: the broker has loaded them; stop the broker, and run the command again")
+		}
+	}
+
 	failures := []layout.Reason{upload.ReasonFailing, upload.ReasonEvictionFailed, segments.ReasonUnreachable}
 	for _, s := range result.Stayed {
 		if slices.Contains(failures, layout.Reason(s.Reason)) {

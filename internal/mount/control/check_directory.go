@@ -20,8 +20,10 @@ type DirectoryCheck struct {
 
 	// Repaired enables the repairs that lose no data, and is called for each. It may be nil.
 	Repaired func(admin.Repair)
-	Report   func(admin.Finding)
-	Progress func(admin.Progress)
+	// KeepLocal has the damaged segments whose objects a repair gives up, relative to the directory.
+	KeepLocal []string
+	Report    func(admin.Finding)
+	Progress  func(admin.Progress)
 }
 
 // Run sends the request to the daemon if dir is mounted, and runs the check in this process
@@ -36,7 +38,7 @@ func (d DirectoryCheck) Run(ctx context.Context, dir string) (admin.CheckResult,
 		if err != nil {
 			return admin.CheckResult{}, err
 		}
-		return checkOffline(ctx, c, dir, d.CheckRequest, d.Repaired, d.Report, d.Progress)
+		return d.offline(ctx, c, dir)
 	}
 	if d.Repaired != nil {
 		return admin.CheckResult{}, fmt.Errorf("%s is mounted, and a repair changes the backing files: stop "+

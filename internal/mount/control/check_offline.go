@@ -27,8 +27,9 @@ var errNothingRemote = errors.New("nothing was repaired: no segment is evicted, 
 	"mount` repairs the tierfs state in this directory automatically")
 
 // repairer returns a check that first makes all possible repairs. It locks the backing directory,
-// so that no daemon can serve it meanwhile, and calls repaired for each repair.
-func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
+// so that no daemon can serve it meanwhile, and calls repaired for each repair. keepLocal has the
+// segments whose objects the operator gives up.
+func repairer(c *config.Config, keepLocal []string, repaired func(admin.Repair)) checkRun {
 	return func(ctx context.Context, o check.Options, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
 		options := check.RepairOptions{
 			Options: withCallbacks(o, report, progress), Prefix: c.Store.Prefix, SharedDir: sharedDir(c, o.Rules, o.Root),
@@ -37,6 +38,14 @@ func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
 		switch handedBack, err := backing.IsPacked(o.Root); {
 		case err != nil:
 			return admin.CheckResult{}, err
+		case handedBack && len(keepLocal) > 0:
+			if err := giveUp(o.Root, keepLocal, repaired); err != nil {
+				return admin.CheckResult{}, err
+			}
+			if !o.Deep {
+				return Check(ctx, o, report, progress)
+			}
+			fallthrough
 		case handedBack && o.Deep: // the next mount would not notice damaged objects
 			return checkResult(check.MarkDamaged(ctx, options))
 		case handedBack: // the broker may be running on it
@@ -52,16 +61,27 @@ func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
 			return admin.CheckResult{}, err
 		}
 		defer unix.Close(lock)
+
+		if err := giveUp(o.Root, keepLocal, repaired); err != nil {
+			return admin.CheckResult{}, err
+		}
 		return checkResult(check.Repair(ctx, options))
 	}
 }
 
-// checkOffline checks an unmounted directory. If repaired is not nil, it first makes the repairs
-// that lose no data, and calls repaired for each.
-func checkOffline(
-	ctx context.Context, c *config.Config, backingDir string, what admin.CheckRequest,
-	repaired func(admin.Repair), report func(admin.Finding), progress func(admin.Progress),
-) (result admin.CheckResult, err error) {
+// giveUp calls [check.KeepLocal] for each file.
+func giveUp(root int, files []string, repaired func(admin.Repair)) error {
+	for _, file := range files {
+		if err := check.KeepLocal(root, file); err != nil {
+			return fmt.Errorf("--keep-local: %w", err)
+		}
+		repaired(admin.Repair{Path: file, Done: "gave up its object; the next mount uploads the file as it is, and deletes the object"})
+	}
+	return nil
+}
+
+// offline checks an unmounted directory.
+func (d DirectoryCheck) offline(ctx context.Context, c *config.Config, backingDir string) (result admin.CheckResult, err error) {
 	if err := preflight.CheckDirectory(backingDir); err != nil {
 		return result, err
 	}
@@ -89,12 +109,12 @@ func checkOffline(
 	}
 	defer keys.Close()
 	run := Check
-	if repaired != nil {
-		run = repairer(c, repaired)
+	if d.Repaired != nil {
+		run = repairer(c, d.KeepLocal, d.Repaired)
 	}
-	o := check.Options{Root: root, Store: decorated, Location: locationOf(c), Rules: rules, Deep: what.Deep, MaxPerKind: what.Each}
+	o := check.Options{Root: root, Store: decorated, Location: locationOf(c), Rules: rules, Deep: d.Deep, MaxPerKind: d.Each}
 	o.MissingKey = keys.Keyless(ctx)
-	result, err = run(ctx, o, report, progress)
+	result, err = run(ctx, o, d.Report, d.Progress)
 	if err != nil {
 		return result, fmt.Errorf("%s: %w", backingDir, err)
 	}

@@ -162,6 +162,7 @@ func evictResult(r upload.Result) admin.EvictResult {
 		Uploaded: r.Uploaded.Segments, UploadedBytes: r.Uploaded.Bytes,
 		Shared: r.Shared.Segments, SharedBytes: r.Shared.Bytes,
 		Evicted: r.Evicted.Segments, EvictedBytes: r.Evicted.Bytes,
+		Repaired: r.Repaired.Segments, RepairedBytes: r.Repaired.Bytes,
 		UploadedBefore: r.UploadedBefore.Segments, UploadedBeforeBytes: r.UploadedBefore.Bytes,
 		EvictedBefore: r.EvictedBefore.Segments, EvictedBeforeBytes: r.EvictedBefore.Bytes,
 		Stayed: []admin.Stayed{}, Cause: message(r.Cause),
@@ -189,7 +190,7 @@ func (c *volumeCommands) WarmCache(ctx context.Context, what admin.CacheRequest,
 func (c *volumeCommands) Check(ctx context.Context, what admin.CheckRequest, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
 	return control.Check(c.volume.Pacer.For(ctx, diskpace.Check), check.Options{
 		Root: c.root, Store: c.store, Rules: c.volume.Table.Broker().Rules(), Deep: what.Deep, MaxPerKind: what.Each, ListStable: c.volume.Disk.WithoutSwapsAt,
-		MissingKey: c.keys.missingKey(ctx),
+		MissingKey: c.keys.missingKey(ctx), Suspect: c.volume.Damage.SuspectFile,
 	}, report, progress)
 }
 

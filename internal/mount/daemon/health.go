@@ -56,6 +56,7 @@ func (h *healthReporter) addTo(s *admin.Status, b *upload.Status) {
 	now := time.Now()
 	s.Started = h.sampler.started
 	s.SetAside = h.setAside()
+	s.Damaged = damagedList(b.Damaged)
 	s.Fenced = b.Fenced
 	s.Overflowing = b.Overflowing
 	s.SilentVolumes = silentList(b.Silent)

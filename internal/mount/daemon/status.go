@@ -235,6 +235,19 @@ func sharedStatus(b *upload.Status) admin.Shared {
 	return s
 }
 
+// damagedList groups the damaged segments by partition.
+func damagedList(all []upload.DamagedSegment) (list []admin.Damaged) {
+	for _, s := range all {
+		if len(list) == 0 || list[len(list)-1].Partition != s.Partition {
+			list = append(list, admin.Damaged{Partition: s.Partition, First: s.Name})
+		}
+		last := &list[len(list)-1]
+		last.Segments++
+		last.BrokerMustStop = last.BrokerMustStop || s.BrokerMustStop
+	}
+	return list
+}
+
 // silentList converts the silent volumes for the status.
 func silentList(volumes []silent.Volume) (list []admin.SilentVolume) {
 	for _, v := range volumes {

@@ -84,6 +84,7 @@ func (d *daemon) volumeOptions() segments.Options {
 		RefuseUnshared:   d.table.RefuseUnshared,
 		RefuseUnattached: d.table.RefuseUnattached,
 		Flush:            d.flusher.Flush,
+		Resize:           d.flusher.Resize,
 		RecoverReads:     d.flusher.Recover,
 		Layout:           settings.Layout(c),
 		QuietTime:        c.Mount.GenericQuietTime.Std(),

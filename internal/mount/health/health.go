@@ -54,6 +54,7 @@ var rules = []rule{
 	{"uploads-fail", admin.SeverityError, uploadsFail},
 	{"reads-fail", admin.SeverityError, readsFail},
 	{"segments-lost", admin.SeverityError, segmentsLost},
+	{"segments-damaged", admin.SeverityError, segmentsDamaged},
 	{"objects-missing", admin.SeverityError, objectsMissing},
 	{"partition-fenced", admin.SeverityError, partitionFenced},
 	{"removed-files", admin.SeverityWarning, removedFiles},

@@ -52,10 +52,13 @@ var problemCases = map[string]struct {
 	"format-untested":     {func(s *admin.Status) { s.UntestedFormat = "IGGY-9" }, "IGGY-9|not been tested|docs/iggy.md"},
 	"startup-needs-store": {func(s *admin.Status) { s.StartupError = "a-0/0.log: timeout" }, "a-0/0.log: timeout|restart"},
 	"segments-lost":       {func(s *admin.Status) { s.Quarantined = 1 }, "1 segment:|tierfs check /var/lib/kafka"},
-	"reads-failed":        {oneFailedRead(time.Minute, objstore.ErrNotFound), "an object is missing|a-0/0.log|tierfs check"},
-	"housekeeping-fails":  {logged("housekeeping", 0), "missing objects|tierfs probe|err=refused"},
-	"removed-files":       {logged("removed-files", time.Minute), "not by the broker|restore --older"},
-	"needs-attention":     {logged("manifests", time.Minute), "cannot work|err=refused"},
+	"segments-damaged": {func(s *admin.Status) {
+		s.Damaged = []admin.Damaged{{Partition: "a-0", Segments: 2, First: "0.log"}, {Partition: "b-1", Segments: 1, BrokerMustStop: true}}
+	}, "3 segments|a-0|b-1|stop the broker|tierfs evict /var/lib/kafka|a-0/0.log"},
+	"reads-failed":       {oneFailedRead(time.Minute, objstore.ErrNotFound), "an object is missing|a-0/0.log|tierfs check"},
+	"housekeeping-fails": {logged("housekeeping", 0), "missing objects|tierfs probe|err=refused"},
+	"removed-files":      {logged("removed-files", time.Minute), "not by the broker|restore --older"},
+	"needs-attention":    {logged("manifests", time.Minute), "cannot work|err=refused"},
 	"seeding-fails": {func(s *admin.Status) {
 		s.Seeding = &admin.Seeding{LastFailure: &admin.CopiedReplica{Partition: "orders-0", Time: now, Reason: "timeout", Detail: "not ready"}}
 	}, "orders-0|not ready|tierfs seed --reassignment PLAN /var/lib/kafka|kafka.auto_seed_timeout"},

@@ -83,15 +83,17 @@ func ExplainReason(reason string) string {
 		upload.ReasonBehind:         earlier,
 		segments.ReasonFloor:        earlier,
 
-		segments.ReasonWriting:    changing,
-		segments.ReasonSidecar:    changing,
-		segments.ReasonChanged:    changing,
-		segments.ReasonDirtyPages: "The kernel may still have dirty pages of the segment." + retry,
-		segments.ReasonLinked:     "The segment file has another hard link. Remove that link.",
-		segments.ReasonMarkerPath: "A directory has the name of the segment's marker file. Remove that directory.",
-		segments.ReasonUnverified: "The segment fails verification. Run `tierfs check --deep`.",
-		segments.ReasonStartFile:  "The segment's index is missing or damaged. Run `tierfs check --deep`.",
-		segments.ReasonQuarantine: "tierfs cannot locate the segment's data. Run `tierfs check`.",
+		segments.ReasonWriting:         changing,
+		segments.ReasonSidecar:         changing,
+		segments.ReasonChanged:         changing,
+		segments.ReasonDirtyPages:      "The kernel may still have dirty pages of the segment." + retry,
+		segments.ReasonLinked:          "The segment file has another hard link. Remove that link.",
+		segments.ReasonMarkerPath:      "A directory has the name of the segment's marker file. Remove that directory.",
+		segments.ReasonUnverified:      "The segment fails verification. Run `tierfs check --deep`.",
+		segments.ReasonStartFile:       "The segment's index is missing or damaged. Run `tierfs check --deep`.",
+		segments.ReasonDamaged:         "The segment differs from its object, and `tierfs evict` repairs it. See docs/troubleshoot.md#damaged-segments.",
+		segments.ReasonWrongSizeLoaded: "The broker has loaded the segment with the wrong size. Stop the broker, run `tierfs evict`, and start the broker.",
+		segments.ReasonQuarantine:      "tierfs cannot locate the segment's data. Run `tierfs check`.",
 	}[layout.Reason(reason)]
 	return cmp.Or(text, "See `tierfs status` and the daemon's log.")
 }

@@ -43,6 +43,10 @@ type Options struct {
 	// file in that directory. It is nil if the volume is not mounted.
 	ListStable func(dir int, list func() error) error
 
+	// Suspect is called for a local segment that differs from its marker, with its directory and its
+	// name. It is nil if the volume is not mounted.
+	Suspect func(dir, name string)
+
 	// MaxPerKind limits the number of reported findings of each kind; 0 means no limit.
 	// Result.Groups also counts the findings that are not reported.
 	MaxPerKind int64

@@ -89,6 +89,9 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 		return err
 	}
 	differs := false
+	if recErr == nil && backing.ReadDamage(dir, stem+storefmt.LogSuffix) != backing.NoDamage {
+		return nil // checkUploaded has reported it, or the operator wants it as it is
+	}
 	if recErr == nil && rec.Size == before.Size {
 		if differs, err = c.differs(ctx, rec, w); err != nil {
 			return err
@@ -96,7 +99,10 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	}
 	switch {
 	case differs:
-		d.found(ChecksumMismatch, at+storefmt.LogSuffix, "does not match the checksum in its marker", "the file was changed without tierfs, or the disk is failing; the object in the store has the original content")
+		d.found(ChecksumMismatch, at+storefmt.LogSuffix, "does not match the checksum in its marker", "the file was changed without tierfs, or the disk is failing; "+damageRemedy)
+		if c.Suspect != nil {
+			c.Suspect(d.path, stem+storefmt.LogSuffix)
+		}
 	case errors.Is(w.err, segment.ErrEmpty): // the broker's log cleaner leaves empty segments
 	case w.err != nil:
 		d.foundf(Unverified, at+storefmt.LogSuffix, unverifiedRemedy, "fails verification: %v", w.err)

@@ -162,7 +162,7 @@ func (c *checker) checkMarker(l *dirScan, fd int, name string) {
 		return
 	}
 	if !remote && l.files[base+storefmt.LogSuffix] {
-		l.checkSize(fd, base+storefmt.LogSuffix, at, rec)
+		l.checkUploaded(fd, base+storefmt.LogSuffix, at, rec)
 	}
 	if remote {
 		c.checkIndex(l, fd, base, at, rec)
@@ -201,15 +201,5 @@ func (l *dirScan) unreadable(at string, err error, remote, uploaded bool) {
 		l.foundf(BadMarker, at, "reads of the segment fail; restore the marker from a backup", "is not a valid marker: %v", err)
 	default:
 		l.foundf(BadUploaded, at, "delete the marker, and tierfs uploads the segment again", "is not a valid marker: %v", err)
-	}
-}
-
-// checkSize compares the size of a local segment with its marker.
-func (l *dirScan) checkSize(fd int, name, at string, rec marker.Marker) {
-	var st unix.Stat_t
-	err := sys.Stat(fd, name, &st)
-	if err == nil && st.Size != rec.Size {
-		l.foundf(SizeMismatch, at, "the segment was changed without tierfs; delete the marker, and tierfs uploads the segment again",
-			"records that %s has %d bytes, but the file has %d", name, rec.Size, st.Size)
 	}
 }

@@ -83,7 +83,7 @@ var summaries = map[Kind]struct{ problem, cause string }{
 	NewerMarker:      {"are markers from a newer version of tierfs", "use that version of tierfs"},
 	WrongMarker:      {"are the markers of other segments", "files may have been renamed while the directory was unmounted; restore them from a backup"},
 	UnknownPartition: {"refer to partitions that are missing from .tierfs/partitions", ".tierfs may be older than the segments; restore its newest copy"},
-	SizeMismatch:     {"record a different size than their local segments have", "the broker may have run without tierfs, or a backup was restored; delete the markers, and tierfs uploads the segments again"},
+	SizeMismatch:     {"record a different size than their local segments have", "a program or a crash may have changed the segments; " + damageRemedy},
 
 	MissingIndex: {"have a missing or empty index file", "files may have been deleted, or the broker was started while the directory " +
 		"was unmounted. Kafka reads these segments in full at startup, and Iggy " +
@@ -105,7 +105,7 @@ var summaries = map[Kind]struct{ problem, cause string }{
 	LocalObjectSize:   {"are still local, and have objects of the wrong size", "another program may have written to the bucket"},
 	RemoteObjectBytes: {"have damaged objects", "another program may have written to the bucket; restore the objects from the bucket's earlier versions"},
 	LocalObjectBytes:  {"are still local, and have damaged objects", "another program may have written to the bucket"},
-	ChecksumMismatch:  {"do not match the checksums in their markers", "the broker may have run without tierfs, or the disk is failing; the objects in the store have the original content"},
+	ChecksumMismatch:  {"do not match the checksums in their markers", "a program may have changed them, or the disk is failing; " + damageRemedy},
 	Unverified:        {"fail verification", unverifiedRemedy},
 	BadIndex:          {"do not match their segments", "unmount, and run `tierfs check --repair --from STORE DIR`"},
 	BadIndexObject:    {"have index objects that do not match the segments", "restore the objects"},

@@ -283,7 +283,7 @@ func (r *repairer) repairFile(fd int, l *dirScan, f Finding) (done string, err e
 	case BadUploaded:
 		return r.dropDamaged(fd, l, name)
 	case SizeMismatch:
-		return r.repairGrown(fd, name)
+		return r.repairGrown(fd, l, name)
 	case Hole:
 		return r.closeHole(fd, l, name)
 	case MissingIndex:

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -45,12 +46,19 @@ func (r *repairer) dropDamaged(dir int, l *dirScan, name string) (string, error)
 }
 
 // repairGrown writes the tombstone for a local segment that has grown since its upload, provided
-// that the segment still contains all the uploaded data.
-func (r *repairer) repairGrown(dir int, name string) (string, error) {
+// that the segment still contains all the uploaded data, and that a broker can have added the rest.
+func (r *repairer) repairGrown(dir int, l *dirScan, name string) (string, error) {
 	rec, err := marker.Read(dir, name)
 	if err != nil {
 		return "", err
 	}
+
+	// A broker does not append to a segment whose successor begins at its end.
+	starts := segmentStarts(l.files)
+	if r.c.format() != segment.Generic && slices.Contains(starts, rec.End+1) {
+		return "", nil
+	}
+
 	whole, err := r.hasBytes(dir, name, rec)
 	if !whole || err != nil {
 		return "", err

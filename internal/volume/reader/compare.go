@@ -1,7 +1,9 @@
 package reader
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"io"
 
 	"golang.org/x/sys/unix"
@@ -23,20 +25,25 @@ func (r *Reader) IsLocalCopy(ctx context.Context, fd int, rec marker.Marker) (bo
 	})
 }
 
+// ErrObjectUnusable means that a valid local file has a missing, archived or damaged object.
+var ErrObjectUnusable = errors.New("the object cannot be compared with the segment")
+
 // EqualsObject is like IsLocalCopy, but guarantees that reads from the store would return exactly
-// the file's bytes. For an attached segment that takes a download, unless the object is known to be
-// lost, which available says.
+// the file's bytes. For an attached segment that passes IsLocalCopy, that takes a download, unless the
+// object is known to be lost, which available says.
 func (r *Reader) EqualsObject(ctx context.Context, fd int, rec marker.Marker, available bool) (bool, error) {
 	stored, err := r.UploadOf(rec)
 	if err != nil {
 		return false, err
 	}
-	if !available || stored.Shift == 0 { // the check of an available object has loaded its key
-		return r.IsLocalCopy(ctx, fd, rec)
+	same, err := r.IsLocalCopy(ctx, fd, rec)
+	if !same || !available || stored.Shift == 0 {
+		return same, err
 	}
+
 	original, intact, err := stored.Original(ctx, r.opt.Store)
 	if !intact || err != nil {
-		return false, err
+		return false, cmp.Or(err, ErrObjectUnusable)
 	}
 	return compareFile(ctx, fd, rec.Size, original.IsCopy)
 }

@@ -2,8 +2,10 @@ package reader
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -41,21 +43,80 @@ func (s *StartFiles) Ping() { sys.PingLocks(&s.mu) }
 // Build returns the content of a segment's start file. offsets are those that Kafka looks up
 // in the segment.
 func (s *StartFiles) Build(dir int, rec marker.Marker, log io.ReaderAt, offsets []uint64) ([]byte, error) {
-	broker := s.broker()
-	index, err := durable.ReadFile(dir, segment.FormatBaseOffset(rec.Start)+broker.IndexSuffix(), maxIndex)
+	_, ranges, err := s.ranges(dir, rec, log, offsets)
 	if err != nil {
 		return nil, err
 	}
-	var ranges []layout.Range
-	if broker.HasBootRanges() {
-		ranges, err = broker.BootRanges(index, log, rec.Size)
-	} else {
-		ranges, err = lookupRanges(index, log, rec, offsets)
+	return backing.NewStartFile(rec, log, ranges)
+}
+
+// BuildLocal is Build for a local file, which the disk may have damaged since its upload. It verifies
+// the batches that the start file has parts of, because the start file outlives the local file.
+func (s *StartFiles) BuildLocal(dir int, rec marker.Marker, log io.ReaderAt, offsets []uint64) ([]byte, error) {
+	index, ranges, err := s.ranges(dir, rec, log, offsets)
+	if err == nil && rec.Flags&marker.FlagBlockChecksums == 0 {
+		err = verifyRanges(index, log, rec, ranges, s.broker().Format())
 	}
 	if err != nil {
 		return nil, err
 	}
 	return backing.NewStartFile(rec, log, ranges)
+}
+
+// ranges returns the index of a segment, and the ranges that the broker reads at startup.
+func (s *StartFiles) ranges(dir int, rec marker.Marker, log io.ReaderAt, offsets []uint64) (index []byte, ranges []layout.Range, err error) {
+	broker := s.broker()
+	index, err = durable.ReadFile(dir, segment.FormatBaseOffset(rec.Start)+broker.IndexSuffix(), maxIndex)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	if broker.HasBootRanges() {
+		ranges, err = broker.BootRanges(index, log, rec.Size)
+	} else {
+		ranges, err = lookupRanges(index, log, rec, offsets)
+	}
+	return index, ranges, err
+}
+
+// verifyRanges verifies the batches between the index entries that enclose each of the ascending ranges.
+func verifyRanges(index []byte, log io.ReaderAt, rec marker.Marker, ranges []layout.Range, format segment.Format) error {
+	positions, err := segment.Boundaries(index, rec.Size, format)
+	if err != nil {
+		positions = []int64{0}
+	}
+	positions = append(positions, rec.Size)
+
+	verified := int64(0)
+	for _, r := range ranges {
+		first, _ := slices.BinarySearch(positions, r.Offset+1)
+		last, _ := slices.BinarySearch(positions, min(r.Offset+r.Length, rec.Size))
+		from, to := max(positions[first-1], verified), positions[last]
+		if from >= to {
+			continue
+		}
+		if err := verifyBatches(io.NewSectionReader(log, from, to-from), rec, format); err != nil {
+			return err
+		}
+		verified = to
+	}
+	return nil
+}
+
+// verifyBatches verifies a part of a segment that consists of whole batches.
+func verifyBatches(part *io.SectionReader, rec marker.Marker, format segment.Format) error {
+	// Walk needs the first base offset. It reports an invalid header itself.
+	var base uint64
+	_ = segment.Headers(part, 0, part.Size(), format, func(b segment.Batch) error {
+		base = b.Base
+		return io.EOF
+	})
+
+	summary, err := segment.Walk(part, part.Size(), base, format, nil)
+	if err == nil && (base < rec.Start || summary.End > rec.End) {
+		return fmt.Errorf("%w: the offsets %d to %d are not those of the segment", segment.ErrOrder, base, summary.End)
+	}
+	return err
 }
 
 // HasStartFile reports whether the file with this backing name is a valid start file of an upload.

@@ -25,7 +25,7 @@ func newVolume(opt Options) *Volume {
 		StoreCheck: new(StoreCheck), Startups: new(Startups), Repairer: new(Repairer), Renewer: new(Renewer), Sweeper: new(Sweeper),
 		markers: new(markerSteps), references: new(referenceFinder), compaction: new(compactionTracker),
 		owned: new(ownedVolume), seeded: new(seededVolume), deletedTopics: new(deletedTopics), Removals: newRemovals(),
-		Stamps: new(Stamps), Pacer: diskpace.New(nil), opt: opt, log: opt.Log,
+		Stamps: new(Stamps), Damage: new(Damage), Pacer: diskpace.New(nil), opt: opt, log: opt.Log,
 	}
 	cold := coldread.Options{
 		Cache: opt.Cache, Rules: v.Table.Broker, Root: opt.Root, Startups: opt.Starts, Log: opt.Log,
@@ -39,7 +39,7 @@ func newVolume(opt Options) *Volume {
 	if v.log == nil {
 		v.log = slog.New(slog.DiscardHandler)
 	}
-	v.writeback = &writeback{enabled: opt.Writeback, fsync: opt.Flush, log: v.log}
+	v.writeback = &writeback{enabled: opt.Writeback, fsync: opt.Flush, resize: opt.Resize, log: v.log}
 	return v
 }
 
@@ -95,7 +95,7 @@ func (v *Volume) connectLocalParts() {
 	}
 	v.Table.delegates = delegates{
 		transfers: v.Transfers, storeCheck: v.StoreCheck, startups: v.Startups, repairer: v.Repairer,
-		reader: v.reader, manifests: v.manifests, cold: v.Cold, stamps: v.Stamps,
+		reader: v.reader, manifests: v.manifests, cold: v.Cold, stamps: v.Stamps, damage: v.Damage,
 	}
 	v.Scanner.scanParts = scanParts{
 		table: v.Table, markers: v.markers, references: v.references, compaction: v.compaction, disk: v.Disk,
@@ -113,6 +113,10 @@ func (v *Volume) connectLocalParts() {
 		unlinked: v.unlinked, log: v.log,
 	}
 	*v.Stamps = Stamps{disk: v.Disk, owner: v.Owner, log: v.log}
+	*v.Damage = Damage{
+		table: v.Table, markers: v.markers, disk: v.Disk, reader: v.reader, writeback: v.writeback, log: v.log,
+		wake: make(chan struct{}, 1), suspects: map[*File]suspectState{},
+	}
 	*v.Startups = Startups{disk: v.Disk, tracker: v.Tracker, cold: v.Cold, log: v.log}
 	*v.references = referenceFinder{
 		table: v.Table, scanner: v.Scanner, disk: v.Disk, registry: v.registry, deletions: v.Deletions,
@@ -125,7 +129,7 @@ func (v *Volume) connectLocalParts() {
 // connectStoreParts connects the parts that send requests to the store.
 func (v *Volume) connectStoreParts() {
 	*v.Transfers = Transfers{
-		table: v.Table, markers: v.markers, storeCheck: v.StoreCheck, repairer: v.Repairer, renewer: v.Renewer,
+		table: v.Table, markers: v.markers, storeCheck: v.StoreCheck, repairer: v.Repairer, renewer: v.Renewer, damage: v.Damage,
 		compaction: v.compaction, disk: v.Disk, reader: v.reader, startFiles: v.reader.StartFiles,
 		member: v.Member, group: v.Member.Group, owner: v.Owner, registry: v.registry, deletions: v.Deletions,
 		unlinked: v.unlinked, writeback: v.writeback, store: v.opt.Store, cache: v.opt.Cache,

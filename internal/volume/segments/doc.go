@@ -26,7 +26,9 @@
 //
 //   - A local copy is removed only after a verified object with exactly the same bytes exists, and
 //     a durable marker refers to that object.
-//   - A key is never reused. Before a segment's data changes, its marker durably becomes a
+//   - An object stays unless the broker has ended its records (ending.go). Any other change of an
+//     uploaded segment is [Damage], and the segment keeps its marker.
+//   - A key is never reused. Before the broker truncates a segment, its marker durably becomes a
 //     tombstone. Crash recovery removes a tombstone only if a remote segment still has a valid
 //     marker for the upload. In that case the data never changed, and the object is its only copy.
 //   - A read of a remote segment returns exactly the segment's bytes, or fails.
@@ -50,7 +52,7 @@
 //  4. the lock of a directory's listings in [disk.Disk], or the lock of [seed.Tracker]
 //  5. the segment table's lock, Table.mu
 //  6. the leaves that guard the registry's entries, the ownership state, the watches, the start
-//     files, the repair queue and the renewed references
+//     files, the repair queue, the suspects and the renewed references
 //
 // Resolving a name takes no lock. [Volume.Ping] takes every lock that is not held across I/O.
 //

@@ -10,13 +10,10 @@ import (
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // These are the reasons for which a segment is not evicted.
@@ -43,6 +40,10 @@ type eviction struct {
 	name   string        // the segment's name as the broker sees it
 	fd     int           // the segment's file, open for reading and writing
 	bounds layout.Bounds // the broker's checkpoints when the eviction began
+
+	requested bool     // by an operator, who thereby agrees to a repair
+	damaged   *Suspect // set if the eviction is a repair
+	changes   int64    // the change counter for which a repair is decided
 }
 
 // Evict removes the local copy of an uploaded segment. If a condition for that is not met, it fails
@@ -53,9 +54,16 @@ type eviction struct {
 // Evict first confirms that the store has the object, and that the object is not marked as damaged.
 // A segment whose object is lost becomes Local and is uploaded again. Nothing is evicted while the
 // store is unreachable. Evict also makes the kernel write back its dirty pages of the segment (see
-// drainDirtyPages).
+// drainDirtyPages). It refuses a damaged segment, unless that is [Suspect.Corrupt].
 func (tr *Transfers) Evict(ctx context.Context, p *Partition, s Segment) error {
-	f := s.File
+	return tr.evict(ctx, &eviction{p: p, s: s})
+}
+
+// evict completes an eviction that has only its parameters, and runs it.
+func (tr *Transfers) evict(ctx context.Context, e *eviction) error {
+	f := e.s.File
+	e.Transfers = tr
+	e.name = e.s.Name()
 
 	// Without the broker's checkpoints, any segment may be one that log recovery still needs.
 	bounds, err := tr.table.Bounds()
@@ -93,7 +101,8 @@ func (tr *Transfers) Evict(ctx context.Context, p *Partition, s Segment) error {
 	// On a full disk, the steps use up reserved space, which the freed space can replace.
 	defer tr.disk.Reserve.Refill()
 
-	e := &eviction{Transfers: tr, p: p, s: s, name: s.Name(), fd: fd, bounds: bounds}
+	e.fd = fd
+	e.bounds = bounds
 	if interrupted {
 		return e.resume(ctx)
 	}
@@ -115,27 +124,41 @@ func (e *eviction) run(ctx context.Context) error {
 		return err
 	}
 
-	// verifyStored can take long, and the broker may have truncated the log meanwhile.
-	if reason := e.p.Evictable(e.s.Start, e.bounds); reason != "" {
-		return refuse(reason)
+	// verifyStored may have found damage. It can also take long, and the broker may have truncated the
+	// log meanwhile.
+	if err := e.checkPreconditions(); err != nil {
+		return err
 	}
 
 	// Save the parts that the broker reads at startup, so that it can start during an outage.
-	pendingStartFile, err := e.writeStartFile()
+	pendingStartFile, err := e.writeStartFile(ctx)
 	if err != nil {
 		return err
+	}
+
+	if e.damaged != nil {
+		if err := e.restoreSize(ctx); err != nil {
+			return err
+		}
 	}
 
 	// If dirty pages may remain after the rename, undo it. Their write-back would need the store.
 	if err := e.disk.Point("evict:leave", e.renameToRemote); err != nil {
 		return err
 	}
-	if err := e.drainDirtyPages(ctx); err != nil {
+	err = e.drainDirtyPages(ctx)
+	if err == nil && (e.requested || e.damaged != nil) {
+		err = e.dropMountPages(ctx)
+	}
+	if err != nil {
 		return cmp.Or(e.cancelEviction(e.s.File), err)
 	}
 
 	if err := e.freeLocalData(); err != nil {
 		return err
+	}
+	if e.damaged != nil {
+		e.damage.reportRepair(join(e.p.Path(), e.name), *e.damaged)
 	}
 
 	// A start file for which the disk was too full may fit now.
@@ -148,7 +171,10 @@ func (e *eviction) run(ctx context.Context) error {
 // checkPreconditions checks the conditions of an eviction that need no store request.
 func (e *eviction) checkPreconditions() error {
 	f := e.s.File
-	if reason := e.p.Evictable(e.s.Start, e.bounds); reason != "" {
+	if err := e.checkRepairable(); err != nil {
+		return err
+	}
+	if reason := e.p.Evictable(e.s.Start, e.bounds); reason != "" && e.damaged == nil {
 		return refuse(reason)
 	}
 
@@ -172,32 +198,19 @@ func (e *eviction) checkPreconditions() error {
 	return nil
 }
 
-// verifyStored confirms that the object can replace the local file. It catches two accidents, after
-// which it discards the marker, so that the segment is uploaded again:
+// verifyStored confirms that the object can replace the local file. It catches two accidents:
 //
-//   - A cleanup job or a lifecycle rule has deleted the object since the upload.
-//   - The file has changed while tierfs was not mounted, so that its marker is outdated. A file
-//     that the scan has found with a marker is therefore compared with the marker's digest, once,
-//     unless its stamp rules that out (see [Stamps]).
-//
-// A file that differs because the disk has damaged it is evicted, since its object is the better copy.
+//   - A cleanup job or a lifecycle rule has deleted the object since the upload. The segment is then
+//     uploaded again.
+//   - The file has changed while tierfs was not mounted. A file that the scan has found with a marker
+//     is therefore examined like a suspect, once, unless its stamp rules that out (see [Stamps]).
 func (e *eviction) verifyStored(ctx context.Context) error {
 	f := e.s.File
 	e.acceptStamp()
-	if f.needsCompare() { // the comparison must see all that the broker has written
-		if err := e.writeback.flushSegment(ctx, e.p, e.s, e.fd); err != nil {
-			return err
-		}
-	}
 
-	f.mu.RLock()
-	state := f.state
-	rec := *f.rec
-	changes := f.changes.Load()
-	foundByScan := f.transferInfo().needsCompare
-	alreadyCompared := f.transferInfo().compared == changes+1
-	f.mu.RUnlock()
-	if state != Uploaded {
+	before := f.snapshot()
+	rec := before.rec
+	if before.state != Uploaded {
 		return refuse(ReasonChanged)
 	}
 
@@ -209,72 +222,33 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if stored && !foundByScan {
-		return nil // the usual case; renameToRemote checks the file again
-	}
 
-	matches := true
-	if foundByScan && !alreadyCompared {
-		matches, err = e.reader.EqualsObject(ctx, e.fd, rec, stored)
+	found := intact
+	if f.needsCompare() || e.damage.isSuspect(f) {
+		found, err = e.damage.examine(ctx, e.p, e.s, stored)
 		if err != nil {
 			return err
 		}
 	}
-
-	damaged := false
-	if stored && !matches {
-		damaged, err = e.isDamaged(ctx, rec)
-		if err != nil {
-			return err
-		}
+	if found == superseded {
+		return refuse(ReasonChanged)
+	}
+	if stored {
+		return nil // renameToRemote checks the file again
 	}
 
-	segmentPath := join(e.p.Path(), e.name) // Path takes the table's lock
-
-	// These checks ran without the lock. Their results say nothing about newer data or a new upload.
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.state != Uploaded || *f.rec != rec || f.changes.Load() != changes {
+	if f.state != Uploaded || *f.rec != rec {
 		return refuse(ReasonChanged)
 	}
 
-	name := f.transferInfo().markerLink.name
-	switch {
-	case damaged:
-		e.log.Error("the disk has damaged a segment; its intact object replaces it; check the disk",
-			"segment", segmentPath, alert.Event())
-	case !matches:
-		e.log.Warn("a segment does not match its marker; it will be uploaded again", "segment", name)
-		return e.discardMarker(ReasonChanged)
-	case !stored:
-		f.ensureTransfer().compared = changes + 1 // spares a retry the comparison
-		e.log.Error("an object is lost; the local segment is intact and will be uploaded again",
-			"segment", name, "upload", rec.UploadID, alert.Event())
-		return e.discardMarker(ReasonLost)
+	message := "an object is lost; the local segment is intact and will be uploaded again"
+	if found.isDamage() {
+		message = "an object is lost, and the local segment is damaged; it will be uploaded as it is"
 	}
-
-	f.ensureTransfer().needsCompare = false
-	return nil
-}
-
-// isDamaged reports whether the file has the size of its verified object, but a corrupt batch. A
-// broker that has run without the mount leaves valid batches below its recovery point.
-func (e *eviction) isDamaged(ctx context.Context, rec marker.Marker) (bool, error) {
-	var st unix.Stat_t
-	if err := unix.Fstat(e.fd, &st); err != nil {
-		return false, sys.PathError("stat", e.name, err)
-	}
-	objectIsVerified := rec.Flags&marker.FlagBlockChecksums == 0
-	if !objectIsVerified || st.Size != rec.Size {
-		return false, nil
-	}
-
-	data := diskpace.Scan(ctx, e.fd, rec.Size)
-	_, err := segment.Walk(data, rec.Size, rec.Start, e.table.Broker().Format(), nil)
-	if readFailure := unix.Errno(0); errors.As(err, &readFailure) {
-		return false, err
-	}
-	return err != nil, ctx.Err()
+	e.log.Error(message, "segment", e.name, "upload", rec.UploadID, alert.Event())
+	return cmp.Or(e.markers.endUpload("evict:tombstone", f, byObjectLoss), refuse(ReasonLost))
 }
 
 // acceptStamp spares the segment its comparison if it has a valid stamp.
@@ -289,14 +263,6 @@ func (e *eviction) acceptStamp() {
 	if e.table.stamps.isValid(f) {
 		f.ensureTransfer().needsCompare = false
 	}
-}
-
-// discardMarker makes the segment Local, and refuses its eviction. The caller holds File.mu.
-func (e *eviction) discardMarker(why layout.Reason) error {
-	if err := e.markers.tombstoneUpload("evict:tombstone", e.s.File); err != nil {
-		return err
-	}
-	return refuse(why)
 }
 
 // renameToRemote takes the file's lock, checks all conditions again, and renames N.log to N.remote.
@@ -327,10 +293,7 @@ func (e *eviction) renameToRemote() error {
 	// happening between these checks and the rename.
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if reason := f.evictionBlocker(newLink(e.p.dir, e.name), e.fd, st.Mtim); reason != "" {
-		return refuse(reason)
-	}
-	if reason := e.p.evictionBlocker(e.s.Start, e.bounds); reason != "" {
+	if reason := e.lastBlocker(st.Mtim); reason != "" {
 		return refuse(reason)
 	}
 
@@ -356,10 +319,12 @@ func (e *eviction) renameToRemote() error {
 	return nil
 }
 
-// evictionBlocker returns why the file itself cannot be evicted, or "". The caller holds f.mu.
-func (f *File) evictionBlocker(logLink link, fd int, mtime unix.Timespec) layout.Reason {
+// lastBlocker returns why the segment cannot be evicted, or "". mtime is the one that N.uploaded has
+// saved. The caller holds the file's lock.
+func (e *eviction) lastBlocker(mtime unix.Timespec) layout.Reason {
+	f := e.s.File
 	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
+	if err := unix.Fstat(e.fd, &st); err != nil {
 		return ReasonGone
 	}
 
@@ -368,14 +333,28 @@ func (f *File) evictionBlocker(logLink link, fd int, mtime unix.Timespec) layout
 		return ReasonChanged
 	case f.state != Uploaded:
 		return ReasonRemote
-	case f.transferInfo().markerLink != logLink || st.Nlink == 0:
+	case f.transferInfo().markerLink != newLink(e.p.dir, e.name) || st.Nlink == 0:
 		return ReasonGone
 	case st.Nlink > 1:
 		return ReasonLinked
-	case st.Size != f.rec.Size || st.Mtim != mtime:
+	case st.Mtim != mtime:
 		return ReasonChanged
 	}
-	return ""
+
+	if e.damaged != nil {
+		if f.changes.Load() != e.changes || e.table.factsOf(f).rewritable {
+			return ReasonChanged
+		}
+		return ""
+	}
+
+	if st.Size != f.rec.Size { // the backing file has changed without the mount
+		e.damage.Suspect(f)
+	}
+	if e.damage.isSuspect(f) {
+		return ReasonChanged
+	}
+	return e.p.evictionBlocker(e.s.Start, e.bounds)
 }
 
 // With the write-back cache, the kernel may have dirty pages from a write(2) into an uploaded

@@ -83,7 +83,7 @@ func (ns *Namespace) dropMarkerForExchange(l *lockedName) error {
 		l.backingName = l.name
 	}
 	if f.state == Uploaded && f.transferInfo().markerLink == l.link() {
-		return ns.markers.tombstoneUpload("exchange:tombstone", f)
+		return ns.markers.endUpload("exchange:tombstone", f, byLastName)
 	}
 	return nil
 }

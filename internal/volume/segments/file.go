@@ -93,6 +93,8 @@ type fileUse struct {
 
 	read reader.State // the state of remote reads
 
+	stalePages atomic.Bool // see eviction.dropMountPages
+
 	sizes     atomic.Pointer[usageCache]        // nil until the first call of Usage
 	doneFuncs atomic.Pointer[mutationDoneFuncs] // nil until the first mutation
 	rare      atomic.Pointer[fileRare]          // nil until first needed; see ensureRare
@@ -144,6 +146,8 @@ type fileTransfer struct {
 	// needsCompare is set if the scan found the file with its marker, and the two have not been
 	// compared yet.
 	needsCompare bool
+	// written is set if the data may have changed through the mount since the upload. See [Damage].
+	written bool
 	// compared is the change counter, plus 1, at the last successful comparison of the file's data
 	// with its marker. It is 0 if they were never compared.
 	compared         int64

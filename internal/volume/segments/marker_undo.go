@@ -11,26 +11,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
-// tombstoneUpload turns the N.uploaded of an uploaded file into a tombstone, and sets the state
-// Local. It is called when the object no longer matches the file, or is about to stop matching. The
-// caller holds the file's lock exclusively.
-func (ms *markerSteps) tombstoneUpload(step string, f *File) error {
-	dir, err := ms.disk.OpenDir(f.transferInfo().markerLink.dir())
-	if err != nil {
-		return err
-	}
-	defer unix.Close(dir)
-	name := backing.UploadedName(f.transferInfo().markerLink.name)
-	if err := ms.deletions.MoveMarker(step, dir, name, *f.rec); err != nil {
-		return err
-	}
-	f.setState(Local, byOperation)
-	f.rec = &f.table.noMarker
-	f.endTransfer()
-	ms.table.fileChangedLocked(f)
-	return nil
-}
-
 // undoEviction undoes an eviction that has not truncated the inode yet. It renames N.remote back to
 // N.log, and sets the state Uploaded. The caller holds the file's lock exclusively.
 func (ms *markerSteps) undoEviction(f *File) error {

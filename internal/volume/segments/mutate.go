@@ -36,14 +36,15 @@ type Mutation struct {
 // the change on its own descriptor, and calls done. The file's lock is held until then, usually
 // shared.
 //
-// Before the data of an uploaded file changes, its marker durably becomes a tombstone. A remote
-// file is first rehydrated completely, which waits for the store until ctx ends. Only a truncation
-// to 0 needs no rehydration.
+// Before the last segment of a log changes, its marker durably becomes a tombstone. Any other
+// uploaded file keeps its marker, and becomes a suspect: see [Damage]. A remote file is first
+// rehydrated completely, which waits for the store until ctx ends. Only a truncation to 0 needs no
+// rehydration.
 func (f *File) Mutate(ctx context.Context, m Mutation) (done func(), err error) {
 	for {
 		f.mu.RLock()
 		switch {
-		case f.state == Local && m.Kind != Attr:
+		case m.Kind != Attr && f.isMutable():
 			f.mutating.Add(1) // must precede changes; see changesIfIdle
 			f.changes.Add(1)
 			f.dirty.Store(true)
@@ -69,6 +70,14 @@ func (f *File) Mutate(ctx context.Context, m Mutation) (done func(), err error) 
 			return nil, internalError(err)
 		}
 	}
+}
+
+// isMutable reports whether the data may change without a durable step. The caller holds mu.
+func (f *File) isMutable() bool {
+	if f.state != Uploaded {
+		return f.state == Local
+	}
+	return f.transferInfo().written && fateOf(byChange, f.table.factsOf(f)) == objectStays
 }
 
 // mutationDoneFuncs has the functions that Mutate returns. They are created once for each file,
@@ -143,7 +152,7 @@ func (f *File) saveTimes(fd int) error {
 	return setMarkerTimes(dir, f.transferInfo().markerLink.name, f.transferInfo().times)
 }
 
-// makeMutable takes the file one step closer to the state Local.
+// makeMutable takes the file one step closer to being mutable.
 func (tr *Transfers) makeMutable(ctx context.Context, f *File, m Mutation) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -151,7 +160,7 @@ func (tr *Transfers) makeMutable(ctx context.Context, f *File, m Mutation) error
 	case Evicting:
 		return tr.markers.undoEviction(f)
 	case Uploaded:
-		return tr.markers.tombstoneUpload("mutate:tombstone", f)
+		return tr.markers.endUpload("mutate:tombstone", f, byChange)
 	case Remote, Rehydrating:
 		if m.Kind == Truncate && m.Size == 0 {
 			return tr.truncateRemote(f)
@@ -195,7 +204,7 @@ func (tr *Transfers) truncateRemote(f *File) error {
 	if err := tr.markers.restoreLocalNames("truncate:name", f, Uploaded, byOperation); err != nil {
 		return err
 	}
-	return tr.markers.tombstoneUpload("truncate:tombstone", f)
+	return tr.markers.endUpload("truncate:tombstone", f, byChange)
 }
 
 // rehydrateForWrite rehydrates a remote file before a write. It retries store errors until ctx

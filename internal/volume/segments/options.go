@@ -98,6 +98,9 @@ type Options struct {
 	// killed while it waits for itself. Verify and Evict call Flush with no lock held. If Flush is
 	// nil, operations that need it are refused.
 	Flush func(ctx context.Context, path string, ino uint64) error
+	// Resize is like Flush, but truncates or extends the file through the mount. With the write-back
+	// cache, only that corrects the kernel's size of a repaired segment. It may be nil.
+	Resize func(ctx context.Context, path string, ino uint64, size int64) error
 	// RecoverReads is called after a read of descriptor fd of process pid has failed. It restores the
 	// descriptor's read-ahead, and drops length bytes at off from the page cache. It must not wait,
 	// nor use the descriptor in this process. It may be nil.

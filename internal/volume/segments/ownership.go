@@ -66,7 +66,7 @@ func (o *ownedVolume) Disinherit(ctx context.Context, fork backing.Fork) error {
 		if f.State() != Uploaded {
 			continue
 		}
-		if err := o.transfers.DiscardUpload(f); err != nil {
+		if err := o.transfers.releaseUnlessDamaged(ctx, f); err != nil {
 			return err
 		}
 	}

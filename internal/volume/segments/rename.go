@@ -17,7 +17,7 @@ import (
 // A segment's start file is renamed with the segment, and its N.uploaded afterwards. A crash
 // between the renames only causes a second upload. The new name may have a different base offset,
 // but the object keeps the base offset under which it was uploaded. A file that the rename replaces
-// is unlinked as by [Namespace.Unlink].
+// is unlinked as by [Namespace.Unlink], but a sealed segment passes its marker on: see keepsObject.
 //
 // RENAME_EXCHANGE of a remote file with any other kind of file fails with EINVAL, because it would
 // not be atomic in the backing directory. EXDEV means that a tiered file or directory cannot have
@@ -35,6 +35,9 @@ func (ns *Namespace) Rename(od Dir, oldName string, nd Dir, newName string, flag
 	ns.removals.noteTrimmedEpochs(nameIn{od, oldName}, nameIn{nd, newName})
 	if od.Handle != nd.Handle || newName != oldName+deletedSuffix {
 		ns.beforeManualRemoval(od, oldName)
+		ns.beforeReplacement(nameIn{od, oldName}, nameIn{nd, newName}, flags)
+	} else {
+		ns.beforeSegmentRemoval(od, oldName)
 	}
 	removal := ns.removals.before(nameIn{od, oldName}, nameIn{nd, newName})
 	defer removal.close()
@@ -200,6 +203,10 @@ func (ns *Namespace) renameFile(src, dst *lockedName, to nameIn, flags uint32) e
 	if src.file == nil {
 		return ns.renameSpecial(src, dst, to, flags)
 	}
+	if ns.keepsObject(src, dst) {
+		return ns.replaceKeepingObject(src, dst, to, flags)
+	}
+
 	f := src.file
 	if f.state == Evicting {
 		if err := ns.markers.undoEviction(f); err != nil {
@@ -282,9 +289,7 @@ func (ns *Namespace) moveUploadedMarker(src *lockedName, to nameIn) {
 	if err := ns.deletions.CopyMarker("rename:tombstone", *f.rec); err != nil {
 		ns.log.Error("cannot write a tombstone for the old object of a renamed segment; the orphan sweep will delete it", "segment", to.name, "err", err)
 	}
-	f.setState(Local, byOperation)
-	f.rec = &f.table.noMarker
-	f.endTransfer()
+	ns.markers.forgetMarker(f)
 }
 
 // copyUploadedMarker writes N.uploaded for the name that a file is about to get.

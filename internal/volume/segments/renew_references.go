@@ -108,7 +108,7 @@ func (rn *Renewer) renewReference(ctx context.Context, f *File) error {
 		return nil
 	}
 	if f.State() == Uploaded {
-		return rn.transfers.DiscardUpload(f)
+		return rn.transfers.releaseUnlessDamaged(ctx, f)
 	}
 	if !rn.markers.mayTakeReference(f) {
 		return nil

@@ -34,7 +34,7 @@ func (ns *Namespace) beginReplace(dst *lockedName, newBacking string) error {
 	}
 	switch {
 	case f.state == Uploaded && f.transferInfo().markerLink == dst.link():
-		if err := ns.markers.tombstoneUpload("rename:tombstone", f); err != nil {
+		if err := ns.markers.endUpload("rename:tombstone", f, byLastName); err != nil {
 			return err
 		}
 	case f.state == Rehydrating && f.transferInfo().markerLink == dst.link() && len(f.links) > 1:

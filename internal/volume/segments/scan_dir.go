@@ -29,6 +29,7 @@ type dirScan struct {
 	published  bool          // set when the segments are visible to other code; guarded by Scanner.mu
 	identified bool          // noteStall has visited the directory; guarded by Scanner.mu
 
+	lastSegment     string                // the name of the segment with the highest base offset
 	hasSubdirs      bool                  // set if the directory has subdirectories
 	hasOutsideLinks bool                  // set if a remote file may have hard links in other directories
 	format          backing.FormatVersion // the format version that the markers require
@@ -216,6 +217,12 @@ func (s *dirScan) disqualifies(name string) bool {
 // is the order in which the segment table stores segments.
 func (s *dirScan) recoverFiles(d Dir, path string, files map[string]*backingNames) error {
 	s.readMarkers(d, files)
+	for name, n := range files {
+		if _, isSegment := backing.SegmentBaseOffset(name); isSegment && (n.local || n.remote) {
+			s.lastSegment = max(s.lastSegment, name)
+		}
+	}
+
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		n := *files[name]
 		if err := s.ctx.Err(); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -57,9 +58,9 @@ func (s *dirScan) lock(d Dir, backing string, found *foundMarker) (f *File, unlo
 	}, nil
 }
 
-// recoverUploaded handles an N.log that has an N.uploaded. If the marker is plausible, the file
-// becomes Uploaded, and its data is compared with the marker before an eviction, unless it has a
-// valid stamp. A stale marker becomes a tombstone.
+// recoverUploaded handles an N.log that has an N.uploaded. The file becomes Uploaded, and its data is
+// compared with the marker before an eviction, unless it has a valid stamp. A file whose attributes
+// show a change is a suspect at once. A stale marker becomes a tombstone.
 func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
 	rec, err := marker.Read(d.FD, backing.UploadedName(name))
 	if err != nil {
@@ -70,14 +71,48 @@ func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
 	if err := sys.Stat(d.FD, name, &st); err != nil {
 		return err
 	}
-	if st.Size != rec.Size || s.tombstoned[keyOf(rec)] || s.referenced[keyOf(rec)] || !s.isRegistered(rec) {
+	uploaded, err := markerTimes(d.FD, name)
+	if err != nil {
+		return err
+	}
+
+	damage := backing.ReadDamage(d.FD, name)
+	changed := st.Size != rec.Size || damage != backing.NoDamage
+	cause := byChange
+	if damage == backing.KeepLocal {
+		cause = byNewerVersion
+	}
+
+	ended := changed && fateOf(cause, s.factsOf(name)) != objectStays
+	if ended || s.tombstoned[keyOf(rec)] || s.referenced[keyOf(rec)] || !s.isRegistered(rec) {
 		return s.deletions.MoveMarker("boot:tombstone", d.FD, backing.UploadedName(name), rec)
 	}
+
 	f.setState(Uploaded, byRecovery)
 	f.rec = new(rec)
-	*f.ensureTransfer() = fileTransfer{markerLink: newLink(d.Handle, name), needsCompare: true}
+	*f.ensureTransfer() = fileTransfer{
+		markerLink: newLink(d.Handle, name), needsCompare: damage == backing.NoDamage, written: damage == backing.Altered,
+	}
 	s.addReference(rec)
+
+	if damage == backing.Altered { // a file that this one has replaced may be open, and needs the marker too
+		s.mu.Lock()
+		s.leftoverMarkers[backing.UploadFile(rec)] = rec
+		s.mu.Unlock()
+	}
+
+	modified := st.Mtim.Nano() > uploaded[1].Nano() && !s.table.stamps.isValid(f)
+	if changed || modified {
+		s.table.damage.Suspect(f)
+	}
 	return nil
+}
+
+// factsOf is [Table.factsOf] for a name in the directory, whose segments are not in the table yet.
+func (s *dirScan) factsOf(name string) segmentFacts {
+	broker := s.table.Broker()
+	isGeneric := broker != nil && broker.Kind() == layout.Generic
+	return segmentFacts{rewritable: isGeneric || name == s.lastSegment}
 }
 
 // addReference records that a marker in the directory refers to an upload.
@@ -229,7 +264,7 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 		if err != nil || !s.tombstoned[keyOf(rec)] {
 			return err
 		}
-		return s.markers.tombstoneUpload("boot:tombstone", f)
+		return s.markers.endUpload("boot:tombstone", f, byLastName)
 	}
 	s.log.Info("completed an interrupted eviction", "segment", join(path, name))
 	if err := s.removeTombstone(rec); err != nil {
@@ -245,27 +280,43 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 	return err
 }
 
-// recoverTwins handles a name that has both N.log and N.remote, and serves the local file. If the
-// remote segment has a tombstone, a rename over it was interrupted, and N.remote is removed.
-// Otherwise another program has created the local file, and N.remote is kept under a hidden name.
+// recoverTwins handles a name that has both N.log and N.remote, and serves the local file. Either a
+// rename over the remote segment was interrupted, or another program has created the local file.
+//
+//   - If the upload has a tombstone, N.remote is removed.
+//   - If the object stays, the local file gets the marker, and becomes a suspect.
+//   - Otherwise N.remote is kept under a hidden name.
 func (s *dirScan) recoverTwins(d Dir, path, name string, n backingNames) error {
-	rec, err := marker.Read(d.FD, backing.RemoteName(name))
+	remote := backing.RemoteName(name)
+	rec, err := marker.Read(d.FD, remote)
+	uploaded, uploadedErr := marker.Read(d.FD, backing.UploadedName(name))
 	if err != nil && n.uploaded { // the segment was being rehydrated
-		rec, err = marker.Read(d.FD, backing.UploadedName(name))
+		rec, err = uploaded, uploadedErr
 	}
-	if err == nil && s.tombstoned[keyOf(rec)] {
-		err = s.disk.Step("boot:twin", func() error { return durable.Unlink(d.FD, backing.RemoteName(name)) })
-		if err != nil {
+
+	ended := err == nil && s.tombstoned[keyOf(rec)]
+	hasOwnMarker := uploadedErr == nil && keyOf(uploaded) != keyOf(rec)
+	canPass := err == nil && !ended && !hasOwnMarker && s.isRegistered(rec)
+	passesMarker := canPass && fateOf(byChange, s.factsOf(name)) == objectStays
+	if passesMarker {
+		if err := s.disk.Step("boot:pass", func() error { return writeSuspectMarker(d.FD, name, rec) }); err != nil {
 			return err
 		}
+		n.uploaded = true
+	}
+
+	if ended || passesMarker {
+		err = s.disk.Step("boot:twin", func() error { return durable.Unlink(d.FD, remote) })
 	} else {
-		aside := backing.TwinPrefix + backing.RemoteName(name)
+		aside := backing.TwinPrefix + remote
 		s.log.Error("a segment has both a local and a remote file; serving the local file",
 			"segment", join(path, name), "other", aside, alert.Event())
-		if err := sys.Rename(d.FD, backing.RemoteName(name), d.FD, aside, unix.RENAME_NOREPLACE); err != nil {
-			return err
-		}
+		err = sys.Rename(d.FD, remote, d.FD, aside, unix.RENAME_NOREPLACE)
 	}
+	if err != nil {
+		return err
+	}
+
 	n.remote = false
 	n.found = nil
 	return s.recoverFile(d, path, name, n)

@@ -15,7 +15,9 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
 )
 
 // ReasonStartFile means that a segment stays local because the ranges that the broker reads at
@@ -25,7 +27,7 @@ const ReasonStartFile layout.Reason = "its index does not fit"
 // writeStartFile writes the start file of a segment that is about to be evicted, if it needs one. If
 // the disk is full, it returns the file's content as pending, to be written after the eviction has
 // freed space.
-func (e *eviction) writeStartFile() (pending []byte, err error) {
+func (e *eviction) writeStartFile(ctx context.Context) (pending []byte, err error) {
 	f := e.s.File
 	broker := e.table.Broker()
 	name, ok := backing.StartName(e.name)
@@ -47,9 +49,9 @@ func (e *eviction) writeStartFile() (pending []byte, err error) {
 	} else if reader.HasStartFile(dir, name, rec) {
 		return nil, nil
 	}
-	content, err := e.startFiles.Build(dir, rec, sys.Reader(e.fd), offsets)
-	if err != nil {
-		return nil, e.refuseWithoutIndex(err)
+	content, err := e.buildStartFile(ctx, dir, rec, offsets)
+	if content == nil {
+		return nil, err
 	}
 	f.ensureUse().read.Invalidate() // the cached object may say that there is no start file
 	err = e.disk.Step("evict:start", func() error { return durable.WriteFile(dir, name, content, 0o644) })
@@ -62,10 +64,39 @@ func (e *eviction) writeStartFile() (pending []byte, err error) {
 	return nil, err
 }
 
-// refuseWithoutIndex refuses the eviction of a segment whose startup reads cannot be determined.
-func (e *eviction) refuseWithoutIndex(err error) error {
-	e.startFiles.WarnNoIndex(join(e.p.Path(), e.name), err)
-	return refuse(ReasonStartFile)
+// buildStartFile returns the content of a start file that has no other bytes than the object. It
+// returns nil without an error for a repair that has to do without.
+func (e *eviction) buildStartFile(ctx context.Context, dir int, rec marker.Marker, offsets []uint64) ([]byte, error) {
+	f := e.s.File
+	path := join(e.p.Path(), e.name)
+
+	if e.damaged != nil {
+		if e.cache == nil {
+			return nil, nil
+		}
+		content, err := e.reader.FetchStartFile(ctx, dir, readerFile{f}.segment(rec, newLink(e.p.dir, e.name), true), offsets)
+		if err != nil {
+			e.log.Warn("the next broker startup will need the store for a segment", "segment", path, "err", err)
+		}
+		return content, nil
+	}
+
+	content, err := e.startFiles.BuildLocal(dir, rec, sys.Reader(e.fd), offsets)
+	if err == nil {
+		return content, nil
+	}
+
+	// The fault is either in the segment or in its index.
+	f.mu.RLock()
+	compared := f.transferInfo().compared == f.changes.Load()+1
+	f.mu.RUnlock()
+	if !compared && !errors.Is(err, segment.ErrIndex) {
+		if found, err := e.damage.examine(ctx, e.p, e.s, true); found != intact {
+			return nil, cmp.Or(err, refuse(ReasonChanged))
+		}
+	}
+	e.startFiles.WarnNoIndex(path, err)
+	return nil, refuse(ReasonStartFile)
 }
 
 // writePendingStartFile writes a start file for which the disk had no space before the segment was

@@ -16,7 +16,7 @@ type State uint8
 // backing file is named N.remote, the marker is in N.uploaded, and reads go to the store.
 const (
 	Local       State = iota // in the inode; no object has this data
-	Uploaded                 // in the inode, and in an object: N.uploaded
+	Uploaded                 // in the inode, unless that is damaged, and in an object: N.uploaded
 	Evicting                 // being evicted: N.remote and N.uploaded, the inode not yet truncated
 	Remote                   // in the object only: N.remote
 	Rehydrating              // being rehydrated: N.remote and N.uploaded, the inode being rewritten
@@ -29,6 +29,9 @@ func (s State) String() string { return stateNames[s] }
 
 // remoteNamed reports whether the backing file is named N.remote.
 func (s State) remoteNamed() bool { return s >= Evicting }
+
+// hasLocalCopy reports whether both the inode and an object have the segment.
+func (s State) hasLocalCopy() bool { return s == Uploaded || s == Evicting }
 
 // readRemotely reports whether a READ goes to the store.
 func (s State) readRemotely() bool { return s == Evicting || s == Remote || s == Rehydrating }
@@ -57,8 +60,8 @@ func (t transition) String() string { return fmt.Sprintf("%s to %s by %s", t.fro
 // legalTransitions lists every change that a file's state may undergo. A new File is Local.
 // docs/internals/segment-lifecycle.md draws the same table.
 var legalTransitions = map[transition]bool{
-	{byOperation, Local, Uploaded}:          true, // an upload is committed
-	{byOperation, Uploaded, Local}:          true, // the data or the name changes, or the object is lost
+	{byOperation, Local, Uploaded}:          true, // an upload is committed, or the file replaces an uploaded one
+	{byOperation, Uploaded, Local}:          true, // the upload ends; see fateOf
 	{byOperation, Uploaded, Evicting}:       true, // an eviction has renamed the file
 	{byOperation, Evicting, Uploaded}:       true, // the eviction is undone
 	{byOperation, Evicting, Remote}:         true, // the inode has become the marker
@@ -107,6 +110,10 @@ func (f *File) setState(to State, by stateCause) {
 	t := transition{by, f.state, to}
 	f.state = to
 	f.dropDigest() // in the other states, the data changes without a mutation
+	if t.from.hasLocalCopy() && !to.hasLocalCopy() {
+		f.ensureTransfer().written = false
+		f.table.damage.forget(f)
+	}
 	if !legalTransitions[t] {
 		t.reportIllegal(f.table.log, testing.Testing())
 	}

@@ -49,7 +49,7 @@ type Table struct {
 
 // delegates are the parts of the volume to which the methods of [File] and [Partition] pass their
 // work. They are in the Table because a File has room for only one pointer. The Table's own methods
-// do not use them.
+// use only damage.
 type delegates struct {
 	transfers    *Transfers
 	storeCheck   *StoreCheck
@@ -59,6 +59,7 @@ type delegates struct {
 	manifests    *manifest.Builder
 	cold         *coldread.Policy
 	stamps       *Stamps
+	damage       *Damage
 	moveThrottle moveThrottle
 }
 

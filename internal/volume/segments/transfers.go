@@ -26,6 +26,7 @@ type Transfers struct {
 	markers    *markerSteps
 	storeCheck *StoreCheck
 	repairer   *Repairer
+	damage     *Damage
 	renewer    *Renewer
 	compaction *compactionTracker
 	disk       *disk.Disk

@@ -136,7 +136,7 @@ func (ns *Namespace) unlinkLocked(l *lockedName) error {
 	case f.state == Uploaded && hasMarkerFile:
 		// The tombstone comes first. A crash then leaves a local segment, and not a marker without
 		// a file, which looks like lost data.
-		if err := ns.markers.tombstoneUpload("unlink:tombstone", f); err != nil {
+		if err := ns.markers.endUpload("unlink:tombstone", f, byLastName); err != nil {
 			return err
 		}
 

@@ -261,6 +261,9 @@ func (u *unlinkedFiles) load(mayBeOpen func(handle.Handle) bool, leftovers map[s
 func (u *unlinkedFiles) describe(dir int, name string, leftovers map[string]marker.Marker) unlinkedInode {
 	n := unlinkedInode{state: Rehydrating, link: name}
 	rec, err := marker.Read(u.tombstoneDir, name)
+	if errors.Is(err, unix.ENOENT) { // a replaced segment has no tombstone; see keepsObject
+		rec, err = marker.Read(dir, name)
+	}
 	if err != nil {
 		var ok bool
 		if rec, ok = leftovers[name]; !ok {

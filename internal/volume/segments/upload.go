@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -247,30 +246,4 @@ func formatForUpload(rec marker.Marker, old bool) backing.FormatVersion {
 		return max(backing.RequiredFormat(rec), backing.FlagsFormat)
 	}
 	return backing.RequiredFormat(rec)
-}
-
-// DiscardUpload takes an uploaded segment back to the state Local. It makes the local file durable,
-// and then writes a tombstone for the segment's objects. It does not change a segment in any other
-// state.
-func (tr *Transfers) DiscardUpload(f *File) error {
-	fd, err := f.open(unix.O_RDONLY)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(fd)
-	syncFile := func() error { return sys.PathError("fsync", "", unix.Fsync(fd)) }
-	if err := tr.disk.Point("leave:fsync", syncFile); err != nil {
-		return err
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.state != Uploaded {
-		return nil
-	}
-	// The rename back to N.log may not be durable, because the fsync after it may have failed.
-	syncDir := func() error { return tr.disk.SyncDir(f.transferInfo().markerLink.dir()) }
-	if err := tr.disk.Point("leave:dirsync", syncDir); err != nil {
-		return err
-	}
-	return tr.markers.tombstoneUpload("leave:tombstone", f)
 }

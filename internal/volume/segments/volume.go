@@ -31,6 +31,7 @@ type Volume struct {
 	StoreCheck *StoreCheck // the store requests before an eviction
 	Stamps     *Stamps     // spares evictions a second verification
 	Startups   *Startups   // the rules for a starting broker
+	Damage     *Damage     // the uploaded segments that may differ from their objects
 	Repairer   *Repairer   // replaces damaged uploads
 	Renewer    *Renewer    // renews references after a change of the owner
 	Sweeper    *Sweeper    // finds orphans
@@ -96,7 +97,7 @@ func (v *Volume) Close() error {
 // mutex that is reachable from a Volume, and lists the skipped locks with their reasons.
 func (v *Volume) Ping() {
 	sys.PingLocks(v.Table.mu.RLocker(), &v.Table.watches.mu)
-	sys.PingLocks(&v.StoreCheck.mu, &v.Repairer.mu, &v.Renewer.mu, &v.Scanner.mu, &v.unlinked.mu, &v.Removals.mu)
+	sys.PingLocks(&v.StoreCheck.mu, &v.Repairer.mu, &v.Renewer.mu, &v.Scanner.mu, &v.unlinked.mu, &v.Removals.mu, &v.Damage.mu)
 	v.reader.StartFiles.Ping()
 	v.registry.Ping()
 	v.Owner.Ping()

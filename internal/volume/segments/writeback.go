@@ -42,8 +42,9 @@ const (
 // writeback makes the kernel write back its dirty pages of a file before tierfs relies on the
 // backing file. It has no lock, and its callers hold none.
 type writeback struct {
-	enabled bool                                                     // Options.Writeback
-	fsync   func(ctx context.Context, path string, ino uint64) error // Options.Flush; may be nil
+	enabled bool                                                                 // Options.Writeback
+	fsync   func(ctx context.Context, path string, ino uint64) error             // Options.Flush; may be nil
+	resize  func(ctx context.Context, path string, ino uint64, size int64) error // Options.Resize; may be nil
 	log     *slog.Logger
 
 	clock           logicalClock

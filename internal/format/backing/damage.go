@@ -1,0 +1,66 @@
+package backing
+
+import (
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/sys"
+)
+
+// DamageAttribute names the extended attribute of N.uploaded that has a [Damage]. Versions that do
+// not know the attribute ignore it.
+const DamageAttribute = "trusted.tierfs.damage"
+
+// Damage says why a local segment may differ from the object that its marker names.
+type Damage string
+
+// The values of [DamageAttribute].
+const (
+	NoDamage Damage = ""
+	// Altered means that a program has changed or replaced the segment.
+	Altered Damage = "altered"
+	// Corrupt means that a mount has found the segment corrupt, and has seen no write to it.
+	Corrupt Damage = "corrupt"
+	// KeepLocal means that an operator has given up the object. The next mount deletes it.
+	KeepLocal Damage = "keep-local"
+)
+
+// ReadDamage returns what is recorded about the segment with a visible name. An unreadable attribute
+// counts as missing.
+func ReadDamage(dir int, name string) Damage {
+	fd, err := sys.Open(dir, UploadedName(name), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return NoDamage
+	}
+	defer unix.Close(fd)
+
+	var value [32]byte
+	n, err := unix.Fgetxattr(fd, DamageAttribute, value[:])
+	if err != nil {
+		return NoDamage
+	}
+	return Damage(value[:n])
+}
+
+// WriteDamage durably records a [Damage] for the segment with a visible name. [NoDamage] removes the
+// attribute.
+func WriteDamage(dir int, name string, damage Damage) error {
+	fd, err := sys.Open(dir, UploadedName(name), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+
+	if damage == NoDamage {
+		err = unix.Fremovexattr(fd, DamageAttribute)
+	} else {
+		err = unix.Fsetxattr(fd, DamageAttribute, []byte(damage), 0)
+	}
+	switch err {
+	case nil:
+		return durable.SyncFile(fd)
+	case unix.ENODATA:
+		return nil
+	}
+	return sys.PathError("setxattr", UploadedName(name), err)
+}

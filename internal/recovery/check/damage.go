@@ -1,0 +1,64 @@
+package check
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// damageRemedy is the advice for a local segment that differs from its object.
+const damageRemedy = "the object in the store has the original content, and `tierfs evict` on the mount puts it back, " +
+	"unless the broker has written a newer version; see docs/troubleshoot.md#damaged-segments"
+
+// checkUploaded compares a local segment with its marker, without reading the segment.
+func (l *dirScan) checkUploaded(fd int, name, at string, rec marker.Marker) {
+	var st unix.Stat_t
+	damage := backing.ReadDamage(fd, name)
+	if sys.Stat(fd, name, &st) != nil || damage == backing.KeepLocal {
+		return
+	}
+
+	switch {
+	case st.Size != rec.Size:
+		l.foundf(SizeMismatch, at, damageRemedy, "records that %s has %d bytes, but the file has %d", name, rec.Size, st.Size)
+	case damage != backing.NoDamage:
+		l.found(ChecksumMismatch, path.Join(l.path, name), "has changed since its upload", damageRemedy)
+	}
+}
+
+// KeepLocal gives up the object of a damaged segment, so that the next mount deletes the object and
+// uploads the local file. file is the segment's path below the backing directory root, which must not
+// be mounted.
+func KeepLocal(root int, file string) error {
+	name := path.Base(file)
+	if _, isSegment := backing.SegmentBaseOffset(name); !isSegment || !filepath.IsLocal(file) {
+		return fmt.Errorf("%s is not a segment in the directory; name one as in orders-0/%s", file, backing.SegmentName(0))
+	}
+
+	dir, err := sys.Open(root, path.Dir(path.Clean(file)), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	defer unix.Close(dir)
+
+	var st unix.Stat_t
+	err = sys.Stat(dir, name, &st)
+	if err == nil {
+		err = backing.WriteDamage(dir, name, backing.KeepLocal)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s is not a local segment that has an object; `tierfs check` lists the damaged segments", file)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+package segments
+
+import (
+	"context"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// ReasonWrongSizeLoaded means that a damaged segment cannot be repaired while the broker runs. Kafka
+// reads a segment's size once, serves no more than that, and truncates the file to it at its shutdown.
+const ReasonWrongSizeLoaded layout.Reason = "damaged, and opened since"
+
+// Repair evicts a damaged segment to its object, without a download. Unlike [Transfers.Evict], it
+// ignores the broker's checkpoints and the state of the other segments, because the file is of no use
+// to the broker. Afterwards the kernel has neither the file's pages nor its size.
+//
+// Repair examines the suspect first, and returns false if that is not damaged. It fails with a
+// [*Refused] if the segment must stay local, as does one that is not [Suspect.Corrupt] unless an operator
+// has requested the repair.
+func (tr *Transfers) Repair(ctx context.Context, s Suspect, requested bool) (repaired bool, err error) {
+	found, err := tr.damage.examine(ctx, s.Partition, s.Segment, true)
+	if err != nil || !found.isDamage() {
+		return false, err
+	}
+	err = tr.evict(ctx, &eviction{p: s.Partition, s: s.Segment, requested: requested})
+	return err == nil, err
+}
+
+// EvictOnRequest is [Transfers.Evict] for an operator, who may want to get rid of damage that no
+// examination has seen. It also drops the segment from the mount's page cache.
+func (tr *Transfers) EvictOnRequest(ctx context.Context, p *Partition, s Segment) error {
+	return tr.evict(ctx, &eviction{p: p, s: s, requested: true})
+}
+
+// checkRepairable decides whether the eviction may repair the segment if that is damaged.
+func (e *eviction) checkRepairable() error {
+	e.damaged = nil
+	e.changes = e.s.File.Changes()
+
+	s, suspected := e.damage.describe(e.s.File)
+	switch {
+	case !suspected || !s.Damaged || !s.Examined:
+		return nil
+	case !s.Corrupt && !e.requested:
+		return refuse(ReasonDamaged)
+	case s.WrongSizeLoaded:
+		return refuse(ReasonWrongSizeLoaded)
+	}
+
+	e.damaged = &s
+	return nil
+}
+
+// restoreSize gives a damaged file the size of its object. With the write-back cache the kernel owns
+// the size, and changes it only for a truncation through the mount.
+func (e *eviction) restoreSize(ctx context.Context) error {
+	var st unix.Stat_t
+	if err := unix.Fstat(e.fd, &st); err != nil {
+		return sys.PathError("stat", e.name, err)
+	}
+	size := e.damaged.Record.Size
+	if st.Size == size || !e.writeback.enabled || e.writeback.resize == nil {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	err := e.writeback.resize(ctx, join(e.p.Path(), e.name), st.Ino, size)
+	e.changes = e.s.File.Changes()
+	return err
+}
+
+// dropMountPages removes the pages of a file in the state Evicting from the mount's page cache. The
+// kernel does that when an OPEN does not ask it to keep them, and then also waits for the READs in
+// flight. A notification would have that wait in the daemon, which could not be killed meanwhile.
+func (e *eviction) dropMountPages(ctx context.Context) error {
+	if e.writeback.fsync == nil {
+		return nil
+	}
+
+	var st unix.Stat_t
+	if err := unix.Fstat(e.fd, &st); err != nil {
+		return sys.PathError("stat", e.name, err)
+	}
+
+	stale := &e.s.File.ensureUse().stalePages
+	stale.Store(true)
+	defer stale.Store(false)
+
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	return e.writeback.fsync(ctx, join(e.p.Path(), e.name), st.Ino) // opens the file through the mount
+}
+
+// KeepsPages reports whether an OPEN of the file may keep its pages in the mount's page cache.
+func KeepsPages(f *File) bool {
+	use := f.use.Load()
+	return use == nil || !use.stalePages.Load()
+}
