@@ -56,7 +56,8 @@ func isBrokersVersion(name string) bool {
 }
 
 // replaceKeepingObject renames src over a segment, and passes the segment's marker to it. The marker is
-// in N.uploaded from before the rename, so the scan finds it after a crash; see recoverTwins.
+// in N.uploaded and has its attribute from before the rename, so the scan finds both after a crash;
+// see recoverTwins.
 func (ns *Namespace) replaceKeepingObject(src, dst *lockedName, to nameIn, flags uint32) error {
 	old, f := dst.file, src.file
 	rec := *old.rec
@@ -69,6 +70,8 @@ func (ns *Namespace) replaceKeepingObject(src, dst *lockedName, to nameIn, flags
 	switch old.state {
 	case Uploaded:
 		ns.table.damage.noteWritten(old)
+	case Rehydrating:
+		ns.table.damage.record(old, backing.Altered)
 	case Remote:
 		if err := ns.disk.Step("rename:pass", func() error { return writeSuspectMarker(to.dir.FD, to.name, rec) }); err != nil {
 			return internalError(err)
@@ -95,9 +98,9 @@ func (ns *Namespace) replaceKeepingObject(src, dst *lockedName, to nameIn, flags
 	f.setState(Uploaded, byOperation)
 	f.rec = new(rec)
 	f.changes.Add(1)
-	*f.ensureTransfer() = fileTransfer{markerLink: to.link()}
+	*f.ensureTransfer() = fileTransfer{markerLink: to.link(), written: true}
 	ns.table.renameInTable(f, src.link(), to)
-	ns.table.damage.noteWritten(f)
+	ns.table.damage.Suspect(f)
 	return nil
 }
 
