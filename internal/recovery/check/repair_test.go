@@ -86,9 +86,13 @@ func repairs() map[string]broken {
 		"an index that does not fit": {func(d *deepChecked) {
 			d.write(d.name(0, ".index"), string(d.indexes[0][:8])+"\x00\x00\x00\x01\x00\x00\x00\x01")
 		}, files(0, ".index"), nil},
-		"a lost object":            {func(d *deepChecked) { d.delete(d.key(d.markers[1]) + ".log") }, tombstone, files(1, ".uploaded")},
-		"an object cut short":      {func(d *deepChecked) { d.putBytes(d.key(d.markers[1])+".log", d.logs[1][:9]) }, tombstone, files(1, ".uploaded")},
-		"a segment that has grown": {func(d *deepChecked) { d.write(d.name(1, ".log"), string(d.logs[1])+string(d.logs[2])) }, tombstone, files(1, ".uploaded")},
+		"a lost object":       {func(d *deepChecked) { d.delete(d.key(d.markers[1]) + ".log") }, tombstone, files(1, ".uploaded")},
+		"an object cut short": {func(d *deepChecked) { d.putBytes(d.key(d.markers[1])+".log", d.logs[1][:9]) }, tombstone, files(1, ".uploaded")},
+		"a segment that has grown": {func(d *deepChecked) { // a broker has truncated the log, and rolled it later
+			remove(2, ".log")(d)
+			remove(2, ".index")(d)
+			d.write(d.name(1, ".log"), string(d.logs[1])+string(d.logs[2]))
+		}, tombstone, files(1, ".uploaded")},
 		"a marker of what is deleted": {
 			func(d *deepChecked) {
 				for _, suffix := range []string{".remote", ".index"} {
@@ -138,8 +142,7 @@ func TestRepair(t *testing.T) {
 			d := newRepaired(t)
 			b.damage(d)
 			result, found, repaired, err := d.repair(func(name string) error { steps = append(steps, name); return nil })
-			// whose batches overlap the next segment's
-			if err != nil || (result.Findings > 0 && name != "a segment that has grown") {
+			if err != nil || result.Findings > 0 {
 				t.Fatalf("found %q, repaired %q, %v", found, repaired, err)
 			}
 			if (len(repaired) == 0) != (name == "nothing") || (len(steps) == 0) != (name == "nothing") {
@@ -160,7 +163,7 @@ func TestRepair(t *testing.T) {
 				if !errors.Is(err, errKilled) {
 					t.Fatalf("killed at %s: %v", steps[kill], err)
 				}
-				if result, found, _, err := d.repair(nil); err != nil || (result.Findings > 0 && name != "a segment that has grown") {
+				if result, found, _, err := d.repair(nil); err != nil || result.Findings > 0 {
 					t.Errorf("after a kill at %s: found %q, %v", steps[kill], found, err)
 				}
 				d.wantFiles(b)
@@ -192,6 +195,9 @@ func TestRepairLeavesAlone(t *testing.T) {
 			d.store.Archive(key, true)
 		},
 		"a local segment cut short": func(d *deepChecked) { d.write(d.name(1, ".log"), string(d.logs[1][:100])) },
+		"a local segment that has grown into its successor": func(d *deepChecked) {
+			d.write(d.name(1, ".log"), string(d.logs[1])+string(d.logs[2]))
+		},
 		"a lost segment without its object": func(d *deepChecked) {
 			d.do(os.Remove(filepath.Join(d.path, d.name(1, ".log"))))
 			d.delete(d.key(d.markers[1]) + ".log")

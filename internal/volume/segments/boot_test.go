@@ -32,8 +32,8 @@ func testLock(t *testing.T) {
 	}
 }
 
-// An uploaded segment that was changed while nothing was mounted is not evicted, and
-// counts as local again.
+// An uploaded segment that was changed while nothing was mounted is not evicted, and keeps its
+// object.
 func TestPairFoundAtBootIsCompared(t *testing.T) { bubble(t, testPairFoundAtBootIsCompared) }
 
 func testPairFoundAtBootIsCompared(t *testing.T) {
@@ -47,9 +47,7 @@ func testPairFoundAtBootIsCompared(t *testing.T) {
 	w.do(os.WriteFile(path, changed, 0o644))
 	w.open()
 	w.wantState("t-0", start, Uploaded)
-	w.wantRefused(w.evict("t-0", start), ReasonChanged)
-	w.wantState("t-0", start, Local)
-	w.wantContent(w.dir("t-0"), name(start), changed)
+	w.wantRepairable(changed, w.logs[start])
 }
 
 // A remote segment with an invalid marker is quarantined. Reads fail, its object stays, and
@@ -121,21 +119,28 @@ func testQuarantineOfOtherNames(t *testing.T) {
 
 // A local file that another program created next to a remote one is served. After it is deleted,
 // the marker does not appear as a file of 128 bytes.
-func TestTwins(t *testing.T) { bubble(t, testTwins) }
-
-func testTwins(t *testing.T) {
-	w := newWorld(t, 3)
-	start := w.starts[0]
-	w.remote(start)
-	w.close()
-	w.write("t-0/"+name(start), []byte("made by hand"))
-	w.open()
-	d := w.dir("t-0")
-	w.wantContent(d, name(start), []byte("made by hand"))
-	w.do(w.v.Namespace.Unlink(d, name(start)))
-	if got, err := w.content(d, name(start)); !isNotExist(err) {
-		t.Errorf("after the unlink the name gives %d bytes, %v", len(got), err)
+func TestTwins(t *testing.T) {
+	for what, prepare := range map[string]func(*world){"sealed": remoteOnly, "last": asLast(remoteOnly)} {
+		runInBubble(t, what, func(t *testing.T) {
+			w := newWorld(t, 3)
+			withTwin(prepare)(w)
+			w.open()
+			d := w.dir("t-0")
+			w.wantContent(d, first(w), swapped)
+			w.do(w.v.Namespace.Unlink(d, first(w)))
+			if got, err := w.content(d, first(w)); !isNotExist(err) {
+				t.Errorf("after the unlink the name gives %d bytes, %v", len(got), err)
+			}
+		})
 	}
+}
+
+// withTwin closes the volume, and creates a local file next to the remote first segment.
+func withTwin(prepare func(*world)) func(*world) {
+	return both(prepare, func(w *world) {
+		w.close()
+		w.write("t-0/"+first(w), swapped)
+	})
 }
 
 // A volume opens on a full disk, which is when tierfs is needed most.

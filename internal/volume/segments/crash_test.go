@@ -7,10 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/marker"
 )
 
 // crash is the value with which a Step hook panics to simulate a kill. Nothing after the step runs,
@@ -49,6 +52,13 @@ func withSwap(prepare func(*world)) func(*world) {
 	return both(prepare, func(w *world) { w.write("t-0/swap", swapped) })
 }
 
+// cleaned returns the name under which Kafka's log cleaner prepares a new version of the segment.
+func cleaned(w *world) string { return first(w) + ".swap" }
+
+func withCleaned(prepare func(*world)) func(*world) {
+	return both(prepare, func(w *world) { w.write("t-0/"+cleaned(w), swapped) })
+}
+
 // These functions are the operations.
 func write(w *world) error {
 	return w.mutate(w.dir("t-0"), first(w), Mutation{Kind: Write}, overwrite(20, []byte("changed")))
@@ -70,6 +80,10 @@ func rename(from, to func(*world) string) func(*world) error {
 	return func(w *world) error { d := w.dir("t-0"); return w.v.Namespace.Rename(d, from(w), d, to(w), 0) }
 }
 
+// swapIn replaces the segment as the broker does, which ends its upload.
+func swapIn(w *world) error { return rename(cleaned, first)(w) }
+
+// replace replaces the segment as an editor does, which keeps its object.
 func replace(w *world) error {
 	d := w.dir("t-0")
 	return w.v.Namespace.Rename(d, "swap", d, first(w), 0)
@@ -105,15 +119,15 @@ func operations() []operation {
 		{"upload", local, func(w *world) error { return w.upload("t-0", w.starts[0]) }, whole},
 		{"evict", uploaded, func(w *world) error { return w.evict("t-0", w.starts[0]) }, whole},
 		{"evict open", uploadedAndOpen, func(w *world) error { return w.evict("t-0", w.starts[0]) }, whole},
-		{"write uploaded", uploaded, write, changed},
-		{"write remote", remoteOnly, write, changed},
+		{"write uploaded", asLast(uploaded), write, changed},
+		{"write remote", asLast(remoteOnly), write, changed},
 		{"rehydrate", remoteOnly, rehydrate, whole},
 		{"end tiering", uploaded, endTiering, whole},
 		{"leave", remoteOnly, turnTieringOff, whole},
 		{"withdraw", tieringEnded, decommission, whole},
-		{"truncate uploaded", uploaded, empty(first), emptied},
-		{"truncate remote", remoteOnly, empty(first), emptied},
-		{"truncate filling", remoteOnly, whileRehydrating(empty(first)), emptied},
+		{"truncate uploaded", asLast(uploaded), empty(first), emptied},
+		{"truncate remote", asLast(remoteOnly), empty(first), emptied},
+		{"truncate filling", asLast(remoteOnly), whileRehydrating(empty(first)), emptied},
 		{"truncate deleted", both(remoteOnly, moved), empty(deleted), func(w *world) []outcome {
 			return []outcome{{deleted(w): firstLog(w)}, {deleted(w): {}}}
 		}},
@@ -123,9 +137,9 @@ func operations() []operation {
 		{"rename uploaded", uploaded, rename(first, deleted), renamed},
 		{"rename remote", remoteOnly, rename(first, deleted), renamed},
 		{"rename filling", remoteOnly, whileRehydrating(rename(first, deleted)), renamed},
-		{"rename over uploaded", withSwap(uploaded), replace, replaced},
-		{"rename over remote", withSwap(remoteOnly), replace, replaced},
-		{"rename over filling", withSwap(remoteOnly), whileRehydrating(replace), replaced},
+		{"rename over uploaded", withCleaned(uploaded), swapIn, replaced},
+		{"rename over remote", withCleaned(remoteOnly), swapIn, replaced},
+		{"rename over filling", withCleaned(remoteOnly), whileRehydrating(swapIn), replaced},
 		{"rename remote over local", remoteOnly, rename(first, second), over},
 		{"rename remote over uploaded", both(remoteOnly, func(w *world) { w.do(w.upload("t-0", w.starts[1])) }), rename(first, second), over},
 		{"sweep", both(both(uploaded, claimed), withOrphan), sweepAll, sweptAgain},
@@ -143,42 +157,129 @@ func operations() []operation {
 	}
 }
 
-// mutations returns changes of the data in each state. A changed segment never keeps its old
-// object.
-func mutations() []operation {
+// states are the states in which the first segment has an object.
+var states = []struct {
+	name    string
+	prepare func(*world)
+}{{"uploaded", uploaded}, {"leaving", evicting}, {"remote", remoteOnly}}
+
+// withEpochs gives the first segment leader epochs that are not zero, so that a hole changes them.
+func withEpochs(w *world) {
+	setEpochs(firstLog(w), 7)
+	w.write("t-0/"+first(w), firstLog(w))
+}
+
+// dataChanges returns the changes of the first segment's data in each state. then completes the
+// preparation.
+func dataChanges(then func(*world)) (all []operation) {
 	truncated := or(func(w *world) outcome { return outcome{first(w): firstLog(w)[:100]} })
 	holed := or(func(w *world) outcome { return outcome{first(w): zeroed(firstLog(w), batchEpoch)} })
 	changed := or(func(w *world) outcome { return outcome{first(w): changedLog(w)} })
+	for _, at := range states {
+		prepare := inOrder(withEpochs, at.prepare, then)
+		all = append(all,
+			operation{"write into " + at.name, prepare, write, changed},
+			operation{"cut " + at.name, prepare, mutation(Truncate, 100, truncate(100)), truncated},
+			operation{"punch " + at.name, prepare, mutation(Allocate, 0, punch(batchEpoch, 4)), holed},
+			operation{"zero " + at.name, prepare, mutation(Allocate, 0, zeroRange(batchEpoch, 4)), holed},
+		)
+	}
+	return all
+}
+
+// mutations returns the changes in each state that end an upload. Such a segment never keeps its old
+// object.
+func mutations() []operation {
 	// A recreated file exists as soon as it is created, and is written afterwards.
 	recreated := func(w *world) []outcome {
 		return append(whole(w), outcome{first(w): nil}, outcome{first(w): {}}, outcome{first(w): otherLog(w)})
 	}
-	withOther := func(prepare func(*world)) func(*world) {
-		return both(prepare, func(w *world) { w.write("t-0/other", otherLog(w)) })
+	withOther := func(w *world) { w.write("t-0/other", otherLog(w)) }
+
+	all := dataChanges(removeLater)
+	for _, at := range states {
+		all = append(all, operation{"recreate " + at.name, inOrder(withEpochs, at.prepare, withOther), recreate, recreated})
 	}
-	var all []operation
-	for _, at := range []struct {
-		name    string
-		prepare func(*world)
-	}{{"uploaded", uploaded}, {"leaving", evicting}, {"remote", remoteOnly}} {
-		marked := both(func(w *world) {
-			setEpochs(firstLog(w), 7)
-			w.write("t-0/"+first(w), firstLog(w))
-		}, at.prepare)
-		all = append(all,
-			operation{"write into " + at.name, marked, write, changed},
-			operation{"cut " + at.name, marked, mutation(Truncate, 100, truncate(100)), truncated},
-			operation{"punch " + at.name, marked, mutation(Allocate, 0, punch(batchEpoch, 4)), holed},
-			operation{"zero " + at.name, marked, mutation(Allocate, 0, zeroRange(batchEpoch, 4)), holed},
-			operation{"recreate " + at.name, withOther(marked), recreate, recreated},
-		)
+
+	// Log recovery truncates the segment first, and removes the later ones afterwards.
+	cutInRecovery := func(w *world) {
+		uploaded(w)
+		w.do(mutation(Truncate, int64(secondBatch(w)), truncate(int64(secondBatch(w))))(w))
+		removeLater(w)
 	}
+	cut := func(w *world) []outcome { return []outcome{{first(w): firstLog(w)[:secondBatch(w)]}} }
 	moved := or(func(w *world) outcome { return outcome{first(w): nil, deleted(w): firstLog(w)} })
 	return append(all,
+		operation{"examine superseded", cutInRecovery, examineFirst, cut},
 		operation{"unlink leaving", evicting, unlink, or(func(w *world) outcome { return outcome{first(w): nil} })},
 		operation{"rename leaving", evicting, rename(first, deleted), moved},
 		operation{"retire", withOldObjectPending, (*world).collectDue, whole},
 	)
+}
+
+// accidents returns the changes of a sealed segment, and the steps that follow them. The segment
+// keeps its object throughout.
+func accidents() []operation {
+	changed := or(func(w *world) outcome { return outcome{first(w): changedLog(w)} })
+	emptied := or(func(w *world) outcome { return outcome{first(w): {}} })
+	replaced := or(func(w *world) outcome { return outcome{first(w): swapped} })
+	stillChanged := func(w *world) []outcome { return []outcome{{first(w): changedLog(w)}} }
+	stillReplaced := func(w *world) []outcome { return []outcome{{first(w): swapped}} }
+	after := func(prepare func(*world), run func(*world) error) func(*world) {
+		return both(prepare, func(w *world) { w.do(run(w)) })
+	}
+
+	all := dataChanges(local)
+	for _, at := range states {
+		all = append(all,
+			operation{"truncate " + at.name, at.prepare, empty(first), emptied},
+			operation{"rename over " + at.name, withSwap(at.prepare), replace, replaced},
+		)
+	}
+	return append(all,
+		operation{"truncate filling", remoteOnly, whileRehydrating(empty(first)), emptied},
+		operation{"rename over filling", withSwap(remoteOnly), whileRehydrating(replace), replaced},
+		operation{"rename over damaged", withSwap(overwritten), replace, func(w *world) []outcome { return append(stillChanged(w), stillReplaced(w)...) }},
+		operation{"examine corrupt", corruptedUnmounted, examineFirst, stillChanged},
+		operation{"examine intact", after(uploaded, rewriteUnchanged), examineFirst, whole},
+		operation{"repair overwritten", overwritten, repairFirst, changed},
+		operation{"repair truncated", after(remoteOnly, empty(first)), repairFirst, emptied},
+		operation{"repair replaced", after(withSwap(remoteOnly), replace), repairFirst, replaced},
+	)
+}
+
+// corruptedUnmounted leaves the first segment as a suspect to which the mount has seen no write.
+func corruptedUnmounted(w *world) {
+	uploaded(w)
+	w.close()
+	uploadedAt, err := os.Stat(firstMarkerPath(w))
+	w.do(err)
+
+	w.write("t-0/"+first(w), changedLog(w))
+	w.do(os.Chtimes(firstPath(w), time.Time{}, uploadedAt.ModTime().Add(time.Second)))
+	w.open()
+}
+
+func rewriteUnchanged(w *world) error { return mutation(Write, 0, overwrite(0, firstLog(w)))(w) }
+
+// crashKeepingObject is crashEverywhere for an accident. Afterwards the segment must have the same
+// marker as before, and must be repairable if it differs from its object.
+func crashKeepingObject(t *testing.T, op operation, newWorld func(*testing.T) *world) {
+	var before marker.Marker
+	op.prepare = both(op.prepare, func(w *world) { before = w.segment("t-0", w.starts[0]).Record })
+
+	crashEverywhere(t, op, newWorld, func(w *world) {
+		now, err := w.content(w.dir("t-0"), first(w))
+		w.do(err)
+		if !bytes.Equal(now, firstLog(w)) {
+			w.do(repairFirst(w))
+		}
+
+		w.wantObjectKept(firstLog(w), firstLog(w))
+		if rec := w.segment("t-0", w.starts[0]).Record; rec != before {
+			w.t.Errorf("the marker is %+v, and was %+v", rec, before)
+		}
+	})
 }
 
 // whileRehydrating runs an operation after a rehydration of the segment has written all data, but
@@ -198,14 +299,15 @@ func whileRehydrating(run func(w *world) error) func(w *world) error {
 }
 
 // crashEverywhere runs an operation once to completion, and once with a crash at each of its steps.
-func crashEverywhere(t *testing.T, op operation, newWorld func(*testing.T) *world) {
+// It passes each recovered volume to the checks in more.
+func crashEverywhere(t *testing.T, op operation, newWorld func(*testing.T) *world, more ...func(*world)) {
 	var steps []string
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		op.prepare(w)
 		w.step = func(s string) { steps = append(steps, s) }
 		w.do(op.run(w))
-		check(t, w, op)
+		check(t, w, op, more...)
 	})
 	if len(steps) == 0 {
 		t.Fatal("no steps")
@@ -215,7 +317,7 @@ func crashEverywhere(t *testing.T, op operation, newWorld func(*testing.T) *worl
 			w := newWorld(t)
 			op.prepare(w)
 			w.crashAt(i, func() { _ = op.run(w) })
-			check(t, w, op)
+			check(t, w, op, more...)
 		})
 	}
 }
@@ -265,7 +367,7 @@ func runToCrash(run func()) (crashed bool) {
 }
 
 // check reopens the volume as after a kill, and checks all invariants.
-func check(t *testing.T, w *world, op operation) {
+func check(t *testing.T, w *world, op operation, more ...func(*world)) {
 	t.Helper()
 	w.step = nil
 	w.close()
@@ -309,11 +411,15 @@ func check(t *testing.T, w *world, op operation) {
 	}
 	// The volume still works, and local segments can be uploaded and evicted.
 	for _, s := range w.partition("t-0").Segments() {
+		if slices.Contains(backingNames, cleaned(w)) { // the broker must complete its swap first
+			break
+		}
 		if b, err := w.content(d, s.Name()); s.State == Local && !s.Active && err == nil && bytes.Equal(b, w.logs[s.Start]) {
 			w.do(w.upload("t-0", s.Start))
 		}
 	}
 	wantOneOf(t, w, d, op.after(w))
+	inOrder(more...)(w)
 }
 
 func wantOneOf(t *testing.T, w *world, d Dir, outcomes []outcome) {

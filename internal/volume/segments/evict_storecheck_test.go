@@ -51,7 +51,7 @@ func testEvictionChecksTheStoreFirst(t *testing.T) {
 	}
 	w.store.SetHook(nil)
 	w.v.StoreCheck.EndBackoff()
-	w.wantRefused(w.evict("t-0", 0), ReasonChanged)
+	w.wantRefused(w.evict("t-0", 0), ReasonDamaged)
 	w.wantContent(w.dir("t-0"), name(0), differs)
 	if err := w.v.StoreCheck.Err(); err != nil {
 		t.Errorf("the store has responded: %v", err)
@@ -65,9 +65,17 @@ func testFoundPairIsReadOnce(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(w.upload("t-0", 0))
 	w.reopen()
-	f := w.segment("t-0", 0).File
-	f.rec.LogHash[0]++ // another comparison would now fail
-	f.ensureTransfer().compared = f.changes.Load() + 1
+
+	w.step = func(s string) {
+		if s == "evict:leave" { // after the comparison
+			w.do(w.link(first(w), "backup"))
+		}
+	}
+	w.wantRefused(w.evict("t-0", 0), ReasonLinked)
+	w.step = nil
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), "backup"))
+
+	w.segment("t-0", 0).File.rec.LogHash[0]++ // another comparison would now fail
 	w.do(w.evict("t-0", 0))
 }
 

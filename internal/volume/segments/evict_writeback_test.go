@@ -69,11 +69,11 @@ func testWriteJustBeforeEviction(t *testing.T) {
 	o.f.Syncing().Done(true)
 	w.do(w.upload("t-0", w.starts[0]))
 	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonChanged)
-	w.wantState("t-0", w.starts[0], Local)
+	w.wantState("t-0", w.starts[0], Uploaded)
 	if w.store.Count("get") != 0 || !slices.Equal(notified, []handle.Handle{o.h}) {
 		t.Errorf("%d GETs, told of %d files", w.store.Count("get"), len(notified))
 	}
-	w.wantContent(w.dir("t-0"), first(w), changedLog(w))
+	w.wantObjectKept(changedLog(w), firstLog(w))
 }
 
 // An eviction that cannot flush the dirty pages is undone, and is not retried immediately.
@@ -139,5 +139,5 @@ func testWriteBeforeKilledEviction(t *testing.T) {
 	if n := w.store.Count("get") - gets; n != 0 {
 		t.Errorf("%d GETs", n)
 	}
-	w.wantContent(w.dir("t-0"), first(w), changedLog(w))
+	w.wantObjectKept(changedLog(w), firstLog(w))
 }

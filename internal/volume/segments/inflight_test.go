@@ -110,10 +110,11 @@ func testTombstoneThatIsThereAlready(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	d := w.dir("t-0")
-	w.do(w.upload("t-0", start))
+	asLast(uploaded)(w)
 	rec := w.segment("t-0", start).Record
 	w.do(os.Rename(filepath.Join(w.path, "t-0", backing.UploadedName(name(start))), filepath.Join(w.path, ".tierfs/tombstones", backing.UploadFile(rec))))
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, w.logs[start][:4])))
+	w.wantState("t-0", start, Local)
 	w.do(w.v.Namespace.Unlink(d, name(start)))
 }
 
@@ -222,9 +223,12 @@ func testTruncationEndsARehydration(t *testing.T) {
 	if _, err := fill.Write([]byte("late")); err != errSuperseded {
 		t.Errorf("a write-back: %v", err)
 	}
-	w.wantState("t-0", start, Local)
-	w.wantContent(d, name(start), nil)
+	w.wantState("t-0", start, Uploaded)
 	w.store.SetHook(nil)
+	w.wantObjectKept(nil, w.logs[start])
+
+	w.do(w.v.Namespace.Unlink(d, name(start)))
+	indexGone(w)
 	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Errorf("objects leak: %v", got)
@@ -291,7 +295,7 @@ func TestErrorsOfHiddenFiles(t *testing.T) {
 	} {
 		runInBubble(t, what, func(t *testing.T) {
 			w := newWorld(t, 2)
-			w.do(w.upload("t-0", 0))
+			asLast(uploaded)(w) // each operation then needs a tombstone
 			w.do(os.Remove(filepath.Join(w.path, "t-0", backing.UploadedName(name(0)))))
 			if err := do(w, w.dir("t-0")); !errors.Is(err, unix.EIO) || isNotExist(err) {
 				t.Errorf("got %v, want EIO", err)

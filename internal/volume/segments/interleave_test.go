@@ -52,7 +52,7 @@ func garbageCollector(prepare func(w *world)) actor {
 // withOldObjectPending sets up a remote segment whose previous object is pending deletion.
 func withOldObjectPending(w *world) {
 	uploaded(w)
-	w.do(w.mutate(w.dir("t-0"), first(w), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[0]][:4])))
+	w.do(discardUpload(w))
 	w.remote(w.starts[0])
 	claimed(w)
 }

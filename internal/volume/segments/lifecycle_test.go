@@ -3,7 +3,6 @@
 package segments
 
 import (
-	"bytes"
 	"os"
 	"path/filepath"
 	"slices"
@@ -77,21 +76,23 @@ func TestEvictionBounds(t *testing.T) {
 	}
 }
 
-// A write into an uploaded segment gives its object a tombstone, and the next upload uses
-// a new key.
+// A write into an uploaded segment at the end of its log gives its object a tombstone, and the next
+// upload uses a new key.
 func TestWriteForgetsTheObject(t *testing.T) { bubble(t, testWriteForgetsTheObject) }
 
 func testWriteForgetsTheObject(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	start := w.starts[0]
-	w.do(w.upload("t-0", start))
+	asLast(uploaded)(w)
 	old := w.logObjects()
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, []byte("X"))))
 	w.wantState("t-0", start, Local)
 	if got := len(w.v.Deletions.Pending()); got != 1 {
 		t.Fatalf("%d tombstones, want 1", got)
 	}
+
+	w.do(w.create("t-0", second(w))) // the broker rolls the log
 	w.wantRefused(w.evict("t-0", start), ReasonNotYet)
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, w.logs[start][:1])))
 	w.do(w.upload("t-0", start))
@@ -102,6 +103,21 @@ func testWriteForgetsTheObject(t *testing.T) {
 	if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
 		t.Fatalf("objects %v, want %v", got, want)
 	}
+}
+
+// A sealed segment that was written is not uploaded again, also after a restart.
+func TestWriteIntoSealedKeepsTheObject(t *testing.T) { bubble(t, testWriteIntoSealedKeepsTheObject) }
+
+func testWriteIntoSealedKeepsTheObject(t *testing.T) {
+	w := newWorld(t, 3)
+	overwritten(w)
+	for range 2 {
+		w.wantNoTombstone()
+		w.wantRefused(uploadFirst(w), ReasonUploaded)
+		w.wantObjectKept(changedLog(w), firstLog(w))
+		w.reopen()
+	}
+	w.wantRepairable(changedLog(w), firstLog(w))
 }
 
 // Commit refuses a segment that was written during its upload, and turns the intent into
@@ -123,48 +139,43 @@ func testChangeDuringUpload(t *testing.T) {
 	}
 }
 
-// A write into a remote segment rehydrates it, and its object is deleted.
-func TestWriteIntoRemote(t *testing.T) { bubble(t, testWriteIntoRemote) }
-
-func testWriteIntoRemote(t *testing.T) {
-	w := newWorld(t, 3)
-	d := w.dir("t-0")
-	start := w.starts[0]
-	w.remote(start)
-	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(10, []byte("YZ"))))
-	want := bytes.Clone(w.logs[start])
-	copy(want[10:], "YZ")
-	w.wantState("t-0", start, Local)
-	w.wantContent(d, name(start), want)
-	w.collectAll()
-	if got := w.logObjects(); len(got) != 0 {
-		t.Fatalf("objects %v, want none", got)
-	}
-	w.reopen()
-	w.wantContent(w.dir("t-0"), name(start), want)
-}
-
-// Truncating a remote segment makes it local and gives up its object; to size 0 it needs
-// no GET.
-func TestTruncateRemote(t *testing.T) { bubble(t, testTruncateRemote) }
-
-func testTruncateRemote(t *testing.T) {
-	for _, size := range []int64{0, 100} {
-		w := newWorld(t, 3)
-		d := w.dir("t-0")
-		start := w.starts[0]
-		w.remote(start)
-		gets := w.store.Count("get")
-		w.do(w.mutate(d, name(start), Mutation{Kind: Truncate, Size: size}, truncate(size)))
-		w.wantContent(d, name(start), w.logs[start][:size])
-		w.wantState("t-0", start, Local)
-		if size == 0 && w.store.Count("get") != gets {
-			t.Error("a truncation to 0 sent a request to the store")
+// A change of a remote segment makes it local, and only a truncation to 0 needs no GET. The last
+// segment of a log gives up its object, and a sealed one keeps it.
+func TestChangeOfRemote(t *testing.T) {
+	for what, c := range map[string]struct {
+		run  func(*world) error
+		want func(*world) []byte
+	}{
+		"write":         {write, changedLog},
+		"truncate":      {mutation(Truncate, 100, truncate(100)), func(w *world) []byte { return firstLog(w)[:100] }},
+		"truncate to 0": {empty(first), func(*world) []byte { return nil }},
+	} {
+		changed := func(t *testing.T, prepare func(*world)) *world {
+			w := newWorld(t, 3)
+			prepare(w)
+			gets := w.store.Count("get")
+			w.do(c.run(w))
+			if len(c.want(w)) == 0 && w.store.Count("get") != gets {
+				t.Error("a truncation to 0 sent a request to the store")
+			}
+			w.wantContent(w.dir("t-0"), first(w), c.want(w))
+			return w
 		}
-		w.collectAll()
-		if got := w.logObjects(); len(got) != 0 {
-			t.Errorf("objects %v, want none", got)
-		}
+
+		runInBubble(t, what+"/last", func(t *testing.T) {
+			w := changed(t, asLast(remoteOnly))
+			w.wantState("t-0", w.starts[0], Local)
+			w.collectAll()
+			if got := w.logObjects(); len(got) != 0 {
+				t.Errorf("objects %v, want none", got)
+			}
+			w.reopen()
+			w.wantContent(w.dir("t-0"), first(w), c.want(w))
+		})
+		runInBubble(t, what+"/sealed", func(t *testing.T) {
+			w := changed(t, remoteOnly)
+			w.wantRepairable(c.want(w), firstLog(w))
+		})
 	}
 }
 

@@ -113,9 +113,7 @@ func testFloor(t *testing.T) {
 			t.Errorf("segment %d: %q, want %q", i, got, want)
 		}
 	}
-	change := func(i int) {
-		w.do(w.mutate(d, name(w.starts[i]), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[i]][:4])))
-	}
+	discard := func(i int) { w.do(w.v.Transfers.DiscardUpload(w.segment("t-0", w.starts[i]).File)) }
 	for i := range 5 {
 		if i != 2 {
 			w.do(w.upload("t-0", w.starts[i]))
@@ -129,7 +127,10 @@ func testFloor(t *testing.T) {
 	if p.segments.prefixes[uploadedPrefix] != 4 {
 		t.Errorf("the floor is at %d", p.segments.prefixes[uploadedPrefix])
 	}
-	change(1)
+	w.do(w.mutate(d, name(w.starts[1]), Mutation{Kind: Write}, overwrite(20, []byte("changed"))))
+	want(4, "") // a damaged segment does not hold the later ones back
+	w.do(w.mutate(d, name(w.starts[1]), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[1]])))
+	discard(1)
 	want(0, "")
 	want(1, ReasonNotYet)
 	want(4, ReasonFloor)
@@ -145,12 +146,12 @@ func testFloor(t *testing.T) {
 	want(4, "")
 
 	w.step = func(s string) { // the segment becomes local during a scan
-		if s == "mutate:tombstone" {
+		if s == "leave:tombstone" {
 			want(4, "")
 		}
 	}
 	version := p.segments.version
-	change(3)
+	discard(3)
 	w.step = nil
 	p.extendPrefix(uploadedPrefix, 5, version) // the result of a scan that began before the change
 	want(4, ReasonFloor)
@@ -195,7 +196,9 @@ func testMarks(t *testing.T) {
 	w.do(w.evict("t-0", w.starts[1]))
 	want("and gone again", 4, 3)
 	w.do(w.mutate(d, name(w.starts[2]), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[2]][:4])))
-	want("one is written", 2, 2)
+	want("one is written", 4, 2)
+	w.do(w.v.Transfers.DiscardUpload(p.Segments()[2].File))
+	want("and loses its object", 2, 2)
 	w.do(w.upload("t-0", w.starts[2]))
 	want("and uploaded again", 4, 2)
 }

@@ -165,9 +165,11 @@ func TestNothingIsDeletedBeforeAllIsRead(t *testing.T) {
 
 func testNothingIsDeletedBeforeAllIsRead(t *testing.T) {
 	w := newWorld(t, 3)
-	w.write("t-0/swap", swapped)
-	w.remote(w.starts[0])
-	w.crashIn("rename:name", func() { _ = replace(w) }) // the tombstone exists, but nothing was replaced
+	withCleaned(remoteOnly)(w)
+	w.crashIn("rename:name", func() { _ = swapIn(w) })
+	if len(w.listBacking(".tierfs/tombstones")) != 1 { // although nothing was replaced
+		t.Fatal("there is no tombstone")
+	}
 	resumeScan := w.pauseScan()
 	w.do(w.v.Owner.Check(t.Context()))
 	w.collectAll()

@@ -21,7 +21,7 @@ func TestCrashShared(t *testing.T) {
 		{"unlink remote", remoteOnly, unlink, gone},
 		{"renew", remoteOnly, renew, whole},
 		{"withdraw", tieringEnded, decommission, whole},
-		{"retire", func(w *world) { uploaded(w); w.do(write(w)) }, (*world).collectDue, changed},
+		{"retire", truncatedByBroker, (*world).collectDue, changed},
 	} {
 		t.Run(op.name, func(t *testing.T) {
 			crashEverywhere(t, op, func(t *testing.T) *world {

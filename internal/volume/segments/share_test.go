@@ -165,7 +165,7 @@ func testReferencedAgain(t *testing.T) {
 	w := replicas(t, 1, 2)[0]
 	w.do(w.upload("t-0", 0))
 	first, _ := w.segment("t-0", 0).File.Record()
-	w.do(w.mutate(w.dir("t-0"), name(0), Mutation{Kind: Write}, overwrite(0, w.logs[0][:1])))
+	w.do(discardUpload(w))
 	w.do(w.upload("t-0", 0))
 	second, _ := w.segment("t-0", 0).File.Record()
 	if first.UploadID != second.UploadID || first.Hold == second.Hold {

@@ -129,13 +129,12 @@ func (w *world) wantEvicted(wantCompared bool) {
 	w.wantContent(w.dir("t-0"), first(w), firstLog(w))
 }
 
-// wantChangeCaught checks that the changed segment is uploaded again before it is evicted.
+// wantChangeCaught checks that the segment is not evicted after changeBehindMount, until its repair.
 func (w *world) wantChangeCaught() {
 	w.t.Helper()
-	w.wantRefused(evictFirst(w), ReasonChanged)
-	w.wantState("t-0", w.starts[0], Local)
-	w.remote(w.starts[0])
-	w.wantContent(w.dir("t-0"), first(w), firstLog(w))
+	original := slices.Clone(firstLog(w))
+	original[15]--
+	w.wantRepairable(firstLog(w), original)
 }
 
 // runAfterUpload runs each history on a volume with an uploaded segment, and then check.

@@ -13,7 +13,7 @@ const traceDir = "testdata/traces"
 
 // notTraced are the durable steps that no traced operation reaches.
 var notTraced = []string{
-	"evict:tombstone", "exchange:name", "exchange:tombstone", "keep:registry", "keep:tombstone", "rename:dir",
+	"exchange:name", "exchange:tombstone", "keep:registry", "keep:tombstone", "rename:dir",
 	"retire:registry", "rmdir:hidden", "root:attr", "unlink:record", "upload:tombstone",
 	"plant:copy", "plant:copy-intent", // TestCrash of package attachdir crashes there
 

@@ -4,6 +4,7 @@ package segments
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -29,17 +31,55 @@ func (s *stress) change(r *rand.Rand) error {
 	if m.name == "" {
 		return s.count("change", s.create(m))
 	}
-	changes := []func(*model) error{
-		s.rewrite, s.overwrite, s.patch, s.truncateHalf, s.clear, s.punch, s.zero, s.grow,
-		s.rename, s.replace, s.link, s.linkAndWrite, s.touch, s.unlink, s.recreate,
+	accidents := []func(*model) error{
+		s.rewrite, s.overwrite, s.patch, s.truncateHalf, s.clear, s.punch, s.zero, s.grow, s.replace, s.linkAndWrite, s.touch,
 	}
-	if err := changes[r.IntN(len(changes))](m); err != nil {
+	others := []func(*model) error{s.rename, s.link, s.unlink, s.recreate, s.swapIn, s.discard}
+
+	var err error
+	if i := r.IntN(len(accidents) + len(others)); i < len(accidents) {
+		err = s.keepingObject(m, accidents[i])
+	} else {
+		err = others[i-len(accidents)](m)
+	}
+	if err != nil {
 		return fmt.Errorf("%s: %w", name(m.start), err)
 	}
 	if err := s.matchesModel(m); err != nil {
 		return fmt.Errorf("behind a change: %w", err)
 	}
 	return s.count("change", nil)
+}
+
+// keepingObject applies a change after which a segment must have the same marker, if its object is
+// complete. A file that is better than its object may supersede that.
+func (s *stress) keepingObject(m *model, change func(*model) error) error {
+	before, hasMarker, _, err := s.markerOf(m)
+	if err = cmp.Or(err, change(m)); err != nil {
+		return err
+	}
+
+	isVerified := before.Flags&marker.FlagBlockChecksums == 0
+	isComplete := isVerified && before.End+1 == m.start+s.w.starts[1]
+	if !hasMarker || !isComplete || m.name != name(m.start) {
+		return nil
+	}
+
+	after, _, _, err := s.markerOf(m)
+	if err == nil && after != before {
+		return errors.New("a change has ended the upload of a sealed segment")
+	}
+	return err
+}
+
+// discard ends the segment's upload as if its object were lost.
+func (s *stress) discard(m *model) error {
+	e, err := s.w.v.Namespace.Lookup(s.d, m.name)
+	if err != nil {
+		return err
+	}
+	defer e.File.Release()
+	return s.w.v.Transfers.DiscardUpload(e.File)
 }
 
 // fresh returns the content of a valid segment that no earlier round has used.
@@ -150,9 +190,12 @@ func (s *stress) rename(m *model) error {
 	return err
 }
 
-// replace renames another file over the segment, as the end of a compaction does.
-func (s *stress) replace(m *model) error {
-	b, from := s.fresh(m), fmt.Sprint("new-", m.start)
+// replace renames another file over the segment as an editor does, and swapIn as Iggy does.
+func (s *stress) replace(m *model) error { return s.renameOver(m, fmt.Sprint("new-", m.start)) }
+func (s *stress) swapIn(m *model) error  { return s.renameOver(m, name(m.start)+".staging") }
+
+func (s *stress) renameOver(m *model, from string) error {
+	b := s.fresh(m)
 	if err := os.WriteFile(filepath.Join(s.w.path, "t-0", from), b, 0o644); err != nil {
 		return err
 	}

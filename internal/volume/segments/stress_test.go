@@ -20,16 +20,17 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
 
 const stressFiles = 4 // segments that change, in addition to the active one
 
 // TestStress runs many concurrent workers on a few segments. There are readers, uploads, evictions,
-// rehydrations, garbage collections and listings. A broker writes, truncates, punches, renames,
-// links, unlinks and recreates the files, and keeps descriptors open throughout. The files are
-// compared with a model of each segment and inode, and the objects with the data that they should
-// have.
+// rehydrations, examinations, repairs, garbage collections and listings. A program writes, truncates,
+// punches, renames, links, unlinks and recreates the files, and keeps descriptors open throughout.
+// The files are compared with a model of each segment and inode, and the objects with the data that
+// they should have.
 func TestStress(t *testing.T) {
 	s, seed := newStress(t), seedtest.Seed(t)
 	length := 2 * time.Second
@@ -43,7 +44,8 @@ func TestStress(t *testing.T) {
 	}
 	var all sync.WaitGroup
 	for i, hand := range []func(*rand.Rand) error{
-		s.change, s.change, s.read, s.read, s.useOpenFile, s.upload, s.upload, s.evict, s.rehydrate, s.collectGarbage, s.list,
+		s.change, s.change, s.read, s.read, s.useOpenFile, s.upload, s.upload, s.evict, s.rehydrate, s.examine, s.repair,
+		s.collectGarbage, s.list,
 	} {
 		all.Go(func() {
 			random := rand.New(rand.NewPCG(seed, uint64(i)))
@@ -71,7 +73,7 @@ func TestStress(t *testing.T) {
 
 // rare returns an operation that has not run often enough for the test to be meaningful, or "".
 func (s *stress) rare() string {
-	for _, key := range []string{"change", "upload", "evict", "rehydrate", "collect", "read of a handle"} {
+	for _, key := range []string{"change", "upload", "evict", "rehydrate", "examine", "repair", "collect", "read of a handle"} {
 		if n, ok := s.done.Load(key); !ok || n.(*atomic.Int64).Load() < 5 {
 			return key
 		}
@@ -178,6 +180,38 @@ func (s *stress) rehydrate(r *rand.Rand) error {
 	return s.count("rehydrate", s.gone(seg.File, s.w.v.Transfers.Rehydrate(context.Background(), seg.File)))
 }
 
+// examine runs without the model's lock, because an examination changes no content.
+func (s *stress) examine(r *rand.Rand) error {
+	time.Sleep(time.Millisecond)
+	suspect, ok := s.w.suspectAt(s.pick(r).start)
+	if !ok || suspect.Examined {
+		return nil
+	}
+	return s.count("examine", s.gone(suspect.File, s.w.v.Damage.Examine(context.Background(), suspect)))
+}
+
+// repair gives a damaged segment the content of its object, as an operator's eviction does.
+func (s *stress) repair(r *rand.Rand) error {
+	time.Sleep(time.Duration(r.IntN(20)) * time.Millisecond)
+	m := s.pick(r)
+	m.Lock()
+	defer m.Unlock()
+	suspect, ok := s.w.suspectAt(m.start)
+	if !ok {
+		return nil
+	}
+
+	original, _ := s.object(suspect.Record)
+	repaired, err := s.w.v.Transfers.Repair(context.Background(), suspect, true)
+	if !repaired && err == nil {
+		return nil
+	}
+	if repaired {
+		m.bytes = original
+	}
+	return errors.Join(s.count("repair", err), s.matchesModel(m))
+}
+
 // gone ignores an error if the file was unlinked in the meantime.
 func (s *stress) gone(f *File, err error) error {
 	fd, oerr := f.open(unix.O_PATH)
@@ -243,25 +277,52 @@ func (s *stress) matchesModel(m *model) error {
 	return s.stored(m)
 }
 
-// stored compares the object of a file's marker with the model.
+// stored compares the object of a file's marker with the model. Only a suspect may differ from its
+// object, which must then still have the bytes that were uploaded.
 func (s *stress) stored(m *model) error {
-	e, err := s.w.v.Namespace.Lookup(s.d, m.name)
-	if err != nil {
+	rec, hasMarker, suspected, err := s.markerOf(m)
+	if !hasMarker {
 		return err
 	}
-	defer e.File.Release()
-	rec, ok := e.File.Record()
-	if !ok {
+
+	b, err := s.object(rec)
+	if now, _, _, _ := s.markerOf(m); now != rec { // an examination has ended the upload
 		return nil
 	}
-	key, err := s.w.v.registry.Key(rec, storefmt.LogSuffix)
-	if err != nil {
+	switch {
+	case err != nil:
 		return err
-	}
-	if b, _ := s.w.store.Bytes(key); !bytes.Equal(b, m.bytes) {
+	case suspected && int64(len(b)) != rec.Size:
+		return fmt.Errorf("%s: its object has %d bytes, and its marker says %d", m.name, len(b), rec.Size)
+	case !suspected && !bytes.Equal(b, m.bytes):
 		return fmt.Errorf("%s: its object has %d bytes that are not the %d of the model", m.name, len(b), len(m.bytes))
 	}
 	return nil
+}
+
+// markerOf returns a file's marker, and whether the file is a suspect at the same instant.
+func (s *stress) markerOf(m *model) (rec marker.Marker, hasMarker, suspected bool, err error) {
+	e, err := s.w.v.Namespace.Lookup(s.d, m.name)
+	if err != nil {
+		return rec, false, false, err
+	}
+	defer e.File.Release()
+
+	e.File.mu.RLock()
+	defer e.File.mu.RUnlock()
+	return *e.File.rec, e.File.hasMarker(), s.w.v.Damage.isSuspect(e.File), nil
+}
+
+func (s *stress) object(rec marker.Marker) ([]byte, error) {
+	key, err := s.w.v.registry.Key(rec, storefmt.LogSuffix)
+	if err != nil {
+		return nil, err
+	}
+	b, ok := s.w.store.Bytes(key)
+	if !ok {
+		return nil, fmt.Errorf("object %s is missing", key)
+	}
+	return b, nil
 }
 
 // checkModels compares everything with the models, after all workers have ended.

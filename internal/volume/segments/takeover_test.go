@@ -119,6 +119,7 @@ type replayCase struct {
 	replay        func(w *world) error // the replay; nil to use run
 	want          func(w *world) outcome
 	viaOpenHandle func(w *world) []byte // the descriptor's content afterwards; nil if unchanged
+	keepsObject   bool                  // the operation damages a sealed segment that has an object
 }
 
 func replayCases() []replayCase {
@@ -141,7 +142,8 @@ func replayCases() []replayCase {
 		{"local", local, nil}, {"uploaded", uploaded, nil}, {"leaving", evicting, nil}, {"remote", remoteOnly, nil}, {"filling", remoteOnly, whileRehydrating},
 	} {
 		add := func(name string, prepare func(*world), run func(*world) error, want func(*world) outcome, viaOpenHandle func(*world) []byte) {
-			op := replayCase{operation{name: name + " " + at.name, prepare: prepare, run: run}, nil, want, viaOpenHandle}
+			keepsObject := at.name != "local" && slices.Contains([]string{"replace", "empty", "cut", "write"}, name)
+			op := replayCase{operation{name: name + " " + at.name, prepare: prepare, run: run}, nil, want, viaOpenHandle, keepsObject}
 			if at.around != nil {
 				op.run, op.replay = at.around(run), run
 			}
@@ -150,21 +152,25 @@ func replayCases() []replayCase {
 		add("unlink", at.prepare, unlink, gone, nil)
 		add("rename", at.prepare, rename(first, deleted), renamed, nil)
 		add("replace", withSwap(at.prepare), replace, replaced, nil)
+		add("swap in", withCleaned(at.prepare), swapIn, replaced, nil)
 		add("empty", at.prepare, empty(first), emptied, nothing)
+		add("empty last", asLast(at.prepare), empty(first), emptied, nothing)
 		if at.around == nil { // they would wait for the rehydration in which they run
 			add("cut", at.prepare, cutIt, truncated, cutLog)
+			add("cut last", asLast(at.prepare), cutIt, truncated, cutLog)
 			add("write", at.prepare, write, changed, changedLog)
+			add("write last", asLast(at.prepare), write, changed, changedLog)
 		}
 	}
 	return append(all,
 		replayCase{operation{name: "evict", prepare: uploaded, run: func(w *world) error { return w.evict("t-0", w.starts[0]) }},
-			func(*world) error { return nil }, func(w *world) outcome { return outcome{first(w): firstLog(w)} }, nil},
+			func(*world) error { return nil }, func(w *world) outcome { return outcome{first(w): firstLog(w)} }, nil, false},
 		replayCase{operation{name: "upload", prepare: local, run: func(w *world) error { return w.upload("t-0", w.starts[0]) }},
-			func(*world) error { return nil }, func(w *world) outcome { return outcome{first(w): firstLog(w)} }, nil},
+			func(*world) error { return nil }, func(w *world) outcome { return outcome{first(w): firstLog(w)} }, nil, false},
 		replayCase{operation{name: "rename remote over local", prepare: remoteOnly, run: rename(first, second)}, nil,
-			func(w *world) outcome { return outcome{first(w): nil, second(w): firstLog(w)} }, nil},
+			func(w *world) outcome { return outcome{first(w): nil, second(w): firstLog(w)} }, nil, false},
 		replayCase{operation{name: "empty deleted", prepare: both(remoteOnly, moved), run: empty(deleted)}, nil,
-			func(w *world) outcome { return outcome{first(w): nil, deleted(w): {}} }, nothing},
+			func(w *world) outcome { return outcome{first(w): nil, deleted(w): {}} }, nothing, false},
 	)
 }
 
@@ -189,6 +195,7 @@ func (op replayCase) takenOver(t *testing.T, step int, quick int64) {
 		at = deleted(w)
 	}
 	o := w.openHandle(at)
+	objects := w.logObjects()
 	now := was
 	if op.viaOpenHandle != nil {
 		now = op.viaOpenHandle(w)
@@ -227,17 +234,23 @@ func (op replayCase) takenOver(t *testing.T, step int, quick int64) {
 		t.Errorf("closed files are retained: %v", w.listBacking(".tierfs/unlinked"))
 	}
 	wantOneOf(t, w, w.dir("t-0"), []outcome{op.want(w)})
+
+	if op.keepsObject {
+		w.wantRepairable(op.want(w)[first(w)], was)
+		if got := w.logObjects(); !slices.Equal(got, objects) {
+			t.Errorf("the store has %v, and had %v", got, objects)
+		}
+	}
 }
 
 // A write to an open but unlinked segment starts a slow rehydration, during which the daemon dies
 // twice.
 func TestTakeoverOfAnUnlinkedRehydration(t *testing.T) {
-	for what, unname := range map[string]func(w *world) error{"unlink": unlink, "replace": replace} {
+	for what, unname := range map[string]func(w *world) error{"unlink": unlink, "replace": replace, "swap in": swapIn} {
 		for _, before := range []bool{false, true} { // unlink before or during the write
 			runInBubble(t, fmt.Sprintf("%s/%v", what, before), func(t *testing.T) {
 				w := newWorld(t, 3)
-				w.write("t-0/swap", swapped)
-				w.remote(w.starts[0])
+				withCleaned(withSwap(remoteOnly))(w)
 				o := w.openHandle(first(w))
 				if before {
 					w.do(unname(w))

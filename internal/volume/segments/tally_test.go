@@ -63,6 +63,9 @@ func testTally(t *testing.T) {
 			_ = w.v.Transfers.Rehydrate(t.Context(), s.File)
 		case 6:
 			_ = w.mutate(d, s.Name(), Mutation{Kind: Write}, overwrite(0, firstLog(w)[:4]))
+			if i%2 == 0 {
+				_ = w.v.Transfers.DiscardUpload(s.File)
+			}
 		case 7: // to another base offset, where it overlaps the next segment
 			w.do(w.v.Namespace.Rename(d, s.Name(), d, name(s.Start+1), 0))
 		case 8:

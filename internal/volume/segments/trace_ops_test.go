@@ -21,7 +21,7 @@ func evicting(w *world) {
 
 func tracedOperations() []tracedOperation {
 	var all []tracedOperation
-	for _, ops := range [][]tracedOperation{tracedUploads(), tracedMutations(), tracedMoves(), tracedRehydrations(), tracedSwitches(), tracedForks(), tracedBoots()} {
+	for _, ops := range [][]tracedOperation{tracedUploads(), tracedMutations(), tracedAccidents(), tracedMoves(), tracedRehydrations(), tracedSwitches(), tracedForks(), tracedBoots()} {
 		all = append(all, ops...)
 	}
 	return all
@@ -51,11 +51,7 @@ func tracedUploads() []tracedOperation {
 		{name: "evict what was found", prepare: both(uploaded, (*world).reopen), run: evictFirst},
 		{name: "mount", prepare: func(w *world) { w.do(unmountCleanly(w)) }, run: noteMount},
 		{name: "unmount", prepare: uploaded, run: unmountCleanly},
-		{name: "retire", prepare: func(w *world) {
-			uploaded(w)
-			w.do(write(w))
-			claimed(w)
-		}, run: (*world).collectDue},
+		{name: "retire", prepare: both(truncatedByBroker, claimed), run: (*world).collectDue},
 		{name: "upload shared", prepare: sharing, run: verifiedUpload(0)},
 		{name: "adopt", prepare: both(sharing, uploadedElsewhere), run: uploadFirst},
 		{name: "renew a hold", prepare: both(sharing, remoteOnly), run: renew},
@@ -69,12 +65,7 @@ func tracedUploads() []tracedOperation {
 			}
 			return nil
 		}},
-		{name: "retire shared", prepare: func(w *world) {
-			sharing(w)
-			uploaded(w)
-			w.do(write(w))
-			claimed(w)
-		}, run: (*world).collectDue},
+		{name: "retire shared", prepare: inOrder(sharing, truncatedByBroker, claimed), run: (*world).collectDue},
 		{name: "sweep", prepare: both(both(uploaded, claimed), withOrphan), run: sweepAll},
 		{name: "sweep of a forgotten partition", prepare: func(w *world) {
 			w.close()
@@ -91,18 +82,40 @@ func tracedUploads() []tracedOperation {
 	}
 }
 
+// tracedMutations returns the changes of the last segment of a log, which end its upload.
 func tracedMutations() []tracedOperation {
 	return []tracedOperation{
-		{name: "write uploaded", prepare: uploaded, run: write},
-		{name: "truncate uploaded", prepare: uploaded, run: mutation(Truncate, 100, truncate(100))},
-		{name: "empty uploaded", prepare: uploaded, run: empty(first)},
-		{name: "punch uploaded", prepare: uploaded, run: mutation(Allocate, 0, punch(0, 100))},
-		{name: "write leaving", prepare: evicting, run: write},
-		{name: "write remote", prepare: remoteOnly, run: write},
-		{name: "truncate remote", prepare: remoteOnly, run: mutation(Truncate, 100, truncate(100))},
-		{name: "empty remote", prepare: remoteOnly, run: empty(first)},
-		{name: "empty filling", prepare: remoteOnly, run: tracedWhileRehydrating(empty(first))},
-		{name: "punch remote", prepare: remoteOnly, run: mutation(Allocate, 0, punch(0, 100))},
+		{name: "write uploaded", prepare: asLast(uploaded), run: write},
+		{name: "truncate uploaded", prepare: asLast(uploaded), run: mutation(Truncate, 100, truncate(100))},
+		{name: "empty uploaded", prepare: asLast(uploaded), run: empty(first)},
+		{name: "punch uploaded", prepare: asLast(uploaded), run: mutation(Allocate, 0, punch(0, 100))},
+		{name: "write leaving", prepare: asLast(evicting), run: write},
+		{name: "write remote", prepare: asLast(remoteOnly), run: write},
+		{name: "truncate remote", prepare: asLast(remoteOnly), run: mutation(Truncate, 100, truncate(100))},
+		{name: "empty remote", prepare: asLast(remoteOnly), run: empty(first)},
+		{name: "empty filling", prepare: asLast(remoteOnly), run: tracedWhileRehydrating(empty(first))},
+		{name: "punch remote", prepare: asLast(remoteOnly), run: mutation(Allocate, 0, punch(0, 100))},
+	}
+}
+
+// tracedAccidents returns the changes of a sealed segment, and its examination and repair.
+func tracedAccidents() []tracedOperation {
+	after := func(run func(*world) error) func(*world) {
+		return both(uploaded, func(w *world) { w.do(run(w)) })
+	}
+	return []tracedOperation{
+		{name: "write sealed uploaded", prepare: uploaded, run: write},
+		{name: "write sealed leaving", prepare: evicting, run: write},
+		{name: "write sealed remote", prepare: remoteOnly, run: write},
+		{name: "write sealed again", prepare: overwritten, run: write},
+		{name: "empty sealed remote", prepare: remoteOnly, run: empty(first)},
+		{name: "replace sealed uploaded", prepare: withSwap(uploaded), run: replace},
+		{name: "replace sealed remote", prepare: withSwap(remoteOnly), run: replace},
+		{name: "replace sealed filling", prepare: withSwap(remoteOnly), run: tracedWhileRehydrating(replace)},
+		{name: "examine intact", prepare: after(rewriteUnchanged), run: examineFirst},
+		{name: "examine corrupt", prepare: corruptedUnmounted, run: examineFirst},
+		{name: "examine superseded", prepare: asLast(overwritten), run: examineFirst},
+		{name: "repair", prepare: overwritten, run: repairFirst},
 	}
 }
 
@@ -117,9 +130,9 @@ func tracedMoves() []tracedOperation {
 		{name: "rename leaving", prepare: evicting, run: rename(first, deleted)},
 		{name: "rename remote", prepare: remoteOnly, run: rename(first, deleted)},
 		{name: "rename filling", prepare: remoteOnly, run: tracedWhileRehydrating(rename(first, deleted))},
-		{name: "rename over uploaded", prepare: withSwap(uploaded), run: replace},
-		{name: "rename over remote", prepare: withSwap(remoteOnly), run: replace},
-		{name: "rename over filling", prepare: withSwap(remoteOnly), run: tracedWhileRehydrating(replace)},
+		{name: "rename over uploaded", prepare: withCleaned(uploaded), run: swapIn},
+		{name: "rename over remote", prepare: withCleaned(remoteOnly), run: swapIn},
+		{name: "rename over filling", prepare: withCleaned(remoteOnly), run: tracedWhileRehydrating(swapIn)},
 		{name: "rename remote over local", prepare: remoteOnly, run: rename(first, second)},
 		{name: "rename remote over uploaded", prepare: overUploaded, run: rename(first, second)},
 		{name: "rename uploaded over remote", prepare: overUploaded, run: rename(second, first)},
@@ -182,8 +195,12 @@ func tracedBoots() []tracedOperation {
 		{name: "boot of a whole fill", prepare: crashed(remoteOnly, "rehydrate:fsync", rehydrate)},
 		{name: "boot of a truncation", prepare: crashed(remoteOnly, "truncate:empty", empty(first))},
 		{name: "boot of an unlink", prepare: crashed(both(remoteOnly, indexGone), "unlink:tombstone", whileRehydrating(unlink))},
-		{name: "boot of a replacement", prepare: crashed(withSwap(remoteOnly), "rename:discard", replace)},
-		{name: "boot of a replacement to come", prepare: crashed(withSwap(remoteOnly), "rename:name", replace)},
+		{name: "boot of a replacement", prepare: crashed(withCleaned(remoteOnly), "rename:discard", swapIn)},
+		{name: "boot of a replacement to come", prepare: crashed(withCleaned(remoteOnly), "rename:name", swapIn)},
+		{name: "boot of a sealed replacement", prepare: crashed(withSwap(remoteOnly), "rename:discard", replace)},
+		{name: "boot of a sealed replacement to come", prepare: crashed(withSwap(remoteOnly), "rename:name", replace)},
+		{name: "boot of a twin", prepare: withTwin(remoteOnly)},
+		{name: "boot of a repair", prepare: crashed(overwritten, "evict:empty", repairFirst)},
 	}
 	for i := range all {
 		all[i].run, all[i].found = (*world).tryOpen, true

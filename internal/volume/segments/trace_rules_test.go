@@ -70,7 +70,7 @@ func (c *traceChecker) event(e event) {
 		delete(c.unsynced, file)
 		delete(c.unsyncedByBroker, file)
 		c.synced[file] = true
-	case "write", "truncate", "allocate", "times", "chmod":
+	case "write", "truncate", "allocate", "times", "chmod", "xattr":
 		c.requireSyncedDirs(e.String())
 		if c.step == "rehydrate:fill" {
 			c.rehydrating[file] = true

@@ -55,6 +55,7 @@ var calls = map[string]struct {
 	// only used to learn the path of a descriptor that was opened by handle
 	"fstat": {"", true}, "pread64": {"", true},
 	"utimensat": {"times", false}, "fchmod": {"chmod", true}, "fchown": {"chown", true}, "fsetxattr": {"xattr", true},
+	"fremovexattr": {"xattr", true},
 	// Not every architecture has these.
 	"?open": {"create", false}, "?creat": {"create", false}, "?rename": {"rename", false}, "?link": {"link", false},
 	"?unlink": {"unlink", false}, "?mkdir": {"mkdir", false}, "?rmdir": {"unlink", false}, "?truncate": {"truncate", false},

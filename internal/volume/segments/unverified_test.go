@@ -79,7 +79,9 @@ func TestUnverifiedSegments(t *testing.T) {
 				s = w.segment("t-0", 0)
 			}
 			w.do(w.mutate(w.dir("t-0"), name(0), Mutation{Kind: Write}, overwrite(0, w.logs[0][:1])))
-			w.wantContent(w.dir("t-0"), name(0), w.logs[0])
+			w.wantObjectKept(w.logs[0], w.logs[0])
+			w.do(unlink(w))
+			indexGone(w)
 			w.collectAll()
 			if left := w.logObjects(); len(left) != 2 {
 				t.Errorf("%v", left)
