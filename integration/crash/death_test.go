@@ -126,11 +126,22 @@ func (v *volume) takeover(k kill, p *partition, round int) {
 	fail(open.stillWork())
 	fail(errors.Join(v.stopLoad()...))
 	fail(v.ledger.requireCertain())
-	fail(v.loggedErrors(from, k.scenario.wantLog))
+	fail(v.loggedErrors(from, k.scenario.expectedError()))
 	v.compareUnder(fmt.Sprintf("%v, round %d", k, round), p.topic+"-0", "load-")
 	fail(open.close())
 	v.afterwards(k, p, fail)
 	v.check(fmt.Sprintf("%v, round %d:", k, round))
+}
+
+// damageLog is part of the error message about a damaged segment.
+const damageLog = "a segment differs from its object"
+
+// expectedError returns part of the error message that the daemon may log, or "".
+func (s *scenario) expectedError() string {
+	if s.damages {
+		return damageLog
+	}
+	return s.wantLog
 }
 
 // loggedErrors returns the errors that the daemons have logged, except for expected ones and the

@@ -3,6 +3,7 @@
 package crash
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -72,7 +73,7 @@ func (l *load) ended(err error) {
 	}
 }
 
-// broker appends, flushes, rolls, reads back, writes into old segments and deletes the oldest.
+// broker appends, flushes, rolls, reads back, truncates the log and deletes the oldest segment.
 func (l *load) broker(ctx context.Context, p *partition, done *atomic.Int64, rolled chan<- struct{}) error {
 	if err := l.loadPartition(p); err != nil {
 		return err
@@ -146,12 +147,7 @@ func (l *load) roll(p *partition, done *atomic.Int64) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	if _, left := l.v.ledger.of(p.index(i)); left {
-		if err := l.v.unlink(p.index(i)); err != nil {
-			return err
-		}
-	}
-	if err := l.v.put(p.index(i), index); err != nil {
+	if err := l.completeIndex(p.index(i), index); err != nil {
 		return err
 	}
 	p.baseOffsets = append(p.baseOffsets, next)
@@ -169,6 +165,20 @@ func (l *load) roll(p *partition, done *atomic.Int64) error {
 		return p.deleteSegment(oldest)
 	}
 	return nil
+}
+
+// completeIndex writes an index, unless the segment has it from before a truncation of the log.
+func (l *load) completeIndex(path string, index []byte) error {
+	have, left := l.v.ledger.of(path)
+	if bytes.Equal(have, index) {
+		return nil
+	}
+	if left {
+		if err := l.v.unlink(path); err != nil {
+			return err
+		}
+	}
+	return l.v.put(path, index)
 }
 
 // active opens the active segment and truncates it to whole batches.
@@ -192,13 +202,18 @@ func (l *load) active(path string, ends []int) (f *os.File, have int, err error)
 	return f, have, err
 }
 
-// old reads a sealed segment back, and now and then writes into it.
+// old reads a sealed segment back. Now and then it first acts like a follower after an election: it
+// deletes the later segments, and writes the new leader's epoch into this one.
 func (l *load) old(p *partition) error {
 	i := p.random.IntN(len(p.baseOffsets))
 	if i == len(p.baseOffsets)-1 {
 		return nil
 	}
 	if p.random.IntN(4) == 0 {
+		if err := p.deleteAfter(i); err != nil {
+			return err
+		}
+		p.baseOffsets = p.baseOffsets[:i+1]
 		if err := l.v.touch(p.log(i), byte(p.random.IntN(256))); err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@
 package crash
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"slices"
@@ -20,11 +21,14 @@ func groups() []group {
 		{"bringing back", rehydrating()},
 		{"removing", removing()},
 		{"renaming", renaming()},
+		{"changing sealed segments", changingSealed()},
 		{"identity", identity()},
 	}
 }
 
 func tiering() []*scenario {
+	var lostMarker []byte // of the segment that has been removed from the backing directory
+
 	return []*scenario{{
 		name: "upload", finds: none,
 		steps: []string{"upload:fsync", "mint:registry", "mint:partition", "upload:intent", "upload:record", "upload:intent-gone"},
@@ -42,7 +46,7 @@ func tiering() []*scenario {
 	}, {
 		name: "evict what is needed", finds: uploaded, quiet: true,
 		steps: []string{"evict:back"},
-		run:   pausedAt("evict:leave:done", evicting, inRotation(touchFirst, renameFirst, unlinkFirst, emptyFirst)),
+		run:   pausedAt("evict:leave:done", evicting, inRotation(asLast(touchFirst), renameFirst, unlinkFirst, asLast(emptyFirst))),
 	}, {
 		name: "evict what the store lost", finds: uploaded, quiet: true, wantLog: "an object is lost",
 		steps: []string{"evict:tombstone"},
@@ -56,41 +60,52 @@ func tiering() []*scenario {
 		run:   simple(evict),
 		after: evictAll,
 	}, {
-		name: "upload where a lost segment was", finds: uploaded, quiet: true,
+		name: "upload where a lost segment was", finds: uploaded, quiet: true, wantLog: damageLog,
 		steps: []string{"upload:tombstone"},
-		before: func(v *volume, p *partition) error {
+		before: func(v *volume, p *partition) (err error) {
 			if err := v.daemon.Kill(); err != nil {
 				return err
 			}
-			return errors.Join(v.removeBacking(p.log(0)), v.restart())
+			lostMarker, err = os.ReadFile(v.backingPath(p.file(0, ".uploaded")))
+			return errors.Join(err, v.removeBacking(p.log(0)), v.restart())
 		},
 		run: simple(func(v *volume, p *partition, _ int) error {
 			b, _, _, _ := content(p.baseOffsets[0], 2)
 			b[epochAt+3] = 5
 			return v.put(p.log(0), b)
 		}),
-		after: evictAll, // compares the file found at startup with the marker of the lost segment
+		after: func(v *volume, p *partition) error {
+			// If the startup has found the new file with the old marker, the old object stays.
+			if now, _ := os.ReadFile(v.backingPath(p.file(0, ".uploaded"))); bytes.Equal(now, lostMarker) {
+				return v.repairFirst(p)
+			}
+			return evictAll(v, p)
+		},
 	}}
 }
 
 // changingUpload writes to segments after their uploads' intents and before their markers. If other
 // uploads are paused first, it releases them and tries again.
 func changingUpload(v *volume, p *partition, armed point, round int) error {
-	if err := p.fill(); err != nil {
-		return err
-	}
-	touchAll := func(epoch int) error {
+	touchAll := func() error {
 		for i := range sealed {
-			if err := v.touch(p.log(i), byte(epoch)); err != nil {
+			if err := v.touch(p.log(i), byte(round)); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
-	for try := round; !v.death.hasHappened(); try++ {
+	for !v.death.hasHappened() {
+		if p.placed() { // the previous try has uploaded its segments
+			if err := p.remove(); err != nil {
+				return err
+			}
+			p.baseOffsets = nil
+		}
+
 		from := v.daemon.Log().Len()
 		v.order("hold upload:intent:done", armed.order(v.verb))
-		if err := touchAll(2 * try); err != nil {
+		if err := p.fill(); err != nil {
 			return err
 		}
 		if err := v.awaitPaused("upload:intent:done", from); err != nil {
@@ -99,7 +114,7 @@ func changingUpload(v *volume, p *partition, armed point, round int) error {
 			}
 			return err
 		}
-		err := touchAll(2*try + 1)
+		err := touchAll()
 		v.order(armed.order(v.verb))
 		if err != nil {
 			return err
@@ -115,25 +130,64 @@ func changingUpload(v *volume, p *partition, armed point, round int) error {
 	return nil
 }
 
+// rehydrating changes the last segment of a log, as a follower does after an election. That ends the
+// segment's upload.
 func rehydrating() []*scenario {
 	return []*scenario{{
 		name: "change an uploaded segment", finds: uploaded, quiet: true,
-		steps: []string{"mutate:tombstone"},
-		run:   simple(inRotation(touchFirst, emptyFirst, truncateFirst)),
+		steps:  []string{"mutate:tombstone"},
+		before: removeLater,
+		run:    simple(inRotation(touchFirst, emptyFirst, truncateFirst)),
 	}, {
 		name: "change a remote segment", finds: remote, quiet: true,
-		steps: []string{"rehydrate:record", "rehydrate:fill", "rehydrate:fsync", "rehydrate:name", "mutate:tombstone"},
-		boot:  map[point][]string{"rehydrate:fill:done": {"boot:back"}},
-		run:   simple(inRotation(touchFirst, truncateFirst)),
+		steps:  []string{"rehydrate:record", "rehydrate:fill", "rehydrate:fsync", "rehydrate:name", "mutate:tombstone"},
+		boot:   map[point][]string{"rehydrate:fill:done": {"boot:back"}},
+		before: removeLater,
+		run:    simple(inRotation(touchFirst, truncateFirst)),
 	}, {
 		name: "change a remote segment that the store lost", finds: remote, quiet: true,
-		steps: []string{"rehydrate:empty", "rehydrate:record@2"},
-		run:   withoutObject(touchFirst),
+		steps:  []string{"rehydrate:empty", "rehydrate:record@2"},
+		before: removeLater,
+		run:    withoutObject(touchFirst),
 	}, {
 		name: "empty a remote segment", finds: remote, quiet: true,
-		steps: []string{"truncate:record", "truncate:empty", "truncate:name", "truncate:tombstone"},
-		boot:  map[point][]string{"truncate:empty:done": {"boot:empty", "boot:record"}, "truncate:name:done": {"boot:tombstone"}},
+		steps:  []string{"truncate:record", "truncate:empty", "truncate:name", "truncate:tombstone"},
+		boot:   map[point][]string{"truncate:empty:done": {"boot:empty", "boot:record"}, "truncate:name:done": {"boot:tombstone"}},
+		before: removeLater,
+		run:    simple(emptyFirst),
+	}}
+}
+
+// changingSealed changes a segment that has successors, as no broker does. Its object stays.
+func changingSealed() []*scenario {
+	return []*scenario{{
+		name: "change a sealed uploaded segment", finds: uploaded, quiet: true, damages: true,
+		steps: []string{"damage:record"},
+		run:   simple(inRotation(touchFirst, emptyFirst, shortenFirst)),
+	}, {
+		name: "change a sealed remote segment", finds: remote, quiet: true, damages: true,
+		steps: []string{"rehydrate:name", "damage:record"},
+		run:   simple(inRotation(shortenFirst, touchFirst)),
+	}, {
+		name: "empty a sealed remote segment", finds: remote, quiet: true, damages: true,
+		steps: []string{"truncate:record", "truncate:empty", "truncate:name", "damage:record"},
 		run:   simple(emptyFirst),
+	}, {
+		name: "replace a sealed uploaded segment", finds: uploaded, quiet: true, damages: true,
+		steps:  []string{"damage:record", "rename:name"},
+		before: putReplacement,
+		run:    simple(replaceFirst),
+	}, {
+		name: "replace a sealed remote segment", finds: remote, quiet: true, damages: true,
+		steps:  []string{"rename:pass", "rename:name", "rename:discard"},
+		boot:   map[point][]string{"rename:name:done": {"boot:pass", "boot:twin"}},
+		before: putReplacement,
+		run:    simple(replaceFirst),
+	}, {
+		name: "replace a sealed segment that is being rehydrated", finds: remote, quiet: true, damages: true,
+		steps:  []string{"rename:name", "rename:discard"},
+		before: putReplacement,
+		run:    pausedAt("rehydrate:fill:done", startRehydration, replaceFirst),
 	}}
 }
 
@@ -202,18 +256,18 @@ func renaming() []*scenario {
 	}, {
 		name: "replace an uploaded segment", finds: uploaded, quiet: true,
 		steps:  []string{"rename:tombstone", "rename:name"},
-		before: putReplacement,
+		before: putReplacementOfLast,
 		run:    simple(replaceFirst),
 	}, {
 		name: "replace a remote segment", finds: remote, quiet: true,
 		steps:  []string{"rename:tombstone", "rename:name", "rename:discard"},
 		boot:   map[point][]string{"rename:tombstone:done": {"boot:unbury"}, "rename:name:done": {"boot:twin"}},
-		before: putReplacement,
+		before: putReplacementOfLast,
 		run:    simple(replaceFirst),
 	}, {
 		name: "replace a segment that comes back", finds: remote, quiet: true,
 		steps:  []string{"rename:tombstone", "rename:name", "rename:discard"},
-		before: putReplacement,
+		before: putReplacementOfLast,
 		run:    pausedAt("rehydrate:fill:done", startRehydration, replaceFirst),
 	}, {
 		name: "exchange an uploaded segment", finds: uploaded, quiet: true,

@@ -160,6 +160,17 @@ func (p *partition) deleteSegment(start uint64) error {
 	return p.recover()
 }
 
+// deleteAfter deletes the segments after the one with index i. It begins with the last one, so that a
+// kill leaves no gap.
+func (p *partition) deleteAfter(i int) error {
+	for _, start := range slices.Backward(p.baseOffsets[i+1:]) {
+		if err := p.deleteSegment(start); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // deleteTopic does what Kafka does when a topic is deleted. It resumes an interrupted attempt.
 func (p *partition) deleteTopic() error {
 	if !strings.HasSuffix(p.dir, "-delete") {

@@ -28,6 +28,7 @@ func refusedWrite(t *testing.T, order string) {
 			v.must(p.fill())
 			path := p.log(0)
 			v.must(v.eventually(path+" is uploaded", func() (bool, error) { return v.isUploaded(path), nil }))
+			v.must(removeLater(v, p))
 			v.startLoad(true)
 			from := v.daemon.Log().Len()
 

@@ -3,6 +3,7 @@
 package crash
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -172,6 +173,9 @@ func (v *volume) kill(k kill, p *partition, round int) {
 
 // afterwards completes the operations that a kill interrupted.
 func (v *volume) afterwards(k kill, p *partition, fail func(error)) {
+	if k.scenario.damages {
+		fail(v.repairFirst(p))
+	}
 	if k.scenario.after != nil {
 		fail(k.scenario.after(v, p))
 	}
@@ -181,6 +185,35 @@ func (v *volume) afterwards(k kill, p *partition, fail func(error)) {
 	for i := range loadPartitions {
 		fail((&partition{v: v, dir: fmt.Sprintf("load-%d", i)}).recover())
 	}
+}
+
+// repairFirst checks that the first segment still has its marker, and that the status reports the
+// segment if it has changed. `tierfs evict` must then put the original bytes back.
+func (v *volume) repairFirst(p *partition) error {
+	path := p.log(0)
+	if !v.isUploaded(path) && !v.isRemote(path) {
+		return fmt.Errorf("%s has lost its marker", path)
+	}
+
+	original, _, _, _ := content(p.baseOffsets[0], 2)
+	if now, _ := v.ledger.of(path); !bytes.Equal(now, original) {
+		err := v.eventually("the report of the damage", func() (bool, error) {
+			s, err := v.daemon.Status(v.ctx)
+			return len(s.Damaged) == 1 && s.Damaged[0].Partition == p.dir, err
+		})
+		if err != nil {
+			return err
+		}
+	}
+
+	evict := func() error {
+		_, err := v.daemon.Do(v.ctx, "evict", "--topic", p.topic, v.daemon.Mountpoint())
+		return err
+	}
+	if err := v.ledger.do("repair "+path, evict, outcome{path: exactly(original)}); err != nil {
+		return err
+	}
+	return v.same(path)
 }
 
 func (v *volume) backingNames(p *partition) []string {

@@ -81,6 +81,9 @@ type scenario struct {
 	after func(v *volume, p *partition) error
 	// wantLog is part of an error message that the daemon is expected to log.
 	wantLog string
+	// damages is set if the scenario may leave the first segment different from its object, which
+	// must then stay, and repair the segment.
+	damages bool
 	// closed is set if the scenario requires that the broker does not have the first segment open.
 	closed bool
 	// run performs the operation and arms the crash point. round counts the kills at a point, to
@@ -212,12 +215,30 @@ func emptyFirst(v *volume, p *partition, _ int) error { return v.truncate(p.log(
 func unlinkFirst(v *volume, p *partition, _ int) error { return v.unlink(p.log(0)) }
 
 // truncateFirst truncates the first segment, as a follower does if its leader's log is shorter.
-func truncateFirst(v *volume, p *partition, _ int) error {
-	_, _, _, ends := content(p.baseOffsets[0], 2)
+func truncateFirst(v *volume, p *partition, round int) error {
 	if err := v.truncate(p.index(0), 0); err != nil {
 		return err
 	}
+	return shortenFirst(v, p, round)
+}
+
+// shortenFirst removes the last batch of the first segment.
+func shortenFirst(v *volume, p *partition, _ int) error {
+	_, _, _, ends := content(p.baseOffsets[0], 2)
 	return v.truncate(p.log(0), ends[0])
+}
+
+// removeLater makes the first segment the last one, as a broker does before it truncates a segment.
+func removeLater(_ *volume, p *partition) error { return p.deleteAfter(0) }
+
+// asLast runs an operation after removeLater.
+func asLast(run func(*volume, *partition, int) error) func(*volume, *partition, int) error {
+	return func(v *volume, p *partition, round int) error {
+		if err := removeLater(v, p); err != nil {
+			return err
+		}
+		return run(v, p, round)
+	}
 }
 
 func deleteFirst(v *volume, p *partition, _ int) error { return p.deleteSegment(p.baseOffsets[0]) }
@@ -234,6 +255,10 @@ func putReplacement(v *volume, p *partition) error {
 	b, _, _, _ := content(p.baseOffsets[0], 2)
 	b[epochAt+3] = 7
 	return v.put(p.replacement(), b)
+}
+
+func putReplacementOfLast(v *volume, p *partition) error {
+	return errors.Join(removeLater(v, p), putReplacement(v, p))
 }
 
 func replaceFirst(v *volume, p *partition, _ int) error { return v.rename(p.replacement(), p.log(0)) }

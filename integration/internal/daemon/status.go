@@ -47,6 +47,9 @@ type Status struct {
 		SegmentsOpened   int64 `json:"segments_opened"`
 		EvictedBytesRead int64 `json:"evicted_bytes_read"`
 	} `json:"broker_starts"`
+	Damaged []struct {
+		Partition string `json:"partition"`
+	} `json:"damaged"`
 	Segments map[string]int64 `json:"segments"` // by state
 	Bytes    map[string]int64 `json:"bytes"`    // by location
 }
