@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"strings"
@@ -70,7 +71,7 @@ func (r *evictionRounds) evictAfter(what string, restart func()) float64 {
 	r.evicted++
 	r.writeCheckpoints(r.View)
 	r.Eventually("the topic is evicted", func() bool {
-		_, _ = r.Daemon.Do(r.Ctx, "evict", "--all", r.BackingDir) // it fails while a segment awaits its second upload
+		_, _ = r.Daemon.Do(r.Ctx, "evict", "--all", r.BackingDir) // the first one only finds a damaged segment
 		return int(r.Status().Segments["remote"]) == r.evicted*len(sealed)
 	})
 
@@ -119,13 +120,15 @@ func (r *evictionRounds) upgradeTo(binary string) {
 	r.Daemon.SetBinary(binary)
 }
 
-// changeNextTopic changes a leader epoch in the backing file, and keeps the size and the mtime.
+// changeNextTopic changes a leader epoch in the backing file, and keeps the size and the mtime. The
+// expected content stays that of the object.
 func (r *evictionRounds) changeNextTopic() {
 	name := r.SegmentsIn(r.topics[r.evicted])[0]
 	info, err := os.Stat(r.Path(name))
 	r.Must(err)
-	r.Logs[name][15]++
-	r.Write(name, r.Logs[name])
+	changed := bytes.Clone(r.Logs[name])
+	changed[15]++
+	r.Write(name, changed)
 	r.Must(os.Chtimes(r.Path(name), time.Time{}, info.ModTime()))
 }
 
@@ -144,13 +147,13 @@ func TestEvictionReadsOnlySegmentsInDoubt(t *testing.T) {
 		r.remount()
 	})
 
-	// evictAfter reads the changed bytes back from the store.
+	// The eviction finds the damage, and evictAfter reads the original bytes back from the store.
 	r.evictAfter("a change without the mount", func() {
 		r.Stop()
 		r.changeNextTopic()
 		r.Mount()
 	})
-	if got := strings.Count(r.Daemon.Log().Text(), "a segment does not match its marker"); got != 1 {
+	if got := strings.Count(r.Daemon.Log().Text(), "a segment differs from its object"); got != 1 {
 		t.Errorf("the daemon has found %d changed segments, want 1", got)
 	}
 

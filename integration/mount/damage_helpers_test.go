@@ -30,6 +30,7 @@ type damage struct {
 	finds    []string // words of one line of `tierfs check`; empty if it finds nothing
 	deep     bool     // only `tierfs check --deep` finds it
 	repaired bool     // a mount repairs it, so that a later check need not find it
+	evicted  bool     // once the mount knows of it, the intact object replaces the file
 }
 
 // These are the backing file names of a partition's first segment.
@@ -50,6 +51,9 @@ func editMarker(change func(p *fixture.Plain, rec *marker.Marker)) func(*fixture
 		overwrite(p, dir+remote, b[:])
 	}
 }
+
+// twin gives the uploaded first segment a remote file too, with the same marker.
+func twin(p *fixture.Plain, dir string) { p.Write(dir+remote, p.Read(dir+first+".uploaded")) }
 
 // bytesOf modifies the encoded marker of the first segment.
 func bytesOf(change func(b []byte) []byte) func(*fixture.Plain, string) {
@@ -169,8 +173,8 @@ func damagedMarkers() []damage {
 		{topic: "heldshort", repaired: true, wantLog: []string{"a marker is unusable", first[1:]}, finds: []string{first + ".uploaded", "is not a valid marker"},
 			inject: file(first+".uploaded", short)},
 		{topic: "helddirrecord", finds: []string{first + ".uploaded", "is a directory"}, inject: made(first+".uploaded", mkdir)},
-		{topic: "heldbytes", deep: true, finds: []string{log, "does not match the checksum in its marker"}, inject: file(log, flipped)},
-		{topic: "heldsize", repaired: true, finds: []string{first + ".uploaded", "has"}, inject: file(log, short)},
+		{topic: "heldbytes", deep: true, evicted: true, finds: []string{log, "does not match the checksum in its marker"}, inject: file(log, flipped)},
+		{topic: "heldsize", repaired: true, evicted: true, finds: []string{first + ".uploaded", "has"}, inject: file(log, short)},
 		{topic: "heldgone", differs: true, finds: []string{index, "is an index file whose segment is missing"}, inject: file(log, gone)},
 	}
 }
@@ -212,8 +216,12 @@ func damagedFiles() []damage {
 		{topic: "lognull", differs: true, fresh: made(log, null), finds: []string{log, "is a device"}},
 		{topic: "loglink", differs: true, fresh: made(log, linkTo("/nowhere/at/all")), finds: []string{log, "is a symbolic link"}},
 		{topic: "logoutside", differs: true, fresh: made(log, linkTo("/etc/passwd")), finds: []string{log, "is a symbolic link"}},
-		{topic: "heldtwin", wantLog: []string{"has both a local and a remote file", first[1:]}, finds: []string{"the segment has two copies"},
-			inject: func(p *fixture.Plain, dir string) { p.Write(dir+remote, p.Read(dir+first+".uploaded")) }},
+		{topic: "heldtwin", repaired: true, finds: []string{"the segment has two copies"}, inject: twin},
+		{topic: "heldothertwin", wantLog: []string{"has both a local and a remote file", first[1:]}, finds: []string{"the segment has two copies"},
+			inject: func(p *fixture.Plain, dir string) {
+				twin(p, dir)
+				editMarker(func(_ *fixture.Plain, rec *marker.Marker) { rec.UploadID = marker.NewUploadID() })(p, dir)
+			}},
 		{topic: "dirtwin", differs: true, finds: []string{log, "is a directory"}, inject: func(p *fixture.Plain, dir string) { p.Must(mkdir(p.Path(dir + log))) }},
 		{topic: "heldremotedir", finds: []string{remote, "is a directory"}, inject: made(remote, mkdir)},
 		{topic: "nines", fresh: func(p *fixture.Plain, dir string) { p.Write(dir+"/99999999999999999999.log", []byte("nine")) }},

@@ -73,7 +73,7 @@ func TestDamages(t *testing.T) {
 	}
 	p.Stop()
 	for _, d := range damages {
-		if !d.repaired {
+		if !d.repaired && !d.evicted {
 			fixture.Unchanged(t, d.inSnapshot(backingDir), d.inSnapshot(fixture.Snapshot(t, p.Path(""))))
 		}
 	}
@@ -119,6 +119,14 @@ func (d damage) inSnapshot(all map[string]string) map[string]string {
 func checkServes(t *testing.T, p *fixture.Plain, d damage) {
 	dir := d.topic + "-0"
 	name := dir + log
+	if d.evicted {
+		p.In(t).Eventually("the object replaces the damaged file", func() bool {
+			_, err := os.Lstat(p.Path(dir + remote))
+			return err == nil
+		})
+		p.Logs[name] = p.Logs["good-0"+log] // all partitions began with the same segments
+	}
+
 	switch got, err := p.ReadCold(name); {
 	case d.lost:
 		if !errors.Is(err, unix.EIO) {

@@ -4,7 +4,9 @@ package tiering
 
 import (
 	"fmt"
+	"maps"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
@@ -15,12 +17,14 @@ import (
 // eviction. It returns the segment's expected contents.
 type change struct {
 	topic string
-	make  func(p *fixture.Plain, file *os.File, data []byte) []byte
+	// damages is set if no broker makes the change, so that the object stays.
+	damages bool
+	make    func(p *fixture.Plain, file *os.File, data []byte) []byte
 }
 
 var changes = []change{
 	// Like a follower, delete the later segments, truncate, and append again.
-	{"cut", func(p *fixture.Plain, file *os.File, data []byte) []byte {
+	{"cut", false, func(p *fixture.Plain, file *os.File, data []byte) []byte {
 		for _, start := range p.BaseOffsets[1:] {
 			for _, suffix := range []string{".log", ".index"} {
 				p.Must(os.Remove(p.View(fmt.Sprintf("cut-0/%020d%s", start, suffix))))
@@ -37,19 +41,19 @@ var changes = []change{
 		p.Must(err)
 		return append(data[:at:at], more...)
 	}},
-	{"written", func(p *fixture.Plain, file *os.File, data []byte) []byte {
+	{"written", true, func(p *fixture.Plain, file *os.File, data []byte) []byte {
 		_, err := file.WriteAt([]byte("not what it was"), 3000)
 		p.Must(err)
 		copy(data[3000:], "not what it was")
 		return data
 	}},
-	{"emptied", func(p *fixture.Plain, file *os.File, data []byte) []byte {
+	{"emptied", true, func(p *fixture.Plain, file *os.File, data []byte) []byte {
 		p.Must(file.Truncate(0))
 		_, err := file.WriteAt(data[:1000], 0)
 		p.Must(err)
 		return data[:1000]
 	}},
-	{"opened", func(p *fixture.Plain, file *os.File, data []byte) []byte {
+	{"opened", true, func(p *fixture.Plain, file *os.File, data []byte) []byte {
 		again, err := os.OpenFile(file.Name(), os.O_RDWR|os.O_TRUNC, 0)
 		p.Must(err)
 		p.Must(again.Close())
@@ -57,8 +61,9 @@ var changes = []change{
 	}},
 }
 
-// TestChangedWhileEvicted modifies evicted segments as a broker might. It checks their contents
-// immediately and after a restart, and checks that the store has exactly the live uploads.
+// TestChangedWhileEvicted modifies evicted segments, and checks their contents immediately and after
+// a restart. A follower's truncation deletes the object. The other changes are damage, which
+// `tierfs evict` repairs. In the end, the store has exactly the live uploads.
 func TestChangedWhileEvicted(t *testing.T) {
 	t.Parallel()
 	var topics []string
@@ -81,8 +86,12 @@ func TestChangedWhileEvicted(t *testing.T) {
 	if len(old) != len(changes) {
 		t.Fatalf("objects of the segments to be changed: %v", old)
 	}
+	originals := map[string][]byte{} // of the damaged segments
 	for _, c := range changes {
 		name := c.topic + first
+		if c.damages {
+			originals[name+".log"] = p.Logs[name+".log"]
+		}
 		if _, err := os.Lstat(p.Path(name + ".remote")); err != nil {
 			t.Fatalf("%s is not evicted: %v", name, err)
 		}
@@ -95,7 +104,16 @@ func TestChangedWhileEvicted(t *testing.T) {
 	for name := range p.Logs {
 		p.VerifySegment(name)
 	}
-	p.Evict()
+
+	p.Eventually("the status reports the damage", func() bool { return len(p.Status().Damaged) == len(originals) })
+	if r, err := p.Daemon.Run(p.Ctx, "status", "--check", "--json", p.BackingDir); err != nil || !strings.Contains(r.Stdout, "segments-damaged") {
+		t.Errorf("status: %+v, %v", r, err)
+	}
+	if out := p.Evict(); !strings.Contains(out, fmt.Sprintf("repaired %d segments", len(originals))) {
+		t.Errorf("evict: %s", out)
+	}
+	maps.Copy(p.Logs, originals)
+
 	p.Eventually("the store has exactly the live objects", func() bool {
 		ok, err := exactly(p.Store, p.Path("")+"/.")
 		p.Must(err)
@@ -104,8 +122,8 @@ func TestChangedWhileEvicted(t *testing.T) {
 	now, err := p.Store.Objects("/", ".log")
 	p.Must(err)
 	for key := range old {
-		if _, ok := now[key]; ok {
-			t.Errorf("%s is still in the store", key)
+		if _, stays := now[key]; stays == strings.Contains(key, "/cut-0/") {
+			t.Errorf("%s is still in the store: %v", key, stays)
 		}
 	}
 	for name := range p.Logs {
