@@ -248,7 +248,8 @@ func (m *life) truncateTo(dir string, start uint64, size int) {
 // identical bytes.
 func (m *life) overwrite(t *rapid.T) {
 	dir := pick(t, "directory", m.tree.paths(nil))
-	h := m.handle(dir, m.name(t, dir, isLog))
+	name := m.name(t, dir, isLog)
+	h := m.handle(dir, name)
 	if len(h.inode.data) == 0 {
 		t.Skip("an empty segment")
 	}
@@ -258,9 +259,37 @@ func (m *life) overwrite(t *rapid.T) {
 	if garbage {
 		b[0] ^= 1
 	}
-	if m.write(h, off, b) == nil {
+
+	_, uploaded := h.file.Record()
+	isLast := name == lifeName(slices.Max(m.tree[dir].baseOffsets()), ".log")
+	if garbage && uploaded && !isLast {
+		m.damageBriefly(h, off, b)
+	} else if m.write(h, off, b) == nil {
 		h.inode.garbage = h.inode.garbage || garbage
 	}
+}
+
+// damageBriefly writes into a sealed segment that has an object, which must stay. It then undoes the
+// change, without a kill in between, because the model's objects have the bytes of their files.
+func (m *life) damageBriefly(h *lifeHandle, off int, b []byte) {
+	armed := m.stepsToKill
+	m.stepsToKill = -1
+	defer func() { m.stepsToKill = armed }()
+
+	original := h.inode.data
+	before, _ := h.file.Record()
+	if m.write(h, off, b) != nil {
+		return
+	}
+	m.seen["damaged"]++
+
+	if read, err := m.read(h.file, h.fd, len(original)); err != nil || !bytes.Equal(read, h.inode.data) {
+		m.fail("a damaged segment does not read as it was written")
+	}
+	if after, ok := h.file.Record(); !ok || after != before {
+		m.fail("a damaged segment has lost its object")
+	}
+	m.must("undo the damage", m.write(h, off, original[off:off+len(b)]))
 }
 
 // inEpoch reports whether a byte of a segment belongs to a batch's leader epoch. No checksum covers

@@ -49,6 +49,8 @@ func TestLife(t *testing.T) {
 				}
 			})
 		})
+		rapidtest.AdvanceSeed(t)
+
 		// A busy machine may need longer to cover all required events.
 		took := time.Since(began)
 		if missing := unseen(seen); took >= lifeTime() && (len(missing) == 0 || took >= 5*lifeTime()) {
@@ -63,7 +65,7 @@ func TestLife(t *testing.T) {
 
 // unseen returns the required events that have not occurred in any run.
 func unseen(seen map[string]int) (missing []string) {
-	for _, what := range []string{"evicted", "object deleted", "write into a remote segment", "unlinked while open and remote", "killed", "orphan swept", "restored"} {
+	for _, what := range []string{"evicted", "object deleted", "write into a remote segment", "damaged", "unlinked while open and remote", "killed", "orphan swept", "restored"} {
 		if seen[what] == 0 {
 			missing = append(missing, what)
 		}

@@ -214,7 +214,8 @@ func (m *life) evictBackwards(*rapid.T) {
 // segments.
 func (m *life) evictAfterLocalGap(t *rapid.T) {
 	m.uploadAll()
-	m.overwrite(t)
+	_, s := m.segment(t, func(s segments.Segment) bool { return s.State == segments.Uploaded })
+	m.background("discard an upload", func() error { return m.v.Parts().Transfers.DiscardUpload(s.File) })
 	m.evictBackwards(t)
 }
 
