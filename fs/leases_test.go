@@ -83,7 +83,13 @@ func TestAttrLeases(t *testing.T) {
 			}
 			_, err := opened.WriteAt(make([]byte, pageBytes), 0)
 			check(t, err)
-			if state := m.volume.Partitions()[0].Segments()[0].State; state != segments.Local {
+
+			all := m.volume.Partitions()[0].Segments()
+			want := segments.Local
+			if len(all) > 1 { // a sealed segment keeps its object
+				want = segments.Uploaded
+			}
+			if state := all[0].State; state != want {
 				t.Errorf("the kernel took a write into a segment that is %v", state)
 			}
 		})
