@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+
+	"github.com/tierfs/tierfs/admin"
 )
 
 // Status is the part of `tierfs status --json` that scripts may rely on.
@@ -67,26 +69,47 @@ func (d *Daemon) Status(ctx context.Context) (Status, error) {
 	return s, nil
 }
 
+// Problems returns the problems on the status page, which may be a moment old. It starts no
+// process, so it suits polling.
+func (d *Daemon) Problems(ctx context.Context) ([]admin.Problem, error) {
+	page, err := d.get(ctx, "/api/status")
+	if err != nil {
+		return nil, err
+	}
+	var s admin.Status
+	err = json.Unmarshal([]byte(page), &s)
+	return s.Problems, err
+}
+
 // Metric returns the sum of a metric's series that have the given labels, or 0 if there are none.
 // labels alternates between keys and values.
 func (d *Daemon) Metric(ctx context.Context, name string, labels ...string) (float64, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+d.admin+"/metrics", nil)
+	page, err := d.get(ctx, "/metrics")
 	if err != nil {
 		return 0, err
+	}
+	if !strings.Contains(page, "tierfs_") {
+		return 0, fmt.Errorf("%s has no metrics of tierfs", d.admin)
+	}
+	return sum(page, name, labels)
+}
+
+// get returns one of the monitoring pages.
+func (d *Daemon) get(ctx context.Context, path string) (string, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+d.admin+path, nil)
+	if err != nil {
+		return "", err
 	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return 0, err
+		return "", err
 	}
 	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return "", fmt.Errorf("%s: %s", request.URL, response.Status)
+	}
 	page, err := io.ReadAll(response.Body)
-	if err != nil {
-		return 0, err
-	}
-	if response.StatusCode != http.StatusOK || !strings.Contains(string(page), "tierfs_") {
-		return 0, fmt.Errorf("%s is no metrics page: %s", request.URL, response.Status)
-	}
-	return sum(string(page), name, labels)
+	return string(page), err
 }
 
 func sum(page, name string, labels []string) (float64, error) {
