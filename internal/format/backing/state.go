@@ -91,14 +91,6 @@ type PartitionState struct {
 	TopicID string `json:"topic_id,omitempty"`
 }
 
-// AddTopicFile completes the small files of a partition whose partition.metadata an operator has
-// removed. A running broker does not write that file again.
-func (s PartitionState) AddTopicFile(files map[string][]byte) {
-	if s.TopicID != "" && files[storefmt.TopicFile] == nil {
-		files[storefmt.TopicFile] = []byte("version: 0\ntopic_id: " + s.TopicID)
-	}
-}
-
 // PartitionStateOf returns the state of a directory that is built from a manifest.
 func PartitionStateOf(m *storefmt.Manifest) PartitionState {
 	state := PartitionState{Incarnation: m.Incarnation, Compacted: m.Compacted}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/volume/autoseed"
@@ -41,7 +40,7 @@ func (d *daemon) checkBootstrap() {
 	for _, b := range d.kafka.Brokers() {
 		brokers[b.Node] = net.JoinHostPort(b.Host, fmt.Sprint(b.Port))
 	}
-	d.autoSeeder.CheckBootstrap(context.Background(), kafkaconf.NodeOf(metaProperties(d.dir.FD)), brokers)
+	d.autoSeeder.CheckBootstrap(context.Background(), d.volume.Identity().Node, brokers)
 }
 
 // keepsLocal implements [autoseed.Options.KeepsLocal].

@@ -5,15 +5,12 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/internal/mount/clusterview"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // clusterViewer serves the view of the cluster to the status page.
@@ -24,17 +21,8 @@ func (v *clusterViewer) ClusterView() any { return v.views.View() }
 
 func (d *daemon) newClusterViewer() *clusterViewer {
 	store := catalog.Options{Store: d.conn.Unobserved(), Prefix: d.cfg.Store.Prefix, SharePrefix: settings.SharePrefix(d.cfg)}
-	clusterID := func() string { return clusterIDOf(d.dir.FD) }
+	clusterID := func() string { return d.volume.Identity().Cluster }
 	return &clusterViewer{clusterview.NewCache(store, d.volume.Owner.Identity().Name, clusterID)}
-}
-
-// clusterIDOf returns the cluster id in a backing directory's meta.properties, or "".
-func clusterIDOf(root int) string { return metaProperties(root)["cluster.id"] }
-
-// metaProperties returns the entries of a backing directory's meta.properties, if it has one.
-func metaProperties(root int) map[string]string {
-	about := layout.DescribeBroker(func(name string) ([]byte, error) { return durable.ReadFile(root, name, 4<<10) })
-	return kafkaconf.Properties(about)
 }
 
 // newPublisher returns the publisher of the mount's status summary.
@@ -59,9 +47,9 @@ func (d *daemon) newPublisher() *clusterview.Publisher {
 			id := owner.Identity()
 			s.VolumeID = id.ID
 			s.Epoch = id.Epoch
-			meta := metaProperties(d.dir.FD)
-			s.Cluster = meta["cluster.id"]
-			s.Directory = meta["directory.id"]
+			meta := d.volume.Identity()
+			s.Cluster = meta.Cluster
+			s.Directory = meta.Directory
 			s.StoragePrice = float64(d.settings.current().Prices.StorageGiBMonth)
 			s.Page = clusterview.PageURL(d.settings.current().Admin.Listen, d.admin.Address(), s.Host)
 			s.Brokers = d.kafka.Brokers()

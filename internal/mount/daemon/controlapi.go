@@ -65,7 +65,7 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 	api.reloader = &reloader{
 		settings: d.settings, options: d.options, keeper: d.keeper, log: d.log,
 		level: d.level, conn: d.conn, cache: d.cache, admin: d.admin, rules: d.topics, keys: api.keyMonitor, lifecycle: d.lifecycle,
-		pacers: &d.pacers, clusterID: func() string { return d.metaProperties()["cluster.id"] },
+		pacers: &d.pacers, clusterID: func() string { return d.volume.Identity().Cluster },
 	}
 	api.sampler = &sampler{
 		started: started, settings: d.settings, metrics: d.metrics, cache: d.cache, volume: d.volume, server: d.server, log: d.log,
@@ -78,7 +78,7 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 		strays: &strayLister{table: d.volume.Table, kafka: d.kafka},
 	}
 	api.statusReporter = &statusReporter{
-		version: d.options.Version, settings: d.settings, root: d.dir.FD, writes: d.writes,
+		version: d.options.Version, settings: d.settings, writes: d.writes,
 		keeper: d.keeper, table: d.table, metrics: d.metrics, conn: d.conn, cache: d.cache, volume: d.volume,
 		background: d.background, backup: d.backup, kafka: d.kafka, autoSeeder: d.autoSeeder,
 		compressor: d.compressor, keys: api.keyMonitor, topics: d.topics, reloader: api.reloader, sampler: api.sampler, health: health,

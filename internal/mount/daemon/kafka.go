@@ -9,13 +9,10 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // checkCommandConfig fails a new mount whose kafka.command_config is unusable. A takeover must
@@ -30,13 +27,6 @@ func (d *daemon) checkCommandConfig() error {
 	return nil
 }
 
-// metaProperties returns the ids with which the broker has formatted the directory.
-func (d *daemon) metaProperties() map[string]string {
-	return kafkaconf.Properties(layout.DescribeBroker(func(name string) ([]byte, error) {
-		return durable.ReadFile(d.dir.FD, name, 4<<10)
-	}))
-}
-
 // newKafkaWatcher returns the watcher of the cluster state, or nil if the settings name no broker.
 // The watcher uses the volume and the background loops only once it runs.
 func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
@@ -47,8 +37,8 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 	o := clusterwatch.Options{
 		Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Interval: c.Backup.Interval.Std(), Clock: d.clock, Log: d.log,
 		Identity: func() (cluster, directory string) {
-			meta := d.metaProperties()
-			return meta["cluster.id"], d.volume.Owner.Identity().ID + "/" + meta["directory.id"]
+			meta := d.volume.Identity()
+			return meta.Cluster, d.volume.Owner.Identity().ID + "/" + meta.Directory
 		},
 		LocalTopics: func() []string {
 			return slices.DeleteFunc(topicNames(d.volume), func(name string) bool {

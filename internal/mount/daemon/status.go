@@ -11,7 +11,6 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/archive/silent"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/session"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
@@ -28,7 +27,6 @@ import (
 type statusReporter struct {
 	version  string
 	settings *liveSettings
-	root     int // the backing directory
 	writes   writeMode
 
 	configFile string                  // see [admin.Status.ConfigFile]
@@ -194,9 +192,9 @@ func (r *statusReporter) addDurability(s *admin.Status, b *upload.Status) {
 // addBroker adds the host name, the broker's ID, and whether the broker has stopped.
 func (r *statusReporter) addBroker(s *admin.Status) {
 	s.Hostname, _ = os.Hostname() // empty after an error
-	meta := metaProperties(r.root)
-	s.BrokerID = kafkaconf.NodeOf(meta)
-	s.BrokerStopped = meta["cluster.id"] != "" && !r.volume.Seeder.Attached().BrokerRuns()
+	meta := r.volume.Identity()
+	s.BrokerID = meta.Node
+	s.BrokerStopped = meta.Cluster != "" && !r.volume.Seeder.Attached().BrokerRuns()
 }
 
 // startupList converts the broker startups in progress for the status. It returns nil if there are

@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"sort"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -40,7 +40,9 @@ type Tiered struct {
 	// the write-back cache.
 	Flush func(ctx context.Context, path string, inode uint64, wait bool) error
 
-	unlisted bool // the stored manifests may lack uploaded segments
+	unlisted bool       // the stored manifests may lack uploaded segments
+	cluster  string     // in the last result of Identity
+	starts   checkpoint // the last intact checkpoint of the log start offsets
 }
 
 // Identity implements [Volume].
@@ -53,37 +55,20 @@ func (t *Tiered) Identity() (Identity, error) {
 	case t.Volume.Scanner.Remaining() > 0:
 		return Identity{}, ErrNotReady
 	}
-	meta, err := backing.ReadOptional(t.Root, storefmt.MetaFile)
-	if err != nil {
-		return Identity{}, err
-	}
-	if meta == nil { // a running broker does not miss the file
-		meta = t.Volume.LastMeta()
-	}
+	meta := t.Volume.Identity()
+	t.cluster = meta.Cluster
 	v := t.Volume.Owner.Identity()
-	id := Identity{
-		Prefix: t.Prefix, Name: v.Name, ID: v.ID, Clone: t.Volume.Owner.IsClone(),
-		Cluster: valueOf(meta, "cluster.id="), Node: cmp.Or(valueOf(meta, "node.id="), valueOf(meta, "broker.id=")),
-	}
 	switch {
-	case id.Cluster != "":
-		return id, nil
+	case meta.Cluster != "":
+		return Identity{Prefix: t.Prefix, Name: v.Name, ID: v.ID, Clone: t.Volume.Owner.IsClone(), Cluster: meta.Cluster, Node: meta.Node}, nil
 	case len(t.Volume.Table.Partitions()) == 0:
 		return Identity{}, ErrNotReady
-	case meta == nil:
+	case errors.Is(meta.Damage, fs.ErrNotExist):
 		return Identity{}, fmt.Errorf("%s is missing, and Kafka will not start without it; stop the broker, and see docs/recover.md#removed-files", storefmt.MetaFile)
+	case meta.Damage != nil:
+		return Identity{}, meta.Damage
 	}
 	return Identity{}, fmt.Errorf("%s has no cluster.id, which the backup needs", storefmt.MetaFile)
-}
-
-// valueOf returns the rest of the line of a file that begins with key.
-func valueOf(file []byte, key string) string {
-	for line := range strings.Lines(string(file)) {
-		if value, ok := strings.CutPrefix(strings.TrimSpace(line), key); ok {
-			return strings.TrimSpace(value)
-		}
-	}
-	return ""
 }
 
 // Prepare implements [Volume].
@@ -98,6 +83,9 @@ func (t *Tiered) Prepare(ctx context.Context) error {
 	defer cancel()
 	if err := t.Volume.Resume(ctx); err != nil {
 		return err
+	}
+	if t.Volume.Identity().Cluster != t.cluster { // only the stored manifest had the intact id
+		return fmt.Errorf("the cluster id in %s has changed", storefmt.MetaFile)
 	}
 	t.unlisted = !t.Manifests.Sync(ctx)
 	return nil
@@ -174,9 +162,9 @@ func (t *Tiered) Logs() ([]Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	starts, err := t.datedCheckpoint(storefmt.LogStartFile)
-	if err != nil {
-		return nil, err
+	// A damaged checkpoint must not stop the backup. An earlier one can only keep more records.
+	if starts, _ := t.datedCheckpoint(storefmt.LogStartFile); starts.offsets != nil {
+		t.starts = starts
 	}
 	broker := t.Volume.Table.Broker()
 	cleaned, _ := t.datedCheckpoint(broker.CompactedFile()) // if it is unreadable, the cleaner cannot run
@@ -193,7 +181,7 @@ func (t *Tiered) Logs() ([]Log, error) {
 		if !l.Off {
 			l.Lineage, l.Err = t.Lineage(l.Name)
 			created := modified(t.Root, l.Name+"/"+storefmt.TopicFile)
-			l.Watermark, l.Start = watermarks.offset(l.Name, created), starts.offset(l.Name, created)
+			l.Watermark, l.Start = watermarks.offset(l.Name, created), t.starts.offset(l.Name, created)
 			l.Compacted, l.Cleaned = p.Compacted(), cleaned.offset(l.Name, created)
 			l.Err = cmp.Or(l.Err, t.addSegments(&l, p))
 		}
@@ -282,20 +270,12 @@ func (t *Tiered) Lineage(name string) (h Lineage, err error) {
 		return h, err
 	}
 	defer unix.Close(dir)
-	b, err := backing.ReadOptional(dir, storefmt.TopicFile)
-	if err != nil {
+	files, err := t.Volume.Table.LogFiles(dir)
+	h.TopicID = catalog.TopicID(files[storefmt.TopicFile])
+	if err != nil || len(files[storefmt.LeaderEpochFile]) == 0 {
 		return h, err
 	}
-	h.TopicID = valueOf(b, "topic_id:")
-	if b == nil { // an operator may have removed the file beside a running broker
-		if p, ok := t.Volume.Table.PartitionOf(name); ok {
-			h.TopicID = p.TopicID()
-		}
-	}
-	if b, err = backing.ReadOptional(dir, storefmt.LeaderEpochFile); err != nil || len(b) == 0 {
-		return h, err
-	}
-	h.Epochs, err = catalog.ParseEpochs(b)
+	h.Epochs, err = catalog.ParseEpochs(files[storefmt.LeaderEpochFile])
 	if err != nil {
 		return h, fmt.Errorf("%s: %w", storefmt.LeaderEpochFile, err)
 	}

@@ -10,7 +10,7 @@
 //
 // An operator's rm renames nothing. The volume then describes the replica before its first file is
 // removed, in a manifest with [storefmt.FinalManifest.Manual]. If the directory was unmounted, the
-// stored manifests are that description; see [Keeper.KeepStored].
+// stored manifests are that description. In all cases it is a [Loss], for [Keeper.Keep].
 //
 // A volume cannot tell from the rename whether the topic was deleted or the replica has moved. It
 // therefore looks into the catalog later, and releases the uploads of a replica that has moved once

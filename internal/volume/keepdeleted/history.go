@@ -135,11 +135,16 @@ func (k *Keeper) moveToHistory(m *storefmt.FinalManifest) {
 	m.Manifest.Records = slices.DeleteFunc(slices.Clone(all.Records), endsBelow)
 	startsInLog := func(rec marker.Marker) bool { return rec.Start >= m.LogStart }
 	deleted := slices.DeleteFunc(slices.Clone(all.Records), startsInLog)
-	if len(deleted) == 0 || !k.KeepsHistory(catalog.TopicOf(all.Path)) {
+	k.addToHistory(m.Cluster, all, deleted, m.LogStart)
+}
+
+// addToHistory durably adds some uploads of a manifest to the history. next is as in [Removal].
+func (k *Keeper) addToHistory(cluster string, all storefmt.Manifest, uploads storefmt.Markers, next uint64) {
+	if len(uploads) == 0 || !k.KeepsHistory(catalog.TopicOf(all.Path)) {
 		return
 	}
-	removed := storefmt.Manifest{Path: all.Path, Layout: all.Layout, Files: all.Files, Registry: all.Registry, Records: deleted}
-	k.Note(Removal{Cluster: m.Cluster, Manifest: removed, Next: m.LogStart})
+	removed := storefmt.Manifest{Path: all.Path, Layout: all.Layout, Files: all.Files, Registry: all.Registry, Records: uploads}
+	k.Note(Removal{Cluster: cluster, Manifest: removed, Next: next})
 	k.Persist(storefmt.HashPartition(catalog.TopicID(all.Files[storefmt.TopicFile]), all.Path))
 }
 

@@ -204,15 +204,15 @@ func (k *Keeper) RetainAll() (release func()) {
 	}
 }
 
-// Keep persists the final manifest of a replica, and then calls rename, whose result it returns. It
-// never waits for the store. If the manifest cannot be persisted, the rename proceeds, because the
-// broker would take the log directory offline otherwise. Sync then tries again.
-func (k *Keeper) Keep(m *storefmt.FinalManifest, rename func() error) error {
+// keepFinal persists the final manifest of a replica, and then calls remove, whose result it returns. If
+// the manifest cannot be persisted, the removal proceeds, because the broker would take the log
+// directory offline otherwise. Sync then tries again.
+func (k *Keeper) keepFinal(m *storefmt.FinalManifest, remove func() error) error {
 	k.moveToHistory(m)
 	k.stamp(m, k.opt.Period)
 	e := &entry{id: name{storefmt.DeletedDir, storefmt.NewFinalManifestID(m.Manifest.Path)}, manifest: m}
 	saveErr := k.save(e.id, m)
-	if err := rename(); err != nil {
+	if err := remove(); err != nil {
 		if saveErr == nil {
 			_ = k.unlink(e.id) // a manifest without its rename is harmless
 		}

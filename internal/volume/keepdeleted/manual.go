@@ -3,67 +3,18 @@ package keepdeleted
 import (
 	"errors"
 	"io/fs"
-	"maps"
 	"slices"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 )
-
-// A Cause says why an unmounted directory has lost files.
-type Cause int
-
-// The broker can be the cause only if it has run without tierfs.
-const (
-	ByOperator Cause = iota
-	BrokerRemovedReplica
-	BrokerRemovedSegments
-)
-
-// KeepStored keeps a replica that has lost files while its directory was unmounted. volume and m are
-// the last stored manifests, and lost are the uploads whose segments are gone. A repeated call
-// changes nothing.
-func (k *Keeper) KeepStored(volume *storefmt.VolumeManifest, name layout.Partition, m storefmt.Manifest, lost storefmt.Markers, cause Cause) {
-	// The manifest of a compacted partition may be an earlier one, with outdated leader epochs.
-	log := volume.Logs[m.Path]
-	files := map[string][]byte{}
-	maps.Copy(files, m.Files)
-	maps.Copy(files, log.Files)
-	m.Files = files
-	cluster := kafkaconf.Properties(string(volume.Files[storefmt.MetaFile]))["cluster.id"]
-
-	if len(lost) > 0 && k.KeepsHistory(name.Topic) {
-		if m.Compacted {
-			k.Note(Removal{Cluster: cluster, Manifest: m, Cleaned: true})
-		}
-		removed := storefmt.Manifest{Path: m.Path, Layout: m.Layout, Files: log.Files, Registry: m.Registry, Records: lost}
-		k.Note(Removal{Cluster: cluster, Manifest: removed})
-		k.Persist(storefmt.HashPartition(catalog.TopicID(files[storefmt.TopicFile]), m.Path))
-	}
-
-	last := k.lastRemovals()[m.Path]
-	isKept := last != nil && last.Removed.After(volume.Written.Add(-storefmt.ManifestLag))
-	if isKept || !k.Enabled() || cause == BrokerRemovedSegments {
-		return
-	}
-
-	// As for the broker, an invalid checkpoint has no offsets.
-	starts, _ := layout.ParseCheckpoint(volume.Files[storefmt.LogStartFile])
-	watermarks, _ := layout.ParseCheckpoint(volume.Files[storefmt.WatermarkFile])
-	final := &storefmt.FinalManifest{Cluster: cluster, Manual: cause == ByOperator, LogStart: max(log.Start, starts[name]), Watermark: watermarks[name], Manifest: m}
-	if start, ok := starts[name]; ok {
-		final.Checkpointed = &start
-	}
-	_ = k.Keep(final, func() error { return nil }) // returns only the function's error
-}
 
 // LastRemovals has the newest final manifest of each partition, by its path.
 type LastRemovals map[string]*storefmt.FinalManifest
@@ -94,8 +45,10 @@ func (all LastRemovals) Missing(root int) (paths []string) {
 	}
 
 	// A broker drops a partition from its checkpoint once the cluster no longer expects it here.
+	checkpoint, _ := durable.ReadFile(root, storefmt.WatermarkFile, backing.MaxCheckpoint) // or it shows nothing
+	watermarks, _ := layout.ParseCheckpoint(checkpoint)
 	assigned := map[string]bool{}
-	for name := range (Replica{Root: root}).checkpoint(storefmt.WatermarkFile) {
+	for name := range watermarks {
 		assigned[name.Topic+"-"+name.Number] = true
 	}
 

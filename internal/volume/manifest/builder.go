@@ -28,8 +28,9 @@ type Options struct {
 type Builder struct {
 	opt       Options
 	unknown   unknownfiles.Scanner
-	faulty    atomic.Int64 // how many partitions lacked a file in the last volume manifest
+	faulty    atomic.Int64 // how many partitions had a bad file in the last volume manifest
 	lacksMeta atomic.Bool  // the disk had lost meta.properties then
+	meta      intactFile
 	// previous is the last volume manifest. It has a timestamp only if it is from the store.
 	previous atomic.Pointer[storefmt.VolumeManifest]
 }

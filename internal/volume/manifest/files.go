@@ -1,6 +1,9 @@
 package manifest
 
 import (
+	"cmp"
+	"errors"
+	"io/fs"
 	"maps"
 	"slices"
 
@@ -10,14 +13,83 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// AddFiles sets the small files of a partition's manifest. After an error, the manifest has those
+// LogFiles is the only reader of a Kafka partition's partition.metadata and leader-epoch-checkpoint. In
+// the place of a missing or damaged file, it returns the last intact content. The zero value is ready
+// for use, and the methods may be called in parallel.
+type LogFiles struct{ topic, epochs intactFile }
+
+// Read returns the files by name. It fails if a file is unreadable and its content is unknown, and then
+// still returns the other one.
+func (l *LogFiles) Read(dir int) (map[string][]byte, error) {
+	files, _, err := l.read(dir)
+	return files, err
+}
+
+// read is Read, and also returns what is wrong with an existing file whose content it has replaced.
+func (l *LogFiles) read(dir int) (files map[string][]byte, damage, failure error) {
+	files = map[string][]byte{}
+	for _, name := range []string{storefmt.TopicFile, storefmt.LeaderEpochFile} {
+		content, err := l.file(name).read(dir, name)
+		if errors.Is(err, fs.ErrNotExist) { // Kafka writes the file again at its next startup
+			err = nil
+		}
+
+		if content == nil {
+			failure = cmp.Or(failure, err)
+			continue
+		}
+		files[name] = content
+		damage = cmp.Or(damage, err)
+	}
+	return files, damage, failure
+}
+
+func (l *LogFiles) file(name string) *intactFile {
+	if name == storefmt.TopicFile {
+		return &l.topic
+	}
+	return &l.epochs
+}
+
+// TopicID returns the topic id in the last intact partition.metadata, or "". It does no I/O.
+func (l *LogFiles) TopicID() string {
+	if last := l.topic.last.Load(); last != nil {
+		return last.id
+	}
+	return ""
+}
+
+// Unpin lets the next partition.metadata have another topic id. The caller does so when the file is
+// removed, or when the broker has replaced it.
+func (l *LogFiles) Unpin() { l.topic.unpin() }
+
+// InheritTopicID offers a topic id from before this process, in case the disk has lost it.
+func (l *LogFiles) InheritTopicID(id string) {
+	l.topic.inherit(storefmt.TopicFile, []byte(topicFileHeader+id), false)
+}
+
+// Inherit offers the files of a stored manifest, in case the disk has lost them. If they are known to be
+// of the same directory, their topic id also overrules another one on the disk.
+func (l *LogFiles) Inherit(files map[string][]byte, sameDirectory bool) {
+	l.topic.inherit(storefmt.TopicFile, files[storefmt.TopicFile], sameDirectory)
+
+	stored := parseVersion(storefmt.TopicFile, files[storefmt.TopicFile])
+	if stored != nil && stored.id == l.TopicID() {
+		l.epochs.inherit(storefmt.LeaderEpochFile, files[storefmt.LeaderEpochFile], false)
+	}
+}
+
+// AddTo sets the small files of a partition's manifest. After an error, the manifest has those
 // that could be read.
 //
 // A producer snapshot that is too large or unreadable is left out without an error. It takes 46 bytes
 // for each producer id, and a manifest is rewritten with every upload and read by every command. Kafka
 // rebuilds the snapshot from the previous one, which is in the last segment's sidecar object.
-func AddFiles(m *storefmt.Manifest, dir int, broker *layout.Broker) (err error) {
-	m.Files, err = disk.ReadSmallFiles(dir, fixedFiles(broker))
+func (l *LogFiles) AddTo(m *storefmt.Manifest, dir int, broker *layout.Broker) (err error) {
+	if broker.Kind() != layout.Kafka {
+		return nil
+	}
+	m.Files, err = l.Read(dir)
 
 	names := slices.DeleteFunc(broker.PartitionFiles(m.Next), func(name string) bool { return !isPerSegment(name) })
 	snapshots, omitted := disk.ReadSmallFiles(dir, names)
@@ -29,11 +101,6 @@ func AddFiles(m *storefmt.Manifest, dir int, broker *layout.Broker) (err error) 
 // Identified reports whether m, which may be nil, has the topic id. That is enough to keep the uploads
 // of a removed partition or segment, for which there is no second attempt.
 func Identified(m *storefmt.Manifest) bool { return m != nil && m.Files[storefmt.TopicFile] != nil }
-
-// fixedFiles returns the names of a partition's small files that belong to no segment.
-func fixedFiles(broker *layout.Broker) []string {
-	return slices.DeleteFunc(broker.PartitionFiles(0), isPerSegment)
-}
 
 func isPerSegment(name string) bool {
 	_, _, ok := segment.ParseBaseOffset(name)

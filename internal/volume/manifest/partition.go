@@ -41,9 +41,7 @@ func (b *Builder) Partition(p Snapshot, settled bool) (*storefmt.Manifest, error
 		return nil, err
 	}
 	defer unix.Close(dir)
-	err = AddFiles(m, dir, p.Broker)
-	p.State.AddTopicFile(m.Files)
-	return m, err
+	return m, p.Files.AddTo(m, dir, p.Broker)
 }
 
 // addSegments adds a partition's segments, and the registry entries of their objects, to a manifest.

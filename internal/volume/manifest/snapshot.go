@@ -16,6 +16,7 @@ type Snapshot struct {
 	Dir    handle.Handle
 	Path   string // relative to the volume's root
 	State  backing.PartitionState
+	Files  *LogFiles
 	Tiered bool
 	// Unlisted is set for an attached partition until the broker has written its topic id, and
 	// for one that counts as removed. No manifest lists such a partition.

@@ -9,7 +9,6 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -19,31 +18,39 @@ func (b *Builder) Volume(broker *layout.Broker, partitions []func() Snapshot) (m
 	id := b.opt.Owner.Identity()
 	m = &storefmt.VolumeManifest{Volume: id.ID, Home: storefmt.JoinKey(b.opt.Prefix, id.Name), Partitions: map[string]string{}}
 	key = storefmt.VolumeManifestKey(b.opt.Prefix, id.Name)
-	if broker == nil {
-		b.carryOver(m)
-		return m, key, nil
+	previous := cmp.Or(b.previous.Load(), &storefmt.VolumeManifest{})
+
+	switch {
+	case broker != nil:
+		m.Layout = broker.Kind()
+		m.Logs = map[string]storefmt.LogState{}
+		m.Unknown = b.unknown.Scan(b.opt.Disk.Root, broker)
+		b.addPartitions(m, partitions, broker)
+		for _, reg := range b.opt.Registry.All() {
+			m.AttachedCopies = m.AttachedCopies || (reg.Shift != 0 && reg.Shared == "")
+		}
+	case previous.Layout == layout.Kafka: // nothing in an emptied directory shows its layout
+		m.Layout = layout.Kafka
+		m.Logs = map[string]storefmt.LogState{}
 	}
-	m.Layout = broker.Kind()
-	m.Logs = map[string]storefmt.LogState{}
-	m.Unknown = b.unknown.Scan(b.opt.Disk.Root, broker)
-	b.addPartitions(m, partitions, broker)
-	for _, reg := range b.opt.Registry.All() {
-		m.AttachedCopies = m.AttachedCopies || (reg.Shift != 0 && reg.Shared == "")
-	}
+
 	// Read last, so that the log start offsets are no older than the partitions' own files.
-	if m.Layout == layout.Iggy {
+	switch m.Layout {
+	case layout.Iggy:
 		m.Files, err = backing.IggyMetadata(b.opt.Disk.Root)
 		b.omitChangedRevisions(m)
-	} else {
-		m.Files, err = disk.ReadSmallFiles(b.opt.Disk.Root, broker.RootFiles())
+		carryOver(m, previous)
+	case layout.Kafka:
+		err = b.addRootFiles(m, previous)
 	}
 	if err == nil {
-		b.carryOver(m)
+		b.previous.Store(new(*m))
 	}
 	return m, key, err
 }
 
-// filesAlert is the condition of a volume manifest that lacks files of a partition.
+// filesAlert is the condition of a volume manifest that lacks files of a partition, or has earlier
+// versions of them.
 const filesAlert = "manifest-files"
 
 // addPartitions adds all partitions to their volume's manifest. A file that cannot be read must not
@@ -59,6 +66,9 @@ func (b *Builder) addPartitions(m *storefmt.VolumeManifest, partitions []func() 
 		}
 		faulty = append(faulty, p.Path)
 		failure = cmp.Or(failure, err)
+		if errors.Is(err, errDamaged) { // the manifest has the intact content
+			continue
+		}
 		if m.Unknown[p.Path] == nil {
 			m.Unknown[p.Path] = storefmt.UnknownFiles{}
 		}
@@ -69,7 +79,7 @@ func (b *Builder) addPartitions(m *storefmt.VolumeManifest, partitions []func() 
 	if failure == nil {
 		alert.Clear(b.opt.Log, filesAlert)
 	} else if changed {
-		b.opt.Log.Warn("cannot read a file of a partition; the volume's manifest is written without it",
+		b.opt.Log.Warn("cannot read a file of a partition, or it is damaged; see docs/recover.md#removed-files",
 			"partition", faulty[0], "partitions", len(faulty), "err", failure, alert.Ongoing(filesAlert))
 	}
 }
@@ -83,8 +93,7 @@ func (b *Builder) addPartition(m *storefmt.VolumeManifest, p Snapshot, snapshot 
 	if m.Layout == layout.Iggy {
 		return b.addIggyPartition(m, p, snapshot, broker)
 	}
-	names := fixedFiles(broker)
-	if !p.Tiered || p.Count == 0 || len(names) == 0 {
+	if !p.Tiered || p.Count == 0 || m.Layout != layout.Kafka {
 		return nil
 	}
 	dir, err := b.opt.Disk.OpenDir(p.Dir)
@@ -92,11 +101,11 @@ func (b *Builder) addPartition(m *storefmt.VolumeManifest, p Snapshot, snapshot 
 		return nil
 	}
 	state := storefmt.LogState{Start: p.First, Active: p.Active, Segments: p.Count, Compacted: p.Compacted}
+	var damage error
 	if err == nil {
 		defer unix.Close(dir)
-		state.Files, err = disk.ReadSmallFiles(dir, names)
-		p.State.AddTopicFile(state.Files)
+		state.Files, damage, err = p.Files.read(dir)
 	}
 	m.Logs[p.Path] = state
-	return err
+	return cmp.Or(err, damage)
 }

@@ -27,7 +27,7 @@ type Options struct {
 	Prefix        string         // the prefix of the volume's own keys
 	Unconditional bool           // do not use conditional writes
 
-	Root       int // descriptor of the backing directory
+	Cluster    func() string // returns the id of the broker's cluster, or ""
 	Owner      *ownership.Manager
 	Registry   *backing.Registry
 	Broker     func() *layout.Broker // returns nil while the layout is unknown

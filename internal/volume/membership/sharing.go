@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/layout"
 )
 
 // ByCluster is the value of [Sharing.Group] that selects the id of the broker's cluster as the
@@ -36,10 +36,10 @@ func (m *Member) GroupName() string {
 		return s.Group
 	}
 	broker := m.opt.Broker()
-	if broker == nil || (!s.Asked && !m.opt.Owner.SharesByDefault()) {
+	if broker == nil || broker.Kind() != layout.Kafka || (!s.Asked && !m.opt.Owner.SharesByDefault()) {
 		return ""
 	}
-	cluster := broker.Cluster(func(name string) ([]byte, error) { return disk.ReadSmallFile(m.opt.Root, name) })
+	cluster := m.opt.Cluster()
 	if !backing.ValidGroup(cluster) {
 		return ""
 	}

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -53,8 +51,7 @@ type compactionTracker struct {
 
 // cleanerState is what a partition knows about the log cleaner's work on it. Table.mu guards it.
 type cleanerState struct {
-	topicID string    // empty until [Partition.TopicID] has read it
-	seen    time.Time // when a file of the cleaner last appeared, or zero
+	seen time.Time // when a file of the cleaner last appeared, or zero
 	// swaps has the names of the cleaner's .swap files. While there are any, the directory may lack
 	// a segment, or a segment its sidecar files.
 	swaps map[string]struct{}
@@ -86,7 +83,7 @@ func (ct *compactionTracker) configuredRule(p *Partition) retention.Compaction {
 	if ct.rule == nil || p.name.Topic == "" {
 		return retention.Compaction{}
 	}
-	rule := ct.rule(p.name.Topic, p.cleaner.topicID)
+	rule := ct.rule(p.name.Topic, p.files.TopicID())
 	if rule.Policy == retention.PolicyDelete && !rule.Reported.After(p.cleaner.seen) {
 		rule.Policy = retention.PolicyUnknown
 	}
@@ -166,29 +163,6 @@ func (p *Partition) blockedBy(bounds layout.Bounds, next uint64) layout.Reason {
 		return layout.IgnoreCompaction(bounds).Evictable(p.name, next)
 	}
 	return reason
-}
-
-// TopicID returns the id of the partition's topic, or "" if the broker has not written one.
-func (p *Partition) TopicID() string {
-	p.table.mu.RLock()
-	id := p.cleaner.topicID
-	saved := p.state.TopicID
-	broker := p.table.broker
-	p.table.mu.RUnlock()
-	if id != "" || broker == nil {
-		return id
-	}
-	dir, err := p.table.disk.OpenDir(p.dir)
-	if err != nil {
-		return ""
-	}
-	defer unix.Close(dir)
-	readFile := func(name string) ([]byte, error) { return disk.ReadSmallFile(dir, name) }
-	id = cmp.Or(broker.SegmentMetadata(readFile, 0, 0)[layout.TopicIDKey], saved)
-	p.table.mu.Lock()
-	defer p.table.mu.Unlock()
-	p.cleaner.topicID = cmp.Or(p.cleaner.topicID, id)
-	return id
 }
 
 // ApplyCompaction must be called after the result of [Options.Compaction] may have changed.

@@ -48,7 +48,8 @@ func (v *Volume) createStoreParts() {
 	opt := v.opt
 	v.Member = membership.New(membership.Options{
 		Sharing: opt.Share, Store: opt.Store, Prefix: opt.Prefix, Unconditional: opt.Unconditional,
-		Root: opt.Root, Owner: v.Owner, Registry: v.registry, Broker: v.Table.Broker, Partitions: v.Table.replicaPaths,
+		Owner: v.Owner, Registry: v.registry, Broker: v.Table.Broker, Partitions: v.Table.replicaPaths,
+		Cluster: func() string { return v.Identity().Cluster },
 	})
 	v.reader = reader.New(reader.Options{
 		Disk: v.Disk, Registry: v.registry, Store: opt.Store, Cache: opt.Cache, Tables: v.tables, Group: v.Member.Group,
@@ -158,6 +159,6 @@ func (v *Volume) connectStoreParts() {
 	}
 	*v.deletedTopics = deletedTopics{
 		table: v.Table, references: v.references, disk: v.Disk, owner: v.Owner, registry: v.registry,
-		deletions: v.Deletions, removals: v.Removals, store: v.opt.Store, log: v.log, compared: map[string]bool{},
+		deletions: v.Deletions, store: v.opt.Store, log: v.log, compared: map[string]bool{},
 	}
 }

@@ -5,11 +5,14 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
@@ -34,7 +37,6 @@ type deletedTopics struct {
 	registry   *backing.Registry
 	deletions  *deletion.Queue
 	deleted    *keepdeleted.Keeper
-	removals   *Removals
 	store      objstore.Store
 	log        *slog.Logger
 
@@ -57,12 +59,17 @@ func (dt *deletedTopics) renameKeeping(dir handle.Handle, to string, rename func
 		return rename()
 	}
 
+	cause := keepdeleted.ByOperator
+	if byBroker {
+		cause = keepdeleted.BrokerRemovedReplica
+	}
+
 	defer dt.deleted.RetainAll()()
-	m := dt.describe(p, !byBroker)
-	if m == nil {
+	loss, ok := dt.describe(p, cause)
+	if !ok {
 		return rename()
 	}
-	return dt.deleted.Keep(m, rename)
+	return dt.deleted.Keep(loss, rename)
 }
 
 // keeps reports whether a partition needs a final manifest if it is removed now.
@@ -78,45 +85,64 @@ func (dt *deletedTopics) keeps(p *Partition) bool {
 	return p.Reason() == "" || stray
 }
 
-// describe returns the final manifest of a partition. It returns nil if there is nothing to keep.
-func (dt *deletedTopics) describe(p *Partition, manual bool) *storefmt.FinalManifest {
-	m, err := dt.finalManifest(p, dt.table.Broker())
-	if err != nil {
+// describe returns the loss of a partition as it is now. ok is false if there is nothing to keep.
+func (dt *deletedTopics) describe(p *Partition, cause keepdeleted.Cause) (l keepdeleted.Loss, ok bool) {
+	l = keepdeleted.Loss{Cause: cause, Name: p.Name(), Cluster: dt.table.manifests.Identity().Cluster, Start: p.FirstOffset()}
+	if err := dt.addDirectory(&l, p); err != nil {
 		dt.log.Error("cannot describe a partition that the broker removes; its objects are not kept", "partition", p.Path(), "err", err, alert.Event())
+		return l, false
 	}
-	if m != nil {
-		m.Manual = manual && p.Reason() != layout.Stray // the broker itself has given up a stray
+
+	if p.Reason() == layout.Stray { // the broker has given it up, and its checkpoints are of another directory
+		l.Cause = keepdeleted.BrokerRemovedReplica
+	} else {
+		starts, _ := dt.disk.ReadCheckpoint(storefmt.LogStartFile) // as for the broker, it then has no offsets
+		watermarks, _ := dt.disk.ReadCheckpoint(storefmt.WatermarkFile)
+		l.Checkpoints = map[string][]byte{storefmt.LogStartFile: starts, storefmt.WatermarkFile: watermarks}
 	}
-	return m
+	return l, p.TopicID() != ""
 }
 
-// finalManifest describes the partition as it is now. It returns nil if there is nothing to keep.
-func (dt *deletedTopics) finalManifest(p *Partition, broker *layout.Broker) (*storefmt.FinalManifest, error) {
-	first := p.FirstOffset()
+// addDirectory adds what the partition's directory shows to a loss.
+func (dt *deletedTopics) addDirectory(l *keepdeleted.Loss, p *Partition) error {
 	m, err := p.lastManifest()
 	if err != nil && !manifest.Identified(m) {
-		return nil, err
+		return err
 	}
 	if m == nil { // no segment is uploaded, but the partition may have a tail
-		m = &storefmt.Manifest{Layout: broker.Kind(), Next: first, Compacted: p.Compacted()}
+		m = &storefmt.Manifest{Layout: layout.Kafka, Next: l.Start, Compacted: p.Compacted()}
 	}
 	m.Path = p.currentReplicaPath()
+
 	dir, err := dt.disk.OpenDir(p.dir)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer unix.Close(dir)
 	// The manifest of a compacted partition may be an earlier one, with outdated leader epochs.
-	err = manifest.AddFiles(m, dir, broker)
-	state, _, _ := p.savedState()
-	state.AddTopicFile(m.Files)
+	err = p.files.AddTo(m, dir, dt.table.Broker())
 	if err != nil && !manifest.Identified(m) {
-		return nil, err
+		return err
 	}
-	return keepdeleted.Describe(keepdeleted.Replica{
-		Root: dt.disk.Root, Dir: dir, Name: p.Name(), Cluster: dt.removals.cluster(), First: first, Manifest: *m,
-		Stray: p.Reason() == layout.Stray,
-	}), nil
+	l.Manifest = *m
+
+	// After a DeleteRecords call, Kafka takes up to a minute to write the new log start offset to its
+	// checkpoint, but at once moves the first leader epoch there. The first epoch also begins too late
+	// if an operator once deleted the epoch file, so it counts only while it is newer than the checkpoint.
+	epochs, _ := catalog.ParseEpochs(m.Files[storefmt.LeaderEpochFile])
+	if len(epochs) > 0 && !modified(dir, storefmt.LeaderEpochFile).Before(modified(dt.disk.Root, storefmt.LogStartFile)) {
+		l.Start = max(l.Start, epochs[0].Start)
+	}
+	return nil
+}
+
+// modified returns a file's modification time, or zero if the file is missing.
+func modified(dir int, name string) time.Time {
+	var st unix.Stat_t
+	if sys.Stat(dir, name, &st) != nil {
+		return time.Time{}
+	}
+	return time.Unix(st.Mtim.Unix())
 }
 
 // tombstoneUntracked writes a tombstone for each upload of a manifest that has neither a marker nor

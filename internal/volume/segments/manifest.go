@@ -51,7 +51,7 @@ func (p *Partition) manifestSnapshot() manifest.Snapshot {
 	defer p.table.mu.RUnlock()
 	entries := slices.Clone(p.segments.entries)
 	s := manifest.Snapshot{
-		Broker: p.table.broker, Dir: p.dir, Path: p.path, State: p.state, Tiered: p.reason == "",
+		Broker: p.table.broker, Dir: p.dir, Path: p.path, State: p.state, Files: &p.files, Tiered: p.reason == "",
 		Unlisted:  p.awaitsTopicID || p.state.RemovedManually,
 		Compacted: p.isCompacted(), Retained: p.cleaner.uploaded, Cleaner: p.table.compaction.cleanerProgress(p), SettledAt: p.settledAt(),
 		First: p.firstOffset(), Count: len(entries), Active: p.segments.activeStart(), Segments: manifestSegments(entries),

@@ -3,9 +3,11 @@ package segments
 import (
 	"time"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -34,13 +36,12 @@ const maxResumed = 100
 // beforeManualRemoval is called with no lock held before a name is unlinked, or is renamed in a way
 // in which Kafka does not.
 func (ns *Namespace) beforeManualRemoval(d Dir, name string) {
-	if name == storefmt.MetaFile && ns.table.Broker() != nil {
-		ns.removals.cluster() // remembers the id for the partitions that follow
+	if name == storefmt.MetaFile && ns.disk.IsRoot(d) {
+		ns.table.manifests.UnpinIdentity()
 	}
 
 	start, isSegment := backing.SegmentBaseOffset(name)
-	describesLog := name == storefmt.TopicFile || name == storefmt.LeaderEpochFile
-	if !isSegment && !describesLog {
+	if !isSegment && !describesLog(name) {
 		return
 	}
 	p := ns.table.loadedPartition(d.Handle)
@@ -52,6 +53,9 @@ func (ns *Namespace) beforeManualRemoval(d Dir, name string) {
 		ns.removals.noteManual(p, d, start)
 	}
 	ns.deletedTopics.keepManual(p)
+	if name == storefmt.TopicFile {
+		p.files.Unpin()
+	}
 }
 
 // noteManual durably adds a segment to the history before it is removed.
@@ -83,12 +87,17 @@ func (dt *deletedTopics) keepManual(p *Partition) {
 	}
 
 	defer dt.deleted.RetainAll()()
-	m := dt.describe(p, true)
-	if m == nil {
-		return
+	if loss, ok := dt.describe(p, keepdeleted.ByOperator); ok {
+		dt.keep(loss, p)
 	}
-	_ = dt.deleted.Keep(m, func() error { return nil }) // returns only the function's error
-	dt.markRemoved(p, p.TopicID(), true)
+}
+
+// keep keeps a loss for which no directory is renamed. The partition that remains, if any, counts as removed.
+func (dt *deletedTopics) keep(loss keepdeleted.Loss, remains *Partition) {
+	_ = dt.deleted.Keep(loss, nil) // returns only the function's error
+	if remains != nil {
+		dt.markRemoved(remains, catalog.TopicID(loss.Manifest.Files[storefmt.TopicFile]), true)
+	}
 }
 
 // resumeRemoved is called when the broker shows that it serves its partitions. It brings back those
@@ -117,6 +126,7 @@ func (dt *deletedTopics) resumeRemoved() {
 }
 
 func (dt *deletedTopics) markRemoved(p *Partition, topicID string, removed bool) {
+	p.files.InheritTopicID(topicID)
 	err := p.saveState("partition:never", func(s *backing.PartitionState) {
 		s.RemovedManually = removed
 		s.TopicID = topicID

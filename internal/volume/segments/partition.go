@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/manifest"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -25,6 +26,7 @@ type Partition struct {
 	oldestBackoff, timeBackoff prefetchBackoff
 	// hasLookups is set if a segment may have a start file for an open transaction.
 	hasLookups atomic.Bool
+	files      manifest.LogFiles
 
 	// Table.mu guards the fields below.
 	path            string // relative to the volume's root

@@ -1,7 +1,7 @@
 package segments
 
 import (
-	"cmp"
+	"errors"
 	"log/slog"
 	"strings"
 	"sync"
@@ -39,8 +39,6 @@ type Removals struct {
 	seen   map[handle.Handle]bool          // the N.log.deleted files that this process has renamed
 	recent map[*Partition][]RemovedSegment // in the order of their removal
 	pruned time.Time
-	// lastCluster is the cluster id that meta.properties had last.
-	lastCluster string
 }
 
 func newRemovals() *Removals {
@@ -97,12 +95,13 @@ func (rs *Removals) noteTrimmedEpochs(from, to nameIn) {
 		return
 	}
 
-	files, err := disk.ReadSmallFiles(to.dir.FD, []string{storefmt.TopicFile, to.name, from.name})
-	if err != nil {
+	files, errFiles := p.files.Read(to.dir.FD)
+	next, errNext := disk.ReadSmallFile(from.dir.FD, from.name)
+	if err := errors.Join(errFiles, errNext); err != nil {
 		rs.log.Info("cannot read the leader epochs; the history may report a leader change as unconfirmed", "partition", p.Path(), "err", err)
 		return
 	}
-	trimmed := keepdeleted.TrimmedEpochs(files[to.name], files[from.name])
+	trimmed := keepdeleted.TrimmedEpochs(files[to.name], next)
 	if trimmed == "" {
 		return
 	}
@@ -268,22 +267,13 @@ func (r *removal) note(rec marker.Marker) {
 	r.keeper.Note(removed)
 }
 
-// cluster returns the cluster id, also after meta.properties has been removed.
-func (rs *Removals) cluster() string {
-	id := rs.table.Broker().Cluster(rs.disk.ReadCheckpoint)
-	stored := rs.table.Broker().Cluster(func(string) ([]byte, error) { return rs.table.manifests.LastMeta(), nil })
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	rs.lastCluster = cmp.Or(id, rs.lastCluster, stored)
-	return rs.lastCluster
-}
+// cluster returns the id of the volume's cluster, or "".
+func (rs *Removals) cluster() string { return rs.table.manifests.Identity().Cluster }
 
 // manifest returns a manifest that has only the removed segment.
 func (r *removal) manifest(rec marker.Marker) (m storefmt.Manifest, err error) {
 	m = storefmt.Manifest{Path: r.p.Path(), Layout: layout.Kafka}
-	m.Files, err = disk.ReadSmallFiles(r.dir.FD, []string{storefmt.TopicFile, storefmt.LeaderEpochFile})
-	state, _, _ := r.p.savedState()
-	state.AddTopicFile(m.Files)
+	m.Files, err = r.p.files.Read(r.dir.FD)
 	if err != nil && !manifest.Identified(&m) {
 		return m, err
 	}

@@ -47,6 +47,7 @@ func (ns *Namespace) Rename(od Dir, oldName string, nd Dir, newName string, flag
 		ns.tombstoneHoleMarker(od, oldName)
 		ns.compaction.forgetSwap(od, oldName)
 		ns.table.detectLayout(newName)
+		ns.table.noteBrokerFile(nameIn{od, oldName}, nameIn{nd, newName})
 		ns.afterRename(nd, newName)
 	}
 	return err

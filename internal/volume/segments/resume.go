@@ -1,9 +1,9 @@
 package segments
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,11 +11,11 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
 	"github.com/tierfs/tierfs/internal/volume/manifest"
 	"github.com/tierfs/tierfs/layout"
@@ -50,8 +50,11 @@ func (v *Volume) Resume(ctx context.Context) error {
 		stored, err = v.manifests.Resume(ctx)
 		return err
 	})
-	if stored != nil && stored.Layout == layout.Kafka && v.HasBackup() {
-		err = v.deletedTopics.findRemoved(ctx, stored)
+	if stored != nil && stored.Layout == layout.Kafka {
+		v.Table.inheritFiles(stored)
+		if v.HasBackup() {
+			err = v.deletedTopics.findRemoved(ctx, stored)
+		}
 	}
 	if err != nil {
 		v.resuming <- struct{}{}
@@ -93,8 +96,9 @@ func (s *dirScan) noteFound(d Dir, path string, starts []uint64) {
 		return
 	}
 	if hasSuffix(path, key.name) {
-		metadata, _ := disk.ReadSmallFile(d.FD, storefmt.TopicFile) // without it, the directory counts for any topic
-		key.topicID = catalog.TopicID(metadata)
+		var files manifest.LogFiles
+		_, _ = files.Read(d.FD) // without an id, the directory counts for any topic
+		key.topicID = files.TopicID()
 	}
 
 	s.mu.Lock()
@@ -157,13 +161,18 @@ func (dt *deletedTopics) findRemoved(ctx context.Context, stored *storefmt.Volum
 	for inc, path := range stored.Partitions {
 		incarnations[path] = inc
 	}
+	partitions := map[string]*Partition{}
+	for _, p := range dt.table.Partitions() {
+		partitions[p.Path()] = p
+	}
 
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelManifests)
 	done := make(chan string, len(stored.Logs))
 	for path, log := range stored.Logs {
 		name := kafkaPartition(path)
-		if hasSuffix(path, name) || dt.compared[path] || hasAll(dt.table.scanner.foundOf(name, log), log) {
+		intact := hasAll(dt.table.scanner.foundOf(name, log), log) && !isOtherTopic(partitions[path], log)
+		if hasSuffix(path, name) || dt.compared[path] || intact {
 			continue
 		}
 		g.Go(func() error {
@@ -189,6 +198,11 @@ func hasAll(found []uint64, log storefmt.LogState) bool {
 	first, hasFirst := slices.BinarySearch(found, log.Start)
 	last, hasLast := slices.BinarySearch(found, log.Active)
 	return hasFirst && hasLast && last-first+1 == log.Segments
+}
+
+// isOtherTopic reports whether a partition, which may be nil, has another topic id than a stored log.
+func isOtherTopic(p *Partition, log storefmt.LogState) bool {
+	return p != nil && p.TopicID() != "" && p.TopicID() != catalog.TopicID(log.Files[storefmt.TopicFile])
 }
 
 // skipIfRefused calls read. It reports and drops the error for an object that a working store refuses,
@@ -227,30 +241,37 @@ func (dt *deletedTopics) compareLog(ctx context.Context, stored *storefmt.Volume
 	if err != nil {
 		return err
 	}
-	lostTail := len(m.Records) == 0 && len(found) == 0
-	topicID := catalog.TopicID(log.Files[storefmt.TopicFile])
-	if topicID == "" || (len(lost) == 0 && !lostTail) {
+	p, exists := dt.table.PartitionOf(path)
+	otherTopic := isOtherTopic(p, log)
+	lostTail := len(m.Records) == 0 && (len(found) == 0 || otherTopic)
+	if catalog.TopicID(log.Files[storefmt.TopicFile]) == "" || (len(lost) == 0 && !lostTail) {
 		return nil
 	}
 
+	// The manifest of a compacted partition may be an earlier one, with outdated leader epochs.
+	files := map[string][]byte{}
+	maps.Copy(files, m.Files)
+	maps.Copy(files, log.Files)
+	m.Files = files
 	m.Path = path
-	p, exists := dt.table.PartitionOf(path)
-	otherTopic := exists && cmp.Or(p.TopicID(), topicID) != topicID
-	remains := exists && !otherTopic && (len(found) > 0 || len(p.Segments()) == 0)
+	loss := keepdeleted.Loss{
+		Name: name, Cluster: kafkaconf.Properties(string(stored.Files[storefmt.MetaFile]))["cluster.id"],
+		Manifest: *m, Start: log.Start, Checkpoints: stored.Files, Segments: lost, Described: stored.Written,
+	}
 
 	// A broker that runs without tierfs leaves no tombstones either, but its checkpoints show its work.
-	cause := keepdeleted.ByOperator
+	remains := exists && !otherTopic && (len(found) > 0 || len(p.Segments()) == 0)
 	switch {
 	case otherTopic, !exists && dt.isUnassigned(name):
-		cause = keepdeleted.BrokerRemovedReplica
+		loss.Cause = keepdeleted.BrokerRemovedReplica
 	case remains && len(lost) > 0 && dt.brokerRemoved(p, m, lost[len(lost)-1]):
-		cause = keepdeleted.BrokerRemovedSegments
+		loss.Cause = keepdeleted.BrokerRemovedSegments
 	}
 
-	dt.deleted.KeepStored(stored, name, *m, lost, cause)
-	if remains && cause == keepdeleted.ByOperator && dt.keeps(p) {
-		dt.markRemoved(p, topicID, true)
+	if !remains || loss.Cause != keepdeleted.ByOperator || !dt.keeps(p) {
+		p = nil
 	}
+	dt.keep(loss, p)
 	return nil
 }
 
@@ -264,8 +285,8 @@ func (dt *deletedTopics) isUnassigned(name layout.Partition) bool {
 
 // brokerRemoved reports whether retention or the log cleaner has passed a segment of m since.
 func (dt *deletedTopics) brokerRemoved(p *Partition, m *storefmt.Manifest, rec marker.Marker) bool {
-	b, _ := disk.ReadSmallFile(dt.disk.Root, m.Path+"/"+storefmt.LeaderEpochFile) // as in isUnassigned
-	epochs, _ := catalog.ParseEpochs(b)
+	files, _ := p.logFiles() // as in isUnassigned
+	epochs, _ := catalog.ParseEpochs(files[storefmt.LeaderEpochFile])
 	trimmed := len(epochs) > 0 && epochs[0].Start > rec.End
 
 	cleaned := p.manifestSnapshot().Cleaner.Offset

@@ -82,6 +82,10 @@ func (t *Table) ensurePartition(d Dir, path string) *Partition {
 		p.markDirty()
 	}
 	t.mu.Unlock()
+	if state.TopicID != "" { // an operator may have removed partition.metadata
+		_, _ = p.files.Read(d.FD) // an intact file takes precedence
+		p.files.InheritTopicID(state.TopicID)
+	}
 	if created && t.inheritsTieringOff(p) {
 		never = ReasonTieringOff
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -192,13 +191,8 @@ func (u *Upload) writeIntent() error {
 
 // assignKeys sets the key of each object, and the metadata of the segment's object.
 func (u *Upload) assignKeys() (err error) {
-	dir, err := u.transfers.disk.OpenDir(u.p.dir)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(dir)
-	read := func(name string) ([]byte, error) { return disk.ReadSmallFile(dir, name) }
-	state, _, _ := u.p.savedState()
+	files, _ := u.p.logFiles() // readers need none of them in the metadata
+	read := func(name string) ([]byte, error) { return files[name], nil }
 	reg, err := u.transfers.registry.Lookup(u.Record)
 	if err != nil {
 		return err
@@ -208,9 +202,6 @@ func (u *Upload) assignKeys() (err error) {
 		if o.Log {
 			o.Metadata = remote.Metadata(u.Record)
 			o.Metadata[storefmt.UploadedBelowKey] = strconv.FormatUint(u.p.uploadedBelow(u.Record.Start), 10)
-			if state.TopicID != "" { // partition.metadata may be gone
-				o.Metadata[layout.TopicIDKey] = state.TopicID
-			}
 			maps.Copy(o.Metadata, u.broker.SegmentMetadata(read, u.Record.Start, u.Record.End))
 			if u.p.Compacted() {
 				o.Metadata[storefmt.CompactedKey] = storefmt.CompactedValue(u.sparse)

@@ -119,8 +119,5 @@ func (v *Volume) Manifest() (m *storefmt.VolumeManifest, key string, err error) 
 	return v.manifests.Volume(broker, partitions)
 }
 
-// LastMeta returns Kafka's meta.properties as the last volume manifest has it, or nil.
-func (v *Volume) LastMeta() []byte { return v.manifests.LastMeta() }
-
 // HasBackup reports whether the volume keeps anything that is removed from it.
 func (v *Volume) HasBackup() bool { return v.Deleted.Enabled() || v.opt.History != nil }

@@ -1,0 +1,81 @@
+package keepdeleted
+
+import (
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// A Cause says why a replica loses files.
+type Cause int
+
+// These are the causes of a [Loss].
+const (
+	ByOperator Cause = iota
+	BrokerRemovedReplica
+	BrokerRemovedSegments // only if the broker has run without tierfs
+)
+
+// A Loss describes a Kafka replica as it was before it lost its directory or some of its files. The
+// volume builds it from the disk if it sees the removal, and otherwise from the stored manifests.
+type Loss struct {
+	Cause   Cause
+	Name    layout.Partition
+	Cluster string
+	// Manifest has the directory's path and small files, and its uploads if there are any.
+	Manifest storefmt.Manifest
+	// Start is the log start offset as far as the directory itself shows it.
+	Start uint64
+	// Checkpoints has the broker's checkpoints by name. An invalid one has no offsets.
+	Checkpoints map[string][]byte
+
+	// These are set only for a loss that has already happened.
+	Segments  storefmt.Markers // the uploads whose segments are gone
+	Described time.Time        // when the stored manifests were written
+}
+
+// Keep durably keeps what a replica loses, and then calls remove, whose result it returns. remove may be
+// nil. Keep never waits for the store. It keeps nothing of a directory without a topic id, because the
+// catalog cannot tell such a topic from its successor.
+func (k *Keeper) Keep(l Loss, remove func() error) error {
+	if remove == nil {
+		remove = func() error { return nil }
+	}
+	if catalog.TopicID(l.Manifest.Files[storefmt.TopicFile]) == "" {
+		return remove()
+	}
+
+	if len(l.Segments) > 0 && l.Manifest.Compacted && k.KeepsHistory(l.Name.Topic) {
+		k.Note(Removal{Cluster: l.Cluster, Manifest: l.Manifest, Cleaned: true})
+	}
+	k.addToHistory(l.Cluster, l.Manifest, l.Segments, 0)
+
+	if !k.Enabled() || l.Cause == BrokerRemovedSegments || k.isKept(l) {
+		return remove()
+	}
+	return k.keepFinal(l.finalManifest(), remove)
+}
+
+// isKept reports whether an earlier process or call has kept a loss that the stored manifests show.
+func (k *Keeper) isKept(l Loss) bool {
+	if l.Described.IsZero() {
+		return false
+	}
+	last := k.lastRemovals()[l.Manifest.Path]
+	return last != nil && last.Removed.After(l.Described.Add(-storefmt.ManifestLag))
+}
+
+func (l Loss) finalManifest() *storefmt.FinalManifest {
+	starts, _ := layout.ParseCheckpoint(l.Checkpoints[storefmt.LogStartFile])
+	watermarks, _ := layout.ParseCheckpoint(l.Checkpoints[storefmt.WatermarkFile])
+	m := &storefmt.FinalManifest{
+		Cluster: l.Cluster, Manual: l.Cause == ByOperator, Manifest: l.Manifest,
+		LogStart: max(l.Start, starts[l.Name]), Watermark: watermarks[l.Name],
+	}
+	if start, ok := starts[l.Name]; ok {
+		m.Checkpointed = &start
+	}
+	return m
+}

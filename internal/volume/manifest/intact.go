@@ -1,0 +1,172 @@
+package manifest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"unicode"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/disk"
+)
+
+// A running broker does not read partition.metadata, leader-epoch-checkpoint and meta.properties again,
+// and so does not notice their damage. It replaces them only by a rename, with content that parses, and
+// never changes the ids in them. After any other change, the last intact content still describes the log.
+
+// errDamaged reports content that Kafka has not written.
+var errDamaged = errors.New("not the content that Kafka has written")
+
+// intactFile is the last intact content of one such file. The zero value knows none.
+type intactFile struct{ last atomic.Pointer[version] }
+
+// version is one intact content. It is immutable.
+type version struct {
+	content []byte
+	id      string // of the topic, or of the cluster and the node; empty if the file has none
+	pinned  bool   // a file with another id is damaged
+}
+
+// read returns the intact content of the file, and what is wrong with the file on the disk. Only if
+// no intact content is known does it return damaged content, which is nil if the file is unreadable.
+func (f *intactFile) read(dir int, name string) (content []byte, damage error) {
+	last := f.last.Load()
+	content, damage = disk.ReadSmallFile(dir, name)
+	if damage == nil && len(content) == 0 && name == storefmt.LeaderEpochFile {
+		damage = fs.ErrNotExist // Kafka creates an empty file in the place of a missing one
+	}
+
+	now := parseVersion(name, content)
+	if now != nil && last.admits(now) {
+		f.last.CompareAndSwap(last, now) // otherwise the broker may have replaced the file since
+		last = now
+	}
+	if last == nil {
+		return content, damage
+	}
+	if damage == nil && !bytes.Equal(content, last.content) {
+		damage = fmt.Errorf("%s: %w", name, errDamaged)
+	}
+	return last.content, damage
+}
+
+// admits reports whether next may follow v, which may be nil.
+func (v *version) admits(next *version) bool {
+	if v == nil {
+		return true
+	}
+	otherID := v.pinned && v.id != next.id
+	return !otherID && !next.truncates(v)
+}
+
+// truncates reports whether v is only the beginning of another version.
+func (v *version) truncates(whole *version) bool {
+	rest, isPrefix := bytes.CutPrefix(whole.content, v.content)
+	return isPrefix && len(bytes.TrimSpace(rest)) > 0
+}
+
+// inherit offers the content from before this process. It applies if the disk has nothing better, or
+// if it is known to have the right id.
+func (f *intactFile) inherit(name string, content []byte, pinned bool) {
+	earlier := parseVersion(name, content)
+	if earlier == nil {
+		return
+	}
+	earlier.pinned = pinned
+
+	last := f.last.Load()
+	if last == nil || pinned || last.truncates(earlier) {
+		f.last.Store(earlier)
+	}
+}
+
+// unpin lets the next version have another id.
+func (f *intactFile) unpin() {
+	if last := f.last.Load(); last != nil {
+		f.last.Store(&version{content: last.content, id: last.id})
+	}
+}
+
+// parseVersion returns the intact beginning of a file's content, or nil if there is none.
+func parseVersion(name string, content []byte) *version {
+	v := &version{}
+	switch name {
+	case storefmt.TopicFile:
+		v.content = intactTopicFile(content)
+		v.id = catalog.TopicID(v.content)
+	case storefmt.LeaderEpochFile:
+		epochs, err := catalog.ParseEpochs(content)
+		if err == nil && bytes.HasSuffix(content, []byte("\n")) {
+			v.content = catalog.FormatEpochs(epochs)
+		}
+	case storefmt.MetaFile:
+		v.content, v.id = intactMeta(content)
+	}
+
+	if v.content == nil {
+		return nil
+	}
+	v.pinned = v.id != ""
+	return v
+}
+
+const (
+	topicFileHeader = "version: 0\ntopic_id: "
+	topicIDLength   = 22 // 16 bytes in base64
+	base64URL       = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+)
+
+// intactTopicFile returns a partition.metadata without what was appended to it, or nil. Kafka writes no
+// newline after the id, so only its length shows where it ends.
+func intactTopicFile(content []byte) []byte {
+	id, hasHeader := strings.CutPrefix(strings.TrimSpace(string(content)), topicFileHeader)
+	appended := len(id) > topicIDLength
+	id = id[:min(len(id), topicIDLength)]
+
+	switch {
+	case !hasHeader || strings.Trim(id, base64URL) != "":
+		return nil
+	case appended:
+		return []byte(topicFileHeader + id)
+	}
+	return content
+}
+
+// intactMeta returns the lines of a meta.properties up to the first one that is no comment and no
+// property, and its id. It returns nil if they name neither a cluster nor a node.
+func intactMeta(content []byte) (intact []byte, id string) {
+	isBinary := func(r rune) bool { return r == 0 || r == unicode.ReplacementChar }
+	for line := range bytes.Lines(content) {
+		text := strings.TrimSpace(string(line))
+		isProperty := strings.ContainsAny(text, "=:") && !strings.ContainsFunc(text, isBinary)
+		if text != "" && text[0] != '#' && !isProperty {
+			break
+		}
+		intact = append(intact, line...)
+	}
+
+	properties := parseProperties(intact)
+	cluster := properties["cluster.id"]
+	node := kafkaconf.NodeOf(properties)
+	switch {
+	case cluster != "":
+		return intact, cluster + " " + node
+	case node != "":
+		return intact, ""
+	}
+	return nil, ""
+}
+
+// parseProperties returns the entries of a meta.properties, without those in comments.
+func parseProperties(content []byte) map[string]string {
+	lines := slices.DeleteFunc(strings.Split(string(content), "\n"), func(line string) bool {
+		return strings.HasPrefix(strings.TrimSpace(line), "#")
+	})
+	return kafkaconf.Properties(strings.Join(lines, "\n"))
+}
