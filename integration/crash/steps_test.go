@@ -117,7 +117,7 @@ var notHere = []string{
 	"evict:flush", "leave:fsync", "leave:dirsync", "leave:tombstone", "withdraw:epoch", "withdraw:owner", "withdraw:forget", "withdraw:registry",
 	"sign:serial", "housekeeping:note", "sweep:registry", "sweep:tombstone", "renew:", "evict:start",
 	"hold:abort", "hold:tombstones", "plant:start", "plant:taken", "plant:recovery-points", "plant:fresh-gone", "boot:planting",
-	"mount:record", "unmount:record", // see TestCrash of segments
+	"mount:record", "unmount:record", "evict:resize", // see TestCrash and TestCrashAfterAccident of segments
 	"fork:", "switch:", // no volume here is copied or has a second upload; see TestFork and TestCrashSwitchCopy of segments
 }
 

@@ -244,6 +244,9 @@ func accidents() []operation {
 		operation{"examine intact", after(uploaded, rewriteUnchanged), examineFirst, whole},
 		operation{"repair overwritten", overwritten, repairFirst, changed},
 		operation{"repair truncated", after(remoteOnly, empty(first)), repairFirst, emptied},
+		operation{"repair resized", after(both(withResize, remoteOnly), empty(first)), repairFirst, func(w *world) []outcome {
+			return append(emptied(w), outcome{first(w): make([]byte, len(firstLog(w)))})
+		}},
 		operation{"repair replaced", after(withSwap(remoteOnly), replace), repairFirst, replaced},
 	)
 }

@@ -39,8 +39,15 @@ type Damage struct {
 type suspectState struct {
 	finding  finding // of the last examination
 	examined int64   // the change counter, plus 1, at that examination; 0 if there was none
+	next     uint64  // the base offset of the following segment at that examination
 	// reopened is set if the broker has opened the file since it became a suspect.
 	reopened bool
+}
+
+// appliesTo reports whether neither a sealed segment nor its place in the log has changed since the
+// last examination. The broker can truncate the log to the end of a segment without a write to it.
+func (state suspectState) appliesTo(s Segment) bool {
+	return state.examined == s.File.Changes()+1 && !s.Active && state.next == s.Next
 }
 
 // A Suspect is a segment that may differ from its object.
@@ -196,7 +203,7 @@ func (d *Damage) describe(f *File) (Suspect, bool) {
 
 	suspect := Suspect{
 		Partition: p, Segment: s, Damaged: state.finding.isDamage(),
-		Examined: state.examined == f.Changes()+1 && !s.Active,
+		Examined: state.appliesTo(s),
 		Corrupt:  state.finding == corrupt && !written,
 	}
 	if state.reopened && f.Writable() {

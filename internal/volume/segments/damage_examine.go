@@ -102,6 +102,10 @@ func (d *Damage) verify(ctx context.Context, f *File) error {
 // is known to be lost.
 func (d *Damage) examine(ctx context.Context, p *Partition, s Segment, stored bool) (finding, error) {
 	f := s.File
+	if _, now, isSegment := d.table.segmentOf(f); isSegment { // the caller's snapshot may be old
+		s = now
+	}
+
 	fd, err := f.open(unix.O_RDONLY)
 	if err != nil {
 		return unexamined, err
@@ -124,7 +128,7 @@ func (d *Damage) examine(ctx context.Context, p *Partition, s Segment, stored bo
 	if !isUploaded || !idle {
 		return unexamined, refuse(ReasonChanged)
 	}
-	if state, _ := d.stateOf(f); state.examined == changes+1 && !rewritable {
+	if state, _ := d.stateOf(f); state.appliesTo(s) && !rewritable {
 		return state.finding, nil
 	}
 
@@ -133,7 +137,7 @@ func (d *Damage) examine(ctx context.Context, p *Partition, s Segment, stored bo
 	switch {
 	case errors.Is(err, reader.ErrObjectUnusable): // the file is valid, and the store has nothing better
 		found = superseded
-	case err != nil && !errors.Is(err, unix.EIO):
+	case err != nil && (rewritable || !errors.Is(err, unix.EIO)): // an unreadable file is no newer version
 		return unexamined, err
 	case !same && rewritable:
 		found = superseded
@@ -156,7 +160,7 @@ func (d *Damage) examine(ctx context.Context, p *Partition, s Segment, stored bo
 	if f.state != Uploaded || *f.rec != rec || f.changes.Load() != changes {
 		return unexamined, refuse(ReasonChanged)
 	}
-	return found, d.apply(f, path, found)
+	return found, d.apply(s, path, found)
 }
 
 // collect reads the evidence about the segment at a base offset, whose file is open as fd.
@@ -210,7 +214,8 @@ func (d *Damage) collect(ctx context.Context, p *Partition, start uint64, fd int
 }
 
 // apply acts on a finding. The caller holds the file's lock exclusively.
-func (d *Damage) apply(f *File, path string, found finding) error {
+func (d *Damage) apply(s Segment, path string, found finding) error {
+	f := s.File
 	before, suspected := d.stateOf(f)
 	transfer := f.ensureTransfer()
 
@@ -243,6 +248,7 @@ func (d *Damage) apply(f *File, path string, found finding) error {
 	d.update(f, func(state *suspectState) {
 		state.finding = found
 		state.examined = f.changes.Load() + 1
+		state.next = s.Next
 	})
 	return nil
 }

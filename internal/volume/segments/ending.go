@@ -2,6 +2,7 @@ package segments
 
 import (
 	"context"
+	"errors"
 
 	"golang.org/x/sys/unix"
 
@@ -159,7 +160,7 @@ func (tr *Transfers) ReleaseUpload(ctx context.Context, f *File) error {
 // releaseUnlessDamaged is ReleaseUpload for a change of the owner, which damage must not stop.
 func (tr *Transfers) releaseUnlessDamaged(ctx context.Context, f *File) error {
 	err := tr.ReleaseUpload(ctx, f)
-	if tr.damage.Has(f) {
+	if refused, ok := errors.AsType[*Refused](err); ok && refused.Reason == ReasonDamaged {
 		return nil
 	}
 	return err

@@ -137,7 +137,7 @@ func (e *eviction) run(ctx context.Context) error {
 	}
 
 	if e.damaged != nil {
-		if err := e.restoreSize(ctx); err != nil {
+		if err := e.disk.Point("evict:resize", func() error { return e.restoreSize(ctx) }); err != nil {
 			return err
 		}
 	}
@@ -342,7 +342,7 @@ func (e *eviction) lastBlocker(mtime unix.Timespec) layout.Reason {
 	}
 
 	if e.damaged != nil {
-		if f.changes.Load() != e.changes || e.table.factsOf(f).rewritable {
+		if !e.repairApplies() {
 			return ReasonChanged
 		}
 		return ""

@@ -1,6 +1,7 @@
 package segments
 
 import (
+	"cmp"
 	"context"
 
 	"golang.org/x/sys/unix"
@@ -54,6 +55,17 @@ func (e *eviction) checkRepairable() error {
 	return nil
 }
 
+// repairApplies reports whether the file and its place in the log are as they were when the repair was
+// decided. The caller holds the file's lock.
+func (e *eviction) repairApplies() bool {
+	f := e.s.File
+	e.table.mu.RLock()
+	defer e.table.mu.RUnlock()
+
+	_, entry, ok := e.table.entryOf(f.transferInfo().markerLink)
+	return ok && !entry.active && entry.next == e.damaged.Next && f.changes.Load() == e.changes
+}
+
 // restoreSize gives a damaged file the size of its object. With the write-back cache the kernel owns
 // the size, and changes it only for a truncation through the mount.
 func (e *eviction) restoreSize(ctx context.Context) error {
@@ -64,6 +76,11 @@ func (e *eviction) restoreSize(ctx context.Context) error {
 	size := e.damaged.Record.Size
 	if st.Size == size || !e.writeback.enabled || e.writeback.resize == nil {
 		return nil
+	}
+
+	// The start file may have waited for the store. The broker's active segment must keep its size.
+	if err := e.checkRepairable(); err != nil || e.damaged == nil {
+		return cmp.Or(err, refuse(ReasonChanged))
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)

@@ -4,6 +4,7 @@ package segments
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"slices"
 
@@ -47,6 +48,23 @@ func truncatedByBroker(w *world) {
 func overwritten(w *world) {
 	uploaded(w)
 	w.do(write(w))
+}
+
+// withResize gives the volume the write-back cache, with which a repair restores the file's size through
+// the mount.
+func withResize(w *world) {
+	before := w.tune
+	w.tune = func(o *Options) {
+		if before != nil {
+			before(o)
+		}
+		o.Writeback = true
+		o.Flush = func(context.Context, string, uint64) error { return nil }
+		o.Resize = func(_ context.Context, _ string, _ uint64, size int64) error {
+			return mutation(Truncate, size, truncate(size))(w)
+		}
+	}
+	w.reopen()
 }
 
 // suspectAt returns the segment of t-0 with a base offset, if it is a suspect.

@@ -14,7 +14,7 @@ import (
 type switchSteps struct{ intent, adopt, abort, intentGone string }
 
 // switchMarker calls adopt to take the reference in next, and then replaces the marker rec of a
-// remote segment with next.
+// remote or damaged segment with next.
 func (ms *markerSteps) switchMarker(steps switchSteps, f *File, rec, next marker.Marker, adopt func() error) error {
 	return backing.Switch{
 		Intents: ms.disk.Intents, Step: ms.disk.Step, IntentStep: steps.intent, RemoveStep: steps.intentGone,
@@ -47,6 +47,10 @@ func (ms *markerSteps) replaceMarker(f *File, rec, next marker.Marker) (replaced
 	defer unix.Close(fd)
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.state == Uploaded && *f.rec == rec && ms.table.damage.isSuspect(f) {
+		return ms.replaceSuspectMarker(f, next)
+	}
+
 	at, ok := f.primaryLink()
 	if f.state != Remote || *f.rec != rec || !ok {
 		return false, refuse(ReasonChanged)
@@ -82,6 +86,37 @@ func (ms *markerSteps) replaceMarker(f *File, rec, next marker.Marker) (replaced
 	err = ms.removeUploadedMarker("renew:beside", f)
 	f.endTransfer()
 	return true, err
+}
+
+// replaceSuspectMarker is replaceMarker for a suspect. The scan would take an early tombstone for the
+// end of the upload, so the old marker waits as an intent. The caller holds the file's lock exclusively.
+func (ms *markerSteps) replaceSuspectMarker(f *File, next marker.Marker) (replaced bool, err error) {
+	rec := *f.rec
+	at := f.transferInfo().markerLink
+	dir, err := ms.disk.OpenDir(at.dir())
+	if err != nil {
+		return false, err
+	}
+	defer unix.Close(dir)
+
+	intent := backing.UploadFile(rec)
+	if err := ms.disk.Step("renew:intent", func() error { return marker.Write(ms.disk.Intents, intent, rec) }); err != nil {
+		return false, err
+	}
+
+	damage := backing.ReadDamage(dir, at.name)
+	err = ms.disk.Step("renew:record", func() error { return writeSuspectMarker(dir, at.name, next, damage) })
+	if err != nil {
+		if now, _ := marker.Read(dir, backing.UploadedName(at.name)); now != next {
+			return false, err
+		}
+	}
+
+	f.rec = new(next)
+	if err != nil { // the new marker may not be durable
+		return true, err
+	}
+	return true, ms.deletions.MoveMarker("renew:tombstone", ms.disk.Intents, intent, rec)
 }
 
 // rebindStartFile keeps the start file of a segment valid after its marker was replaced. A start

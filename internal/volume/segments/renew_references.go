@@ -51,8 +51,8 @@ type Renewer struct {
 }
 
 // Renew creates a new reference for every shared object of the volume, if this mount has taken
-// ownership from another one. A segment that is also local is uploaded again instead, which adopts
-// the existing object. After an error, Renew can be called again, and skips the markers that
+// ownership from another one. A segment with an intact local copy is uploaded again instead, which
+// adopts the existing object. After an error, Renew can be called again, and skips the markers that
 // this process has already renewed.
 func (rn *Renewer) Renew(ctx context.Context) error {
 	if !rn.pending.Load() {
@@ -108,7 +108,10 @@ func (rn *Renewer) renewReference(ctx context.Context, f *File) error {
 		return nil
 	}
 	if f.State() == Uploaded {
-		return rn.transfers.releaseUnlessDamaged(ctx, f)
+		err := rn.transfers.releaseUnlessDamaged(ctx, f)
+		if err != nil || f.State() == Local {
+			return err
+		}
 	}
 	if !rn.markers.mayTakeReference(f) {
 		return nil

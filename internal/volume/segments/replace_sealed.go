@@ -21,14 +21,15 @@ func (ns *Namespace) beforeReplacement(from, to nameIn, flags uint32) {
 		return
 	}
 	src, srcHandle, srcErr := ns.resolve(from.dir, from.name)
-	_, dstHandle, dstErr := ns.resolve(to.dir, to.name)
+	dst, dstHandle, dstErr := ns.resolve(to.dir, to.name)
 	if srcErr != nil || dstErr != nil || srcHandle == dstHandle || flags&unix.RENAME_NOREPLACE != 0 {
 		return
 	}
 
 	f := ns.table.knownFile(srcHandle)
 	isLocal := src.regular() && (f == nil || f.State() == Local)
-	if !isLocal || flags&unix.RENAME_EXCHANGE != 0 {
+	markerStaysWithLink := dst.backingName != to.name && dst.stat.Nlink > 1
+	if !isLocal || markerStaysWithLink || flags&unix.RENAME_EXCHANGE != 0 {
 		ns.beforeManualRemoval(to.dir, to.name)
 	}
 }
@@ -73,7 +74,8 @@ func (ns *Namespace) replaceKeepingObject(src, dst *lockedName, to nameIn, flags
 	case Rehydrating:
 		ns.table.damage.record(old, backing.Altered)
 	case Remote:
-		if err := ns.disk.Step("rename:pass", func() error { return writeSuspectMarker(to.dir.FD, to.name, rec) }); err != nil {
+		pass := func() error { return writeSuspectMarker(to.dir.FD, to.name, rec, backing.Altered) }
+		if err := ns.disk.Step("rename:pass", pass); err != nil {
 			return internalError(err)
 		}
 	}
@@ -83,6 +85,9 @@ func (ns *Namespace) replaceKeepingObject(src, dst *lockedName, to nameIn, flags
 	}
 	err := ns.disk.Step("rename:name", func() error { return sys.Rename(src.dir.FD, src.name, to.dir.FD, to.name, uint(flags)) })
 	if err != nil {
+		if old.state == Remote {
+			ns.removeLeftover(to.dir.FD, backing.UploadedName(to.name))
+		}
 		ns.cancelReplace(dst)
 		return err
 	}
@@ -104,8 +109,8 @@ func (ns *Namespace) replaceKeepingObject(src, dst *lockedName, to nameIn, flags
 	return nil
 }
 
-// writeSuspectMarker writes N.uploaded for a file that takes the name of a remote segment.
-func writeSuspectMarker(dir int, name string, rec marker.Marker) error {
+// writeSuspectMarker writes N.uploaded for a file that may differ from the object.
+func writeSuspectMarker(dir int, name string, rec marker.Marker, damage backing.Damage) error {
 	dir, err := sys.Open(dir, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0) // one that can be synced
 	if err != nil {
 		return err
@@ -115,6 +120,6 @@ func writeSuspectMarker(dir int, name string, rec marker.Marker) error {
 	if err := marker.Write(dir, backing.UploadedName(name), rec); err != nil {
 		return err
 	}
-	_ = backing.WriteDamage(dir, name, backing.Altered) // without it, the file still lacks a stamp
+	_ = backing.WriteDamage(dir, name, damage) // without it, the file still lacks a stamp
 	return nil
 }

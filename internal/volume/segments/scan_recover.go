@@ -299,7 +299,8 @@ func (s *dirScan) recoverTwins(d Dir, path, name string, n backingNames) error {
 	canPass := err == nil && !ended && !hasOwnMarker && s.isRegistered(rec)
 	passesMarker := canPass && fateOf(byChange, s.factsOf(name)) == objectStays
 	if passesMarker {
-		if err := s.disk.Step("boot:pass", func() error { return writeSuspectMarker(d.FD, name, rec) }); err != nil {
+		pass := func() error { return writeSuspectMarker(d.FD, name, rec, backing.Altered) }
+		if err := s.disk.Step("boot:pass", pass); err != nil {
 			return err
 		}
 		n.uploaded = true

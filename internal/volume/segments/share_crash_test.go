@@ -20,6 +20,7 @@ func TestCrashShared(t *testing.T) {
 		{"upload", local, uploadFirst, whole},
 		{"unlink remote", remoteOnly, unlink, gone},
 		{"renew", remoteOnly, renew, whole},
+		{"renew damaged", overwritten, renew, func(w *world) []outcome { return []outcome{{first(w): changedLog(w)}} }},
 		{"withdraw", tieringEnded, decommission, whole},
 		{"retire", truncatedByBroker, (*world).collectDue, changed},
 	} {

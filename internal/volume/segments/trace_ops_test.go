@@ -55,6 +55,7 @@ func tracedUploads() []tracedOperation {
 		{name: "upload shared", prepare: sharing, run: verifiedUpload(0)},
 		{name: "adopt", prepare: both(sharing, uploadedElsewhere), run: uploadFirst},
 		{name: "renew a hold", prepare: both(sharing, remoteOnly), run: renew},
+		{name: "renew a hold of a damaged segment", prepare: both(sharing, overwritten), run: renew},
 		{name: "renew a hold of a lost object", prepare: func(w *world) {
 			sharing(w)
 			remoteOnly(w)
@@ -116,6 +117,7 @@ func tracedAccidents() []tracedOperation {
 		{name: "examine corrupt", prepare: corruptedUnmounted, run: examineFirst},
 		{name: "examine superseded", prepare: asLast(overwritten), run: examineFirst},
 		{name: "repair", prepare: overwritten, run: repairFirst},
+		{name: "repair of the size", prepare: both(withResize, after(empty(first))), run: repairFirst},
 	}
 }
 
