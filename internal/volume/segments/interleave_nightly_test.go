@@ -5,6 +5,9 @@ package segments
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
@@ -16,7 +19,10 @@ import (
 // earlier and reads it throughout. By default, the test runs a third of all combinations.
 func TestInterleavings(t *testing.T) {
 	random := rand.New(rand.NewPCG(seedtest.Seed(t), 0))
-	for _, a := range []actor{uploader(local), evictor(uploaded), rehydrator(remoteOnly), garbageCollector(withOldObjectPending)} {
+	for _, a := range []actor{
+		uploader(local), evictor(uploaded), rehydrator(remoteOnly), garbageCollector(withOldObjectPending),
+		examiner(intactSuspect), evictor(intactSuspect),
+	} {
 		a.points = []string{""} // there is no other actor
 		for i, p := range pointsOf(t, a) {
 			for _, in := range interruptions() {
@@ -44,6 +50,7 @@ func TestInterleavingsOfTwo(t *testing.T) {
 		{evictor(uploaded), evictor(uploaded)}, {uploader(local), uploader(local)},
 		{garbageCollector(withRecreatedSegment), uploader(withRecreatedSegment)}, {uploader(withRecreatedSegment), garbageCollector(withRecreatedSegment)},
 		{garbageCollector(withOldObjectPending), rehydrator(remoteOnly)}, {rehydrator(withOldObjectPending), garbageCollector(withOldObjectPending)},
+		{evictor(intactSuspect), examiner(intactSuspect)}, {examiner(intactSuspect), evictor(intactSuspect)},
 	} {
 		var all []func()
 		second := len(pointsOf(t, pair[1]))
@@ -66,6 +73,61 @@ func TestInterleavingsOfTwo(t *testing.T) {
 		}
 		for _, run := range all {
 			run()
+		}
+	}
+}
+
+// TestInterleavingsOfARepair pauses a repair at each of its points, and lets the broker act there. The
+// action applies either to the damaged bytes or to the repaired ones, and is not lost once the repair
+// has examined the segment.
+func TestInterleavingsOfARepair(t *testing.T) {
+	random := rand.New(rand.NewPCG(seedtest.Seed(t), 0))
+	damaged := func(w *world) []byte {
+		b := slices.Clone(firstLog(w))
+		b[len(b)-1]++
+		return b
+	}
+	a := repairer(func(w *world) {
+		uploaded(w)
+		w.do(mutation(Write, 0, overwrite(0, damaged(w)))(w))
+	})
+	a.points = []string{""}
+
+	for i, p := range pointsOf(t, a) {
+		for _, in := range interruptions() {
+			if !soak() && random.IntN(3) > 0 {
+				continue
+			}
+			t.Run(fmt.Sprintf("%d %s/%s", i, p, in.name), func(t *testing.T) {
+				t.Parallel()
+				w := raceWorld(t)
+				a.prepare(w)
+				before := w.segment("t-0", w.starts[0]).Record
+				unrepaired := &world{starts: w.starts, logs: map[uint64][]byte{w.starts[0]: damaged(w)}}
+				allowed := []outcome{in.want(w), in.want(unrepaired)}
+				if in.isAccident() && strings.HasPrefix(p, "store:") { // the repair examines the segment afterwards
+					allowed = append(allowed, whole(w)...)
+				}
+
+				c := &chain{w: w, actors: []actor{a}, at: []int{i}, seen: make([]atomic.Int64, 1), last: func() error { return in.run(w) }}
+				w.points(c.see)
+				c.run(0)
+				c.all.Wait()
+				c.run(1)
+				w.points(func(string) {})
+
+				for range 2 {
+					w.collectAll()
+					wantOneOf(t, w, w.dir("t-0"), allowed)
+					w.reopen()
+				}
+				if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
+					t.Errorf("the store has %v, named are %v", got, want)
+				}
+				if in.isAccident() {
+					w.wantOriginalBack(before)
+				}
+			})
 		}
 	}
 }

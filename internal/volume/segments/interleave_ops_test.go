@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -89,7 +91,34 @@ func change(name string, m Mutation, do func(w *world) func(fd int) error, want 
 }
 
 func interruptions() []interruption {
-	return append(changes(), append(moves(), replacements()...)...)
+	return slices.Concat(changes(), moves(), replacements(), endings())
+}
+
+// isAccident reports whether the interruption damages the segment, which then keeps its object.
+func (in interruption) isAccident() bool {
+	isChange := slices.ContainsFunc(changes(), func(change interruption) bool { return change.name == in.name })
+	return isChange || in.name == "link and write" || in.name == "rename over" || strings.HasPrefix(in.name, "rename another over")
+}
+
+// endings returns the interruptions that end the segment's upload, and leave a file under its name.
+func endings() []interruption {
+	asLastSegment := func(in interruption) interruption {
+		run := func(w *world) error { return errors.Join(truncateLog(w), in.run(w)) }
+		want := func(w *world) outcome {
+			o := in.want(w)
+			o[second(w)], o[name(w.starts[2])] = nil, nil
+			return o
+		}
+		return interruption{in.name + " last", run, want, in.viaOpenHandle}
+	}
+
+	all := []interruption{{"swap in", func(w *world) error {
+		return errors.Join(os.WriteFile(filepath.Join(w.path, "t-0", cleaned(w)), swapped, 0o644), swapIn(w))
+	}, func(w *world) outcome { return outcome{first(w): swapped} }, nil}}
+	for _, in := range changes() {
+		all = append(all, asLastSegment(in))
+	}
+	return all
 }
 
 func changes() []interruption {

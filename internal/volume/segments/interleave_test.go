@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -43,6 +44,28 @@ func evictor(prepare func(w *world)) actor {
 func rehydrator(prepare func(w *world)) actor {
 	return actor{"rehydrate", prepare, func(w *world, _ *Partition, s Segment) error { return w.v.Transfers.Rehydrate(w.t.Context(), s.File) },
 		[]string{"rehydrate:", "store:get", "store:read"}}
+}
+
+// examiner and repairer expect the first segment to be a suspect.
+func examiner(prepare func(w *world)) actor {
+	return actor{"examine", prepare, func(w *world, _ *Partition, _ Segment) error { return examineFirst(w) }, []string{"damage:"}}
+}
+
+func repairer(prepare func(w *world)) actor {
+	return actor{"repair", prepare, func(w *world, _ *Partition, _ Segment) error {
+		s, ok := w.suspectAt(w.starts[0])
+		if !ok {
+			return nil
+		}
+		_, err := w.v.Transfers.Repair(w.t.Context(), s, true)
+		return err
+	}, []string{"evict:"}}
+}
+
+// intactSuspect sets up a suspect that has the bytes of its object.
+func intactSuspect(w *world) {
+	uploaded(w)
+	w.do(rewriteUnchanged(w))
 }
 
 func garbageCollector(prepare func(w *world)) actor {
@@ -158,6 +181,7 @@ func (c *chain) run(k int) {
 func interleave(t *testing.T, actors []actor, at []int, in interruption, open bool) {
 	w := raceWorld(t)
 	actors[0].prepare(w)
+	before := w.segment("t-0", w.starts[0])
 	l := newWatcher(w, in, open)
 	c := &chain{w: w, actors: actors, at: at, seen: make([]atomic.Int64, len(actors)), last: func() error { return l.change(w) }}
 	w.points(c.see)
@@ -192,6 +216,25 @@ func interleave(t *testing.T, actors []actor, at []int, in interruption, open bo
 	if left := w.listBacking(".tierfs/intents"); len(left) > 0 {
 		t.Errorf("intents are left: %v", left)
 	}
+	if in.isAccident() && before.CountsAsUploaded() {
+		w.wantOriginalBack(before.Record)
+	}
+}
+
+// wantOriginalBack checks that the first segment still has the marker rec, and has its original bytes
+// after a repair.
+func (w *world) wantOriginalBack(rec marker.Marker) {
+	w.t.Helper()
+	if now := w.segment("t-0", w.starts[0]).Record; now != rec {
+		w.t.Fatalf("the marker is %+v, and was %+v", now, rec)
+	}
+
+	if s, ok := w.suspectAt(w.starts[0]); ok {
+		_ = w.v.Namespace.Unlink(w.dir("t-0"), "backup") // a hard link would prevent the repair
+		_, err := w.v.Transfers.Repair(w.t.Context(), s, true)
+		w.do(err)
+	}
+	w.wantObjectKept(firstLog(w), firstLog(w))
 }
 
 // tierAll uploads and evicts as many segments as possible.
