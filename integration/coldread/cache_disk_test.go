@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,34 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/loopdisk"
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
-
-// failingDisk mounts a disk that can fail, until the test ends. Its ext4 has no journal, so that it
-// keeps working after the disk recovers.
-func failingDisk(t *testing.T) *loopdisk.Disk {
-	t.Helper()
-	dir := t.TempDir()
-	view, point := filepath.Join(dir, "view"), filepath.Join(dir, "disk")
-	err := errors.Join(os.Mkdir(view, 0o700), os.Mkdir(point, 0o755),
-		loopdisk.Format(t.Context(), filepath.Join(dir, "image"), 64<<20, "-O", "^has_journal"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), failingDiskAt+"="+dir)
-	d, err := loopdisk.Start(t.Context(), cmd, view, point, "errors=continue")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := d.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return d
-}
 
 // TestFullCacheDisk completely fills the cache's disk. The cache releases its space and reads
 // bypass it, also in a mount that starts on the full disk. The cache is used again once there is
@@ -81,16 +54,16 @@ func TestFullCacheDisk(t *testing.T) {
 // because they go to the page cache.
 func TestSickCacheDisk(t *testing.T) {
 	t.Parallel()
-	disk := failingDisk(t)
+	disk := fixture.FailingDisk(t)
 	p, known, _ := cachedOn(t, disk.Point)
 	warm(p, known[0])
 	dropDiskPages(p, disk.Point)
 	logged := p.Daemon.Log().Len()
-	p.Must(errors.Join(disk.Send("sick"), disk.Expect(p.Ctx, "sick")))
+	p.Must(disk.Fail(p.Ctx))
 	checkDegraded(p, known[0], logged)
 	p.VerifySegment(known[1])
 	p.VerifySegment(known[0])
-	p.Must(errors.Join(disk.Send("well"), disk.Expect(p.Ctx, "well")))
+	p.Must(disk.Recover(p.Ctx))
 	p.Eventually("it is tried again", func() bool {
 		p.VerifyAll() // more than fits into memory
 		return !p.Status().Cache.Degraded

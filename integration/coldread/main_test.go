@@ -20,9 +20,6 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	if dir := os.Getenv(failingDiskAt); dir != "" {
-		runFailingDisk(dir)
-	}
 	if os.Getenv(bootOf) != "" {
 		runBoot(os.Args[1:])
 	}

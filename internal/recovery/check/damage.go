@@ -30,7 +30,7 @@ func (l *dirScan) checkUploaded(fd int, name, at string, rec marker.Marker) {
 	case st.Size != rec.Size:
 		l.foundf(SizeMismatch, at, damageRemedy, "records that %s has %d bytes, but the file has %d", name, rec.Size, st.Size)
 	case damage != backing.NoDamage:
-		l.found(ChecksumMismatch, path.Join(l.path, name), "has changed since its upload", damageRemedy)
+		l.found(ChecksumMismatch, path.Join(l.path, name), "is damaged, or has changed since its upload", damageRemedy)
 	}
 }
 
