@@ -260,6 +260,9 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 	}
 	if whole && err == nil {
 		s.log.Info("rolled back an interrupted eviction: the local copy is intact", "segment", join(path, name))
+		if backing.ReadDamage(d.FD, name) != backing.NoDamage { // the examination removes the attribute
+			s.table.damage.Suspect(f)
+		}
 		err := s.markers.restoreLocalNames("boot:back", f, Uploaded, byRecovery)
 		if err != nil || !s.tombstoned[keyOf(rec)] {
 			return err
