@@ -195,8 +195,11 @@ func (p *partition) begin() (err error) {
 func (p *partition) roll() error {
 	start := p.baseOffsets[len(p.baseOffsets)-1]
 	log, index, next, ends := content(start)
-	have := 0
+	have := len(p.active.file.latest()) // not 0 after a truncation of the log
 	for _, end := range ends {
+		if end <= have {
+			continue
+		}
 		if err := p.active.put(log[have:end], have); err != nil {
 			return err
 		}
@@ -242,8 +245,12 @@ func (p *partition) mode() int {
 	return []int{0, 0, os.O_APPEND, unix.O_DSYNC}[p.random.IntN(4)]
 }
 
-// index makes a segment's index, by writes or through a mapping.
+// index makes a segment's index, by writes or through a mapping. It completes one that a
+// truncation of the log has left.
 func (p *partition) index(name string, b []byte) error {
+	if p.ledger.of(name) != nil {
+		return p.change(name, true, func(o *opened) error { return o.put(b, 0) })
+	}
 	if p.perhaps() {
 		return p.make(name, b)
 	}
@@ -254,18 +261,18 @@ func (p *partition) index(name string, b []byte) error {
 	return errors.Join(o.mapped(b), o.Close())
 }
 
-// old modifies a sealed segment, local or remote, and limits the number of segments.
+// old modifies or reads a sealed segment, local or remote, and limits the number of segments.
 func (p *partition) old() error {
 	start := p.baseOffsets[p.random.IntN(len(p.baseOffsets)-1)]
 	log := p.name(start, ".log")
 	var err error
-	switch p.random.IntN(6) {
+	switch p.random.IntN(8) {
 	case 0: // a new leader
-		err = p.change(log, p.perhaps(), func(o *opened) error { return o.put(p.epoch(), epochAt) })
+		err = p.asLast(start, p.touch)
 	case 1: // a follower whose log diverges from the leader's
-		err = p.truncate(start)
+		err = p.asLast(start, p.truncate)
 	case 2:
-		err = p.replace(start)
+		err = p.asLast(start, p.replace)
 	case 3:
 		err = p.delete(p.baseOffsets[0])
 	default:
@@ -275,6 +282,43 @@ func (p *partition) old() error {
 		err = p.delete(p.baseOffsets[0])
 	}
 	return err
+}
+
+// asLast changes a sealed segment as a broker does: it deletes all later segments first, and then
+// appends to this one.
+func (p *partition) asLast(start uint64, change func(start uint64) error) error {
+	if err := p.deleteAfter(start); err != nil {
+		return err
+	}
+	if err := change(start); err != nil {
+		return err
+	}
+
+	reopened, err := p.open(p.name(start, ".log"))
+	if err != nil {
+		return err
+	}
+	deleted := p.active
+	p.active = reopened
+	return deleted.Close()
+}
+
+// deleteAfter deletes the segments after the one with a base offset, beginning with the last.
+func (p *partition) deleteAfter(start uint64) error {
+	for {
+		last := p.baseOffsets[len(p.baseOffsets)-1]
+		if last == start {
+			return nil
+		}
+		if err := p.delete(last); err != nil {
+			return err
+		}
+	}
+}
+
+// touch overwrites the leader epoch of a segment's first batch.
+func (p *partition) touch(start uint64) error {
+	return p.change(p.name(start, ".log"), p.perhaps(), func(o *opened) error { return o.put(p.epoch(), epochAt) })
 }
 
 func (p *partition) epoch() []byte { return []byte{0, 0, 1, byte(p.random.IntN(256))} }
@@ -321,13 +365,13 @@ func (p *partition) replaceBy(start uint64) error {
 	return errors.Join(p.make(log+".new", b), p.rename(log+".new", log))
 }
 
-// delete does what Kafka does for retention.
+// delete does what Kafka does to delete a segment.
 func (p *partition) delete(start uint64) error {
-	if start == p.baseOffsets[len(p.baseOffsets)-1] {
-		return nil
-	}
 	p.baseOffsets = slices.DeleteFunc(p.baseOffsets, func(s uint64) bool { return s == start })
 	suffixes := []string{".log", ".index"}
+	if p.ledger.of(p.name(start, ".index")) == nil { // the active segment has none yet
+		suffixes = suffixes[:1]
+	}
 	for _, suffix := range suffixes {
 		if err := p.rename(p.name(start, suffix), p.name(start, suffix+".deleted")); err != nil {
 			return err

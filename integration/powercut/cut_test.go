@@ -29,6 +29,8 @@ type cut struct {
 	ledger  *ledger
 	store   string // a copy of the store's directory
 	bare    bool   // nothing that was not flushed survives
+	// originals, if not nil, has the uploaded bytes of the sealed segments that are being damaged.
+	originals map[string][]byte
 	// resume, if not nil, reruns a command that the cut has interrupted, before the mount.
 	resume func(context.Context, *daemon.Daemon) error
 }
@@ -123,6 +125,9 @@ func (w *world) after(ctx context.Context, image string, c cut) (wrong []string,
 	if err := d.Start(ctx); err != nil {
 		return []string{err.Error()}, nil
 	}
+	if c.originals != nil {
+		return append(leaks, checkRepair(ctx, d, c)...), nil
+	}
 	wrong, err = checkMount(ctx, d, c.ledger)
 	return append(leaks, wrong...), err
 }
@@ -183,6 +188,34 @@ func checkMount(ctx context.Context, d *daemon.Daemon, l *ledger) ([]string, err
 	}
 	findings, err = check(ctx, d, l)
 	return append(wrong, findings...), err
+}
+
+// checkRepair compares a new mount with the ledger, and checks that `tierfs evict` then puts the
+// original bytes of the damaged segments back.
+func checkRepair(ctx context.Context, d *daemon.Daemon, c cut) []string {
+	found, err := read(d.Mountpoint())
+	if err != nil {
+		return []string{err.Error()}
+	}
+	wrong := c.ledger.wrong(found)
+
+	if err := awaitOwnership(ctx, d); err != nil {
+		return append(wrong, err.Error())
+	}
+	if _, err := d.Do(ctx, "evict", d.Mountpoint()); err != nil {
+		return append(wrong, err.Error())
+	}
+
+	for name, want := range c.originals {
+		have, err := os.ReadFile(filepath.Join(d.Mountpoint(), name))
+		if err != nil || !bytes.Equal(have, want) {
+			wrong = append(wrong, fmt.Sprintf("%s is not repaired: it has %d bytes, %v", name, len(have), err))
+		}
+	}
+	if _, err := d.Do(ctx, "check", "--deep", "--config", d.Config(), d.Mountpoint()); err != nil {
+		wrong = append(wrong, err.Error())
+	}
+	return wrong
 }
 
 // awaitOwnership waits until the mount owns its volume. The claim needs a store request, which mounting does

@@ -32,7 +32,7 @@ func (w *world) first(ctx context.Context, disk *disk, store string) (err error)
 	defer func() { err = errors.Join(err, d.Close()) }()
 	ctx, cancel := context.WithTimeout(ctx, wait.Timeout())
 	defer cancel()
-	return w.cutAtFlushes(ctx, disk, store, func() error {
+	return w.cutAtFlushes(ctx, disk, newLedger(), store, func() error {
 		if err := d.Start(ctx); err != nil {
 			return err
 		}

@@ -56,11 +56,15 @@ func (w *world) put(ctx context.Context, disk *disk, p *partition, store string)
 }
 
 // deleted cuts the power after the objects of two remote segments are deleted. One segment was
-// removed and one replaced.
+// removed, and one was replaced as the last of its log.
 func (w *world) deleted(ctx context.Context, disk *disk, p *partition, store string) error {
 	remove := func(start uint64) error {
 		return errors.Join(p.remove(p.name(start, ".index")), p.syncDir(p.dir), p.remove(p.name(start, ".log")))
 	}
+	if err := errors.Join(p.deleteAfter(p.baseOffsets[1]), p.syncDir(p.dir)); err != nil {
+		return err
+	}
+
 	for i, change := range []func(start uint64) error{remove, p.replaceBy} {
 		start := p.baseOffsets[i]
 		paths, err := objects(store, start)

@@ -92,7 +92,7 @@ func (w *world) restore(ctx context.Context, disk *disk, store string, logs map[
 		return err
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
-	if err := w.cutAtFlushes(ctx, disk, store, func() error { return w.runRestore(ctx, d) }); err != nil {
+	if err := w.cutAtFlushes(ctx, disk, newLedger(), store, func() error { return w.runRestore(ctx, d) }); err != nil {
 		return err
 	}
 	for i := range w.cuts {

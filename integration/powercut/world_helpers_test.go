@@ -26,9 +26,9 @@ func (w *world) onEmptyBackingDir(disk *disk, store string) (*daemon.Daemon, err
 	return newDaemon(tierfs, w.path("tierfs"), disk.Point, store, w.writes)
 }
 
-// cutAtFlushes cuts the power before the flushes that occur while work runs. Nothing is guaranteed
-// to survive these cuts.
-func (w *world) cutAtFlushes(ctx context.Context, disk *disk, store string, work func() error) (err error) {
+// cutAtFlushes cuts the power before the flushes that occur while work runs. The ledger has what must
+// survive these cuts.
+func (w *world) cutAtFlushes(ctx context.Context, disk *disk, l *ledger, store string, work func() error) (err error) {
 	ended := make(chan error, 1)
 	watch, stop := context.WithCancel(ctx)
 	go func() {
@@ -36,7 +36,7 @@ func (w *world) cutAtFlushes(ctx context.Context, disk *disk, store string, work
 		ended <- work()
 	}()
 	for watch.Err() == nil && err == nil {
-		err = w.cut(watch, disk, newLedger(), store, beforeFlush, 0)
+		err = w.cut(watch, disk, l, store, beforeFlush, 0)
 	}
 	if watch.Err() != nil { // no further flush has come
 		err = nil
