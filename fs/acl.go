@@ -118,8 +118,9 @@ func aclMode(acl []byte) (mode uint32, plain bool, err error) {
 func (f *fileSystem) hiddenXAttr(n *node, attr string) bool {
 	isDisabledACL := !f.acls && strings.HasPrefix(attr, aclPrefix)
 	isRootXFSACL := n.isRoot() && strings.HasPrefix(attr, xfsACLPrefix)
-	isSavedCtime := strings.TrimSuffix(attr, "\x00") == segments.CtimeAttribute
-	return isDisabledACL || isRootXFSACL || isSavedCtime
+	name := strings.TrimSuffix(attr, "\x00")
+	isOwn := name == segments.CtimeAttribute || name == segments.MismatchAttribute
+	return isDisabledACL || isRootXFSACL || isOwn
 }
 
 // getACL reads an ACL. A backing file system without ACL support returns EOPNOTSUPP, which would

@@ -79,7 +79,12 @@ func (u *uploader) runAttempt(ctx context.Context, q *partitionQueue, a *attempt
 	ctx = u.paced(ctx, a)
 	r = result{q: q, a: a}
 	a.queued = 0
-	defer func() { r.took = time.Since(began) - a.queued }()
+	defer func() {
+		r.took = time.Since(began) - a.queued
+		if permanent(r.err) { // another replica may be able to upload the segment
+			u.b.volume.Transfers.ReleaseClaim(ctx, a.p, a.s)
+		}
+	}()
 	r.staggeredUntil = u.staggeredUntil(a)
 	if !r.staggeredUntil.IsZero() {
 		return r

@@ -233,6 +233,9 @@ func compareCopies(a, b *Copy) int {
 	)
 }
 
+// unverifiedCost makes a chain prefer any number of downloads to a segment that may be damaged.
+const unverifiedCost = 1 << 30
+
 // route is the best way to continue a log with a segment.
 type route struct {
 	*Segment
@@ -257,6 +260,9 @@ func (cb *chainBuilder) longest(all []*Segment, usable func(*Copy) bool) (chain 
 			continue
 		}
 		r := &route{Segment: s, reach: cb.advance(s.End + 1), cost: s.Copies[i].cost()}
+		if !s.Copies[i].verified() {
+			r.cost += unverifiedCost
+		}
 		r.then = best[r.reach]
 		if r.then != nil {
 			r.reach = r.then.reach

@@ -52,6 +52,14 @@ func lose(t *testing.T, b *bucket, l *catalogtest.Log, records ...int) {
 	}
 }
 
+// uploadUnverified uploads a segment with a corrupt batch.
+func uploadUnverified(l *catalogtest.Log, start, next uint64) {
+	content := l.Batches(start, next)
+	content[len(content)-1]++
+	l.Store(start, next-1, content, nil)
+	l.Markers[len(l.Markers)-1].Flags |= marker.FlagBlockChecksums
+}
+
 // Each case builds a group around the lost volume "v", and says what the log of its t-0 is.
 func TestGroup(t *testing.T) {
 	type group struct {
@@ -86,6 +94,11 @@ func TestGroup(t *testing.T) {
 			l := g.v.Log("t-0").Upload(0, 10, 20, 30)
 			g.b.Object(l.Key(l.Markers[1], ".bad"), nil, nil)
 		}, "start 0: 0-9 20-29 [gap 10-19]"},
+		"a replica has uploaded damaged bytes": {func(g group) {
+			g.v.Private = true
+			uploadUnverified(g.v.Log("t-0"), 0, 20)
+			g.w.Log("t-0").Upload(0, 10, 20)
+		}, "start 0: 0-9 10-19"},
 		"a released upload is no damage": {func(g group) {
 			g.v.Log("t-0").Upload(0, 20)
 			l := g.w.Log("t-0").Upload(0, 10)

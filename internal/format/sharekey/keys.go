@@ -52,7 +52,12 @@ type Folder string
 // `-future` or `-delete` suffix of a Kafka log that is being moved or deleted. digest is the
 // XXH3-128 of the segment, as in [marker.Marker].
 func FolderOf(partition string, start uint64, digest [16]byte) Folder {
-	return Folder(fmt.Sprintf("%s/%s-%x", partition, segment.FormatBaseOffset(start), digest))
+	return Folder(fmt.Sprintf("%s%x", FoldersAt(partition, start), digest))
+}
+
+// FoldersAt returns the common key prefix of a partition's folders with one base offset.
+func FoldersAt(partition string, start uint64) string {
+	return partition + "/" + segment.FormatBaseOffset(start) + "-"
 }
 
 // Upload returns the stem of an upload in the folder.

@@ -24,20 +24,23 @@ func (s Segment) Adopt(ctx context.Context, group *share.Group) error {
 
 // AdoptFound is Adopt for an upload of another volume, of which the marker has only the id. It
 // returns the marker with that upload's encoding and sidecar object. local is the segment's own
-// bytes, and partition is its partition's name: an upload whose metadata names another partition is
-// not adoptable, because its sidecar object describes another log.
+// bytes, or nil if they are damaged. partition is its partition's name: an upload whose metadata names
+// another partition is not adoptable, because its sidecar object describes another log.
 //
 // An upload that this volume cannot decode is not adoptable. If compare is not nil, the whole upload
 // is read and verified: a plain object by compare, and an encoded object by the digest of its content,
 // because two encoders need not produce the same bytes. Damage is both share.ErrNotAdoptable and
 // objstore.ErrChecksum, and the marker is then valid.
-func (s Segment) AdoptFound(ctx context.Context, group *share.Group, partition string, local objstore.Body, compare func() error) (marker.Marker, error) {
+func (s Segment) AdoptFound(ctx context.Context, group *share.Group, partition string, local *objstore.Body, compare func() error) (marker.Marker, error) {
 	adopted, err := group.Adopt(ctx, sharekey.Stem(s.Stem), s.Marker.Hold, func(info objstore.Info) string {
 		if theirs := info.Metadata[storefmt.PartitionNameKey]; theirs != "" && theirs != partition {
 			return "belongs to the partition " + theirs
 		}
 		if theirs, err := MarkerOf(group.Store, info.Metadata); err == nil && theirs.Encoding != Plain {
 			return s.mismatch(info, theirs.StoredSize, nil)
+		}
+		if local == nil {
+			return s.mismatch(info, s.Marker.Size, nil)
 		}
 		return s.mismatch(info, local.Size, &local.CRC64NVME)
 	})
@@ -51,7 +54,7 @@ func (s Segment) AdoptFound(ctx context.Context, group *share.Group, partition s
 	switch {
 	case compare == nil:
 		err = s.CheckDecodable(ctx, group.Store, nil)
-	case s.Marker.Encoding == Plain:
+	case s.Marker.Encoding == Plain && local != nil:
 		err = compare()
 	default:
 		err = s.compareDigest(ctx, group.Store)

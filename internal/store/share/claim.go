@@ -81,8 +81,7 @@ func (g *Group) claim(ctx context.Context, f sharekey.Folder, last claim) (bool,
 		}
 	}
 	n := last.number + 1
-	key := fmt.Sprintf("%s/%s%d", f, sharekey.ClaimPrefix, n)
-	err := g.Store.Put(ctx, key, g.body(nonce()), objstore.PutOptions{IfAbsent: true})
+	err := g.Store.Put(ctx, claimKey(f, n), g.body(nonce()), objstore.PutOptions{IfAbsent: true})
 	switch {
 	case errors.Is(err, objstore.ErrExists):
 		return false, &ClaimedError{Until: g.time().Add(g.claimTTL())}
@@ -132,4 +131,27 @@ func (g *Group) noteClaim(f sharekey.Folder, n uint64) {
 	}
 	maps.DeleteFunc(g.claims, func(_ sharekey.Folder, c ownClaim) bool { return now.After(c.until) })
 	g.claims[f] = ownClaim{n, now.Add(g.claimTTL())}
+}
+
+// ReleaseClaim deletes this process's unexpired claim on a partition's segment, if it has one, so that
+// another volume need not wait for the expiry. Every version then takes the folder for unclaimed. A
+// claim protects no data, so deleting one costs at most a duplicate upload.
+func (g *Group) ReleaseClaim(ctx context.Context, partition string, start uint64) error {
+	folders := sharekey.FoldersAt(partition, start)
+	now := g.time()
+
+	var keys []string
+	g.mu.Lock()
+	for f, c := range g.claims {
+		if strings.HasPrefix(string(f), folders) && now.Before(c.until) {
+			keys = append(keys, claimKey(f, c.number))
+			delete(g.claims, f)
+		}
+	}
+	g.mu.Unlock()
+	return g.delete(ctx, keys)
+}
+
+func claimKey(f sharekey.Folder, n uint64) string {
+	return fmt.Sprintf("%s/%s%d", f, sharekey.ClaimPrefix, n)
 }

@@ -16,6 +16,7 @@ import (
 // Copy is an upload whose segment is in the listing of its folder.
 type Copy struct {
 	ID       marker.UploadID
+	Stem     sharekey.Stem
 	Log      int64 // size of the segment's object in bytes
 	Sidecar  int64 // size of the sidecar object in bytes; -1 if there is none
 	Bad      bool  // it is marked as damaged
@@ -28,6 +29,13 @@ type Copy struct {
 func (g *Group) Copies(ctx context.Context, f sharekey.Folder) ([]Copy, error) {
 	listed, err := g.list(ctx, string(f)+"/")
 	return listed.copies(), err
+}
+
+// AdoptableAt lists the adoptable uploads of a partition's segments with one base offset, whatever
+// their digests are. The upload with the most references comes first.
+func (g *Group) AdoptableAt(ctx context.Context, partition string, start uint64) ([]Copy, error) {
+	listed, err := g.list(ctx, sharekey.FoldersAt(partition, start))
+	return slices.DeleteFunc(listed.copies(), func(c Copy) bool { return c.Bad || c.Deleting }), err
 }
 
 // Listing is the content of a partition's folders.
@@ -65,7 +73,7 @@ func addCopy(found []Copy, u listing.Upload) []Copy {
 		return found
 	}
 	found = append(found, Copy{
-		ID: id, Log: size, Sidecar: sidecarSize(u),
+		ID: id, Stem: u.Stem, Log: size, Sidecar: sidecarSize(u),
 		Bad: u.Has(sharekey.Bad), Deleting: u.Has(sharekey.DeletionNotice), refs: len(u.All(sharekey.Ref)),
 	})
 	slices.SortStableFunc(found, func(a, b Copy) int { return cmp.Compare(b.refs, a.refs) })

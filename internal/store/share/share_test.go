@@ -226,6 +226,38 @@ func TestClaimAfterRestart(t *testing.T) {
 	})
 }
 
+func TestReleaseClaim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := sim.New(sim.Options{})
+		a, b := newVolume(s, "a"), newVolume(s, "b")
+		const partition = "p/_shared/c/t-0"
+		folder := sharekey.FolderOf(partition, 7, marker.Digest{1})
+		claim := func(g *volume, want error) {
+			t.Helper()
+			if _, err := g.FindOrClaim(t.Context(), folder); !errors.Is(err, want) {
+				t.Fatalf("got %v, want %v", err, want)
+			}
+		}
+		release := func(g *volume, start uint64) {
+			t.Helper()
+			if err := g.ReleaseClaim(t.Context(), partition, start); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		claim(a, nil)
+		release(a, 8)
+		release(b, 7)
+		claim(b, ErrClaimed)
+
+		time.Sleep(time.Second)
+		release(a, 7)
+		claim(b, nil)
+		release(a, 7) // the new claim has the same key
+		claim(a, ErrClaimed)
+	})
+}
+
 func count(s *sim.Store, suffix string) int {
 	return len(slices.DeleteFunc(s.Keys(), func(key string) bool { return !strings.HasSuffix(key, suffix) }))
 }

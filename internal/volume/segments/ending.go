@@ -34,6 +34,8 @@ const (
 	byNewerVersion
 	// byObjectLoss means that the object is missing or damaged.
 	byObjectLoss
+	// byGoodCopy means that the object is unverified, and another replica has uploaded a verified one.
+	byGoodCopy
 	// byLastName means that the marker loses its name. One of the causes above has come first.
 	byLastName
 )

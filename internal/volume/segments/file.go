@@ -102,7 +102,8 @@ type fileUse struct {
 
 // fileRare is the state that an ordinary segment never needs between its creation and its deletion.
 type fileRare struct {
-	flush flushBackoff
+	flush  flushBackoff
+	upload uploadAttempts
 	// hasNonSegmentName is set if the backing file is named *.remote under a name that is not a
 	// segment's. See Namespace.hasMarker.
 	hasNonSegmentName atomic.Bool

@@ -123,12 +123,12 @@ func testFollowerReadsNothing(t *testing.T) {
 // A mismatch leaves no object of the segment, and the next upload finds its cause.
 func TestMismatchDuringTheUpload(t *testing.T) {
 	for fault, c := range map[string]struct {
-		alter                func(log, index []byte)
-		damageAt             int64
-		unverified, hasIndex bool
+		alter      func(log, index []byte)
+		damageAt   int64
+		unverified bool
 	}{
 		"the disk has damaged a record":       {damageAt: 5000, unverified: true},
-		"the disk has changed a leader epoch": {damageAt: 15, hasIndex: true},
+		"the disk has changed a leader epoch": {damageAt: 15, unverified: true},
 		"the broker wrote a corrupt batch":    {alter: func(log, _ []byte) { log[5000]++ }, unverified: true},
 		"the broker wrote a wrong index":      {alter: func(_, index []byte) { index[len(index)-1]++ }},
 	} {
@@ -151,7 +151,7 @@ func TestMismatchDuringTheUpload(t *testing.T) {
 				u, err := w.prepare(w.partition("t-0"), w.written())
 				w.do(err)
 				defer u.Close()
-				if u.reader != nil || (u.Odd != nil) != c.unverified || (!c.unverified && (u.Record.IndexSize > 0) != c.hasIndex) {
+				if u.reader != nil || (u.Odd != nil) != c.unverified || u.Record.IndexSize > 0 || u.Record.Shared() == c.unverified {
 					t.Errorf("the second upload has the marker %+v and the fault %v", u.Record, u.Odd)
 				}
 			})

@@ -64,18 +64,38 @@ type sharedUpload struct {
 // upload. If another volume is uploading the data now, it fails with a [*share.ClaimedError], which
 // gives the latest time for the next check. FindOrClaim can be called again after any error.
 //
+// For a segment that may be damaged, it first looks for another replica's good copy. A segment that has
+// failed verification is never claimed.
+//
 // FindOrClaim does nothing if the volume does not share objects. If it is not called, Begin starts
 // a private upload.
 func (p *Verified) FindOrClaim(ctx context.Context) error {
 	u := p.u
-	if u.Record.Flags&marker.FlagBlockChecksums != 0 { // an unverified segment may differ between replicas
+	key := u.transfers.sharedKeyPrefix(u.p)
+	if key == "" {
 		return nil
 	}
-	u.share.key = u.transfers.sharedKeyPrefix(u.p)
-	if u.share.key == "" {
+	if u.goodCopy.wanted {
+		if err := u.chooseGoodCopy(ctx, key); err != nil {
+			return err
+		}
+	}
+
+	isUnverified := u.Record.Flags&marker.FlagBlockChecksums != 0 // it may differ between replicas
+	if u.goodCopy.chosen || u.goodCopy.otherwise != nil || isUnverified {
 		return nil
 	}
+	u.share.key = key
 	return u.findOrClaim(ctx)
+}
+
+// ReleaseClaim gives up the volume's claim on a segment that it could not upload, if it has one.
+func (tr *Transfers) ReleaseClaim(ctx context.Context, p *Partition, s Segment) {
+	ctx, cancel := context.WithTimeout(ctx, storeCheckTimeout)
+	defer cancel()
+	if err := tr.group.ReleaseClaim(ctx, tr.sharedKeyPrefix(p), s.Start); err != nil {
+		tr.log.Debug("cannot release an upload claim, which will expire", "segment", s.Name(), "err", err)
+	}
 }
 
 func (u *Upload) findOrClaim(ctx context.Context) (err error) {
@@ -125,6 +145,10 @@ func (u *Upload) Reference(ctx context.Context, verify func(context.Context, Upl
 		if !errors.Is(err, share.ErrNotAdoptable) {
 			return err
 		}
+		if u.goodCopy.chosen { // the next attempt chooses again
+			u.file.ensureRare().upload.rejected.Store(u.share.found, true)
+			return fmt.Errorf("%w: %w", refuse(ReasonChanged), err)
+		}
 		u.transfers.log.Info("cannot share a segment that another volume uploaded; uploading it again", "segment", u.logLink.name, "err", err)
 		if err := u.restart(ctx); err != nil {
 			return fmt.Errorf("%w: %w", refuse(ReasonChanged), err)
@@ -147,8 +171,11 @@ func (u *Upload) takeReference(ctx context.Context, verify func(context.Context,
 		log := UploadObject{Key: stem.Log(), Body: u.content.Log, Log: true}
 		compare = func() error { return verify(ctx, log) }
 	}
-	own, err := remote.Of(reg, u.Record).AdoptFound(ctx, u.transfers.group,
-		kafkaName(u.p.Name()), u.content.Log, compare)
+	local := &u.content.Log
+	if u.goodCopy.chosen {
+		local = nil
+	}
+	own, err := remote.Of(reg, u.Record).AdoptFound(ctx, u.transfers.group, kafkaName(u.p.Name()), local, compare)
 	if errors.Is(err, share.ErrNotAdoptable) && errors.Is(err, objstore.ErrChecksum) {
 		u.transfers.repairer.suspect(u.file, own, own, true)
 	}

@@ -55,6 +55,7 @@ type Upload struct {
 	transfers        *Transfers
 	p                *Partition
 	broker           *layout.Broker
+	segment          Segment
 	file             *File
 	logLink          link
 	changes          int64
@@ -66,6 +67,7 @@ type Upload struct {
 	reader           *verifyingReader // of content.Log; nil if the segment was verified in advance
 	encoded          *remote.Encoded  // nil until the objects are built
 	share            sharedUpload
+	goodCopy         goodCopySearch
 	fds              []int
 }
 

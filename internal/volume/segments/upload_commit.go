@@ -65,7 +65,11 @@ func (u *Upload) commit() error {
 	f.rec = new(u.Record)
 	f.adopted = len(u.Objects) == 0
 	*f.ensureTransfer() = fileTransfer{markerLink: u.logLink}
-	u.transfers.table.stamps.write(f)
+	if u.goodCopy.chosen {
+		u.transfers.table.damage.Suspect(f)
+	} else {
+		u.transfers.table.stamps.write(f)
+	}
 	u.transfers.table.fileChangedLocked(f)
 	return nil
 }

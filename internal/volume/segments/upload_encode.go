@@ -73,6 +73,8 @@ func (u *Upload) encode(ctx context.Context) error {
 	switch {
 	case u.share.found != 0:
 		return nil
+	case u.goodCopy.otherwise != nil:
+		return u.goodCopy.otherwise()
 	case u.share.closed:
 		return refuse(ReasonChanged)
 	case u.encoded != nil:

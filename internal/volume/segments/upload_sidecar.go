@@ -2,6 +2,7 @@ package segments
 
 import (
 	"errors"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -70,6 +71,20 @@ func (u *Upload) openSidecars(dir int, s Segment) error {
 		}
 	}
 	return nil
+}
+
+// readSidecar returns the content of an open sidecar file, or nil if it is missing or unreadable.
+func (u *Upload) readSidecar(suffix string) []byte {
+	i := slices.IndexFunc(u.content.Others, func(f remote.SidecarFile) bool { return f.Suffix == suffix })
+	if i < 0 {
+		return nil
+	}
+	f := u.content.Others[i]
+	raw := make([]byte, f.Size)
+	if n, _ := f.R.ReadAt(raw, 0); n < len(raw) {
+		return nil
+	}
+	return raw
 }
 
 // openSidecar opens one sidecar file and adds it to the upload. A file that is not regular cannot

@@ -2,10 +2,14 @@ package segments
 
 import (
 	"context"
+	"fmt"
 	"io"
 
+	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/base/kafkaindex"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/digest"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
@@ -13,7 +17,7 @@ import (
 
 // A partition is evicted in order, so one abnormal segment must not keep all later segments local.
 // An empty segment needs no object. A segment that fails verification is uploaded unchanged, with
-// block checksums in its sidecar object.
+// block checksums in its sidecar object, unless the store has a good copy: see upload_good_copy.go.
 
 // VerificationError reports that a sealed segment failed verification, because it is corrupt or has
 // an unknown format.
@@ -24,9 +28,9 @@ func (e *VerificationError) Error() string { return "segment failed verification
 func (e *VerificationError) Unwrap() error { return e.Err }
 
 // prepareUnverified prepares the upload of a segment that failed verification, and computes its
-// block checksums.
-func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Segment, why error) error {
-	if err := u.markSuspect(s); err != nil {
+// block checksums. end is the last offset for its marker.
+func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, end uint64, why error) error {
+	if err := u.markSuspect(u.segment); err != nil {
 		return err
 	}
 	hasher := remote.NewHasher(u.transfers.store)
@@ -39,12 +43,67 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Se
 	case n != size || u.file.changes.Load() != u.changes:
 		return refuse(ReasonWriting)
 	}
+
+	u.differsFromWritten(fd, size, hasher.Digest()) // the written digest identifies a good copy
 	u.Odd = &VerificationError{why}
+	u.goodCopy.wanted = true
 	u.sparse = true
-	u.Record = marker.Marker{Start: s.Start, End: s.Next - 1, Size: size, LogHash: hasher.Digest()}
+	u.Record = marker.Marker{Start: u.segment.Start, End: end, Size: size, LogHash: hasher.Digest()}
 	u.content.BlockChecksums = blocks
 	u.describe(hasher.Body(uploadReader(ctx, fd), size))
 	return nil
+}
+
+// reportDamage alerts the operator to damage that the broker would not notice.
+func (u *Upload) reportDamage(why error) {
+	u.transfers.log.Error("a segment was damaged before its upload; another replica's copy replaces it if the store has one; check the disk",
+		"segment", join(u.p.Path(), u.logLink.name), "err", why, alert.Event())
+}
+
+// endsEarly reports whether a Kafka segment lacks offsets before its successor, although nothing shows
+// that the log cleaner has worked on it. That is no proof of damage: the log may have been compacted
+// before this mount saw it, or restored with a gap.
+func (u *Upload) endsEarly(c digest.Contents) bool {
+	hasGap := c.Batches == 0 || c.End+1 < u.segment.Next
+	return hasGap && !c.Sparse && u.broker.Kind() == layout.Kafka && !u.p.Compacted()
+}
+
+// findTruncation reports and returns an error if a segment that ends early once had offsets from missing
+// on. Its indexes show that, because the broker, its cleaner and a restore keep them in step with
+// the data. Kafka adds an entry to the time index when it seals a segment.
+func (u *Upload) findTruncation(missing uint64) error {
+	s := u.segment
+	fault := fmt.Errorf("it was truncated, and lacks the offsets %d to %d", missing, s.Next-1)
+	if u.failedVerification(s) { // log recovery may have rebuilt the indexes since
+		return fault
+	}
+
+	isMissing := func(relative uint32) bool {
+		return missing <= s.Start+uint64(relative) && s.Start+uint64(relative) < s.Next
+	}
+	offsets, times := kafkaindex.Offsets(u.readSidecar(".index")), kafkaindex.Times(u.readSidecar(".timeindex"))
+	inOffsets := offsets.Len() > 0 && isMissing(offsets.At(offsets.Len()-1).Relative)
+	inTimes := times.Len() > 0 && isMissing(times.At(times.Len()-1).Relative)
+	if !inOffsets && !inTimes {
+		return nil
+	}
+	u.reportDamage(fault)
+	return fault
+}
+
+// verifyEmpty is verify for a segment without data.
+func (u *Upload) verifyEmpty() error {
+	s := u.segment
+	if !u.endsEarly(digest.Contents{}) {
+		return u.noteEmpty(s)
+	}
+	if fault := u.findTruncation(s.Start); fault != nil {
+		u.Odd = &VerificationError{fault}
+		if err := u.markSuspect(s); err != nil {
+			return err
+		}
+	}
+	return u.needCopy(func() error { return u.noteEmpty(s) })
 }
 
 // noteEmpty records that the segment is empty, and returns a [*Refused] because there is nothing to

@@ -43,7 +43,7 @@ type Verified struct {
 // Verify fails with a [*Refused] if the segment must not be uploaded now. If the disk has no space
 // for an intent, it fails with ENOSPC before it reads anything.
 func (tr *Transfers) Verify(ctx context.Context, p *Partition, s Segment) (_ *Verified, err error) {
-	u := &Upload{transfers: tr, p: p, file: s.File, logLink: newLink(p.dir, s.Name())}
+	u := &Upload{transfers: tr, p: p, segment: s, file: s.File, logLink: newLink(p.dir, s.Name())}
 	defer func() {
 		if err != nil {
 			u.Close()
@@ -208,7 +208,7 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 		return err
 	}
 	if size == 0 {
-		return u.noteEmpty(s)
+		return u.verifyEmpty()
 	}
 
 	u.keepPages(fd)
@@ -227,11 +227,21 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case errors.Is(err, unix.EIO):
-		return err
+		return u.needCopy(func() error { return err })
 	case u.file.changes.Load() != u.changes:
 		return refuse(ReasonWriting)
 	case err != nil:
-		return u.prepareUnverified(ctx, fd, size, s, err)
+		return u.prepareUnverified(ctx, fd, size, s.Next-1, err)
+	case u.differsFromWritten(fd, size, hasher.Digest()):
+		return u.prepareUnverified(ctx, fd, size, s.Next-1, errNotAsWritten)
+	}
+
+	// The marker of a truncated segment has its true end, so that readers of the store see the gap.
+	if u.endsEarly(summary) {
+		u.goodCopy.wanted = true
+		if fault := u.findTruncation(summary.End + 1); fault != nil {
+			return u.prepareUnverified(ctx, fd, size, summary.End, fault)
+		}
 	}
 
 	// No checksum covers a batch's base offset, so compare the end with the next segment's start.
@@ -241,7 +251,7 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 		// Suppose that the segments start at 0, 100 and 200, and a flipped bit makes the first end
 		// at 355 instead of 99. With that end in its marker, a restore would omit the other two.
 		if why == layout.Overlap {
-			return u.prepareUnverified(ctx, fd, size, s, fault)
+			return u.prepareUnverified(ctx, fd, size, s.Next-1, fault)
 		}
 
 		// An unexpected gap hides no other segment. It is reported, but gets an ordinary marker.
@@ -290,14 +300,9 @@ func (u *Upload) sealedSize(fd int) (int64, error) {
 // newIndexVerifier returns a verifier for the segment's index. An unreadable index is left out of
 // the upload.
 func (u *Upload) newIndexVerifier(size int64) *backing.IndexVerifier {
-	var raw []byte
-	if i := u.indexPosition(); i >= 0 {
-		f := u.content.Others[i]
-		raw = make([]byte, f.Size)
-		if n, _ := f.R.ReadAt(raw, 0); n < len(raw) {
-			raw = nil
-			u.content.Others = slices.Delete(u.content.Others, i, i+1)
-		}
+	raw := u.readSidecar(u.broker.IndexSuffix())
+	if i := u.indexPosition(); i >= 0 && raw == nil {
+		u.content.Others = slices.Delete(u.content.Others, i, i+1)
 	}
 	return backing.NewIndexVerifier(raw, size, u.broker.Format())
 }
