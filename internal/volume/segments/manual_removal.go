@@ -67,7 +67,7 @@ func (rs *Removals) noteManual(p *Partition, d Dir, start uint64) {
 		return
 	}
 
-	r := rs.begin(&removal{Removals: rs, p: p, dir: d, manual: true}, start)
+	r := rs.begin(&removal{Removals: rs, p: p, dir: d, cause: byOperator}, start)
 	defer r.close()
 	r.renamed()
 	rs.keeper.Persist(storefmt.HashPartition(p.TopicID(), p.Path()))

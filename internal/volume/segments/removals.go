@@ -114,14 +114,13 @@ func (rs *Removals) noteTrimmedEpochs(from, to nameIn) {
 // nothing if it is nil.
 type removal struct {
 	*Removals
-	p         *Partition
-	dir       Dir
-	segment   RemovedSegment
-	file      *File
-	manual    bool // see manual_removal.go
-	truncated bool
-	version   *storefmt.Manifest // the compacted log before the removal; it may be nil
-	release   func()
+	p       *Partition
+	dir     Dir
+	segment RemovedSegment
+	file    *File
+	cause   endCause           // byRetention, byTruncation or byOperator
+	version *storefmt.Manifest // the compacted log before the removal; it may be nil
+	release func()
 }
 
 // before is called before each rename, with no lock held. It returns nil unless the rename removes a
@@ -132,7 +131,7 @@ func (rs *Removals) before(from, to nameIn) *removal {
 		return nil
 	}
 	rs.beforeUnlink(to.dir, to.name) // the file of the cleaner's previous pass may still have the name
-	return rs.begin(&removal{Removals: rs, p: p, dir: to.dir}, start)
+	return rs.begin(&removal{Removals: rs, p: p, dir: to.dir, cause: byRetention}, start)
 }
 
 // begin completes the removal of the segment at a base offset. It returns nil if there is none.
@@ -143,8 +142,8 @@ func (rs *Removals) begin(r *removal, start uint64) *removal {
 	}
 	// Only a manifest makes the cleaner's output usable, so retention keeps a version too.
 	unswapped := r.segment.Cleaned && rs.table.compaction.takeUnswapped(p)
-	byRetention := !r.segment.Cleaned && !r.truncated
-	if unswapped || (byRetention && p.Compacted() && !rs.isDeleting(p)) {
+	fromStart := !r.segment.Cleaned && r.cause != byTruncation
+	if unswapped || (fromStart && p.Compacted() && !rs.isDeleting(p)) {
 		r.release = rs.keeper.RetainAll()
 		var err error
 		r.version, err = rs.table.compaction.version(p, unswapped)
@@ -170,7 +169,9 @@ func (r *removal) locate(start uint64) bool {
 		Cleaned: len(r.p.cleaner.swaps) > 0, Original: start >= r.table.compaction.checkpoint[r.p.name],
 	}
 	fromEnd := e.active || (i > 0 && !r.segment.Cleaned)
-	r.truncated = fromEnd && !r.manual
+	if fromEnd && r.cause != byOperator {
+		r.cause = byTruncation
+	}
 	return true
 }
 
@@ -193,7 +194,8 @@ func (r *removal) renamed() {
 	if r.version != nil {
 		r.keeper.Note(keepdeleted.Removal{Cluster: r.cluster(), Manifest: *r.version, Cleaned: true})
 	}
-	if !r.truncated && (uploaded || r.segment.Cleaned) {
+	isHistory := fateOf(r.cause, segmentFacts{}) == objectToHistory // see beforeSegmentRemoval for damage
+	if isHistory && (uploaded || r.segment.Cleaned) {
 		r.note(rec)
 	}
 	if r.version != nil && r.segment.Cleaned { // after a crash, no file would show this version
@@ -201,11 +203,11 @@ func (r *removal) renamed() {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.manual {
+	if r.cause != byOperator {
 		r.seen[r.segment.Inode] = true
 	}
 	wasActive := r.segment.Next == 0
-	if r.truncated || wasActive {
+	if !isHistory || wasActive {
 		return
 	}
 	r.prune()
@@ -261,7 +263,7 @@ func (r *removal) note(rec marker.Marker) {
 		return
 	}
 	removed := keepdeleted.Removal{Cluster: r.cluster(), Manifest: m, Next: r.segment.Next, Cleaned: r.segment.Cleaned}
-	if r.manual && !removed.Cleaned { // only the broker moves the log start offset
+	if r.cause == byOperator && !removed.Cleaned { // only the broker moves the log start offset
 		removed.Next = 0
 	}
 	r.keeper.Note(removed)
@@ -319,6 +321,7 @@ func (rs *Removals) noteAgain(p *Partition, d Dir, start uint64, inode handle.Ha
 	if !uploaded || (cleaned && !p.Compacted()) {
 		return
 	}
-	r := &removal{Removals: rs, p: p, dir: d, segment: RemovedSegment{Start: start, Next: rec.End + 1, Uploaded: true, Cleaned: cleaned}}
+	r := &removal{Removals: rs, p: p, dir: d, cause: byRetention}
+	r.segment = RemovedSegment{Start: start, Next: rec.End + 1, Uploaded: true, Cleaned: cleaned}
 	r.note(rec)
 }

@@ -125,7 +125,7 @@ func (s *dirScan) keepLeftovers(d Dir, path string, starts []uint64) {
 
 		p := s.table.ensurePartition(d, path)
 		if p.Reason() == "" && s.removals.hasHistory(p) {
-			r := &removal{Removals: s.removals, p: p, dir: d, manual: true, segment: RemovedSegment{Start: l.rec.Start, Uploaded: true}}
+			r := &removal{Removals: s.removals, p: p, dir: d, cause: byOperator, segment: RemovedSegment{Start: l.rec.Start, Uploaded: true}}
 			r.note(l.rec)
 			r.keeper.Persist(storefmt.HashPartition(p.TopicID(), path))
 		}
