@@ -90,9 +90,11 @@ func (inv *inventory) buildKafkaLog(ctx context.Context) error {
 
 	cb := &chainBuilder{inventory: inv}
 	cb.lowerStart()
-	if !l.Compacted {
-		cb.decideChain()
-	} else if err := cb.decideCompactedChain(ctx); err != nil {
+	decideChain := cb.decideChain
+	if l.Compacted {
+		decideChain = cb.decideCompactedChain
+	}
+	if err := decideChain(ctx); err != nil {
 		return err
 	}
 	cb.decideTail()

@@ -2,9 +2,11 @@ package catalog
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -12,6 +14,7 @@ import (
 type chainBuilder struct {
 	*inventory
 	skips       []skip
+	lost        []skip // those that are damage
 	versionsEnd uint64 // the furthest end of any generation, if the query has IncludeRemoved
 	cleanedEnd  uint64 // the cleaner may have removed records in favor of those before this offset
 }
@@ -20,14 +23,22 @@ type chainBuilder struct {
 type skip struct {
 	from, next uint64
 	by         *replica
+	after      *Segment // the one before the range; it may be nil
+	lost       bool     // see damaged.go
 }
 
 // hole is a range of offsets, both inclusive, that a chain lacks.
 type hole struct{ from, to uint64 }
 
 // decideChain picks the log's segments, and reports what is missing among and after them.
-func (cb *chainBuilder) decideChain() {
+func (cb *chainBuilder) decideChain(ctx context.Context) error {
 	cb.readManifestsOnLineage()
+	if cb.Layout == layout.Kafka {
+		if err := cb.findDamage(ctx); err != nil {
+			return err
+		}
+	}
+	cb.dropFalseSkips()
 	all := cb.alignedWithReplicas(cb.onLineage())
 	chain, holes := cb.longest(all, cb.preferred)
 	if len(holes) > 0 && cb.q.Group == "" {
@@ -41,6 +52,9 @@ func (cb *chainBuilder) decideChain() {
 	for _, s := range chain {
 		if cb.q.Group != "" {
 			s.Copies = slices.DeleteFunc(s.Copies, func(c *Copy) bool { return !cb.preferred(c) })
+		}
+		if !s.named {
+			cb.downloadKept(s)
 		}
 	}
 	cb.Segments, cb.Next = chain, cb.end(chain)
@@ -63,6 +77,7 @@ func (cb *chainBuilder) decideChain() {
 			cb.add(BadObject, s.Start, s.End, "offsets %d to %d come from another copy: %s", s.Start, s.End, s.lost)
 		}
 	}
+	return nil
 }
 
 func (s *Segment) overlaps(h hole) bool { return s.Start <= h.to && s.End >= h.from }
@@ -89,6 +104,7 @@ func (cb *chainBuilder) readManifestsOnLineage() {
 		}
 		// Below Next, neighbours in the manifest are neighbours in the replica's log.
 		from := firstBaseOffset(r.manifest)
+		var last *Segment
 		diverged := false
 		for _, rec := range r.manifest.Records {
 			if rec.Start >= r.manifest.Next {
@@ -98,20 +114,25 @@ func (cb *chainBuilder) readManifestsOnLineage() {
 				break
 			}
 			if from < rec.Start {
-				cb.skips = append(cb.skips, skip{from, rec.Start, r})
+				cb.skips = append(cb.skips, skip{from: from, next: rec.Start, by: r, after: last})
 			}
+			last = cb.segment(rec)
 			from = rec.End + 1
 		}
 		if diverged {
 			continue
 		}
 		if from < r.manifest.Next {
-			cb.skips = append(cb.skips, skip{from, r.manifest.Next, r})
+			cb.skips = append(cb.skips, skip{from: from, next: r.manifest.Next, by: r, after: last})
 		}
 		cb.Empty = append(cb.Empty, r.manifest.Empty...)
 		cb.addSnapshot(r.manifest)
 	}
-	// A replica that was restored with a gap skips offsets that others have.
+}
+
+// dropFalseSkips keeps the skips in which no replica is known to have records, and sorts them. A
+// replica that was restored with a gap skips offsets that others have.
+func (cb *chainBuilder) dropFalseSkips() {
 	starts := map[uint64]bool{}
 	for _, s := range cb.segments {
 		starts[s.Start] = starts[s.Start] || cb.lineage.MayHave(s.epoch, s.End)
@@ -128,7 +149,7 @@ func (cb *chainBuilder) readManifestsOnLineage() {
 func (cb *chainBuilder) reportSkips() {
 	for _, s := range cb.skips {
 		if s.by != cb.own && s.from >= cb.Start && s.next <= cb.Next && !cb.covers(s.from, s.next-1) {
-			cb.add(Skipped, s.from, s.next-1, "offsets %d to %d have no records on volume %s: compaction removed them, or the volume was restored with a gap there", s.from, s.next-1, s.by.volume.Name)
+			cb.add(Skipped, s.from, s.next-1, "offsets %d to %d have no records on volume %s: it was restored with a gap there, their segment was removed from its disk, or the log was once compacted", s.from, s.next-1, s.by.volume.Name)
 		}
 	}
 }

@@ -37,6 +37,15 @@ func (g *generation) intact() uint64 {
 	return g.next
 }
 
+// verified returns the offset up to which the generation has all records in verified uploads.
+func (g *generation) verified() uint64 {
+	i := slices.IndexFunc(g.segments, func(s *Segment) bool { return !s.Copies[0].verified() })
+	if i < 0 {
+		return g.intact()
+	}
+	return min(g.intact(), g.segments[i].Start)
+}
+
 // reach is intact for the generation together with the parts that continue it.
 func (g *generation) reach(parts []*part) uint64 {
 	if len(g.holes) > 0 {
@@ -255,6 +264,7 @@ func (cb *chainBuilder) compareGenerations(a, b *generation) int {
 	}
 	order := cmp.Or(
 		rank(local(a), local(b)),
+		cmp.Compare(b.verified(), a.verified()),
 		cmp.Compare(b.intact(), a.intact()),
 		cmp.Compare(b.next, a.next),
 		rank(a.by != nil, b.by != nil),

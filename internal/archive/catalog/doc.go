@@ -11,7 +11,7 @@
 //	uploads.go   which objects exist; unnamed.go adds those that no manifest names yet
 //	lineage.go   which leader epochs are the cluster's, and so which replicas have diverged
 //	start.go     where the log starts
-//	chain.go     which segments form the longest log from the log start
+//	chain.go     which segments form the longest log from the log start; see also damaged.go
 //	tail.go      which pieces of the backup continue it; tail_index.go reads the tail indexes
 //
 // The lineage of a log is its sequence of leader epochs. A record is on the lineage if it has the

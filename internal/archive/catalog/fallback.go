@@ -117,7 +117,7 @@ func (cb *chainBuilder) fallbackGeneration(all []*generation) *generation {
 		)
 	})
 	cb.earlierVersion = !current(g) && len(g.segments) > 0
-	cb.downloadKept(g)
+	cb.downloadKept(g.segments...)
 	return g
 }
 
@@ -169,8 +169,8 @@ func (inv *inventory) firstRecentPiece() uint64 {
 
 // downloadKept makes a restore download the private uploads in its volume's history, because the
 // history deletes them when its period is over.
-func (cb *chainBuilder) downloadKept(g *generation) {
-	for _, s := range g.segments {
+func (cb *chainBuilder) downloadKept(segments ...*Segment) {
+	for _, s := range segments {
 		for _, c := range s.Copies {
 			if cb.ownKept[c.id] && !c.Marker.Shared() {
 				c.own = false

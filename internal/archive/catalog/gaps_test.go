@@ -20,11 +20,12 @@ func TestGapsInManifest(t *testing.T) {
 		want                string
 	}{
 		"not uploaded":                       {named: []uint64{0, 80}, next: 40, want: "[{40 79}]"},
-		"not uploaded, behind an empty one":  {named: []uint64{0, 80}, empty: []uint64{40}, next: 50, want: "[{50 79}]"},
+		"not uploaded, behind an empty one":  {named: []uint64{0, 80}, empty: []uint64{40}, next: 50, want: "[{40 79}]"},
 		"the first one is not uploaded":      {named: []uint64{40, 80}, next: 0, want: "[{0 39}]"},
 		"uploaded since":                     {named: []uint64{40, 120}, later: []uint64{0, 80}, next: 0, want: "[]"},
 		"left out by the broker":             {named: []uint64{0, 80}, next: 120, want: "[]"},
-		"left out before one uploaded since": {named: []uint64{0}, empty: []uint64{40}, later: []uint64{80}, next: 80, want: "[]"},
+		"left out before one uploaded since": {named: []uint64{0}, later: []uint64{80}, next: 80, want: "[]"},
+		"emptied before one uploaded since":  {named: []uint64{0}, empty: []uint64{40}, later: []uint64{80}, next: 80, want: "[{40 79}]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b, inc := catalogtest.New(t), marker.NewIncarnation()

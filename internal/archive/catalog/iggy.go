@@ -88,7 +88,9 @@ func (inv *inventory) buildIggyLog(ctx context.Context) error {
 	}
 	inv.joinEncryptedCopies()
 	cb := &chainBuilder{inventory: inv}
-	cb.decideChain()
+	if err := cb.decideChain(ctx); err != nil {
+		return err
+	}
 	inv.Empty = nil // the server fences a log with an empty sealed segment
 	return cb.endAtUnfinishedUpload(ctx)
 }

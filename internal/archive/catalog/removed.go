@@ -127,6 +127,10 @@ func (inv *inventory) findRemovedPieces(v *Volume) {
 			if !wanted {
 				continue
 			}
+			if len(r.LostEpochs) > 0 && inv.q.Point.End > 0 {
+				inv.lostRecords = true
+				inv.lineageParts = append(inv.lineageParts, r.LostEpochs)
+			}
 			inv.removedTails = append(inv.removedTails, &tailReplica{Partition: &tail.Partition{Pieces: r.Pieces, Replaced: r.Replaced}, backup: b, view: view})
 			if inv.q.unusable[b.PackKey(r.Pieces[0].Pack)] != whyDeleted {
 				inv.noteKept(r.Pieces[0].From, r.Removed, r.Until.Sub(r.Removed))

@@ -24,14 +24,15 @@ func (v *Volume) addRemovedManually() {
 }
 
 // undoOverwrite returns to the lineage of [Query.Point], if the broker has used the point's offsets
-// again after a manual removal.
+// again after a manual removal, or after the only replica has lost their records.
 //
 // For example, the point ends at 6000 in epoch 0. The directory is removed, and the broker creates
 // it again with [2:0]. Epoch 2 is then left out, and the lineage is [0:0].
 func (inv *inventory) undoOverwrite() {
 	point := inv.q.Point
 	known := point.End > 0 && point.Epoch != tail.NoEpoch
-	if !inv.removedManually || !known || inv.lineage.At(uint64(point.End)-1) <= point.Epoch {
+	damaged := inv.removedManually || inv.lostRecords
+	if !damaged || !known || inv.lineage.At(uint64(point.End)-1) <= point.Epoch {
 		return
 	}
 

@@ -25,6 +25,7 @@ type replicaSet struct {
 	lineageParts []tail.Epochs    // parts of the replicas' lineages; later stages add to them
 
 	removedManually bool // an operator has removed a replica, or some of its files
+	lostRecords     bool // the broker has used offsets again whose records the only replica had lost
 }
 
 // replica is one volume's directory of the partition.

@@ -93,6 +93,7 @@ func (cb *chainBuilder) findParts(from uint64) {
 			if p.next <= max(from, p.from) || diverged {
 				continue
 			}
+			p.from = cb.firstStored(p)
 			p.lost = cmp.Or(cb.q.unusable[p.pack()], cb.q.unusable[p.name()], cb.whyLeftoverTail(t))
 			if t.view.missing[piece.Pack] {
 				p.lost = p.pack() + ": the object is missing"

@@ -49,3 +49,21 @@ func TestExistingTopicIsPreferred(t *testing.T) {
 		t.Error("a recreated topic is used as the source of schemas")
 	}
 }
+
+// The offsets of an emptied segment are a loss, unless the backup still has them.
+func TestEmptiedSegment(t *testing.T) {
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, 0)
+	l := r.Log("t-0").Upload(0, 10).Emptied(10, 20).Upload(20, 30)
+	r.PutManifests()
+	past := &Past{TopicID: catalogtest.TopicID, Ranges: []Range{{End: 30}}}
+	expect(t, b, Options{}, 0, 10, "offsets 10 to 19 are missing: a segment was emptied")
+	expect(t, b, Options{Past: past}, 0, 10, "offsets 10 to 19 are missing")
+	expect(t, b, Options{Offset: new(uint64(20))}, 20, 30, "")
+
+	l.Tail(10, 20)
+	r.Backup()
+	expect(t, b, Options{}, 0, 30, "")
+	expect(t, b, Options{Past: past}, 0, 30, "")
+	expect(t, b, Options{Offset: new(uint64(15))}, 15, 30, "")
+}

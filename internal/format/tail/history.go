@@ -18,6 +18,9 @@ type Removal struct {
 	// Start is 0 unless the removal only records that DeleteRecords has moved the log start offset
 	// there, within a segment that still exists. The pieces are then still the replica's.
 	Start uint64
+	// LostEpochs is nil unless the only replica has lost the records, and the broker has used their
+	// offsets again. It is then the leader epochs that the log had before.
+	LostEpochs Epochs
 }
 
 // A removal is encoded as a removed replica whose topic id has the form ID:KIND:UNTIL, which no topic
@@ -33,7 +36,7 @@ func (r Removal) entry() Partition {
 		kind = cleanedKind
 	}
 	topicID := fmt.Sprintf("%s:%s:%d", r.TopicID, kind, r.Until.UnixNano())
-	return Partition{Name: r.Name, TopicID: topicID, Removed: r.Removed, Pieces: r.Pieces, Replaced: r.Replaced, Start: r.Start}
+	return Partition{Name: r.Name, TopicID: topicID, Removed: r.Removed, Pieces: r.Pieces, Replaced: r.Replaced, Start: r.Start, Epochs: r.LostEpochs}
 }
 
 // Entries returns the partitions as they are encoded, which includes the history.
@@ -57,6 +60,6 @@ func (x *Index) addEntry(p Partition) {
 	}
 	x.History = append(x.History, Removal{
 		Name: p.Name, TopicID: topicID, Removed: p.Removed, Until: time.Unix(0, until).UTC(), Cleaned: kind == cleanedKind,
-		Pieces: p.Pieces, Replaced: p.Replaced, Start: p.Start,
+		Pieces: p.Pieces, Replaced: p.Replaced, Start: p.Start, LostEpochs: p.Epochs,
 	})
 }

@@ -79,7 +79,8 @@ type Backup struct {
 	rates       rates  // see sizing.go
 	flagged     bool   // Volume.SetHasTails(true) has succeeded
 
-	gone map[replicaKey]bool // the logs whose directories the latest round has missed
+	gone    map[replicaKey]bool // the logs whose directories the latest round has missed
+	damaged []string            // the partitions that [round.reportDamage] has reported
 
 	mu     sync.Mutex // guards status
 	status Status

@@ -134,6 +134,7 @@ func TestOffsetsWithoutBatches(t *testing.T) {
 	w := newWorld(t, 1)
 	n := w.nodes[0]
 	p := n.part()
+	p.Compacted = true
 	p.Append(newBatch(4, 0, nil))
 	p.End = 10
 	p.Roll()

@@ -154,8 +154,9 @@ func (r *batchReader) fill(n int64) error {
 	return err
 }
 
-// rewritten reports whether the log no longer has the batch with which the replica's last piece
-// ends. It reads the log only if the high watermark has changed since the last call.
+// rewritten reports whether the log has another batch in the place of the one with which the
+// replica's last piece ends. It reads the log only if the high watermark has changed since the last
+// call.
 func (r *replica) rewritten(ctx context.Context) bool {
 	l := r.log
 	if len(r.Pieces) == 0 || r.LastCRC == 0 || r.verified == l.Watermark {
@@ -165,6 +166,7 @@ func (r *replica) rewritten(ctx context.Context) bool {
 	i := l.segmentOf(last)
 	if last >= l.Watermark || i < 0 || l.Segments[i].Uploaded || (l.Compacted && i+1 < len(l.Segments)) {
 		r.verified = 0
+		r.durable = r.durable && l.Watermark == 0
 		return false
 	}
 	file, err := l.Segments[i].Open(ctx)
@@ -182,7 +184,9 @@ func (r *replica) rewritten(ctx context.Context) bool {
 		if b.Last >= last {
 			r.verified = l.Watermark
 			r.last = cursor{l.Segments[i].Base, b.Position, span{b.Base, b.Last + 1}}
-			return b.Last != last || b.crc() != r.LastCRC
+			same := b.Last == last && b.crc() == r.LastCRC
+			r.durable = r.durable || same
+			return !same
 		}
 		reader.skip(b)
 	}

@@ -16,7 +16,7 @@ import (
 
 // removal is the backup's state of a [tail.Removal].
 type removal struct {
-	replica // only the name, the topic id, the time of removal, the start and the pieces are stored
+	replica // only the name, the topic id, the time of removal, the start, the epochs and the pieces are stored
 	until   time.Time
 	cleaned bool
 	// suspect is set if an unclean election may have truncated the records. The removed segment is then
@@ -28,11 +28,12 @@ type removal struct {
 
 func newRemoval(stored tail.Removal) *removal {
 	entry := tail.Partition{Name: stored.Name, TopicID: stored.TopicID, Removed: stored.Removed, Pieces: stored.Pieces, Replaced: stored.Replaced, Start: stored.Start}
+	entry.Epochs = stored.LostEpochs
 	return &removal{replica: replica{Partition: entry}, until: stored.Until, cleaned: stored.Cleaned}
 }
 
 func (r *removal) stored() tail.Removal {
-	return tail.Removal{Name: r.Name, TopicID: r.TopicID, Removed: r.Removed, Until: r.until, Cleaned: r.cleaned, Pieces: r.Pieces, Replaced: r.Replaced, Start: r.Start}
+	return tail.Removal{Name: r.Name, TopicID: r.TopicID, Removed: r.Removed, Until: r.until, Cleaned: r.cleaned, Pieces: r.Pieces, Replaced: r.Replaced, Start: r.Start, LostEpochs: r.Epochs}
 }
 
 func (r *removal) isEmpty() bool { return len(r.Pieces) == 0 && r.Start == 0 }
@@ -55,8 +56,8 @@ func (s *state) historyBytes() (n int64) {
 
 // keepUnreplaced adds those of a replica's obsolete pieces to the history whose records are in no
 // upload. If the removal of a segment is no longer known, it assumes that the segment had none.
-// before has the replica's leader epochs of the previous round.
-func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, before tail.Epochs, now time.Time) {
+// before is the replica's entry of the previous round.
+func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, before tail.Partition, now time.Time) {
 	if len(obsolete) == 0 {
 		return
 	}
@@ -71,6 +72,9 @@ func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, before tail.
 	}
 	uploaded, local = uploaded.joined(), local.joined()
 	kept := slices.DeleteFunc(obsolete, func(p tail.Piece) bool {
+		if p.Next <= min(before.Uploaded, l.First) { // it has outlived the upload of a damaged segment
+			return false
+		}
 		offsets := span{p.From, p.Next}
 		// In the middle of a pass, the cleaner's checkpoint does not show what it has replaced.
 		mayBeRemoved := p.From < max(l.First, l.Cleaned) || (l.Compacted && p.Next <= rep.loadedEnd)
@@ -82,26 +86,27 @@ func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, before tail.
 	cleaned := l.Compacted && kept[len(kept)-1].Next > l.First
 	removed := newRemoval(tail.Removal{Name: rep.Name, TopicID: rep.TopicID, Removed: now, Cleaned: cleaned, Pieces: kept})
 	// Kafka has trimmed the epochs that would show where the new one began.
-	removed.suspect = len(before) > 0 && len(l.Epochs) > 0 && l.Epochs[0].Epoch > before[len(before)-1].Epoch
+	removed.suspect = len(before.Epochs) > 0 && len(l.Epochs) > 0 && l.Epochs[0].Epoch > before.Epochs.Last().Epoch
 	s.history = append(s.history, removed)
 }
 
 // keepOverwritten adds those pieces to the history whose offsets the broker uses again after a manual
-// removal. It must precede follow, which would drop them as truncated.
+// removal or another loss on the disk. It must precede follow, which would drop them as truncated.
 func (s *state) keepOverwritten(rep *replica, l *Log, now time.Time) {
-	at := rep.Epochs.DivergesAt(l.Epochs)
-	newLeader := l.Epochs.Last().Epoch > rep.Epochs.Last().Epoch
-	if !l.RemovedManually || !newLeader {
+	lost := l.RemovedManually || l.lostRecords
+	if !lost || !rep.isOverwritten(l) {
 		return
 	}
 
+	at := rep.Epochs.DivergesAt(l.Epochs)
 	kept := slices.DeleteFunc(slices.Clone(rep.Pieces), func(p tail.Piece) bool { return p.Next <= at })
-	if len(kept) > 0 {
-		removed := newRemoval(tail.Removal{Name: rep.Name, TopicID: rep.TopicID, Removed: now, Pieces: kept})
-		removed.suspect = true
-		removed.overwritten = true
-		s.history = append(s.history, removed)
+	removed := newRemoval(tail.Removal{Name: rep.Name, TopicID: rep.TopicID, Removed: now, Pieces: kept})
+	removed.suspect = true
+	removed.overwritten = true
+	if l.lostRecords {
+		removed.Epochs = rep.Epochs
 	}
+	s.history = append(s.history, removed)
 }
 
 // keepDeletedPieces adds those pieces of a replica that has moved to the history which begin below

@@ -31,7 +31,7 @@ const (
 type rewrite struct {
 	rep *replica
 	span
-	size  int64 // estimated
+	size  int64 // of those pieces
 	level uint8
 }
 
@@ -58,9 +58,10 @@ func (r *round) mergePieces(ctx context.Context) error {
 		if p.size() >= r.mergeBudget || p.full() || limited.Err() != nil {
 			break
 		}
-		// After an error the old pieces stay, and they are as valid as before.
+		// After an error the old pieces stay, and they are as valid as before. A shorter result
+		// comes from a damaged segment.
 		s, err := p.read(limited, w.rep, w.span)
-		if err == nil && len(s.pieces) > 0 && s.pieces[len(s.pieces)-1].Next == w.next {
+		if err == nil && s.size() >= w.size && s.pieces[len(s.pieces)-1].Next == w.next {
 			for i := range s.pieces {
 				s.pieces[i].Level = w.level
 			}
@@ -135,7 +136,7 @@ func (r *replica) isLocal(p tail.Piece) bool {
 	l := r.log
 	first := max(l.segmentOf(p.From), 0)
 	last := l.segmentOf(p.Next - 1)
-	return p.From >= l.Cleaned && p.Next <= l.Watermark && last >= 0 &&
+	return p.From >= max(l.Cleaned, r.damagedBelow) && p.Next <= l.Watermark && last >= 0 &&
 		!slices.ContainsFunc(l.Segments[first:last+1], func(s Segment) bool { return s.Uploaded })
 }
 
@@ -169,7 +170,7 @@ func (r *replica) smallPieces() []tail.Piece {
 	if n <= maxPieces || !r.isLocal(r.Pieces[n-1]) {
 		return nil
 	}
-	base := r.log.Segments[r.log.segmentOf(r.Pieces[n-1].Next-1)].Base
+	base := max(r.log.Segments[r.log.segmentOf(r.Pieces[n-1].Next-1)].Base, r.damagedBelow)
 	i := n
 	for ; i > 0; i-- {
 		p := r.Pieces[i-1]

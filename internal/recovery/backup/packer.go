@@ -37,6 +37,13 @@ type stretch struct {
 	ends   []pieceEnd // one for each piece
 }
 
+func (s stretch) size() (n int64) {
+	for _, p := range s.pieces {
+		n += p.Size
+	}
+	return n
+}
+
 // pieceEnd is the last batch of a piece. The zero value is unknown.
 type pieceEnd struct {
 	cursor
@@ -89,6 +96,7 @@ func (p *packer) close() {
 var (
 	errBeyondEnd = errors.New("the high watermark in Kafka's checkpoint is beyond the end of the log")
 	errChanged   = errors.New("the log was truncated or replaced while it was read")
+	errCutShort  = errors.New("the segment has been emptied or truncated on the disk")
 	errQueued    = errors.New("the segment is left to its upload")
 )
 
@@ -181,11 +189,24 @@ func (r *segmentReader) copyFlushed(ctx context.Context) (complete bool, err err
 	case err == nil:
 		return complete, nil
 	case errors.Is(err, io.EOF) && r.sealed:
-		return true, nil
+		return r.endSealed()
 	case !r.sealed && (errors.Is(err, io.EOF) || errors.Is(err, segment.ErrTorn)):
 		return false, errBeyondEnd
 	}
 	return false, fmt.Errorf("position %d: %w", r.position, err)
+}
+
+// endSealed handles a sealed segment that ends before the wanted offsets. A log that is not compacted
+// can skip offsets too, for example after a restore with a gap. The next piece then begins with them,
+// so that the last offset of a piece is always that of a record.
+func (r *segmentReader) endSealed() (complete bool, err error) {
+	if r.stretch.rep.log.Compacted {
+		return true, nil
+	}
+	if r.file.Near(r.want.next) >= r.position { // the file is empty, or its index has later batches
+		return false, errCutShort
+	}
+	return false, nil
 }
 
 // copy copies batches until it has all wanted ones, which complete reports, or the packer is full.

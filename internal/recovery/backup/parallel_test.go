@@ -183,11 +183,13 @@ func TestFailedPackHoldsBackLaterGaps(t *testing.T) {
 	})
 }
 
-// The index has the checksum of the last published batch, which reveals a rewritten log.
+// The index has the checksum of the last published batch, which reveals a log that was rewritten after
+// a crash.
 func TestRewriteAfterAFailedPack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, n := withBatches(t, 3)
 		w.failPacks(n, &packOrder{}, false, 2)
+		w.restart(n, packPerBatch)
 		n.part().Truncate(2)
 		w.log = w.log[:1]
 		w.commit(20)

@@ -25,6 +25,10 @@ type replica struct {
 	emptyRange   span   // missing offsets for which the log has no batch
 	loadedEnd    uint64 // the end of the pieces that an earlier process has stored
 	expiredBelow uint64 // the history of the offsets below has ended
+	// durable is set if neither a crash nor a truncation can have taken that batch from the log.
+	durable bool
+	// damagedBelow is the offset below which the log may have other batches than the pieces.
+	damagedBelow uint64
 	// needsNoRescue has the offsets of removed segments that are unusable, or have been in a history.
 	needsNoRescue spans
 	// removedRounds counts the rounds that have ended with an index in which the replica is removed.
@@ -45,7 +49,7 @@ type cursor struct {
 func (r *replica) key() replicaKey { return replicaKey{r.Name, r.TopicID} }
 
 // follow adopts a snapshot of the log. It drops the pieces that are no longer on the log's lineage,
-// and those that are deleted or in uploaded segments. It returns the latter.
+// and those that are deleted or in verified uploads. It returns the latter.
 func (r *replica) follow(l *Log) (obsolete []tail.Piece) {
 	at := r.Epochs.DivergesAt(l.Epochs)
 	if n := len(l.Segments); l.Unlisted && r.Removed.IsZero() && n > 0 && r.Uploaded <= min(at, l.Segments[n-1].Base) {
@@ -75,7 +79,7 @@ func (r *replica) follow(l *Log) (obsolete []tail.Piece) {
 		r.drop(beyond)
 	}
 	uploaded := l.uploaded()
-	return r.replace(func(p tail.Piece) bool { return uploaded.covers(span{p.From, p.Next}) })
+	return r.replace(func(p tail.Piece) bool { return uploaded.covers(span{p.From, p.Next}) && !r.isOnlyCopy(p) })
 }
 
 // drop removes the current and the replaced pieces for which invalid is true.
@@ -104,6 +108,7 @@ func (r *replica) add(s stretch) {
 		end := s.ends[len(s.ends)-1]
 		r.last = end.cursor
 		r.LastCRC = end.crc
+		r.durable = true
 	}
 	r.Pieces = slices.Concat(r.Pieces[:i], s.pieces, r.Pieces[i:])
 }

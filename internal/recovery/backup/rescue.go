@@ -60,6 +60,7 @@ func (r *round) rescue(ctx context.Context, p *packer, rescues []rescue) error {
 			continue
 		}
 		l := &Log{Name: one.rep.Name, Lineage: one.rep.log.Lineage, Segments: []Segment{one.segment.Segment, {Base: one.segment.Next}}}
+		l.Compacted = true // the segment may end early; see below
 		removed := newRemoval(tail.Removal{Name: l.Name, TopicID: l.TopicID, Removed: r.now, Cleaned: one.segment.Cleaned})
 		removed.log = l
 		s, err := p.read(ctx, &removed.replica, one.span)

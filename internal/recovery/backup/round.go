@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
@@ -66,6 +67,9 @@ func (r *round) run(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := r.findLostRecords(ctx, logs); err != nil {
+		return err
+	}
 	added := r.state.follow(logs, r.latest)
 	r.markStarts()
 	r.expireHistory()
@@ -78,6 +82,7 @@ func (r *round) run(ctx context.Context) error {
 	}
 	r.goneBefore, r.gone = r.gone, map[replicaKey]bool{}
 	r.checkLogs(ctx, logs)
+	r.reportDamage()
 	r.refreshPeers(ctx, added)
 	r.expireRemoved()
 	listing := r.listPacks(ctx)
@@ -134,8 +139,7 @@ func (r *round) problem() error {
 
 var errNoTopicID = errors.New("partition.metadata has no topic id, which the backup needs; Kafka writes it from version 2.8 on")
 
-// checkLogs reports the logs that cannot be backed up, and drops the pieces of logs that were
-// rewritten although their leader epochs do not show it.
+// checkLogs reports the logs that cannot be backed up, and compares the others with their pieces.
 func (r *round) checkLogs(ctx context.Context, logs []Log) {
 	for i := range logs {
 		switch l := &logs[i]; {
@@ -147,13 +151,33 @@ func (r *round) checkLogs(ctx context.Context, logs []Log) {
 				r.fail(l, errNoTopicID)
 			}
 		default:
-			rep := r.state.replicas[replicaKey{l.Name, l.TopicID}]
-			if rep.rewritten(ctx) {
-				r.opt.Log.Info("a log differs from its stored tail, which is uploaded again", "partition", l.Name)
-				rep.drop(func(tail.Piece) bool { return true })
-				rep.refill = true
-			}
+			r.compare(ctx, r.state.replicas[replicaKey{l.Name, l.TopicID}])
 		}
+	}
+}
+
+// compare handles a log that was rewritten although its leader epochs do not show it. The broker does
+// that only after a crash or a truncation, and otherwise the pieces are the better copy.
+func (r *round) compare(ctx context.Context, rep *replica) {
+	if !rep.rewritten(ctx) {
+		return
+	}
+
+	// An election may have truncated the log since this round's snapshot.
+	end := rep.Pieces[len(rep.Pieces)-1].Next
+	now, err := r.opt.Volume.Lineage(rep.Name)
+	sameLineage := err == nil && now.TopicID == rep.TopicID && now.Epochs.DivergesAt(rep.Epochs) >= end
+	switch {
+	case !sameLineage:
+		rep.verified = 0
+	case rep.durable:
+		r.opt.Log.Error("a segment has other records than the broker had committed; the backup keeps the original ones, "+
+			"see docs/reference/backup.md#damaged-segments", "partition", rep.Name, alert.Event())
+		rep.damagedBelow = end
+	default:
+		r.opt.Log.Info("a log differs from its stored tail, which is uploaded again", "partition", rep.Name)
+		rep.drop(func(tail.Piece) bool { return true })
+		rep.refill = true
 	}
 }
 

@@ -63,7 +63,7 @@ func (b *Backup) load(ctx context.Context, id Identity) (*state, error) {
 		return nil, err
 	}
 	for _, p := range x.Partitions {
-		r := &replica{Partition: p, expiredBelow: min(p.Uploaded, p.Start)}
+		r := &replica{Partition: p, expiredBelow: min(p.Uploaded, p.Start), durable: x.State == tail.Unmounted}
 		if n := len(p.Pieces); n > 0 {
 			r.loadedEnd = p.Pieces[n-1].Next
 		}
@@ -101,8 +101,8 @@ func (s *state) follow(logs []Log, now time.Time) (added bool) {
 		case l != nil && l.TopicID == r.TopicID:
 			r.skipExpired(l)
 			s.keepOverwritten(r, l, now)
-			epochs := r.Epochs
-			s.keepUnreplaced(r, r.follow(l), epochs, now)
+			before := r.Partition
+			s.keepUnreplaced(r, r.follow(l), before, now)
 		case r.Removed.IsZero():
 			r.Removed = now
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"sort"
 	"time"
 
@@ -219,6 +220,7 @@ func (t *Tiered) addSegments(l *Log, p *segments.Partition) error {
 		return nil
 	}
 	active := all[len(all)-1].Start
+	l.Unverified = unverified(all, l.Compacted)
 	l.First = p.FirstOffset()
 	l.Start = max(l.Start, l.First)
 	lowest := l.Start
@@ -250,6 +252,29 @@ func (t *Tiered) addSegments(l *Log, p *segments.Partition) error {
 		})
 	}
 	return nil
+}
+
+// unverified returns [Log.Unverified]. In a compacted log, the log cleaner explains missing offsets.
+func unverified(all []segments.Segment, compacted bool) (ranges []Range) {
+	for _, s := range all {
+		r := Range{From: s.Start, Next: s.Next}
+		if s.Active {
+			r.Next = math.MaxUint64
+		}
+		switch {
+		case s.Anomaly() == segments.ReasonUnverified:
+		case compacted:
+			continue
+		case s.Empty:
+			r.Emptied = true
+		case s.CountsAsUploaded():
+			r.From = s.Record.End + 1
+		}
+		if r.From < r.Next {
+			ranges = append(ranges, r)
+		}
+	}
+	return ranges
 }
 
 // addRemoved sets l.Removed.

@@ -73,12 +73,23 @@ type Log struct {
 	Cleaned uint64
 	// Segments are ascending, from the one that has the offset Uploaded to the active one.
 	Segments []Segment
+	// Unverified has the ascending offsets that no verified upload of the volume has, also below
+	// Uploaded: a manifest lists a segment that is corrupt, empty or too short like any other.
+	Unverified []Range
 
 	KeepsHistory bool             // the topic has a history
 	First        uint64           // the base offset of the first segment
 	Removed      []RemovedSegment // the recently removed segments, if the topic has a history
 	// RemovedManually is set if an operator has recently removed the directory or some of its files.
 	RemovedManually bool
+
+	lostRecords bool // the only replica has lost committed records; see [round.findLostRecords]
+}
+
+// Range is the offsets from From to before Next, all of one segment.
+type Range struct {
+	From, Next uint64
+	Emptied    bool // the segment is sealed and empty, although the log is not compacted
 }
 
 // RemovedSegment is a segment that retention has removed, or that the log cleaner has replaced.

@@ -172,6 +172,14 @@ func TestVerdicts(t *testing.T) {
 		says        string // in the JSON of the deep drill; a leading ! negates
 	}{
 		{"healthy", func(*source) {}, nil, passes, passes, "!findings"},
+		{"emptied segment", func(s *source) {
+			s.orders.Emptied(30, 40).Upload(40, 50).Pieces = nil
+			s.publish()
+		}, nil, fails, fails, "offsets 30 to 39 are missing"},
+		{"emptied segment in the tail", func(s *source) {
+			s.orders.Emptied(30, 40).Upload(40, 50)
+			s.publish()
+		}, nil, passes, passes, "come from another copy"},
 		{"directory with a date", func(s *source) {
 			s.broker.Topic = "AAAAAAAAAAAAAAAAAAAAAw"
 			s.broker.Log("bad-20260101").Upload(0, 10)

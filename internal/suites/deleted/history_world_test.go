@@ -236,7 +236,17 @@ func (w *world) read(includeRemoved bool) (bases []uint64) {
 	return w.readQuery(catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster, Tails: true, IncludeRemoved: includeRemoved})
 }
 
-func (w *world) readQuery(q catalog.Query) (bases []uint64) {
+func (w *world) readQuery(q catalog.Query) []uint64 {
+	w.t.Helper()
+	l, bases := w.readLog(q)
+	if findings := l.Findings(); len(findings) > 0 {
+		w.t.Errorf("the log %q has the findings %v", ranges(bases), findings)
+	}
+	return bases
+}
+
+// readLog is readQuery for a log that may have findings.
+func (w *world) readLog(q catalog.Query) (_ *catalog.Log, bases []uint64) {
 	w.t.Helper()
 	ctx := w.t.Context()
 	l, err := w.catalog().Log(ctx, q)
@@ -258,10 +268,7 @@ func (w *world) readQuery(q catalog.Query) (bases []uint64) {
 			bases = append(bases, base)
 		}
 	}
-	if findings := l.Findings(); len(findings) > 0 {
-		w.t.Errorf("the log %q has the findings %v", ranges(bases), findings)
-	}
-	return bases
+	return l, bases
 }
 
 // wantLogs checks the offsets of the old topic without and with its history.

@@ -64,6 +64,8 @@ type Log struct {
 	Snapshot []byte
 	// Pieces has the batches of each piece that [Replica.Backup] stores.
 	Pieces [][]byte
+	// TailFrom is [tailtest.Partition.From].
+	TailFrom uint64
 
 	r     *Replica
 	topic string
@@ -71,6 +73,7 @@ type Log struct {
 	reg   storefmt.Registration
 
 	attached map[string]storefmt.Registration // see [Log.Attach]
+	emptied  map[uint64]uint64                // the next base offset of each empty segment, by its own
 }
 
 // Replica claims a volume for a node. heartbeat is the age of the last heartbeat.
@@ -100,7 +103,7 @@ func (r *Replica) Log(path string, epochs ...[2]uint64) *Log {
 	if len(epochs) == 0 {
 		epochs = [][2]uint64{{0, 0}}
 	}
-	l := &Log{Epochs: epochs, r: r, topic: r.Topic, inc: marker.NewIncarnation()}
+	l := &Log{Epochs: epochs, r: r, topic: r.Topic, inc: marker.NewIncarnation(), emptied: map[uint64]uint64{}}
 	l.reg = storefmt.Registration{Prefix: storefmt.PartitionKey(Prefix, r.Name, path, l.inc), Path: path, Layout: layout.Kafka}
 	if name, _, _ := strings.Cut(path, "."); !r.Private {
 		l.reg.Shared = storefmt.SharedKey(Prefix, Cluster, name)
@@ -114,6 +117,18 @@ func (l *Log) Upload(bounds ...uint64) *Log {
 	for i := range len(bounds) - 1 {
 		l.Store(bounds[i], bounds[i+1]-1, l.Batches(bounds[i], bounds[i+1]), nil)
 	}
+	return l
+}
+
+// Emptied adds a sealed segment without data.
+func (l *Log) Emptied(start, next uint64) *Log {
+	l.emptied[start] = next
+	return l
+}
+
+// Unverified uploads a segment that has failed verification. Such an upload is always private.
+func (l *Log) Unverified(start, next uint64, content []byte) *Log {
+	l.store(marker.FlagBlockChecksums, start, next-1, content, nil)
 	return l
 }
 
@@ -138,12 +153,16 @@ func (l *Log) Batches(from, next uint64) (content []byte) {
 // Store uploads a segment with the given sidecar files; the indexes are empty by default. If the
 // same bytes were uploaded before and that object still exists, Store adopts it instead.
 func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) marker.Marker {
+	return l.store(0, start, end, content, files)
+}
+
+func (l *Log) store(flags uint16, start, end uint64, content []byte, files map[string][]byte) marker.Marker {
 	b := l.r.b
 	rec := marker.Marker{
-		Flags: marker.FlagSidecar, Start: start, End: end, Size: int64(len(content)),
+		Flags: flags | marker.FlagSidecar, Start: start, End: end, Size: int64(len(content)),
 		Incarnation: l.inc, UploadID: marker.NewUploadID(), LogHash: xxh3.Hash128(content).Bytes(),
 	}
-	if !l.r.Private {
+	if !l.r.Private && flags&marker.FlagBlockChecksums == 0 {
 		rec.Flags |= marker.FlagShared
 		rec.Hold = marker.NewRefID()
 		folder := l.reg.Folder(rec)
@@ -215,9 +234,11 @@ func (r *Replica) putPartitionManifests() storefmt.VolumeManifest {
 		if len(m.Records) == 0 {
 			continue
 		}
+		m.Empty = slices.Sorted(maps.Keys(l.emptied))
+		m.Next = max(m.Next, l.emptied[m.Next])
 		for _, rec := range m.Records {
 			if rec.Start == m.Next || l.Contiguous {
-				m.Next = rec.End + 1
+				m.Next = max(rec.End+1, l.emptied[rec.End+1])
 			}
 		}
 		if l.Snapshot != nil {

@@ -23,18 +23,29 @@ func (l *Log) Remove(start uint64, age time.Duration) *Log {
 	if !l.RemoteStorage {
 		l.trimEpochs()
 	}
-	if len(removed) == 0 {
-		return l
+	if len(removed) > 0 {
+		l.putHistory(removed, age)
 	}
+	return l
+}
+
+// RemoveManually moves one upload to the history, and leaves the log start offset as it is.
+func (l *Log) RemoveManually(start uint64, age time.Duration) *Log {
+	i := slices.IndexFunc(l.Markers, func(rec marker.Marker) bool { return rec.Start == start })
+	l.putHistory(l.Markers[i:i+1], age)
+	l.Markers = slices.Delete(l.Markers, i, i+1)
+	return l
+}
+
+func (l *Log) putHistory(removed storefmt.Markers, age time.Duration) {
 	at := time.Now().Add(-age)
 	m := storefmt.FinalManifest{
-		Volume: l.r.Owner.Volume, Home: storefmt.JoinKey(Prefix, l.r.Name), Cluster: Cluster, Removed: at, Until: at.Add(History), LogStart: start,
+		Volume: l.r.Owner.Volume, Home: storefmt.JoinKey(Prefix, l.r.Name), Cluster: Cluster, Removed: at, Until: at.Add(History), LogStart: l.Start,
 		History:  &storefmt.History{Began: at, Times: slices.Repeat([]time.Time{at}, len(removed))},
 		Manifest: storefmt.Manifest{Path: l.reg.Path, Files: l.files(), Records: removed, Registry: l.registry()},
 	}
 	id := storefmt.NewHistoryID(storefmt.HashPartition(l.topic, l.reg.Path))
 	l.r.b.Object(storefmt.HistoryPrefix(Prefix, l.r.Name)+id.String(), l.r.b.must(storefmt.EncodeManifest(m)), nil)
-	return l
 }
 
 // Attach adds the shared uploads of another log as attached segments. It creates no references.

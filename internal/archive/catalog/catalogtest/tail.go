@@ -30,7 +30,7 @@ func (r *Replica) Backup() (index string, packs []string) {
 		for _, e := range l.Epochs {
 			p.Epochs = append(p.Epochs, tail.Epoch{Epoch: int32(e[0]), Start: e[1]})
 		}
-		partitions = append(partitions, tailtest.Partition{Partition: p, Data: l.Pieces})
+		partitions = append(partitions, tailtest.Partition{Partition: p, Data: l.Pieces, From: l.TailFrom})
 	}
 	at, x := tailtest.Write(r.b.t, r.b, storefmt.JoinKey(Prefix, r.Name), tail.Index{
 		Volume: r.Owner.Volume, Cluster: Cluster, Node: strconv.Itoa(r.node), Clone: r.Owner.CloneOf != "", Written: time.Now(),

@@ -21,6 +21,8 @@ type Partition struct {
 	// Data has the record batches of one piece in each element, in ascending order. The pieces'
 	// offsets, epochs and timestamps come from the batches. Watermark defaults to their end.
 	Data [][]byte
+	// From, unless it is 0, is an offset before its first batch at which the first piece begins.
+	From uint64
 }
 
 // Write adds partitions to an index, and stores it in the key directory dir, {prefix}/{volume}. Each
@@ -42,6 +44,9 @@ func Write(t testing.TB, s objstore.Store, dir string, x tail.Index, partitions 
 				t.Fatal(err)
 			}
 			x.AddPack(pack.ID, stored)
+		}
+		if p.From > 0 {
+			p.Pieces[0].From = p.From
 		}
 		if p.Watermark == 0 && len(p.Pieces) > 0 {
 			p.Watermark = p.Pieces[len(p.Pieces)-1].Next

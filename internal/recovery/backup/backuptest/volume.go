@@ -51,7 +51,8 @@ type Partition struct {
 	backup.Lineage
 	Start, Uploaded, Watermark uint64
 	End                        uint64 // the log end offset
-	Off                        bool
+	Off, Compacted             bool
+	Unverified                 []backup.Range
 	Segments                   []*Segment
 }
 
@@ -165,6 +166,8 @@ func (v *Volume) Logs() (logs []backup.Log, err error) {
 	for _, name := range slices.Sorted(maps.Keys(v.Partitions)) {
 		p := v.Partitions[name]
 		l := backup.Log{Name: name, Lineage: p.Lineage, Off: p.Off, Start: p.Start, Watermark: p.Watermark, Uploaded: max(p.Start, p.Uploaded)}
+		l.Compacted = p.Compacted
+		l.Unverified = p.Unverified
 		for i, s := range p.Segments {
 			if i+1 == len(p.Segments) || p.Segments[i+1].Base > l.Uploaded {
 				l.Segments = append(l.Segments, backup.Segment{

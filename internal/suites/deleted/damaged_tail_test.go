@@ -1,0 +1,121 @@
+//go:build system
+
+package deleted
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+)
+
+// withActiveTail returns a broker whose offsets 40 to 49 are in the active segment, and in pieces.
+func (w *world) withActiveTail() *broker {
+	b := w.keeping("a", 1, withTails)
+	b.produce(50)
+	w.after(settle)
+	return b
+}
+
+// rewriteActive changes the active segment while the volume is not mounted.
+func (b *broker) rewriteActive(change func([]byte) []byte) {
+	b.kill()
+	name := partition + "/" + backing.SegmentName(b.active)
+	data, err := os.ReadFile(filepath.Join(b.Dir, name))
+	b.must(err)
+	b.WriteFile(name, change(data))
+}
+
+// wantRepaired checks the offsets of a log whose only findings are about damage that other objects
+// have made up for.
+func (w *world) wantRepaired(q catalog.Query, want string) {
+	w.t.Helper()
+	l, bases := w.readLog(q)
+	unrepaired := func(f catalog.Finding) bool { return f.Kind != catalog.BadObject }
+	if got := ranges(bases); got != want || slices.ContainsFunc(l.Findings(), unrepaired) {
+		w.t.Fatalf("the log is %q with the findings %v, want %q", got, l.Findings(), want)
+	}
+}
+
+// A segment is damaged before its upload, so the pieces are the only good copy of its records.
+func TestPiecesOutliveADamagedSegment(t *testing.T) {
+	for name, damage := range map[string]func([]byte) []byte{
+		"emptied":             func([]byte) []byte { return nil },
+		"cut between batches": func(data []byte) []byte { return data[:len(data)/2] },
+		"cut inside a batch":  func(data []byte) []byte { return data[:len(data)-7] },
+		"overwritten":         func(data []byte) []byte { return bytes.Repeat([]byte("x"), len(data)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachMode(t, func(t *testing.T, w *world) {
+				b := w.withActiveTail()
+				b.rewriteActive(damage)
+				b.mount()
+				b.roll()
+				b.produce(60)
+				b.roll()
+				b.produce(65)
+				q := catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster, Tails: true}
+				for range 2 {
+					w.after(2 * period)
+					w.wantRepaired(q, "0-65")
+					b.remount()
+				}
+
+				w.after(settle)
+				b.retention(0, 10, 20, 30, 40)
+				w.after(period - 2*settle)
+				q.IncludeRemoved = true
+				w.wantRepaired(q, "0-65")
+				w.after(2 * period)
+				w.wantInBucket("50-65")
+			})
+		})
+	}
+}
+
+// The broker starts with an emptied active segment, and uses its offsets again in a new leader epoch.
+// With several replicas, that is an election which has discarded the records.
+func TestOffsetsOfAnEmptiedActiveSegmentAreUsedAgain(t *testing.T) {
+	for name, tc := range map[string]struct {
+		replicas int16
+		kept     bool
+	}{"the only replica": {1, true}, "an election": {2, false}} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, true, func(t *testing.T, w *world) {
+				b := w.withActiveTail()
+				topic := clusterstate.Topic{Name: "t", ID: oldID, Partitions: 1, Replicas: tc.replicas}
+				state := &clusterstate.State{Cluster: cluster, Captured: time.Now(), Topics: []clusterstate.Topic{topic}}
+				w.must(clusterstate.Write(t.Context(), w.store, prefix, b.name, state))
+
+				other, _ := content(newID, 40)
+				b.rewriteActive(func([]byte) []byte { return other })
+				b.epochs("0 0", "2 40")
+				b.mount()
+				w.after(period / 2)
+				b.remount()
+				w.after(period / 4)
+
+				q := catalog.Query{
+					Name: partition, TopicID: oldID, Cluster: cluster, Tails: true,
+					Start: new(uint64(0)), KeepStart: true, End: 50, Point: clusterstate.Log{End: 50, Epoch: 0},
+				}
+				l, err := w.catalog().Log(t.Context(), q)
+				w.must(err)
+				if l.Overwritten != tc.kept {
+					t.Fatalf("Overwritten is %v", l.Overwritten)
+				}
+				if tc.kept {
+					w.wantRepaired(q, "0-50")
+				}
+				w.after(2 * period)
+				w.wantInBucket("0-40")
+			})
+		})
+	}
+}
