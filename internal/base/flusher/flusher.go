@@ -64,7 +64,7 @@ func (f *Flusher) Close() error {
 // Flush returns when all pages of a file that were dirty at the time of the call are in its backing
 // file, and the backing file is synced. path is relative to the mount point.
 func (f *Flusher) Flush(ctx context.Context, path string, inode uint64) error {
-	if err := f.run(ctx, request{Sync: &syncFile{Mountpoint: f.mountpoint, Path: path, Inode: inode}}); err != nil {
+	if err := f.run(ctx, request{Sync: &syncFile{Mountpoint: []byte(f.mountpoint), Path: []byte(path), Inode: inode}}); err != nil {
 		return fmt.Errorf("flush %s: %w", path, err)
 	}
 	return nil
@@ -74,7 +74,7 @@ func (f *Flusher) Flush(ctx context.Context, path string, inode uint64) error {
 // backing file, and so does not block the file's writers for that time. On some kernels the pages may
 // reach the backing file only after WriteBack has returned.
 func (f *Flusher) WriteBack(ctx context.Context, path string, inode uint64) error {
-	file := &syncFile{Mountpoint: f.mountpoint, Path: path, Inode: inode, OnlyWriteBack: true}
+	file := &syncFile{Mountpoint: []byte(f.mountpoint), Path: []byte(path), Inode: inode, OnlyWriteBack: true}
 	if err := f.run(ctx, request{Sync: file}); err != nil {
 		return fmt.Errorf("write back %s: %w", path, err)
 	}
@@ -83,7 +83,7 @@ func (f *Flusher) WriteBack(ctx context.Context, path string, inode uint64) erro
 
 // Resize truncates or extends a file to a positive size, and then flushes it.
 func (f *Flusher) Resize(ctx context.Context, path string, inode uint64, size int64) error {
-	file := &syncFile{Mountpoint: f.mountpoint, Path: path, Inode: inode, Size: size}
+	file := &syncFile{Mountpoint: []byte(f.mountpoint), Path: []byte(path), Inode: inode, Size: size}
 	if err := f.run(ctx, request{Sync: file}); err != nil {
 		return fmt.Errorf("resize %s: %w", path, err)
 	}

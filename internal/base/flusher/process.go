@@ -18,10 +18,10 @@ type request struct {
 	Recover *recoverFile `json:"recover,omitempty"`
 }
 
-// syncFile names a file of the mount.
+// syncFile names a file of the mount. The paths are bytes, because a JSON string must be valid UTF-8.
 type syncFile struct {
-	Mountpoint string `json:"mountpoint"`
-	Path       string `json:"path"` // below the mount point
+	Mountpoint []byte `json:"mountpoint"`
+	Path       []byte `json:"path"` // below the mount point
 	Inode      uint64 `json:"inode"`
 	// OnlyWriteBack omits the sync of the backing file.
 	OnlyWriteBack bool `json:"only_write_back,omitempty"`
@@ -95,16 +95,17 @@ func (r recoverFile) do() error {
 }
 
 func (r syncFile) do() error {
-	root, err := unix.Open(r.Mountpoint, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	mountpoint := string(r.Mountpoint)
+	root, err := unix.Open(mountpoint, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return &os.PathError{Op: "open", Path: r.Mountpoint, Err: err}
+		return &os.PathError{Op: "open", Path: mountpoint, Err: err}
 	}
 	defer unix.Close(root)
-	fd, err := unix.Openat2(root, r.Path, &unix.OpenHow{
+	fd, err := unix.Openat2(root, string(r.Path), &unix.OpenHow{
 		Flags:   unix.O_RDONLY | unix.O_NOFOLLOW | unix.O_NONBLOCK | unix.O_NOATIME | unix.O_CLOEXEC,
 		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_XDEV,
 	})
-	path := filepath.Join(r.Mountpoint, r.Path)
+	path := filepath.Join(mountpoint, string(r.Path))
 	if err != nil {
 		return &os.PathError{Op: "open", Path: path, Err: err}
 	}
