@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tierfs/tierfs/objstore"
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // checkKey rejects invalid keys, and the names that the store reserves for itself.
@@ -90,17 +92,7 @@ func (c *chain) prune() {
 // open opens a path below the root for reading, without following symlinks. It returns ENOENT if
 // the path leads nowhere.
 func (s *Store) open(path string, flags int) (int, error) {
-	fd, err := unix.Openat2(s.root, path, &unix.OpenHow{Flags: uint64(readFlags | flags), Resolve: unix.RESOLVE_NO_SYMLINKS})
-	if err != unix.ENOSYS && err != unix.EPERM { // a seccomp filter may refuse openat2(2)
-		return fd, missing(err)
-	}
-	dirs, name := split(path)
-	c, err := s.descend(dirs, false)
-	if err != nil {
-		return -1, missing(err)
-	}
-	defer c.close()
-	fd, err = unix.Openat(c.leaf(), name, readFlags|flags, 0)
+	fd, err := sys.OpenAny(s.root, path, readFlags|flags, 0)
 	return fd, missing(err)
 }
 

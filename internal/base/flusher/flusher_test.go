@@ -1,14 +1,18 @@
 package flusher
 
 import (
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
+	"unsafe"
 
 	"go.uber.org/goleak"
+	"golang.org/x/sys/unix"
 )
 
 func TestMain(m *testing.M) {
@@ -80,5 +84,35 @@ func TestRecoveriesAreMerged(t *testing.T) {
 	got := f.recoveries.take()
 	if len(got) != 2 || got[descriptor{1, 7}] != (recoverFile{1, 7, 100, 300}) || got[descriptor{1, 8}] != (recoverFile{1, 8, 0, 0}) {
 		t.Errorf("got %v", got)
+	}
+}
+
+// TestFlushWithoutOpenat2 runs under a seccomp filter like that of systemd's RestrictSUIDSGID=yes.
+func TestFlushWithoutOpenat2(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "t-0", "file")
+	var st unix.Stat_t
+	if err := errors.Join(os.Mkdir(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600), unix.Stat(file, &st)); err != nil {
+		t.Fatal(err)
+	}
+
+	runtime.LockOSThread() // the thread keeps the filter, and ends with the test
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the system call
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_OPENAT2, Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+	}
+	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
+		t.Fatal(err)
+	}
+	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, uintptr(unsafe.Pointer(&program)))
+	if _, err := unix.Openat2(unix.AT_FDCWD, file, &unix.OpenHow{}); errno != 0 || err != unix.ENOSYS {
+		t.Fatalf("the filter does not apply: %v, %v", errno, err)
+	}
+
+	if err := (syncFile{Mountpoint: []byte(dir), Path: []byte("t-0/file"), Inode: st.Ino}).do(); err != nil {
+		t.Error(err)
 	}
 }

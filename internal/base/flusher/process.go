@@ -10,6 +10,8 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // request asks for either a sync or a recovery.
@@ -101,18 +103,22 @@ func (r syncFile) do() error {
 		return &os.PathError{Op: "open", Path: mountpoint, Err: err}
 	}
 	defer unix.Close(root)
-	fd, err := unix.Openat2(root, string(r.Path), &unix.OpenHow{
-		Flags:   unix.O_RDONLY | unix.O_NOFOLLOW | unix.O_NONBLOCK | unix.O_NOATIME | unix.O_CLOEXEC,
-		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_XDEV,
-	})
 	path := filepath.Join(mountpoint, string(r.Path))
+	fd, err := sys.Open(root, string(r.Path), unix.O_RDONLY|unix.O_NOATIME, 0)
 	if err != nil {
-		return &os.PathError{Op: "open", Path: path, Err: err}
+		return fmt.Errorf("%s: %w", mountpoint, err)
 	}
 	defer unix.Close(fd)
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return &os.PathError{Op: "stat", Path: path, Err: err}
+	}
+	var mount unix.Stat_t
+	if err := unix.Fstat(root, &mount); err != nil {
+		return &os.PathError{Op: "stat", Path: mountpoint, Err: err}
+	}
+	if st.Dev != mount.Dev { // another file system is mounted below, and has its own inode numbers
+		return &os.PathError{Op: "open", Path: path, Err: unix.EXDEV}
 	}
 	if st.Ino != r.Inode {
 		return fmt.Errorf("%s: is now inode %d, not %d", path, st.Ino, r.Inode)

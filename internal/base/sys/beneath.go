@@ -22,7 +22,7 @@ func Open(dir int, name string, flags int, mode uint32) (int, error) {
 		flags |= unix.O_NONBLOCK
 	}
 
-	fd, err := openBeneath(dir, name, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
+	fd, err := OpenAny(dir, name, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
 	if err != nil || !mayHaveAnyType {
 		return fd, PathError("open", name, err)
 	}
@@ -39,16 +39,17 @@ func Open(dir int, name string, flags int, mode uint32) (int, error) {
 	return fd, nil
 }
 
-// openBeneath prefers openat2 for a path, because that needs no descriptors for the parents, of which
-// the process may have none left. A seccomp filter may refuse it, and its errors are less precise.
-func openBeneath(dir int, name string, flags int, mode uint32) (fd int, err error) {
+// OpenAny opens a file of any type with exactly these flags, and returns a bare errno. It prefers openat2
+// for a path, because that needs no descriptors for the parents, of which the process may have none left.
+// A seccomp filter may refuse that call, and its errors are less precise.
+func OpenAny(dir int, name string, flags int, mode uint32) (fd int, err error) {
 	if strings.Contains(name, "/") {
 		how := unix.OpenHow{Flags: uint64(flags), Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS}
 		if flags&unix.O_CREAT != 0 {
 			how.Mode = uint64(mode)
 		}
-		if fd, err := unix.Openat2(dir, name, &how); err == nil {
-			return fd, nil
+		if fd, err := unix.Openat2(dir, name, &how); err == nil || err == unix.ENOENT {
+			return fd, err
 		}
 	}
 
