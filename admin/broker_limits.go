@@ -7,6 +7,8 @@ type BrokerLimits struct {
 	Segments int64 `json:"segments"`
 	// OtherFiles counts the open files that are not segments, such as connections.
 	OtherFiles int64 `json:"other_files"`
+	// TransactionIndexes counts those of OtherFiles that are the .txnindex files of segments.
+	TransactionIndexes int64 `json:"transaction_indexes,omitempty"`
 	// FileLimit is the process's RLIMIT_NOFILE, and MappingLimit is vm.max_map_count. A limit is 0 if
 	// it is unknown.
 	FileLimit    int64 `json:"file_limit"`

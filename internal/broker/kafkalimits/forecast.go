@@ -55,8 +55,8 @@ func Forecast(l admin.BrokerLimits) (finding, fix string) {
 	days := math.Inf(1)
 	for _, r := range resources(l) {
 		if r.limit > 0 && l.SegmentsPerDay > 0 {
-			spare := (r.limit*warnPercent/100-r.base)/r.perSegment - l.Segments
-			days = min(days, float64(spare)/l.SegmentsPerDay)
+			spare := float64(r.limit*warnPercent/100-r.base)/r.perSegment - float64(l.Segments)
+			days = min(days, spare/l.SegmentsPerDay)
 		}
 	}
 	if days >= 1 && days < horizonDays {

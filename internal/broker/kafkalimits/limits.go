@@ -1,5 +1,5 @@
 // Package kafkalimits compares the segments of a Kafka broker with the limits of its process. Kafka
-// keeps one descriptor and up to two memory mappings for each segment, evicted or not, and fails at
+// keeps up to two descriptors and two memory mappings for each segment, evicted or not, and fails at
 // either limit.
 //
 // The mappings are calculated, never counted. Reading /proc/PID/maps can take the broker's mmap lock,
@@ -8,6 +8,7 @@ package kafkalimits
 
 import (
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -26,16 +27,21 @@ const (
 
 // A resource is something of which each segment takes a part.
 type resource struct {
-	name, setting    string
-	base, perSegment int64
-	limit            int64  // 0 if unknown
-	fix              string // a format for the new limit
+	name, setting string
+	base          int64
+	perSegment    float64
+	limit         int64  // 0 if unknown
+	fix           string // a format for the new limit
 }
 
 func resources(l admin.BrokerLimits) []resource {
+	// A segment with an aborted transaction has a second file. New segments are assumed to be like today's.
+	indexes := min(l.TransactionIndexes, l.Segments, l.OtherFiles)
+	filesPerSegment := 1 + float64(indexes)/float64(max(l.Segments, 1))
+
 	return []resource{
 		{
-			name: "open files", setting: "its limit", base: l.OtherFiles, perSegment: 1, limit: l.FileLimit,
+			name: "open files", setting: "its limit", base: l.OtherFiles - indexes, perSegment: filesPerSegment, limit: l.FileLimit,
 			fix: "set LimitNOFILE=%d in the broker's systemd unit (or its container's nofile limit), and restart the broker",
 		},
 		{
@@ -50,7 +56,7 @@ func resources(l admin.BrokerLimits) []resource {
 func Compare(l admin.BrokerLimits, segments int64) (needs, fix string) {
 	var parts, fixes []string
 	for _, r := range resources(l) {
-		need := r.base + r.perSegment*segments
+		need := r.base + int64(math.Round(r.perSegment*float64(segments)))
 		share := r.setting + " is unknown"
 		if r.limit > 0 {
 			share = fmt.Sprintf("%d %% of %s, %s", 100*need/r.limit, r.setting, humanize.Comma(r.limit))

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/segment"
 )
 
 func TestThresholds(t *testing.T) {
@@ -85,5 +86,29 @@ func TestInspect(t *testing.T) {
 
 	if l := Inspect(0, []Log{{Segments: 7}}); l.Segments != 7 || l.FileLimit != 0 || l.MappingLimit == 0 {
 		t.Errorf("an unknown process: %+v", l)
+	}
+}
+
+// TestTransactionIndexesGrowWithTheSegments has a broker of which every second segment has a .txnindex.
+func TestTransactionIndexesGrowWithTheSegments(t *testing.T) {
+	dir := t.TempDir()
+	for i := range uint64(100) {
+		for _, suffix := range []string{".log", ".txnindex"}[:1+i%2] {
+			f, err := os.Create(filepath.Join(dir, segment.FormatBaseOffset(i)+suffix))
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { f.Close() })
+		}
+	}
+
+	l := Inspect(os.Getpid(), nil)
+	if l.TransactionIndexes < 40 || l.TransactionIndexes > 60 { // it may be a sample
+		t.Errorf("got %+v, want 50 transaction indexes", l)
+	}
+
+	l = admin.BrokerLimits{Segments: 100, OtherFiles: 350, TransactionIndexes: 50, Growth: 4900}
+	if finding, _ := Forecast(l); !strings.Contains(finding, "7,800 open files") {
+		t.Error(finding)
 	}
 }

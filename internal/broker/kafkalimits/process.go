@@ -44,6 +44,9 @@ func Inspect(pid int, logs []Log) admin.BrokerLimits {
 		if ok && strings.HasPrefix(suffix, ".log") { // also .log.deleted
 			segments += step
 		}
+		if ok && strings.HasPrefix(suffix, ".txnindex") {
+			l.TransactionIndexes += step
+		}
 	}
 
 	l.Segments = max(l.Segments, segments)
