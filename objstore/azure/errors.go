@@ -13,6 +13,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
+
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure/form"
 	"github.com/tierfs/tierfs/objstore/wire"
@@ -37,7 +38,7 @@ var codes = map[string]struct {
 	"InvalidAuthenticationInfo":              {objstore.ErrAuth, "the credentials are not accepted"},
 	"NoAuthenticationInformation":            {objstore.ErrAuth, "the credentials are not accepted"},
 	"AuthorizationFailure":                   {objstore.ErrAuth, "store.azure.account_key: the key is not authorized for this operation, or the account's firewall blocks the request"},
-	"AuthorizationPermissionMismatch":        {objstore.ErrAuth, "the credentials lack permission for this operation: assign the role Storage Blob Data Contributor"},
+	"AuthorizationPermissionMismatch":        {objstore.ErrAuth, "the credentials lack permission for this operation: " + assignRole},
 	"InsufficientAccountPermissions":         {objstore.ErrAuth, "the credentials lack permission for this operation"},
 	"AccountIsDisabled":                      {objstore.ErrAuth, "the account is disabled"},
 	"KeyBasedAuthenticationNotPermitted":     {objstore.ErrAuth, "store.azure.account_key: the account does not allow shared key access; remove the setting to use an identity"},
@@ -59,6 +60,9 @@ var codes = map[string]struct {
 	"SnapshotsPresent":                       {wire.ErrRefused, "the object has snapshots, which have to be deleted first"},
 	"ImmutabilityPolicyDeleteOnLockedPolicy": {wire.ErrRefused, "an immutability policy protects the object"},
 }
+
+// assignRole is the advice for an identity that may not use the container.
+const assignRole = "assign the role Storage Blob Data Contributor"
 
 // failure converts the error of a call to one of objstore's errors, with a one-line message that
 // contains no secrets.

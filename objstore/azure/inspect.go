@@ -23,7 +23,8 @@ func (s *Store) Inspect(ctx context.Context, prefix string) []string {
 func (s *Store) InspectSettings(ctx context.Context, _ string) (warnings, unread []string) {
 	account, err := properties(ctx, s, s.head.GetAccountInfo)
 	if err != nil {
-		unread = append(unread, "the account's replication between regions (it is on by default, and bills each uploaded byte): "+err.Error())
+		unread = append(unread, "the account's replication between regions (it is on by default, and bills each uploaded byte) "+
+			"and hierarchical namespace: "+explainUnread(err, "getInfo/action"))
 	}
 	if sku := string(value(account.SKUName)); strings.HasSuffix(sku, "GRS") || strings.HasSuffix(sku, "GZRS") {
 		warnings = append(warnings, "the account is geo-redundant ("+sku+"): replication between regions bills each uploaded byte, "+
@@ -43,7 +44,7 @@ func (s *Store) InspectSettings(ctx context.Context, _ string) (warnings, unread
 
 	service, err := properties(ctx, s, s.account.GetProperties)
 	if err != nil {
-		unread = append(unread, "the account's soft delete: "+err.Error())
+		unread = append(unread, "the account's soft delete: "+explainUnread(err, "read"))
 	}
 	softDelete := value(service.DeleteRetentionPolicy)
 	days := int(value(softDelete.Days))
@@ -57,6 +58,13 @@ func (s *Store) InspectSettings(ctx context.Context, _ string) (warnings, unread
 			"(tierfs cannot see whether there is such a rule)")
 	}
 	return warnings, unread
+}
+
+// explainUnread describes a failed read of the account's settings, which needs an action that the
+// role for the data does not have.
+func explainUnread(err error, action string) string {
+	advice := "allow the action Microsoft.Storage/storageAccounts/blobServices/" + action + " on the account"
+	return strings.Replace(err.Error(), assignRole, advice, 1)
 }
 
 // LifecycleRules always fails, so that tierfs reports the rules as not checked.

@@ -127,7 +127,11 @@ func TestInspect(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	_, unread := s.InspectSettings(t.Context(), "")
-	checkLine(t, errors.New(strings.Join(unread, "; ")), "soft delete", "replication", "403")
+	checkLine(t, errors.New(strings.Join(unread, "; ")), "soft delete", "replication", "403",
+		"hierarchical namespace", "blobServices/getInfo/action", "blobServices/read")
+	if strings.Contains(fmt.Sprint(unread), "Contributor") {
+		t.Errorf("the advice is a role that cannot read the settings: %q", unread)
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if got := s.Inspect(ctx, ""); len(got) != 1 {
