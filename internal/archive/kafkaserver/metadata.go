@@ -67,6 +67,29 @@ func (s *session) metadata(ctx context.Context, request *kmsg.MetadataRequest) (
 	return response, nil
 }
 
+// describeCluster serves Java's Admin client, which cannot fall back to a Metadata request if it wants
+// the authorized operations.
+func (s *session) describeCluster(_ context.Context, request *kmsg.DescribeClusterRequest) (kmsg.Response, error) {
+	const brokerEndpoints = 1
+	response := request.ResponseKind().(*kmsg.DescribeClusterResponse)
+	response.Default()
+	if request.Version >= 1 && request.EndpointType != brokerEndpoints {
+		response.ErrorCode = kerr.MismatchedEndpointType.Code
+		response.ErrorMessage = new("a read replica has no controllers")
+		return response, nil
+	}
+
+	response.ClusterID = s.Bucket.Cluster()
+	response.ControllerID = coordinatorID
+	for _, b := range s.Peers.brokers() {
+		response.Brokers = append(response.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})
+	}
+	if request.IncludeClusterAuthorizedOperations {
+		response.ClusterAuthorizedOperations = 1<<kmsg.ACLOperationDescribe | 1<<kmsg.ACLOperationDescribeConfigs
+	}
+	return response, nil
+}
+
 func (s *session) allTopics(topics *follow.Topics) []*follow.Topic {
 	return slices.DeleteFunc(slices.Clone(topics.All), func(t *follow.Topic) bool { return s.topic(topics, t.Name) == nil })
 }

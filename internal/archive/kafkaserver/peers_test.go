@@ -78,3 +78,24 @@ func TestReadReplicaIsRecognized(t *testing.T) {
 		}
 	})
 }
+
+func TestDescribeCluster(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.replica.Log("t-0").Tail(0, 10)
+		w.store()
+		c := w.start()
+		want := ask[*kmsg.MetadataResponse](c, &kmsg.MetadataRequest{})
+
+		request := &kmsg.DescribeClusterRequest{EndpointType: 1, IncludeClusterAuthorizedOperations: true}
+		got := ask[*kmsg.DescribeClusterResponse](c, request)
+		if got.ClusterID != *want.ClusterID || len(got.Brokers) != 1 || got.Brokers[0].Port != want.Brokers[0].Port {
+			t.Errorf("got %+v, but the metadata is %+v", got, want)
+		}
+		if ops := got.ClusterAuthorizedOperations; ops&(1<<kmsg.ACLOperationDescribe) == 0 || ops&(1<<kmsg.ACLOperationAlter) != 0 {
+			t.Errorf("the authorized operations are %b", ops)
+		}
+
+		request.EndpointType = 2
+		wantCode(t, "the controllers", ask[*kmsg.DescribeClusterResponse](c, request).ErrorCode, kerr.MismatchedEndpointType)
+	})
+}

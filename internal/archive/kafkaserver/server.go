@@ -62,6 +62,7 @@ func newRoute[R kmsg.Request](least, most int16, handle func(*session, context.C
 func routes() []route {
 	return []route{
 		newRoute(0, 13, (*session).metadata),
+		newRoute(0, 2, (*session).describeCluster),
 		newRoute(0, 4, (*session).describeConfigs),
 		newRoute(0, 3, (*session).describeACLs),
 		newRoute(4, 18, (*session).fetch),
