@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -77,11 +76,12 @@ type foundLog struct {
 }
 
 // baseOffsets returns the base offsets of a directory's segments, also of those that the broker has
-// renamed.
+// renamed. Any other name, such as N.log.gz, means that the segment has left the log.
 func baseOffsets(files map[string]*backingNames) (starts []uint64) {
+	brokers := []string{storefmt.LogSuffix, storefmt.LogSuffix + deletedSuffix, cleanedSuffix, storefmt.LogSuffix + ".swap"}
 	for file, n := range files {
 		start, suffix, _ := segment.ParseBaseOffset(file)
-		if strings.HasPrefix(suffix, storefmt.LogSuffix) && (n.local || n.remote) {
+		if slices.Contains(brokers, suffix) && (n.local || n.remote) {
 			starts = append(starts, start)
 		}
 	}
