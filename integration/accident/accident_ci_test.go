@@ -1,0 +1,51 @@
+//go:build ci
+
+package accident
+
+import (
+	"slices"
+	"testing"
+)
+
+// TestKnownAccidents runs plans that have once failed, and some controls.
+func TestKnownAccidents(t *testing.T) {
+	plans := []plan{
+		accidentPlan(t, 1, withBackup, "truncate to 0", "segment", evicted, running, noRestart),
+		accidentPlan(t, 3, withBackup, "overwrite a part", "segment", evicted, running, noRestart),
+		accidentPlan(t, 1, noBackup, "truncate inside a batch", "segment", uploaded, unmounted, killed),
+		accidentPlan(t, 1, withBackup, "encrypt in place", "all segments", uploaded, stopped, fullRecovery),
+		accidentPlan(t, 1, noBackup, "sed -i", "segment", uploaded, running, noRestart),
+		accidentPlan(t, 1, withBackup, "gzip", "segment", uploaded, unmounted, cleanRestart),
+
+		controlPlan(t, withBackup, "truncation into an uploaded segment"),
+		controlPlan(t, noHistory, "log cleaner"),
+	}
+	for i := range plans {
+		plans[i].seed = uint64(i) // only names the subtest
+	}
+	runPlans(t, plans)
+}
+
+func accidentPlan(t *testing.T, replicas int, b backupMode, actionName, targetName string, s state, m moment, r restart) plan {
+	p := plan{replicas: replicas, backup: b, valueSize: 1500}
+	p.setAccident(accident{
+		action: find(t, actions, func(a *action) bool { return a.name == actionName }),
+		target: find(t, targets, func(t *target) bool { return t.name == targetName }),
+		state:  s, moment: m, restart: r, choice: 17,
+	})
+	return p
+}
+
+func controlPlan(t *testing.T, b backupMode, name string) plan {
+	p := plan{replicas: 1, backup: b, valueSize: 1500, evicted: 2}
+	p.setControl(find(t, controls, func(c *control) bool { return c.name == name }))
+	return p
+}
+
+func find[T any](t *testing.T, table []T, is func(T) bool) T {
+	i := slices.IndexFunc(table, is)
+	if i < 0 {
+		t.Fatalf("no %T has that name", table)
+	}
+	return table[i]
+}

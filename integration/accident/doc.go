@@ -1,0 +1,50 @@
+// Package accident is a seeded model of accidents on a broker's disk. It runs the real binary on real
+// mounts, under the simulated brokers of package kafkasim, and does the damage with real shell
+// commands.
+//
+// # Plans
+//
+// A seed draws a plan (plan_test.go): one or three replicas, the backup on or off, and an accident.
+// That is an action and a target (actions_test.go), a moment, the state of the segment, the way in
+// which the broker restarts, and whether one broker or all are hit.
+//
+// The plan fills two partitions, waits until the store has them, and strikes. Then life goes on
+// (life_test.go): an operator does what the errors say until the broker runs again, Kafka elects a
+// leader and produces, the mounts upload, and retention.delete_grace passes.
+//
+// # Oracles
+//
+// A ledger has every committed record, and never learns one from tierfs (partition_test.go).
+//
+//   - With the backup, `cat`, `cat --at` or `cat --include-removed` returns all that the store had
+//     before. A command that returns less than it should exits with 1, and none returns a wrong record.
+//   - With or without it, the good object stays while the damaged segment is in the log.
+//   - The status reports segments-damaged, unless the mount has repaired the segment. After `tierfs
+//     evict`, the mount serves the original bytes and size, also through the broker's descriptors.
+//   - The shell command succeeds, the directory can be mounted, and the mount continues to work.
+//
+// One seed in seven draws a control instead (control_test.go), which is an operation of the broker
+// itself. It must raise no problem, and its obsolete objects must be deleted.
+//
+// An accident that tierfs cannot survive has a row in exceptions_test.go and in the limits of the
+// manual. Add a row only for that reason, and never weaken an oracle.
+//
+// # Running it
+//
+// A failure prints its seed and its plan in one line. To repeat it with all steps and logs:
+//
+//	scripts/sandbox.sh --no-flush go test -tags system,nightly ./integration/accident \
+//		-run 'TestAccidents$' -first SEED -seeds 1 -logs
+//
+// A seed fixes the plan, but not the timing. -match selects plans by their description, and -binary
+// tests another build of binaries.ShortWaits, such as that of an earlier commit.
+//
+// # Extending it
+//
+// A new action, target or control is a row in its table. That changes what the seeds draw, so the
+// regression tests name their plans in full. A new oracle is a violation in oracle_test.go, and a
+// check that runAccident calls.
+//
+// The model has no compacted topics outside of the controls, no transactions, encodings, seeding or
+// Iggy, and no faults of the store or the disk itself.
+package accident

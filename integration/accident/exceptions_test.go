@@ -1,0 +1,63 @@
+//go:build system
+
+package accident
+
+import "slices"
+
+// An exception is a kind of accident that tierfs cannot survive. Each has a row in the table
+// "Accidents on the disk" of docs/reference/limits.md.
+type exception struct {
+	limit   string // why
+	allows  []violation
+	applies func(p plan, a *accident) bool
+}
+
+var exceptions = []exception{
+	{
+		limit:  "the marker moves with a renamed segment, and the new file is another segment",
+		allows: []violation{unreported, unrepaired, permanent},
+		applies: func(_ plan, a *accident) bool {
+			return a.action.name == "rename and create" && a.moment != unmounted
+		},
+	},
+	{
+		limit:  "the log in the store begins with the first segment that the directory has",
+		allows: []violation{startsLate},
+		applies: func(_ plan, a *accident) bool {
+			isFirst := a.target.name == "segment" && a.segment == 0
+			return isFirst && a.restart == noRestart
+		},
+	},
+	{
+		limit:  "without a new size or mtime, only the comparison before the eviction finds a change",
+		allows: []violation{unreported, unrepaired},
+		applies: func(_ plan, a *accident) bool {
+			return a.action.name == "flip a bit and restore the mtime" && a.moment == unmounted
+		},
+	},
+	{
+		limit:  "valid batches with the right offsets count as the broker's, unless a marker contradicts them",
+		allows: []violation{lost, silent, wrong},
+		applies: func(_ plan, a *accident) bool {
+			hasMarker := a.target.name == "segment" && (a.state == uploaded || a.state == evicted)
+			return a.action.name == "cp another partition's segment over it" && a.target.hasSegments() && !hasMarker
+		},
+	},
+	{
+		limit:  "no command rebuilds the volume's identity, so the mount refuses the directory",
+		allows: []violation{unmountable},
+		applies: func(_ plan, a *accident) bool {
+			return a.target.name == "state file" || a.target.name == ".tierfs" || a.target.kind == root
+		},
+	},
+}
+
+// limitOf returns the reason why a violation is accepted for a plan, or "".
+func limitOf(p plan, v violation) string {
+	for _, e := range exceptions {
+		if p.accident != nil && slices.Contains(e.allows, v) && e.applies(p, p.accident) {
+			return e.limit
+		}
+	}
+	return ""
+}

@@ -1,0 +1,216 @@
+//go:build system
+
+package accident
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/kafkasim"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// node is a log directory with its mount and its broker.
+type node struct {
+	w    *world
+	id   int    // Kafka's node.id
+	name string // of the volume
+	dir  string
+
+	daemon *daemon.Daemon
+	client *admin.Client    // nil while the directory is not mounted
+	broker *kafkasim.Broker // nil while the broker is down
+	probe  *partition       // see [world.settle]
+
+	struck    bool                     // the accident has happened here
+	restarted bool                     // the broker has started since then
+	problems  map[string]admin.Problem // all that any status has shown, by code
+	truncated map[string][]uint64      // [kafkasim.Log.Truncated] of all runs of the broker
+}
+
+func (w *world) addNode(id int) *node {
+	name := fmt.Sprint("kafka-", len(w.nodes))
+	n := &node{w: w, id: id, name: name, dir: w.mkdir(name), problems: map[string]admin.Problem{}, truncated: map[string][]uint64{}}
+	w.must(errors.Join(os.Chown(n.dir, brokerUser, brokerUser), n.format()))
+
+	var err error
+	n.daemon, err = daemon.New(daemon.Options{
+		Binary: *binary, Dir: w.mkdir(name + "-daemon"), BackingDir: n.dir, Settings: n.settings(), Env: []string{"GOGC=400"},
+	})
+	w.must(err)
+	n.probe = w.addPartition("probe."+name+"-0", probeID, n)
+	w.nodes = append(w.nodes, n)
+	return n
+}
+
+func (n *node) format() error {
+	return kafkasim.Format(n.dir, clusterID, n.id, strings.Repeat("d", 21-len(n.name))+n.name+"Q")
+}
+
+func (n *node) settings() string {
+	settings := strings.Replace(n.w.store.Settings, "[store]\n", fmt.Sprintf("[store]\nvolume = %q\n", n.name), 1) + `
+[retention]
+delete_grace = "1 s"
+disk_high_percent = 100
+[[retention.topic]]
+name = "probe*"
+history = "0 s"
+[housekeeping]
+manifest_upload_interval = "1 s"
+`
+	if n.w.plan.backup == noBackup {
+		return settings
+	}
+
+	settings += fmt.Sprintf("[kafka]\nbootstrap_servers = %q\nauto_seed = false\n", n.w.kafka.Address())
+	settings += "[backup]\nenabled = true\ninterval = \"2 s\"\n"
+	if n.w.plan.backup == noHistory {
+		settings += "history = \"0 s\"\nkeep_deleted = \"0 s\"\n"
+	}
+	return settings
+}
+
+func (n *node) close() {
+	if n.broker != nil {
+		n.killBroker()
+	}
+	if err := n.daemon.Close(); err != nil {
+		n.w.t.Errorf("%s: %s: %v", n.w.plan, n.name, err)
+	}
+	log := n.daemon.Log().Text()
+	if at := strings.Index(log, "panic"); at >= 0 {
+		n.w.t.Errorf("%s: %s has logged a panic:\n%.4000s", n.w.plan, n.name, log[at:])
+	}
+}
+
+func (n *node) mount() error {
+	if err := n.daemon.Start(n.w.ctx); err != nil {
+		n.w.step("%s is not mounted: %s", n.name, n.daemon.Log().Tail(1))
+		return err
+	}
+	n.w.step("%s is mounted", n.name)
+
+	var err error
+	n.client, _, err = admin.Connect(admin.RunDir, n.dir)
+	return err
+}
+
+func (n *node) unmount() {
+	n.w.must(n.daemon.Stop())
+	n.client = nil
+	n.w.step("%s is unmounted", n.name)
+}
+
+// tierfs runs a command, whose exit status is for the caller to judge.
+func (n *node) tierfs(args ...string) daemon.Result {
+	r, err := n.daemon.Run(n.w.ctx, args...)
+	n.w.must(err)
+	output := r.Stdout + r.Stderr
+	if args[0] == "cat" {
+		output = fmt.Sprintf("%d records; %s", strings.Count(r.Stdout, "\n"), r.Stderr)
+	}
+	n.w.step("tierfs %s: exit status %d: %s", strings.Join(args, " "), r.Code, strings.TrimSpace(output))
+	return r
+}
+
+func (n *node) status() admin.Status {
+	s, err := n.client.Status(n.w.ctx, false)
+	n.w.must(err)
+	for _, p := range s.Problems {
+		if n.problems[p.Code].Code == "" {
+			n.w.step("%s reports %s: %s %s", n.name, p.Code, p.Problem, p.Detail)
+		}
+		n.problems[p.Code] = p
+	}
+	return s
+}
+
+// reports says whether the status has a problem now.
+func (n *node) reports(code string) bool {
+	return slices.ContainsFunc(n.status().Problems, func(p admin.Problem) bool { return p.Code == code })
+}
+
+// segments returns what `tierfs ls` shows of a partition, or nil if the mount does not tier it.
+func (n *node) segments(partition string) []admin.Segment {
+	list, err := n.client.Segments(n.w.ctx, partition)
+	if _, isResponse := errors.AsType[*admin.RemoteError](err); !isResponse {
+		n.w.must(err)
+	}
+	return list
+}
+
+// hasUploaded reports whether every sealed segment of a partition that has data is uploaded.
+func (n *node) hasUploaded(partition string) bool {
+	list := n.segments(partition)
+	pending := func(s admin.Segment) bool { return s.Object == "" && s.Size > 0 && s.Why != string(layout.Compaction) }
+	return len(list) == 0 || !slices.ContainsFunc(list[:len(list)-1], pending)
+}
+
+func (n *node) startBroker() error {
+	topicIDs := map[string]string{}
+	for name, p := range n.w.logs {
+		if slices.Contains(p.replicas, n) {
+			topicIDs[name] = p.topicID
+		}
+	}
+
+	var err error
+	n.broker, err = kafkasim.Start(n.dir, topicIDs)
+	if err != nil {
+		n.w.step("the broker of %s does not start: %v", n.name, err)
+		return err
+	}
+	n.w.step("the broker of %s has started with %v", n.name, n.broker.Logs)
+	return nil
+}
+
+// stopBroker ends the broker, which may have halted already.
+func (n *node) stopBroker(how restart) {
+	if n.broker == nil {
+		return
+	}
+	if how == cleanRestart {
+		n.do(n.broker.Stop())
+	}
+	if n.broker != nil {
+		n.killBroker()
+	}
+	if how == fullRecovery {
+		n.w.must(kafkasim.LoseRecoveryPoints(n.dir))
+	}
+}
+
+func (n *node) killBroker() {
+	n.noteTruncations()
+	n.w.must(n.broker.Kill())
+	n.broker = nil
+	n.w.step("the broker of %s has ended", n.name)
+}
+
+func (n *node) noteTruncations() {
+	for name, l := range n.broker.Logs {
+		n.truncated[name] = append(n.truncated[name], l.Truncated...)
+	}
+}
+
+// do takes the result of a request to the broker, and reports whether the broker still runs. Only an
+// accident may halt it.
+func (n *node) do(err error) bool {
+	n.w.t.Helper()
+	halt, halted := errors.AsType[*kafkasim.Halt](err)
+	if !halted || !n.struck {
+		n.w.must(err)
+		return true
+	}
+	n.w.step("the broker of %s has halted: %v", n.name, halt)
+	n.killBroker()
+	return false
+}
+
+func (n *node) path(name string) string { return filepath.Join(n.dir, name) }

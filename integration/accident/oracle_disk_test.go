@@ -1,0 +1,141 @@
+//go:build system
+
+package accident
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/tierfs/tierfs/admin"
+)
+
+const damageProblem = "segments-damaged"
+
+// inLog returns the segments that were uploaded before the accident, and whose records the broker of
+// this node has not ended: each still has its name and a successor, and the broker has never
+// truncated the log in it or before it.
+func (n *node) inLog(before *stored) []segmentID {
+	if n.broker != nil {
+		n.noteTruncations()
+	}
+	ids := slices.SortedFunc(maps.Keys(before.segments), func(a, b segmentID) int { return cmp.Compare(a.String(), b.String()) })
+
+	return slices.DeleteFunc(ids, func(id segmentID) bool {
+		path := n.path(id.String())
+		resolved, err := filepath.EvalSymlinks(path)
+		if err != nil || resolved != path {
+			return true
+		}
+		info, err := os.Stat(path)
+		all, _ := filepath.Glob(n.path(id.partition + "/*.log")) // the pattern is well-formed
+		isLast := slices.Index(all, path) == len(all)-1
+		return err != nil || !info.Mode().IsRegular() || isLast || slices.Contains(n.truncated[id.partition], id.base)
+	})
+}
+
+// differs says how a segment, read through the mount, differs from its original, or returns "".
+func (n *node) differs(id segmentID, original []byte) string {
+	data, err := os.ReadFile(n.path(id.String()))
+	if difference := compare(data, err, original); difference != "" {
+		return difference
+	}
+	info, err := os.Stat(n.path(id.String()))
+	if err != nil {
+		return err.Error()
+	}
+	if info.Size() != int64(len(original)) {
+		return fmt.Sprintf("stat reports %d bytes instead of %d", info.Size(), len(original))
+	}
+	return ""
+}
+
+func compare(data []byte, err error, original []byte) string {
+	switch {
+	case err != nil:
+		return err.Error()
+	case len(data) != len(original):
+		return fmt.Sprintf("%d bytes instead of %d", len(data), len(original))
+	case !bytes.Equal(data, original):
+		return "other bytes"
+	}
+	return ""
+}
+
+// damaged returns the segments of inLog that differ from their originals.
+func (n *node) damaged(before *stored) []segmentID {
+	return slices.DeleteFunc(n.inLog(before), func(id segmentID) bool { return n.differs(id, before.segments[id]) == "" })
+}
+
+// checkObjects requires the original object of each segment in the log, unless the disk has an
+// intact copy.
+func (w *world) checkObjects(n *node, before *stored) {
+	for _, id := range n.inLog(before) {
+		isRemote := func(s admin.Segment) bool { return s.Stem == fmt.Sprintf("%020d", id.base) && s.State == "remote" }
+		difference := n.differs(id, before.segments[id])
+		onDisk := difference == "" && !slices.ContainsFunc(n.segments(id.partition), isRemote)
+		if !onDisk && len(w.objectsOf(id, before.segments[id])) == 0 {
+			w.report(discarded, "%s of %s (%s)", id, n.name, cmp.Or(difference, "evicted"))
+			return
+		}
+	}
+}
+
+// objectsOf returns the keys of a segment's objects that have certain bytes.
+func (w *world) objectsOf(id segmentID, content []byte) (keys []string) {
+	objects, err := w.store.Objects(id.partition+"/", ".log")
+	w.must(err)
+	for key, size := range objects {
+		if size != int64(len(content)) {
+			continue
+		}
+		data, _ := os.ReadFile(filepath.Join(w.store.Root, key)) // a mount may just have deleted it
+		if bytes.Equal(data, content) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// checkRepair requires that the status reports damaged segments unless the mount has repaired them,
+// and that `tierfs evict` brings their bytes back.
+func (w *world) checkRepair(n *node, before *stored) {
+	damaged := n.damaged(before)
+	noticed := func() bool { return n.reports(damageProblem) || len(n.damaged(before)) == 0 }
+	if len(damaged) > 0 && !w.expect(unreported, "the damage is reported or repaired", noticed) {
+		w.report(unreported, "%s of %s (%s)", damaged[0], n.name, n.differs(damaged[0], before.segments[damaged[0]]))
+	}
+
+	if len(damaged) > 0 || n.reports(damageProblem) {
+		if r := n.repair(); r.Code != 0 || n.reports(damageProblem) {
+			w.report(unrepaired, "%s: evict exits with %d: %s", n.name, r.Code, strings.TrimSpace(r.Stderr))
+			return
+		}
+	}
+	w.checkOriginals(n, before, unrepaired)
+}
+
+// checkOriginals requires the original bytes and size of each segment in the log, through a new
+// descriptor and through the one that the broker has had all along.
+func (w *world) checkOriginals(n *node, before *stored, v violation) {
+	for _, id := range n.inLog(before) {
+		if difference := n.differs(id, before.segments[id]); difference != "" {
+			w.report(v, "%s of %s (%s)", id, n.name, difference)
+			return
+		}
+
+		if n.broker == nil || !slices.Contains(n.broker.Logs[id.partition].Segments, id.base) {
+			continue
+		}
+		data, err := n.broker.Read(id.partition, id.base)
+		if difference := compare(data, err, before.segments[id]); difference != "" {
+			w.report(v, "the descriptor of %s in the broker of %s (%s)", id, n.name, difference)
+			return
+		}
+	}
+}

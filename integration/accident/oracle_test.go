@@ -1,0 +1,88 @@
+//go:build system
+
+package accident
+
+import "fmt"
+
+// A violation is a promise that tierfs has broken.
+type violation string
+
+const (
+	// lost: no command returns all records that the backup had.
+	lost violation = "records are lost"
+	// silent: a command lacks such records, and exits with 0.
+	silent violation = "a command hides a loss"
+	// startsLate is silent for `cat` without flags, if it lacks only the beginning of the log.
+	startsLate violation = "cat begins after the log start"
+	// wrong: a command returns a record that was never committed at its offset.
+	wrong violation = "a command returns a wrong record"
+	// discarded: the store lacks the good object of a segment that is still in the log.
+	discarded violation = "the good object is gone"
+	// unreported: an uploaded segment is damaged, and the status does not say so.
+	unreported violation = "damage is not reported"
+	// unrepaired: `tierfs evict` has not brought back the bytes of a damaged segment.
+	unrepaired violation = "damage is not repaired"
+	// permanent: damage has even outlasted the eviction of all segments.
+	permanent violation = "damage outlasts the eviction"
+	// refused: a shell command has failed that a plain file system accepts.
+	refused violation = "the shell command has failed"
+	// unmountable: the directory cannot be mounted, in spite of the repair that the error names.
+	unmountable violation = "the directory cannot be mounted"
+	// stalled: a mount has stopped uploading or deleting, and the status does not say so.
+	stalled violation = "the mount has stalled"
+	// falseAlarm: the status has a problem without an accident.
+	falseAlarm violation = "a false alarm"
+	// kept: the store keeps an object whose records the broker has ended.
+	kept violation = "an object stays too long"
+)
+
+// report fails the test with one line, unless the table of exceptions has the violation.
+func (w *world) report(v violation, format string, args ...any) {
+	w.t.Helper()
+	detail := fmt.Sprintf(format, args...)
+	w.step("%s: %s", v, detail)
+
+	if limit := limitOf(w.plan, v); limit != "" {
+		w.t.Logf("%s: known limit (%s): %s: %s", w.plan, limit, v, detail)
+		return
+	}
+	w.t.Errorf("%s: %s: %s", w.plan, v, detail)
+}
+
+// expect is [world.eventually] for a promise. It does not wait for one that an exception withdraws.
+func (w *world) expect(promise violation, what string, done func() bool) bool {
+	if limitOf(w.plan, promise) != "" {
+		return done()
+	}
+	return w.eventually(what, done)
+}
+
+// stored is what the store had before an accident or a control.
+type stored struct {
+	segments map[segmentID][]byte // the uploaded ones
+	records  map[string][]record  // by partition; empty without the backup
+	at       string               // a value of --at that selects a recovery point with these records
+}
+
+type segmentID struct {
+	partition string
+	base      uint64
+}
+
+func (id segmentID) String() string { return segmentName(id.partition, id.base, ".log") }
+
+// awaitStored waits until the backup has all records, and describes the store. All sealed segments
+// must be uploaded.
+func (w *world) awaitStored() *stored {
+	s := &stored{segments: map[segmentID][]byte{}, records: map[string][]record{}}
+	for _, name := range []string{victim, bystander} {
+		p := w.logs[name]
+		for base := p.start; base+recordsPerSegment < p.end; base += recordsPerSegment {
+			s.segments[segmentID{name, base}] = p.segment(base)
+		}
+	}
+	if w.plan.backup != noBackup {
+		w.awaitBackup(s)
+	}
+	return s
+}
