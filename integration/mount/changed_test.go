@@ -119,13 +119,13 @@ func TestCrashLeavesShortSegments(t *testing.T) {
 // TestKeepLocalGivesUpTheObject follows the manual for an operator who has wanted the change.
 func TestKeepLocalGivesUpTheObject(t *testing.T) {
 	t.Parallel()
-	p := fixture.NewPlain(t, fixture.FSStore(t), fixture.ShortGraceSettings, "a")
+	p := fixture.NewPlain(t, fixture.FSStore(t), fixture.ShortGraceSettings, "a", "held")
 	p.Mount()
 	p.Evict()
 	name, intact := p.SegmentsIn("a")[1], p.SegmentsIn("a")[2]
 	var upload string
 	for key, marker := range p.Live() {
-		if strings.Contains(marker, strings.TrimSuffix(name, ".log")) {
+		if strings.Contains(marker, strings.TrimSuffix(name, "log")) {
 			upload = key
 		}
 	}
@@ -141,6 +141,7 @@ func TestKeepLocalGivesUpTheObject(t *testing.T) {
 	wantExit(p, 2, "--repair", "check", config, "--keep-local", name)
 	wantExit(p, 1, "is not a segment", "check", config, "--repair", "--keep-local", "../"+name)
 	wantExit(p, 1, "is not a local segment", "check", config, "--repair", "--keep-local", intact)
+	wantExit(p, 1, "has not changed", "check", config, "--repair", "--keep-local", p.SegmentsIn("held")[0])
 	wantExit(p, 0, "gave up its object", "check", config, "--repair", "--keep-local", p.View(name))
 
 	p.Mount()

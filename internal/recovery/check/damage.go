@@ -49,8 +49,10 @@ func KeepLocal(root int, file string) error {
 	}
 	defer unix.Close(dir)
 
-	var st unix.Stat_t
-	err = sys.Stat(dir, name, &st)
+	changed, err := hasChanged(dir, name)
+	if err == nil && !changed {
+		return fmt.Errorf("%s has not changed since its upload; `tierfs check` lists the damaged segments", file)
+	}
 	if err == nil {
 		err = backing.WriteDamage(dir, name, backing.KeepLocal)
 	}
@@ -61,4 +63,19 @@ func KeepLocal(root int, file string) error {
 		return fmt.Errorf("%s: %w", file, err)
 	}
 	return nil
+}
+
+// hasChanged reports whether an uploaded segment may differ from its object, without reading it.
+func hasChanged(dir int, name string) (bool, error) {
+	rec, err := marker.Read(dir, backing.UploadedName(name))
+	if err != nil {
+		return false, err
+	}
+
+	var now, uploaded unix.Stat_t
+	if err := errors.Join(sys.Stat(dir, name, &now), sys.Stat(dir, backing.UploadedName(name), &uploaded)); err != nil {
+		return false, err
+	}
+	modified := now.Mtim.Nano() > uploaded.Mtim.Nano()
+	return now.Size != rec.Size || modified || backing.ReadDamage(dir, name) != backing.NoDamage, nil
 }
