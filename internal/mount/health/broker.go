@@ -32,18 +32,18 @@ func segmentsDamaged(m mount) finding {
 
 	var total int64
 	var partitions []string
-	repair := "run " + m.command("evict")
+	repair := "run " + m.command("evict") + " before the broker's next startup"
 	for _, d := range m.Damaged {
 		total += d.Segments
 		partitions = append(partitions, d.Partition)
 		if d.BrokerMustStop {
-			repair = "stop the broker, which has loaded the damaged files, run " + m.command("evict") + ", and start the broker"
+			repair = "stop the broker, run " + m.command("evict") + ", and start the broker"
 		}
 	}
 	return finding{
-		problem: fmt.Sprintf("the broker serves damaged data from %s of %s; the store has the original records",
+		problem: fmt.Sprintf("the disk has damaged data in %s of %s; the store has the original records",
 			count(total, "segment", "segments"), abbreviateNames(partitions)),
-		fix: "stop the program that changes the files, and " + repair + "; that puts the original records back without a download. " +
+		fix: "end whatever changes the files; then " + repair + ". That puts the original records back without a download. " +
 			"If you wanted the change, see docs/troubleshoot.md#damaged-segments",
 		detail: "the first is " + m.Damaged[0].Partition + "/" + m.Damaged[0].First,
 	}
