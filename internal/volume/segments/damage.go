@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/reader"
@@ -248,5 +249,9 @@ func (ns *Namespace) beforeSegmentRemoval(d Dir, name string) {
 	if fateOf(byTruncation, segmentFacts{damaged: ns.table.damage.isSuspect(last.file)}) == objectToHistory {
 		ns.beforeManualRemoval(d, backing.SegmentName(last.start))
 		ns.beforeManualRemoval(d, name)
+	}
+	if ns.table.damage.Has(last.file) { // the end of the damage must not look like a repair
+		ns.log.Error("the broker cuts its log at a damaged segment; unless another replica has the later records, "+
+			"only the backup keeps them (docs/recover.md#removed-files)", "partition", p.Path(), "removed", name, alert.Event())
 	}
 }

@@ -4,9 +4,12 @@ package segments
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tierfs/tierfs/objstore"
@@ -140,5 +143,48 @@ func TestStartFileHasTheObjectsBytes(t *testing.T) {
 		w.do(evictIggy(w)) // a repair
 		w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })
 		w.do(w.readsAtStartup())
+	})
+}
+
+// TestLogRecoveryAtDamageIsReported checks that the damage does not just disappear from the status when
+// the broker cuts its log there.
+func TestLogRecoveryAtDamageIsReported(t *testing.T) {
+	for title, c := range map[string]struct {
+		prepare  func(*world)
+		reported bool
+	}{"damaged": {overwritten, true}, "intact": {uploaded, false}} {
+		runInBubble(t, title, func(t *testing.T) {
+			var logged strings.Builder
+			w := newWorld(t, 3)
+			w.tune = func(o *Options) { o.Log = slog.New(slog.NewTextHandler(&logged, nil)) }
+			w.reopen()
+			c.prepare(w)
+			w.examineAll()
+
+			removeLater(w)
+			w.close()
+			if strings.Contains(logged.String(), "cuts its log at a damaged segment") != c.reported {
+				t.Errorf("the log is:\n%s", &logged)
+			}
+		})
+	}
+}
+
+// TestEvictionWithoutAPathToTheMount checks that only a repair depends on dropping the mount's pages.
+func TestEvictionWithoutAPathToTheMount(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		w.tune = func(o *Options) {
+			o.Flush = func(context.Context, string, uint64) error { return os.ErrNotExist }
+		}
+		w.reopen()
+		overwritten(w)
+		w.do(w.upload("t-0", w.starts[1]))
+
+		if err := repairFirst(w); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("the repair has returned %v", err)
+		}
+		w.wantState("t-0", w.starts[0], Uploaded)
+		w.do(w.v.Transfers.EvictOnRequest(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[1])))
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -109,7 +110,15 @@ func (e *eviction) dropMountPages(ctx context.Context) error {
 
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
-	return e.writeback.fsync(ctx, join(e.p.Path(), e.name), st.Ino) // opens the file through the mount
+	path := join(e.p.Path(), e.name)
+	err := e.writeback.fsync(ctx, path, st.Ino) // opens the file through the mount
+
+	// The mount may be covered or renamed. That must not keep a segment local that seems intact.
+	if err != nil && e.damaged == nil {
+		e.log.Warn("cannot drop an evicted segment from the page cache", "segment", path, "err", err, alert.Event())
+		return nil
+	}
+	return err
 }
 
 // KeepsPages reports whether an OPEN of the file may keep its pages in the mount's page cache.
