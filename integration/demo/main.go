@@ -78,7 +78,8 @@ func run(ctx context.Context) (err error) {
 		}
 	}()
 	for _, step := range []func(context.Context) error{
-		s.native, s.refused, s.adopt, s.evict, s.readCold, s.kill, s.restart, s.backUp, s.destroy, s.serve, s.attach, s.resume, s.mistype, s.undo,
+		s.native, s.refused, s.adopt, s.evict, s.readCold, s.kill, s.restart, s.truncate, s.repair,
+		s.backUp, s.destroy, s.serve, s.attach, s.resume, s.mistype, s.undo,
 	} {
 		if err := step(ctx); err != nil {
 			if ctx.Err() != nil {
