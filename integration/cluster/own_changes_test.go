@@ -41,17 +41,18 @@ func TestBrokersOwnChangesAreNoDamage(t *testing.T) {
 	c := fixture.NewCluster(t, 3, o)
 	c.Nodes[0].Must(c.Up(c.Ctx))
 
-	// Not every broker has the topic of every rule. Retention and the election discard committed
-	// records, and the warning of that remains.
-	idle, lost := []string{"rule-idle"}, []string{"rule-idle", "records-lost"}
+	// The stages stop brokers, and not every broker has the topic of every rule. Retention and the
+	// election discard committed records, and the warning of that remains.
+	ordinary := []string{"broker-down", "rule-idle"}
+	lost := append([]string{"records-lost"}, ordinary...)
 	for _, stage := range []struct {
 		name    string
 		run     func(*fixture.Cluster, *fixture.Site)
 		allowed []string // problems
 	}{
-		{"cleaner", compactEvicted, idle},
-		{"move", moveEvicted, idle},
-		{"log recovery", recoverTornTail, idle},
+		{"cleaner", compactEvicted, ordinary},
+		{"move", moveEvicted, ordinary},
+		{"log recovery", recoverTornTail, ordinary},
 		{"election", truncateAfterElection, lost},
 		{"retention", expireEvicted, lost},
 	} {
