@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
@@ -221,4 +222,44 @@ func TestGoodCopyIsNotAdoptable(t *testing.T) {
 		w.after(share.StaggerWindow + 2*time.Minute)
 		damaged.wantEvictedTo(fault.change(bytes.Clone(log)))
 	})
+}
+
+// A segment whose object the operator has given up does not get that object back from the store.
+func TestKeptSegmentAdoptsNoCopy(t *testing.T) {
+	for name, fault := range diskFaults {
+		if !fault.restart {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(w *world) {
+				all, log := kafkaPeers(w, 2)
+				changed, healthy := all[0], all[1]
+				defer healthy.close()
+				healthy.start(false)
+				changed.start(false)
+				w.after(time.Minute)
+				changed.want("a-0", "ul")
+
+				changed.close()
+				wanted := fault.change(bytes.Clone(log))
+				changed.write(logName("a-0", 0), wanted)
+				dir, err := os.Open(filepath.Join(changed.path, "a-0"))
+				w.do(err)
+				defer dir.Close()
+				w.do(backing.GiveUpObject(int(dir.Fd()), backing.SegmentName(0)))
+
+				changed.openVolume()
+				changed.start(true)
+				w.after(share.StaggerWindow + 2*time.Minute)
+				if len(wanted) > 0 {
+					changed.wantEvictedTo(wanted)
+				} else if s := changed.first(); !s.Empty || !s.File.Kept() {
+					t.Errorf("the segment is %+v", s)
+				}
+				if strings.Contains(changed.logs.String(), "damaged before its upload") || len(changed.b.Status().Damaged) > 0 {
+					t.Errorf("the segment is reported as damaged:\n%s", changed.logs.String())
+				}
+			})
+		})
+	}
 }

@@ -1,6 +1,8 @@
 package backing
 
 import (
+	"strconv"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
@@ -63,4 +65,37 @@ func WriteDamage(dir int, name string, damage Damage) error {
 		return nil
 	}
 	return sys.PathError("setxattr", UploadedName(name), err)
+}
+
+// KeptAttribute names the extended attribute of a segment whose content an operator has accepted. It
+// has the file's size at that time, in decimal. Unlike [KeepLocal], it outlasts the marker.
+const KeptAttribute = "trusted.tierfs.kept"
+
+// GiveUpObject durably records that an operator prefers the local segment with a visible name to its
+// object, and to every other copy in the store.
+func GiveUpObject(dir int, name string) error {
+	fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return sys.PathError("stat", name, err)
+	}
+	if err := WriteDamage(dir, name, KeepLocal); err != nil { // fails for a segment without an object
+		return err
+	}
+	if err := unix.Fsetxattr(fd, KeptAttribute, strconv.AppendInt(nil, st.Size, 10), 0); err != nil {
+		return sys.PathError("setxattr", name, err)
+	}
+	return durable.SyncFile(fd)
+}
+
+// IsKept reports whether [GiveUpObject] was called for an open segment while it had a size.
+func IsKept(fd int, size int64) bool {
+	var value [20]byte
+	n, err := unix.Fgetxattr(fd, KeptAttribute, value[:])
+	return err == nil && string(value[:n]) == strconv.FormatInt(size, 10)
 }

@@ -262,6 +262,8 @@ func unverified(all []segments.Segment, compacted bool) (ranges []Range) {
 			r.Next = math.MaxUint64
 		}
 		switch {
+		case s.File.Kept(): // the operator has given up the original records
+			continue
 		case s.Anomaly() == segments.ReasonUnverified:
 		case compacted:
 			continue

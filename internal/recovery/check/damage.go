@@ -54,7 +54,7 @@ func KeepLocal(root int, file string) error {
 		return fmt.Errorf("%s has not changed since its upload; `tierfs check` lists the damaged segments", file)
 	}
 	if err == nil {
-		err = backing.WriteDamage(dir, name, backing.KeepLocal)
+		err = backing.GiveUpObject(dir, name)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s is not a local segment that has an object; `tierfs check` lists the damaged segments", file)

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/share"
@@ -23,7 +24,7 @@ import (
 
 // A segment that is damaged before its upload adopts the shared upload of a healthy replica. Its own
 // bytes are uploaded only if no such copy appears within the replicas' stagger delays, and its
-// eviction looks for one again.
+// eviction looks for one again. Neither applies to a segment whose content an operator has accepted.
 
 // goodCopySearch is an upload's state if its segment may be damaged.
 type goodCopySearch struct {
@@ -37,6 +38,21 @@ type uploadAttempts struct {
 	verifyFirst  atomic.Bool               // set if an upload by the running digest has found a mismatch
 	waitingSince atomic.Pointer[time.Time] // when the store was first found to have no good copy
 	rejected     sync.Map                  // has the id of each good copy that could not be adopted
+	kept         atomic.Bool               // see [File.Kept]
+}
+
+// Kept reports whether this process has verified the segment, and has then found that an operator
+// has accepted its content with `tierfs check --repair --keep-local`.
+func (f *File) Kept() bool {
+	rare := f.rare()
+	return rare != nil && rare.upload.kept.Load()
+}
+
+// noteKept sets the result of [File.Kept] for the segment that is open as fd.
+func (u *Upload) noteKept(fd int, size int64) {
+	if kept := backing.IsKept(fd, size); kept != u.file.Kept() {
+		u.file.ensureRare().upload.kept.Store(kept)
+	}
 }
 
 // needCopy ends the verification of a file that is empty or unreadable. Unless the store has a good
@@ -87,7 +103,7 @@ func (u *Upload) awaitGoodCopy() error {
 func (e *eviction) refuseIfStoreHasBetter(ctx context.Context) error {
 	f := e.s.File
 	rec, _ := f.Record()
-	if rec.Flags&marker.FlagBlockChecksums == 0 {
+	if rec.Flags&marker.FlagBlockChecksums == 0 || backing.IsKept(e.fd, rec.Size) {
 		return nil
 	}
 

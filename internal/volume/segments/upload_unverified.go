@@ -46,7 +46,7 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, end 
 
 	u.differsFromWritten(fd, size, hasher.Digest()) // the written digest identifies a good copy
 	u.Odd = &VerificationError{why}
-	u.goodCopy.wanted = true
+	u.goodCopy.wanted = !u.file.Kept()
 	u.sparse = true
 	u.Record = marker.Marker{Start: u.segment.Start, End: end, Size: size, LogHash: hasher.Digest()}
 	u.content.BlockChecksums = blocks
@@ -61,11 +61,11 @@ func (u *Upload) reportDamage(why error) {
 }
 
 // endsEarly reports whether a Kafka segment lacks offsets before its successor, although nothing shows
-// that the log cleaner has worked on it. That is no proof of damage: the log may have been compacted
-// before this mount saw it, or restored with a gap.
+// that the log cleaner has worked on it, and no operator has accepted it. That is no proof of damage:
+// the log may have been compacted before this mount saw it, or restored with a gap.
 func (u *Upload) endsEarly(c digest.Contents) bool {
 	hasGap := c.Batches == 0 || c.End+1 < u.segment.Next
-	return hasGap && !c.Sparse && u.broker.Kind() == layout.Kafka && !u.p.Compacted()
+	return hasGap && !c.Sparse && u.broker.Kind() == layout.Kafka && !u.p.Compacted() && !u.file.Kept()
 }
 
 // findTruncation reports and returns an error if a segment that ends early once had offsets from missing

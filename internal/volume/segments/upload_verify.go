@@ -207,6 +207,7 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 	if err != nil {
 		return err
 	}
+	u.noteKept(fd, size)
 	if size == 0 {
 		return u.verifyEmpty()
 	}
