@@ -16,7 +16,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -175,12 +174,8 @@ func (tr *Transfers) goodCopyTest(ctx context.Context, p *Partition, s Segment, 
 		return func(rec marker.Marker, _ map[string]string) bool { return rec.LogHash == written }, nil
 	}
 
-	dir, err := tr.disk.OpenDir(p.dir)
-	if err != nil {
-		return nil, err
-	}
-	defer unix.Close(dir)
-	read := func(name string) ([]byte, error) { return disk.ReadSmallFile(dir, name) }
+	files, _ := p.logFiles() // without them, no copy counts as good
+	read := func(name string) ([]byte, error) { return files[name], nil }
 	ours := tr.table.Broker().SegmentMetadata(read, s.Start, s.Next-1)
 	return func(rec marker.Marker, theirs map[string]string) bool {
 		isVerified := rec.Flags&marker.FlagBlockChecksums == 0

@@ -163,3 +163,24 @@ func TestGoodCopyByWrittenDigest(t *testing.T) {
 		})
 	}
 }
+
+// The accident that has damaged a segment may have hit the partition's small files too.
+func TestGoodCopyWithDamagedSmallFiles(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		healthy, damaged := kafkaReplicas(t)
+		healthy.do(healthy.upload("t-0", 0))
+
+		damaged.write("t-0/"+name(0), damages["a flipped bit"](bytes.Clone(damaged.logs[0])))
+		damaged.reopen()
+		p, _ := damaged.v.Table.PartitionOf("t-0")
+		_, err := p.logFiles()
+		damaged.do(err)
+		damaged.write(topicFile, nil)
+		damaged.write(epochsFile, nil)
+
+		damaged.do(damaged.upload("t-0", 0))
+		if got := damaged.segment("t-0", 0).Record; got.UploadID != healthy.segment("t-0", 0).Record.UploadID {
+			t.Errorf("the marker is %+v", got)
+		}
+	})
+}
