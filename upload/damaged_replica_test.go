@@ -253,7 +253,7 @@ func TestKeptSegmentAdoptsNoCopy(t *testing.T) {
 				w.after(share.StaggerWindow + 2*time.Minute)
 				if len(wanted) > 0 {
 					changed.wantEvictedTo(wanted)
-				} else if s := changed.first(); !s.Empty || !s.File.Kept() {
+				} else if s := changed.first(); !s.Empty || !segments.IsKept(s.File) {
 					t.Errorf("the segment is %+v", s)
 				}
 				if strings.Contains(changed.logs.String(), "damaged before its upload") || len(changed.b.Status().Damaged) > 0 {

@@ -262,7 +262,7 @@ func unverified(all []segments.Segment, compacted bool) (ranges []Range) {
 			r.Next = math.MaxUint64
 		}
 		switch {
-		case s.File.Kept(): // the operator has given up the original records
+		case segments.IsKept(s.File): // the operator has given up the original records
 			continue
 		case s.Anomaly() == segments.ReasonUnverified:
 		case compacted:

@@ -118,7 +118,8 @@ func TestRewriteWithTheSameBytesIsNoDamage(t *testing.T) {
 		}
 		w.do(mutation(Write, 0, overwrite(0, w.logs[0]))(w))
 
-		if w.examineAll(); w.v.Damage.Any() {
+		w.examineAll()
+		if w.v.Damage.Any() {
 			t.Error("the restored segment is still a suspect")
 		}
 		w.do(w.evict("t-0", 0))

@@ -37,19 +37,19 @@ type uploadAttempts struct {
 	verifyFirst  atomic.Bool               // set if an upload by the running digest has found a mismatch
 	waitingSince atomic.Pointer[time.Time] // when the store was first found to have no good copy
 	rejected     sync.Map                  // has the id of each good copy that could not be adopted
-	kept         atomic.Bool               // see [File.Kept]
+	kept         atomic.Bool               // see [IsKept]
 }
 
-// Kept reports whether this process has verified the segment, and has then found that an operator
+// IsKept reports whether this process has verified the segment, and has then found that an operator
 // has accepted its content with `tierfs check --repair --keep-local`.
-func (f *File) Kept() bool {
+func IsKept(f *File) bool {
 	rare := f.rare()
 	return rare != nil && rare.upload.kept.Load()
 }
 
 // noteKept sets the result of [File.Kept] for the segment that is open as fd.
 func (u *Upload) noteKept(fd int, size int64) {
-	if kept := backing.IsKept(fd, size); kept != u.file.Kept() {
+	if kept := backing.IsKept(fd, size); kept != IsKept(u.file) {
 		u.file.ensureRare().upload.kept.Store(kept)
 	}
 }

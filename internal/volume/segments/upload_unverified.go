@@ -46,7 +46,7 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, end 
 
 	u.differsFromWritten(fd, size, hasher.Digest()) // the written digest identifies a good copy
 	u.Odd = &VerificationError{why}
-	u.goodCopy.wanted = !u.file.Kept()
+	u.goodCopy.wanted = !IsKept(u.file)
 	u.sparse = true
 	u.Record = marker.Marker{Start: u.segment.Start, End: end, Size: size, LogHash: hasher.Digest()}
 	u.content.BlockChecksums = blocks
@@ -65,7 +65,7 @@ func (u *Upload) reportDamage(why error) {
 // the log may have been compacted before this mount saw it, or restored with a gap.
 func (u *Upload) endsEarly(c digest.Contents) bool {
 	hasGap := c.Batches == 0 || c.End+1 < u.segment.Next
-	return hasGap && !c.Sparse && u.broker.Kind() == layout.Kafka && !u.p.Compacted() && !u.file.Kept()
+	return hasGap && !c.Sparse && u.broker.Kind() == layout.Kafka && !u.p.Compacted() && !IsKept(u.file)
 }
 
 // findTruncation reports and returns an error if a segment that ends early once had offsets from missing
