@@ -2,7 +2,10 @@
 
 package accident
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // An exception is a kind of accident that tierfs cannot survive. Each has a row in the table
 // "Accidents on the disk" of docs/reference/limits.md.
@@ -41,6 +44,14 @@ var exceptions = []exception{
 		applies: func(_ plan, a *accident) bool {
 			hasMarker := a.target.name == "segment" && (a.state == uploaded || a.state == evicted)
 			return a.action.name == "cp another partition's segment over it" && a.target.hasSegments() && !hasMarker
+		},
+	},
+	{
+		limit:  "no checksum covers a base offset, and a broker that starts on the batch adopts its offsets",
+		allows: []violation{lost, silent, wrong},
+		applies: func(_ plan, a *accident) bool {
+			hitsActive := a.target.hasSegments() && (a.state == active || a.target.name != "segment")
+			return strings.HasSuffix(a.action.name, " base offset") && hitsActive && a.allReplicas && a.restart != noRestart
 		},
 	},
 	{

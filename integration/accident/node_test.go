@@ -31,12 +31,13 @@ type node struct {
 	struck    bool                     // the accident has happened here
 	restarted bool                     // the broker has started since then
 	problems  map[string]admin.Problem // all that any status has shown, by code
-	truncated map[string][]uint64      // [kafkasim.Log.Truncated] of all runs of the broker
+	// lowestActive has the lowest base offset of each log's active segment since the accident.
+	lowestActive map[string]uint64
 }
 
 func (w *world) addNode(id int) *node {
 	name := fmt.Sprint("kafka-", len(w.nodes))
-	n := &node{w: w, id: id, name: name, dir: w.mkdir(name), problems: map[string]admin.Problem{}, truncated: map[string][]uint64{}}
+	n := &node{w: w, id: id, name: name, dir: w.mkdir(name), problems: map[string]admin.Problem{}, lowestActive: map[string]uint64{}}
 	w.must(errors.Join(os.Chown(n.dir, brokerUser, brokerUser), n.format()))
 
 	var err error
@@ -148,7 +149,9 @@ func (n *node) segments(partition string) []admin.Segment {
 // hasUploaded reports whether every sealed segment of a partition that has data is uploaded.
 func (n *node) hasUploaded(partition string) bool {
 	list := n.segments(partition)
-	pending := func(s admin.Segment) bool { return s.Object == "" && s.Size > 0 && s.Why != string(layout.Compaction) }
+	pending := func(s admin.Segment) bool {
+		return s.Object == "" && s.Size > 0 && s.State != "quarantined" && s.Why != string(layout.Compaction)
+	}
 	return len(list) == 0 || !slices.ContainsFunc(list[:len(list)-1], pending)
 }
 
@@ -167,6 +170,7 @@ func (n *node) startBroker() error {
 		return err
 	}
 	n.w.step("the broker of %s has started with %v", n.name, n.broker.Logs)
+	n.noteActiveSegments()
 	return nil
 }
 
@@ -187,15 +191,20 @@ func (n *node) stopBroker(how restart) {
 }
 
 func (n *node) killBroker() {
-	n.noteTruncations()
 	n.w.must(n.broker.Kill())
 	n.broker = nil
 	n.w.step("the broker of %s has ended", n.name)
 }
 
-func (n *node) noteTruncations() {
+func (n *node) noteActiveSegments() {
+	if !n.struck || n.broker == nil {
+		return
+	}
 	for name, l := range n.broker.Logs {
-		n.truncated[name] = append(n.truncated[name], l.Truncated...)
+		base := slices.Max(l.Segments)
+		if lowest, known := n.lowestActive[name]; !known || base < lowest {
+			n.lowestActive[name] = base
+		}
 	}
 }
 
@@ -206,6 +215,7 @@ func (n *node) do(err error) bool {
 	halt, halted := errors.AsType[*kafkasim.Halt](err)
 	if !halted || !n.struck {
 		n.w.must(err)
+		n.noteActiveSegments()
 		return true
 	}
 	n.w.step("the broker of %s has halted: %v", n.name, halt)

@@ -14,7 +14,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/kafkasim"
 )
 
-// The operator does not know what has happened. They do only what the errors tell them, until the
+// The operator does not know what has happened. They do only what the errors and the manual say, until the
 // broker runs again.
 
 // remount mounts after an accident, with the repairs of the manual. It reports whether the directory
@@ -37,6 +37,8 @@ func (n *node) remount() bool {
 	case strings.Contains(refusal, "tierfs restore"):
 		n.tierfs("restore", "--from", n.w.store.URL(), "--volume", n.name, n.dir)
 	default:
+		// The repair leaves a file alone that is too large for a marker, because it may have records.
+		n.w.must(n.shell(`find "$0" -type f -name '*.remote' -size +128c -exec truncate -s 0 {} +`, n.dir))
 		n.tierfs("check", "--repair", "--config", n.daemon.Config(), n.dir)
 	}
 	return n.mount() == nil

@@ -18,12 +18,9 @@ import (
 const damageProblem = "segments-damaged"
 
 // inLog returns the segments that were uploaded before the accident, and whose records the broker of
-// this node has not ended: each still has its name and a successor, and the broker has never
-// truncated the log in it or before it.
+// this node has not ended: each still has its name and a successor, and neither it nor an earlier
+// one has become the active segment again.
 func (n *node) inLog(before *stored) []segmentID {
-	if n.broker != nil {
-		n.noteTruncations()
-	}
 	ids := slices.SortedFunc(maps.Keys(before.segments), func(a, b segmentID) int { return cmp.Compare(a.String(), b.String()) })
 
 	return slices.DeleteFunc(ids, func(id segmentID) bool {
@@ -35,7 +32,8 @@ func (n *node) inLog(before *stored) []segmentID {
 		info, err := os.Stat(path)
 		all, _ := filepath.Glob(n.path(id.partition + "/*.log")) // the pattern is well-formed
 		isLast := slices.Index(all, path) == len(all)-1
-		return err != nil || !info.Mode().IsRegular() || isLast || slices.Contains(n.truncated[id.partition], id.base)
+		lowest, known := n.lowestActive[id.partition]
+		return err != nil || !info.Mode().IsRegular() || isLast || (known && lowest <= id.base)
 	})
 }
 

@@ -31,8 +31,6 @@ type log struct {
 	epochs   []epoch
 
 	start, recoveryPoint, watermark, cleaned uint64
-
-	truncated []uint64 // see [Log.Truncated]
 }
 
 type epoch struct {
@@ -45,7 +43,7 @@ func (l *log) active() *segment        { return l.segments[len(l.segments)-1] }
 func (l *log) end() uint64             { return l.active().next }
 
 func (l *log) describe() Log {
-	described := Log{Start: l.start, End: l.end(), Truncated: l.truncated}
+	described := Log{Start: l.start, End: l.end()}
 	for _, s := range l.segments {
 		described.Segments = append(described.Segments, s.base)
 	}
@@ -145,9 +143,6 @@ func (l *log) truncate(offset uint64) error {
 // removeAfter makes the segment with an index the last one.
 func (l *log) removeAfter(last int) error {
 	later := slices.Clone(l.segments[last+1:])
-	for _, s := range l.segments[last:] {
-		l.truncated = append(l.truncated, s.base)
-	}
 	l.segments = l.segments[:last+1]
 	return l.delete(later, true)
 }

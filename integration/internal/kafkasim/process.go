@@ -32,9 +32,6 @@ func (h *Halt) Error() string { return h.Message }
 type Log struct {
 	Start, End uint64
 	Segments   []uint64 // base offsets
-	// Truncated has the base offsets of the segments that became the active one because the broker
-	// removed their successors, or that it removed for that purpose.
-	Truncated []uint64
 }
 
 // Broker is a running broker. It is not safe for concurrent use. Every method returns a [*Halt] if
