@@ -36,7 +36,8 @@ func (inv *inventory) undoOverwrite() {
 		return
 	}
 
-	later := func(e tail.Epoch) bool { return e.Epoch > point.Epoch }
+	start := inv.originalStart(point.Epoch, uint64(point.End))
+	later := func(e tail.Epoch) bool { return e.Epoch > point.Epoch || (e.Epoch == point.Epoch && e.Start < start) }
 	var parts []tail.Epochs
 	for _, part := range inv.lineageParts {
 		parts = append(parts, slices.DeleteFunc(slices.Clone(part), later))
@@ -47,6 +48,19 @@ func (inv *inventory) undoOverwrite() {
 		inv.lineage = earlier
 		inv.Overwritten = true
 	}
+}
+
+// originalStart returns the highest offset up to end at which an epoch has followed another, or 0. A
+// broker that has lost the start of its last epoch in a crash begins it again at a lower offset.
+func (inv *inventory) originalStart(epoch int32, end uint64) (start uint64) {
+	for _, part := range inv.lineageParts {
+		for i, e := range part {
+			if i > 0 && e.Epoch == epoch && e.Start <= end {
+				start = max(start, e.Start)
+			}
+		}
+	}
+	return start
 }
 
 // noteManualRemoval finds the segments in a history that an operator has removed. Unlike retention,

@@ -48,11 +48,18 @@ func (r *round) reportDamage() {
 	r.damaged = names
 }
 
-// isOverwritten reports whether a new leader epoch of the log uses offsets of the replica's pieces.
+// isOverwritten reports whether the log has other leader epochs at offsets of the replica's pieces, so
+// that [replica.follow] drops them. Its last epoch need not be a new one: after a crash, log recovery
+// removes the epochs beyond the end of the log, and the broker then begins its last one again.
 func (r *replica) isOverwritten(l *Log) bool {
 	n := len(r.Pieces)
-	newLeader := l.Epochs.Last().Epoch > r.Epochs.Last().Epoch
-	return newLeader && n > 0 && r.Pieces[n-1].Next > r.Epochs.DivergesAt(l.Epochs)
+	at := r.Epochs.DivergesAt(l.Epochs)
+	return n > 0 && len(l.Epochs) > 0 && r.Pieces[n-1].Next > at && !r.mayFetchAgain(l, at)
+}
+
+// mayFetchAgain reports whether the log is only behind the pieces, whose epochs differ from an offset on.
+func (r *replica) mayFetchAgain(l *Log, from uint64) bool {
+	return l.Epochs.At(from) < r.Epochs.At(from) && l.Watermark <= from
 }
 
 // findLostRecords sets [Log.lostRecords]. The leader epochs after a loss on the disk look like those

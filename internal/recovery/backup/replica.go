@@ -70,7 +70,7 @@ func (r *replica) follow(l *Log) (obsolete []tail.Piece) {
 		// The log was truncated completely. Its next epoch will show whether the pieces are valid.
 	case !slices.ContainsFunc(r.Pieces, beyond):
 		r.Epochs = l.Epochs
-	case l.Epochs.At(at) < r.Epochs.At(at) && l.Watermark <= at:
+	case r.mayFetchAgain(l, at):
 		// The replica has lost committed records, for example in a power cut, and will fetch them
 		// again. Until then the pieces may be their only copy.
 	default:

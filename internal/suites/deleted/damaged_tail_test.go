@@ -119,3 +119,48 @@ func TestOffsetsOfAnEmptiedActiveSegmentAreUsedAgain(t *testing.T) {
 		})
 	}
 }
+
+// After a crash, a broker first continues its last leader epoch, and gets a new one only when it has
+// registered again. If the log has lost the start of that epoch, its epochs change without a higher one.
+func TestLossBeforeTheStartOfTheLastEpoch(t *testing.T) {
+	for name, tc := range map[string]struct {
+		replicas int16
+		kept     bool
+	}{"the only replica": {1, true}, "an election": {2, false}} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, true, func(t *testing.T, w *world) {
+				b := w.withActiveTail()
+				topic := clusterstate.Topic{Name: "t", ID: oldID, Partitions: 1, Replicas: tc.replicas}
+				state := &clusterstate.State{Cluster: cluster, Captured: time.Now(), Topics: []clusterstate.Topic{topic}}
+				w.must(clusterstate.Write(t.Context(), w.store, prefix, b.name, state))
+				b.epochs("0 0", "2 50")
+				w.after(settle)
+
+				b.rewriteActive(func([]byte) []byte { return nil })
+				b.epochs("0 0", "2 40")
+				b.mount()
+				b.commit(40)
+				w.after(settle)
+				b.epochs("0 0", "4 40")
+				w.after(settle)
+
+				for _, epoch := range []int32{0, 2} {
+					q := catalog.Query{
+						Name: partition, TopicID: oldID, Cluster: cluster, Tails: true,
+						Start: new(uint64(0)), KeepStart: true, End: 50, Point: clusterstate.Log{End: 50, Epoch: epoch},
+					}
+					l, err := w.catalog().Log(t.Context(), q)
+					w.must(err)
+					if l.Overwritten != tc.kept {
+						t.Fatalf("Overwritten is %v for a point in epoch %d", l.Overwritten, epoch)
+					}
+					if tc.kept {
+						w.wantRepaired(q, "0-50")
+					}
+				}
+				w.after(2 * period)
+				w.wantInBucket("0-40")
+			})
+		})
+	}
+}
