@@ -68,6 +68,7 @@ func (s *pointSearch) descend(ctx context.Context, index int) error {
 		return err
 	}
 	s.last = older
+	s.choice.LacksRecords = s.choice.LacksRecords || older.verdict == pointAhead
 	s.choice.Point = older.choice.Point
 	s.choice.Unusable = cmp.Or(s.choice.Unusable, older.choice.Unusable)
 	s.choice.HeldBackBy = cmp.Or(older.choice.HeldBackBy, s.choice.HeldBackBy)

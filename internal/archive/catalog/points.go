@@ -49,6 +49,8 @@ type PointChoice struct {
 	// point if none is. Reason says why. Both are empty if no point was rejected, or if all topics
 	// are deleted and Point is the last one before that.
 	HeldBackBy, Reason string
+	// LacksRecords is set if a point was rejected because the store lacks records that it needs.
+	LacksRecords bool
 	// Unusable is the error of the newest point that is damaged, in a later format, or encrypted with
 	// a missing key. It is nil if the search has read no such point that is newer than Point.
 	Unusable error

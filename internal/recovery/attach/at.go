@@ -57,7 +57,33 @@ func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (
 	byName := candidatesAt(topics, g.point)
 	absent := slices.DeleteFunc(slices.Sorted(maps.Keys(wanted)), func(name string) bool { return byName[name] != nil })
 	g.notePointAt(choice, absent)
-	return byName, nil
+	return byName, g.noteSkippedLoss(ctx, choice, wanted)
+}
+
+// noteSkippedLoss reports a point that was chosen because the store has lost records of the following
+// ones. A complete point after --at shows that the backup is not merely behind.
+func (g *generator) noteSkippedLoss(ctx context.Context, choice catalog.PointChoice, byName map[string][]*candidate) error {
+	if !choice.LacksRecords || choice.Next.IsZero() || g.At.Sub(g.plan.At) > maxStaleness { // that is reported already
+		return nil
+	}
+
+	// The later points are on the logs' current lineage, not on that of the chosen point.
+	current := map[string][]*candidate{}
+	for name, all := range byName {
+		c := *all[0]
+		c.logs = nil
+		current[name] = []*candidate{&c}
+	}
+	logs, err := g.keptExtents(ctx, current)
+	if err != nil {
+		return err
+	}
+
+	newest, err := g.catalog.NewestCompletePoint(ctx, g.plan.Source.Cluster, logs)
+	if err == nil && newest.Point != nil && newest.Point.Ended.After(g.At) {
+		g.shortfall("records that were committed between the recovery point of %s and --at are lost", human.Time(g.plan.At))
+	}
+	return err
 }
 
 func replacedAt(p *clusterstate.Point, logs []catalog.Extent) map[string]uint64 {

@@ -79,6 +79,16 @@ func TestAt(t *testing.T) {
 		{name: "latest", options: Options{Selection: Selection{AtText: "latest", Topics: []string{"orders"}}}, want: []string{"orders-1 0-16", "!holds", "!incomplete"}},
 		{name: "latest, held back", options: Options{Selection: Selection{AtText: "latest"}}, want: []string{"orders-1 0-12", "users-0 holds", "!incomplete"}},
 		{name: "held back", options: at(9), want: []string{"orders-1 0-12", "users-0 0-10", "users-0 holds the recovery point back", "!incomplete"}},
+		{name: "held back by a lag", options: at(19), change: func(_ *lostCluster, p []*clusterstate.Point) { p[1].Logs[usersID][0].End = 11 },
+			want: []string{"users-0 0-5", "users-0 holds the recovery point back", "!incomplete"}},
+		{name: "held back by a loss", options: at(19), change: func(_ *lostCluster, p []*clusterstate.Point) {
+			p[1].Logs[usersID][0].End = 11
+			p[2].Logs[usersID][0].End = 10
+		}, want: []string{"users-0 0-5", "incomplete: records that were committed between the recovery point of"}},
+		{name: "held back by an offline partition", options: at(19), change: func(_ *lostCluster, p []*clusterstate.Point) {
+			p[1].Logs[usersID][0].End = clusterstate.UnknownEnd
+			p[2].Logs[usersID][0].End = 10
+		}, want: []string{"users-0 0-5", "!incomplete"}},
 		{name: "held back for long", options: at(1), want: []string{"orders-1 0-12", "incomplete: the last complete recovery point is from", "19m0s before --at"}},
 		{name: "long after the last point", options: at(-60, "orders"), want: []string{"orders-1 0-16", "!incomplete"}},
 		{name: "none is complete", options: at(25), change: func(_ *lostCluster, p []*clusterstate.Point) { p[0].Logs[usersID][0].End = 11 },
