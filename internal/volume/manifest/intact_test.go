@@ -1,0 +1,44 @@
+package manifest
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+)
+
+// FuzzParseVersion checks that the intact part of any content is itself intact, because it is stored in
+// manifests and parsed again by the next mount.
+func FuzzParseVersion(f *testing.F) {
+	f.Add([]byte(topicFileHeader + "AAAAAAAAAAAAAAAAAAAAAQappended"))
+	f.Add([]byte("0\n2\n0 0\n3 100\n"))
+	f.Add([]byte("#\n#comment\ncluster.id=c\nnode.id=1\n\x00\x00"))
+
+	f.Fuzz(func(t *testing.T, content []byte) {
+		for _, name := range []string{storefmt.TopicFile, storefmt.LeaderEpochFile, storefmt.MetaFile} {
+			v := parseVersion(name, content)
+			if v == nil {
+				continue
+			}
+			again := parseVersion(name, v.content)
+			if again == nil || !bytes.Equal(again.content, v.content) || !v.admits(again) {
+				t.Errorf("%s: %+v became %+v", name, v, again)
+			}
+		}
+	})
+}
+
+// TestIdentityInOtherSpellings has the forms in which an editor or a script may save meta.properties.
+func TestIdentityInOtherSpellings(t *testing.T) {
+	for _, content := range []string{
+		"cluster.id=c\nnode.id=1\n",
+		"cluster.id=c\r\nnode.id=1\r\n",
+		"#caf\xe9\n\ncluster.id=c\nnode.id=1",
+		"#cluster.id=old\ncluster.id=c\nbroker.id=1\n",
+	} {
+		v := parseVersion(storefmt.MetaFile, []byte(content))
+		if v == nil || v.id != "c 1" || string(v.content) != content {
+			t.Errorf("%q: %+v", content, v)
+		}
+	}
+}
