@@ -164,7 +164,9 @@ func TestLateGoodCopy(t *testing.T) {
 
 				damaged.start(false)
 				w.after(share.StaggerWindow + time.Minute)
-				if s := damaged.first(); s.Anomaly() != segments.ReasonUnverified && !s.Empty || s.Record.Shared() {
+				s := damaged.first()
+				seemsIntact := s.Anomaly() != segments.ReasonUnverified && !s.Empty
+				if seemsIntact || s.Record.Shared() {
 					t.Fatalf("%+v\n%s", s, damaged.logs.String())
 				}
 

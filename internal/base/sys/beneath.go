@@ -3,6 +3,7 @@ package sys
 import (
 	"errors"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -66,6 +67,15 @@ func Stat(dir int, name string, st *unix.Stat_t) error {
 	return PathError("stat", name, inParent(dir, name, func(parent int, base string) error {
 		return unix.Fstatat(parent, base, st, unix.AT_SYMLINK_NOFOLLOW)
 	}))
+}
+
+// ModTime returns the mtime of name, or the zero time if that cannot be read.
+func ModTime(dir int, name string) time.Time {
+	var st unix.Stat_t
+	if Stat(dir, name, &st) != nil {
+		return time.Time{}
+	}
+	return time.Unix(st.Mtim.Unix())
 }
 
 // Mkdir creates a directory.

@@ -108,7 +108,7 @@ func (t *Tiered) SetHasTails(has bool) error {
 func (t *Tiered) Watermarks() (map[string]uint64, error) { return t.checkpoint(storefmt.WatermarkFile) }
 
 // Checkpointed implements [Points.Checkpointed].
-func (t *Tiered) Checkpointed() time.Time { return modified(t.Root, storefmt.WatermarkFile) }
+func (t *Tiered) Checkpointed() time.Time { return sys.ModTime(t.Root, storefmt.WatermarkFile) }
 
 // checkpoint returns the offsets in one of Kafka's checkpoint files, by partition name.
 func (t *Tiered) checkpoint(name string) (map[string]uint64, error) {
@@ -135,7 +135,7 @@ type checkpoint struct {
 }
 
 func (t *Tiered) datedCheckpoint(name string) (c checkpoint, err error) {
-	c.written = modified(t.Root, name) // first, because the broker may replace the file
+	c.written = sys.ModTime(t.Root, name) // first, because the broker may replace the file
 	c.offsets, err = t.checkpoint(name)
 	return c, err
 }
@@ -146,15 +146,6 @@ func (c checkpoint) offset(name string, created time.Time) uint64 {
 		return 0
 	}
 	return c.offsets[name]
-}
-
-// modified returns the modification time of a file, or the zero time if it is unknown.
-func modified(dir int, path string) time.Time {
-	var st unix.Stat_t
-	if sys.Stat(dir, path, &st) != nil {
-		return time.Time{}
-	}
-	return time.Unix(st.Mtim.Unix())
 }
 
 // Logs implements [Volume].
@@ -181,7 +172,7 @@ func (t *Tiered) Logs() ([]Log, error) {
 		l.Off = p.Reason() == segments.ReasonTieringOff || (t.Off != nil && t.Off(name.Topic))
 		if !l.Off {
 			l.Lineage, l.Err = t.Lineage(l.Name)
-			created := modified(t.Root, l.Name+"/"+storefmt.TopicFile)
+			created := sys.ModTime(t.Root, l.Name+"/"+storefmt.TopicFile)
 			l.Watermark, l.Start = watermarks.offset(l.Name, created), t.starts.offset(l.Name, created)
 			l.Compacted, l.Cleaned = p.Compacted(), cleaned.offset(l.Name, created)
 			l.Err = cmp.Or(l.Err, t.addSegments(&l, p))

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -130,19 +129,10 @@ func (dt *deletedTopics) addDirectory(l *keepdeleted.Loss, p *Partition) error {
 	// checkpoint, but at once moves the first leader epoch there. The first epoch also begins too late
 	// if an operator once deleted the epoch file, so it counts only while it is newer than the checkpoint.
 	epochs, _ := catalog.ParseEpochs(m.Files[storefmt.LeaderEpochFile])
-	if len(epochs) > 0 && !modified(dir, storefmt.LeaderEpochFile).Before(modified(dt.disk.Root, storefmt.LogStartFile)) {
+	if len(epochs) > 0 && !sys.ModTime(dir, storefmt.LeaderEpochFile).Before(sys.ModTime(dt.disk.Root, storefmt.LogStartFile)) {
 		l.Start = max(l.Start, epochs[0].Start)
 	}
 	return nil
-}
-
-// modified returns a file's modification time, or zero if the file is missing.
-func modified(dir int, name string) time.Time {
-	var st unix.Stat_t
-	if sys.Stat(dir, name, &st) != nil {
-		return time.Time{}
-	}
-	return time.Unix(st.Mtim.Unix())
 }
 
 // tombstoneUntracked writes a tombstone for each upload of a manifest that has neither a marker nor
