@@ -98,7 +98,7 @@ func TestGroup(t *testing.T) {
 			g.v.Private = true
 			uploadUnverified(g.v.Log("t-0"), 0, 20)
 			g.w.Log("t-0").Upload(0, 10, 20)
-		}, "start 0: 0-9 10-19"},
+		}, "start 0: 0-9 10-19 [bad_object 0-19]"},
 		"a released upload is no damage": {func(g group) {
 			g.v.Log("t-0").Upload(0, 20)
 			l := g.w.Log("t-0").Upload(0, 10)
