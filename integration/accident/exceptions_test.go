@@ -55,6 +55,13 @@ var exceptions = []exception{
 		},
 	},
 	{
+		limit:  "a segment cannot be uploaded while a directory has the name of its marker",
+		allows: []violation{stalled},
+		applies: func(_ plan, a *accident) bool {
+			return a.action.name == "mkdir in its place" && a.target.name == "marker"
+		},
+	},
+	{
 		limit:  "no command rebuilds the volume's identity, so the mount refuses the directory",
 		allows: []violation{unmountable},
 		applies: func(_ plan, a *accident) bool {

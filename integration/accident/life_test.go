@@ -171,7 +171,7 @@ func (w *world) progress(nodes []*node, what string, done func(*node) bool) []*n
 		if n.reports("not-owner") {
 			return true
 		}
-		ended := w.eventually(n.name+": "+what, func() bool { return done(n) })
+		ended := w.expect(stalled, n.name+": "+what, func() bool { return done(n) })
 		if !ended {
 			w.report(stalled, "%s: timed out until %s, with the problems %v", n.name, what, n.status().Problems)
 		}

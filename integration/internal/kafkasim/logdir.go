@@ -57,7 +57,7 @@ func LoseRecoveryPoints(dir string) error {
 	for _, name := range []string{recoveryPointFile, cleanShutdownFile} {
 		errs = append(errs, os.RemoveAll(filepath.Join(dir, name)))
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, createOnce(filepath.Join(dir, recoveryPointFile)))...)
 }
 
 // logDir is the state of a broker's process.
