@@ -8,7 +8,7 @@
 // That is an action and a target (actions_test.go), a moment, the state of the segment, the way in
 // which the broker restarts, and whether one broker or all are hit.
 //
-// The plan fills two partitions, waits until the store has them, and strikes. Then life goes on
+// The plan fills two partitions, waits until the store has them, and strikes. Then life continues
 // (life_test.go): an operator does what the errors say until the broker runs again, Kafka elects a
 // leader and produces, the mounts upload, and retention.delete_grace passes.
 //

@@ -45,7 +45,7 @@ func evictionError(result admin.EvictResult) error {
 	for _, s := range result.Stayed {
 		switch layout.Reason(s.Reason) {
 		case segments.ReasonDamaged:
-			return fmt.Errorf("not all damaged segments were repaired: %s; run the command again", cmp.Or(result.Cause, "they have changed meanwhile"))
+			return fmt.Errorf("not all damaged segments were repaired: %s; correct that, and run the command again", cmp.Or(result.Cause, "they keep changing"))
 		case segments.ReasonWrongSizeLoaded:
 			return errors.New("not all damaged segments were repaired: the broker has loaded them; stop the broker, and run the command again")
 		}
