@@ -28,7 +28,15 @@ var exceptions = []exception{
 		allows: []violation{startsLate},
 		applies: func(_ plan, a *accident) bool {
 			isFirst := a.target.name == "segment" && a.segment == 0
-			return isFirst && a.restart == noRestart
+			removesAll := a.action.name == "delete its *.log"
+			return (isFirst || removesAll) && a.restart == noRestart
+		},
+	},
+	{
+		limit:  "if every replica has lost the end of its log, the next election discards those records",
+		allows: []violation{lost},
+		applies: func(p plan, a *accident) bool {
+			return a.action.name == "truncate between batches" && a.hitsActive() && a.allReplicas && p.replicas > 1
 		},
 	},
 	{
@@ -50,8 +58,7 @@ var exceptions = []exception{
 		limit:  "no checksum covers a base offset, and a broker that starts on the batch adopts its offsets",
 		allows: []violation{lost, silent, wrong},
 		applies: func(_ plan, a *accident) bool {
-			hitsActive := a.target.hasSegments() && (a.state == active || a.target.name != "segment")
-			return strings.HasSuffix(a.action.name, " base offset") && hitsActive && a.allReplicas && a.restart != noRestart
+			return strings.HasSuffix(a.action.name, " base offset") && a.hitsActive() && a.allReplicas && a.restart != noRestart
 		},
 	},
 	{
@@ -68,6 +75,11 @@ var exceptions = []exception{
 			return a.target.name == "state file" || a.target.name == ".tierfs" || a.target.kind == root
 		},
 	},
+}
+
+// hitsActive reports whether the accident changes an active segment.
+func (a *accident) hitsActive() bool {
+	return a.target.hasSegments() && (a.state == active || a.target.name != "segment")
 }
 
 // limitOf returns the reason why a violation is accepted for a plan, or "".

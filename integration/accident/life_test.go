@@ -143,8 +143,8 @@ func (w *world) settle() {
 		return n.hasUploaded(victim) && n.hasUploaded(bystander)
 	})
 
-	// Two rolls, because the accident may have removed the probe's active segment.
-	for range 2 {
+	// At least two rolls, because the accident may have removed the probe's active segment.
+	for range 3 {
 		for _, n := range nodes {
 			n.probe.produce(batchesPerSegment)
 		}
@@ -155,7 +155,12 @@ func (w *world) settle() {
 	objects := map[*node]string{}
 	for _, n := range nodes {
 		objects[n] = n.probeObject()
-		n.probe.expire(slices.Max(n.broker.Logs[n.probe.name].Segments))
+	}
+	for range 2 { // a broker halts if it deletes a segment whose file is gone
+		for _, n := range nodes {
+			n.probe.expire(slices.Max(n.broker.Logs[n.probe.name].Segments))
+		}
+		w.reviveBrokers()
 	}
 	nodes = w.progress(nodes, "the probe is deleted", func(n *node) bool { return !w.hasObject(objects[n]) })
 

@@ -107,7 +107,7 @@ func (w *world) checkBackup(before *stored) {
 func (w *world) checkOutput(out output, partition string, owed []record, valid func(record) bool) {
 	if missing := out.lacks(partition, owed); len(missing) > 0 && out.code != 1 {
 		v := silent
-		if out.command == "cat" && len(missing) < len(owed) && slices.Equal(missing, owed[:len(missing)]) {
+		if out.command == "cat" && len(out.records[partition]) > 0 && slices.Equal(missing, owed[:len(missing)]) {
 			v = startsLate
 		}
 		w.report(v, "%s: %s lacks %s, and exits with %d: %s", partition, out.command, describe(missing), out.code, out.stderr)
