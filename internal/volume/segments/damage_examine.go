@@ -256,7 +256,7 @@ func (d *Damage) apply(s Segment, path string, found finding) error {
 // reportRepair logs that a damaged segment was evicted to its object.
 func (d *Damage) reportRepair(path string, s Suspect) {
 	if s.Corrupt {
-		d.log.Error("a segment was corrupt or unreadable, and its intact object replaces it; check the disk", "segment", path, alert.Event())
+		d.log.Error("a segment was damaged or unreadable, and its intact object replaces it; check the disk", "segment", path, alert.Event())
 		return
 	}
 	d.log.Info("a damaged segment was repaired; its intact object replaces it", "segment", path)
