@@ -35,7 +35,7 @@ func TestSharedLife(t *testing.T) {
 	}
 	for seed := range runs {
 		bubble(t, func(w *world) {
-			l := &sharedLife{world: w, random: rand.New(rand.NewPCG(seed, 0))}
+			l := &sharedLife{world: w, random: rand.New(rand.NewPCG(seed, 0)), kept: map[string]string{}}
 			l.live()
 			if w.t.Failed() {
 				w.t.Logf("life %d:\n%s", seed, strings.Join(l.did, "\n"))
@@ -53,6 +53,8 @@ type sharedLife struct {
 	all         []*world
 	unreachable atomic.Bool // the store is unreachable
 	did         []string
+	// kept has the object of each segment that was written to after its upload, by its path.
+	kept map[string]string
 }
 
 func (l *sharedLife) live() {
@@ -119,6 +121,9 @@ func (l *sharedLife) act(p *world) {
 	case 4:
 		for _, s := range p.partition("a-0").Segments() {
 			if !s.Active && (s.State == segments.Local || s.State == segments.Uploaded) {
+				if s.State == segments.Uploaded {
+					l.kept[filepath.Join(p.path, "a-0", s.Name())] = p.v.ObjectKey(s)
+				}
 				f := p.edit("a-0", s.Name())
 				// the leader epoch of the first batch, which its checksum does not cover
 				f.write(12, []byte{0, 0, 0, byte(1 + l.random.IntN(3))})
@@ -150,7 +155,7 @@ func (l *sharedLife) note(p *world, what string) {
 }
 
 // check verifies the object of each segment that has a marker. The object must have the segment's
-// bytes, except for leader epochs.
+// bytes, except for leader epochs. A segment that was written to after its upload must keep its object.
 func (l *sharedLife) check() {
 	synctest.Wait() // a replica that has just come back may be evicting
 	for _, p := range l.all {
@@ -158,6 +163,11 @@ func (l *sharedLife) check() {
 			continue
 		}
 		for _, s := range p.partition("a-0").Segments() {
+			path := filepath.Join(p.path, "a-0", s.Name())
+			kept, damaged := l.kept[path]
+			if damaged && p.v.ObjectKey(s) != kept {
+				l.t.Errorf("%s has given up %s", path, kept)
+			}
 			if !s.CountsAsUploaded() || s.Empty {
 				continue
 			}
@@ -166,8 +176,9 @@ func (l *sharedLife) check() {
 			if there && len(object) == len(want) {
 				copy(want[12:16], object[12:16])
 			}
-			local, err := os.ReadFile(filepath.Join(p.path, "a-0", s.Name()))
-			if !there || !bytes.Equal(object, want) || (s.State == segments.Uploaded && (err != nil || !bytes.Equal(object, local))) {
+			local, err := os.ReadFile(path)
+			differs := s.State == segments.Uploaded && !damaged && (err != nil || !bytes.Equal(object, local))
+			if !there || !bytes.Equal(object, want) || differs {
 				l.note(p, "has lost "+s.Name()+", "+p.v.ObjectKey(s))
 				l.t.Error("an object is lost")
 				return
