@@ -88,9 +88,11 @@ func (m *life) replaceWhileOpen() {
 }
 
 // corruptBaseOffset sets a high bit in the base offset of the last batch of a-0's first segment. No
-// checksum covers that field, so the segment seems to have the offsets of all later segments.
+// checksum covers that field, so the segment seems to have the offsets of all later segments. It first
+// loses its object, which would otherwise stay.
 func (m *life) corruptBaseOffset() {
 	h := m.handle("a-0", lifeName(0, ".log"))
+	m.must("discard", m.v.Parts().Transfers.DiscardUpload(h.file))
 	m.must("write", m.write(h, h.inode.batches[0].at+4, []byte{1}))
 }
 
