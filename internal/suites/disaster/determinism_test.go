@@ -1,13 +1,18 @@
 package disaster
 
 import (
+	"crypto/sha256"
 	"flag"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
-var repeatCount = flag.Uint64("repeats", 10, "the most seeds that are run twice and compared")
+var (
+	repeatCount = flag.Uint64("repeats", 10, "the most seeds that are run twice and compared")
+	digestFlag  = flag.Bool("digests", false, "print a digest of each seed's trace, to compare two commits")
+)
 
 // noteChange records a PUT or a DELETE.
 func (c client) noteChange(operation, key string) {
@@ -25,6 +30,12 @@ func (w *world) trace() (lines []string) {
 	}
 	slices.Sort(lines[:len(w.changes)])
 	return lines
+}
+
+// printDigest prints a line that changes with anything in the trace.
+func (w *world) printDigest() {
+	digest := sha256.Sum256([]byte(strings.Join(w.trace(), "\n")))
+	fmt.Printf("digest %s %x\n", w.t.Name(), digest[:8])
 }
 
 func excerpt(lines []string, at int) (text string) {

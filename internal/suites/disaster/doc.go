@@ -27,6 +27,9 @@
 //
 //	go test -tags ci,nightly ./internal/suites/disaster -first 1234 -seeds 1
 //
+// With -digests, each seed prints a digest of its scenario, its findings and its changes to the store.
+// A refactoring must not change the sorted lines.
+//
 // With -inspect, the seeds with the backup also judge every log in the store after each event.
 //
 // A seed fixes the scenario, the random ids (ids_test.go) and the order of concurrent store requests

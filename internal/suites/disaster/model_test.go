@@ -171,6 +171,9 @@ func (w *world) end() {
 		b.stop(false)
 	}
 	w.scheduler.stop()
+	if *digestFlag {
+		w.printDigest()
+	}
 	if !w.t.Failed() {
 		return
 	}
