@@ -152,7 +152,7 @@ func (m *tableModel) values(offsets []uint64) map[int]uint64 {
 	return values
 }
 
-func (m *tableModel) check() *catalog.Log {
+func (m *tableModel) check() *catalog.Reader {
 	l, offsets := m.recovered(nil)
 	var all []uint64
 	for offset := range l.Next {

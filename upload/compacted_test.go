@@ -52,7 +52,7 @@ func (r *table) wantWhy(want layout.Reason) {
 	}
 }
 
-func (r *table) wantRecovered() *catalog.Log {
+func (r *table) wantRecovered() *catalog.Reader {
 	r.t.Helper()
 	l, offsets := r.recovered(nil)
 	if next := r.segments[len(r.segments)-1].base; !l.Compacted || l.Next != next || !slices.Equal(offsets, r.offsets()) || len(l.Findings()) > 0 {

@@ -185,7 +185,7 @@ func (r *table) offsets() (all []uint64) {
 
 // recovered returns the log of t-0 that the store has if all volumes are lost now, and its offsets.
 // query may be nil.
-func (w *world) recovered(query func(*catalog.Catalog, *catalog.Query)) (l *catalog.Log, offsets []uint64) {
+func (w *world) recovered(query func(*catalog.Catalog, *catalog.Query)) (l *catalog.Reader, offsets []uint64) {
 	w.t.Helper()
 	ctx, store := w.t.Context(), w.store.Clone()
 	store.SetHook(nil)
@@ -195,7 +195,7 @@ func (w *world) recovered(query func(*catalog.Catalog, *catalog.Query)) (l *cata
 	if query != nil {
 		query(c, &q)
 	}
-	l, err = c.Log(ctx, q)
+	l, err = c.OpenLog(ctx, q)
 	w.do(err)
 	for _, s := range l.Segments {
 		w.do(l.Read(ctx, s, func(from io.Reader) error {

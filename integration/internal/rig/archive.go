@@ -56,7 +56,7 @@ func (s Store) AwaitRecords(ctx context.Context, cluster, topic string, ends map
 	return s.await(ctx, func(_ objstore.Store, c *catalog.Catalog) (string, error) {
 		for partition, end := range ends {
 			name := topic + "-" + strconv.Itoa(int(partition))
-			log, err := c.Log(ctx, catalog.Query{Name: name, Cluster: cluster, Tails: true})
+			log, err := c.OpenLog(ctx, catalog.Query{Name: name, Cluster: cluster, Tails: true})
 			if err != nil {
 				return name, err
 			}

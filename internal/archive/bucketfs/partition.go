@@ -31,7 +31,7 @@ const listers = 32
 // errReplaced means that a name no longer has the content that a lookup has found.
 var errReplaced = errors.New("the file was replaced")
 
-type logFunc func(context.Context) (*catalog.Log, error)
+type logFunc func(context.Context) (*catalog.Reader, error)
 
 // partition is a partition directory of one tree.
 type partition struct {
@@ -49,7 +49,7 @@ type partition struct {
 // listing has the files of a partition.
 type listing struct {
 	*partition
-	log      *catalog.Log
+	log      *catalog.Reader
 	files    *entry         // all except the sidecar files of segments
 	segments []*segmentFile // those of log
 }
@@ -72,7 +72,7 @@ func (p *partition) load(ctx context.Context) (*listing, error) {
 	return p.listing.Load(), err
 }
 
-func (p *partition) newListing(log *catalog.Log) *listing {
+func (p *partition) newListing(log *catalog.Reader) *listing {
 	l := &listing{partition: p, log: log, files: newDirectory()}
 	findings := log.Findings()
 	losses := catalog.Losses(findings)
@@ -93,7 +93,7 @@ func (p *partition) newListing(log *catalog.Log) *listing {
 			p.sidecars.Delete(id)
 		}
 	}
-	for name, content := range smallFiles(log) {
+	for name, content := range smallFiles(log.Log) {
 		if fs.ValidPath(name) && name != "." {
 			l.files.directory(path.Dir(name)).children[path.Base(name)] = memoryFile(content, p.started)
 		}
@@ -122,8 +122,8 @@ func (p *partition) newListing(log *catalog.Log) *listing {
 // smallFiles returns the files of a partition that need no request, by their relative paths.
 func smallFiles(log *catalog.Log) map[string][]byte {
 	files := map[string][]byte{}
-	if log.Listed != nil {
-		maps.Copy(files, log.Listed.Files)
+	if log.Iggy.Listed != nil {
+		maps.Copy(files, log.Iggy.Listed.Files)
 	}
 	for _, base := range log.Empty {
 		files[backing.SegmentName(base)] = nil
@@ -131,7 +131,7 @@ func smallFiles(log *catalog.Log) map[string][]byte {
 	if log.Layout != layout.Kafka {
 		return files
 	}
-	maps.Copy(files, log.Files())
+	maps.Copy(files, log.Kafka().Files())
 	for _, base := range log.Empty {
 		files[segment.FormatBaseOffset(base)+storefmt.IndexSuffix], files[segment.FormatBaseOffset(base)+".timeindex"] = nil, nil
 	}

@@ -79,7 +79,7 @@ type openSegment struct {
 
 func (s *segmentFile) openCopies() *openSegment {
 	log := segread.Log{
-		Log: s.log, Cache: remote.Cache{Chunks: s.chunks, Store: s.Catalog.Store}, Boundaries: s.boundaries,
+		Reader: s.log, Cache: remote.Cache{Chunks: s.chunks, Store: s.Catalog.Store}, Boundaries: s.boundaries,
 		Switched: func(_ *catalog.Segment, fault error) {
 			s.Log.Warn("reading another copy of a segment", "err", s.wrap(fault))
 		},

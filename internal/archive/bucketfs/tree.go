@@ -229,7 +229,7 @@ func (b *bucket) addTopics(ctx context.Context, t *tree, c *catalog.Catalog, all
 
 // topicLog returns the function that reads the log of a partition, or that fails with ambiguous.
 func topicLog(c *catalog.Catalog, topic catalog.Topic, number int32, ambiguous error) logFunc {
-	return func(ctx context.Context) (*catalog.Log, error) {
+	return func(ctx context.Context) (*catalog.Reader, error) {
 		if ambiguous != nil {
 			return nil, ambiguous
 		}
@@ -239,7 +239,7 @@ func topicLog(c *catalog.Catalog, topic catalog.Topic, number int32, ambiguous e
 		q := topic.Query(number)
 		q.Tails = true     // offsets that the backup has are not a gap
 		q.KeepHoles = true // the mount shows every stored segment
-		return c.Log(ctx, q)
+		return c.OpenLog(ctx, q)
 	}
 }
 
@@ -276,10 +276,10 @@ func (b *bucket) addPathLogs(ctx context.Context, t *tree, c *catalog.Catalog) e
 			return err
 		}
 		for _, at := range logs {
-			read := func(ctx context.Context) (*catalog.Log, error) { return c.LogAt(ctx, at) }
+			read := func(ctx context.Context) (*catalog.Reader, error) { return c.OpenLogAt(ctx, at) }
 			if t.partitions[at.Path] != nil {
 				ambiguous := fmt.Errorf("volume %s and another one both have the directory %s; choose one with --volume", v.Name, at.Path)
-				t.ambiguous, read = ambiguous, func(context.Context) (*catalog.Log, error) { return nil, ambiguous }
+				t.ambiguous, read = ambiguous, func(context.Context) (*catalog.Reader, error) { return nil, ambiguous }
 			}
 			b.add(t, ".", cmp.Or(at.Path, "."), read)
 		}

@@ -16,7 +16,7 @@ func (cb *chainBuilder) alignedWithReplicas(all []*Segment) []*Segment {
 		all = aligned
 		indexed := func(c *Copy) bool { return cb.preferred(c) && len(c.sidecars) > 0 }
 		lacksIndexes := func(s *Segment) bool { return s.named && !slices.ContainsFunc(s.Copies, indexed) }
-		cb.FollowsLeader = !slices.ContainsFunc(all, lacksIndexes)
+		cb.seeding.FollowsLeader = !slices.ContainsFunc(all, lacksIndexes)
 	}
 	named := slices.DeleteFunc(slices.Clone(all), func(s *Segment) bool {
 		return !s.named || !slices.ContainsFunc(s.Copies, cb.preferred)

@@ -8,13 +8,15 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // A new replica gets the segments of the current replicas, including their uploads after the last
 // manifest, although the segments of a former replica reach further.
 func TestAlignedWithReplicas(t *testing.T) {
-	m := &chainBuilder{inventory: newInventory(&Log{Name: "t-0", c: &Catalog{}, q: Query{Group: "g"}})}
+	req := new(Catalog).newRequest(Query{Name: "t-0", Group: "g"}, layout.Kafka)
+	m := &chainBuilder{sources: &sources{replicaSet: &replicaSet{request: req}}}
 	segment := func(start, end uint64, named bool) *Segment {
 		s := &Segment{named: named}
 		s.Start, s.End = start, end
@@ -50,7 +52,7 @@ func TestAlignedWithUploadAfterManifest(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := c.Log(t.Context(), Query{Name: "t-0", Group: catalogtest.Cluster})
+		got, err := c.OpenLog(t.Context(), Query{Name: "t-0", Group: catalogtest.Cluster})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -76,8 +78,8 @@ func TestAlignedWithLeader(t *testing.T) {
 			}
 		}
 		got := logForReplica(t, b, "t-0")
-		if !strings.HasPrefix(summary(got), want) || got.FollowsLeader == lost {
-			t.Errorf("lost is %t: got %s, %t; want %s", lost, summary(got), got.FollowsLeader, want)
+		if !strings.HasPrefix(summary(got), want) || got.Seeding.FollowsLeader == lost {
+			t.Errorf("lost is %t: got %s, %t; want %s", lost, summary(got), got.Seeding.FollowsLeader, want)
 		}
 	}
 }
@@ -104,13 +106,13 @@ func TestFollowerAheadOfLeader(t *testing.T) {
 }
 
 // logForReplica returns the log for a new follower of node 1.
-func logForReplica(t *testing.T, b *catalogtest.Bucket, name string) *Log {
+func logForReplica(t *testing.T, b *catalogtest.Bucket, name string) *Reader {
 	t.Helper()
 	c, err := Open(t.Context(), Options{Store: b.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := c.Log(t.Context(), Query{Name: name, Group: catalogtest.Cluster, Leader: "1"})
+	l, err := c.OpenLog(t.Context(), Query{Name: name, Group: catalogtest.Cluster, Leader: "1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +137,7 @@ func TestSnapshotAfterAttach(t *testing.T) {
 		if err := l.EndAtSnapshot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		got, err := kafkalog.OpenTransactions(l.Files()["00000000000000000020.snapshot"])
+		got, err := kafkalog.OpenTransactions(l.Kafka().Files()["00000000000000000020.snapshot"])
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s has the open transactions %v, %v; want %v", summary(l), got, err, want)
 		}

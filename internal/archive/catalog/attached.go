@@ -23,87 +23,27 @@ import (
 
 // noteAttached records that a manifest names the segment under a registration with a shift. It
 // must be called before the registration's objects are listed.
-func (inv *inventory) noteAttached(s *Segment, reg *storefmt.Registration) {
-	if !inv.attached {
-		inv.attached = true
-		inv.sourceRoots = map[string]bool{}
+func (col *collector) noteAttached(s *Segment, reg *storefmt.Registration) {
+	if !col.attached {
+		col.attached = true
+		col.sourceRoots = map[string]bool{}
 	}
-	if _, listed := inv.listed[reg.Shared]; !listed && reg.Shared != "" {
-		inv.sourceRoots[reg.Shared] = true
+	if _, listed := col.listing.listed[reg.Shared]; !listed && reg.Shared != "" {
+		col.sourceRoots[reg.Shared] = true
 	}
 	if s.shift == 0 {
 		s.shift = reg.Shift
 		s.epoch = 0
-		inv.lineageParts = append(inv.lineageParts, tail.Epochs{{Epoch: 0, Start: s.Start}})
+		col.epochs.add(tail.Epochs{{Epoch: 0, Start: s.Start}})
 	}
 }
 
 // shiftOf returns the shift of the attached segment that a shared upload is a copy of, or zero.
-func (inv *inventory) shiftOf(u *upload) kafkalog.Shift {
-	if s := inv.segments[segmentKey{u.start, u.digest}]; s != nil && u.private == nil {
+func (col *collector) shiftOf(u *upload) kafkalog.Shift {
+	if s := col.segments[segmentKey{u.start, u.digest}]; s != nil && u.private == nil {
 		return s.shift
 	}
 	return 0
-}
-
-// joinServedCopies makes the uploads of an attached segment and of its served bytes copies of each
-// other. A replica that Kafka has copied uploads the served bytes, which have another digest. Equal
-// offsets in leader epoch 0 have equal records, so the size is enough to recognize them, unless
-// the log is compacted.
-func (inv *inventory) joinServedCopies() {
-	if !inv.attached || inv.isCompacted() {
-		return
-	}
-	same := map[extent][]*Segment{}
-	for _, key := range slices.SortedFunc(maps.Keys(inv.segments), byDigest) {
-		s := inv.segments[key]
-		at := extent{s.Start, s.End, s.Size}
-		// Two digests with one shift are different bytes, which remains a conflict.
-		differs := func(other *Segment) bool { return other.shift == s.shift && !shareCopies(s, other) }
-		if s.epoch <= 0 && !slices.ContainsFunc(same[at], differs) {
-			same[at] = append(same[at], s)
-		}
-	}
-	for _, group := range same {
-		joinCopies(group)
-	}
-}
-
-// openAtStart returns the transactions that are open at the base offset of a segment, with their
-// served producer ids. known is false if the uploaded producer snapshot is missing or invalid. It
-// fails like [Log.storedSidecars].
-func (l *Log) openAtStart(ctx context.Context, s *Segment) (open []kafkalog.Transaction, known bool, err error) {
-	files, c, err := l.uploadedSidecars(ctx, s)
-	if err != nil {
-		return nil, false, err
-	}
-	open, err = kafkalog.OpenTransactions(files[snapshotSuffix])
-	for i := range open {
-		open[i].ProducerID = c.Registration.Shift.ProducerID(open[i].ProducerID)
-	}
-	return open, err == nil, nil
-}
-
-// endAtAttachedSegment ends a log before its last attached segment, with a producer snapshot that has
-// only the open transactions. The first snapshot of an attached topic is at the attached end, which
-// no manifest has until a replica has uploaded the few segments that the attach wrote locally.
-func (l *Log) endAtAttachedSegment(ctx context.Context) error {
-	if l.Compacted { // the log cleaner may have removed the marker of an open transaction
-		return nil
-	}
-	for _, s := range slices.Backward(l.Segments[max(1, len(l.Segments)-maxReplayed):]) {
-		if s.shift == 0 {
-			continue
-		}
-		open, known, err := l.openAtStart(ctx, s)
-		mayNeverEnd := len(open) > 0 && open[0].FirstOffset < l.Start // an attach need not abort it
-		if known && !mayNeverEnd {
-			l.snapshots[s.Start] = kafkalog.SnapshotOf(open)
-			l.EndBefore(s.Start)
-		}
-		return err
-	}
-	return nil
 }
 
 // withShift completes a registry entry that no manifest has with the shift of one of its markers.
@@ -126,4 +66,24 @@ func (c *Catalog) withShift(ctx context.Context, reg storefmt.Registration, rec 
 		err = nil
 	}
 	return reg, ok, err
+}
+
+// joinServedCopies makes the uploads of an attached segment and of its served bytes copies of each
+// other. A replica that Kafka has copied uploads the served bytes, which have another digest. Equal
+// offsets in leader epoch 0 have equal records, so the size is enough to recognize them, unless
+// the log is compacted.
+func (all segmentSet) joinServedCopies() {
+	same := map[extent][]*Segment{}
+	for _, key := range slices.SortedFunc(maps.Keys(all), byDigest) {
+		s := all[key]
+		at := extent{s.Start, s.End, s.Size}
+		// Two digests with one shift are different bytes, which remains a conflict.
+		differs := func(other *Segment) bool { return other.shift == s.shift && !shareCopies(s, other) }
+		if s.epoch <= 0 && !slices.ContainsFunc(same[at], differs) {
+			same[at] = append(same[at], s)
+		}
+	}
+	for _, group := range same {
+		joinCopies(group)
+	}
 }

@@ -3,11 +3,8 @@ package catalog
 import (
 	"context"
 	"fmt"
-	"slices"
 
-	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -46,54 +43,40 @@ func (c *Catalog) PathLogs(ctx context.Context, v *Volume) (logs []PathLog, err 
 	return logs, nil
 }
 
-// LogAt returns the log that [Catalog.PathLogs] has named. The log of a generic directory consists of
+// OpenLogAt opens the log that [Catalog.PathLogs] has named. The log of a generic directory consists of
 // the segments in its manifest, because nothing relates its files to each other or to other volumes.
-func (c *Catalog) LogAt(ctx context.Context, at PathLog) (*Log, error) {
+func (c *Catalog) OpenLogAt(ctx context.Context, at PathLog) (*Reader, error) {
 	q := Query{Name: at.Path, Volume: at.Volume, MessagesOnly: true}
 	if at.Volume.Layout != layout.Generic {
-		return c.Log(ctx, q)
+		return c.OpenLog(ctx, q)
 	}
-	inv := newInventory(&Log{Name: at.Path, Layout: layout.Generic, Incarnation: at.inc, c: c, q: q})
-	inv.own = &replica{volume: at.Volume, directory: &directory{inc: at.inc}}
-	err := c.readReplica(ctx, inv.own)
-	if err == nil {
-		err = inv.addNamed(ctx, inv.own)
-	}
-	if err != nil {
+
+	own := &replica{volume: at.Volume, directory: &directory{inc: at.inc}}
+	if err := c.readReplica(ctx, own); err != nil {
 		return nil, fmt.Errorf("%s: %w", at.Path, err)
 	}
-	if inv.own.manifest == nil {
-		inv.add(Gap, 0, Unbounded, "the manifest of the directory is missing or unusable, so its files are unknown")
-		return inv.Log, nil
+	set := &replicaSet{request: c.newRequest(q, layout.Generic), own: own}
+	col := newCollector(&sources{replicaSet: set}, seekPlan{})
+	if err := col.addNamed(ctx, own); err != nil {
+		return nil, fmt.Errorf("%s: %w", at.Path, err)
 	}
-	for _, rec := range inv.own.manifest.Records {
-		if s := inv.segment(rec); len(s.Copies) > 0 {
-			inv.Segments = append(inv.Segments, s)
-			inv.Next = s.End + 1
+
+	var chain builtChain
+	if own.manifest == nil {
+		set.add(Gap, 0, Unbounded, "the manifest of the directory is missing or unusable, so its files are unknown")
+	} else {
+		chain.Empty = own.manifest.Empty
+	}
+	for _, rec := range own.markers() {
+		if s := col.segments.of(rec); len(s.Copies) > 0 {
+			chain.Segments = append(chain.Segments, s)
+			chain.Next = s.End + 1
 		} else {
-			inv.add(Gap, s.Start, s.End, "the file with the base offset %d is missing or damaged in the store", s.Start)
+			set.add(Gap, s.Start, s.End, "the file with the base offset %d is missing or damaged in the store", s.Start)
 		}
 	}
-	inv.Empty = inv.own.manifest.Empty
-	return inv.Log, nil
-}
 
-// Stored returns the upload that the copy refers to, for reading its ranges.
-func (c *Copy) Stored() remote.Segment { return c.segment() }
-
-// ListSidecars describes the files that [Log.Sidecars] returns, and fails like it. It reads only
-// the end of the preferred sidecar object if it can. The result then differs from that of
-// Log.Sidecars if the rest of that object is damaged, or if an index has to be rebuilt.
-func (l *Log) ListSidecars(ctx context.Context, i int) (map[string]remote.SidecarInfo, error) {
-	c := l.Segments[i].Copies[0]
-	at := slices.IndexFunc(c.sidecars, func(s sidecar) bool { return s.suffix == storefmt.SidecarSuffix && s.size > 0 })
-	if at >= 0 && c.Registration.Shift == 0 { // a shift changes the files
-		infos, err := c.segment().ListSidecar(ctx, l.c.opt.Store, c.sidecars[at].size)
-		delete(infos, storefmt.ChecksumsSuffix)
-		if err == nil || objread.IsOutage(err) {
-			return infos, err
-		}
-	}
-	files, err := l.Sidecars(ctx, i)
-	return remote.DescribeSidecars(files), err
+	l := set.newLog(logStart{}, chain)
+	l.own.Incarnation = at.inc
+	return c.newReader(q, l), nil
 }

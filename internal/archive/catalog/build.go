@@ -9,103 +9,121 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// A query builds its log in stages. Each stage has a type, which embeds the stages whose results it
-// reads:
-//
-//   - replicaSet selects the replicas.
-//   - inventory finds their segments and the copies of each, and decides the lineage and the log
-//     start offset.
-//   - chainBuilder picks the segments and the tail.
+// request is a query, with what every stage needs to answer it.
+type request struct {
+	c      *Catalog
+	q      Query
+	layout layout.Kind
+	copies copyReader
+	*findings
+}
+
+func (c *Catalog) newRequest(q Query, kind layout.Kind) request {
+	return request{c: c, q: q, layout: kind, copies: copyReader{c.opt.Store, kind}, findings: &findings{partition: q.Name}}
+}
 
 // Log returns the log of a partition. It may be called in parallel.
 func (c *Catalog) Log(ctx context.Context, q Query) (*Log, error) {
+	r, err := c.OpenLog(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	return r.Log, nil
+}
+
+// OpenLog is [Catalog.Log] for a caller that reads the log's objects.
+func (c *Catalog) OpenLog(ctx context.Context, q Query) (*Reader, error) {
 	if !c.opt.Scope.Selects(q.Name) {
 		return nil, fmt.Errorf("%s: %w", q.Name, errOutOfScope)
 	}
 	if q.Volume != nil {
-		q.Cluster, q.Alone = cmp.Or(q.Cluster, q.Volume.Cluster), q.Alone || q.Volume.Clone()
+		q.Cluster = cmp.Or(q.Cluster, q.Volume.Cluster)
+		q.Alone = q.Alone || q.Volume.Clone()
 	}
 	if q.IncludeRemoved {
 		q.Seek = Seek{}
 	}
-	inv := newInventory(&Log{Name: q.Name, Layout: LayoutOf(q.Name), Limit: q.End, c: c, q: q, snapshots: map[uint64][]byte{}})
+
+	var r *Reader
+	var mayFallBack bool
 	var err error
-	if inv.Layout == layout.Iggy {
-		err = inv.buildIggyLog(ctx)
+	if req := c.newRequest(q, LayoutOf(q.Name)); req.layout == layout.Iggy {
+		r, err = buildIggyLog(ctx, req)
 	} else {
-		err = inv.buildKafkaLog(ctx)
+		r, mayFallBack, err = buildKafkaLog(ctx, req)
 	}
-	if errors.Is(err, errSkipped) {
+
+	switch {
+	case errors.Is(err, errSkipped):
 		q.readsAll = true
-		return c.Log(ctx, q)
-	}
-	if err == nil {
-		err = inv.findReferences(ctx)
-	}
-	if err != nil {
+		return c.OpenLog(ctx, q)
+	case err != nil:
 		return nil, fmt.Errorf("%s: %w", q.Name, err)
+	case mayFallBack:
+		return c.fallBack(ctx, r)
 	}
-	if inv.mayFallBack() {
-		return c.fallBack(ctx, inv.Log)
-	}
-	return inv.Log, nil
+	return r, nil
 }
 
-// buildKafkaLog fills in the log of a Kafka partition.
-func (inv *inventory) buildKafkaLog(ctx context.Context) error {
-	if err := inv.findReplicas(ctx); err != nil {
-		return err
+// errSkipped reports that a log needs uploads that were skipped, or their leader epochs. That happens
+// if the replica that has removed them had diverged.
+var errSkipped = errors.New("the log needs removed segments")
+
+// buildKafkaLog runs the stages for a Kafka partition. Each stage reads the results of earlier ones, and
+// adds to the request's findings.
+func buildKafkaLog(ctx context.Context, req request) (_ *Reader, mayFallBack bool, err error) {
+	set, err := selectReplicas(ctx, req)
+	if err != nil {
+		return nil, false, err
 	}
-	inv.findTails()
-	inv.findRemovals()
-	if err := inv.findHistory(ctx); err != nil {
-		return err
-	}
-	if inv.q.fallback {
-		inv.removedTails = append(inv.removedTails, inv.replacedTails()...)
-	}
-	sought := inv.applySeek()
-	if err := inv.findSegments(ctx); err != nil {
-		return err
-	}
-	l := inv.Log
-	l.hasClones = len(inv.clones) > 0
-	if inv.own != nil {
-		l.Incarnation = inv.own.inc
-	}
-	if l.TopicID == "" && len(inv.segments) > 0 {
-		l.add(WrongTopic, 0, Unbounded, "the store does not record the topic id, without which a broker would not recognize the partition; give "+
-			"the id with --topic-id %s=ID, or with --topic-id @FILE and the output of `kafka-topics.sh --bootstrap-server HOST:PORT --describe`", TopicOf(l.Name))
+	src, err := readHistory(ctx, set)
+	if err != nil {
+		return nil, false, err
 	}
 
-	inv.decideLineage()
-	inv.decideStart()
-	if inv.skippedEnd > l.Start {
-		return errSkipped
+	seek := planSeek(set)
+	inv, err := takeInventory(ctx, src, seek)
+	if err != nil {
+		return nil, false, err
 	}
-	inv.findRemoteStorage()
-	inv.dateStart()
-	l.Start = max(l.Start, sought)
-	l.Compacted = inv.isCompacted()
 
-	cb := &chainBuilder{inventory: inv}
-	cb.lowerStart()
-	decideChain := cb.decideChain
-	if l.Compacted {
-		decideChain = cb.decideCompactedChain
+	lin := decideLineage(src, inv)
+	start := decideStart(src, inv, lin)
+	if inv.epochs.skippedEnd > start.offset {
+		return nil, false, errSkipped
 	}
-	if err := decideChain(ctx); err != nil {
-		return err
+	start.offset = max(start.offset, seek.start)
+
+	chain, err := buildChain(ctx, src, inv, lin, start)
+	if err != nil {
+		return nil, false, err
 	}
-	cb.decideTail()
-	if err := cb.endAtUnfinishedUpload(ctx); err != nil {
-		return err
+
+	l := set.newLog(start, chain)
+	l.TopicID = inv.storedTopicID
+	l.kafka = KafkaLog{
+		Epochs: lin.Epochs, Overwritten: lin.overwritten, HistoryHint: src.historyHint,
+		RemovedBelow: start.removedBelow, RemoteStart: chain.remoteStart, start: start.startEvidence,
+		CleanedTo: chain.cleanedTo, version: chain.version, snapshots: chain.snapshots,
+		includesRemoved: req.q.IncludeRemoved, unlinked: chain.unlinked,
 	}
-	inv.reportUnattributed()
-	cb.reportUnlinked()
-	cb.finishRemoved()
-	cb.reportRemoteStorage()
-	cb.reportReplacedRecords()
-	inv.findBelowStart()
-	return nil
+	l.own, err = findOwnObjects(ctx, set, inv, l)
+	if err != nil {
+		return nil, false, err
+	}
+
+	r := set.c.newReader(set.q, l)
+	r.Unlisted = seek.unlisted
+	r.followed.hasClones = len(set.clones) > 0
+	return r, src.mayImprove(l), nil
+}
+
+// newLog returns the parts of a log that all layouts have, with the findings so far.
+func (set *replicaSet) newLog(start logStart, chain builtChain) *Log {
+	return &Log{
+		Name: set.q.Name, Layout: set.layout, Limit: set.q.End, Running: set.running,
+		Chain: chain.Chain, Seeding: chain.seeding,
+		StartKnown: start.known, Watermark: start.watermark, startDate: start.date,
+		findings: set.sorted(),
+	}
 }

@@ -6,17 +6,66 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
 
-// chainBuilder picks the segments and the tail of a log whose lineage and start are decided.
+// builtChain is a chain, with what its construction has shown.
+type builtChain struct {
+	Chain
+	seeding     Seeding
+	snapshots   snapshots
+	version     version
+	cleanedTo   uint64   // see [KafkaLog.CleanedTo]
+	unlinked    []uint64 // as in [KafkaLog]
+	remoteStart *uint64  // see [KafkaLog.RemoteStart]
+}
+
+// chainBuilder picks the segments and the tail of a log whose lineage and start are decided. It takes
+// over the inventory's segments: it orders their copies, and removes those that the log must not use.
 type chainBuilder struct {
+	*sources
 	*inventory
+	lineage lineage
+	start   logStart
+
+	builtChain
+
 	skips       []skip
 	lost        []skip // those that are damage
 	versionsEnd uint64 // the furthest end of any generation, if the query has IncludeRemoved
 	cleanedEnd  uint64 // the cleaner may have removed records in favor of those before this offset
+}
+
+func newChainBuilder(src *sources, inv *inventory, lin lineage, start logStart) *chainBuilder {
+	cb := &chainBuilder{sources: src, inventory: inv, lineage: lin, start: start}
+	cb.Chain = Chain{Start: start.offset, Compacted: inv.compacted}
+	cb.snapshots.at = map[uint64][]byte{}
+	return cb
+}
+
+// buildChain is the stage that picks the records of a Kafka log.
+func buildChain(ctx context.Context, src *sources, inv *inventory, lin lineage, start logStart) (builtChain, error) {
+	cb := newChainBuilder(src, inv, lin, start)
+	cb.lowerStart()
+
+	decideChain := cb.decideChain
+	if cb.Compacted {
+		decideChain = cb.decideCompactedChain
+	}
+	if err := decideChain(ctx); err != nil {
+		return builtChain{}, err
+	}
+	cb.decideTail()
+	if err := cb.endAtUnfinishedUpload(ctx); err != nil {
+		return builtChain{}, err
+	}
+
+	cb.reportUnattributed()
+	cb.reportUnlinked()
+	cb.finishRemoved()
+	cb.reportRemoteStorage()
+	cb.reportReplacedRecords()
+	return cb.builtChain, nil
 }
 
 // skip is a range of offsets between two segments in which a replica has no record.
@@ -30,14 +79,18 @@ type skip struct {
 // hole is a range of offsets, both inclusive, that a chain lacks.
 type hole struct{ from, to uint64 }
 
-// decideChain picks the log's segments, and reports what is missing among and after them.
+// decideChain picks the segments of a Kafka log that is not compacted.
 func (cb *chainBuilder) decideChain(ctx context.Context) error {
 	cb.readManifestsOnLineage()
-	if cb.Layout == layout.Kafka {
-		if err := cb.findDamage(ctx); err != nil {
-			return err
-		}
+	if err := cb.findDamage(ctx); err != nil {
+		return err
 	}
+	cb.pickSegments()
+	return nil
+}
+
+// pickSegments picks the longest chain, and reports what is missing in and after it.
+func (cb *chainBuilder) pickSegments() {
 	cb.dropFalseSkips()
 	all := cb.alignedWithReplicas(cb.onLineage())
 	chain, holes := cb.longest(all, cb.preferred)
@@ -77,7 +130,6 @@ func (cb *chainBuilder) decideChain(ctx context.Context) error {
 			cb.add(BadObject, s.Start, s.End, "offsets %d to %d come from another copy: %s", s.Start, s.End, s.lost)
 		}
 	}
-	return nil
 }
 
 func (s *Segment) overlaps(h hole) bool { return s.Start <= h.to && s.End >= h.from }
@@ -90,9 +142,9 @@ func (cb *chainBuilder) preferred(c *Copy) bool {
 		if !c.Marker.Shared() {
 			return false
 		}
-		return c.Registration.Shift != 0 || c.root == storefmt.SharedKey(cb.c.opt.SharePrefix, cb.q.Group, cb.Name)
+		return c.Registration.Shift != 0 || c.root == storefmt.SharedKey(cb.c.opt.SharePrefix, cb.q.Group, cb.q.Name)
 	}
-	return c.Owner == nil || !c.Owner.Running || cb.q.Volume == nil || len(cb.Running) == 0
+	return c.Owner == nil || !c.Owner.Running || cb.q.Volume == nil || len(cb.running) == 0
 }
 
 // readManifestsOnLineage collects the skipped offsets, the empty segments and the producer
@@ -110,13 +162,13 @@ func (cb *chainBuilder) readManifestsOnLineage() {
 			if rec.Start >= r.manifest.Next {
 				break
 			}
-			if diverged = !cb.lineage.MayHave(cb.segment(rec).epoch, rec.End); diverged {
+			if diverged = !cb.lineage.MayHave(cb.segments.of(rec).epoch, rec.End); diverged {
 				break
 			}
 			if from < rec.Start {
 				cb.skips = append(cb.skips, skip{from: from, next: rec.Start, by: r, after: last})
 			}
-			last = cb.segment(rec)
+			last = cb.segments.of(rec)
 			from = rec.End + 1
 		}
 		if diverged {
@@ -126,7 +178,7 @@ func (cb *chainBuilder) readManifestsOnLineage() {
 			cb.skips = append(cb.skips, skip{from: from, next: r.manifest.Next, by: r, after: last})
 		}
 		cb.Empty = append(cb.Empty, r.manifest.Empty...)
-		cb.addSnapshot(r.manifest)
+		cb.snapshots.add(r.manifest)
 	}
 }
 
@@ -137,7 +189,7 @@ func (cb *chainBuilder) dropFalseSkips() {
 	for _, s := range cb.segments {
 		starts[s.Start] = starts[s.Start] || cb.lineage.MayHave(s.epoch, s.End)
 	}
-	cb.skips = slices.DeleteFunc(cb.skips, func(s skip) bool { return starts[s.from] || !cb.maySkipTo(s.next) })
+	cb.skips = slices.DeleteFunc(cb.skips, func(s skip) bool { return starts[s.from] })
 	slices.SortFunc(cb.skips, func(a, b skip) int {
 		return cmp.Or(cmp.Compare(a.from, b.from), rank(a.by == cb.own, b.by == cb.own))
 	})
@@ -152,17 +204,6 @@ func (cb *chainBuilder) reportSkips() {
 			cb.add(Skipped, s.from, s.next-1, "offsets %d to %d have no records on volume %s: it was restored with a gap there, their segment was removed from its disk, or the log was once compacted", s.from, s.next-1, s.by.volume.Name)
 		}
 	}
-}
-
-// covers reports whether segments of the log contain both offsets.
-func (l *Log) covers(first, last uint64) bool {
-	contains := func(offset uint64) bool {
-		i, _ := slices.BinarySearchFunc(l.Segments, offset, func(s *Segment, offset uint64) int {
-			return cmp.Compare(s.End, offset)
-		})
-		return i < len(l.Segments) && l.Segments[i].Start <= offset
-	}
-	return contains(first) && contains(last)
 }
 
 // advance returns the first offset at or after the given one that may have a record.
@@ -324,73 +365,4 @@ func (cb *chainBuilder) holesIn(chain []*Segment) (holes []hole) {
 		}
 	}
 	return holes
-}
-
-// lastStranded returns the last segment beyond the chain whose records were once in the store but
-// are not in any running replica's private objects. Such a segment is lost, or no chain leads to
-// it.
-func (cb *chainBuilder) lastStranded(all []*Segment) (last *Segment) {
-	var covered uint64
-	if chain, holes := cb.longest(all, func(*Copy) bool { return cb.q.Group == "" }); len(holes) == 0 {
-		covered = cb.end(chain)
-	}
-	for _, s := range all {
-		private := cb.q.Group != "" && len(s.Copies) > 0 && !slices.ContainsFunc(s.Copies, cb.preferred)
-		cb.Private = cb.Private || private
-		if s.End >= max(cb.Next, covered) && !private && (last == nil || s.End > last.End) {
-			last = s
-		}
-	}
-	return last
-}
-
-const whyUnaligned = "they are only in a segment whose base offset does not follow the end of another segment"
-
-// reportUnreached reports the preferred segments beyond the chain. Only a chain through a running
-// replica's private objects, with other boundaries, would lead to their offsets.
-func (cb *chainBuilder) reportUnreached(all []*Segment) {
-	next := cb.Next
-	for _, s := range all {
-		if slices.ContainsFunc(s.Copies, cb.preferred) {
-			next = max(next, s.End+1)
-		}
-	}
-	if next > cb.Next {
-		cb.addPending(hole{cb.Next, next - 1}, "the store has", whyUnaligned)
-	}
-}
-
-// addPending reports that the log ends at a hole. A recent heartbeat does not show that a replica is
-// still running: the cluster may have been lost since, or the store may be a copy.
-func (cb *chainBuilder) addPending(h hole, evidence, why string) {
-	cb.add(Pending, h.from, Unbounded, "the log ends before offset %d although %s later records; a replica has a recent heartbeat, "+
-		"but has the rest only if it has survived. Offsets %d to %d cannot be used: %s", h.from, evidence, h.from, h.to, why)
-}
-
-// reportHole adds the finding for a hole. It returns false if the log now ends before the hole.
-func (cb *chainBuilder) reportHole(h hole, all []*Segment) bool {
-	why := cb.whyMissing(h, "no replica has uploaded them, or the upload is lost together with its manifest")
-	lost := false
-	for _, s := range all {
-		switch {
-		case !s.overlaps(h):
-		case len(s.Copies) == 0:
-			why = cmp.Or(s.lost, "a manifest names a segment whose object is missing")
-			lost = true
-			cb.missing = append(cb.missing, s)
-		case !lost && cb.q.Group != "" && !cb.preferred(s.Copies[0]):
-			why = "they are only in one volume's private objects"
-		case !lost && cb.Compacted:
-			why = "they are only in compacted segments that no usable manifest leads to"
-		case !lost:
-			why = whyUnaligned
-		}
-	}
-	if !lost && cb.replicaSupplies(h) {
-		cb.addPending(h, "the store has", why)
-		cb.EndBefore(h.from)
-		return false
-	}
-	cb.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, why)
-	return true
 }

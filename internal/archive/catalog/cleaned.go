@@ -19,7 +19,7 @@ import (
 const cleanerFile = "cleaner-offset-checkpoint"
 
 // CompactedAfterUntil is the message for a range of a compacted log that --until ends early.
-// [Log.HistoryHint] may follow it.
+// [KafkaLog.HistoryHint] may follow it.
 const CompactedAfterUntil = "the log was compacted, so keys that were written again after --until may be missing"
 
 // cleaning is what the manifests say about the cleaner's work on the segments of one generation.
@@ -60,27 +60,29 @@ func cleaningOf(r *replica) (c cleaning) {
 	return c
 }
 
-// CleanedBelow returns the offset below which the log's segments are known to be the cleaner's
+func (ts *Transactions) cleaning() cleaning { return ts.r.kafka.version.cleaning }
+
+// cleanedBelow returns the offset below which the log's segments are known to be the cleaner's
 // output. It may send a HEAD for each later segment.
-func (l *Log) CleanedBelow(ctx context.Context) (below uint64, err error) {
-	below = l.cleaning.below
-	if !l.cleaning.idle {
-		below, err = l.sparseBelow(ctx)
+func (ts *Transactions) cleanedBelow(ctx context.Context) (below uint64, err error) {
+	below = ts.cleaning().below
+	if !ts.cleaning().idle {
+		below, err = ts.sparseBelow(ctx)
 	}
 	if below > 0 {
-		below = max(below, l.cleaning.checkpoint)
+		below = max(below, ts.cleaning().checkpoint)
 	}
-	return min(below, l.cleaning.end), err
+	return min(below, ts.cleaning().end), err
 }
 
 // sparseBelow returns the end of the last segment from which offsets are missing, but at least the
 // offset below which the manifests show the cleaner's work.
-func (l *Log) sparseBelow(ctx context.Context) (uint64, error) {
-	for _, s := range slices.Backward(l.Segments) {
-		if !l.Compacted || s.End < l.cleaning.below {
+func (ts *Transactions) sparseBelow(ctx context.Context) (uint64, error) {
+	for _, s := range slices.Backward(ts.r.Segments) {
+		if !ts.r.Compacted || s.End < ts.cleaning().below {
 			break
 		}
-		value, err := l.compactedValue(ctx, s)
+		value, err := ts.r.copies.compactedValue(ctx, s)
 		if err != nil {
 			return 0, err
 		}
@@ -88,36 +90,36 @@ func (l *Log) sparseBelow(ctx context.Context) (uint64, error) {
 			return s.End + 1, nil
 		}
 	}
-	return l.cleaning.below, nil
+	return ts.cleaning().below, nil
 }
 
 // MayBeCleaned reports whether the store leaves open that a cleaner has removed records in favor of
 // the one at an offset: in an unfinished pass, or on the leader from which the segment was copied.
-func (l *Log) MayBeCleaned(ctx context.Context, offset uint64) (bool, error) {
+func (ts *Transactions) MayBeCleaned(ctx context.Context, offset uint64) (bool, error) {
 	switch {
-	case offset >= l.cleaning.end:
+	case offset >= ts.cleaning().end:
 		return false, nil
-	case !l.cleaning.idle:
-		return l.cleaning.inPass, nil
+	case !ts.cleaning().idle:
+		return ts.cleaning().inPass, nil
 	}
-	below, err := l.sparseBelow(ctx)
-	return below > max(offset, l.cleaning.below), err
+	below, err := ts.sparseBelow(ctx)
+	return below > max(offset, ts.cleaning().below), err
 }
 
 // Committed reports whether the cleaner has kept a record, below the offset end, of a transaction
 // that is open there. It reads the processed segments in which the transaction was open, and fails
 // with ErrUnusable if one of those cannot be read.
-func (l *Log) Committed(ctx context.Context, t kafkalog.Transaction, end uint64) (kept bool, err error) {
-	if t.FirstOffset >= l.cleaning.end {
+func (ts *Transactions) Committed(ctx context.Context, t kafkalog.Transaction, end uint64) (kept bool, err error) {
+	if t.FirstOffset >= ts.cleaning().end {
 		return false, nil
 	}
-	cleaned, err := l.CleanedBelow(ctx)
+	cleaned, err := ts.cleanedBelow(ctx)
 	within := span{t.FirstOffset, min(end, cleaned)}
-	for _, s := range l.Segments {
+	for _, s := range ts.r.Segments {
 		if err != nil || kept || within.from >= within.next || !within.overlaps(hole{s.Start, s.End}) {
 			continue
 		}
-		err = l.Read(ctx, s, func(r io.Reader) (err error) {
+		err = ts.r.Read(ctx, s, func(r io.Reader) (err error) {
 			kept, err = hasRecords(bufio.NewReader(r), t.ProducerID, within)
 			return err
 		})

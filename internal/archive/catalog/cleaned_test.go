@@ -29,7 +29,7 @@ func TestAbortAdviceDuringCleanerPass(t *testing.T) {
 			stored.Upload(0, 10, 20)
 			v.PutManifests()
 			l := read(t, b).Logs[0]
-			err := l.ReportOpen(t.Context(), []kafkalog.Transaction{{ProducerID: 9, FirstOffset: tc.first}})
+			err := l.Transactions.ReportOpen(t.Context(), []kafkalog.Transaction{{ProducerID: 9, FirstOffset: tc.first}})
 			if err != nil {
 				t.Fatal(err)
 			}

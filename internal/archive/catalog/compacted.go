@@ -6,9 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
 // Each replica of a compacted partition cleans its log at other times, and the store also has
@@ -18,6 +15,13 @@ import (
 //
 // The chain is therefore the content of one manifest. Only complete segments, from which the cleaner
 // has removed nothing, and the tail may continue it.
+
+// version describes the generation that a compacted log comes from.
+type version struct {
+	cleaning cleaning
+	earlier  bool // the fallback has chosen no current manifest
+	whole    bool // see [chainBuilder.wholeGenerations]
+}
 
 // generation is the chain that one replica's manifest leads to.
 type generation struct {
@@ -54,22 +58,13 @@ func (g *generation) reach(parts []*part) uint64 {
 	return reach(parts, g.next)
 }
 
-// isCompacted reports whether a manifest or the metadata of an upload says that the log is compacted.
-func (set *replicaSet) isCompacted() bool {
-	return set.Compacted || slices.ContainsFunc(set.replicas, func(r *replica) bool {
+// listedAsCompacted reports whether a manifest says that the log is compacted.
+func (set *replicaSet) listedAsCompacted() bool {
+	return slices.ContainsFunc(set.replicas, func(r *replica) bool {
 		inManifest := r.manifest != nil && r.manifest.Compacted
 		inState := r.state != nil && r.state.compacted
 		return inManifest || inState
 	})
-}
-
-// noteCompaction records what the metadata of an upload that no manifest names says about compaction.
-// An upload without the entry was made before the cleaner had worked on its replica.
-func (inv *inventory) noteCompaction(s *Segment, metadata map[string]string) {
-	value, compacted := metadata[storefmt.CompactedKey]
-	inv.Compacted = inv.Compacted || compacted
-	beforeCompaction := !compacted && !s.named && s.shift == 0
-	s.complete = s.complete || value == storefmt.CompactedComplete || beforeCompaction
 }
 
 // decideCompactedChain is decideChain for a compacted log.
@@ -85,30 +80,34 @@ func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
 		}
 	}
 	usable := slices.DeleteFunc(slices.Clone(all), func(s *Segment) bool { return !cb.usable(s) })
-	if err := cb.findComplete(ctx, usable, described); err != nil {
+	complete, err := cb.copies.findComplete(ctx, usable, described)
+	if err != nil {
 		return err
+	}
+	for _, s := range usable {
+		s.complete = s.complete || complete[s]
 	}
 	for _, g := range generations {
 		cb.continueGeneration(g, all)
 	}
 	g := slices.MinFunc(generations, cb.compareGenerations)
-	cb.CleanedTo = Unbounded
+	cb.cleanedTo = Unbounded
 	if cb.q.fallback && !cb.q.IncludeRemoved {
 		g = cb.fallbackGeneration(generations)
 	}
 	if cb.q.IncludeRemoved {
 		g = cb.leastCleaned(generations)
-		cb.CleanedTo = cb.cleanedTo(g)
+		cb.cleanedTo = cb.cleanedToOf(g)
 		byNext := func(a, b *generation) int { return cmp.Compare(a.next, b.next) }
 		cb.versionsEnd = slices.MaxFunc(generations, byNext).next
 	}
 	cb.Segments = g.segments
 	cb.Next = g.next
-	cb.cleaning = g.cleaning
-	cb.cleanedEnd = cb.cleanedTo(g)
+	cb.version.cleaning = g.cleaning
+	cb.cleanedEnd = cb.cleanedToOf(g)
 	if r := g.by; r != nil { // the store's time is that of the copy in a copied bucket
 		now := cb.c.opt.Now
-		cb.ManifestAge = new(max(now.Sub(r.volume.manifests[r.inc].Modified), now.Sub(r.manifest.Written)))
+		cb.seeding.ManifestAge = new(max(now.Sub(r.volume.manifests[r.inc].Modified), now.Sub(r.manifest.Written)))
 	}
 	cb.Empty = slices.DeleteFunc(g.empty, func(start uint64) bool { return start < cb.Start || start >= cb.Next })
 	for _, s := range cb.Segments {
@@ -130,14 +129,12 @@ func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
 // reportReplacedRecords extends the first gap of a compacted log. If the cleaner has removed offset 1
 // in favor of offset 24, a log that ends at a gap from offset 18 has no value for that key at all.
 func (cb *chainBuilder) reportReplacedRecords() {
-	gap := cb.firstStop()
+	gap := firstStop(cb.sorted())
 	if gap == nil || gap.Kind != Gap || gap.From <= cb.Start || gap.From >= cb.cleanedEnd {
 		return
 	}
 
-	cb.Log.mu.Lock()
-	defer cb.Log.mu.Unlock()
-	cb.findings[slices.Index(cb.findings, *gap)].Text += fmt.Sprintf(
+	cb.found[slices.Index(cb.found, *gap)].Text += fmt.Sprintf(
 		"; offsets %d to %d may also lack keys, which the log cleaner has removed in favor of later records", cb.Start, gap.From-1)
 }
 
@@ -171,7 +168,7 @@ func (cb *chainBuilder) generationOf(r *replica) *generation {
 		g.holes = append(g.holes, hole{cb.Start, g.next - 1})
 	}
 	for _, rec := range manifest.Records {
-		s := cb.segment(rec)
+		s := cb.segments.of(rec)
 		switch {
 		case rec.End < cb.Start || rec.Start >= manifest.Next:
 			continue
@@ -180,7 +177,7 @@ func (cb *chainBuilder) generationOf(r *replica) *generation {
 		case cb.usable(s):
 			g.segments = append(g.segments, s)
 		case len(s.Copies) > 0:
-			cb.Private = true
+			cb.seeding.Private = true
 			g.next = max(g.next, s.Start)
 			return g
 		default:
@@ -195,36 +192,8 @@ func (cb *chainBuilder) generationOf(r *replica) *generation {
 		return g
 	}
 	g.next = manifest.Next
-	cb.addSnapshot(manifest)
+	cb.snapshots.add(manifest)
 	return g
-}
-
-// findComplete reads the metadata of the named segments that extend beyond an offset. There are
-// usually none. Each segment must have a copy.
-func (l *Log) findComplete(ctx context.Context, all []*Segment, offset uint64) error {
-	unknown := slices.DeleteFunc(slices.Clone(all), func(s *Segment) bool {
-		return s.End < offset || !s.named || s.complete
-	})
-	return each(ctx, unknown, func(ctx context.Context, s *Segment) error {
-		value, err := l.compactedValue(ctx, s)
-		s.complete = value == storefmt.CompactedComplete
-		return err
-	})
-}
-
-// compactedValue returns a segment's value of [storefmt.CompactedKey], or "" if that is unknown.
-// It sends one request per segment.
-func (l *Log) compactedValue(ctx context.Context, s *Segment) (string, error) {
-	if value := s.compacted.Load(); value != nil {
-		return *value, nil
-	}
-	info, err := l.c.opt.Store.Head(ctx, s.Copies[0].stem+storefmt.LogSuffix)
-	if err != nil && !objread.IsObjectFault(err) {
-		return "", err
-	}
-	value := info.Metadata[storefmt.CompactedKey]
-	s.compacted.Store(&value)
-	return value, nil
 }
 
 // continueGeneration ends a generation before its trailing holes, and appends the complete segments
@@ -259,7 +228,7 @@ func (cb *chainBuilder) continueGeneration(g *generation, all []*Segment) {
 func (cb *chainBuilder) compareGenerations(a, b *generation) int {
 	local := func(g *generation) bool {
 		lacksPreferred := func(s *Segment) bool { return !slices.ContainsFunc(s.Copies, cb.preferred) }
-		return cb.q.Volume != nil && len(cb.Running) > 0 && len(g.holes) == 0 && len(g.segments) > 0 &&
+		return cb.q.Volume != nil && len(cb.running) > 0 && len(g.holes) == 0 && len(g.segments) > 0 &&
 			!slices.ContainsFunc(g.segments, lacksPreferred)
 	}
 	order := cmp.Or(
@@ -285,10 +254,10 @@ func (cb *chainBuilder) strandedAfterChain(all []*Segment) []hole {
 	next := cb.Next
 	for _, s := range all {
 		if len(s.Copies) > 0 && !cb.usable(s) {
-			cb.Private = true
+			cb.seeding.Private = true
 		}
 		lost := len(s.Copies) == 0 && s.named
-		if len(cb.Running) == 0 || lost {
+		if len(cb.running) == 0 || lost {
 			next = max(next, s.End+1)
 		}
 	}

@@ -11,16 +11,17 @@ import (
 // CompactionDigest identifies what the log cleaner has removed from the segments that begin before
 // an offset. It is empty if the cleaner has removed nothing, and it does not change when the log
 // only grows. It sends one HEAD for each of those segments of a compacted log.
-func (l *Log) CompactionDigest(ctx context.Context, end uint64) (string, error) {
-	if !l.Compacted || end <= l.Start {
+func (r *Reader) CompactionDigest(ctx context.Context, end uint64) (string, error) {
+	if !r.Compacted || end <= r.Start {
 		return "", nil
 	}
-	segments := slices.DeleteFunc(slices.Clone(l.Segments), func(s *Segment) bool { return s.Start >= end })
-	if err := l.findComplete(ctx, segments, l.Start); err != nil {
+	segments := slices.DeleteFunc(slices.Clone(r.Segments), func(s *Segment) bool { return s.Start >= end })
+	complete, err := r.copies.findComplete(ctx, segments, r.Start)
+	if err != nil {
 		return "", err
 	}
 	var changes []byte
-	next := l.Start
+	next := r.Start
 	skipTo := func(offset uint64) {
 		if offset > next {
 			changes = fmt.Appendln(changes, next, offset)
@@ -28,12 +29,12 @@ func (l *Log) CompactionDigest(ctx context.Context, end uint64) (string, error) 
 	}
 	for _, s := range segments {
 		skipTo(s.Start)
-		if !s.complete {
+		if !s.complete && !complete[s] {
 			changes = fmt.Appendln(changes, s.Start, s.End, s.Copies[0].Marker.LogHash)
 		}
 		next = s.End + 1
 	}
-	skipTo(min(l.Next, end))
+	skipTo(min(r.Next, end))
 	if changes == nil {
 		return "", nil
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/layout"
 )
 
 // Continued reports whether the partition of a replica that volume v has removed continued on a
@@ -64,13 +65,13 @@ func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.Fina
 
 // historyEnd returns the first offset of a removed replica that is in no running volume's history.
 func (c *Catalog) historyEnd(ctx context.Context, final *storefmt.FinalManifest) (uint64, error) {
-	q := Query{Cluster: final.Cluster, IncludeRemoved: true}
-	inv := newInventory(&Log{Name: final.Manifest.Path, TopicID: topicIn(final.Manifest.Files), c: c, q: q})
-	if err := inv.findHistory(ctx); err != nil {
+	req := c.newRequest(Query{Name: final.Manifest.Path, Cluster: final.Cluster, IncludeRemoved: true}, layout.Kafka)
+	src, err := readHistory(ctx, &replicaSet{request: req, topicID: topicIn(final.Manifest.Files)})
+	if err != nil {
 		return 0, err
 	}
 	var parts []*part
-	for _, h := range inv.histories {
+	for _, h := range src.histories {
 		if !h.volume.Running || h.History.Cleaned {
 			continue
 		}
@@ -78,7 +79,7 @@ func (c *Catalog) historyEnd(ctx context.Context, final *storefmt.FinalManifest)
 			parts = append(parts, &part{span: span{rec.Start, rec.End + 1}})
 		}
 	}
-	for _, t := range inv.removedTails {
+	for _, t := range src.removedTails {
 		if !t.backup.volume.Running || t.backup.earlier {
 			continue
 		}

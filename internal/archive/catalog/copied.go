@@ -31,18 +31,15 @@ func sinceCommonEpoch(a, b tail.Epochs) (tail.Epochs, tail.Epochs) {
 	return a, b
 }
 
-// scanHintedSegments has [inventory.scanEpochs] read the first segment of each compacted replica
-// whose manifest suggests a higher log start offset, for [inventory.firstSurvivor].
-func (inv *inventory) scanHintedSegments() {
-	if !inv.isCompacted() {
-		return
-	}
-	for _, r := range inv.replicas {
+// markHintedSegments has [epochScanner.scanEpochs] read the first segment of each compacted replica
+// whose manifest suggests a higher log start offset, for [startFinder.firstSurvivor].
+func markHintedSegments(segments segmentSet, replicas []*replica) {
+	for _, r := range replicas {
 		hint := r.hint()
 		if hint == nil || len(r.manifest.Records) == 0 {
 			continue
 		}
-		if first := inv.segment(r.manifest.Records[0]); first.Start < hint.FirstOffset() {
+		if first := segments.of(r.manifest.Records[0]); first.Start < hint.FirstOffset() {
 			first.trimmedEpochs = hint
 		}
 	}
@@ -50,9 +47,9 @@ func (inv *inventory) scanHintedSegments() {
 
 // firstSurvivor returns an offset below which a log cleaner has removed all records of the log, or 0.
 // It considers only the segments whose batches were read.
-func (inv *inventory) firstSurvivor() (offset uint64) {
-	for _, s := range inv.segments {
-		if s.Start <= inv.Start && inv.lineage.MayHave(s.epoch, s.End) {
+func (sf *startFinder) firstSurvivor() (offset uint64) {
+	for _, s := range sf.segments {
+		if s.Start <= sf.offset && sf.lineage.MayHave(s.epoch, s.End) {
 			offset = max(offset, s.firstBatch)
 		}
 	}

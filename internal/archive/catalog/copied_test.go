@@ -79,7 +79,7 @@ func TestTailOfCopiedLog(t *testing.T) {
 		if l.End() != want {
 			t.Errorf("got %s with %v, want the end %d", tailSummary(l), l.Findings(), want)
 		}
-		if at, _ := l.DivergesAt([]byte("0\n2\n1 30\n2 70\n")); (at == Unbounded) == diverged {
+		if at, _ := l.Kafka().DivergesAt([]byte("0\n2\n1 30\n2 70\n")); (at == Unbounded) == diverged {
 			t.Errorf("diverged is %t, and the copy diverges at %d", diverged, at)
 		}
 	}

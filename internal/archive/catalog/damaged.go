@@ -31,7 +31,7 @@ func (cb *chainBuilder) findDamage(ctx context.Context) error {
 		return nil
 	}
 
-	parts := slices.DeleteFunc(cb.allParts(), func(p *part) bool {
+	parts := slices.DeleteFunc(cb.findParts(0), func(p *part) bool {
 		return p.lost != "" || (p.segment == nil && !cb.q.Tails)
 	})
 	for _, s := range unverified {
@@ -61,7 +61,7 @@ func (cb *chainBuilder) findDamage(ctx context.Context) error {
 }
 
 // hadRecords reports whether there is evidence that the replica had records at the offsets of a skip.
-func (l *Log) hadRecords(ctx context.Context, s *skip, parts []*part) (bool, error) {
+func (cb *chainBuilder) hadRecords(ctx context.Context, s *skip, parts []*part) (bool, error) {
 	within := func(offset uint64) bool { return s.from <= offset && offset < s.next }
 	stored := func(p *part) bool {
 		if p.segment == nil {
@@ -77,7 +77,7 @@ func (l *Log) hadRecords(ctx context.Context, s *skip, parts []*part) (bool, err
 	}
 
 	// Kafka truncates the indexes together with their segment, and other programs do not.
-	files, _, err := l.uploadedSidecars(ctx, s.after)
+	files, _, err := cb.copies.uploadedSidecars(ctx, s.after)
 	if errors.Is(err, errSidecar) {
 		return false, nil
 	}

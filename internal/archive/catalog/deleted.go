@@ -129,18 +129,15 @@ func (set *replicaSet) findRemovals() {
 		if v != set.q.Volume && (!set.mayUse(v) || set.clones[v]) {
 			continue
 		}
-		for _, r := range v.removals[set.Name] {
-			if r.topicID != set.TopicID || !r.inCluster(set.q.Cluster) {
+		for _, r := range v.removals[set.q.Name] {
+			if r.topicID != set.topicID || !r.inCluster(set.q.Cluster) {
 				continue
 			}
 			set.removedManually = set.removedManually || r.manual
 			if r.manual && set.c.keeps(r) {
 				set.startsAtRemoval = append(set.startsAtRemoval, r.entry.logStart)
 			}
-			for _, state := range set.statesOf(v, r) {
-				set.removed = append(set.removed, state)
-				set.lineageParts = append(set.lineageParts, state.epochs)
-			}
+			set.removed = append(set.removed, set.statesOf(v, r)...)
 		}
 	}
 }
@@ -150,7 +147,7 @@ func (set *replicaSet) findRemovals() {
 // only this manifest may show an election.
 func (set *replicaSet) statesOf(v *Volume, r *removal) []*report {
 	states := []*report{r.state}
-	for _, d := range v.dirs[set.Name] {
+	for _, d := range v.dirs[set.q.Name] {
 		inLaterManifest := d.state != nil && d.removal == nil && !d.at.date().Before(r.at)
 		if inLaterManifest && r.ended(d) {
 			state := *d.state
@@ -172,9 +169,9 @@ func (set *replicaSet) addRemovedReplicas(ctx context.Context) error {
 	restores := set.own != nil && set.q.Group == ""
 	var removed []*replica
 	for _, v := range set.c.volumes {
-		for _, r := range v.removals[set.Name] {
+		for _, r := range v.removals[set.q.Name] {
 			wanted := named || (restores && r.manual && v != set.q.Volume && set.mayUse(v))
-			sameTopic := r.topicID == set.TopicID && r.inCluster(set.q.Cluster)
+			sameTopic := r.topicID == set.topicID && r.inCluster(set.q.Cluster)
 			if wanted && sameTopic && !v.Clone() && v != set.q.Except && set.q.unusable[r.object.Key] == "" {
 				removed = append(removed, &replica{volume: v, topic: r.topicID, directory: r.directory()})
 			}

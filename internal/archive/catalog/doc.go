@@ -5,20 +5,25 @@
 // which the answer may differ from what the cluster had. The package writes nothing to the store. A
 // request that fails is an error, never an empty result.
 //
-// The answer is built in six steps, each in its own file:
+// A Log never changes. A [Reader] reads its objects, and keeps what that reveals.
 //
-//	replicas.go  which volumes have the partition, and what their manifests report
-//	uploads.go   which objects exist; unnamed.go adds those that no manifest names yet
-//	lineage.go   which leader epochs are the cluster's, and so which replicas have diverged
-//	start.go     where the log starts
-//	chain.go     which segments form the longest log from the log start; see also damaged.go
-//	tail.go      which pieces of the backup continue it; tail_index.go reads the tail indexes
+// [buildKafkaLog] computes the answer in stages. Each returns a value that the later ones only read,
+// except that the chain takes over the inventory's segments:
+//
+//	Stage           File           Result      Question
+//	selectReplicas  replicas.go    replicaSet  Which volumes have the partition, and what do they report?
+//	readHistory     history.go     sources     What has Kafka removed that backup.history keeps?
+//	planSeek        seek.go        seekPlan    Which uploads need no listing?
+//	takeInventory   inventory.go   inventory   Which segments exist, in which copies and leader epochs?
+//	decideLineage   lineage.go     lineage     Which leader epochs are the cluster's?
+//	decideStart     start.go       logStart    Where does the log start?
+//	buildChain      chain.go       builtChain  Which segments and pieces form the longest log from there?
+//	findOwnObjects  references.go  OwnObjects  Which objects has the query's volume, and does it need them?
 //
 // The lineage of a log is its sequence of leader epochs. A record is on the lineage if it has the
-// lineage's epoch for its offset. The history is the records that Kafka has removed and that
-// backup.history keeps; removed.go and removed_log.go add them for the queries that want them.
+// lineage's epoch for its offset.
 //
-// For Iggy, iggy.go takes the place of replicas.go, lineage.go and start.go.
+// [buildIggyLog] has other stages for the replicas, the lineage and the start.
 //
 // The rules:
 //

@@ -32,26 +32,22 @@ func (c *Catalog) digestVariants(digest marker.Digest) []marker.Digest {
 }
 
 // joinEncryptedCopies makes the uploads of one segment copies of each other, if only encryption gives
-// them different digests. A compacted log needs no such step, because it has no conflicts, and its
-// chain comes from one manifest.
-func (inv *inventory) joinEncryptedCopies() {
-	if inv.isCompacted() {
-		return
-	}
+// them different digests.
+func (all segmentSet) joinEncryptedCopies(c *Catalog) {
 	same := map[extent][]segmentKey{}
-	for key, s := range inv.segments {
+	for key, s := range all {
 		at := extent{s.Start, s.End, s.Size}
 		same[at] = append(same[at], key)
 	}
 	for _, keys := range same {
 		slices.SortFunc(keys, byDigest)
 		for len(keys) > 1 {
-			first, group := keys[0], []*Segment{inv.segments[keys[0]]}
+			first, group := keys[0], []*Segment{all[keys[0]]}
 			keys = slices.DeleteFunc(keys[1:], func(key segmentKey) bool {
-				if !inv.sameContent(first, key) {
+				if !all.sameContent(c, first, key) {
 					return false
 				}
-				group = append(group, inv.segments[key])
+				group = append(group, all[key])
 				return true
 			})
 			joinCopies(group)
@@ -61,14 +57,14 @@ func (inv *inventory) joinEncryptedCopies() {
 
 // sameContent reports whether two segments with the same extent have the same bytes. If the keys do
 // not allow a comparison of their digests, equal timestamps and leader epochs are enough.
-func (inv *inventory) sameContent(a, b segmentKey) bool {
-	x := inv.segments[a]
-	y := inv.segments[b]
-	variants := inv.c.digestVariants(a.digest)
+func (all segmentSet) sameContent(c *Catalog, a, b segmentKey) bool {
+	x := all[a]
+	y := all[b]
+	variants := c.digestVariants(a.digest)
 	switch {
 	case x.shift != y.shift:
 		return false
-	case slices.Contains(variants, b.digest), slices.Contains(inv.c.digestVariants(b.digest), a.digest):
+	case slices.Contains(variants, b.digest), slices.Contains(c.digestVariants(b.digest), a.digest):
 		return true
 	case len(x.Copies) == 0 || len(y.Copies) == 0 || x.epoch != y.epoch || x.first != y.first || x.last != y.last:
 		return false

@@ -81,7 +81,7 @@ func (c *Catalog) Exclusive(ctx context.Context, volumes []*Volume, deletions []
 		mu.Lock()
 		defer mu.Unlock()
 		log := [2]string{q.Name, before.TopicID}
-		starts[log] = max(starts[log], before.RemovedBelow)
+		starts[log] = max(starts[log], before.kafka.RemovedBelow)
 		all = append(all, removed...)
 		all = append(all, before.minus(after)...)
 		hasLog[q.Name] = hasLog[q.Name] || len(before.Segments) > 0 || before.Start > 0
@@ -245,12 +245,12 @@ func (q Query) originalTopic() string {
 }
 
 // spans returns the ascending offsets of the log's segments and its tail.
-func (l *Log) spans() (spans []span) {
-	for _, s := range l.Segments {
+func (c *Chain) spans() (spans []span) {
+	for _, s := range c.Segments {
 		spans = append(spans, span{s.Start, s.End + 1})
 	}
-	if l.Tail != nil {
-		spans = append(spans, l.Tail.spans...)
+	if c.Tail != nil {
+		spans = append(spans, c.Tail.spans...)
 	}
 	return spans
 }

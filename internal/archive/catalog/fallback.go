@@ -14,71 +14,50 @@ import (
 // replaced. If a log ends early, the catalog builds it once more, with the replaced pieces and with the
 // earlier versions of a compacted log.
 
-// usesVersions reports whether the query reads what the log cleaner has replaced.
-func (q Query) usesVersions() bool { return q.IncludeRemoved || q.fallback }
-
-// firstStop returns the first finding at which a reader stops, or nil.
-func (l *Log) firstStop() *Finding {
-	for _, f := range l.Findings() {
-		if f.Kind.Severity() == Loss || f.Kind == Pending {
-			return &f
-		}
-	}
-	return nil
-}
-
 // intact returns the offset up to which the log has all records.
 func (l *Log) intact() uint64 {
-	if stop := l.firstStop(); stop != nil {
+	if stop := firstStop(l.findings); stop != nil {
 		return min(stop.From, l.End())
 	}
 	return l.End()
 }
 
-// mayFallBack reports whether a second build may give a better log.
-func (inv *inventory) mayFallBack() bool {
-	if q := inv.q; !q.Tails || q.fallback || q.onlyLasting {
+// mayImprove reports whether a second build may give a better log.
+func (src *sources) mayImprove(l *Log) bool {
+	if q := src.q; !q.Tails || q.fallback || q.onlyLasting {
 		return false
 	}
-	end := inv.intact()
+	end := l.intact()
 	beyond := func(p tail.Piece) bool { return p.Next > end }
-	hasReplaced := slices.ContainsFunc(inv.replacedTails(), func(t *tailReplica) bool {
+	hasReplaced := slices.ContainsFunc(src.replacedTails(), func(t *tailReplica) bool {
 		return slices.ContainsFunc(t.Pieces, beyond)
 	})
 
 	// If the longest version of a compacted log is broken, the first build may have taken another
 	// replica's, which ends early without a gap.
-	endsEarly := slices.ContainsFunc(inv.tails, func(t *tailReplica) bool { return t.Uploaded > end })
-	brokenVersion := inv.Compacted && (inv.firstStop() != nil || endsEarly)
+	endsEarly := slices.ContainsFunc(src.tails, func(t *tailReplica) bool { return t.Uploaded > end })
+	brokenVersion := l.Compacted && (firstStop(l.findings) != nil || endsEarly)
 
-	return end < cmp.Or(inv.Limit, Unbounded) && (hasReplaced || brokenVersion)
-}
-
-// replacedTails returns the replaced pieces of the tails and of the wanted history.
-func (inv *inventory) replacedTails() (all []*tailReplica) {
-	for _, t := range slices.Concat(inv.tails, inv.removedTails) {
-		all = append(all, &tailReplica{Partition: &tail.Partition{Pieces: t.Replaced}, backup: t.backup, view: t.view, epochs: t.epochs, replaced: true})
-	}
-	return all
+	return end < cmp.Or(src.q.End, Unbounded) && (hasReplaced || brokenVersion)
 }
 
 // fallBack builds a log again, and returns the better one.
-func (c *Catalog) fallBack(ctx context.Context, first *Log) (*Log, error) {
+func (c *Catalog) fallBack(ctx context.Context, first *Reader) (*Reader, error) {
 	q := first.q
 	q.fallback = true
 	if first.Compacted { // an earlier version has other boundaries
 		q.Seek = Seek{}
 	}
-	second, err := c.Log(ctx, q)
+	second, err := c.OpenLog(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	better := second.intact() > first.intact() || (second.wholeVersion && !first.hasSegmentsOf(second))
-	if !better || (q.KeepHoles && second.lacksRecordsOf(first)) {
+	better := second.intact() > first.intact() || (second.kafka.version.whole && !first.hasSegmentsOf(second.Log))
+	if !better || (q.KeepHoles && second.lacksRecordsOf(first.Log)) {
 		return first, nil
 	}
 	second.q = first.q
-	second.reportFallback(first)
+	second.findings = second.findingsAfterFallback(first.Log)
 	return second, nil
 }
 
@@ -87,27 +66,29 @@ func (l *Log) lacksRecordsOf(other *Log) bool {
 	inSegment := func(f Finding) bool {
 		return slices.ContainsFunc(other.Segments, func(s *Segment) bool { return s.overlaps(hole{f.From, f.To}) })
 	}
-	return l.End() < other.End() || slices.ContainsFunc(Losses(l.Findings()), inSegment)
+	return l.End() < other.End() || slices.ContainsFunc(Losses(l.findings), inSegment)
 }
 
-// reportFallback reports how a log differs from the first one that was built.
-func (l *Log) reportFallback(first *Log) {
+// findingsAfterFallback returns the log's findings, and how it differs from the first log that was built.
+func (l *Log) findingsAfterFallback(first *Log) []Finding {
+	all := findings{partition: l.Name, found: l.Findings()}
 	const why = "because objects that have replaced them are missing or damaged"
-	switch stop := first.firstStop(); {
-	case l.earlierVersion:
-		l.add(BadObject, l.Start, l.Next-1, "offsets %d to %d come from a less compacted version of the log, %s", l.Start, l.Next-1, why)
+	switch stop := firstStop(first.findings); {
+	case l.kafka.version.earlier:
+		all.add(BadObject, l.Start, l.Next-1, "offsets %d to %d come from a less compacted version of the log, %s", l.Start, l.Next-1, why)
 	case stop != nil && stop.Kind == Gap && stop.From < l.intact():
 		last := min(stop.To, l.intact()-1)
-		l.add(BadObject, stop.From, last, "offsets %d to %d come from earlier objects, %s", stop.From, last, why)
+		all.add(BadObject, stop.From, last, "offsets %d to %d come from earlier objects, %s", stop.From, last, why)
 	}
-	if end := min(first.End(), cmp.Or(l.Limit, Unbounded)); l.End() < end && l.firstStop() == nil {
-		l.add(Gap, l.End(), end-1, "offsets %d to %d are missing: they are only in a version of the log that has a gap", l.End(), end-1)
+	if end := min(first.End(), cmp.Or(l.Limit, Unbounded)); l.End() < end && firstStop(l.findings) == nil {
+		all.add(Gap, l.End(), end-1, "offsets %d to %d are missing: they are only in a version of the log that has a gap", l.End(), end-1)
 	}
+	return all.sorted()
 }
 
 // fallbackGeneration returns the whole generation that reaches furthest, and a current one if possible.
 func (cb *chainBuilder) fallbackGeneration(all []*generation) *generation {
-	parts := cb.allParts()
+	parts := cb.findParts(0)
 	current := func(g *generation) bool { return slices.Contains(cb.replicas, g.by) }
 	g := slices.MinFunc(cb.wholeGenerations(all, parts), func(a, b *generation) int {
 		return cmp.Or(
@@ -116,7 +97,7 @@ func (cb *chainBuilder) fallbackGeneration(all []*generation) *generation {
 			cb.compareGenerations(a, b),
 		)
 	})
-	cb.earlierVersion = !current(g) && len(g.segments) > 0
+	cb.version.earlier = !current(g) && len(g.segments) > 0
 	cb.downloadKept(g.segments...)
 	return g
 }
@@ -140,23 +121,23 @@ func (l *Log) hasSegmentsOf(other *Log) bool {
 func (cb *chainBuilder) wholeGenerations(all []*generation, parts []*part) []*generation {
 	recent := cb.firstRecentPiece()
 	whole := slices.DeleteFunc(slices.Clone(all), func(g *generation) bool {
-		return g.reach(parts) < max(cb.cleanedTo(g), recent, cb.Start+1)
+		return g.reach(parts) < max(cb.cleanedToOf(g), recent, cb.Start+1)
 	})
 	if len(whole) == 0 {
 		return all
 	}
-	cb.wholeVersion = true
+	cb.version.whole = true
 	return whole
 }
 
 // firstRecentPiece returns the lowest offset of a piece in the newest indexes, or [Unbounded].
-func (inv *inventory) firstRecentPiece() uint64 {
+func (src *sources) firstRecentPiece() uint64 {
 	var newest time.Time
-	for _, t := range inv.tails {
+	for _, t := range src.tails {
 		newest = latest(newest, t.view.at.date())
 	}
 	first := Unbounded
-	for _, t := range slices.Concat(inv.tails, inv.removedTails) {
+	for _, t := range slices.Concat(src.tails, src.removedTails) {
 		if newest.Sub(t.view.at.date()) > 2*tail.ReplicationLag {
 			continue
 		}

@@ -4,10 +4,11 @@ import "testing"
 
 // An earlier version has the first offsets of a compacted log, and only the current one has the rest.
 func TestFallbackHidesNoLoss(t *testing.T) {
-	current := &Log{Segments: []*Segment{{Start: 100, End: 4999}}, Next: 5000}
-	current.add(Gap, 0, 99, "")
-	earlier := &Log{Segments: []*Segment{{Start: 0, End: 999}}, Next: 1000, earlierVersion: true}
-	earlier.reportFallback(current)
+	current := &Log{Chain: Chain{Segments: []*Segment{{Start: 100, End: 4999}}, Next: 5000}}
+	current.findings = []Finding{{Kind: Gap, From: 0, To: 99}}
+	earlier := &Log{Chain: Chain{Segments: []*Segment{{Start: 0, End: 999}}, Next: 1000}}
+	earlier.kafka.version.earlier = true
+	earlier.findings = earlier.findingsAfterFallback(current)
 	if f := earlier.Findings(); len(f) != 2 || f[0].Kind != BadObject || f[1].Kind != Gap || f[1].To != 4999 {
 		t.Errorf("got %v", f)
 	}

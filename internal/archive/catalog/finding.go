@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -120,4 +121,35 @@ func Losses(all []Finding) []Finding {
 // PartitionFinding returns a finding that concerns all offsets of a partition.
 func PartitionFinding(kind Kind, partition, format string, args ...any) Finding {
 	return Finding{Kind: kind, Partition: partition, To: Unbounded, Text: fmt.Sprintf(format, args...)}
+}
+
+// findings collects the findings of one query, from all its stages.
+type findings struct {
+	partition    string
+	found        []Finding
+	keepsObjects bool // see [OwnObjects.Keep]
+}
+
+func (f *findings) add(kind Kind, from, to uint64, format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	f.found = append(f.found, Finding{Kind: kind, Partition: f.partition, From: from, To: to, Text: text})
+}
+
+// sorted returns a copy of the findings by offset, without duplicates.
+func (f *findings) sorted() []Finding { return sortFindings(f.found) }
+
+func sortFindings(all []Finding) []Finding {
+	return slices.Compact(slices.SortedFunc(slices.Values(all), func(a, b Finding) int {
+		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Text, b.Text))
+	}))
+}
+
+// firstStop returns the first of some sorted findings at which a reader stops, or nil.
+func firstStop(all []Finding) *Finding {
+	for _, f := range all {
+		if f.Kind.Severity() == Loss || f.Kind == Pending {
+			return &f
+		}
+	}
+	return nil
 }

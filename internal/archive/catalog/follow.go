@@ -26,13 +26,19 @@ type fingerprint struct {
 	pieces uint64
 }
 
-// Follow is [Catalog.Log] for a reader that passes the result to [Catalog.Extend]. The query has
+// followed is what [Catalog.Extend] needs to know of a reader.
+type followed struct {
+	sources   fingerprint // zero unless the reader is a result of [Catalog.Follow]
+	hasClones bool        // the log's manifests have revealed a volume as a clone
+}
+
+// Follow is [Catalog.OpenLog] for a reader that passes the result to [Catalog.Extend]. The query has
 // neither a volume nor a seek. If earlier is an intact version of the log, and not nil, only the
 // newest objects of a long log are listed.
-func (c *Catalog) Follow(ctx context.Context, q Query, earlier *Log) (*Log, error) {
+func (c *Catalog) Follow(ctx context.Context, q Query, earlier *Reader) (*Reader, error) {
 	sources := c.fingerprint(q.Name)
 	q.following = earlier != nil && earlier.isIntact() && !q.IncludeRemoved
-	l, err := c.Log(ctx, q)
+	l, err := c.OpenLog(ctx, q)
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +46,7 @@ func (c *Catalog) Follow(ctx context.Context, q Query, earlier *Log) (*Log, erro
 		return c.Follow(ctx, q, nil)
 	}
 
-	l.sources = sources
+	l.followed.sources = sources
 	l.q.following = false // a retry must find all copies
 
 	// The segments outlive this catalog, and must not keep its volumes in memory.
@@ -64,69 +70,68 @@ func (s *Segment) forgetVolumes() {
 // isIntact reports whether the log is the newest version, and has all offsets up to its last
 // upload.
 func (l *Log) isIntact() bool {
-	endsEarly := slices.ContainsFunc(l.Findings(), func(f Finding) bool { return f.Kind == NotUploaded })
-	return l.firstStop() == nil && !endsEarly && !l.earlierVersion
+	endsEarly := slices.ContainsFunc(l.findings, func(f Finding) bool { return f.Kind == NotUploaded })
+	return firstStop(l.findings) == nil && !endsEarly && !l.kafka.version.earlier
 }
 
 // Extend returns this catalog's version of a followed log, without a request. The result has the
 // same segments, and is only for reading. It is nil if more than the tail has changed.
-func (c *Catalog) Extend(earlier *Log) *Log {
+func (c *Catalog) Extend(earlier *Reader) *Reader {
 	sources := c.fingerprint(earlier.Name)
-	if sources.chain != earlier.sources.chain {
+	if sources.chain != earlier.followed.sources.chain {
 		return nil
 	}
 
-	if earlier.isIntact() && !earlier.hasClones {
-		l := c.withoutTail(earlier)
-		l.sources = sources
-		if l.continueTail(earlier) {
-			return l
+	if earlier.isIntact() && !earlier.followed.hasClones {
+		if l := c.withCurrentTail(earlier); l != nil {
+			r := c.newReader(earlier.q, l)
+			r.Unlisted = earlier.Unlisted
+			r.followed.sources = sources
+			return r
 		}
 	}
 
-	if sources == earlier.sources && c.opt.Now.Sub(earlier.c.opt.Now) < maxUnextendedAge {
+	if sources == earlier.followed.sources && c.opt.Now.Sub(earlier.c.opt.Now) < maxUnextendedAge {
 		return earlier
 	}
 	return nil
 }
 
-// withoutTail returns what a reader needs of another catalog's log, as a log of this catalog.
-func (c *Catalog) withoutTail(l *Log) *Log {
+// withCurrentTail returns what a reader needs of another catalog's log, with the pieces of this catalog.
+// It returns nil unless they are all usable, have no gap, and reach as far as the earlier tail.
+func (c *Catalog) withCurrentTail(earlier *Reader) *Log {
+	set := &replicaSet{request: c.newRequest(earlier.q, earlier.Layout), topicID: earlier.TopicID}
+	set.findTails()
+	src := &sources{replicaSet: set}
+
+	isPiece := func(p *part) bool { return p.segment == nil }
+	parts := slices.DeleteFunc(slices.Clone(earlier.parts), isPiece)
+	parts = append(parts, src.pieceParts(earlier.Next, earlier.kafka.Epochs, earlier.Compacted)...)
+	slices.SortStableFunc(parts, compareParts)
+
+	end := reach(parts, earlier.Next)
+	isUnused := func(p *part) bool { return p.lost != "" || p.next > end }
+	if end < earlier.End() || slices.ContainsFunc(parts, isUnused) {
+		return nil
+	}
+
+	chain := Chain{
+		Start: earlier.Start, Segments: earlier.Segments, Next: earlier.Next, Compacted: earlier.Compacted,
+		parts: parts, partsFrom: earlier.Next,
+	}
+	if end > chain.Next {
+		chain.setTail([]span{{chain.Next, end}})
+	}
+
 	isStopped := func(v *Volume) bool {
-		return !slices.ContainsFunc(l.Running, func(running *Volume) bool { return running.dir == v.dir })
+		return !slices.ContainsFunc(earlier.Running, func(running *Volume) bool { return running.dir == v.dir })
 	}
 	return &Log{
-		Name: l.Name, Layout: l.Layout, TopicID: l.TopicID, Start: l.Start, Limit: l.Limit,
-		Segments: l.Segments, Next: l.Next, Compacted: l.Compacted, Unlisted: l.Unlisted,
-		Running: slices.DeleteFunc(slices.Clone(c.volumes), isStopped),
-
-		c: c, q: l.q, lineage: l.lineage, snapshots: l.snapshots, cleaning: l.cleaning,
-		partsFrom: l.Next, findings: l.Findings(),
+		Name: earlier.Name, Layout: earlier.Layout, TopicID: earlier.TopicID, Limit: earlier.Limit, Chain: chain,
+		Running:  slices.DeleteFunc(slices.Clone(c.volumes), isStopped),
+		kafka:    KafkaLog{Epochs: earlier.kafka.Epochs, snapshots: earlier.kafka.snapshots, version: earlier.kafka.version},
+		findings: earlier.Findings(),
 	}
-}
-
-// continueTail gives the log the pieces of its catalog. It reports whether they are all usable,
-// have no gap, and reach at least as far as the tail of an earlier version.
-func (l *Log) continueTail(earlier *Log) bool {
-	for _, p := range earlier.parts {
-		if p.segment != nil {
-			l.parts = append(l.parts, p)
-		}
-	}
-	cb := &chainBuilder{inventory: newInventory(l)}
-	cb.findTails()
-	cb.findParts(l.Next)
-
-	end := reach(l.parts, l.Next)
-	isUnused := func(p *part) bool { return p.lost != "" || p.next > end }
-	if end < earlier.End() || slices.ContainsFunc(l.parts, isUnused) {
-		return false
-	}
-
-	if end > l.Next {
-		l.setTail([]span{{l.Next, end}})
-	}
-	return true
 }
 
 // fingerprint leaves out the high watermarks and the times of the volumes' own manifests and

@@ -24,7 +24,7 @@ type (
 )
 
 // summary describes a log: its start, its segments, and the kinds and offsets of its findings.
-func summary(l *Log) string {
+func summary(l *Reader) string {
 	words := []string{fmt.Sprintf("start %d:", l.Start)}
 	for _, s := range l.Segments {
 		word := fmt.Sprintf("%d-%d", s.Start, s.End)
@@ -307,8 +307,8 @@ func TestTopicID(t *testing.T) {
 		catalogtest.TopicID:      "start 0: 0-9 10-19 [left_out 0-] [stray 0-] [unknown_start 0-]",
 		"CCCCCCCCCCCCCCCCCCCCCQ": "start 0: 0-4 [wrong_topic 0-] [left_out 0-]",
 	} {
-		l, err := c.Log(t.Context(), Query{Name: "t-0", Volume: c.Volume("v"), TopicID: id})
-		if err != nil || summary(l) != want || !l.KeepsObjects {
+		l, err := c.OpenLog(t.Context(), Query{Name: "t-0", Volume: c.Volume("v"), TopicID: id})
+		if err != nil || summary(l) != want || !l.Own().Keep {
 			t.Errorf("topic id %q: %s, %v; want %s", id, summary(l), err, want)
 		}
 	}
@@ -328,7 +328,7 @@ func TestReleasable(t *testing.T) {
 	l := read(t, b).Logs[0]
 	l.TruncateAtGap()
 	var got []marker.RefID
-	for _, r := range l.Releasable() {
+	for _, r := range l.Own().Releasable() {
 		got = append(got, r.Marker.Hold)
 	}
 	if want := []marker.RefID{own.Markers[0].Hold, own.Markers[1].Hold, own.Markers[3].Hold}; !slices.Equal(got, want) {
@@ -364,13 +364,13 @@ func TestEmptyEpochsAfterUncleanElection(t *testing.T) {
 		"0:0,3:40 2:40,3:40": "[{0 0} {3 40}], linked: true",
 		"0:0,2:40 2:40,3:40": "[{0 0} {1 20} {3 40}], linked: false",
 	} {
-		set := &replicaSet{Log: &Log{}}
+		var lin lineage
 		for list := range strings.FieldsSeq("0:0,1:20 " + trimmed) {
-			set.lineageParts = append(set.lineageParts, parseEpochList(list))
+			lin.lists = append(lin.lists, parseEpochList(list))
 		}
-		set.lineage = mergeEpochs(set.lineageParts)
+		lin.Epochs = mergeEpochs(lin.lists)
 
-		if got := fmt.Sprintf("%v, linked: %t", set.lineage, set.isLinked(set.lineage.Last())); got != want {
+		if got := fmt.Sprintf("%v, linked: %t", lin.Epochs, lin.isLinked(lin.Last())); got != want {
 			t.Errorf("%s: got %s, want %s", trimmed, got, want)
 		}
 	}

@@ -3,9 +3,7 @@ package catalog
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
@@ -56,278 +54,139 @@ func (v *Volume) Lists(name string) bool {
 	return ok
 }
 
-// buildIggyLog fills in the log of an Iggy partition.
-func (inv *inventory) buildIggyLog(ctx context.Context) error {
-	if err := inv.findIggyReplicas(ctx); err != nil || inv.own == nil {
-		return err
-	}
-	owners, err := inv.listCandidates(ctx)
+// IggyLog has what only a log of Iggy has. It is zero for other layouts.
+type IggyLog struct {
+	// Listed is nil if the manifest of the query's volume does not describe the partition.
+	Listed *Listed
+	// Since is the time, in microseconds, before which all messages are deleted or of another lineage.
+	Since int64
+	// CreatedAfter is the time, in microseconds, of a copy of the server's metadata that does not have
+	// the partition yet. It is 0 if the last copy has the partition, or if that is unknown.
+	CreatedAfter int64
+}
+
+// iggyLineage is what the timestamps say about the current log of an Iggy partition.
+type iggyLineage struct {
+	IggyLog
+	start logStart
+}
+
+// buildIggyLog answers a query for an Iggy partition.
+func buildIggyLog(ctx context.Context, req request) (*Reader, error) {
+	set, listed, err := selectIggyReplicas(ctx, req)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, r := range inv.replicas {
-		if err := inv.addNamed(ctx, r); err != nil {
-			return err
-		}
+	if set.own == nil {
+		return set.c.newReader(set.q, set.newLog(logStart{}, builtChain{})), nil
 	}
-	probes, err := inv.probeUnnamed(ctx, func(u *upload) bool {
-		shared := u.private == nil && inv.inPrefix(u)
-		return owners[u.private] != nil || shared
+
+	src := &sources{replicaSet: set}
+	inv, lin, err := takeIggyInventory(ctx, src, listed)
+	if err != nil {
+		return nil, err
+	}
+	chain, err := buildIggyChain(ctx, src, inv, lin)
+	if err != nil {
+		return nil, err
+	}
+
+	l := set.newLog(lin.start, chain)
+	l.Iggy = lin.IggyLog
+	l.own, err = findOwnObjects(ctx, set, inv, l)
+	return set.c.newReader(set.q, l), err
+}
+
+// buildIggyChain is [buildChain] for Iggy, which has neither a tail nor a history.
+func buildIggyChain(ctx context.Context, src *sources, inv *inventory, lin iggyLineage) (builtChain, error) {
+	cb := newChainBuilder(src, inv, lineage{}, lin.start)
+	cb.readManifestsOnLineage()
+
+	// The server accepts missing offsets only before an anchor.
+	cb.skips = slices.DeleteFunc(cb.skips, func(s skip) bool {
+		return lin.Listed == nil || lin.Listed.Files[iggylog.AnchorName(s.next)] == nil
 	})
-	if err != nil {
-		return err
-	}
-	for _, p := range probes {
-		if p.private != nil || slices.ContainsFunc(p.refs, inv.byReplica) {
-			inv.addProbed(p, owners[p.private])
-		}
-	}
-	inv.decideIggyLineage()
-	if err := inv.rescueMarked(ctx); err != nil {
-		return err
-	}
-	inv.joinEncryptedCopies()
-	cb := &chainBuilder{inventory: inv}
-	if err := cb.decideChain(ctx); err != nil {
-		return err
-	}
-	inv.Empty = nil // the server fences a log with an empty sealed segment
-	return cb.endAtUnfinishedUpload(ctx)
+	cb.pickSegments()
+	cb.Empty = nil // the server fences a log with an empty sealed segment
+
+	err := cb.endAtUnfinishedUpload(ctx)
+	return cb.builtChain, err
 }
 
-func (set *replicaSet) byReplica(reference ref) bool {
-	return slices.ContainsFunc(set.replicas, func(r *replica) bool { return r.volume == reference.volume })
-}
-
-// findIggyReplicas reads the own manifest, and those of the other volumes. Nothing names an Iggy
+// selectIggyReplicas reads the own manifest, and those of the other volumes. Nothing names an Iggy
 // cluster, so another volume is a replica only if both manifests have a segment with the same bytes.
-func (inv *inventory) findIggyReplicas(ctx context.Context) error {
+func selectIggyReplicas(ctx context.Context, req request) (*replicaSet, iggyLineage, error) {
+	set := &replicaSet{request: req}
 	var all []*replica
-	for _, v := range inv.c.volumes {
-		dirs := v.dirs[inv.Name]
-		isOwn := len(dirs) > 0 && v == inv.q.Volume
-		isReplica := len(dirs) > 0 && dirs[0].current && inv.mayUse(v)
+	for _, v := range set.c.volumes {
+		dirs := v.dirs[set.q.Name]
+		isOwn := len(dirs) > 0 && v == set.q.Volume
+		isReplica := len(dirs) > 0 && dirs[0].current && set.mayUse(v)
 		if isOwn || isReplica {
 			all = append(all, &replica{volume: v, directory: dirs[0]})
-		} else if v == inv.q.Volume { // a mount has replaced the manifests since a restore left the partition out
+		} else if v == set.q.Volume { // a mount has replaced the manifests since a restore left the partition out
 			all = append(all, &replica{volume: v, directory: &directory{}})
 		}
 	}
-	if err := each(ctx, all, inv.c.readReplica); err != nil {
-		return err
+	if err := each(ctx, all, set.c.readReplica); err != nil {
+		return nil, iggyLineage{}, err
 	}
-	inv.own = inv.ownReplica(all)
-	if inv.own == nil {
-		return nil
+	set.own = set.ownReplica(all)
+	if set.own == nil {
+		return set, iggyLineage{}, nil
 	}
-	inv.Incarnation = inv.own.inc
-	inv.beginIggyLog()
+	listed := set.listedIggyLineage()
+
 	digests := map[marker.Digest]bool{}
-	for _, rec := range inv.own.markers() {
-		for _, d := range inv.c.digestVariants(rec.LogHash) {
+	for _, rec := range set.own.markers() {
+		for _, d := range set.c.digestVariants(rec.LogHash) {
 			digests[d] = true
 		}
 	}
 	common := func(rec marker.Marker) bool {
-		return slices.ContainsFunc(inv.c.digestVariants(rec.LogHash), func(d marker.Digest) bool { return digests[d] })
+		return slices.ContainsFunc(set.c.digestVariants(rec.LogHash), func(d marker.Digest) bool { return digests[d] })
 	}
 	for _, r := range all {
-		if r != inv.own && !slices.ContainsFunc(r.markers(), common) {
+		if r != set.own && !slices.ContainsFunc(r.markers(), common) {
 			continue
 		}
-		inv.replicas = append(inv.replicas, r)
+		set.replicas = append(set.replicas, r)
 		if r.problem != nil {
-			inv.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
+			set.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
 		}
-		if r.volume.Running && r != inv.own {
-			inv.Running = append(inv.Running, r.volume)
+		if r.volume.Running && r != set.own {
+			set.running = append(set.running, r.volume)
 		}
 	}
-	return nil
+	return set, listed, nil
 }
 
-func (r *replica) markers() storefmt.Markers {
-	if r.manifest == nil {
-		return nil
-	}
-	return r.manifest.Records
-}
-
-// beginIggyLog sets the offset and the time at which the own volume last saw the log begin. It drops
+// listedIggyLineage returns the offset and the time at which the own volume last saw the log begin. It drops
 // a partition manifest that is of an earlier lineage.
-func (inv *inventory) beginIggyLog() {
-	v := inv.own.volume
-	markers := inv.own.markers()
-	inv.Listed = inv.q.Listed
-	if inv.Listed == nil && v.Lists(inv.Name) {
-		inv.Listed = &Listed{v.logs[inv.Name], v.manifestStamp.written}
+func (set *replicaSet) listedIggyLineage() (lin iggyLineage) {
+	v := set.own.volume
+	markers := set.own.markers()
+	lin.Listed = set.q.Listed
+	if lin.Listed == nil && v.Lists(set.q.Name) {
+		lin.Listed = &Listed{v.logs[set.q.Name], v.manifestStamp.written}
 	}
 	switch {
-	case inv.Listed != nil:
-		inv.Start = inv.Listed.Start
-		inv.StartKnown = true
-		inv.Watermark = inv.Listed.Active
-		inv.startDate = cmp.Or(inv.Listed.StartSeen, inv.Listed.Written)
-		inv.Since = cmp.Or(inv.Listed.FirstTimestamp, inv.Listed.Written.UnixMicro())
+	case lin.Listed != nil:
+		lin.start.offset = lin.Listed.Start
+		lin.start.known = true
+		lin.start.watermark = lin.Listed.Active
+		lin.start.date = cmp.Or(lin.Listed.StartSeen, lin.Listed.Written)
+		lin.Since = cmp.Or(lin.Listed.FirstTimestamp, lin.Listed.Written.UnixMicro())
 	case v.ListsIggy():
-		inv.Since = cmp.Or(inv.q.CreatedAfter, v.manifestStamp.written.UnixMicro())
+		lin.Since = cmp.Or(set.q.CreatedAfter, v.manifestStamp.written.UnixMicro())
 	case len(markers) > 0:
-		inv.Start = firstBaseOffset(inv.own.manifest)
-		inv.StartKnown = true
-		inv.Since = markers[0].FirstTimestamp
+		lin.start.offset = firstBaseOffset(set.own.manifest)
+		lin.start.known = true
+		lin.Since = markers[0].FirstTimestamp
 	}
-	mayBeCurrent := func(rec marker.Marker) bool { return rec.MaxTimestamp == 0 || rec.MaxTimestamp >= inv.Since }
+	mayBeCurrent := func(rec marker.Marker) bool { return rec.MaxTimestamp == 0 || rec.MaxTimestamp >= lin.Since }
 	if !slices.ContainsFunc(markers, mayBeCurrent) {
-		inv.own.manifest = nil
+		set.own.manifest = nil
 	}
-}
-
-// decideIggyLineage keeps the segments of the newest lineage, and sets the log start offset.
-func (inv *inventory) decideIggyLineage() {
-	// The own manifest has one lineage, even if the server's clock was set back.
-	own := map[*Segment]bool{}
-	for _, rec := range inv.own.markers() {
-		own[inv.segment(rec)] = true
-	}
-	inv.dropSegments(func(s *Segment) bool { return !own[s] && (s.last < inv.Since || inv.rewritten(s)) })
-	inv.dropReplacedLog(own)
-	if restart := inv.lastRestart(own); restart != nil {
-		inv.dropSegments(func(s *Segment) bool { return s.first < restart.first })
-		inv.Start = restart.Start
-		inv.Since = restart.first
-		inv.Watermark = 0
-		inv.KeepsObjects = true
-		if inv.Listed != nil {
-			inv.dropConsumerOffsets()
-			inv.addMetadataConflict("the partition was purged or fenced, or its topic was recreated, after the last copy of the server's metadata. " +
-				"The earlier messages and their consumer offsets are not restored")
-		} else {
-			inv.add(LeftOut, 0, Unbounded, "the segments from before a purge, a fence or a recreation of the topic are not restored")
-		}
-	}
-	dropped := func(rec marker.Marker) bool { return inv.segments[segmentKey{rec.Start, rec.LogHash}] == nil }
-	for _, r := range inv.replicas {
-		if markers := r.markers(); len(markers) > 0 && !dropped(markers[0]) {
-			inv.Start = max(inv.Start, firstBaseOffset(r.manifest))
-		}
-		if slices.ContainsFunc(r.markers(), dropped) {
-			r.manifest = nil // otherwise the dropped segments would count as missing
-		}
-	}
-	if len(inv.segments) == 0 {
-		return
-	}
-	if !inv.StartKnown {
-		byStart := func(a, b segmentKey) int { return cmp.Compare(a.start, b.start) }
-		inv.Start = slices.MinFunc(slices.Collect(maps.Keys(inv.segments)), byStart).start
-	}
-	switch {
-	case inv.Listed == nil && inv.own.volume.ListsIggy():
-		inv.CreatedAfter = cmp.Or(inv.q.CreatedAfter, inv.own.volume.manifestStamp.written.UnixMicro())
-		inv.addMetadataConflict("the partition was created after the volume's last manifest, so the server's metadata may lack it")
-	case !inv.StartKnown:
-		inv.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the server's log start offset: the messages may have been deleted since", inv.Start)
-	}
-}
-
-// addMetadataConflict reports that the log is newer than the server's metadata in the store.
-func (inv *inventory) addMetadataConflict(text string) {
-	if !inv.q.MessagesOnly {
-		inv.add(Conflict, 0, Unbounded, "%s", text)
-	}
-}
-
-// dropConsumerOffsets removes the offsets of an earlier lineage from a copy of the manifest's entry.
-func (inv *inventory) dropConsumerOffsets() {
-	inv.Listed = new(*inv.Listed)
-	inv.Listed.Files = maps.Clone(inv.Listed.Files)
-	maps.DeleteFunc(inv.Listed.Files, func(name string, _ []byte) bool { return iggylog.IsOffsetFile(name) })
-}
-
-// rewritten reports whether the own manifest has later messages at or below a segment's offsets. A
-// restore that ends a log early leaves such segments in the store.
-func (inv *inventory) rewritten(s *Segment) bool {
-	markers := inv.own.markers()
-	i := sort.Search(len(markers), func(i int) bool { return markers[i].Start > s.End })
-	return i > 0 && s.last < markers[i-1].FirstTimestamp
-}
-
-// dropReplacedLog removes the log that the server began at a fence, if the operator has since moved
-// the fenced segments back. Its messages are later than the first one of the restored log, but the
-// volume's manifest is later still, and says that the log begins with that earlier message.
-func (inv *inventory) dropReplacedLog(own map[*Segment]bool) {
-	if inv.Listed == nil || inv.Listed.FirstTimestamp == 0 {
-		return
-	}
-	replaced := map[*Segment]bool{}
-	next := map[uint64]bool{} // the offsets that follow those segments
-	for _, s := range inv.segmentsByTime() {
-		begins := s.Start <= inv.Start && s.first > inv.Since
-		if !own[s] && s.last < inv.Listed.Written.UnixMicro() && (begins || next[s.Start]) {
-			replaced[s], next[s.End+1] = true, true
-		}
-	}
-	if len(replaced) > 0 {
-		inv.dropSegments(func(s *Segment) bool { return replaced[s] })
-		inv.KeepsObjects = true
-		inv.add(LeftOut, 0, Unbounded, "the segments that the server wrote between a fence and the return of the fenced files are not restored")
-	}
-}
-
-func (inv *inventory) segmentsByTime() []*Segment {
-	return slices.SortedFunc(maps.Values(inv.segments), func(a, b *Segment) int {
-		return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(a.Start, b.Start))
-	})
-}
-
-// lastRestart returns the last segment, by time, at which the offsets go back. It returns nil if
-// they never do.
-func (inv *inventory) lastRestart(own map[*Segment]bool) (restart *Segment) {
-	var highest *Segment
-	for _, s := range inv.segmentsByTime() {
-		if s.last == 0 { // it did not verify, so its timestamps are unknown
-			continue
-		}
-		hadFirst := inv.Listed != nil && inv.Listed.FirstTimestamp != 0
-		sameStart := s.Start == inv.Start && hadFirst
-		replacesFirst := restart == nil && s.first > inv.Since && (s.Start < inv.Start || sameStart)
-		goesBack := highest != nil && s.Start <= highest.End && s.first > highest.last && !(own[s] && own[highest])
-		if replacesFirst || goesBack {
-			restart, highest = s, s
-		} else if highest == nil || s.End > highest.End {
-			highest = s
-		}
-	}
-	return restart
-}
-
-// dropSegments removes segments of another lineage. The references on their uploads are not released,
-// because a fenced directory may need them.
-func (inv *inventory) dropSegments(other func(*Segment) bool) {
-	maps.DeleteFunc(inv.segments, func(_ segmentKey, s *Segment) bool { return other(s) })
-	maps.DeleteFunc(inv.of, func(_ *upload, s *Segment) bool { return other(s) })
-	inv.marked = slices.DeleteFunc(inv.marked, func(c *Copy) bool { return inv.of[c.upload] == nil })
-}
-
-// maySkipTo reports whether the broker accepts missing offsets before a segment.
-func (l *Log) maySkipTo(start uint64) bool {
-	hasAnchor := l.Listed != nil && l.Listed.Files[iggylog.AnchorName(start)] != nil
-	return l.Layout != layout.Iggy || hasAnchor
-}
-
-// StartAfterGaps removes the segments before the last gap that has segments after it. Iggy fences a
-// log with a gap.
-func (l *Log) StartAfterGaps() {
-	for _, f := range slices.Backward(l.Findings()) {
-		i := slices.IndexFunc(l.Segments, func(s *Segment) bool { return s.Start > f.To })
-		if f.Kind != Gap || i < 0 {
-			continue
-		}
-		if i > 0 {
-			l.add(Cut, l.Start, l.Segments[i-1].End, "--gaps keep leaves out offsets %d to %d, because Iggy cannot skip the gap after them. Their objects stay in the store", l.Start, l.Segments[i-1].End)
-		}
-		l.Segments = l.Segments[i:]
-		l.Start = l.Segments[0].Start
-		return
-	}
+	return lin
 }

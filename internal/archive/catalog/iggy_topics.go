@@ -42,3 +42,14 @@ func (c *Catalog) IggyTopics(ctx context.Context, listObjects bool) (all []Topic
 	}
 	return all, nil
 }
+
+// IggyPartitions returns the sorted paths of the Iggy partitions that the volume has.
+func (v *Volume) IggyPartitions() (paths []string) {
+	for name := range v.dirs {
+		if iggy, _ := iggyPath(name); iggy && v.Has(name) {
+			paths = append(paths, name)
+		}
+	}
+	slices.Sort(paths)
+	return paths
+}

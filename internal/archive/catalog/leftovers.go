@@ -15,16 +15,16 @@ type leftovers struct {
 }
 
 // whyLeftoverTail returns why the pieces of a tail are unusable, or "".
-func (inv *inventory) whyLeftoverTail(t *tailReplica) string {
-	if inv.q.leftovers.volumes[t.backup.volume] && !slices.Contains(inv.removedTails, t) {
+func (src *sources) whyLeftoverTail(t *tailReplica) string {
+	if src.q.leftovers.volumes[t.backup.volume] && !slices.Contains(src.removedTails, t) {
 		return whyDeleted
 	}
 	return ""
 }
 
 // whyLeftover returns why an upload is unusable, or "". by is the volume of a private upload.
-func (inv *inventory) whyLeftover(u *upload, id marker.UploadID, by *Volume) string {
-	l := inv.q.leftovers
+func (src *sources) whyLeftover(u *upload, id marker.UploadID, by *Volume) string {
+	l := src.q.leftovers
 	users := l.referrers[u.stem]
 	if u.private != nil {
 		users = []*Volume{by}
@@ -34,7 +34,7 @@ func (inv *inventory) whyLeftover(u *upload, id marker.UploadID, by *Volume) str
 		isUpload := func(rec marker.Marker) bool { return rec.UploadID == id }
 		return !h.History.Cleaned && slices.ContainsFunc(h.Manifest.Records, isUpload)
 	}
-	if len(users) == 0 || slices.ContainsFunc(users, hasReplica) || slices.ContainsFunc(inv.histories, keeps) {
+	if len(users) == 0 || slices.ContainsFunc(users, hasReplica) || slices.ContainsFunc(src.histories, keeps) {
 		return ""
 	}
 	return whyDeleted

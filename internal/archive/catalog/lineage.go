@@ -1,12 +1,8 @@
 package catalog
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
@@ -49,21 +45,35 @@ func mergeEpochs(parts []tail.Epochs) tail.Epochs {
 	return h
 }
 
-// decideLineage merges all epochs, and reports the replicas between which epochs cannot decide.
-func (inv *inventory) decideLineage() {
-	for i, r := range inv.replicas {
-		for _, one := range r.reports {
-			inv.lineageParts = append(inv.lineageParts, one.epochs)
-		}
-		for _, other := range inv.replicas[:i] {
-			inv.reportConflict(r, other)
-		}
-		if r.volume.Running && r.volume != inv.q.Volume && r.serves() {
-			inv.Running = append(inv.Running, r.volume)
+// lineage is the sequence of leader epochs that a log has.
+type lineage struct {
+	tail.Epochs
+	lists       []tail.Epochs     // what it was merged from
+	overwritten bool              // see [KafkaLog.Overwritten]
+	suspects    map[*replica]bool // they are in a conflict, so their log start may be a clone's
+}
+
+// decideLineage is the stage that merges all epochs. It reports the replicas between which the epochs
+// cannot decide.
+func decideLineage(src *sources, inv *inventory) lineage {
+	lin := lineage{lists: slices.Concat(src.historyEpochs, inv.epochs.lists), suspects: map[*replica]bool{}}
+	for _, one := range src.reports() {
+		lin.lists = append(lin.lists, one.epochs)
+	}
+	lin.Epochs = mergeEpochs(lin.lists)
+	if src.removedManually || src.lostRecords {
+		lin.undoOverwrite(src.q.Point)
+	}
+
+	for i, r := range src.replicas {
+		for _, other := range src.replicas[:i] {
+			if src.reportConflict(r, other, inv.compacted) {
+				lin.suspects[r] = r != src.own
+				lin.suspects[other] = other != src.own
+			}
 		}
 	}
-	inv.lineage = mergeEpochs(inv.lineageParts)
-	inv.undoOverwrite()
+	return lin
 }
 
 // newest returns the replica's latest report, or nil.
@@ -80,25 +90,25 @@ func (r *replica) newest() *report {
 
 // reportConflict reports two replicas that cannot both be of one cluster. One of them is a clone that the
 // store does not mark as one, and its higher epochs must not win.
-func (inv *inventory) reportConflict(a, b *replica) {
+func (set *replicaSet) reportConflict(a, b *replica, compacted bool) (found bool) {
 	x, y := a.newest(), b.newest()
 	if x == nil || y == nil || !a.serves() || !b.serves() {
-		return
+		return false
 	}
 	if x.epochs.Last().Epoch > y.epochs.Last().Epoch {
 		a, b, x, y = b, a, y, x
 	}
 	lower, higher := x.epochs, y.epochs
 	// Kafka has not copied the log of a copied disk, so the cleaner explains no difference there.
-	mayBeCopy := inv.isCompacted() && !a.volume.sameLogDir(b.volume)
+	mayBeCopy := compacted && !a.volume.sameLogDir(b.volume)
 	from := divergence(lower, higher, mayBeCopy)
 	parted := from != Unbounded
 	if !parted {
 		from = 0
 	}
 	conflict := func(why string) {
-		a.suspect, b.suspect = a != inv.own, b != inv.own
-		inv.add(Conflict, from, Unbounded, "volumes %s and %s may have different records from offset %d on: %s. If one of them is a clone or a copied disk, unmount it and remove it with `tierfs gc --from STORE VOLUME`",
+		found = true
+		set.add(Conflict, from, Unbounded, "volumes %s and %s may have different records from offset %d on: %s. If one of them is a clone or a copied disk, unmount it and remove it with `tierfs gc --from STORE VOLUME`",
 			min(a.volume.Name, b.volume.Name), max(a.volume.Name, b.volume.Name), from, why)
 	}
 	twins := a.volume.sameNode(b.volume) && !a.future && !b.future
@@ -115,6 +125,7 @@ func (inv *inventory) reportConflict(a, b *replica) {
 	case !mayBeCopy && len(lower) > 1 && slices.ContainsFunc(higher[1:], beginsElsewhere):
 		conflict(fmt.Sprintf("leader epoch %d begins at different offsets", lower.Last().Epoch))
 	}
+	return found
 }
 
 // succeeds reports whether v is a separately formatted disk that was mounted after the last write of
@@ -125,65 +136,49 @@ func (v *Volume) succeeds(old *Volume) bool {
 	return formatted && v.claimed.After(old.claimed) && !old.Seen.After(v.claimed)
 }
 
-// DivergesAt compares the log's lineage with a replica's leader-epoch-checkpoint. It returns the
-// first offset at which they differ, or Unbounded, and whether the replica has seen the later
-// epoch.
-func (l *Log) DivergesAt(checkpoint []byte) (offset uint64, newer bool) {
-	other, _ := ParseEpochs(checkpoint) // without epochs nothing differs
-	offset = divergence(l.lineage, other, l.Compacted)
-	return offset, other.Last().Epoch > l.lineage.Last().Epoch
+func whyUnlinked(e tail.Epoch) string {
+	return fmt.Sprintf("the store does not show whether leader epoch %d began at offset %d or earlier", e.Epoch, e.Start)
 }
 
-// ErrEpochs reports text that is not a leader-epoch-checkpoint.
-var ErrEpochs = errors.New("not a leader epoch checkpoint")
-
-// ParseEpochs parses a leader-epoch-checkpoint: the version 0, the number of entries, and one line
-// for each entry, ascending.
-func ParseEpochs(b []byte) (tail.Epochs, error) {
-	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
-	if len(lines) < 2 || lines[0] != "0" || lines[1] != strconv.Itoa(len(lines)-2) {
-		return nil, ErrEpochs
-	}
-	return parseEntries(lines[2:], " ")
-}
-
-// parseEpochList parses the epochs in an object's metadata or in a history manifest. It returns nil for
-// anything else: the batches have the same epochs.
-func parseEpochList(value string) tail.Epochs {
-	epochs, _ := parseEntries(strings.Split(value, ","), ":")
-	return epochs
-}
-
-// FormatEpochList returns epochs in the form "0:0,1:20".
-func FormatEpochList(epochs tail.Epochs) string {
-	var entries []string
-	for _, e := range epochs {
-		entries = append(entries, fmt.Sprintf("%d:%d", e.Epoch, e.Start))
-	}
-	return strings.Join(entries, ",")
-}
-
-func parseEntries(entries []string, separator string) (out tail.Epochs, err error) {
-	for _, entry := range entries {
-		left, right, _ := strings.Cut(entry, separator)
-		epoch, errEpoch := strconv.ParseUint(left, 10, 31)
-		start, errStart := strconv.ParseUint(right, 10, 63)
-		last := out.Last()
-		ascends := int32(epoch) > last.Epoch && start >= last.Start
-		if errEpoch != nil || errStart != nil || !ascends {
-			return nil, fmt.Errorf("%w: %q", ErrEpochs, entry)
+// unlinkedEpoch returns the lineage's last epoch that may have begun earlier than it seems, or zero.
+//
+// For example, w has uploaded 0-19 with [0:0], and v has uploaded 20-29 with [1:20]. The lineage is
+// [0:0 1:20], but no replica has recorded these two entries together, so the result is 1:20. v may
+// have won an unclean election at 12 and then deleted its records below 20, in which case w's 12-19
+// are truncated records. A manifest with [0:0 1:20] rules that out, and the result is then zero.
+func (lin *lineage) unlinkedEpoch() tail.Epoch {
+	for i, e := range slices.Backward(lin.Epochs) {
+		if i > 0 && !lin.isLinked(e) {
+			return e
 		}
-		out = append(out, tail.Epoch{Epoch: int32(epoch), Start: start})
 	}
-	return out, nil
+	return tail.Epoch{}
 }
 
-// FormatEpochs is the inverse of [ParseEpochs].
-func FormatEpochs(epochs tail.Epochs) []byte {
-	var b bytes.Buffer
-	fmt.Fprintf(&b, "0\n%d\n", len(epochs))
-	for _, e := range epochs {
-		fmt.Fprintf(&b, "%d %d\n", e.Epoch, e.Start)
+// isLinked reports whether a replica has recorded an epoch together with the previous one. In a log
+// that retention has emptied, epochs without records may be in between: [0:20 1:20] and [1:20 2:20]
+// link 2:20 to the epoch 0. They must lead to the lineage's previous epoch, because [mergeEpochs] has
+// only guessed that one.
+func (lin *lineage) isLinked(e tail.Epoch) bool {
+	visited := map[tail.Epoch]bool{e: true}
+	for open := []tail.Epoch{e}; len(open) > 0; open = open[1:] {
+		for _, part := range lin.lists {
+			i := slices.Index(part, open[0])
+			if i <= 0 {
+				continue
+			}
+
+			previous := part[i-1]
+			empty := previous.Start == e.Start
+			direct := open[0] == e && !empty
+			if direct || previous.Epoch == lin.At(e.Start-1) {
+				return true
+			}
+			if empty && !visited[previous] {
+				visited[previous] = true
+				open = append(open, previous)
+			}
+		}
 	}
-	return b.Bytes()
+	return false
 }

@@ -5,7 +5,7 @@ import "github.com/tierfs/tierfs/internal/store/remote"
 // HasSidecars reports whether the listing has shown an object with index files of the copy.
 func (c *Copy) HasSidecars() bool { return len(c.sidecars) > 0 }
 
-// SidecarMemory estimates the bytes of memory that [Log.Sidecars] needs for the segment.
+// SidecarMemory estimates the bytes of memory that [Reader.Sidecars] needs for the segment.
 func (s *Segment) SidecarMemory() int64 {
 	c := s.Copies[0]
 	var stored int64
@@ -19,16 +19,16 @@ func (s *Segment) SidecarMemory() int64 {
 	return stored + decoded
 }
 
-// TailPacks returns the keys of the packs that [Log.ReadTail] reads. ok is false if their existence
+// TailPacks returns the keys of the packs that [Reader.ReadTail] reads. ok is false if their existence
 // does not show that the tail is readable: it is partly in sealed segments, or a pack needs an
 // encryption key that its index lacks.
-func (l *Log) TailPacks() (keys []string, ok bool) {
-	if l.Tail == nil {
+func (c *Chain) TailPacks() (keys []string, ok bool) {
+	if c.Tail == nil {
 		return nil, true
 	}
-	for _, s := range l.Tail.spans {
+	for _, s := range c.Tail.spans {
 		for at := s.from; at < s.next; {
-			p := best(l.parts, at)
+			p := best(c.parts, at)
 			if p.segment != nil {
 				return nil, false
 			}

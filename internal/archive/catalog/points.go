@@ -21,7 +21,7 @@ type Extent struct {
 
 	lineage  tail.Epochs // the leader epochs of the log
 	gaps     []Finding
-	unlinked []uint64 // as in [Log]
+	unlinked []uint64 // as in [KafkaLog]
 }
 
 // Extent returns the extent of one of the topic's partitions. l is its log from a query with Tails
@@ -30,11 +30,11 @@ func (t Topic) Extent(number int32, l *Log) Extent {
 	e := Extent{TopicID: t.ID, Partition: number, Name: t.PartitionName(number), Deleted: t.Deleted}
 	if l != nil {
 		e.End = max(l.Start, l.End())
-		e.lineage = l.lineage
-		if l.q.IncludeRemoved {
-			e.unlinked = l.unlinked
+		e.lineage = l.kafka.Epochs
+		if l.kafka.includesRemoved {
+			e.unlinked = l.kafka.unlinked
 			e.gaps = slices.DeleteFunc(l.Findings(), func(f Finding) bool {
-				beforeUnlinked := f.From == l.Start && slices.Contains(l.unlinked, f.To+1)
+				beforeUnlinked := f.From == l.Start && slices.Contains(l.kafka.unlinked, f.To+1)
 				return f.Kind != Gap || beforeUnlinked
 			})
 		}

@@ -19,46 +19,44 @@ import (
 // uploads before a manifest lists it, and the uploads of a removed one stay for a while. They may be
 // the only copy of some records, or the only evidence of an election.
 
-// findPrivateDirs adds the private uploads of the partition in all volumes, and returns their owners.
-func (inv *inventory) findPrivateDirs(ctx context.Context) (map[*privateDir]*Volume, error) {
-	owners := map[*privateDir]*Volume{}
+// findPrivateDirs adds the private uploads of the partition in all volumes, with their owners.
+func (ul *uploadListing) findPrivateDirs(ctx context.Context) error {
 	var mu sync.Mutex
-	keyDir := path.Base(path.Dir(storefmt.PartitionKey("", "volume", inv.Name, marker.Incarnation{})))
-	candidates := slices.DeleteFunc(slices.Clone(inv.c.volumes), func(v *Volume) bool {
+	keyDir := path.Base(path.Dir(storefmt.PartitionKey("", "volume", ul.q.Name, marker.Incarnation{})))
+	candidates := slices.DeleteFunc(slices.Clone(ul.c.volumes), func(v *Volume) bool {
 		hasNone := v.keyDirs.excludes(keyDir) && v.privateDirs == nil
-		return hasNone && !inv.expectsPrivate(v) && inv.Layout == layout.Kafka
+		return hasNone && !ul.expectsPrivate(v) && ul.layout == layout.Kafka
 	})
-	err := each(ctx, candidates, func(ctx context.Context, v *Volume) error {
-		privateDirs, err := inv.privateDirsOf(ctx, v)
+	return each(ctx, candidates, func(ctx context.Context, v *Volume) error {
+		privateDirs, err := ul.privateDirsOf(ctx, v)
 		mu.Lock()
 		defer mu.Unlock()
 		for _, l := range privateDirs {
-			owners[l] = v
-			inv.addPrivateDir(l)
+			ul.owners[l] = v
+			ul.addPrivateDir(l)
 		}
 		return err
 	})
-	return owners, err
 }
 
 // privateDirsOf returns a volume's private uploads under the partition's name, if the query can use them.
-func (inv *inventory) privateDirsOf(ctx context.Context, v *Volume) ([]*privateDir, error) {
-	expected := inv.expectsPrivate(v)
-	if !expected && !inv.mayBeReplica(v) {
+func (ul *uploadListing) privateDirsOf(ctx context.Context, v *Volume) ([]*privateDir, error) {
+	expected := ul.expectsPrivate(v)
+	if !expected && !ul.mayBeReplica(v) {
 		return nil, nil
 	}
 	// Since the first listing, an upload may have replaced the pack that a retry has not found.
-	retriesTail := len(inv.tails) > 0 && len(inv.q.unusable) > 0
+	retriesTail := len(ul.tails) > 0 && len(ul.q.unusable) > 0
 	if v.privateDirs != nil && !retriesTail {
-		return v.privateDirs[inv.Name], nil
+		return v.privateDirs[ul.q.Name], nil
 	}
-	dir := path.Dir(storefmt.PartitionKey("", v.dir, inv.Name, marker.Incarnation{}))
+	dir := path.Dir(storefmt.PartitionKey("", v.dir, ul.q.Name, marker.Incarnation{}))
 	if !expected {
 		if absent, err := v.keyDirs.lacks(ctx, dir); absent || err != nil {
 			return nil, err
 		}
 	}
-	return listPrivate(ctx, inv.pager(dir, false), v.dir)
+	return listPrivate(ctx, ul.pager(dir, false), v.dir)
 }
 
 // expectsPrivate reports whether a volume is known to have the partition, and not known to share its
@@ -78,13 +76,13 @@ func (set *replicaSet) expectsPrivate(v *Volume) bool {
 
 // mayBeReplica reports whether the query can use what a volume has uploaded of its topic.
 func (set *replicaSet) mayBeReplica(v *Volume) bool {
-	return set.TopicID != "" && set.mayUse(v) && !set.clones[v] && !v.Seen.IsZero() && !set.mayBeLegacyClone(v)
+	return set.topicID != "" && set.mayUse(v) && !set.clones[v] && !v.Seen.IsZero() && !set.mayBeLegacyClone(v)
 }
 
-func (inv *inventory) addPrivateDir(l *privateDir) {
-	inv.listed[l.prefix] = len(l.uploads)
+func (ul *uploadListing) addPrivateDir(l *privateDir) {
+	ul.listed[l.prefix] = len(l.uploads)
 	for _, u := range l.uploads {
-		inv.uploads[u.stem] = u
+		ul.uploads[u.stem] = u
 	}
 }
 

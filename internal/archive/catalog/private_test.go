@@ -18,7 +18,7 @@ import (
 
 // contents is what the catalog says of one volume.
 type contents struct {
-	Logs     []*Log
+	Logs     []*Reader
 	Findings []Finding
 }
 
@@ -34,7 +34,7 @@ func readVolume(ctx context.Context, s objstore.Store, prefix, volume string) (*
 	}
 	out := &contents{Findings: findings}
 	for _, name := range names {
-		l, err := c.Log(ctx, Query{Name: name, Volume: v})
+		l, err := c.OpenLog(ctx, Query{Name: name, Volume: v})
 		if err != nil {
 			return nil, err
 		}
@@ -52,7 +52,7 @@ func read(t *testing.T, b *catalogtest.Bucket) *contents {
 	return c
 }
 
-func gapsOf(l *Log) (out []hole) {
+func gapsOf(l *Reader) (out []hole) {
 	for _, f := range l.Findings() {
 		if f.Kind == Gap {
 			out = append(out, hole{f.From, f.To})
@@ -95,7 +95,7 @@ func TestReadListing(t *testing.T) {
 		t.Fatal(got)
 	}
 	p := c.Logs[0]
-	if got, want := string(p.Files()[storefmt.LeaderEpochFile]), "0\n5\n0 0\n1 12\n2 200\n3 204\n4 360\n"; got != want {
+	if got, want := string(p.Kafka().Files()[storefmt.LeaderEpochFile]), "0\n5\n0 0\n1 12\n2 200\n3 204\n4 360\n"; got != want {
 		t.Errorf("epochs:\n%swant\n%s", got, want)
 	}
 	files, err := p.Sidecars(t.Context(), 3)
@@ -117,7 +117,7 @@ func TestScanDoesNotSkipASegment(t *testing.T) {
 	if got, want := c.String(), "t-0 next 120: 0-39 40-79 80-119"; got != want {
 		t.Fatalf("got %s, want %s", got, want)
 	}
-	if got, want := string(c.Logs[0].Files()[storefmt.LeaderEpochFile]), "0\n3\n0 0\n1 40\n2 80\n"; got != want {
+	if got, want := string(c.Logs[0].Kafka().Files()[storefmt.LeaderEpochFile]), "0\n3\n0 0\n1 40\n2 80\n"; got != want {
 		t.Errorf("epochs:\n%swant\n%s", got, want)
 	}
 }
@@ -130,7 +130,7 @@ func TestReadMetadata(t *testing.T) {
 	b.Metadata["leaderepochs"] = "3:0,5:60"
 	b.Segment("t-0", inc, 40, catalogtest.First)
 	p := read(t, b).Logs[0]
-	if got := string(p.Files()[storefmt.LeaderEpochFile]); got != "0\n2\n3 0\n5 60\n" ||
+	if got := string(p.Kafka().Files()[storefmt.LeaderEpochFile]); got != "0\n2\n3 0\n5 60\n" ||
 		p.TopicID != "T" || b.Count("get") > 0 {
 		t.Errorf("epochs %q, topic %s, %d GETs", got, p.TopicID, b.Count("get"))
 	}
@@ -215,8 +215,8 @@ func TestReadManifest(t *testing.T) {
 	if got := c.String(); got != "t-0 next 160: 40-79 80-119 120-159" || heads.Load() != 1 {
 		t.Errorf("%s with %d HEADs", got, heads.Load())
 	}
-	if p := c.Logs[0]; string(p.Files()[storefmt.LeaderEpochFile]) != "0\n3\n0 40\n1 100\n7 120\n" || p.TopicID != "T" {
-		t.Errorf("files: %q", p.Files())
+	if p := c.Logs[0]; string(p.Kafka().Files()[storefmt.LeaderEpochFile]) != "0\n3\n0 40\n1 100\n7 120\n" || p.TopicID != "T" {
+		t.Errorf("files: %q", p.Kafka().Files())
 	}
 	b.Corrupt(storefmt.ManifestKey("p", "v", inc), func(raw []byte) []byte { return raw[:len(raw)/2] })
 	if got := read(t, b); got.String() != "t-0 next 160: 0-39 40-79 80-119 120-159" ||

@@ -6,7 +6,7 @@ import (
 )
 
 // With remote.storage.enable, Kafka copies segments to its own remote storage and deletes them from
-// the log directory without moving the log start offset. [Log.Start] is then only the local log
+// the log directory without moving the log start offset. [Chain.Start] is then only the local log
 // start offset. Two files show that, without a connection to Kafka:
 //
 //   - The leader epochs begin before the first segment. For any other topic, Kafka truncates them
@@ -33,11 +33,11 @@ type remoteSigns struct {
 
 // findRemoteStorage decides whether the log continues below its first local segment in Kafka's own
 // remote storage.
-func (inv *inventory) findRemoteStorage() {
-	local := inv.RemovedBelow
+func (sf *startFinder) findRemoteStorage() {
+	local := sf.removedBelow
 	var entries []uint64
 	redundant := false // an entry is not inside its replica's segments, as that of an ordinary log is
-	for _, r := range inv.replicas {
+	for _, r := range sf.replicas {
 		if r.checkpointed != nil && *r.checkpointed <= local { // a higher one is of another lineage
 			entries = append(entries, *r.checkpointed)
 			if r.state != nil && *r.checkpointed <= r.state.start {
@@ -45,30 +45,30 @@ func (inv *inventory) findRemoteStorage() {
 			}
 		}
 	}
-	inv.startHasEntry = slices.Contains(entries, local)
-	latest := inv.latestWithEpochs(local)
-	if latest == nil || latest.epochs[0].Start >= latest.start || inv.startHasEntry {
+	sf.hasEntry = slices.Contains(entries, local)
+	latest := sf.latestWithEpochs(local)
+	if latest == nil || latest.epochs[0].Start >= latest.start || sf.hasEntry {
 		return
 	}
 	start := latest.epochs[0].Start
 	switch {
 	case len(entries) > 0:
 		start = slices.Max(entries)
-		inv.remote = &remoteSigns{epochsFrom: start, hasEntry: true, protected: true}
-	case inv.clusterHasRemoteStorage():
-		inv.remote = &remoteSigns{epochsFrom: min(start, inv.lineage.FirstOffset()), protected: true}
+		sf.remote = &remoteSigns{epochsFrom: start, hasEntry: true, protected: true}
+	case sf.clusterHasRemoteStorage():
+		sf.remote = &remoteSigns{epochsFrom: min(start, sf.lineage.FirstOffset()), protected: true}
 	default:
-		inv.remote = &remoteSigns{epochsFrom: start}
+		sf.remote = &remoteSigns{epochsFrom: start}
 	}
-	if inv.remote.protected && (!latest.atRemoval || redundant) {
-		inv.RemoteStart = &start
+	if sf.remote.protected && (!latest.atRemoval || redundant) {
+		sf.remoteStart = &start
 	}
 }
 
 // latestWithEpochs returns the report with leader epochs whose start is closest to the first local
 // offset, or nil. It prefers one whose epochs are unlikely to lag, and then the earliest epochs.
-func (inv *inventory) latestWithEpochs(local uint64) *report {
-	reports := slices.DeleteFunc(inv.reports(), func(r *report) bool { return len(r.epochs) == 0 || r.start > local })
+func (sf *startFinder) latestWithEpochs(local uint64) *report {
+	reports := slices.DeleteFunc(sf.reports(), func(r *report) bool { return len(r.epochs) == 0 || r.start > local })
 	if len(reports) == 0 {
 		return nil
 	}
@@ -82,15 +82,15 @@ func (inv *inventory) latestWithEpochs(local uint64) *report {
 }
 
 // clusterHasRemoteStorage reports whether the log's cluster uses Kafka's remote storage.
-func (inv *inventory) clusterHasRemoteStorage() bool {
-	for _, v := range inv.c.volumes {
+func (sf *startFinder) clusterHasRemoteStorage() bool {
+	for _, v := range sf.c.volumes {
 		sameCluster := func(r *replica) bool {
 			if r.removal != nil {
 				return r.removal.inCluster(v.Cluster)
 			}
 			return r.volume.Cluster == v.Cluster
 		}
-		if v.hasRemoteStorage && slices.ContainsFunc(inv.replicas, sameCluster) {
+		if v.hasRemoteStorage && slices.ContainsFunc(sf.replicas, sameCluster) {
 			return true
 		}
 	}
@@ -102,37 +102,16 @@ const remoteStorageName = "Kafka's own remote storage (remote.storage.enable), w
 // reportRemoteStorage reports the remote records that precede the log. backup.history may have
 // supplied some or all of them.
 func (cb *chainBuilder) reportRemoteStorage() {
-	first := min(cb.Start, cb.RemovedBelow)
-	if cb.RemoteStart == nil || *cb.RemoteStart >= first {
-		cb.RemoteStart = nil
+	first := min(cb.Start, cb.start.removedBelow)
+	from := cb.start.remoteStart
+	if from == nil || *from >= first {
 		return
 	}
+
+	cb.remoteStart = from
 	where := "only in " + remoteStorageName
-	if cb.HistoryHint != "" {
-		where = "in " + remoteStorageName + cb.HistoryHint
+	if cb.historyHint != "" {
+		where = "in " + remoteStorageName + cb.historyHint
 	}
-	cb.add(RemoteStorage, *cb.RemoteStart, first-1, "offsets %d to %d are %s", *cb.RemoteStart, first-1, where)
-}
-
-// CheckpointEntry returns the entry that a directory with this log needs in Kafka's checkpoint of
-// log start offsets. first is the base offset of the directory's first segment. Without an entry,
-// an ordinary log starts there, and Kafka keeps all remote segments of any other.
-func (l *Log) CheckpointEntry(first uint64) (offset uint64, needed bool) {
-	switch {
-	case l.remote == nil || !l.remote.protected:
-		hadEntry := l.Start > 0 && l.startHasEntry
-		return l.Start, l.Start > first || hadEntry
-	case l.remote.hasEntry:
-		return l.remote.epochsFrom, true
-	}
-	return 0, false
-}
-
-// KafkaStart returns Kafka's log start offset, below which a broker may delete everything. It is not
-// known if the epochs suggest remote segments and the store has no checkpoint that covers them.
-func (l *Log) KafkaStart() (offset uint64, known bool) {
-	if l.RemoteStart != nil {
-		return *l.RemoteStart, l.StartKnown && l.remote.hasEntry
-	}
-	return l.Start, l.StartKnown && l.remote == nil
+	cb.add(RemoteStorage, *from, first-1, "offsets %d to %d are %s", *from, first-1, where)
 }

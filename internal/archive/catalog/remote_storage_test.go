@@ -20,7 +20,7 @@ func (g backedUp) remoteLog(first uint64) *catalogtest.Log {
 }
 
 // wantRemote checks that the offsets below end, and no others, are reported as remote.
-func (g backedUp) wantRemote(l *Log, end uint64) {
+func (g backedUp) wantRemote(l *Reader, end uint64) {
 	g.Helper()
 	var got uint64
 	for _, f := range l.Findings() {
@@ -28,7 +28,7 @@ func (g backedUp) wantRemote(l *Log, end uint64) {
 			got = f.To + 1
 		}
 	}
-	if got != end || (l.RemoteStart != nil) != (end > 0) {
+	if got != end || (l.Kafka().RemoteStart != nil) != (end > 0) {
 		g.Errorf("got %s, want the offsets below %d to be remote", summary(l), end)
 	}
 }
@@ -67,10 +67,10 @@ func TestRemoteStorageRightAfterARemoval(t *testing.T) {
 		written.Remove(30, 0)
 		l := g.log()
 		g.wantRemote(l, 30)
-		if got := string(l.Files()[storefmt.LeaderEpochFile]); got != "0\n1\n0 0\n" {
+		if got := string(l.Kafka().Files()[storefmt.LeaderEpochFile]); got != "0\n1\n0 0\n" {
 			t.Errorf("the leader epochs do not reach the remote segments: %q", got)
 		}
-		if entry, needed := l.CheckpointEntry(20); entry != 0 || !needed {
+		if entry, needed := l.Kafka().CheckpointEntry(20); entry != 0 || !needed {
 			t.Errorf("the log start offset is %d (needed: %t)", entry, needed)
 		}
 	}
@@ -88,8 +88,8 @@ func TestRemoteStorageBeforeTheCheckpoint(t *testing.T) {
 	g.publish()
 	l := g.log()
 	g.wantRemote(l, 10)
-	_, needed := l.CheckpointEntry(5)
-	if _, known := l.KafkaStart(); known || needed {
+	_, needed := l.Kafka().CheckpointEntry(5)
+	if _, known := l.Kafka().StartOffset(); known || needed {
 		t.Errorf("the log start offset is known: %t, and gets an entry: %t", known, needed)
 	}
 

@@ -9,27 +9,27 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// findBelowStart sets [Log.BelowStart].
-func (inv *inventory) findBelowStart() {
-	own := inv.own
-	if own == nil || own.topic != inv.TopicID || !own.volume.HasBackup() || own.volume.Clone() || inv.Compacted {
+// findBelowStart sets [OwnObjects.BelowStart].
+func (f *ownFinder) findBelowStart() {
+	own := f.own
+	if own == nil || own.topic != f.log.TopicID || !own.volume.HasBackup() || own.volume.Clone() || f.log.Compacted {
 		return
 	}
 	named := own.markers()
-	m := &storefmt.Manifest{Path: inv.Name, Layout: inv.Layout, Registry: map[string]storefmt.Registration{}}
-	for _, rec := range slices.Concat(named, inv.unnamedPrivate(named)) {
-		s := inv.segment(rec)
+	m := &storefmt.Manifest{Path: f.q.Name, Layout: f.layout, Registry: map[string]storefmt.Registration{}}
+	for _, rec := range slices.Concat(named, f.unnamedPrivate(named)) {
+		s := f.segments.of(rec)
 		i := slices.IndexFunc(s.Copies, func(c *Copy) bool {
 			return c.own && c.id == rec.UploadID && !c.Registration.Apart
 		})
-		if i < 0 || !inv.leavesToHistory(rec) || !inv.lineage.MayHave(s.epoch, s.End) {
+		if i < 0 || !f.log.leavesToHistory(rec) || !f.log.kafka.Epochs.MayHave(s.epoch, s.End) {
 			continue
 		}
 		m.Records = append(m.Records, rec)
 		id := rec.Incarnation.String()
 		m.Registry[id] = cmp.Or(m.Registry[id], *s.Copies[i].Registration) // only a manifest has the whole entry
 		if rec.Shared() {
-			inv.keptRefs[rec.Hold] = true
+			f.kept[rec.Hold] = true
 		}
 	}
 	if len(m.Records) == 0 {
@@ -40,12 +40,12 @@ func (inv *inventory) findBelowStart() {
 	})
 	// The epochs show on which lineage these records were deleted, so they must include the last one.
 	last := m.Records[len(m.Records)-1]
-	epochs := FormatEpochs(tail.Epochs{{Epoch: inv.segment(last).epoch, Start: last.End}})
+	epochs := FormatEpochs(tail.Epochs{{Epoch: f.segments.of(last).epoch, Start: last.End}})
 	if slices.Contains(named, last) {
 		epochs = own.manifest.Files[storefmt.LeaderEpochFile]
 	}
-	m.Files = map[string][]byte{storefmt.TopicFile: inv.Files()[storefmt.TopicFile], storefmt.LeaderEpochFile: epochs}
-	inv.BelowStart = m
+	m.Files = map[string][]byte{storefmt.TopicFile: f.log.Kafka().Files()[storefmt.TopicFile], storefmt.LeaderEpochFile: epochs}
+	f.objects.BelowStart = m
 }
 
 // leavesToHistory reports whether an upload has deleted records that the log's segments lack, and no
@@ -70,14 +70,14 @@ func (l *Log) leavesToHistory(rec marker.Marker) bool {
 // unnamedPrivate returns the private uploads of the query's volume that no manifest names, and whose
 // leader epochs are known. Kafka can remove a segment before a manifest has it. The restored directory
 // may then get a new incarnation, and the orphan sweep would leave such an upload in the store.
-func (inv *inventory) unnamedPrivate(named []marker.Marker) (markers []marker.Marker) {
+func (f *ownFinder) unnamedPrivate(named []marker.Marker) (markers []marker.Marker) {
 	isNamed := map[marker.UploadID]bool{}
 	for _, rec := range named {
 		isNamed[rec.UploadID] = true
 	}
-	for _, s := range inv.segments {
+	for _, s := range f.segments {
 		for _, c := range s.Copies {
-			unnamed := !isNamed[c.id] && !inv.ownKept[c.id]
+			unnamed := !isNamed[c.id] && !f.ownKept[c.id]
 			if c.own && !c.Marker.Shared() && unnamed && s.epoch != tail.NoEpoch {
 				markers = append(markers, c.Marker)
 			}

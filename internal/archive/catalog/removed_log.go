@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
-// This file builds the part of a log that Kafka has removed; see removed.go.
+// This file builds the part of a log that Kafka has removed; see history.go.
 
 // lowerStart moves the start to the oldest record in the history, for a query with IncludeRemoved.
 // Records whose period is over count only if they connect, because a dead volume never deletes them.
@@ -18,7 +18,7 @@ func (cb *chainBuilder) lowerStart() {
 	if !cb.q.IncludeRemoved || cb.q.KeepStart {
 		return
 	}
-	parts := cb.allParts()
+	parts := cb.findParts(0)
 	for _, s := range cb.segments {
 		if len(s.Copies) > 0 && cb.lineage.MayHave(s.epoch, s.End) {
 			parts = append(parts, segmentPart(s))
@@ -26,10 +26,10 @@ func (cb *chainBuilder) lowerStart() {
 	}
 	slices.SortFunc(parts, compareParts)
 	// The backup ends below the log start offset if DeleteRecords has overtaken it.
-	end := cmp.Or(cb.Watermark, Unbounded)
+	end := cmp.Or(cb.start.watermark, Unbounded)
 	unreported := cb.firstUnreported()
 	for _, p := range slices.Backward(parts) {
-		kept := cb.oldestKept[p.from] || p.next > unreported
+		kept := cb.keptSegments[p.from] || cb.keptPieces[p.from] || p.next > unreported
 		connects := p.next >= min(cb.Start, end) && !cb.q.onlyKept
 		if p.lost == "" && p.from < cb.Start && (kept || connects) {
 			cb.Start = p.from
@@ -54,10 +54,10 @@ const reportDelay = time.Minute
 
 // firstUnreported returns the lowest offset that Kafka has removed so recently that a running volume
 // has yet to add it to its history, or [Unbounded].
-func (set *replicaSet) firstUnreported() uint64 {
+func (src *sources) firstUnreported() uint64 {
 	first := Unbounded
-	reports := set.reports()
-	for _, t := range set.tails {
+	reports := src.reports()
+	for _, t := range src.tails {
 		if !t.backup.volume.Running || t.backup.earlier || !t.Removed.IsZero() {
 			continue
 		}
@@ -66,7 +66,7 @@ func (set *replicaSet) firstUnreported() uint64 {
 		for _, one := range reports {
 			if one.start > t.Start {
 				removed = true
-				age = max(age, set.c.opt.Now.Sub(one.since()))
+				age = max(age, src.c.opt.Now.Sub(one.since()))
 			}
 		}
 		if removed && age <= reportDelay {
@@ -77,14 +77,14 @@ func (set *replicaSet) firstUnreported() uint64 {
 }
 
 // reportUnlinked reports, for a query with IncludeRemoved, the records before a leader epoch whose
-// beginning is unknown; see [inventory.unlinkedEpoch]. They are a loss if Kafka has removed them, and
+// beginning is unknown; see [lineage.unlinkedEpoch]. They are a loss if Kafka has removed them, and
 // the store shows that the epoch has replaced records. An unknown part of them was then truncated too.
 func (cb *chainBuilder) reportUnlinked() {
-	for i, e := range cb.lineage {
-		outside := e.Start <= cb.Start || e.Start >= cmp.Or(cb.Limit, Unbounded)
+	for i, e := range cb.lineage.Epochs {
+		outside := e.Start <= cb.Start || e.Start >= cmp.Or(cb.q.End, Unbounded)
 		switch {
-		case !cb.q.IncludeRemoved || i == 0 || outside || cb.isLinked(e):
-		case e.Start <= cb.RemovedBelow && cb.hasReplacedRecords(e):
+		case !cb.q.IncludeRemoved || i == 0 || outside || cb.lineage.isLinked(e):
+		case e.Start <= cb.start.removedBelow && cb.hasReplacedRecords(e):
 			cb.unlinked = append(cb.unlinked, e.Start)
 			cb.add(Gap, cb.Start, e.Start-1, "offsets %d to %d cannot be used, because an unclean election may have truncated them: %s", cb.Start, e.Start-1, whyUnlinked(e))
 		case e.Start < cb.End():
@@ -94,44 +94,36 @@ func (cb *chainBuilder) reportUnlinked() {
 }
 
 // hasReplacedRecords reports whether the store has a record of an earlier epoch among an epoch's offsets.
-func (inv *inventory) hasReplacedRecords(e tail.Epoch) bool {
+func (cb *chainBuilder) hasReplacedRecords(e tail.Epoch) bool {
 	replaced := func(epoch int32, last uint64) bool {
 		return epoch != tail.NoEpoch && epoch < e.Epoch && last >= e.Start
 	}
-	for _, s := range inv.segments {
+	for _, s := range cb.segments {
 		if replaced(s.epoch, s.End) {
 			return true
 		}
 	}
-	return slices.ContainsFunc(slices.Concat(inv.tails, inv.removedTails), func(t *tailReplica) bool {
+	return slices.ContainsFunc(slices.Concat(cb.tails, cb.removedTails), func(t *tailReplica) bool {
 		return slices.ContainsFunc(t.Pieces, func(p tail.Piece) bool { return replaced(p.Epoch, p.Next-1) })
 	})
-}
-
-// allParts returns everything from which a tail could be built.
-func (cb *chainBuilder) allParts() []*part {
-	cb.findParts(0)
-	parts := cb.parts
-	cb.parts = nil
-	return parts
 }
 
 // leastCleaned returns the generation from which the log cleaner has removed the least, among those
 // that reach the query's end, or otherwise furthest.
 func (cb *chainBuilder) leastCleaned(generations []*generation) *generation {
-	parts := cb.allParts()
-	limit := cmp.Or(cb.Limit, Unbounded)
+	parts := cb.findParts(0)
+	limit := cmp.Or(cb.q.End, Unbounded)
 	return slices.MinFunc(generations, func(a, b *generation) int {
 		return cmp.Or(
 			cmp.Compare(min(b.reach(parts), limit), min(a.reach(parts), limit)),
-			cmp.Compare(cb.cleanedTo(a), cb.cleanedTo(b)),
+			cmp.Compare(cb.cleanedToOf(a), cb.cleanedToOf(b)),
 			cb.compareGenerations(a, b),
 		)
 	})
 }
 
-// cleanedTo returns [Log.CleanedTo] for a generation.
-func (cb *chainBuilder) cleanedTo(g *generation) uint64 {
+// cleanedToOf returns [KafkaLog.CleanedTo] for a generation.
+func (cb *chainBuilder) cleanedToOf(g *generation) uint64 {
 	var sparseEnd uint64
 	next := cb.Start
 	for _, s := range g.segments {
@@ -157,7 +149,7 @@ func (cb *chainBuilder) cleanedTo(g *generation) uint64 {
 
 // replicaSupplies reports whether a running replica still has the offsets of a hole.
 func (cb *chainBuilder) replicaSupplies(h hole) bool {
-	return len(cb.Running) > 0 && h.from >= cb.RemovedBelow
+	return len(cb.running) > 0 && h.from >= cb.start.removedBelow
 }
 
 const whyRemoved = "Kafka removed them before the backup had them, or their backup.history is over"
@@ -165,9 +157,9 @@ const whyRemoved = "Kafka removed them before the backup had them, or their back
 // whyMissing returns the reason for a hole of which the store has no trace.
 func (cb *chainBuilder) whyMissing(h hole, otherwise string) string {
 	switch {
-	case h.to >= cb.RemovedBelow:
+	case h.to >= cb.start.removedBelow:
 		return otherwise
-	case cb.RemoteStart != nil && h.from >= *cb.RemoteStart:
+	case cb.start.remoteStart != nil && h.from >= *cb.start.remoteStart:
 		return "they are only in " + remoteStorageName
 	}
 	return whyRemoved
@@ -178,14 +170,14 @@ func (cb *chainBuilder) whyMissing(h hole, otherwise string) string {
 func (cb *chainBuilder) finishRemoved() {
 	end := max(cb.Start, cb.End())
 	reported := func(f Finding) bool { return f.Kind == Gap && f.To >= end }
-	if end < cb.RemovedBelow && !slices.ContainsFunc(cb.findings, reported) {
-		h := hole{end, cb.RemovedBelow - 1}
+	if end < cb.start.removedBelow && !slices.ContainsFunc(cb.found, reported) {
+		h := hole{end, cb.start.removedBelow - 1}
 		cb.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, cb.whyMissing(h, whyRemoved))
 	}
 	cb.reportOtherVersions()
-	if cb.Limit > 0 {
-		cb.findings = slices.DeleteFunc(cb.findings, func(f Finding) bool { return f.From >= cb.Limit })
-		cb.endTailBefore(cb.Limit)
+	if cb.q.End > 0 {
+		cb.found = slices.DeleteFunc(cb.found, func(f Finding) bool { return f.From >= cb.q.End })
+		cb.endTailBefore(cb.q.End)
 	}
 }
 
@@ -194,7 +186,7 @@ func (cb *chainBuilder) finishRemoved() {
 func (cb *chainBuilder) reportOtherVersions() {
 	end := max(cb.Start, cb.End())
 	reported := func(f Finding) bool { return (f.Kind == Gap || f.Kind == Pending) && f.To >= end }
-	if end < cb.versionsEnd && !slices.ContainsFunc(cb.findings, reported) {
+	if end < cb.versionsEnd && !slices.ContainsFunc(cb.found, reported) {
 		cb.add(Gap, end, cb.versionsEnd-1, "offsets %d to %d are missing: they are only in versions of the compacted log that lack earlier offsets", end, cb.versionsEnd-1)
 	}
 }
@@ -234,8 +226,8 @@ func (c *Catalog) exclusiveHistory(ctx context.Context, volumes []*Volume, q Que
 	}
 	var lost []Range
 	for _, r := range before.minus(after) {
-		if r.From < before.RemovedBelow {
-			r.To = min(r.To, before.RemovedBelow-1)
+		if r.From < before.kafka.RemovedBelow {
+			r.To = min(r.To, before.kafka.RemovedBelow-1)
 			lost = append(lost, r)
 		}
 	}

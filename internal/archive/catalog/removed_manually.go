@@ -3,6 +3,7 @@ package catalog
 import (
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
@@ -40,11 +41,11 @@ func (set *replicaSet) brokersStart(v *Volume, first uint64, epochs tail.Epochs)
 		return first
 	}
 
-	isManual := func(r *removal) bool { return r.manual && r.topicID == set.TopicID }
+	isManual := func(r *removal) bool { return r.manual && r.topicID == set.topicID }
 	hasIntactReplica := slices.ContainsFunc(set.replicas, func(r *replica) bool {
-		return r.serves() && !slices.ContainsFunc(r.volume.removals[set.Name], isManual)
+		return r.serves() && !slices.ContainsFunc(r.volume.removals[set.q.Name], isManual)
 	})
-	for _, r := range v.removals[set.Name] {
+	for _, r := range v.removals[set.q.Name] {
 		sameLeader := r.state.epochs.Last().Epoch == epochs.Last().Epoch
 		if isManual(r) && (sameLeader || hasIntactReplica) {
 			first = min(first, max(epochs.FirstOffset(), r.entry.logStart))
@@ -58,32 +59,30 @@ func (set *replicaSet) brokersStart(v *Volume, first uint64, epochs tail.Epochs)
 //
 // For example, the point ends at 6000 in epoch 0. The directory is removed, and the broker creates
 // it again with [2:0]. Epoch 2 is then left out, and the lineage is [0:0].
-func (inv *inventory) undoOverwrite() {
-	point := inv.q.Point
+func (lin *lineage) undoOverwrite(point clusterstate.Log) {
 	known := point.End > 0 && point.Epoch != tail.NoEpoch
-	damaged := inv.removedManually || inv.lostRecords
-	if !damaged || !known || inv.lineage.At(uint64(point.End)-1) <= point.Epoch {
+	if !known || lin.At(uint64(point.End)-1) <= point.Epoch {
 		return
 	}
 
-	start := inv.originalStart(point.Epoch, uint64(point.End))
+	start := lin.originalStart(point.Epoch, uint64(point.End))
 	later := func(e tail.Epoch) bool { return e.Epoch > point.Epoch || (e.Epoch == point.Epoch && e.Start < start) }
 	var parts []tail.Epochs
-	for _, part := range inv.lineageParts {
+	for _, part := range lin.lists {
 		parts = append(parts, slices.DeleteFunc(slices.Clone(part), later))
 	}
 
 	// A lineage that does not reach back to the point would allow the later records too.
 	if earlier := mergeEpochs(parts); earlier.At(uint64(point.End)-1) != tail.NoEpoch {
-		inv.lineage = earlier
-		inv.Overwritten = true
+		lin.Epochs = earlier
+		lin.overwritten = true
 	}
 }
 
 // originalStart returns the highest offset up to end at which an epoch has followed another, or 0. A
 // broker that has lost the start of its last epoch in a crash begins it again at a lower offset.
-func (inv *inventory) originalStart(epoch int32, end uint64) (start uint64) {
-	for _, part := range inv.lineageParts {
+func (lin *lineage) originalStart(epoch int32, end uint64) (start uint64) {
+	for _, part := range lin.lists {
 		for i, e := range part {
 			if i > 0 && e.Epoch == epoch && e.Start <= end {
 				start = max(start, e.Start)
@@ -96,28 +95,39 @@ func (inv *inventory) originalStart(epoch int32, end uint64) (start uint64) {
 // noteManualRemoval finds the segments in a history that an operator has removed. Unlike retention,
 // such a removal does not move the manifest's log start offset.
 // After a restart, retention can leave the same shape, so a final manifest must confirm the removal.
-func (inv *inventory) noteManualRemoval(h *historyManifest) {
-	if !inv.removedManually {
+func (src *sources) noteManualRemoval(h *historyManifest) {
+	if !src.removedManually {
 		return
 	}
-	inv.retainedFrom = max(inv.retainedFrom, h.LogStart)
+	src.retainedFrom = max(src.retainedFrom, h.LogStart)
 	for _, rec := range h.Manifest.Records {
 		if rec.Start >= h.LogStart {
-			inv.startsAtRemoval = append(inv.startsAtRemoval, rec.Start)
+			src.removedSegments = append(src.removedSegments, rec.Start)
 		}
 	}
 }
 
+// startBeforeRemoval returns where the log began when an operator removed its files, unless a broker
+// has deleted those records since. It returns nil if there was no such removal.
+func (src *sources) startBeforeRemoval() *uint64 {
+	starts := slices.Concat(src.startsAtRemoval, src.removedSegments)
+	if len(starts) == 0 {
+		return nil
+	}
+	return new(max(slices.Min(starts), src.retainedFrom))
+}
+
 // ReportManualRemoval adds a finding if the log begins later than when an operator removed its
 // files, and neither retention nor DeleteRecords explains that.
-func (l *Log) ReportManualRemoval() {
-	if len(l.startsAtRemoval) == 0 || l.startHasEntry {
+func (r *Reader) ReportManualRemoval() {
+	start := r.kafka.start
+	if start.beforeRemoval == nil || start.hasEntry {
 		return
 	}
-	from := max(slices.Min(l.startsAtRemoval), l.retainedFrom)
-	if from >= l.Start {
+	from := *start.beforeRemoval
+	if from >= r.Start {
 		return
 	}
-	l.add(RemovedFiles, from, l.Start-1, "offsets %d to %d are not restored: the log had them when some of its files were removed, "+
-		"and a broker has run without them since. Within backup.history, an attach with --at and a time before the removal recovers them (docs/recover.md#removed-files)", from, l.Start-1)
+	r.add(RemovedFiles, from, r.Start-1, "offsets %d to %d are not restored: the log had them when some of its files were removed, "+
+		"and a broker has run without them since. Within backup.history, an attach with --at and a time before the removal recovers them (docs/recover.md#removed-files)", from, r.Start-1)
 }

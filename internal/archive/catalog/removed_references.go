@@ -41,14 +41,14 @@ func (c *Catalog) removedReferences(ctx context.Context, v *Volume) (map[marker.
 	return ids, err
 }
 
-// keepFinalReferences adds to keptRefs what the final manifests of the query's volume name. A replica
+// keepFinalReferences adds to kept what the final manifests of the query's volume name. A replica
 // that has moved away and back has such a manifest, and the mount releases its references in due time.
-func (inv *inventory) keepFinalReferences(ctx context.Context) error {
-	if inv.q.Volume == nil || inv.Layout != layout.Kafka {
+func (f *ownFinder) keepFinalReferences(ctx context.Context) error {
+	if f.q.Volume == nil || f.layout != layout.Kafka {
 		return nil
 	}
-	for _, removal := range inv.q.Volume.removals[inv.Name] {
-		final, _, err := readManifest[storefmt.FinalManifest](ctx, inv.c.opt.Store, removal.object)
+	for _, removal := range f.q.Volume.removals[f.q.Name] {
+		final, _, err := readManifest[storefmt.FinalManifest](ctx, f.c.opt.Store, removal.object)
 		if err != nil {
 			return err
 		}
@@ -56,7 +56,7 @@ func (inv *inventory) keepFinalReferences(ctx context.Context) error {
 			continue
 		}
 		for _, rec := range final.Manifest.Records {
-			inv.keptRefs[rec.Hold] = true
+			f.kept[rec.Hold] = true
 		}
 	}
 	return nil

@@ -15,14 +15,14 @@ import (
 )
 
 // past returns the log of t-0 as an attach finds it.
-func (g backedUp) past(q Query) *Log {
+func (g backedUp) past(q Query) *Reader {
 	g.Helper()
 	c, err := Open(g.Context(), Options{Store: g.b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 	g.must(err)
 	q.Name = "t-0"
 	q.TopicID = catalogtest.TopicID
 	q.Tails = true
-	l, err := c.Log(g.Context(), q)
+	l, err := c.OpenLog(g.Context(), q)
 	g.must(err)
 	return l
 }
@@ -44,11 +44,11 @@ func TestKeptUploadsAreSkipped(t *testing.T) {
 			}
 			return nil
 		})
-		for _, l := range []*Log{g.past(Query{}), g.log()} {
+		for _, l := range []*Reader{g.past(Query{}), g.log()} {
 			if got, want := strings.TrimSuffix(summary(l), "<v"), "start 20: 20-29"; got != want {
 				t.Errorf("got %s, want %s", got, want)
 			}
-			released := l.Releasable()
+			released := l.Own().Releasable()
 			if slices.ContainsFunc(released, func(r Reference) bool { return r.Marker.Start < 20 }) {
 				t.Errorf("a restore would release the references of the history: %v", released)
 			}
@@ -177,8 +177,8 @@ func TestBelowStart(t *testing.T) {
 	g.w.Log("t-0").Start = 25
 	g.publish()
 	l := g.log()
-	if l.BelowStart == nil || len(l.BelowStart.Records) != 2 || len(l.Releasable()) != 1 {
-		t.Errorf("below the start: %+v; releasable: %v", l.BelowStart, l.Releasable())
+	if l.Own().BelowStart == nil || len(l.Own().BelowStart.Records) != 2 || len(l.Own().Releasable()) != 1 {
+		t.Errorf("below the start: %+v; releasable: %v", l.Own().BelowStart, l.Own().Releasable())
 	}
 }
 
@@ -193,8 +193,8 @@ func TestUploadThatCrossesTheStart(t *testing.T) {
 		g.publish()
 
 		l := g.log()
-		if l.BelowStart == nil || len(l.BelowStart.Records) != 1 || len(l.Releasable()) > 0 {
-			t.Errorf("%s; below the start: %+v; releasable: %v", summary(l), l.BelowStart, l.Releasable())
+		if l.Own().BelowStart == nil || len(l.Own().BelowStart.Records) != 1 || len(l.Own().Releasable()) > 0 {
+			t.Errorf("%s; below the start: %+v; releasable: %v", summary(l), l.Own().BelowStart, l.Own().Releasable())
 		}
 	}
 }
@@ -213,8 +213,8 @@ func TestUploadThatCrossesTheStartBeforeAConflict(t *testing.T) {
 	if !hasConflict(Losses(l.Findings())) || l.Segments[0].Start != 5 {
 		t.Fatalf("the log is %s", summary(l))
 	}
-	if l.BelowStart != nil {
-		t.Errorf("the history takes %d uploads", len(l.BelowStart.Records))
+	if l.Own().BelowStart != nil {
+		t.Errorf("the history takes %d uploads", len(l.Own().BelowStart.Records))
 	}
 }
 
@@ -224,7 +224,7 @@ func TestUnnamedUploadBelowStart(t *testing.T) {
 	g.v.Private = true
 	g.v.Log("t-0").Upload(0, 10, 20).Remove(10, 0).Start = 20
 	g.publish()
-	m := g.log().BelowStart
+	m := g.log().Own().BelowStart
 	if m == nil || len(m.Records) != 1 || m.Records[0].Start != 10 ||
 		m.Registry[m.Records[0].Incarnation.String()].Prefix == "" {
 		t.Fatalf("below the start: %+v", m)
@@ -246,7 +246,7 @@ func TestSnapshotBeyondTheLimit(t *testing.T) {
 	l.Store(5, 9, l.Batches(5, 10), map[string][]byte{snapshotSuffix: catalogtest.EmptySnapshot()})
 	g.publish()
 	log := g.past(Query{IncludeRemoved: true, End: 1})
-	got, err := log.OpenBefore(t.Context(), 1)
+	got, err := log.Transactions.OpenBefore(t.Context(), 1)
 	if len(log.Segments) != 2 || err != nil || len(got) != 1 {
 		t.Errorf("%s has the open transactions %v at offset 1: %v", summary(log), got, err)
 	}

@@ -83,12 +83,12 @@ func (set *replicaSet) predecessorReplicas() (found []*replica) {
 		view := b.view.Load()
 		current := func(p *tail.Partition) bool { return p.TopicID == set.q.TopicID && p.Removed.IsZero() }
 		return b.earlier && set.mayUseBackup(b, view) &&
-			slices.ContainsFunc(view.byName[set.Name], current)
+			slices.ContainsFunc(view.byName[set.q.Name], current)
 	}
 	for _, v := range set.c.volumes {
-		i := slices.IndexFunc(v.dirs[set.Name], func(d *directory) bool { return d.topicID == set.q.TopicID })
+		i := slices.IndexFunc(v.dirs[set.q.Name], func(d *directory) bool { return d.topicID == set.q.TopicID })
 		if i >= 0 && slices.ContainsFunc(v.backups, had) {
-			d := *v.dirs[set.Name][i]
+			d := *v.dirs[set.q.Name][i]
 			d.earlier = true
 			found = append(found, &replica{volume: v, directory: &d, topic: d.topicID})
 		}

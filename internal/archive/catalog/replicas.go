@@ -5,6 +5,7 @@ import (
 	"context"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,16 +17,34 @@ import (
 
 // replicaSet has the replicas from which a query builds its log.
 type replicaSet struct {
-	*Log
-	replicas     []*replica
-	tails        []*tailReplica
-	removed      []*report        // from the final manifests
-	own          *replica         // of the query's volume; it may be nil
-	clones       map[*Volume]bool // volumes that this partition's manifests reveal as clones
-	lineageParts []tail.Epochs    // parts of the replicas' lineages; later stages add to them
+	request
+	topicID  string // empty if no manifest says it
+	replicas []*replica
+	own      *replica // of the query's volume; it may be nil
+	tails    []*tailReplica
+	running  []*Volume        // see [Log.Running]
+	clones   map[*Volume]bool // volumes that this partition's manifests reveal as clones
 
-	removedManually bool // an operator has removed a replica, or some of its files
-	lostRecords     bool // the broker has used offsets again whose records the only replica had lost
+	removed         []*report // from the final manifests
+	removedManually bool      // an operator has removed a replica, or some of its files
+	startsAtRemoval []uint64  // the log start offsets of such replicas
+}
+
+// selectReplicas is the first stage of a query for a Kafka partition.
+func selectReplicas(ctx context.Context, req request) (*replicaSet, error) {
+	set := &replicaSet{request: req, clones: map[*Volume]bool{}}
+	if err := set.findReplicas(ctx); err != nil {
+		return nil, err
+	}
+	set.findTails()
+	set.findRemovals()
+
+	for _, r := range set.replicas {
+		if r.volume.Running && r.volume != set.q.Volume && r.serves() {
+			set.running = append(set.running, r.volume)
+		}
+	}
+	return set, nil
 }
 
 // replica is one volume's directory of the partition.
@@ -37,7 +56,6 @@ type replica struct {
 	reports  []*report
 	indexed  *report  // from its tail index; nil if that does not have the partition
 	problem  *Finding // why its manifest is unusable
-	suspect  bool     // it is in a conflict, so its log start may be a clone's
 }
 
 // report is what one manifest says about a replica's log.
@@ -63,7 +81,7 @@ func (set *replicaSet) findReplicas(ctx context.Context) error {
 		if i >= 0 && v != set.q.Volume && set.mayUse(v) {
 			set.add(Unsupported, 0, Unbounded, "volume %s may be a replica, and %s", v.Name, v.Findings[i].Text)
 		}
-		for _, d := range v.dirs[set.Name] {
+		for _, d := range v.dirs[set.q.Name] {
 			isReplica := d.current && set.mayUse(v)
 			if v == set.q.Volume || isReplica {
 				all = append(all, &replica{volume: v, directory: d, topic: d.topicID})
@@ -92,7 +110,7 @@ func (set *replicaSet) findReplicas(ctx context.Context) error {
 		return err
 	}
 	for _, r := range all {
-		if r != set.own && (r.topic != set.TopicID || r.topic == "") {
+		if r != set.own && (r.topic != set.topicID || r.topic == "") {
 			continue
 		}
 		set.replicas = append(set.replicas, r)
@@ -171,7 +189,7 @@ func isLegacyClone(v *Volume, m *storefmt.Manifest) bool {
 // replica. Such a clone may not have written the manifest that would reveal it.
 func (set *replicaSet) mayBeLegacyClone(v *Volume) bool {
 	sameNode := func(r *replica) bool { return r.volume.Running && v.sameNode(r.volume) }
-	return v.Running && len(v.dirs[set.Name]) == 0 && slices.ContainsFunc(set.replicas, sameNode)
+	return v.Running && len(v.dirs[set.q.Name]) == 0 && slices.ContainsFunc(set.replicas, sameNode)
 }
 
 // ownReplica picks among the directories that the query's volume had under the partition's name:
@@ -192,7 +210,7 @@ func (set *replicaSet) ownReplica(all []*replica) (newest *replica) {
 // decideTopic sets the log's topic id: the caller's, the own volume's, or the one on which the
 // running replicas, and those with a later manifest, agree.
 func (set *replicaSet) decideTopic(ctx context.Context, all []*replica) error {
-	set.TopicID = set.q.TopicID
+	set.topicID = set.q.TopicID
 	if set.own != nil {
 		return set.decideOwnTopic(ctx, all)
 	}
@@ -211,10 +229,10 @@ func (set *replicaSet) decideTopic(ctx context.Context, all []*replica) error {
 		case set.q.TopicID != "" || r.topic == "" || outdated(r):
 		case first == nil:
 			first = r
-			set.TopicID = r.topic
+			set.topicID = r.topic
 		case r.topic != first.topic:
 			set.add(WrongTopic, 0, Unbounded, "the topic was deleted and recreated: volume %s has the id %s, and volume %s has %s. "+
-				"Choose one with --topic-id %s=ID; `kafka-topics.sh --bootstrap-server HOST:PORT --describe` prints the current id", first.volume.Name, first.topic, r.volume.Name, r.topic, TopicOf(set.Name))
+				"Choose one with --topic-id %s=ID; `kafka-topics.sh --bootstrap-server HOST:PORT --describe` prints the current id", first.volume.Name, first.topic, r.volume.Name, r.topic, TopicOf(set.q.Name))
 			return nil
 		}
 	}
@@ -231,12 +249,12 @@ func (set *replicaSet) decideOwnTopic(ctx context.Context, all []*replica) error
 			return err
 		}
 	}
-	set.TopicID = cmp.Or(own.topic, set.q.TopicID)
-	if set.q.TopicID != "" && set.TopicID != set.q.TopicID {
+	set.topicID = cmp.Or(own.topic, set.q.TopicID)
+	if set.q.TopicID != "" && set.topicID != set.q.TopicID {
 		if slices.ContainsFunc(all, func(r *replica) bool { return r.topic == set.q.TopicID }) {
-			set.TopicID = set.q.TopicID
+			set.topicID = set.q.TopicID
 			set.own = nil // the topic was recreated while the volume was down
-			set.KeepsObjects = true
+			set.keepsObjects = true
 			return nil
 		}
 		set.add(WrongTopic, 0, Unbounded, "--topic-id says %s, but the store has the partition only with the id %s. The records of "+
@@ -245,18 +263,18 @@ func (set *replicaSet) decideOwnTopic(ctx context.Context, all []*replica) error
 	if own.stray {
 		set.add(Stray, 0, Unbounded, "the broker had set the partition aside as a stray, because its cluster did not know the topic id %s. It will do so again unless the cluster's metadata has that id", own.topic)
 	}
-	for _, d := range own.volume.dirs[set.Name] {
+	for _, d := range own.volume.dirs[set.q.Name] {
 		if d != own.directory && d.current {
-			set.KeepsObjects = true
+			set.keepsObjects = true
 			set.add(LeftOut, 0, Unbounded, "a second directory of the partition (a stray, or another topic of that name) is not restored, and its objects stay in the store; --topic-id with its id selects it")
 		}
 	}
 	i := slices.IndexFunc(all, func(r *replica) bool {
-		return r.volume.Running && !r.stray && r.topic != "" && r.topic != set.TopicID
+		return r.volume.Running && !r.stray && r.topic != "" && r.topic != set.topicID
 	})
-	if i >= 0 && set.q.TopicID == "" && set.TopicID != "" {
+	if i >= 0 && set.q.TopicID == "" && set.topicID != "" {
 		set.add(Stray, 0, Unbounded, "this volume had the topic id %s, and the running volume %s has %s. If the topic was recreated, the broker will set the restored partition aside as a stray; --topic-id selects the id",
-			set.TopicID, all[i].volume.Name, all[i].topic)
+			set.topicID, all[i].volume.Name, all[i].topic)
 	}
 	return nil
 }
@@ -264,6 +282,12 @@ func (set *replicaSet) decideOwnTopic(ctx context.Context, all []*replica) error
 // TopicOf returns the topic of a partition's name.
 func TopicOf(partition string) string {
 	return partition[:max(0, strings.LastIndexByte(partition, '-'))]
+}
+
+// NumberOf returns the number in a partition's name, which the layout must have accepted.
+func NumberOf(partition string) int32 {
+	number, _ := strconv.ParseInt(partition[strings.LastIndexByte(partition, '-')+1:], 10, 32)
+	return int32(number)
 }
 
 // rebased returns a registration with its keys under the prefixes that the caller named.
@@ -281,4 +305,11 @@ func (c *Catalog) rebased(reg storefmt.Registration) storefmt.Registration {
 		reg.Shared = sharekey.GroupDir(c.opt.SharePrefix, path.Base(group)) + strings.TrimPrefix(reg.Shared, group)
 	}
 	return reg
+}
+
+func (r *replica) markers() storefmt.Markers {
+	if r.manifest == nil {
+		return nil
+	}
+	return r.manifest.Records
 }

@@ -1,140 +1,18 @@
 package catalog
 
 import (
-	"cmp"
+	"bufio"
+	"bytes"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
-	"slices"
 
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/segment"
 )
-
-// scanEpochs reads the epochs of the segments for which neither a manifest nor their metadata has
-// all of them. Segments that were stored in the order of their offsets belong to one log, so a binary
-// search over each such run needs few requests.
-func (inv *inventory) scanEpochs(ctx context.Context) error {
-	var unknown, others []*Segment
-	floor := inv.scanFloor()
-	for _, s := range inv.segments {
-		if inv.selectForScan(s, floor) {
-			unknown = append(unknown, s)
-		} else {
-			others = append(others, s)
-		}
-	}
-	slices.SortFunc(unknown, func(a, b *Segment) int {
-		return cmp.Or(cmp.Compare(a.Start, b.Start), a.Copies[0].stored.Compare(b.Copies[0].stored))
-	})
-	for len(unknown) > 0 {
-		n := 1
-		for n < len(unknown) && follows(unknown[n-1], unknown[n], others) {
-			n++
-		}
-		if err := inv.scanRun(ctx, unknown[:n]); err != nil {
-			return err
-		}
-		unknown = unknown[n:]
-	}
-	return nil
-}
-
-// selectForScan reports whether a segment's epochs must be read from its batches. It skips a segment
-// below floor, and notes that, so that the query is repeated if the log turns out to begin there.
-func (inv *inventory) selectForScan(s *Segment, floor uint64) bool {
-	incomplete := s.epoch == tail.NoEpoch || s.trimmedEpochs != nil
-	readable := len(s.Copies) > 0 && s.Copies[0].verified()
-	if !incomplete || !readable {
-		return false
-	}
-	if s.End < floor {
-		inv.skippedEnd = max(inv.skippedEnd, s.End+1)
-		return false
-	}
-	return true
-}
-
-// scanFloor returns the lowest offset whose epoch the query is known to need.
-func (inv *inventory) scanFloor() uint64 {
-	if inv.q.readsAll {
-		return 0
-	}
-	return min(inv.highestStart(), inv.q.floor())
-}
-
-// highestStart is the highest base offset at which a replica with known epochs begins. Kafka drops
-// the epochs below its log start, and segments there are not needed unless the replica has diverged.
-func (set *replicaSet) highestStart() (start uint64) {
-	for _, r := range set.replicas {
-		for _, one := range r.reports {
-			if len(one.epochs) > 0 {
-				start = max(start, one.start)
-			}
-		}
-	}
-	return start
-}
-
-// follows reports whether a segment continues the run of another one. A run may cross offsets that
-// the cleaner has removed, but not one of the other segments, because the scan would omit its epochs.
-// Segments with trimmed epochs are scattered over the log, so they must be adjacent.
-func follows(before, s *Segment, others []*Segment) bool {
-	if before.End >= s.Start || s.Copies[0].stored.Before(before.Copies[0].stored) {
-		return false
-	}
-	if before.End+1 == s.Start {
-		return true
-	}
-	between := func(o *Segment) bool { return o.End > before.End && o.Start < s.Start }
-	return before.trimmedEpochs == nil && s.trimmedEpochs == nil && !slices.ContainsFunc(others, between)
-}
-
-func (inv *inventory) scanRun(ctx context.Context, run []*Segment) error {
-	objects := make([]logObject, len(run))
-	for i, s := range run {
-		c := s.Copies[0]
-		objects[i] = logObject{
-			size: s.Size,
-			log:  &objectReader{ctx: ctx, from: c.segment().Reader(inv.c.opt.Store), size: s.Size},
-			index: func() ([]byte, error) {
-				files, err := inv.readSidecars(ctx, c)
-				if errors.Is(err, errSidecar) { // the scan then begins at the first batch
-					err = nil
-				}
-				return files[storefmt.IndexSuffix], err
-			},
-		}
-	}
-	epochs, err := epochsOf(objects)
-	switch {
-	case err == nil:
-	case !objread.IsObjectFault(err) && !errors.Is(err, segment.ErrTorn) && !errors.Is(err, segment.ErrNotBatch):
-		return fmt.Errorf("read the leader epochs: %w", err)
-	case len(run) > 1: // find the unreadable segments
-		return cmp.Or(inv.scanRun(ctx, run[:len(run)/2]), inv.scanRun(ctx, run[len(run)/2:]))
-	default:
-		s := run[0]
-		s.lost = fmt.Sprintf("%s%s: %v", s.Copies[0].stem, storefmt.LogSuffix, err)
-		s.Copies = s.Copies[1:]
-		s.damaged = true
-		if len(s.Copies) > 0 {
-			return inv.scanRun(ctx, run)
-		}
-		return nil
-	}
-	inv.lineageParts = append(inv.lineageParts, epochs)
-	run[0].firstBatch = epochs.FirstOffset()
-	for _, s := range run {
-		s.epoch = epochs.At(s.End)
-	}
-	return nil
-}
 
 // logObject is a segment in the store whose batch headers are read.
 type logObject struct {
@@ -318,4 +196,17 @@ func (r *objectReader) ReadAt(p []byte, off int64) (int, error) {
 		r.kept = b
 	}
 	return copy(p, r.kept[off-r.at:]), nil
+}
+
+// seeBatches records the epochs of whole batches, up to the first invalid one.
+func (e *epochScan) seeBatches(data []byte) {
+	in := bufio.NewReader(bytes.NewReader(data))
+	for {
+		h, err := kafkalog.PeekHeader(in)
+		if err != nil {
+			return
+		}
+		e.see(header{base: h.First, epoch: h.Epoch})
+		_, _ = in.Discard(int(h.Size)) // the next header then fails
+	}
 }

@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,56 +11,96 @@ import (
 // epoch:offset, a log start offset of 20 turns [0:0 1:12] into [1:20]. The inferences in this file
 // deal with that loss of information. In their examples, v and w are replicas.
 
-// decideStart sets the log start offset: the highest that a replica recorded on the lineage.
-func (inv *inventory) decideStart() {
-	known, exact := inv.q.Start != nil, inv.q.Start != nil
+// logStart is where a log starts.
+type logStart struct {
+	offset    uint64
+	known     bool      // see [Log.StartKnown]
+	date      time.Time // the earliest time at which the log is known to have had this start, or zero
+	watermark uint64    // see [Log.Watermark]
+
+	// The following fields are set only for Kafka.
+	removedBelow uint64  // see [KafkaLog.RemovedBelow]
+	remoteStart  *uint64 // the first offset in Kafka's own remote storage, or nil
+	startEvidence
+}
+
+// startEvidence is what the replicas have recorded about the start of a Kafka log.
+type startEvidence struct {
+	hasEntry       bool         // a replica's checkpoint of log start offsets has Kafka's log start offset
+	remote         *remoteSigns // nil for an ordinary log
+	beforeRemoval  *uint64      // see [sources.startBeforeRemoval]
+	replicaReports [][]*report  // of each current replica
+}
+
+// startFinder computes the start of a Kafka log.
+type startFinder struct {
+	*sources
+	*inventory
+	lineage lineage
+
+	logStart
+}
+
+// decideStart is the stage that decides where a Kafka log starts.
+func decideStart(src *sources, inv *inventory, lin lineage) logStart {
+	sf := &startFinder{sources: src, inventory: inv, lineage: lin}
+	sf.findOffset()
+	sf.findRemoteStorage()
+	sf.dateStart()
+	sf.beforeRemoval = src.startBeforeRemoval()
+	return sf.logStart
+}
+
+// findOffset sets the log start offset: the highest that a replica recorded on the lineage.
+func (sf *startFinder) findOffset() {
+	known, exact := sf.q.Start != nil, sf.q.Start != nil
 	if known {
-		inv.Start = *inv.q.Start
+		sf.offset = *sf.q.Start
 	}
-	for _, r := range inv.replicas {
-		if r.suspect {
+	for _, r := range sf.replicas {
+		if sf.lineage.suspects[r] {
 			continue
 		}
 		for i, one := range r.reports {
-			start := inv.brokersStart(r.volume, one.start, one.epochs)
-			known = inv.raiseStart(start, one.epochs) || known
+			start := sf.brokersStart(r.volume, one.start, one.epochs)
+			known = sf.raiseStart(start, one.epochs) || known
 			if i == 0 && r.listed { // the checkpoints are of this directory
-				raised := inv.raiseStart(max(start, r.logStart), one.epochs)
+				raised := sf.raiseStart(max(start, r.logStart), one.epochs)
 				known = known || raised
 				if raised && !r.stray {
 					exact = true
 				}
-				if r.watermark > 0 && inv.lineage.MayHave(one.epochs.At(r.watermark-1), r.watermark-1) {
-					inv.Watermark = max(inv.Watermark, r.watermark)
+				if r.watermark > 0 && sf.lineage.MayHave(one.epochs.At(r.watermark-1), r.watermark-1) {
+					sf.watermark = max(sf.watermark, r.watermark)
 				}
 			}
 		}
 	}
-	if inv.raiseStartFromTails() {
+	if sf.raiseStartFromTails() {
 		known, exact = true, true
 	}
-	inv.StartKnown = known
-	if !known && len(inv.segments) > 0 {
-		inv.Start = inv.firstStoredOffset()
+	sf.known = known
+	if !known && len(sf.segments) > 0 {
+		sf.offset = sf.firstStoredOffset()
 	}
-	for _, one := range inv.removed { // a lower bound, because the replica may have moved long ago
-		inv.raiseStart(one.start, one.epochs)
+	for _, one := range slices.Concat(sf.removed, sf.atRemovals) { // a lower bound, because the replica may have moved long ago
+		sf.raiseStart(one.start, one.epochs)
 	}
-	inv.RemovedBelow = inv.Start
-	if inv.q.KeepStart {
-		inv.Start = *inv.q.Start
+	sf.removedBelow = sf.offset
+	if sf.q.KeepStart {
+		sf.offset = *sf.q.Start
 	}
-	inv.reportUnknownStart(exact)
-	if inv.unconfirmedEnd > inv.Start && !inv.q.IncludeRemoved {
-		inv.add(UnknownStart, inv.Start, inv.unconfirmedEnd-1, "offsets %d to %d may have been deleted: no replica has them, and only an attached topic keeps them in the store", inv.Start, inv.unconfirmedEnd-1)
+	sf.reportUnknownStart(exact)
+	if sf.unconfirmedEnd > sf.offset && !sf.q.IncludeRemoved {
+		sf.add(UnknownStart, sf.offset, sf.unconfirmedEnd-1, "offsets %d to %d may have been deleted: no replica has them, and only an attached topic keeps them in the store", sf.offset, sf.unconfirmedEnd-1)
 	}
 }
 
 // firstStoredOffset returns the lowest base offset of a segment on the lineage, or 0 if there is none.
-func (inv *inventory) firstStoredOffset() uint64 {
+func (sf *startFinder) firstStoredOffset() uint64 {
 	first := uint64(Unbounded)
-	for _, s := range inv.segments {
-		if inv.lineage.MayHave(s.epoch, s.End) {
+	for _, s := range sf.segments {
+		if sf.lineage.MayHave(s.epoch, s.End) {
 			first = min(first, s.Start)
 		}
 	}
@@ -73,80 +112,33 @@ func (inv *inventory) firstStoredOffset() uint64 {
 
 // reportUnknownStart adds a finding if the broker's log start offset may differ from the decided one.
 // exact is set if the query, a checkpoint or a tail index has confirmed that offset.
-func (inv *inventory) reportUnknownStart(exact bool) {
-	unlisted := inv.unlistedVolume()
-	hinted := inv.hintedStart()
-	doubtful := inv.doubtfulStart()
+func (sf *startFinder) reportUnknownStart(exact bool) {
+	unlisted := sf.unlistedVolume()
+	hinted := sf.hintedStart()
+	doubtful := sf.doubtfulStart()
 	switch {
-	case len(inv.segments) == 0 && (len(inv.tails) == 0 || doubtful <= inv.Start):
+	case len(sf.segments) == 0 && (len(sf.tails) == 0 || doubtful <= sf.offset):
 		return
-	case !inv.StartKnown:
-		inv.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the broker's log start offset. "+
+	case !sf.known:
+		sf.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the broker's log start offset. "+
 			"Compare with `kafka-get-offsets.sh --bootstrap-server HOST:PORT --time earliest`: if that offset is lower, remove "+
-			"the directory through the mount before the broker starts, so that Kafka copies the partition", inv.Start)
-	case inv.q.IncludeRemoved: // deleted records are wanted; see reportUnlinked
+			"the directory through the mount before the broker starts, so that Kafka copies the partition", sf.offset)
+	case sf.q.IncludeRemoved: // deleted records are wanted; see reportUnlinked
 	case !exact:
-		inv.add(UnknownStart, inv.Start, Unbounded, "the log begins at offset %d; no volume manifest records whether later records had been deleted with DeleteRecords", inv.Start)
+		sf.add(UnknownStart, sf.offset, Unbounded, "the log begins at offset %d; no volume manifest records whether later records had been deleted with DeleteRecords", sf.offset)
 	case unlisted != nil:
-		inv.add(UnknownStart, inv.Start, Unbounded, "the log begins at offset %d, but volume %s no longer has any of its segments in the store: the records may have been deleted", inv.Start, unlisted.Name)
-	case doubtful > max(inv.Start, hinted):
-		inv.add(UnknownStart, inv.Start, doubtful-1, "offsets %d to %d may have been deleted: a replica's log begins after them, "+
-			"but its leader epochs do not show whether it had these records or others", inv.Start, doubtful-1)
-	case hinted > inv.Start:
-		inv.add(UnknownStart, inv.Start, hinted-1, "offsets %d to %d may have been deleted: a broker's leader epochs "+
-			"begin after them, but no volume manifest has such a log start offset", inv.Start, hinted-1)
+		sf.add(UnknownStart, sf.offset, Unbounded, "the log begins at offset %d, but volume %s no longer has any of its segments in the store: the records may have been deleted", sf.offset, unlisted.Name)
+	case doubtful > max(sf.offset, hinted):
+		sf.add(UnknownStart, sf.offset, doubtful-1, "offsets %d to %d may have been deleted: a replica's log begins after them, "+
+			"but its leader epochs do not show whether it had these records or others", sf.offset, doubtful-1)
+	case hinted > sf.offset:
+		sf.add(UnknownStart, sf.offset, hinted-1, "offsets %d to %d may have been deleted: a broker's leader epochs "+
+			"begin after them, but no volume manifest has such a log start offset", sf.offset, hinted-1)
 	}
-	if unlinked := inv.unlinkedEpoch(); unlinked.Start > inv.Start && !inv.q.IncludeRemoved {
-		inv.add(UnknownStart, inv.Start, unlinked.Start-1, "offsets %d to %d may have been deleted, and after an unclean election some may be truncated records: %s",
-			inv.Start, unlinked.Start-1, whyUnlinked(unlinked))
+	if unlinked := sf.lineage.unlinkedEpoch(); unlinked.Start > sf.offset && !sf.q.IncludeRemoved {
+		sf.add(UnknownStart, sf.offset, unlinked.Start-1, "offsets %d to %d may have been deleted, and after an unclean election some may be truncated records: %s",
+			sf.offset, unlinked.Start-1, whyUnlinked(unlinked))
 	}
-}
-
-func whyUnlinked(e tail.Epoch) string {
-	return fmt.Sprintf("the store does not show whether leader epoch %d began at offset %d or earlier", e.Epoch, e.Start)
-}
-
-// unlinkedEpoch returns the lineage's last epoch that may have begun earlier than it seems, or zero.
-//
-// For example, w has uploaded 0-19 with [0:0], and v has uploaded 20-29 with [1:20]. The lineage is
-// [0:0 1:20], but no replica has recorded these two entries together, so the result is 1:20. v may
-// have won an unclean election at 12 and then deleted its records below 20, in which case w's 12-19
-// are truncated records. A manifest with [0:0 1:20] rules that out, and the result is then zero.
-func (inv *inventory) unlinkedEpoch() tail.Epoch {
-	for i, e := range slices.Backward(inv.lineage) {
-		if i > 0 && !inv.isLinked(e) {
-			return e
-		}
-	}
-	return tail.Epoch{}
-}
-
-// isLinked reports whether a replica has recorded an epoch together with the previous one. In a log
-// that retention has emptied, epochs without records may be in between: [0:20 1:20] and [1:20 2:20]
-// link 2:20 to the epoch 0. They must lead to the lineage's previous epoch, because [mergeEpochs] has
-// only guessed that one.
-func (set *replicaSet) isLinked(e tail.Epoch) bool {
-	visited := map[tail.Epoch]bool{e: true}
-	for open := []tail.Epoch{e}; len(open) > 0; open = open[1:] {
-		for _, part := range set.lineageParts {
-			i := slices.Index(part, open[0])
-			if i <= 0 {
-				continue
-			}
-
-			previous := part[i-1]
-			empty := previous.Start == e.Start
-			direct := open[0] == e && !empty
-			if direct || previous.Epoch == set.lineage.At(e.Start-1) {
-				return true
-			}
-			if empty && !visited[previous] {
-				visited[previous] = true
-				open = append(open, previous)
-			}
-		}
-	}
-	return false
 }
 
 // hintedStart returns the highest log start offset that only trimmed leader epochs suggest, or 0.
@@ -156,27 +148,27 @@ func (set *replicaSet) isLinked(e tail.Epoch) bool {
 // next volume manifest. The result is 6. Deleting the epoch file can also lead to [0:6], so the log
 // keeps 0-5, with a finding. If the volume manifest has [0:6] too, its log start offset is up to
 // date, and the partition manifest is no hint. Neither is [0:6] if a log cleaner has removed 0-5.
-func (inv *inventory) hintedStart() (start uint64) {
-	for _, epochs := range inv.hints() {
-		if inv.startsOnLineage(epochs.FirstOffset(), epochs) {
+func (sf *startFinder) hintedStart() (start uint64) {
+	for _, epochs := range sf.hints() {
+		if sf.startsOnLineage(epochs.FirstOffset(), epochs) {
 			start = max(start, epochs.FirstOffset())
 		}
 	}
-	if start <= inv.firstSurvivor() {
+	if start <= sf.firstSurvivor() {
 		return 0
 	}
 	return start
 }
 
 // hints returns the epochs that hintedStart considers. None of them is empty.
-func (inv *inventory) hints() (all []tail.Epochs) {
-	for _, s := range inv.segments {
+func (sf *startFinder) hints() (all []tail.Epochs) {
+	for _, s := range sf.segments {
 		if s.trimmedEpochs != nil {
 			all = append(all, s.trimmedEpochs)
 		}
 	}
-	for _, r := range inv.replicas {
-		if epochs := r.hint(); epochs != nil {
+	for _, r := range sf.replicas {
+		if epochs := r.hint(); epochs != nil && !sf.lineage.suspects[r] {
 			all = append(all, epochs)
 		}
 	}
@@ -185,7 +177,7 @@ func (inv *inventory) hints() (all []tail.Epochs) {
 
 // hint returns the epochs of the replica's manifest, unless its volume manifest is as recent.
 func (r *replica) hint() tail.Epochs {
-	if r.manifest == nil || r.suspect {
+	if r.manifest == nil {
 		return nil
 	}
 	epochs := epochsIn(r.manifest.Files)
@@ -198,10 +190,10 @@ func (r *replica) hint() tail.Epochs {
 // unlistedVolume returns a volume whose manifest, in the old format, lists the partition without an
 // upload and is newer than all replicas' manifests. Such a volume does not record where its log
 // begins.
-func (inv *inventory) unlistedVolume() *Volume {
-	for _, v := range inv.c.volumes {
+func (sf *startFinder) unlistedVolume() *Volume {
+	for _, v := range sf.c.volumes {
 		newer := func(r *replica) bool { return r.at.compare(v.manifestStamp) >= 0 }
-		if v.checkpointOnly[inv.Name] && inv.mayUse(v) && !slices.ContainsFunc(inv.replicas, newer) {
+		if v.checkpointOnly[sf.q.Name] && sf.mayUse(v) && !slices.ContainsFunc(sf.replicas, newer) {
 			return v
 		}
 	}
@@ -209,30 +201,30 @@ func (inv *inventory) unlistedVolume() *Volume {
 }
 
 // raiseStart raises the log start to a replica's, and reports whether that was on the lineage.
-func (inv *inventory) raiseStart(start uint64, epochs tail.Epochs) bool {
-	if !inv.startsOnLineage(start, epochs) {
+func (sf *startFinder) raiseStart(start uint64, epochs tail.Epochs) bool {
+	if !sf.startsOnLineage(start, epochs) {
 		return false
 	}
-	inv.Start = max(inv.Start, start)
+	sf.offset = max(sf.offset, start)
 	return true
 }
 
 // startsOnLineage reports whether the records that a replica has deleted may be those of the lineage.
-func (inv *inventory) startsOnLineage(start uint64, epochs tail.Epochs) bool {
+func (sf *startFinder) startsOnLineage(start uint64, epochs tail.Epochs) bool {
 	if start == 0 {
 		return true
 	}
 	if len(epochs) == 0 {
-		return !inv.rewoundBelow(start)
+		return !sf.rewoundBelow(start)
 	}
 	if before := epochs.At(start - 1); before != tail.NoEpoch {
-		return inv.lineage.MayHave(before, start-1)
+		return sf.lineage.MayHave(before, start-1)
 	}
 	// The replica has dropped the entry of the last deleted record, and kept only the next.
 	next := epochs[0]
-	return inv.lineage.MayHave(next.Epoch, start-1) ||
-		inv.lineage.MayHave(next.Epoch, max(start, next.Start)) ||
-		inv.mayEndAt(next.Epoch, start)
+	return sf.lineage.MayHave(next.Epoch, start-1) ||
+		sf.lineage.MayHave(next.Epoch, max(start, next.Start)) ||
+		sf.mayEndAt(next.Epoch, start)
 }
 
 // mayEndAt reports whether an epoch that the lineage lacks may have ended at an offset.
@@ -245,9 +237,9 @@ func (inv *inventory) startsOnLineage(start uint64, epochs tail.Epochs) bool {
 //   - [0:0 2:15] in one list: false. v has no record of epoch 1, so w may have diverged.
 //   - That list, and the hint [2:15] (see hintedStart): true. v has trimmed its epochs at 15 too,
 //     and epoch 1 may have had no records.
-func (inv *inventory) mayEndAt(epoch int32, offset uint64) bool {
-	following := inv.lineage.At(offset)
-	if !inv.lineage.OmitsAt(epoch, offset) {
+func (sf *startFinder) mayEndAt(epoch int32, offset uint64) bool {
+	following := sf.lineage.At(offset)
+	if !sf.lineage.OmitsAt(epoch, offset) {
 		return false
 	}
 	omits := func(w tail.Epochs) bool {
@@ -255,24 +247,9 @@ func (inv *inventory) mayEndAt(epoch int32, offset uint64) bool {
 		return i > 0 && w[i-1].Epoch != epoch
 	}
 	trimmed := func(h tail.Epochs) bool {
-		return h.FirstOffset() >= offset && inv.lineage.At(h.FirstOffset()) == h[0].Epoch
+		return h.FirstOffset() >= offset && sf.lineage.At(h.FirstOffset()) == h[0].Epoch
 	}
-	return !slices.ContainsFunc(inv.lineageParts, omits) || slices.ContainsFunc(inv.hints(), trimmed)
-}
-
-// reports returns all that the manifests and the tail indexes say about the replicas' logs.
-func (set *replicaSet) reports() []*report {
-	all := slices.Clone(set.removed)
-	for _, r := range set.replicas {
-		all = append(all, r.reports...)
-		if r.state != nil && r.logStart > r.state.start {
-			all = append(all, &report{at: r.state.at, start: r.logStart, epochs: r.state.epochs})
-		}
-	}
-	for _, t := range set.tails {
-		all = append(all, &report{at: t.view.at, start: t.Start, epochs: t.epochs})
-	}
-	return all
+	return !slices.ContainsFunc(sf.lineage.lists, omits) || slices.ContainsFunc(sf.hints(), trimmed)
 }
 
 // rewoundBelow reports whether an unclean election may have led to new records below the start of an
@@ -286,15 +263,15 @@ func (set *replicaSet) reports() []*report {
 //     after 10:00 counts like a report.
 //   - If a report of 09:55 already has epoch 1 or a later one, the result is false: the election
 //     came before the deletion, and the log starts at 20.
-func (inv *inventory) rewoundBelow(start uint64) (rewound bool) {
-	reports := inv.reports()
+func (sf *startFinder) rewoundBelow(start uint64) (rewound bool) {
+	reports := sf.reports()
 	var since time.Time
 	for _, one := range reports {
 		if len(one.epochs) == 0 && one.start == start && (since.IsZero() || one.since().Before(since)) {
 			since = one.since()
 		}
 	}
-	epoch := inv.lineage.At(start - 1)
+	epoch := sf.lineage.At(start - 1)
 	if since.IsZero() || epoch == tail.NoEpoch {
 		return false
 	}
@@ -308,7 +285,7 @@ func (inv *inventory) rewoundBelow(start uint64) (rewound bool) {
 		}
 		rewound = rewound || epochs.At(start-1) == epoch
 	}
-	for _, s := range inv.segments { // no report may have the epoch yet
+	for _, s := range sf.segments { // no report may have the epoch yet
 		if s.epoch == epoch && s.End < start && len(s.Copies) > 0 {
 			writtenLater := timeOf(s.last).After(since) && s.Copies[0].stored.After(since)
 			rewound = rewound || writtenLater
@@ -327,16 +304,33 @@ func (inv *inventory) rewoundBelow(start uint64) (rewound bool) {
 //   - The start 20 and no epochs, for which rewoundBelow is true. The result is 20.
 //   - The start 18 and [1:18]. The result is 0: v has epoch 2 at 17 and 18, so w has diverged.
 //   - The start 18 and [2:18]. The result is 0: w is on the lineage, and the log starts at 18.
-func (inv *inventory) doubtfulStart() (start uint64) {
-	for _, one := range inv.reports() {
-		if one.start <= start || inv.startsOnLineage(one.start, one.epochs) {
+func (sf *startFinder) doubtfulStart() (start uint64) {
+	for _, one := range sf.reports() {
+		if one.start <= start || sf.startsOnLineage(one.start, one.epochs) {
 			continue
 		}
 		trimmed := len(one.epochs) > 0 && one.epochs[0].Start >= one.start
-		omitted := trimmed && inv.lineage.OmitsAt(one.epochs[0].Epoch, one.start)
+		omitted := trimmed && sf.lineage.OmitsAt(one.epochs[0].Epoch, one.start)
 		if len(one.epochs) == 0 || omitted {
 			start = one.start
 		}
 	}
 	return start
+}
+
+// raiseStartFromTails raises the log start offset and the high watermark to those in the tail
+// indexes. It reports whether one of them has a log start offset on the lineage.
+func (sf *startFinder) raiseStartFromTails() (known bool) {
+	for _, t := range sf.tails {
+		suspect := func(r *replica) bool { return sf.lineage.suspects[r] && r.volume == t.backup.volume }
+		if slices.ContainsFunc(sf.replicas, suspect) {
+			continue
+		}
+		start := sf.brokersStart(t.backup.volume, t.Start, t.epochs)
+		known = sf.raiseStart(start, t.epochs) || known
+		if t.Watermark > 0 && sf.lineage.MayHave(t.epochs.At(t.Watermark-1), t.Watermark-1) {
+			sf.watermark = max(sf.watermark, t.Watermark)
+		}
+	}
+	return known
 }

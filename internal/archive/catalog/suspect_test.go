@@ -49,7 +49,7 @@ func TestForkDoesNotOwnNamedReferences(t *testing.T) {
 	}
 	own.Markers[0].Hold = theirs.Markers[0].Hold
 	v.PutManifests()
-	if l := read(t, b).Logs[0]; len(l.Segments) != 1 || len(l.Releasable()) > 0 {
-		t.Errorf("%s releases %v", summary(l), l.Releasable())
+	if l := read(t, b).Logs[0]; len(l.Segments) != 1 || len(l.Own().Releasable()) > 0 {
+		t.Errorf("%s releases %v", summary(l), l.Own().Releasable())
 	}
 }

@@ -12,7 +12,7 @@ import (
 // Tail describes the whole batches in the backup that continue a log after its last segment, or
 // from its log start offset if it has no segments. They are contiguous unless a Gap says otherwise.
 type Tail struct {
-	// From is the first offset, which is [Log.Next] unless there is a gap. The first batch begins
+	// From is the first offset, which is [Chain.Next] unless there is a gap. The first batch begins
 	// before it if the log starts inside that batch, and may begin after it in a compacted log.
 	From uint64
 	// Next is the offset after the tail. In a compacted log the last batch may end before it.
@@ -46,36 +46,28 @@ type part struct {
 
 func (s span) overlaps(h hole) bool { return s.from <= h.to && s.next > h.from }
 
-// End returns the offset after the last record of the log, including its tail.
-func (l *Log) End() uint64 {
-	if l.Tail != nil {
-		return l.Tail.Next
-	}
-	return l.Next
-}
-
 // decideTail continues the chain with the backup. It revises the findings about the offsets after
 // the chain, which were made without the backup.
 func (cb *chainBuilder) decideTail() {
 	if !cb.q.Tails || len(cb.tails)+len(cb.removedTails) == 0 {
 		return
 	}
-	gaps := slices.DeleteFunc(cb.Findings(), func(f Finding) bool { return f.Kind != Gap || f.To == Unbounded })
+	gaps := slices.DeleteFunc(cb.sorted(), func(f Finding) bool { return f.Kind != Gap || f.To == Unbounded })
 	from := cb.Next
 	if len(gaps) > 0 {
 		from = min(from, gaps[0].From)
 	}
 	cb.partsFrom = from
-	cb.findParts(from)
+	cb.parts = cb.findParts(from)
 	// Segments are not uploaded in order, so the backup may have the offsets before later segments.
 	for _, g := range gaps {
 		fills := func(p *part) bool { return p.segment == nil && p.lost == "" && p.overlaps(hole{g.From, g.To}) }
 		if g.From < cb.Next && (slices.ContainsFunc(cb.parts, fills) || reach(cb.parts, g.From) >= cb.Next) {
-			cb.EndBefore(g.From)
+			cb.endBefore(g.From)
 		}
 	}
 	gaps = slices.DeleteFunc(gaps, func(f Finding) bool { return f.From < cb.Next })
-	cb.findings = slices.DeleteFunc(cb.findings, func(f Finding) bool {
+	cb.found = slices.DeleteFunc(cb.found, func(f Finding) bool {
 		supplied := f.Kind == Pending && reach(cb.parts, cb.Next) > cb.Next
 		return slices.Contains(gaps, f) || supplied
 	})
@@ -83,38 +75,50 @@ func (cb *chainBuilder) decideTail() {
 	cb.reportReplaced()
 }
 
-// findParts collects the parts that are on the lineage and have records from an offset on.
-func (cb *chainBuilder) findParts(from uint64) {
-	for _, t := range slices.Concat(cb.tails, cb.removedTails) {
-		diverges := divergence(cb.lineage, t.epochs, cb.Compacted)
-		for _, piece := range t.Pieces {
-			p := &part{span: span{piece.From, min(piece.Next, diverges)}, size: piece.Size, maxTimestamp: piece.MaxTimestamp, piece: piece, of: t}
-			diverged := p.next == piece.Next && !cb.lineage.MayHave(piece.Epoch, piece.Next-1)
-			if p.next <= max(from, p.from) || diverged {
-				continue
-			}
-			p.from = cb.firstStored(p)
-			p.lost = cmp.Or(cb.q.unusable[p.pack()], cb.q.unusable[p.name()], cb.whyLeftoverTail(t))
-			if t.view.missing[piece.Pack] {
-				p.lost = p.pack() + ": the object is missing"
-			}
-			cb.parts = append(cb.parts, p)
-		}
+// findParts returns the ascending parts that are on the lineage and have records from an offset on.
+func (cb *chainBuilder) findParts(from uint64) []*part {
+	parts := cb.pieceParts(from, cb.lineage.Epochs, cb.Compacted)
+	for _, p := range parts {
+		p.from = cb.firstStored(p)
 	}
+
 	for _, s := range cb.segments {
 		// A restored broker fetches what only a running replica's private objects have.
 		usable := func(c *Copy) bool { return c.verified() && (cb.q.Volume == nil || cb.preferred(c)) }
 		wanted := s.End >= from && (s.complete || !cb.Compacted)
 		if wanted && cb.lineage.MayHave(s.epoch, s.End) && slices.ContainsFunc(s.Copies, usable) {
-			cb.parts = append(cb.parts, segmentPart(s))
+			parts = append(parts, segmentPart(s))
 		}
 	}
-	for _, p := range cb.parts {
+
+	for _, p := range parts {
 		if i := slices.IndexFunc(cb.skips, func(s skip) bool { return s.next == p.from }); i >= 0 {
 			p.from = cb.skips[i].from
 		}
 	}
-	slices.SortStableFunc(cb.parts, compareParts)
+	slices.SortStableFunc(parts, compareParts)
+	return parts
+}
+
+// pieceParts returns the pieces that are on a lineage and have records from an offset on.
+func (src *sources) pieceParts(from uint64, epochs tail.Epochs, compacted bool) (parts []*part) {
+	for _, t := range slices.Concat(src.tails, src.removedTails) {
+		diverges := divergence(epochs, t.epochs, compacted)
+		for _, piece := range t.Pieces {
+			p := &part{span: span{piece.From, min(piece.Next, diverges)}, size: piece.Size, maxTimestamp: piece.MaxTimestamp, piece: piece, of: t}
+			diverged := p.next == piece.Next && !epochs.MayHave(piece.Epoch, piece.Next-1)
+			if p.next <= max(from, p.from) || diverged {
+				continue
+			}
+
+			p.lost = cmp.Or(src.q.unusable[p.pack()], src.q.unusable[p.name()], src.whyLeftoverTail(t))
+			if t.view.missing[piece.Pack] {
+				p.lost = p.pack() + ": the object is missing"
+			}
+			parts = append(parts, p)
+		}
+	}
+	return parts
 }
 
 func segmentPart(s *Segment) *part {
@@ -202,15 +206,15 @@ func (cb *chainBuilder) reportTailHole(h hole, gaps []Finding) bool {
 		cb.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, why)
 		return true
 	}
-	if !slices.ContainsFunc(cb.findings, func(f Finding) bool { return f.Kind == Pending }) {
+	if !slices.ContainsFunc(cb.found, func(f Finding) bool { return f.Kind == Pending }) {
 		cb.addPending(h, "the backup has had", why)
 	}
 	return false
 }
 
 // setTail makes the spans the log's tail.
-func (l *Log) setTail(spans []span) {
-	l.Tail = nil
+func (c *Chain) setTail(spans []span) {
+	c.Tail = nil
 	if len(spans) == 0 {
 		return
 	}
@@ -218,17 +222,17 @@ func (l *Log) setTail(spans []span) {
 	for _, s := range spans {
 		t.Boundaries = append(t.Boundaries, s.from)
 		for at := s.from; at < s.next; {
-			p := best(l.parts, at)
+			p := best(c.parts, at)
 			t.Size += p.size
 			t.MaxTimestamp = max(t.MaxTimestamp, p.maxTimestamp/1000)
 			at = p.next
 		}
 	}
 	isTailSegment := func(p *part) bool { return p.segment != nil && p.next > t.From }
-	if i := slices.IndexFunc(l.parts, isTailSegment); i >= 0 && !l.Compacted {
+	if i := slices.IndexFunc(c.parts, isTailSegment); i >= 0 && !c.Compacted {
 		// Only consecutive segments count, because replicas may roll at different offsets.
-		next := l.parts[i].segment.Start
-		for _, p := range l.parts[i:] {
+		next := c.parts[i].segment.Start
+		for _, p := range c.parts[i:] {
 			if p.segment != nil && p.segment.Start >= next {
 				next = p.next
 				t.Boundaries = append(t.Boundaries, p.segment.Start, next)
@@ -238,21 +242,21 @@ func (l *Log) setTail(spans []span) {
 	slices.Sort(t.Boundaries)
 	outside := func(offset uint64) bool { return offset <= t.From || offset > t.Next }
 	t.Boundaries = slices.DeleteFunc(slices.Compact(t.Boundaries), outside)
-	l.Tail = t
+	c.Tail = t
 }
 
 // endTailBefore removes the batches of the tail that have records at or after an offset.
-func (l *Log) endTailBefore(offset uint64) {
-	if l.Tail == nil {
+func (c *Chain) endTailBefore(offset uint64) {
+	if c.Tail == nil {
 		return
 	}
 	var spans []span
-	for _, s := range l.Tail.spans {
+	for _, s := range c.Tail.spans {
 		if s.from < offset {
 			spans = append(spans, span{s.from, min(s.next, offset)})
 		}
 	}
-	l.setTail(spans)
+	c.setTail(spans)
 }
 
 // reportReplaced reports the unusable pieces and segments whose offsets the tail has all the same.

@@ -91,16 +91,16 @@ func (c *Catalog) listingReplica(q Query, remains func(*Volume) bool) *Volume {
 }
 
 // onlyIn returns the offsets from the log start on that only the pieces of some backups have.
-func (l *Log) onlyIn(backups []*backup) (only []span) {
+func (c *Chain) onlyIn(backups []*backup) (only []span) {
 	var own, others []*part
-	for _, p := range l.parts {
+	for _, p := range c.parts {
 		if p.segment == nil && slices.Contains(backups, p.of.backup) {
 			own = append(own, p)
 		} else if p.segment != nil || !p.of.replaced {
 			others = append(others, p)
 		}
 	}
-	at := l.partsFrom
+	at := c.partsFrom
 	for _, p := range own {
 		for at = max(at, p.from); p.lost == "" && at < p.next; {
 			if at = reach(others, at); at >= p.next {

@@ -189,13 +189,12 @@ func (set *replicaSet) findTails() {
 		}
 		for _, b := range v.backups {
 			view := b.view.Load()
-			for _, p := range view.byName[set.Name] {
-				if p.TopicID != set.TopicID || p.TopicID == "" || !set.mayUseBackup(b, view) {
+			for _, p := range view.byName[set.q.Name] {
+				if p.TopicID != set.topicID || p.TopicID == "" || !set.mayUseBackup(b, view) {
 					continue
 				}
 				t := &tailReplica{Partition: p, backup: b, view: view, epochs: p.Epochs}
 				set.tails = append(set.tails, t)
-				set.lineageParts = append(set.lineageParts, t.epochs)
 				if i >= 0 && !b.earlier && p.Removed.IsZero() {
 					set.replicas[i].indexed = &report{at: view.at, start: p.Start, epochs: t.epochs}
 				}
@@ -213,21 +212,4 @@ func (set *replicaSet) mayUseBackup(b *backup, view *backupView) bool {
 		return false
 	}
 	return cmp.Or(set.q.Cluster, view.Cluster) == view.Cluster
-}
-
-// raiseStartFromTails raises the log start offset and the high watermark to those in the tail
-// indexes. It reports whether one of them has a log start offset on the lineage.
-func (inv *inventory) raiseStartFromTails() (known bool) {
-	for _, t := range inv.tails {
-		suspect := func(r *replica) bool { return r.suspect && r.volume == t.backup.volume }
-		if slices.ContainsFunc(inv.replicas, suspect) {
-			continue
-		}
-		start := inv.brokersStart(t.backup.volume, t.Start, t.epochs)
-		known = inv.raiseStart(start, t.epochs) || known
-		if t.Watermark > 0 && inv.lineage.MayHave(t.epochs.At(t.Watermark-1), t.Watermark-1) {
-			inv.Watermark = max(inv.Watermark, t.Watermark)
-		}
-	}
-	return known
 }

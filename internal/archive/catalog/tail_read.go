@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"sync"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -18,24 +17,24 @@ import (
 
 // ReadTail writes the verified batches of the tail to w, in order, as the queried lineage serves
 // them. Each call of w.Write has one whole batch. It writes nothing if the log has no tail. If some
-// batches have no intact copy, the error wraps [ErrUnusable], and [Log.Retry] returns a log that
+// batches have no intact copy, the error wraps [ErrUnusable], and [Reader.Retry] returns a log that
 // reports the loss.
-func (l *Log) ReadTail(ctx context.Context, w io.Writer) error { return l.ReadTailFrom(ctx, 0, w) }
+func (r *Reader) ReadTail(ctx context.Context, w io.Writer) error { return r.ReadTailFrom(ctx, 0, w) }
 
-// ReadTailFrom is [Log.ReadTail] without the batches that end before an offset.
-func (l *Log) ReadTailFrom(ctx context.Context, offset uint64, w io.Writer) error {
-	if l.Tail == nil {
+// ReadTailFrom is [Reader.ReadTail] without the batches that end before an offset.
+func (r *Reader) ReadTailFrom(ctx context.Context, offset uint64, w io.Writer) error {
+	if r.Tail == nil {
 		return nil
 	}
-	r := &tailReader{log: l, parts: l.parts, out: w, in: bufio.NewReader(nil)}
-	r.pieces = &pieceFetcher{store: l.c.opt.Store}
-	defer r.pieces.discard()
-	if n := len(l.Segments); n > 0 {
-		r.written = l.Segments[n-1].End + 1
+	t := &tailReader{log: r, parts: r.parts, out: w, in: bufio.NewReader(nil)}
+	t.pieces = &pieceFetcher{store: r.c.opt.Store}
+	defer t.pieces.discard()
+	if n := len(r.Segments); n > 0 {
+		t.written = r.Segments[n-1].End + 1
 	}
-	for _, s := range l.Tail.spans {
-		for r.span = (span{max(s.from, offset), s.next}); r.from < r.next; {
-			if err := r.advance(ctx); err != nil {
+	for _, s := range r.Tail.spans {
+		for t.span = (span{max(s.from, offset), s.next}); t.from < t.next; {
+			if err := t.advance(ctx); err != nil {
 				return err
 			}
 		}
@@ -43,9 +42,9 @@ func (l *Log) ReadTailFrom(ctx context.Context, offset uint64, w io.Writer) erro
 	return nil
 }
 
-// tailReader is the state of one call of [Log.ReadTail].
+// tailReader is the state of one call of [Reader.ReadTail].
 type tailReader struct {
-	log *Log
+	log *Reader
 	// parts are those of a newer log once a part has turned out to be unusable.
 	parts   []*part
 	span           // the offsets that remain of the current span
@@ -155,8 +154,8 @@ func (r *tailReader) copyBatches(from io.Reader, p *part) error {
 			continue
 		case h.First < r.written:
 			return fmt.Errorf("%w: the batch at offset %d overlaps the previous one", kafkalog.ErrCorrupt, h.First)
-		case !r.log.lineage.MayHave(h.Epoch, h.Last):
-			return fmt.Errorf("%w: the batch at offset %d has leader epoch %d instead of %d", kafkalog.ErrCorrupt, h.First, h.Epoch, r.log.lineage.At(h.Last))
+		case !r.log.kafka.Epochs.MayHave(h.Epoch, h.Last):
+			return fmt.Errorf("%w: the batch at offset %d has leader epoch %d instead of %d", kafkalog.ErrCorrupt, h.First, h.Epoch, r.log.kafka.Epochs.At(h.Last))
 		}
 		_, r.failed = r.out.Write(r.batch.Bytes())
 		if r.failed != nil {
@@ -164,22 +163,4 @@ func (r *tailReader) copyBatches(from io.Reader, p *part) error {
 		}
 		r.from, r.written = h.Last+1, h.Last+1
 	}
-}
-
-// findOpenInTail is [Log.FindOpenTransactions] for a log with a tail.
-func (l *Log) findOpenInTail(ctx context.Context) error {
-	open, err := l.OpenBefore(ctx, len(l.Segments))
-	if err != nil {
-		return err
-	}
-	r, w := io.Pipe()
-	var reading sync.WaitGroup
-	defer reading.Wait()
-	defer r.Close() // ends ReadTail after a failure
-	reading.Go(func() { w.CloseWithError(l.ReadTail(ctx, w)) })
-	open, err = kafkalog.OpenAfter(r, open)
-	if err != nil {
-		return err
-	}
-	return l.ReportOpen(ctx, open)
 }

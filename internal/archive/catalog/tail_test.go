@@ -42,19 +42,19 @@ func (g backedUp) publish() []string {
 	return packs
 }
 
-func (g backedUp) logIn(s objstore.Store, prefix string) *Log {
+func (g backedUp) logIn(s objstore.Store, prefix string) *Reader {
 	g.Helper()
 	c, err := Open(g.Context(), Options{Store: s, Prefix: prefix, SharePrefix: prefix})
 	g.must(err)
-	l, err := c.Log(g.Context(), Query{Name: "t-0", Volume: c.Volume("v"), Tails: true})
+	l, err := c.OpenLog(g.Context(), Query{Name: "t-0", Volume: c.Volume("v"), Tails: true})
 	g.must(err)
 	return l
 }
 
-func (g backedUp) log() *Log { return g.logIn(g.b, catalogtest.Prefix) }
+func (g backedUp) log() *Reader { return g.logIn(g.b, catalogtest.Prefix) }
 
 // wantTail checks that the tail has exactly the batches that truth has at its offsets.
-func (g backedUp) wantTail(l *Log, truth *catalogtest.Log) {
+func (g backedUp) wantTail(l *Reader, truth *catalogtest.Log) {
 	g.Helper()
 	var got, want bytes.Buffer
 	g.must(l.ReadTail(g.Context(), &got))
@@ -68,7 +68,7 @@ func (g backedUp) wantTail(l *Log, truth *catalogtest.Log) {
 	}
 }
 
-func tailSummary(l *Log) string {
+func tailSummary(l *Reader) string {
 	text := summary(l)
 	if l.Tail != nil {
 		for _, s := range l.Tail.spans {
@@ -141,7 +141,7 @@ func TestTails(t *testing.T) {
 			g := newBackedUp(t)
 			truth := tc.build(g)
 			g.publish()
-			for _, l := range []*Log{g.log(), g.logIn(g.b.CopyTo("a/copy"), "a/copy")} {
+			for _, l := range []*Reader{g.log(), g.logIn(g.b.CopyTo("a/copy"), "a/copy")} {
 				// A copy has no trace of a deleted object's sidecar, so only losses are compared.
 				l.findings = slices.DeleteFunc(l.findings, func(f Finding) bool { return f.Kind == BadObject })
 				if got := tailSummary(l); got != tc.want {
@@ -167,7 +167,7 @@ func TestIndexAfterTheManifests(t *testing.T) {
 	if got, want := tailSummary(l), "start 12: 10-19 +20-23"; got != want || l.Watermark != 24 {
 		t.Errorf("got %s with the high watermark %d, want %s", got, l.Watermark, want)
 	}
-	if got := string(l.Files()["leader-epoch-checkpoint"]); got != "0\n2\n0 12\n1 20\n" {
+	if got := string(l.Kafka().Files()["leader-epoch-checkpoint"]); got != "0\n2\n0 12\n1 20\n" {
 		t.Errorf("the leader epochs are %q", got)
 	}
 	g.wantTail(l, truth)
@@ -267,7 +267,7 @@ func TestOpenTransactionInTheTail(t *testing.T) {
 	l.Tail(11, 13)
 	g.publish()
 	log := g.log()
-	g.must(log.FindOpenTransactions(t.Context()))
+	g.must(log.Transactions.FindOpen(t.Context()))
 	if got, want := tailSummary(log), "start 0: 0-9 [open_transaction 10-12] +10-12"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -231,8 +231,7 @@ func (s *topicSet) topic(clone *Volume, cluster, id, partition string) (*topicEv
 	if s.topics[key] == nil {
 		s.topics[key] = &topicEvidence{Topic: Topic{Cluster: key.cluster, ID: id, Name: key.name, Clone: key.clone}, removals: map[int32][]*removal{}}
 	}
-	number, _ := strconv.ParseInt(partition[len(key.name)+1:], 10, 32) // the layout has checked it
-	return s.topics[key], int32(number)
+	return s.topics[key], NumberOf(partition)
 }
 
 // addDirectories adds the Kafka partitions that a volume has.

@@ -138,45 +138,45 @@ func (c *Catalog) eachSharedDirectory(ctx context.Context, below string, visit f
 
 // dropOtherPartitions forgets the listed uploads of other partitions in the same folder. It returns
 // the uploads that may be of any of them. An upload with the bytes of a named segment is its copy.
-func (inv *inventory) dropOtherPartitions(ctx context.Context) (unknown map[*upload]bool, err error) {
-	if !storefmt.Truncated(inv.Name) {
+func (col *collector) dropOtherPartitions(ctx context.Context) (unknown map[*upload]bool, err error) {
+	if !storefmt.Truncated(col.q.Name) {
 		return nil, nil
 	}
-	inv.namesByID, err = inv.c.namesByID(ctx)
+	col.namesByID, err = col.c.namesByID(ctx)
 	if err != nil {
 		return nil, err
 	}
-	unnamed := slices.DeleteFunc(slices.Collect(maps.Values(inv.uploads)), func(u *upload) bool {
-		return inv.of[u] != nil || u.size == 0 || inv.shiftOf(u) != 0
+	unnamed := slices.DeleteFunc(slices.Collect(maps.Values(col.listing.uploads)), func(u *upload) bool {
+		return col.of[u] != nil || u.size == 0 || col.shiftOf(u) != 0
 	})
-	groups, err := inv.c.byFullPath(ctx, inv.Name, unnamed)
+	groups, err := col.c.byFullPath(ctx, col.q.Name, unnamed)
 	unknown = map[*upload]bool{}
 	for name, uploads := range groups {
 		for _, u := range uploads {
-			if name == inv.Name+unknownSuffix {
-				unknown[u] = inv.segments[segmentKey{u.start, u.digest}] == nil
-			} else if name != inv.Name {
-				delete(inv.uploads, u.stem)
+			if name == col.q.Name+unknownSuffix {
+				unknown[u] = col.segments[segmentKey{u.start, u.digest}] == nil
+			} else if name != col.q.Name {
+				delete(col.listing.uploads, u.stem)
 			}
 		}
 	}
 	return unknown, err
 }
 
+const whyUnattributed = "the key has a truncated name, no manifest identifies the upload, and its metadata does not name a partition"
+
 // reportUnattributed reports the first upload of an unknown partition that could extend the log. A
 // seeded replica needs no such finding, because it fetches the rest from the leader.
-func (inv *inventory) reportUnattributed() {
-	i := slices.IndexFunc(inv.unattributed, func(p *probe) bool {
-		mayPrecede := !inv.StartKnown && p.start < inv.Start
-		return p.rec.End >= inv.End() || mayPrecede
+func (cb *chainBuilder) reportUnattributed() {
+	i := slices.IndexFunc(cb.unattributed, func(p *probe) bool {
+		mayPrecede := !cb.start.known && p.start < cb.Start
+		return p.rec.End >= cb.End() || mayPrecede
 	})
-	if i < 0 || inv.q.Group != "" {
+	if i < 0 || cb.q.Group != "" {
 		return
 	}
-	p := inv.unattributed[i]
-	inv.KeepsObjects = true
-	inv.add(Conflict, inv.End(), Unbounded, "the offsets %d to %d in %s are left out, because they may be of this partition or of another one: %s",
+	p := cb.unattributed[i]
+	cb.keepsObjects = true
+	cb.add(Conflict, cb.End(), Unbounded, "the offsets %d to %d in %s are left out, because they may be of this partition or of another one: %s",
 		p.start, p.rec.End, p.stem+storefmt.LogSuffix, whyUnattributed)
 }
-
-const whyUnattributed = "the key has a truncated name, no manifest identifies the upload, and its metadata does not name a partition"

@@ -63,7 +63,7 @@ func (c crowded) open() *Catalog {
 // attaches compares the log that an attach or cat reads with a summary.
 func (c crowded) attaches(name, want string) {
 	c.Helper()
-	l, err := c.open().Log(c.Context(), Query{Name: name, TopicID: catalogtest.TopicID})
+	l, err := c.open().OpenLog(c.Context(), Query{Name: name, TopicID: catalogtest.TopicID})
 	c.must(err)
 	if got := strings.ReplaceAll(summary(l), "<v", ""); got != want {
 		c.Errorf("partition %s:\n got %s\nwant %s", name[len(TopicOf(name))+1:], got, want)
@@ -79,7 +79,7 @@ func (c crowded) restores(want ...string) {
 	c.must(err)
 	var got []string
 	for _, name := range names {
-		l, err := catalog.Log(c.Context(), Query{Name: name, Volume: v})
+		l, err := catalog.OpenLog(c.Context(), Query{Name: name, Volume: v})
 		c.must(err)
 		got = append(got, name[len(TopicOf(name))+1:]+": "+summary(l))
 	}
@@ -167,9 +167,9 @@ func TestTruncatedNamesShareUpload(t *testing.T) {
 	c.v.PutManifests()
 	w.PutManifests()
 	catalog := c.open()
-	l, err := catalog.Log(t.Context(), Query{Name: c.one, Volume: catalog.Volume("v")})
+	l, err := catalog.OpenLog(t.Context(), Query{Name: c.one, Volume: catalog.Volume("v")})
 	c.must(err)
-	if len(l.Segments) != 1 || len(l.Releasable()) > 0 {
-		t.Errorf("%s releases %v", summary(l), l.Releasable())
+	if len(l.Segments) != 1 || len(l.Own().Releasable()) > 0 {
+		t.Errorf("%s releases %v", summary(l), l.Own().Releasable())
 	}
 }

@@ -26,8 +26,8 @@ func (cb *chainBuilder) endAtUnfinishedUpload(ctx context.Context) error {
 	forReplica := cb.q.Volume != nil || cb.q.Group != ""
 	isHole := func(f Finding) bool { return f.Kind == Gap || (f.Kind == Pending && !forReplica) }
 	// A hole at the log start offset stays a gap, because ending there would discard the whole log.
-	lowest := max(cb.Start+1, cb.RemovedBelow, cb.q.Seek.Offset)
-	for _, f := range cb.Findings() {
+	lowest := max(cb.Start+1, cb.start.removedBelow, cb.q.Seek.Offset)
+	for _, f := range cb.sorted() {
 		if !isHole(f) || f.From < lowest || cb.mayHaveStored(f.From) {
 			continue
 		}
@@ -38,13 +38,13 @@ func (cb *chainBuilder) endAtUnfinishedUpload(ctx context.Context) error {
 		if !overtaken {
 			continue
 		}
-		cb.findings = slices.DeleteFunc(cb.findings, func(later Finding) bool {
+		cb.found = slices.DeleteFunc(cb.found, func(later Finding) bool {
 			return isHole(later) && later.From >= f.From
 		})
 		cb.add(NotUploaded, f.From, Unbounded, "the log ends before offset %d, whose upload had not finished; "+
 			"later segments up to offset %d were uploaded first; they are left out, and stay in the store", f.From, cb.End()-1)
-		cb.EndBefore(f.From)
-		cb.KeepsObjects = true
+		cb.endBefore(f.From)
+		cb.keepsObjects = true
 		break
 	}
 	return nil
@@ -55,7 +55,7 @@ func (cb *chainBuilder) endAtUnfinishedUpload(ctx context.Context) error {
 func (cb *chainBuilder) mayHaveStored(offset uint64) bool {
 	listed := slices.ContainsFunc(cb.tails, func(t *tailReplica) bool { return t.Uploaded > offset })
 	backedUp := slices.ContainsFunc(cb.parts, func(p *part) bool { return p.segment == nil && p.next > offset })
-	damaged := slices.ContainsFunc(cb.findings, func(f Finding) bool { return f.Kind == BadObject && f.To >= offset })
+	damaged := slices.ContainsFunc(cb.found, func(f Finding) bool { return f.Kind == BadObject && f.To >= offset })
 	return listed || backedUp || damaged
 }
 

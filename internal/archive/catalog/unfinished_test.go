@@ -66,7 +66,7 @@ func TestUnfinishedUploads(t *testing.T) {
 			g.must(err)
 			tc.query.Name = "t-0"
 			tc.query.Tails = true
-			found, err := c.Log(t.Context(), tc.query)
+			found, err := c.OpenLog(t.Context(), tc.query)
 			g.must(err)
 			if got := tailSummary(found); got != tc.want {
 				t.Errorf("got %s, want %s", got, tc.want)

@@ -29,55 +29,55 @@ type probe struct {
 }
 
 // addUnnamed adds the uploads that are newer than the manifests, or whose manifests are lost.
-func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Volume) error {
-	unknown, err := inv.dropOtherPartitions(ctx)
+func (col *collector) addUnnamed(ctx context.Context) error {
+	unknown, err := col.dropOtherPartitions(ctx)
 	if err != nil {
 		return err
 	}
-	wanted, err := inv.wantedDirs(ctx, owners)
+	wanted, err := col.wantedDirs(ctx)
 	if err != nil {
 		return err
 	}
-	probes, err := inv.probeUnnamed(ctx, func(u *upload) bool {
-		if inv.shiftOf(u) != 0 {
+	probes, err := col.probeUnnamed(ctx, func(u *upload) bool {
+		if col.shiftOf(u) != 0 {
 			return true
 		}
-		shared := u.private == nil && inv.inPrefix(u) && !inv.sourceRoots[u.root]
+		shared := u.private == nil && col.inPrefix(u) && !col.sourceRoots[u.root]
 		mayBelong := wanted[u.private] || shared
-		return mayBelong && !inv.superseded(u) && !inv.skipsRemoved(u)
+		return mayBelong && !col.superseded(u) && !col.skipsRemoved(u)
 	})
 	if err != nil {
 		return err
 	}
-	watermark := inv.highestWatermark()
+	watermark := col.highestWatermark()
 	var undecided, released []*probe
 	for _, p := range probes {
 		topic := p.info.Metadata[layout.TopicIDKey]
 		switch {
-		case inv.shiftOf(p.upload) != 0:
-			inv.addProbed(p, nil)
+		case col.shiftOf(p.upload) != 0:
+			col.addProbed(p, nil)
 		case remote.ShiftOf(p.info.Metadata) != 0: // only a manifest says which lineage has this copy
-		case inv.attached && inv.TopicID == "": // Kafka has not created the topic, so this is the source's
-		case topic != "" && inv.TopicID != "" && topic != inv.TopicID:
-		case p.private == nil && !inv.referencedByReplica(p):
+		case col.attached && col.storedTopicID == "": // Kafka has not created the topic, so this is the source's
+		case topic != "" && col.storedTopicID != "" && topic != col.storedTopicID:
+		case p.private == nil && !col.referencedByReplica(p):
 			if !unknown[p.upload] {
 				released = append(released, p)
 			}
 		case unknown[p.upload]:
-			inv.unattributed = append(inv.unattributed, p)
-		case p.private != nil && topic == "" && !inv.isOwnDir(p.private):
+			col.unattributed = append(col.unattributed, p)
+		case p.private != nil && topic == "" && !col.isOwnDir(p.private):
 			undecided = append(undecided, p)
 		default:
 			if p.onlyAdopted() && p.start >= watermark {
-				inv.unconfirmedEnd = max(inv.unconfirmedEnd, p.rec.End+1)
+				col.unconfirmedEnd = max(col.unconfirmedEnd, p.rec.End+1)
 			}
-			inv.TopicID = cmp.Or(inv.TopicID, topic)
-			inv.addProbed(p, owners[p.private])
+			col.storedTopicID = cmp.Or(col.storedTopicID, topic)
+			col.addProbed(p, col.listing.owners[p.private])
 		}
 	}
-	inv.joinEarlierDirs(undecided)
+	col.joinEarlierDirs(undecided)
 	for _, p := range released {
-		if err := inv.addReleasedEpochs(ctx, p); err != nil {
+		if err := col.addReleasedEpochs(ctx, p); err != nil {
 			return err
 		}
 	}
@@ -86,43 +86,43 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 
 // addReleasedEpochs adds the leader epochs of an upload that the replicas have released: one of them is
 // deleting it, or only clones still use it. They may be the store's only evidence of an election.
-func (inv *inventory) addReleasedEpochs(ctx context.Context, p *probe) error {
+func (col *collector) addReleasedEpochs(ctx context.Context, p *probe) error {
 	v := p.releasedBy.nameOwner // the disk that began the deletion may have been replaced since
-	deleting := v != nil && !inv.clones[v] && (v == inv.q.Volume || inv.mayUse(v))
-	adopted := p.onlyAdopted() && !inv.q.Alone
+	deleting := v != nil && !col.clones[v] && (v == col.q.Volume || col.mayUse(v))
+	adopted := p.onlyAdopted() && !col.q.Alone
 	counts := deleting || adopted
-	if !counts || p.info.Metadata[layout.TopicIDKey] != inv.TopicID {
+	if !counts || p.info.Metadata[layout.TopicIDKey] != col.storedTopicID {
 		return nil
 	}
-	c := &Copy{Marker: p.rec, Registration: inv.registrationOf(p), upload: p.upload}
+	c := &Copy{Marker: p.rec, Registration: col.registrationOf(p), upload: p.upload}
 	s := &Segment{Start: p.start, End: p.rec.End, Size: p.rec.Size, Copies: []*Copy{c}, epoch: tail.NoEpoch}
-	inv.noteEpochs(s, p.info.Metadata)
-	if !inv.selectForScan(s, inv.scanFloor()) {
+	col.epochs.note(s, p.info.Metadata)
+	if !col.scanner.selectForScan(s, col.scanner.scanFloor()) {
 		return nil
 	}
-	return inv.scanRun(ctx, []*Segment{s})
+	return col.scanner.scanRun(ctx, []*Segment{s})
 }
 
 // probeUnnamed reads the metadata of the wanted uploads that no manifest names. It returns those
 // whose metadata is usable, and reports the others.
-func (inv *inventory) probeUnnamed(ctx context.Context, wanted func(*upload) bool) (usable []*probe, err error) {
+func (col *collector) probeUnnamed(ctx context.Context, wanted func(*upload) bool) (usable []*probe, err error) {
 	var probes []*probe
-	for _, stem := range slices.Sorted(maps.Keys(inv.uploads)) {
-		if u := inv.uploads[stem]; inv.of[u] == nil && u.size > 0 && wanted(u) {
+	for _, stem := range slices.Sorted(maps.Keys(col.listing.uploads)) {
+		if u := col.listing.uploads[stem]; col.of[u] == nil && u.size > 0 && wanted(u) {
 			probes = append(probes, &probe{upload: u})
 		}
 	}
-	if err := each(ctx, probes, inv.head); err != nil {
+	if err := each(ctx, probes, col.head); err != nil {
 		return nil, err
 	}
 	for _, p := range probes {
 		switch {
 		case p.info.Size == 0: // deleted since the listing
 		case errors.Is(p.err, remote.ErrNewerObject):
-			inv.add(Unsupported, p.start, Unbounded, "the segment at offset %d needs a newer tierfs: %s: %v", p.start, p.stem, p.err)
+			col.add(Unsupported, p.start, Unbounded, "the segment at offset %d needs a newer tierfs: %s: %v", p.start, p.stem, p.err)
 		case p.err != nil:
-			inv.KeepsObjects = true
-			inv.add(BadObject, p.start, Unbounded, "an upload of the segment at offset %d is left out: %s: %v", p.start, p.stem, p.err)
+			col.keepsObjects = true
+			col.add(BadObject, p.start, Unbounded, "an upload of the segment at offset %d is left out: %s: %v", p.start, p.stem, p.err)
 		default:
 			usable = append(usable, p)
 		}
@@ -131,62 +131,62 @@ func (inv *inventory) probeUnnamed(ctx context.Context, wanted func(*upload) boo
 }
 
 // inPrefix reports whether a shared upload is under the prefix that the caller named.
-func (inv *inventory) inPrefix(u *upload) bool {
-	return inv.c.rebased(storefmt.Registration{Shared: u.root}).Shared == u.root
+func (req request) inPrefix(u *upload) bool {
+	return req.c.rebased(storefmt.Registration{Shared: u.root}).Shared == u.root
 }
 
 // isOwnDir reports whether private uploads belong to the directory that the query's volume had.
-func (inv *inventory) isOwnDir(l *privateDir) bool {
-	if inv.own == nil {
+func (set *replicaSet) isOwnDir(l *privateDir) bool {
+	if set.own == nil {
 		return false
 	}
-	registered := inv.own.manifest != nil && inv.own.manifest.Registry[l.inc.String()].Prefix != ""
-	return l.inc == inv.own.inc || registered
+	registered := set.own.manifest != nil && set.own.manifest.Registry[l.inc.String()].Prefix != ""
+	return l.inc == set.own.inc || registered
 }
 
 // wantedDirs returns the private uploads that may be of this topic. One HEAD decides for all
 // uploads of a directory that no manifest knows.
-func (inv *inventory) wantedDirs(ctx context.Context, owners map[*privateDir]*Volume) (map[*privateDir]bool, error) {
+func (col *collector) wantedDirs(ctx context.Context) (map[*privateDir]bool, error) {
 	wanted := map[*privateDir]bool{}
-	for l, v := range owners {
+	for l, v := range col.listing.owners {
 		hasDir := func(r *replica) bool { return r.inc == l.inc }
-		wanted[l] = inv.isOwnDir(l) || slices.ContainsFunc(inv.replicas, hasDir)
+		wanted[l] = col.isOwnDir(l) || slices.ContainsFunc(col.replicas, hasDir)
 		if wanted[l] || l.newest == nil {
 			continue
 		}
 		newest := *l.newest // topicOf changes it, and parallel queries may share the listing
-		topic, err := inv.c.topicOf(ctx, &newest)
+		topic, err := col.c.topicOf(ctx, &newest)
 		if err != nil {
 			return nil, err
 		}
 		if newest.copiedWith != 0 {
 			continue
 		}
-		sameTopic := topic != "" && topic == inv.TopicID
-		assumedSame := topic == "" && v == inv.q.Volume
+		sameTopic := topic != "" && topic == col.storedTopicID
+		assumedSame := topic == "" && v == col.q.Volume
 		wanted[l] = sameTopic || assumedSame
-		if !wanted[l] && v == inv.q.Volume && v.manifestStamp.stored.IsZero() {
-			inv.leaveOut(len(l.uploads))
+		if !wanted[l] && v == col.q.Volume && v.manifestStamp.stored.IsZero() {
+			col.leaveOut(len(l.uploads))
 		}
 	}
 	return wanted, nil
 }
 
-func (inv *inventory) leaveOut(segments int) {
-	inv.KeepsObjects = true
-	inv.add(LeftOut, 0, Unbounded, "the restore leaves out %s of an earlier directory of that name: the topic was recreated, or the partition moved away and back",
+func (col *collector) leaveOut(segments int) {
+	col.keepsObjects = true
+	col.add(LeftOut, 0, Unbounded, "the restore leaves out %s of an earlier directory of that name: the topic was recreated, or the partition moved away and back",
 		english.Plural(segments, "segment", ""))
 }
 
 // superseded reports whether the own manifest had dropped a private upload when it was written.
 // Epochs say the same more exactly, so this is only for a manifest without them.
-func (inv *inventory) superseded(u *upload) bool {
-	if u.private == nil || !inv.isOwnDir(u.private) || inv.own.manifest == nil {
+func (set *replicaSet) superseded(u *upload) bool {
+	if u.private == nil || !set.isOwnDir(u.private) || set.own.manifest == nil {
 		return false
 	}
-	r := inv.own.reports[len(inv.own.reports)-1]
-	markers := inv.own.manifest.Records
-	described := inv.own.manifest.Next
+	r := set.own.reports[len(set.own.reports)-1]
+	markers := set.own.manifest.Records
+	described := set.own.manifest.Next
 	if len(markers) > 0 {
 		described = max(described, markers[len(markers)-1].Start)
 	}
@@ -194,14 +194,14 @@ func (inv *inventory) superseded(u *upload) bool {
 }
 
 // head reads an upload's metadata, and identifies the owners of its references.
-func (inv *inventory) head(ctx context.Context, p *probe) (err error) {
-	p.info, err = inv.c.opt.Store.Head(ctx, p.stem+storefmt.LogSuffix)
+func (set *replicaSet) head(ctx context.Context, p *probe) (err error) {
+	p.info, err = set.c.opt.Store.Head(ctx, p.stem+storefmt.LogSuffix)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	p.rec, p.err = remote.MarkerOf(inv.c.opt.Store, p.info.Metadata)
+	p.rec, p.err = remote.MarkerOf(set.c.opt.Store, p.info.Metadata)
 	if p.err != nil {
 		return nil
 	}
@@ -214,10 +214,10 @@ func (inv *inventory) head(ctx context.Context, p *probe) (err error) {
 		p.err = fmt.Errorf("%w: it describes another upload", remote.ErrMetadata)
 	}
 	if p.released() {
-		return inv.c.readWriter(ctx, *p.notice, &p.releasedBy)
+		return set.c.readWriter(ctx, *p.notice, &p.releasedBy)
 	}
 	for i := range p.refs {
-		if err := inv.c.identify(ctx, p.upload, &p.refs[i]); err != nil {
+		if err := set.c.identify(ctx, p.upload, &p.refs[i]); err != nil {
 			return err
 		}
 	}
@@ -227,13 +227,13 @@ func (inv *inventory) head(ctx context.Context, p *probe) (err error) {
 // referencedByReplica reports whether a shared upload may belong to this lineage. A legacy clone
 // (see isLegacyClone) uploads into the original's group, and only the references tell its uploads
 // apart.
-func (inv *inventory) referencedByReplica(p *probe) bool {
-	if inv.segments[segmentKey{p.start, p.digest}] != nil { // the same bytes as a replica has
+func (col *collector) referencedByReplica(p *probe) bool {
+	if col.segments[segmentKey{p.start, p.digest}] != nil { // the same bytes as a replica has
 		return true
 	}
 	refs := slices.DeleteFunc(slices.Clone(p.refs), func(r ref) bool { return r.shift != 0 })
-	if inv.q.Alone {
-		return slices.ContainsFunc(refs, func(r ref) bool { return r.volume == inv.q.Volume })
+	if col.q.Alone {
+		return slices.ContainsFunc(refs, func(r ref) bool { return r.volume == col.q.Volume })
 	}
 	if len(refs) < len(p.refs) && p.onlyAdopted() {
 		return !p.pendingDeletion // an attached topic keeps the upload, whether or not a clone has adopted it
@@ -246,10 +246,10 @@ func (inv *inventory) referencedByReplica(p *probe) bool {
 		if v == nil {
 			return !r.foreign
 		}
-		if v == inv.q.Volume {
+		if v == col.q.Volume {
 			return true
 		}
-		return !v.Clone() && !inv.clones[v] && !inv.mayBeLegacyClone(v)
+		return !v.Clone() && !col.clones[v] && !col.mayBeLegacyClone(v)
 	})
 }
 
@@ -269,51 +269,38 @@ func (p *probe) adoptedByClone(r ref) bool {
 	return !stored
 }
 
-func (inv *inventory) registrationOf(p *probe) *storefmt.Registration {
-	reg := &storefmt.Registration{Path: inv.Name, Layout: inv.Layout, Shared: p.root, Shift: inv.shiftOf(p.upload)}
+func (col *collector) registrationOf(p *probe) *storefmt.Registration {
+	reg := &storefmt.Registration{Path: col.q.Name, Layout: col.layout, Shared: p.root, Shift: col.shiftOf(p.upload)}
 	if p.private != nil {
 		reg.Path, reg.Prefix = p.private.path, p.private.prefix
 	}
 	return reg
 }
 
-func (inv *inventory) addProbed(p *probe, owner *Volume) {
-	reg := inv.registrationOf(p)
-	s := inv.segment(p.rec)
-	inv.noteCompaction(s, p.info.Metadata)
+func (col *collector) addProbed(p *probe, owner *Volume) {
+	reg := col.registrationOf(p)
+	s := col.segment(p.rec)
+	col.noteCompaction(s, p.info.Metadata)
 	if reg.Shift == 0 {
-		inv.noteEpochs(s, p.info.Metadata)
+		col.epochs.note(s, p.info.Metadata)
 	}
 	if p.info.Archived {
-		inv.of[p.upload], s.lost = s, p.stem+storefmt.LogSuffix+": "+objstore.ErrArchived.Error()
+		col.of[p.upload], s.lost = s, p.stem+storefmt.LogSuffix+": "+objstore.ErrArchived.Error()
 		s.damaged = true
 		return
 	}
-	if c := inv.addCopy(s, p.upload, p.rec, reg, owner); c != nil && inv.q.Volume != nil {
-		isOwn := func(r ref) bool { return r.volume == inv.q.Volume && r.shift == reg.Shift }
+	if c := col.addCopy(s, p.upload, p.rec, reg, owner); c != nil && col.q.Volume != nil {
+		isOwn := func(r ref) bool { return r.volume == col.q.Volume && r.shift == reg.Shift }
 		c.own = c.own || slices.ContainsFunc(p.refs, isOwn)
-	}
-}
-
-// noteEpochs records the leader epochs in the metadata of a segment's upload.
-func (inv *inventory) noteEpochs(s *Segment, metadata map[string]string) {
-	epochs := parseEpochList(metadata[layout.LeaderEpochKey])
-	if len(epochs) == 0 {
-		return
-	}
-	inv.lineageParts = append(inv.lineageParts, epochs)
-	s.epoch = epochs.At(s.End)
-	if epochs[0].Start > s.Start {
-		s.trimmedEpochs = epochs
 	}
 }
 
 // joinEarlierDirs adds the uploads without a topic id from the volume's earlier directories, if
 // they end exactly where the log begins. The directory then only got a new incarnation.
-func (inv *inventory) joinEarlierDirs(undecided []*probe) {
+func (col *collector) joinEarlierDirs(undecided []*probe) {
 	for len(undecided) > 0 {
 		first := Unbounded
-		for key := range inv.segments {
+		for key := range col.segments {
 			first = min(first, key.start)
 		}
 		ends := map[*privateDir]uint64{}
@@ -322,13 +309,13 @@ func (inv *inventory) joinEarlierDirs(undecided []*probe) {
 		}
 		i := slices.IndexFunc(undecided, func(p *probe) bool { return ends[p.private]+1 == first })
 		if i < 0 {
-			inv.leaveOut(len(undecided))
+			col.leaveOut(len(undecided))
 			return
 		}
 		joined := undecided[i].private
 		undecided = slices.DeleteFunc(undecided, func(p *probe) bool {
 			if p.private == joined {
-				inv.addProbed(p, inv.q.Volume)
+				col.addProbed(p, col.q.Volume)
 			}
 			return p.private == joined
 		})

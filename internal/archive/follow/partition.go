@@ -121,7 +121,7 @@ func (p *Partition) catchUp(s *snapshot) *poll {
 }
 
 // setLog replaces the view. The caller holds p.mu.
-func (p *Partition) setLog(l *catalog.Log, s *snapshot, extended bool) {
+func (p *Partition) setLog(l *catalog.Reader, s *snapshot, extended bool) {
 	origin := logview.Origin{Before: p.position, Previous: p.learned, Extended: extended, Past: p.pastRange()}
 	p.view = p.bucket.opt.Views.NewView(l, origin)
 	p.position, p.learned, p.serial = p.view.Position, p.view.Learned, s.serial
@@ -192,7 +192,7 @@ func (p *Partition) rebuild() {
 	b := p.bucket
 	p.mu.Lock()
 	suspect := p.suspect
-	var earlier *catalog.Log
+	var earlier *catalog.Reader
 	if p.view != nil && !suspect {
 		earlier = p.view.Log()
 	}
@@ -227,7 +227,7 @@ func (p *Partition) rebuild() {
 }
 
 // build returns the log in the last snapshot. earlier may be nil.
-func (p *Partition) build(earlier *catalog.Log, afterPoll bool) (*catalog.Log, *snapshot, error) {
+func (p *Partition) build(earlier *catalog.Reader, afterPoll bool) (*catalog.Reader, *snapshot, error) {
 	b := p.bucket
 	if afterPoll {
 		if err := b.pollNow().wait(b.ctx); err != nil {

@@ -89,7 +89,7 @@ type Extent struct {
 	// and gaps make the number of records lower.
 	Offsets uint64 `json:"offsets"`
 	Bytes   int64  `json:"bytes"` // of one copy of the segments and the tail
-	// Oldest and Newest are record timestamps; see [catalog.Log.Times].
+	// Oldest and Newest are record timestamps; see [catalog.Reader.Times].
 	Oldest time.Time `json:"oldest,omitzero"`
 	Newest time.Time `json:"newest,omitzero"`
 }
@@ -269,17 +269,17 @@ func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, num
 	q := t.Query(number)
 	q.Tails = true
 	q.IncludeRemoved = history && t.Iggy == nil
-	l, err := c.Log(ctx, q)
+	l, err := c.OpenLog(ctx, q)
 	if err != nil {
 		return Partition{}, err
 	}
 	p := Partition{Number: number, Start: l.Start, End: l.End(), Watermark: l.Watermark, Segments: len(l.Segments), Findings: []catalog.Finding{}}
-	p.removedBelow = l.RemovedBelow
+	p.removedBelow = l.Kafka().RemovedBelow
 	if then, ok := newest.Log(t.ID, number); ok && t.Clone == nil {
 		p.removedBelow = max(p.removedBelow, uint64(then.Start))
 	}
 	if l.Compacted {
-		p.cleanedTo = min(l.CleanedTo, l.Next)
+		p.cleanedTo = min(l.Kafka().CleanedTo, l.Next)
 	}
 	if l.Tail != nil {
 		p.TailBytes = l.Tail.Size
@@ -292,7 +292,7 @@ func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, num
 		return p, fmt.Errorf("%s: %w", l.Name, err)
 	}
 	if q.IncludeRemoved {
-		p.removed = p.removedSpans(l)
+		p.removed = p.removedSpans(l.Log)
 	}
 	p.Findings = append(p.Findings, l.Findings()...)
 	return p, nil

@@ -66,7 +66,7 @@ func (v *View) newPart(of catalog.TailPart) *part {
 	p.MaxTimestamp, p.knownTimes = highest/1000, known
 	p.id = segread.ID(s)
 	p.reader = sync.OnceValue(func() *segread.Segment {
-		return segread.Log{Log: v.log, Cache: v.shared.cache, Boundaries: v.boundaries, Switched: v.switched}.Open(s)
+		return segread.Log{Reader: v.log, Cache: v.shared.cache, Boundaries: v.boundaries, Switched: v.switched}.Open(s)
 	})
 	return p
 }

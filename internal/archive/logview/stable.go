@@ -66,7 +66,7 @@ func (v *View) isStableInCatalog() bool {
 	n, from := v.wholeSegments()
 	if state := v.open.Load(); state != nil && state.next >= from {
 		from = state.next
-	} else if n > 0 && !v.log.HasSnapshot() {
+	} else if n > 0 && !v.log.Kafka().HasSnapshot() {
 		return false
 	}
 	return v.skipNontransactional(from) >= v.stored
@@ -187,7 +187,7 @@ func (v *View) isFarBehind(state *openState) bool {
 	}
 	// Without a snapshot, the catalog would read the whole last segment.
 	inLastSegment := n > 0 && state.next >= max(v.log.Segments[n-1].Start, v.Start)
-	return v.log.HasSnapshot() || !inLastSegment
+	return v.log.Kafka().HasSnapshot() || !inLastSegment
 }
 
 // stateAfterSegments returns the state after the last whole segment.
@@ -195,7 +195,7 @@ func (v *View) stateAfterSegments(ctx context.Context) (*openState, error) {
 	n, next := v.wholeSegments()
 	// A replay can outlast several views. If each began its own, none would ever get a result.
 	return v.replay(ctx, replayKey{view: v.openID, next: next}, func(ctx context.Context) (*openState, error) {
-		open, err := v.log.OpenBefore(ctx, n)
+		open, err := v.log.Transactions.OpenBefore(ctx, n)
 
 		// The snapshot of an attached segment is the source's. An attach need not end the transactions
 		// in it that began before the log.

@@ -28,7 +28,7 @@ var (
 type Range struct {
 	Start, End uint64
 	Losses     []string
-	PointEpoch *int32 // nil unless the log is [catalog.Log.Overwritten]
+	PointEpoch *int32 // nil unless the log is [catalog.KafkaLog.Overwritten]
 }
 
 // View is one version of a partition's log. It is safe for concurrent use.
@@ -43,7 +43,7 @@ type View struct {
 
 	shared *Shared
 	id     uint64
-	log    *catalog.Log
+	log    *catalog.Reader
 	past   bool
 	tail   []catalog.TailPart
 	parts  sync.Map // the parts that were read, by their index in the segments and the tail
@@ -101,7 +101,7 @@ type Origin struct {
 }
 
 // NewView returns the view of a log, which a query with Tails and without Seek has returned.
-func (s *Shared) NewView(l *catalog.Log, o Origin) *View {
+func (s *Shared) NewView(l *catalog.Reader, o Origin) *View {
 	v := &View{shared: s, id: s.lastID.Add(1), log: l, tail: l.TailParts(), Start: l.Start}
 	v.Learned = &Learned{stored: max(l.Start, l.End()), compacted: l.Compacted}
 	for _, f := range l.Findings() {
@@ -109,7 +109,7 @@ func (s *Shared) NewView(l *catalog.Log, o Origin) *View {
 			v.losses = append(v.losses, f)
 		}
 	}
-	v.Position = Position{End: v.stored, epochs: l.Epochs(), stable: new(atomic.Uint64)}
+	v.Position = Position{End: v.stored, epochs: l.Kafka().Epochs, stable: new(atomic.Uint64)}
 
 	if o.Past != nil {
 		v.limitTo(*o.Past)
@@ -226,7 +226,7 @@ func (v *View) Missing() uint64 {
 }
 
 // Log returns the catalog's log. The caller must not modify it.
-func (v *View) Log() *catalog.Log { return v.log }
+func (v *View) Log() *catalog.Reader { return v.log }
 
 // readable returns the offset before which a reader from an offset must stop. loss is nil, or the
 // gap or conflict that begins there.

@@ -52,12 +52,12 @@ func (r *partitionReader) checkOpenCompacted(open uint64) error {
 // warnUntilCompacted adds a notice if keys may be missing because [Options.Until] ends the output before
 // an offset. That is no error, because the reader may continue with the next range of time.
 func (r *partitionReader) warnUntilCompacted(end uint64) {
-	cleanedLater := end < min(r.log.Next, r.log.CleanedTo)
+	cleanedLater := end < min(r.log.Next, r.log.Kafka().CleanedTo)
 	cleanedTail := r.sparse.end > r.log.Next // nothing records how far that cleaner had read
 	if !r.compactedBelow(end) || (!cleanedLater && !cleanedTail) {
 		return
 	}
-	text := catalog.CompactedAfterUntil + r.log.HistoryHint
+	text := catalog.CompactedAfterUntil + r.log.Kafka().HistoryHint
 	r.notices = append(r.notices, catalog.Finding{Kind: catalog.Skipped, Partition: r.log.Name, From: r.sparse.first, To: end - 1, Text: text})
 }
 

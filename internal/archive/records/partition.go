@@ -47,7 +47,7 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 		}
 		q.Seek.TrustManifests = true
 	}
-	l, err := j.catalog.Log(ctx, q)
+	l, err := j.catalog.OpenLog(ctx, q)
 	close(found)
 	if err != nil {
 		return Partition{}, err
@@ -73,10 +73,10 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 		p.Err = partitionErrorf("offsets %d to %d are missing in a log that is not compacted; the later records were read", skipped.From, skipped.To)
 	case !j.readsFromStart() || j.Until.IsZero() || !l.DeletedSince(j.Until) || len(r.remote) > 0:
 	case r.printed == 0 && p.Open == nil:
-		advice := cmp.Or(l.HistoryHint, "; choose a later time")
+		advice := cmp.Or(l.Kafka().HistoryHint, "; choose a later time")
 		p.Err = partitionErrorf("no record is older than --until, but the offsets below %d were deleted, and may have been older%s", l.Start, advice)
 	case !j.IncludeRemoved:
-		text := fmt.Sprintf("the offsets below %d are not printed, and may have been deleted only after --until%s", l.Start, l.HistoryHint)
+		text := fmt.Sprintf("the offsets below %d are not printed, and may have been deleted only after --until%s", l.Start, l.Kafka().HistoryHint)
 		p.Findings = append(p.Findings, catalog.Finding{Kind: catalog.UnknownStart, Partition: l.Name, To: l.Start - 1, Text: text})
 	}
 	return p, nil
@@ -98,7 +98,7 @@ func stops(f catalog.Finding) bool {
 }
 
 // firstLoss returns the first gap or conflict that affects offsets from the given one on, or nil.
-func firstLoss(l *catalog.Log, from uint64) *catalog.Finding {
+func firstLoss(l *catalog.Reader, from uint64) *catalog.Finding {
 	for _, f := range l.Findings() {
 		if stops(f) && f.To >= from {
 			return &f
@@ -110,7 +110,7 @@ func firstLoss(l *catalog.Log, from uint64) *catalog.Finding {
 // partitionReader is the state of one partition.
 type partitionReader struct {
 	job     *job
-	log     *catalog.Log
+	log     *catalog.Reader
 	printer printer
 
 	from, end    uint64 // the wanted offsets; end is exclusive
@@ -133,7 +133,7 @@ type partitionReader struct {
 // finds other copies, or shows which offsets are missing.
 func (r *partitionReader) readListed(ctx context.Context, q catalog.Query, p *Partition, failure error) error {
 	q.Seek.TrustManifests = false
-	l, err := r.job.catalog.Log(ctx, q)
+	l, err := r.job.catalog.OpenLog(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (r *partitionReader) readListed(ctx context.Context, q catalog.Query, p *Pa
 }
 
 // read prints the wanted offsets that are not printed yet, up to the first gap or conflict.
-func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition) error {
+func (r *partitionReader) read(ctx context.Context, l *catalog.Reader, p *Partition) error {
 	r.log, p.End, p.Watermark = l, l.End(), l.Watermark
 	if l.Limit > 0 {
 		p.End = min(p.End, l.Limit)
@@ -157,8 +157,8 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 		r.from = *r.job.Offset
 	}
 	r.from = max(r.from, r.printed)
-	if start, _ := l.KafkaStart(); r.from < start {
-		return partitionErrorf("--offset %d is below the log start offset %d; the records before that were deleted%s", r.from, start, l.HistoryHint)
+	if start, _ := l.Kafka().StartOffset(); r.from < start {
+		return partitionErrorf("--offset %d is below the log start offset %d; the records before that were deleted%s", r.from, start, l.Kafka().HistoryHint)
 	} else if r.job.beyondEnd(start) {
 		return partitionErrorf("--end-offset %d is not above the log start offset %d; the records before that were deleted", r.job.EndOffset, start)
 	}
@@ -169,7 +169,7 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 	r.sparse = sparseness{next: r.from}
 	requested := r.from
 	if r.since > 0 {
-		r.from = min(skipOlder(r.log, r.from, r.since), r.log.FirstMissing(r.from, r.since*1000))
+		r.from = min(skipOlder(r.log.Log, r.from, r.since), r.log.FirstMissing(r.from, r.since*1000))
 	}
 	loss := firstLoss(r.log, r.from)
 	r.end = p.End
@@ -214,7 +214,7 @@ func (r *partitionReader) skipped() *catalog.Finding {
 // wantedRemote returns the finding about the records before the log, unless none of them is wanted.
 func (r *partitionReader) wantedRemote(ctx context.Context) []catalog.Finding {
 	l := r.log
-	if l.RemoteStart == nil || (r.job.Offset != nil && *r.job.Offset >= l.Start) {
+	if l.Kafka().RemoteStart == nil || (r.job.Offset != nil && *r.job.Offset >= l.Start) {
 		return nil
 	}
 	// After an error the time is zero, and the read of the records reports it.
@@ -252,7 +252,7 @@ func (r *partitionReader) readBatches(ctx context.Context) error {
 
 // endUnmarked is called when no marker follows. It prints the transactions that were committed all
 // the same, and fails with errOpen at the first other one. With [Options.Past], it aborts those.
-func (r *partitionReader) endUnmarked(ctx context.Context, l *catalog.Log) error {
+func (r *partitionReader) endUnmarked(ctx context.Context, l *catalog.Reader) error {
 	t := r.transactions
 	unmarked, err := txn.DecideUnmarked(ctx, l, t.open, r.end)
 	if errors.Is(err, catalog.ErrUnusable) {
@@ -277,7 +277,7 @@ func (r *partitionReader) noteBadCopy(s *catalog.Segment, cause error) {
 }
 
 // lookAhead reads the next chunk beyond the pending ones only for its markers.
-func (r *partitionReader) lookAhead(ctx context.Context, l *catalog.Log) error {
+func (r *partitionReader) lookAhead(ctx context.Context, l *catalog.Reader) error {
 	if scanned := r.transactions.scanned; r.lookAheadStream == nil || r.lookAheadOffset < scanned {
 		r.stopLookAhead()
 		ahead := &stream{job: r.job, log: l, next: scanned, end: r.end}

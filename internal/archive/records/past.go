@@ -20,7 +20,7 @@ type Past struct {
 type Range struct {
 	Start, End uint64
 	Losses     []string
-	PointEpoch *int32 // nil unless the log is [catalog.Log.Overwritten]
+	PointEpoch *int32 // nil unless the log is [catalog.KafkaLog.Overwritten]
 }
 
 // limit gives a topic the partitions that it had.

@@ -40,7 +40,7 @@ type block struct {
 // parallel. A block never spans two segments.
 type readAhead struct {
 	job    *job
-	log    *catalog.Log
+	log    *catalog.Reader
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -55,7 +55,7 @@ type readAhead struct {
 
 // startReadAhead begins at a position in a copy of the first segment, and uses the preferred copy
 // of each later one. The caller must close the result.
-func (j *job) startReadAhead(ctx context.Context, l *catalog.Log, segments []*catalog.Segment, from *catalog.Copy, position int64) *readAhead {
+func (j *job) startReadAhead(ctx context.Context, l *catalog.Reader, segments []*catalog.Segment, from *catalog.Copy, position int64) *readAhead {
 	r := &readAhead{job: j, log: l, segments: segments, reader: l.Content(from), position: position, size: firstBlockSize, window: 1}
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	j.reading.Add(1)

@@ -19,7 +19,7 @@ var errSampled = errors.New("the sample is complete")
 // SampleKeys returns the keys of up to n records of a Kafka log. It stops early at a batch that it
 // cannot decode. The keys only show what kind of topic it is: they are not verified, and may belong to
 // removed or aborted records.
-func SampleKeys(ctx context.Context, l *catalog.Log, n int) ([][]byte, error) {
+func SampleKeys(ctx context.Context, l *catalog.Reader, n int) ([][]byte, error) {
 	f, err := newInflater(maxSampledBatch)
 	if err != nil {
 		return nil, err

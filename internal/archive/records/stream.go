@@ -50,7 +50,7 @@ func (c *chunk) release() {
 // stream reads the batches of a log in order.
 type stream struct {
 	job *job
-	log *catalog.Log
+	log *catalog.Reader
 	// The next batch must end at or after next. The stream ends before the first batch that ends at
 	// or after end.
 	next, end uint64

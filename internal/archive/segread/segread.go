@@ -22,7 +22,7 @@ func ID(s *catalog.Segment) string {
 
 // Log opens the segments of a log.
 type Log struct {
-	*catalog.Log
+	*catalog.Reader
 	Cache remote.Cache
 	// Boundaries returns ascending positions at which batches of a segment begin. It may omit any.
 	Boundaries func(context.Context, *catalog.Segment) ([]int64, error)

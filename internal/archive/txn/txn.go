@@ -125,10 +125,10 @@ const HiddenKeys = "the log cleaner had not finished its pass, so keys that were
 
 // DecideUnmarked decides about the transactions that are open at the offset end. It may read
 // segments of a compacted log, and fails with [catalog.ErrUnusable] if one has no intact copy.
-func DecideUnmarked(ctx context.Context, l *catalog.Log, open Open, end uint64) (u Unmarked, err error) {
+func DecideUnmarked(ctx context.Context, l *catalog.Reader, open Open, end uint64) (u Unmarked, err error) {
 	u = Unmarked{Kept: Open{}, Open: Open{}}
 	for _, producer := range slices.Sorted(maps.Keys(open)) {
-		kept, err := l.Committed(ctx, kafkalog.Transaction{ProducerID: producer, FirstOffset: open[producer]}, end)
+		kept, err := l.Transactions.Committed(ctx, kafkalog.Transaction{ProducerID: producer, FirstOffset: open[producer]}, end)
 		switch {
 		case err != nil:
 			return Unmarked{}, err
@@ -139,6 +139,6 @@ func DecideUnmarked(ctx context.Context, l *catalog.Log, open Open, end uint64) 
 		}
 	}
 
-	u.MayHideKeys, err = l.MayBeCleaned(ctx, u.Open.First())
+	u.MayHideKeys, err = l.Transactions.MayBeCleaned(ctx, u.Open.First())
 	return u, err
 }

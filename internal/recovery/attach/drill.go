@@ -17,7 +17,7 @@ func GenerateRest(ctx context.Context, target Target, o Options, done map[string
 	return generate(ctx, target, o, done)
 }
 
-func (t Target) resolve(ctx context.Context, l *catalog.Log, until time.Time) (attachdir.Range, error) {
+func (t Target) resolve(ctx context.Context, l *catalog.Reader, until time.Time) (attachdir.Range, error) {
 	if t.Resolve != nil {
 		return t.Resolve(ctx, l, until)
 	}

@@ -48,7 +48,7 @@ type Target struct {
 	// MountProgress reports each new state of a mount on another machine. It is like Progress.
 	MountProgress func(mount, state string)
 	// Resolve replaces [attachdir.Resolve] in a drill. It is called in parallel, and may be nil.
-	Resolve func(context.Context, *catalog.Log, time.Time) (attachdir.Range, error)
+	Resolve func(context.Context, *catalog.Reader, time.Time) (attachdir.Range, error)
 }
 
 func (t Target) progress(step string, done, total int64) {

@@ -141,13 +141,13 @@ func (c *candidate) logQuery(number int32) catalog.Query {
 
 // query returns what the store has for a query of one of a topic's partitions.
 func (g *generator) query(ctx context.Context, c *candidate, number int32, q catalog.Query) (resolved, error) {
-	l, err := g.catalog.Log(ctx, q)
+	l, err := g.catalog.OpenLog(ctx, q)
 	for try := 0; err == nil; try++ {
 		var r resolved
 		if r, err = g.resolve(ctx, l); try == maxRetries || !l.CanRetry(err) {
-			r.extent = c.Extent(number, l)
+			r.extent = c.Extent(number, l.Log)
 			r.extent.End = r.End
-			if l.Overwritten {
+			if l.Kafka().Overwritten {
 				r.PointEpoch = &q.Point.Epoch
 			}
 			return r, err
@@ -158,11 +158,11 @@ func (g *generator) query(ctx context.Context, c *candidate, number int32, q cat
 }
 
 // resolve returns the range of a log that ends before its first gap or conflict.
-func (g *generator) resolve(ctx context.Context, l *catalog.Log) (r resolved, err error) {
-	r = resolved{knownEnd: max(l.Watermark, l.End()), compacted: l.Compacted, remote: l.RemoteStart != nil, running: len(l.Running) > 0}
-	r.cleaned = l.CleanedTo > 0
+func (g *generator) resolve(ctx context.Context, l *catalog.Reader) (r resolved, err error) {
+	r = resolved{knownEnd: max(l.Watermark, l.End()), compacted: l.Compacted, remote: l.Kafka().RemoteStart != nil, running: len(l.Running) > 0}
+	r.cleaned = l.Kafka().CleanedTo > 0
 	r.removedLater = !g.Until.IsZero() && !g.IncludeRemoved && !r.remote && l.DeletedSince(g.Until)
-	if entry, ok := l.CheckpointEntry(l.Start); ok {
+	if entry, ok := l.Kafka().CheckpointEntry(l.Start); ok {
 		r.checkpointed = entry
 	}
 	losses := catalog.Losses(l.Findings())

@@ -74,7 +74,7 @@ func (g *generator) hasConnectKeys(ctx context.Context, d *draft) (bool, error) 
 		if r.Start == r.End || left == 0 {
 			continue
 		}
-		l, err := g.catalog.Log(ctx, d.source.queryFrom(int32(number), r.Start))
+		l, err := g.catalog.OpenLog(ctx, d.source.queryFrom(int32(number), r.Start))
 		if err != nil {
 			return false, err
 		}

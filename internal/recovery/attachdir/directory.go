@@ -41,14 +41,14 @@ type directory struct {
 	attachplan.Entry
 	bounds
 
-	log          *catalog.Log // empty if the plan takes nothing from the store
+	log          *catalog.Reader // empty if the plan takes nothing from the store
 	whole, local []piece
 	key          *keyring.Key // the active key of the mount's store, or nil
 }
 
 func newDirectory(r *request, e attachplan.Entry) *directory {
 	b := bounds{uint64(e.Partition.Start), uint64(e.Partition.End), noTimeLimit}
-	return &directory{request: r, Entry: e, bounds: b, log: &catalog.Log{Layout: layout.Kafka}}
+	return &directory{request: r, Entry: e, bounds: b, log: &catalog.Reader{Log: &catalog.Log{Layout: layout.Kafka}}}
 }
 
 // load finds the partition's log. clone is the only volume that has the topic, or nil.
@@ -67,7 +67,7 @@ func (d *directory) load(ctx context.Context, c *catalog.Catalog, clone *catalog
 	if epoch := d.Partition.PointEpoch; epoch != nil {
 		q.Point = clusterstate.Log{End: d.Partition.End, Epoch: *epoch}
 	}
-	l, err := c.Log(ctx, q)
+	l, err := c.OpenLog(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (d *directory) load(ctx context.Context, c *catalog.Catalog, clone *catalog
 }
 
 // use makes l the directory's log. It fails unless l has the plan's whole range.
-func (d *directory) use(ctx context.Context, l *catalog.Log) error {
+func (d *directory) use(ctx context.Context, l *catalog.Reader) error {
 	for _, f := range catalog.Losses(l.Findings()) {
 		accepted := slices.ContainsFunc(d.Partition.Findings, func(text string) bool {
 			return strings.Contains(text, f.Text)
@@ -117,7 +117,7 @@ func (d *directory) space() int64 {
 
 // build creates the directory. It uses other copies of the segments that turn out to be unusable.
 func (d *directory) build(ctx context.Context) error {
-	review := func(l *catalog.Log) (*catalog.Log, error) { return l, d.use(ctx, l) }
+	review := func(l *catalog.Reader) (*catalog.Reader, error) { return l, d.use(ctx, l) }
 	_, err := d.Volume.Seeder.Build(ctx, d.log, seed.BuildOptions{Adjust: d.adjust, Review: review})
 	return err
 }
@@ -125,7 +125,7 @@ func (d *directory) build(ctx context.Context) error {
 func (d *directory) shift() kafkalog.Shift { return kafkalog.Shift(d.plan.Shift) }
 
 // adjust turns the request for the source's log into that for the new partition.
-func (d *directory) adjust(ctx context.Context, _ *catalog.Log, r *seed.Request) error {
+func (d *directory) adjust(ctx context.Context, _ *catalog.Reader, r *seed.Request) error {
 	if err := checkSpace(d.Volume, d.space()); err != nil {
 		return err
 	}

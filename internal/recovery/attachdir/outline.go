@@ -4,7 +4,7 @@ import "github.com/tierfs/tierfs/internal/archive/catalog"
 
 // Outline estimates the result of [Resolve] without a time limit, and makes no request. It finds
 // neither open transactions nor the losses of a compacted log, so no directory can be built from it.
-func Outline(l *catalog.Log) Range {
+func Outline(l *catalog.Reader) Range {
 	b := bounds{start: l.Start, end: max(l.Start, l.End()), until: noTimeLimit}
 	r := Range{Start: b.start, First: b.start, End: b.end}
 	for _, p := range pieces(l, b) {

@@ -27,7 +27,7 @@ const (
 
 // A piece is a sealed segment or the tail of a log.
 type piece struct {
-	log     *catalog.Log
+	log     *catalog.Reader
 	index   int              // in the log's Segments; their number for the tail
 	segment *catalog.Segment // nil for the tail
 	base    uint64           // no batch of the piece begins below this offset
@@ -35,7 +35,7 @@ type piece struct {
 }
 
 // pieces returns the parts of a log that may have batches within the bounds.
-func pieces(l *catalog.Log, b bounds) (all []piece) {
+func pieces(l *catalog.Reader, b bounds) (all []piece) {
 	if b.start >= b.end {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (p piece) openBefore(ctx context.Context, b bounds) ([]kafkalog.Transaction
 	if p.base <= b.start {
 		return nil, nil
 	}
-	return p.log.OpenBefore(ctx, p.index)
+	return p.log.Transactions.OpenBefore(ctx, p.index)
 }
 
 // read passes the selected batches to use, as the source serves them. use may be called again for

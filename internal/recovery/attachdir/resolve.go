@@ -42,7 +42,7 @@ type Range struct {
 	Oldest, Newest time.Time
 	// Excluded is the highest timestamp of the first batch that is too late, or zero.
 	Excluded time.Time
-	// Compaction is the range's [catalog.Log.CompactionDigest].
+	// Compaction is the range's [catalog.Reader.CompactionDigest].
 	Compaction string
 	// Losses say why the range may lack records that the source had at its end.
 	Losses []string
@@ -55,7 +55,7 @@ type Range struct {
 // longest prefix of batches that have no later timestamp. The log must come from a query with
 // Tails set. Resolve reads the tail, but the records of a sealed segment only if the range begins
 // or ends inside it, or if producer snapshots are missing.
-func Resolve(ctx context.Context, l *catalog.Log, until time.Time) (Range, error) {
+func Resolve(ctx context.Context, l *catalog.Reader, until time.Time) (Range, error) {
 	b := bounds{start: l.Start, end: max(l.Start, l.End()), until: noTimeLimit}
 	if l.Limit > 0 {
 		b.end = min(b.end, max(l.Start, l.Limit))
@@ -88,7 +88,7 @@ func Resolve(ctx context.Context, l *catalog.Log, until time.Time) (Range, error
 	if r.Segments == 0 && r.Local == 0 {
 		r.open = nil
 	} else if unknownAt >= 0 {
-		r.open, err = l.OpenBefore(ctx, unknownAt)
+		r.open, err = l.Transactions.OpenBefore(ctx, unknownAt)
 		if err != nil {
 			return Range{}, fmt.Errorf("%s: find the open transactions: %w", l.Name, err)
 		}
@@ -97,7 +97,7 @@ func Resolve(ctx context.Context, l *catalog.Log, until time.Time) (Range, error
 		planned := attachplan.Transaction{
 			ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: t.CoordinatorEpoch, FirstOffset: int64(t.FirstOffset),
 		}
-		switch committed, err := l.Committed(ctx, t, r.End); {
+		switch committed, err := l.Transactions.Committed(ctx, t, r.End); {
 		case err != nil:
 			return Range{}, fmt.Errorf("%s: find the outcome of the transaction at offset %d: %w", l.Name, t.FirstOffset, err)
 		case committed:
@@ -113,23 +113,23 @@ func Resolve(ctx context.Context, l *catalog.Log, until time.Time) (Range, error
 }
 
 // findLosses sets r.Losses.
-func (r *Range) findLosses(ctx context.Context, l *catalog.Log, until time.Time) error {
+func (r *Range) findLosses(ctx context.Context, l *catalog.Reader, until time.Time) error {
 	if !until.IsZero() && r.End == r.Start && l.DeletedSince(until) {
 		r.Losses = append(r.Losses, fmt.Sprintf("--until leaves no record, but the offsets below %d may have been deleted only after that time, and then need --at or --include-removed", r.Start))
 	}
-	cleanedLater := r.Compaction != "" && r.End < min(l.Next, l.CleanedTo)
+	cleanedLater := r.Compaction != "" && r.End < min(l.Next, l.Kafka().CleanedTo)
 	cleanedTail := l.Compacted && r.skips
 	switch {
 	case !cleanedLater && !cleanedTail:
 	case l.Limit == 0:
-		r.Losses = append(r.Losses, catalog.CompactedAfterUntil+l.HistoryHint)
+		r.Losses = append(r.Losses, catalog.CompactedAfterUntil+l.Kafka().HistoryHint)
 	case cleanedLater:
 		r.Losses = append(r.Losses, "the store has only versions of the log that were compacted after the recovery point, so keys that were written again since may be missing")
 	default:
 		r.Losses = append(r.Losses, "the log's tail has compacted records, and the store does not show whether they were compacted after the recovery point, so keys that were written again since may be missing")
 	}
 	for _, t := range r.Aborts {
-		uncertain, err := l.MayBeCleaned(ctx, uint64(t.FirstOffset))
+		uncertain, err := l.Transactions.MayBeCleaned(ctx, uint64(t.FirstOffset))
 		if err != nil {
 			return err
 		}
@@ -142,7 +142,7 @@ func (r *Range) findLosses(ctx context.Context, l *catalog.Log, until time.Time)
 
 // checkCompaction fails if the log cleaner may have removed a planned record in favor of one that
 // is beyond the plan's end, or that the plan aborts. The attached topic would have neither of them.
-func checkCompaction(ctx context.Context, l *catalog.Log, p *attachplan.Partition) error {
+func checkCompaction(ctx context.Context, l *catalog.Reader, p *attachplan.Partition) error {
 	if l.End() <= uint64(p.End) && len(p.Aborts) == 0 && l.Limit == 0 {
 		return nil // every version of this log has the last record of each key
 	}
@@ -165,7 +165,7 @@ func (r *Range) addWhole(p piece) {
 		r.Private += p.size
 	}
 	r.addTimestamp(p.maxTimestamp())
-	if p.index == len(p.log.Segments)-1 && p.log.HasTransactionalProducers() {
+	if p.index == len(p.log.Segments)-1 && p.log.Kafka().HasTransactionalProducers() {
 		r.TransactionsEnd = p.segment.End + 1
 	}
 }

@@ -79,13 +79,13 @@ func TestLimitInACleanedTail(t *testing.T) {
 	}
 }
 
-func queryLog(t *testing.T, bucket *catalogtest.Bucket, q catalog.Query) *catalog.Log {
+func queryLog(t *testing.T, bucket *catalogtest.Bucket, q catalog.Query) *catalog.Reader {
 	t.Helper()
 	c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := c.Log(t.Context(), q)
+	l, err := c.OpenLog(t.Context(), q)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -107,10 +107,10 @@ func (r Recovery) read(ctx context.Context, c *catalog.Catalog, sample Sample) (
 }
 
 // logOf returns a log that has the sample, and possibly none of the earlier segments.
-func (r Recovery) logOf(ctx context.Context, c *catalog.Catalog, sample Sample) (*catalog.Log, error) {
+func (r Recovery) logOf(ctx context.Context, c *catalog.Catalog, sample Sample) (*catalog.Reader, error) {
 	v := c.Volume(r.Volume)
 	if r.Format != segment.Generic {
-		return c.Log(ctx, catalog.Query{Name: sample.Path, Volume: v, Alone: true, Seek: catalog.Seek{Offset: sample.Start}})
+		return c.OpenLog(ctx, catalog.Query{Name: sample.Path, Volume: v, Alone: true, Seek: catalog.Seek{Offset: sample.Start}})
 	}
 	logs, err := c.PathLogs(ctx, v)
 	if err != nil {
@@ -120,11 +120,11 @@ func (r Recovery) logOf(ctx context.Context, c *catalog.Catalog, sample Sample) 
 	if i < 0 {
 		return nil, fmt.Errorf("%s: the volume's manifest does not list the directory", sample.Path)
 	}
-	return c.LogAt(ctx, logs[i])
+	return c.OpenLogAt(ctx, logs[i])
 }
 
 // decodeBatch reads and verifies the first batch of an upload.
-func (r Recovery) decodeBatch(ctx context.Context, log *catalog.Log, stored *catalog.Copy) error {
+func (r Recovery) decodeBatch(ctx context.Context, log *catalog.Reader, stored *catalog.Copy) error {
 	content := log.Content(stored)
 	rec := stored.Marker
 	for n := int64(firstRead); n <= maxRead; n *= 4 {

@@ -98,7 +98,7 @@ func findRecords(ctx context.Context, stored *catalog.Catalog, queries []catalog
 			if err != nil {
 				return err
 			}
-			if l.End() < q.End || l.CleanedTo > q.End || len(catalog.Losses(l.Findings())) > 0 {
+			if l.End() < q.End || l.Kafka().CleanedTo > q.End || len(catalog.Losses(l.Findings())) > 0 {
 				return errMissing
 			}
 			return nil

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
@@ -76,9 +75,9 @@ func (c committed) lacks(l *catalog.Log) string {
 	if c.settled == nil {
 		return ""
 	}
-	number, _ := strconv.ParseInt(l.Name[len(catalog.TopicOf(l.Name))+1:], 10, 32) // attach has composed the name
-	then, existed := c.settled.Log(l.TopicID, int32(number))
-	now, exists := c.newest.Log(l.TopicID, int32(number))
+	number := catalog.NumberOf(l.Name)
+	then, existed := c.settled.Log(l.TopicID, number)
+	now, exists := c.newest.Log(l.TopicID, number)
 	if !existed || !exists || then.End == clusterstate.UnknownEnd {
 		return ""
 	}
@@ -94,12 +93,12 @@ func (c committed) lacks(l *catalog.Log) string {
 
 	at := c.settled.Ended.UTC().Format(time.RFC3339)
 	storedEnd := max(l.Start, l.End())
-	mayBeginLater := l.Compacted || l.RemoteStart != nil || now.End == clusterstate.UnknownEnd
+	mayBeginLater := l.Compacted || l.Kafka().RemoteStart != nil || now.End == clusterstate.UnknownEnd
 	switch {
 	case storedEnd < end:
 		return fmt.Sprintf("%s: the store ends at offset %d, but Kafka had committed up to %d by %s; "+
 			"`tierfs status` on its brokers says why", l.Name, storedEnd, end, at)
-	case l.Start > start && !mayBeginLater && l.AllBeganAfter(start, c.settled.State.Captured):
+	case l.Start > start && !mayBeginLater && l.Kafka().AllBeganAfter(start, c.settled.State.Captured):
 		return fmt.Sprintf("%s: the store begins at offset %d, but Kafka still had the records from %d on at %s", l.Name, l.Start, start, at)
 	}
 	return ""

@@ -63,12 +63,12 @@ func (v *verifier) showBytes(n int64) {
 
 // resolve is [attachdir.Resolve], and also checks the log's segments. If copies are unusable, its
 // error makes attach plan the log again without them.
-func (v *verifier) resolve(ctx context.Context, l *catalog.Log, until time.Time) (r attachdir.Range, err error) {
+func (v *verifier) resolve(ctx context.Context, l *catalog.Reader, until time.Time) (r attachdir.Range, err error) {
 	err = v.checkSegments(ctx, l)
 	switch {
 	case err != nil:
 	// The verdict on a compacted log depends on the transactions in its tail.
-	case v.Deep || l.Compacted || !v.hasPacks(ctx, l):
+	case v.Deep || l.Compacted || !v.hasPacks(ctx, l.Log):
 		r, err = attachdir.Resolve(ctx, l, until)
 	default:
 		r = attachdir.Outline(l)
@@ -79,7 +79,7 @@ func (v *verifier) resolve(ctx context.Context, l *catalog.Log, until time.Time)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.newest[l.Name] = r.Newest
-	v.lacking[l.Name] = v.committed.lacks(l)
+	v.lacking[l.Name] = v.committed.lacks(l.Log)
 	return r, err
 }
 
@@ -101,7 +101,7 @@ func (v *verifier) hasPacks(ctx context.Context, l *catalog.Log) bool {
 
 // checkSegments checks the preferred copy of each segment, which is the one that a mount references
 // or copies. It finds all unusable copies in one pass.
-func (v *verifier) checkSegments(ctx context.Context, l *catalog.Log) error {
+func (v *verifier) checkSegments(ctx context.Context, l *catalog.Reader) error {
 	faults := make([]error, len(l.Segments))
 	g, readCtx := errgroup.WithContext(ctx)
 	for i := 0; i < len(l.Segments) && readCtx.Err() == nil; i++ {
@@ -145,7 +145,7 @@ func onlyReferenced(s *catalog.Segment) bool {
 	})
 }
 
-func (v *verifier) checkSegment(ctx context.Context, l *catalog.Log, i int) error {
+func (v *verifier) checkSegment(ctx context.Context, l *catalog.Reader, i int) error {
 	c := l.Segments[i].Copies[0]
 	stored := c.Stored()
 	if _, passed := v.passed.Load(stored.Key()); !passed {

@@ -34,9 +34,9 @@ func TestKafkaRemoteStorage(t *testing.T) {
 
 			c, err := catalog.Open(t.Context(), catalog.Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 			w.do(err)
-			l, err := c.Log(t.Context(), catalog.Query{Name: "t-0", Volume: c.Volume(kept)})
+			l, err := c.OpenLog(t.Context(), catalog.Query{Name: "t-0", Volume: c.Volume(kept)})
 			w.do(err)
-			entry, needed := l.CheckpointEntry(l.Start)
+			entry, needed := l.Kafka().CheckpointEntry(l.Start)
 			w.same("the checkpoint entry", []any{entry, needed}, []any{0, true})
 			w.same("the log", []uint64{l.Start, l.Next}, []uint64{starts[kept], 40})
 			w.same("the last records", w.plan(kept).Lost, []catalog.Range{{Partition: "t-0", From: starts[kept], To: 39}})

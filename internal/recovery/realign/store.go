@@ -126,7 +126,7 @@ func (v *view) seedableLog(ctx context.Context, c *catalog.Catalog, p *partition
 	if m != nil && m.Registry[m.Incarnation].Shared != "" {
 		q.Group = path.Base(sharekey.DirOf(m.Registry[m.Incarnation].Shared))
 	}
-	l, err := c.Log(ctx, q)
+	l, err := c.OpenLog(ctx, q)
 	if err != nil {
 		return nil, err
 	}
@@ -142,10 +142,10 @@ func (v *view) seedableLog(ctx context.Context, c *catalog.Catalog, p *partition
 		return nil, refuse("%s; run `tierfs check` on broker %d", found.Findings[damage].Text, p.leader)
 	case found.Refused != "":
 		return nil, refuse("it cannot be seeded: %s", found.Refused)
-	case !l.FollowsLeader:
+	case !l.Seeding.FollowsLeader:
 		return nil, refuse("an object of its leader is missing or private; run `tierfs check` on broker %d", p.leader)
-	case !l.HasSnapshot():
+	case !l.Kafka().HasSnapshot():
 		return nil, refuse("the store has no producer snapshot for the end of its log; try again after its next upload")
 	}
-	return l, nil
+	return l.Log, nil
 }

@@ -88,7 +88,7 @@ func (o *Options) stagedVolume() string {
 
 // predictPartition reads a log as seeding would, and plans it again whenever copies turn out to be
 // unusable. It returns the log that would be seeded, or nil.
-func (r *run) predictPartition(ctx context.Context, l *catalog.Log) (*catalog.Log, error) {
+func (r *run) predictPartition(ctx context.Context, l *catalog.Reader) (*catalog.Reader, error) {
 	for l != nil {
 		err := readSegments(ctx, l)
 		if err == nil {
@@ -110,7 +110,7 @@ func (r *run) predictPartition(ctx context.Context, l *catalog.Log) (*catalog.Lo
 }
 
 // readSegments reads the sidecar files of a log, and the segments that a restore downloads.
-func readSegments(ctx context.Context, l *catalog.Log) error {
+func readSegments(ctx context.Context, l *catalog.Reader) error {
 	var g errgroup.Group // no cancellation: the caller learns of all unusable copies in one pass
 	g.SetLimit(predictReaders)
 	for i, s := range l.Segments {
@@ -135,11 +135,11 @@ func discard(from io.Reader) error {
 	return err
 }
 
-func (kafka) predictSeed(ctx context.Context, l *catalog.Log) error {
+func (kafka) predictSeed(ctx context.Context, l *catalog.Reader) error {
 	if l.Tail == nil {
 		return nil
 	}
-	return l.FindOpenTransactions(ctx) // it reads the whole tail
+	return l.Transactions.FindOpen(ctx) // it reads the whole tail
 }
 
 func (k kafka) predictRoot(seeded map[string]uint64) error {
@@ -148,8 +148,8 @@ func (k kafka) predictRoot(seeded map[string]uint64) error {
 	return nil
 }
 
-func (b *iggy) predictSeed(_ context.Context, l *catalog.Log) error {
-	if b.unknown(l) && len(l.Segments) > 0 {
+func (b *iggy) predictSeed(_ context.Context, l *catalog.Reader) error {
+	if b.unknown(l.Log) && len(l.Segments) > 0 {
 		name, err := b.asideName(l.Name)
 		if err != nil {
 			return err
@@ -158,7 +158,7 @@ func (b *iggy) predictSeed(_ context.Context, l *catalog.Log) error {
 		b.aside[l.Name] = name
 		b.mu.Unlock()
 	}
-	_, err := b.partitionFiles(l) // for its note
+	_, err := b.partitionFiles(l.Log) // for its note
 	return err
 }
 

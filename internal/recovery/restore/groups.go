@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -133,9 +132,8 @@ func countGroups(p *clusterstate.Point) (n int) {
 // extents returns how far this run restores each log.
 func (k kafka) extents() (extents []catalog.Extent) {
 	for _, l := range k.logs {
-		p := partitionOf(l.Name)
-		number, _ := strconv.ParseInt(p.Number, 10, 32) // the layout has checked it
-		extents = append(extents, catalog.Topic{ID: l.TopicID, Name: p.Topic}.Extent(int32(number), l))
+		topic := catalog.Topic{ID: l.TopicID, Name: catalog.TopicOf(l.Name)}
+		extents = append(extents, topic.Extent(catalog.NumberOf(l.Name), l.Log))
 	}
 	return extents
 }

@@ -67,29 +67,29 @@ func (b *iggy) accepts(kind catalog.Kind) bool {
 }
 
 // finalize also keeps an empty partition, which needs its purge.gen and its consumer offsets.
-func (b *iggy) finalize(_ context.Context, l *catalog.Log) (bool, error) {
+func (b *iggy) finalize(_ context.Context, l *catalog.Reader) (bool, error) {
 	l.StartAfterGaps()
 	if _, local := b.local[l.Name]; !local && b.keepsNewerMetadata() { // deleted after the manifest
 		return false, nil
 	}
-	if b.unknown(l) && len(l.Segments) == 0 { // a new topic can inherit only an empty log at offset 0
-		l.Start, l.Next = 0, 0
+	if b.unknown(l.Log) && len(l.Segments) == 0 { // a new topic can inherit only an empty log at offset 0
+		l.StartAtZero()
 	}
-	return l.Listed != nil || l.Next > 0 || len(catalog.Losses(l.Findings())) > 0, nil
+	return l.Iggy.Listed != nil || l.Next > 0 || len(catalog.Losses(l.Findings())) > 0, nil
 }
 
 // ownsUnknown is strict, because the server deletes a directory that has the created.revision of an
 // earlier topic, but adopts one without that file.
-func (b *iggy) ownsUnknown(l *catalog.Log) bool {
+func (b *iggy) ownsUnknown(l *catalog.Reader) bool {
 	if b.unknownFiles.local {
 		return len(b.metadata) > 0 && b.order >= 0
 	}
 	isConflict := func(f catalog.Finding) bool { return f.Kind == catalog.Conflict }
-	if l.Listed == nil || slices.ContainsFunc(l.Findings(), isConflict) {
+	if l.Iggy.Listed == nil || slices.ContainsFunc(l.Findings(), isConflict) {
 		return false
 	}
 	// The recreation of an empty topic causes no conflict, and metadata outside the volume may have it.
-	return len(b.metadata) > 0 || l.Listed.FirstTimestamp != 0 || len(l.Segments) == 0
+	return len(b.metadata) > 0 || l.Iggy.Listed.FirstTimestamp != 0 || len(l.Segments) == 0
 }
 
 // noteOmitted names the server's files that no restore from this manifest brings back.
@@ -141,8 +141,8 @@ func (b *iggy) advise(context.Context) {
 	}
 }
 
-func (b *iggy) seed(ctx context.Context, l *catalog.Log, m *storefmt.Manifest, o seed.Options) (err error) {
-	files, err := b.partitionFiles(l)
+func (b *iggy) seed(ctx context.Context, l *catalog.Reader, m *storefmt.Manifest, o seed.Options) (err error) {
+	files, err := b.partitionFiles(l.Log)
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (b *iggy) seed(ctx context.Context, l *catalog.Log, m *storefmt.Manifest, o
 	}
 	defer unix.Close(o.Parent)
 	dirs := iggylog.OffsetDirs()
-	if b.unknown(l) && len(l.Segments) > 0 {
+	if b.unknown(l.Log) && len(l.Segments) > 0 {
 		m.Path, err = b.asideName(l.Name)
 		if err != nil {
 			return err
@@ -188,13 +188,13 @@ func (b *iggy) lowerOffsets(partition string, files map[string][]byte, end uint6
 func (b *iggy) partitionFiles(l *catalog.Log) (files map[string][]byte, err error) {
 	_, local := b.local[l.Name]
 	switch {
-	case local && (l.Listed == nil || b.keepsNewerMetadata()):
+	case local && (l.Iggy.Listed == nil || b.keepsNewerMetadata()):
 		err = inDir(b.Root, l.Name, func(dir int) (err error) {
 			files, err = iggylog.PartitionFiles(dir)
 			return err
 		})
-	case l.Listed != nil:
-		files = maps.Clone(l.Listed.Files)
+	case l.Iggy.Listed != nil:
+		files = maps.Clone(l.Iggy.Listed.Files)
 	}
 	maps.Copy(files, b.lowerOffsets(l.Name, files, l.Next))
 	maps.DeleteFunc(files, func(name string, content []byte) bool {
@@ -207,7 +207,7 @@ func (b *iggy) partitionFiles(l *catalog.Log) (files map[string][]byte, err erro
 
 // writeStartFiles saves the pages that the server reads at startup, so that the server can start
 // while the store is unreachable.
-func writeStartFiles(ctx context.Context, dir int, l *catalog.Log, m *storefmt.Manifest, o seed.Options) error {
+func writeStartFiles(ctx context.Context, dir int, l *catalog.Reader, m *storefmt.Manifest, o seed.Options) error {
 	var g errgroup.Group // no cancellation: the caller learns of all unusable copies in one pass
 	g.SetLimit(startFetchers)
 	for i, s := range l.Segments {

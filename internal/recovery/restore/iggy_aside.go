@@ -21,9 +21,9 @@ const fencedInfix = ".fenced."
 func (b *iggy) unknown(l *catalog.Log) bool {
 	if len(b.metadata) == 0 {
 		_, local := b.local[l.Name]
-		return l.CreatedAfter != 0 && !local
+		return l.Iggy.CreatedAfter != 0 && !local
 	}
-	return l.CreatedAfter != 0 && !b.keepsNewerMetadata()
+	return l.Iggy.CreatedAfter != 0 && !b.keepsNewerMetadata()
 }
 
 // asideName returns the first name of a fenced directory that is unused for a partition.

@@ -26,7 +26,7 @@ type span struct {
 
 // compareLocal treats a local log as absent if it ends before the store's log begins. Such a log
 // was purged, its topic was recreated, or retention has deleted all of it.
-func (b *iggy) compareLocal(l *catalog.Log) (*localLog, error) {
+func (b *iggy) compareLocal(l *catalog.Reader) (*localLog, error) {
 	active, ok := b.local[l.Name]
 	if !ok {
 		return nil, nil
@@ -38,11 +38,11 @@ func (b *iggy) compareLocal(l *catalog.Log) (*localLog, error) {
 	local := &localLog{first: s.first, end: s.end, ahead: l.Next <= s.end, sealed: l.Watermark}
 	// A log that looked empty may have had messages in the page cache. A purge would have changed
 	// the metadata.
-	unflushed := b.order == 0 && l.Listed != nil && l.Listed.FirstTimestamp == 0 && l.Next <= active
+	unflushed := b.order == 0 && l.Iggy.Listed != nil && l.Iggy.Listed.FirstTimestamp == 0 && l.Next <= active
 	switch {
-	case (s.until == 0 || s.until < l.Since) && !b.keepsNewerMetadata() && !unflushed:
+	case (s.until == 0 || s.until < l.Iggy.Since) && !b.keepsNewerMetadata() && !unflushed:
 		return nil, nil
-	case s.since > max(l.Since, l.Until()) || (s.until == 0 && !local.ahead):
+	case s.since > max(l.Iggy.Since, l.Until()) || (s.until == 0 && !local.ahead):
 		local.newer = "its log began after the last message in the store"
 		local.ahead = true
 	}

@@ -27,7 +27,7 @@ type stopped struct {
 	TopicID      string          `json:"topic_id,omitempty"`
 	Start        *uint64         `json:"start,omitempty"` // the log start offset, if it is known
 	Listed       *catalog.Listed `json:"listed,omitempty"`
-	CreatedAfter int64           `json:"created_after,omitempty"` // see [catalog.Log.CreatedAfter]
+	CreatedAfter int64           `json:"created_after,omitempty"` // see [catalog.IggyLog.CreatedAfter]
 
 	Unknown storefmt.UnknownFiles `json:"unknown,omitempty"`
 }

@@ -108,14 +108,14 @@ func (j *journal) forget(name string) {
 // setStart records the log start offset of a seeded partition whose first segment has the base
 // offset first, if the broker must be told.
 func (j *journal) setStart(l *catalog.Log, first uint64) {
-	if start, needed := l.CheckpointEntry(first); needed {
+	if start, needed := l.Kafka().CheckpointEntry(first); needed {
 		j.Starts[l.Name] = start
 	}
 }
 
 // stop records that a partition is left out.
 func (j *journal) stop(l *catalog.Log) {
-	known := stopped{TopicID: l.TopicID, Listed: l.Listed, CreatedAfter: l.CreatedAfter}
+	known := stopped{TopicID: l.TopicID, Listed: l.Iggy.Listed, CreatedAfter: l.Iggy.CreatedAfter}
 	if l.StartKnown {
 		known.Start = &l.Start
 	}

@@ -39,7 +39,7 @@ type localLog struct {
 	sealed uint64
 }
 
-func (r kafka) compareLocal(l *catalog.Log) (*localLog, error) {
+func (r kafka) compareLocal(l *catalog.Reader) (*localLog, error) {
 	active, ok := r.local[l.Name]
 	if !ok {
 		return nil, nil
@@ -63,15 +63,15 @@ func (r kafka) compareLocal(l *catalog.Log) (*localLog, error) {
 		topicID: catalog.TopicID(metadata), first: slices.Min(append(starts, active)),
 		end: active, unknownTopicID: l.TopicID == "",
 	}
-	if local.otherTopic(l) {
+	if local.otherTopic(l.Log) {
 		local.ahead = l.End() <= active
 		return local, nil
 	}
-	local.lostFiles, err = hasLostFiles(dir, l, epochs)
+	local.lostFiles, err = hasLostFiles(dir, l.Log, epochs)
 	if err != nil {
 		return nil, err
 	}
-	diverges, newer := l.DivergesAt(epochs)
+	diverges, newer := l.Kafka().DivergesAt(epochs)
 	if l.End() > active || diverges != catalog.Unbounded || local.lostFiles {
 		local.end, _, err = endOf(dir, active, segment.Kafka)
 		if err != nil {
@@ -151,8 +151,8 @@ func (local *localLog) covers(f catalog.Finding) bool {
 
 // hasMissing reports whether the local directory has records that fall into a gap in the store.
 // Replacing the directory would lose their only copy.
-func (local *localLog) hasMissing(l *catalog.Log) bool {
-	return local != nil && !local.otherTopic(l) && slices.ContainsFunc(l.Findings(), func(f catalog.Finding) bool {
+func (local *localLog) hasMissing(l *catalog.Reader) bool {
+	return local != nil && !local.otherTopic(l.Log) && slices.ContainsFunc(l.Findings(), func(f catalog.Finding) bool {
 		return f.Kind == catalog.Gap && f.From < local.end && f.To >= local.first
 	})
 }
@@ -168,7 +168,7 @@ func (local *localLog) stays(l *catalog.Log) bool {
 
 // keep records in the journal that the local partition is kept. Records that have since been
 // deleted stay deleted.
-func (local *localLog) keep(j *journal, l *catalog.Log) {
+func (local *localLog) keep(j *journal, l *catalog.Reader) {
 	j.Findings = slices.DeleteFunc(j.Findings, func(f catalog.Finding) bool {
 		return f.Partition == l.Name && (f.Kind == catalog.UnknownStart || f.Kind == catalog.WrongTopic)
 	})
@@ -179,7 +179,7 @@ func (local *localLog) keep(j *journal, l *catalog.Log) {
 		j.Findings = append(j.Findings, f)
 	}
 	switch {
-	case local.otherTopic(l):
+	case local.otherTopic(l.Log):
 		leftOut(0, "it has the topic id %s, but the store has %s. To restore the store's "+
 			"topic, remove the partition directory and run this command again", local.topicID, l.TopicID)
 		return
@@ -197,7 +197,7 @@ func (local *localLog) keep(j *journal, l *catalog.Log) {
 		j.Findings = append(j.Findings, catalog.Finding{Kind: catalog.NotUploaded, Partition: l.Name, From: local.end, To: catalog.Unbounded,
 			Text: fmt.Sprintf("offsets %d to %d at least were not uploaded, and are not in this older state", local.end, local.sealed-1)})
 	}
-	if start, known := l.KafkaStart(); known && l.Start > 0 && local.newer == "" {
+	if start, known := l.Kafka().StartOffset(); known && l.Start > 0 && local.newer == "" {
 		j.Starts[l.Name] = start
 	}
 }

@@ -164,8 +164,8 @@ func (r *run) requireFormat(state int, id backing.Identity) error {
 	return backing.RaiseFormat(state, version)
 }
 
-func hasMarker(logs []*catalog.Log, of func(marker.Marker) bool) bool {
-	return slices.ContainsFunc(logs, func(l *catalog.Log) bool {
+func hasMarker(logs []*catalog.Reader, of func(marker.Marker) bool) bool {
+	return slices.ContainsFunc(logs, func(l *catalog.Reader) bool {
 		return slices.ContainsFunc(l.Segments, func(s *catalog.Segment) bool { return of(s.Copies[0].Marker) })
 	})
 }

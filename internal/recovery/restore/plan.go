@@ -48,7 +48,7 @@ func (r *run) plan(ctx context.Context) error {
 	g.SetLimit(planners)
 	for _, name := range names {
 		g.Go(func() error {
-			l, err := r.catalog.Log(planning, r.query(name))
+			l, err := r.catalog.OpenLog(planning, r.query(name))
 			if err != nil {
 				return err
 			}
@@ -67,7 +67,7 @@ func (r *run) plan(ctx context.Context) error {
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	slices.SortFunc(r.logs, func(a, b *catalog.Log) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(r.logs, func(a, b *catalog.Reader) int { return cmp.Compare(a.Name, b.Name) })
 	switch j := r.journal; {
 	case len(j.Planned) > 0:
 	case len(j.Stopped) > 0 && !r.Older:
@@ -132,7 +132,7 @@ func (r *run) resume(names []string, findings []catalog.Finding) []string {
 
 // decide applies the operator's options to a log, and records the outcome in the journal. It
 // returns the log to seed, or nil.
-func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) {
+func (r *run) decide(ctx context.Context, l *catalog.Reader) (*catalog.Reader, error) {
 	l.ReportManualRemoval()
 	local, err := r.rules.compareLocal(l)
 	if err != nil {
@@ -140,14 +140,14 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 	}
 	losses := slices.DeleteFunc(catalog.Losses(l.Findings()), local.covers)
 	if slices.ContainsFunc(losses, func(f catalog.Finding) bool { return !r.rules.accepts(f.Kind) }) {
-		r.updateJournal(l, func(j *journal) { j.stop(l) })
+		r.updateJournal(l, func(j *journal) { j.stop(l.Log) })
 		return nil, nil
 	}
 	stored := l.End()
 	if r.Gaps == TruncateAtGaps || local.hasMissing(l) {
 		l.TruncateAtGap()
 	}
-	if local.stays(l) {
+	if local.stays(l.Log) {
 		r.updateJournal(l, func(j *journal) { local.keep(j, l) })
 		return nil, nil
 	}
@@ -164,7 +164,7 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 		r.updateJournal(l, func(j *journal) {
 			if slices.Contains(r.completing, l.Name) {
 				j.Findings = append(j.Findings, catalog.PartitionFinding(catalog.Gap, l.Name, "the store no longer has any of its segments"))
-				j.stop(l)
+				j.stop(l.Log)
 			} else {
 				r.empty[l.Name] = l.Watermark
 			}
@@ -176,7 +176,7 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 		j.Findings = append(j.Findings, omitted...)
 		j.Planned[l.Name] = planned{
 			Segments: int64(len(l.Segments)), Bytes: l.Bytes(),
-			Watermark: l.Watermark, Stored: stored, Tail: tailOf(l),
+			Watermark: l.Watermark, Stored: stored, Tail: tailOf(l.Log),
 		}
 		if end := l.End(); end < stored {
 			j.Findings = append(j.Findings, catalog.Finding{Kind: catalog.Cut, Partition: l.Name, From: end, To: stored - 1, Text: fmt.Sprintf(
@@ -187,7 +187,7 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 		if len(l.Segments) > 0 {
 			first = l.Segments[0].Start
 		}
-		j.setStart(l, first)
+		j.setStart(l.Log, first)
 	})
 	return l, nil
 }
@@ -197,14 +197,14 @@ func (g Gaps) accepts(kind catalog.Kind) bool {
 }
 
 // updateJournal replaces a partition's entries in the journal.
-func (r *run) updateJournal(l *catalog.Log, outcome func(*journal)) {
+func (r *run) updateJournal(l *catalog.Reader, outcome func(*journal)) {
 	findings := l.Findings()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	j := &r.journal
 	j.forget(l.Name)
 	j.Findings = append(j.Findings, findings...)
-	j.Partial = j.Partial || l.KeepsObjects || slices.ContainsFunc(findings, func(f catalog.Finding) bool {
+	j.Partial = j.Partial || l.Own().Keep || slices.ContainsFunc(findings, func(f catalog.Finding) bool {
 		return f.Kind == catalog.Pending || f.Kind.Severity() == catalog.Loss
 	})
 	outcome(j)

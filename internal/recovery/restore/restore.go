@@ -117,7 +117,7 @@ type run struct {
 	catalog  *catalog.Catalog
 	volume   *catalog.Volume
 	registry map[marker.Incarnation]storefmt.Registration // entries for the incarnations in named
-	logs     []*catalog.Log                               // the logs to seed
+	logs     []*catalog.Reader                            // the logs to seed
 	claims   claims
 	// content of meta.properties; nil if the file is not written
 	meta []byte

@@ -15,24 +15,24 @@ import (
 type rules interface {
 	// compareLocal reads the directory's own copy of a partition. It returns nil if there is no
 	// copy that could be kept.
-	compareLocal(l *catalog.Log) (*localLog, error)
+	compareLocal(l *catalog.Reader) (*localLog, error)
 	// accepts reports whether [Options.Gaps] accepts a loss.
 	accepts(kind catalog.Kind) bool
 	// finalize makes the last changes to a log, and reports whether there is anything to seed.
-	finalize(ctx context.Context, l *catalog.Log) (bool, error)
+	finalize(ctx context.Context, l *catalog.Reader) (bool, error)
 	// ownsUnknown reports whether the unknown files of a partition are known to belong to this log.
-	ownsUnknown(l *catalog.Log) bool
+	ownsUnknown(l *catalog.Reader) bool
 	// advise adds notes for the operator. It runs after planning, before anything is changed.
 	advise(ctx context.Context)
 	// seed creates a partition in the staging directory.
-	seed(ctx context.Context, l *catalog.Log, m *storefmt.Manifest, o seed.Options) error
+	seed(ctx context.Context, l *catalog.Reader, m *storefmt.Manifest, o seed.Options) error
 	// writeRoot writes the broker's files outside the seeded partitions.
 	writeRoot() error
 
 	// predictSeed and predictRoot replace seed and writeRoot in a dry run. They read the same data
 	// and add the same findings, but write nothing. seeded maps each partition that would be seeded
 	// to the offset after its uploaded segments.
-	predictSeed(ctx context.Context, l *catalog.Log) error
+	predictSeed(ctx context.Context, l *catalog.Reader) error
 	predictRoot(seeded map[string]uint64) error
 }
 
@@ -48,31 +48,41 @@ func (r *run) chooseRules(names []string) (rules, error) {
 			"recreated: tierfs does not know which other files the application needs. "+
 			"The objects in the store are exact copies of the segments; nothing was changed", r.Volume)
 	}
-	return kafka{r}, r.findUnknown(layout.Kafka, false)
+	return kafka{r, map[string]bool{}}, r.findUnknown(layout.Kafka, false)
 }
 
 // kafka implements rules for Apache Kafka.
-type kafka struct{ *run }
+type kafka struct {
+	*run
+	// rebuildsSnapshot has the result of [catalog.Reader.CheckProducerState] for each partition. run.mu
+	// guards it.
+	rebuildsSnapshot map[string]bool
+}
 
 func (k kafka) accepts(kind catalog.Kind) bool { return k.Gaps.accepts(kind) }
 
-func (k kafka) finalize(ctx context.Context, l *catalog.Log) (bool, error) {
+func (k kafka) finalize(ctx context.Context, l *catalog.Reader) (bool, error) {
 	if l.End() == 0 && len(catalog.Losses(l.Findings())) == 0 {
 		return false, nil
 	}
 	if k.As != "" { // a clone cannot fetch from the original's replicas
-		l.Running = nil
+		l.IgnoreRunning()
 	}
-	if err := l.CheckProducerState(ctx); err != nil {
+	rebuilds, err := l.CheckProducerState(ctx)
+	if err != nil {
 		return true, err
 	}
+	k.mu.Lock()
+	k.rebuildsSnapshot[l.Name] = rebuilds
+	k.mu.Unlock()
+
 	if l.Tail != nil { // its open transactions are found while it is downloaded
 		return true, nil
 	}
-	return true, l.FindOpenTransactions(ctx)
+	return true, l.Transactions.FindOpen(ctx)
 }
 
-func (k kafka) ownsUnknown(l *catalog.Log) bool {
+func (k kafka) ownsUnknown(l *catalog.Reader) bool {
 	return !k.unknownFiles.local && k.volume.OtherTopic(l.Name, l.TopicID) == ""
 }
 
@@ -85,7 +95,7 @@ func (k kafka) advise(ctx context.Context) {
 		k.note("Kafka finds the segments in its own remote storage through the topic __remote_log_metadata. " +
 			"If no other replica has that topic's records that were not in the store, consumers cannot read those segments")
 	}
-	if i := slices.IndexFunc(k.logs, func(l *catalog.Log) bool { return l.RebuildsSnapshot }); i >= 0 {
+	if i := slices.IndexFunc(k.logs, func(l *catalog.Reader) bool { return k.rebuildsSnapshot[l.Name] }); i >= 0 {
 		k.note("the manifests lack the newest producer snapshot of some partitions, such as %s, because it is above 4 MiB or was unreadable. "+
 			"At its first startup, Kafka rebuilds it from the previous snapshot and the last uploaded segment", k.logs[i].Name)
 	}
@@ -106,7 +116,7 @@ func (k kafka) advise(ctx context.Context) {
 	}
 }
 
-func (k kafka) seed(ctx context.Context, l *catalog.Log, m *storefmt.Manifest, o seed.Options) error {
+func (k kafka) seed(ctx context.Context, l *catalog.Reader, m *storefmt.Manifest, o seed.Options) error {
 	o.Parent = k.staging
 	o.Finish = func(dir int) error { return k.writeUnknownOf(l, dir) }
 	if l.Tail != nil {

@@ -54,13 +54,13 @@ func (r *run) seed(ctx context.Context, v *segments.Volume) error {
 }
 
 // seedPartition creates a partition, and plans it again whenever copies turn out to be unusable.
-func (r *run) seedPartition(ctx context.Context, v *segments.Volume, l *catalog.Log, onSegment func()) error {
+func (r *run) seedPartition(ctx context.Context, v *segments.Volume, l *catalog.Reader, onSegment func()) error {
 	built, err := v.Seeder.Build(ctx, l, seed.BuildOptions{
-		Adjust: func(ctx context.Context, l *catalog.Log, req *seed.Request) error {
+		Adjust: func(ctx context.Context, l *catalog.Reader, req *seed.Request) error {
 			r.adjust(ctx, l, req, onSegment)
 			return nil
 		},
-		Review: func(l *catalog.Log) (*catalog.Log, error) {
+		Review: func(l *catalog.Reader) (*catalog.Reader, error) {
 			l, err := r.decide(ctx, l)
 			if err != nil {
 				return nil, err
@@ -76,7 +76,7 @@ func (r *run) seedPartition(ctx context.Context, v *segments.Volume, l *catalog.
 	if built == nil {
 		return nil
 	}
-	if m := built.BelowStart; m != nil && r.As == "" {
+	if m := built.Own().BelowStart; m != nil && r.As == "" {
 		// The catalog takes Next as evidence of the log start offset, which the last upload may cross.
 		next := min(m.Records[len(m.Records)-1].End+1, built.Start)
 		removal := keepdeleted.Removal{Cluster: r.volume.Cluster, Manifest: *m, Next: next}
@@ -92,7 +92,7 @@ func (r *run) seedPartition(ctx context.Context, v *segments.Volume, l *catalog.
 
 // adjust makes the request for a log continue the lost directory. It downloads the segments whose
 // objects the volume cannot reference, and the mount uploads them again.
-func (r *run) adjust(ctx context.Context, l *catalog.Log, req *seed.Request, onSegment func()) {
+func (r *run) adjust(ctx context.Context, l *catalog.Reader, req *seed.Request, onSegment func()) {
 	o := r.seedOptions()
 	o.Sidecars = req.Sidecars
 	o.Reserve = req.Reserve
@@ -121,8 +121,8 @@ func (r *run) adjust(ctx context.Context, l *catalog.Log, req *seed.Request, onS
 	if r.As != "" {
 		return
 	}
-	req.Restore.Incarnation = l.Incarnation
-	req.Restore.Released = l.Releasable()
+	req.Restore.Incarnation = l.Own().Incarnation
+	req.Restore.Released = l.Own().Releasable()
 	for _, ref := range req.Restore.Released {
 		if req.Shared == "" && ref.Shift == 0 { // the partition stays in its group
 			req.Shared = ref.Shared

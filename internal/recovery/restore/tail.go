@@ -28,8 +28,8 @@ func tailOf(l *catalog.Log) *Tail {
 // writeTail downloads a log's tail into local segments, of which the last is the active one. A
 // segment boundary that the other replicas lack would make this replica roll at other offsets from
 // then on, so that it could never share their objects again.
-func (r *run) writeTail(ctx context.Context, l *catalog.Log, o seed.Options, dir int) error {
-	open, err := l.OpenBefore(ctx, len(l.Segments))
+func (r *run) writeTail(ctx context.Context, l *catalog.Reader, o seed.Options, dir int) error {
+	open, err := l.Transactions.OpenBefore(ctx, len(l.Segments))
 	if err != nil {
 		return err
 	}
@@ -46,13 +46,13 @@ func (r *run) writeTail(ctx context.Context, l *catalog.Log, o seed.Options, dir
 		return err
 	}
 	// A run that resumes after a crash does not read a seeded partition again.
-	if err := l.ReportOpen(ctx, written.Open); err != nil {
+	if err := l.Transactions.ReportOpen(ctx, written.Open); err != nil {
 		return err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if insideBatch {
-		r.journal.setStart(l, written.Starts[0])
+		r.journal.setStart(l.Log, written.Starts[0])
 	}
 	r.journal.Findings = append(r.journal.Findings, l.Findings()...)
 	return r.savePlan()

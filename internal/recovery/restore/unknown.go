@@ -81,12 +81,12 @@ func (u *unknownFiles) ofRoot() (storefmt.UnknownFiles, []catalog.Finding) {
 }
 
 // unknownOf is [unknownFiles.choose] for a log that is seeded.
-func (r *run) unknownOf(l *catalog.Log) (storefmt.UnknownFiles, []catalog.Finding) {
+func (r *run) unknownOf(l *catalog.Reader) (storefmt.UnknownFiles, []catalog.Finding) {
 	return r.unknownFiles.choose(l.Name, func(name string) string {
 		if !r.rules.ownsUnknown(l) {
 			return "may belong to an earlier log"
 		}
-		if start, _, ofSegment := segment.ParseBaseOffset(name); ofSegment && !hasSegment(l, start) {
+		if start, _, ofSegment := segment.ParseBaseOffset(name); ofSegment && !hasSegment(l.Log, start) {
 			return "its segment is not restored"
 		}
 		return ""
@@ -140,7 +140,7 @@ func (r *run) writeUnknownRoot() error {
 }
 
 // writeUnknownOf writes the files of a log into its new directory.
-func (r *run) writeUnknownOf(l *catalog.Log, dir int) error {
+func (r *run) writeUnknownOf(l *catalog.Reader, dir int) error {
 	files, _ := r.unknownOf(l)
 	for name, f := range files {
 		if err := r.writeUnknown(dir, name, f); err != nil {

@@ -130,7 +130,7 @@ func TestLogsStaySeparate(t *testing.T) {
 		}
 		w.broker("copied", b.cluster).replicate(name, newID, shift)
 		l := w.log(catalog.Query{Name: name, TopicID: newID}, shift)
-		if epochs := string(l.Files()[storefmt.LeaderEpochFile]); epochs != "0\n1\n0 0\n" || len(l.Segments[0].Copies) != 2 || len(l.Findings()) > 0 {
+		if epochs := string(l.Kafka().Files()[storefmt.LeaderEpochFile]); epochs != "0\n1\n0 0\n" || len(l.Segments[0].Copies) != 2 || len(l.Findings()) > 0 {
 			w.Errorf("epochs %q, %d copies, %v", epochs, len(l.Segments[0].Copies), l.Findings())
 		}
 		w.delete(l.Segments[0].Copies[0].Registration.Stem(l.Segments[0].Copies[0].Marker))
@@ -219,9 +219,9 @@ func TestVolumeWithOriginalAndClone(t *testing.T) {
 	w.old.serves("t-0", 0)
 	c := w.catalog()
 	for _, name := range []string{"t-0", "u-0"} {
-		l, err := c.Log(t.Context(), catalog.Query{Name: name, Volume: c.Volume("old")})
+		l, err := c.OpenLog(t.Context(), catalog.Query{Name: name, Volume: c.Volume("old")})
 		w.must(err)
-		if refs := l.Releasable(); len(refs) != numSegments {
+		if refs := l.Own().Releasable(); len(refs) != numSegments {
 			t.Errorf("a restore of %s would release %d references", name, len(refs))
 		}
 	}

@@ -81,9 +81,9 @@ func (w *world) catalog() *catalog.Catalog {
 }
 
 // log returns a log that has all segments with the shift, and no finding that loses records.
-func (w *world) log(q catalog.Query, s kafkalog.Shift) *catalog.Log {
+func (w *world) log(q catalog.Query, s kafkalog.Shift) *catalog.Reader {
 	w.Helper()
-	l, err := w.catalog().Log(w.Context(), q)
+	l, err := w.catalog().OpenLog(w.Context(), q)
 	w.must(err)
 	if len(l.Segments) != numSegments || len(catalog.Losses(l.Findings())) > 0 {
 		w.Fatalf("%d segments, %v", len(l.Segments), l.Findings())

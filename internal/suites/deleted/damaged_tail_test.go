@@ -105,10 +105,10 @@ func TestOffsetsOfAnEmptiedActiveSegmentAreUsedAgain(t *testing.T) {
 					Name: partition, TopicID: oldID, Cluster: cluster, Tails: true,
 					Start: new(uint64(0)), KeepStart: true, End: 50, Point: clusterstate.Log{End: 50, Epoch: 0},
 				}
-				l, err := w.catalog().Log(t.Context(), q)
+				l, err := w.catalog().OpenLog(t.Context(), q)
 				w.must(err)
-				if l.Overwritten != tc.kept {
-					t.Fatalf("Overwritten is %v", l.Overwritten)
+				if l.Kafka().Overwritten != tc.kept {
+					t.Fatalf("Overwritten is %v", l.Kafka().Overwritten)
 				}
 				if tc.kept {
 					w.wantRepaired(q, "0-50")
@@ -149,10 +149,10 @@ func TestLossBeforeTheStartOfTheLastEpoch(t *testing.T) {
 						Name: partition, TopicID: oldID, Cluster: cluster, Tails: true,
 						Start: new(uint64(0)), KeepStart: true, End: 50, Point: clusterstate.Log{End: 50, Epoch: epoch},
 					}
-					l, err := w.catalog().Log(t.Context(), q)
+					l, err := w.catalog().OpenLog(t.Context(), q)
 					w.must(err)
-					if l.Overwritten != tc.kept {
-						t.Fatalf("Overwritten is %v for a point in epoch %d", l.Overwritten, epoch)
+					if l.Kafka().Overwritten != tc.kept {
+						t.Fatalf("Overwritten is %v for a point in epoch %d", l.Kafka().Overwritten, epoch)
 					}
 					if tc.kept {
 						w.wantRepaired(q, "0-50")

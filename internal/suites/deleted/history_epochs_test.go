@@ -64,7 +64,7 @@ func TestLeaderChangeInTheHistory(t *testing.T) {
 
 				for _, q := range []catalog.Query{{IncludeRemoved: true}, {KeepStart: true, Start: new(uint64(0))}} {
 					q.Name, q.Tails = partition, true
-					l, err := w.catalog().Log(t.Context(), q)
+					l, err := w.catalog().OpenLog(t.Context(), q)
 					w.must(err)
 					if l.Start != 0 || l.End() != 50 || (len(l.Findings()) > 0) != tc.finding {
 						t.Errorf("KeepStart is %t: the log has %d to %d, with %v", q.KeepStart, l.Start, l.End(), l.Findings())

@@ -246,10 +246,10 @@ func (w *world) readQuery(q catalog.Query) []uint64 {
 }
 
 // readLog is readQuery for a log that may have findings.
-func (w *world) readLog(q catalog.Query) (_ *catalog.Log, bases []uint64) {
+func (w *world) readLog(q catalog.Query) (_ *catalog.Reader, bases []uint64) {
 	w.t.Helper()
 	ctx := w.t.Context()
-	l, err := w.catalog().Log(ctx, q)
+	l, err := w.catalog().OpenLog(ctx, q)
 	w.must(err)
 	var data bytes.Buffer
 	for _, s := range l.Segments {

@@ -198,7 +198,7 @@ func TestOffsetsAreUsedAgain(t *testing.T) {
 
 				q := catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster, Tails: true}
 				for _, q.IncludeRemoved = range []bool{false, true} {
-					l, err := w.catalog().Log(t.Context(), q)
+					l, err := w.catalog().OpenLog(t.Context(), q)
 					w.must(err)
 					if l.End() != from+20 || len(l.Findings()) > 0 {
 						t.Errorf("with the history %v, the log ends at %d with the findings %v", q.IncludeRemoved, l.End(), l.Findings())
@@ -280,7 +280,7 @@ func TestRemovalsAfterTheTopicFile(t *testing.T) {
 		b.serve()
 		w.after(settle)
 		c := w.catalog()
-		l, err := c.Log(t.Context(), catalog.Query{Name: partition, Volume: c.Volume("a")})
+		l, err := c.OpenLog(t.Context(), catalog.Query{Name: partition, Volume: c.Volume("a")})
 		w.must(err)
 		l.ReportManualRemoval()
 		if f := l.Findings(); len(f) != 1 || f[0].Kind != catalog.RemovedFiles || f[0].From != 0 || f[0].To != 9 {

@@ -99,7 +99,7 @@ func (w *world) planAttach(j *judge, p *partition) *attachplan.Plan {
 }
 
 // resolve returns the log that an attach would read and its range, or nil if the attach would refuse.
-func (w *world) resolve(j *judge, p *partition, c *catalog.Catalog, topics []catalog.Topic) (*catalog.Log, attachdir.Range) {
+func (w *world) resolve(j *judge, p *partition, c *catalog.Catalog, topics []catalog.Topic) (*catalog.Reader, attachdir.Range) {
 	ctx := w.t.Context()
 	i := slices.IndexFunc(topics, func(t catalog.Topic) bool { return t.ID == p.topicID && t.Clone == nil })
 	if i < 0 {
@@ -109,7 +109,7 @@ func (w *world) resolve(j *judge, p *partition, c *catalog.Catalog, topics []cat
 	q := topics[i].Query(0)
 	q.Tails, q.Download = true, true
 	var r attachdir.Range
-	l, err := c.Log(ctx, q)
+	l, err := c.OpenLog(ctx, q)
 	for w.must(err); ; w.must(err) {
 		if r, err = attachdir.Resolve(ctx, l, time.Time{}); !l.CanRetry(err) {
 			w.must(err)

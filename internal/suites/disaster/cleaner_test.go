@@ -227,10 +227,10 @@ func (t *table) judge(store *sim.Store, inPass bool) {
 	ctx, options := t.t.Context(), catalog.Options{Store: store, Prefix: t.prefix, SharePrefix: t.prefix}
 	c, err := catalog.Open(ctx, options)
 	t.must(err)
-	l, err := c.Log(ctx, catalog.Query{Name: t.partition.name, TopicID: t.partition.topicID, Tails: true, Download: true})
+	l, err := c.OpenLog(ctx, catalog.Query{Name: t.partition.name, TopicID: t.partition.topicID, Tails: true, Download: true})
 	t.must(err)
 	stored := t.storedBatches(l)
-	t.must(l.FindOpenTransactions(ctx))
+	t.must(l.Transactions.FindOpen(ctx))
 	for _, b := range t.tip.since(0) {
 		r, err := attachdir.Resolve(ctx, l, b.time)
 		t.must(err)
@@ -256,7 +256,7 @@ func (t *table) judge(store *sim.Store, inPass bool) {
 	}
 }
 
-func (t *table) storedBatches(l *catalog.Log) []*batch {
+func (t *table) storedBatches(l *catalog.Reader) []*batch {
 	var data bytes.Buffer
 	for _, s := range l.Segments {
 		t.must(l.Read(t.t.Context(), s, func(r io.Reader) error {

@@ -28,7 +28,8 @@
 //	go test -tags ci,nightly ./internal/suites/disaster -first 1234 -seeds 1
 //
 // With -digests, each seed prints a digest of its scenario, its findings and its changes to the store.
-// A refactoring must not change the sorted lines.
+// A refactoring must not change the sorted lines. About one seed in a hundred varies between two runs of
+// one commit, mostly with encoded objects; compare those with -count.
 //
 // With -inspect, the seeds with the backup also judge every log in the store after each event.
 //

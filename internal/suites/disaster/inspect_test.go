@@ -44,7 +44,7 @@ func (w *world) inspect() {
 }
 
 // readCatalogLog reads the batches of a log. It returns nil if a damaged object is unreadable.
-func (w *world) readCatalogLog(p *partition, l *catalog.Log) *recoveredLog {
+func (w *world) readCatalogLog(p *partition, l *catalog.Reader) *recoveredLog {
 	var all bytes.Buffer
 	err := l.ReadTail(w.t.Context(), &all)
 	for _, s := range slices.Backward(l.Segments) {

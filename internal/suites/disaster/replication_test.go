@@ -169,7 +169,7 @@ func (r *replication) judgeCopy(copied *bucket, restores bool) {
 	}
 	c, err := catalog.Open(ctx, catalog.Options{Store: copied.store, Prefix: r.prefix, SharePrefix: r.prefix})
 	r.must(err)
-	l, err := c.Log(ctx, catalog.Query{Name: p.name, TopicID: p.topicID, Tails: true, Download: true})
+	l, err := c.OpenLog(ctx, catalog.Query{Name: p.name, TopicID: p.topicID, Tails: true, Download: true})
 	r.must(err)
 	l.TruncateAtGap()
 	_, err = attachdir.Resolve(ctx, l, time.Time{})

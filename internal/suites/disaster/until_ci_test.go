@@ -36,7 +36,7 @@ func TestUntilAfterEmptying(t *testing.T) {
 
 		c, err := catalog.Open(t.Context(), catalog.Options{Store: w.bucket.store, Prefix: w.prefix, SharePrefix: w.prefix})
 		w.must(err)
-		l, err := c.Log(t.Context(), catalog.Query{Name: p.partition.name, TopicID: p.partition.topicID, Tails: true})
+		l, err := c.OpenLog(t.Context(), catalog.Query{Name: p.partition.name, TopicID: p.partition.topicID, Tails: true})
 		w.must(err)
 		for until, losses := range map[time.Time]int{before: 1, after: 0} {
 			r, err := attachdir.Resolve(t.Context(), l, until)

@@ -9,7 +9,7 @@ import (
 
 // judgeUntil resolves the log as of each time at which a batch was produced. The partition had that
 // batch then, so an attach must not silently make it empty. Only a deletion justifies a loss.
-func (w *world) judgeUntil(p *partition, l *catalog.Log) {
+func (w *world) judgeUntil(p *partition, l *catalog.Reader) {
 	if w.bucket.damaged {
 		return
 	}

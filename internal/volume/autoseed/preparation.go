@@ -100,12 +100,12 @@ func (s *Seeder) prepare(ctx context.Context, p *preparation) error {
 		}
 		defer releaseLarge()
 	}
-	err = p.found.SeedWith(ctx, s.opt.Volume, func(_ context.Context, l *catalog.Log, r *seed.Request) error {
+	err = p.found.SeedWith(ctx, s.opt.Volume, func(_ context.Context, l *catalog.Reader, r *seed.Request) error {
 		r.Mode = seed.ModePrepare
 		r.Prepared = &p.prepared
 		r.Urgent = p.awaited
 		r.Sidecars = func(ctx context.Context, i int) (map[string][]byte, error) { return s.download(ctx, p, l, i) }
-		return p.accept(l)
+		return p.accept(l.Log)
 	})
 	if p.found.Refused != "" {
 		return refuse(reasonNotStored, "%s", p.found.Refused)
@@ -128,14 +128,14 @@ func (s *Seeder) checkTiered(p *preparation, tieringOff bool) error {
 func (p *preparation) accept(l *catalog.Log) error {
 	p.expires = time.Time{}
 	switch {
-	case !l.HasSnapshot(): // Kafka would read the last segment, on the thread that is now waiting
+	case !l.Kafka().HasSnapshot(): // Kafka would read the last segment, on the thread that is now waiting
 		return refuse(reasonNotStored, "the store has no producer snapshot for the end of its log")
 	case !l.Compacted && !p.cleanup.compacted:
 		return nil
-	case l.ManifestAge == nil:
+	case l.Seeding.ManifestAge == nil:
 		return refuse(reasonCompacted, "no manifest describes it as a compacted log yet")
 	}
-	p.expires = p.batch.began.Add(p.cleanup.deleteRetention/2 - *l.ManifestAge)
+	p.expires = p.batch.began.Add(p.cleanup.deleteRetention/2 - *l.Seeding.ManifestAge)
 	return p.checkAge()
 }
 
@@ -149,7 +149,7 @@ func (p *preparation) checkAge() error {
 
 // download returns the index files of one segment. A batch leaves at least as much space free as it
 // uses, because a full disk takes the log directory offline, and Kafka may never ask for its files.
-func (s *Seeder) download(ctx context.Context, p *preparation, l *catalog.Log, i int) (map[string][]byte, error) {
+func (s *Seeder) download(ctx context.Context, p *preparation, l *catalog.Reader, i int) (map[string][]byte, error) {
 	release, err := p.acquire(ctx, s.downloads)
 	if err != nil {
 		return nil, err

@@ -45,7 +45,7 @@ type Found struct {
 	// before it.
 	Findings []catalog.Finding
 
-	log *catalog.Log
+	log *catalog.Reader
 }
 
 // readers is the number of partitions that are read concurrently.
@@ -139,7 +139,7 @@ func (o Options) find(ctx context.Context, c *catalog.Catalog, names []string) (
 			q.Name = name
 			q.Leader = o.leader
 			q.TopicID = o.TopicIDs[catalog.TopicOf(name)]
-			l, err := c.Log(ctx, q)
+			l, err := c.OpenLog(ctx, q)
 			if err == nil {
 				out[i], err = Evaluate(ctx, l, q.TopicID)
 			}
@@ -159,7 +159,7 @@ func noReplica() string {
 
 // Evaluate shortens a log to the part that can be seeded, or explains why no part can be. id is the
 // topic id that the operator gave, if any.
-func Evaluate(ctx context.Context, l *catalog.Log, id string) (Found, error) {
+func Evaluate(ctx context.Context, l *catalog.Reader, id string) (Found, error) {
 	f := Found{Name: l.Name, Findings: l.Findings(), log: l}
 	fatal := slices.IndexFunc(f.Findings, func(f catalog.Finding) bool {
 		return f.Kind.Severity() == catalog.Loss && f.Kind != catalog.Gap
@@ -180,7 +180,7 @@ func Evaluate(ctx context.Context, l *catalog.Log, id string) (Found, error) {
 		}):
 		f.Refused = fmt.Sprintf("the log starts at offset %d, but the shared objects do not: "+
 			"a replica with a later start offset could make the other replicas delete their older records; let Kafka replicate it", l.Start)
-	case len(l.Segments) == 0 && l.Private:
+	case len(l.Segments) == 0 && l.Seeding.Private:
 		f.Refused = "its segments are in the store for one broker only, " +
 			"because they were uploaded without sharing or failed verification; let Kafka replicate it"
 	case len(l.Segments) == 0:

@@ -13,7 +13,7 @@ import (
 // the broker. onSegment is called for each segment, concurrently. If copies turn out to be
 // unusable, Seed uses other copies or ends the log before them, and updates f.
 func (f *Found) Seed(ctx context.Context, v *segments.Volume, onSegment func()) error {
-	return f.SeedWith(ctx, v, func(_ context.Context, _ *catalog.Log, r *seed.Request) error {
+	return f.SeedWith(ctx, v, func(_ context.Context, _ *catalog.Reader, r *seed.Request) error {
 		r.Mode = seed.ModeReplica
 		r.OnSegment = onSegment
 		return nil
@@ -21,13 +21,13 @@ func (f *Found) Seed(ctx context.Context, v *segments.Volume, onSegment func()) 
 }
 
 // SeedWith is like Seed. See [seed.BuildOptions.Adjust] for adjust.
-func (f *Found) SeedWith(ctx context.Context, v *segments.Volume, adjust func(context.Context, *catalog.Log, *seed.Request) error) error {
+func (f *Found) SeedWith(ctx context.Context, v *segments.Volume, adjust func(context.Context, *catalog.Reader, *seed.Request) error) error {
 	if f.Refused != "" {
 		return errors.New(f.Refused)
 	}
 	_, err := v.Seeder.Build(ctx, f.log, seed.BuildOptions{
 		Adjust: adjust,
-		Review: func(l *catalog.Log) (_ *catalog.Log, err error) {
+		Review: func(l *catalog.Reader) (_ *catalog.Reader, err error) {
 			*f, err = Evaluate(ctx, l, "")
 			if err == nil && f.Refused != "" {
 				err = errors.New(f.Refused)

@@ -11,15 +11,15 @@ import (
 // BuildOptions adapt [Seeder.Build] to a caller.
 type BuildOptions struct {
 	// Adjust completes the request for a log before each attempt. It must set the mode.
-	Adjust func(context.Context, *catalog.Log, *Request) error
+	Adjust func(context.Context, *catalog.Reader, *Request) error
 	// Review is called with the log that the catalog has built without the unusable copies, which
 	// may have new gaps. It returns the log for the next attempt, or nil to build no directory.
-	Review func(*catalog.Log) (*catalog.Log, error)
+	Review func(*catalog.Reader) (*catalog.Reader, error)
 }
 
 // Build seeds the directory of a log, and tries again whenever copies turn out to be unusable. It
 // returns the log that the directory has, or nil if there is no directory.
-func (s *Seeder) Build(ctx context.Context, l *catalog.Log, o BuildOptions) (*catalog.Log, error) {
+func (s *Seeder) Build(ctx context.Context, l *catalog.Reader, o BuildOptions) (*catalog.Reader, error) {
 	for l != nil {
 		r := requestFor(l)
 		r.Reserve = func(ctx context.Context, i int) (func(), error) {
@@ -47,10 +47,10 @@ func (s *Seeder) Build(ctx context.Context, l *catalog.Log, o BuildOptions) (*ca
 }
 
 // requestFor describes a directory with the preferred copies of a log's segments.
-func requestFor(l *catalog.Log) Request {
+func requestFor(l *catalog.Reader) Request {
 	m := &storefmt.Manifest{Layout: l.Layout, Next: l.Next, Empty: l.Empty, Compacted: l.Compacted}
 	if l.Layout == layout.Kafka {
-		m.Files = l.Files()
+		m.Files = l.Kafka().Files()
 	}
 	r := Request{Name: l.Name, Manifest: m, Sidecars: l.Sidecars}
 	for _, s := range l.Segments {

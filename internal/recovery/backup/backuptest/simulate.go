@@ -198,7 +198,7 @@ func verify(ctx context.Context, store objstore.Store, v *Volume, names ...strin
 	}
 	for _, name := range names {
 		var got bytes.Buffer
-		l, err := c.Log(ctx, catalog.Query{Name: name, Tails: true})
+		l, err := c.OpenLog(ctx, catalog.Query{Name: name, Tails: true})
 		if err == nil {
 			err = l.ReadTail(ctx, &got)
 		}
