@@ -82,6 +82,7 @@ func TestRegressions(t *testing.T) {
 		{208180806, plain, "only a running replica's private objects lead to a segment with other boundaries"},
 		{208210065, backup, "only the manifest of a replica that was created again seconds after its removal shows an election"},
 		{208220102, new(reorderCounts).configure, "a slow PUT finishes after a manifest without its partition"},
+		{713900012, new(reorderCounts).configure, "a follower truncates and refills a segment that is queued for upload"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()

@@ -3,7 +3,6 @@ package segments
 import (
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -169,16 +168,24 @@ func (p *Partition) evictionBlocker(start uint64, bounds layout.Bounds) layout.R
 	return p.blockedBy(bounds, p.segments.entries[i+1].start)
 }
 
-// uploadBlocker returns why the partition rules out an upload of the file with this name, or "".
-func (p *Partition) uploadBlocker(f *File, name string) layout.Reason {
+// uploadBlocker returns why the partition rules out an upload of a segment that was listed earlier, or "".
+func (p *Partition) uploadBlocker(s Segment) layout.Reason {
 	p.table.mu.RLock()
 	defer p.table.mu.RUnlock()
 	if p.cleaner.uploaded && len(p.cleaner.swaps) > 0 {
 		return ReasonSidecar // during a swap, the sidecar files may belong to another segment
 	}
-	start, _ := backing.SegmentBaseOffset(name)
-	if i, ok := p.segments.find(start); !ok || p.segments.entries[i].file != f {
+
+	entries := p.segments.entries
+	i, ok := p.segments.find(s.Start)
+	if !ok || entries[i].file != s.File {
 		return ReasonGone
+	}
+
+	// A follower may have truncated its log, and filled the same file with other records. Against the
+	// listed end, those would count as corrupt.
+	if i+1 == len(entries) || entries[i+1].start != s.Next {
+		return ReasonChanged
 	}
 	return ""
 }

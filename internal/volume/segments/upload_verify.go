@@ -116,7 +116,7 @@ func (u *Upload) refusalReason() layout.Reason {
 
 	// Check the segment table after the state. Unlink returns an uploaded file to the state Local,
 	// so a segment that is deleted between the two checks would pass both in the other order.
-	return u.p.uploadBlocker(u.file, u.logLink.name)
+	return u.p.uploadBlocker(u.segment)
 }
 
 // flushDirtyPages ensures that the kernel has no dirty pages of the segment or its sidecar files,

@@ -105,3 +105,19 @@ func TestVerificationIsChecked(t *testing.T) {
 		})
 	}
 }
+
+// A follower may truncate its log and fetch other records after the uploader has listed a segment. With
+// the listed end, the new content would count as corrupt, or the active segment would be uploaded.
+func TestSegmentIsNotUploadedWithAnOutdatedEnd(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		listed := w.segment("t-0", w.starts[0])
+		for _, later := range w.starts[1:] {
+			w.do(w.v.Namespace.Unlink(w.dir("t-0"), w.segment("t-0", later).Name()))
+			w.wantRefused(w.uploadSegment(w.partition("t-0"), listed), ReasonChanged)
+		}
+		if objects := w.logObjects(); len(objects) != 0 {
+			t.Errorf("the store has %v", objects)
+		}
+	})
+}
