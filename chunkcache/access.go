@@ -139,6 +139,7 @@ func (c *Cache) housekeep() {
 			c.mu.Lock()
 			c.pruneScans()
 			c.space.expireAhead(time.Now())
+			c.expireUnwritten(time.Now())
 			c.mu.Unlock()
 			if c.refreshBudget() {
 				c.trim()

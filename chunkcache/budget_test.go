@@ -69,6 +69,24 @@ func testLargeUnwrittenExtent(t *testing.T) {
 	f.wantNothingFetchedTwice()
 }
 
+// An extent that the disk could not take stays in memory while it is read, but not in an idle cache.
+func TestUnwrittenExtentExpires(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFixture(t, func(o *Options) { o.Size, o.FirstFetch = 1, 256<<10 })
+		o, data := f.store.object("k", 200<<10, 3000)
+		for range 5 {
+			f.read(o, data, 0, 4096)
+			time.Sleep(unwrittenTimeout - time.Second)
+		}
+		f.wantNothingFetchedTwice()
+
+		time.Sleep(2*time.Second + saveInterval)
+		if n := f.buffers.mapped(); n != 0 {
+			t.Errorf("an idle cache has %d bytes of buffers", n)
+		}
+	})
+}
+
 type fixedLimit struct{ atomic.Int64 }
 
 func (l *fixedLimit) BufferLimit(int64) int64 { return l.Load() }

@@ -81,9 +81,10 @@
 // of up to 1 MiB waits neither for bandwidth nor for memory.
 //
 // An extent counts against Options.Buffers from the start of its GET until it is written or dropped.
-// Idle buffers count too, and are freed within a minute. Decoded indexes and the checksums of closed
-// files share Options.Memory. Beyond that, an extent takes about 200 bytes and an object up to 800,
-// dropped extents are remembered in up to 4 MB, and up to 512 files are kept open.
+// Idle buffers count too, and are freed within a minute. An extent that the disk could not take becomes
+// such a buffer 30 s after its last read. Decoded indexes and the checksums of closed files share
+// Options.Memory. Beyond that, an extent takes about 200 bytes and an object up to 800, dropped extents
+// are remembered in up to 4 MB, and up to 512 files are kept open.
 //
 // # Replacement policy
 //

@@ -177,6 +177,21 @@ func (c *Cache) keepInMemory(e *extent) {
 	}
 }
 
+// unwrittenTimeout is how long an extent that is only in memory stays there without a read.
+const unwrittenTimeout = 30 * time.Second
+
+// expireUnwritten drops the extents that are only in memory, and that no reader has used for
+// unwrittenTimeout. The caller holds c.mu.
+func (c *Cache) expireUnwritten(now time.Time) {
+	for at := c.inMemory.last; at != nil; {
+		e := at.owner.(*extent)
+		at = at.newer
+		if now.Sub(time.Unix(0, e.accessed)) >= unwrittenTimeout {
+			c.release(e)
+		}
+	}
+}
+
 // release drops an extent that is only in memory. The caller holds c.mu.
 func (c *Cache) release(e *extent) {
 	c.sched.memory.unwritten -= e.length()

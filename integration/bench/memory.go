@@ -14,7 +14,7 @@ const (
 	// The backlog has more segments than uploads run at once.
 	bigPartitions, bigSegments = 4, 10
 	// idleTime is the time within which a daemon frees its idle buffers.
-	idleTime = 70 * time.Second
+	idleTime = 95 * time.Second
 )
 
 // memoryRows measures the daemon's memory while it uploads a backlog and many readers read uncached
