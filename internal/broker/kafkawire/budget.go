@@ -14,6 +14,9 @@ const (
 	// shareDivisor is the part of the free memory that one response gets if it has a choice. Clients that
 	// do not read their responses then leave memory for the others.
 	shareDivisor = 8
+	// soleDivisor replaces it while no other response has memory. A consumer of many evicted partitions
+	// waits for the store once for each response that it needs to reach them all.
+	soleDivisor = 2
 )
 
 // budget is an amount of memory. Waiters get it in the order of their arrival.
@@ -25,7 +28,14 @@ type budget struct {
 
 func newBudget(total int64) *budget { return &budget{total: total, free: semaphore.NewWeighted(total)} }
 
-func (b *budget) share() int64 { return (b.total - b.used.Load()) / shareDivisor }
+// share returns the memory that a new response may take.
+func (b *budget) share() int64 {
+	used := b.used.Load()
+	if used == 0 {
+		return b.total / soleDivisor
+	}
+	return (b.total - used) / shareDivisor
+}
 
 // reservation is the part of a budget that one request or response has.
 type reservation struct {
