@@ -9,7 +9,6 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/testutil/child"
 )
 
 const (
@@ -177,19 +176,12 @@ func limitedReadRows(ctx context.Context, b, released bench) (rows []row, err er
 
 // limitedReads returns what a daemon under a memory limit reads per byte, while the segment is written
 // and uploaded.
-func (r uploadRun) limitedReads(ctx context.Context, binary string, e encoding) (_ float64, err error) {
-	group, err := child.NewMemoryGroup(r.scaled(limitedMiB) << 20)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { err = joined(err, os.Remove(group.Dir)) }()
-
-	r.binary = filepath.Join(r.root, "limited-tierfs")
-	script := fmt.Sprintf("#!/bin/sh\necho $$ >'%s/cgroup.procs' && exec '%s' \"$@\"\n", group.Dir, binary)
-	if err := os.WriteFile(r.binary, []byte(script), 0o755); err != nil {
-		return 0, err
-	}
-
-	used, err := r.upload(ctx, e)
+func (r uploadRun) limitedReads(ctx context.Context, binary string, e encoding) (float64, error) {
+	r.binary = binary
+	var used usage
+	err := r.underLimit(r.scaled(limitedMiB)<<20, func(limited *uploadRun) (err error) {
+		used, err = limited.upload(ctx, e)
+		return err
+	})
 	return float64(used.diskReads) / (1 << 30) / r.gib, err
 }

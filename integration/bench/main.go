@@ -102,6 +102,7 @@ var groups = []group{
 	{"disk-unpaced", diskUnpacedRows},
 	{"disk-cases", diskCasesRows},
 	{"disk-reads", diskReadsRows},
+	{"digest-memory", digestMemoryRows},
 	{"metadata-fsync", metadataFsyncRows},
 	{"cold-parallel", coldParallelRows},
 	{"cold-saturated", saturatedRows},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 )
 
 // uploadRun uploads the same segment again and again, each time from a new volume to a new sink.
@@ -38,6 +39,22 @@ func (b bench) newUploadRun(name string, times int, batches [][]byte) (*uploadRu
 		return nil, err
 	}
 	return &uploadRun{bench: b, index: files[0], log: files[1], next: files[2], gib: float64(info.Size()) / (1 << 30)}, nil
+}
+
+// underLimit calls use with a run whose daemons have a memory limit, in bytes.
+func (r uploadRun) underLimit(limit int, use func(*uploadRun) error) (err error) {
+	group, err := child.NewMemoryGroup(limit)
+	if err != nil {
+		return err
+	}
+	defer func() { err = joined(err, os.Remove(group.Dir)) }()
+
+	script := fmt.Sprintf("#!/bin/sh\necho $$ >'%s/cgroup.procs' && exec '%s' \"$@\"\n", group.Dir, r.binary)
+	r.binary = filepath.Join(r.root, "limited-tierfs")
+	if err := os.WriteFile(r.binary, []byte(script), 0o755); err != nil {
+		return err
+	}
+	return use(&r)
 }
 
 // upload returns what a daemon uses while the segment is written through its mount and uploaded.

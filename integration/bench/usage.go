@@ -12,6 +12,7 @@ import (
 // usage is what a process has used.
 type usage struct {
 	cpu        time.Duration
+	reads      int64 // in bytes, from any file or socket
 	diskReads  int64 // in bytes; reads from the page cache do not count
 	diskWrites int64 // in bytes
 }
@@ -26,7 +27,7 @@ func usageDuring(pid int, work func() error) (usage, error) {
 		return usage{}, err
 	}
 	after, err := usageOf(pid)
-	return usage{after.cpu - before.cpu, after.diskReads - before.diskReads, after.diskWrites - before.diskWrites}, err
+	return usage{after.cpu - before.cpu, after.reads - before.reads, after.diskReads - before.diskReads, after.diskWrites - before.diskWrites}, err
 }
 
 // usageOf returns what a process has used since it began.
@@ -41,8 +42,8 @@ func usageOf(pid int) (usage, error) {
 		return usage{}, err
 	}
 	used := usage{cpu: time.Duration(cpu.Nano())}
-	for name, counter := range map[string]*int64{"read_bytes": &used.diskReads, "write_bytes": &used.diskWrites} {
-		_, value, _ := strings.Cut(string(counters), "\n"+name+":")
+	for name, counter := range map[string]*int64{"rchar": &used.reads, "read_bytes": &used.diskReads, "write_bytes": &used.diskWrites} {
+		_, value, _ := strings.Cut("\n"+string(counters), "\n"+name+":")
 		if _, err := fmt.Sscan(value, counter); err != nil {
 			return usage{}, fmt.Errorf("%s of process %d: %w", name, pid, err)
 		}
