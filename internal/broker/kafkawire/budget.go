@@ -28,14 +28,7 @@ type budget struct {
 
 func newBudget(total int64) *budget { return &budget{total: total, free: semaphore.NewWeighted(total)} }
 
-// share returns the memory that a new response may take.
-func (b *budget) share() int64 {
-	used := b.used.Load()
-	if used == 0 {
-		return b.total / soleDivisor
-	}
-	return (b.total - used) / shareDivisor
-}
+func (b *budget) share() int64 { return (b.total - b.used.Load()) / shareDivisor }
 
 // reservation is the part of a budget that one request or response has.
 type reservation struct {
@@ -58,6 +51,17 @@ func (r *reservation) replace(ctx context.Context, size int64) error {
 	r.of.used.Add(size)
 	r.size = size
 	return nil
+}
+
+// takeIfAlone gives an empty reservation a part of the budget if all of that is free.
+func (r *reservation) takeIfAlone(size int64) bool {
+	if !r.of.free.TryAcquire(r.of.total) {
+		return false
+	}
+	r.of.used.Add(size)
+	r.size = size
+	r.of.free.Release(r.of.total - size)
+	return true
 }
 
 // keep returns what exceeds size to the budget.

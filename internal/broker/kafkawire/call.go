@@ -56,6 +56,11 @@ func (c *Call) ReleaseRequest() {
 func (c *Call) Reserve(ctx context.Context, least, most int64) (int64, error) {
 	c.response.keep(0)
 	size := max(least, min(most, c.response.of.share()/encodedFactor))
+
+	alone := min(most, c.response.of.total/soleDivisor/encodedFactor)
+	if alone > size && c.response.takeIfAlone(alone*encodedFactor) {
+		return alone, nil
+	}
 	return size, c.response.replace(ctx, size*encodedFactor)
 }
 
