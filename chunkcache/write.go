@@ -170,6 +170,7 @@ func (c *Cache) diskKeepsUp(l *load) bool {
 // share of the memory. The caller holds c.mu.
 func (c *Cache) keepInMemory(e *extent) {
 	e.state = inMemory
+	e.accessed = time.Now().UnixNano()
 	c.sched.memory.unwritten += e.length()
 	c.inMemory.pushFirst(&e.entry)
 	for c.sched.memory.unwritten > c.sched.memory.forUnwritten() && c.inMemory.last != &e.entry {
