@@ -5,10 +5,10 @@
 // which the answer may differ from what the cluster had. The package writes nothing to the store. A
 // request that fails is an error, never an empty result.
 //
-// A Log never changes. A [Reader] reads its objects, and keeps what that reveals.
+// A Log is only read. A [Reader] reads its objects, and keeps what that reveals.
 //
-// [buildKafkaLog] computes the answer in stages. Each returns a value that the later ones only read,
-// except that the chain takes over the inventory's segments:
+// [buildKafkaLog] computes the answer in stages. Each adds findings, and returns a value that the later
+// ones only read. The exception is the inventory, whose segments and uploads the last two stages take over.
 //
 //	Stage           File           Result      Question
 //	selectReplicas  replicas.go    replicaSet  Which volumes have the partition, and what do they report?

@@ -28,7 +28,7 @@ type fingerprint struct {
 
 // followed is what [Catalog.Extend] needs to know of a reader.
 type followed struct {
-	sources   fingerprint // zero unless the reader is a result of [Catalog.Follow]
+	state     fingerprint // zero unless the reader is a result of [Catalog.Follow]
 	hasClones bool        // the log's manifests have revealed a volume as a clone
 }
 
@@ -36,7 +36,7 @@ type followed struct {
 // neither a volume nor a seek. If earlier is an intact version of the log, and not nil, only the
 // newest objects of a long log are listed.
 func (c *Catalog) Follow(ctx context.Context, q Query, earlier *Reader) (*Reader, error) {
-	sources := c.fingerprint(q.Name)
+	current := c.fingerprint(q.Name)
 	q.following = earlier != nil && earlier.isIntact() && !q.IncludeRemoved
 	l, err := c.OpenLog(ctx, q)
 	if err != nil {
@@ -46,7 +46,7 @@ func (c *Catalog) Follow(ctx context.Context, q Query, earlier *Reader) (*Reader
 		return c.Follow(ctx, q, nil)
 	}
 
-	l.followed.sources = sources
+	l.followed.state = current
 	l.q.following = false // a retry must find all copies
 
 	// The segments outlive this catalog, and must not keep its volumes in memory.
@@ -77,8 +77,8 @@ func (l *Log) isIntact() bool {
 // Extend returns this catalog's version of a followed log, without a request. The result has the
 // same segments, and is only for reading. It is nil if more than the tail has changed.
 func (c *Catalog) Extend(earlier *Reader) *Reader {
-	sources := c.fingerprint(earlier.Name)
-	if sources.chain != earlier.followed.sources.chain {
+	current := c.fingerprint(earlier.Name)
+	if current.chain != earlier.followed.state.chain {
 		return nil
 	}
 
@@ -86,12 +86,12 @@ func (c *Catalog) Extend(earlier *Reader) *Reader {
 		if l := c.withCurrentTail(earlier); l != nil {
 			r := c.newReader(earlier.q, l)
 			r.Unlisted = earlier.Unlisted
-			r.followed.sources = sources
+			r.followed.state = current
 			return r
 		}
 	}
 
-	if sources == earlier.followed.sources && c.opt.Now.Sub(earlier.c.opt.Now) < maxUnextendedAge {
+	if current == earlier.followed.state && c.opt.Now.Sub(earlier.c.opt.Now) < maxUnextendedAge {
 		return earlier
 	}
 	return nil

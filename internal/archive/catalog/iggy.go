@@ -65,7 +65,7 @@ type IggyLog struct {
 	CreatedAfter int64
 }
 
-// iggyLineage is what the timestamps say about the current log of an Iggy partition.
+// iggyLineage identifies the current log of an Iggy partition, and says where it starts.
 type iggyLineage struct {
 	IggyLog
 	start logStart
@@ -100,6 +100,7 @@ func buildIggyLog(ctx context.Context, req request) (*Reader, error) {
 // buildIggyChain is [buildChain] for Iggy, which has neither a tail nor a history.
 func buildIggyChain(ctx context.Context, src *sources, inv *inventory, lin iggyLineage) (builtChain, error) {
 	cb := newChainBuilder(src, inv, lineage{}, lin.start)
+	cb.Compacted = false // Iggy has no log cleaner, whatever an object says
 	cb.readManifestsOnLineage()
 
 	// The server accepts missing offsets only before an anchor.

@@ -9,8 +9,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Log is a partition's log according to everything in the store. It never changes, and its methods send
-// no request. A [Reader] reads its records.
+// Log is a partition's log according to everything in the store. It does not change after the
+// catalog has returned it, and its methods send no request. A [Reader] reads its records.
 type Log struct {
 	Name    string
 	Layout  layout.Kind

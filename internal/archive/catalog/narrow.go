@@ -9,7 +9,8 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 )
 
-// A command may use less than the whole log. The methods in this file give its reader a narrower copy.
+// A command may use less than all that the store has. The methods in this file replace a reader's log by
+// a changed copy, so they must not run while another goroutine uses the reader.
 
 func (r *Reader) narrow(change func(*Log)) {
 	l := *r.Log

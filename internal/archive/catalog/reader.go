@@ -19,8 +19,8 @@ import (
 var ErrUnusable = errors.New("no copy of the segment can be read")
 
 // Reader reads the objects of a log, and keeps what that reveals: further findings, and the copies that
-// are unusable. Its methods may be called in parallel, except for those that replace Log by a narrower
-// one.
+// are unusable. Its methods may be called in parallel, except for those in narrow.go, which replace
+// Log. A caller that reports findings needs [Reader.Findings], not those of Log.
 type Reader struct {
 	*Log
 	// Unlisted is set if some segments are known only from manifests. Their objects may be missing,
