@@ -84,6 +84,7 @@ var groups = []group{
 	{"cold-unlucky", unluckyRows},
 	{"cold-unlucky-consumer", unluckyConsumerRows},
 	{"producer-backup", producerBackupRows},
+	{"producer-release", producerReleaseRows},
 	{"producer-unpaced", producerUnpacedRows},
 	{"producer-modes", producerModesRows},
 	{"fio", fioRows},

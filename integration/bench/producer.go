@@ -66,10 +66,19 @@ func producerRows(ctx context.Context, b bench) ([]row, error) {
 	})
 }
 
-// producerUnpacedRows compares the peak throughput with that of the last release without a pacer.
-// The difference is small, so it needs three times the rounds.
+// producerReleaseRows compares the peak throughput with that of the last release.
+func producerReleaseRows(ctx context.Context, b bench) ([]row, error) {
+	return b.compareWithRelease(ctx, lastRelease, lastReleaseCommit)
+}
+
+// producerUnpacedRows compares it with that of the last release without a pacer.
 func producerUnpacedRows(ctx context.Context, b bench) ([]row, error) {
-	old, err := b.ofRelease(ctx, unpaced, unpacedCommit)
+	return b.compareWithRelease(ctx, unpaced, unpacedCommit)
+}
+
+// compareWithRelease runs three times the rounds, because the difference between two versions is small.
+func (b bench) compareWithRelease(ctx context.Context, version, commit string) ([]row, error) {
+	old, err := b.ofRelease(ctx, version, commit)
 	if err != nil {
 		return nil, err
 	}
@@ -77,8 +86,8 @@ func producerUnpacedRows(ctx context.Context, b bench) ([]row, error) {
 	b.rounds *= 3
 	return b.compareProducers(ctx, largeBatchesRow, largeBatches, []producerSide{
 		{name: withUploads, mount: b.mount(), uploads: true},
-		{name: unpaced, mount: old.mount(), uploads: true},
-	}, pairing{withUploads, unpaced, "0.95"})
+		{name: version, mount: old.mount(), uploads: true},
+	}, pairing{withUploads, version, "0.95"})
 }
 
 // producerModesRows compares both write modes with a native directory, at a producer's default
