@@ -13,6 +13,10 @@ import (
 
 // A volume has a final manifest for each replica that has left it within backup.keep_deleted. This
 // file decides which of them need a GET.
+//
+// A command that names its topics or partitions without a wildcard skips the other final manifests by
+// their keys. If no volume has a named topic, it reads one of each deleted topic, so that the error can
+// suggest a similar name.
 
 // selectFinals returns the listed final manifests that may be in the scope.
 func (c *Catalog) selectFinals(v *Volume, listed []objstore.Info) (selected []objstore.Info) {
