@@ -31,7 +31,7 @@ var mentions = map[string][]string{
 	"config/encryption.go":                         {"keys new"},
 	"config/help.go":                               {"*"},
 	"internal/archive/bucketfs/partition.go":       {"cat"},
-	"internal/archive/catalog/files.go":            {"attach --rename"},
+	"internal/archive/catalog/transactions.go":     {"attach --rename"},
 	"internal/broker/kafkaconn/verify.go":          {"serve"},
 	"internal/format/attachplan/authenticate.go":   {"attach"},
 	"internal/format/attachplan/file.go":           {"attach --generate"},
