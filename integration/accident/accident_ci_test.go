@@ -17,6 +17,7 @@ func TestKnownAccidents(t *testing.T) {
 		accidentPlan(t, 1, noBackup, "sed -i", "segment", uploaded, running, noRestart),
 		accidentPlan(t, 1, withBackup, "gzip", "segment", uploaded, unmounted, cleanRestart),
 		accidentPlan(t, 1, withBackup, "symlink in its place", "partition directory", uploaded, stopped, cleanRestart),
+		accidentPlan(t, 1, withBackup, "flip a bit of a leader epoch", "all files of the partition", uploaded, running, killed),
 		firstSegmentRemoved(t, 1),
 		firstSegmentRemoved(t, 3),
 

@@ -73,7 +73,43 @@ func decideLineage(src *sources, inv *inventory) lineage {
 			}
 		}
 	}
+	if !inv.compacted { // the cleaner can remove all records of an epoch
+		src.reportFalseEpoch(lin.Epochs)
+	}
 	return lin
+}
+
+// reportFalseEpoch reports a lineage that ends in the epoch of a stray or removed directory, and lacks that
+// of the replica which the same broker has created since. Epochs only rise, so the higher one is false.
+// No checksum covers the epoch of a batch, and log recovery adopts a damaged one.
+//
+// A follower that is catching up has a lower epoch too, but one of the lineage.
+func (set *replicaSet) reportFalseEpoch(epochs tail.Epochs) {
+	top := epochs.Last().Epoch
+	for _, r := range set.replicas {
+		last := r.lastEpoch()
+		onLineage := slices.ContainsFunc(epochs, func(e tail.Epoch) bool { return e.Epoch == last.Epoch })
+		afterPoint := set.q.Point.End > 0 && last.Epoch > set.q.Point.Epoch // --at wants none of its records
+		if !r.serves() || last.Epoch == tail.NoEpoch || onLineage || afterPoint {
+			continue
+		}
+
+		outranks := func(other *replica) bool {
+			return other.volume == r.volume && !other.serves() && other.lastEpoch().Epoch == top
+		}
+		if slices.ContainsFunc(set.replicas, outranks) {
+			set.add(Conflict, last.Start, Unbounded, "volume %s has continued at offset %d in leader epoch %d, "+
+				"but its stray or removed directory of the partition has the epoch %d, which may be damaged", r.volume.Name, last.Start, last.Epoch, top)
+		}
+	}
+}
+
+// lastEpoch returns the last entry of the replica's latest report, or one with [tail.NoEpoch].
+func (r *replica) lastEpoch() tail.Epoch {
+	if newest := r.newest(); newest != nil {
+		return newest.epochs.Last()
+	}
+	return tail.Epoch{Epoch: tail.NoEpoch}
 }
 
 // newest returns the replica's latest report, or nil.
