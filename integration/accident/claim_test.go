@@ -13,13 +13,14 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
-// claimsAll reports whether the status of a broker with both logs says that all committed records are in
-// the store.
+// claimsAll reports whether each log has a broker whose status says that all committed records are in the
+// store. After a move, no broker may have both logs.
 func (w *world) claimsAll() bool {
-	return slices.ContainsFunc(w.logs[victim].running(), func(n *node) bool {
+	claims := func(n *node) bool {
 		b := n.status().Backup
-		return slices.Contains(w.logs[bystander].replicas, n) && b.AgeSeconds == 0 && !b.LastRound.IsZero()
-	})
+		return b.AgeSeconds == 0 && !b.LastRound.IsZero()
+	}
+	return slices.ContainsFunc(w.logs[victim].running(), claims) && slices.ContainsFunc(w.logs[bystander].running(), claims)
 }
 
 // checkClaim requires the end of each log in the store if a status claims it. The backup must have seen

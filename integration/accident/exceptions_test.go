@@ -25,9 +25,10 @@ var exceptions = []exception{
 	},
 	{
 		limit:  "if every replica has lost the end of its log, the next election discards those records",
-		allows: []violation{lost},
+		allows: []violation{lostEnd},
 		applies: func(p plan, a *accident) bool {
-			return a.action.name == "truncate between batches" && a.hitsActive() && a.allReplicas && p.replicas > 1
+			seenRemoval := a.action.on&directory != 0 && a.moment != unmounted // the history keeps those records
+			return a.hitsActive() && a.allReplicas && p.replicas > 1 && !seenRemoval
 		},
 	},
 	{
@@ -39,15 +40,21 @@ var exceptions = []exception{
 	},
 	{
 		limit:  "valid batches with the right offsets count as the broker's, unless a marker contradicts them",
-		allows: []violation{lost, silent, wrong},
+		allows: []violation{lost, lostEnd, silent, wrong},
 		applies: func(_ plan, a *accident) bool {
-			hasMarker := a.target.name == "segment" && (a.state == uploaded || a.state == evicted)
-			return a.action.name == "cp another partition's segment over it" && a.target.hasSegments() && !hasMarker
+			return a.action.name == "cp another partition's segment over it" && a.hitsUnmarked()
+		},
+	},
+	{
+		limit:  "no checksum covers a leader epoch, so an upload with a damaged one conflicts with the good upload",
+		allows: []violation{lost, lostEnd},
+		applies: func(_ plan, a *accident) bool {
+			return a.action.name == "flip a bit of a leader epoch" && a.hitsUnmarked()
 		},
 	},
 	{
 		limit:  "no checksum covers a base offset, and a broker that starts on the batch adopts its offsets",
-		allows: []violation{lost, silent, wrong},
+		allows: []violation{lost, lostEnd, silent, wrong},
 		applies: func(_ plan, a *accident) bool {
 			return strings.HasSuffix(a.action.name, " base offset") && a.hitsActive() && a.allReplicas && a.restart != noRestart
 		},
@@ -71,6 +78,12 @@ var exceptions = []exception{
 // hitsActive reports whether the accident changes an active segment.
 func (a *accident) hitsActive() bool {
 	return a.target.hasSegments() && (a.state == active || a.target.name != "segment")
+}
+
+// hitsUnmarked reports whether the accident changes a segment that has no marker, or may destroy that too.
+func (a *accident) hitsUnmarked() bool {
+	hasMarker := a.target.name == "segment" && (a.state == uploaded || a.state == evicted)
+	return a.target.hasSegments() && !hasMarker
 }
 
 // limitOf returns the reason why a violation is accepted for a plan, or "".

@@ -37,6 +37,8 @@ func (n *node) remount() bool {
 	case strings.Contains(refusal, "tierfs restore"):
 		n.tierfs("restore", "--from", n.w.store.URL(), "--volume", n.name, n.dir)
 	default:
+		// The repair leaves a symlink or a directory alone, and says to move it elsewhere.
+		n.w.must(n.shell(`find "$0" -name .tierfs-partition ! -type f -prune -exec rm -r {} +`, n.dir))
 		// The repair leaves a file alone that is too large for a marker, because it may have records.
 		n.w.must(n.shell(`find "$0" -type f -name '*.remote' -size +128c -exec truncate -s 0 {} +`, n.dir))
 		n.tierfs("check", "--repair", "--config", n.daemon.Config(), n.dir)

@@ -86,14 +86,23 @@ func (w *world) checkBackup(before *stored) {
 
 	for _, name := range []string{victim, bystander} {
 		p, all := w.logs[name], before.records[name]
-		complete := func(out output) bool { return len(out.lacks(name, all)) == 0 }
-		if !slices.ContainsFunc([]output{at, withRemoved, current}, complete) {
-			w.report(lost, "%s: cat --at lacks %s: %s", name, describe(at.lacks(name, all)), at.stderr)
+		inLog := p.records(0)
+
+		recoverable := func(records []record) bool {
+			complete := func(out output) bool { return len(out.lacks(name, records)) == 0 }
+			return slices.ContainsFunc([]output{at, withRemoved, current}, complete)
+		}
+		discardedEnd := func(r record) bool { return r.Offset >= baseOffset(lastSealed+1) && !slices.Contains(inLog, r) }
+		if !recoverable(all) {
+			v := lost
+			if recoverable(slices.DeleteFunc(slices.Clone(all), discardedEnd)) {
+				v = lostEnd
+			}
+			w.report(v, "%s: cat --at lacks %s: %s", name, describe(at.lacks(name, all)), at.stderr)
 		}
 
 		// Only --at owes the records that the log has lost at its end, and plain cat also begins where
 		// a broker says that the log does.
-		inLog := p.records(0)
 		continued := slices.DeleteFunc(slices.Clone(all), func(r record) bool { return !slices.Contains(inLog, r) })
 		served := slices.DeleteFunc(slices.Clone(continued), func(r record) bool { return r.Offset < p.highestStart() })
 

@@ -10,6 +10,8 @@ type violation string
 const (
 	// lost: no command returns all records that the backup had.
 	lost violation = "records are lost"
+	// lostEnd is lost for only those records of the active segment that an election has discarded.
+	lostEnd violation = "the end of the log is lost"
 	// silent: a command lacks such records, and exits with 0.
 	silent violation = "a command hides a loss"
 	// startsLate is silent for `cat` without flags, if it lacks only the beginning of the log.
