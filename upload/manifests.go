@@ -179,7 +179,7 @@ func (m *Manifests) Finish(ctx context.Context) {
 // writeFinalHeartbeat records the mount's final state in the store, so that a rollback to a
 // snapshot taken during this mount can be detected.
 func (m *Manifests) writeFinalHeartbeat(ctx context.Context) {
-	if m.b.volume.Owner.Err() != nil {
+	if !m.b.volume.Owner.MayOwn() {
 		return
 	}
 	if err := m.b.volume.Owner.FinalHeartbeat(ctx); err != nil {

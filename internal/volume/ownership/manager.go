@@ -164,6 +164,15 @@ func (m *Manager) Err() error {
 	return m.verdict
 }
 
+// MayOwn reports whether the store may name this mount as the owner, which includes a claim that was
+// interrupted before its result was known.
+func (m *Manager) MayOwn() bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	hasBegunClaim := m.state.saved.Nonce == m.state.Nonce
+	return m.verdict == nil || (hasBegunClaim && !errors.Is(m.verdict, ErrNotOwner))
+}
+
 // Ping acquires and releases the lock of the in-memory state, for the liveness probe.
 func (m *Manager) Ping() { sys.PingLocks(m.mu.RLocker()) }
 
