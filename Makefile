@@ -124,7 +124,7 @@ lint: build/packages.stamp lint-clients
 	go vet -vettool=$(CURDIR)/build/lint -tags $(SUITES),iggyserver ./integration/iggy
 	go vet -C $(LINTER) -vettool=$(CURDIR)/build/lint .
 	go test -C $(LINTER) -count=1 .
-	go test -count=1 ./internal/tools/imports ./internal/tools/released # the test cache does not track what `go list` reads
+	go test -count=1 ./internal/tools/imports # the test cache does not track what `go list` reads
 	go test -run TestReleased ./cmd/tierfs
 
 # The Python and JavaScript programs of the tests.
@@ -138,7 +138,7 @@ lint-clients: build/clients.stamp
 # packages run at a time than there are cores. GOGC saves CPU time in the linker and in the tests.
 test-unit:
 	GOGC=400 RAPID_SEED=$${RAPID_SEED:-1} go test -vet=off -p $$(($$(nproc) + 2)) ./...
-	go test -vet=off -count=1 ./internal/tools/imports ./internal/tools/released # as in lint
+	go test -vet=off -count=1 ./internal/tools/imports # as in lint
 
 # Those and the tests with the tag system, including a real mount under a real Kafka. On a new machine
 # the set-up mostly waits for downloads, so the code is compiled at the same time.

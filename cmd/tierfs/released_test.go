@@ -19,14 +19,14 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/tools/released"
+	"github.com/tierfs/tierfs/internal/testutil/releasetest"
 	"github.com/tierfs/tierfs/metrics"
 )
 
 // TestReleasedNames checks that scripts, unit files, dashboards and settings that were written for
 // a release continue to work.
 func TestReleasedNames(t *testing.T) {
-	released.Compare(t, "testdata/released.txt", func([]string) []string {
+	releasetest.Compare(t, "testdata/released.txt", func([]string) []string {
 		root, _ := new(program).commands()
 		root.InitDefaultHelpCmd()
 		return slices.Concat(commandNames(root, root.Name()), exitStatuses(t), settingNames(), storeURLs(t), jsonNames(), routeNames(t), metricNames(t))

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/tools/released"
+	"github.com/tierfs/tierfs/internal/testutil/releasetest"
 )
 
 const releasedLinks = "internal/tools/manual/testdata/links.txt"
@@ -132,7 +132,7 @@ func TestLinksFromCode(t *testing.T) {
 func TestReleasedLinks(t *testing.T) {
 	project := os.DirFS("../../..")
 	texts := pages(t, project)
-	released.Compare(t, path.Join("../../..", releasedLinks), func(old []string) []string {
+	releasetest.Compare(t, path.Join("../../..", releasedLinks), func(old []string) []string {
 		links := slices.Concat(old, printedLinks(t, project))
 
 		// The alert rules build a link from each problem's code.

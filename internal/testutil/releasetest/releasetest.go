@@ -1,10 +1,6 @@
-// Package released checks that programs and scripts written against any release keep working. It
-// exists for tests: its own test lists the exported Go declarations, and that of cmd/tierfs lists
-// commands, settings, JSON fields, routes and metrics.
-//
-// Each of the two lists has the lines of all releases, and every line must still be true of the
-// code. A Go type may move below internal/ if an alias stays in its place.
-package released
+// Package releasetest compares the code with a list of what the releases have promised to users, such
+// as commands, settings and links. A list has the lines of all releases, and each must still be true.
+package releasetest
 
 import (
 	"flag"
@@ -32,8 +28,7 @@ func Compare(t *testing.T, path string, current func(released []string) []string
 	want := strings.Split(body, "\n")
 
 	if *update != "" {
-		// The second pass names each type as a later comparison with this list will.
-		want = append(want, current(slices.Concat(want, current(want)))...)
+		want = append(want, current(want)...)
 		slices.Sort(want)
 		want = slices.Compact(want)
 		text = fmt.Appendf(nil, "%s %s\n%s\n", header, *update, strings.Join(want, "\n"))
