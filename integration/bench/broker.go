@@ -20,8 +20,8 @@ import (
 // lastRelease is the version that the default groups compare with, and lastReleaseCommit its
 // commit.
 const (
-	lastRelease       = "0.8.0"
-	lastReleaseCommit = "d6e34c0d"
+	lastRelease       = "0.9.0"
+	lastReleaseCommit = "8562ea3a"
 )
 
 // segmentBytes makes segments small enough that a round seals some, and large enough that sealing

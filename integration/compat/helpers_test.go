@@ -71,5 +71,6 @@ const (
 	release060  = "d2129673"
 	release070  = "0ee57847"
 	release080  = "d6e34c0d"
-	lastRelease = release080
+	release090  = "8562ea3a"
+	lastRelease = release090
 )
