@@ -71,9 +71,8 @@ type Broker struct {
 	quietTime      time.Duration
 	sealSetting    string
 	sizeSetting    string
-	bounds         func(read ReadFile) (Bounds, error)
+	bounds         func(read ReadCheckpoint) (Bounds, error)
 	compactedFile  string
-	compacted      func(read ReadFile) ([]Partition, error)
 
 	// The broker's read behavior; the methods are in reads.go.
 
@@ -208,7 +207,7 @@ func (b *Broker) SizeSetting() string { return b.sizeSetting }
 
 // Bounds reads the broker's checkpoints. If a checkpoint file is missing, the result allows no
 // eviction. Other errors are wrapped and returned.
-func (b *Broker) Bounds(read func(name string) ([]byte, error)) (Bounds, error) {
+func (b *Broker) Bounds(read ReadCheckpoint) (Bounds, error) {
 	if b.bounds == nil {
 		return unbounded{}, nil
 	}
@@ -220,15 +219,7 @@ func (b *Broker) Bounds(read func(name string) ([]byte, error)) (Bounds, error) 
 // repeatedly reads and rewrites segments, so these partitions are not tiered by default.
 func (b *Broker) CompactedFile() string { return b.compactedFile }
 
-// Compacted returns the partitions that CompactedFile lists, in no particular order.
-func (b *Broker) Compacted(read func(name string) ([]byte, error)) ([]Partition, error) {
-	if b.compacted == nil {
-		return nil, nil
-	}
-	return b.compacted(read)
-}
-
 // unbounded implements Bounds for brokers that have no checkpoints which restrict eviction.
 type unbounded struct{}
 
-func (unbounded) Evictable(Partition, uint64) Reason { return "" }
+func (unbounded) Evictable(Partition, time.Time, uint64) Reason { return "" }

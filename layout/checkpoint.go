@@ -1,11 +1,60 @@
 package layout
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"strconv"
 	"strings"
+	"time"
 )
+
+// A Checkpoint is one version of one of Kafka's offset checkpoint files. The zero value stands for a
+// file that is missing or empty, as each one is from the broker's first startup until it has an entry.
+type Checkpoint struct {
+	Offsets map[Partition]uint64 // must not be modified
+	Written time.Time            // the file's mtime
+}
+
+// Offset returns the entry of a partition that was created at a time, which is zero if it is unknown.
+//
+// Entries have no topic id, so those of a file that is older than the partition are of an earlier topic
+// or replica with the same name, and do not count. A creation time in the future says nothing, because
+// the clock has been set back since.
+func (c Checkpoint) Offset(p Partition, created time.Time) (offset uint64, listed bool) {
+	if c.Written.Before(created) && !created.After(time.Now()) {
+		return 0, false
+	}
+	offset, listed = c.Offsets[p]
+	return offset, listed
+}
+
+// Reaches reports whether the partition's entry, as [Checkpoint.Offset] returns it, is at least offset.
+func (c Checkpoint) Reaches(p Partition, created time.Time, offset uint64) bool {
+	entry, _ := c.Offset(p, created)
+	return entry >= offset
+}
+
+// ReadCheckpoint returns the checkpoint with a name in the root of the data directory.
+type ReadCheckpoint func(name string) (Checkpoint, error)
+
+// CheckpointsIn reads the checkpoints of a directory that is not mounted, without their times.
+func CheckpointsIn(read ReadFile) ReadCheckpoint {
+	return func(name string) (c Checkpoint, err error) {
+		b, err := read(name)
+		if errors.Is(err, fs.ErrNotExist) {
+			return c, nil
+		}
+		if err == nil && len(b) > 0 {
+			c.Offsets, err = ParseCheckpoint(b)
+		}
+		if err != nil {
+			return c, fmt.Errorf("%s: %w", name, err)
+		}
+		return c, nil
+	}
+}
 
 // ParseCheckpoint decodes one of Kafka's offset checkpoint files. The file has a line with the
 // version (0), a line with the number of entries, and a line "topic partition offset" for each

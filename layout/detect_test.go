@@ -132,8 +132,8 @@ func TestGenericConstants(t *testing.T) {
 	if ranges, err := r.BootRanges(nil, nil, 1); ranges != nil || err != nil {
 		t.Error("boot ranges")
 	}
-	b, err := r.Bounds(files{}.read)
-	if err != nil || b.Evictable(layout.Partition{}, 1<<60) != "" {
+	b, err := r.Bounds(layout.CheckpointsIn(files{}.read))
+	if err != nil || b.Evictable(layout.Partition{}, time.Time{}, 1<<60) != "" {
 		t.Error("bounds")
 	}
 }

@@ -187,8 +187,8 @@ func TestIggyConstants(t *testing.T) {
 	if r.FetchTimeout() != 9*time.Second || r.MaxBlocked(2) != 7 || r.MaxBlocked(0) != 1 || r.ReadsOneByOne() || r.UsedFirst(layout.Partition{}) || r.FirstFetch() != 64<<10 || r.QuietTime() != 0 {
 		t.Error("limits")
 	}
-	b, err := r.Bounds(files{}.read)
-	if err != nil || b.Evictable(part("0/0", "0"), 1<<60) != "" {
+	b, err := r.Bounds(layout.CheckpointsIn(files{}.read))
+	if err != nil || b.Evictable(part("0/0", "0"), time.Time{}, 1<<60) != "" {
 		t.Error("bounds")
 	}
 }

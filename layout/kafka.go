@@ -1,10 +1,6 @@
 package layout
 
 import (
-	"errors"
-	"fmt"
-	"io/fs"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -79,7 +75,6 @@ var kafka = Broker{
 	sizeSetting:   "segment.bytes",
 	bounds:        readKafkaBounds,
 	compactedFile: cleanerFile,
-	compacted:     kafkaCompacted,
 
 	fetchTimeout: 20 * time.Second,
 	maxBlocked:   func(int) int { return 4 },
@@ -221,64 +216,42 @@ func IsSwap(name string) bool {
 // IgnoreCompaction returns bounds that treat a compacted partition like any other.
 func IgnoreCompaction(bounds Bounds) Bounds {
 	if b, ok := bounds.(kafkaBounds); ok {
-		b.cleaned = nil
+		b.cleaned = Checkpoint{}
 		return b
 	}
 	return bounds
 }
 
-func readKafkaBounds(read ReadFile) (Bounds, error) {
-	recovery, err := readCheckpoint(read, recoveryPointFile)
+func readKafkaBounds(read ReadCheckpoint) (Bounds, error) {
+	recovery, err := read(recoveryPointFile)
 	if err != nil {
 		return nil, err
 	}
-	watermark, err := readCheckpoint(read, highWatermarkFile)
+	watermark, err := read(highWatermarkFile)
 	if err != nil {
 		return nil, err
 	}
-	cleaned, err := readCheckpoint(read, cleanerFile)
+	cleaned, err := read(cleanerFile)
 	if err != nil {
 		return nil, err
 	}
 	return kafkaBounds{recovery: recovery, watermark: watermark, cleaned: cleaned}, nil
 }
 
-// kafkaCompacted returns the partitions that the log cleaner lists after each pass: every existing
-// partition that it has ever cleaned in this log directory, even if retention also deletes old
-// segments of that partition. See LogCleanerManager.updateCheckpoints.
-func kafkaCompacted(read ReadFile) ([]Partition, error) {
-	cleaned, err := readCheckpoint(read, cleanerFile)
-	return slices.Collect(maps.Keys(cleaned)), err
-}
+// kafkaBounds contains the checkpoints that limit eviction. A missing offset counts as 0.
+//
+// After each pass, the log cleaner lists every existing partition that it has ever cleaned in this log
+// directory, even if retention also deletes old segments of it. See LogCleanerManager.updateCheckpoints.
+type kafkaBounds struct{ recovery, watermark, cleaned Checkpoint }
 
-// readCheckpoint returns no offsets for a file that is missing or empty. Kafka creates each
-// checkpoint as an empty file at startup, and writes it only when there is an entry (CheckpointFile).
-func readCheckpoint(read ReadFile, name string) (map[Partition]uint64, error) {
-	b, err := read(name)
-	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(b) == 0) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", name, err)
-	}
-	offsets, err := ParseCheckpoint(b)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
-	}
-	return offsets, nil
-}
-
-// kafkaBounds contains each partition's offset from each checkpoint. A missing offset counts as 0.
-type kafkaBounds struct{ recovery, watermark, cleaned map[Partition]uint64 }
-
-func (b kafkaBounds) Evictable(p Partition, next uint64) Reason {
-	_, compacted := b.cleaned[p]
+func (b kafkaBounds) Evictable(p Partition, created time.Time, next uint64) Reason {
+	_, compacted := b.cleaned.Offsets[p] // even an outdated entry, because it only keeps segments local
 	switch {
 	case compacted:
 		return Compaction
-	case next > b.recovery[p]:
+	case !b.recovery.Reaches(p, created, next):
 		return RecoveryPoint
-	case next > b.watermark[p]:
+	case !b.watermark.Reaches(p, created, next):
 		return HighWatermark
 	}
 	return ""

@@ -163,11 +163,11 @@ func TestKafkaBounds(t *testing.T) {
 		{"partition without high watermark", files{recovery: both[recovery], watermark: "0\n0\n"}, part("d", "1"), 1, layout.HighWatermark},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			b, err := rules(t, layout.Kafka).Bounds(c.files.read)
+			b, err := rules(t, layout.Kafka).Bounds(layout.CheckpointsIn(c.files.read))
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := b.Evictable(c.p, c.next); got != c.want {
+			if got := b.Evictable(c.p, time.Time{}, c.next); got != c.want {
 				t.Fatalf("%q", got)
 			}
 		})
@@ -175,45 +175,54 @@ func TestKafkaBounds(t *testing.T) {
 	t.Run("compacted", func(t *testing.T) {
 		with := maps.Clone(both)
 		with[cleaner] = "0\n1\nd 1 3\n"
-		b, err := rules(t, layout.Kafka).Bounds(with.read)
+		b, err := rules(t, layout.Kafka).Bounds(layout.CheckpointsIn(with.read))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, other := b.Evictable(part("d", "1"), 1), b.Evictable(part("a.b-c", "0"), 1); got != layout.Compaction || other != "" {
+		if got, other := b.Evictable(part("d", "1"), time.Time{}, 1), b.Evictable(part("a.b-c", "0"), time.Time{}, 1); got != layout.Compaction || other != "" {
 			t.Fatalf("%q, and of another partition %q", got, other)
 		}
 	})
 	for _, name := range []string{recovery, watermark, cleaner} {
 		t.Run("damaged "+name, func(t *testing.T) {
-			_, err := rules(t, layout.Kafka).Bounds(files{name: "0\n1\n"}.read)
+			_, err := rules(t, layout.Kafka).Bounds(layout.CheckpointsIn(files{name: "0\n1\n"}.read))
 			if !errors.Is(err, layout.ErrCheckpoint) || !strings.Contains(err.Error(), name) {
 				t.Fatal(err)
 			}
 		})
 	}
 	t.Run("unreadable", func(t *testing.T) {
-		_, err := rules(t, layout.Kafka).Bounds(func(string) ([]byte, error) { return nil, fs.ErrPermission })
+		_, err := rules(t, layout.Kafka).Bounds(layout.CheckpointsIn(func(string) ([]byte, error) { return nil, fs.ErrPermission }))
 		if !errors.Is(err, fs.ErrPermission) {
 			t.Fatal(err)
 		}
 	})
 }
 
-// Kafka's log cleaner names the partitions that it has cleaned: those are compacted.
-func TestKafkaCompacted(t *testing.T) {
-	c := rules(t, layout.Kafka)
-	got, err := c.Compacted(files{c.CompactedFile(): "0\n2\na.b-c 0 100\nd 1 0\n"}.read)
-	if err != nil || len(got) != 2 || !slices.Contains(got, part("a.b-c", "0")) || !slices.Contains(got, part("d", "1")) {
-		t.Errorf("%v, %v", got, err)
-	}
-	if got, err := c.Compacted(files{}.read); err != nil || len(got) != 0 {
-		t.Errorf("without the file: %v, %v", got, err)
-	}
-	if got, err := c.Compacted(files{c.CompactedFile(): ""}.read); err != nil || len(got) != 0 {
-		t.Errorf("with the empty file of a new broker: %v, %v", got, err)
-	}
-	if _, err := c.Compacted(files{c.CompactedFile(): "1\n"}.read); !errors.Is(err, layout.ErrCheckpoint) {
-		t.Errorf("of another version: %v", err)
+// Each checkpoint counts only if it is at least as new as the partition.
+func TestKafkaBoundsOfRecreatedPartition(t *testing.T) {
+	p, created := part("t", "0"), time.Now().Add(-time.Hour)
+	for stale, want := range map[string]layout.Reason{
+		"": "", "recovery-point-offset-checkpoint": layout.RecoveryPoint, "replication-offset-checkpoint": layout.HighWatermark,
+	} {
+		b, err := rules(t, layout.Kafka).Bounds(func(name string) (layout.Checkpoint, error) {
+			c := layout.Checkpoint{Offsets: map[layout.Partition]uint64{p: 100}, Written: created}
+			if name == stale {
+				c.Written = created.Add(-time.Millisecond)
+			}
+			return c, nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		b = layout.IgnoreCompaction(b)
+		if got := b.Evictable(p, created, 100); got != want {
+			t.Errorf("with an outdated %q: got %q, want %q", stale, got, want)
+		}
+		if got := b.Evictable(p, created.Add(24*time.Hour), 100); got != "" {
+			t.Errorf("after the clock was set back: %q", got)
+		}
 	}
 }
 
@@ -231,9 +240,9 @@ func TestKafkaMoving(t *testing.T) {
 
 // TestKafkaRealBounds reads what a broker wrote while it ran.
 func TestKafkaRealBounds(t *testing.T) {
-	b, err := rules(t, layout.Kafka).Bounds(func(name string) ([]byte, error) {
+	b, err := rules(t, layout.Kafka).Bounds(layout.CheckpointsIn(func(name string) ([]byte, error) {
 		return os.ReadFile(filepath.Join("testdata", name))
-	})
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -248,7 +257,7 @@ func TestKafkaRealBounds(t *testing.T) {
 		{part("tx-1", "0"), 252, layout.RecoveryPoint},
 		{part("plain.topic", "0"), 200, layout.RecoveryPoint},
 	} {
-		if got := b.Evictable(c.p, c.next); got != c.want {
+		if got := b.Evictable(c.p, time.Time{}, c.next); got != c.want {
 			t.Errorf("%v before %d: %q", c.p, c.next, got)
 		}
 	}

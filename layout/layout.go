@@ -69,7 +69,7 @@ type Rules interface {
 	Classify(path string) (Partition, Reason)
 	Disqualifies(name string) Reason
 	Follows(end, next uint64, anchored bool) Reason
-	Bounds(read func(name string) ([]byte, error)) (Bounds, error)
+	Bounds(read ReadCheckpoint) (Bounds, error)
 	SideSuffixes() []string
 	IndexSuffix() string
 	AnchorSuffix() string
@@ -83,11 +83,11 @@ type Rules interface {
 }
 
 // Bounds is a snapshot of a broker's checkpoints. A partition's checkpoints only advance, so stale
-// Bounds are conservative unless the partition has been truncated or recreated since.
+// Bounds are conservative unless the partition has been truncated since.
 type Bounds interface {
 	// Evictable returns the reason why a segment must stay local, or "" if it may be evicted. next
-	// is the base offset of the following segment.
-	Evictable(p Partition, next uint64) Reason
+	// is the base offset of the following segment. For created, see [Checkpoint.Offset].
+	Evictable(p Partition, created time.Time, next uint64) Reason
 }
 
 // isRoot reports whether path refers to the root of the data directory.

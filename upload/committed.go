@@ -1,7 +1,6 @@
 package upload
 
 import (
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -17,14 +16,15 @@ import (
 // checkpointed high watermark has reached its end. Until then it is like an active segment: no
 // backlog includes it, and the backup stores its committed records.
 //
-// A partition that has no checkpointed watermark is uploaded without waiting. So are the other
-// layouts: Iggy seals only committed records.
+// A partition that the checkpoint does not list, or lists from before its creation, has committed
+// nothing. The other layouts do not wait: Iggy seals only committed records.
 
 // watermarkInterval is the time between two reads of the checkpoint while a segment waits for it.
 const watermarkInterval = time.Second
 
 // uncommitted has the partitions with sealed segments that wait for the high watermark, and the end
-// offset of each one's oldest such segment.
+// offset of each one's oldest such segment. Only the goroutine of [uploader.run] changes it, and may
+// therefore read it without the lock.
 type uncommitted map[*segments.Partition]uint64
 
 func (un uncommitted) includes(p *segments.Partition, s segments.Segment) bool {
@@ -32,40 +32,47 @@ func (un uncommitted) includes(p *segments.Partition, s segments.Segment) bool {
 	return waits && s.Next >= end
 }
 
-// watermarks returns the checkpointed high watermarks.
-type watermarks func() map[layout.Partition]uint64
+// isUncommitted reports whether a sealed segment waits for the high watermark.
+func (u *uploader) isUncommitted(p *segments.Partition, s segments.Segment) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.uncommitted.includes(p, s)
+}
 
-// watermarks returns a function that reads the checkpoint at most once. The evictor reports a
-// checkpoint that cannot be read.
+// watermarks returns the checkpoint of the high watermarks.
+type watermarks func() layout.Checkpoint
+
+// watermarks returns a function that reads the checkpoint at most once. An unreadable one has no entries.
 func (u *uploader) watermarks() watermarks {
-	return sync.OnceValue(func() map[layout.Partition]uint64 {
-		broker := u.b.volume.Table.Broker()
-		if broker == nil || broker.Kind() != layout.Kafka {
-			return nil
+	return sync.OnceValue(func() layout.Checkpoint {
+		c, err := u.b.volume.Disk.Checkpoint(storefmt.WatermarkFile)
+		failedBefore := u.watermarksFail.Swap(err != nil)
+		if err != nil && !failedBefore {
+			u.b.opt.Log.Warn("uploads wait until the high watermarks can be read", "err", err)
 		}
-		b, _ := u.b.volume.Disk.ReadCheckpoint(storefmt.WatermarkFile)
-		offsets, _ := layout.ParseCheckpoint(b)
-		return offsets
+		return c
 	})
+}
+
+// uncommittedReason returns why the segments in u.uncommitted stay local.
+func (u *uploader) uncommittedReason() layout.Reason {
+	if u.watermarksFail.Load() {
+		return segments.ReasonBounds
+	}
+	return layout.HighWatermark
 }
 
 // committed returns the first of a partition's segments, up to the oldest one whose upload must wait
 // for the high watermark. It updates u.uncommitted.
 func (u *uploader) committed(p *segments.Partition, segs []segments.Segment, marks watermarks) []segments.Segment {
-	var watermark uint64
-	var known bool
-	if slices.ContainsFunc(segs, needsUpload) {
-		watermark, known = marks()[p.Name()]
+	first := -1
+	if slices.ContainsFunc(segs, needsUpload) && u.b.volume.Table.Broker().Kind() == layout.Kafka {
+		watermark, _ := marks().Offset(p.Name(), p.Created())
+		first = slices.IndexFunc(segs, func(s segments.Segment) bool { return needsUpload(s) && s.Next > watermark })
 	}
 
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	first := slices.IndexFunc(segs, func(s segments.Segment) bool {
-		if known {
-			return needsUpload(s) && s.Next > watermark
-		}
-		return needsUpload(s) && u.uncommitted.includes(p, s) // the loss of the checkpoint commits nothing
-	})
 	if first < 0 {
 		delete(u.uncommitted, p)
 		return segs
@@ -79,18 +86,11 @@ func needsUpload(s segments.Segment) bool {
 	return !s.Active && s.State == segments.Local && !s.Empty
 }
 
-// copyUncommitted returns a copy of u.uncommitted.
-func (u *uploader) copyUncommitted() uncommitted {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return maps.Clone(u.uncommitted)
-}
-
 // refreshCommitted refreshes the partitions whose high watermark has reached a waiting segment's end.
 func (u *uploader) refreshCommitted() {
 	marks := u.watermarks()
-	for p, end := range u.copyUncommitted() {
-		if marks()[p.Name()] >= end {
+	for p, end := range u.uncommitted {
+		if marks().Reaches(p.Name(), p.Created(), end) {
 			u.refresh(p, false, marks)
 		}
 	}

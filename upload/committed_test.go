@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -21,10 +22,10 @@ func TestUploadAwaitsHighWatermark(t *testing.T) {
 		w.open()
 		w.after(time.Hour)
 		w.want("t-0", "ullll")
-		w.want("unlisted-0", "ul")
+		w.want("unlisted-0", "ll")
 
 		s := w.b.Status()
-		if s.NotEvictable[layout.HighWatermark].Segments != 3 || s.LagBytes != 3*segmentSize || s.Queued != 0 || s.Stalled {
+		if s.NotEvictable[layout.HighWatermark].Segments != 4 || s.LagBytes != 4*segmentSize || s.Queued != 0 || s.Stalled {
 			t.Errorf("the status is %+v", s)
 		}
 		if sealed, _ := w.b.unuploadedBytes(); sealed != 0 {
@@ -34,10 +35,11 @@ func TestUploadAwaitsHighWatermark(t *testing.T) {
 		w.checkpoint(map[string]uint64{"t-0": 2 * perSegment})
 		w.after(watermarkInterval)
 		w.want("t-0", "uulll")
-		w.checkpoint(map[string]uint64{"t-0": 4 * perSegment})
+		w.checkpoint(map[string]uint64{"t-0": 4 * perSegment, "unlisted-0": perSegment})
 		w.after(watermarkInterval)
+		w.want("unlisted-0", "ul")
 		w.want("t-0", "uuuul")
-		if left := w.b.uploader.copyUncommitted(); len(left) > 0 {
+		if left := w.b.uploader.uncommitted; len(left) > 0 {
 			t.Errorf("the checkpoint is still polled for %v", left)
 		}
 	})
@@ -54,6 +56,44 @@ func TestLostCheckpointCommitsNothing(t *testing.T) {
 		w.b.uploader.retuned.wake()
 		w.after(time.Minute)
 		w.want("t-0", "ull")
+	})
+}
+
+func TestUnreadableCheckpointCommitsNothing(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.fill("t-0", 1)
+		w.write(storefmt.WatermarkFile, []byte("0\n2\nt 0 100\n"))
+		w.open()
+		w.after(time.Minute)
+		w.want("t-0", "ll")
+		if got := w.b.Status().NotEvictable; got[segments.ReasonBounds].Segments != 1 {
+			t.Errorf("the reasons are %v", got)
+		}
+
+		w.commit(map[string]uint64{"t-0": 1000})
+		w.after(watermarkInterval)
+		w.want("t-0", "ul")
+	})
+}
+
+// A daemon that starts after a topic was recreated finds the deleted topic's entry in the checkpoint.
+func TestCheckpointOfEarlierTopicCommitsNothing(t *testing.T) {
+	bubble(t, func(w *world) {
+		written := func(name string, ago time.Duration) {
+			w.do(os.Chtimes(filepath.Join(w.path, name), time.Time{}, time.Now().Add(-ago)))
+		}
+		w.fill("t-0", 2)
+		w.checkpoint(map[string]uint64{"t-0": 1000})
+		written(storefmt.WatermarkFile, 2*time.Second)
+		w.write("t-0/"+storefmt.TopicFile, []byte("version: 0\ntopic_id: dG9waWMtdG9waWMtdG9waQ"))
+		written("t-0/"+storefmt.TopicFile, time.Second)
+		w.open()
+		w.after(time.Hour)
+		w.want("t-0", "lll")
+
+		written(storefmt.WatermarkFile, 0) // the same content is now about the new topic
+		w.after(watermarkInterval)
+		w.want("t-0", "uul")
 	})
 }
 

@@ -57,7 +57,6 @@ func (u *uploader) isIdle() bool {
 // unuploadedBytes returns the size of the tiered partitions' segments that have no upload.
 // Uncommitted segments count as active, because they are no backlog of the uploads.
 func (b *Background) unuploadedBytes() (sealed, active int64) {
-	uncommitted := b.uploader.copyUncommitted()
 	for _, p := range b.volume.Table.Partitions() {
 		if b.untieredReason(p) != "" {
 			continue
@@ -68,7 +67,7 @@ func (b *Background) unuploadedBytes() (sealed, active int64) {
 			}
 			switch use, err := s.File.Usage(); {
 			case err != nil: // the broker has deleted the segment
-			case s.Active || uncommitted.includes(p, s):
+			case s.Active || b.uploader.isUncommitted(p, s):
 				active += use.Size
 			default:
 				sealed += use.Size

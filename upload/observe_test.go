@@ -47,7 +47,7 @@ func (w *world) fillReplica(dir string, r replicaLog) {
 func replicasOf(w *world, logs []replicaLog, partitions ...string) []*world {
 	w.enableHousekeeping()
 	w.opt.Housekeeping.Interval = 30 * time.Second
-	all := peers(w, len(logs), func(w *world) { w.checkpoint(nil) })
+	all := peers(w, len(logs), func(*world) {})
 	for _, late := range []bool{false, true} {
 		for i, p := range all {
 			if logs[i].late != late {
@@ -203,10 +203,7 @@ func TestStatusListsStrays(t *testing.T) {
 func TestStatusListsSilentVolumes(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.enableHousekeeping()
-		all := peers(w, 2, func(w *world) {
-			w.fill("both-0", 3)
-			w.checkpoint(nil)
-		})
+		all := peers(w, 2, func(w *world) { w.fill("both-0", 3) })
 		other := all[1]
 		other.fill("only-0", 2)
 		var counts atomic.Int64

@@ -217,7 +217,7 @@ func (u *uploader) reasonLocal(p *segments.Partition, s segments.Segment) layout
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.uncommitted.includes(p, s) {
-		return layout.HighWatermark
+		return u.uncommittedReason()
 	}
 	q := u.queues[p]
 	if q == nil {
@@ -246,7 +246,7 @@ func (u *uploader) shouldStopWaiting(p *segments.Partition, s segments.Segment, 
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.uncommitted.includes(p, s) {
-		return layout.HighWatermark, time.Since(since) >= timeout
+		return u.uncommittedReason(), time.Since(since) >= timeout
 	}
 	q := u.queues[p]
 	if q == nil {

@@ -63,7 +63,7 @@ func TestDoubtWithoutDiskThreshold(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
 		w.fill("kept-0", 2)
-		w.checkpoint(everything)
+		w.checkpoint(map[string]uint64{"a-0": 1000, "kept-0": 1000})
 		var used atomic.Int64
 		used.Store(85)
 		w.opt.Retention = Retention{DiskHigh: 100, DiskLow: 80, Risk: func(string) layout.Reason { return ReasonInDoubt }}

@@ -45,6 +45,8 @@ type uploader struct {
 	link    *uplink
 	memory  atomic.Int64 // bytes of page cache for the running uploads; 0 if unknown
 
+	watermarksFail atomic.Bool // the last read of the high watermarks has failed
+
 	mu          sync.Mutex // guards the fields below and the queues; never held across a call into tier
 	queues      map[*segments.Partition]*partitionQueue
 	uncommitted uncommitted
@@ -81,7 +83,7 @@ func (u *uploader) run(ctx context.Context) {
 	pace := pacer{every: watchMinInterval}
 	var recheck <-chan time.Time
 	for {
-		if recheck == nil && len(u.copyUncommitted()) > 0 {
+		if recheck == nil && len(u.uncommitted) > 0 {
 			recheck = time.After(watermarkInterval)
 		}
 		next := u.dispatch(ctx)

@@ -143,8 +143,32 @@ func (w *world) open() {
 	w.run()
 }
 
+// commitAll gives each directory a high watermark above all its records, present or future.
+func (w *world) commitAll() {
+	w.t.Helper()
+	entries, err := os.ReadDir(w.path)
+	w.do(err)
+	kafka, err := layout.Find(layout.Kafka, 0)
+	w.do(err)
+
+	offsets := map[string]uint64{}
+	for _, e := range entries {
+		if p, _ := kafka.Classify(e.Name()); p.Topic != "" {
+			offsets[p.Topic+"-"+p.Number] = 1 << 40
+		}
+	}
+	if len(offsets) > 0 {
+		w.commit(offsets)
+	}
+}
+
+// openVolume commits all records, unless the test has written the high watermarks itself.
 func (w *world) openVolume() {
 	w.t.Helper()
+	if _, err := os.Stat(filepath.Join(w.path, "replication-offset-checkpoint")); err != nil {
+		w.commitAll()
+	}
+
 	var err error
 	w.root, err = unix.Open(w.path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)

@@ -21,6 +21,7 @@ func newBackupWorld(t *testing.T, segments int) *world {
 	w := newWorld(t, segments)
 	w.write("meta.properties", []byte("node.id=1\ncluster.id=c\n"))
 	w.write("orders-0/partition.metadata", []byte("version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ"))
+	w.checkpoint()
 	w.write("replication-offset-checkpoint", []byte("0\n1\norders 0 20\n"))
 	return w
 }

@@ -60,6 +60,7 @@ func TestDeletedTopicNeedsIdentity(t *testing.T) {
 	identity, file := filepath.Join(dir, "identity.key"), filepath.Join(dir, "tierfs.toml")
 	must(t, os.WriteFile(file, fmt.Appendf(nil, "encryption.identity_file = %q\n", identity), 0o600))
 	w.write("orders-0/partition.metadata", []byte("version: 0\ntopic_id: ASNFZ4mrze8BI0VniavN7w\n")) // only a topic with an id is kept
+	w.checkpoint()
 	w.must("keys", "new", identity)
 	w.mount("--config", file, "--backup-enabled")
 	w.must("evict", "--all", w.backingDir)

@@ -74,6 +74,7 @@ func TestBackupNamesWhatItExcludes(t *testing.T) {
 	w := newWorld(t, 1)
 	w.write("meta.properties", []byte("node.id=1\ncluster.id=c\n"))
 	w.write("orders-0/partition.metadata", []byte("version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ"))
+	w.checkpoint()
 	w.mount()
 	w.must("rehydrate", "--off", w.backingDir)
 	w.stop()

@@ -62,9 +62,7 @@ func newWorld(t *testing.T, segments int) *world {
 		}
 	}
 	w.write("meta.properties", []byte("node.id=1\n"))
-	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
-		w.write(name, []byte("0\n1\norders 0 1000000\n"))
-	}
+	w.checkpoint()
 	next := uint64(0)
 	for range segments {
 		log, index, end := segmenttest.Kafka(next, 8, 5, 200)
@@ -76,6 +74,14 @@ func newWorld(t *testing.T, segments int) *world {
 	}
 	t.Cleanup(w.detach)
 	return w
+}
+
+// checkpoint flushes and commits all records of orders-0. It must follow the partition's topic id.
+func (w *world) checkpoint() {
+	w.t.Helper()
+	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
+		w.write(name, []byte("0\n1\norders 0 1000000\n"))
+	}
 }
 
 func (w *world) write(name string, b []byte) {

@@ -161,8 +161,6 @@ func (a *agedBroker) generate(bucket string) error {
 		end, _, _ := segment.ParseBaseOffset(filepath.Base(indexes[plan.Segments]))
 		checkpoint = fmt.Appendf(checkpoint, "t %d %d\n", n, end)
 	}
-	files[filepath.Join(a.dir, "recovery-point-offset-checkpoint")] = checkpoint
-	files[filepath.Join(a.dir, "replication-offset-checkpoint")] = checkpoint
 	for _, name := range copied {
 		content, err := os.ReadFile(filepath.Join(a.template, name))
 		if err != nil {
@@ -176,7 +174,9 @@ func (a *agedBroker) generate(bucket string) error {
 			return err
 		}
 	}
-	return nil
+
+	// A checkpoint counts only for the partitions that are older.
+	return writeFiles(a.dir, map[string][]byte{"recovery-point-offset-checkpoint": checkpoint, "replication-offset-checkpoint": checkpoint})
 }
 
 // timed adds the rows of one step. On a busy machine, only its CPU times mean much.

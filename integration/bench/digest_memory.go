@@ -61,6 +61,9 @@ func (r *uploadRun) survivingDigests(ctx context.Context) (_ float64, err error)
 		return 0, err
 	}
 	defer func() { err = joined(joined(err, v.unmount()), os.RemoveAll(root)) }()
+	if err := v.checkpoint(digestPartitions, "written"); err != nil {
+		return 0, err
+	}
 	if err := v.mountEncoded(ctx, r.bench, sinkStore(endpoint)); err != nil {
 		return 0, err
 	}

@@ -93,7 +93,7 @@ func (bb backlogBench) newBacklog(partitions, segments int) (backlog sealedBackl
 		}
 		backlog.paths = append(backlog.paths, paths...)
 	}
-	return backlog, nil
+	return backlog, backlog.checkpoint(partitions, "up")
 }
 
 // upload uploads a backlog to a new bucket, and then undoes that. It returns the rate in MiB/s from

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
@@ -53,21 +52,21 @@ func newVolume(root string) (*volume, error) {
 	if err := os.MkdirAll(v.backingDir, 0o755); err != nil {
 		return nil, err
 	}
-	var partitions []string
-	for _, topic := range []string{"cold", "big"} {
-		for n := range 4 {
-			partitions = append(partitions, fmt.Sprintf("%s %d %d\n", topic, n, 1<<50))
+	if err := os.WriteFile(filepath.Join(v.backingDir, "meta.properties"), []byte("version=1\nnode.id=1\n"), 0o644); err != nil {
+		return nil, err
+	}
+	return v, v.checkpoint(4, "cold", "big")
+}
+
+// checkpoint replaces the checkpoints by ones that cover all records of so many partitions of each topic.
+func (v *volume) checkpoint(partitions int, topics ...string) error {
+	content := fmt.Appendf(nil, "0\n%d\n", partitions*len(topics))
+	for _, topic := range topics {
+		for n := range partitions {
+			content = fmt.Appendf(content, "%s %d %d\n", topic, n, 1<<50)
 		}
 	}
-	checkpoint := []byte(fmt.Sprintf("0\n%d\n%s", len(partitions), strings.Join(partitions, "")))
-	for name, content := range map[string][]byte{
-		"meta.properties": []byte("version=1\nnode.id=1\n"), "recovery-point-offset-checkpoint": checkpoint, "replication-offset-checkpoint": checkpoint,
-	} {
-		if err := os.WriteFile(filepath.Join(v.backingDir, name), content, 0o644); err != nil {
-			return nil, err
-		}
-	}
-	return v, nil
+	return writeFiles(v.backingDir, map[string][]byte{"recovery-point-offset-checkpoint": content, "replication-offset-checkpoint": content})
 }
 
 // setClusterID gives the volume the cluster id "c", which the backup needs.

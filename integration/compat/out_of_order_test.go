@@ -21,6 +21,9 @@ func TestOldBinaryAfterOutOfOrderUploads(t *testing.T) {
 	p := fixture.NewPlain(t, store, fixture.ShortGraceSettings, "orders")
 	p.Write("meta.properties", []byte("version=1\nnode.id=1\ncluster.id=C\n"))
 	p.Write("orders-0/partition.metadata", []byte("version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ"))
+	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
+		p.Write(name, fixture.Checkpoint("orders-0")) // the earlier ones are older than the topic
+	}
 	hole := fixture.BaseName(p.BaseOffsets[1])
 	proxy.HangIf(func(r *http.Request) bool {
 		return r.Method == http.MethodPut && strings.Contains(r.URL.Path, hole) && strings.HasSuffix(r.URL.Path, ".log")

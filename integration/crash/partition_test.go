@@ -80,7 +80,8 @@ func (p *partition) fill() error {
 
 // fillWithTopicID is like fill, and makes the topic's name its id.
 func (p *partition) fillWithTopicID() error {
-	return errors.Join(p.fill(), p.v.put(p.dir+"/partition.metadata", []byte("version: 0\ntopic_id: "+p.topic)))
+	err := errors.Join(p.fill(), p.v.put(p.dir+"/partition.metadata", []byte("version: 0\ntopic_id: "+p.topic)))
+	return errors.Join(err, p.v.flushedTo(p.dir, p.baseOffsets[sealed])) // earlier checkpoints are of another topic
 }
 
 // flushedTo raises the broker's recovery point and high watermark of a partition.

@@ -220,13 +220,16 @@ func TestStallDoesNotBlameTheLink(t *testing.T) {
 	// The PUT of a segment that was written through the mount is its only read.
 	_, err := p.Daemon.Do(p.Ctx, "pause", p.BackingDir)
 	p.Must(err)
+	dirs := []string{"large-0"}
 	for i := range 12 {
 		dir := fmt.Sprintf("new%d-0", i)
+		dirs = append(dirs, dir)
 		p.Must(os.Mkdir(p.View(dir), 0o755))
 		for _, name := range p.SegmentsIn("large") {
 			p.Must(os.WriteFile(p.View(filepath.Join(dir, filepath.Base(name))), p.Logs[name], 0o644))
 		}
 	}
+	p.Must(os.WriteFile(p.View("replication-offset-checkpoint"), fixture.Checkpoint(dirs...), 0o644))
 	p.Must(rig.DropPages(p.BackingDir))
 	p.Must(rig.DropPages(p.Path("") + "/"))
 	p.Must(disk.Limit(loopdisk.Limits{MiB: 4, IOPS: 750}))

@@ -7,8 +7,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -62,9 +64,9 @@ func (w *world) lostVolume(ctx context.Context, store string) (logs map[string][
 		files[dir+segment.FormatBaseOffset(start)+".log"] = nil
 	}
 	point := w.path("lost")
-	for name, b := range files {
+	for _, name := range slices.Sorted(maps.Keys(files)) { // the checkpoints must not be older than the partitions
 		path := filepath.Join(point, "data", name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, b, 0o644)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, files[name], 0o644)); err != nil {
 			return nil, err
 		}
 	}

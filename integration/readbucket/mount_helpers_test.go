@@ -82,9 +82,10 @@ func (a *archive) kafkaDir() string {
 	backingDir := a.t.TempDir()
 	a.write(backingDir, "orders-0", 0, 3, segmenttest.Kafka)
 	a.files["orders-0/partition.metadata"] = []byte("version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ")
+	a.must(os.WriteFile(filepath.Join(backingDir, "orders-0/partition.metadata"), a.files["orders-0/partition.metadata"], 0o644))
 	checkpoint := []byte("0\n1\norders 0 1000000\n")
 	for name, content := range map[string][]byte{
-		"orders-0/partition.metadata": a.files["orders-0/partition.metadata"], "meta.properties": []byte("version=1\nnode.id=1\ncluster.id=C\n"),
+		"meta.properties":                  []byte("version=1\nnode.id=1\ncluster.id=C\n"),
 		"recovery-point-offset-checkpoint": checkpoint, "replication-offset-checkpoint": checkpoint,
 	} {
 		a.must(os.WriteFile(filepath.Join(backingDir, name), content, 0o644))

@@ -35,9 +35,9 @@ func TestUncommittedSegments(t *testing.T) {
 	b.Must(rig.Checkpointed(b.Ctx, leader.View()))
 
 	// The high watermark stops inside a segment, of which only the backup can store the beginning.
-	committed := b.produce("first", 2500, kgo.AllISRAcks())
+	committed := b.produce("orders", "first", 2500, kgo.AllISRAcks())
 	b.Must(follower.Broker.Stop())
-	b.produce("discarded", 3500, kgo.LeaderAck())
+	b.produce("orders", "discarded", 3500, kgo.LeaderAck())
 	b.Must(b.Store.AwaitRecords(b.Ctx, b.ID, "orders", map[int32]int64{0: 2500}))
 	evicted, err := leader.Daemon.Run(b.Ctx, "evict", "--all", leader.View())
 	b.Must(err)
@@ -63,7 +63,7 @@ func TestUncommittedSegments(t *testing.T) {
 	})
 	b.Must(leader.Broker.Start(b.Ctx))
 	c.AwaitInSync()
-	later := b.produce("later", 2000, kgo.AllISRAcks())
+	later := b.produce("orders", "later", 2000, kgo.AllISRAcks())
 	committed = append(committed, later...)
 	b.Must(b.Store.AwaitRecords(b.Ctx, b.ID, "orders", map[int32]int64{0: int64(len(committed))}))
 
@@ -97,13 +97,13 @@ func (b belowMinISR) checkSegments(command, logDir string, end int) {
 }
 
 // produce returns the values of n new records of 1,000 bytes.
-func (b belowMinISR) produce(label string, n int, acks kgo.Acks) (values []string) {
+func (b belowMinISR) produce(topic, label string, n int, acks kgo.Acks) (values []string) {
 	var records []*kgo.Record
 	for i := range n {
 		values = append(values, fmt.Sprintf("%-1000s", fmt.Sprint(label, " ", i)))
 		records = append(records, kgo.StringRecord(values[i]))
 	}
-	producer := b.client(b.Bootstrap(), kgo.DefaultProduceTopic("orders"), kgo.RequiredAcks(acks), kgo.DisableIdempotentWrite(),
+	producer := b.client(b.Bootstrap(), kgo.DefaultProduceTopic(topic), kgo.RequiredAcks(acks), kgo.DisableIdempotentWrite(),
 		kgo.ProducerBatchMaxBytes(64<<10), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	b.Must(producer.ProduceSync(b.Ctx, records...).FirstErr())
 	return values

@@ -79,8 +79,10 @@ func TestThinUplink(t *testing.T) {
 
 	p := fixture.NewPlain(t, store, "[upload]\nsegment_timeout = \"1 s\"\n")
 	var size int64
+	var dirs []string
 	for i := range partitions {
 		dir := fmt.Sprint("t-", i)
+		dirs = append(dirs, dir)
 		p.Must(os.Mkdir(p.Path(dir), 0o755))
 		next := uint64(0)
 		for range sealed {
@@ -91,6 +93,7 @@ func TestThinUplink(t *testing.T) {
 		}
 		p.Write(dir+fixture.BaseName(next)+".log", nil)
 	}
+	p.Write("replication-offset-checkpoint", fixture.Checkpoint(dirs...))
 
 	p.Mount()
 	total := partitions * sealed * size

@@ -21,15 +21,14 @@ import (
 
 // logDir is one of the directories that the user named.
 type logDir struct {
-	path      string // absolute, without symbolic links
-	info      fs.FileInfo
-	space     sys.Space
-	mounts    map[string]bool // all mount points of the machine
-	broker    *layout.Broker
-	bounds    layout.Bounds
-	compacted map[layout.Partition]bool
-	cluster   string
-	group     string // see Options.ShareGroup
+	path    string // absolute, without symbolic links
+	info    fs.FileInfo
+	space   sys.Space
+	mounts  map[string]bool // all mount points of the machine
+	broker  *layout.Broker
+	bounds  layout.Bounds
+	cluster string
+	group   string // see Options.ShareGroup
 
 	// Set by walk.
 	partitions []*partition
@@ -43,7 +42,7 @@ func openLogDir(name string, o Options, others []*logDir) (*logDir, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &logDir{path: clean, replicas: map[string]int{}, compacted: map[layout.Partition]bool{}}
+	d := &logDir{path: clean, replicas: map[string]int{}}
 	for _, step := range []func() error{
 		d.checkUnmanaged,
 		d.stat,
@@ -206,14 +205,7 @@ func (d *logDir) logDirsBelow() (found []string) {
 }
 
 func (d *logDir) readCheckpoints() (err error) {
-	d.bounds, err = d.broker.Bounds(d.read)
-	if err != nil {
-		return err
-	}
-	compacted, err := d.broker.Compacted(d.read)
-	for _, name := range compacted {
-		d.compacted[name] = true
-	}
+	d.bounds, err = d.broker.Bounds(layout.CheckpointsIn(d.read))
 	return err
 }
 

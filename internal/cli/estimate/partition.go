@@ -58,7 +58,7 @@ type logSegment struct {
 func newPartition(root *logDir, dir string) *partition {
 	p := &partition{root: root, path: dir, stay: map[Reason]int64{}}
 	p.name, p.excluded = root.broker.Classify(dir)
-	if root.compacted[p.name] {
+	if root.bounds.Evictable(p.name, time.Time{}, 0) == layout.Compaction {
 		p.excluded = cmp.Or(p.excluded, layout.Compaction)
 	}
 	return p
@@ -226,7 +226,7 @@ func (p *partition) obstacle(s logSegment, now time.Time) Reason {
 	switch age := now.Sub(s.modified); {
 	case age >= 0 && age < p.root.broker.QuietTime():
 		return QuietTime
-	case layout.IgnoreCompaction(p.root.bounds).Evictable(p.name, s.next) != "":
+	case layout.IgnoreCompaction(p.root.bounds).Evictable(p.name, time.Time{}, s.next) != "":
 		return Checkpoint
 	case s.linked:
 		return HardLinks

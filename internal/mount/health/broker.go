@@ -126,7 +126,7 @@ func highWatermark(m mount) finding {
 	}
 	return finding{
 		problem: fmt.Sprintf("%s cannot be uploaded or evicted: the segments are above the high watermark, so not all replicas have them yet", size(m.NotEvictableBytes[string(layout.HighWatermark)])), since: since,
-		fix: "find the partitions with `kafka-topics.sh --bootstrap-server HOST:PORT --describe --under-replicated-partitions`, " +
+		fix: "start the broker if it is stopped, or find the partitions with `kafka-topics.sh --bootstrap-server HOST:PORT --describe --under-replicated-partitions`, " +
 			"and restart or repair the lagging replica",
 	}
 }

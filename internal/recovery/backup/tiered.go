@@ -41,9 +41,9 @@ type Tiered struct {
 	// the write-back cache.
 	Flush func(ctx context.Context, path string, inode uint64, wait bool) error
 
-	unlisted bool       // the stored manifests may lack uploaded segments
-	cluster  string     // in the last result of Identity
-	starts   checkpoint // the last intact checkpoint of the log start offsets
+	unlisted bool              // the stored manifests may lack uploaded segments
+	cluster  string            // in the last result of Identity
+	starts   layout.Checkpoint // the last intact checkpoint of the log start offsets
 }
 
 // Identity implements [Volume].
@@ -106,16 +106,16 @@ func (t *Tiered) SetHasTails(has bool) error {
 
 // Logs implements [Volume].
 func (t *Tiered) Logs() ([]Log, error) {
-	watermarks, err := t.readCheckpoint(storefmt.WatermarkFile)
+	watermarks, err := t.Volume.Disk.Checkpoint(storefmt.WatermarkFile)
 	if err != nil {
 		return nil, err
 	}
 	// A damaged checkpoint must not stop the backup. An earlier one can only keep more records.
-	if starts, _ := t.readCheckpoint(storefmt.LogStartFile); starts.offsets != nil {
+	if starts, _ := t.Volume.Disk.Checkpoint(storefmt.LogStartFile); starts.Offsets != nil {
 		t.starts = starts
 	}
 	broker := t.Volume.Table.Broker()
-	cleaned, _ := t.readCheckpoint(broker.CompactedFile()) // if it is unreadable, the cleaner cannot run
+	cleaned, _ := t.Volume.Disk.Checkpoint(broker.CompactedFile()) // if it is unreadable, the cleaner cannot run
 	removed := t.Volume.Deleted.RemovedManually()
 	var logs []Log
 	for _, p := range t.Volume.Table.Partitions() {
@@ -128,9 +128,11 @@ func (t *Tiered) Logs() ([]Log, error) {
 		l.Off = t.isOff(name.Topic, p)
 		if !l.Off {
 			l.Lineage, l.Err = t.Lineage(l.Name)
-			created := t.created(l.Name)
-			l.Watermark, l.Start = watermarks.offset(l.Name, created), t.starts.offset(l.Name, created)
-			l.Compacted, l.Cleaned = p.Compacted(), cleaned.offset(l.Name, created)
+			created := p.Created()
+			l.Watermark, _ = watermarks.Offset(name, created)
+			l.Start, _ = t.starts.Offset(name, created)
+			l.Cleaned, _ = cleaned.Offset(name, created)
+			l.Compacted = p.Compacted()
 			l.Err = cmp.Or(l.Err, t.addSegments(&l, p))
 		}
 		// These checks come last. The files may have been those of a directory that has taken the

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"hash/maphash"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
@@ -47,7 +48,8 @@ type Disk struct {
 	hook  backing.Steps
 	swaps swaps
 
-	syncFails atomic.Bool // see Synced
+	syncFails   atomic.Bool // see Synced
+	checkpoints sync.Map    // has a parsedCheckpoint for each name
 }
 
 // Known reports whether tierfs has mounted the backing directory before.

@@ -7,7 +7,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 )
@@ -42,9 +41,4 @@ func ReadSmallFile(dir int, name string) ([]byte, error) {
 		return nil, sys.PathError("open", name, unix.ENOENT)
 	}
 	return content, err
-}
-
-// ReadCheckpoint reads a broker's checkpoint file.
-func (d *Disk) ReadCheckpoint(name string) ([]byte, error) {
-	return durable.ReadFile(d.Root, name, 64<<20)
 }

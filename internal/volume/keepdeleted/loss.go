@@ -28,8 +28,9 @@ type Loss struct {
 	Manifest storefmt.Manifest
 	// Start is the log start offset as far as the directory itself shows it.
 	Start uint64
-	// Checkpoints has the broker's checkpoints by name. An invalid one has no offsets.
-	Checkpoints map[string][]byte
+	// These are the broker's checkpoints, and the argument of their [layout.Checkpoint.Offset].
+	LogStarts, Watermarks layout.Checkpoint
+	Created               time.Time
 
 	// These are set only for a loss that has already happened.
 	Segments  storefmt.Markers // the uploads whose segments are gone
@@ -68,13 +69,13 @@ func (k *Keeper) isKept(l Loss) bool {
 }
 
 func (l Loss) finalManifest() *storefmt.FinalManifest {
-	starts, _ := layout.ParseCheckpoint(l.Checkpoints[storefmt.LogStartFile])
-	watermarks, _ := layout.ParseCheckpoint(l.Checkpoints[storefmt.WatermarkFile])
+	start, hasStart := l.LogStarts.Offset(l.Name, l.Created)
+	watermark, _ := l.Watermarks.Offset(l.Name, l.Created)
 	m := &storefmt.FinalManifest{
 		Cluster: l.Cluster, Manual: l.Cause == ByOperator, Manifest: l.Manifest,
-		LogStart: max(l.Start, starts[l.Name]), Watermark: watermarks[l.Name],
+		LogStart: max(l.Start, start), Watermark: watermark,
 	}
-	if start, ok := starts[l.Name]; ok {
+	if hasStart {
 		m.Checkpointed = &start
 	}
 	return m

@@ -62,9 +62,8 @@ func (s *StartFiles) OpenTransactions(dir int, partition layout.Partition, start
 		}
 	}
 	if t.Any() {
-		checkpoint, _ := s.disk.ReadCheckpoint(LogStartFile) // without it, Kafka uses the first segment
-		logStarts, _ := layout.ParseCheckpoint(checkpoint)
-		t.logStart = logStarts[partition]
+		logStarts, _ := s.disk.Checkpoint(LogStartFile) // without it, Kafka uses the first segment
+		t.logStart = logStarts.Offsets[partition]
 	}
 	return t
 }

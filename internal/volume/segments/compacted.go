@@ -2,8 +2,6 @@ package segments
 
 import (
 	"cmp"
-	"errors"
-	"io/fs"
 	"log/slog"
 	"sync"
 	"time"
@@ -155,12 +153,12 @@ func (p *Partition) BlockedBy(bounds layout.Bounds, next uint64) layout.Reason {
 
 // blockedBy is BlockedBy for callers that hold Table.mu.
 func (p *Partition) blockedBy(bounds layout.Bounds, next uint64) layout.Reason {
-	reason := bounds.Evictable(p.name, next)
+	reason := bounds.Evictable(p.name, p.created, next)
 	if reason != layout.Compaction {
 		return reason
 	}
 	if rule := p.table.compaction.ruleOf(p); rule.Evict || rule.Policy == retention.PolicyDelete {
-		return layout.IgnoreCompaction(bounds).Evictable(p.name, next)
+		return layout.IgnoreCompaction(bounds).Evictable(p.name, p.created, next)
 	}
 	return reason
 }
@@ -322,10 +320,11 @@ func (ct *compactionTracker) loadCompacted() {
 func (ct *compactionTracker) refreshCheckpoint(name string) (compacted map[layout.Partition]uint64, finished []*Partition, err error) {
 	ct.loading.Lock()
 	defer ct.loading.Unlock()
-	compacted, err = ct.readOffsets(name)
+	checkpoint, err := ct.disk.Checkpoint(name)
 	if err != nil {
 		return nil, nil, err
 	}
+	compacted = checkpoint.Offsets
 
 	ct.table.mu.Lock()
 	defer ct.table.mu.Unlock()
@@ -341,18 +340,6 @@ func (ct *compactionTracker) refreshCheckpoint(name string) (compacted map[layou
 	}
 	ct.checkpoint = compacted
 	return compacted, finished, nil
-}
-
-// readOffsets reads a checkpoint in the root. A missing or empty one has no offsets.
-func (ct *compactionTracker) readOffsets(name string) (map[layout.Partition]uint64, error) {
-	b, err := ct.disk.ReadCheckpoint(name)
-	isEmpty := err == nil && len(b) == 0
-	if errors.Is(err, fs.ErrNotExist) || isEmpty {
-		return nil, nil
-	} else if err != nil {
-		return nil, err
-	}
-	return layout.ParseCheckpoint(b)
 }
 
 // notYetExcluded returns the partitions with these names that are not permanently excluded from

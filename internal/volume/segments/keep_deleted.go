@@ -95,9 +95,9 @@ func (dt *deletedTopics) describe(p *Partition, cause keepdeleted.Cause) (l keep
 	if p.Reason() == layout.Stray { // the broker has given it up, and its checkpoints are of another directory
 		l.Cause = keepdeleted.BrokerRemovedReplica
 	} else {
-		starts, _ := dt.disk.ReadCheckpoint(storefmt.LogStartFile) // as for the broker, it then has no offsets
-		watermarks, _ := dt.disk.ReadCheckpoint(storefmt.WatermarkFile)
-		l.Checkpoints = map[string][]byte{storefmt.LogStartFile: starts, storefmt.WatermarkFile: watermarks}
+		l.Created = p.Created()
+		l.LogStarts, _ = dt.disk.Checkpoint(storefmt.LogStartFile) // as for the broker, it then has no offsets
+		l.Watermarks, _ = dt.disk.Checkpoint(storefmt.WatermarkFile)
 	}
 	return l, p.TopicID() != ""
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/manifest"
 	"github.com/tierfs/tierfs/layout"
@@ -35,10 +36,13 @@ func (t *Table) noteManifestFileReplaced(d Dir, name string, broker *layout.Brok
 	if !slices.Contains(broker.PartitionFiles(0), name) {
 		return
 	}
+	written := sys.ModTime(d.FD, name)
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if p := t.partitions[d.Handle]; p != nil {
 		if name == storefmt.TopicFile {
+			p.created = written
 			p.noteTopicID()
 		}
 		p.markDirty()

@@ -31,6 +31,7 @@ type Partition struct {
 	// Table.mu guards the fields below.
 	path            string // relative to the volume's root
 	name            layout.Partition
+	created         time.Time     // see Created
 	reason          layout.Reason // why the partition is not tiered, or "" if it is
 	state           backing.PartitionState
 	stateUnreadable bool // the state file cannot be read, so state is unknown
@@ -57,6 +58,14 @@ func (p *Partition) Name() layout.Partition {
 	p.table.mu.RLock()
 	defer p.table.mu.RUnlock()
 	return p.name
+}
+
+// Created returns the mtime of Kafka's partition.metadata, or zero if there is none. Kafka writes that
+// file once, before the partition's first record.
+func (p *Partition) Created() time.Time {
+	p.table.mu.RLock()
+	defer p.table.mu.RUnlock()
+	return p.created
 }
 
 // Reason returns why the partition is not uploaded, or "" if it is. See also [Partition.ReasonLocal].

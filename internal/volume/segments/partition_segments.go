@@ -234,7 +234,7 @@ func (p *Partition) unsettledStarts(bounds layout.Bounds) (starts []uint64) {
 	for i, s := range slices.Backward(p.segments.entries) {
 		starts = append(starts, s.start)
 		followsRemote := i > 0 && p.segments.entries[i-1].tallied.size > 0
-		if followsRemote || bounds.Evictable(p.name, s.start) == "" {
+		if followsRemote || bounds.Evictable(p.name, p.created, s.start) == "" {
 			break
 		}
 	}

@@ -256,8 +256,10 @@ func (dt *deletedTopics) compareLog(ctx context.Context, stored *storefmt.Volume
 	m.Path = path
 	loss := keepdeleted.Loss{
 		Name: name, Cluster: kafkaconf.Properties(string(stored.Files[storefmt.MetaFile]))["cluster.id"],
-		Manifest: *m, Start: log.Start, Checkpoints: stored.Files, Segments: lost, Described: stored.Written,
+		Manifest: *m, Start: log.Start, Segments: lost, Described: stored.Written,
 	}
+	loss.LogStarts.Offsets, _ = layout.ParseCheckpoint(stored.Files[storefmt.LogStartFile]) // an invalid one has none
+	loss.Watermarks.Offsets, _ = layout.ParseCheckpoint(stored.Files[storefmt.WatermarkFile])
 
 	// A broker that runs without tierfs leaves no tombstones either, but its checkpoints show its work.
 	remains := exists && !otherTopic && (len(found) > 0 || len(p.Segments()) == 0)
@@ -277,10 +279,9 @@ func (dt *deletedTopics) compareLog(ctx context.Context, stored *storefmt.Volume
 
 // isUnassigned reports whether the broker's checkpoint has other partitions, but not this one.
 func (dt *deletedTopics) isUnassigned(name layout.Partition) bool {
-	b, _ := dt.disk.ReadCheckpoint(storefmt.WatermarkFile) // an unreadable checkpoint shows nothing
-	watermarks, _ := layout.ParseCheckpoint(b)
-	_, listed := watermarks[name]
-	return len(watermarks) > 0 && !listed
+	watermarks, _ := dt.disk.Checkpoint(storefmt.WatermarkFile) // an unreadable checkpoint shows nothing
+	_, listed := watermarks.Offsets[name]
+	return len(watermarks.Offsets) > 0 && !listed
 }
 
 // brokerRemoved reports whether retention or the log cleaner has passed a segment of m since.

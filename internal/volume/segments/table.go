@@ -152,7 +152,7 @@ func (t *Table) Bounds() (layout.Bounds, error) {
 	if rules == nil {
 		return nil, refuse(reasonUndecided)
 	}
-	return rules.Bounds(t.disk.ReadCheckpoint)
+	return rules.Bounds(t.disk.Checkpoint)
 }
 
 // decideLayout applies the configured layout, or detects the broker from its files.

@@ -7,7 +7,9 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -61,6 +63,7 @@ func (t *Table) ensurePartition(d Dir, path string) *Partition {
 	}
 	state, err := backing.ReadPartition(d.FD)
 	noTopicID := lacksTopicID(d.FD, state)
+	identified := sys.ModTime(d.FD, storefmt.TopicFile)
 	t.mu.Lock()
 	p := t.partitions[d.Handle]
 	isNew := p == nil
@@ -71,6 +74,7 @@ func (t *Table) ensurePartition(d Dir, path string) *Partition {
 		p = &Partition{table: t, dir: d.Handle, path: path, state: state, stateUnreadable: err != nil, scanning: t.scanner.isUnpublished(d.Handle)}
 		t.partitions[d.Handle] = p
 		p.awaitsTopicID = noTopicID
+		p.created = identified
 		p.classify()
 		created = !t.writeback.clock.opening && !p.scanning
 	case p.stateUnreadable && err == nil:

@@ -137,7 +137,7 @@ func (u *Upload) refuseIfRepairable(s Segment) error {
 	if err != nil {
 		return refuse(ReasonBounds)
 	}
-	if reason := layout.IgnoreCompaction(bounds).Evictable(u.p.Name(), s.Next); reason != "" {
+	if reason := layout.IgnoreCompaction(bounds).Evictable(u.p.Name(), u.p.Created(), s.Next); reason != "" {
 		return refuse(reason)
 	}
 	return nil
