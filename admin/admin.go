@@ -85,7 +85,7 @@ type Status struct {
 	Holder     Supervisor `json:"holder"`
 	Host       Host       `json:"host,omitzero"`
 	Writes     string     `json:"writes"`               // through or writeback
-	WritesWhy  string     `json:"writes_why,omitempty"` // why the mode is not writeback
+	WritesWhy  string     `json:"writes_why,omitempty"` // why the mode is through, or some writes are flushed at once
 	Takeovers  uint64     `json:"takeovers"`            // since the mount was made
 	Version    string     `json:"version"`
 	Source     string     `json:"source"`

@@ -63,11 +63,13 @@ func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fu
 		return f.status("getattr", n, err)
 	}
 	fillAttrOut(&st, out)
-	if f.throttled(n) {
-		out.SetTimeout(0)
-	} else if f.lease(n, in.Pid) {
+	f.announceWrite(in, n, st.Ino)
+	if !f.throttled(n) && f.lease(n, in.Pid) {
 		out.SetTimeout(leaseDuration)
 		return fuse.OK
+	}
+	if f.announcesWrites(n) {
+		out.SetTimeout(0)
 	}
 	f.forceGetAttr(n)
 	return fuse.OK
@@ -129,6 +131,9 @@ func (f *fileSystem) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxO
 	}
 	fillStatx(&st, &backing, &out.Statx)
 	out.SetTimeout(cacheTimeout)
+	if f.announcesWrites(n) {
+		out.SetTimeout(0)
+	}
 	f.forceGetAttr(n)
 	return fuse.OK
 }

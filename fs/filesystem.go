@@ -53,6 +53,7 @@ type fileSystem struct {
 	direct       directLoad
 	bursts       bursts
 	activity     writeActivity
+	guard        Guard  // may be nil
 	loans        *loans // of the device; nil without one
 
 	writebackTimeout time.Duration // see the constant writebackTimeout
@@ -100,6 +101,7 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 		fdLimitLog:       &rate.Sometimes{Interval: time.Minute},
 		cold:             &coldLog{log: opt.Log},
 		ctimes:           newPendingCtimes(),
+		guard:            opt.Guard,
 		metrics:          opt.Metrics,
 		rootAttr:         opt.RootAttr,
 		setRoot:          opt.SetRootAttr,

@@ -60,7 +60,7 @@ func (f *fileSystem) addEntry(e segments.Entry, out *fuse.EntryOut) (*node, erro
 	if f.volume.Tracker.Unopened(n.handle()) { // a seeded partition that no broker has opened may be removed again
 		out.SetEntryTimeout(backing.UnopenedTimeout)
 	}
-	if f.throttled(n) {
+	if f.announcesWrites(n) {
 		out.SetAttrTimeout(0)
 	}
 	f.forceGetAttr(n)

@@ -60,6 +60,8 @@ type Options struct {
 	// Writeback requests the kernel's write-back cache. [Server.Writeback] reports whether it was
 	// enabled.
 	Writeback bool
+	// Guard protects some files from the write-back cache. It may be nil.
+	Guard Guard
 	// MaxDirty limits the mount's dirty pages, in bytes. 0 keeps the kernel's default limit.
 	MaxDirty int64
 	// DirtyRoom returns how many bytes of dirty pages currently fit in memory. Set it if that can

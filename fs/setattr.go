@@ -49,7 +49,7 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fu
 	fillAttrOut(&st, out)
 	// The kernel uses the attributes in this reply even after a notification, so they must expire
 	// immediately.
-	if f.mustRehydrate(n) || f.throttled(n) || f.aborts.Pending(n.id) {
+	if f.mustRehydrate(n) || f.announcesWrites(n) || f.aborts.Pending(n.id) {
 		out.SetTimeout(0)
 	}
 	f.forceGetAttr(n)

@@ -100,7 +100,7 @@ func (a *attachBench) withBroker(ctx context.Context, binary string, store rig.S
 		return err
 	}
 	r, err := rig.New(rig.Options{
-		Install: a.install, Root: root, Binary: binary, Store: store, Measured: true, Heap: "1g",
+		Install: a.install, Root: root, Binary: binary, Store: store, Mount: writebackSetting, Measured: true, Heap: "1g",
 		Broker: map[string]string{ // Kafka's defaults
 			"log.retention.check.interval.ms": "300000", "replica.high.watermark.checkpoint.interval.ms": "5000",
 			"log.flush.offset.checkpoint.interval.ms": "60000", "log.flush.start.offset.checkpoint.interval.ms": "60000",

@@ -54,7 +54,7 @@ func (b bench) ofRelease(ctx context.Context, version, commit string) (_ bench, 
 // contains lines of [mount], and settings contains further tables other than [retention].
 func brokerRig(ctx context.Context, install kafka.Install, root, binary string, store rig.Store, mount, settings string) (*rig.Rig, error) {
 	r, err := rig.New(rig.Options{
-		Install: install, Root: root, Binary: binary, Store: store, Mount: mount, Broker: brokerSettings, Measured: true, Heap: "1g",
+		Install: install, Root: root, Binary: binary, Store: store, Mount: withWriteback(mount), Broker: brokerSettings, Measured: true, Heap: "1g",
 		Settings: "[retention]\ndelete_grace = \"1 s\"\n" + settings,
 	})
 	if err != nil {

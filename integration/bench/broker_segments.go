@@ -107,7 +107,7 @@ func (a *agedBroker) measure(ctx context.Context) (err error) {
 		return err
 	}
 	d, err := daemon.New(daemon.Options{
-		Binary: a.b.binary, Dir: bucket + "-daemon", BackingDir: a.dir, Settings: rig.FS(bucket).Settings,
+		Binary: a.b.binary, Dir: bucket + "-daemon", BackingDir: a.dir, Mount: writebackSetting, Settings: rig.FS(bucket).Settings,
 	})
 	if err != nil {
 		return err

@@ -71,7 +71,7 @@ func (b bench) replicaReads(ctx context.Context) (reads []float64, err error) {
 
 	root := filepath.Join(b.root, "replicas")
 	c, err := rig.NewCluster(3, rig.Options{
-		Install: b.install, Root: root, Binary: b.binary, Store: server.at(server.Endpoint),
+		Install: b.install, Root: root, Binary: b.binary, Store: server.at(server.Endpoint), Mount: writebackSetting,
 		Broker: map[string]string{"broker.session.timeout.ms": "30000"},
 	})
 	if err != nil {

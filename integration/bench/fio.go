@@ -88,7 +88,7 @@ func fioRows(ctx context.Context, b bench) (rows []row, err error) {
 		return nil, err
 	}
 	d, err := daemon.New(daemon.Options{
-		Binary: b.binary, Dir: filepath.Join(root, "tierfs"), BackingDir: backingDir, Mount: "layout = \"kafka\"", Settings: rig.FS(bucket).Settings,
+		Binary: b.binary, Dir: filepath.Join(root, "tierfs"), BackingDir: backingDir, Mount: writesSetting(writeback), Settings: rig.FS(bucket).Settings,
 	})
 	if err != nil {
 		return nil, err

@@ -46,7 +46,7 @@ func (b bench) withProducers(ctx context.Context, measure func(*outageRun) ([]ro
 	root := filepath.Join(b.root, "outage")
 	r, err := rig.New(rig.Options{
 		Install: b.install, Root: root, Binary: b.binary, Store: server.at(store.Endpoint), Settings: localTopics,
-		Broker: brokerSettings, TLS: true, Measured: true, Heap: "1g",
+		Mount: writebackSetting, Broker: brokerSettings, TLS: true, Measured: true, Heap: "1g",
 	})
 	if err != nil {
 		return nil, err

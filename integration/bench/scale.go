@@ -42,7 +42,8 @@ func scaleRows(ctx context.Context, b bench) (rows []row, err error) {
 		return nil, err
 	}
 	d, err := daemon.New(daemon.Options{
-		Binary: b.binary, Dir: filepath.Join(b.root, "scale-daemon"), BackingDir: backingDir, Settings: rig.FS(bucket).Settings + os.Getenv("TIERFS_BENCH_SETTINGS"),
+		Binary: b.binary, Dir: filepath.Join(b.root, "scale-daemon"), BackingDir: backingDir, Mount: writebackSetting,
+		Settings: rig.FS(bucket).Settings + os.Getenv("TIERFS_BENCH_SETTINGS"),
 	})
 	if err != nil {
 		return nil, err

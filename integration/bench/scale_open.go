@@ -95,7 +95,9 @@ func measureOpen(ctx context.Context, partitions int, versions ...bench) (all []
 	}
 
 	for _, b := range versions {
-		d, err := daemon.New(daemon.Options{Binary: b.binary, Dir: path + "-daemon", BackingDir: backingDir, Settings: rig.FS(bucket).Settings})
+		d, err := daemon.New(daemon.Options{
+			Binary: b.binary, Dir: path + "-daemon", BackingDir: backingDir, Mount: writebackSetting, Settings: rig.FS(bucket).Settings,
+		})
 		if err != nil {
 			return nil, err
 		}

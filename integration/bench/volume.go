@@ -138,7 +138,7 @@ func (v *volume) mount(ctx context.Context, b bench, store rig.Store, mount, set
 		return err
 	}
 	v.d, err = daemon.New(daemon.Options{
-		Binary: b.binary, Dir: dir, BackingDir: v.backingDir, Mount: mount, Settings: store.Settings + settings, Env: store.Env,
+		Binary: b.binary, Dir: dir, BackingDir: v.backingDir, Mount: withWriteback(mount), Settings: store.Settings + settings, Env: store.Env,
 	})
 	if err == nil {
 		err = v.d.Start(ctx)

@@ -24,6 +24,7 @@ func TestThreeBrokers(t *testing.T) {
 	// These volumes do not share, like those that an earlier version created. TestSharingBrokers
 	// covers sharing.
 	store.Env = append(store.Env, "TIERFS_STORE_SHARE=off")
+	store = fixture.WithWriteMode(store, "writeback") // as in a cluster whose replication is known
 	c := fixture.NewCluster(t, 3, rig.Options{Store: store, Settings: fixture.ClusterSettings, Broker: fixture.ClusterBroker})
 	c.Nodes[0].Must(c.Up(c.Ctx))
 	for topic, partitions := range map[string]int{"main": 2, "small": 1} {

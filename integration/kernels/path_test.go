@@ -8,10 +8,10 @@ import (
 )
 
 // TestMainPath checks that segments written through the mount are uploaded, evicted and read back
-// from the store. The default settings use write-back mode.
+// from the store. The kernel must allow the write-back cache.
 func TestMainPath(t *testing.T) {
 	t.Parallel()
-	m := newMount(t, "auto")
+	m := newMount(t, "writeback")
 	logs := m.produce("orders-0", 4)
 	open := map[string]*os.File{} // brokers keep their segments open
 	for path := range logs {
@@ -25,7 +25,7 @@ func TestMainPath(t *testing.T) {
 	check(t, err)
 	t.Logf("writes: %s, segments: %v", s.Writes, s.Segments)
 	if s.Writes != "writeback" {
-		t.Errorf(`writes = "auto" gives %s; want writeback`, s.Writes)
+		t.Errorf("the mode is %s; want writeback", s.Writes)
 	}
 	if s.Segments["remote"] != 3 {
 		t.Errorf("segments by state: %v; want 3 remote", s.Segments)

@@ -71,7 +71,7 @@ func TestStrimzi(t *testing.T) {
 	}
 	n.evict(broker)
 	verify("an eviction")
-	if s := n.status(broker); s.Host.SysReadOnly || s.Host.MemoryLimit != 1536<<20 || s.Writes != "writeback" {
+	if s := n.status(broker); s.Host.SysReadOnly || s.Host.MemoryLimit != 1536<<20 || !strings.Contains(s.WritesWhy, "replication is unknown") {
 		t.Errorf("writes are %s, and the host's limits are %+v", s.Writes, s.Host)
 	}
 	for _, port := range []string{":9464", ":9465"} {

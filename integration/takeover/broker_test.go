@@ -20,7 +20,8 @@ import (
 // operations. The only visible effect is a pause.
 func TestTakeover(t *testing.T) {
 	t.Parallel()
-	f := fixture.NewNode(t, fixture.FSStore(t), rig.Options{Binary: fixture.RaceBinary, Settings: "[retention]\ndelete_grace = \"1 s\"\n"})
+	store := fixture.WithWriteMode(fixture.FSStore(t), "writeback")
+	f := fixture.NewNode(t, store, rig.Options{Binary: fixture.RaceBinary, Settings: "[retention]\ndelete_grace = \"1 s\"\n"})
 	f.MustUp()
 	run := f.StartLoad()
 	evicted, sizes := f.Remote(), f.Segments()

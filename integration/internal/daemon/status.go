@@ -20,6 +20,7 @@ type Status struct {
 	PID           int    `json:"pid"`
 	Binary        string `json:"binary"`
 	Writes        string `json:"writes"`
+	WritesWhy     string `json:"writes_why"`
 	Takeovers     uint64 `json:"takeovers"`
 	Volume        string `json:"volume"`
 	Owner         bool   `json:"owner"`

@@ -18,6 +18,7 @@
 //	.tierfs/tails                     empty; see [TailsFile]
 //	.tierfs/backlog                   JSON: [Backlog]
 //	.tierfs/unmounted                 JSON: [CleanUnmount]
+//	.tierfs/replication               JSON: [Replication]
 //	.tierfs/partitions/{incarnation}  JSON: [storefmt.Registration]
 //	.tierfs/intents/{upload}          marker of an upload that has begun
 //	.tierfs/tombstones/{upload}       marker of an upload that is pending deletion

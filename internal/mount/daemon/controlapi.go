@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/flusher"
 	"github.com/tierfs/tierfs/internal/base/lastknown"
 )
 
@@ -52,7 +53,7 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 	api.attachCommands = attach
 	api.clusterViewer = d.newClusterViewer()
 	api.pauseSwitch = &pauseSwitch{table: d.table, background: d.background}
-	api.unmounter = &unmounter{mountpoint: d.cfg.Mount.Mountpoint, server: d.server, flusher: d.flusher}
+	api.unmounter = &unmounter{mountpoint: d.cfg.Mount.Mountpoint, server: d.server, flushers: []*flusher.Flusher{d.flusher, d.guardFlusher}}
 	api.sampler = &sampler{
 		started: started, settings: d.settings, metrics: d.metrics,
 		cache: d.cache, volume: d.volume, server: d.server, log: d.log,
@@ -87,7 +88,7 @@ func (d *daemon) newUpgrader(keys *keyMonitor) *upgrader {
 		keeper:    d.keeper,
 		environ:   d.options.Environ,
 		keys:      keys,
-		flusher:   d.flusher,
+		flushers:  []*flusher.Flusher{d.flusher, d.guardFlusher},
 		unmounted: d.server.Done(),
 		log:       d.log,
 		requests:  make(chan upgrade),

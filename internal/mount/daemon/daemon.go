@@ -25,6 +25,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/crashpoint"
 	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/mount/replication"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
@@ -59,12 +60,16 @@ type daemon struct {
 	// startDaemon sets these fields.
 	sysWasReadOnly bool
 	flusher        *flusher.Flusher
+	guardFlusher   *flusher.Flusher // the guard's own, so that it never waits for another file's fsync
 	memory         *memoryLimit
 	pacers         pacers
 	dir            *backingDir
 	table          *session.Table
 	conn           *storeconn.Conn
 	kafka          *clusterwatch.Watcher // nil without kafka.bootstrap_servers
+	cluster        *replication.Cluster  // nil unless Kafka decides the write mode
+	replicas       *replication.Monitor  // nil if cluster is
+	guard          *replication.Guard    // nil if cluster is, or without the write-back cache
 	rules          *settings.Rules
 	setAside       func() []string // lists the directories of repaired offset gaps
 	cache          *chunkcache.Cache
@@ -109,6 +114,8 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 	d.sysWasReadOnly = preflight.SysReadOnly()
 	d.flusher = flusher.New(c.Mount.Mountpoint, p.Environ, d.log)
 	d.closers.push(d.flusher.Close)
+	d.guardFlusher = flusher.New(c.Mount.Mountpoint, p.Environ, d.log)
+	d.closers.push(d.guardFlusher.Close)
 	d.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	d.metrics = metrics.New(d.registry)
@@ -141,6 +148,7 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 	d.conn.ReadAhead.SetSize(settings.SequentialMemory(c, d.memory.atStart))
 	d.dir.location = d.conn.Location
 	d.kafka = d.newKafkaWatcher()
+	d.cluster = d.newCluster()
 	raiseFileLimit(log)
 	if err := d.openVolume(ctx); err != nil {
 		return nil, err
@@ -334,6 +342,7 @@ func (d *daemon) mount(ctx context.Context) error {
 	if !o.Writeback && d.cfg.Mount.Writes == writeback && !d.takeover {
 		return d.recordWriteMode(why)
 	}
+	d.watchReplication(&o)
 	o.Crash, err = watchCrashes(d.keeper)
 	if err != nil {
 		d.log.Warn("cannot track requests across crashes; a poison request that crashes or hangs every daemon will not be detected", "err", err)

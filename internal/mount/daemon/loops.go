@@ -85,6 +85,12 @@ func (d *daemon) runBackground() (stop func() error) {
 		running.Go(func() { d.kafka.Run(ctx) })
 		running.Go(func() { d.topics.followKafka(ctx, d.kafka) })
 	}
+	if d.replicas != nil {
+		running.Go(func() { d.replicas.Run(ctx) })
+	}
+	if d.guard != nil {
+		running.Go(func() { d.guard.Run(ctx) })
+	}
 	if d.dir.Known {
 		running.Go(func() { d.conn.ProbeUntilReachable(ctx) })
 	}

@@ -124,7 +124,7 @@ func (r *statusReporter) statusOf(b *upload.Status) admin.Status {
 		Binary:              executable(),
 		Holder:              supervisorStatus(r.keeper),
 		Writes:              r.writes.mode,
-		WritesWhy:           r.writes.why,
+		WritesWhy:           r.writes.reason(),
 		Takeovers:           r.table.Takeovers(),
 		Version:             r.version,
 		Source:              r.settings.initial.Mount.Source,

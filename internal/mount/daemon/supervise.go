@@ -29,8 +29,9 @@ const (
 	// keptMonitoring is the listener of admin.listen. It is kept so that no other process
 	// can take the address between two daemons.
 	keptMonitoring = "monitoring"
-	keptStarts     = "starts" // see countStart
-	keptWhy        = "why"    // memfd with the reason why systemd is not the supervisor
+	keptStarts     = "starts"     // see countStart
+	keptWhy        = "why"        // memfd with the reason why systemd is not the supervisor
+	keptWritesWhy  = "writes-why" // memfd with the reason why the mount writes through
 )
 
 // heartbeatTimeout is the time without a heartbeat after which the supervisor replaces a daemon.

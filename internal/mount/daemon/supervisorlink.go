@@ -48,17 +48,20 @@ func (l *supervisorLink) verify() {
 
 // supervisorStatus describes the current supervisor.
 func supervisorStatus(keeper *holder.Keeper) admin.Supervisor {
-	s := admin.Supervisor{Kind: string(keeper.Kind()), PID: keeper.PID()}
-	fd, ok := keeper.Take(keptWhy)
+	return admin.Supervisor{Kind: string(keeper.Kind()), PID: keeper.PID(), Why: keptText(keeper, keptWhy)}
+}
+
+// keptText returns the content of a memfd from keepText, or "" if there is none.
+func keptText(keeper *holder.Keeper, name string) string {
+	fd, ok := keeper.Take(name)
 	if !ok {
-		return s
+		return ""
 	}
 
-	f := os.NewFile(uintptr(fd), keptWhy)
+	f := os.NewFile(uintptr(fd), name)
 	defer f.Close()
-	why, _ := io.ReadAll(io.NewSectionReader(f, 0, 1<<20)) // a memfd has no read errors
-	s.Why = string(why)
-	return s
+	text, _ := io.ReadAll(io.NewSectionReader(f, 0, 1<<20)) // a memfd has no read errors
+	return string(text)
 }
 
 // sendHeartbeats sends heartbeats to the supervisor until quit is closed. It calls alive before

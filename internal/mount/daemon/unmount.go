@@ -16,13 +16,15 @@ import (
 type unmounter struct {
 	mountpoint string
 	server     *fs.Server
-	flusher    *flusher.Flusher
+	flushers   []*flusher.Flusher
 }
 
 // Unmount implements admin.Daemon.
 func (u *unmounter) Unmount() error {
-	u.flusher.Pause()
-	defer u.flusher.Resume()
+	for _, f := range u.flushers {
+		f.Pause()
+		defer f.Resume()
+	}
 	err := u.server.Unmount()
 	if !errors.Is(err, unix.EBUSY) {
 		return err

@@ -22,7 +22,7 @@ type upgrader struct {
 	keeper    *holder.Keeper
 	environ   []string
 	keys      *keyMonitor
-	flusher   *flusher.Flusher
+	flushers  []*flusher.Flusher
 	unmounted <-chan struct{}
 	log       *slog.Logger
 	requests  chan upgrade // daemon.wait passes them to execute
@@ -126,7 +126,9 @@ func CheckTakeover() error {
 // then continues to serve.
 func (up *upgrader) execute(u upgrade) error {
 	up.log.Info("handing the mount over", "binary", u.binary.Name())
-	up.flusher.Pause()
-	defer up.flusher.Resume()
+	for _, f := range up.flushers {
+		f.Pause()
+		defer f.Resume()
+	}
 	return up.keeper.Exec(int(u.binary.Fd()), []string{os.Args[0], "daemon", "--handed-over"}, up.environ)
 }

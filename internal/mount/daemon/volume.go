@@ -42,7 +42,7 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 	}
 	o := d.volumeOptions()
 	var allowed bool
-	allowed, d.writes.why = d.writebackAllowed()
+	allowed, d.writes.why = d.writebackAllowed(ctx)
 	if allowed {
 		var err error
 		d.maxDirty, d.writes.why, err = dirtyCap(d.dir.FD, d.takeover, d.memory.atStart)

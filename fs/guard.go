@@ -1,0 +1,33 @@
+package fs
+
+import (
+	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/tierfs/tierfs/internal/volume/segments"
+)
+
+// A Guard protects files whose writes must not linger in the write-back cache. The kernel may not
+// cache their attributes, so it sends a GETATTR before each write(2). That request tells the guard to
+// flush the file, and it fails the write(2) if the mount is dead. The methods must not block.
+type Guard interface {
+	// Covers reports whether a file is protected. When that becomes true, the guard must invalidate
+	// the file's attributes.
+	Covers(f *segments.File) bool
+	// Writing reports that a write to a protected file may follow.
+	Writing(f *segments.File, inode uint64)
+}
+
+func (f *fileSystem) guarded(n *node) bool {
+	return f.guard != nil && f.writeback && n.file != nil && f.guard.Covers(n.file)
+}
+
+// announcesWrites reports whether the kernel must send a GETATTR before each write(2) to a local file.
+func (f *fileSystem) announcesWrites(n *node) bool { return f.throttled(n) || f.guarded(n) }
+
+// announceWrite tells the guard of a GETATTR that may precede a write(2).
+func (f *fileSystem) announceWrite(in *fuse.GetAttrIn, n *node, inode uint64) {
+	hasHandle := in.Flags()&fuse.FUSE_GETATTR_FH != 0
+	if hasHandle && f.guarded(n) && f.handles.writes(in.Fh()) {
+		f.guard.Writing(n.file, inode)
+	}
+}
