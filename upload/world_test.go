@@ -115,7 +115,8 @@ func (w *world) writeOffsets(file string, offsets map[string]uint64) {
 		dash := strings.LastIndexByte(partition, '-')
 		lines = append(lines, fmt.Sprintf("%s %s %d\n", partition[:dash], partition[dash+1:], offset))
 	}
-	w.write(file, fmt.Appendf(nil, "0\n%d\n%s", len(lines), strings.Join(lines, "")))
+	w.write(file+".tmp", fmt.Appendf(nil, "0\n%d\n%s", len(lines), strings.Join(lines, "")))
+	w.do(os.Rename(filepath.Join(w.path, file+".tmp"), filepath.Join(w.path, file))) // a reader must never find it empty
 }
 
 // fill creates a partition with sealed segments and an empty active segment, before the volume is

@@ -1,0 +1,42 @@
+package disk
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"reflect"
+	"testing"
+
+	"github.com/tierfs/tierfs/layout"
+)
+
+func TestCheckpointIsParsedOnlyAfterAChange(t *testing.T) {
+	root, err := os.Open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	d := &Disk{Root: int(root.Fd())}
+	read := func(content string) (map[layout.Partition]uint64, error) {
+		if err := os.WriteFile(filepath.Join(root.Name(), "offsets"), []byte(content), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		c, err := d.Checkpoint("offsets")
+		return c.Offsets, err
+	}
+
+	first, _ := read("0\n1\nt 0 10\n")
+	again, err := read("0\n1\nt 0 10\n")
+	if len(again) != 1 || reflect.ValueOf(first).Pointer() != reflect.ValueOf(again).Pointer() {
+		t.Errorf("the same content was parsed again: %v, %v", again, err)
+	}
+	if got, err := read("0\n1\nt 0 20\n"); got[layout.Partition{Topic: "t", Number: "0"}] != 20 {
+		t.Errorf("after a change of the same size: %v, %v", got, err)
+	}
+	if got, err := read(""); got != nil || err != nil {
+		t.Errorf("an empty file: %v, %v", got, err)
+	}
+	if got, err := read("0\n2\nt 0 20\n"); got != nil || !errors.Is(err, layout.ErrCheckpoint) {
+		t.Errorf("a damaged file: %v, %v", got, err)
+	}
+}
