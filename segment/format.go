@@ -26,6 +26,11 @@ type codec struct {
 	// parse decodes a batch header and leaves Position unset. h is shorter than headerSize only at
 	// the end of the data.
 	parse func(h []byte) (Batch, error)
+	// mayBegin rules out nearly all positions at which parse fails or finds an implausible batch. A search
+	// for batches in damaged data calls it for every byte, so it must be cheap.
+	mayBegin func(h []byte) bool
+	// unchecked is the number of leading bytes of a batch that no checksum covers.
+	unchecked int
 	// newVerifier returns a verifier for a single pass over consecutive batches.
 	newVerifier func() verifier
 	// startsAtBaseOffset is set if the first batch must begin exactly at the base offset in the file

@@ -21,9 +21,18 @@ var iggy = codec{
 	name:               "iggy",
 	headerSize:         iggyHeaderSize,
 	parse:              parseIggy,
+	mayBegin:           mayBeginIggy,
 	newVerifier:        func() verifier { return new(iggyVerifier).verify },
 	startsAtBaseOffset: true,
 	index:              indexCodec{entrySize: 24, entry: iggyEntry},
+}
+
+func mayBeginIggy(h []byte) bool {
+	if len(h) < iggyHeaderSize {
+		return false
+	}
+	length := binary.LittleEndian.Uint64(h[32:])
+	return iggyHeaderSize <= length && length <= iggyMaxBatch && iggyReservedZero(h)
 }
 
 // parseIggy decodes a batch header and leaves Position unset.

@@ -24,11 +24,26 @@ var kafka = codec{
 	name:        "kafka",
 	headerSize:  kafkaHeaderSize,
 	parse:       parseKafka,
+	mayBegin:    mayBeginKafka,
+	unchecked:   messageMagicAt,
 	newVerifier: func() verifier { return verifyKafka },
 	index:       indexCodec{entrySize: kafkaindex.OffsetEntrySize, entry: kafkaEntry, entries: kafkaEntries},
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// mayBeginKafka requires an offset below 2^48, and no unknown attributes. Many runs of zeros look like
+// the header of a legacy message, so only one that fits into a window counts.
+func mayBeginKafka(h []byte) bool {
+	if len(h) < messageMinSize0 || h[0] != 0 || h[1] != 0 {
+		return false
+	}
+	size := kafkaPrefixSize + int64(binary.BigEndian.Uint32(h[8:]))
+	if isMessage(h) {
+		return messageMinSize0 <= size && size <= windowSize
+	}
+	return h[messageMagicAt] == kafkaMagic && h[kafkaCRCFrom] == 0
+}
 
 // parseKafka decodes the header of a record batch or a legacy message.
 func parseKafka(h []byte) (Batch, error) {

@@ -1,6 +1,7 @@
 package upload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -8,7 +9,10 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
 )
 
 const (
@@ -19,21 +23,34 @@ const (
 	damageBackoff = time.Minute
 )
 
-// DamagedSegment is a segment that differs from its object.
+// DamagedSegment is a segment that differs from its object, or is missing.
 type DamagedSegment struct {
 	Partition string // its directory
 	Name      string
-	// BrokerMustStop is set if the running broker has loaded the segment with the wrong size.
+	// BrokerMustStop is set if the running broker has loaded the segment with the wrong size, or not at all.
 	BrokerMustStop bool
+	// Disputed is set if only an operator who names the file can choose between it and its object.
+	Disputed bool
+	// Missing is set if the file was removed, and AtEnd if that was at an end of its log.
+	Missing, AtEnd bool
 }
 
-// damaged returns the damaged segments, ordered by partition and base offset.
+// damaged returns the damaged and the missing segments, ordered by partition and base offset.
 func (b *Background) damaged() (list []DamagedSegment) {
 	for _, s := range b.volume.Damage.List() {
 		if s.Damaged {
-			list = append(list, DamagedSegment{s.Partition.Path(), s.Name(), s.WrongSizeLoaded})
+			list = append(list, DamagedSegment{Partition: s.Partition.Path(), Name: s.Name(), BrokerMustStop: s.WrongSizeLoaded, Disputed: s.Disputed})
 		}
 	}
+	for _, m := range b.volume.Damage.Missing() {
+		list = append(list, DamagedSegment{
+			Partition: m.Partition.Path(), Name: m.Name(), BrokerMustStop: m.BrokerMustStop, Disputed: m.Disputed, Missing: true, AtEnd: m.AtEnd,
+		})
+	}
+
+	slices.SortFunc(list, func(a, b DamagedSegment) int {
+		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Name, b.Name))
+	})
 	return list
 }
 
@@ -81,7 +98,10 @@ func (b *Background) visitSuspect(ctx context.Context, s segments.Suspect, visit
 	case now.Before(visit.notBefore):
 	case !s.Examined:
 		err = b.volume.Damage.Examine(ctx, s)
-	case s.Corrupt && b.mayAct() && b.riskReason(s.Partition) == "":
+	case s.Disputed || !b.mayAct():
+	case !s.Repairable:
+		err = b.volume.Damage.Compare(ctx, s.File)
+	case s.Corrupt && b.riskReason(s.Partition) == "":
 		_, err = b.repair(ctx, s, false)
 	}
 
@@ -109,40 +129,59 @@ func (b *Background) repair(ctx context.Context, s segments.Suspect, requested b
 	return repaired, err
 }
 
-// repairAll repairs the damaged segments of the selected topics for [Background.EvictNow], or only
-// counts them for a dry run.
+// repairAll repairs the damaged segments of the selected topics for [Background.EvictNow], and puts the
+// missing ones back. A dry run only counts them.
 func (r *request) repairAll(ctx context.Context, topics func(string) bool, dryRun bool) {
+	selects := func(p *segments.Partition) bool { return topics == nil || topics(p.Name().Topic) }
 	for _, s := range r.b.volume.Damage.List() {
-		if topics != nil && !topics(s.Partition.Name().Topic) {
-			continue
+		if selects(s.Partition) {
+			r.repair(ctx, s, dryRun)
 		}
+	}
 
-		var repaired bool
-		var err error
+	for _, m := range r.b.volume.Damage.Missing() {
 		switch {
-		case !dryRun:
-			repaired, err = r.b.repair(ctx, s, true)
-		case s.WrongSizeLoaded:
-			err = &segments.Refused{Reason: segments.ReasonWrongSizeLoaded}
+		case !selects(m.Partition):
+		case dryRun:
+			r.countRepair(m.Partition, m.Record, r.b.volume.Damage.CheckPutBack(m))
 		default:
-			repaired = s.Damaged
+			r.countRepair(m.Partition, m.Record, r.b.volume.Transfers.PutBack(ctx, m))
 		}
+	}
+}
 
-		// Meanwhile, the background may have repaired the segment, or the broker deleted it.
-		stays := err != nil && slices.ContainsFunc(r.b.volume.Damage.List(), func(now segments.Suspect) bool { return now.File == s.File })
-		refused, isRefusal := errors.AsType[*segments.Refused](err)
-		switch {
-		case repaired:
-			r.result.Repaired.add(s.Record.Size)
-			r.report(Step{Action: "evict", Segment: s.Partition.Path() + "/" + s.Name(), Bytes: s.Record.Size})
-		case !stays:
-			continue
-		case isRefusal && refused.Reason == segments.ReasonWrongSizeLoaded:
-			r.countStayed(refused.Reason, s.Record.Size)
-		default:
-			r.countStayed(segments.ReasonDamaged, s.Record.Size)
-			r.noteCause(s.Partition, err)
-		}
+// repair repairs a suspect, and counts it if it is damaged.
+func (r *request) repair(ctx context.Context, s segments.Suspect, dryRun bool) {
+	var repaired bool
+	var err error
+	if dryRun {
+		repaired, err = r.b.volume.Damage.CheckRepair(ctx, s)
+	} else {
+		repaired, err = r.b.repair(ctx, s, true)
+	}
+
+	// Meanwhile, the background may have repaired the segment, or the broker deleted it.
+	_, isSuspect := r.b.volume.Damage.Describe(s.File)
+	if repaired || (err != nil && isSuspect) {
+		r.countRepair(s.Partition, s.Record, err)
 		r.counted[s.File] = true
+	}
+}
+
+// countRepair counts a segment as repaired, or under the reason for which its repair has failed.
+func (r *request) countRepair(p *segments.Partition, rec marker.Marker, err error) {
+	path := p.Path() + "/" + backing.SegmentName(rec.Start)
+	forOperator := []layout.Reason{segments.ReasonBrokerMustStop, segments.ReasonDisputed, segments.ReasonRemovedAtEnd}
+	refused, isRefusal := errors.AsType[*segments.Refused](err)
+
+	switch {
+	case err == nil:
+		r.result.Repaired.add(rec.Size)
+		r.report(Step{Action: "evict", Segment: path, Bytes: rec.Size})
+	case isRefusal && slices.Contains(forOperator, refused.Reason):
+		r.countStayed(refused.Reason, rec.Size)
+	default:
+		r.countStayed(segments.ReasonDamaged, rec.Size)
+		r.noteCause(p, err)
 	}
 }

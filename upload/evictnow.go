@@ -278,6 +278,7 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 			}
 			t.failingSince = time.Time{}
 			switch {
+			case r.counted[s.File]:
 			case why == "":
 				r.result.Evicted.add(w.bytes)
 				r.step("evict", t, s, w.bytes)
@@ -348,6 +349,10 @@ func (r *request) evict(ctx context.Context, t *target, s segments.Segment, pass
 		return why, !final
 	}
 	why, err := r.b.evict(ctx, t.p, s, pass, evictOnRequest)
+	if suspect, found := r.b.volume.Damage.Describe(s.File); found && why == segments.ReasonChanged {
+		r.repair(ctx, suspect, false)
+		return "", !r.counted[s.File] // a suspect that is not damaged can be evicted after all
+	}
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return "", true

@@ -189,7 +189,7 @@ func (e *evictor) evict(ctx context.Context, state *evictionState, p *segments.P
 // reason.
 func allowsLaterEvictions(reason layout.Reason) bool {
 	switch reason {
-	case segments.ReasonArchived, segments.ReasonStartFile, segments.ReasonDamaged, segments.ReasonWrongSizeLoaded:
+	case segments.ReasonArchived, segments.ReasonStartFile, segments.ReasonDamaged, segments.ReasonDisputed, segments.ReasonBrokerMustStop:
 		return true
 	}
 	return false

@@ -107,7 +107,7 @@ func (b *Background) Rehydrate(ctx context.Context, o RehydrateOptions) (Rehydra
 			r.result.Before.add(s.Record.Size)
 		}
 	}
-	r.countQuarantined(parts)
+	r.countUnavailable(parts)
 	r.progress(0)
 	err := r.rehydrateAll(ctx, segs)
 	b.opt.Log.Info("rehydrated segments", "segments", r.result.Back.Segments, "bytes", r.result.Back.Bytes, "left_tiering", r.result.GivenUp.Segments, "err", err)
@@ -136,9 +136,15 @@ func (r *rehydration) endTiering() ([]*segments.Partition, error) {
 	return parts, nil
 }
 
-// countQuarantined counts the segments that stay remote because no valid marker identifies their
-// objects.
-func (r *rehydration) countQuarantined(parts []*segments.Partition) {
+// countUnavailable counts the segments that stay remote because they are missing, or because no valid
+// marker identifies their objects.
+func (r *rehydration) countUnavailable(parts []*segments.Partition) {
+	for _, m := range r.b.volume.Damage.Missing() {
+		if slices.Contains(parts, m.Partition) {
+			count(r.result.Stayed, segments.ReasonDamaged, m.Record.Size)
+		}
+	}
+
 	for _, p := range parts {
 		for _, s := range p.Segments() {
 			if s.State == segments.Quarantined {

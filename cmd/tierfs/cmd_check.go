@@ -74,7 +74,7 @@ exit status is 1 unless all selected topics could be attached completely. See do
 	var what admin.CheckRequest
 	var show checkOptions
 	var topics topicfilter.Filter
-	var keepLocal []string
+	var keepLocal, keepObject []string
 	from := cmd.Flags().Lookup("from")
 	from.Hidden = false
 	from.Usage = "without DIR, test whether the topics in this store could be attached; with DIR, the same as --store"
@@ -84,10 +84,16 @@ exit status is 1 unless all selected topics could be attached completely. See do
 	cmd.Flags().BoolVar(&show.json, "json", false, "print JSON: one line for each finding, and one for the result; for a drill, one object")
 	cmd.Flags().BoolVar(&show.repair, "repair", false, "make the repairs that lose no data, and list them; the directory must be unmounted")
 	cmd.Flags().StringArrayVar(&keepLocal, "keep-local", nil,
-		"with --repair, accept the changes to the damaged segment `FILE` in DIR, and have its intact object deleted; may be repeated")
+		"with --repair, accept the change or the removal of the damaged segment `FILE` in DIR, and set its object aside; may be repeated")
+	cmd.Flags().StringArrayVar(&keepObject, "keep-object", nil,
+		"with --repair, replace the damaged segment `FILE` in DIR by its object, and set the file aside; may be repeated")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(keepLocal) > 0 && !show.repair {
-			return exitcode.Usage(errors.New("--keep-local needs --repair"))
+		decides := len(keepLocal)+len(keepObject) > 0
+		if decides && !show.repair {
+			return exitcode.Usage(errors.New("--keep-local and --keep-object need --repair"))
+		}
+		if decides && len(args) == 0 {
+			return exitcode.Usage(errors.New("--keep-local and --keep-object need DIR, the unmounted directory"))
 		}
 		if len(args) == 0 && from.Changed {
 			return p.runDrill(cmd, flags, drill.Options{Topics: topics, Deep: what.Deep}, show.json)
@@ -99,27 +105,38 @@ exit status is 1 unless all selected topics could be attached completely. See do
 		if err != nil {
 			return err
 		}
+		decisions, err := decisionsIn(dir, keepLocal, keepObject)
+		if err != nil {
+			return exitcode.Usage(err)
+		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
-			return p.check(ctx, flags, dir, what, show, keepLocal)
+			return p.check(ctx, flags, dir, what, show, decisions)
 		})
 	}
 	return cmd
 }
 
-// relativeTo makes the absolute paths among files relative to dir.
-func relativeTo(dir string, files []string) (relative []string) {
+// decisionsIn returns one decision for each named file, with its path relative to dir.
+func decisionsIn(dir string, keepLocal, keepObject []string) (decisions []check.Decision, err error) {
 	dir, _ = filepath.Abs(dir) // after an error, the paths stay absolute, and are refused
-	for _, file := range files {
+	for i, file := range slices.Concat(keepLocal, keepObject) {
 		if below, err := filepath.Rel(dir, file); err == nil {
 			file = below
 		}
-		relative = append(relative, file)
+
+		d := check.Decision{File: filepath.Clean(file), KeepObject: i >= len(keepLocal)}
+		if slices.Contains(decisions, check.Decision{File: d.File, KeepObject: !d.KeepObject}) {
+			return nil, fmt.Errorf("%s is named by both --keep-local and --keep-object; choose one", d.File)
+		}
+		if !slices.Contains(decisions, d) {
+			decisions = append(decisions, d)
+		}
 	}
-	return relative
+	return decisions, nil
 }
 
 // check prints the findings and repairs as they are made, and then the result.
-func (p *program) check(ctx context.Context, flags *settingFlags, dir string, what admin.CheckRequest, show checkOptions, keepLocal []string) error {
+func (p *program) check(ctx context.Context, flags *settingFlags, dir string, what admin.CheckRequest, show checkOptions, decisions []check.Decision) error {
 	if !show.all && !show.json {
 		what.Each = findingsPerKind
 	}
@@ -150,7 +167,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 		Progress: func(at admin.Progress) { showProgress(bar, at.Done, at.Total) },
 	}
 	if show.repair {
-		run.KeepLocal = relativeTo(dir, keepLocal)
+		run.Decisions = decisions
 		run.Repaired = func(r admin.Repair) { printEither(admin.Line{Repaired: &r}, r.Path+": repaired: "+r.Done) }
 	}
 	result, err := acrossTakeovers(p, bar, func() (admin.CheckResult, error) {

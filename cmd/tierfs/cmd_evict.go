@@ -29,7 +29,8 @@ func evictCommand(p *program) *cobra.Command {
 the same in the background; this command waits for the result. With --all, retention is ignored.
 
 Evict also repairs the segments that the status reports as damaged, whatever their retention is. The
-object in the store replaces the local file, and the changes to that file are lost.
+object replaces a file only if it has every valid batch of that file. Evict also puts back the
+segments that were removed from the middle of a log.
 
 The output lists the segments that stayed local, with the reason and the fix.
 

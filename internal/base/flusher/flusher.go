@@ -1,4 +1,4 @@
-// Package flusher acts on the page cache of the daemon's own mount: it syncs files, drops cached
+// Package flusher acts on the page cache of the daemon's own mount: it syncs and writes files, drops cached
 // pages and restores read-ahead. A helper process makes these system calls, because a daemon that
 // waits for its own mount cannot be killed. The helper has no descriptor of the daemon.
 package flusher
@@ -15,6 +15,8 @@ import (
 	"os/exec"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Command is the argument with which this program must call [Serve].
@@ -86,6 +88,16 @@ func (f *Flusher) Resize(ctx context.Context, path string, inode uint64, size in
 	file := &syncFile{Mountpoint: []byte(f.mountpoint), Path: []byte(path), Inode: inode, Size: size}
 	if err := f.run(ctx, request{Sync: file}); err != nil {
 		return fmt.Errorf("resize %s: %w", path, err)
+	}
+	return nil
+}
+
+// WriteFile gives a file its content, unless that is nil. It creates a missing file with the owner and the
+// mode of like.
+func (f *Flusher) WriteFile(ctx context.Context, path string, content []byte, like *unix.Stat_t) error {
+	file := &writeFile{Mountpoint: []byte(f.mountpoint), Path: []byte(path), Content: content, UID: like.Uid, GID: like.Gid, Mode: like.Mode}
+	if err := f.run(ctx, request{Write: file}); err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil
 }

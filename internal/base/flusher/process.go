@@ -14,9 +14,10 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
-// request asks for either a sync or a recovery.
+// request asks for a sync, a write or a recovery.
 type request struct {
 	Sync    *syncFile    `json:"sync,omitempty"`
+	Write   *writeFile   `json:"write,omitempty"`
 	Recover *recoverFile `json:"recover,omitempty"`
 }
 
@@ -29,6 +30,16 @@ type syncFile struct {
 	OnlyWriteBack bool `json:"only_write_back,omitempty"`
 	// Size, unless it is 0, is the size that the file gets first.
 	Size int64 `json:"size,omitempty"`
+}
+
+// writeFile names a file of the mount like syncFile. The owner and the mode apply only to a new file.
+type writeFile struct {
+	Mountpoint []byte `json:"mountpoint"`
+	Path       []byte `json:"path"`
+	Content    []byte `json:"content"` // nil leaves the content alone
+	UID        uint32 `json:"uid"`
+	GID        uint32 `json:"gid"`
+	Mode       uint32 `json:"mode"`
 }
 
 // recoverFile names a descriptor of another process, and a byte range of its file.
@@ -70,6 +81,8 @@ func (r request) do() error {
 	switch {
 	case r.Sync != nil:
 		return r.Sync.do()
+	case r.Write != nil:
+		return r.Write.do()
 	case r.Recover != nil:
 		return r.Recover.do()
 	}
@@ -135,4 +148,41 @@ func (r syncFile) do() error {
 		return &os.PathError{Op: "fsync", Path: path, Err: err}
 	}
 	return nil
+}
+
+// do writes in place, because the broker may have mapped the file.
+func (r writeFile) do() error {
+	root, err := unix.Open(string(r.Mountpoint), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return &os.PathError{Op: "open", Path: string(r.Mountpoint), Err: err}
+	}
+	defer unix.Close(root)
+
+	if err := r.create(root); err != nil || r.Content == nil {
+		return err
+	}
+
+	fd, err := sys.Open(root, string(r.Path), unix.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	f := os.NewFile(uintptr(fd), string(r.Path))
+	_, err = f.Write(r.Content)
+	if err == nil {
+		err = f.Truncate(int64(len(r.Content)))
+	}
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// create creates the file unless it exists. It does not open it for writing, like a broker would.
+func (r writeFile) create(root int) error {
+	fd, err := sys.Open(root, string(r.Path), unix.O_RDONLY|unix.O_CREAT|unix.O_EXCL, 0o600)
+	if errors.Is(err, unix.EEXIST) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	f := os.NewFile(uintptr(fd), string(r.Path))
+	return errors.Join(f.Chown(int(r.UID), int(r.GID)), f.Chmod(os.FileMode(r.Mode).Perm()), f.Close())
 }

@@ -46,8 +46,13 @@ func evictionError(result admin.EvictResult) error {
 		switch layout.Reason(s.Reason) {
 		case segments.ReasonDamaged:
 			return fmt.Errorf("not all damaged segments were repaired: %s; correct that, and run the command again", cmp.Or(result.Cause, "they keep changing"))
-		case segments.ReasonWrongSizeLoaded:
-			return errors.New("not all damaged segments were repaired: the broker has loaded them; stop the broker, and run the command again")
+		case segments.ReasonBrokerMustStop:
+			return errors.New("not all damaged segments were repaired: the broker has started since the damage; stop the broker, and run the command again")
+		case segments.ReasonDisputed:
+			return errors.New("not all damaged segments were repaired: the broker may have made these changes; `tierfs status` names " +
+				"the files for `tierfs check --repair` with --keep-object or --keep-local")
+		case segments.ReasonRemovedAtEnd:
+			return errors.New("not all damaged segments were repaired: some were removed from an end of their log; `tierfs status` has the fix")
 		}
 	}
 

@@ -21,11 +21,23 @@ const (
 	NoDamage Damage = ""
 	// Altered means that a program has changed or replaced the segment.
 	Altered Damage = "altered"
-	// Corrupt means that a mount has found the segment corrupt, and has seen no write to it.
+	// Corrupt means that a mount has found the segment changed, and has seen no write to it.
 	Corrupt Damage = "corrupt"
 	// KeepLocal means that an operator has given up the object. The next mount deletes it.
 	KeepLocal Damage = "keep-local"
+	// Reactivated means that the segment has been the last of its log since its upload, and has not been
+	// flushed since it was sealed again.
+	Reactivated Damage = "reactivated"
+	// HandedBack means that the segment has changed while a broker could run without tierfs.
+	HandedBack Damage = "handed-back"
+	// Removed means that the segment has lost its name, and not by the broker.
+	Removed Damage = "removed"
+	// RemovedAndSkipped means in addition that a broker has loaded the log without the segment.
+	RemovedAndSkipped Damage = "removed-skipped"
 )
+
+// IsRemoval reports whether the segment has lost its name. Another file may have the name now.
+func (d Damage) IsRemoval() bool { return d == Removed || d == RemovedAndSkipped }
 
 // ReadDamage returns what is recorded about the segment with a visible name. An unreadable attribute
 // counts as missing.

@@ -52,7 +52,7 @@ func isSegmentFile(broker *layout.Broker, name string) bool {
 // isKnown reports whether a restore either recreates an entry by other means, or must not recreate it.
 func (l location) isKnown(broker *layout.Broker, isDir bool) bool {
 	switch {
-	case backing.Hidden(path.Base(l.name)), isTransient(l.name), l.name == "lost+found":
+	case backing.Hidden(path.Base(l.name)), isTransient(l.name), l.name == "lost+found", l.name == backing.ReplacedDir:
 		return true
 	case l.partition != Root && isSegmentFile(broker, l.name):
 		return true

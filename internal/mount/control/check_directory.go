@@ -6,6 +6,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -20,8 +21,8 @@ type DirectoryCheck struct {
 
 	// Repaired enables the repairs that lose no data, and is called for each. It may be nil.
 	Repaired func(admin.Repair)
-	// KeepLocal has the damaged segments whose objects a repair gives up, relative to the directory.
-	KeepLocal []string
+	// Decisions are the operator's choices between damaged segments and their objects. They need Repaired.
+	Decisions []check.Decision
 	Report    func(admin.Finding)
 	Progress  func(admin.Progress)
 }

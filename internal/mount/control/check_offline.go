@@ -27,9 +27,9 @@ var errNothingRemote = errors.New("nothing was repaired: no segment is evicted, 
 	"mount` repairs the tierfs state in this directory automatically")
 
 // repairer returns a check that first makes all possible repairs. It locks the backing directory,
-// so that no daemon can serve it meanwhile, and calls repaired for each repair. keepLocal has the
-// segments whose objects the operator gives up.
-func repairer(c *config.Config, keepLocal []string, repaired func(admin.Repair)) checkRun {
+// so that no daemon can serve it meanwhile, and calls repaired for each repair. The operator's
+// decisions come first.
+func repairer(c *config.Config, decisions []check.Decision, repaired func(admin.Repair)) checkRun {
 	return func(ctx context.Context, o check.Options, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
 		options := check.RepairOptions{
 			Options: withCallbacks(o, report, progress), Prefix: c.Store.Prefix, SharedDir: sharedDir(c, o.Rules, o.Root),
@@ -38,8 +38,8 @@ func repairer(c *config.Config, keepLocal []string, repaired func(admin.Repair))
 		switch handedBack, err := backing.IsPacked(o.Root); {
 		case err != nil:
 			return admin.CheckResult{}, err
-		case handedBack && len(keepLocal) > 0:
-			if err := giveUp(o.Root, keepLocal, repaired); err != nil {
+		case handedBack && len(decisions) > 0:
+			if err := decide(ctx, o, decisions, repaired); err != nil {
 				return admin.CheckResult{}, err
 			}
 			if !o.Deep {
@@ -62,20 +62,21 @@ func repairer(c *config.Config, keepLocal []string, repaired func(admin.Repair))
 		}
 		defer unix.Close(lock)
 
-		if err := giveUp(o.Root, keepLocal, repaired); err != nil {
+		if err := decide(ctx, o, decisions, repaired); err != nil {
 			return admin.CheckResult{}, err
 		}
 		return checkResult(check.Repair(ctx, options))
 	}
 }
 
-// giveUp calls [check.KeepLocal] for each file.
-func giveUp(root int, files []string, repaired func(admin.Repair)) error {
-	for _, file := range files {
-		if err := check.KeepLocal(root, file); err != nil {
-			return fmt.Errorf("--keep-local: %w", err)
+// decide calls [check.Decide] for each decision.
+func decide(ctx context.Context, o check.Options, decisions []check.Decision, repaired func(admin.Repair)) error {
+	for _, d := range decisions {
+		done, err := check.Decide(ctx, o, d)
+		if err != nil {
+			return err
 		}
-		repaired(admin.Repair{Path: file, Done: "gave up its object; the next mount uploads the file as it is, and deletes the object"})
+		repaired(admin.Repair{Path: d.File, Done: done})
 	}
 	return nil
 }
@@ -110,7 +111,7 @@ func (d DirectoryCheck) offline(ctx context.Context, c *config.Config, backingDi
 	defer keys.Close()
 	run := Check
 	if d.Repaired != nil {
-		run = repairer(c, d.KeepLocal, d.Repaired)
+		run = repairer(c, d.Decisions, d.Repaired)
 	}
 	o := check.Options{Root: root, Store: decorated, Location: locationOf(c), Rules: rules, Deep: d.Deep, MaxPerKind: d.Each}
 	o.MissingKey = keys.Keyless(ctx)

@@ -274,6 +274,14 @@ func damagedList(all []upload.DamagedSegment) (list []admin.Damaged) {
 		last := &list[len(list)-1]
 		last.Segments++
 		last.BrokerMustStop = last.BrokerMustStop || s.BrokerMustStop
+		if s.Missing {
+			last.Removed++
+		}
+		if s.AtEnd {
+			last.RemovedAtEnd++
+		} else if s.Disputed {
+			last.Disputed = append(last.Disputed, s.Name)
+		}
 	}
 	return list
 }

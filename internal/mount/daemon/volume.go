@@ -85,6 +85,8 @@ func (d *daemon) volumeOptions() segments.Options {
 		RefuseUnattached: d.table.RefuseUnattached,
 		Flush:            d.flusher.Flush,
 		Resize:           d.flusher.Resize,
+		WriteFile:        d.flusher.WriteFile,
+		HandedBack:       d.dir.HandedBack,
 		RecoverReads:     d.flusher.Recover,
 		Layout:           settings.Layout(c),
 		QuietTime:        c.Mount.GenericQuietTime.Std(),

@@ -24,31 +24,6 @@ func segmentsLost(m mount) finding {
 	}
 }
 
-// segmentsDamaged finds the segments that differ from their objects.
-func segmentsDamaged(m mount) finding {
-	if len(m.Damaged) == 0 {
-		return finding{}
-	}
-
-	var total int64
-	var partitions []string
-	repair := "run " + m.command("evict") + " before the broker's next startup"
-	for _, d := range m.Damaged {
-		total += d.Segments
-		partitions = append(partitions, d.Partition)
-		if d.BrokerMustStop {
-			repair = "stop the broker, run " + m.command("evict") + ", and start the broker"
-		}
-	}
-	return finding{
-		problem: fmt.Sprintf("the disk has damaged data in %s of %s; the store has the original records",
-			count(total, "segment", "segments"), abbreviateNames(partitions)),
-		fix: "end whatever changes the files; then " + repair + ". That puts the original records back without a download. " +
-			"If you wanted the change, see docs/troubleshoot.md#damaged-segments",
-		detail: "the first is " + m.Damaged[0].Partition + "/" + m.Damaged[0].First,
-	}
-}
-
 // failedRead describes the effect of a failed read on the broker's consumers, and their next
 // action.
 func (m mount) failedRead() (result, retry string) {

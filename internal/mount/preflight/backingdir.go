@@ -26,6 +26,8 @@ type BackingDir struct {
 	FD    int  // the caller closes it, which releases the lock
 	Known bool // tierfs has mounted the directory before
 	Older bool // the last mount was by a version that does not hand the directory back at the unmount
+	// HandedBack is set if the last unmount has unlocked the directory for a broker without tierfs.
+	HandedBack bool
 }
 
 // Open opens the backing directory and checks that it can be mounted now: it is the right
@@ -97,16 +99,16 @@ func (e *OpenFilesError) Error() string {
 }
 
 // lock locks the backing directory against concurrent startups, and checks that no other daemon
-// serves it. It also sets Known and Older.
+// serves it. It also sets the other fields.
 func (s *BackingDir) lock(path string) (err error) {
 	if err := unix.Flock(s.FD, unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return LockedError(path)
 	}
-	handedBack, err := backing.IsPacked(s.FD)
+	s.HandedBack, err = backing.IsPacked(s.FD)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	if handedBack { // no daemon serves a parked directory
+	if s.HandedBack { // no daemon serves a parked directory
 		s.Known = true
 		return nil
 	}

@@ -1,11 +1,7 @@
 package check
 
 import (
-	"errors"
-	"fmt"
-	"io/fs"
 	"path"
-	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
@@ -22,7 +18,7 @@ const damageRemedy = "the object in the store has the original content, and `tie
 func (l *dirScan) checkUploaded(fd int, name, at string, rec marker.Marker) {
 	var st unix.Stat_t
 	damage := backing.ReadDamage(fd, name)
-	if sys.Stat(fd, name, &st) != nil || damage == backing.KeepLocal {
+	if sys.Stat(fd, name, &st) != nil || damage == backing.KeepLocal || damage == backing.Reactivated {
 		return
 	}
 
@@ -34,48 +30,10 @@ func (l *dirScan) checkUploaded(fd int, name, at string, rec marker.Marker) {
 	}
 }
 
-// KeepLocal gives up the object of a damaged segment, so that the next mount deletes the object and
-// uploads the local file. file is the segment's path below the backing directory root, which must not
-// be mounted.
-func KeepLocal(root int, file string) error {
-	name := path.Base(file)
-	if _, isSegment := backing.SegmentBaseOffset(name); !isSegment || !filepath.IsLocal(file) {
-		return fmt.Errorf("%s is not a segment in the directory; name one as in orders-0/%s", file, backing.SegmentName(0))
+// checkMissing reports a segment that was removed without the broker's rename, and whose marker remains.
+func (l *dirScan) checkMissing(fd int, name string) {
+	if backing.ReadDamage(fd, name).IsRemoval() {
+		l.found(Hole, path.Join(l.path, name), "was removed, and not by the broker",
+			"the store has its object, and `tierfs status` on the mount says how to put it back; see docs/troubleshoot.md#removed-segments")
 	}
-
-	dir, err := sys.Open(root, path.Dir(path.Clean(file)), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return fmt.Errorf("%s: %w", file, err)
-	}
-	defer unix.Close(dir)
-
-	changed, err := hasChanged(dir, name)
-	if err == nil && !changed {
-		return fmt.Errorf("%s has not changed since its upload; `tierfs check` lists the damaged segments", file)
-	}
-	if err == nil {
-		err = backing.GiveUpObject(dir, name)
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s is not a local segment that has an object; `tierfs check` lists the damaged segments", file)
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", file, err)
-	}
-	return nil
-}
-
-// hasChanged reports whether an uploaded segment may differ from its object, without reading it.
-func hasChanged(dir int, name string) (bool, error) {
-	rec, err := marker.Read(dir, backing.UploadedName(name))
-	if err != nil {
-		return false, err
-	}
-
-	var now, uploaded unix.Stat_t
-	if err := errors.Join(sys.Stat(dir, name, &now), sys.Stat(dir, backing.UploadedName(name), &uploaded)); err != nil {
-		return false, err
-	}
-	modified := now.Mtim.Nano() > uploaded.Mtim.Nano()
-	return now.Size != rec.Size || modified || backing.ReadDamage(dir, name) != backing.NoDamage, nil
 }

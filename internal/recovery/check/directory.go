@@ -117,6 +117,9 @@ func (c *checker) scan(fd int, at string) (*dirScan, error) {
 		return l, nil
 	}
 	for _, start := range backing.Holes(c.Rules, at, backing.FileNames(entries)) {
+		if backing.ReadDamage(fd, backing.SegmentName(start)).IsRemoval() { // see checkMissing
+			continue
+		}
 		l.found(Hole, path.Join(at, segment.FormatBaseOffset(start)+storefmt.IndexSuffix), "is an index file whose segment is missing",
 			"restore the .log or .remote file from a backup, or see docs/recover.md#removed-files; until then, or until the "+
 				"index is deleted too, no object of the partition is deleted from the store")
@@ -163,6 +166,9 @@ func (c *checker) checkMarker(l *dirScan, fd int, name string) {
 	}
 	if !remote && l.files[base+storefmt.LogSuffix] {
 		l.checkUploaded(fd, base+storefmt.LogSuffix, at, rec)
+	}
+	if !remote && !l.files[base+storefmt.LogSuffix] && !l.files[base+backing.RemoteSuffix] {
+		l.checkMissing(fd, base+storefmt.LogSuffix)
 	}
 	if remote {
 		c.checkIndex(l, fd, base, at, rec)

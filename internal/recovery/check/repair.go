@@ -253,7 +253,7 @@ func (r *repairer) repairDirectory(fd int, at string) error {
 			}
 		}
 		if !repaired && len(r.c.registry) == known {
-			r.findLeftovers(l)
+			r.findLeftovers(fd, l)
 			return r.removeTempFiles(fd, l)
 		}
 	}

@@ -174,6 +174,9 @@ func (r *repairer) closeHole(dir int, l *dirScan, index string) (string, error) 
 	if err != nil {
 		return "", nil // without a marker, the object is unknown
 	}
+	if backing.ReadDamage(dir, stem+storefmt.LogSuffix) != backing.NoDamage { // a broker may have run since
+		return "", nil
+	}
 	partition, ok := r.c.registry[rec.Incarnation]
 	if !ok || segment.FormatBaseOffset(rec.Start) != stem || l.files[stem+backing.RemoteSuffix] {
 		return "", nil

@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"path"
 	"strings"
 
@@ -14,10 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
@@ -34,12 +30,7 @@ func (r *repairer) fetchSidecars(dir int, name string, replace bool) (string, er
 	if !ok || r.Rules == nil {
 		return "", nil
 	}
-	files, err := r.uploadedSidecars(partition, rec)
-	if err == nil {
-		if files, err = remote.Of(partition, rec).ServedSidecars(files); err != nil {
-			return "", nil // the finding stays, and the other repairs continue
-		}
-	}
+	files, err := remote.Of(partition, rec).SidecarFiles(r.ctx, r.c.Store)
 	index := r.Rules.IndexSuffix()
 	if err != nil || int64(len(files[index])) != rec.IndexSize {
 		return "", err
@@ -82,40 +73,6 @@ func without(list []string, one string) (out []string) {
 		}
 	}
 	return out
-}
-
-// uploadedSidecars returns the sidecar files that were uploaded with a segment, by suffix.
-func (r *repairer) uploadedSidecars(partition storefmt.Registration, rec marker.Marker) (map[string][]byte, error) {
-	stem := partition.Key(rec, "")
-	files := map[string][]byte{}
-	for o, err := range listing.Of(r.Store, stem+".").Objects(r.ctx) {
-		if err != nil {
-			return nil, fmt.Errorf("list %s: %w", stem, err)
-		}
-		suffix := strings.TrimPrefix(o.Key, stem)
-		kind, _, _ := sharekey.ParseSuffix(suffix)
-		if kind == sharekey.Ref || kind == sharekey.DeletionNotice || kind == sharekey.Bad {
-			continue
-		}
-		if suffix == storefmt.LogSuffix || o.Size == 0 || o.Size > remote.MaxSidecarSize {
-			continue
-		}
-		content, err := remote.Of(partition, rec).ReadSidecar(r.ctx, r.c.Store, suffix, o.Size)
-		if objread.IsObjectFault(err) {
-			return nil, nil // an index without its transaction index would hide the finding
-		}
-		if err != nil {
-			return nil, err
-		}
-		if suffix == storefmt.SidecarSuffix {
-			if files, err = remote.ParseSidecar(content); errors.Is(err, remote.ErrSidecar) {
-				return nil, nil // the finding stays, and the other repairs continue
-			}
-			return files, err
-		}
-		files[suffix] = content
-	}
-	return files, nil
 }
 
 // createLike atomically writes a file with the owner and mode of like.
@@ -163,7 +120,7 @@ func (r *repairer) repairIndex(dir int, index string) (string, error) {
 
 // findLeftovers collects the markers of a directory whose segments the broker has deleted. It skips
 // a marker between two existing segments, because that segment may have been lost in another way.
-func (r *repairer) findLeftovers(l *dirScan) {
+func (r *repairer) findLeftovers(dir int, l *dirScan) {
 	starts := segmentStarts(l.files)
 	for _, rec := range l.markerFiles {
 		visible, ok := backing.VisibleOfUploaded(rec.name)
@@ -171,7 +128,8 @@ func (r *repairer) findLeftovers(l *dirScan) {
 			(rec.Start >= starts[0] && rec.Start <= starts[len(starts)-1]) {
 			continue
 		}
-		if l.files[segment.FormatBaseOffset(rec.Start)+storefmt.IndexSuffix] { // a hole
+		isHole := l.files[segment.FormatBaseOffset(rec.Start)+storefmt.IndexSuffix]
+		if isHole || backing.ReadDamage(dir, visible).IsRemoval() {
 			continue
 		}
 		r.leftovers = append(r.leftovers, leftover{l.path, rec.name, rec.Marker})

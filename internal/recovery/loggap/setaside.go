@@ -21,7 +21,7 @@ const asideDir = "tierfs-gaps"
 // relative to the partition's.
 func (r *repairer) setAside(p *partition, g gap) (string, error) {
 	names := p.moveOrder(g.next)
-	parent, err := mkdirAsOwner(p.dir, asideDir)
+	parent, err := backing.MkdirAsOwner(p.dir, asideDir)
 	if err != nil {
 		return "", err
 	}
@@ -30,7 +30,7 @@ func (r *repairer) setAside(p *partition, g gap) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	dir, err := mkdirAsOwner(parent, name)
+	dir, err := backing.MkdirAsOwner(parent, name)
 	if err != nil {
 		return "", err
 	}
@@ -82,30 +82,6 @@ func (p *partition) moveOrder(from uint64) []string {
 		}
 	}
 	return append(sidecars, logs...)
-}
-
-// mkdirAsOwner opens or creates a directory with the owner and permissions of its parent, so that
-// Kafka can delete it with the replica.
-func mkdirAsOwner(parent int, name string) (int, error) {
-	var st unix.Stat_t
-	if err := unix.Fstat(parent, &st); err != nil {
-		return -1, sys.PathError("stat", "", err)
-	}
-	dir, err := durable.Mkdir(parent, name, st.Mode&0o777)
-	if err != nil {
-		return -1, err
-	}
-
-	// A directory with entries has its owner already, or is another user's that was renamed.
-	names, err := sys.Names(dir)
-	if err == nil && len(names) == 0 {
-		err = sys.PathError("chown", name, unix.Fchown(dir, int(st.Uid), int(st.Gid)))
-	}
-	if err != nil {
-		_ = unix.Close(dir)
-		return -1, err
-	}
-	return dir, nil
 }
 
 // Watch returns a function that lists the set-aside directories that still exist, sorted, by their

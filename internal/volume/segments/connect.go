@@ -39,7 +39,7 @@ func newVolume(opt Options) *Volume {
 	if v.log == nil {
 		v.log = slog.New(slog.DiscardHandler)
 	}
-	v.writeback = &writeback{enabled: opt.Writeback, fsync: opt.Flush, resize: opt.Resize, log: v.log}
+	v.writeback = &writeback{enabled: opt.Writeback, fsync: opt.Flush, resize: opt.Resize, writeFile: opt.WriteFile, log: v.log}
 	return v
 }
 
@@ -102,7 +102,8 @@ func (v *Volume) connectLocalParts() {
 		table: v.Table, markers: v.markers, references: v.references, compaction: v.compaction, disk: v.Disk,
 		reader: v.reader, startFiles: v.reader.StartFiles, tracker: v.Tracker, registry: v.registry,
 		deletions: v.Deletions, unlinked: v.unlinked, background: v.opt.Behind, takeover: v.opt.Takeover,
-		removals: v.Removals, scanGate: v.opt.scanGate, takeoverCompareLimit: v.opt.takeoverCompareLimit, log: v.log,
+		handedBack: v.opt.HandedBack,
+		removals:   v.Removals, scanGate: v.opt.scanGate, takeoverCompareLimit: v.opt.takeoverCompareLimit, log: v.log,
 	}
 	*v.Namespace = Namespace{
 		table: v.Table, scanner: v.Scanner, markers: v.markers, compaction: v.compaction,
@@ -116,7 +117,7 @@ func (v *Volume) connectLocalParts() {
 	*v.Stamps = Stamps{disk: v.Disk, owner: v.Owner, log: v.log}
 	*v.Damage = Damage{
 		table: v.Table, markers: v.markers, disk: v.Disk, reader: v.reader, writeback: v.writeback, log: v.log,
-		wake: make(chan struct{}, 1), suspects: map[*File]suspectState{},
+		removals: v.Removals, wake: make(chan struct{}, 1), suspects: map[*File]suspectState{},
 	}
 	*v.Startups = Startups{disk: v.Disk, tracker: v.Tracker, cold: v.Cold, log: v.log}
 	*v.references = referenceFinder{

@@ -16,8 +16,12 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// ReasonDamaged means that a segment differs from its object, and waits for an operator's repair.
-const ReasonDamaged layout.Reason = "damaged"
+const (
+	// ReasonDamaged means that a segment differs from its object, and waits for an operator's repair.
+	ReasonDamaged layout.Reason = "damaged"
+	// ReasonDisputed means that the segment may be the broker's work, so an operator must choose a side.
+	ReasonDisputed layout.Reason = "disputed"
+)
 
 // Damage keeps track of the suspects: the files in the state Uploaded that may differ from their
 // objects. A suspect keeps its marker, so the manifests, the references and the history continue to
@@ -30,7 +34,9 @@ type Damage struct {
 	reader    *reader.Reader
 	writeback *writeback
 	log       *slog.Logger
+	removals  *Removals
 	wake      chan struct{} // capacity 1
+	missing   missingSet
 
 	mu       sync.Mutex // guards suspects; a leaf
 	suspects map[*File]suspectState
@@ -41,6 +47,8 @@ type suspectState struct {
 	finding  finding // of the last examination
 	examined int64   // the change counter, plus 1, at that examination; 0 if there was none
 	next     uint64  // the base offset of the following segment at that examination
+	// contained is set if the object has all valid batches that the file had at that examination.
+	contained bool
 	// reopened is set if the broker has opened the file since it became a suspect.
 	reopened bool
 }
@@ -58,7 +66,10 @@ type Suspect struct {
 
 	Examined bool // it has not changed since its last examination
 	Damaged  bool // that examination has found damage
-	// Corrupt is set if it may be repaired without asking: it is unreadable or has a corrupt batch,
+	// Repairable is set if the object may replace the damaged file, and Disputed if only an operator can
+	// decide that. Neither may be set until [Damage.Compare] has run.
+	Repairable, Disputed bool
+	// Corrupt is set if a repair needs no command: the file is unreadable or fails its checksums,
 	// although the mount has seen no write.
 	Corrupt bool
 	// WrongSizeLoaded is set if a running broker has opened the file while it had the wrong size.
@@ -128,7 +139,7 @@ func (d *Damage) forget(f *File) {
 // noteWritten is called before the first change of an uploaded file whose object stays. The caller
 // holds the file's lock exclusively.
 func (d *Damage) noteWritten(f *File) {
-	if !f.transferInfo().written {
+	if info := f.transferInfo(); !info.written && info.origin == backing.NoDamage {
 		d.record(f, backing.Altered)
 	}
 	f.ensureTransfer().written = true
@@ -138,7 +149,10 @@ func (d *Damage) noteWritten(f *File) {
 // record tells later daemons about the file. If that fails, as on a full disk, they still find the
 // change, because it invalidates the stamp. The caller holds the file's lock exclusively.
 func (d *Damage) record(f *File, damage backing.Damage) {
-	at := f.transferInfo().markerLink
+	d.recordAt(f.transferInfo().markerLink, damage)
+}
+
+func (d *Damage) recordAt(at link, damage backing.Damage) {
 	dir, err := d.disk.OpenDir(at.dir())
 	if err == nil {
 		defer unix.Close(dir)
@@ -149,11 +163,66 @@ func (d *Damage) record(f *File, damage backing.Damage) {
 	}
 }
 
-// noteOpening is called before a file is opened for writing.
-func (d *Damage) noteOpening(f *File) {
-	if !f.Writable() { // otherwise the broker has it open already
-		d.update(f, func(state *suspectState) { state.reopened = true })
+// noteOpening is called before a file is opened for writing. created is set if the file is new.
+func (d *Damage) noteOpening(f *File, created bool) {
+	if !created && f.Writable() { // the broker has it open already
+		return
 	}
+	d.update(f, func(state *suspectState) { state.reopened = !created })
+
+	f.mu.RLock()
+	l, named := f.primaryLink()
+	f.mu.RUnlock()
+	if named {
+		d.noteLoading(l, created)
+	}
+}
+
+// noteRoll is called before a new file becomes the segment with a name. If that seals an uploaded
+// segment, the broker has truncated its log to that segment, and may have appended to it. With the
+// write-back cache those writes arrive only now, so the segment stays rewritable until an examination
+// has flushed it.
+func (d *Damage) noteRoll(dir Dir, name string) {
+	start, isSegment := backing.SegmentBaseOffset(name)
+	p := d.table.loadedPartition(dir.Handle)
+	if !isSegment || p == nil {
+		return
+	}
+
+	var last segmentEntry
+	d.table.mu.RLock()
+	if n := len(p.segments.entries); n > 0 {
+		last = p.segments.entries[n-1]
+	}
+	d.table.mu.RUnlock()
+	if last.file == nil || last.start > start || last.file.State() != Uploaded {
+		return
+	}
+
+	f := last.file
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.state == Uploaded && !d.isSuspect(f) { // a roll must not excuse earlier damage
+		f.ensureTransfer().origin = backing.Reactivated
+		d.record(f, backing.Reactivated)
+		d.Suspect(f)
+	}
+}
+
+// unsettles reports whether the markers of a compacted log may not describe a version of that log. The
+// cleaner may have merged later segments into a suspect, whose old object lacks their records. The
+// caller holds Table.mu.
+func (d *Damage) unsettles(p *Partition) bool {
+	if len(d.missing.in(p.dir)) > 0 {
+		return true
+	}
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.suspects) > 0 && slices.ContainsFunc(p.segments.entries, func(e segmentEntry) bool {
+		state, suspected := d.suspects[e.file]
+		return suspected && !state.contained
+	})
 }
 
 // List returns the suspects that are segments of a log, ordered by partition and base offset.
@@ -163,7 +232,7 @@ func (d *Damage) List() (all []Suspect) {
 	d.mu.Unlock()
 
 	for _, f := range files {
-		if s, ok := d.describe(f); ok && s.Partition.Reason() != layout.Deleted {
+		if s, ok := d.Describe(f); ok && s.Partition.Reason() != layout.Deleted {
 			all = append(all, s)
 		}
 	}
@@ -186,8 +255,8 @@ func (d *Damage) Has(f *File) bool {
 	return state.finding.isDamage()
 }
 
-// describe returns a file as a suspect, and false if it is none or is no segment.
-func (d *Damage) describe(f *File) (Suspect, bool) {
+// Describe returns a file as a suspect, and false if it is none or is no segment.
+func (d *Damage) Describe(f *File) (Suspect, bool) {
 	f.mu.RLock()
 	state, suspected := d.stateOf(f)
 	written := f.transferInfo().written
@@ -204,8 +273,8 @@ func (d *Damage) describe(f *File) (Suspect, bool) {
 
 	suspect := Suspect{
 		Partition: p, Segment: s, Damaged: state.finding.isDamage(),
-		Examined: state.appliesTo(s),
-		Corrupt:  state.finding == corrupt && !written,
+		Examined: state.appliesTo(s), Repairable: state.contained, Disputed: state.finding == disputed,
+		Corrupt: state.finding == corrupt && !written,
 	}
 	if state.reopened && f.Writable() {
 		use, err := f.Usage()

@@ -11,8 +11,7 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// An object stays unless the broker has ended its records. An uploaded segment was verified, and its
-// object never changes, so the object is the better copy in any doubt.
+// An object stays unless the broker has ended its records.
 
 // An endCause is an event that may end the upload of a segment.
 type endCause uint8
@@ -30,7 +29,7 @@ const (
 	// byTruncation is the broker's removal of the end of a log.
 	byTruncation
 
-	// byNewerVersion means that the broker has rewritten the segment, or the operator prefers the file.
+	// byNewerVersion means that an examination takes the file for the broker's newer version.
 	byNewerVersion
 	// byObjectLoss means that the object is missing or damaged.
 	byObjectLoss
@@ -51,8 +50,9 @@ const (
 
 // segmentFacts are what the fate of an object depends on, besides the cause.
 type segmentFacts struct {
-	// rewritable is set for the last segment of a log, which the broker may truncate and append to,
-	// and in the generic layout, where a program may rewrite any file.
+	// rewritable is set if the broker may truncate the segment and append to it: it is the last of its
+	// log, has been since its upload (see noteRoll), or is linked by Iggy's WAL. In the generic layout,
+	// a program may rewrite any file.
 	rewritable bool
 	// damaged is set if the segment is suspected of damage. For a truncation, that is the segment at
 	// which the log now ends.
@@ -66,7 +66,7 @@ func fateOf(cause endCause, s segmentFacts) fate {
 		return objectStays
 	case cause == byRelease && s.damaged:
 		return objectStays
-	case cause == byRetention, cause == byOperator:
+	case cause == byChange, cause == byNewerVersion, cause == byRetention, cause == byOperator:
 		return objectToHistory
 	case cause == byTruncation && s.damaged: // log recovery has cut off records that no election discarded
 		return objectToHistory
@@ -77,6 +77,10 @@ func fateOf(cause endCause, s segmentFacts) fate {
 // factsOf returns the facts about a file. The caller holds the file's lock.
 func (t *Table) factsOf(f *File) segmentFacts {
 	facts := segmentFacts{damaged: t.damage.isSuspect(f)}
+	if info := f.transferInfo(); info.origin == backing.Reactivated || t.linkedByWAL(info.markerLink) {
+		facts.rewritable = true
+		return facts
+	}
 
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -116,19 +120,24 @@ func (t *Table) entryOf(l link) (*Partition, entryWithNext, bool) {
 // becomes a tombstone in the durable step with this name, and the file becomes Local. The caller holds
 // the file's lock exclusively.
 func (ms *markerSteps) endUpload(step string, f *File, cause endCause) error {
-	if fateOf(cause, ms.table.factsOf(f)) == objectStays {
+	fate := fateOf(cause, ms.table.factsOf(f))
+	if fate == objectStays {
 		if cause == byChange {
 			ms.table.damage.noteWritten(f)
 		}
 		return nil
 	}
 
-	dir, err := ms.disk.OpenDir(f.transferInfo().markerLink.dir())
+	parent := f.transferInfo().markerLink.dir()
+	dir, err := ms.disk.OpenDir(parent)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(dir)
 
+	if p := ms.table.loadedPartition(parent); p != nil && fate == objectToHistory {
+		ms.table.damage.removals.keepUpload(p, Dir{FD: dir, Handle: parent}, *f.rec)
+	}
 	name := backing.UploadedName(f.transferInfo().markerLink.name)
 	if err := ms.deletions.MoveMarker(step, dir, name, *f.rec); err != nil {
 		return err

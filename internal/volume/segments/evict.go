@@ -133,6 +133,12 @@ func (e *eviction) run(ctx context.Context) error {
 		return err
 	}
 
+	if e.damaged != nil {
+		if err := e.restoreIndexes(ctx); err != nil {
+			return err
+		}
+	}
+
 	// Save the parts that the broker reads at startup, so that it can start during an outage.
 	pendingStartFile, err := e.writeStartFile(ctx)
 	if err != nil {
@@ -226,6 +232,13 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 		return err
 	}
 
+	// A repair must have seen all that the broker has written.
+	if e.damage.isSuspect(f) {
+		if err := e.drainDirtyPages(ctx); err != nil {
+			return err
+		}
+	}
+
 	found := intact
 	if f.needsCompare() || e.damage.isSuspect(f) {
 		found, err = e.damage.examine(ctx, e.p, e.s, stored)
@@ -237,7 +250,7 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 		return refuse(ReasonChanged)
 	}
 	if stored {
-		return nil // renameToRemote checks the file again
+		return e.damage.Compare(ctx, f) // renameToRemote checks the file again
 	}
 
 	f.mu.Lock()

@@ -11,17 +11,18 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// ReasonWrongSizeLoaded means that a damaged segment cannot be repaired while the broker runs. Kafka
-// reads a segment's size once, serves no more than that, and truncates the file to it at its shutdown.
-const ReasonWrongSizeLoaded layout.Reason = "damaged, and opened since"
+// ReasonBrokerMustStop means that a segment cannot be repaired while the broker runs. Kafka lists the
+// segments and reads their sizes once, serves no more than that, and truncates each file to that size at
+// its shutdown.
+const ReasonBrokerMustStop layout.Reason = "damaged, and opened since"
 
-// Repair evicts a damaged segment to its object, without a download. Unlike [Transfers.Evict], it
-// ignores the broker's checkpoints and the state of the other segments, because the file is of no use
+// Repair evicts a damaged segment to its object, and restores its index files. Unlike [Transfers.Evict],
+// it ignores the broker's checkpoints and the state of the other segments, because the file is of no use
 // to the broker. Afterwards the kernel has neither the file's pages nor its size.
 //
 // Repair examines the suspect first, and returns false if that is not damaged. It fails with a
-// [*Refused] if the segment must stay local, as does one that is not [Suspect.Corrupt] unless an operator
-// has requested the repair.
+// [*Refused] if the segment must stay local, as does one that is not [Suspect.Repairable], or that is not
+// [Suspect.Corrupt] unless an operator has requested the repair.
 func (tr *Transfers) Repair(ctx context.Context, s Suspect, requested bool) (repaired bool, err error) {
 	found, err := tr.damage.examine(ctx, s.Partition, s.Segment, true)
 	if err != nil || !found.isDamage() {
@@ -29,6 +30,32 @@ func (tr *Transfers) Repair(ctx context.Context, s Suspect, requested bool) (rep
 	}
 	err = tr.evict(ctx, &eviction{p: s.Partition, s: s.Segment, requested: requested})
 	return err == nil, err
+}
+
+// CheckRepair predicts the result of a requested [Transfers.Repair].
+func (d *Damage) CheckRepair(ctx context.Context, s Suspect) (repaired bool, err error) {
+	if err := cmp.Or(d.Examine(ctx, s), d.Compare(ctx, s.File)); err != nil {
+		return false, err
+	}
+	s, _ = d.Describe(s.File)
+	if !s.Damaged {
+		return false, nil
+	}
+	err = s.refusal(true)
+	return err == nil, err
+}
+
+// refusal returns why a damaged segment must not be repaired, or nil.
+func (s Suspect) refusal(requested bool) error {
+	switch {
+	case s.Disputed:
+		return refuse(ReasonDisputed)
+	case !s.Corrupt && !requested:
+		return refuse(ReasonDamaged)
+	case s.WrongSizeLoaded:
+		return refuse(ReasonBrokerMustStop)
+	}
+	return nil
 }
 
 // EvictOnRequest is [Transfers.Evict] for an operator, who may want to get rid of damage that no
@@ -42,14 +69,12 @@ func (e *eviction) checkRepairable() error {
 	e.damaged = nil
 	e.changes = e.s.File.Changes()
 
-	s, suspected := e.damage.describe(e.s.File)
-	switch {
-	case !suspected || !s.Damaged || !s.Examined:
+	s, suspected := e.damage.Describe(e.s.File)
+	if !suspected || !s.Damaged || !s.Examined {
 		return nil
-	case !s.Corrupt && !e.requested:
-		return refuse(ReasonDamaged)
-	case s.WrongSizeLoaded:
-		return refuse(ReasonWrongSizeLoaded)
+	}
+	if err := s.refusal(e.requested); err != nil {
+		return err
 	}
 
 	e.damaged = &s
@@ -64,7 +89,8 @@ func (e *eviction) repairApplies() bool {
 	defer e.table.mu.RUnlock()
 
 	_, entry, ok := e.table.entryOf(f.transferInfo().markerLink)
-	return ok && !entry.active && entry.next == e.damaged.Next && f.changes.Load() == e.changes
+	samePlace := ok && !entry.active && entry.next == e.damaged.Next
+	return samePlace && e.damaged.Repairable && f.changes.Load() == e.changes
 }
 
 // restoreSize gives a damaged file the size of its object. With the write-back cache the kernel owns
@@ -80,7 +106,7 @@ func (e *eviction) restoreSize(ctx context.Context) error {
 	}
 
 	// The start file may have waited for the store. The broker's active segment must keep its size.
-	if err := e.checkRepairable(); err != nil || e.damaged == nil {
+	if err := e.checkRepairable(); err != nil || e.damaged == nil || !e.damaged.Repairable {
 		return cmp.Or(err, refuse(ReasonChanged))
 	}
 

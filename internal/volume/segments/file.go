@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/digest"
 	"github.com/tierfs/tierfs/internal/volume/reader"
@@ -149,6 +150,9 @@ type fileTransfer struct {
 	needsCompare bool
 	// written is set if the data may have changed through the mount since the upload. See [Damage].
 	written bool
+	// origin is a durable fact about how the file may have come to differ from its object:
+	// [backing.Reactivated], [backing.HandedBack], a removal, or none.
+	origin backing.Damage
 	// compared is the change counter, plus 1, at the last successful comparison of the file's data
 	// with its marker. It is 0 if they were never compared.
 	compared         int64

@@ -54,11 +54,12 @@ func (p *Partition) manifestSnapshot() manifest.Snapshot {
 	p.table.mu.RLock()
 	defer p.table.mu.RUnlock()
 	entries := slices.Clone(p.segments.entries)
+	missing := p.table.damage.missing.in(p.dir)
 	s := manifest.Snapshot{
 		Broker: p.table.broker, Dir: p.dir, Path: p.path, State: p.state, Files: &p.files, Tiered: p.reason == "",
 		Unlisted:  p.awaitsTopicID || p.state.RemovedManually,
 		Compacted: p.isCompacted(), Retained: p.cleaner.uploaded, Cleaner: p.table.compaction.cleanerProgress(p), SettledAt: p.settledAt(),
-		First: p.firstOffset(), Count: len(entries), Active: p.segments.activeStart(), Segments: manifestSegments(entries),
+		First: p.firstOffset(), Count: len(entries), Active: p.segments.activeStart(), Segments: manifestSegments(entries, missing),
 	}
 	if len(entries) > 0 {
 		s.Oldest = entries[0].start
@@ -66,18 +67,32 @@ func (p *Partition) manifestSnapshot() manifest.Snapshot {
 	return s
 }
 
-// manifestSegments yields the current state of all of a partition's entries. Its consumer holds no
-// lock.
-func manifestSegments(entries []segmentEntry) iter.Seq[manifest.Segment] {
+// manifestSegments yields the current state of all of a partition's entries, and the missing segments that
+// fit before one of them. Its consumer holds no lock.
+func manifestSegments(entries []segmentEntry, missing []missingEntry) iter.Seq[manifest.Segment] {
 	return func(yield func(manifest.Segment) bool) {
+		rest := missing
+		free := uint64(0) // the lowest offset that no earlier segment can have
 		for i := range entries {
 			s := withNext(entries, i).snapshot()
+			for ; len(rest) > 0 && rest[0].rec.Start <= s.Start; rest = rest[1:] {
+				rec := rest[0].rec
+				fits := free <= rec.Start && rec.End < s.Start
+				if fits && !yield(manifest.Segment{Start: rec.Start, Next: s.Start, Uploaded: true, Marker: rec}) {
+					return
+				}
+			}
+
 			described := manifest.Segment{
 				Start: s.Start, Next: s.Next, Active: s.Active, Empty: s.Empty,
 				Uploaded: hasObject(s.State), Marker: s.Record,
 			}
 			if !yield(described) {
 				return
+			}
+			free = s.Next
+			if described.Uploaded {
+				free = s.Record.End + 1
 			}
 		}
 	}
@@ -86,7 +101,7 @@ func manifestSegments(entries []segmentEntry) iter.Seq[manifest.Segment] {
 // settledAt returns the lowest Next of a consistent manifest. The caller holds Table.mu.
 func (p *Partition) settledAt() uint64 {
 	switch c := &p.cleaner; {
-	case len(c.swaps) > 0 && p.isCompacted():
+	case p.isCompacted() && (len(c.swaps) > 0 || p.table.damage.unsettles(p)):
 		return math.MaxUint64
 	case !c.uploaded: // if nothing more is uploaded, the manifest shows what is left
 		return 0
@@ -196,7 +211,8 @@ func (p *Partition) SegmentsInSwap() (segments []Segment, incomplete uint64) {
 }
 
 // FirstOffset returns the base offset of the log's first segment, or 0 if there is none. Unlike
-// the result of [Partition.Segments], it is also right while the log cleaner swaps that segment.
+// the result of [Partition.Segments], it is also right while the log cleaner swaps that segment, and
+// while that segment is missing.
 func (p *Partition) FirstOffset() uint64 {
 	p.table.mu.RLock()
 	defer p.table.mu.RUnlock()
@@ -208,7 +224,7 @@ func (p *Partition) firstOffset() uint64 {
 	if len(p.segments.entries) == 0 {
 		return 0
 	}
-	first := p.segments.entries[0].start
+	first := p.table.damage.missing.lowest(p.dir, p.segments.entries[0].start)
 	for name := range p.cleaner.swaps {
 		start, _, _ := segment.ParseBaseOffset(name)
 		first = min(first, start)

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
@@ -74,6 +76,8 @@ type Options struct {
 	// or delete. To return quickly, Open postpones the recovery of large segments whose eviction or
 	// rehydration was interrupted.
 	Takeover bool
+	// HandedBack is set if the last unmount has unlocked the directory, so that a broker may have run on it.
+	HandedBack bool
 	// Starts records the broker startups in progress for a successor (see [File.OpenedBy]). If it
 	// is nil, a takeover forgets them.
 	Starts coldread.StartupTable
@@ -101,6 +105,10 @@ type Options struct {
 	// Resize is like Flush, but truncates or extends the file through the mount. With the write-back
 	// cache, only that corrects the kernel's size of a repaired segment. It may be nil.
 	Resize func(ctx context.Context, path string, ino uint64, size int64) error
+	// WriteFile is like Flush, but gives a file its content through the mount, so that the kernel's caches
+	// stay valid. It creates a missing file with the owner and mode of like. If content is nil, it does no
+	// more. It may be nil.
+	WriteFile func(ctx context.Context, path string, content []byte, like *unix.Stat_t) error
 	// RecoverReads is called after a read of descriptor fd of process pid has failed. It restores the
 	// descriptor's read-ahead, and drops length bytes at off from the page cache. It must not wait,
 	// nor use the descriptor in this process. It may be nil.

@@ -42,9 +42,11 @@ func keyOf(rec marker.Marker) uploadKey { return deletion.KeyOf(rec) }
 // partition may be the only copy, so all of them are blocked.
 func (rf *referenceFinder) inUse(candidates []marker.Marker) *deletion.Usage {
 	usage := deletion.NewUsage(candidates)
+	rf.addMissing(usage)
 	for _, f := range rf.table.allFiles() {
 		f.addUsage(usage)
 	}
+	rf.addMissing(usage) // a marker can pass from a file to a missing segment, and back
 
 	// Search the candidates' directories for holes.
 	dirOf := map[marker.Incarnation]marker.Incarnation{}
@@ -64,6 +66,15 @@ func (rf *referenceFinder) inUse(candidates []marker.Marker) *deletion.Usage {
 		}
 	}
 	return usage
+}
+
+func (rf *referenceFinder) addMissing(usage *deletion.Usage) {
+	missing := &rf.table.damage.missing
+	for _, dir := range missing.dirs() {
+		for _, e := range missing.in(dir) {
+			usage.Reference(e.rec)
+		}
+	}
 }
 
 // directoryIncarnation returns the incarnation of the directory that has the segments of inc. That

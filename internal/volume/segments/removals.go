@@ -269,6 +269,17 @@ func (r *removal) note(rec marker.Marker) {
 	r.keeper.Note(removed)
 }
 
+// keepUpload durably adds an upload to the history, although the broker has not renamed its segment. The
+// caller may hold the lock of a file.
+func (rs *Removals) keepUpload(p *Partition, d Dir, rec marker.Marker) {
+	if p.Reason() != "" || !rs.hasHistory(p) {
+		return
+	}
+	r := &removal{Removals: rs, p: p, dir: d, cause: byOperator, segment: RemovedSegment{Start: rec.Start, Uploaded: true}}
+	r.note(rec)
+	rs.keeper.Persist(storefmt.HashPartition(p.TopicID(), p.Path()))
+}
+
 // cluster returns the id of the volume's cluster, or "".
 func (rs *Removals) cluster() string { return rs.table.manifests.Identity().Cluster }
 

@@ -92,7 +92,18 @@ func (ns *Namespace) rename(from, to nameIn, flags uint32) error {
 	case dst != nil && src.file != nil && dst.file == src.file:
 		return nil // POSIX requires a no-op for two links of the same inode
 	}
-	return ns.renameFile(src, dst, to, flags)
+
+	byBroker := from.dir.Handle == to.dir.Handle && to.name == from.name+deletedSuffix
+	if byBroker || !ns.becomesMissing(src) {
+		return ns.renameFile(src, dst, to, flags)
+	}
+
+	rec := *src.file.rec
+	if err := ns.renameFile(src, dst, to, flags); err != nil {
+		return err
+	}
+	ns.keepMarkerOfRenamed(from.dir, rec)
+	return nil
 }
 
 // lockPair locks the files of both names, in the order of their handles. dst is nil if the new name
@@ -313,6 +324,7 @@ func (ns *Namespace) afterRename(d Dir, name string) {
 		ns.compaction.loadCompacted()
 	}
 	if name == rules.ServingFile() && ns.disk.IsRoot(d) {
+		ns.table.damage.endPassed()
 		ns.deletedTopics.resumeRemoved()
 	}
 	ns.table.noteManifestFileReplaced(d, name, rules)

@@ -123,12 +123,7 @@ func (s *dirScan) keepLeftovers(d Dir, path string, starts []uint64) {
 			continue
 		}
 
-		p := s.table.ensurePartition(d, path)
-		if p.Reason() == "" && s.removals.hasHistory(p) {
-			r := &removal{Removals: s.removals, p: p, dir: d, cause: byOperator, segment: RemovedSegment{Start: l.rec.Start, Uploaded: true}}
-			r.note(l.rec)
-			r.keeper.Persist(storefmt.HashPartition(p.TopicID(), path))
-		}
+		s.removals.keepUpload(s.table.ensurePartition(d, path), d, l.rec)
 	}
 }
 

@@ -91,6 +91,7 @@ type scanParts struct {
 	unlinked             *unlinkedFiles
 	background           bool
 	takeover             bool
+	handedBack           bool
 	scanGate             <-chan struct{}
 	takeoverCompareLimit int64
 	log                  *slog.Logger

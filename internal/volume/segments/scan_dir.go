@@ -81,8 +81,6 @@ func (s *dirScan) scanEntries(d Dir, path string) error {
 		return fmt.Errorf("scan of %q: %w", path, err)
 	}
 	l := s.classify(d, path, entries)
-	starts := baseOffsets(l.files)
-	s.noteFound(d, path, starts)
 	// The previous daemon may have died before it made these names durable. Sync them now, so that
 	// no later step that depends on them can survive a crash without them.
 	switch {
@@ -100,6 +98,9 @@ func (s *dirScan) scanEntries(d Dir, path string) error {
 	if err := s.addPossibleLinks(d, path, l.others); err != nil {
 		return err
 	}
+	starts := append(baseOffsets(l.files), s.recoverMissing(d, path)...)
+	slices.Sort(starts)
+	s.noteFound(d, path, starts)
 	s.keepLeftovers(d, path, starts)
 	s.findHoles(d, path, backing.FileNames(entries))
 	if err := s.moveLeftoversToIntents(d); err != nil {

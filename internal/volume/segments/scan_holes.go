@@ -21,6 +21,31 @@ func (s *dirScan) findHoles(d Dir, path string, names []string) {
 	}
 }
 
+// recoverMissing takes the markers of missing segments out of the leftovers, and returns their base offsets.
+func (s *dirScan) recoverMissing(d Dir, path string) (starts []uint64) {
+	s.leftovers = slices.DeleteFunc(s.leftovers, func(l leftover) bool {
+		damage := backing.ReadDamage(d.FD, backing.SegmentName(l.rec.Start))
+		if !l.belongsTo(d, l.rec.Start) || !damage.IsRemoval() || !s.isRegistered(l.rec) {
+			return false
+		}
+		s.addMissing(s.table.ensurePartition(d, path), missingEntry{rec: l.rec, skipped: damage == backing.RemovedAndSkipped})
+		starts = append(starts, l.rec.Start)
+		return true
+	})
+	return starts
+}
+
+// addMissing adds a missing segment. Its marker locates the data, so its index is no hole.
+func (s *dirScan) addMissing(p *Partition, e missingEntry) {
+	s.addReference(e.rec)
+	s.mu.Lock()
+	s.holeUploads[keyOf(e.rec)] = true
+	s.mu.Unlock()
+
+	s.table.damage.missing.add(p.dir, e)
+	p.removed.add(e.rec.Start)
+}
+
 // addHoles records the holes of a partition. A tombstone shows that the broker deleted the segment,
 // unless the marker of another upload is still there. The marker of a hole stays next to the index,
 // because nothing else locates the segment's data.
@@ -28,6 +53,17 @@ func (s *dirScan) findHoles(d Dir, path string, names []string) {
 // Attached segments have other incarnations than their directory, and only its markers say which.
 // The path in the registry does not, because an earlier topic may have had the same name.
 func (s *dirScan) addHoles(p *Partition, d Dir, loneIndexes []uint64) {
+	// Kafka's next startup deletes a lone index, which must not end the segment's object.
+	s.leftovers = slices.DeleteFunc(s.leftovers, func(l leftover) bool {
+		isLive := l.belongsTo(d, l.rec.Start) && !s.tombstoned[keyOf(l.rec)] && s.isRegistered(l.rec)
+		if !isLive || !slices.Contains(loneIndexes, l.rec.Start) || !p.isKafkaReplica() {
+			return false
+		}
+		s.table.damage.recordAt(newLink(d.Handle, backing.SegmentName(l.rec.Start)), backing.Removed)
+		s.addMissing(p, missingEntry{rec: l.rec})
+		return true
+	})
+
 	for _, start := range loneIndexes {
 		deleted := func(inc marker.Incarnation) bool { return s.deletedSegments[segmentKey{inc, start}] }
 		if (deleted(p.state.ID()) || slices.ContainsFunc(s.incarnations, deleted)) && !s.hasLiveLeftover(d, start) {

@@ -34,7 +34,7 @@ func (s *dirScan) recoverFile(d Dir, path, name string, n backingNames) error {
 	}
 	defer unlock()
 	if n.uploaded {
-		if err := s.recoverUploaded(d, name, f); err != nil {
+		if err := s.recoverUploaded(d, path, name, f); err != nil {
 			return err
 		}
 	}
@@ -61,7 +61,7 @@ func (s *dirScan) lock(d Dir, backing string, found *foundMarker) (f *File, unlo
 // recoverUploaded handles an N.log that has an N.uploaded. The file becomes Uploaded, and its data is
 // compared with the marker before an eviction, unless it has a valid stamp. A file whose attributes
 // show a change is a suspect at once. A stale marker becomes a tombstone.
-func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
+func (s *dirScan) recoverUploaded(d Dir, path, name string, f *File) error {
 	rec, err := marker.Read(d.FD, backing.UploadedName(name))
 	if err != nil {
 		s.log.Warn("a marker is unusable; the segment will be uploaded again", "segment", name, "err", err)
@@ -78,33 +78,43 @@ func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
 
 	damage := backing.ReadDamage(d.FD, name)
 	changed := st.Size != rec.Size || damage != backing.NoDamage
-	cause := byChange
-	if damage == backing.KeepLocal {
-		cause = byNewerVersion
+	stale := damage == backing.KeepLocal || s.tombstoned[keyOf(rec)] || s.referenced[keyOf(rec)] || !s.isRegistered(rec)
+	ended := changed && fateOf(byChange, s.factsOf(name)) != objectStays
+	if ended && !stale && name == s.lastSegment {
+		s.removals.keepUpload(s.table.ensurePartition(d, path), d, rec)
 	}
-
-	ended := changed && fateOf(cause, s.factsOf(name)) != objectStays
-	if ended || s.tombstoned[keyOf(rec)] || s.referenced[keyOf(rec)] || !s.isRegistered(rec) {
+	if ended || stale {
 		return s.deletions.MoveMarker("boot:tombstone", d.FD, backing.UploadedName(name), rec)
 	}
 
 	f.setState(Uploaded, byRecovery)
 	f.rec = new(rec)
-	*f.ensureTransfer() = fileTransfer{
-		markerLink: newLink(d.Handle, name), needsCompare: damage == backing.NoDamage, written: damage == backing.Altered,
+	transfer := f.ensureTransfer()
+	*transfer = fileTransfer{markerLink: newLink(d.Handle, name), needsCompare: damage == backing.NoDamage}
+	transfer.written = damage == backing.Altered || damage.IsRemoval()
+	if damage != backing.Altered && damage != backing.Corrupt {
+		transfer.origin = damage
 	}
 	s.addReference(rec)
 
-	if damage == backing.Altered { // a file that this one has replaced may be open, and needs the marker too
+	if transfer.written { // a file that this one has replaced may be open, and needs the marker too
 		s.mu.Lock()
 		s.leftoverMarkers[backing.UploadFile(rec)] = rec
 		s.mu.Unlock()
 	}
 
-	modified := st.Mtim.Nano() > uploaded[1].Nano() && !s.table.stamps.isValid(f)
-	if changed || modified {
-		s.table.damage.Suspect(f)
+	// The cleaner's output can have the size and the mtime of the file that it replaces.
+	isNew := s.handedBack && birthOf(d.FD, name) > birthOf(d.FD, backing.UploadedName(name))
+	modified := (isNew || st.Mtim.Nano() > uploaded[1].Nano()) && !s.table.stamps.isValid(f)
+	if !changed && !modified {
+		return nil
 	}
+
+	if s.handedBack && !damage.IsRemoval() && damage != backing.Reactivated {
+		transfer.origin = backing.HandedBack
+		s.table.damage.record(f, backing.HandedBack)
+	}
+	s.table.damage.Suspect(f)
 	return nil
 }
 
@@ -150,7 +160,10 @@ func (s *dirScan) recoverRemote(d Dir, path, name string, n backingNames) error 
 		f.setState(Remote, byRecovery)
 		f.rec = new(rec)
 		s.addReference(rec)
-		if err = s.removeTombstone(rec); err == nil && n.uploaded {
+		if !s.takeover { // the tombstone may be the inode of an open file, under which a segment was put back
+			err = s.removeTombstone(rec)
+		}
+		if err == nil && n.uploaded {
 			err = s.removeRedundantMarker(d, name, rec)
 		}
 	case err == nil:

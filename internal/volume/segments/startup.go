@@ -31,7 +31,7 @@ type Startups struct {
 // counts as starting, unless it has created this segment and all that it opened before.
 func (f *File) OpenedBy(tid uint32, created bool) {
 	f.table.startups.opened(f, tid, created)
-	f.table.damage.noteOpening(f)
+	f.table.damage.noteOpening(f, created)
 }
 
 func (su *Startups) opened(f *File, tid uint32, created bool) {

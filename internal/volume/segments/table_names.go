@@ -24,6 +24,7 @@ func (t *Table) addName(f *File, d Dir, name string) {
 	}
 	f.addLink(l)
 	if ok && suffix == storefmt.LogSuffix {
+		t.damage.noteNameIsBack(f, d, start)
 		t.addSegment(f, d, start)
 	}
 	t.disqualifyByName(d, name)

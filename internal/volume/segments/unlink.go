@@ -102,7 +102,11 @@ func (ns *Namespace) Unlink(d Dir, name string) error {
 	was := l.file.state
 	l.file.adjustStat(d.FD, l.backingName, &st)
 
-	if err := ns.unlinkLocked(l); err != nil {
+	unlink := ns.unlinkLocked
+	if ns.becomesMissing(l) {
+		unlink = ns.unlinkKeepingMarker
+	}
+	if err := unlink(l); err != nil {
 		return internalError(err)
 	}
 
@@ -266,6 +270,9 @@ func (ns *Namespace) removeHiddenFiles(d Dir, name string) error {
 			return unix.ENOTEMPTY
 		}
 	}
+	if h, err := handle.At(fd, ""); err == nil {
+		defer ns.table.damage.missing.forgetDir(h)
+	}
 	for _, n := range names {
 		err := ns.removeHiddenFile(fd, n)
 		if err != nil && !errors.Is(err, unix.ENOENT) { // a temporary file may have disappeared
@@ -293,7 +300,7 @@ func (ns *Namespace) tombstoneLeftover(dir int, name string) error {
 		ns.log.Warn("removing an unreadable marker that has no segment file", "record", name, "err", err)
 		return sys.Unlink(dir, name, 0)
 	}
-	return ns.deletions.MoveMarker("leftover:tombstone", dir, name, rec)
+	return ns.markers.tombstoneUnowned("leftover:tombstone", dir, name, rec)
 }
 
 // tombstoneHoleMarker is called after the broker has removed a name. If that was the index of a

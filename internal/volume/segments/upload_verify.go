@@ -56,6 +56,9 @@ func (tr *Transfers) Verify(ctx context.Context, p *Partition, s Segment) (_ *Ve
 	if reason := u.refusalReason(); reason != "" {
 		return nil, refuse(reason)
 	}
+	if tr.table.linkedByWAL(u.logLink) {
+		return nil, refuse(ReasonWriting)
+	}
 	u.broker = tr.table.Broker()
 
 	// Without its encryption key or space for its intent, the upload would fail later, and each

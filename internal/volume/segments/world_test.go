@@ -102,6 +102,7 @@ func (w *world) tryOpen() (err error) {
 	}
 	opt := Options{
 		Root: w.root, Store: w.store, Prefix: "p", DeleteGrace: w.gracePeriod, TakeOwnership: w.takeOwnership,
+		WriteFile: w.writeFile,
 		Step: func(name string) {
 			if w.step != nil {
 				w.step(name)

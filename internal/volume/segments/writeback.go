@@ -45,7 +45,9 @@ type writeback struct {
 	enabled bool                                                                 // Options.Writeback
 	fsync   func(ctx context.Context, path string, ino uint64) error             // Options.Flush; may be nil
 	resize  func(ctx context.Context, path string, ino uint64, size int64) error // Options.Resize; may be nil
-	log     *slog.Logger
+	// writeFile is Options.WriteFile, and may be nil.
+	writeFile func(ctx context.Context, path string, content []byte, like *unix.Stat_t) error
+	log       *slog.Logger
 
 	clock           logicalClock
 	invalidateAttrs atomic.Pointer[func(handle.Handle) bool] // see Transfers.OnEvicting

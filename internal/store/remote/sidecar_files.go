@@ -1,0 +1,67 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// SidecarFiles returns the sidecar files of an upload as the broker may see them, by suffix. It returns
+// none if their object is missing or damaged, because an index without its transaction index would hide that.
+func (s Segment) SidecarFiles(ctx context.Context, store objstore.Store) (map[string][]byte, error) {
+	files, err := s.uploadedSidecars(ctx, store)
+	if err == nil {
+		files, err = s.ServedSidecars(files)
+	}
+	if objread.IsObjectFault(err) || errors.Is(err, ErrSidecar) {
+		return nil, nil
+	}
+	return files, err
+}
+
+// IndexFiles returns those of [Segment.SidecarFiles] that must match the segment. The broker deletes a
+// producer snapshot when it likes.
+func (s Segment) IndexFiles(ctx context.Context, store objstore.Store) (map[string][]byte, error) {
+	files, err := s.SidecarFiles(ctx, store)
+	for suffix := range files {
+		if !strings.HasSuffix(suffix, "index") {
+			delete(files, suffix)
+		}
+	}
+	return files, err
+}
+
+// uploadedSidecars reads the sidecar object, or the object of each file for an upload in the old format.
+func (s Segment) uploadedSidecars(ctx context.Context, store objstore.Store) (map[string][]byte, error) {
+	files := map[string][]byte{}
+	for o, err := range listing.Of(store, s.Stem+".").Objects(ctx) {
+		if err != nil {
+			return nil, fmt.Errorf("list %s: %w", s.Stem, err)
+		}
+		suffix := strings.TrimPrefix(o.Key, s.Stem)
+		kind, _, _ := sharekey.ParseSuffix(suffix)
+		if kind == sharekey.Ref || kind == sharekey.DeletionNotice || kind == sharekey.Bad {
+			continue
+		}
+		if suffix == storefmt.LogSuffix || o.Size == 0 || o.Size > MaxSidecarSize {
+			continue
+		}
+
+		content, err := s.ReadSidecar(ctx, store, suffix, o.Size)
+		if err != nil {
+			return nil, err
+		}
+		if suffix == storefmt.SidecarSuffix {
+			return ParseSidecar(content)
+		}
+		files[suffix] = content
+	}
+	return files, nil
+}

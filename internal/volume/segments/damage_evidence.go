@@ -1,0 +1,139 @@
+package segments
+
+import (
+	"context"
+	"errors"
+	"math"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// collectPlace adds the facts about the surroundings of the segment at a base offset, which may be
+// missing. It fails with a [*Refused] if no segment follows.
+func (d *Damage) collectPlace(p *Partition, start uint64, e *evidence) error {
+	var first, successor segmentEntry
+	d.table.mu.RLock()
+	if i, _ := p.segments.find(start + 1); i < len(p.segments.entries) {
+		first = p.segments.entries[0]
+		successor = p.segments.entries[i]
+	}
+	e.compacted = p.isCompacted() || p.state.Never == layout.Compaction
+	d.table.mu.RUnlock()
+	if successor.file == nil {
+		return refuse(ReasonChanged)
+	}
+	e.next = successor.start
+
+	dir, err := d.disk.OpenDir(p.dir)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(dir)
+
+	name := backing.SegmentName(start)
+	marked := birthOf(dir, backing.UploadedName(name))
+	e.unordered = marked == unknownBirth
+	e.newFile = birthOf(dir, name) > marked
+	e.newSuccessor = successor.file.birth() > marked
+	e.newFirst = first.file.birth() > marked
+	return nil
+}
+
+// unknownBirth is the birth of an inode that is missing, or whose file system records none.
+const unknownBirth = math.MinInt64
+
+// birthOf returns the time at which the kernel created an inode, in nanoseconds. Unlike the mtime, which
+// Kafka's cleaner copies from its input, no program can set it. An empty name means dir itself.
+func birthOf(dir int, name string) int64 {
+	var st unix.Statx_t
+	err := unix.Statx(dir, name, unix.AT_EMPTY_PATH|unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BTIME, &st)
+	if err != nil || st.Mask&unix.STATX_BTIME == 0 {
+		return unknownBirth
+	}
+	return st.Btime.Sec*1e9 + int64(st.Btime.Nsec)
+}
+
+func (f *File) birth() int64 {
+	fd, err := f.open(unix.O_PATH)
+	if err != nil {
+		return unknownBirth
+	}
+	defer unix.Close(fd)
+	return birthOf(fd, "")
+}
+
+// collectContent adds the facts about the batches of the segment that is open as fd.
+func (d *Damage) collectContent(ctx context.Context, fd int, e *evidence) error {
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return sys.PathError("stat", backing.SegmentName(e.rec.Start), err)
+	}
+	e.empty = st.Size == 0
+	if e.empty {
+		return nil
+	}
+
+	defer sys.FindCold(fd, st.Size).Drop()
+	summary, err := segment.Walk(diskpace.Scan(ctx, fd, st.Size), st.Size, e.rec.Start, d.table.Broker().Format(), nil)
+	if errno := unix.EIO; errors.As(err, &errno) && errno != unix.EIO {
+		return err
+	}
+	e.invalid = err != nil
+	e.badChecksums = e.invalid && !errors.Is(err, segment.ErrOrder)
+	e.end = summary.End
+	return ctx.Err()
+}
+
+// iggyWALPrefix begins the names of the directories in an Iggy partition that have its write-ahead log.
+const iggyWALPrefix = "prepares-"
+
+// linkedByWAL reports whether Iggy's write-ahead log has a hard link to the segment with a name. Until
+// a checkpoint removes that link, the segment may have uncommitted messages, and a view change may
+// truncate and refill it although a later segment exists (truncate_segment_tail in core/journal).
+func (t *Table) linkedByWAL(l link) bool {
+	if broker := t.Broker(); broker == nil || broker.Kind() != layout.Iggy || l.name == "" {
+		return false
+	}
+	dir, err := t.disk.OpenDir(l.dir())
+	if err != nil {
+		return false
+	}
+	defer unix.Close(dir)
+
+	var st unix.Stat_t
+	if sys.Stat(dir, l.name, &st) != nil || st.Nlink < 2 {
+		return false
+	}
+	names, _ := sys.Names(dir) // an unreadable directory shows no link
+	for _, name := range names {
+		if strings.HasPrefix(name, iggyWALPrefix) && hasInode(dir, name, st.Ino) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasInode reports whether a subdirectory has a name for an inode.
+func hasInode(parent int, subdir string, inode uint64) bool {
+	dir, err := sys.Open(parent, subdir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(dir)
+
+	names, _ := sys.Names(dir)
+	for _, name := range names {
+		var st unix.Stat_t
+		if sys.Stat(dir, name, &st) == nil && st.Ino == inode {
+			return true
+		}
+	}
+	return false
+}

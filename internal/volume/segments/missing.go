@@ -1,0 +1,325 @@
+package segments
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// A missing segment is an uploaded Kafka segment that has lost its name without Kafka's rename. Its
+// marker stays in N.uploaded, with the attribute [backing.Removed], and keeps its object in the store
+// and in the manifest. That ends in one of these ways:
+//
+//   - A file gets the name again, and takes the marker over as a suspect. [Transfers.PutBack] does so.
+//   - The segment is at an end of the log, and a broker serves that log after a startup without it.
+//   - The directory is removed, or an operator gives up the object.
+
+// missingSet has the missing segments of each directory, in ascending order. Its lock is a leaf.
+type missingSet struct {
+	mu    sync.Mutex
+	byDir map[handle.Handle][]missingEntry
+}
+
+type missingEntry struct {
+	rec marker.Marker
+	// skipped is set once a broker has loaded the log without the segment.
+	skipped bool
+	// disputed is set if the last attempt has found that the object may not return.
+	disputed bool
+}
+
+func findMissing(entries []missingEntry, start uint64) (int, bool) {
+	return slices.BinarySearchFunc(entries, start, func(e missingEntry, s uint64) int { return cmp.Compare(e.rec.Start, s) })
+}
+
+func (ms *missingSet) add(dir handle.Handle, e missingEntry) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	if ms.byDir == nil {
+		ms.byDir = map[handle.Handle][]missingEntry{}
+	}
+	if i, exists := findMissing(ms.byDir[dir], e.rec.Start); !exists {
+		ms.byDir[dir] = slices.Insert(ms.byDir[dir], i, e)
+	}
+}
+
+// take removes an entry, and reports whether there was one.
+func (ms *missingSet) take(dir handle.Handle, start uint64) (missingEntry, bool) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	entries := ms.byDir[dir]
+	i, exists := findMissing(entries, start)
+	if !exists {
+		return missingEntry{}, false
+	}
+
+	e := entries[i]
+	ms.byDir[dir] = slices.Delete(entries, i, i+1)
+	if len(entries) == 1 {
+		delete(ms.byDir, dir)
+	}
+	return e, true
+}
+
+func (ms *missingSet) update(dir handle.Handle, start uint64, change func(*missingEntry)) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	if i, exists := findMissing(ms.byDir[dir], start); exists {
+		change(&ms.byDir[dir][i])
+	}
+}
+
+func (ms *missingSet) forgetDir(dir handle.Handle) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	delete(ms.byDir, dir)
+}
+
+func (ms *missingSet) in(dir handle.Handle) []missingEntry {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	return slices.Clone(ms.byDir[dir])
+}
+
+// lowest returns the lowest base offset of a directory's entries, or limit if that is lower.
+func (ms *missingSet) lowest(dir handle.Handle, limit uint64) uint64 {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	if entries := ms.byDir[dir]; len(entries) > 0 {
+		return min(entries[0].rec.Start, limit)
+	}
+	return limit
+}
+
+func (ms *missingSet) dirs() []handle.Handle {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	return slices.Collect(maps.Keys(ms.byDir))
+}
+
+// A Missing describes a missing segment.
+type Missing struct {
+	Partition *Partition
+	Record    marker.Marker
+
+	// AtEnd is set if no segment precedes it, or none follows it.
+	AtEnd bool
+	// Disputed is set if the broker may have discarded its records since the removal.
+	Disputed bool
+	// BrokerMustStop is set if the running broker has loaded the log without it.
+	BrokerMustStop bool
+
+	skipped bool
+}
+
+// Name returns the segment's file name.
+func (m Missing) Name() string { return backing.SegmentName(m.Record.Start) }
+
+// Missing returns the missing segments, ordered by partition and base offset.
+func (d *Damage) Missing() (all []Missing) {
+	for _, dir := range d.missing.dirs() {
+		p := d.table.loadedPartition(dir)
+		if p == nil || !p.isKafkaReplica() {
+			continue
+		}
+		for _, e := range d.missing.in(dir) {
+			all = append(all, p.describeMissing(e))
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Missing) int { return cmp.Compare(a.Partition.Path(), b.Partition.Path()) })
+	return all
+}
+
+func (p *Partition) describeMissing(e missingEntry) Missing {
+	p.table.mu.RLock()
+	defer p.table.mu.RUnlock()
+	entries := p.segments.entries
+	i, _ := p.segments.find(e.rec.Start)
+
+	m := Missing{Partition: p, Record: e.rec, Disputed: e.disputed, skipped: e.skipped}
+	m.AtEnd = i == 0 || i == len(entries)
+	m.BrokerMustStop = e.skipped && len(entries) > 0 && entries[len(entries)-1].file.Writable()
+	return m
+}
+
+// isKafkaReplica reports whether Kafka serves the directory, as opposed to a deleted, stray or future one.
+func (p *Partition) isKafkaReplica() bool {
+	_, path, broker := p.savedState()
+	if broker == nil || broker.Kind() != layout.Kafka {
+		return false
+	}
+	_, excluded := broker.Classify(path)
+	return excluded == "" && !broker.Moving(path)
+}
+
+// becomesMissing reports whether a locked name is a missing segment once it is gone.
+func (ns *Namespace) becomesMissing(l *lockedName) bool {
+	start, isSegment := backing.SegmentBaseOffset(l.name)
+	if !isSegment || l.file == nil || !l.file.hasMarker() || l.file.rec.Start != start {
+		return false
+	}
+	p := ns.table.loadedPartition(l.dir.Handle)
+	if p == nil || !p.isKafkaReplica() {
+		return false
+	}
+
+	ns.table.mu.RLock()
+	defer ns.table.mu.RUnlock()
+	return len(p.cleaner.swaps) == 0 // LogLoader unlinks the segments that an interrupted swap replaces
+}
+
+// unlinkKeepingMarker is unlinkLocked for a segment that becomes missing. N.uploaded has its attribute
+// before the name is gone, so that a crash leaves either the segment or a missing one.
+func (ns *Namespace) unlinkKeepingMarker(l *lockedName) error {
+	f := l.file
+	rec := *f.rec
+	if f.state == Evicting {
+		if err := ns.markers.undoEviction(f); err != nil {
+			return err
+		}
+		l.backingName = l.name
+	}
+
+	hasMarkerFile := f.transferInfo().markerLink == l.link()
+	if f.state == Rehydrating && hasMarkerFile && len(f.links) > 1 {
+		if err := ns.moveMarkerToOtherLink(l); err != nil {
+			return err
+		}
+		hasMarkerFile = false
+	}
+	if hasMarkerFile {
+		ns.table.damage.record(f, backing.Removed)
+	} else if err := ns.writeMissingMarker(l.dir, rec); err != nil {
+		return err
+	}
+
+	if f.state.remoteNamed() && l.stat.Nlink == 1 {
+		ns.unlinked.retain(f)
+	}
+	if err := ns.disk.Step("unlink:name", func() error { return durable.Unlink(l.dir.FD, l.backingName) }); err != nil {
+		ns.unlinked.unretain(f)
+		return err
+	}
+
+	// The entry comes first, so that the object has a reference at all times.
+	ns.table.damage.missing.add(l.dir.Handle, missingEntry{rec: rec})
+	if f.state == Uploaded && hasMarkerFile {
+		ns.markers.forgetMarker(f)
+	}
+	ns.table.removeName(f, l.link())
+	return nil
+}
+
+// keepMarkerOfRenamed records a missing segment after a rename, with which the marker has moved.
+func (ns *Namespace) keepMarkerOfRenamed(d Dir, rec marker.Marker) {
+	if err := ns.writeMissingMarker(d, rec); err != nil {
+		ns.log.Warn("cannot record that a segment was renamed", "segment", backing.SegmentName(rec.Start), "err", err)
+		return
+	}
+	ns.table.damage.missing.add(d.Handle, missingEntry{rec: rec})
+}
+
+func (ns *Namespace) writeMissingMarker(d Dir, rec marker.Marker) error {
+	return ns.disk.Step("missing:record", func() error {
+		return writeSuspectMarker(d.FD, backing.SegmentName(rec.Start), rec, backing.Removed)
+	})
+}
+
+// noteNameIsBack is called when a file has got the name of a segment. The caller holds the file's lock
+// exclusively.
+func (d *Damage) noteNameIsBack(f *File, dir Dir, start uint64) {
+	e, wasMissing := d.missing.take(dir.Handle, start)
+	if !wasMissing {
+		return
+	}
+	name := backing.SegmentName(start)
+
+	if f.state == Local {
+		f.setState(Uploaded, byOperation)
+		f.rec = new(e.rec)
+		f.changes.Add(1)
+		*f.ensureTransfer() = fileTransfer{markerLink: newLink(dir.Handle, name), written: true, origin: backing.Removed}
+		d.Suspect(f)
+		return
+	}
+
+	// The file has brought its own marker. After an error, the next mount and the orphan sweep clean up.
+	if keyOf(*f.rec) != keyOf(e.rec) {
+		_ = d.table.deletions.CopyMarker("missing:tombstone", e.rec)
+	}
+	if f.state == Remote {
+		_ = d.disk.Step("missing:back", func() error { return durable.Unlink(dir.FD, backing.UploadedName(name)) })
+	}
+}
+
+// noteLoading is called when a segment that was not open for writing is opened so. That is a broker's
+// startup, unless the segment is new. A new one shows a startup if it is before a missing segment at
+// the end of the log, because the broker uses those offsets again.
+func (d *Damage) noteLoading(l link, created bool) {
+	entries := d.missing.in(l.dir())
+	if len(entries) == 0 {
+		return
+	}
+	d.table.mu.RLock()
+	_, opened, isSegment := d.table.entryOf(l)
+	d.table.mu.RUnlock()
+	restartsLog := opened.active && opened.start < entries[len(entries)-1].rec.Start
+	if !isSegment || (created && !restartsLog) {
+		return
+	}
+
+	for _, e := range entries {
+		if !e.skipped {
+			d.missing.update(l.dir(), e.rec.Start, func(e *missingEntry) { e.skipped = true })
+			d.recordAt(newLink(l.dir(), backing.SegmentName(e.rec.Start)), backing.RemovedAndSkipped)
+		}
+	}
+}
+
+// endPassed is called when the broker shows that it serves its partitions. It gives up the missing
+// segments that are outside of the logs which the broker has loaded.
+func (d *Damage) endPassed() {
+	passed := slices.DeleteFunc(d.Missing(), func(m Missing) bool { return !m.AtEnd || !m.skipped })
+	for _, m := range passed[:min(len(passed), maxResumed)] {
+		if err := d.endMissing(m); err != nil {
+			d.log.Warn("cannot remove the marker of a removed segment; it remains until the next mount",
+				"segment", join(m.Partition.Path(), m.Name()), "err", err)
+		}
+	}
+}
+
+// tombstoneUnowned turns an N.uploaded without a segment file into a tombstone. A renamed segment may have
+// left one already, which must stay because it may be the inode of an open file.
+func (ms *markerSteps) tombstoneUnowned(step string, dir int, name string, rec marker.Marker) error {
+	if _, err := ms.deletions.Inode(rec); err != nil {
+		return ms.deletions.MoveMarker(step, dir, name, rec)
+	}
+	defer ms.deletions.Unblock()
+	return ms.disk.Step(step, func() error { return durable.Unlink(dir, name) })
+}
+
+func (d *Damage) endMissing(m Missing) error {
+	p := m.Partition
+	dir, err := d.disk.OpenDir(p.dir)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(dir)
+
+	if _, ok := d.missing.take(p.dir, m.Record.Start); !ok {
+		return nil
+	}
+	d.table.mu.Lock()
+	p.markDirty()
+	d.table.mu.Unlock()
+	return d.markers.tombstoneUnowned("missing:tombstone", dir, backing.UploadedName(m.Name()), m.Record)
+}

@@ -1,0 +1,221 @@
+//go:build system
+
+package segments
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/segment"
+)
+
+func indexName(start uint64) string { return segment.FormatBaseOffset(start) + ".index" }
+
+// writeFile is Options.WriteFile without a mount.
+func (w *world) writeFile(_ context.Context, path string, content []byte, _ *unix.Stat_t) error {
+	if err := w.create(filepath.Split(path)); content == nil || (err != nil && !errors.Is(err, unix.EEXIST)) {
+		return err
+	}
+	return os.WriteFile(filepath.Join(w.path, path), content, 0o644)
+}
+
+// startBroker opens the segments like a starting Kafka, which also deletes lone indexes, and then serves.
+func (w *world) startBroker() (stop func()) {
+	w.t.Helper()
+	for _, m := range w.v.Damage.Missing() {
+		w.do(w.v.Namespace.Unlink(w.dir("t-0"), indexName(m.Record.Start)))
+	}
+	loaded := w.partition("t-0").Segments()
+	for _, s := range loaded {
+		s.File.OpenedBy(0, false)
+		s.File.Opened(true)
+	}
+
+	const serving = "replication-offset-checkpoint"
+	w.write(serving+".tmp", []byte("0\n1\nt 0 1000000\n"))
+	w.do(w.v.Namespace.Rename(w.dir("."), serving+".tmp", w.dir("."), serving, 0))
+	return func() {
+		for _, s := range loaded {
+			s.File.Closed(true)
+		}
+	}
+}
+
+// wantMissing requires that exactly one segment is missing, and that the manifest names all three uploads.
+func (w *world) wantMissing(start uint64) Missing {
+	w.t.Helper()
+	w.collectAll()
+	all := w.v.Damage.Missing()
+	if len(all) != 1 || all[0].Record.Start != start {
+		w.t.Fatalf("the missing segments are %+v", all)
+	}
+	m, err := w.partition("t-0").Manifest()
+	w.do(err)
+	if len(m.Records) != 3 || len(w.logObjects()) != 3 || len(w.partition("t-0").Holes()) > 0 {
+		w.t.Fatalf("the manifest has %d records, and the store has %v", len(m.Records), w.logObjects())
+	}
+	return all[0]
+}
+
+// newUploadedWorld has three uploaded segments and an active one.
+func newUploadedWorld(t *testing.T) *world {
+	w := newWorld(t, 4)
+	for _, start := range w.starts[:3] {
+		w.do(w.upload("t-0", start))
+	}
+	return w
+}
+
+func TestRemovedSegmentIsPutBack(t *testing.T) {
+	unlink := func(w *world, file string) { w.do(w.v.Namespace.Unlink(w.dir("t-0"), file)) }
+	rename := func(w *world, file string) {
+		w.do(w.v.Namespace.Rename(w.dir("t-0"), file, w.dir("t-0"), file+".bak", 0))
+	}
+	for title, c := range map[string]struct {
+		evicted bool
+		remove  func(*world, string)
+	}{
+		"uploaded":         {false, unlink},
+		"evicted":          {true, unlink},
+		"uploaded, mv":     {false, rename},
+		"evicted, mv":      {true, rename},
+		"evicted, mv + rm": {true, func(w *world, file string) { rename(w, file); unlink(w, file+".bak") }},
+		"unmounted": {false, func(w *world, file string) {
+			w.close()
+			w.do(os.Remove(filepath.Join(w.path, "t-0", file)))
+			w.open()
+		}},
+	} {
+		runInBubble(t, title, func(t *testing.T) {
+			w := newUploadedWorld(t)
+			start := w.starts[1]
+			indexPath := filepath.Join(w.path, "t-0", indexName(start))
+			index, err := os.ReadFile(indexPath)
+			w.do(err)
+			if c.evicted {
+				w.do(w.evict("t-0", start))
+			}
+
+			c.remove(w, name(start))
+			w.wantMissing(start)
+			stop := w.startBroker()
+			w.wantRefused(w.v.Transfers.PutBack(t.Context(), w.wantMissing(start)), ReasonBrokerMustStop)
+			stop()
+
+			w.reopen()
+			w.do(w.v.Transfers.PutBack(t.Context(), w.wantMissing(start)))
+			for range 2 {
+				w.collectAll()
+				w.wantContent(w.dir("t-0"), name(start), w.logs[start])
+				if len(w.v.Damage.Missing()) > 0 || w.v.Damage.Any() {
+					t.Error("the segment still counts as damaged")
+				}
+				w.reopen()
+			}
+			if got, err := os.ReadFile(indexPath); err != nil || !bytes.Equal(got, index) {
+				t.Errorf("the index has %d of %d bytes: %v", len(got), len(index), err)
+			}
+		})
+	}
+}
+
+func TestRemovedOldestSegmentEndsWithTheLogStart(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newUploadedWorld(t)
+		w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
+		w.reopen()
+		w.wantRefused(w.v.Transfers.PutBack(t.Context(), w.wantMissing(0)), ReasonRemovedAtEnd)
+		if first := w.partition("t-0").FirstOffset(); first != 0 {
+			t.Errorf("the log begins at %d", first)
+		}
+
+		defer w.startBroker()()
+		w.collectAll()
+		if len(w.v.Damage.Missing()) > 0 || len(w.logObjects()) != 2 {
+			t.Errorf("the store has %v", w.logObjects())
+		}
+	})
+}
+
+// TestRemovedSegmentStaysOutAfterATruncation is a follower that truncates into the unlinked file, and rolls
+// at the same offset.
+func TestRemovedSegmentStaysOutAfterATruncation(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newUploadedWorld(t)
+		d := w.dir("t-0")
+		w.do(w.v.Namespace.Unlink(d, name(w.starts[2])))
+		w.nextBirth()
+		w.do(w.v.Namespace.Rename(d, name(w.starts[3]), d, name(w.starts[3])+".deleted", 0))
+		w.do(w.create("t-0", name(w.starts[3])))
+
+		w.wantRefused(w.v.Transfers.PutBack(t.Context(), w.wantMissing(w.starts[2])), ReasonDisputed)
+	})
+}
+
+func TestNameOfRemovedSegmentReturns(t *testing.T) {
+	for title, evicted := range map[string]bool{"uploaded": false, "evicted": true} {
+		runInBubble(t, title, func(t *testing.T) {
+			w := newUploadedWorld(t)
+			d, start := w.dir("t-0"), w.starts[1]
+			objects := w.logObjects()
+			if evicted {
+				w.do(w.evict("t-0", start))
+			}
+
+			w.do(w.v.Namespace.Rename(d, name(start), d, "aside", 0))
+			w.do(w.v.Namespace.Rename(d, "aside", d, name(start), 0))
+			if len(w.v.Damage.Missing()) > 0 {
+				t.Error("the segment is still missing after its rename")
+			}
+
+			// An empty file with the name is no end of the damage.
+			w.do(w.v.Namespace.Unlink(d, name(start)))
+			w.do(w.create("t-0", name(start)))
+			w.reopen()
+			damaged := w.examineAll()
+			if len(damaged) != 1 {
+				t.Fatalf("the damaged segments are %+v", damaged)
+			}
+			_, err := w.v.Transfers.Repair(t.Context(), damaged[0], true)
+			w.do(err)
+
+			w.collectAll()
+			w.wantContent(w.dir("t-0"), name(start), w.logs[start])
+			if !slices.Equal(w.logObjects(), objects) {
+				t.Errorf("the store has %v, want %v", w.logObjects(), objects)
+			}
+		})
+	}
+}
+
+// TestLateWriteAfterARoll truncates the log to the end of an uploaded segment, and rolls before the kernel
+// has sent what the broker has appended.
+func TestLateWriteAfterARoll(t *testing.T) {
+	for title, c := range map[string]struct {
+		between func(*world)
+		want    State
+	}{
+		"at once":              {func(*world) {}, Local},
+		"after a restart":      {(*world).reopen, Local},
+		"after an examination": {func(w *world) { w.examineAll() }, Uploaded},
+	} {
+		runInBubble(t, title, func(t *testing.T) {
+			w := newWorld(t, 2)
+			w.do(w.upload("t-0", 0))
+			d, next := w.dir("t-0"), name(w.starts[1])
+			w.do(w.v.Namespace.Rename(d, next, d, next+".deleted", 0))
+			w.do(w.create("t-0", next))
+
+			c.between(w)
+			w.do(mutation(Write, 0, overwrite(int64(len(w.logs[0])), w.logs[w.starts[1]]))(w))
+			w.wantState("t-0", 0, c.want)
+		})
+	}
+}
