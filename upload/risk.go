@@ -12,7 +12,8 @@ const (
 	ReasonAtRisk layout.Reason = "the remote copy is at risk"
 	// ReasonInDoubt means that the store's copy may be unsafe. Segments are evicted only from when
 	// the disk is above [Retention.DiskHigh] until it is down to [Retention.DiskLow]. If DiskHigh
-	// turns eviction by usage off, the local retention applies again above 90 %.
+	// turns eviction by usage off, the local retention applies again above 90 %. If the doubt is that
+	// the recovery test fails, each eviction also reads its object back; see [segments.ReadBack].
 	ReasonInDoubt layout.Reason = "the remote copy is in doubt"
 )
 

@@ -60,6 +60,7 @@ type recoveryTester struct {
 // run repeats the test until ctx ends.
 func (t *recoveryTester) run(ctx context.Context) {
 	interval := t.settings.initial.Housekeeping.RecoveryTestInterval.Std()
+	t.volume.StoreCheck.SetReadBack(segments.ReadBack{Required: t.restrictsEviction, Open: t.openStore})
 	t.next = rand.IntN(1 << 20) // so that restarts do not favor some partitions
 	for delay := firstRecoveryTest; ; {
 		select {
@@ -81,6 +82,17 @@ func (t *recoveryTester) run(ctx context.Context) {
 			delay = interval
 		}
 	}
+}
+
+// restrictsEviction reports whether the test fails, and the operator has not accepted that risk.
+func (t *recoveryTester) restrictsEviction() bool {
+	return t.risks.has(recoveryFails) && !slices.Contains(t.settings.current().Retention.AcceptRisks, recoveryFails)
+}
+
+// openStore implements [segments.ReadBack.Open].
+func (t *recoveryTester) openStore() (objstore.Store, func() error) {
+	store, ring := t.conn.ForRecovery(t.settings.current())
+	return store, ring.Close
 }
 
 // record publishes the result of a test, and reports whether the samples are done with.

@@ -126,6 +126,9 @@ func (e *eviction) run(ctx context.Context) error {
 	if err := e.refuseIfStoreHasBetter(ctx); err != nil {
 		return err
 	}
+	if err := e.readBack(ctx); err != nil {
+		return err
+	}
 
 	// verifyStored may have found damage. It can also take long, and the broker may have truncated the
 	// log meanwhile.

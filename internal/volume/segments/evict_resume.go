@@ -92,6 +92,9 @@ func (e *eviction) whyKeep(ctx context.Context, rec marker.Marker) (layout.Reaso
 	if e.awaitsRenewal() {
 		return ReasonRenewing, nil
 	}
+	if e.storeCheck.requiresReadBack() { // the next eviction starts from the beginning, and does that
+		return ReasonChanged, nil
+	}
 
 	stored, err := e.storeCheck.checkStored(ctx, rec)
 	switch {

@@ -49,6 +49,7 @@ type StoreCheck struct {
 	archivedLogged time.Time // when archived objects were last logged
 
 	generation atomic.Int64 // the number of calls of EndBackoff
+	readBack   atomic.Pointer[ReadBack]
 }
 
 // backoffErr returns the last error while the backoff lasts, and otherwise nil.
