@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -27,24 +28,35 @@ import (
 
 const samplePrefix = "tierfs"
 
-// sample is the content of testdata/sample-COMMIT.tar.gz, which the binary of a release wrote with
-// compression and encryption. Its identity protects nothing else.
+// sample is the content of testdata/sample-COMMIT.tar.gz, which the binary of a release wrote, since
+// 0.3.0 with compression and encryption. Its identity protects nothing else.
 type sample struct {
 	dir      string
 	Segments map[string]map[string]string // SHA-256 of the served bytes, by volume and path
 	Records  map[string]string            // SHA-256 of the output of `tierfs cat`, by its arguments
+
+	afterMount func(*fixture.Plain) // runs before serves reads the segments; may be nil
 }
 
-// openSample unpacks the sample of a release, and compares its records.
-func openSample(t *testing.T, commit string) sample {
+// unpackSample unpacks the sample of a release. By default, tar restores only the attributes user.*.
+func unpackSample(t *testing.T, commit string) sample {
 	s := sample{dir: t.TempDir()}
-	fixture.RunIn(t, ".", fmt.Sprintf("tar --xattrs -xzf testdata/sample-%s.tar.gz -C %q", commit, s.dir))
+	fixture.RunIn(t, ".", fmt.Sprintf("tar --xattrs --xattrs-include='*' -xzf testdata/sample-%s.tar.gz -C %q", commit, s.dir))
 	expected, err := os.ReadFile(filepath.Join(s.dir, "expected.json"))
 	if err == nil {
 		err = json.Unmarshal(expected, &s)
 	}
-	if err != nil || len(s.Segments) == 0 || len(s.Records) < 2 {
+	if err != nil || len(s.Segments) == 0 {
 		t.Fatalf("%+v: %v", s, err)
+	}
+	return s
+}
+
+// openSample unpacks the sample of a release, and compares its records.
+func openSample(t *testing.T, commit string) sample {
+	s := unpackSample(t, commit)
+	if len(s.Records) < 2 {
+		t.Fatalf("the sample has the records %v", s.Records)
 	}
 	for topic, want := range s.Records {
 		records := fixture.RunIn(t, s.dir, fmt.Sprintf("%s cat --from %q --encryption-identity-file %q %s", fixture.Binary, s.store().URL(), s.identity(), topic))
@@ -54,6 +66,31 @@ func openSample(t *testing.T, commit string) sample {
 		s.checkReadReplica(t, topic, records)
 	}
 	return s
+}
+
+// In the sample of 0.2.0, the volume "source" is the log directory of a real Kafka, without the metadata
+// log. Its segments have six records each. DeleteRecords has removed the first one of t-0, which has
+// a tombstone, and the next three are evicted. The first one of local-0 is uploaded and still local.
+// 0.2.0 has no `tierfs cat`, so the test knows the records' values.
+func TestSampleOf020Opens(t *testing.T) {
+	t.Parallel()
+	s := unpackSample(t, fixture.SharingRelease)
+
+	for topic, stored := range map[string]struct{ from, next int }{"t": {6, 24}, "local": {0, 6}} {
+		records := fixture.RunIn(t, s.dir, fmt.Sprintf("%s cat --from %q %s", fixture.Binary, s.store().URL(), topic))
+		offset := stored.from
+		for line := range strings.Lines(records) {
+			if !strings.Contains(line, fmt.Sprintf("record %d of %s ", offset, topic)) {
+				t.Fatalf("offset %d of %s is %s", offset, topic, line)
+			}
+			offset++
+		}
+		if offset != stored.next {
+			t.Errorf("%s ends before offset %d, want %d", topic, offset, stored.next)
+		}
+	}
+
+	s.serves(t, "source")
 }
 
 // In the sample of 0.3.0, the volume "source" of the cluster c has three evicted segments of t-0, a
@@ -118,6 +155,42 @@ func TestSampleOf080Opens(t *testing.T) {
 	s.hasManualRemoval(t, "removed-0")
 	s.resumesGroup(t, "backfill", "t", 17)
 	s.hasHistory(t, "0.8.0")
+}
+
+// The sample of 0.9.0 is like that of 0.8.0. In addition, 0.9.0 has found damage in two uploaded
+// segments of damaged-0: one was truncated to half of its batches through the mount, and one has a
+// flipped bit in a record on the disk. The sample's hashes are those from before the damage.
+func TestSampleOf090Opens(t *testing.T) {
+	t.Parallel()
+	s := openSample(t, release090)
+	s.hasDamage(t, "damaged-0", map[uint64]backing.Damage{0: backing.NoDamage, 6: backing.Altered, 12: backing.Corrupt})
+	s.hasUnknownFile(t)
+	s.hasManualRemoval(t, "removed-0")
+	s.resumesGroup(t, "backfill", "t", 17)
+
+	s.afterMount = func(p *fixture.Plain) {
+		p.Eventually("the status reports the altered segment", func() bool {
+			status, err := p.Daemon.Do(p.Ctx, "status", "--json", p.BackingDir)
+			return err == nil && strings.Contains(status, fixture.SegmentsDamaged)
+		})
+		p.Evict("--topic", "damaged")
+	}
+	s.hasHistory(t, "0.9.0")
+}
+
+// hasDamage checks what the release has recorded about the segments of a directory, by base offset.
+func (s sample) hasDamage(t *testing.T, path string, want map[uint64]backing.Damage) {
+	dir, err := os.Open(filepath.Join(s.dir, "source", "data", path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+
+	for start, damage := range want {
+		if got := backing.ReadDamage(int(dir.Fd()), backing.SegmentName(start)); got != damage {
+			t.Errorf("the segment at offset %d has the damage %q, want %q", start, got, damage)
+		}
+	}
 }
 
 // hasManualRemoval checks that the only final manifest describes the manual removal of a directory.
@@ -238,7 +311,14 @@ func (s sample) store() rig.Store {
 	return store
 }
 
-func (s sample) identity() string { return filepath.Join(s.dir, "identity.key") }
+// identity returns the path of the sample's identity, or "" if the sample is not encrypted.
+func (s sample) identity() string {
+	path := filepath.Join(s.dir, "identity.key")
+	if _, err := os.Stat(path); err != nil {
+		return ""
+	}
+	return path
+}
 
 // serves mounts a volume, and reads its segments from the cache that it has and then from the store.
 func (s sample) serves(t *testing.T, volume string) {
@@ -250,8 +330,15 @@ func (s sample) serves(t *testing.T, volume string) {
 	})
 	p.Must(err)
 	t.Cleanup(p.Close)
+	chunks, err := filepath.Glob(filepath.Join(p.BackingDir, backing.StateDir, "cache", "chunks", "*"))
+	p.Must(err)
+
 	p.Mount()
 	p.AwaitOwner()
+	if s.afterMount != nil {
+		s.afterMount(p)
+	}
+
 	for _, from := range []string{"cache", "store"} {
 		for name, want := range s.Segments[volume] {
 			log, err := p.ReadCold(name)
@@ -259,7 +346,7 @@ func (s sample) serves(t *testing.T, volume string) {
 				t.Errorf("%s of %s, from the %s: %d bytes, %v", name, volume, from, len(log), err)
 			}
 		}
-		if from == "cache" && p.Metric("tierfs_cache_hits_total") == 0 {
+		if from == "cache" && len(chunks) > 0 && p.Metric("tierfs_cache_hits_total") == 0 {
 			t.Errorf("nothing was read from the cache of %s", volume)
 		}
 		_, err := p.Daemon.Do(p.Ctx, "cache", "drop", p.BackingDir)
