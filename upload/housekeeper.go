@@ -3,6 +3,7 @@ package upload
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
@@ -89,7 +90,13 @@ func (k *housekeeper) due(now time.Time) *backing.Comparison {
 	}
 	restored := !h.Restored.IsZero() && h.Taken.IsZero() && !h.Renew
 	comparison.References = comparison.Sweep && restored && now.Sub(h.Restored) >= k.opt.MinAge
-	if err := k.b.volume.Disk.Housekeeping.Update(func(h *backing.Housekeeping) { h.Under = comparison }); err != nil {
+	err := k.b.volume.Disk.Housekeeping.Update(func(h *backing.Housekeeping) {
+		h.Under = comparison
+		for i := range h.Unconfirmed {
+			h.Unconfirmed[i].Swept = comparison.Sweep
+		}
+	})
+	if err != nil {
 		k.b.opt.Log.Warn("skipping housekeeping: cannot persist its state", "err", err, alert.Ongoing("housekeeping"))
 		return nil
 	}
@@ -174,6 +181,7 @@ func recordProgress(h *backing.Housekeeping, comparison backing.Comparison, whol
 	h.SharedBytes, h.SharedPart = comparison.SharedBytes, comparison.SharedPart
 	if comparison.Sweep {
 		h.Swept = comparison.Began
+		h.Unconfirmed = slices.DeleteFunc(h.Unconfirmed, func(p backing.Period) bool { return p.Swept && !p.HasOrphans })
 	}
 	if comparison.References {
 		h.Restored = time.Time{}

@@ -244,11 +244,19 @@ func (m *Manifests) followKey(ctx context.Context) error {
 // partitions writes the partition manifests that are due, and reports whether any of them needs a
 // new volume manifest.
 func (m *Manifests) partitions(ctx context.Context, confirmed func() error) (changed bool, err error) {
+	beforeWrite := sync.OnceValue(func() error {
+		if err := confirmed(); err != nil {
+			return err
+		}
+		m.outdateSnapshots(ctx)
+		return nil
+	})
+
 	var g errgroup.Group
 	g.SetLimit(manifestConcurrency)
 	for _, p := range slices.Collect(maps.Keys(m.due)) {
 		g.Go(func() error {
-			news, err := m.publish(ctx, p, confirmed)
+			news, err := m.publish(ctx, p, beforeWrite)
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			changed = changed || news
@@ -261,6 +269,18 @@ func (m *Manifests) partitions(ctx context.Context, confirmed func() error) (cha
 	}
 	err = g.Wait()
 	return changed, err
+}
+
+// outdateSnapshots writes a heartbeat before the manifests name new uploads. A snapshot of the disk
+// that lacks those uploads then cannot claim the volume, and replace the manifests. After a failure the
+// manifests matter more, and the orphan sweep still spares the uploads.
+func (m *Manifests) outdateSnapshots(ctx context.Context) {
+	if m.finished.Load() { // the final heartbeat must stay the last one
+		return
+	}
+	if err := m.b.volume.Owner.ExtraHeartbeat(ctx); err != nil {
+		m.b.opt.Log.Debug("cannot write a heartbeat before the manifests", "err", err)
+	}
 }
 
 // partition stores the manifest of a partition unless the store has it, or deletes it if it is nil.

@@ -39,7 +39,7 @@ func TestHistoryManifestIsStoredFirst(t *testing.T) {
 			w.t.Fatalf("no manifests after the removal:\n%s", w.logs.String())
 		}
 		w.after(2 * removalDelay)
-		if want := []string{"history", "manifest"}; !slices.Equal(kinds, want) {
+		if want := []string{"alive", "history", "manifest"}; !slices.Equal(kinds, want) {
 			w.t.Errorf("the PUTs are %v, want %v", kinds, want)
 		}
 	})

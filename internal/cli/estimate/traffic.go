@@ -95,7 +95,7 @@ func (t *totals) addManifests(d *logDir, o Options) {
 		}
 	}
 	size := smallObject + manifestReplica*float64(len(d.partitions))
-	t.periodic.add(busyRounds(rounds, changes), traffic{writes: 1, reads: ownerCheck, bytes: size})
+	t.periodic.add(busyRounds(rounds, changes), traffic{writes: 2, reads: ownerCheck, bytes: size + smallObject}) // with a heartbeat
 }
 
 // addHousekeeping adds the jobs that a mount runs even if its broker is idle. peers is the number of

@@ -35,6 +35,43 @@ type Housekeeping struct {
 	// Restored is when a restore began, by the store's clock, if it has left out nothing that the broker
 	// needed. It is cleared once a sweep has deleted the references that only the lost disk knew.
 	Restored time.Time `json:"restored,omitzero"`
+	// Unconfirmed has, in ascending order, the periods from the last heartbeat of a mount that has died
+	// until the next claim. If the disk was rolled back to a snapshot from such a period, no heartbeat
+	// shows that, so the orphan sweep leaves the period's objects alone. A sweep that finds none there
+	// removes the period.
+	Unconfirmed []Period `json:"unconfirmed,omitempty"`
+}
+
+// Period is an entry of [Housekeeping.Unconfirmed]. Its times are by the store's clock.
+type Period struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
+	// Swept is set if the latest comparison is a sweep that has begun after the period. HasOrphans is set
+	// once any sweep has found an orphan that was written in it.
+	Swept      bool `json:"swept,omitempty"`
+	HasOrphans bool `json:"has_orphans,omitempty"`
+}
+
+// Contains reports whether a time is in the period.
+func (p Period) Contains(t time.Time) bool { return !t.Before(p.From) && !t.After(p.To) }
+
+// maxUnconfirmed keeps the file readable, however often the mount dies between two sweeps.
+const maxUnconfirmed = 100
+
+// AddUnconfirmed adds a period to h.Unconfirmed, or extends the last one to include it.
+func (h *Housekeeping) AddUnconfirmed(p Period) {
+	n := len(h.Unconfirmed)
+	overlaps := n > 0 && h.Unconfirmed[n-1].Contains(p.From)
+	if !overlaps && n < maxUnconfirmed {
+		h.Unconfirmed = append(h.Unconfirmed, p)
+		return
+	}
+
+	last := &h.Unconfirmed[n-1]
+	last.Swept = false
+	if p.To.After(last.To) {
+		last.To = p.To
+	}
 }
 
 // Comparison records the progress of a comparison with the store.

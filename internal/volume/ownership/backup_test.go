@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/format/tail/tailtest"
@@ -19,6 +20,7 @@ import (
 )
 
 func (emptyVolume) FindSegments(context.Context, bool) (Sample, error) { return Sample{}, nil }
+func (emptyVolume) NoteUnconfirmed(backing.Period) error               { return nil }
 func (emptyVolume) NoteTakeover(time.Time) error                       { return nil }
 
 // Only a broker of the same cluster can take the name of a lost volume that has a backup.

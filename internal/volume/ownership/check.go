@@ -101,12 +101,37 @@ func (m *Manager) check(ctx context.Context, f force) error {
 	case err != nil:
 		return err
 	case reason == "":
-		return m.claim(ctx, false)
+		return m.succeed(ctx, owner)
 	case f == forceNone:
 		m.saveRefused(true)
 		return fmt.Errorf("%w: %s", ErrNotOwner, reason)
 	}
 	return m.takeFrom(ctx, owner, f, reason)
+}
+
+// heartbeatDelay bounds the time from the persisting of a serial number to the store's date of its
+// heartbeat.
+const heartbeatDelay = time.Minute
+
+// succeed claims the volume after the previous mount of this backing directory. If that mount has
+// died, the directory may be a snapshot from after its last heartbeat, and lack its last uploads.
+func (m *Manager) succeed(ctx context.Context, previous storefmt.Owner) error {
+	heartbeat, stored, err := m.heartbeats.read(ctx, previous.Epoch)
+	if err != nil {
+		return err
+	}
+	if heartbeat.Unmounted || stored.IsZero() {
+		return m.claim(ctx, false)
+	}
+
+	now, err := objstore.Clock(ctx, m.opt.Store, m.opt.Location.Prefix)
+	if err != nil {
+		return fmt.Errorf("read the store's clock: %w", err)
+	}
+	if err := m.opt.Volume.NoteUnconfirmed(backing.Period{From: stored.Add(-heartbeatDelay), To: now}); err != nil {
+		return fmt.Errorf("record the end of the previous mount: %w", err)
+	}
+	return m.claim(ctx, false)
 }
 
 // isOwner reports whether an owner object names this mount.

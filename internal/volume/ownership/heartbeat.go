@@ -65,23 +65,44 @@ func (m *Manager) FinalHeartbeat(ctx context.Context) error {
 	return m.nextHeartbeat(ctx, true)
 }
 
+// ExtraHeartbeat writes a heartbeat between the regular ones, whose schedule stays. After it, any
+// earlier snapshot of the disk is detected as a rollback. It does nothing after the final heartbeat.
+// The caller has just run [Manager.Check].
+func (m *Manager) ExtraHeartbeat(ctx context.Context) error {
+	release, err := m.acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+
+	if m.LastHeartbeat().IsZero() {
+		return nil
+	}
+	if err := m.raiseSerial(); err != nil {
+		return err
+	}
+	_, err = m.heartbeats.write(ctx, false)
+	return err
+}
+
 // nextHeartbeat writes a heartbeat with the next serial number, or with the previous one if the
-// next cannot be persisted.
+// next cannot be persisted. It holds m.checking, so that the heartbeats reach the store in order.
 func (m *Manager) nextHeartbeat(ctx context.Context, unmounted bool) error {
-	if err := m.raiseSerial(ctx); err != nil {
+	release, err := m.acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+
+	if err := m.raiseSerial(); err != nil {
 		m.opt.Log.Debug("cannot persist a new heartbeat serial number; reusing the previous one", "err", err)
 	}
 	return m.heartbeats.put(ctx, unmounted)
 }
 
 // raiseSerial persists the next serial number. It does not use the space reserve, which is kept for
-// steps that free space.
-func (m *Manager) raiseSerial(ctx context.Context) error {
-	release, err := m.acquire(ctx)
-	if err != nil {
-		return err
-	}
-	defer release()
+// steps that free space. The caller holds m.checking.
+func (m *Manager) raiseSerial() error {
 	next := m.snapshot().saved
 	next.Serial++
 	return m.opt.Point("sign:serial", func() error { return m.writeEpoch(next) })

@@ -30,20 +30,16 @@ type heartbeats struct {
 	last atomic.Pointer[time.Time] // nil if the next heartbeat is due at once
 }
 
-// put writes a heartbeat with the saved serial number.
+// put writes a regular heartbeat with the saved serial number.
 func (h *heartbeats) put(ctx context.Context, unmounted bool) error {
 	return h.point("sign:store", func() error {
-		s := h.state()
-		body, err := json.Marshal(storefmt.Heartbeat{
-			Volume: s.ID, Instance: s.Instance, Epoch: s.Epoch, Nonce: s.Nonce, Serial: s.saved.Serial, Unmounted: unmounted,
-		})
+		began := time.Now()
+		body, err := h.write(ctx, unmounted)
 		if err != nil {
 			return err
 		}
-		began := time.Now()
-		if err := h.store.Put(ctx, h.key(s.Epoch), objstore.BytesBody(body), objstore.PutOptions{}); err != nil {
-			return err
-		}
+
+		s := h.state()
 		h.compareClocks(ctx, h.key(s.Epoch), began)
 		if l := s.saved.Location; l != nil {
 			h.copy(ctx, l.Heartbeats, body)
@@ -55,6 +51,18 @@ func (h *heartbeats) put(ctx context.Context, unmounted bool) error {
 		}
 		return nil
 	})
+}
+
+// write stores a heartbeat with the saved serial number, and returns its content.
+func (h *heartbeats) write(ctx context.Context, unmounted bool) ([]byte, error) {
+	s := h.state()
+	body, err := json.Marshal(storefmt.Heartbeat{
+		Volume: s.ID, Instance: s.Instance, Epoch: s.Epoch, Nonce: s.Nonce, Serial: s.saved.Serial, Unmounted: unmounted,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return body, h.store.Put(ctx, h.key(s.Epoch), objstore.BytesBody(body), objstore.PutOptions{})
 }
 
 // compareClocks tells the mount's clock the store's time of a heartbeat whose PUT began at a time.

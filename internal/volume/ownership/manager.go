@@ -72,6 +72,9 @@ type Volume interface {
 	// NoteTakeover records durably that objects written before the given store time may be unknown
 	// to this backing directory.
 	NoteTakeover(at time.Time) error
+	// NoteUnconfirmed records durably that objects written in a period may be unknown to this backing
+	// directory.
+	NoteUnconfirmed(backing.Period) error
 	// RequireFormat durably raises the volume's format version to at least the given one.
 	RequireFormat(backing.FormatVersion) error
 	// Disinherit detaches a new clone from the original's objects. It must be repeatable.

@@ -63,9 +63,19 @@ func (sw *Sweeper) TombstoneOrphans(ctx context.Context, all []storefmt.Upload, 
 		if err := ctx.Err(); err != nil {
 			return pass.result, err
 		}
-		if !u.Newest.Before(before) || pass.referenced(u.Record) {
+		if pass.referenced(u.Record) {
 			continue
 		}
+
+		// An upload of any age counts here, because a sweep that finds none removes the period.
+		unconfirmed, err := pass.noteIfUnconfirmed(u)
+		if err != nil {
+			return pass.result, err
+		}
+		if unconfirmed || !u.Newest.Before(before) {
+			continue
+		}
+
 		if err := pass.collect(u); err != nil {
 			return pass.result, err
 		}
@@ -77,12 +87,13 @@ func (sw *Sweeper) TombstoneOrphans(ctx context.Context, all []storefmt.Upload, 
 // use.
 type orphanPass struct {
 	*Sweeper
-	takenOver time.Time // older objects may belong to the disk that owned the volume until then
-	usage     *deletion.Usage
-	tracked   map[uploadKey]bool         // has an intent or a tombstone
-	pending   map[marker.Incarnation]int // the number of tombstones
-	markers   map[marker.Incarnation]dirMarkers
-	result    storefmt.OrphanResult
+	takenOver   time.Time        // older objects may belong to the disk that owned the volume until then
+	unconfirmed []backing.Period // objects of these periods may belong to a later state of this disk
+	usage       *deletion.Usage
+	tracked     map[uploadKey]bool         // has an intent or a tombstone
+	pending     map[marker.Incarnation]int // the number of tombstones
+	markers     map[marker.Incarnation]dirMarkers
+	result      storefmt.OrphanResult
 }
 
 // dirMarkers describes the marker files in a partition's directory.
@@ -95,8 +106,9 @@ type dirMarkers struct {
 // upload that changes state meanwhile: an intent becomes a marker or a tombstone, and a marker a
 // tombstone.
 func (sw *Sweeper) newOrphanPass(all []storefmt.Upload) (*orphanPass, error) {
+	h := sw.disk.Housekeeping.Read()
 	p := &orphanPass{
-		Sweeper: sw, takenOver: sw.disk.Housekeeping.Read().Taken,
+		Sweeper: sw, takenOver: h.Taken, unconfirmed: h.Unconfirmed,
 		tracked: map[uploadKey]bool{}, pending: map[marker.Incarnation]int{}, markers: map[marker.Incarnation]dirMarkers{},
 	}
 	names, err := sys.Names(sw.disk.Intents)
@@ -125,6 +137,27 @@ func (sw *Sweeper) newOrphanPass(all []storefmt.Upload) (*orphanPass, error) {
 
 func (p *orphanPass) referenced(rec marker.Marker) bool {
 	return p.tracked[keyOf(rec)] || p.usage.Referenced(rec)
+}
+
+// noteIfUnconfirmed reports whether an unreferenced upload is from a period of
+// [backing.Housekeeping.Unconfirmed]. It then makes that period permanent.
+func (p *orphanPass) noteIfUnconfirmed(u storefmt.Upload) (bool, error) {
+	hasUpload := func(period backing.Period) bool { return period.Contains(u.Newest) }
+	i := slices.IndexFunc(p.unconfirmed, hasUpload)
+	if i < 0 {
+		return false, nil
+	}
+
+	p.result.Foreign++
+	if p.unconfirmed[i].HasOrphans {
+		return true, nil
+	}
+	p.unconfirmed[i].HasOrphans = true
+	return true, p.disk.Housekeeping.Update(func(h *backing.Housekeeping) {
+		if i := slices.IndexFunc(h.Unconfirmed, hasUpload); i >= 0 {
+			h.Unconfirmed[i].HasOrphans = true
+		}
+	})
 }
 
 // collect writes a tombstone for an unreferenced upload if that is safe, and counts the outcome.

@@ -189,7 +189,8 @@ func testSweepAfterTakeover(t *testing.T) {
 	})
 	w.do(w.v.Owner.Take(t.Context(), false))
 	w.reopen()
-	time.Sleep(time.Second) // the next orphan is newer than the takeover
+	claimed(w)
+	time.Sleep(time.Second) // the next orphan is newer than the takeover and the claim
 	if b := w.sweep(unknown, w.ownOrphan(".log")); b != (storefmt.OrphanResult{Foreign: 1, Uploads: 1, Bytes: b.Bytes}) {
 		t.Errorf("%+v", b)
 	}

@@ -45,6 +45,10 @@ func (o *ownedVolume) NoteTakeover(at time.Time) error {
 	})
 }
 
+func (o *ownedVolume) NoteUnconfirmed(p backing.Period) error {
+	return o.disk.Housekeeping.Update(func(h *backing.Housekeeping) { h.AddUnconfirmed(p) })
+}
+
 // Disinherit marks every registration as Apart, and resets the housekeeping state. It also forgets
 // the objects of segments that are still local, so that these segments are uploaded again and not
 // evicted against the original's objects.
