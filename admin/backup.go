@@ -26,6 +26,8 @@ type Backup struct {
 	Error string `json:"error,omitempty"`
 	// FailingSince is since when every round has had an error.
 	FailingSince time.Time `json:"failing_since,omitzero"`
+	// KeptUntil is when the deletion begins in the state "deleting", if the settings lack backup.enabled.
+	KeptUntil time.Time `json:"kept_until,omitzero"`
 }
 
 // Exclusion describes the topics that the backup leaves out for one cause.

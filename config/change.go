@@ -29,6 +29,15 @@ var atOnce = []string{
 	"mount.disk_pacing", "store.compression", "backup.history", "log.level", "admin.listen",
 }
 
+// backupEnabledPath is the key whose explicit default has another meaning than its absence.
+const backupEnabledPath = "backup.enabled"
+
+// BackupUnset reports whether the backup is off only because nothing sets backup.enabled. That can be
+// a mistake, so a volume that has had the backup does not delete it at once.
+func (c *Config) BackupUnset() bool {
+	return !c.Backup.Enabled && c.Origin(backupEnabledPath).Source == FromDefault
+}
+
 // EffectOf returns the effect of a key.
 func EffectOf(path string) Effect {
 	table, _, _ := strings.Cut(path, ".")
@@ -85,6 +94,10 @@ func (c *Config) Changes(to *Config, fixed map[string]string) []Change {
 
 // inLine formats the value of one of c's keys for a message.
 func (c *Config) inLine(k key) string {
+	if k.path == backupEnabledPath && c.BackupUnset() {
+		return "(not set)"
+	}
+
 	topics, ok := k.field.Interface().([]Topic)
 	if !ok {
 		return k.shown(k.quoted())

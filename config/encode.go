@@ -30,7 +30,9 @@ func (c *Config) Encode() []byte {
 	var out strings.Builder
 	defaults := Default().keys()
 	for i, k := range c.keys() {
-		if k.path != topicPath && !reflect.DeepEqual(k.field.Interface(), defaults[i].field.Interface()) {
+		differs := k.path != topicPath && !reflect.DeepEqual(k.field.Interface(), defaults[i].field.Interface())
+		isExplicit := k.path == backupEnabledPath && !c.BackupUnset()
+		if differs || isExplicit {
 			value := k.quoted()
 			if s, ok := k.field.Interface().(string); ok && !utf8.ValidString(s) { // TOML requires UTF-8
 				value = strconv.Quote(bytesMark + hex.EncodeToString([]byte(s)))

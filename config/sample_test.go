@@ -38,7 +38,7 @@ func TestSample(t *testing.T) {
 		t.Errorf("the topics are %+v", c.Retention.Topic)
 	}
 	c.Retention.Topic = nil
-	if diff := cmp.Diff(string(Default().Encode()), string(c.Encode())); diff != "" {
+	if diff := cmp.Diff(string(Default().Encode())+"backup.enabled = false\n", string(c.Encode())); diff != "" {
 		t.Errorf("a line that is no comment any more has another value than the default:\n%s", diff)
 	}
 	for _, k := range Keys() {

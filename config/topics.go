@@ -23,11 +23,19 @@ func (r *Retention) For(topic string) Topic {
 // HistoryOf returns how long the backup keeps the records that Kafka removes from a topic. It is 0
 // without the backup, and if tiering is off for the topic.
 func (c *Config) HistoryOf(topic string) time.Duration {
+	if !c.Backup.Enabled {
+		return 0
+	}
+	return c.HistoryWithBackup(topic)
+}
+
+// HistoryWithBackup returns what [Config.HistoryOf] would return with the backup.
+func (c *Config) HistoryWithBackup(topic string) time.Duration {
 	rule := c.defaultRule()
 	if i := c.Retention.entryOf(topic); i >= 0 {
 		rule = c.Retention.Topic[i]
 	}
-	if !c.Backup.Enabled || !rule.TieredStorage {
+	if !rule.TieredStorage {
 		return 0
 	}
 	return rule.History.Std()

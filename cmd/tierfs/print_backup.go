@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
@@ -38,6 +39,8 @@ func backupText(s *admin.Status) string {
 	switch {
 	case b.State == "unsupported":
 		return printable(b.Error)
+	case !b.KeptUntil.IsZero():
+		text = "off, because backup.enabled is not set; its tails are kept until " + b.KeptUntil.UTC().Format(time.RFC3339)
 	case b.State == "deleting":
 		text = "off, and its tails are being deleted from the store"
 	case blocked || listIsUnreadable:

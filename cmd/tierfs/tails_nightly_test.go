@@ -15,7 +15,7 @@ import (
 )
 
 // The backup of a real mount stores records that the broker has not synced, and the last ones at the
-// unmount. A mount without the backup deletes them, although the volume has no uploaded segment.
+// unmount. A mount that disables the backup deletes them, although the volume has no uploaded segment.
 func TestBackupOfAMount(t *testing.T) {
 	w := newWorld(t, 1)
 	const active = "orders-0/00000000000000000000.log"
@@ -59,7 +59,7 @@ func TestBackupOfAMount(t *testing.T) {
 		t.Error("the unmount has not stored the last records")
 	}
 
-	w.mount("--backup-interval", "2s")
+	w.mount("--backup-enabled=false", "--backup-interval", "2s")
 	w.daemon.await(t, "the tails of this volume were deleted", 1)
 	w.stop()
 	for _, pattern := range []string{"tail-*", "pack-*"} {

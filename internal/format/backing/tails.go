@@ -3,6 +3,7 @@ package backing
 import (
 	"errors"
 	"io/fs"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -10,9 +11,21 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
-// TailsFile is the empty file in .tierfs that says that the store may have tails of the volume. A
-// mount without backup.enabled looks for tails, and deletes them, only if the file exists.
+// TailsFile is the file in .tierfs that says that the store may have tails of the volume. A mount
+// without backup.enabled looks for tails, and deletes them, only if the file exists. It is empty, or has
+// the time of [WriteBackupStopped].
 const TailsFile = "tails"
+
+// ReadBackupStopped returns the time in [TailsFile], or zero if it has none or is unreadable.
+func ReadBackupStopped(state int) (at time.Time) {
+	if ReadJSON(state, TailsFile, &at) != nil {
+		return time.Time{}
+	}
+	return at
+}
+
+// WriteBackupStopped durably records when a mount has found that the settings lack backup.enabled.
+func WriteBackupStopped(state int, at time.Time) error { return WriteJSON(state, TailsFile, at) }
 
 // HasTails reports whether [TailsFile] exists. state is the descriptor of .tierfs.
 func HasTails(state int) bool {

@@ -21,12 +21,20 @@ func (d *daemon) newBackup() *backup.Backup {
 	if !c.Backup.Enabled && !backing.HasTails(d.volume.Disk.State) {
 		return nil
 	}
+
+	history := d.history
+	var grace *backup.Grace
+	if c.BackupUnset() {
+		grace = d.beginBackupGrace()
+		history = func(topic string) time.Duration { return d.settings.current().HistoryWithBackup(topic) }
+	}
+
 	volume := &backup.Tiered{
 		Volume: d.volume, Root: d.dir.FD, Prefix: c.Store.Prefix,
 		Manifests: d.manifests, ManifestTimeout: max(c.Backup.Interval.Std()/4, 5*time.Second),
 		Paused:       d.background.Paused,
 		Off:          func(topic string) bool { return !d.settings.current().Retention.For(topic).TieredStorage },
-		KeepsHistory: func(topic string) bool { return d.history(topic) > 0 },
+		KeepsHistory: func(topic string) bool { return history(topic) > 0 },
 	}
 	if d.writes.mode == writeback {
 		volume.Flush = func(ctx context.Context, path string, inode uint64, wait bool) error {
@@ -47,9 +55,28 @@ func (d *daemon) newBackup() *backup.Backup {
 	return backup.New(backup.Options{
 		Volume: volume, Store: store, Points: points, Clock: d.clock, Backlog: &backing.BacklogFile{State: d.volume.Disk.State},
 		Interval: c.Backup.Interval.Std(), KeepDeleted: c.Backup.KeepDeleted.Std(), Disabled: !c.Backup.Enabled, Log: d.log,
-		History: d.history, Unsaved: d.volume.Removals.Unsaved(),
+		Grace: grace, History: history, Unsaved: d.volume.Removals.Unsaved(),
 		Concurrency: d.background.Concurrency,
 	})
+}
+
+// beginBackupGrace keeps the backup of an earlier mount although the settings lack backup.enabled.
+func (d *daemon) beginBackupGrace() *backup.Grace {
+	setKept := func(kept bool) {
+		d.rules.KeepsBackup.Store(kept)
+		for _, p := range d.volume.Table.Partitions() {
+			p.ApplyCompaction()
+		}
+	}
+	setKept(true)
+
+	state := d.volume.Disk.State
+	return &backup.Grace{
+		Began:      func() time.Time { return backing.ReadBackupStopped(state) },
+		SetBegan:   func(at time.Time) error { return backing.WriteBackupStopped(state, at) },
+		LastExpiry: d.volume.Deleted.LastExpiry,
+		Ended:      func() { setKept(false) },
+	}
 }
 
 // history returns how long the records that Kafka removes from a topic are kept.
@@ -94,7 +121,7 @@ func (r *statusReporter) backupStatus() *admin.Backup {
 	return &admin.Backup{
 		State: state, IntervalSeconds: r.settings.initial.Backup.Interval.Std().Seconds(), AgeSeconds: s.Age.Seconds(), Oldest: s.Oldest,
 		LastRound: s.LastRound, Packs: int64(s.Packs), Bytes: s.Bytes, Error: message(s.Err),
-		FailingSince: s.FailingSince, Throughput: rates,
+		FailingSince: s.FailingSince, KeptUntil: s.KeptUntil, Throughput: rates,
 	}
 }
 

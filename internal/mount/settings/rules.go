@@ -26,6 +26,10 @@ const (
 // Rules combines the topic rules of the settings with the topic settings that Kafka has reported.
 // Its methods may be called in parallel, and never block.
 type Rules struct {
+	// KeepsBackup is set while the store keeps a backup although the settings lack backup.enabled. Compacted
+	// topics are still uploaded then, because the log cleaner would otherwise end their stored logs.
+	KeepsBackup atomic.Bool
+
 	settings func() *config.Config
 	reported atomic.Pointer[report] // nil until the first Update
 
@@ -121,7 +125,7 @@ func (r *Rules) Compaction(name, id string) retention.Compaction {
 	if !rule.TieredStorage {
 		return retention.Compaction{}
 	}
-	out := retention.Compaction{Upload: c.Backup.Enabled || rule.EvictCompacted, Evict: rule.EvictCompacted}
+	out := retention.Compaction{Upload: c.Backup.Enabled || r.KeepsBackup.Load() || rule.EvictCompacted, Evict: rule.EvictCompacted}
 	out.EvictIfFull = rule.EvictCompacted || !ruleSets(c, name, "evict_compacted")
 	t, at := r.topic(name, id)
 	if t == nil {

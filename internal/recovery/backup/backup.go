@@ -48,6 +48,8 @@ type Options struct {
 	// Disabled makes the backup delete the tails that an earlier mount has stored. It first gives the
 	// other replicas the time to upload those records.
 	Disabled bool
+	// Grace, unless it is nil, postpones that deletion.
+	Grace *Grace
 	// Concurrency returns the maximum number of packs in flight, which must be positive. nil means 16.
 	Concurrency func() int
 	// MaxPack is the size in bytes at which a pack of new records is full, however fast the store is.
@@ -103,6 +105,7 @@ type Status struct {
 	Bytes        int64     // their total size
 	StoredBytes  int64     // Bytes, and the packs that no index has yet or any longer
 	HistoryBytes int64     // the size of the pieces that only the history keeps
+	KeptUntil    time.Time // the end of the [Grace], or zero
 	Deleted      bool      // the backup is disabled, and has deleted all tails
 }
 
@@ -259,6 +262,7 @@ func (b *Backup) run(ctx context.Context, r *round) error {
 	}
 	b.status.Deleted = b.status.Deleted || r.deleted
 	if r.stored {
+		b.status.KeptUntil = r.keptUntil
 		b.status.LastRound = r.now
 		b.status.Packs, b.status.Bytes = usage(b.state.stored)
 		b.status.StoredBytes = b.state.packBytes()

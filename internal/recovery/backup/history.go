@@ -211,7 +211,12 @@ func (r *round) setUntil(one *removal) {
 	if one.cleaned {
 		period *= 2
 	}
-	one.until = one.Removed.Add(period)
+
+	// Settings that have lost backup.enabled may have lost a longer history too.
+	until := one.Removed.Add(period)
+	if r.opt.Grace == nil || until.After(one.until) {
+		one.until = until
+	}
 }
 
 // maxMoved bounds the removed pieces that one round keeps in memory, in bytes.

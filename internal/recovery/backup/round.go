@@ -39,6 +39,8 @@ type round struct {
 	backlog  bool    // the round has reached its size limit
 	deleted  bool    // see Status.Deleted
 
+	keptUntil time.Time // see Status.KeptUntil
+
 	goneBefore map[replicaKey]bool // Backup.gone of the previous round
 }
 

@@ -48,6 +48,8 @@ type Options struct {
 	// History returns the same for the segments that Kafka removes from a replica of a topic, except
 	// that 0 keeps nothing. It is nil if the backup is off. It must not block.
 	History func(topic string) time.Duration
+	// HadBackup is set if the store may have final manifests of the volume although the backup is off.
+	HadBackup bool
 	// StateDir is a descriptor of .tierfs. The caller keeps it open and closes it.
 	StateDir            int
 	Store               objstore.Store
@@ -126,7 +128,7 @@ func Open(opt Options) (*Keeper, error) {
 			return nil, fmt.Errorf("%s/%s: %w", backing.StateDir, dir, err)
 		}
 	}
-	k.listed = opt.Period == 0 && opt.History == nil && len(k.damaged) == 0
+	k.listed = opt.Period == 0 && opt.History == nil && !opt.HadBackup && len(k.damaged) == 0
 	opt.Queue.Retain(k.retains)
 	return k, nil
 }
@@ -183,6 +185,18 @@ func (k *Keeper) LastRemoval() (last time.Time) {
 	for _, e := range k.entries {
 		if e.manifest.History == nil && e.manifest.Removed.After(last) {
 			last = e.manifest.Removed
+		}
+	}
+	return last
+}
+
+// LastExpiry returns when the period of the last removed replica ends, or zero if none is kept.
+func (k *Keeper) LastExpiry() (last time.Time) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, e := range k.entries {
+		if e.manifest.History == nil && e.manifest.Until.After(last) {
+			last = e.manifest.Until
 		}
 	}
 	return last

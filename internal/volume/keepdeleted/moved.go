@@ -116,6 +116,10 @@ func scopeOf(entries []*entry) catalog.Scope {
 // needsHistory reports whether backup.history must still have the records that Kafka removed soon after a
 // replica had moved. The new replica may have deleted them before it could upload them.
 func (k *Keeper) needsHistory(m *storefmt.FinalManifest) bool {
+	if k.opt.Period == 0 && k.opt.History == nil { // the backup is off, so the history's length is unknown
+		return true
+	}
+
 	topic := catalog.TopicOf(m.Manifest.Path)
 	return k.KeepsHistory(topic) && k.opt.Clock.Earliest().Sub(m.Removed) < firstCheck+k.opt.History(topic)
 }

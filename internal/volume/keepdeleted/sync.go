@@ -30,7 +30,7 @@ var ErrKept = errors.New("the volume keeps the objects of a removed partition")
 
 // Sync uploads the manifests that the store may lack, and deletes those whose period is over. It
 // returns when it has work again, or zero if only [Keeper.C] can bring more. It makes no request if
-// the backup is off and the volume has no final manifest. The volume's scan must be complete.
+// the volume has had no backup. The volume's scan must be complete.
 func (k *Keeper) Sync(ctx context.Context) (next time.Time, err error) {
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	p, err := k.beginPass(ctx)
@@ -282,7 +282,7 @@ func (p *pass) adopt(ctx context.Context) error {
 	}
 	err := p.fetchMissing(ctx, storefmt.DeletedDir)
 	damagedHistory := slices.ContainsFunc(p.damaged, func(id name) bool { return id.dir == storefmt.HistoryDir })
-	if err == nil && (p.opt.History != nil || damagedHistory) {
+	if err == nil && (p.opt.History != nil || p.opt.HadBackup || damagedHistory) {
 		err = p.fetchMissing(ctx, storefmt.HistoryDir)
 	}
 	if err != nil {

@@ -107,8 +107,10 @@ func (v *Volume) openKeeper() (*keepdeleted.Keeper, error) {
 	if v.opt.Share == (membership.Sharing{}) {
 		sharePrefix = v.opt.Prefix
 	}
+	restored := !v.Disk.Housekeeping.Read().Restored.IsZero() // a restore leaves the final manifests in the store
 	return keepdeleted.Open(keepdeleted.Options{
-		Period: v.opt.KeepDeleted, History: v.opt.History, StateDir: v.Disk.State, Store: v.opt.Store, Prefix: v.opt.Prefix, SharePrefix: sharePrefix,
+		HadBackup: restored || backing.HasTails(v.Disk.State),
+		Period:    v.opt.KeepDeleted, History: v.opt.History, StateDir: v.Disk.State, Store: v.opt.Store, Prefix: v.opt.Prefix, SharePrefix: sharePrefix,
 		Queue: v.Deletions, Clock: v.Clock, Step: v.Disk.Step, Point: v.Disk.Point, Log: v.log,
 		Volume: keepdeleted.Volume{
 			Identity: func() backing.Identity {
