@@ -68,7 +68,7 @@ func rehydrate(w *world) error {
 	return w.v.Transfers.Rehydrate(w.t.Context(), w.segment("t-0", w.starts[0]).File)
 }
 
-func unlink(w *world) error { return w.v.Namespace.Unlink(w.dir("t-0"), first(w)) }
+func unlink(w *world) error { return w.unlinkInSwap(w.dir("t-0"), first(w)) }
 
 func empty(name func(*world) string) func(*world) error {
 	return func(w *world) error {

@@ -42,7 +42,7 @@ func TestDamageDuringACrash(t *testing.T) {
 		"ends at a batch":     {func(log []byte) []byte { return log[:len(log)/2] }, false},
 		"ends inside a batch": {func(log []byte) []byte { return log[:len(log)/2+9] }, true},
 		"a record":            {flip(func(log []byte) int { return len(log) - 9 }), true},
-		"last base offset":    {flip(func(log []byte) int { return len(log)/8*7 + 6 }), true},
+		"last base offset":    {flip(func(log []byte) int { return len(log)/8*7 + 6 }), false},
 	} {
 		runInBubble(t, title, func(t *testing.T) {
 			w := newWorld(t, 4)

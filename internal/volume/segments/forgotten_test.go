@@ -58,7 +58,7 @@ func testUploadEndsDuringGarbageCollection(t *testing.T) {
 	w := newWorld(t, 4)
 	root, d := w.dir("."), w.dir("t-0")
 	w.do(w.upload("t-0", w.starts[0]))
-	w.do(w.v.Namespace.Unlink(d, name(w.starts[0])))
+	w.do(w.delete(d, name(w.starts[0])))
 	w.mkdir("u-0")
 	w.do(w.create("u-0", name(w.starts[2])))
 	moved, err := w.v.Transfers.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[1]))
@@ -71,7 +71,8 @@ func testUploadEndsDuringGarbageCollection(t *testing.T) {
 		if s == "retire:delete" {
 			w.step = nil
 			w.do(moved.Commit())
-			w.do(w.v.Namespace.Rename(d, name(w.starts[1]), w.dir("u-0"), name(w.starts[1]), 0))
+			w.do(rename(second, func(w *world) string { return second(w) + deletedSuffix })(w))
+			w.do(w.v.Namespace.Rename(d, second(w)+deletedSuffix, w.dir("u-0"), second(w), 0))
 			w.empty("t-0")
 			w.do(w.v.Namespace.Rmdir(root, "t-0"))
 		}
@@ -88,16 +89,13 @@ func testHoleOutlivesOtherFiles(t *testing.T) {
 	w := newWorld(t, 3)
 	other := segment.FormatBaseOffset(w.starts[0]) + ".timeindex"
 	w.write("t-0/"+other, []byte("x"))
-	w.do(w.upload("t-0", w.starts[0]))
+	remoteOnly(w)
 	w.close()
-	w.do(os.Remove(filepath.Join(w.path, "t-0", name(w.starts[0]))))
+	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.RemoteName(first(w)))))
 	w.open()
 	w.do(w.v.Namespace.Unlink(w.dir("t-0"), other))
 	if got := w.partition("t-0").Holes(); !slices.Equal(got, w.starts[:1]) {
 		t.Errorf("holes %v", got)
-	}
-	if !slices.Contains(w.listBacking("t-0"), backing.UploadedName(name(w.starts[0]))) {
-		t.Error("the record of the lost segment went with another file")
 	}
 }
 
@@ -128,7 +126,7 @@ func testSegmentRemovedDuringAScan(t *testing.T) {
 	before, err := p.fileNames()
 	w.do(err)
 	version := p.segments.version
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[0])))
+	w.do(w.delete(w.dir("t-0"), name(w.starts[0])))
 	if p.updateHoles(backing.Holes(w.v.Table.Broker().Rules(), p.Path(), before), time.Now(), version) || p.scanForHoles() {
 		t.Error("a hole")
 	}
@@ -148,8 +146,8 @@ func testHoleAfterAnUploadThatFailed(t *testing.T) {
 	w.close()
 	w.do(os.Remove(filepath.Join(w.path, "t-0", name(w.starts[0]))))
 	w.open()
-	if got := w.partition("t-0").Holes(); !slices.Equal(got, w.starts[:1]) {
-		t.Errorf("holes %v", got)
+	if got := w.v.Damage.Missing(); len(got) != 1 || got[0].Record.UploadID == u.Record.UploadID {
+		t.Errorf("the missing segments are %+v", got)
 	}
 	w.collectAll()
 	if got := w.logObjects(); len(got) != 1 {

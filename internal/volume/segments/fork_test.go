@@ -33,7 +33,7 @@ func staging(t *testing.T, group string) (original, copied *world) {
 	copied = original.copyDisk()
 	original.do(u.Commit())
 	copied.mountAt("s3://b", "staging")
-	copied.do(copied.v.Namespace.Unlink(copied.dir("t-0"), second(copied)))
+	copied.do(copied.delete(copied.dir("t-0"), second(copied)))
 	return original, copied
 }
 

@@ -23,7 +23,7 @@ func unlinkedUploads(t *testing.T, n int) *world {
 	w.reopen()
 	for _, start := range w.starts[:n] {
 		w.do(w.upload("t-0", start))
-		w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(start)))
+		w.do(w.delete(w.dir("t-0"), name(start)))
 	}
 	return w
 }

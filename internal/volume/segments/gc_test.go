@@ -25,7 +25,7 @@ func testUnlinkWhileOpen(t *testing.T) {
 	e, err := w.v.Namespace.Lookup(d, name(start))
 	w.do(err)
 	e.File.Opened(true)
-	w.do(w.v.Namespace.Unlink(d, name(start)))
+	w.do(w.delete(d, name(start)))
 	if _, err := w.content(d, name(start)); err == nil {
 		t.Fatal("the name is still there")
 	}
@@ -90,7 +90,7 @@ func testGracePeriodContinuesAfterARestart(t *testing.T) {
 	w.gracePeriod = time.Hour
 	w.reopen()
 	w.remote(w.starts[0])
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[0])))
+	w.do(w.delete(w.dir("t-0"), name(w.starts[0])))
 	w.reopen()
 	due, next := w.v.Deletions.Due(time.Now(), 10)
 	if len(due) != 0 || time.Until(next) > time.Hour || time.Until(next) < 55*time.Minute {
@@ -133,7 +133,7 @@ func testUnlinkedAndOpenOverARestart(t *testing.T) {
 	w.do(err)
 	defer unix.Close(fd)
 	h := f.Handle()
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(start)))
+	w.do(w.delete(w.dir("t-0"), name(start)))
 	w.reopen()
 	f = w.v.Table.FileOf(h)
 	f.Opened(true)
@@ -233,7 +233,7 @@ func TestQuarantineOutsideAPartition(t *testing.T) { bubble(t, testQuarantineOut
 func testQuarantineOutsideAPartition(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(0)
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
+	w.do(w.delete(w.dir("t-0"), name(0)))
 	w.write(backing.RemoteName(name(7)), []byte("nonsense"))
 	w.reopen()
 	w.collectAll()
@@ -262,14 +262,14 @@ func testVacantIncarnation(t *testing.T) {
 	for _, dir := range []string{"t-0", "u-0"} {
 		w.do(w.upload(dir, 0))
 	}
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
+	w.do(w.delete(w.dir("t-0"), name(0)))
 	w.collectAll()
 	w.empty("t-0")
 	w.do(w.v.Namespace.Rmdir(w.dir("."), "t-0"))
 	if n := len(w.listBacking(".tierfs/partitions")); n != 2 {
 		t.Fatalf("%d incarnations before the garbage collection", n)
 	}
-	w.do(w.v.Namespace.Unlink(w.dir("u-0"), name(0)))
+	w.do(w.delete(w.dir("u-0"), name(0)))
 	w.collectAll()
 	if n := len(w.listBacking(".tierfs/partitions")); n != 1 { // the entry of u-0, which still exists
 		t.Errorf("%d incarnations after it", n)

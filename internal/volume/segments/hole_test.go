@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -24,7 +25,7 @@ func holeWorld(t *testing.T) (w *world, logged *bytes.Buffer) {
 	w.tune = func(o *Options) { o.Log = slog.New(slog.NewTextHandler(logged, nil)) }
 	w.remote(w.starts[0])
 	w.do(w.upload("t-0", w.starts[1]))
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[1])))
+	w.do(w.delete(w.dir("t-0"), name(w.starts[1])))
 	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(w.starts[1])+".index"))
 	w.close()
 	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0])))))
@@ -112,7 +113,7 @@ func TestHoleFoundAtBoot(t *testing.T) {
 	})
 }
 
-// brokerStarts treats an index without a segment as Kafka's startup does.
+// brokerStarts treats the missing segments and their indexes as Kafka's startup does.
 func (w *world) brokerStarts() {
 	w.t.Helper()
 	for _, p := range w.v.Table.Partitions() {
@@ -120,6 +121,12 @@ func (w *world) brokerStarts() {
 			w.do(w.v.Namespace.Unlink(w.dir(p.Path()), segment.FormatBaseOffset(start)+".index"))
 		}
 	}
+
+	for _, m := range w.v.Damage.Missing() {
+		w.do(disk.IgnoreENOENT(w.v.Namespace.Unlink(w.dir(m.Partition.Path()), indexName(m.Record.Start))))
+		m.Partition.Segments()[0].File.OpenedBy(0, false)
+	}
+	w.v.Damage.endPassed()
 }
 
 // indexGone removes the index, as a broker does when it deletes a segment.
@@ -144,7 +151,7 @@ func TestHolesOnly(t *testing.T) { bubble(t, testHolesOnly) }
 func testHolesOnly(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(w.upload("t-0", w.starts[0]))
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[0])))
+	w.do(w.delete(w.dir("t-0"), name(w.starts[0])))
 	w.close()
 	for _, start := range w.starts[1:] {
 		w.do(os.Remove(filepath.Join(w.path, "t-0", name(start))))
@@ -177,7 +184,7 @@ func testHoleAtRunTime(t *testing.T) {
 	w.remote(w.starts[0])
 	w.do(w.upload("t-0", w.starts[1]))
 	logged.Reset()
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[1])))
+	w.do(w.delete(w.dir("t-0"), name(w.starts[1])))
 	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(w.starts[1])+".index"))
 	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0])))))
 	w.wantDeletionBlocked()
@@ -219,7 +226,7 @@ func testBrokerLeavesAnIndex(t *testing.T) {
 		w.do(w.upload("t-0", w.starts[0]))
 		w.do(w.upload("t-0", w.starts[1]))
 		for _, start := range w.starts[:2] {
-			w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(start)))
+			w.do(w.delete(w.dir("t-0"), name(start)))
 			if restart {
 				w.reopen()
 			}
@@ -272,7 +279,9 @@ func TestMarkerOfALostSegment(t *testing.T) {
 		w.do(w.create("t-0", name(w.starts[0])))
 		w.do(w.mutate(w.dir("t-0"), name(w.starts[0]), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[0]])))
 		w.segment("t-0", w.starts[0]).File.Synced()
-		w.do(w.upload("t-0", w.starts[0]))
+		if damaged := w.examineAll(); len(damaged) > 0 {
+			t.Errorf("%+v is reported", damaged)
+		}
 		w.collectAll()
 		if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
 			t.Errorf("the store has %v, named are %v", got, want)
@@ -280,7 +289,24 @@ func TestMarkerOfALostSegment(t *testing.T) {
 	})
 	runInBubble(t, "the index goes too", func(t *testing.T) {
 		w := lost(t)
-		w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(w.starts[0])+".index"))
+		indexGone(w)
+		w.collectAll()
+		if got := w.logObjects(); len(got) != 1 {
+			t.Errorf("the store has %v", got)
+		}
+	})
+	runInBubble(t, "of Iggy, with its index", func(t *testing.T) {
+		w := newWorld(t, 1)
+		iggyUploaded(w)
+		w.close()
+		w.do(os.Remove(filepath.Join(w.path, iggyPartition, name(0))))
+		w.open()
+		w.collectAll()
+		if got := w.partition(iggyPartition).Holes(); len(got) != 1 || len(w.logObjects()) != 1 {
+			t.Errorf("the holes are %v, and the store has %v", got, w.logObjects())
+		}
+
+		w.do(w.v.Namespace.Unlink(w.dir(iggyPartition), indexName(0)))
 		w.collectAll()
 		if got := w.logObjects(); len(got) != 0 {
 			t.Errorf("the store has %v", got)

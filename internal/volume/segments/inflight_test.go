@@ -115,7 +115,7 @@ func testTombstoneThatIsThereAlready(t *testing.T) {
 	w.do(os.Rename(filepath.Join(w.path, "t-0", backing.UploadedName(name(start))), filepath.Join(w.path, ".tierfs/tombstones", backing.UploadFile(rec))))
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, w.logs[start][:4])))
 	w.wantState("t-0", start, Local)
-	w.do(w.v.Namespace.Unlink(d, name(start)))
+	w.do(w.delete(d, name(start)))
 }
 
 // A segment that is renamed over an uploaded one during its rehydration keeps its own
@@ -185,7 +185,7 @@ func testEvictionOfWhatBecameActive(t *testing.T) {
 	}
 	go func() { evicted <- w.v.Transfers.Evict(t.Context(), p, s) }()
 	<-waits
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[1])))
+	w.do(w.delete(w.dir("t-0"), name(w.starts[1])))
 	src.Release()
 	w.wantRefused(<-evicted, ReasonActive)
 }
@@ -227,7 +227,7 @@ func testTruncationEndsARehydration(t *testing.T) {
 	w.store.SetHook(nil)
 	w.wantObjectKept(nil, w.logs[start])
 
-	w.do(w.v.Namespace.Unlink(d, name(start)))
+	w.do(w.delete(d, name(start)))
 	indexGone(w)
 	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
@@ -287,7 +287,7 @@ func TestErrorsOfHiddenFiles(t *testing.T) {
 		"write": func(w *world, d Dir) error {
 			return w.mutate(d, name(0), Mutation{Kind: Write}, overwrite(0, w.logs[0][:4]))
 		},
-		"unlink": func(w *world, d Dir) error { return w.v.Namespace.Unlink(d, name(0)) },
+		"unlink": func(w *world, d Dir) error { return w.unlinkInSwap(d, name(0)) },
 		"rename": func(w *world, d Dir) error {
 			w.write("t-0/swap", nil)
 			return w.v.Namespace.Rename(d, "swap", d, name(0), 0)

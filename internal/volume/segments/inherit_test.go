@@ -26,7 +26,7 @@ func TestInheritedFile(t *testing.T) {
 		waits      bool // for the complete scan
 	}{
 		"local":              {prepare: func(*world) {}, state: Local},
-		"local and unlinked": {prepare: func(w *world) { w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0))) }, state: Local},
+		"local and unlinked": {prepare: func(w *world) { w.do(w.delete(w.dir("t-0"), name(0))) }, state: Local},
 		"uploaded":           {prepare: func(w *world) { w.do(w.upload("t-0", 0)) }, state: Uploaded, partitions: 1},
 		"remote":             {prepare: evict, state: Remote, partitions: 1},
 		"remote and renamed": {state: Remote, partitions: 1, prepare: func(w *world) {
@@ -35,7 +35,7 @@ func TestInheritedFile(t *testing.T) {
 		}},
 		"remote and unlinked": {state: Remote, waits: true, prepare: func(w *world) {
 			evict(w)
-			w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
+			w.do(w.delete(w.dir("t-0"), name(0)))
 		}},
 		"uploaded and linked": {state: Uploaded, waits: true, prepare: func(w *world) {
 			w.do(w.upload("t-0", 0))
@@ -87,7 +87,7 @@ func testInheritedFileWhileScanFails(t *testing.T) {
 	linked, unlinked := w.openHandle(index), w.openHandle(name(0))
 	w.do(w.link(index, "copy"))
 	w.remote(0)
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
+	w.do(w.delete(w.dir("t-0"), name(0)))
 
 	// The scan cannot move N.remote aside, because the name is taken.
 	obstacle := "t-1/" + backing.TwinPrefix + backing.RemoteName(name(0))
@@ -136,7 +136,7 @@ func TestUnlinkBeforeScanEnds(t *testing.T) {
 		gate := make(chan struct{})
 		w.takeOver(func(o *Options) { o.Behind, o.scanGate = true, gate })
 		o.rebuilt()
-		w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
+		w.do(w.delete(w.dir("t-0"), name(0)))
 		close(gate)
 		w.do(w.v.Scanner.Wait(t.Context()))
 

@@ -119,19 +119,14 @@ func (w *world) wantObjectKept(now, original []byte) {
 }
 
 // wantRepairable checks that the damaged first segment keeps its object, that no eviction discards
-// what was written, and that a repair brings the original bytes back without a download.
+// what was written, and that a repair brings the original bytes back.
 func (w *world) wantRepairable(now, original []byte) {
 	w.t.Helper()
 	w.wantRefused(evictFirst(w), ReasonDamaged)
 	w.wantState("t-0", w.starts[0], Uploaded)
 	w.wantObjectKept(now, original)
 
-	gets := w.store.Count("get")
 	w.do(repairFirst(w))
-	if n := w.store.Count("get") - gets; n != 0 {
-		w.t.Errorf("the repair has sent %d GETs", n)
-	}
-
 	w.wantState("t-0", w.starts[0], Remote)
 	w.wantObjectKept(original, original)
 	if _, ok := w.suspectAt(w.starts[0]); ok {

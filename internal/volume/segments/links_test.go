@@ -41,7 +41,7 @@ func testLinkOfRemote(t *testing.T) {
 	e2.File.Release()
 	e.File.Release()
 	w.wantContent(d, "backup", w.logs[start])
-	w.do(w.v.Namespace.Unlink(d, name(start)))
+	w.do(w.delete(d, name(start)))
 	w.wantContent(d, "backup", w.logs[start])
 	w.collectAll()
 	w.reopen()
@@ -99,7 +99,7 @@ func TestUnlinkOfTheMarkerLinkWhileRehydrating(t *testing.T) {
 		w.step = func(s string) {
 			switch s {
 			case "rehydrate:fill":
-				w.do(w.v.Namespace.Unlink(d, name(w.starts[0])))
+				w.do(w.delete(d, name(w.starts[0])))
 			case "rehydrate:fsync":
 				fd, err := f.open(unix.O_RDWR)
 				w.do(err)
@@ -121,7 +121,7 @@ func TestUnlinkOfTheMarkerLinkWhileRehydrating(t *testing.T) {
 		d, _ := linkedRemote(w)
 		w.step = func(s string) {
 			if s == "rehydrate:fill" {
-				w.do(w.v.Namespace.Unlink(d, name(w.starts[0])))
+				w.do(w.delete(d, name(w.starts[0])))
 			}
 		}
 		w.do(w.mutate(d, "backup", Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[0]][:4])))
@@ -147,7 +147,7 @@ func testMarkerStaysWithItsNameOverARestart(t *testing.T) {
 	w.reopen()
 	d := w.dir("t-0")
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, w.logs[start][:4])))
-	w.do(w.v.Namespace.Unlink(d, name(start)))
+	w.do(w.delete(d, name(start)))
 	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Errorf("objects leak: %v", got)

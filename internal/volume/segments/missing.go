@@ -2,14 +2,12 @@ package segments
 
 import (
 	"cmp"
-	"maps"
 	"slices"
-	"sync"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -22,89 +20,6 @@ import (
 //   - A file gets the name again, and takes the marker over as a suspect. [Transfers.PutBack] does so.
 //   - The segment is at an end of the log, and a broker serves that log after a startup without it.
 //   - The directory is removed, or an operator gives up the object.
-
-// missingSet has the missing segments of each directory, in ascending order. Its lock is a leaf.
-type missingSet struct {
-	mu    sync.Mutex
-	byDir map[handle.Handle][]missingEntry
-}
-
-type missingEntry struct {
-	rec marker.Marker
-	// skipped is set once a broker has loaded the log without the segment.
-	skipped bool
-	// disputed is set if the last attempt has found that the object may not return.
-	disputed bool
-}
-
-func findMissing(entries []missingEntry, start uint64) (int, bool) {
-	return slices.BinarySearchFunc(entries, start, func(e missingEntry, s uint64) int { return cmp.Compare(e.rec.Start, s) })
-}
-
-func (ms *missingSet) add(dir handle.Handle, e missingEntry) {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	if ms.byDir == nil {
-		ms.byDir = map[handle.Handle][]missingEntry{}
-	}
-	if i, exists := findMissing(ms.byDir[dir], e.rec.Start); !exists {
-		ms.byDir[dir] = slices.Insert(ms.byDir[dir], i, e)
-	}
-}
-
-// take removes an entry, and reports whether there was one.
-func (ms *missingSet) take(dir handle.Handle, start uint64) (missingEntry, bool) {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	entries := ms.byDir[dir]
-	i, exists := findMissing(entries, start)
-	if !exists {
-		return missingEntry{}, false
-	}
-
-	e := entries[i]
-	ms.byDir[dir] = slices.Delete(entries, i, i+1)
-	if len(entries) == 1 {
-		delete(ms.byDir, dir)
-	}
-	return e, true
-}
-
-func (ms *missingSet) update(dir handle.Handle, start uint64, change func(*missingEntry)) {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	if i, exists := findMissing(ms.byDir[dir], start); exists {
-		change(&ms.byDir[dir][i])
-	}
-}
-
-func (ms *missingSet) forgetDir(dir handle.Handle) {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	delete(ms.byDir, dir)
-}
-
-func (ms *missingSet) in(dir handle.Handle) []missingEntry {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	return slices.Clone(ms.byDir[dir])
-}
-
-// lowest returns the lowest base offset of a directory's entries, or limit if that is lower.
-func (ms *missingSet) lowest(dir handle.Handle, limit uint64) uint64 {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	if entries := ms.byDir[dir]; len(entries) > 0 {
-		return min(entries[0].rec.Start, limit)
-	}
-	return limit
-}
-
-func (ms *missingSet) dirs() []handle.Handle {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	return slices.Collect(maps.Keys(ms.byDir))
-}
 
 // A Missing describes a missing segment.
 type Missing struct {
@@ -198,8 +113,8 @@ func (ns *Namespace) unlinkKeepingMarker(l *lockedName) error {
 	}
 	if hasMarkerFile {
 		ns.table.damage.record(f, backing.Removed)
-	} else if err := ns.writeMissingMarker(l.dir, rec); err != nil {
-		return err
+	} else if !ns.writeMissingMarker(l.dir, rec) {
+		return ns.unlinkLocked(l) // an operator must be able to free a full disk
 	}
 
 	if f.state.remoteNamed() && l.stat.Nlink == 1 {
@@ -221,17 +136,20 @@ func (ns *Namespace) unlinkKeepingMarker(l *lockedName) error {
 
 // keepMarkerOfRenamed records a missing segment after a rename, with which the marker has moved.
 func (ns *Namespace) keepMarkerOfRenamed(d Dir, rec marker.Marker) {
-	if err := ns.writeMissingMarker(d, rec); err != nil {
-		ns.log.Warn("cannot record that a segment was renamed", "segment", backing.SegmentName(rec.Start), "err", err)
-		return
+	if ns.writeMissingMarker(d, rec) {
+		ns.table.damage.missing.add(d.Handle, missingEntry{rec: rec})
 	}
-	ns.table.damage.missing.add(d.Handle, missingEntry{rec: rec})
 }
 
-func (ns *Namespace) writeMissingMarker(d Dir, rec marker.Marker) error {
-	return ns.disk.Step("missing:record", func() error {
-		return writeSuspectMarker(d.FD, backing.SegmentName(rec.Start), rec, backing.Removed)
-	})
+// writeMissingMarker writes N.uploaded for a missing segment, and reports whether it has.
+func (ns *Namespace) writeMissingMarker(d Dir, rec marker.Marker) bool {
+	name := backing.SegmentName(rec.Start)
+	err := ns.disk.Step("missing:record", func() error { return writeSuspectMarker(d.FD, name, rec, backing.Removed) })
+	if err != nil {
+		ns.log.Error("cannot record that a segment was removed, and not by the broker; only the backup keeps it",
+			"segment", name, "err", err, alert.Event())
+	}
+	return err == nil
 }
 
 // noteNameIsBack is called when a file has got the name of a segment. The caller holds the file's lock
@@ -256,7 +174,7 @@ func (d *Damage) noteNameIsBack(f *File, dir Dir, start uint64) {
 	if keyOf(*f.rec) != keyOf(e.rec) {
 		_ = d.table.deletions.CopyMarker("missing:tombstone", e.rec)
 	}
-	if f.state == Remote {
+	if f.state == Remote && durable.SyncDir(dir.FD) == nil {
 		_ = d.disk.Step("missing:back", func() error { return durable.Unlink(dir.FD, backing.UploadedName(name)) })
 	}
 }
@@ -289,8 +207,13 @@ func (d *Damage) noteLoading(l link, created bool) {
 // segments that are outside of the logs which the broker has loaded.
 func (d *Damage) endPassed() {
 	passed := slices.DeleteFunc(d.Missing(), func(m Missing) bool { return !m.AtEnd || !m.skipped })
+	if len(passed) == 0 {
+		return
+	}
+
+	named := d.table.namedUploads()
 	for _, m := range passed[:min(len(passed), maxResumed)] {
-		if err := d.endMissing(m); err != nil {
+		if err := d.endMissing(m, named[keyOf(m.Record)]); err != nil {
 			d.log.Warn("cannot remove the marker of a removed segment; it remains until the next mount",
 				"segment", join(m.Partition.Path(), m.Name()), "err", err)
 		}
@@ -307,7 +230,8 @@ func (ms *markerSteps) tombstoneUnowned(step string, dir int, name string, rec m
 	return ms.disk.Step(step, func() error { return durable.Unlink(dir, name) })
 }
 
-func (d *Damage) endMissing(m Missing) error {
+// endMissing removes the marker of a missing segment. renamed is set if a file has the same marker.
+func (d *Damage) endMissing(m Missing, renamed bool) error {
 	p := m.Partition
 	dir, err := d.disk.OpenDir(p.dir)
 	if err != nil {
@@ -321,5 +245,10 @@ func (d *Damage) endMissing(m Missing) error {
 	d.table.mu.Lock()
 	p.markDirty()
 	d.table.mu.Unlock()
-	return d.markers.tombstoneUnowned("missing:tombstone", dir, backing.UploadedName(m.Name()), m.Record)
+
+	name := backing.UploadedName(m.Name())
+	if renamed {
+		return d.disk.Step("missing:back", func() error { return durable.Unlink(dir, name) })
+	}
+	return d.markers.tombstoneUnowned("missing:tombstone", dir, name, m.Record)
 }

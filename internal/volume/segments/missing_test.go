@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +18,11 @@ import (
 )
 
 func indexName(start uint64) string { return segment.FormatBaseOffset(start) + ".index" }
+
+func movedAside(w *world) string { return first(w) + ".bak" }
+
+// remove unlinks the first segment as rm does.
+func remove(w *world) error { return w.v.Namespace.Unlink(w.dir("t-0"), first(w)) }
 
 // writeFile is Options.WriteFile without a mount.
 func (w *world) writeFile(_ context.Context, path string, content []byte, _ *unix.Stat_t) error {
@@ -218,4 +224,67 @@ func TestLateWriteAfterARoll(t *testing.T) {
 			w.wantState("t-0", 0, c.want)
 		})
 	}
+}
+
+// TestCrashWhileRemoving requires that a crash at any step leaves the segment, or a missing one.
+func TestCrashWhileRemoving(t *testing.T) {
+	for _, op := range []operation{
+		{name: "uploaded", prepare: uploaded, run: remove},
+		{name: "leaving", prepare: evicting, run: remove},
+		{name: "remote", prepare: remoteOnly, run: remove},
+		{name: "filling", prepare: remoteOnly, run: whileRehydrating(remove)},
+	} {
+		for i, reached := 0, true; reached; i++ {
+			runInBubble(t, fmt.Sprint(op.name, " ", i), func(t *testing.T) {
+				w := newWorld(t, 3)
+				op.prepare(w)
+				steps := 0
+				w.step = func(s string) {
+					if steps++; steps > i {
+						panic(crash{s})
+					}
+				}
+				reached = runToCrash(func() { _ = op.run(w) })
+
+				w.reopen()
+				w.collectAll()
+				if len(w.v.Damage.Missing()) == 0 {
+					w.wantContent(w.dir("t-0"), first(w), firstLog(w))
+				}
+				if len(w.examineAll()) > 0 || len(w.logObjects()) != 1 {
+					t.Errorf("the segment is damaged, or the store has %v", w.logObjects())
+				}
+			})
+		}
+	}
+}
+
+// TestRemovedSegmentStaysReadable keeps the broker's descriptor open across the removal, the repair and
+// two takeovers.
+func TestRemovedSegmentStaysReadable(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newUploadedWorld(t)
+		start := w.starts[1]
+		w.do(w.evict("t-0", start))
+		f := w.segment("t-0", start).File
+		fd, err := f.open(unix.O_RDONLY)
+		w.do(err)
+		defer unix.Close(fd)
+		f.Opened(false)
+
+		w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(start)))
+		w.tune = func(o *Options) { o.Takeover = true }
+		for _, putBack := range []bool{true, false} {
+			w.reopen()
+			w.do(w.v.Scanner.Wait(t.Context()))
+			inherited := w.v.Table.FileOf(f.handle)
+			inherited.Reopened(false)
+			if putBack {
+				w.do(w.v.Transfers.PutBack(t.Context(), w.wantMissing(start)))
+			}
+			if got, err := w.bytesOf(inherited); err != nil || !bytes.Equal(got, w.logs[start]) {
+				t.Fatalf("the descriptor gives %d bytes, %v", len(got), err)
+			}
+		}
+	})
 }

@@ -86,7 +86,7 @@ func TestHiddenFileOfADamagedPartition(t *testing.T) {
 			w := newWorld(t, 4)
 			w.remote(w.starts[0])
 			w.do(w.upload("t-0", w.starts[1]))
-			w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[1])))
+			w.do(w.delete(w.dir("t-0"), name(w.starts[1])))
 			w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(w.starts[1])+".index"))
 			w.close()
 			w.write("t-0/"+backing.PartitionFile, []byte("{"))

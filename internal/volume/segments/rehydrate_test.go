@@ -83,7 +83,7 @@ func testRehydrationOfTheUnlinked(t *testing.T) {
 	w.step = func(step string) {
 		if step == "rehydrate:fill" {
 			w.step = nil
-			w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
+			w.do(w.delete(w.dir("t-0"), name(0)))
 			w.collectAll()
 		}
 	}

@@ -64,12 +64,7 @@ func (s *Scanner) resolveIntents() error {
 	if len(intents) == 0 {
 		return nil
 	}
-	named := map[uploadKey]bool{}
-	for _, f := range s.table.allFiles() {
-		if now := f.snapshot(); now.hasNamedMarker() {
-			named[keyOf(now.rec)] = true
-		}
-	}
+	named := s.table.namedUploads()
 	for _, name := range intents {
 		rec, err := backing.ParseUpload(name)
 		if err != nil {
@@ -94,6 +89,17 @@ func (s *Scanner) resolveIntents() error {
 		}
 	}
 	return nil
+}
+
+// namedUploads returns the uploads whose markers belong to a file that has a name.
+func (t *Table) namedUploads() map[uploadKey]bool {
+	named := map[uploadKey]bool{}
+	for _, f := range t.allFiles() {
+		if now := f.snapshot(); now.hasNamedMarker() {
+			named[keyOf(now.rec)] = true
+		}
+	}
+	return named
 }
 
 // pruneRegistry removes the registry entries whose partitions are gone and that no marker refers

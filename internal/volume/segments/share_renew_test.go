@@ -39,7 +39,7 @@ func testReferencesAreRenewed(t *testing.T) {
 	reg, err := w.v.registry.Lookup(old)
 	w.do(err)
 	w.do(w.store.Delete(t.Context(), sharekey.Stem(reg.Stem(old)).Ref(old.Hold))) // as the previous owner would
-	all[1].do(all[1].v.Namespace.Unlink(all[1].dir("t-0"), name(0)))
+	all[1].do(all[1].delete(all[1].dir("t-0"), name(0)))
 	all[1].collectAll()
 	w.collectAll()
 	w.do(w.upload("t-0", w.starts[1]))

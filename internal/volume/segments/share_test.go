@@ -103,7 +103,7 @@ func testReplicasShareObjects(t *testing.T) {
 		for _, other := range all[i:] {
 			other.wantContent(other.dir("t-0"), name(0), other.logs[0])
 		}
-		w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
+		w.do(w.delete(w.dir("t-0"), name(0)))
 		w.collectAll()
 		if n := len(w.listBacking(".tierfs/tombstones")); n > 0 {
 			t.Errorf("volume %d has %d tombstones", i, n)

@@ -266,7 +266,7 @@ func (s *stress) unlink(m *model) error {
 	defer e.File.Release()
 	e.File.Opened(false)
 	defer e.File.Closed(false)
-	if err := s.w.v.Namespace.Unlink(s.d, m.name); err != nil {
+	if err := s.w.delete(s.d, m.name); err != nil {
 		return err
 	}
 	m.name = ""

@@ -116,6 +116,16 @@ func tracedAccidents() []tracedOperation {
 		{name: "examine intact", prepare: after(rewriteUnchanged), run: examineFirst},
 		{name: "examine corrupt", prepare: corruptedUnmounted, run: examineFirst},
 		{name: "examine superseded", prepare: asLast(overwritten), run: examineFirst},
+		{name: "remove uploaded", prepare: uploaded, run: remove},
+		{name: "remove remote", prepare: remoteOnly, run: remove},
+		{name: "remove filling", prepare: remoteOnly, run: tracedWhileRehydrating(remove)},
+		{name: "move away", prepare: remoteOnly, run: rename(first, movedAside)},
+		{name: "move back", prepare: both(remoteOnly, func(w *world) { w.do(rename(first, movedAside)(w)) }), run: rename(movedAside, first)},
+		{name: "pass a removed segment", prepare: after(remove), run: func(w *world) error {
+			w.segment("t-0", w.starts[1]).File.OpenedBy(0, false)
+			w.v.Damage.endPassed()
+			return nil
+		}},
 		{name: "repair", prepare: overwritten, run: repairFirst},
 		{name: "repair of the size", prepare: both(withResize, after(empty(first))), run: repairFirst},
 	}

@@ -21,7 +21,7 @@ func (w *world) unlinkRemote() (*File, int) {
 	fd, err := e.File.open(unix.O_RDWR)
 	w.do(err)
 	w.t.Cleanup(func() { _ = unix.Close(fd) })
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[0])))
+	w.do(w.delete(w.dir("t-0"), name(w.starts[0])))
 	return e.File, fd
 }
 

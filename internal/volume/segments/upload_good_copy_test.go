@@ -156,7 +156,9 @@ func TestGoodCopyByWrittenDigest(t *testing.T) {
 
 			damaged.reopen()
 			damaged.wantRefused(damaged.evict("t-0", writtenStart), ReasonChanged)
-			damaged.remote(writtenStart)
+			damaged.do(damaged.upload("t-0", writtenStart))
+			damaged.wantRefused(damaged.evict("t-0", writtenStart), ReasonDamaged) // its checksums are right
+			damaged.do(damaged.v.Transfers.EvictOnRequest(t.Context(), damaged.partition("t-0"), damaged.written()))
 			if got, want := damaged.written().Record, healthy.written().Record; got.UploadID != want.UploadID {
 				t.Errorf("the marker is %+v, want %+v", got, want)
 			}

@@ -50,7 +50,7 @@ func testDeletedSegmentIsNotUploaded(t *testing.T) {
 	open, err := os.Open(filepath.Join(w.path, "t-0", listed.Name()))
 	w.do(err)
 	defer open.Close()
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), listed.Name()))
+	w.do(w.delete(w.dir("t-0"), listed.Name()))
 	w.wantRefused(w.uploadSegment(w.partition("t-0"), listed), ReasonGone)
 	if objects, tombstones := w.logObjects(), w.v.Deletions.Pending(); len(objects) != 1 || len(tombstones) != 1 {
 		t.Errorf("one upload left the objects %v and %d tombstones", objects, len(tombstones))

@@ -97,7 +97,8 @@ func (v *Volume) Close() error {
 // mutex that is reachable from a Volume, and lists the skipped locks with their reasons.
 func (v *Volume) Ping() {
 	sys.PingLocks(v.Table.mu.RLocker(), &v.Table.watches.mu)
-	sys.PingLocks(&v.StoreCheck.mu, &v.Repairer.mu, &v.Renewer.mu, &v.Scanner.mu, &v.unlinked.mu, &v.Removals.mu, &v.Damage.mu)
+	sys.PingLocks(&v.StoreCheck.mu, &v.Repairer.mu, &v.Renewer.mu, &v.Scanner.mu, &v.unlinked.mu, &v.Removals.mu, &v.Damage.mu,
+		&v.Damage.missing.mu)
 	v.reader.StartFiles.Ping()
 	v.registry.Ping()
 	v.Owner.Ping()

@@ -289,13 +289,32 @@ func (w *world) listBacking(path string) []string {
 	return out
 }
 
+// delete removes a segment as Kafka does.
+func (w *world) delete(d Dir, name string) error {
+	if err := w.v.Namespace.Rename(d, name, d, name+deletedSuffix, 0); err != nil {
+		return err
+	}
+	return w.v.Namespace.Unlink(d, name+deletedSuffix)
+}
+
+// unlinkInSwap removes a name as Kafka does when its startup completes a swap: without a rename. The
+// other brokers remove all segments with these steps.
+func (w *world) unlinkInSwap(d Dir, name string) error {
+	const swap = "00000000099999999999.log.swap"
+	if p := w.v.Table.loadedPartition(d.Handle); p != nil {
+		w.v.compaction.noteCleanerFile(p, swap)
+		defer w.v.compaction.forgetSwap(d, swap)
+	}
+	return w.v.Namespace.Unlink(d, name)
+}
+
 // empty unlinks all files that the broker sees in a directory.
 func (w *world) empty(path string) {
 	w.t.Helper()
 	d := w.dir(path)
 	for _, n := range w.listBacking(path) {
 		if vis, ok := backing.Visible(n); ok {
-			w.do(w.v.Namespace.Unlink(d, vis))
+			w.do(w.unlinkInSwap(d, vis))
 		}
 	}
 }
