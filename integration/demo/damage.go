@@ -12,21 +12,22 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// A cleanup job truncates the oldest segments of one partition.
+// A cleanup job truncates the oldest segments of one partition, and removes a later one.
 const (
 	damagedPartition = groupTopic + "-0"
 	damagedSegments  = 4
+	removedSegment   = damagedSegments + 1
 )
 
 func isDamage(p admin.Problem) bool { return p.Code == "segments-damaged" }
 
 func (s *story) truncate(ctx context.Context) error {
-	s.chapter("A cleanup job takes evicted segments for old log files, and truncates them. The status names the damage.")
+	s.chapter("A cleanup job takes evicted segments for old log files, truncates some and removes one. The status names the damage.")
 	paths, err := filepath.Glob(filepath.Join(s.rig.View(), damagedPartition, "*.log"))
 	if err != nil {
 		return err
 	}
-	if len(paths) <= damagedSegments {
+	if len(paths) <= removedSegment+1 {
 		return fmt.Errorf("%s has only %d segments", damagedPartition, len(paths))
 	}
 	for _, path := range paths[:damagedSegments] {
@@ -36,9 +37,17 @@ func (s *story) truncate(ctx context.Context) error {
 		}
 	}
 
+	s.say("$ rm %s", paths[removedSegment])
+	if err := os.Remove(paths[removedSegment]); err != nil {
+		return err
+	}
+
 	err = wait.Until(ctx, func() (bool, error) {
 		problems, err := s.rig.Daemon.Problems(ctx)
-		return slices.ContainsFunc(problems, isDamage), err
+		namesAll := func(p admin.Problem) bool {
+			return isDamage(p) && strings.Contains(p.Problem, fmt.Sprint(damagedSegments+1, " segments"))
+		}
+		return slices.ContainsFunc(problems, namesAll), err
 	})
 	if err != nil {
 		return fmt.Errorf("the status reports no damage: %w", err)
