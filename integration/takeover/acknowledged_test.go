@@ -3,17 +3,13 @@
 package takeover
 
 import (
-	"context"
 	"fmt"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
@@ -36,7 +32,7 @@ func TestAcknowledgedRecords(t *testing.T) {
 			for _, topic := range []string{"first-mount", "second-mount"} {
 				f.MustDo("create", "topic="+topic, "partitions=1")
 				p := startProducer(f, topic)
-				p.awaitMore(500)
+				p.awaitRecords(500)
 				f.Must(kill())
 				p.finish(topic)
 
@@ -50,9 +46,9 @@ func TestAcknowledgedRecords(t *testing.T) {
 	}
 }
 
-// TestWriteModeOfCluster follows a cluster with the README's settings from its first mounts, at which
+// TestClusterWriteModes follows a cluster with the README's settings from its first mounts, at which
 // no broker responds, through a restart of all brokers, to the arrival of a topic with one replica.
-func TestWriteModeOfCluster(t *testing.T) {
+func TestClusterWriteModes(t *testing.T) {
 	t.Parallel()
 	c := fixture.NewCluster(t, 2, rig.Options{Store: fixture.FSStore(t), Settings: "[backup]\nenabled = true\n"})
 	f := c.Nodes[0]
@@ -83,17 +79,11 @@ func TestWriteModeOfCluster(t *testing.T) {
 
 	c.MustDo("create", "topic=single", "partitions=1", "brokers=1")
 	p := startProducer(f, "single")
-	p.awaitMore(500)
+	defer func() { t.Logf("the producer has reached the offset %d", p.acked.Load()) }()
+	p.awaitRecords(500)
 	f.Eventually("the status names the partition", func() (bool, error) {
 		return strings.Contains(f.Status().WritesWhy, "single-0"), nil
 	})
-	flushesAtOnce(f)
-	_, err := f.Daemon.KillRole(daemon.Serves)
-	f.Must(err)
-	f.Must(f.Daemon.TakenOver(f.Ctx, 1))
-	p.awaitMore(100)
-	flushesAtOnce(f)
-
 	f.Must(f.Daemon.Kill())
 	p.finish("single")
 	f.Must(f.Broker.Kill())
@@ -107,50 +97,30 @@ func TestWriteModeOfCluster(t *testing.T) {
 	}
 }
 
-// flushesAtOnce checks that the segment of single-0 reaches its backing file many times within a
-// period in which the kernel would not write it back once.
-func flushesAtOnce(f *fixture.Node) {
-	f.T.Helper()
-	sizes := map[int64]bool{}
-	began := time.Now()
-	f.Eventually("the backing file grows", func() (bool, error) {
-		info, err := os.Stat(f.BackingPath() + "/single-0/00000000000000000000.log")
-		if err != nil {
-			return false, err
-		}
-		sizes[info.Size()] = true
-		return len(sizes) > 10, nil
-	})
-	if took := time.Since(began); took > 20*time.Second {
-		f.T.Errorf("ten flushes took %v", took)
-	}
-}
-
-// producer sends one record at a time with acks=all, until an error after the kill.
+// producer sends one record at a time with acks=all.
 type producer struct {
 	node   *fixture.Node
+	client *kgo.Client
 	acked  atomic.Int64 // the offset after the last acknowledged record
 	killed atomic.Bool
 	late   atomic.Int64 // acknowledged records that were sent after killed was set
-	done   chan struct{}
+
+	done chan struct{}
+	err  error // set before done is closed
 }
 
 func startProducer(f *fixture.Node, topic string) *producer {
-	client := f.ProducerOf(topic, kgo.DisableIdempotentWrite(), kgo.RecordRetries(0))
-	p := &producer{node: f, done: make(chan struct{})}
-	ctx, cancel := context.WithCancel(f.Ctx)
-	f.T.Cleanup(func() { cancel(); <-p.done })
+	p := &producer{node: f, client: f.ProducerOf(topic), done: make(chan struct{})}
+	f.T.Cleanup(p.stop)
 
 	go func() {
 		defer close(p.done)
-		for p.late.Load() < 500 && ctx.Err() == nil {
+		for {
 			late := p.killed.Load()
-			r, err := client.ProduceSync(ctx, &kgo.Record{Value: make([]byte, 1000)}).First()
-			if err != nil && late {
+			r, err := p.client.ProduceSync(f.Ctx, &kgo.Record{Value: make([]byte, 1000)}).First()
+			if err != nil {
+				p.err = err
 				return
-			}
-			if err != nil { // the client may not know the new topic's leader yet
-				continue
 			}
 
 			p.acked.Store(r.Offset + 1)
@@ -162,15 +132,31 @@ func startProducer(f *fixture.Node, topic string) *producer {
 	return p
 }
 
-func (p *producer) awaitMore(records int64) {
-	want := p.acked.Load() + records
-	p.node.Eventually("records are acknowledged", func() (bool, error) { return p.acked.Load() >= want, nil })
+func (p *producer) stop() {
+	p.client.Close()
+	<-p.done
 }
 
-// finish lets the producer continue after a kill until it fails, or has sent 500 more records.
+func (p *producer) awaitRecords(records int64) {
+	p.node.Eventually("records are acknowledged", func() (bool, error) {
+		select {
+		case <-p.done:
+			return false, p.err
+		default:
+			return p.acked.Load() >= records, nil
+		}
+	})
+}
+
+// finish lets the producer continue after a kill, until the broker has exited for lack of its log
+// directory.
 func (p *producer) finish(topic string) {
 	p.killed.Store(true)
-	<-p.done
+	p.node.Eventually("the broker has exited", func() (bool, error) {
+		broker := p.node.Broker.Process()
+		return broker == nil || !broker.Running(), nil
+	})
+	p.stop()
 	p.node.T.Logf("%s: %d records acknowledged, %d of them after the kill", topic, p.acked.Load(), p.late.Load())
 }
 

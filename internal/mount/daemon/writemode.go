@@ -24,7 +24,7 @@ const (
 // writeMode is the write mode of a mount, with the reason if write-back could not be used.
 type writeMode struct {
 	mode string // through or writeback
-	why  string // empty if the mode is writeback, or if through was configured
+	why  string // empty if the mode was configured, or is writeback for replicated data
 	// guarded is set in a writeback mount that flushes its unreplicated partitions.
 	guarded *replication.Monitor
 }
@@ -129,6 +129,9 @@ func (d *daemon) recordWriteMode(why string) error {
 	case d.server == nil: // the mount was not attempted
 	case d.server.Writeback():
 		d.writes = writeMode{mode: writeback, guarded: d.replicas}
+		if d.cfg.Mount.Writes == automatic && d.replicas == nil { // only a takeover gets here
+			d.writes.why = "kept from an earlier version, although the replication is unknown; a new mount would write through"
+		}
 	case why != "" || d.cfg.Mount.Writes == through || d.takeover:
 	default:
 		d.writes.why = "the kernel did not enable the write-back cache"
