@@ -84,7 +84,8 @@ func listenAt(path string) (*net.UnixListener, error) {
 	return l, nil
 }
 
-// inheritSocket returns the listener of a socket that a previous daemon has opened.
+// inheritSocket returns the listener of a socket that a previous daemon has opened, or of a new socket
+// at the same path if that path is gone.
 func inheritSocket(f *os.File) (*net.UnixListener, error) {
 	l, err := net.FileListener(f)
 	if err = errors.Join(err, f.Close()); err != nil {
@@ -94,6 +95,16 @@ func inheritSocket(f *os.File) (*net.UnixListener, error) {
 	if !ok {
 		return nil, errors.Join(errors.New("the inherited control socket is not a Unix socket"), l.Close())
 	}
+
+	// The previous daemon may have run in another container, whose directory of sockets is gone.
+	path := control.Addr().String()
+	if _, err := os.Lstat(path); errors.Is(err, unix.ENOENT) {
+		if err := errors.Join(control.Close(), privateDir(filepath.Dir(path))); err != nil {
+			return nil, err
+		}
+		return listenAt(path)
+	}
+
 	control.SetUnlinkOnClose(true) // off by default for a listener made from a file
 	return control, nil
 }

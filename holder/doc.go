@@ -3,7 +3,7 @@
 //
 // The daemon's side is [Keeper]. The other side is either [Supervise], the loop of a small parent
 // process of the daemon, or systemd's file descriptor store. Both speak the same protocol, over
-// different sockets.
+// different sockets. A [Standby] can keep further copies, for the death of both processes.
 //
 // # Guarantees
 //

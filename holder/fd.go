@@ -74,10 +74,13 @@ func poll(fds []unix.PollFd, timeout time.Duration) error {
 
 // waitExit waits until all threads of a process have exited. It returns false if that takes longer
 // than timeout.
-func waitExit(pidfd int, timeout time.Duration) bool {
+func waitExit(pidfd int, timeout time.Duration) bool { return waitReadable(pidfd, timeout) }
+
+// waitReadable reports whether a descriptor becomes readable within the timeout.
+func waitReadable(fd int, timeout time.Duration) bool {
 	until := time.Now().Add(timeout)
 	for {
-		fds := []unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}
+		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
 		if err := poll(fds, max(0, time.Until(until))); err != nil {
 			return false
 		}

@@ -38,6 +38,8 @@ const sendTimeout = 5 * time.Second
 type Keeper struct {
 	sendMu sync.Mutex // held while sending, so that this process and the supervisor keep the same descriptors
 
+	standbyAddress string // guarded by sendMu; see UseStandby
+
 	mu              sync.Mutex // guards the fields below
 	kept            map[string]int
 	link            *link         // to the supervisor process; nil if there is none or it is lost
@@ -202,6 +204,9 @@ func (k *Keeper) put(name string, fd int) error {
 		closeFD(dup)
 		return fmt.Errorf("store descriptor %s: %w", name, err)
 	}
+	if isMirrored(name) {
+		k.tellStandby(storeText(name), dup)
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if old, ok := k.kept[name]; ok {
@@ -266,6 +271,7 @@ func (k *Keeper) Drop(name string) error {
 		return nil
 	}
 	closeFD(fd)
+	k.tellStandby(removeText(name), -1)
 	l, n, keeps := k.peers()
 	switch {
 	case l != nil:
@@ -308,7 +314,10 @@ func (k *Keeper) send(l *link, text string, fd int) {
 }
 
 // Ready tells the supervisor that this process is serving.
-func (k *Keeper) Ready() error { return k.report("READY=1") }
+func (k *Keeper) Ready() error {
+	k.syncStandby(true)
+	return k.report("READY=1")
+}
 
 // Stopping tells the supervisor that this process is exiting deliberately, so that it is not
 // restarted. Adopt fails from then on.
@@ -316,12 +325,19 @@ func (k *Keeper) Stopping() error {
 	k.mu.Lock()
 	k.stopping = true
 	k.mu.Unlock()
+
+	k.sendMu.Lock()
+	k.tellStandby("STOPPING=1", -1)
+	k.sendMu.Unlock()
 	return k.report("STOPPING=1")
 }
 
 // Beat sends a watchdog message, which tells the supervisor that this process is not hung. See
 // BeatEvery.
-func (k *Keeper) Beat() error { return k.report("WATCHDOG=1") }
+func (k *Keeper) Beat() error {
+	defer k.syncStandby(false)
+	return k.report("WATCHDOG=1")
+}
 
 // report sends a message to the supervisor process if there is one, and otherwise to the service
 // manager.

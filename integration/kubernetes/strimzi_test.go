@@ -80,7 +80,7 @@ func TestStrimzi(t *testing.T) {
 		check(t, response.Body.Close())
 	}
 	n.changeSettingsAndKey()
-	n.killTierfs(broker, "tierfs-1", verify) // Kafka alone would continue without this directory
+	n.killTierfs(broker, "tierfs-1", verify)
 	n.killWhileEnding(broker, "tierfs", "tierfs-1")
 	n.awaitEnd()
 	n.newImage()
@@ -121,7 +121,7 @@ func (n *namespace) changeSettingsAndKey() {
 	}
 }
 
-// killTierfs kills a daemon, which the broker survives, and then a container, which it must not.
+// killTierfs kills a daemon, and then a container. The broker survives both.
 func (n *namespace) killTierfs(pod, container string, verify func(after string)) {
 	before := n.containerID(pod, "kafka")
 	for _, pid := range strings.Fields(run(n.t, "ctr", "-n", "k8s.io", "tasks", "ps", n.containerID(pod, "tierfs"))) {
@@ -133,12 +133,17 @@ func (n *namespace) killTierfs(pod, container string, verify func(after string))
 		return strings.Contains(n.kubectl("logs", pod, "-c", "tierfs"), "took the mount over")
 	})
 	verify("a killed daemon")
+
+	killed := n.containerID(pod, container)
+	n.signal(pod, container, "SIGKILL")
+	wait.Eventually(n.t, "a new container serves", func() bool {
+		log, _ := n.try("", "logs", pod, "-c", container)
+		return n.containerID(pod, container) != killed && strings.Contains(log, "took the mount over")
+	})
+	verify("a killed sidecar")
 	if n.containerID(pod, "kafka") != before {
 		n.t.Error("the broker was restarted")
 	}
-	n.signal(pod, container, "SIGKILL")
-	wait.Eventually(n.t, "the broker is restarted", func() bool { return n.containerID(pod, "kafka") != before })
-	verify("a killed sidecar")
 	if _, err := n.try("", "set", "image", "pod/"+pod, "tierfs=tierfs:next"); err == nil || !strings.Contains(err.Error(), "replace the pod") {
 		n.t.Fatalf("set image: %v", err)
 	}

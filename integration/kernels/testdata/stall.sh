@@ -39,5 +39,19 @@ grows
 [ "$(pid $tierfs) $(daemon) $(pid $broker)" = "$before" ] || fail "a process was replaced"
 until_true "the problem ends" eval '! tierfs status --json /var/lib/kafka | grep -q disk-stalled'
 tierfs status --json /var/lib/kafka | grep -q '"takeovers": 0,' || fail "a daemon has taken over"
+
+if [ "$version" -ge 257 ]; then # a takeover that hangs on the disk must not block the broker for long
+  old=$(pid $tierfs)
+  kill -STOP "$old"
+  fsfreeze --freeze /run/disk
+  kill -KILL "$old"
+  SECONDS=0
+  timeout 60 stat --file-system /var/lib/kafka >/dev/null 2>&1 && result=served || result=$?
+  waited=$SECONDS
+  fsfreeze --unfreeze /run/disk
+  echo "a takeover on the frozen disk ended with $result after $waited s"
+  if [ "$result" != 1 ] || [ $waited -lt 28 ]; then fail "the mount was not aborted after 30 s"; fi
+  until_true "tierfs mounts again" eval 'tierfs status --json /var/lib/kafka 2>/dev/null | grep -q "\"takeovers\": 0,"'
+fi
 echo passed
 systemctl start --no-block reboot.target

@@ -28,6 +28,12 @@ if [ "$version" -ge 257 ]; then
   until_true "a daemon that hangs is replaced" other_than "$old" $tierfs
   grows
   echo "replaced a daemon that hangs"
+
+  old=$(pid $tierfs)
+  systemctl kill --signal=KILL $tierfs
+  until_true "another daemon serves" other_than "$old" $tierfs
+  grows
+  echo "killed all processes of the unit"
   [ "$(pid $broker)" = "$before" ] || fail "the broker was stopped"
 else
   old=$(pid $tierfs)

@@ -22,17 +22,26 @@ func (p Pod) StopBroker(grace time.Duration, log *slog.Logger) error {
 	return stop(BrokerVariable+"="+string(p), grace, log)
 }
 
+// awaitBroker reports whether the processes of the pod's broker have all exited within the timeout.
+func (p Pod) awaitBroker(timeout time.Duration) bool {
+	pidfds, _ := find(BrokerVariable + "=" + string(p)) // StopBroker reports the error
+	defer closeAll(pidfds)
+	return signal(pidfds, 0, timeout)
+}
+
+func closeAll(pidfds []int) {
+	for _, fd := range pidfds {
+		_ = unix.Close(fd)
+	}
+}
+
 // stop ends all other processes whose environment has the entry, and waits for them to exit.
 func stop(entry string, grace time.Duration, log *slog.Logger) error {
 	pidfds, err := find(entry)
 	if len(pidfds) == 0 {
 		return err
 	}
-	defer func() {
-		for _, fd := range pidfds {
-			_ = unix.Close(fd)
-		}
-	}()
+	defer closeAll(pidfds)
 	log.Warn("stopping processes that must not run without the mount", "environment", entry, "processes", len(pidfds))
 	terminated := grace > 0 && signal(pidfds, unix.SIGTERM, grace)
 	if terminated || signal(pidfds, unix.SIGKILL, killTimeout) {

@@ -45,6 +45,25 @@ func probe(statfs func(*unix.Statfs_t) error, timeout time.Duration) State {
 	}
 }
 
+// IsDead reports whether the mount on dir is dead.
+func IsDead(dir string) bool { return Probe(dir, removeTimeout) == Dead }
+
+// Abort closes the connection of the tierfs mount on dir, if there is one. System calls that wait for
+// the mount then fail.
+func Abort(dir string) error {
+	m, ok, err := mountinfo.At(dir)
+	if !ok || m.Type != mountinfo.FSType {
+		return err
+	}
+
+	// MNT_FORCE aborts the FUSE connection even if the mount is in use, so EBUSY is expected.
+	err = unix.Unmount(m.Point, unix.MNT_FORCE|unix.UMOUNT_NOFOLLOW)
+	if err != nil && err != unix.EBUSY {
+		return fmt.Errorf("force the unmount of %s: %w", m.Point, err)
+	}
+	return nil
+}
+
 // Remove detaches the tierfs mount on dir if it is dead. It tests and detaches the mount through one
 // descriptor, so it never detaches a mount that has replaced the dead one in the meantime.
 func Remove(dir string) (removed bool, err error) {

@@ -1,20 +1,48 @@
 package daemon
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/container"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/mount/settings"
 )
 
 // brokerGracePeriod is how long a broker that has lost its mount may take to shut down.
 const brokerGracePeriod = 30 * time.Second
+
+// standbyAddress returns where the pod's release container keeps the mount of a sidecar, or "".
+func standbyAddress(c *config.Config, environ []string) string {
+	pod, err := container.PodOf(environ)
+	if err != nil || !c.Mount.Sidecar {
+		return ""
+	}
+	return pod.StandbyAddress(cmp.Or(c.Mount.Mountpoint, c.Mount.Source))
+}
+
+// takeFromStandby returns the descriptors of the mount that the previous sidecar container has left, or
+// nil. It resolves no path, because a path into that mount would hang.
+func (p *process) takeFromStandby(in config.Input) map[string]*os.File {
+	c, err := settings.Load(in)
+	if err != nil { // the new mount reports the error
+		return nil
+	}
+
+	address := standbyAddress(c, p.Environ)
+	if address == "" {
+		return nil
+	}
+	return holder.TakeFromStandby(address)
+}
 
 // prepareSidecar runs before the mount of a sidecar container. It stops a broker that has outlived
 // the previous mount, because Kafka with several log directories would continue without this one.

@@ -284,7 +284,7 @@ func (d *daemon) listen() (err error) {
 		return err
 	}
 	d.closers.push(d.closeSockets)
-	if d.takeover {
+	if d.takeover && !d.cfg.Mount.Sidecar { // a new sidecar container may have replaced the control socket
 		return nil
 	}
 	return d.admin.Lend(

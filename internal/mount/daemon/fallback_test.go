@@ -71,7 +71,7 @@ func TestStartWithFullStore(t *testing.T) {
 	defer keeper.Close()
 	fillStore(t, keeper)
 
-	if starts, err := countStart(keeper); starts != 1 || err != nil {
+	if starts, _, err := countStart(keeper); starts != 1 || err != nil {
 		t.Errorf("got %d starts, and %v", starts, err)
 	}
 }
@@ -89,7 +89,7 @@ func TestStartsAreCountedInAFullStore(t *testing.T) {
 	fillStore(t, keeper)
 
 	for want := int64(1); want <= maxStarts+1; want++ {
-		if starts, err := countStart(keeper); starts != want || err != nil {
+		if starts, _, err := countStart(keeper); starts != want || err != nil {
 			t.Fatalf("got %d starts and %v, want %d", starts, err, want)
 		}
 	}

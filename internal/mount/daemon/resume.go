@@ -6,20 +6,21 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/deadmount"
 	"github.com/tierfs/tierfs/internal/format/session"
-	"github.com/tierfs/tierfs/mountinfo"
 )
 
 // A supervisor process gives up when no daemon can serve the mount, and closing its descriptors
 // ends the mount. systemd instead keeps the descriptors and restarts the daemon forever, while
 // processes that use the mount block and cannot be killed. Under systemd, the daemon therefore
-// aborts such a mount itself and creates a new one.
+// aborts such a mount itself and creates a new one, at the latest after [holder.TakeoverTimeout].
 
 // maxStarts is how many daemons in a row may die before they complete a takeover.
 const maxStarts = 5
@@ -27,14 +28,16 @@ const maxStarts = 5
 // resume serves the mount whose descriptors systemd keeps. aborted is true if no daemon can take
 // over the mount, and resume has aborted it.
 func (p *process) resume(ctx context.Context, keeper *holder.Keeper, log *slog.Logger) (aborted bool, err error) {
-	starts, err := countStart(keeper)
+	starts, first, err := countStart(keeper)
 	switch {
 	case err != nil:
 		return false, err
 	case starts > maxStarts:
 		err = fmt.Errorf("%d daemons in a row died before they had taken the mount over", maxStarts)
 	default:
+		p.giveUp = time.AfterFunc(holder.TakeoverTimeout-time.Since(first), func() { abortAndDie(keeper, log) })
 		err = p.serveKept(ctx, keeper, log)
+		p.giveUp.Stop()
 		if !errors.Is(err, fs.ErrCannotTakeOver) && !errors.Is(err, session.ErrVersion) &&
 			!errors.Is(err, session.ErrDamaged) {
 			return false, err
@@ -43,22 +46,40 @@ func (p *process) resume(ctx context.Context, keeper *holder.Keeper, log *slog.L
 	return true, abortMount(keeper, err, log)
 }
 
-// countStart increments and returns the number of daemon startups since the last successful one.
-// The counter is stored as the size of a memfd.
-func countStart(keeper *holder.Keeper) (int64, error) {
+// abortAndDie ends a takeover that hangs. systemd then starts a process that mounts again.
+func abortAndDie(keeper *holder.Keeper, log *slog.Logger) {
+	why := fmt.Errorf("no daemon has taken the mount over within %v", holder.TakeoverTimeout)
+	if err := abortMount(keeper, why, log); err != nil {
+		log.Error("cannot abort the mount", "err", err, alert.Event())
+	}
+	_ = unix.Kill(os.Getpid(), unix.SIGKILL)
+}
+
+// countStart increments and returns the number of daemon startups since the last successful one, and
+// returns the time of the first of them. They are stored as the size and the mtime of a memfd.
+func countStart(keeper *holder.Keeper) (starts int64, first time.Time, err error) {
+	first = time.Now()
 	f, err := keptMemfd(keeper, keptStarts)
 	if errors.Is(err, holder.ErrFull) { // versions before 0.8.0 did not store the counter in advance
-		return 1, nil
+		return 1, first, nil
 	}
 	if err != nil {
-		return 0, err
+		return 0, first, err
 	}
 	defer f.Close()
+
 	info, err := f.Stat()
 	if err != nil {
-		return 0, err
+		return 0, first, err
 	}
-	return info.Size() + 1, f.Truncate(info.Size() + 1)
+	if info.Size() > 0 {
+		first = info.ModTime()
+	}
+
+	if err := f.Truncate(info.Size() + 1); err != nil {
+		return 0, first, err
+	}
+	return info.Size() + 1, first, os.Chtimes(fmt.Sprintf("/proc/self/fd/%d", f.Fd()), first, first)
 }
 
 // keptMemfd returns the named memfd that systemd or the supervisor keeps. It creates an empty memfd
@@ -96,15 +117,8 @@ func abortMount(keeper *holder.Keeper, why error, log *slog.Logger) error {
 	}
 	point := c.Mount.Mountpoint
 	log.Error("the takeover failed, so tierfs recreates the mount; programs that use the mount get errors and must be restarted", "mountpoint", point, "err", why, alert.Event())
-	m, ok, err := mountinfo.At(point)
-	if err != nil {
+	if err := deadmount.Abort(point); err != nil {
 		return err
-	}
-	if ok && m.Type == mountinfo.FSType {
-		// MNT_FORCE aborts the FUSE connection even if the mount is in use, so EBUSY is expected.
-		if err := unix.Unmount(m.Point, unix.MNT_FORCE|unix.UMOUNT_NOFOLLOW); err != nil && err != unix.EBUSY {
-			return fmt.Errorf("force the unmount of %s: %w", m.Point, err)
-		}
 	}
 	return keeper.DropAll()
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"runtime"
 	"sync/atomic"
+	"time"
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
@@ -43,6 +44,8 @@ type process struct {
 	advice     atomic.Pointer[text.Advice]
 	cores      int  // the CPU cores that the process may use, before serve raises GOMAXPROCS
 	handedOver bool // the previous daemon has executed this binary in place
+	// giveUp aborts a mount that systemd keeps, unless this process takes it over first. It may be nil.
+	giveUp *time.Timer
 }
 
 func newProcess(o Options) (*process, *slog.Logger) {
@@ -102,6 +105,9 @@ func Mount(ctx context.Context, in config.Input, o Options) (err error) {
 		if aborted, err := p.resume(ctx, keeper, log); !aborted || err != nil {
 			return err
 		}
+	}
+	if files := p.takeFromStandby(in); files != nil {
+		return p.superviseFiles(ctx, files, outer, log)
 	}
 	c, from, err := p.mountSettings(in, log)
 	if err != nil {

@@ -72,11 +72,15 @@ func (p *process) serve(ctx context.Context, keeper *holder.Keeper, c *config.Co
 	advice := storeconn.Advice(c, text.Flag("--config", configFileOf(keeper, p.Options)))
 	p.advice.Store(&advice)
 	d, err := p.startDaemon(starting, keeper, c, log)
+	if p.giveUp != nil {
+		p.giveUp.Stop()
+	}
 	close(started)
 	<-watched
 	if err != nil {
 		return advice.CompleteError(err)
 	}
+	keeper.UseStandby(standbyAddress(c, p.Environ))
 	d.reportStarted()
 	if err := p.Starter.Ready(keeper); err != nil {
 		log.Warn("the supervisor keeps a file descriptor that is no longer needed", "name", background.KeptName, "err", err)

@@ -40,19 +40,23 @@ const heartbeatTimeout = 30 * time.Second
 // runSupervisor starts a daemon and restarts it whenever it dies, until the mount is gone. outer is
 // the notification socket of a service manager, or "".
 func (p *process) runSupervisor(ctx context.Context, c *config.Config, from settingsOrigin, outer string, log *slog.Logger) error {
+	settings, err := newMemfd(keptSettings, c.Encode())
+	if err != nil {
+		return err
+	}
+	origin, err := from.memfd()
+	if err != nil {
+		return errors.Join(err, settings.Close())
+	}
+	return p.superviseFiles(ctx, map[string]*os.File{keptSettings: settings, keptOrigin: origin}, outer, log)
+}
+
+// superviseFiles is runSupervisor for the descriptors that the first daemon gets.
+func (p *process) superviseFiles(ctx context.Context, files map[string]*os.File, outer string, log *slog.Logger) error {
 	binary, err := os.Open("/proc/self/exe")
 	if err != nil {
 		return fmt.Errorf("open the tierfs binary: %w", err)
 	}
-	settings, err := newMemfd(keptSettings, c.Encode())
-	if err != nil {
-		return errors.Join(err, binary.Close())
-	}
-	origin, err := from.memfd()
-	if err != nil {
-		return errors.Join(err, settings.Close(), binary.Close())
-	}
-	files := map[string]*os.File{keptSettings: settings, keptOrigin: origin}
 	if p.Starter.Waiting() {
 		files[background.KeptName] = p.Starter.Detach()
 	}
