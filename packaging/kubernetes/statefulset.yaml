@@ -33,7 +33,7 @@ spec:
         - {name: credentials, secret: {secretName: tierfs-credentials}}
         - {name: sys, hostPath: {path: /sys}}
       initContainers:
-        - name: tierfs-release # stops last, and removes a dead mount
+        - name: tierfs-release # keeps the mount while tierfs restarts, stops last, and removes a dead mount
           image: tierfs:0.10.0
           restartPolicy: Always
           args: [release, /volume/log]

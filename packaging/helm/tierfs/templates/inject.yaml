@@ -92,7 +92,8 @@ spec:
               {{ $c }}.volumeMounts{name: 'tierfs-settings', mountPath: '/etc/tierfs'},
               {{ $c }}.volumeMounts{name: 'tierfs-run', mountPath: '/run'},
               {{ $c }}.volumeMounts{name: 'tierfs-sys', mountPath: '/sys'}]}})
-    # This container starts first and stops last. It removes a dead mount, which would keep the pod from ending.
+    # This container starts first and stops last. It keeps the mounts while their containers restart.
+    # It removes a dead mount, which would keep the pod from ending.
     # It also sees all mounts and their control sockets, for commands such as attach that need them together.
     # Its limits equal its requests, so that the pod can have the QoS class Guaranteed.
     - patchType: JSONPatch
