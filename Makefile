@@ -195,7 +195,7 @@ test-cloud: build/kafka/classes.stamp
 # The tests that docs/internals/kafka-assumptions.md names, on the JDK in the directory JDK, or else
 # on the one in PATH. The set-up does not use JDK, so its classes still run on the default one.
 .PHONY: test-kafka
-KAFKA_TESTS := TestEveryClient|TestNoReadFails|TestProducersDoNotWaitForTheStore|TestStoreOutage
+KAFKA_TESTS := TestEveryClient|TestNoReadFails|TestProducersDoNotWaitForTheStore|TestShareGroupLosesOneDelivery|TestStoreOutage
 JDK_BIN = $(if $(JDK),$(shell realpath -m -- '$(JDK)')/bin/)
 test-kafka: setup
 	'$(JDK_BIN)java' -version

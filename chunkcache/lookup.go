@@ -19,6 +19,33 @@ func (c *Cache) Lookup(ctx context.Context, o Object, p []byte, off int64) (send
 	return end - off, err
 }
 
+// LastMissing returns the offset of the object's last byte that has not arrived from the store, or -1 if all
+// have. Files of an earlier run count as missing until the object has been read.
+func (c *Cache) LastMissing(o Object) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	last := o.Size - 1
+	obj := c.byKey[o.Key]
+	for obj != nil && last >= 0 {
+		e := obj.find(last)
+		if e == nil || !e.hasArrived() {
+			break
+		}
+		last = e.start - 1
+	}
+	return last
+}
+
+// hasArrived reports whether all of e can be read without waiting for the store. The caller holds c.mu.
+func (e *extent) hasArrived() bool {
+	if e.load == nil {
+		return true
+	}
+	over, err := e.load.poll(e.end)
+	return over && err == nil
+}
+
 // expedite makes e, whose fetch has not started, a lookup. If e is too large for that, expedite cancels
 // it and returns false. The caller holds c.mu.
 func (c *Cache) expedite(e *extent) bool {

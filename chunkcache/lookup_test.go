@@ -154,3 +154,30 @@ func TestStoreResponds(t *testing.T) {
 		})
 	}
 }
+
+// Bytes whose fetch has not finished are missing, and so are those before a cached end.
+func TestLastMissing(t *testing.T) { bubble(t, testLastMissing) }
+
+func testLastMissing(t *testing.T) {
+	f := newKafkaFixture(t, 0)
+	f.waitForBackground()
+	o, data := f.store.object("a", 12<<20, 3000)
+	var reader sync.WaitGroup
+	reader.Go(func() { f.read(o, data, o.Size-1, 1) })
+	synctest.Wait()
+	if got := f.LastMissing(o); got != o.Size-1 {
+		t.Errorf("during the first fetch: %d", got)
+	}
+
+	reader.Wait()
+	time.Sleep(time.Second)
+	last := f.LastMissing(o)
+	if f.TryReadAt(o, make([]byte, 1), last) || !f.TryReadAt(o, make([]byte, o.Size-last-1), last+1) || last == o.Size-1 {
+		t.Errorf("with the last chunk: %d", last)
+	}
+
+	f.read(o, data, 0, o.Size)
+	if got := f.LastMissing(o); got != -1 {
+		t.Errorf("with all chunks: %d", got)
+	}
+}

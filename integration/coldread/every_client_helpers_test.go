@@ -168,16 +168,16 @@ func (e *everyClient) topicsOf(library consumers.Library) (topics []string) {
 // group returns the name of the subtest's share group, and the prefix of its consumer groups.
 func (e *everyClient) group() string { return filepath.Base(e.T.Name()) }
 
-// shareFromStart lets the subtest's share group begin at the start of the log.
-func (e *everyClient) shareFromStart() {
+// shareFromStart lets a share group begin at the start of the log.
+func shareFromStart(f *fixture.Node, client *kgo.Client, group string) {
 	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	request.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: e.group(),
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}},
 	}}
-	response, err := request.RequestWith(e.Ctx, e.kafka)
-	e.Must(err)
-	e.Must(kerr.ErrorForCode(response.Resources[0].ErrorCode))
+	response, err := request.RequestWith(f.Ctx, client)
+	f.Must(err)
+	f.Must(kerr.ErrorForCode(response.Resources[0].ErrorCode))
 }
 
 // consume starts one consumer for each topic.

@@ -76,7 +76,7 @@ func (e *everyClient) setFetch(line string, flags ...string) (restore func()) {
 // shareGroup replaces the Java consumers with the members of a share group. A record that Kafka
 // archives after five failed deliveries never arrives.
 func (e *everyClient) shareGroup() {
-	e.shareFromStart()
+	shareFromStart(e.Node, e.kafka, e.group())
 	withShareGroup := slices.Clone(libraries)
 	withShareGroup[slices.Index(libraries, consumers.Java)] = consumers.ShareGroup
 	e.healthy(withShareGroup, plaintext)
@@ -134,8 +134,7 @@ func (e *everyClient) outage() {
 		consumers.KafkaJS:     "crash: KafkaJSNonRetriableError",
 	}
 
-	// A fetch that keeps its slot waits for fetch.timeout in each of its eight partitions. With the
-	// default, the client's request times out first, and the client may not see an error for minutes.
+	// With the default, a fetch that has a slot fails only after 20 s.
 	restore := e.setFetch(`timeout = "1s"`, "--restart")
 	defer restore()
 

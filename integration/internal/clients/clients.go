@@ -111,6 +111,9 @@ func Produce(all []*Consumers, write func()) {
 // Report returns what the consumers have received so far.
 func (c *Consumers) Report() Report { return c.tally.snapshot() }
 
+// MissingOf returns the number of a topic's records that have not arrived yet.
+func (c *Consumers) MissingOf(topic string) int { return c.tally.missingOf(topic) }
+
 // Stop ends the consumers and waits for them. It may be called more than once.
 func (c *Consumers) Stop() error { return stopAll(c.stops) }
 

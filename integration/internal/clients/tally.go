@@ -60,6 +60,13 @@ func (t *tally) snapshot() Report {
 	return t.report
 }
 
+// missingOf returns the number of a topic's records that have not arrived yet.
+func (t *tally) missingOf(topic string) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.expected[topic]) - len(t.received[topic])
+}
+
 // read adds each complete line of a program's output.
 func (t *tally) read(output io.Reader) {
 	lines := bufio.NewReader(output)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -41,6 +42,7 @@ type fakeKafka struct {
 	dropped [][2]int64
 
 	readLocal func([]byte, int64) bool // Request.ReadLocal
+	partition handle.Handle
 
 	mu    sync.Mutex
 	calls map[uint32]call
@@ -99,7 +101,7 @@ func (k *fakeKafka) read(c call, off int64, size int) (time.Duration, error) {
 	began := time.Now()
 	err := k.Read(k.ctx, Request{
 		Segment: &k.segment, Object: chunkcache.Object{Size: 1 << 30}, Buf: make([]byte, size), Off: off,
-		Inode: func() uint64 { return segmentFD }, ReadLocal: k.readLocal,
+		Inode: func() uint64 { return segmentFD }, ReadLocal: k.readLocal, Partition: k.partition,
 	})
 	return time.Since(began), err
 }
@@ -196,6 +198,7 @@ func TestUnknownCall(t *testing.T) {
 		if took, _ := k.read(call{}, 10<<20, page); took != 20*time.Second {
 			t.Errorf("a small READ waits for %v", took)
 		}
+		time.Sleep(retryWithin)
 		time.AfterFunc(time.Millisecond, func() { k.set(Caller(k.ctx), sendfile(segmentFD)) })
 		if took, _ := k.read(call{}, 20<<20, page); took != samplePeriod+firstBudget {
 			t.Errorf("a small READ that turns out to be a send waits for %v", took)

@@ -29,12 +29,13 @@ type facts struct {
 	brokerRuns   bool      // a broker of the volume is known and has not exited
 
 	// These fields describe the READ.
-	step         fetchStep
-	queued       bool          // see WithQueued
-	budget       time.Duration // what the thread has left of its budget for sends
-	sendsFail    bool          // a send of the segment has recently failed
-	ringLimit    time.Duration // how long the thread's io_uring can spare its last worker, or 0
-	handlerWaits bool          // a request handler waits in the kernel for the same pages
+	step           fetchStep
+	queued         bool          // see WithQueued
+	budget         time.Duration // what the thread has left of its budget for sends
+	sendsFail      bool          // a send of the segment has recently failed
+	ringLimit      time.Duration // how long the thread's io_uring can spare its last worker, or 0
+	lookupsTimeOut bool          // a lookup has recently timed out
+	handlerWaits   bool          // a request handler waits in the kernel for the same pages
 }
 
 // reader is a row of the table in the package comment.
@@ -117,9 +118,13 @@ func decide(f facts) plan {
 		return sendPlan(f)
 
 	case f.step == lookupStep:
+		withSlot := f.timeout
+		if f.lookupsTimeOut {
+			withSlot = min(f.budget, f.timeout)
+		}
 		return plan{
 			reader: lookupReader, priority: urgent, guard: guardLookup,
-			delivering: f.timeout, silent: minWait, withSlot: f.timeout, silence: kafkaSilence(f.short),
+			delivering: f.timeout, silent: minWait, withSlot: withSlot, silence: kafkaSilence(f.short),
 		}
 
 	case f.ringLimit > 0:

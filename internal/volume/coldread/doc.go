@@ -12,7 +12,7 @@
 //	Kafka's send                            normal    short/2       2 ms            -
 //	a startup, a thread that never retries  normal    no limit      no limit        -
 //	possibly a startup                      normal    short (a)     short           no limit
-//	Kafka's lookup                          urgent    timeout       2 ms            timeout
+//	Kafka's lookup                          urgent    timeout       2 ms            timeout (e)
 //	the same, for the records of its send   normal    5 s (d)       5 s (d)         -
 //	the last worker of an io_uring          normal    100 ms        100 ms          -
 //	another broker thread, unidentified     normal    short (a)     short           timeout
@@ -24,12 +24,13 @@
 //	(c) No limit under Iggy while no server is known, because the program may be a starting one.
 //	(d) At most timeout. The lookups of one thread share that time, and wait only while a slot is
 //	    free. The lookup then succeeds without the records.
+//	(e) While lookups keep timing out, short, which the lookups of one thread share.
 //
 // A read ends earlier if it blocks threads that producers need: Kafka's threads that wait for the
 // same pages (threads.go), or the last worker of an io_uring (workers.go). It also does if it is beyond
 // half of the kernel's request queue (backlog.go). The reads of a startup never end for these reasons,
 // because a starting broker treats unreadable data as lost (startup.go). clients.go explains Kafka's
-// lookups and sends.
+// lookups and sends, and barriers.go why a share group's read of cached data may have to wait.
 //
 // To serve one fetch of a consumer, a broker reads one partition after another. The policy predicts
 // the next reads and prefetches their data while the current read waits (rounds.go).

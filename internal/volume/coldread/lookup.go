@@ -41,16 +41,41 @@ func (r *coldRead) lookup(ctx context.Context) error {
 
 // awaitBytes waits for the bytes of the READ itself.
 func (r *coldRead) awaitBytes(ctx context.Context) error {
+	r.facts.lookupsTimeOut = time.Since(time.Unix(0, r.p.timedOut.Load())) < retryWithin
 	if failed := r.Segment.recentFailure(r.Off, len(r.Buf)); failed != nil {
-		if IsFinal(failed.err) || !r.p.storeResponds() {
+		if IsFinal(failed.err) {
+			return failed.err
+		}
+
+		// A client retries on another handler and without a backoff. A brief wait slows that loop down.
+		waitsBriefly := r.facts.lookupsTimeOut && failed.tid != r.tid
+		if !waitsBriefly && !r.p.storeResponds() {
 			return failed.err
 		}
 	}
 
 	r.p.prefetchRound(r.tid, r.Request, r.isClient)
-	err := r.wait(ctx)
+	err := r.waitUnlessTimedOut(ctx)
 	if err != nil && ctx.Err() == nil && !errors.Is(err, errNoLookup) {
-		r.Segment.recordFailure(r.Off, len(r.Buf), err, false)
+		r.Segment.recordFailure(r.tid, r.Off, len(r.Buf), err, false)
+	}
+	return err
+}
+
+// waitUnlessTimedOut waits for a lookup. While lookups keep timing out, a slot extends the wait only within the
+// thread's budget. A fetch would otherwise wait for the timeout in each of its cold partitions. That stalls its
+// local partitions, and a share group loses a delivery whenever its client gives up on the fetch.
+func (r *coldRead) waitUnlessTimedOut(ctx context.Context) (err error) {
+	began := time.Now()
+	if r.facts.lookupsTimeOut {
+		err = r.waitWithin(ctx, r.facts.short)
+	} else {
+		err = r.wait(ctx)
+	}
+
+	timedOut := r.facts.lookupsTimeOut || time.Since(began) >= r.facts.timeout
+	if timedOut && errors.Is(err, ErrUnavailable) {
+		r.p.timedOut.Store(time.Now().UnixNano())
 	}
 	return err
 }

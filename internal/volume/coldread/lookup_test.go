@@ -41,7 +41,7 @@ func TestLookupDoesNotFail(t *testing.T) {
 					k.set(otherThread+1+i, headerAt(0))
 				}
 				for range 20 {
-					k.segment.recordFailure(0, page, errSenderWaits, false)
+					k.segment.recordFailure(0, 0, page, errSenderWaits, false)
 					if _, err := k.read(c.call, 0, c.size); err != nil {
 						t.Fatal(err)
 					}

@@ -53,6 +53,8 @@ type Cache interface {
 	Lookup(ctx context.Context, o chunkcache.Object, b []byte, off int64) (send int64, err error)
 	// Prefetch waits until a range has arrived.
 	Prefetch(ctx context.Context, o chunkcache.Object, off, n int64) error
+	// LastMissing returns the offset of the last byte that is not cached, or -1.
+	LastMissing(o chunkcache.Object) int64
 	// Throttled reports whether the bandwidth limit is delaying a download.
 	Throttled() bool
 	// StoreResponds returns false if the store has delivered nothing for about the given time.
@@ -115,6 +117,8 @@ type Policy struct {
 	// These fields are for Kafka's lookups and sends. See clients.go.
 	threads    threads
 	budgets    budgets
+	walks      walks
+	timedOut   atomic.Int64 // when a lookup last timed out, in Unix nanoseconds; see waitUnlessTimedOut
 	sendWaits  atomic.Int64 // the request handlers that wait for the records of a send
 	warnHidden rate.Sometimes
 }
@@ -170,6 +174,11 @@ func (p *Policy) Read(ctx context.Context, r Request) error {
 	if p.mayBeHeader(r) {
 		p.rounds.noteRead(tid, r, time.Now())
 	}
+	p.noteWalk(tid, r)
+	if err := p.passBarriers(ctx, tid, r); err != nil {
+		return err
+	}
+
 	// A read of local bytes may be part of an append, so it never waits for a send.
 	local := r.ReadLocal != nil && r.ReadLocal(r.Buf, r.Off)
 	awaitsSend := !local && p.sendMayBeLate(tid, r)
@@ -179,9 +188,7 @@ func (p *Policy) Read(ctx context.Context, r Request) error {
 		read := &coldRead{Request: r, p: p, tid: tid, cached: cached}
 		read.get = read.getBytes
 		if err := read.run(ctx); err != nil {
-			if p.largeFolios && len(r.Buf) > p.pageSize {
-				r.Segment.failedFolios.add(r.Off, len(r.Buf))
-			}
+			read.failed(r.Off, err)
 			return err
 		}
 	}

@@ -54,6 +54,8 @@ func (c *fakeCache) Prefetch(ctx context.Context, o chunkcache.Object, off, n in
 	return cmp.Or(c.sendErr, after(c.arrives)(ctx, o))
 }
 
+func (c *fakeCache) LastMissing(o chunkcache.Object) int64 { return o.Size - 1 }
+
 func (c *fakeCache) Throttled() bool { return c.throttled }
 
 func (c *fakeCache) StoreResponds(timeout time.Duration) bool {
@@ -125,12 +127,12 @@ func TestRememberedError(t *testing.T) {
 			o.Cache = &fakeCache{fetch: func(context.Context, chunkcache.Object) error { calls++; return nil }}
 		})
 		var s Segment
-		s.recordFailure(0, 4096, fmt.Errorf("%w: a consumer's", ErrUnavailable), false)
+		s.recordFailure(0, 0, 4096, fmt.Errorf("%w: a consumer's", ErrUnavailable), false)
 		if err := p.Read(otherProgram(t), request(&s)); err != nil || calls != 1 {
 			t.Errorf("another program is told the broker's error: %v", err)
 		}
 		calls = 0
-		s.recordFailure(0, 4096, fmt.Errorf("%w: a program's", ErrUnavailable), true)
+		s.recordFailure(0, 0, 4096, fmt.Errorf("%w: a program's", ErrUnavailable), true)
 		if err := p.Read(otherProgram(t), request(&s)); !errors.Is(err, ErrUnavailable) || calls != 0 {
 			t.Errorf("a reader waits again: %v", err)
 		}

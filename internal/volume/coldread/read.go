@@ -117,7 +117,7 @@ func (r *coldRead) serveOther(ctx context.Context) error {
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrBacklog) {
 		// A READ that has yielded some pages says nothing about the next one for other pages.
 		yielded := errors.Is(err, errSenderWaits) || errors.Is(err, errHandlersWait)
-		r.Segment.recordFailure(r.Off, len(r.Buf), err, isProgram && !yielded)
+		r.Segment.recordFailure(r.tid, r.Off, len(r.Buf), err, isProgram && !yielded)
 	}
 	return err
 }

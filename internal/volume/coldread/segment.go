@@ -1,6 +1,7 @@
 package coldread
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -23,20 +24,25 @@ type Segment struct {
 	failedReadAhead atomic.Pointer[failure] // the latest read-ahead of a send that timed out, or nil
 	emptyPages      failedReads             // the read-ahead of sends that has timed out; see resumeReadAhead
 	failedFolios    failedReads             // only with large folios; these do not expire
+
+	mu       sync.Mutex // guards the following fields; a leaf lock
+	run      run
+	barriers []barrier // newest first
 }
 
 // failure describes a failed cold read. It is immutable.
 type failure struct {
 	off, size int64
 	at        time.Time
+	tid       uint32
 	err       error
 	wasRetry  bool // the read belonged to the retry of a failed send
 	ofProgram bool // the failure also applies to readers other than the broker
 }
 
 // recordFailure remembers a failure. If two failures are recorded concurrently, one may be lost.
-func (s *Segment) recordFailure(off int64, size int, err error, ofProgram bool) {
-	recent := []*failure{{off: off, size: int64(size), at: time.Now(), err: err, ofProgram: ofProgram}}
+func (s *Segment) recordFailure(tid uint32, off int64, size int, err error, ofProgram bool) {
+	recent := []*failure{{off: off, size: int64(size), at: time.Now(), tid: tid, err: err, ofProgram: ofProgram}}
 	for _, f := range s.failures() {
 		if len(recent) < maxFailures && time.Since(f.at) <= failureTTL {
 			recent = append(recent, f)

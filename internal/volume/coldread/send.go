@@ -53,7 +53,7 @@ func (r *coldRead) send(ctx context.Context) error {
 	r.facts.sendsFail = r.Segment.recentFailedSend(began) != nil
 	err := r.waitWithin(ctx, r.sendBudget(repeated, began))
 	if IsFinal(err) {
-		r.Segment.recordFailure(r.Off, len(r.Buf), err, false)
+		r.Segment.recordFailure(r.tid, r.Off, len(r.Buf), err, false)
 		r.prepareRetry(err)
 	}
 	if !errors.Is(err, ErrUnavailable) {

@@ -41,6 +41,9 @@ type call struct {
 // readsFile reports whether the call reads the file fd.
 func (c call) readsFile() bool { return c.kind >= lookupCall }
 
+// readsHeader reports whether the call reads a batch header.
+func (c call) readsHeader() bool { return c.kind == lookupCall && c.size < tlsRead }
+
 // role returns what the call shows about its thread.
 func (c call) role() role {
 	switch {
