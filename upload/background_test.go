@@ -72,7 +72,7 @@ func TestNotOwner(t *testing.T) {
 		w.open()
 		w.after(time.Second)
 		w.want("a-0", "uul")
-		w.do(w.v.Unlink(w.dir("a-0"), filepath.Base(logName("a-0", 0))))
+		w.deleteSegment("a-0", 0)
 		// Another mount takes the volume over, and the garbage collector notices.
 		owner := "p/" + w.v.Identity().Name + "/owner"
 		claim, _ := w.store.Bytes(owner)

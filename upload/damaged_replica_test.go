@@ -32,7 +32,7 @@ func flipAt(at int) func([]byte) []byte {
 }
 
 var diskFaults = map[string]diskFault{
-	"leader epoch":               {change: flipAt(15)},
+	"leader epoch":               {change: flipAt(15), valid: true},
 	"record":                     {change: flipAt(500)},
 	"record, after a restart":    {change: flipAt(500), restart: true},
 	"torn, after a restart":      {change: func(log []byte) []byte { return log[:len(log)-7] }, restart: true},

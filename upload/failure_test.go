@@ -349,7 +349,7 @@ func TestDeletedWhileItFails(t *testing.T) {
 		})
 		w.open()
 		w.after(time.Minute)
-		w.do(w.v.Unlink(w.dir("a-0"), filepath.Base(logName("a-0", 0))))
+		w.deleteSegment("a-0", 0)
 		w.after(time.Second)
 		if n := len(w.v.Tombstones()); n != 1 {
 			t.Errorf("%d tombstones", n)
@@ -376,7 +376,7 @@ func TestTheNextOneStartsAfresh(t *testing.T) {
 		if s := w.b.Status(); !s.Stalled {
 			t.Errorf("status %+v", s)
 		}
-		w.do(w.v.Unlink(w.dir("a-0"), filepath.Base(logName("a-0", 0))))
+		w.deleteSegment("a-0", 0)
 		w.after(time.Second)
 		w.want("a-0", "ul")
 		if s := w.b.Status(); s.Stalled {

@@ -25,9 +25,8 @@ func TestGC(t *testing.T) {
 		w.after(time.Minute)
 		w.want("a-0", strings.Repeat("r", 10)+strings.Repeat("u", 15)+"l")
 		objects := len(w.objects())
-		d := w.dir("a-0")
 		for i := range 24 { // both remote and uploaded segments
-			w.do(w.v.Unlink(d, filepath.Base(logName("a-0", uint64(i*perSegment)))))
+			w.deleteSegment("a-0", uint64(i*perSegment))
 		}
 		w.after(59*time.Minute + 59*time.Second)
 		if n := len(w.objects()); n != objects {
@@ -83,7 +82,7 @@ func TestGCWaits(t *testing.T) {
 				w.after(15 * time.Second)
 				w.want("a-0", "rl")
 				release := c.hold(w)
-				w.do(w.v.Unlink(w.dir("a-0"), filepath.Base(logName("a-0", 0))))
+				w.deleteSegment("a-0", 0)
 				w.after(2 * time.Hour)
 				if n := len(w.objects()); n != 3 {
 					t.Fatalf("%d objects left", n)
@@ -111,7 +110,7 @@ func (w *world) objects() []string {
 func TestGCClockSetBack(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evicted("a-0")
-		w.do(w.v.Unlink(w.dir("a-0"), filepath.Base(logName("a-0", 0))))
+		w.deleteSegment("a-0", 0)
 		w.close()
 		w.open()
 		w.after(59 * time.Minute)

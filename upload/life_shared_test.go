@@ -143,7 +143,7 @@ func (l *sharedLife) act(p *world) {
 }
 
 func (l *sharedLife) delete(p *world, s segments.Segment) {
-	p.do(p.v.Unlink(p.dir("a-0"), s.Name()))
+	p.deleteSegment("a-0", s.Start)
 	if !s.Active {
 		p.do(p.v.Unlink(p.dir("a-0"), strings.TrimSuffix(s.Name(), ".log")+".index"))
 	}

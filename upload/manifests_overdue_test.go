@@ -33,7 +33,7 @@ func TestManifestPrecedesDeletion(t *testing.T) {
 				defer w.manifests()()
 				w.after(2 * manifestPace)
 				resume := interrupt(w)
-				w.do(w.v.Unlink(w.dir("a-0"), path.Base(logName("a-0", 0))))
+				w.deleteSegment("a-0", 0)
 				w.after(2*time.Hour + manifestPace/4)
 				resume()
 				w.after(manifestPace / 4)
@@ -62,7 +62,7 @@ func TestDeletionWithoutManifests(t *testing.T) {
 			}
 			return nil
 		})
-		w.do(w.v.Unlink(w.dir("a-0"), path.Base(logName("a-0", 0))))
+		w.deleteSegment("a-0", 0)
 		w.after(time.Hour + overdueTimeout + time.Second)
 		if n := len(w.v.Tombstones()); n != 0 {
 			t.Errorf("%d tombstones are left", n)

@@ -98,9 +98,9 @@ func TestManifests(t *testing.T) {
 		if n := requests.Load(); n > 0 {
 			t.Errorf("%d requests while nothing changed", n)
 		}
-		w.do(w.v.Unlink(w.dir("a-0"), "00000000000000000000.log"))
+		w.deleteSegment("a-0", 0)
 		w.do(w.v.Unlink(w.dir("a-0"), "00000000000000000000.index"))
-		w.do(w.v.Unlink(w.dir("c-0"), "00000000000000000000.log"))
+		w.deleteSegment("c-0", 0)
 		w.do(w.v.Unlink(w.dir("c-0"), "00000000000000000000.index"))
 		w.after(2 * manifestPace)
 		if n := requests.Load(); n != 3 { // two partitions, and the volume
@@ -147,7 +147,7 @@ func TestFlushManifests(t *testing.T) {
 		if parts, root := w.stored(); !flushed || len(parts["a-0"].Records) != 3 || len(root.Partitions) != 1 {
 			t.Errorf("flushed: %v; the store has %+v and %+v", flushed, parts, root)
 		}
-		w.do(w.v.Unlink(w.dir("a-0"), "00000000000000000000.log"))
+		w.deleteSegment("a-0", 0)
 		w.after(manifestPace)
 		if parts, _ := w.stored(); len(parts["a-0"].Records) != 2 {
 			t.Errorf("an interval after a deletion the store has %+v", parts)
@@ -243,7 +243,7 @@ func TestManifestsOfAnotherOwner(t *testing.T) {
 				})
 			}
 		}
-		w.do(w.v.Unlink(w.dir("a-0"), "00000000000000000000.log"))
+		w.deleteSegment("a-0", 0)
 		w.after(2 * manifestPace)
 		finish()
 		if err := w.v.Owner(); err == nil {
@@ -267,7 +267,7 @@ func TestLogStartReachesTheStore(t *testing.T) {
 		if _, root := w.stored(); string(root.Files[storefmt.LogStartFile]) != checkpoint {
 			t.Errorf("after DeleteRecords the manifest has the files %q", root.Files)
 		}
-		w.do(w.v.Unlink(w.dir("a-0"), "00000000000000000000.log"))
+		w.deleteSegment("a-0", 0)
 		w.do(w.v.Unlink(w.dir("a-0"), "00000000000000000000.index"))
 		w.after(manifestPace)
 		parts, root := w.stored()

@@ -163,7 +163,7 @@ func TestSharingRatioRotates(t *testing.T) {
 		w.store.SetHook(nil)
 
 		for _, s := range all[1].partition("a-3").Segments() {
-			w.do(all[1].v.Unlink(all[1].dir("a-3"), s.Name()))
+			all[1].deleteSegment("a-3", s.Start)
 		}
 		w.after(w.tier.DeleteGrace + 5*time.Minute)
 		diverged(19)
@@ -235,7 +235,7 @@ func TestStatusListsSilentVolumes(t *testing.T) {
 		}
 
 		// Retention on the running broker leaves a segment to the silent one.
-		w.do(w.v.Unlink(w.dir("both-0"), filepath.Base(logName("both-0", 0))))
+		w.deleteSegment("both-0", 0)
 		w.after(5 * time.Hour)
 		if got := w.b.Status().Silent; len(got) != 1 || got[0].Pinned != 3*segmentSize {
 			t.Errorf("a day later the status lists %+v", got)

@@ -139,8 +139,8 @@ func TestOverflowIsTheLastResort(t *testing.T) {
 		r.crash()
 		r.opt.Retention.For = func(string) Rule { return Rule{Tiered: true, Age: time.Duration(Unlimited), Size: Unlimited} }
 		r.fill("u-0", 2)
+		r.checkpoint(map[string]uint64{"t-0": 16, "u-0": 2 * perSegment}) // uncommitted segments are no backlog
 		r.mount()
-		r.checkpoint(map[string]uint64{"t-0": 16, "u-0": 2 * perSegment})
 		r.after(2 * time.Minute)
 
 		capacity.Store(6)

@@ -64,7 +64,7 @@ func TestReplicasUploadOnce(t *testing.T) {
 			if n := len(w.shared(".log")); n != 5 {
 				t.Errorf("%d objects when %d volumes have deleted a segment", n, i)
 			}
-			p.do(p.v.Unlink(p.dir("b-0"), strings.TrimPrefix(logName("", 0), "/")))
+			p.deleteSegment("b-0", 0)
 			p.after(2 * time.Hour)
 			if n := len(p.v.Tombstones()); n > 0 {
 				t.Errorf("%d tombstones are left", n)
@@ -147,7 +147,7 @@ func TestVerifyAdopted(t *testing.T) {
 func (w *world) deleteFirst(dir string, count int) {
 	w.t.Helper()
 	for _, s := range w.partition(dir).Segments()[:count] {
-		w.do(w.v.Unlink(w.dir(dir), s.Name()))
+		w.deleteSegment(dir, s.Start)
 		if !s.Active {
 			w.do(w.v.Unlink(w.dir(dir), strings.TrimSuffix(s.Name(), ".log")+".index"))
 		}

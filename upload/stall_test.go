@@ -309,7 +309,7 @@ func TestLossEndsWithPartition(t *testing.T) {
 		w.b.losses.add(p, p.Segments()[0].File)
 
 		for _, s := range p.Segments() {
-			w.do(w.v.Unlink(w.dir("a-0"), s.Name()))
+			w.deleteSegment("a-0", s.Start)
 		}
 		w.after(time.Minute)
 		if n := len(w.b.losses.of); n > 0 {

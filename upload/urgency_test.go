@@ -4,7 +4,6 @@ package upload
 
 import (
 	"context"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -53,7 +52,7 @@ func TestUrgency(t *testing.T) {
 		w.open()
 		w.after(time.Minute)
 		w.want("a-0", "rrrl")
-		w.do(w.v.Unlink(w.dir("a-0"), filepath.Base(logName("a-0", 0))))
+		w.deleteSegment("a-0", 0)
 		w.after(2 * time.Minute)
 		mu.Lock()
 		defer mu.Unlock()

@@ -275,6 +275,15 @@ func (w *world) edit(dir, name string) *openFile {
 	return &openFile{w, fd, e.File}
 }
 
+// deleteSegment removes a segment's log file as Kafka does: it renames the file, and then unlinks it.
+func (w *world) deleteSegment(dir string, start uint64) {
+	w.t.Helper()
+	d := w.dir(dir)
+	name := filepath.Base(logName(dir, start))
+	w.do(w.v.Rename(d, name, d, name+".deleted", 0))
+	w.do(w.v.Unlink(d, name+".deleted"))
+}
+
 type openFile struct {
 	w    *world
 	fd   int

@@ -68,7 +68,7 @@ func complete(t *testing.T, args ...string) completion {
 func TestCompletionOfAllFlags(t *testing.T) {
 	paths := strings.Fields(`config command-config plan reassignment bundle dir mount-source mount-mountpoint mount-state-dir
 		store-ca-file store-fs-path store-gcs-credentials-file cache-path kafka-command-config encryption-identity-file log-file
-		schema-registry-ca-file state-dir tls-cert tls-key users keep-local`)
+		schema-registry-ca-file state-dir tls-cert tls-key users keep-local keep-object`)
 	root, _ := (&program{args: []string{cobra.ShellCompRequestCmd}}).commands()
 	eachFlag(root, func(cmd *cobra.Command, f *pflag.Flag) {
 		completeFlag, ok := cmd.GetFlagCompletionFunc(f.Name)

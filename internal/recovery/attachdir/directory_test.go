@@ -180,7 +180,10 @@ func TestSourceMovesOn(t *testing.T) {
 
 	start := h[:perFile].next()
 	for _, suffix := range []string{".log", ".index", ".timeindex", ".txnindex", ".snapshot"} {
-		must(t, src.v.Namespace.Unlink(src.openDir("old-0"), segment.FormatBaseOffset(0)+suffix))
+		d := src.openDir("old-0")
+		name := segment.FormatBaseOffset(0) + suffix
+		must(t, src.v.Namespace.Rename(d, name, d, name+".deleted", 0))
+		must(t, src.v.Namespace.Unlink(d, name+".deleted"))
 	}
 	src.unmount()
 	src.writeLog("old-0", h, 4*perFile, start)

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 func TestBrokerOwnsSetAsideDirectories(t *testing.T) {
@@ -35,7 +36,7 @@ func TestForeignDirectoryKeepsItsOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer parent.Close()
-	dir, err := mkdirAsOwner(int(parent.Fd()), asideDir)
+	dir, err := backing.MkdirAsOwner(int(parent.Fd()), asideDir)
 	if err != nil {
 		t.Fatal(err)
 	}

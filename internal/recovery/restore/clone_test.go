@@ -40,9 +40,10 @@ func TestClone(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, start := range []uint64{0, catalogtest.PerSegment} {
-		if err := v.Namespace.Unlink(segments.Dir{FD: fd, Handle: h}, backing.SegmentName(start)); err != nil {
-			t.Fatal(err)
-		}
+		d := segments.Dir{FD: fd, Handle: h}
+		name := backing.SegmentName(start)
+		check(t, v.Namespace.Rename(d, name, d, name+".deleted", 0))
+		check(t, v.Namespace.Unlink(d, name+".deleted"))
 	}
 	due, _ := v.Deletions.Due(time.Now().Add(time.Hour), 10)
 	if n, err := v.Collector.Collect(t.Context(), due); n != 2 || err != nil {

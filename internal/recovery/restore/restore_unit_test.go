@@ -86,7 +86,7 @@ func whole(t *testing.T, root int, b *catalogtest.Bucket, sealed int) *segments.
 		t.Fatal(err)
 	}
 	p, _ := v.Table.PartitionOf("b-3")
-	if why := bounds.Evictable(p.Name(), uint64(sealed*catalogtest.PerSegment)); why != "" {
+	if why := bounds.Evictable(p.Name(), p.Created(), uint64(sealed*catalogtest.PerSegment)); why != "" {
 		t.Errorf("a start of the broker would read remote segments: %s", why)
 	}
 	return v

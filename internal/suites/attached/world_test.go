@@ -126,11 +126,16 @@ func (w *world) disk(name, cluster string) *broker {
 func (w *world) broker(name, cluster string) *broker {
 	b := w.disk(name, cluster)
 	b.Format(cluster, int(name[0]))
-	for _, checkpoint := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
-		b.WriteFile(checkpoint, []byte("0\n2\nt 0 90\nu 0 90\n"))
-	}
+	b.checkpoint()
 	b.open()
 	return b
+}
+
+// checkpoint writes Kafka's checkpoints. They apply only to the partitions that exist by then.
+func (b *broker) checkpoint() {
+	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
+		b.WriteFile(name, []byte("0\n2\nt 0 90\nu 0 90\n"))
+	}
 }
 
 // open mounts the volume, or mounts it again.
@@ -168,6 +173,7 @@ func (b *broker) replicate(name, id string, s kafkalog.Shift) {
 		b.WriteFile(stem+".snapshot", []byte("producers"))
 	}
 	b.WriteFile(name+"/"+backing.SegmentName(numSegments*perSegment), nil)
+	b.checkpoint()
 	b.open()
 	b.upload(name)
 	b.WriteManifests()
@@ -193,6 +199,7 @@ func (b *broker) attach(name string) {
 	b.w.must(os.RemoveAll(filepath.Join(b.Dir, name)))
 	b.w.must(seed.Partition(ctx, m, seed.Options{Parent: b.Root, UID: os.Getuid(), GID: os.Getgid(), Sidecars: b.w.servedSidecars}))
 	b.w.must(referenced.Commit())
+	b.checkpoint()
 	b.open()
 }
 

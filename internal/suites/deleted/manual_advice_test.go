@@ -48,6 +48,7 @@ func (b *broker) restoreOlder() error {
 
 // The status and a check report a removal, and the restore that they advise undoes it.
 func TestAdviceAfterRemoval(t *testing.T) {
+	holes := map[string]int{"oldest": 2, "middle": 1} // a check also names each segment whose marker remains
 	for name, remove := range map[string]func(*broker){
 		"oldest":     func(b *broker) { b.rmSegments(0, 10) },
 		"middle":     func(b *broker) { b.rmSegments(10) },
@@ -63,7 +64,8 @@ func TestAdviceAfterRemoval(t *testing.T) {
 				w.after(settle)
 				remove(b)
 				w.after(settle)
-				b.wantProblems("removed-files", "check:removed-files")
+				want := []string{"removed-files", "check:removed-files"}
+				b.wantProblems(append(want, slices.Repeat([]string{"check:hole"}, holes[name])...)...)
 
 				b.unmount()
 				w.must(b.restoreOlder())
@@ -162,6 +164,20 @@ func TestBackupWithoutMetaFile(t *testing.T) {
 	})
 }
 
+// Until a broker has started without it, a removed segment is part of the log that a restore brings back.
+func TestRestoreBesideCleanupJob(t *testing.T) {
+	bubble(t, true, func(t *testing.T, w *world) {
+		b := w.keeping("a", 1)
+		b.rmSegments(0)
+		b.serve()
+		w.after(settle)
+
+		next := b.replacement()
+		next.mount()
+		next.wantWhole()
+	})
+}
+
 // A restore fails while the history has what it omits, unless the broker would have deleted that too.
 func TestRestoreAfterCleanupJob(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -177,6 +193,7 @@ func TestRestoreAfterCleanupJob(t *testing.T) {
 			bubble(t, true, func(t *testing.T, w *world) {
 				b := w.keeping("a", 1)
 				b.rmSegments(0)
+				b.load()
 				b.serve()
 				c.then(b)
 				w.after(settle)

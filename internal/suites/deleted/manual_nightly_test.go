@@ -18,7 +18,7 @@ func TestRemoveSegments(t *testing.T) {
 	}{
 		"oldest":       {[]uint64{0, 10, 20, 30, 40, 50}, "60-65", "50-65"}, // 50 is in the pack of 60
 		"newest first": {[]uint64{20, 10, 0}, "30-65", "30-65"},
-		"middle":       {[]uint64{10}, "0-65", "0-10 20-65"},
+		"middle":       {[]uint64{10}, "0-65", "0-65"}, // it waits for `tierfs evict`
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachMode(t, func(t *testing.T, w *world) {

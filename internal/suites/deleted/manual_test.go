@@ -81,8 +81,17 @@ func (b *broker) serve() {
 	b.In(".", func(d segments.Dir) { b.must(b.volume.Rename(d, file+".tmp", d, file, 0)) })
 }
 
-// serveAfterRestart is serve for a broker that has become the leader again.
+// load opens each segment for writing, as a broker does at its startup.
+func (b *broker) load() {
+	p, _ := b.volume.Parts().Table.PartitionOf(partition)
+	for _, s := range p.Segments() {
+		s.File.OpenedBy(0, false)
+	}
+}
+
+// serveAfterRestart is serve for a broker that has loaded the log, and has become the leader again.
 func (b *broker) serveAfterRestart() {
+	b.load()
 	b.epochs("0 0", fmt.Sprint("1 ", b.end))
 	b.serve()
 }
@@ -187,6 +196,9 @@ func TestOffsetsAreUsedAgain(t *testing.T) {
 					b.rmDir(partition)
 				} else {
 					b.rmSegments(60, 50, 40, 30)
+					b.load()
+					b.commit(from)
+					b.serve()
 					epochs = []string{"0 0", "2 30"}
 				}
 				b.kill()
@@ -277,6 +289,7 @@ func TestRemovalsAfterTheTopicFile(t *testing.T) {
 			t.Errorf("the final manifests are %v, want one for each removal", finals)
 		}
 
+		b.load()
 		b.serve()
 		w.after(settle)
 		c := w.catalog()

@@ -144,7 +144,8 @@ func (b *Broker) Delete(start uint64) {
 	b.t.Helper()
 	b.In(Partition, func(d segments.Dir) {
 		for _, name := range []string{backing.SegmentName(start), fmt.Sprintf("%020d.index", start)} {
-			b.do(b.Namespace.Unlink(d, name))
+			b.do(b.Namespace.Rename(d, name, d, name+".deleted", 0))
+			b.do(b.Namespace.Unlink(d, name+".deleted"))
 		}
 	})
 }
