@@ -48,14 +48,16 @@ func (w *world) sweep(all ...storefmt.Upload) storefmt.OrphanResult {
 func withOrphan(w *world)     { w.ownOrphan(".log", ".index") }
 func withLostOrphan(w *world) { w.lostOrphan() }
 
-// sweepAll sweeps all objects of the volume.
+// sweepAll sweeps all objects of the volume. They count as a day old, as a real sweep requires. Objects
+// from just before a crash would stay.
 func sweepAll(w *world) error {
+	written := time.Now().Add(-24 * time.Hour)
 	dir := "p/" + w.v.Owner.Identity().Name
 	var all []storefmt.Upload
 	for _, key := range w.store.Keys() {
 		if k, ok := storefmt.ParseKey(dir, key); ok && k.Suffix == storefmt.LogSuffix {
 			rec := marker.Marker{Incarnation: k.Incarnation, Start: k.Start, UploadID: k.Upload}
-			all = append(all, storefmt.Upload{Prefix: k.RegistrationPrefix(dir), Record: rec, Newest: time.Now(), Suffixes: []string{k.Suffix}, Sizes: []int64{1}})
+			all = append(all, storefmt.Upload{Prefix: k.RegistrationPrefix(dir), Record: rec, Newest: written, Suffixes: []string{k.Suffix}, Sizes: []int64{1}})
 		}
 	}
 	_, err := w.v.Sweeper.TombstoneOrphans(w.t.Context(), all, later())
