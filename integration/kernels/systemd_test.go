@@ -162,7 +162,6 @@ func TestFstabUnderSystemd(t *testing.T) {
 // Its first boot ends with a reboot, the second one with switching off. prepare adds what the
 // script needs to its directory, which is /trial there.
 func onEachSystemd(t *testing.T, script string, prepare func(work string)) {
-	const env = "TIERFS_STORE=fs:/trial/store\nTIERFS_MOUNT_WRITES=writeback\n"
 	roots := []string{"/"}
 	if other := os.Getenv(rootVar); other != "" {
 		for _, v := range []string{"254", "257"} {
@@ -178,7 +177,7 @@ func onEachSystemd(t *testing.T, script string, prepare func(work string)) {
 				check(t, os.Mkdir(filepath.Join(work, dir), 0o755))
 			}
 			check(t, os.WriteFile(filepath.Join(work, "data/meta.properties"), []byte("version=1\n"), 0o644))
-			check(t, os.WriteFile(filepath.Join(work, "etc/tierfs/var-lib-kafka.env"), []byte(env), 0o644))
+			check(t, os.WriteFile(filepath.Join(work, "etc/tierfs/var-lib-kafka.env"), []byte("TIERFS_STORE=fs:/trial/store\n"), 0o644))
 			for _, name := range []string{"common.sh", script} {
 				text, err := os.ReadFile(filepath.Join("testdata", name))
 				check(t, err)
