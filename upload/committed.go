@@ -17,7 +17,7 @@ import (
 // backlog includes it, and the backup stores its committed records.
 //
 // A partition that the checkpoint does not list, or lists from before its creation, has committed
-// nothing. The other layouts do not wait: Iggy seals only committed records.
+// nothing. An Iggy segment waits likewise while the write-ahead log links it.
 
 // watermarkInterval is the time between two reads of the checkpoint while a segment waits for it.
 const watermarkInterval = time.Second
@@ -54,8 +54,13 @@ func (u *uploader) watermarks() watermarks {
 	})
 }
 
+func (u *uploader) hasWatermarks() bool { return u.b.volume.Table.Broker().Kind() == layout.Kafka }
+
 // uncommittedReason returns why the segments in u.uncommitted stay local.
 func (u *uploader) uncommittedReason() layout.Reason {
+	if !u.hasWatermarks() {
+		return segments.ReasonInWAL
+	}
 	if u.watermarksFail.Load() {
 		return segments.ReasonBounds
 	}
@@ -65,11 +70,16 @@ func (u *uploader) uncommittedReason() layout.Reason {
 // committed returns the first of a partition's segments, up to the oldest one whose upload must wait
 // for the high watermark. It updates u.uncommitted.
 func (u *uploader) committed(p *segments.Partition, segs []segments.Segment, marks watermarks) []segments.Segment {
-	first := -1
-	if slices.ContainsFunc(segs, needsUpload) && u.b.volume.Table.Broker().Kind() == layout.Kafka {
+	first := slices.IndexFunc(segs, func(s segments.Segment) bool {
+		switch {
+		case !needsUpload(s):
+			return false
+		case !u.hasWatermarks():
+			return p.InWAL(s)
+		}
 		watermark, _ := marks().Offset(p.Name(), p.Created())
-		first = slices.IndexFunc(segs, func(s segments.Segment) bool { return needsUpload(s) && s.Next > watermark })
-	}
+		return s.Next > watermark
+	})
 
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -86,11 +96,11 @@ func needsUpload(s segments.Segment) bool {
 	return !s.Active && s.State == segments.Local && !s.Empty
 }
 
-// refreshCommitted refreshes the partitions whose high watermark has reached a waiting segment's end.
+// refreshCommitted refreshes the partitions whose waiting segment may be committed now.
 func (u *uploader) refreshCommitted() {
 	marks := u.watermarks()
 	for p, end := range u.uncommitted {
-		if marks().Reaches(p.Name(), p.Created(), end) {
+		if !u.hasWatermarks() || marks().Reaches(p.Name(), p.Created(), end) {
 			u.refresh(p, false, marks)
 		}
 	}

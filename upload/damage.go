@@ -139,14 +139,19 @@ func (r *request) repairAll(ctx context.Context, topics func(string) bool, dryRu
 		}
 	}
 
+	// A later segment that is put back first would look like the result of a truncation.
+	failed := map[*segments.Partition]error{}
 	for _, m := range r.b.volume.Damage.Missing() {
-		switch {
-		case !selects(m.Partition):
-		case dryRun:
-			r.countRepair(m.Partition, m.Record, r.b.volume.Damage.CheckPutBack(m))
-		default:
-			r.countRepair(m.Partition, m.Record, r.b.volume.Transfers.PutBack(ctx, m))
+		if !selects(m.Partition) {
+			continue
 		}
+
+		err := cmp.Or(r.b.volume.Damage.CheckPutBack(m), failed[m.Partition])
+		if err == nil && !dryRun {
+			err = r.b.volume.Transfers.PutBack(ctx, m)
+			failed[m.Partition] = err
+		}
+		r.countRepair(m.Partition, m.Record, err)
 	}
 }
 

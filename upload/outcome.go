@@ -246,7 +246,7 @@ func (u *uploader) shouldStopWaiting(p *segments.Partition, s segments.Segment, 
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.uncommitted.includes(p, s) {
-		return u.uncommittedReason(), time.Since(since) >= timeout
+		return u.uncommittedReason(), !u.hasWatermarks() || time.Since(since) >= timeout // Iggy's checkpoints are rare
 	}
 	q := u.queues[p]
 	if q == nil {

@@ -93,3 +93,55 @@ func TestOperatorDecidesAboutRemovedSegments(t *testing.T) {
 	delete(p.Logs, unwanted)
 	p.VerifyAll()
 }
+
+// TestObjectMustNotOverlapItsPredecessor merges the segments around a removed one, as the cleaner does.
+func TestObjectMustNotOverlapItsPredecessor(t *testing.T) {
+	t.Parallel()
+	p := fixture.NewPlain(t, fixture.FSStore(t), "", "held")
+	p.Mount()
+	p.Evict()
+	names := p.SegmentsIn("held")
+	p.Must(os.Remove(p.View(names[1])))
+	p.Stop()
+
+	p.Write(names[0], slices.Concat(p.Logs[names[0]], p.Logs[names[2]]))
+	p.ExpectedFindings = []string{"held-0"}
+	wantExit(p, 1, "would overlap the segment "+path.Base(names[0]), "check", "--config="+p.Daemon.Config(), "--repair", "--keep-object", names[1])
+}
+
+// TestBrokerWritesToTheSegmentThatIsPutBack requires that the name and the broker's descriptor are one file.
+func TestBrokerWritesToTheSegmentThatIsPutBack(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"through", "writeback"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			p := fixture.NewPlain(t, fixture.WithWriteMode(fixture.FSStore(t), mode), "", "a", "held")
+			p.MountAs(mode)
+			p.Evict()
+			files := map[string]*os.File{}
+			for _, topic := range []string{"a", "held"} {
+				names := p.SegmentsIn(topic)
+				holdOpen(p, slices.Max(names))
+				files[names[1]] = holdOpen(p, names[1])
+				p.Must(os.Remove(p.View(names[1])))
+				if _, err := os.Stat(p.View(names[1])); !os.IsNotExist(err) { // the kernel caches that
+					t.Fatal(err)
+				}
+			}
+
+			wantExit(p, 0, "repaired 2 segments", "evict")
+			p.KillDaemon()
+			p.VerifyAll()
+			for name, f := range files {
+				wantThroughCache(p, f, name)
+				p.Must(f.Truncate(0))
+				if info, err := os.Stat(p.View(name)); err != nil || info.Size() != 0 {
+					t.Errorf("after the broker's truncation, %s is %+v, %v", name, info, err)
+				}
+			}
+			awaitDamage(p, "a-0", "held-0")
+			wantExit(p, 0, "repaired 2 segments", "evict")
+			p.VerifyAll()
+		})
+	}
+}

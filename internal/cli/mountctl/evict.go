@@ -47,7 +47,7 @@ func evictionError(result admin.EvictResult) error {
 		case segments.ReasonDamaged:
 			return fmt.Errorf("not all damaged segments were repaired: %s; correct that, and run the command again", cmp.Or(result.Cause, "they keep changing"))
 		case segments.ReasonBrokerMustStop:
-			return errors.New("not all damaged segments were repaired: the broker has started since the damage; stop the broker, and run the command again")
+			return errors.New("not all damaged segments were repaired: the running broker would not use the repaired files; stop the broker, and run the command again")
 		case segments.ReasonDisputed:
 			return errors.New("not all damaged segments were repaired: the broker may have made these changes; `tierfs status` names " +
 				"the files for `tierfs check --repair` with --keep-object or --keep-local")

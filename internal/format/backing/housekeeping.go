@@ -32,6 +32,8 @@ type Housekeeping struct {
 	// Renew is set if ownership was taken and the references in the markers of shared objects,
 	// which are unreliable since then, have yet to be renewed.
 	Renew bool `json:"renew,omitempty"`
+	// HandedBack is set from a mount of a directory that was handed back until all of it is scanned.
+	HandedBack bool `json:"handed_back,omitempty"`
 	// Restored is when a restore began, by the store's clock, if it has left out nothing that the broker
 	// needed. It is cleared once a sweep has deleted the references that only the lost disk knew.
 	Restored time.Time `json:"restored,omitzero"`

@@ -93,6 +93,7 @@ func ExplainReason(reason string) string {
 		segments.ReasonStartFile:      "The segment's index is missing or damaged. Run `tierfs check --deep`.",
 		segments.ReasonDamaged:        "The segment differs from its object, and `tierfs evict` repairs it. See docs/troubleshoot.md#damaged-segments.",
 		segments.ReasonBrokerMustStop: "The broker has loaded the segment with the wrong size, or not at all. Stop the broker, run `tierfs evict`, and start the broker.",
+		segments.ReasonInWAL:          "Iggy's write-ahead log links the segment, so it may have uncommitted messages. The next checkpoint of the log ends that.",
 		segments.ReasonDisputed:       "The broker may have made the change, so the file and its object both stay until you choose. See docs/troubleshoot.md#disputed-segments.",
 		segments.ReasonRemovedAtEnd:   "The oldest or the newest segments were removed, perhaps on purpose. See docs/troubleshoot.md#removed-segments.",
 		segments.ReasonQuarantine:     "tierfs cannot locate the segment's data. Run `tierfs check`.",

@@ -76,7 +76,7 @@ type contested struct {
 	stored  remote.Segment
 	marked  unix.Stat_t // of N.uploaded
 	missing bool
-	starts  []uint64    // of the directory's segments
+	starts  []uint64    // of the directory's segments, in ascending order
 	like    unix.Stat_t // has the owner and the mode for new files
 }
 
@@ -162,10 +162,9 @@ func (s *contested) keepLocal(ctx context.Context) (string, error) {
 // keepObject makes the object the local file, with its index files, and sets the file aside.
 func (s *contested) keepObject(ctx context.Context) (string, error) {
 	rec := s.stored.Marker
-	overlaps := func(start uint64) bool { return rec.Start < start && start <= rec.End }
-	if i := slices.IndexFunc(s.starts, overlaps); i >= 0 {
+	if other, overlaps := s.overlappingSegment(); overlaps {
 		return "", fmt.Errorf("its object has the offsets %d to %d, and would overlap the segment %s; only --keep-local is possible",
-			rec.Start, rec.End, backing.SegmentName(s.starts[i]))
+			rec.Start, rec.End, backing.SegmentName(other))
 	}
 	if s.isOpen() {
 		return "", errors.New("a program has the partition's segments open; stop the broker, and run the command again")
@@ -200,6 +199,39 @@ func (s *contested) keepObject(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return done, backing.WriteDamage(s.dir, s.name, backing.NoDamage)
+}
+
+// overlappingSegment returns the base offset of another segment that has offsets of the object. The
+// cleaner, for example, merges the segments around a missing one.
+func (s *contested) overlappingSegment() (uint64, bool) {
+	rec := s.stored.Marker
+	if i, _ := slices.BinarySearch(s.starts, rec.Start+1); i < len(s.starts) && s.starts[i] <= rec.End {
+		return s.starts[i], true
+	}
+	if i, _ := slices.BinarySearch(s.starts, rec.Start); i > 0 {
+		return s.starts[i-1], s.lastOffset(s.starts[i-1]) >= rec.Start
+	}
+	return 0, false
+}
+
+// lastOffset returns the last offset of a segment's marker, or of its batches before any damage.
+func (s *contested) lastOffset(start uint64) (last uint64) {
+	name := backing.SegmentName(start)
+	fd, err := sys.Open(s.dir, name, unix.O_RDONLY, 0)
+	if err != nil {
+		rec, _ := marker.Read(s.dir, backing.RemoteName(name))
+		return rec.End
+	}
+	file := os.NewFile(uintptr(fd), name)
+	defer file.Close()
+
+	if info, err := file.Stat(); err == nil {
+		_, _ = segment.Walk(file, info.Size(), start, s.format(), func(b segment.Batch) error {
+			last = b.Last
+			return nil
+		})
+	}
+	return last
 }
 
 // isOpen reports whether a broker runs on the directory, as it may after a hand-back. The kernel grants

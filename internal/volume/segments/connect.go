@@ -102,7 +102,7 @@ func (v *Volume) connectLocalParts() {
 		table: v.Table, markers: v.markers, references: v.references, compaction: v.compaction, disk: v.Disk,
 		reader: v.reader, startFiles: v.reader.StartFiles, tracker: v.Tracker, registry: v.registry,
 		deletions: v.Deletions, unlinked: v.unlinked, background: v.opt.Behind, takeover: v.opt.Takeover,
-		handedBack: v.opt.HandedBack,
+		handedBack: v.opt.HandedBack || v.Disk.Housekeeping.Read().HandedBack,
 		removals:   v.Removals, scanGate: v.opt.scanGate, takeoverCompareLimit: v.opt.takeoverCompareLimit, log: v.log,
 	}
 	*v.Namespace = Namespace{
@@ -117,7 +117,7 @@ func (v *Volume) connectLocalParts() {
 	*v.Stamps = Stamps{disk: v.Disk, owner: v.Owner, log: v.log}
 	*v.Damage = Damage{
 		table: v.Table, markers: v.markers, disk: v.Disk, reader: v.reader, writeback: v.writeback, log: v.log,
-		removals: v.Removals, wake: make(chan struct{}, 1), suspects: map[*File]suspectState{},
+		removals: v.Removals, names: v.Namespace, wake: make(chan struct{}, 1), suspects: map[*File]suspectState{},
 	}
 	*v.Startups = Startups{disk: v.Disk, tracker: v.Tracker, cold: v.Cold, log: v.log}
 	*v.references = referenceFinder{

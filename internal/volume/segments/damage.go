@@ -35,6 +35,7 @@ type Damage struct {
 	writeback *writeback
 	log       *slog.Logger
 	removals  *Removals
+	names     *Namespace
 	wake      chan struct{} // capacity 1
 	missing   missingSet
 
@@ -202,7 +203,9 @@ func (d *Damage) noteRoll(dir Dir, name string) {
 	f := last.file
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.state == Uploaded && !d.isSuspect(f) { // a roll must not excuse earlier damage
+	state, _ := d.stateOf(f)
+	isDamaged := state.finding.isDamage() || f.transferInfo().written // which a roll must not excuse
+	if f.state == Uploaded && !isDamaged {
 		f.ensureTransfer().origin = backing.Reactivated
 		d.record(f, backing.Reactivated)
 		d.Suspect(f)

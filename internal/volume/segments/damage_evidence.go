@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -75,6 +74,7 @@ func (d *Damage) collectContent(ctx context.Context, fd int, e *evidence) error 
 	if err := unix.Fstat(fd, &st); err != nil {
 		return sys.PathError("stat", backing.SegmentName(e.rec.Start), err)
 	}
+	e.backdated = st.Mtim.Nano() < birthOf(fd, "")
 	e.empty = st.Size == 0
 	if e.empty {
 		return nil
@@ -89,51 +89,4 @@ func (d *Damage) collectContent(ctx context.Context, fd int, e *evidence) error 
 	e.badChecksums = e.invalid && !errors.Is(err, segment.ErrOrder)
 	e.end = summary.End
 	return ctx.Err()
-}
-
-// iggyWALPrefix begins the names of the directories in an Iggy partition that have its write-ahead log.
-const iggyWALPrefix = "prepares-"
-
-// linkedByWAL reports whether Iggy's write-ahead log has a hard link to the segment with a name. Until
-// a checkpoint removes that link, the segment may have uncommitted messages, and a view change may
-// truncate and refill it although a later segment exists (truncate_segment_tail in core/journal).
-func (t *Table) linkedByWAL(l link) bool {
-	if broker := t.Broker(); broker == nil || broker.Kind() != layout.Iggy || l.name == "" {
-		return false
-	}
-	dir, err := t.disk.OpenDir(l.dir())
-	if err != nil {
-		return false
-	}
-	defer unix.Close(dir)
-
-	var st unix.Stat_t
-	if sys.Stat(dir, l.name, &st) != nil || st.Nlink < 2 {
-		return false
-	}
-	names, _ := sys.Names(dir) // an unreadable directory shows no link
-	for _, name := range names {
-		if strings.HasPrefix(name, iggyWALPrefix) && hasInode(dir, name, st.Ino) {
-			return true
-		}
-	}
-	return false
-}
-
-// hasInode reports whether a subdirectory has a name for an inode.
-func hasInode(parent int, subdir string, inode uint64) bool {
-	dir, err := sys.Open(parent, subdir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
-	if err != nil {
-		return false
-	}
-	defer unix.Close(dir)
-
-	names, _ := sys.Names(dir)
-	for _, name := range names {
-		var st unix.Stat_t
-		if sys.Stat(dir, name, &st) == nil && st.Ino == inode {
-			return true
-		}
-	}
-	return false
 }

@@ -29,6 +29,7 @@ type evidence struct {
 	next uint64 // the base offset of the following segment
 
 	empty        bool
+	backdated    bool   // the mtime is before the inode's birth
 	invalid      bool   // the file is no sequence of intact batches with ascending offsets
 	badChecksums bool   // it is invalid for another reason than its offsets, which no checksum covers
 	end          uint64 // the last offset of a valid file that is not empty
@@ -72,7 +73,7 @@ func (e evidence) isBrokersVersion() bool {
 	}
 
 	connects := !e.empty && e.end+1 == e.next
-	rolledElsewhere := e.next != e.rec.End+1
+	rolledElsewhere := e.next != e.rec.End+1 && (e.newSuccessor || e.unordered)
 	if connects && (rolledElsewhere || e.objectIsUnverified()) {
 		return true
 	}
@@ -81,7 +82,11 @@ func (e evidence) isBrokersVersion() bool {
 	case e.origin != backing.HandedBack:
 		return false
 	case e.compacted:
-		// The output of Cleaner.cleanSegments is a new inode. It may be empty, or end before a gap.
+		// The output of Cleaner.cleanSegments is a new inode, which may end before a gap. It may also be
+		// empty, and only its mtime then tells it from a file that logrotate has created.
+		if e.empty && e.newFile {
+			return e.backdated
+		}
 		fits := e.empty || e.end < e.next
 		return fits && (e.newFile || e.newSuccessor)
 	}

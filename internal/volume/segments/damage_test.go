@@ -86,6 +86,7 @@ func TestTruncationWithoutAMountSupersedes(t *testing.T) {
 		w.do(w.upload("t-0", 0))
 		w.close()
 
+		w.nextBirth()
 		shorter, _, next := segmenttest.Kafka(0, 4, 5, 200)
 		w.write("t-0/"+name(0), shorter)
 		for _, suffix := range []string{".log", ".index"} {

@@ -136,8 +136,8 @@ func (e *eviction) run(ctx context.Context) error {
 		return err
 	}
 
-	if e.damaged != nil {
-		if err := e.restoreIndexes(ctx); err != nil {
+	if e.damaged != nil && e.damaged.Record.Start == e.s.Start { // a renamed segment has no index
+		if err := e.restoreIndexes(ctx, e.p, e.damaged.Record, e.s.File.Writable()); err != nil {
 			return err
 		}
 	}

@@ -11,41 +11,41 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
 
 // restoreIndexes gives a segment that is being repaired the index files of its upload. Kafka's log
 // recovery rebuilds them from a damaged file, and its startup deletes those of a missing one. Without
-// its transaction index, a segment would serve aborted records.
-func (e *eviction) restoreIndexes(ctx context.Context) error {
-	rec := e.damaged.Record
-	upload, err := e.reader.UploadOf(rec)
+// its transaction index, a segment would serve aborted records. loaded is set if a broker has it open.
+func (tr *Transfers) restoreIndexes(ctx context.Context, p *Partition, rec marker.Marker, loaded bool) error {
+	upload, err := tr.reader.UploadOf(rec)
 	if err != nil {
 		return err
 	}
-	stored, err := upload.IndexFiles(ctx, e.store)
+	stored, err := upload.IndexFiles(ctx, tr.store)
 	if err != nil {
 		return err
 	}
 
-	dir, err := e.disk.OpenDir(e.p.dir)
+	dir, err := tr.disk.OpenDir(p.dir)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(dir)
 
-	stem := segment.FormatBaseOffset(e.s.Start)
+	stem := segment.FormatBaseOffset(rec.Start)
 	local := map[string][]byte{}
 	for suffix := range stored {
 		local[suffix], _ = durable.ReadFile(dir, stem+suffix, maxSidecarSize) // an unreadable file is replaced
 	}
 
 	// Another replica's indexes can have other entries. A running broker has mapped its own ones.
-	broker := e.table.Broker()
+	broker := tr.table.Broker()
 	index := local[broker.IndexSuffix()]
 	_, err = segment.Boundaries(index, rec.Size, broker.Format())
 	hasOwnIndexes := rec.Shared() && err == nil && !bytes.HasPrefix(stored[broker.IndexSuffix()], index)
-	if hasOwnIndexes && e.s.File.Writable() {
+	if hasOwnIndexes && loaded {
 		return nil
 	}
 
@@ -53,7 +53,7 @@ func (e *eviction) restoreIndexes(ctx context.Context) error {
 		if local[suffix] != nil && bytes.Equal(local[suffix], stored[suffix]) {
 			continue
 		}
-		if err := e.writeThroughMount(ctx, e.p, e.s.Start, stem+suffix, stored[suffix]); err != nil {
+		if err := tr.writeThroughMount(ctx, p, rec.Start, stem+suffix, stored[suffix]); err != nil {
 			return err
 		}
 	}

@@ -124,7 +124,9 @@ func (w *world) brokerStarts() {
 
 	for _, m := range w.v.Damage.Missing() {
 		w.do(disk.IgnoreENOENT(w.v.Namespace.Unlink(w.dir(m.Partition.Path()), indexName(m.Record.Start))))
-		m.Partition.Segments()[0].File.OpenedBy(0, false)
+		for _, s := range m.Partition.Segments() {
+			s.File.OpenedBy(0, false)
+		}
 	}
 	w.v.Damage.endPassed()
 }

@@ -30,7 +30,8 @@ type Missing struct {
 	AtEnd bool
 	// Disputed is set if the broker may have discarded its records since the removal.
 	Disputed bool
-	// BrokerMustStop is set if the running broker has loaded the log without it.
+	// BrokerMustStop is set if a broker runs that would not use the file that is put back. It has loaded
+	// the log without the segment, or has it open under another name.
 	BrokerMustStop bool
 
 	skipped bool
@@ -47,22 +48,28 @@ func (d *Damage) Missing() (all []Missing) {
 			continue
 		}
 		for _, e := range d.missing.in(dir) {
-			all = append(all, p.describeMissing(e))
+			all = append(all, d.describeMissing(p, e))
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Missing) int { return cmp.Compare(a.Partition.Path(), b.Partition.Path()) })
 	return all
 }
 
-func (p *Partition) describeMissing(e missingEntry) Missing {
-	p.table.mu.RLock()
-	defer p.table.mu.RUnlock()
+func (d *Damage) describeMissing(p *Partition, e missingEntry) Missing {
+	m := Missing{Partition: p, Record: e.rec, Disputed: e.disputed, skipped: e.skipped}
+
+	d.table.mu.RLock()
 	entries := p.segments.entries
 	i, _ := p.segments.find(e.rec.Start)
+	isFirst := i == 0 && len(p.cleaner.swaps) == 0 // during a swap, the first segment has another name
+	m.AtEnd = isFirst || i == len(entries)
+	brokerRuns := len(entries) > 0 && entries[len(entries)-1].file.Writable()
+	d.table.mu.RUnlock()
 
-	m := Missing{Partition: p, Record: e.rec, Disputed: e.disputed, skipped: e.skipped}
-	m.AtEnd = i == 0 || i == len(entries)
-	m.BrokerMustStop = e.skipped && len(entries) > 0 && entries[len(entries)-1].file.Writable()
+	if brokerRuns {
+		_, isOpen := d.table.unlinked.retainedInode(e.rec)
+		m.BrokerMustStop = e.skipped || !isOpen
+	}
 	return m
 }
 
@@ -111,13 +118,16 @@ func (ns *Namespace) unlinkKeepingMarker(l *lockedName) error {
 		}
 		hasMarkerFile = false
 	}
-	if hasMarkerFile {
+
+	// A new marker is younger than the neighbors that have changed before the removal; see [evidence].
+	isIntact := f.state == Uploaded && !ns.table.damage.isSuspect(f)
+	if hasMarkerFile && !isIntact {
 		ns.table.damage.record(f, backing.Removed)
 	} else if !ns.writeMissingMarker(l.dir, rec) {
 		return ns.unlinkLocked(l) // an operator must be able to free a full disk
 	}
 
-	if f.state.remoteNamed() && l.stat.Nlink == 1 {
+	if l.stat.Nlink == 1 { // also a local file, so that it can get its name back
 		ns.unlinked.retain(f)
 	}
 	if err := ns.disk.Step("unlink:name", func() error { return durable.Unlink(l.dir.FD, l.backingName) }); err != nil {
@@ -174,14 +184,17 @@ func (d *Damage) noteNameIsBack(f *File, dir Dir, start uint64) {
 	if keyOf(*f.rec) != keyOf(e.rec) {
 		_ = d.table.deletions.CopyMarker("missing:tombstone", e.rec)
 	}
+	if f.state == Rehydrating && f.transferInfo().markerLink == (link{}) { // an inherited inode; see relink
+		f.ensureTransfer().markerLink = newLink(dir.Handle, name)
+	}
 	if f.state == Remote && durable.SyncDir(dir.FD) == nil {
 		_ = d.disk.Step("missing:back", func() error { return durable.Unlink(dir.FD, backing.UploadedName(name)) })
 	}
 }
 
-// noteLoading is called when a segment that was not open for writing is opened so. That is a broker's
-// startup, unless the segment is new. A new one shows a startup if it is before a missing segment at
-// the end of the log, because the broker uses those offsets again.
+// noteLoading is called when a segment that was not open for writing is opened so. For the last segment of
+// a log that is a broker's startup, unless the segment is new. A new one shows a startup if a missing
+// segment follows it, because the broker uses those offsets again.
 func (d *Damage) noteLoading(l link, created bool) {
 	entries := d.missing.in(l.dir())
 	if len(entries) == 0 {
@@ -190,8 +203,8 @@ func (d *Damage) noteLoading(l link, created bool) {
 	d.table.mu.RLock()
 	_, opened, isSegment := d.table.entryOf(l)
 	d.table.mu.RUnlock()
-	restartsLog := opened.active && opened.start < entries[len(entries)-1].rec.Start
-	if !isSegment || (created && !restartsLog) {
+	restartsLog := opened.start < entries[len(entries)-1].rec.Start
+	if !isSegment || !opened.active || (created && !restartsLog) {
 		return
 	}
 

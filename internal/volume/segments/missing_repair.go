@@ -1,9 +1,14 @@
 package segments
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"fmt"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -33,19 +38,55 @@ func (d *Damage) CheckPutBack(m Missing) error {
 	return nil
 }
 
-// PutBack makes a missing segment a remote one again, with its index files. It creates an empty file,
-// which takes the marker over, and repairs that. The caller puts neighbors back in ascending order.
+// PutBack gives a missing segment its name and its index files back. The caller puts neighbors back in
+// ascending order.
 func (tr *Transfers) PutBack(ctx context.Context, m Missing) error {
-	p := m.Partition
 	if err := tr.damage.CheckPutBack(m); err != nil {
 		return err
 	}
+
+	if inode, isOpen := tr.unlinked.retainedInode(m.Record); isOpen {
+		return tr.relink(ctx, m, inode)
+	}
+	return tr.recreate(ctx, m)
+}
+
+// relink names the inode that the broker still has open. With a new inode, the broker would truncate and
+// append to the unlinked one, and its next startup would find the discarded records.
+func (tr *Transfers) relink(ctx context.Context, m Missing, inode handle.Handle) error {
+	p := m.Partition
+	if err := tr.restoreIndexes(ctx, p, m.Record, true); err != nil {
+		return err
+	}
+	dir, err := tr.disk.OpenDir(p.dir)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(dir)
+
+	f := tr.table.FileOf(inode)
+	defer f.Release()
+	linked, err := tr.damage.names.Link(f, Dir{FD: dir, Handle: p.dir}, m.Name())
+	if err != nil {
+		return fmt.Errorf("put %s back: %w", m.Name(), err)
+	}
+	linked.File.Release()
+	tr.unlinked.take(inode)
+	tr.unlinked.unretain(f)
+
+	// The attempt to create the file makes the kernel look the name up again.
+	return cmp.Or(durable.SyncDir(dir), tr.writeThroughMount(ctx, p, m.Record.Start, m.Name(), nil))
+}
+
+// recreate creates an empty file, which takes the marker over, and repairs it.
+func (tr *Transfers) recreate(ctx context.Context, m Missing) error {
+	p := m.Partition
 	stored, err := tr.storeCheck.checkStored(ctx, m.Record)
 	if err != nil {
 		return err
 	}
 	if !stored {
-		return errors.New("the store has lost the object of a removed segment")
+		return fmt.Errorf("the store has lost the object of %s", m.Name())
 	}
 
 	if err := tr.writeThroughMount(ctx, p, m.Record.Start, m.Name(), nil); err != nil {
@@ -55,7 +96,7 @@ func (tr *Transfers) PutBack(ctx context.Context, m Missing) error {
 	_, entry, ok := tr.table.entryOf(newLink(p.dir, m.Name()))
 	tr.table.mu.RUnlock()
 	if !ok {
-		return refuse(ReasonChanged)
+		return fmt.Errorf("a symlink or a directory has the name %s, and must be removed", m.Name())
 	}
 
 	_, err = tr.Repair(ctx, Suspect{Partition: p, Segment: entry.snapshot()}, true)

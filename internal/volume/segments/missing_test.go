@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -26,8 +27,11 @@ func remove(w *world) error { return w.v.Namespace.Unlink(w.dir("t-0"), first(w)
 
 // writeFile is Options.WriteFile without a mount.
 func (w *world) writeFile(_ context.Context, path string, content []byte, _ *unix.Stat_t) error {
-	if err := w.create(filepath.Split(path)); content == nil || (err != nil && !errors.Is(err, unix.EEXIST)) {
+	if err := w.create(filepath.Split(path)); err != nil && !errors.Is(err, unix.EEXIST) {
 		return err
+	}
+	if content == nil {
+		return nil
 	}
 	return os.WriteFile(filepath.Join(w.path, path), content, 0o644)
 }
@@ -36,7 +40,7 @@ func (w *world) writeFile(_ context.Context, path string, content []byte, _ *uni
 func (w *world) startBroker() (stop func()) {
 	w.t.Helper()
 	for _, m := range w.v.Damage.Missing() {
-		w.do(w.v.Namespace.Unlink(w.dir("t-0"), indexName(m.Record.Start)))
+		w.do(disk.IgnoreENOENT(w.v.Namespace.Unlink(w.dir("t-0"), indexName(m.Record.Start))))
 	}
 	loaded := w.partition("t-0").Segments()
 	for _, s := range loaded {
@@ -96,6 +100,18 @@ func TestRemovedSegmentIsPutBack(t *testing.T) {
 		"unmounted": {false, func(w *world, file string) {
 			w.close()
 			w.do(os.Remove(filepath.Join(w.path, "t-0", file)))
+			w.open()
+		}},
+		"unmounted, mv": {false, func(w *world, file string) {
+			w.close()
+			path := filepath.Join(w.path, "t-0", file)
+			w.do(os.Rename(path, path+".gz"))
+			w.open()
+		}},
+		"unmounted, with the index": {false, func(w *world, file string) {
+			w.close()
+			w.do(os.Remove(filepath.Join(w.path, "t-0", file)))
+			w.do(os.Remove(filepath.Join(w.path, "t-0", indexName(w.starts[1]))))
 			w.open()
 		}},
 	} {
@@ -182,7 +198,8 @@ func TestNameOfRemovedSegmentReturns(t *testing.T) {
 			}
 
 			// An empty file with the name is no end of the damage.
-			w.do(w.v.Namespace.Unlink(d, name(start)))
+			w.do(w.v.Namespace.Rename(d, name(start), d, "aside", 0))
+			w.do(w.v.Namespace.Unlink(d, "aside")) // leaves a tombstone
 			w.do(w.create("t-0", name(start)))
 			w.reopen()
 			damaged := w.examineAll()
@@ -259,32 +276,100 @@ func TestCrashWhileRemoving(t *testing.T) {
 	}
 }
 
-// TestRemovedSegmentStaysReadable keeps the broker's descriptor open across the removal, the repair and
-// two takeovers.
-func TestRemovedSegmentStaysReadable(t *testing.T) {
+// TestOpenSegmentGetsItsNameBack keeps the broker's descriptor open across the removal, the repair and
+// takeovers. The name must lead to that same inode again, which the broker may truncate later.
+func TestOpenSegmentGetsItsNameBack(t *testing.T) {
+	for _, evicted := range []bool{false, true} {
+		for _, takeover := range []bool{false, true} {
+			runInBubble(t, fmt.Sprint("evicted ", evicted, ", takeover ", takeover), func(t *testing.T) {
+				w := newUploadedWorld(t)
+				start := w.starts[1]
+				if evicted {
+					w.do(w.evict("t-0", start))
+				}
+				w.startBroker()
+				f := w.segment("t-0", start).File
+				fd, err := f.open(unix.O_RDONLY)
+				w.do(err)
+				defer unix.Close(fd)
+
+				takeOver := func() {
+					w.tune = func(o *Options) { o.Takeover = true }
+					w.reopen()
+					w.do(w.v.Scanner.Wait(t.Context()))
+					f = w.v.Table.FileOf(f.handle)
+					f.Reopened(true)
+					if got, err := w.bytesOf(f); err != nil || !bytes.Equal(got, w.logs[start]) {
+						t.Fatalf("the descriptor gives %d bytes, %v", len(got), err)
+					}
+				}
+				w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(start)))
+				if takeover {
+					takeOver()
+				}
+
+				w.do(w.v.Transfers.PutBack(t.Context(), w.wantMissing(start)))
+				for range 2 {
+					if w.segment("t-0", start).File != f || len(w.examineAll())+len(w.v.Damage.Missing()) > 0 {
+						t.Fatal("the segment is another inode, or still counts as damaged")
+					}
+					w.collectAll()
+					w.wantContent(w.dir("t-0"), name(start), w.logs[start])
+					takeOver()
+				}
+				if w.segment("t-0", start).State != Remote {
+					w.do(w.evict("t-0", start))
+				}
+			})
+		}
+	}
+}
+
+// TestRenamedOpenSegmentNeedsAStop has the broker's inode under another name.
+func TestRenamedOpenSegmentNeedsAStop(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newUploadedWorld(t)
-		start := w.starts[1]
-		w.do(w.evict("t-0", start))
-		f := w.segment("t-0", start).File
-		fd, err := f.open(unix.O_RDONLY)
-		w.do(err)
-		defer unix.Close(fd)
-		f.Opened(false)
+		stop := w.startBroker()
+		w.do(rename(second, movedAside)(w))
+		w.wantRefused(w.v.Transfers.PutBack(t.Context(), w.wantMissing(w.starts[1])), ReasonBrokerMustStop)
+		stop()
+		w.do(w.v.Transfers.PutBack(t.Context(), w.wantMissing(w.starts[1])))
+	})
+}
 
-		w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(start)))
-		w.tune = func(o *Options) { o.Takeover = true }
-		for _, putBack := range []bool{true, false} {
-			w.reopen()
-			w.do(w.v.Scanner.Wait(t.Context()))
-			inherited := w.v.Table.FileOf(f.handle)
-			inherited.Reopened(false)
-			if putBack {
-				w.do(w.v.Transfers.PutBack(t.Context(), w.wantMissing(start)))
-			}
-			if got, err := w.bytesOf(inherited); err != nil || !bytes.Equal(got, w.logs[start]) {
-				t.Fatalf("the descriptor gives %d bytes, %v", len(got), err)
-			}
+// TestSwapDoesNotEndAMissingSegment has the broker serve while its cleaner replaces the first segment.
+func TestSwapDoesNotEndAMissingSegment(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newUploadedWorld(t)
+		w.do(w.v.Namespace.Unlink(w.dir("t-0"), second(w)))
+		defer w.startBroker()()
+		w.do(w.create("t-0", cleaned(w)))
+		w.do(rename(first, deleted)(w))
+
+		w.v.Damage.endPassed()
+		if len(w.v.Damage.Missing()) != 1 {
+			t.Error("the segment is given up")
 		}
+	})
+}
+
+// TestHandBackOutlastsTheDaemon ends a daemon before it has scanned the cleaner's output.
+func TestHandBackOutlastsTheDaemon(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		uploaded(w)
+		w.close()
+		w.nextBirth()
+		w.applyRewrite(rewrite{newFile: true, compacted: true}, nil)
+
+		w.tune = func(o *Options) { o.HandedBack, o.Behind, o.scanGate = true, true, make(chan struct{}) }
+		w.open()
+		w.close()
+		w.openHandedBack(false)
+
+		if damaged := w.examineAll(); len(damaged) > 0 || w.v.Disk.Housekeeping.Read().HandedBack {
+			t.Errorf("%+v is reported, or the hand-back is not over", damaged)
+		}
+		w.wantState("t-0", 0, Local)
 	})
 }

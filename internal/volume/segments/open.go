@@ -45,6 +45,7 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 	v.writeback.clock.opened()
 	v.Disk.Reserve.Begin(opt.DirtyCap)
 	v.Scanner.startBackground()
+	v.Scanner.saveHandBack()
 	return v, nil
 }
 

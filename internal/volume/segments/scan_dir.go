@@ -102,6 +102,7 @@ func (s *dirScan) scanEntries(d Dir, path string) error {
 	slices.Sort(starts)
 	s.noteFound(d, path, starts)
 	s.keepLeftovers(d, path, starts)
+	s.findUnmountedRemovals(d, starts)
 	s.findHoles(d, path, backing.FileNames(entries))
 	if err := s.moveLeftoversToIntents(d); err != nil {
 		return err

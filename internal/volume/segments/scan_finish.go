@@ -43,6 +43,7 @@ func (s *Scanner) finish() error {
 	}
 	s.complete.Store(true)
 	close(s.done)
+	s.saveHandBack()
 	s.pruneRegistry()
 	s.mu.Lock()
 	s.dirs = nil
@@ -52,6 +53,17 @@ func (s *Scanner) finish() error {
 	s.mu.Unlock()
 	s.table.unblockDeletions()
 	return nil
+}
+
+// saveHandBack tells the next daemon of a hand-back for as long as this one has not scanned all directories.
+func (s *Scanner) saveHandBack() {
+	pending := func() bool { return s.handedBack && !s.complete.Load() }
+	if s.disk.Housekeeping.Read().HandedBack == pending() {
+		return
+	}
+	if err := s.disk.Housekeeping.Update(func(h *backing.Housekeeping) { h.HandedBack = pending() }); err != nil {
+		s.log.Warn("cannot record whether the scan after a hand-back is complete", "err", err)
+	}
 }
 
 // resolveIntents turns the intents of unfinished uploads into tombstones. If a marker refers to the

@@ -3,7 +3,9 @@ package segments
 import (
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -35,6 +37,38 @@ func (s *dirScan) recoverMissing(d Dir, path string) (starts []uint64) {
 	return starts
 }
 
+// findUnmountedRemovals turns the leftovers of segments that an operator has removed without the mount into
+// missing segments. starts has the base offsets of all that the broker knows in the directory.
+func (s *dirScan) findUnmountedRemovals(d Dir, starts []uint64) {
+	p := s.table.loadedPartition(d.Handle)
+	if len(s.leftovers) == 0 || p == nil || !p.isKafkaReplica() {
+		return
+	}
+
+	s.leftovers = slices.DeleteFunc(s.leftovers, func(l leftover) bool {
+		name := backing.SegmentName(l.rec.Start)
+		position, isBrokers := slices.BinarySearch(starts, l.rec.Start)
+		isLive := l.belongsTo(d, l.rec.Start) && !s.tombstoned[keyOf(l.rec)] && s.isRegistered(l.rec)
+		isSymlink, _ := sys.Exists(d.FD, name)
+		if isBrokers || !isLive || isSymlink || backing.ReadDamage(d.FD, name) == backing.KeepLocal {
+			return false
+		}
+
+		// Kafka deletes an index with its segment. Without it, the neighbors must show that neither the
+		// cleaner nor a truncation has come by.
+		hasIndex, _ := sys.Exists(d.FD, segment.FormatBaseOffset(l.rec.Start)+storefmt.IndexSuffix)
+		e := evidence{rec: l.rec, origin: backing.Removed}
+		isGap := position > 0 && s.table.damage.collectPlace(p, l.rec.Start, &e) == nil && !e.newFirst && e.objectMayReturn()
+		if !hasIndex && !isGap {
+			return false
+		}
+
+		s.table.damage.recordAt(newLink(d.Handle, name), backing.Removed)
+		s.addMissing(p, missingEntry{rec: l.rec})
+		return true
+	})
+}
+
 // addMissing adds a missing segment. Its marker locates the data, so its index is no hole.
 func (s *dirScan) addMissing(p *Partition, e missingEntry) {
 	s.addReference(e.rec)
@@ -53,17 +87,6 @@ func (s *dirScan) addMissing(p *Partition, e missingEntry) {
 // Attached segments have other incarnations than their directory, and only its markers say which.
 // The path in the registry does not, because an earlier topic may have had the same name.
 func (s *dirScan) addHoles(p *Partition, d Dir, loneIndexes []uint64) {
-	// Kafka's next startup deletes a lone index, which must not end the segment's object.
-	s.leftovers = slices.DeleteFunc(s.leftovers, func(l leftover) bool {
-		isLive := l.belongsTo(d, l.rec.Start) && !s.tombstoned[keyOf(l.rec)] && s.isRegistered(l.rec)
-		if !isLive || !slices.Contains(loneIndexes, l.rec.Start) || !p.isKafkaReplica() {
-			return false
-		}
-		s.table.damage.recordAt(newLink(d.Handle, backing.SegmentName(l.rec.Start)), backing.Removed)
-		s.addMissing(p, missingEntry{rec: l.rec})
-		return true
-	})
-
 	for _, start := range loneIndexes {
 		deleted := func(inc marker.Incarnation) bool { return s.deletedSegments[segmentKey{inc, start}] }
 		if (deleted(p.state.ID()) || slices.ContainsFunc(s.incarnations, deleted)) && !s.hasLiveLeftover(d, start) {

@@ -78,7 +78,8 @@ func (s *dirScan) recoverUploaded(d Dir, path, name string, f *File) error {
 
 	damage := backing.ReadDamage(d.FD, name)
 	changed := st.Size != rec.Size || damage != backing.NoDamage
-	stale := damage == backing.KeepLocal || s.tombstoned[keyOf(rec)] || s.referenced[keyOf(rec)] || !s.isRegistered(rec)
+	tombstoned := s.tombstoned[keyOf(rec)] && !damage.IsRemoval() // then it is that of the renamed file
+	stale := damage == backing.KeepLocal || tombstoned || s.referenced[keyOf(rec)] || !s.isRegistered(rec)
 	ended := changed && fateOf(byChange, s.factsOf(name)) != objectStays
 	if ended && !stale && name == s.lastSegment {
 		s.removals.keepUpload(s.table.ensurePartition(d, path), d, rec)

@@ -122,7 +122,7 @@ func tracedAccidents() []tracedOperation {
 		{name: "move away", prepare: remoteOnly, run: rename(first, movedAside)},
 		{name: "move back", prepare: both(remoteOnly, func(w *world) { w.do(rename(first, movedAside)(w)) }), run: rename(movedAside, first)},
 		{name: "pass a removed segment", prepare: after(remove), run: func(w *world) error {
-			w.segment("t-0", w.starts[1]).File.OpenedBy(0, false)
+			w.segment("t-0", w.starts[len(w.starts)-1]).File.OpenedBy(0, false)
 			w.v.Damage.endPassed()
 			return nil
 		}},

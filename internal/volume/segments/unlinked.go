@@ -136,6 +136,16 @@ func (u *unlinkedFiles) retain(f *File) {
 	}
 }
 
+// retainedInode returns the inode of an upload's segment if that is open but unlinked, and has a link.
+func (u *unlinkedFiles) retainedInode(rec marker.Marker) (handle.Handle, bool) {
+	dir, err := u.openDir(false)
+	if err != nil {
+		return handle.Handle{}, false
+	}
+	h, err := handle.At(dir, backing.UploadFile(rec))
+	return h, err == nil
+}
+
 // unretain removes a file's link, if it has one. The file is now local or closed, or has kept its
 // name after all.
 func (u *unlinkedFiles) unretain(f *File) {

@@ -56,8 +56,8 @@ func (tr *Transfers) Verify(ctx context.Context, p *Partition, s Segment) (_ *Ve
 	if reason := u.refusalReason(); reason != "" {
 		return nil, refuse(reason)
 	}
-	if tr.table.linkedByWAL(u.logLink) {
-		return nil, refuse(ReasonWriting)
+	if p.InWAL(s) {
+		return nil, refuse(ReasonInWAL)
 	}
 	u.broker = tr.table.Broker()
 
