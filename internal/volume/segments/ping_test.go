@@ -15,6 +15,7 @@ import (
 // notPinged lists the locks that Ping must not wait for, each with the I/O that runs under it.
 var notPinged = map[string]string{
 	"backing.Registry.changing":          "writes and removes registry entries",
+	"coldread.Segment.mu":                "belongs to one file, as File.mu does",
 	"coldread.startups.deciding":         "reads /proc of a process that may be blocked on the mount",
 	"coldread.startups.mu":               "reads /proc of a process that may be blocked on the mount",
 	"coldread.threads.sampling":          "reads /proc of threads that may be blocked on the mount",
