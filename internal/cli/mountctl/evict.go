@@ -50,7 +50,7 @@ func evictionError(result admin.EvictResult) error {
 			return errors.New("not all damaged segments were repaired: the running broker would not use the repaired files; stop the broker, and run the command again")
 		case segments.ReasonDisputed:
 			return errors.New("not all damaged segments were repaired: the broker may have made these changes; `tierfs status` names " +
-				"the files for `tierfs check --repair` with --keep-object or --keep-local")
+				"the files for `tierfs check --repair --from STORE DIR` with --keep-object or --keep-local")
 		case segments.ReasonRemovedAtEnd:
 			return errors.New("not all damaged segments were repaired: some were removed from an end of their log; `tierfs status` has the fix")
 		}

@@ -34,12 +34,12 @@ func segmentsDamaged(m mount) finding {
 		fixes = append(fixes, "to put the original records back, "+repair)
 	}
 	if atEnd > 0 {
-		fixes = append(fixes, "to get the segments at an end of a log back, stop the broker, unmount, and run `tierfs restore --older`; "+
-			"to give them up, restart the broker")
+		fixes = append(fixes, "to get the segments at an end of a log back, stop the broker, unmount, "+
+			"and run `tierfs restore --older --from STORE DIR`; to give them up, restart the broker")
 	}
 	if len(disputed) > 0 {
 		fixes = append(fixes, "the broker may have changed "+abbreviateNames(disputed)+" itself, so stop it, unmount, "+
-			"and run `tierfs check --repair` with --keep-object FILE or --keep-local FILE for each")
+			"and run `tierfs check --repair --from STORE DIR` with --keep-object FILE or --keep-local FILE for each")
 	}
 
 	what := "has damaged data in"

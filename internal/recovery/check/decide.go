@@ -95,7 +95,7 @@ func (s *contested) load() error {
 	case err != nil:
 		return fmt.Errorf("has an unusable marker: %w", err)
 	case !registered:
-		return errors.New("belongs to an unknown partition; run `tierfs check --repair` first")
+		return errors.New("belongs to an unknown partition; run `tierfs check --repair --from STORE DIR` first")
 	}
 	s.stored = remote.Of(registration, rec)
 
