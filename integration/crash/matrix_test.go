@@ -20,6 +20,7 @@ func groups() []group {
 		{"tiering", tiering()},
 		{"bringing back", rehydrating()},
 		{"removing", removing()},
+		{"removing by accident", removingByAccident()},
 		{"renaming", renaming()},
 		{"changing sealed segments", changingSealed()},
 		{"identity", identity()},
@@ -47,6 +48,7 @@ func tiering() []*scenario {
 		name: "evict what is needed", finds: uploaded, quiet: true,
 		steps: []string{"evict:back"},
 		run:   pausedAt("evict:leave:done", evicting, inRotation(asLast(touchFirst), renameFirst, unlinkFirst, asLast(emptyFirst))),
+		after: giveUpMissing,
 	}, {
 		name: "evict what the store lost", finds: uploaded, quiet: true, wantLog: "an object is lost",
 		steps: []string{"evict:tombstone"},
@@ -67,7 +69,15 @@ func tiering() []*scenario {
 				return err
 			}
 			lostMarker, err = os.ReadFile(v.backingPath(p.file(0, ".uploaded")))
-			return errors.Join(err, v.removeBacking(p.log(0)), v.restart())
+			if err != nil {
+				return err
+			}
+
+			// A new file takes over a marker that the startup has seen, so this one appears only afterwards.
+			index, _ := v.ledger.of(p.index(0))
+			markerPath := v.backingPath(p.file(0, ".uploaded"))
+			err = errors.Join(v.removeBacking(p.log(0)), v.removeBacking(p.index(0)), os.Remove(markerPath), v.restart())
+			return errors.Join(err, v.put(p.index(0), index), os.WriteFile(markerPath, lostMarker, 0o600))
 		},
 		run: simple(func(v *volume, p *partition, _ int) error {
 			b, _, _, _ := content(p.baseOffsets[0], 2)
@@ -191,28 +201,30 @@ func changingSealed() []*scenario {
 	}}
 }
 
+// removing deletes segments as Kafka does, which renames either the segment or its directory first.
 func removing() []*scenario {
 	return []*scenario{{
 		name: "unlink an uploaded segment", finds: uploaded,
 		steps: []string{"unlink:tombstone", "unlink:name"},
-		run:   simple(inRotation(deleteFirst, unlinkFirst)),
+		run:   simple(inRotation(deleteFirst, unlinkFirstOfDeletedTopic)),
 	}, {
 		name: "unlink a remote segment", finds: remote,
 		steps: []string{"unlink:remote"},
-		run:   simple(inRotation(unlinkFirst, deleteFirst)),
+		run:   simple(inRotation(unlinkFirstOfDeletedTopic, deleteFirst)),
 	}, {
 		name: "unlink a segment that comes back", finds: remote, quiet: true,
-		steps: []string{"unlink:name", "unlink:tombstone"},
-		run:   pausedAt("rehydrate:fill:done", startRehydration, unlinkFirst),
+		steps:  []string{"unlink:name", "unlink:tombstone"},
+		before: func(_ *volume, p *partition) error { return p.markDeleted() },
+		run:    pausedAt("rehydrate:fill:done", startRehydration, unlinkFirst),
 	}, {
 		name: "unlink a segment without an index that comes back", finds: remote, quiet: true,
 		boot:   map[point][]string{"unlink:name:done": {"boot:tombstone"}},
-		before: func(v *volume, p *partition) error { return v.unlink(p.index(0)) },
+		before: func(v *volume, p *partition) error { return errors.Join(p.markDeleted(), v.unlink(p.index(0))) },
 		run:    pausedAt("rehydrate:fill:done", startRehydration, unlinkFirst),
 	}, {
 		name: "unlink one of two names of a segment that comes back", finds: remote, quiet: true,
 		steps:  []string{"unlink:record"},
-		before: func(v *volume, p *partition) error { return v.link(p.log(0), p.log(0)+".backup") },
+		before: func(v *volume, p *partition) error { return errors.Join(p.markDeleted(), linkFirst(v, p)) },
 		run:    pausedAt("rehydrate:fill:done", startRehydration, unlinkFirst),
 	}, {
 		name: "delete a topic", finds: remote,
@@ -222,6 +234,9 @@ func removing() []*scenario {
 		name: "delete a directory with a marker without its segment", finds: uploaded, quiet: true,
 		steps: []string{"leftover:tombstone"},
 		before: func(v *volume, p *partition) error {
+			if err := p.markDeleted(); err != nil {
+				return err
+			}
 			for _, path := range v.ledger.withPrefix(p.dir + "/") {
 				if path != p.dir+"/" && path != p.log(0) {
 					if err := v.unlink(path); err != nil {

@@ -174,15 +174,24 @@ func (p *partition) deleteAfter(i int) error {
 
 // deleteTopic does what Kafka does when a topic is deleted. It resumes an interrupted attempt.
 func (p *partition) deleteTopic() error {
-	if !strings.HasSuffix(p.dir, "-delete") {
-		to := fmt.Sprintf("%s.%032x-delete", p.dir, len(p.dir))
-		err := p.v.renameDir(p.dir, to)
-		if err != nil {
-			return err
-		}
-		p.dir = to
+	if err := p.markDeleted(); err != nil {
+		return err
 	}
 	return p.remove()
+}
+
+// markDeleted gives the directory the name under which Kafka unlinks its files.
+func (p *partition) markDeleted() error {
+	if strings.HasSuffix(p.dir, "-delete") {
+		return nil
+	}
+
+	to := fmt.Sprintf("%s.%032x-delete", p.dir, len(p.dir))
+	if err := p.v.renameDir(p.dir, to); err != nil {
+		return err
+	}
+	p.dir = to
+	return nil
 }
 
 func (p *partition) remove() error {

@@ -214,6 +214,15 @@ func emptyFirst(v *volume, p *partition, _ int) error { return v.truncate(p.log(
 
 func unlinkFirst(v *volume, p *partition, _ int) error { return v.unlink(p.log(0)) }
 
+func unlinkFirstOfDeletedTopic(v *volume, p *partition, round int) error {
+	if err := p.markDeleted(); err != nil {
+		return err
+	}
+	return unlinkFirst(v, p, round)
+}
+
+func linkFirst(v *volume, p *partition) error { return v.link(p.log(0), p.log(0)+".backup") }
+
 // truncateFirst truncates the first segment, as a follower does if its leader's log is shorter.
 func truncateFirst(v *volume, p *partition, round int) error {
 	if err := v.truncate(p.index(0), 0); err != nil {

@@ -55,6 +55,7 @@ type Status struct {
 	} `json:"broker_starts"`
 	Damaged []struct {
 		Partition string `json:"partition"`
+		Removed   int64  `json:"removed"`
 	} `json:"damaged"`
 	Segments map[string]int64 `json:"segments"` // by state
 	Bytes    map[string]int64 `json:"bytes"`    // by location
