@@ -16,7 +16,7 @@ import (
 )
 
 // ownChangesSettings follow the table [backup]. The topics that elections and log recovery truncate
-// have a history, which must not keep what those discard.
+// have a history, which must not keep the segments that those delete.
 const ownChangesSettings = `keep_deleted = "0 s"
 [[retention.topic]]
 name = "uploaded"
@@ -31,7 +31,8 @@ evict_compacted = true
 ` + fixture.PromptManifests
 
 // TestBrokersOwnChangesAreNoDamage has Kafka end uploaded and evicted segments in each of its ways.
-// No mount may report damage at any time, and the store must lose the objects of those segments.
+// No mount may report damage at any time, and the store must lose the objects of those segments. Only
+// the object of a segment that is truncated in place stays, in the history.
 func TestBrokersOwnChangesAreNoDamage(t *testing.T) {
 	t.Parallel()
 	o := fixture.BackupOptions(fixture.FSStore(t), "own")
@@ -70,13 +71,15 @@ func TestBrokersOwnChangesAreNoDamage(t *testing.T) {
 	}
 }
 
-// uploadsOf waits until a node has uploaded a topic's sealed segments, and returns their keys.
-func uploadsOf(f *fixture.Node, topic string) []string {
+// uploadsOf waits until a node has uploaded a topic's sealed segments, and returns their keys. The store
+// may have the keys in history in addition.
+func uploadsOf(f *fixture.Node, topic string, history ...string) []string {
 	f.T.Helper()
 	dir := f.VolumeKey() + topic + "-0/"
 	var keys []string
 	f.Eventually("the sealed segments of "+topic+" are uploaded", func() (bool, error) {
 		objects, err := f.Store.Objects(dir, ".log")
+		maps.DeleteFunc(objects, func(key string, _ int64) bool { return slices.Contains(history, key) })
 		keys = slices.Sorted(maps.Keys(objects))
 		return len(keys) == len(fixture.Sealed(fixture.WithPrefix(f.Segments(), topic+"-0/"))), err
 	})
@@ -188,11 +191,23 @@ func truncateAfterElection(c *fixture.Cluster, s *fixture.Site) {
 	write(60, topics...)
 	loser.Must(loser.Broker.Start(c.Ctx))
 	c.AwaitInSync()
-	awaitDeleted(loser, slices.DeleteFunc(all, func(key string) bool { return slices.Contains(kept, key) }))
+
+	// In each topic, Kafka truncates the first of the segments that it ends, and deletes the others.
+	ended := slices.DeleteFunc(all, func(key string) bool { return slices.Contains(kept, key) })
+	var truncated []string
+	for _, topic := range topics {
+		i := slices.IndexFunc(ended, func(key string) bool { return strings.Contains(key, "/"+topic+"-0/") })
+		truncated = append(truncated, ended[i])
+		ended = slices.Delete(ended, i, i+1)
+	}
+	awaitDeleted(loser, ended)
 
 	write(1200, topics...)
-	for _, topic := range topics {
-		uploadsOf(loser, topic)
+	for i, topic := range topics {
+		uploadsOf(loser, topic, truncated[i])
+		if _, stays := loser.Objects("/" + topic + "-0/")[truncated[i]]; !stays {
+			c.T.Errorf("the history lacks %s", truncated[i])
+		}
 		if logOf(loser, topic) != logOf(winner, topic) {
 			c.T.Errorf("the replicas of %s differ", topic)
 		}

@@ -32,7 +32,7 @@ func TestReplicasShareSegments(t *testing.T) {
 	}
 	first := all[0]
 	for _, name := range first.SegmentsIn("gone") {
-		first.Must(os.Remove(first.View(name)))
+		first.DeleteLog(name)
 		first.Must(os.Remove(first.View(strings.TrimSuffix(name, ".log") + ".index")))
 	}
 	first.Eventually("its references are released", func() bool {

@@ -28,6 +28,7 @@ type damage struct {
 	differs  bool     // the segment's name resolves to other contents, as in the backing directory
 	wantLog  []string // words of one line of the daemon's log
 	finds    []string // words of one line of `tierfs check`; empty if it finds nothing
+	mounted  []string // replaces finds once a mount has seen the damage
 	deep     bool     // only `tierfs check --deep` finds it
 	repaired bool     // a mount repairs it, so that a later check need not find it
 	evicted  bool     // once the mount knows of it, the intact object replaces the file
@@ -118,6 +119,9 @@ func gone([]byte) []byte      { return nil }
 func short(b []byte) []byte   { return b[:len(b)-1] }
 func flipped(b []byte) []byte { b = bytes.Clone(b); b[len(b)/2] ^= 1; return b }
 
+// flippedRecord flips a bit that a batch's checksum covers. The middle of a segment is a base offset, which none does.
+func flippedRecord(b []byte) []byte { b = bytes.Clone(b); b[len(b)/2+1000] ^= 1; return b }
+
 // file changes a file of the partition.
 func file(name string, change func(b []byte) []byte) func(*fixture.Plain, string) {
 	return func(p *fixture.Plain, dir string) {
@@ -173,9 +177,10 @@ func damagedMarkers() []damage {
 		{topic: "heldshort", repaired: true, wantLog: []string{"a marker is unusable", first[1:]}, finds: []string{first + ".uploaded", "is not a valid marker"},
 			inject: file(first+".uploaded", short)},
 		{topic: "helddirrecord", finds: []string{first + ".uploaded", "is a directory"}, inject: made(first+".uploaded", mkdir)},
-		{topic: "heldbytes", deep: true, evicted: true, finds: []string{log, "does not match the checksum in its marker"}, inject: file(log, flipped)},
+		{topic: "heldbytes", deep: true, evicted: true, finds: []string{log, "does not match the checksum in its marker"}, inject: file(log, flippedRecord)},
 		{topic: "heldsize", repaired: true, evicted: true, finds: []string{first + ".uploaded", "has"}, inject: file(log, short)},
-		{topic: "heldgone", differs: true, finds: []string{index, "is an index file whose segment is missing"}, inject: file(log, gone)},
+		{topic: "heldgone", differs: true, inject: file(log, gone),
+			finds: []string{index, "is an index file whose segment is missing"}, mounted: []string{log, "was removed, and not by the broker"}},
 	}
 }
 

@@ -61,6 +61,9 @@ func TestDamages(t *testing.T) {
 		t.Run(d.topic, func(t *testing.T) {
 			checkServes(t, p, d)
 			d.found(t, found, deep)
+			if d.mounted != nil {
+				d.finds = d.mounted
+			}
 			if !d.repaired {
 				d.found(t, online, onlineDeep)
 			}

@@ -59,7 +59,8 @@ func (w *world) put(ctx context.Context, disk *disk, p *partition, store string)
 // removed, and one was replaced as the last of its log.
 func (w *world) deleted(ctx context.Context, disk *disk, p *partition, store string) error {
 	remove := func(start uint64) error {
-		return errors.Join(p.remove(p.name(start, ".index")), p.syncDir(p.dir), p.remove(p.name(start, ".log")))
+		log := p.name(start, ".log")
+		return errors.Join(p.remove(p.name(start, ".index")), p.syncDir(p.dir), p.rename(log, log+".deleted"), p.remove(log+".deleted"))
 	}
 	if err := errors.Join(p.deleteAfter(p.baseOffsets[1]), p.syncDir(p.dir)); err != nil {
 		return err

@@ -49,7 +49,9 @@ func TestReadOnlyMount(t *testing.T) {
 	a.must(open.Sync())
 	a.write(backingDir, "orders-0", 300, 1, segmenttest.Kafka)
 	deleted := a.files["orders-0/"+filepath.Base(first)]
-	a.must(os.Remove(filepath.Join(backingDir, "orders-0", filepath.Base(first))))
+	oldest := filepath.Join(backingDir, "orders-0", filepath.Base(first))
+	a.must(os.Rename(oldest, oldest+".deleted"))
+	a.must(os.Remove(oldest + ".deleted"))
 	maps.DeleteFunc(a.files, func(name string, _ []byte) bool { return strings.Contains(name, fmt.Sprintf("%020d", 0)) })
 	a.awaitFiles()
 	wait.Eventually(t, "the deleted segment disappears", func() bool { _, err := os.Stat(first); return os.IsNotExist(err) })

@@ -26,10 +26,11 @@ func TestDamageOfEvictedSegments(t *testing.T) {
 		s.readDamage()
 		s.awaitDamageReported()
 
+		// The comparison of the batches reads the objects, but it bypasses the cache.
 		before := s.Fetched()
 		s.T.Log(s.Tierfs("evict", s.View()))
 		if n := s.Fetched() - before; n > 0 {
-			s.T.Errorf("the repair has downloaded %.0f bytes of segments", n)
+			s.T.Errorf("the repair has fetched %.0f bytes into the cache", n)
 		}
 
 		for name, topic := range s.topics {

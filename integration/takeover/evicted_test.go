@@ -43,7 +43,7 @@ func TestTakeoverOfEvicted(t *testing.T) {
 			p.Must(os.Rename(p.View(name), p.View(name+".deleted")))
 		}
 		for _, name := range append(p.SegmentsIn("deleted"), p.SegmentsIn("resident")...) {
-			p.Must(os.Remove(p.View(name)))
+			p.DeleteLog(name)
 		}
 		for range 4 {
 			p.KillDaemon()

@@ -26,9 +26,8 @@ var changes = []change{
 	// Like a follower, delete the later segments, truncate, and append again.
 	{"cut", false, func(p *fixture.Plain, file *os.File, data []byte) []byte {
 		for _, start := range p.BaseOffsets[1:] {
-			for _, suffix := range []string{".log", ".index"} {
-				p.Must(os.Remove(p.View(fmt.Sprintf("cut-0/%020d%s", start, suffix))))
-			}
+			p.DeleteLog(fmt.Sprintf("cut-0/%020d.log", start))
+			p.Must(os.Remove(p.View(fmt.Sprintf("cut-0/%020d.index", start))))
 			delete(p.Logs, fmt.Sprintf("cut-0/%020d.log", start))
 		}
 		at := 0
