@@ -249,6 +249,9 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 	if err != nil {
 		return err
 	}
+	if err := s.removeMarkerOfOtherLink(f, rec); err != nil {
+		return err
+	}
 	f.rec = new(rec)
 	f.ensureTransfer().markerLink = newLink(d.Handle, name)
 	f.addLink(f.transferInfo().markerLink)
@@ -295,6 +298,24 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 		return nil
 	}
 	return err
+}
+
+// removeMarkerOfOtherLink removes the N.uploaded that the scan has found next to an earlier hard link of a
+// file. A crash in unlinkKeepingMarker leaves one next to two links, and a file keeps track of only one.
+func (s *dirScan) removeMarkerOfOtherLink(f *File, rec marker.Marker) error {
+	other := f.transferInfo().markerLink
+	if other.name == "" || f.rec == nil || keyOf(*f.rec) != keyOf(rec) {
+		return nil
+	}
+
+	dir, err := s.disk.OpenDir(other.dir())
+	if err != nil {
+		return err
+	}
+	defer unix.Close(dir)
+	return s.disk.Step("boot:record", func() error {
+		return disk.IgnoreENOENT(durable.Unlink(dir, backing.UploadedName(other.name)))
+	})
 }
 
 // recoverTwins handles a name that has both N.log and N.remote, and serves the local file. Either a
