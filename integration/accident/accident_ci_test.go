@@ -20,6 +20,11 @@ func TestKnownAccidents(t *testing.T) {
 		accidentPlan(t, 1, withBackup, "flip a bit of a leader epoch", "all files of the partition", uploaded, running, killed),
 		firstSegmentRemoved(t, 1),
 		firstSegmentRemoved(t, 3),
+		accidentPlan(t, 1, noBackup, "rm", "segment", evicted, running, noRestart),
+		accidentPlan(t, 1, withBackup, "rm", "segment", uploaded, running, cleanRestart),
+		onCompacted(accidentPlan(t, 1, withBackup, "truncate between batches", "segment", uploaded, running, noRestart)),
+		accidentPlan(t, 1, noBackup, "rename and create", "segment", uploaded, running, noRestart),
+		onCompacted(accidentPlan(t, 1, noBackup, "rename and create", "segment", uploaded, unmounted, cleanRestart)),
 
 		controlPlan(t, withBackup, "the broker writes through a group"),
 		controlPlan(t, withBackup, "the broker writes through an ACL"),
@@ -30,6 +35,12 @@ func TestKnownAccidents(t *testing.T) {
 		controlPlan(t, withBackup, "truncation into an uploaded segment"),
 		controlPlan(t, noHistory, "log cleaner"),
 		controlPlan(t, withBackup, "clean election below min.insync.replicas"),
+		controlPlan(t, withBackup, "log cleaner without a mount merges segments"),
+		controlPlan(t, noHistory, "log cleaner without a mount empties segments"),
+		controlPlan(t, noHistory, "log cleaner without a mount keeps the sizes"),
+		controlPlan(t, withBackup, "log cleaner without a mount, and then a flipped bit"),
+		controlPlan(t, withBackup, "truncation into a gap, with late write-back"),
+		controlPlan(t, noBackup, "Iggy's WAL rolls back across a roll"),
 	}
 	for i := range plans {
 		plans[i].seed = uint64(i) // only names the subtest
@@ -38,7 +49,7 @@ func TestKnownAccidents(t *testing.T) {
 }
 
 func accidentPlan(t *testing.T, replicas int, b backupMode, actionName, targetName string, s state, m moment, r restart) plan {
-	p := plan{replicas: replicas, backup: b, valueSize: 1500}
+	p := plan{replicas: replicas, backup: b, writes: writeback, valueSize: 1500}
 	p.setAccident(accident{
 		action: find(t, actions, func(a *action) bool { return a.name == actionName }),
 		target: find(t, targets, func(t *target) bool { return t.name == targetName }),
@@ -53,8 +64,14 @@ func firstSegmentRemoved(t *testing.T, replicas int) plan {
 	return p
 }
 
+func onCompacted(p plan) plan {
+	p.compacted = true
+	p.setAccident(*p.accident)
+	return p
+}
+
 func controlPlan(t *testing.T, b backupMode, name string) plan {
-	p := plan{replicas: 1, backup: b, valueSize: 1500, evicted: 2}
+	p := plan{replicas: 1, backup: b, writes: writeback, valueSize: 1500, evicted: 2}
 	p.setControl(find(t, controls, func(c *control) bool { return c.name == name }))
 	return p
 }

@@ -15,6 +15,10 @@ type control struct {
 	compacted bool // the topic's cleanup.policy
 	ownDisk   bool // the first log directory is on a file system of its own
 	holdBack  bool // see [world.prepare]
+	// adjust changes the plan to what the control needs. It may be nil.
+	adjust func(*plan)
+	// story replaces [world.runControl] and run.
+	story func(*world)
 	// run does the operation, and returns the objects that it has made obsolete.
 	run func(w *world, before *stored) obsolete
 }
@@ -38,7 +42,13 @@ var controls = []*control{
 	{name: "clean election below min.insync.replicas", replicas: 3, run: belowMinISR},
 	{name: "retention", run: expiry(2 * recordsPerSegment)},
 	{name: "DeleteRecords inside a segment", run: expiry(recordsPerSegment + recordsPerBatch)},
-	{name: "log cleaner", compacted: true, run: cleaner},
+	{name: "log cleaner", compacted: true, run: cleaner(merging)},
+	{name: "log cleaner without a mount merges segments", compacted: true, adjust: allLocal, run: unmountedCleaner(merging)},
+	{name: "log cleaner without a mount empties segments", compacted: true, adjust: allLocal, run: unmountedCleaner(emptying)},
+	{name: "log cleaner without a mount keeps the sizes", compacted: true, adjust: allLocal, run: unmountedCleaner(sameSize)},
+	{name: "log cleaner without a mount, and then a flipped bit", compacted: true, adjust: allLocal, story: damagedOutput},
+	{name: "truncation into a gap, with late write-back", replicas: 3, compacted: true, adjust: lateWrites, run: truncationIntoGap},
+	{name: "Iggy's WAL rolls back across a roll", adjust: oneIggyServer, story: walRollback},
 	{name: "move to another broker", run: move(false)},
 	{name: "move to another log directory", run: move(true)},
 	{name: "the broker writes through a group", run: groupAccess},
@@ -46,16 +56,18 @@ var controls = []*control{
 	{name: "the broker has another uid", run: changedUID},
 	{name: "the broker runs as root", run: rootBroker},
 	{name: "the store refuses the backup for a while", run: refusedBackup},
-	{name: "the disk stalls for a while", ownDisk: true, run: stalledDisk},
+	{name: "the disk stalls for a while", ownDisk: true, adjust: writeThrough, run: stalledDisk},
 }
 
 // runControl is the story of a control, which must raise no problem and leave no object behind.
 func (w *world) runControl(c *control) {
+	w.startKafka()
 	before := w.prepare(c.holdBack)
 	ended := c.run(w, before)
 	w.pause(false)
 	w.produce(batchesPerSegment)
 	w.settle()
+	w.checkLogs("the mount")
 
 	gone := ended.discarded
 	if w.plan.backup != withBackup {
@@ -73,10 +85,26 @@ func (w *world) runControl(c *control) {
 		w.await("the status claims all records", w.claimsAll)
 		w.checkClaim()
 	}
+	if w.plan.compacted && w.plan.uploadsAll() {
+		w.checkCleanedUploads()
+	}
+	w.checkNoProblem()
+
+	for _, n := range w.nodes {
+		if n.reports(damageProblem) { // even the repair after a false alarm must be harmless
+			n.repair()
+		}
+		n.tierfs("evict", "--all", n.dir)
+	}
+	w.checkLogs("evict --all")
+}
+
+// checkNoProblem requires that no status has shown a problem.
+func (w *world) checkNoProblem() {
 	for _, n := range w.nodes {
 		n.status()
 		for _, code := range slices.Sorted(maps.Keys(n.problems)) {
-			if code == "paused" && c.holdBack {
+			if code == "paused" && w.plan.control.holdBack {
 				continue
 			}
 			w.report(falseAlarm, "%s: %s: %s %s", n.name, code, n.problems[code].Problem, n.problems[code].Detail)
@@ -115,12 +143,12 @@ func restartAll(how restart) func(*world, *stored) obsolete {
 
 // appendUncommitted appends batches that only the leader gets. The ledger's log does not keep them.
 func (p *partition) appendUncommitted(leader *node, batches int) {
-	count, end := len(p.batches), p.end
+	end := p.end
 	for range batches {
 		b := p.nextBatch()
 		leader.do(leader.broker.Append(p.name, b.data, b.rolls))
 	}
-	p.batches, p.end = p.batches[:count], end
+	p.discardFrom(end)
 }
 
 // tear shortens a segment of a killed broker, as if its last write had not reached the disk.
@@ -161,7 +189,11 @@ func truncation(discarded, common int, how restart) func(*world, *stored) obsole
 		deposed.do(deposed.broker.Commit(victim, deposed.broker.Logs[victim].End))
 		w.awaitUploads()
 		for _, s := range deposed.segments(victim) {
-			if s.Object != "" && *s.End >= p.end {
+			switch {
+			case s.Object == "" || *s.End < p.end:
+			case s.Stem <= stem(p.end): // the broker rewrites this segment, and its old object goes into the history
+				ended.removed = append(ended.removed, s.Object)
+			default:
 				ended.discarded = append(ended.discarded, s.Object)
 			}
 		}
@@ -181,25 +213,6 @@ func expiry(start uint64) func(*world, *stored) obsolete {
 		w.logs[victim].expire(start)
 		return ended
 	}
-}
-
-// cleaner merges the first segments into one that has every other batch.
-func cleaner(w *world, before *stored) obsolete {
-	const segments = 3
-	p := w.logs[victim]
-	ended := obsolete{removed: w.objectsBelow(baseOffset(segments), before)}
-
-	p.batches = slices.DeleteFunc(p.batches, func(b batch) bool {
-		return b.base() < baseOffset(segments) && b.base()%(2*recordsPerBatch) == 0
-	})
-	var keep []uint64
-	for _, b := range p.batches {
-		keep = append(keep, b.base())
-	}
-	for _, n := range w.nodes {
-		n.do(n.broker.Clean(victim, segments, keep))
-	}
-	return ended
 }
 
 // move replaces the first replica with one in a new log directory, which Kafka fills by copying.

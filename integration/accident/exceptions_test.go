@@ -17,13 +17,6 @@ type exception struct {
 
 var exceptions = []exception{
 	{
-		limit:  "the marker moves with a renamed segment, and the new file is another segment",
-		allows: []violation{unreported, unrepaired, permanent},
-		applies: func(_ plan, a *accident) bool {
-			return a.action.name == "rename and create" && a.moment != unmounted
-		},
-	},
-	{
 		limit:  "if every replica has lost the end of its log, the next election discards those records",
 		allows: []violation{lostEnd},
 		applies: func(p plan, a *accident) bool {

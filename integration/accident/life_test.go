@@ -19,6 +19,7 @@ func (w *world) prepare(holdBack bool) *stored {
 		batches := w.plan.evicted*batchesPerSegment + 1
 		w.produce(batches)
 		left -= batches
+		w.leaveGaps(w.plan.evicted)
 		w.awaitUploads()
 		for _, n := range w.nodes {
 			w.evictAll(n)
@@ -28,6 +29,9 @@ func (w *world) prepare(holdBack bool) *stored {
 		left -= halfSegment
 	}
 	w.produce(left)
+	if w.plan.evicted == 0 {
+		w.leaveGaps(lastSealed)
+	}
 	w.awaitUploads()
 	before := w.awaitStored()
 
@@ -69,6 +73,7 @@ func (w *world) evictAll(n *node) {
 
 // runAccident is the story of an accident.
 func (w *world) runAccident(a *accident) {
+	w.startKafka()
 	before := w.prepare(a.state == sealed)
 	victims := w.nodes[:1]
 	if a.allReplicas {
@@ -91,8 +96,8 @@ func (w *world) runAccident(a *accident) {
 		if a.moment == running && a.restart != noRestart {
 			n.stopBroker(a.restart)
 		}
-		if a.moment == unmounted && !n.remount() {
-			w.report(unmountable, "%s", n.daemon.Log().Tail(1))
+		if a.moment == unmounted {
+			n.checkRemount()
 		}
 	}
 	w.pause(false)
@@ -102,7 +107,7 @@ func (w *world) runAccident(a *accident) {
 		w.reviveBrokers()
 		w.produce(batchesPerSegment / 2)
 	}
-	w.settle()
+	w.audit("the mount", w.settle, w.mounted()...)
 	w.checkClaim()
 	w.checkBackup(before)
 	for _, n := range w.mounted() {
@@ -112,10 +117,20 @@ func (w *world) runAccident(a *accident) {
 
 	// Local retention ends, after which the store has the only copy of everything.
 	for _, n := range w.mounted() {
-		n.tierfs("evict", "--all", n.dir)
+		n.audited("evict", "--all", n.dir)
 		w.checkObjects(n, before)
 		w.checkOriginals(n, before, permanent)
 	}
+}
+
+// checkRemount requires that the operator can mount the directory.
+func (n *node) checkRemount() {
+	before := n.inventory()
+	if !n.remount() {
+		n.w.report(unmountable, "%s", n.daemon.Log().Tail(1))
+		return
+	}
+	n.checkInventory("the remount", before)
 }
 
 // reviveBrokers starts the brokers that are down, and elects leaders if there were any.

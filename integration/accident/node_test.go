@@ -25,6 +25,8 @@ type node struct {
 
 	identity kafkasim.Identity // of the broker, from its next start on
 
+	starts int // of the broker
+
 	daemon *daemon.Daemon
 	client *admin.Client    // nil while the directory is not mounted
 	broker *kafkasim.Broker // nil while the broker is down
@@ -37,22 +39,31 @@ type node struct {
 	lowestActive map[string]uint64
 }
 
+// addNode adds a log directory of the Kafka broker with an id.
 func (w *world) addNode(id int) *node {
 	name := fmt.Sprint("kafka-", len(w.nodes))
 	if c := w.plan.control; c != nil && c.ownDisk && len(w.nodes) == 0 {
 		w.mountDisk(name)
 	}
 
-	n := &node{w: w, id: id, name: name, dir: w.mkdir(name + "/log"), problems: map[string]admin.Problem{}, lowestActive: map[string]uint64{}}
+	n := w.addVolume(name)
+	n.id = id
 	n.identity = kafkasim.Ordinary()
 	w.must(errors.Join(os.Chown(n.dir, brokerUser, brokerUser), n.format()))
+	n.probe = w.addPartition("probe."+name+"-0", probeID, n)
+	return n
+}
+
+// addVolume adds an empty directory that is not mounted yet.
+func (w *world) addVolume(name string) *node {
+	n := &node{w: w, name: name, dir: w.mkdir(name + "/log"), problems: map[string]admin.Problem{}, lowestActive: map[string]uint64{}}
 
 	var err error
 	n.daemon, err = daemon.New(daemon.Options{
 		Binary: *binary, Dir: w.mkdir(name + "-daemon"), BackingDir: n.dir, Settings: n.settings(), Env: []string{"GOGC=400"},
+		Mount: fmt.Sprintf("writes = %q", w.plan.writes),
 	})
 	w.must(err)
-	n.probe = w.addPartition("probe."+name+"-0", probeID, n)
 	w.nodes = append(w.nodes, n)
 	return n
 }
@@ -66,17 +77,22 @@ func (n *node) settings() string {
 [retention]
 delete_grace = "1 s"
 disk_high_percent = 100
-[[retention.topic]]
-name = "probe*"
-history = "0 s"
 [housekeeping]
 manifest_upload_interval = "1 s"
 `
+	if n.w.kafka != nil {
+		settings += "[[retention.topic]]\nname = \"probe*\"\nhistory = \"0 s\"\n"
+	}
+	if n.w.plan.evictCompacted {
+		settings += fmt.Sprintf("[[retention.topic]]\nname = %q\nevict_compacted = true\n", topic)
+	}
 	if n.w.plan.backup == noBackup {
 		return settings
 	}
 
-	settings += fmt.Sprintf("[kafka]\nbootstrap_servers = %q\nauto_seed = false\n", n.w.kafka.Address())
+	if n.w.kafka != nil {
+		settings += fmt.Sprintf("[kafka]\nbootstrap_servers = %q\nauto_seed = false\n", n.w.kafka.Address())
+	}
 	settings += "[backup]\nenabled = true\ninterval = \"2 s\"\n"
 	if n.w.plan.backup == noHistory {
 		settings += "history = \"0 s\"\nkeep_deleted = \"0 s\"\n"
@@ -157,7 +173,8 @@ func (n *node) segments(partition string) []admin.Segment {
 func (n *node) hasUploaded(partition string) bool {
 	list := n.segments(partition)
 	pending := func(s admin.Segment) bool {
-		return s.Object == "" && s.Size > 0 && s.State != "quarantined" && s.Why != string(layout.Compaction)
+		excluded := s.Why == string(layout.Compaction) && !(n.w.plan.compacted && n.w.plan.uploadsAll())
+		return s.Object == "" && s.Size > 0 && s.State != "quarantined" && !excluded
 	}
 	return len(list) == 0 || !slices.ContainsFunc(list[:len(list)-1], pending)
 }
@@ -170,6 +187,7 @@ func (n *node) startBroker() error {
 		}
 	}
 
+	n.starts++
 	var err error
 	n.broker, err = kafkasim.Start(n.dir, n.identity, topicIDs)
 	if err != nil {

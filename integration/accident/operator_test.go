@@ -3,11 +3,13 @@
 package accident
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
@@ -46,21 +48,116 @@ func (n *node) remount() bool {
 	return n.mount() == nil
 }
 
-// repair runs `tierfs evict`. It may name a second hard link, which the operator removes. It may also
-// ask for a stop of a broker that has started on a damaged segment, and remembers its size.
+// repair runs `tierfs evict`, and again after each piece of advice that its error or the status gives. It
+// follows no advice twice, and returns the last result.
 func (n *node) repair() daemon.Result {
-	r := n.tierfs("evict", n.dir)
-	if strings.Contains(r.Stderr, "hard links") {
-		n.w.must(n.shell(`find "$0" -type f -links +1 ! -name '*.log' -delete`, n.dir))
-		r = n.tierfs("evict", n.dir)
+	remedies := []func(advice string) bool{n.removeLinks, n.evictWithoutBroker}
+	if n.struck { // otherwise the operator knows that the files are the broker's
+		remedies = append(remedies, n.keepObjects, n.recoverLogEnds)
 	}
-	if !n.restarted || !strings.Contains(r.Stderr, "stop the broker") {
-		return r
+
+	for {
+		r := n.audited("evict", n.dir)
+		advice := r.Stderr
+		if n.reports(damageProblem) {
+			advice += n.problems[damageProblem].Cure
+		}
+
+		followed := slices.IndexFunc(remedies, func(remedy func(string) bool) bool { return remedy(advice) })
+		if followed < 0 {
+			return r
+		}
+		remedies = slices.Delete(remedies, followed, followed+1)
+	}
+}
+
+// removeLinks removes the second hard links of the segments. Like each remedy, it reports whether the
+// advice asks for that.
+func (n *node) removeLinks(advice string) bool {
+	if !strings.Contains(advice, "hard links") {
+		return false
+	}
+	n.w.must(n.shell(`find "$0" -type f -links +1 ! -name '*.log' -delete`, n.dir))
+	return true
+}
+
+// evictWithoutBroker is for a broker that has started on a damaged segment, or without a removed one. No
+// other broker may have to stop.
+func (n *node) evictWithoutBroker(advice string) bool {
+	if !n.restarted || !strings.Contains(advice, "stop the broker, and run the command again") {
+		return false
 	}
 	n.stopBroker(cleanRestart)
-	r = n.tierfs("evict", n.dir)
+	n.audited("evict", n.dir)
 	n.w.reviveBrokers()
-	return r
+	return true
+}
+
+// keepObjects decides against the files that the status calls disputed. They must be set aside.
+func (n *node) keepObjects(advice string) bool {
+	if !strings.Contains(advice, "--keep-object") {
+		return false
+	}
+	files := n.disputed()
+	n.w.t.Logf("%s: %s needs --keep-object for %d files", n.w.plan, n.name, len(files))
+
+	n.stopBroker(cleanRestart)
+	args := []string{"check", "--repair", "--config", n.daemon.Config()}
+	contents := map[string][]byte{}
+	for _, file := range files {
+		args = append(args, "--keep-object", file)
+		contents[file], _ = os.ReadFile(n.path(file)) // nothing is owed of an unreadable file
+	}
+
+	n.unmount()
+	n.tierfs(append(args, n.dir)...)
+	for file, content := range contents {
+		n.checkSetAside(file, content)
+	}
+	n.w.must(n.mount())
+	n.w.reviveBrokers()
+	return true
+}
+
+// disputed returns the paths of the disputed files below the log directory.
+func (n *node) disputed() (files []string) {
+	var status struct {
+		Damaged []struct {
+			Partition string   `json:"partition"`
+			Disputed  []string `json:"disputed"`
+		} `json:"damaged"`
+	}
+	n.w.must(json.Unmarshal([]byte(n.tierfs("status", "--json", n.dir).Stdout), &status))
+
+	for _, d := range status.Damaged {
+		for _, name := range d.Disputed {
+			files = append(files, d.Partition+"/"+name)
+		}
+	}
+	return files
+}
+
+// recoverLogEnds gets the removed segments at an end of a log back, or gives them up. The plan decides.
+func (n *node) recoverLogEnds(advice string) bool {
+	if !strings.Contains(advice, "restore --older") {
+		return false
+	}
+	n.stopBroker(cleanRestart)
+
+	givesUp := n.w.plan.accident.choice%2 == 0
+	if !givesUp {
+		before := n.inventory()
+		n.unmount()
+		n.tierfs("restore", "--older", "--from", n.w.store.URL(), "--volume", n.name, n.dir)
+		n.w.must(n.mount())
+		n.checkInventory("restore --older", before)
+	}
+
+	n.w.reviveBrokers()
+	n.w.eventually("the status has accepted the log's ends", func() bool {
+		return !n.reports(damageProblem) || !strings.Contains(n.problems[damageProblem].Cure, "restore --older")
+	})
+	return true
 }
 
 // maxStarts is how often the operator tries to start a broker. Each start may blame another file.

@@ -12,8 +12,10 @@ import (
 
 // awaitBackup waits for a complete recovery point with all records, and adds both to s.
 func (w *world) awaitBackup(s *stored) {
+	s.records, s.cleaned = map[string][]record{}, map[string][]record{}
 	for _, name := range []string{victim, bystander} {
 		s.records[name] = w.logs[name].records(w.logs[name].start)
+		s.cleaned[name] = w.logs[name].cleanedRecords()
 	}
 
 	produced := time.Now()
@@ -106,7 +108,8 @@ func (w *world) checkBackup(before *stored) {
 		continued := slices.DeleteFunc(slices.Clone(all), func(r record) bool { return !slices.Contains(inLog, r) })
 		served := slices.DeleteFunc(slices.Clone(continued), func(r record) bool { return r.Offset < p.highestStart() })
 
-		w.checkOutput(at, name, all, func(r record) bool { return slices.Contains(all, r) })
+		// The history also has the version of a compacted log from before the cleaner's pass.
+		w.checkOutput(at, name, all, func(r record) bool { return slices.Contains(all, r) || slices.Contains(before.cleaned[name], r) })
 		w.checkOutput(withRemoved, name, continued, p.wasCommitted)
 		w.checkOutput(current, name, served, p.wasCommitted)
 	}

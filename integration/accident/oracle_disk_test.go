@@ -18,12 +18,20 @@ import (
 const damageProblem = "segments-damaged"
 
 // inLog returns the segments that were uploaded before the accident, and whose records the broker of
-// this node has not ended: each still has its name and a successor, and neither it nor an earlier
-// one has become the active segment again.
+// this node has not ended: each still has its name and a successor, or has left a hole, and neither it
+// nor an earlier one has become the active segment again.
 func (n *node) inLog(before *stored) []segmentID {
 	ids := slices.SortedFunc(maps.Keys(before.segments), func(a, b segmentID) int { return cmp.Compare(a.String(), b.String()) })
 
 	return slices.DeleteFunc(ids, func(id segmentID) bool {
+		lowest, known := n.lowestActive[id.partition]
+		if known && lowest <= id.base {
+			return true
+		}
+		if n.isHole(id) {
+			return false
+		}
+
 		path := n.path(id.String())
 		resolved, err := filepath.EvalSymlinks(path)
 		if err != nil || resolved != path {
@@ -32,9 +40,21 @@ func (n *node) inLog(before *stored) []segmentID {
 		info, err := os.Stat(path)
 		all, _ := filepath.Glob(n.path(id.partition + "/*.log")) // the pattern is well-formed
 		isLast := slices.Index(all, path) == len(all)-1
-		lowest, known := n.lowestActive[id.partition]
-		return err != nil || !info.Mode().IsRegular() || isLast || (known && lowest <= id.base)
+		return err != nil || !info.Mode().IsRegular() || isLast
 	})
+}
+
+// isHole reports whether nothing has a segment's name, while its directory has earlier and later segments.
+func (n *node) isHole(id segmentID) bool {
+	dir := n.path(id.partition)
+	resolved, err := filepath.EvalSymlinks(dir)
+	if err != nil || resolved != dir {
+		return false
+	}
+
+	all, _ := filepath.Glob(dir + "/*.log") // the pattern is well-formed
+	position, exists := slices.BinarySearch(all, n.path(id.String()))
+	return !exists && position > 0 && position < len(all)
 }
 
 // differs says how a segment, read through the mount, differs from its original, or returns "".
@@ -74,7 +94,7 @@ func (n *node) damaged(before *stored) []segmentID {
 // intact copy.
 func (w *world) checkObjects(n *node, before *stored) {
 	for _, id := range n.inLog(before) {
-		isRemote := func(s admin.Segment) bool { return s.Stem == fmt.Sprintf("%020d", id.base) && s.State == "remote" }
+		isRemote := func(s admin.Segment) bool { return s.Stem == stem(id.base) && s.State == "remote" }
 		difference := n.differs(id, before.segments[id])
 		onDisk := difference == "" && !slices.ContainsFunc(n.segments(id.partition), isRemote)
 		if !onDisk && len(w.objectsOf(id, before.segments[id])) == 0 {
@@ -116,6 +136,23 @@ func (w *world) checkRepair(n *node, before *stored) {
 		}
 	}
 	w.checkOriginals(n, before, unrepaired)
+
+	for _, id := range n.inLog(before) {
+		if slices.Contains(damaged, id) {
+			w.checkUsable(n, id, before)
+		}
+	}
+}
+
+// checkUsable requires that a repaired segment has its original index, and that the broker serves it.
+func (w *world) checkUsable(n *node, id segmentID, before *stored) {
+	index, err := os.ReadFile(n.path(segmentName(id.partition, id.base, ".index")))
+	if difference := compare(index, err, before.indexes[id]); difference != "" {
+		w.report(unrepaired, "the index of %s of %s (%s)", id, n.name, difference)
+	}
+	if n.broker != nil && !slices.Contains(n.broker.Logs[id.partition].Segments, id.base) {
+		w.report(unrepaired, "the broker of %s runs without %s", n.name, id)
+	}
 }
 
 // checkOriginals requires the original bytes and size of each segment in the log, through a new

@@ -2,7 +2,10 @@
 
 package accident
 
-import "fmt"
+import (
+	"fmt"
+	"os"
+)
 
 // A violation is a promise that tierfs has broken.
 type violation string
@@ -22,12 +25,18 @@ const (
 	wrong violation = "a command returns a wrong record"
 	// discarded: the store lacks the good object of a segment that is still in the log.
 	discarded violation = "the good object is gone"
-	// unreported: an uploaded segment is damaged, and the status does not say so.
+	// unreported: an uploaded segment is damaged, or gone from the middle of its log, and the status does not say so.
 	unreported violation = "damage is not reported"
-	// unrepaired: `tierfs evict` has not brought back the bytes of a damaged segment.
+	// unrepaired: `tierfs evict` has not brought back the bytes and the index of such a segment.
 	unrepaired violation = "damage is not repaired"
 	// permanent: damage has even outlasted the eviction of all segments.
 	permanent violation = "damage outlasts the eviction"
+	// removedBatch: a repair that names no file has removed a batch of the log.
+	removedBatch violation = "a batch of the log is removed"
+	// revivedBatch: such a repair has brought back a batch that the broker had discarded.
+	revivedBatch violation = "a discarded batch is back"
+	// outdated: the store lacks the broker's newer version of a segment, or returns the older one.
+	outdated violation = "the store has an outdated log"
 	// refused: a shell command has failed that a plain file system accepts.
 	refused violation = "the shell command has failed"
 	// unmountable: the directory cannot be mounted, in spite of the repair that the error names.
@@ -64,7 +73,9 @@ func (w *world) expect(promise violation, what string, done func() bool) bool {
 // stored is what the store had before an accident or a control.
 type stored struct {
 	segments map[segmentID][]byte // the uploaded ones
+	indexes  map[segmentID][]byte // their offset indexes
 	records  map[string][]record  // by partition; empty without the backup
+	cleaned  map[string][]record  // those that the cleaner had removed by then
 	at       string               // a value of --at that selects a recovery point with these records
 }
 
@@ -78,11 +89,14 @@ func (id segmentID) String() string { return segmentName(id.partition, id.base, 
 // awaitStored waits until the backup has all records, and describes the store. All sealed segments
 // must be uploaded.
 func (w *world) awaitStored() *stored {
-	s := &stored{segments: map[segmentID][]byte{}, records: map[string][]record{}}
+	s := &stored{segments: map[segmentID][]byte{}, indexes: map[segmentID][]byte{}}
 	for _, name := range []string{victim, bystander} {
 		p := w.logs[name]
 		for base := p.start; base+recordsPerSegment < p.end; base += recordsPerSegment {
+			index, err := os.ReadFile(w.nodes[0].path(segmentName(name, base, ".index")))
+			w.must(err)
 			s.segments[segmentID{name, base}] = p.segment(base)
+			s.indexes[segmentID{name, base}] = index
 		}
 	}
 	if w.plan.backup != noBackup {

@@ -24,6 +24,7 @@ type partition struct {
 	epoch      int32
 	start, end uint64
 	batches    []batch // the log, without what an election or log recovery has cut off its end
+	discarded  []batch // what has left the log, except by retention
 
 	committed map[record]bool // ever; after an accident, an offset can have several
 }
@@ -37,6 +38,7 @@ type batch struct {
 	records []record
 	data    []byte
 	rolls   bool // begins a segment
+	cleaned bool // the cleaner has removed or rewritten it
 }
 
 func (b batch) base() uint64 { return b.records[0].Offset }
@@ -50,7 +52,7 @@ func (w *world) addPartition(name, topicID string, replicas ...*node) *partition
 
 // nextBatch adds a batch to the ledger's log. No two records of a world have the same value.
 func (p *partition) nextBatch() batch {
-	b := batch{rolls: len(p.batches)%batchesPerSegment == 0}
+	b := batch{rolls: p.end%recordsPerSegment < recordsPerBatch}
 	var values [][]byte
 	for offset := p.end; offset < p.end+recordsPerBatch; offset++ {
 		value := fmt.Sprintf("%s epoch %d offset %d ", p.name, p.epoch, offset)
@@ -114,8 +116,8 @@ func (p *partition) elect() {
 func (p *partition) lead(leader *node) {
 	log := leader.broker.Logs[p.name]
 	p.epoch++
-	p.start, p.end = log.Start, log.End
-	p.batches = slices.DeleteFunc(p.batches, func(b batch) bool { return b.next() > p.end })
+	p.start = log.Start
+	p.discardFrom(log.End)
 	p.w.step("%s leads %s in epoch %d from offset %d", leader.name, p.name, p.epoch, p.end)
 
 	leader.do(leader.broker.Lead(p.name, p.epoch))
@@ -123,6 +125,17 @@ func (p *partition) lead(leader *node) {
 		p.catchUp(n)
 	}
 	p.commit()
+}
+
+// discardFrom ends the ledger's log at an offset.
+func (p *partition) discardFrom(offset uint64) {
+	p.end = offset
+	first := slices.IndexFunc(p.batches, func(b batch) bool { return b.next() > offset })
+	if first < 0 {
+		return
+	}
+	p.discarded = append(p.discarded, p.batches[first:]...)
+	p.batches = p.batches[:first]
 }
 
 // catchUp truncates a follower to the last batch boundary that it shares with the leader, and

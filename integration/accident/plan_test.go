@@ -13,8 +13,12 @@ type plan struct {
 	seed      uint64
 	replicas  int
 	backup    backupMode
+	writes    writeMode
 	valueSize int // of each record
 	evicted   int // how many segments of each log are evicted
+
+	compacted      bool // the topic's cleanup.policy; before an accident, the cleaner leaves gaps
+	evictCompacted bool // the setting of that name
 
 	accident *accident
 	control  *control
@@ -38,6 +42,14 @@ const (
 	withBackup backupMode = "backup"
 	// noHistory keeps nothing that the broker has removed. Only controls use it.
 	noHistory backupMode = "backup without history"
+)
+
+// writeMode is the setting mount.writes.
+type writeMode string
+
+const (
+	through   writeMode = "through"
+	writeback writeMode = "writeback"
 )
 
 type moment string
@@ -76,8 +88,12 @@ const (
 	recordsPerSegment = batchesPerSegment * recordsPerBatch
 )
 
-// controlShare is the reciprocal of the share of seeds that draw a control.
-const controlShare = 7
+// These are the reciprocals of the share of seeds that draw a control, and of the share of accidents that
+// strike a compacted topic.
+const (
+	controlShare   = 6
+	compactedShare = 4
+)
 
 func drawPlan(seed uint64) plan {
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -85,14 +101,19 @@ func drawPlan(seed uint64) plan {
 		seed:      seed,
 		replicas:  oneOf(r, 1, 1, 3),
 		backup:    oneOf(r, withBackup, withBackup, noBackup),
+		writes:    oneOf(r, writeback, through),
 		valueSize: oneOf(r, 100, 1500, 12_000),
 		evicted:   oneOf(r, 0, 2),
+
+		evictCompacted: oneOf(r, false, true),
 	}
 	if r.IntN(controlShare) == 0 {
 		p.backup = oneOf(r, withBackup, noHistory, noBackup)
 		p.setControl(oneOf(r, controls...))
 		return p
 	}
+
+	p.compacted = r.IntN(compactedShare) == 0
 	p.setAccident(drawAccident(r))
 	return p
 }
@@ -136,22 +157,39 @@ func (p *plan) setAccident(a accident) {
 	}
 	a.allReplicas = a.allReplicas || p.replicas == 1
 	p.accident = &a
+
+	// By default, a compacted topic is uploaded only for the backup, and is not evicted.
+	needsSetting := p.backup == noBackup || p.evicted > 0
+	p.evictCompacted = p.compacted && (p.evictCompacted || needsSetting)
 }
 
 // setControl adds a control, and adjusts the plan to what it needs.
 func (p *plan) setControl(c *control) {
 	p.control = c
 	p.replicas = max(p.replicas, c.replicas)
-	if c.compacted && p.backup != noBackup { // tierfs knows the policy, and evicts nothing
+	p.compacted = c.compacted
+	p.evictCompacted = p.evictCompacted && c.compacted
+	if c.adjust != nil {
+		c.adjust(p)
+	}
+
+	knowsPolicy := p.backup != noBackup
+	if p.compacted && knowsPolicy && !p.evictCompacted {
 		p.evicted = 0
 	}
 }
+
+// uploadsAll reports whether the mounts upload the topic even after its cleaner has run.
+func (p plan) uploadsAll() bool { return !p.compacted || p.backup != noBackup || p.evictCompacted }
 
 func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
 // String describes the plan in one line.
 func (p plan) String() string {
-	world := fmt.Sprintf("%s, %d evicted, values of %d bytes", p.backup, p.evicted, p.valueSize)
+	world := fmt.Sprintf("%s, %s, %d evicted, values of %d bytes", p.backup, p.writes, p.evicted, p.valueSize)
+	if p.compacted {
+		world += fmt.Sprint(", compacted, evict_compacted = ", p.evictCompacted)
+	}
 	if p.control != nil {
 		return fmt.Sprintf("seed %d: control: %s (%d replicas, %s)", p.seed, p.control.name, p.replicas, world)
 	}

@@ -40,3 +40,6 @@ func stalledDisk(w *world, _ *stored) obsolete {
 	w.await("the stall has ended", func() bool { return !isStalled() })
 	return obsolete{}
 }
+
+// writeThrough is for a disk that is too small for the reserve of the write-back cache.
+func writeThrough(p *plan) { p.writes = through }

@@ -25,7 +25,7 @@ func belowMinISR(w *world, _ *stored) obsolete {
 
 	var owed []record
 	if w.plan.backup != noBackup {
-		w.awaitBackup(&stored{records: map[string][]record{}})
+		w.awaitBackup(&stored{})
 		owed = p.records(p.start)
 	}
 	w.checkOutput(w.cat(), victim, owed, p.wasCommitted)

@@ -54,32 +54,40 @@ func newWorld(t *testing.T, p plan) *world {
 	w.must(errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(dir, 0o755))) // for the broker's user
 
 	w.store = rig.FS(w.mkdir("store"))
-	w.kafka = fakekafka.StartCluster(t, clusterID, p.replicas)
+	return w
+}
+
+// startKafka starts the cluster, with a mount under each broker.
+func (w *world) startKafka() {
+	w.kafka = fakekafka.StartCluster(w.t, clusterID, w.plan.replicas)
 	configs := map[string]string{"cleanup.policy": "delete"}
-	if p.control != nil && p.control.compacted {
+	if w.plan.compacted {
 		configs["cleanup.policy"] = "compact"
 	}
 	topicID := w.kafka.CreateTopic(topic, 2, configs)
 
-	t.Cleanup(w.close)
-	for id := range p.replicas {
+	w.t.Cleanup(w.close)
+	for id := range w.plan.replicas {
 		w.addNode(id)
 	}
 	for _, name := range []string{victim, bystander} {
 		w.addPartition(name, topicID, w.nodes...)
 	}
-	return w
-}
 
-func (w *world) run() {
 	for _, n := range w.nodes {
 		w.must(n.mount())
 		w.must(n.startBroker())
 	}
-	if w.plan.control != nil {
-		w.runControl(w.plan.control)
-	} else {
+}
+
+func (w *world) run() {
+	switch c := w.plan.control; {
+	case c == nil:
 		w.runAccident(w.plan.accident)
+	case c.story != nil:
+		c.story(w)
+	default:
+		w.runControl(c)
 	}
 }
 
@@ -146,5 +154,7 @@ func baseOffset(segment int) uint64 { return uint64(segment * recordsPerSegment)
 
 // segmentName returns the path of a segment's file below the log directory.
 func segmentName(partition string, base uint64, suffix string) string {
-	return fmt.Sprintf("%s/%020d%s", partition, base, suffix)
+	return partition + "/" + stem(base) + suffix
 }
+
+func stem(base uint64) string { return fmt.Sprintf("%020d", base) }

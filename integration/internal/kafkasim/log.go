@@ -137,7 +137,7 @@ func (l *log) truncate(offset uint64) error {
 	if err := errors.Join(s.keepOnly(batches), s.activate(l.dir)); err != nil {
 		return err
 	}
-	return l.forgetAfterEnd()
+	return errors.Join(l.forgetAfterEnd(), l.rewindCleaner())
 }
 
 // removeAfter makes the segment with an index the last one.
@@ -190,50 +190,6 @@ func (l *log) expire(start uint64) error {
 		return err
 	}
 	return l.owner.checkpoint()
-}
-
-func (l *log) clean(count int, keep []uint64) error {
-	old := l.segments[:count]
-	cleaned, err := openSegment(l.dir, old[0].base, cleanedState)
-	if err != nil {
-		return err
-	}
-	for _, s := range old {
-		if err := s.copyTo(cleaned, keep); err != nil {
-			return err
-		}
-	}
-	if err := errors.Join(cleaned.writeIndexes(l.dir, cleanedState), cleaned.file.Sync()); err != nil {
-		return err
-	}
-
-	if _, err := cleaned.rename(l.dir, cleanedState, swapState); err != nil {
-		return err
-	}
-	if err := errors.Join(l.delete(old[:1], false), l.delete(old[1:], true)); err != nil {
-		return err
-	}
-	if _, err := cleaned.rename(l.dir, swapState, ""); err != nil {
-		return err
-	}
-	l.segments = append([]*segment{cleaned}, l.segments[count:]...)
-	l.cleaned = l.segments[1].base
-	return syncDir(l.dir)
-}
-
-// copyTo appends the batches with the base offsets in keep to another segment.
-func (s *segment) copyTo(target *segment, keep []uint64) error {
-	data, err := s.read(0)
-	if err != nil {
-		return err
-	}
-	batches, err := splitBatches(data)
-	for _, b := range batches {
-		if err == nil && slices.Contains(keep, b.base()) {
-			err = target.append(b)
-		}
-	}
-	return err
 }
 
 // assignEpoch begins a leader epoch, and drops the entries that contradict it.

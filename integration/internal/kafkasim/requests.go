@@ -98,7 +98,8 @@ func (r leadRequest) apply(d *logDir) error {
 	return l.assignEpoch(r.Epoch, l.end())
 }
 
-// Truncate removes the batch that has the offset and all later ones, as a follower does.
+// Truncate removes the batch that has the offset and all later ones, as a follower does. Like
+// Kafka, it does not call ftruncate if the offset is in a gap after a segment's last batch.
 func (b *Broker) Truncate(partition string, offset uint64) error {
 	return b.do(truncateRequest{partition, offset})
 }
@@ -128,23 +129,19 @@ type expireRequest struct {
 
 func (r expireRequest) apply(d *logDir) error { return d.logs[r.Partition].expire(r.Start) }
 
-// Clean replaces the first segments with one that has only the batches with the base offsets in keep.
-func (b *Broker) Clean(partition string, segments int, keep []uint64) error {
-	return b.do(cleanRequest{partition, segments, keep})
+// Clean runs a pass of the log cleaner from the first segment on. groups has the number of segments that
+// each output replaces. keep has the batches that survive, by base offset, as the cleaner writes them.
+func (b *Broker) Clean(partition string, groups []int, keep map[uint64][]byte) error {
+	return b.do(cleanRequest{partition, groups, keep})
 }
 
 type cleanRequest struct {
 	Partition string
-	Segments  int
-	Keep      []uint64
+	Groups    []int
+	Keep      map[uint64][]byte
 }
 
-func (r cleanRequest) apply(d *logDir) error {
-	if err := d.logs[r.Partition].clean(r.Segments, r.Keep); err != nil {
-		return err
-	}
-	return d.writeOffsets(cleanerFile, func(l *log) uint64 { return l.cleaned })
-}
+func (r cleanRequest) apply(d *logDir) error { return d.logs[r.Partition].clean(r.Groups, r.Keep) }
 
 // Remove deletes a replica, as after a move or the deletion of its topic.
 func (b *Broker) Remove(partition string) error { return b.do(removeRequest{partition}) }

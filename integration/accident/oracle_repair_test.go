@@ -1,0 +1,121 @@
+//go:build system
+
+package accident
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/tierfs/tierfs/integration/internal/daemon"
+)
+
+// An inventory has the batches of the ledger, discarded or not, that are intact in a node's segment files.
+type inventory map[batchID]bool
+
+// batchID identifies a version of a batch by its offset, length, leader epoch and checksum.
+type batchID struct{ partition, header string }
+
+const idSize = 21
+
+func (p *partition) idOf(b batch) batchID { return batchID{p.name, string(b.data[:idSize])} }
+
+// inventory reads the topic's segments, through the mount if there is one.
+func (n *node) inventory() inventory {
+	found := inventory{}
+	for _, p := range n.w.topicLogs() {
+		paths, _ := filepath.Glob(n.path(p.name + "/*.log")) // the pattern is well-formed
+		for _, path := range paths {
+			data, _ := os.ReadFile(path) // what cannot be read has no batches
+			for _, b := range slices.Concat(p.batches, p.discarded) {
+				at := bytes.Index(data, b.data[:idSize])
+				if at >= 0 && bytes.HasPrefix(data[at:], b.data) {
+					found[p.idOf(b)] = true
+				}
+			}
+		}
+	}
+	return found
+}
+
+func (w *world) topicLogs() []*partition { return []*partition{w.logs[victim], w.logs[bystander]} }
+
+// audit requires that a step in which tierfs may repair segments neither removes a batch of the log, nor
+// brings back a discarded one. It skips a node whose broker restarts meanwhile, because log recovery
+// removes batches too.
+func (w *world) audit(actor string, step func(), nodes ...*node) {
+	before, starts := map[*node]inventory{}, map[*node]int{}
+	for _, n := range nodes {
+		before[n] = n.inventory()
+		starts[n] = n.starts
+	}
+
+	step()
+
+	for _, n := range nodes {
+		if n.starts == starts[n] {
+			n.checkInventory(actor, before[n])
+		}
+	}
+}
+
+// audited runs a command that names no file, under an audit.
+func (n *node) audited(args ...string) (r daemon.Result) {
+	actor := strings.Join(args[:len(args)-1], " ") // without the directory
+	n.w.audit(actor, func() { r = n.tierfs(args...) }, n)
+	return r
+}
+
+// checkInventory compares the node's batches with those that it had before. A batch that the cleaner has
+// removed must not be there, whenever it has come back.
+func (n *node) checkInventory(actor string, before inventory) {
+	now := n.inventory()
+	for _, p := range n.w.topicLogs() {
+		var removed, revived []record
+		for _, b := range p.batches {
+			if id := p.idOf(b); before[id] && !now[id] {
+				removed = append(removed, b.records...)
+			}
+		}
+		for _, b := range p.discarded {
+			id := p.idOf(b)
+			if now[id] && (b.cleaned || !before[id]) {
+				revived = append(revived, b.records...)
+			}
+		}
+
+		if len(removed) > 0 {
+			n.w.report(removedBatch, "after %s, %s of %s lacks %s", actor, p.name, n.name, describe(removed))
+		}
+		if len(revived) > 0 {
+			n.w.report(revivedBatch, "after %s, %s of %s has %s", actor, p.name, n.name, describe(revived))
+		}
+	}
+}
+
+// checkLogs requires that each replica has exactly the batches of the ledger's log.
+func (w *world) checkLogs(actor string) {
+	for _, n := range w.nodes {
+		written := inventory{}
+		for _, p := range w.topicLogs() {
+			for _, b := range p.batches {
+				written[p.idOf(b)] = slices.Contains(p.replicas, n) && b.base() >= p.start
+			}
+		}
+		n.checkInventory(actor, written)
+	}
+}
+
+// checkSetAside requires that the unmounted directory still has a file that --keep-object has replaced.
+func (n *node) checkSetAside(file string, content []byte) {
+	copies, _ := filepath.Glob(n.path(filepath.Dir(file) + "/tierfs-replaced/*")) // the pattern is well-formed
+	isCopy := func(path string) bool {
+		data, err := os.ReadFile(path)
+		return err == nil && bytes.Equal(data, content)
+	}
+	if len(content) > 0 && !slices.ContainsFunc(append(copies, n.path(file)), isCopy) {
+		n.w.report(removedBatch, "--keep-object has not set %s of %s aside", file, n.name)
+	}
+}
