@@ -282,7 +282,7 @@ func (m *life) exact() error {
 		name := strings.TrimSuffix(key, path.Ext(key))
 		parts := strings.Split(name, "/")
 		if len(parts) > 2 && !live["/"+strings.Join(parts[len(parts)-2:], "/")] && !strings.HasSuffix(key, "/owner") &&
-			!strings.Contains(key, "/.tierfs/") && !slices.Contains(m.spared, key) {
+			!strings.Contains(key, "/.tierfs/") && !slices.Contains(m.spared, key) && !m.isUnconfirmedPut(key) {
 			m.t.Logf("%s", key)
 			return errors.New("an object is left that nothing names")
 		}

@@ -263,6 +263,26 @@ func (m *life) sweepOne(t *rapid.T) {
 	}
 }
 
+// delayedContent is the content of the object of a delayed PUT.
+const delayedContent = "late"
+
+// isUnconfirmedPut reports whether an object is that of a delayed PUT from around a kill. The sweep must
+// leave it, because a disk that was rolled back would not know its own uploads of that period either.
+func (m *life) isUnconfirmedPut(key string) bool {
+	if content, _ := m.store.Bytes(key); string(content) != delayedContent {
+		return false
+	}
+
+	info, err := m.store.Head(context.Background(), key)
+	m.must("head", err)
+	for _, period := range m.v.Parts().Disk.Housekeeping.Read().Unconfirmed {
+		if period.Contains(info.Modified) {
+			return true
+		}
+	}
+	return false
+}
+
 // delayedPut simulates a delayed PUT. It puts an unreferenced upload into the store, in the place of
 // an earlier upload.
 func (m *life) delayedPut(t *rapid.T) {
@@ -281,7 +301,7 @@ func (m *life) delayedPut(t *rapid.T) {
 	m.storeFault = storeHealthy // the request was already in flight
 	defer func() { m.storeFault = fault }()
 	m.serial++
-	m.must("put late", m.store.Put(context.Background(), fmt.Sprintf("%s-%016x.log", key, m.serial), objstore.BytesBody([]byte("late")), objstore.PutOptions{}))
+	m.must("put late", m.store.Put(context.Background(), fmt.Sprintf("%s-%016x.log", key, m.serial), objstore.BytesBody([]byte(delayedContent)), objstore.PutOptions{}))
 }
 
 // sweep compares the whole store with the markers, and deletes even the youngest orphans.
