@@ -48,7 +48,8 @@ func (k *Keeper) Keep(l Loss, remove func() error) error {
 		return remove()
 	}
 
-	if len(l.Segments) > 0 && l.Manifest.Compacted && k.KeepsHistory(l.Name.Topic) {
+	endsVersion := len(l.Segments) > 0 || l.Cause == BrokerRemovedSegments // the cleaner may keep all base offsets
+	if endsVersion && l.Manifest.Compacted && k.KeepsHistory(l.Name.Topic) {
 		k.Note(Removal{Cluster: l.Cluster, Manifest: l.Manifest, Cleaned: true})
 	}
 	k.addToHistory(l.Cluster, l.Manifest, l.Segments, 0)

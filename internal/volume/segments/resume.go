@@ -167,7 +167,7 @@ func (dt *deletedTopics) findRemoved(ctx context.Context, stored *storefmt.Volum
 	for path, log := range stored.Logs {
 		name := kafkaPartition(path)
 		intact := hasAll(dt.table.scanner.foundOf(name, log), log) && !isOtherTopic(partitions[path], log)
-		if hasSuffix(path, name) || dt.compared[path] || intact {
+		if hasSuffix(path, name) || dt.compared[path] || (intact && !dt.table.scanner.rewritten[path]) {
 			continue
 		}
 		g.Go(func() error {
@@ -239,7 +239,8 @@ func (dt *deletedTopics) compareLog(ctx context.Context, stored *storefmt.Volume
 	p, exists := dt.table.PartitionOf(path)
 	otherTopic := isOtherTopic(p, log)
 	lostTail := len(m.Records) == 0 && (len(found) == 0 || otherTopic)
-	if catalog.TopicID(log.Files[storefmt.TopicFile]) == "" || (len(lost) == 0 && !lostTail) {
+	onlyCleaned := len(lost) == 0 && !lostTail && m.Compacted && dt.table.scanner.rewritten[path]
+	if catalog.TopicID(log.Files[storefmt.TopicFile]) == "" || (len(lost) == 0 && !lostTail && !onlyCleaned) {
 		return nil
 	}
 
@@ -261,7 +262,7 @@ func (dt *deletedTopics) compareLog(ctx context.Context, stored *storefmt.Volume
 	switch {
 	case otherTopic, !exists && dt.isUnassigned(name):
 		loss.Cause = keepdeleted.BrokerRemovedReplica
-	case remains && len(lost) > 0 && dt.brokerRemoved(p, m, lost[len(lost)-1]):
+	case onlyCleaned, remains && len(lost) > 0 && dt.brokerRemoved(p, m, lost[len(lost)-1]):
 		loss.Cause = keepdeleted.BrokerRemovedSegments
 	}
 

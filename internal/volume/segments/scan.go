@@ -71,6 +71,9 @@ type Scanner struct {
 	leftoverMarkers map[string]marker.Marker    // markers without a segment file, by upload name
 	// found has the base offsets of the segments. It belongs to [Volume.Resume] after the scan.
 	found map[foundLog][]uint64
+	// rewritten has the paths in which a new inode has replaced an uploaded segment after a hand-back. It
+	// belongs to [Volume.Resume] like found.
+	rewritten map[string]bool
 	// missedMarkers is set if a file or directory that may contain a marker was not read.
 	missedMarkers bool
 }
@@ -194,6 +197,7 @@ func (s *Scanner) init(ctx context.Context) {
 	s.dirs = map[handle.Handle]*dirScan{}
 	s.inUse = map[marker.Incarnation]bool{}
 	s.found = map[foundLog][]uint64{}
+	s.rewritten = map[string]bool{}
 	s.holeUploads = map[uploadKey]bool{}
 	s.leftoverMarkers = map[string]marker.Marker{}
 	s.ctx, s.stop = context.WithCancel(ctx)

@@ -111,6 +111,11 @@ func (s *dirScan) recoverUploaded(d Dir, path, name string, f *File) error {
 		return nil
 	}
 
+	if isNew {
+		s.mu.Lock()
+		s.rewritten[path] = true
+		s.mu.Unlock()
+	}
 	if s.handedBack && !damage.IsRemoval() && damage != backing.Reactivated {
 		transfer.origin = backing.HandedBack
 		s.table.damage.record(f, backing.HandedBack)
