@@ -59,7 +59,7 @@ func (r *restoreRequest) printRestored(out io.Writer, result storectl.Restored, 
 		fmt.Fprintf(out, "the backup %s the last %s of %s, which were in no uploaded segment\n", added,
 			human.Quantity(offsets, "offset"), human.Quantity(int64(len(result.Tails)), "partition"))
 	}
-	if result.Partitions == 0 {
+	if result.Partitions == 0 && !r.Older {
 		fmt.Fprintln(out, ".tierfs "+recreated+"; the partitions in the directory and their evicted segments are unchanged")
 	}
 	mount := fmt.Sprintf("`tierfs mount --store %s%s %s`", text.ShellQuote(result.Location), keyFlags, text.ShellQuote(r.Dir))

@@ -98,11 +98,7 @@ func TestUnlinkedOldestSegments(t *testing.T) {
 
 		s.Must(s.Broker.Stop())
 		s.Must(s.Daemon.Stop())
-		command := []string{"restore", "--older"}
-		if !backup { // a restore replaces a whole partition, and the store lacks the active segment
-			command = []string{"check", "--repair", "--keep-object", segmentFile("evicted", 0), "--keep-object", segmentFile("local", 0)}
-		}
-		s.T.Log(s.Tierfs(append(command, "--config", s.Daemon.Config(), s.BackingDir)...))
+		s.T.Log(s.Tierfs("restore", "--older", "--config", s.Daemon.Config(), s.BackingDir))
 		s.Must(s.Daemon.Start(s.Ctx))
 		s.Must(s.Broker.Start(s.Ctx))
 		s.checkAllServed()
@@ -121,7 +117,11 @@ func TestUnlinkedOldestSegments(t *testing.T) {
 			_, found := s.Problems()[fixture.SegmentsDamaged]
 			return !found, nil
 		})
-		s.Tierfs("check", "--deep", s.View())
+		// With the backup, the finding removed-files lasts until a later checkpoint of the broker.
+		s.Eventually("check passes", func() (bool, error) {
+			r, err := s.Daemon.Run(s.Ctx, "check", "--deep", s.View())
+			return r.Code == 0, err
+		})
 	})
 }
 

@@ -36,8 +36,8 @@ type Decision struct {
 // Decide carries out a decision, and describes what it has done. The directory must not be mounted.
 func Decide(ctx context.Context, o Options, d Decision) (done string, err error) {
 	name := path.Base(d.File)
-	if _, isSegment := backing.SegmentBaseOffset(name); !isSegment || !filepath.IsLocal(d.File) {
-		return "", fmt.Errorf("%s is not a segment in the directory; name one as in orders-0/%s", d.File, backing.SegmentName(0))
+	if _, isSegment := backing.SegmentBaseOffset(name); !isSegment || !filepath.IsLocal(d.File) || name == d.File {
+		return "", fmt.Errorf("%s is not a segment of a partition in the directory; name one as in orders-0/%s", d.File, backing.SegmentName(0))
 	}
 
 	o.Report = func(Finding) {} // the check that follows reports them
@@ -159,7 +159,7 @@ func (s *contested) keepLocal(ctx context.Context) (string, error) {
 	return done, backing.WriteDamage(s.dir, s.name, backing.KeepLocal)
 }
 
-// keepObject makes the object the local file, with its index files, and sets the file aside.
+// keepObject makes the object the segment, with its index files, and sets the file aside.
 func (s *contested) keepObject(ctx context.Context) (string, error) {
 	rec := s.stored.Marker
 	if other, overlaps := s.overlappingSegment(); overlaps {
@@ -174,6 +174,43 @@ func (s *contested) keepObject(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
+	// A broker may run on a directory that was handed back, so no segment of it may be remote.
+	handedBack, err := backing.IsPacked(s.Root)
+	if err != nil {
+		return "", err
+	}
+	done := "is back from its object"
+	if s.missing && !handedBack {
+		err = s.makeRemote(ctx)
+	} else {
+		done, err = s.replaceByDownload(ctx)
+	}
+	if err != nil {
+		return "", err
+	}
+
+	for suffix, content := range indexes {
+		if err := createLike(s.dir, segment.FormatBaseOffset(rec.Start)+suffix, content, &s.like); err != nil {
+			return "", err
+		}
+	}
+	return done, nil
+}
+
+// makeRemote turns the marker of a missing segment into a remote segment, without a download.
+func (s *contested) makeRemote(ctx context.Context) error {
+	if _, err := s.Store.Head(ctx, s.stored.Key()); err != nil {
+		return fmt.Errorf("look for %s: %w", s.stored.Key(), err)
+	}
+	name := backing.UploadedName(s.name)
+	if err := errors.Join(likeFile(s.dir, name, &s.like), backing.WriteDamage(s.dir, s.name, backing.NoDamage)); err != nil {
+		return err
+	}
+	return durable.Rename(s.dir, name, s.dir, backing.RemoteName(s.name))
+}
+
+func (s *contested) replaceByDownload(ctx context.Context) (string, error) {
 	aside, err := s.download(ctx, ".local")
 	if err != nil {
 		return "", err
@@ -190,11 +227,6 @@ func (s *contested) keepObject(ctx context.Context) (string, error) {
 	}
 	_ = sys.Unlink(s.dir, backing.ReplacedDir, unix.AT_REMOVEDIR) // fails unless it is empty
 
-	for suffix, content := range indexes {
-		if err := createLike(s.dir, segment.FormatBaseOffset(rec.Start)+suffix, content, &s.like); err != nil {
-			return "", err
-		}
-	}
 	if err := durable.SyncDir(s.dir); err != nil {
 		return "", err
 	}

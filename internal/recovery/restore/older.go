@@ -33,6 +33,9 @@ type localLog struct {
 	ahead bool
 	// lostFiles is set if an operator has removed files from the directory.
 	lostFiles bool
+	// removed has the names of the oldest segments that an operator has removed, in descending order. Their
+	// markers remain, so they do not count as lost.
+	removed []string
 	// unknownTopicID is set if the store does not have the topic's id.
 	unknownTopicID bool
 	// sealed is the offset after the last one that Iggy is known to have had in a sealed segment.
@@ -67,7 +70,7 @@ func (r kafka) compareLocal(l *catalog.Reader) (*localLog, error) {
 		local.ahead = l.End() <= active
 		return local, nil
 	}
-	local.lostFiles, err = hasLostFiles(dir, l.Log, epochs)
+	local.lostFiles, local.removed, err = findLostFiles(dir, l.Log, epochs)
 	if err != nil {
 		return nil, err
 	}
@@ -88,12 +91,16 @@ func (r kafka) compareLocal(l *catalog.Reader) (*localLog, error) {
 	return local, nil
 }
 
-// hasLostFiles reports whether a partition's directory lacks files that the broker has not deleted.
-func hasLostFiles(dir int, l *catalog.Log, epochFile []byte) (bool, error) {
+// findLostFiles reports whether a partition's directory lacks files that the broker has not deleted,
+// apart from the segments that it returns for [localLog.removed].
+func findLostFiles(dir int, l *catalog.Log, epochFile []byte) (lost bool, removed []string, err error) {
 	names, err := sys.Names(dir)
 	if err != nil {
-		return false, err
+		return false, nil, err
 	}
+	removed = removedOldest(dir, names)
+	names = append(names, removed...)
+
 	first := catalog.Unbounded
 	for _, name := range names {
 		name, visible := backing.Visible(name)
@@ -107,7 +114,8 @@ func hasLostFiles(dir int, l *catalog.Log, epochFile []byte) (bool, error) {
 	epochs, _ := catalog.ParseEpochs(epochFile)
 	lacksFirst := len(epochs) > 0 && max(l.Start, epochs[0].Start) < first
 	state, _ := backing.ReadPartition(dir)
-	return state.RemovedManually || lacksFirst || len(backing.Holes(nil, l.Name, names)) > 0, nil
+	isUnexplained := state.RemovedManually && len(removed) == 0
+	return isUnexplained || lacksFirst || len(backing.Holes(nil, l.Name, names)) > 0, removed, nil
 }
 
 // endOf returns the offset after the last complete batch of a segment, and that batch's timestamp.

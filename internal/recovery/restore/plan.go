@@ -148,7 +148,10 @@ func (r *run) decide(ctx context.Context, l *catalog.Reader) (*catalog.Reader, e
 		l.TruncateAtGap()
 	}
 	if local.stays(l.Log) {
-		r.updateJournal(l, func(j *journal) { local.keep(j, l) })
+		r.updateJournal(l, func(j *journal) {
+			local.keep(j, l)
+			r.removed[l.Name] = local.removed
+		})
 		return nil, nil
 	}
 	switch wanted, err := r.rules.finalize(ctx, l); {

@@ -124,15 +124,19 @@ type run struct {
 
 	unknownFiles unknownFiles
 
-	mu      sync.Mutex // guards journal and empty while partitions are planned or seeded
+	mu      sync.Mutex // guards journal, empty and removed while partitions are planned or seeded
 	journal journal
-	empty   map[string]uint64 // the high watermarks of the partitions that have nothing to restore
+	empty   map[string]uint64   // the high watermarks of the partitions that have nothing to restore
+	removed map[string][]string // see [localLog.removed], for the partitions that are kept
 	result  Result
 }
 
 // Run restores a volume, or continues a restore that was interrupted or that left partitions out.
 func Run(ctx context.Context, o Options) (result Result, err error) {
-	r := &run{Options: o, empty: map[string]uint64{}, aside: map[string]string{}, result: Result{Volume: cmp.Or(o.As, o.Volume)}}
+	r := &run{
+		Options: o,
+		empty:   map[string]uint64{}, removed: map[string][]string{}, aside: map[string]string{}, result: Result{Volume: cmp.Or(o.As, o.Volume)},
+	}
 	if r.Log == nil {
 		r.Log = slog.New(slog.DiscardHandler)
 	}
@@ -245,6 +249,7 @@ func (r *run) check(ctx context.Context) error {
 		r.reportUnknown()
 		r.noteFindings()
 	}
+	r.noteRemoved()
 	r.noteUnusedFlags()
 	if err := r.checkSpace(); err != nil {
 		return err
@@ -260,6 +265,9 @@ func (r *run) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	if err := r.guard(); err != nil {
+		return err
+	}
+	if err := r.putBackRemoved(ctx); err != nil {
 		return err
 	}
 	r.origin.Empty = !r.inUse()
