@@ -99,7 +99,7 @@ func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.Reh
 	for _, s := range result.Stayed {
 		failed += s.Segments
 		if s.Reason == string(segments.ReasonDamaged) {
-			err = errors.Join(err, errors.New("the objects of damaged segments are kept; run `tierfs evict` to repair the segments, and this command again"))
+			err = errors.Join(err, errors.New("the objects of damaged segments are kept; repair the segments as `tierfs status` says, and run this command again"))
 		}
 	}
 	return errors.Join(err, fmt.Errorf("%s could not be rehydrated; `tierfs check --deep` has the details", human.Quantity(failed, "segment")))

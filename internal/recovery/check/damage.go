@@ -11,8 +11,9 @@ import (
 )
 
 // damageRemedy is the advice for a local segment that differs from its object.
-const damageRemedy = "the object in the store has the original content, and `tierfs evict` on the mount puts it back, " +
-	"unless the broker has written a newer version; see docs/troubleshoot.md#damaged-segments"
+const damageRemedy = "the object in the store has the original content, and `tierfs evict` on the mount puts it back; " +
+	"if that refuses, choose a side with `tierfs check --repair --keep-object FILE` or `--keep-local FILE`; " +
+	"see docs/troubleshoot.md#damaged-segments"
 
 // checkUploaded compares a local segment with its marker, without reading the segment.
 func (l *dirScan) checkUploaded(fd int, name, at string, rec marker.Marker) {
@@ -34,6 +35,7 @@ func (l *dirScan) checkUploaded(fd int, name, at string, rec marker.Marker) {
 func (l *dirScan) checkMissing(fd int, name string) {
 	if backing.ReadDamage(fd, name).IsRemoval() {
 		l.found(Hole, path.Join(l.path, name), "was removed, and not by the broker",
-			"the store has its object, and `tierfs status` on the mount says how to put it back; see docs/troubleshoot.md#removed-segments")
+			"the store has its object, and `tierfs check --repair --keep-object FILE` puts it back in an unmounted directory; "+
+				"see docs/troubleshoot.md#removed-segments")
 	}
 }
