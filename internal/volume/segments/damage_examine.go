@@ -160,6 +160,9 @@ func (d *Damage) Compare(ctx context.Context, f *File) error {
 	}
 	defer unix.Close(fd)
 	err = d.reader.CheckContained(ctx, fd, rec)
+	if now, _ := f.Record(); now != rec { // the upload has ended, so its object may be gone
+		return refuse(ReasonChanged)
+	}
 	if err != nil && !errors.Is(err, segment.ErrOtherBatch) {
 		return err
 	}

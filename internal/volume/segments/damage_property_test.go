@@ -159,7 +159,7 @@ func repairDrawnFile(w *world, r *rand.Rand) (outcome string) {
 
 	after, err := w.content(w.dir("t-0"), name(0))
 	w.do(err)
-	if outcome == "repaired" && !bytes.Equal(after, w.logs[0]) || outcome != "repaired" && !bytes.Equal(after, file) {
+	if (outcome == "repaired" && !bytes.Equal(after, w.logs[0])) || (outcome != "repaired" && !bytes.Equal(after, file)) {
 		w.t.Fatalf("%s: the file is %s, but has other bytes", v.what, outcome)
 	}
 	for _, batch := range validBatches(file) {
@@ -174,10 +174,12 @@ func repairDrawnFile(w *world, r *rand.Rand) (outcome string) {
 		}
 	}
 
-	if undamaged := bytes.Equal(file, slices.Concat(v.batches...)); told && undamaged && outcome != "superseded" && outcome != "intact" {
+	undamaged := bytes.Equal(file, slices.Concat(v.batches...))
+	if told && undamaged && outcome != "superseded" && outcome != "intact" {
 		w.t.Errorf("%s: the broker's file is %s", v.what, outcome)
 	}
-	if w.collectAll(); outcome != "superseded" && !slices.Equal(w.logObjects(), objects) {
+	w.collectAll()
+	if outcome != "superseded" && !slices.Equal(w.logObjects(), objects) {
 		w.t.Errorf("%s: the file is %s, and its object is gone", v.what, outcome)
 	}
 	return outcome

@@ -257,7 +257,8 @@ func TestCrashWhileRemoving(t *testing.T) {
 				op.prepare(w)
 				steps := 0
 				w.step = func(s string) {
-					if steps++; steps > i {
+					steps++
+					if steps > i {
 						panic(crash{s})
 					}
 				}
