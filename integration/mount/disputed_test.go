@@ -5,6 +5,7 @@ package mount
 import (
 	"bytes"
 	"os"
+	"os/exec"
 	"path"
 	"slices"
 	"strings"
@@ -92,6 +93,30 @@ func TestOperatorDecidesAboutRemovedSegments(t *testing.T) {
 	wantSetAside(p, unwanted, ".object", p.Logs[unwanted])
 	delete(p.Logs, unwanted)
 	p.VerifyAll()
+}
+
+// TestSegmentMovedOverAnotherKeepsBothObjects makes a typing mistake in the target of mv.
+func TestSegmentMovedOverAnotherKeepsBothObjects(t *testing.T) {
+	t.Parallel()
+	for title, topic := range map[string]string{"evicted": "a", "uploaded": "held"} {
+		t.Run(title, func(t *testing.T) {
+			t.Parallel()
+			p := fixture.NewPlain(t, fixture.FSStore(t), fixture.ShortGraceSettings, topic)
+			p.Mount()
+			p.Evict()
+			uploads := p.Live()
+			names := p.SegmentsIn(topic)
+			p.Must(exec.Command("mv", p.View(names[0]), p.View(names[1])).Run())
+			awaitDamage(p, topic+"-0")
+			p.Stop()
+
+			wantExit(p, 0, "the replaced file is", "check", "--config="+p.Daemon.Config(), "--repair", "--keep-object", names[1], "--keep-object", names[0])
+			p.Mount()
+			p.VerifyAll()
+			wantNoDamage(p)
+			wantUploads(p, uploads)
+		})
+	}
 }
 
 // TestObjectMustNotOverlapItsPredecessor merges the segments around a removed one, as the cleaner does.

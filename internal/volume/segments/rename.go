@@ -21,7 +21,7 @@ import (
 //
 // RENAME_EXCHANGE of a remote file with any other kind of file fails with EINVAL, because it would
 // not be atomic in the backing directory. EXDEV means that a tiered file or directory cannot have
-// the new name; mv(1) then falls back to copying.
+// the new name, or that it would replace a Kafka segment's marker; mv(1) then falls back to copying.
 func (ns *Namespace) Rename(od Dir, oldName string, nd Dir, newName string, flags uint32) error {
 	if ns.Reserves(nd, newName) {
 		return unix.EPERM
@@ -91,6 +91,8 @@ func (ns *Namespace) rename(from, to nameIn, flags uint32) error {
 		return unix.EISDIR
 	case dst != nil && src.file != nil && dst.file == src.file:
 		return nil // POSIX requires a no-op for two links of the same inode
+	case ns.wouldEndObject(src, dst):
+		return unix.EXDEV
 	}
 
 	byBroker := from.dir.Handle == to.dir.Handle && to.name == from.name+deletedSuffix

@@ -50,6 +50,13 @@ func (ns *Namespace) keepsObject(src, dst *lockedName) bool {
 	return isSegment && f.hasMarker() && ownsMarker && fateOf(byChange, ns.table.factsOf(f)) == objectStays
 }
 
+// wouldEndObject reports whether an operator is about to replace a segment by a file that has its own
+// marker. After EXDEV, mv(1) unlinks the segment and writes a copy, and both steps keep the object.
+func (ns *Namespace) wouldEndObject(src, dst *lockedName) bool {
+	hasOwnMarker := src.file != nil && src.file.hasMarker()
+	return dst != nil && hasOwnMarker && !isBrokersVersion(src.name) && ns.becomesMissing(dst)
+}
+
 // isBrokersVersion reports whether a broker prepares the new version of a segment under this name:
 // Kafka's log cleaner, or Iggy's state transfer.
 func isBrokersVersion(name string) bool {
