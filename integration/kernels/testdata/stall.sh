@@ -40,16 +40,19 @@ grows
 until_true "the problem ends" eval '! tierfs status --json /var/lib/kafka | grep -q disk-stalled'
 tierfs status --json /var/lib/kafka | grep -q '"takeovers": 0,' || fail "a daemon has taken over"
 
-if [ "$version" -ge 257 ]; then # a takeover that hangs on the disk must not block the broker for long
-  old=$(pid $tierfs)
-  kill -STOP "$old"
-  fsfreeze --freeze /run/disk
-  kill -KILL "$old"
+if [ "$version" -ge 257 ]; then # a takeover that hangs must not block the broker for long
+  # A takeover only reads, so a frozen disk does not stop it. It does wait to open a FIFO.
+  volume=/run/disk/.tierfs/volume
+  mkfifo /run/disk/fifo
+  cp --archive $volume /run/disk/volume
+  ln --force /run/disk/fifo $volume
+  kill -KILL "$(pid $tierfs)"
   SECONDS=0
   timeout 60 stat --file-system /var/lib/kafka >/dev/null 2>&1 && result=served || result=$?
   waited=$SECONDS
-  fsfreeze --unfreeze /run/disk
-  echo "a takeover on the frozen disk ended with $result after $waited s"
+  mv /run/disk/volume $volume
+  : <>/run/disk/fifo # the next daemon may be waiting already
+  echo "a takeover that hangs ended with $result after $waited s"
   if [ "$result" != 1 ] || [ $waited -lt 28 ]; then fail "the mount was not aborted after 30 s"; fi
   until_true "tierfs mounts again" eval 'tierfs status --json /var/lib/kafka 2>/dev/null | grep -q "\"takeovers\": 0,"'
 fi
