@@ -16,6 +16,7 @@ mkdir /run/disk
 mount /dev/disk /run/disk
 mount /dev/disk /var/lib/kafka
 echo version=1 >/var/lib/kafka/meta.properties
+exec {backing}</var/lib/kafka
 systemctl start $broker
 grows
 before="$(pid $tierfs) $(daemon) $(pid $broker)"
@@ -41,17 +42,16 @@ until_true "the problem ends" eval '! tierfs status --json /var/lib/kafka | grep
 tierfs status --json /var/lib/kafka | grep -q '"takeovers": 0,' || fail "a daemon has taken over"
 
 if [ "$version" -ge 257 ]; then # a takeover that hangs must not block the broker for long
-  # A takeover only reads, so a frozen disk does not stop it. It does wait to open a FIFO.
-  volume=/run/disk/.tierfs/volume
-  mkfifo /run/disk/fifo
-  cp --archive $volume /run/disk/volume
-  ln --force /run/disk/fifo $volume
+  # A takeover only reads, so a frozen disk does not stop it. A FUSE mount without a server does.
+  volume=/proc/self/fd/$backing/.tierfs/volume
+  exec {fuse}<>/dev/fuse
+  mount --internal-only --no-canonicalize --types fuse --options "fd=$fuse,rootmode=100000,user_id=0,group_id=0" hung "$volume"
   kill -KILL "$(pid $tierfs)"
   SECONDS=0
   timeout 60 stat --file-system /var/lib/kafka >/dev/null 2>&1 && result=served || result=$?
   waited=$SECONDS
-  mv /run/disk/volume $volume
-  : <>/run/disk/fifo # the next daemon may be waiting already
+  exec {fuse}>&-
+  umount --lazy --no-canonicalize "$volume"
   echo "a takeover that hangs ended with $result after $waited s"
   if [ "$result" != 1 ] || [ $waited -lt 28 ]; then fail "the mount was not aborted after 30 s"; fi
   until_true "tierfs mounts again" eval 'tierfs status --json /var/lib/kafka 2>/dev/null | grep -q "\"takeovers\": 0,"'
