@@ -11,7 +11,7 @@ import (
 )
 
 // While the recovery test fails, an object of the right size is no evidence that its segment can be read.
-// Each eviction then first reads its object back, whoever has started it.
+// Each eviction then first reads its object back, also if an operator has started it.
 
 // ReadBack describes when and how evictions read their objects back.
 type ReadBack struct {
