@@ -75,7 +75,7 @@ func (r kafka) compareLocal(l *catalog.Reader) (*localLog, error) {
 		return nil, err
 	}
 	diverges, newer := l.Kafka().DivergesAt(epochs)
-	if l.End() > active || diverges != catalog.Unbounded || local.lostFiles {
+	if l.End() > active || diverges != catalog.Unbounded || local.lostFiles || len(local.removed) > 0 {
 		local.end, _, err = endOf(dir, active, segment.Kafka)
 		if err != nil {
 			return nil, err
@@ -86,6 +86,10 @@ func (r kafka) compareLocal(l *catalog.Reader) (*localLog, error) {
 	} else if !newer && diverges < local.end {
 		local.end = diverges
 		local.truncated = true
+	}
+	if len(local.removed) > 0 && local.end <= l.End() { // the store's log replaces the directory without a loss
+		local.lostFiles = true
+		local.removed = nil
 	}
 	local.ahead = l.End() <= local.end && !local.lostFiles
 	return local, nil

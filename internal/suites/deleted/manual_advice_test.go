@@ -116,13 +116,35 @@ func TestOlderKeepsNewerRemains(t *testing.T) {
 	bubble(t, true, func(t *testing.T, w *world) {
 		b := w.keeping("a", 1)
 		b.produce(45)
-		b.rmSegments(0)
+		b.rmSegments(10)
 		b.unmount()
 		err := b.restoreOlder()
 		active, _ := os.ReadFile(filepath.Join(b.Dir, partition, backing.SegmentName(40)))
 		if !errors.Is(err, restore.ErrIncomplete) || !slices.Equal(active, batch(40)) {
 			t.Errorf("the active segment has %d bytes, and the error is %v", len(active), err)
 		}
+	})
+}
+
+func TestOlderPutsOldestSegmentIntoNewerLog(t *testing.T) {
+	bubble(t, true, func(t *testing.T, w *world) {
+		b := w.keeping("a", 1)
+		b.produce(45)
+		b.rmSegments(0)
+		b.unmount()
+		w.must(b.restoreOlder())
+		active, _ := os.ReadFile(filepath.Join(b.Dir, partition, backing.SegmentName(40)))
+		if !slices.Equal(active, batch(40)) {
+			t.Errorf("the active segment has %d bytes", len(active))
+		}
+
+		b.mount()
+		w.after(settle)
+		b.serve()
+		w.after(settle)
+		b.wantWhole()
+		w.after(time.Hour) // the status keeps a trace of the removal; see TestRemovalBesideRunningBroker
+		b.wantProblems()
 	})
 }
 
