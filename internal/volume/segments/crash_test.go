@@ -80,6 +80,10 @@ func rename(from, to func(*world) string) func(*world) error {
 	return func(w *world) error { d := w.dir("t-0"); return w.v.Namespace.Rename(d, from(w), d, to(w), 0) }
 }
 
+func renameOver(from, to func(*world) string) func(*world) error {
+	return func(w *world) error { return w.renameInSwap(w.dir("t-0"), from(w), to(w)) }
+}
+
 // swapIn replaces the segment as the broker does, which ends its upload.
 func swapIn(w *world) error { return rename(cleaned, first)(w) }
 
@@ -141,7 +145,7 @@ func operations() []operation {
 		{"rename over remote", withCleaned(remoteOnly), swapIn, replaced},
 		{"rename over filling", withCleaned(remoteOnly), whileRehydrating(swapIn), replaced},
 		{"rename remote over local", remoteOnly, rename(first, second), over},
-		{"rename remote over uploaded", both(remoteOnly, func(w *world) { w.do(w.upload("t-0", w.starts[1])) }), rename(first, second), over},
+		{"rename remote over uploaded", both(remoteOnly, func(w *world) { w.do(w.upload("t-0", w.starts[1])) }), renameOver(first, second), over},
 		{"sweep", both(both(uploaded, claimed), withOrphan), sweepAll, sweptAgain},
 		{"sweep a lost partition", both(both(uploaded, claimed), withLostOrphan), sweepAll, sweptAgain},
 		{"mount", func(w *world) { w.do(unmountCleanly(w)) }, noteMount, whole},

@@ -94,13 +94,6 @@ func wantErrno(t *testing.T, err error, want unix.Errno) {
 	}
 }
 
-// swapOver renames a segment over another by way of the log cleaner's name. A direct rename would fail with EXDEV.
-func (w *world) swapOver(d Dir, from, to string) {
-	w.t.Helper()
-	w.do(w.v.Namespace.Rename(d, from, d, to+".swap", 0))
-	w.do(w.v.Namespace.Rename(d, to+".swap", d, to, 0))
-}
-
 // otherThingOnto checks that the volume refuses the renames that a native directory refuses.
 func otherThingOnto(t *testing.T, w *world, d Dir, _ string) {
 	wantErrno(t, w.v.Namespace.Rename(d, "sub", d, name(0), 0), unix.ENOTDIR)

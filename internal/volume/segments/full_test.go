@@ -141,7 +141,7 @@ func TestFullDiskTakesReplacements(t *testing.T) {
 	d := w.dir("t-0")
 	s := w.starts
 	for _, pair := range [][2]uint64{{s[0], s[3]}, {s[4], s[1]}, {s[6], s[2]}, {s[7], s[5]}} {
-		w.swapOver(d, name(pair[0]), name(pair[1]))
+		w.do(w.renameInSwap(d, name(pair[0]), name(pair[1])))
 		w.wantContent(d, name(pair[1]), w.logs[pair[0]])
 	}
 }

@@ -195,7 +195,7 @@ func TestMarkersOfRehydratingSegments(t *testing.T) {
 	}
 	runInBubble(t, "one over the other", func(t *testing.T) {
 		w := prepare(t)
-		while(t, w, func(d Dir) { w.swapOver(d, first(w), second(w)) })
+		while(t, w, func(d Dir) { w.do(w.renameInSwap(d, first(w), second(w))) })
 		w.wantContent(w.dir("t-0"), second(w), w.logs[w.starts[0]])
 	})
 	runInBubble(t, "over one of two names", func(t *testing.T) {

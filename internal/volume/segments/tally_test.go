@@ -70,7 +70,7 @@ func testTally(t *testing.T) {
 			w.do(w.v.Namespace.Rename(d, s.Name(), d, name(s.Start+1), 0))
 		case 8:
 			if len(segs) > 4 {
-				w.swapOver(d, s.Name(), other)
+				w.do(w.renameInSwap(d, s.Name(), other))
 			}
 		}
 		if wrong := wrongTally(w.v); wrong != "" {

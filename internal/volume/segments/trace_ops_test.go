@@ -146,8 +146,8 @@ func tracedMoves() []tracedOperation {
 		{name: "rename over remote", prepare: withCleaned(remoteOnly), run: swapIn},
 		{name: "rename over filling", prepare: withCleaned(remoteOnly), run: tracedWhileRehydrating(swapIn)},
 		{name: "rename remote over local", prepare: remoteOnly, run: rename(first, second)},
-		{name: "rename remote over uploaded", prepare: overUploaded, run: rename(first, second)},
-		{name: "rename uploaded over remote", prepare: overUploaded, run: rename(second, first)},
+		{name: "rename remote over uploaded", prepare: overUploaded, run: renameOver(first, second)},
+		{name: "rename uploaded over remote", prepare: overUploaded, run: renameOver(second, first)},
 		{name: "rmdir", prepare: func(w *world) { // a marker without a segment file, as a crash leaves it
 			uploaded(w)
 			w.empty("t-0")

@@ -300,12 +300,21 @@ func (w *world) delete(d Dir, name string) error {
 // unlinkInSwap removes a name as Kafka does when its startup completes a swap: without a rename. The
 // other brokers remove all segments with these steps.
 func (w *world) unlinkInSwap(d Dir, name string) error {
+	return w.duringSwap(d, func() error { return w.v.Namespace.Unlink(d, name) })
+}
+
+// renameInSwap renames a segment over another one. Outside of a swap, Kafka's layout refuses that if both have objects.
+func (w *world) renameInSwap(d Dir, from, to string) error {
+	return w.duringSwap(d, func() error { return w.v.Namespace.Rename(d, from, d, to, 0) })
+}
+
+func (w *world) duringSwap(d Dir, run func() error) error {
 	const swap = "00000000099999999999.log.swap"
 	if p := w.v.Table.loadedPartition(d.Handle); p != nil {
 		w.v.compaction.noteCleanerFile(p, swap)
 		defer w.v.compaction.forgetSwap(d, swap)
 	}
-	return w.v.Namespace.Unlink(d, name)
+	return run()
 }
 
 // empty unlinks all files that the broker sees in a directory.
