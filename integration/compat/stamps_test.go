@@ -37,12 +37,16 @@ func newEvictionRounds(t *testing.T, rounds int) *evictionRounds {
 	return r
 }
 
+// writeCheckpoints commits all topics, so that they are uploaded. Only the flushed ones can be evicted.
 func (r *evictionRounds) writeCheckpoints(path func(name string) string) {
-	text := fmt.Sprintf("0\n%d\n", r.evicted)
-	for _, topic := range r.topics[:r.evicted] {
-		text += topic + " 0 1000000\n"
-	}
-	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
+	for name, topics := range map[string][]string{
+		"recovery-point-offset-checkpoint": r.topics[:r.evicted],
+		"replication-offset-checkpoint":    r.topics,
+	} {
+		text := fmt.Sprintf("0\n%d\n", len(topics))
+		for _, topic := range topics {
+			text += topic + " 0 1000000\n"
+		}
 		r.Must(os.WriteFile(path(name+".tmp"), []byte(text), 0o644))
 		r.Must(os.Rename(path(name+".tmp"), path(name)))
 	}
