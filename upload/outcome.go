@@ -246,7 +246,8 @@ func (u *uploader) shouldStopWaiting(p *segments.Partition, s segments.Segment, 
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.uncommitted.includes(p, s) {
-		return u.uncommittedReason(), !u.hasWatermarks() || time.Since(since) >= timeout // Iggy's checkpoints are rare
+		// Iggy's checkpoints are too rare to wait for, but u.uncommitted may not show the last one yet.
+		return u.uncommittedReason(), p.InWAL(s) || time.Since(since) >= timeout
 	}
 	q := u.queues[p]
 	if q == nil {

@@ -125,8 +125,15 @@ func (v *volume) baseOffsetsIn(dir string) (all []uint64) {
 // checkpointLoad writes the checkpoints as a restarted broker does. The mount may have died between
 // a roll and its checkpoint, and the sealed segment would then never be uploaded.
 func (v *volume) checkpointLoad() error {
+	var dirs []string
 	for i := range loadPartitions {
-		dir := fmt.Sprintf("load-%d", i)
+		dirs = append(dirs, fmt.Sprintf("load-%d", i))
+	}
+	for i := range v.made.Load() { // these partitions are filled while a kill is armed
+		dirs = append(dirs, fmt.Sprintf("%s%d-0", none.prefix(), i+1))
+	}
+
+	for _, dir := range dirs {
 		baseOffsets := v.baseOffsetsIn(dir)
 		if len(baseOffsets) == 0 {
 			continue

@@ -17,7 +17,7 @@ func removingByAccident() []*scenario {
 
 	return []*scenario{{
 		name: "remove an uploaded segment", finds: uploaded, quiet: true,
-		steps: []string{"damage:record", "unlink:name"},
+		steps: []string{"missing:record", "unlink:name"},
 		run:   simple(unlinkFirst),
 		after: firstIsIntactOrMissing,
 	}, {
