@@ -53,7 +53,7 @@ func removingByAccident() []*scenario {
 		before: moveAway,
 		run:    simple(moveBack),
 	}, {
-		name: "start the broker without a removed segment", finds: remote, quiet: true,
+		name: "start the broker without a removed segment", finds: remote, quiet: true, closed: true,
 		steps:  []string{"missing:tombstone"},
 		before: unlink,
 		run:    simple(func(_ *volume, p *partition, _ int) error { return p.startBroker() }),
@@ -102,7 +102,7 @@ func (p *partition) startBroker() error {
 		return err
 	}
 
-	f, err := os.OpenFile(p.v.at(p.log(1)), os.O_RDWR, 0)
+	f, err := os.OpenFile(p.v.at(p.log(sealed)), os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
