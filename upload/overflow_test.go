@@ -168,9 +168,9 @@ func TestBacklogIsNoOverflow(t *testing.T) {
 			return nil
 		})
 		r.fill("u-0", 2)
+		r.checkpoint(map[string]uint64{"t-0": 16, "u-0": 2 * perSegment}) // uncommitted segments are no backlog
 		capacity.Store(6)
 		r.mount()
-		r.checkpoint(map[string]uint64{"t-0": 16, "u-0": 2 * perSegment})
 
 		r.after(15 * time.Second)
 		r.wantOverflowing()
