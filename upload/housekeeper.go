@@ -204,6 +204,9 @@ func (k *housekeeper) compare(ctx context.Context, comparison backing.Comparison
 	if err := v.Scanner.Wait(ctx); err != nil { // an unread marker would appear to be missing
 		return sweep.Result{At: comparison.At, Requests: ownerRequests}, err
 	}
+	if err := v.Resume(ctx); err != nil { // the upload of a removed segment would appear to be an orphan
+		return sweep.Result{At: comparison.At, Requests: ownerRequests}, err
+	}
 	stored := v.Sweeper.View()
 	shared := stored.Shared()
 	suspect := map[string]bool{}

@@ -62,10 +62,7 @@ func (b *Background) keepDeleted(ctx context.Context) {
 
 // syncKept runs a pass of the keeper, also if the search for earlier removals fails.
 func (b *Background) syncKept(ctx context.Context) (next time.Time, err error) {
-	var resumeErr error
-	if b.volume.HasBackup() {
-		resumeErr = b.volume.Resume(ctx)
-	}
+	resumeErr := b.volume.Resume(ctx)
 	next, err = b.volume.Deleted.Sync(ctx)
 	return next, errors.Join(resumeErr, err)
 }

@@ -39,7 +39,8 @@ func TestOrderOfAnUpload(t *testing.T) {
 					}
 				}
 				w.store.SetHook(func(_ context.Context, op, key string) error {
-					if op != "read" {
+					isConcurrent := path.Base(key) == "manifest" // the search for removed files
+					if op != "read" && !isConcurrent {
 						see(op + " " + strings.TrimPrefix(path.Ext(key), "."))
 					}
 					return nil

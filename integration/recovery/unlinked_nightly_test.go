@@ -4,6 +4,9 @@ package recovery
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
@@ -63,6 +66,43 @@ func TestUnlinkedSegmentsOutlastRestarts(t *testing.T) {
 
 		s.Must(s.Broker.Start(s.Ctx))
 		s.checkAllServed()
+		s.checkHealthy()
+	})
+}
+
+// TestSegmentsRemovedWhileUnmounted removes all files of middle segments from the backing directory, so that
+// only the stored manifests name their objects. The broker then starts together with the mount.
+func TestSegmentsRemovedWhileUnmounted(t *testing.T) {
+	t.Parallel()
+	withAndWithoutBackup(t, func(s unlinkSite, _ bool) {
+		var names []string
+		for topic := range s.ledgers {
+			names = append(names, segmentFile(topic, basesOf(s.Node, topic)[2]))
+		}
+		s.Must(s.Broker.Stop())
+		s.Must(s.Daemon.Stop())
+
+		for _, name := range names {
+			files, err := filepath.Glob(filepath.Join(s.BackingDir, strings.TrimSuffix(name, "log")+"*"))
+			s.Must(err)
+			for _, file := range files {
+				s.Must(os.Remove(file))
+			}
+		}
+
+		s.Must(s.Daemon.Start(s.Ctx))
+		s.Must(s.Broker.Start(s.Ctx))
+		s.requireHoles(names)
+		s.awaitError("after the mount")
+
+		s.Must(s.Broker.Stop())
+		s.T.Log(s.Tierfs("evict", s.View()))
+		s.Must(s.Broker.Start(s.Ctx))
+		s.checkAllServed()
+		s.Eventually("check passes", func() (bool, error) {
+			r, err := s.Daemon.Run(s.Ctx, "check", "--deep", s.View())
+			return r.Code == 0, err
+		})
 		s.checkHealthy()
 	})
 }

@@ -48,7 +48,7 @@ func (b *broker) restoreOlder() error {
 
 // The status and a check report a removal, and the restore that they advise undoes it.
 func TestAdviceAfterRemoval(t *testing.T) {
-	holes := map[string]int{"oldest": 2, "middle": 1} // a check also names each segment whose marker remains
+	holes := map[string]int{"oldest": 2, "middle": 1, "unmounted": 1} // a check also names each missing segment
 	for name, remove := range map[string]func(*broker){
 		"oldest":     func(b *broker) { b.rmSegments(0, 10) },
 		"middle":     func(b *broker) { b.rmSegments(10) },

@@ -6,12 +6,14 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
@@ -107,6 +109,65 @@ func TestUnmountedCompacted(t *testing.T) {
 	})
 }
 
+func withoutBackup(b *broker) { b.history, b.keep = nil, 0 }
+
+// missing returns the base offsets of the missing segments.
+func (b *broker) missing() (starts []uint64) {
+	for _, m := range b.volume.Parts().Damage.Missing() {
+		starts = append(starts, m.Record.Start)
+	}
+	return starts
+}
+
+// Only the stored manifest names the upload of a segment that has lost its marker too.
+func TestUnmountedSegmentIsMissing(t *testing.T) {
+	for name, c := range map[string]struct {
+		changes []func(*broker)
+		pattern string
+		want    []uint64
+	}{
+		"all its files": {[]func(*broker){withoutBackup}, "/0*10.*", []uint64{10}},
+		"its marker":    {[]func(*broker){withoutBackup}, "/0*10.remote", []uint64{10}},
+		"neighbors":     {[]func(*broker){withoutBackup}, "/0*[23]0.*", []uint64{20, 30}},
+		"the oldest":    {[]func(*broker){withoutBackup}, "/0*00.*", []uint64{0}},
+		"backup":        {nil, "/0*10.*", []uint64{10}},
+		"compacted":     {[]func(*broker){compacted}, "/0*10.*", []uint64{10}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachMode(t, func(t *testing.T, w *world) {
+				b := w.keeping("a", 1, c.changes...)
+				b.rmUnmounted(partition + c.pattern)
+				b.mount()
+
+				for range 2 {
+					w.after(3 * period)
+					if got := b.missing(); !slices.Equal(got, c.want) {
+						t.Errorf("the missing segments are %v, want %v", got, c.want)
+					}
+					w.wantInBucket("0-40")
+					b.remount()
+				}
+			})
+		})
+	}
+}
+
+// The broker writes the offsets again, in other segments, before the mount can read the stored manifest.
+func TestRewrittenLogHasNoMissingSegment(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		b := w.keeping("a", 1, withoutBackup)
+		b.rmUnmounted(partition + "/0*")
+		b.fill(oldID, 0, 10, "0 0")
+		b.must(os.Rename(filepath.Join(b.Dir, partition, backing.SegmentName(10)), filepath.Join(b.Dir, partition, backing.SegmentName(40))))
+
+		b.mount()
+		w.after(settle)
+		if got := b.missing(); len(got) > 0 {
+			t.Errorf("the missing segments are %v", got)
+		}
+	})
+}
+
 func TestUnmountedWithOnlyATail(t *testing.T) {
 	bubble(t, true, func(t *testing.T, w *world) {
 		w.refuseSegments()
@@ -168,6 +229,9 @@ func TestCrashIsNoRemoval(t *testing.T) {
 				w.after(time.Minute)
 				if paths := b.volume.Parts().Deleted.RemovedManually(); len(paths) > 0 {
 					t.Errorf("%v count as removed by an operator", paths)
+				}
+				if starts := b.missing(); len(starts) > 0 {
+					t.Errorf("the segments at %v count as missing", starts)
 				}
 			})
 		})

@@ -32,7 +32,7 @@ const parallelManifests = 16
 
 // Resume reads the manifests that the previous daemon has stored, and treats what the disk has lost
 // since as a manual removal. Until it has succeeded once, the caller must replace no manifest and
-// no tail index, and a volume with the backup deletes nothing. The scan must be complete.
+// no tail index, and sweep no orphan. A volume with the backup deletes nothing. The scan must be complete.
 func (v *Volume) Resume(ctx context.Context) error {
 	select {
 	case _, pending := <-v.resuming:
@@ -51,9 +51,7 @@ func (v *Volume) Resume(ctx context.Context) error {
 	})
 	if stored != nil && stored.Layout == layout.Kafka {
 		v.Table.inheritFiles(stored)
-		if v.HasBackup() {
-			err = v.deletedTopics.findRemoved(ctx, stored)
-		}
+		err = v.deletedTopics.findRemoved(ctx, stored, v.HasBackup())
 	}
 	if err != nil {
 		v.resuming <- struct{}{}
@@ -138,7 +136,7 @@ func kafkaPartition(path string) layout.Partition {
 func hasSuffix(path string, name layout.Partition) bool { return path != name.Topic+"-"+name.Number }
 
 // findRemoved compares all logs of the stored volume manifest with the scan.
-func (dt *deletedTopics) findRemoved(ctx context.Context, stored *storefmt.VolumeManifest) error {
+func (dt *deletedTopics) findRemoved(ctx context.Context, stored *storefmt.VolumeManifest, hasBackup bool) error {
 	if err := dt.owner.Check(ctx); err != nil {
 		return err
 	}
@@ -171,7 +169,7 @@ func (dt *deletedTopics) findRemoved(ctx context.Context, stored *storefmt.Volum
 			continue
 		}
 		g.Go(func() error {
-			err := dt.skipIfRefused(ctx, func() error { return dt.compareLog(ctx, stored, path, incarnations[path]) })
+			err := dt.skipIfRefused(ctx, func() error { return dt.compareLog(ctx, stored, path, incarnations[path], hasBackup) })
 			if err == nil {
 				done <- path
 			}
@@ -218,9 +216,9 @@ func (dt *deletedTopics) skipIfRefused(ctx context.Context, read func() error) (
 	return nil
 }
 
-// compareLog keeps a stored log if the disk has lost any of it. A log without uploads has no
-// incarnation.
-func (dt *deletedTopics) compareLog(ctx context.Context, stored *storefmt.VolumeManifest, path, incarnation string) error {
+// compareLog finds the missing segments of a stored log. With the backup, it also keeps the whole log if the
+// disk has lost any of it. A log without uploads has no incarnation.
+func (dt *deletedTopics) compareLog(ctx context.Context, stored *storefmt.VolumeManifest, path, incarnation string, hasBackup bool) error {
 	log := stored.Logs[path]
 	m := &storefmt.Manifest{Layout: layout.Kafka, Next: log.Start, Compacted: log.Compacted}
 	if inc, err := marker.ParseIncarnation(incarnation); err == nil {
@@ -266,7 +264,17 @@ func (dt *deletedTopics) compareLog(ctx context.Context, stored *storefmt.Volume
 		loss.Cause = keepdeleted.BrokerRemovedSegments
 	}
 
-	if !remains || loss.Cause != keepdeleted.ByOperator || !dt.keeps(p) {
+	hasLostFiles := remains && loss.Cause == keepdeleted.ByOperator
+	if hasLostFiles {
+		if err := dt.table.damage.addUnmarked(p, m, lost); err != nil {
+			return err
+		}
+	}
+	if !hasBackup {
+		return nil
+	}
+
+	if !hasLostFiles || !dt.keeps(p) {
 		p = nil
 	}
 	dt.keep(loss, p)

@@ -27,7 +27,7 @@ func (s *dirScan) findHoles(d Dir, path string, names []string) {
 func (s *dirScan) recoverMissing(d Dir, path string) (starts []uint64) {
 	s.leftovers = slices.DeleteFunc(s.leftovers, func(l leftover) bool {
 		damage := backing.ReadDamage(d.FD, backing.SegmentName(l.rec.Start))
-		if !l.belongsTo(d, l.rec.Start) || !damage.IsRemoval() || !s.isRegistered(l.rec) {
+		if !l.belongsTo(d, l.rec.Start) || !damage.IsRemoval() || !s.table.isRegistered(l.rec) {
 			return false
 		}
 		s.addMissing(s.table.ensurePartition(d, path), missingEntry{rec: l.rec, skipped: damage == backing.RemovedAndSkipped})
@@ -48,7 +48,7 @@ func (s *dirScan) findUnmountedRemovals(d Dir, starts []uint64) {
 	s.leftovers = slices.DeleteFunc(s.leftovers, func(l leftover) bool {
 		name := backing.SegmentName(l.rec.Start)
 		position, isBrokers := slices.BinarySearch(starts, l.rec.Start)
-		isLive := l.belongsTo(d, l.rec.Start) && !s.tombstoned[keyOf(l.rec)] && s.isRegistered(l.rec)
+		isLive := l.belongsTo(d, l.rec.Start) && !s.tombstoned[keyOf(l.rec)] && s.table.isRegistered(l.rec)
 		isSymlink, _ := sys.Exists(d.FD, name)
 		if isBrokers || !isLive || isSymlink || backing.ReadDamage(d.FD, name) == backing.KeepLocal {
 			return false

@@ -79,7 +79,7 @@ func (s *dirScan) recoverUploaded(d Dir, path, name string, f *File) error {
 	damage := backing.ReadDamage(d.FD, name)
 	changed := st.Size != rec.Size || damage != backing.NoDamage
 	tombstoned := s.tombstoned[keyOf(rec)] && !damage.IsRemoval() // then it is that of the renamed file
-	stale := damage == backing.KeepLocal || tombstoned || s.referenced[keyOf(rec)] || !s.isRegistered(rec)
+	stale := damage == backing.KeepLocal || tombstoned || s.referenced[keyOf(rec)] || !s.table.isRegistered(rec)
 	ended := changed && fateOf(byChange, s.factsOf(name)) != objectStays
 	if ended && !stale && name == s.lastSegment {
 		s.removals.keepUpload(s.table.ensurePartition(d, path), d, rec)
@@ -143,8 +143,8 @@ func (s *dirScan) addReference(rec marker.Marker) {
 
 // isRegistered reports whether the registry can locate a marker's object. It does not check the
 // file's name, because the broker may have renamed the segment, even to another base offset.
-func (s *dirScan) isRegistered(rec marker.Marker) bool {
-	reg, err := s.registry.Lookup(rec)
+func (t *Table) isRegistered(rec marker.Marker) bool {
+	reg, err := t.registry.Lookup(rec)
 	return err == nil && (reg.Shared != "" || !rec.Shared())
 }
 
@@ -162,7 +162,7 @@ func (s *dirScan) recoverRemote(d Dir, path, name string, n backingNames) error 
 		s.linkedFiles = append(s.linkedFiles, linkedFile{f, links})
 	}
 	switch {
-	case err == nil && s.isRegistered(rec):
+	case err == nil && s.table.isRegistered(rec):
 		f.setState(Remote, byRecovery)
 		f.rec = new(rec)
 		s.addReference(rec)
@@ -241,7 +241,7 @@ const maxTakeoverRead = 16 << 20
 // and the evictor finishes the work later.
 func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 	rec, err := marker.Read(d.FD, backing.UploadedName(name))
-	if err != nil || !s.isRegistered(rec) {
+	if err != nil || !s.table.isRegistered(rec) {
 		s.quarantine(f, path, name, "neither its .remote file nor its .uploaded file has a valid marker")
 		return nil
 	}
@@ -339,7 +339,7 @@ func (s *dirScan) recoverTwins(d Dir, path, name string, n backingNames) error {
 
 	ended := err == nil && s.tombstoned[keyOf(rec)]
 	hasOwnMarker := uploadedErr == nil && keyOf(uploaded) != keyOf(rec)
-	canPass := err == nil && !ended && !hasOwnMarker && s.isRegistered(rec)
+	canPass := err == nil && !ended && !hasOwnMarker && s.table.isRegistered(rec)
 	passesMarker := canPass && fateOf(byChange, s.factsOf(name)) == objectStays
 	if passesMarker {
 		pass := func() error { return writeSuspectMarker(d.FD, name, rec, backing.Altered) }
