@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	checker "github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -30,6 +31,16 @@ func removedOldest(dir int, names []string) (removed []string) {
 		}
 	}
 	return nil
+}
+
+// hasRunWithout reports whether a broker has loaded the log without the result of removedOldest. Kafka then
+// moves the first leader epoch to the log's new start.
+func hasRunWithout(removed []string, epochs tail.Epochs) bool {
+	if len(removed) == 0 || len(epochs) == 0 {
+		return false
+	}
+	last, _ := backing.SegmentBaseOffset(removed[0])
+	return epochs[0].Start > last
 }
 
 func (r *run) noteRemoved() {

@@ -79,6 +79,36 @@ func TestAdviceAfterRemoval(t *testing.T) {
 	}
 }
 
+// A partition that is newer than the store gets its oldest segments back in place. A compacted one does not
+// once a broker has run without them, because its cleaner may have dropped the tombstones of their keys.
+func TestOldestSegmentReturnsInPlace(t *testing.T) {
+	for name, c := range map[string]struct {
+		changes    []func(*broker)
+		firstEpoch string
+		returns    bool
+	}{
+		"plain":                     {nil, "0 0", true},
+		"compacted":                 {[]func(*broker){compacted}, "0 0", true},
+		"compacted, after a broker": {[]func(*broker){compacted}, "0 10", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, false, func(t *testing.T, w *world) {
+				b := w.keeping("a", 1, c.changes...)
+				b.produce(45)
+				b.rmSegments(0)
+				b.unmount()
+				b.epochs(c.firstEpoch)
+
+				err := b.restoreOlder()
+				_, absent := os.Stat(filepath.Join(b.Dir, partition, backing.RemoteName(backing.SegmentName(0))))
+				if (err == nil) != c.returns || (absent == nil) != c.returns {
+					t.Errorf("the restore returns %v; the segment: %v", err, absent)
+				}
+			})
+		})
+	}
+}
+
 // A running broker brings the replica back within seconds, but the status must keep a trace.
 func TestRemovalBesideRunningBroker(t *testing.T) {
 	bubble(t, true, func(t *testing.T, w *world) {
