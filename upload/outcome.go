@@ -243,12 +243,13 @@ func (u *uploader) reasonLocal(p *segments.Partition, s segments.Segment) layout
 // counts only after timeout, because its cause may be an outage that is over. Failures that may be bad
 // luck do not count.
 func (u *uploader) shouldStopWaiting(p *segments.Partition, s segments.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.uncommitted.includes(p, s) {
+	if u.isUncommitted(p, s) {
 		// Iggy's checkpoints are too rare to wait for, but u.uncommitted may not show the last one yet.
 		return u.uncommittedReason(), p.InWAL(s) || time.Since(since) >= timeout
 	}
+
+	u.mu.Lock()
+	defer u.mu.Unlock()
 	q := u.queues[p]
 	if q == nil {
 		return "", false
