@@ -222,7 +222,7 @@ func interleave(t *testing.T, actors []actor, at []int, in interruption, open bo
 }
 
 // wantOriginalBack checks that the first segment still has the marker rec, and has its original bytes
-// after a repair.
+// after a repair. A file with other valid batches must stay as it is, beside the object.
 func (w *world) wantOriginalBack(rec marker.Marker) {
 	w.t.Helper()
 	if now := w.segment("t-0", w.starts[0]).Record; now != rec {
@@ -231,7 +231,15 @@ func (w *world) wantOriginalBack(rec marker.Marker) {
 
 	if s, ok := w.suspectAt(w.starts[0]); ok {
 		_ = w.v.Namespace.Unlink(w.dir("t-0"), "backup") // a hard link would prevent the repair
-		_, err := w.v.Transfers.Repair(w.t.Context(), s, true)
+		before, err := w.content(w.dir("t-0"), first(w))
+		w.do(err)
+
+		_, err = w.v.Transfers.Repair(w.t.Context(), s, true)
+		if bytes.HasPrefix(before, smallerLog(w)) {
+			w.wantRefused(err, ReasonDisputed)
+			w.wantObjectKept(before, firstLog(w))
+			return
+		}
 		w.do(err)
 	}
 	w.wantObjectKept(firstLog(w), firstLog(w))

@@ -91,12 +91,11 @@ func TestScanReadsRegistryConcurrently(t *testing.T) { bubble(t, testScanReadsRe
 func testScanReadsRegistryConcurrently(t *testing.T) {
 	w := newWorld(t, 0)
 	inc := marker.NewIncarnation()
-	scan := &dirScan{Scanner: w.v.Scanner}
 	var lookup sync.WaitGroup
-	lookup.Go(func() { scan.isRegistered(marker.Marker{Incarnation: inc}) })
+	lookup.Go(func() { w.v.Table.isRegistered(marker.Marker{Incarnation: inc}) })
 	err := w.v.Seeder.Register(inc, storefmt.Registration{Prefix: "p/" + inc.String()})
 	lookup.Wait()
-	if err != nil || !scan.isRegistered(marker.Marker{Incarnation: inc}) {
+	if err != nil || !w.v.Table.isRegistered(marker.Marker{Incarnation: inc}) {
 		t.Errorf("the scan does not find a registered incarnation: %v", err)
 	}
 }
