@@ -90,12 +90,17 @@ func (ns *Namespace) becomesMissing(l *lockedName) bool {
 		return false
 	}
 	p := ns.table.loadedPartition(l.dir.Handle)
-	if p == nil || !p.isKafkaReplica() {
+	return p != nil && p.expectsRenames()
+}
+
+// expectsRenames reports whether the broker would rename a segment of the partition before it removes it.
+func (p *Partition) expectsRenames() bool {
+	if !p.isKafkaReplica() {
 		return false
 	}
 
-	ns.table.mu.RLock()
-	defer ns.table.mu.RUnlock()
+	p.table.mu.RLock()
+	defer p.table.mu.RUnlock()
 	return len(p.cleaner.swaps) == 0 // LogLoader unlinks the segments that an interrupted swap replaces
 }
 

@@ -41,7 +41,7 @@ func (s *dirScan) recoverMissing(d Dir, path string) (starts []uint64) {
 // missing segments. starts has the base offsets of all that the broker knows in the directory.
 func (s *dirScan) findUnmountedRemovals(d Dir, starts []uint64) {
 	p := s.table.loadedPartition(d.Handle)
-	if len(s.leftovers) == 0 || p == nil || !p.isKafkaReplica() {
+	if len(s.leftovers) == 0 || p == nil || !p.expectsRenames() {
 		return
 	}
 

@@ -122,6 +122,11 @@ type replayCase struct {
 	keepsObject   bool                  // the operation damages a sealed segment that has an object
 }
 
+// withUnfinishedSwap adds the file from which the next daemon, too, can tell that the broker unlinks segments.
+func withUnfinishedSwap(prepare func(*world)) func(*world) {
+	return both(prepare, func(w *world) { w.do(w.create("t-0", second(w)+".swap")) })
+}
+
 func replayCases() []replayCase {
 	moved := func(w *world) { w.do(rename(first, deleted)(w)) }
 	changed := func(w *world) outcome { return outcome{first(w): changedLog(w)} }
@@ -149,7 +154,7 @@ func replayCases() []replayCase {
 			}
 			all = append(all, op)
 		}
-		add("unlink", at.prepare, unlink, gone, nil)
+		add("unlink", withUnfinishedSwap(at.prepare), unlink, gone, nil)
 		add("rename", at.prepare, rename(first, deleted), renamed, nil)
 		add("replace", withSwap(at.prepare), replace, replaced, nil)
 		add("swap in", withCleaned(at.prepare), swapIn, replaced, nil)
