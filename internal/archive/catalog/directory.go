@@ -45,6 +45,7 @@ type manifestEntry struct {
 	// if the offset is inside a segment, or if the topic uses Kafka's own remote storage.
 	checkpointed *uint64
 	watermark    uint64
+	active       uint64 // the base offset of the last segment, or 0
 	cleaned      uint64 // from the log cleaner's checkpoint
 }
 
@@ -144,7 +145,7 @@ func (v *Volume) addListed(m *storefmt.VolumeManifest) {
 	dirs := map[string]*directory{}
 	for path, state := range m.Logs {
 		r := &report{at: v.manifestStamp, start: state.Start, startSeen: state.StartSeen, epochs: epochsIn(state.Files), compacted: state.Compacted}
-		dirs[path] = &directory{topicID: topicIn(state.Files), manifestEntry: manifestEntry{state: r}}
+		dirs[path] = &directory{topicID: topicIn(state.Files), manifestEntry: manifestEntry{state: r, active: state.Active}}
 	}
 	for id, path := range m.Partitions {
 		if dirs[path] == nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
 // A reader that follows a Kafka log opens one catalog after another. Between two of them most logs
@@ -185,19 +184,4 @@ func (c *Catalog) Originals() map[string]string {
 		}
 	}
 	return originals
-}
-
-// BackedUp reports whether the backup of a volume covers a partition of the topic.
-func (t Topic) BackedUp() bool {
-	ofTopic := func(p *tail.Partition) bool { return p.TopicID == t.ID }
-	for _, v := range t.Volumes {
-		for _, b := range v.backups {
-			view := b.view.Load()
-			covers := func(number int32) bool { return slices.ContainsFunc(view.byName[t.PartitionName(number)], ofTopic) }
-			if view.State != tail.Disabled && slices.ContainsFunc(t.Partitions, covers) {
-				return true
-			}
-		}
-	}
-	return false
 }

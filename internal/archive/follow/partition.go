@@ -23,8 +23,7 @@ const (
 
 var (
 	errNotSelected = errors.New("the topic is no longer served")
-	errNotStored   = errors.New("the store has nothing of this partition yet")
-	errNoSegment   = errors.New("the store has no segment of this partition, and its active segment needs backup.enabled")
+	errNotStored   = errors.New("the store lacks this partition: it is new or lost, or tiering is off for its topic")
 )
 
 // Partition is a partition of a topic with one id. It is safe for concurrent use.
@@ -39,6 +38,7 @@ type Partition struct {
 	learned  *logview.Learned // that of the last view; may be nil
 	serial   uint64           // that of the view's snapshot
 	position logview.Position
+	lacking  bool // the view is empty, although the partition may have records
 	used     time.Time
 	building *poll     // may be nil
 	suspect  bool      // a read has failed, so the next view must come from a new poll
@@ -50,7 +50,8 @@ type Partition struct {
 func (p *Partition) String() string { return fmt.Sprint(p.Topic, "-", p.Number) }
 
 // View returns the newest version of the log. It builds one if the store has changed. The build
-// continues if ctx ends. While the polls fail, View is [Partition.LastView].
+// continues if ctx ends. While the polls fail, View is [Partition.LastView]. Both fail while the store lacks
+// the partition, because a bounded job would take it for empty.
 func (p *Partition) View(ctx context.Context) (*logview.View, error) {
 	if p.bucket.isFailing() {
 		return p.LastView(ctx)
@@ -64,7 +65,7 @@ func (p *Partition) awaitView(ctx context.Context) (*logview.View, error) {
 	for err == nil {
 		view, building := p.viewAt(s)
 		if building == nil {
-			return view, nil
+			return served(view)
 		}
 		err = building.wait(ctx)
 	}
@@ -79,6 +80,14 @@ func (p *Partition) LastView(ctx context.Context) (*logview.View, error) {
 	}
 
 	view, _ := p.viewAt(p.bucket.lastKnown())
+	return served(view)
+}
+
+// served returns a result of [Partition.viewAt] for a partition that has a view.
+func served(view *logview.View) (*logview.View, error) {
+	if view == nil {
+		return nil, errNotStored
+	}
 	return view, nil
 }
 
@@ -90,11 +99,15 @@ func (p *Partition) markUsed() (hasView bool) {
 	return p.view != nil
 }
 
-// viewAt returns the last view, which may be nil, and the build that replaces it if it is outdated.
+// viewAt returns the last view, and the build that replaces it if it is outdated. The view is nil if there is
+// none, or if the store lacks the partition.
 func (p *Partition) viewAt(s *snapshot) (*logview.View, *poll) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	building := p.catchUp(s)
+	if p.lacking {
+		return nil, building
+	}
 	return p.view, building
 }
 
@@ -125,7 +138,12 @@ func (p *Partition) setLog(l *catalog.Reader, s *snapshot, extended bool) {
 	origin := logview.Origin{Before: p.position, Previous: p.learned, Extended: extended, Past: p.pastRange()}
 	p.view = p.bucket.opt.Views.NewView(l, origin)
 	p.position, p.learned, p.serial = p.view.Position, p.view.Learned, s.serial
-	p.reportView(s.topics.Named(p.Topic))
+
+	// The range of a recovery point has its own losses.
+	t := s.topics.WithID(p.TopicID)
+	isEmpty := origin.Past == nil && p.view.End <= p.view.Start
+	p.lacking = isEmpty && (t == nil || t.stored.Lacks(p.Number, p.view.End))
+	p.reportView()
 }
 
 // pastRange returns the offsets at the recovery point, or nil if the options have none.
@@ -259,8 +277,8 @@ func (p *Partition) build(earlier *catalog.Reader, afterPoll bool) (*catalog.Rea
 	return l, s, err
 }
 
-// reportView logs what clients cannot tell from the view. t may be nil. The caller holds p.mu.
-func (p *Partition) reportView(t *Topic) {
+// reportView logs what clients cannot tell from the view. The caller holds p.mu.
+func (p *Partition) reportView() {
 	b, view := p.bucket, p.view
 	b.problems.note(view.Log().Findings())
 	if n := view.Missing(); n > 0 {
@@ -269,14 +287,8 @@ func (p *Partition) reportView(t *Topic) {
 	if view.Replaced != nil {
 		b.opt.Log.Warn("an unclean election has replaced records that clients may have read", "partition", p.String(), "from", *view.Replaced)
 	}
-	if t == nil || view.End > view.Start {
-		return
-	}
-
-	if _, stored := slices.BinarySearch(t.stored.Partitions, p.Number); !stored {
-		b.problems.report(slog.LevelWarn, "a partition is served as empty", p.String(), errNotStored)
-	} else if t.lacksBackup {
-		b.problems.report(slog.LevelWarn, "a partition is served as empty", p.String(), errNoSegment)
+	if p.lacking {
+		b.problems.report(slog.LevelWarn, "a partition is unavailable, so clients wait", p.String(), errNotStored)
 	}
 }
 

@@ -46,9 +46,8 @@ type Topic struct {
 	// set on the topic. Both may be nil.
 	Settings, Own map[string]string
 
-	stored      catalog.Topic
-	appeared    time.Time // zero if it is in the first catalog
-	lacksBackup bool
+	stored   catalog.Topic
+	appeared time.Time // zero if it is in the first catalog
 }
 
 // Named returns a topic, or nil.
@@ -99,6 +98,13 @@ func (b *Bucket) selectTopics(ctx context.Context, c *catalog.Catalog, earlier *
 		}
 		if err != nil {
 			b.problems.report(slog.LevelWarn, "a topic is not served", name, err)
+			continue
+		}
+
+		// The store never gets the new records of such a topic, so it is served only by its exact name.
+		isUntiered := b.past == nil && stored.AllHave(catalog.Omitted)
+		if isUntiered && !slices.Contains(b.opt.Topics, name) {
+			b.problems.report(slog.LevelInfo, "a topic is not served", name, errors.New("it is new, or tiering is off for it"))
 			continue
 		}
 
@@ -224,7 +230,7 @@ func (b *Bucket) addPartitions(t *Topic, count int32, earlier *Topic) {
 	}
 }
 
-// checkBackup marks and reports the topics that no backup covers. A new topic has a grace period,
+// checkBackup reports the topics that no backup covers. A new topic has a grace period,
 // because a manifest can name it before a tail index does.
 func (b *Bucket) checkBackup(topics, earlier *Topics, isFirst bool) {
 	var names []string
@@ -236,8 +242,9 @@ func (b *Bucket) checkBackup(topics, earlier *Topics, isFirst bool) {
 		}
 
 		isLive := b.past == nil && t.stored.Deleted.IsZero()
-		t.lacksBackup = isLive && time.Since(t.appeared) >= maxAge && !t.stored.BackedUp()
-		if t.lacksBackup {
+		hasNoBackup := func(number int32) bool { return t.stored.Coverage(number) == catalog.NoBackup }
+		lacksBackup := slices.ContainsFunc(t.stored.Partitions, hasNoBackup) || t.stored.AllHave(catalog.Omitted)
+		if isLive && time.Since(t.appeared) >= maxAge && lacksBackup {
 			names = append(names, t.Name)
 		}
 	}

@@ -79,8 +79,8 @@ func TestFollowsRetentionPartitionsAndTopics(t *testing.T) {
 		w.publish()
 
 		got := c.fetchAll("t", 20, 0, 0)
-		if len(got[1].RecordBatches) == 0 || got[2].ErrorCode != 0 || got[2].HighWatermark != 0 {
-			t.Errorf("got %+v, want records of the second partition, and an empty third one", got)
+		if len(got[1].RecordBatches) == 0 || got[2].ErrorCode != kerr.NotLeaderForPartition.Code {
+			t.Errorf("got %+v, want records of the second partition, and an unavailable third one", got)
 		}
 		if names := c.topicNames(); !slices.Equal(names, []string{"t", "u"}) {
 			t.Errorf("got the topics %v", names)

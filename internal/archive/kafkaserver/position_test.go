@@ -292,10 +292,8 @@ func TestMissingBackupIsLogged(t *testing.T) {
 				w.replica.Backup()
 			}
 
-			c := w.start()
+			w.start()
 			w.wantLogged("active segments", !backup)
-			c.fetchAll("t", 10, 0)
-			w.wantLogged("served as empty", !backup)
 		})
 	}
 }

@@ -1,0 +1,72 @@
+package catalog
+
+import (
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/tail"
+)
+
+// Coverage says whether a backup stores the newest records of a partition.
+type Coverage int
+
+const (
+	// NoBackup means that no volume with the partition has a backup.
+	NoBackup Coverage = iota
+	// Omitted means that such a volume has a backup, but that no tail index lists the partition. Tiering is
+	// off for its topic, or it is newer than the last round of the backup.
+	Omitted
+	// Covered means that a tail index lists the partition.
+	Covered
+)
+
+// Coverage returns that of a Kafka partition.
+func (t Topic) Coverage(number int32) Coverage {
+	name := t.PartitionName(number)
+	ofTopic := func(p *tail.Partition) bool { return p.TopicID == t.ID }
+
+	coverage := NoBackup
+	for _, v := range t.Volumes {
+		for _, b := range v.backups {
+			switch view := b.view.Load(); {
+			case view.State == tail.Disabled:
+			case slices.ContainsFunc(view.byName[name], ofTopic):
+				return Covered
+			case !b.earlier && t.replicaOn(v, name) != nil:
+				coverage = Omitted
+			}
+		}
+	}
+	return coverage
+}
+
+// AllHave reports whether all partitions in the store have a coverage.
+func (t Topic) AllHave(coverage Coverage) bool {
+	return !slices.ContainsFunc(t.Partitions, func(number int32) bool { return t.Coverage(number) != coverage })
+}
+
+// Lacks reports whether a partition whose log in the store is empty may have records nevertheless. end is the
+// end of that log. Records that the backup is about to store do not count, and neither does the active
+// segment of a volume without a backup.
+func (t Topic) Lacks(number int32, end uint64) bool {
+	if _, stored := slices.BinarySearch(t.Partitions, number); !stored {
+		return true
+	}
+	if coverage := t.Coverage(number); coverage != NoBackup {
+		return coverage == Omitted
+	}
+
+	return slices.ContainsFunc(t.Volumes, func(v *Volume) bool {
+		d := t.replicaOn(v, t.PartitionName(number))
+		return d != nil && d.active > end
+	})
+}
+
+// replicaOn returns the directory in which a volume has a partition of the topic now, or nil.
+func (t Topic) replicaOn(v *Volume, name string) *directory {
+	for _, d := range v.dirs[name] {
+		if d.current && !d.stray && d.topicID == t.ID {
+			return d
+		}
+	}
+	return nil
+}
