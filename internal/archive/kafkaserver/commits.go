@@ -30,7 +30,7 @@ func (s *session) offsetCommit(ctx context.Context, request *kmsg.OffsetCommitRe
 	topics := s.topics(ctx)
 
 	response := request.ResponseKind().(*kmsg.OffsetCommitResponse)
-	offsets := groupoffsets.Offsets{}
+	saved, offsets := s.savedOffsets(request.Group), groupoffsets.Offsets{}
 	first := map[*follow.Partition]int64{} // the offsets of partitions in which the group had none
 	var existing []*kmsg.OffsetCommitResponseTopicPartition
 	for _, t := range request.Topics {
@@ -42,6 +42,10 @@ func (s *session) offsetCommit(ctx context.Context, request *kmsg.OffsetCommitRe
 			p := topic.Partition(one.Partition)
 			o := groupoffsets.Offset{Offset: one.Offset, LeaderEpoch: one.LeaderEpoch, Metadata: *cmp.Or(one.Metadata, new(""))}
 			refusal := cmp.Or(unknown, checkOffset(p, o))
+			var key groupoffsets.Partition
+			if refusal == nil {
+				key, refusal = s.committedPartition(request.Group, saved, p, o)
+			}
 			results[i] = kmsg.OffsetCommitResponseTopicPartition{Partition: one.Partition, ErrorCode: code(refusal)}
 			if p != nil {
 				existing = append(existing, &results[i])
@@ -50,9 +54,8 @@ func (s *session) offsetCommit(ctx context.Context, request *kmsg.OffsetCommitRe
 				continue
 			}
 
-			id := s.committedTopic(request.Group, p, o.Offset)
-			offsets[groupoffsets.Partition{TopicID: id, Number: p.Number}] = o
-			if id == p.TopicID && !s.hasOffset(request.Group, p) {
+			offsets[key] = o
+			if _, known := saved[key]; !known {
 				first[p] = o.Offset
 			}
 		}
@@ -72,14 +75,13 @@ func (s *session) offsetCommit(ctx context.Context, request *kmsg.OffsetCommitRe
 	return response, nil
 }
 
-// hasOffset reports whether a group has committed an offset for a partition.
-func (s *session) hasOffset(group string, p *follow.Partition) bool {
+// savedOffsets returns the offsets that a group has committed.
+func (s *session) savedOffsets(group string) groupoffsets.Offsets {
 	name, refusal := s.group(group)
 	if refusal != nil {
-		return false
+		return nil
 	}
-	_, stored := s.Groups.Offsets.Fetch(name)[groupoffsets.Partition{TopicID: p.TopicID, Number: p.Number}]
-	return stored
+	return s.Groups.Offsets.Fetch(name)
 }
 
 // checkOffset validates the commit of one partition. p may be nil.
@@ -95,20 +97,28 @@ func checkOffset(p *follow.Partition, o groupoffsets.Offset) *kerr.Error {
 	return nil
 }
 
-// committedTopic returns the id of the topic in which the client has reached an offset.
-func (s *session) committedTopic(group string, p *follow.Partition, offset int64) (id string) {
+// committedPartition returns the partition in which the client has reached an offset. It refuses a commit that
+// may be for a deleted topic of the same name, because the group could never resume there. A broker sends that
+// error for a deleted topic too, and Java's ConsumerCoordinator retries it.
+func (s *session) committedPartition(group string, saved groupoffsets.Offsets, p *follow.Partition, o groupoffsets.Offset) (groupoffsets.Partition, *kerr.Error) {
+	key := groupoffsets.Partition{Number: p.Number}
 	if s.Peers.leader(p) == s.Peers.Own {
-		id = s.reader.servedTopic(p, offset)
+		key.TopicID = s.reader.servedTopic(p, o.Offset, saved)
 	} else {
-		id = s.reader.watchedTopic(group, p, offset)
+		key.TopicID = s.reader.watchedTopic(group, p, o.Offset)
 	}
 
-	if id != p.TopicID {
-		s.staleLog.Do(func() {
-			s.Log.Warn("a commit does not apply to a recreated topic, because its client has read the deleted one", "group", group, "partition", p.String(), "offset", offset)
-		})
+	// An idle consumer repeats its last commit until it learns of the new topic.
+	last, known := saved[key]
+	isRepeat := known && last.Offset == o.Offset
+	if key.TopicID == p.TopicID || isRepeat {
+		return key, nil
 	}
-	return id
+
+	s.staleLog.Do(func() {
+		s.Log.Warn("a commit for a recreated topic is refused, because its client has read the deleted one", "group", group, "partition", p.String(), "offset", o.Offset)
+	})
+	return key, kerr.UnknownTopicOrPartition
 }
 
 // warnOfOffsetsAhead logs one of the offsets that are beyond the end of their logs.

@@ -141,25 +141,49 @@ func TestCommitAfterTheTopicWasRecreated(t *testing.T) {
 		fetching.expect(0, 10, nil)
 		w.recreateTopic(12)
 
-		wantCode(t, "a commit before the next fetch", committing.commit(10, ""), nil)
+		wantCode(t, "a commit before the next fetch", committing.commit(10, ""), kerr.UnknownTopicOrPartition)
 		committing.wantCommitted(-1)
 
 		fetching.expect(10, 10, kerr.OffsetOutOfRange)
 		fetching.limit = 1
 		fetching.fetch(0)
-		wantCode(t, "a late commit of the old records", committing.commit(10, ""), nil)
+		wantCode(t, "a late commit of the old records", committing.commit(10, ""), kerr.UnknownTopicOrPartition)
 		committing.wantCommitted(-1)
 
 		fetching.expect(1, 12, nil)
-		wantCode(t, "the same after a prefetch of the new records", committing.commit(10, ""), nil)
+		wantCode(t, "the same after a prefetch of the new records", committing.commit(10, ""), kerr.UnknownTopicOrPartition)
 		committing.wantCommitted(-1)
-		wantCode(t, "a commit beyond the old records", committing.commit(11, ""), nil)
-		committing.wantCommitted(11)
 
 		time.Sleep(maxProcessing + time.Second)
 		wantCode(t, "a commit of the new records", committing.commit(10, ""), nil)
 		committing.wantCommitted(10)
 	})
+}
+
+// The offsets that a consumer commits show when it has finished the old records.
+func TestCommitOfARecreatedTopicApplies(t *testing.T) {
+	for name, offsets := range map[string][]int64{"below the last commit": {3, 8, 9}, "beyond the old records": {11, 9}} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w *world) {
+				w.replica.Log("t-0").Tail(0, 10)
+				w.store()
+				c := w.start()
+				c.expect(0, 10, nil)
+				c.commit(8, "")
+				w.recreateTopic(12)
+
+				wantCode(t, "a repeated commit", c.commit(8, ""), nil)
+				c.expect(0, 12, nil)
+				wantCode(t, "a commit of either topic", c.commit(9, ""), kerr.UnknownTopicOrPartition)
+				c.wantCommitted(-1)
+
+				for _, offset := range offsets {
+					wantCode(t, "a commit of the new records", c.commit(offset, ""), nil)
+					c.wantCommitted(offset)
+				}
+			})
+		})
+	}
 }
 
 func TestNewConnectionAfterTheTopicWasRecreated(t *testing.T) {
@@ -194,13 +218,13 @@ func TestCommitAfterAPeersTopicWasRecreated(t *testing.T) {
 				c.wantCommitted(-1)
 				w.recreateTopic(12)
 				c.wantCommitted(-1) // does not move the client's position
-				c.commit(10, "")
+				wantCode(t, "a commit of the old records", c.commit(10, ""), kerr.UnknownTopicOrPartition)
 				observer.wantCommitted(-1)
 
 				if next > 10 {
 					time.Sleep(6 * time.Minute)
 				}
-				c.commit(next, "")
+				wantCode(t, "a commit of the new records", c.commit(next, ""), nil)
 				observer.wantCommitted(next)
 			})
 		})

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/follow"
+	"github.com/tierfs/tierfs/internal/broker/groupoffsets"
 )
 
 // A consumer commits on another connection than it fetches on, and names the topic but not the
 // version of it that it has read. After the topic was recreated, its offset in the old one must not
 // become the group's offset in the new one. So the server notes what each connected client has
-// read. In doubt a commit counts for the old topic, which repeats records instead of skipping them.
+// read. In doubt a commit is refused, which repeats records instead of skipping them.
 
 const (
 	// maxProcessing is the default of max.poll.interval.ms, within which a consumer has processed the
@@ -99,14 +100,19 @@ func (r *reader) fetchedTopic(p *follow.Partition) string {
 }
 
 // servedTopic returns the id of the topic to which a commit for one of this server's partitions
-// refers.
-func (r *reader) servedTopic(p *follow.Partition, offset int64) string {
+// refers. saved has the group's earlier commits.
+func (r *reader) servedTopic(p *follow.Partition, offset int64, saved groupoffsets.Offsets) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	served, replaced := r.served[nameOf(p)], r.replaced[nameOf(p)]
 
-	// A client may prefetch the new topic while its application still processes the old records.
-	mayBeOld := served.offset < offset || time.Since(replaced.outdated) <= maxProcessing
+	// A client may prefetch the new topic while its application still processes the old records. The
+	// application has finished them once its offset moves back, or it has committed in the new topic.
+	movesBack := offset < saved[groupoffsets.Partition{TopicID: replaced.topicID, Number: p.Number}].Offset
+	_, hasCommitted := saved[groupoffsets.Partition{TopicID: served.topicID, Number: p.Number}]
+	hasFinished := movesBack || hasCommitted || time.Since(replaced.outdated) > maxProcessing
+
+	mayBeOld := served.offset < offset || !hasFinished
 	if mayBeOld && offset <= replaced.offset {
 		return replaced.topicID
 	}
