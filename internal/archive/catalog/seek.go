@@ -39,8 +39,8 @@ type seekPlan struct {
 // planSeek is the stage that decides which segments to leave out: those that precede the position
 // according to the manifests of all replicas.
 func planSeek(set *replicaSet) (plan seekPlan) {
-	mayTrust := !set.listedAsCompacted()
-	if set.q.following && mayTrust {
+	isCompacted := set.listedAsCompacted()
+	if set.q.following && !isCompacted {
 		plan.trustManifests(set.replicas)
 	}
 	seek := set.q.Seek
@@ -51,12 +51,17 @@ func planSeek(set *replicaSet) (plan seekPlan) {
 
 	plan.start = Unbounded
 	for _, r := range set.replicas {
-		var last uint64
-		for _, rec := range r.markers() {
-			if rec.Start >= r.manifest.Next || seek.wants(rec) {
+		var last, next uint64
+		for i, rec := range r.markers() {
+			if i == 0 {
+				next = firstBaseOffset(r.manifest)
+			}
+			// Offsets that the manifest skips may be a gap with any timestamps.
+			mayFollowGap := seek.Offset == 0 && !isCompacted && rec.Start != next
+			if rec.Start >= r.manifest.Next || seek.wants(rec) || mayFollowGap {
 				break
 			}
-			last = rec.Start
+			last, next = rec.Start, rec.End+1
 		}
 		plan.start = min(plan.start, last)
 	}
@@ -68,7 +73,7 @@ func planSeek(set *replicaSet) (plan seekPlan) {
 		}
 	}
 
-	if plan.start > 0 && seek.TrustManifests && set.q.Volume == nil && mayTrust {
+	if plan.start > 0 && seek.TrustManifests && set.q.Volume == nil && !isCompacted {
 		plan.trustManifests(set.replicas)
 	}
 	return plan
@@ -106,16 +111,30 @@ func (plan *seekPlan) trustManifests(replicas []*replica) {
 	}
 }
 
-// FirstMissing returns the lowest offset, at or after from, of a lost segment that may have had a
-// timestamp at or after a time in microseconds. It returns [Unbounded] if there is none.
-func (c *Chain) FirstMissing(from uint64, micros int64) uint64 {
-	first := Unbounded
-	for _, s := range c.missing {
-		if s.End >= from && (s.last == 0 || s.last >= micros) {
-			first = min(first, max(from, s.Start))
+// FirstMissing returns the lowest offset, at or after from, of a gap that may have had a timestamp at or after a
+// time in microseconds, or [Unbounded]. Timestamps can be in any order, so the records around a gap show nothing.
+// Only what a manifest or a tail index has recorded of the lost objects counts.
+func (l *Log) FirstMissing(from uint64, micros int64) uint64 {
+	known := slices.Clone(l.parts)
+	for _, s := range l.missing {
+		known = append(known, segmentPart(s))
+	}
+
+	var older []*part
+	for _, p := range known {
+		if p.maxTimestamp > 0 && p.maxTimestamp < micros {
+			older = append(older, &part{span: p.span}) // without the reason why it is unusable
 		}
 	}
-	return first
+	slices.SortFunc(older, compareParts)
+
+	for _, f := range l.findings {
+		first := max(from, f.From)
+		if f.Kind == Gap && reach(older, first) <= f.To {
+			return first
+		}
+	}
+	return Unbounded
 }
 
 // SeekTail returns the offset, at or after from, below which the tail has no timestamp at or after

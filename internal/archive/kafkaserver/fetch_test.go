@@ -50,6 +50,33 @@ func TestOffsetsOutsideTheLog(t *testing.T) {
 	})
 }
 
+// An older record after a gap does not show that the gap has only old records.
+func TestTimeInAGap(t *testing.T) {
+	for _, isKnown := range []bool{false, true} {
+		inBubble(t, func(t *testing.T, w *world) {
+			log := newWriter(w.replica.Log("t-0"))
+			for _, timestamp := range []int64{1000, 3000, 1500, 4000} {
+				log.send(noProducer, false, 0, timestamp)
+				log.roll()
+			}
+			l := log.log
+			w.remove(l.Key(l.Markers[1], storefmt.LogSuffix))
+			if !isKnown {
+				l.Markers = slices.Delete(l.Markers, 1, 2)
+			}
+			w.replica.Claim(24 * time.Hour)
+			w.store()
+			c := w.start()
+
+			c.wantOffset(500, 0)
+			wantCode(t, "a time in the gap", c.listOffset(2000).ErrorCode, kerr.InvalidRecord)
+			if isKnown {
+				c.wantOffset(3500, 3)
+			}
+		})
+	}
+}
+
 func TestGap(t *testing.T) {
 	for _, committed := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, w *world) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/records"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 )
@@ -62,29 +61,19 @@ func (v *View) FindNewest(ctx context.Context, committed bool) (*Record, error) 
 	return v.FindTime(ctx, newest.Timestamp, committed)
 }
 
-// findTime searches the ranges between the losses. It passes a gap only if an older record follows it,
-// and no lost segment is known to have had a later one.
+// findTime searches the ranges between the losses. It passes a gap only if its records are known to be older.
 func (v *View) findTime(ctx context.Context, since int64) (*Record, error) {
-	var passed *catalog.Finding // the last gap, until an older record follows it
 	for from := v.Start; ; {
 		end, loss := v.readable(from)
 		found, err := v.findTimeBetween(ctx, from, end, since)
-		if err != nil {
-			return nil, err
-		}
-
-		isFirst := found != nil && found.Offset == from
-		if from < end && !isFirst {
-			passed = nil
-		}
-		if found != nil || loss == nil || loss.Kind == catalog.Pending {
-			return found, lossError(passed)
+		if err != nil || found != nil || lossError(loss) == nil {
+			return found, err
 		}
 
 		if loss.To >= v.stored || v.log.FirstMissing(from, since*1000) <= loss.To {
 			return nil, lossError(loss)
 		}
-		passed, from = loss, loss.To+1
+		from = loss.To + 1
 	}
 }
 

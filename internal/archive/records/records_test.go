@@ -115,6 +115,31 @@ func TestSinceDoesNotPassNewerRecordsInAGap(t *testing.T) {
 	expect(t, b, Options{Since: time.UnixMilli(3500)}, 3, 4, "")
 }
 
+// Nothing records the timestamps of the missing offsets.
+func TestSinceDoesNotPassAnUnknownGap(t *testing.T) {
+	for name, contiguous := range map[string]bool{"a lost upload": false, "an emptied segment": true} {
+		t.Run(name, func(t *testing.T) {
+			b := catalogtest.New(t)
+			r := b.Replica("a", 1, 24*time.Hour)
+			l := r.Log("t-0")
+			for offset, timestamp := range []int64{1000, 3000, 1500, 1600, 4000} {
+				at := uint64(offset)
+				if at != 1 {
+					upload(l, at, encode(at, at, 0, -1, []writtenRecord{{offset: at, timestamp: timestamp}}))
+				}
+			}
+			if contiguous {
+				l.Emptied(1, 2)
+			}
+			r.PutManifests()
+
+			expect(t, b, Options{}, 0, 1, "offsets 1 to 1 are missing")
+			expect(t, b, Options{Since: time.UnixMilli(2000)}, 0, 0, "offsets 1 to 1 are missing")
+			expect(t, b, Options{Since: time.UnixMilli(2000), Offset: new(uint64(2))}, 4, 5, "")
+		})
+	}
+}
+
 func TestSegmentThatIsNotUploadedYet(t *testing.T) {
 	b := catalogtest.New(t)
 	r := b.Replica("a", 1, 0)

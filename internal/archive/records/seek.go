@@ -21,7 +21,7 @@ const (
 )
 
 // skipOlder returns the offset, at or after from, below which the log's segments have no timestamp
-// at or after a time in milliseconds. It passes a gap only if older records follow the gap.
+// at or after a time in milliseconds. It may pass a gap; see [catalog.Log.FirstMissing].
 func skipOlder(l *catalog.Log, from uint64, since int64) uint64 {
 	for _, s := range l.Segments {
 		switch first, highest, known := s.Timestamps(); {
