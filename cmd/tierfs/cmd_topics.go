@@ -182,12 +182,17 @@ func storedPartitions(t inventory.Topic) string {
 }
 
 func storedTopicState(t inventory.Topic) string {
+	exists := t.Deleted.IsZero() && t.KeptUntil.IsZero()
 	switch {
 	case t.Clone != "":
 		return "in the clone " + t.Clone
 	case t.Volume != "":
 		return "in the volume " + t.Volume
-	case t.Deleted.IsZero() && t.KeptUntil.IsZero():
+	case exists && t.Untiered:
+		return "not tiered, or new"
+	case exists && !t.BackedUp:
+		return "not backed up"
+	case exists:
 		return "-"
 	case t.Deleted.IsZero():
 		return "files removed on all disks, kept until " + human.Minute(t.KeptUntil)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -88,6 +89,40 @@ func TestTopicsCommand(t *testing.T) {
 		}
 		if exitStatus(err) != tc.status || !strings.Contains(out, tc.says) {
 			t.Errorf("topics %s: exit status %d, want %d and %q in:\n%s", tc.args, exitStatus(err), tc.status, tc.says, out)
+		}
+	}
+}
+
+func TestTopicsShowsWhatIsNotBackedUp(t *testing.T) {
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, 0)
+	r.Log("orders-0").Tail(0, 5)
+	r.Topic = "mixed"
+	r.Log("mixed-0")
+	r.Backup()
+	r.Topic = "scratch"
+	r.Log("scratch-0").Upload(0, 5)
+	r.PutManifests()
+
+	other := b.Replica("b", 2, 0)
+	other.Topic = "mixed"
+	other.Log("mixed-1")
+	other.Topic = "sealed"
+	other.Log("sealed-0").Upload(0, 5)
+	other.PutManifests()
+	store := directoryStore(t, b)
+
+	const untiered, partial = "not tiered, or new", "not backed up"
+	for topic, state := range map[string]string{"orders": "-", "scratch": untiered, "mixed": partial, "sealed": partial} {
+		args := append([]string{"topics", "--topic", topic}, store...)
+		out, err := runHere(t, nil, args...)
+		if err != nil || !strings.HasSuffix(out, "  "+state+"\n") {
+			t.Errorf("got %v, want the state %q in:\n%s", err, state, out)
+		}
+
+		out, err = runHere(t, nil, append(args, "--json")...)
+		if want := fmt.Sprintf(`"backed_up": %t`, state == "-"); err != nil || !strings.Contains(out, want) {
+			t.Errorf("got %v, want %s for %s", err, want, topic)
 		}
 	}
 }

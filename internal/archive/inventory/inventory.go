@@ -76,6 +76,10 @@ type Topic struct {
 	CountKnown     bool  `json:"partition_count_known"`
 	// Missing has the numbers of the partitions of which the store has nothing.
 	Missing []int32 `json:"missing_partitions"`
+	// BackedUp is set if a backup stores the newest records of all partitions. Untiered is set if the store gets
+	// no records at all, because tiering is off or the topic is new. Neither is set for Iggy or a clone.
+	BackedUp bool `json:"backed_up"`
+	Untiered bool `json:"-"`
 	Extent
 	Partitions []Partition `json:"partitions"`
 	History    *History    `json:"history,omitempty"` // nil without [Options.History]
@@ -219,6 +223,10 @@ func describe(t catalog.Topic, state *clusterstate.State) Topic {
 			out.Missing = append(out.Missing, number)
 		}
 	}
+
+	out.BackedUp = len(out.Missing) == 0 && t.AllHave(catalog.Covered)
+	out.Untiered = t.AllHave(catalog.Omitted)
+
 	if len(t.Partitions) == 0 {
 		out.Findings = append(out.Findings, catalog.PartitionFinding(catalog.NotUploaded, "", "the store has nothing of the topic %s: it is new, or it is not tiered", t.Name))
 		return out
