@@ -46,6 +46,8 @@ type Change struct {
 	Repeats  int   `json:"repeats,omitempty"`
 	Witness  int32 `json:"witness,omitempty"`
 	Refilled int64 `json:"refilled,omitempty"`
+	// Unread is set if a partition has lost records that a group had not read, or that no group had read.
+	Unread bool `json:"unread,omitempty"`
 }
 
 // MergeWindow is how long a change takes further events. Each broker applies retention once in five
@@ -74,8 +76,9 @@ func (c Change) Corrects(earlier Change) bool {
 	return reverts && follows && c.Lost == 0
 }
 
-// Recurs reports whether the topic is purged regularly. One repeat may be the same mistake again.
-func (c Change) Recurs() bool { return c.Repeats >= 2 }
+// Recurs reports whether the topic is regularly purged of records that its groups have read. One repeat may be
+// the same mistake again.
+func (c Change) Recurs() bool { return c.Repeats >= 2 && !c.Unread }
 
 // IsAccident reports whether the change has removed records in a way that needs the operator's
 // attention.

@@ -159,10 +159,14 @@ func (c *comparison) compareTopic(ctx context.Context, old, t clusterstate.Topic
 			change.Repeats++
 		}
 	}
+
+	// A loss of unread records stays apart from the regular purges before and after it.
+	interrupts := (last.Recurs() && change.Unread) || (last.Unread && change.Recurs())
 	switch {
 	case change.Lost == 0 && change.Settings == nil:
-	case continues && (change.Lost == 0 || last.Lost > 0 || last.HasCause()):
+	case continues && !interrupts && (change.Lost == 0 || last.Lost > 0 || last.HasCause()):
 		last.Lost += change.Lost
+		last.Unread = last.Unread || change.Unread
 		last.Settings = limitSettings(slices.Concat(last.Settings, change.Settings))
 		if change.Repeats > last.Repeats {
 			last.Repeats = change.Repeats
@@ -199,7 +203,9 @@ func accidentsOf(p *clusterstate.Point) (accidents []clusterstate.Change, more i
 	regular := map[string]bool{} // a later change shows that the purges were no accidents
 	for _, c := range slices.Backward(p.Changes) {
 		regular[c.TopicID] = regular[c.TopicID] || c.Recurs()
-		if exists[c.TopicID] && c.IsReported(p.Ended) && (c.HasCause() || c.Truncated || !regular[c.TopicID]) {
+		mayBeRegular := !c.HasCause() && !c.Truncated && !c.Unread
+		wasRegular := mayBeRegular && regular[c.TopicID]
+		if exists[c.TopicID] && c.IsReported(p.Ended) && !wasRegular {
 			c.Settings = nil
 			accidents = append(accidents, c)
 		}

@@ -13,6 +13,7 @@ func (c *comparison) addLosses(ctx context.Context, change *clusterstate.Change,
 		return
 	}
 	tightened := change.HasCause()
+	lostBelow := map[int32]int64{} // by partition number
 	old, logs := c.previous.Logs[t.ID], c.next.Logs[t.ID]
 	for i := range min(len(old), len(logs)) {
 		end := old[i].End
@@ -32,7 +33,29 @@ func (c *comparison) addLosses(ctx context.Context, change *clusterstate.Change,
 		change.Lost += lost
 		change.Witness = int32(i)
 		change.Refilled = end + had/2
+		lostBelow[int32(i)] = logs[i].Start
 	}
+
+	change.Unread = len(lostBelow) > 0 && !wereRead(c.next.State.TopicGroups(t.ID), lostBelow)
+}
+
+// wereRead reports whether each of some partitions has a group, and all its groups have reached an offset. A point
+// reads the log start offsets before those of the groups, so a purge that follows a commit always passes.
+func wereRead(groups []clusterstate.Group, offsets map[int32]int64) bool {
+	read := map[int32]bool{}
+	for _, g := range groups {
+		for _, o := range g.Offsets {
+			wanted, ok := offsets[o.Partition]
+			if !ok {
+				continue
+			}
+			if o.Offset < wanted {
+				return false
+			}
+			read[o.Partition] = true
+		}
+	}
+	return len(read) == len(offsets)
 }
 
 // followsCause reports whether a partition has lost records that it had when its current retention was

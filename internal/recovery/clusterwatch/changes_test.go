@@ -206,9 +206,10 @@ func TestRegularPurges(t *testing.T) {
 		w.fill("t", 0)
 		w.fill("t", 1)
 		for i := range int64(6) {
-			w.fill("queue", 0)
+			w.fill("queue", 1)
 			w.rounds(w.Watcher)
-			w.purge("queue", 0, 10*i+10)
+			w.commit("worker", "queue", 10*i+10)
+			w.purge("queue", 1, 10*i+10)
 			if i < 2 { // one partition after the other is no recurrence
 				w.purge("t", int32(i), 10)
 			}
@@ -219,10 +220,11 @@ func TestRegularPurges(t *testing.T) {
 		if changes := w.newestPoint().Changes; len(changes) != 5 || !changes[4].Recurs() {
 			w.t.Errorf("changes %+v", changes)
 		}
-		w.fill("queue", 0)
+		w.fill("queue", 1)
 		w.rounds(w.Watcher)
 		w.set("queue", "retention.ms", "1")
-		w.purge("queue", 0, 70)
+		w.commit("worker", "queue", 70)
+		w.purge("queue", 1, 70)
 		w.rounds(w.Watcher)
 		if s := w.Status(); len(s.Accidents) != 3 {
 			w.t.Errorf("after a change of settings: %+v", s)
@@ -230,15 +232,16 @@ func TestRegularPurges(t *testing.T) {
 	})
 }
 
-// Two purges may be the same mistake twice. A third one ends the notices.
+// Two purges may be the same mistake twice. A third one ends the notices about records that were read.
 func TestSecondPurgeIsReported(t *testing.T) {
 	for _, pause := range []time.Duration{0, mergeWindow} {
 		inWorld(t, func(w *world) {
 			w.create("t", "-1")
 			for i, reported := range []bool{true, true, false, false} {
-				w.fill("t", 0)
+				w.fill("t", 1)
 				w.rounds(w.Watcher)
-				w.purge("t", 0, 10*int64(i+1))
+				w.commit("worker", "t", 10*int64(i+1))
+				w.purge("t", 1, 10*int64(i+1))
 				w.rounds(w.Watcher)
 				if s := w.Status(); len(s.Accidents) > 0 != reported {
 					t.Errorf("purge %d with a pause of %s: %+v", i+1, pause, s.Accidents)
@@ -247,6 +250,52 @@ func TestSecondPurgeIsReported(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The fourth purge comes before one group has read all records. The later ones must not hide it.
+func TestPurgeOfUnreadRecordsIsReported(t *testing.T) {
+	for _, pause := range []time.Duration{0, mergeWindow} {
+		inWorld(t, func(w *world) {
+			w.history = 24 * time.Hour
+			w.create("t", "-1")
+			var want []string
+			var before time.Time
+			for i, lag := range []int64{0, 0, 0, 1, 0, 0} {
+				end := 10 * int64(i+1)
+				w.fill("t", 1)
+				w.rounds(w.Watcher)
+				if lag > 0 {
+					want, before = []string{"t lost 10 of its 10 offsets"}, w.newestPoint().Ended
+				}
+
+				w.commit("worker", "t", end)
+				w.commit("audit", "t", end-lag)
+				w.purge("t", 1, end)
+				w.rounds(w.Watcher)
+				if i >= 2 {
+					w.wantAccidents(w.Watcher, want...)
+				}
+				time.Sleep(pause)
+			}
+
+			if c := w.Status().Accidents[0]; !c.Before.Equal(before) {
+				t.Errorf("the undo of %+v does not use the point of %s", c, before)
+			}
+		})
+	}
+}
+
+func TestPurgesWithoutAGroupAreReported(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create("t", "-1")
+		for i := range int64(4) {
+			w.fill("t", 0)
+			w.rounds(w.Watcher)
+			w.purge("t", 0, 10*i+10)
+			w.rounds(w.Watcher)
+		}
+		w.wantAccidents(w.Watcher, "t lost 40 of its 40 offsets")
+	})
 }
 
 // A listing of very many points may never finish in time.
