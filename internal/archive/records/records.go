@@ -254,6 +254,9 @@ func (j *job) readTopic(ctx context.Context, t topic, r *Report) error {
 		found := make(chan struct{})
 		g.Go(func() error {
 			p, err := read(ctx, t.query(number), number, found)
+			if err == nil && p.Err == nil {
+				p.Err = j.checkTiered(t, p)
+			}
 			if p.Stored {
 				add(p)
 			}

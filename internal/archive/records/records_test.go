@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -138,6 +139,25 @@ func TestSinceDoesNotPassAnUnknownGap(t *testing.T) {
 			expect(t, b, Options{Since: time.UnixMilli(2000), Offset: new(uint64(2))}, 4, 5, "")
 		})
 	}
+}
+
+func TestTopicWithoutTiering(t *testing.T) {
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, 0)
+	l := r.Log("t-0").Upload(0, 10)
+	r.Files[storefmt.WatermarkFile] = []byte("0\n1\nt 0 25\n")
+	r.PutManifests()
+	expect(t, b, Options{}, 0, 10, "") // without a backup, the active segment is not expected
+
+	delete(r.Logs, "t-0")
+	r.Backup()
+	expect(t, b, Options{}, 0, 10, "offsets 10 to 24 are missing")
+	expect(t, b, Options{EndOffset: 10}, 0, 10, "")
+	expect(t, b, Options{Count: 3}, 0, 3, "")
+
+	r.Logs["t-0"] = l
+	r.Backup()
+	expect(t, b, Options{}, 0, 10, "") // the backup is only behind
 }
 
 func TestSegmentThatIsNotUploadedYet(t *testing.T) {
