@@ -95,6 +95,17 @@ type groupColumns struct {
 	Metadata   []string  `json:"metadata"`
 }
 
+// OffsetsRead returns when the oldest of the point's group offsets were read.
+func (p *Point) OffsetsRead() time.Time {
+	oldest := p.State.Captured
+	for _, g := range p.State.Groups {
+		if !g.Read.IsZero() && g.Read.Before(oldest) {
+			oldest = g.Read
+		}
+	}
+	return oldest
+}
+
 // end returns the end of a partition, or 0 if the point has no such log.
 func (p *Point) end(topicID string, partition int32) int64 {
 	l, _ := p.Log(topicID, partition)

@@ -5,6 +5,7 @@
 package clusterstate
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -21,6 +22,8 @@ type State struct {
 	// Captured is when the state was read from Kafka, by the writer's clock. Failures lists the
 	// parts that are older. A mount rewrites an unchanged state every [RefreshIntervals] intervals.
 	Captured time.Time `json:"captured"`
+	// Interval is the writer's backup.interval, or 0 if the writer did not record it.
+	Interval time.Duration `json:"interval,omitempty"`
 	// Topics includes deleted topics, so a name can occur more than once. An id cannot.
 	Topics []Topic `json:"topics,omitempty"`
 	// Groups includes the last offsets of deleted topics.
@@ -39,12 +42,21 @@ type State struct {
 // again, so that a reader can tell it from a state whose writer has lost its connection.
 const RefreshIntervals = 10
 
+// AnnouncedLoss returns how long a committed record may be missing from the store of a working backup. That is
+// three intervals, even after the loss of a replica. A fourth one and a minute allow for the upload, and for
+// the other replicas to learn of it. An interval of 0 stands for the default.
+func AnnouncedLoss(interval time.Duration) time.Duration {
+	return 4*cmp.Or(interval, time.Minute) + time.Minute
+}
+
 // Topic is one incarnation of a topic.
 type Topic struct {
 	Name       string `json:"name"`
 	ID         string `json:"id"` // in Kafka's notation, as in partition.metadata
 	Partitions int32  `json:"partitions"`
 	Replicas   int16  `json:"replicas"` // the replication factor
+	// Untiered is set if the writer's settings turn tiering off for the topic.
+	Untiered bool `json:"untiered,omitempty"`
 	// Configs has the settings that are set on the topic. Effective also has those that the topic
 	// inherits, and is nil if the settings could never be read. Neither has sensitive values.
 	Configs   map[string]string `json:"configs,omitempty"`

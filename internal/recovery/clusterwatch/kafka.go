@@ -76,7 +76,7 @@ type capture struct {
 
 	cooperates bool                    // the mount may follow another one, or write recovery points
 	excluded   func(topic string) bool // see [Backup.Excluded]
-	draft      *draft                  // the point that this round has begun, if any
+	draft      *draft                  // the point that this round has begun, if it cooperates
 }
 
 // read completes a reading that has its first listing. It fails only if the topics cannot be listed.
@@ -140,13 +140,13 @@ func (c *capture) listTopics(ctx context.Context, names []string) (listing, erro
 		case t.TopicID == [16]byte{}:
 			l.errors[name] = errors.New("the topic has no id, which Kafka assigns from version 2.8 on")
 		default:
-			l.add(t)
+			l.add(t, c.excluded != nil && c.excluded(name))
 		}
 	}
 	return l, nil
 }
 
-func (l listing) add(t kmsg.MetadataResponseTopic) {
+func (l listing) add(t kmsg.MetadataResponseTopic, untiered bool) {
 	name, id := kafkaconn.String(t.Topic), kafkaconn.TopicID(t.TopicID)
 	var assignments []assignment
 	for _, p := range t.Partitions {
@@ -154,7 +154,7 @@ func (l listing) add(t kmsg.MetadataResponseTopic) {
 	}
 
 	l.topics[name] = clusterstate.Topic{
-		Name: name, ID: id, Partitions: int32(len(assignments)), Replicas: fewestReplicas(assignments),
+		Name: name, ID: id, Partitions: int32(len(assignments)), Replicas: fewestReplicas(assignments), Untiered: untiered,
 	}
 	l.names[id] = name
 	l.assignments[name] = assignments

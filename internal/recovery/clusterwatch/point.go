@@ -24,6 +24,10 @@ import (
 //     before its commit is below them, but the markers of its transaction may not be.
 //  4. The last stable offsets, until each has reached its watermark. Those markers are then written.
 //  5. The high watermarks again, which are the point's ends. A progress topic ends at those of step 3.
+//
+// A long transaction must not hold back the records of other topics. While one delays step 4, each round
+// therefore still writes a point, but with the group offsets and the watermarks of the last draft that has
+// passed that step. Without such a draft, the ends of the partitions with open transactions are unknown.
 
 // partition names a partition in requests.
 type partition struct {
@@ -108,8 +112,7 @@ func (l listing) partitions() (partitions []partition) {
 	return partitions
 }
 
-// draft is a recovery point whose ends are not read yet. It is kept from round to round while a
-// transaction is open: a new one would wait for later transactions, and might never finish.
+// draft is a recovery point whose ends are not read yet.
 type draft struct {
 	state  *clusterstate.State
 	before listing // the topics of starts
@@ -156,9 +159,6 @@ func (d *draft) awaitTransactions(ctx context.Context, c *capture, timeout time.
 		})
 		i := slices.IndexFunc(d.open, func(p partition) bool { return !c.excluded(p.topic) })
 		if i < 0 {
-			for _, p := range d.open {
-				d.watermarks[p] = position{err: errNotAwaited}
-			}
 			return ""
 		}
 		delay = fmt.Sprintf("the transaction at offset %d of %s is open", stable[d.open[i]].offset, d.open[i])
@@ -178,6 +178,33 @@ type finished struct {
 	*clusterstate.Point
 	unread      map[string]error // by partition name
 	unreachable bool             // some of those errors are not responses from Kafka
+}
+
+// rebased returns a copy with the group offsets and the watermarks of a draft that has run step 4, which may
+// be d itself.
+func (d *draft) rebased(awaited *draft) *draft {
+	isSameTopic := func(p partition) bool { return awaited.topics.topics[p.topic].ID == d.topics.topics[p.topic].ID }
+	result := *d
+	result.watermarks = maps.Clone(d.watermarks)
+	for p, watermark := range awaited.watermarks {
+		if isSameTopic(p) {
+			result.watermarks[p] = watermark
+		}
+	}
+	for _, p := range awaited.open {
+		if isSameTopic(p) {
+			result.watermarks[p] = position{err: errNotAwaited}
+		}
+	}
+
+	if awaited != d {
+		result.state = new(*d.state)
+		result.state.Groups = slices.Clone(awaited.state.Groups)
+		for i, g := range result.state.Groups {
+			result.state.Groups[i].Read = cmp.Or(g.Read, awaited.state.Captured)
+		}
+	}
+	return &result
 }
 
 // finish is step 5. It lists the topics once more, because ListOffsets identifies a topic by name.
@@ -204,7 +231,7 @@ func (d *draft) finish(ctx context.Context, c *capture, now func() time.Time) (*
 		}
 		log, err := d.log(p, ends[p])
 		f.Logs[id] = append(f.Logs[id], log)
-		if err != nil && !c.excluded(p.topic) {
+		if err != nil && err != errNotAwaited && !c.excluded(p.topic) {
 			_, responded := errors.AsType[*kerr.Error](err)
 			f.unread[p.String()] = err
 			f.unreachable = f.unreachable || !responded

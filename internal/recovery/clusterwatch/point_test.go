@@ -130,8 +130,8 @@ func TestPointHasTheResultsOfItsOffsets(t *testing.T) {
 	})
 }
 
-// The point waits for the transactions that were open when it began, but not for later ones.
-func TestOpenTransactionDelaysThePoint(t *testing.T) {
+// The group offsets wait for the transactions that were open when they were read, but not for later ones.
+func TestOpenTransactionDelaysTheOffsets(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.create("out", "-1")
 		w.create("untiered", "-1")
@@ -146,23 +146,50 @@ func TestOpenTransactionDelaysThePoint(t *testing.T) {
 			w.rounds(w.Watcher, follower)
 		}
 		for _, s := range []Status{w.Status(), follower.Status()} {
-			if s.Delay != "the transaction at offset 0 of out-1 is open" || time.Since(s.Delayed) < 3*interval || !s.Point.IsZero() || s.Err != nil {
+			if s.Delay != "the transaction at offset 0 of out-1 is open" || time.Since(s.Delayed) < 3*interval || s.Err != nil {
 				w.t.Errorf("status: %+v", s)
 			}
 		}
-		if len(w.points()) > 0 || follower.Status().Writer != "v" || !w.Status().Saved.After(began) {
-			w.t.Errorf("points %v, the follower's status %+v", w.points(), follower.Status())
+		if out := logsOf(w.newestPoint(), "out"); out[1].End != clusterstate.UnknownEnd || out[0].End != 0 {
+			w.t.Errorf("the logs of the open transaction's topic are %+v", out)
 		}
+		if follower.Status().Writer != "v" || !w.Status().Saved.After(began) {
+			w.t.Errorf("the follower's status is %+v", follower.Status())
+		}
+
 		first()
 		w.rounds(w.Watcher)
 		p := w.newestPoint()
 		w.checkOrders(p.State, p.State.TopicNamed("orders").ID, false)
 		if out := logsOf(p, "out")[1]; out.ProgressEnd() != 1 {
-			w.t.Errorf("the log had one record when the point began, but is %+v", out)
+			w.t.Errorf("the log had one record when the offsets were read, but is %+v", out)
 		}
 		outside := logsOf(p, "untiered")[1]
-		if s := w.Status(); logsOf(p, "out")[1].End != 3 || outside.End != clusterstate.UnknownEnd || s.Delay != "" || !s.Point.Equal(began) {
+		if s := w.Status(); logsOf(p, "out")[1].End != 3 || outside.End != clusterstate.UnknownEnd || s.Delay != "" || !p.OffsetsRead().Equal(began) {
 			w.t.Errorf("logs %v, status %+v", p.Logs, s)
+		}
+	})
+}
+
+// Each point has all ends and the new topics, and the group offsets from before the transaction.
+func TestOpenTransactionHoldsNoRecordBack(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create("out", "-1")
+		w.rounds(w.Watcher)
+		before := w.newestPoint()
+		defer w.begin("long", "out")()
+		w.commit("billing", "orders", 8)
+
+		w.create("new", "-1")
+		for n := range int64(3) {
+			w.produce(w.producer, "new")
+			w.rounds(w.Watcher)
+
+			p := w.newestPoint()
+			if logsOf(p, "new")[1].End != n+1 || logsOf(p, "out")[1].End != 1 || !p.OffsetsRead().Equal(before.State.Captured) {
+				w.t.Errorf("round %d: the logs are %v, and the offsets from %v", n, p.Logs, p.OffsetsRead())
+			}
+			w.checkOrders(p.State, p.State.TopicNamed("orders").ID, false)
 		}
 	})
 }
@@ -175,6 +202,9 @@ func TestPointHasTheEndsOfExcludedTopics(t *testing.T) {
 		w.rounds(w.Watcher)
 		if logs := logsOf(w.newestPoint(), "untiered"); len(logs) != 2 || logs[1].End != 1 {
 			w.t.Errorf("logs %v", logs)
+		}
+		if s := w.newestPoint().State; !s.TopicNamed("untiered").Untiered || s.TopicNamed("orders").Untiered || s.Interval != interval {
+			w.t.Errorf("the state is %+v", s)
 		}
 	})
 }

@@ -9,7 +9,8 @@
 //   - No method but Run and NewestPoint waits for Kafka or the store.
 //   - What cannot be read keeps its previous value, and the state records the failure.
 //   - The saved state is replaced only after it has been read, and at most once per interval.
-//   - A point is written only after all transactions that were open at its commits have ended.
+//   - A point has the end of a partition only if the transactions there that were open at the point's commits
+//     have ended.
 package clusterwatch
 
 import (
@@ -58,7 +59,8 @@ type Watcher struct {
 	connector    kafkaconn.Connector
 	state        *clusterstate.State // the whole state, as last read, restored or copied
 	saver        saver
-	draft        *draft    // the point that waits for a transaction, if any
+	waiting      *draft    // the draft that waits for a transaction, if any
+	settled      *draft    // the last draft whose transactions have ended, if any
 	leaseWritten time.Time // of the lease that the last round has read
 	copied       time.Time // [clusterstate.Lease.Saved] at the last copy
 	nextCopy     time.Time // before which a follower makes no other; see [CopyRate]
@@ -241,7 +243,7 @@ func (w *Watcher) capture(ctx context.Context, c *capture) (err error) {
 
 // captureLocal is the capture of a follower.
 func (w *Watcher) captureLocal(ctx context.Context, c *capture, r *reading) error {
-	w.draft = nil
+	w.waiting, w.settled = nil, nil
 	w.previous = nil
 	w.expiryDue = time.Time{}
 	c.all = false
@@ -253,14 +255,14 @@ func (w *Watcher) captureLocal(ctx context.Context, c *capture, r *reading) erro
 	return nil
 }
 
-// captureAll reads the whole cluster, and begins a recovery point unless one is waiting.
+// captureAll reads the whole cluster, and begins a recovery point.
 func (w *Watcher) captureAll(ctx context.Context, c *capture, r *reading) error {
 	if w.state != nil && w.state.Cluster == c.cluster {
 		topics, groups := knownNames(w.state)
 		c.topics = append(c.topics, topics...)
 		c.groups = groups
 	}
-	if c.cooperates && w.draft == nil {
+	if c.cooperates {
 		c.draft = &draft{before: r.before, starts: c.listOffsets(ctx, logStart, r.before.partitions())}
 	}
 	if err := c.read(ctx, r); err != nil {
@@ -272,6 +274,7 @@ func (w *Watcher) captureAll(ctx context.Context, c *capture, r *reading) error 
 		w.correctFactors(ctx, c, r.after)
 	}
 	w.state = advance(w.state, r, keepDeleted)
+	w.state.Interval = w.opt.Interval
 	if c.draft != nil {
 		c.draft.state = w.state
 	}

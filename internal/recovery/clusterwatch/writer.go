@@ -12,8 +12,7 @@ import (
 // maxTransactionWait limits the wait for transactions in one round, which delays the next capture.
 const maxTransactionWait = 30 * time.Second
 
-// writePoint continues the round's draft, or that of an earlier round, and stores the point once its
-// transactions have ended. It renews the lease unless another mount may be able to read more. The
+// writePoint finishes the round's draft, and stores the point. It renews the lease unless another mount may be able to read more. The
 // error is the store's.
 func (w *Watcher) writePoint(ctx context.Context, c *capture) error {
 	point, delay, fit := w.readPoint(ctx, c)
@@ -66,24 +65,25 @@ func (w *Watcher) undelayed() clusterstate.Progress {
 	return p
 }
 
-// readPoint returns the next point if it is finished, and the value of [clusterstate.Progress.Delay].
-// fit is false if this mount could not reach a broker.
+// readPoint returns the next point or nil, and the value of [clusterstate.Progress.Delay]. fit is false if
+// this mount could not reach a broker.
 func (w *Watcher) readPoint(ctx context.Context, c *capture) (_ *clusterstate.Point, delay string, fit bool) {
-	if w.draft == nil {
-		if err := c.draft.readWatermarks(ctx, c); err != nil {
-			return nil, "the topics cannot be listed: " + err.Error(), false
-		}
-		w.draft = c.draft
+	if err := c.draft.readWatermarks(ctx, c); err != nil {
+		return nil, "the topics cannot be listed: " + err.Error(), false
 	}
-	if delay := w.draft.awaitTransactions(ctx, c, min(w.opt.Interval/4, maxTransactionWait)); delay != "" {
-		return nil, delay, true
+
+	// A draft keeps waiting in later rounds. A new one would wait for later transactions, and might never finish.
+	w.waiting = cmp.Or(w.waiting, c.draft)
+	delay = w.waiting.awaitTransactions(ctx, c, min(w.opt.Interval/4, maxTransactionWait))
+	if delay == "" {
+		w.settled, w.waiting = w.waiting, nil
 	}
-	f, err := w.draft.finish(ctx, c, w.opt.Clock.Now)
-	w.draft = nil
+
+	f, err := c.draft.rebased(cmp.Or(w.settled, w.waiting)).finish(ctx, c, w.opt.Clock.Now)
 	if err != nil {
 		return nil, "the topics cannot be listed: " + err.Error(), false
 	}
-	if err := firstError("partition", f.unread); err != nil {
+	if err := firstError("partition", f.unread); err != nil && delay == "" {
 		delay = "no end offset of " + err.Error()
 	}
 	return f.Point, delay, !f.unreachable
