@@ -62,7 +62,7 @@ func printPlan(w io.Writer, plan *attachplan.Plan) {
 	}
 	_, notes := plan.SplitNotes()
 	for _, note := range slices.Concat(plan.Incomplete, notes, attach.PointNotes(plan)) {
-		fmt.Fprintln(w, when(!strings.HasPrefix(note, attach.WarningPrefix), "note: ")+note)
+		fmt.Fprintln(w, "note: "+note)
 	}
 	if skips := attach.Skips(plan); len(skips) > 0 {
 		fmt.Fprintf(w, "note: group offsets that are before the start of their logs, and skip records: %d\n", len(skips))
@@ -155,9 +155,6 @@ func (r *attachRequest) printAttached(report *attach.Report) error {
 	err := printFailed(w, problems, report.Failed)
 	if len(report.Topics) > 0 {
 		printAttachedSummary(w, report, groups)
-	}
-	for _, warning := range report.Warnings {
-		fmt.Fprintln(w, attach.WarningPrefix+warning)
 	}
 	if len(report.Failed) > 0 && r.execute {
 		fmt.Fprintf(w, "to give up the topics that do not exist, run on each broker: tierfs attach --plan %s --discard MOUNTPOINT\n", text.ShellQuote(r.planFile))

@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/records"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/cli/timeflag"
 	"github.com/tierfs/tierfs/internal/mount/settings"
@@ -40,7 +41,8 @@ The topics are printed one after the other. Each partition is in order, but the 
 interleaved. Standard error says at which offset each partition ends in the store.
 
 A partition stops before a gap or a damaged batch. The error names the offsets, the other partitions
-continue, and the exit status is 1. See docs/read-bucket.md.`
+continue, and the exit status is 1. That is also the result if the store lacks committed records
+before --until. For a recent time, cat first waits for the backup. See docs/read-bucket.md.`
 
 const catExample = `  # The last six hours of a topic
   tierfs cat --from s3://my-bucket/kafka --since 6h orders
@@ -238,8 +240,8 @@ func (p *program) cat(ctx context.Context, r *catRequest, location string) error
 	return nil
 }
 
-// catTopics finds all topics and their schemas before it prints a record.
-func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, err error) {
+// selectTopics finds all topics in the store as it is now. complete is the result of [program.returnToPoint].
+func (p *program) selectTopics(ctx context.Context, r *catRequest) (topics []*records.Selection, complete bool, err error) {
 	names := slices.Clone(r.topics)
 	if needsSchemas(r.Options) && r.formats.registry == nil {
 		names = append(names, r.formats.topic)
@@ -247,16 +249,15 @@ func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, 
 	r.Scope = catalog.OfTopics(names)
 	c, err := catalog.Open(ctx, r.Options.Options)
 	if err != nil {
-		return false, err
+		return nil, false, err
 	}
 	complete = true
 	if r.atText != "" {
 		complete, err = p.returnToPoint(ctx, c, r)
 		if err != nil {
-			return false, err
+			return nil, false, err
 		}
 	}
-	var topics []*records.Selection
 	for _, name := range r.topics {
 		o := r.Options
 		o.Topic = name
@@ -265,9 +266,51 @@ func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, 
 		s, report, err := records.Select(ctx, c, o)
 		if err != nil {
 			p.printCatProblems(report)
-			return false, err
+			return nil, false, err
 		}
 		topics = append(topics, s)
+	}
+	return topics, complete, nil
+}
+
+// backupPoll is the time between two checks whether the backup has reached --until.
+const backupPoll = 3 * time.Second
+
+// awaitTopics is selectTopics, but waits for the backup of the records before --until.
+func (p *program) awaitTopics(ctx context.Context, r *catRequest) (topics []*records.Selection, complete bool, err error) {
+	for reported := 0; ; {
+		topics, complete, err = p.selectTopics(ctx, r)
+		if err != nil {
+			return nil, false, err
+		}
+
+		pending := 0
+		for _, s := range topics {
+			n, err := s.Pending(ctx)
+			if err != nil {
+				return nil, false, err
+			}
+			pending += n
+		}
+		if pending == 0 {
+			return topics, complete, nil
+		}
+
+		if pending != reported {
+			fmt.Fprintf(p.stderr, "waiting until the backup of %s has reached --until\n", human.Quantity(int64(pending), "partition"))
+			reported = pending
+		}
+		if !sleep.For(ctx, backupPoll) {
+			return nil, false, ctx.Err()
+		}
+	}
+}
+
+// catTopics finds all topics and their schemas before it prints a record.
+func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, err error) {
+	topics, complete, err := p.awaitTopics(ctx, r)
+	if err != nil {
+		return false, err
 	}
 	if needsSchemas(r.Options) {
 		allSchemas, err := p.addDecoders(ctx, r, topics)

@@ -64,8 +64,8 @@ func TestOffsetsAndCatAtPoints(t *testing.T) {
 
 		{intact, "cat orders --at 2024-03-01", 0, 3, "2024-03-01T00:00:00Z"},
 		{intact, "cat orders --at 2024-03-01 --include-removed", 0, 4, `"offset":0`},
-		{intact, "cat orders --at latest", 0, 7, "orders-0 holds the recovery point back"},
-		{intact, "cat orders --at 2024-03-03", 1, 7, "24h0m0s before --at\n"},
+		{intact, "cat orders --at latest", 1, 7, "orders-0 holds the recovery point back"},
+		{intact, "cat orders --at 2024-03-03", 1, 7, "24h0m0s before --at 2024-03-03"},
 		{intact, "cat order --at latest", 1, 0, `did you mean "orders"?`},
 		{intact, "cat orders --at 1h --until 2h", 2, 0, "use one of them"},
 		{intact, "cat 1/1 --at 1h", 2, 0, "neither to Iggy"},

@@ -89,7 +89,7 @@ func (r *serveRequest) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&r.network.Key, "tls-key", "", "the PEM `FILE` with the private key of --tls-cert")
 	f.StringVar(&r.network.Users, "users", "", "require SASL/PLAIN, for the users in this `FILE`; each line has a name, a password, and the globs of the topics that the user may read")
 	f.BoolVar(&r.network.AllowAnonymous, "allow-anonymous", false, "listen on an address other than loopback without TLS or without --users")
-	addTopicFlag(f, &r.Follow.Topics, "serve only the topics that match this `GLOB`; an exact name also selects a deleted topic")
+	addTopicFlag(f, &r.Follow.Topics, "serve only the topics that match this `GLOB`; an exact name also selects a deleted topic, or one without tiering")
 	f.StringVar(&r.Follow.Cluster, "cluster", "", "the `ID` of the cluster, if the store has several")
 	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "choose among topics of the same name with `TOPIC=ID`, or with @FILE for the saved output of kafka-topics.sh --describe")
 	f.StringVar(&r.atText, "at", "", "serve the logs as they were at the last complete recovery point before `TIME`, like attach --at; the value latest selects the newest point")

@@ -60,6 +60,7 @@ func TestTakeoverOfMany(t *testing.T) {
 		p.VerifyAll()
 		_, err = p.Daemon.Do(p.Ctx, "unmount", p.BackingDir) // the process that was started is gone
 		p.Must(err)
+		p.Eventually("the end of the output", func() bool { return !p.Daemon.Process().Running() })
 		m.checkBackingFiles()
 	})
 }

@@ -45,6 +45,8 @@ func TestKilledSupervisor(t *testing.T) {
 	if left := p.Daemon.Processes(); len(left) > 0 {
 		t.Errorf("after the unmount run %v", left)
 	}
+	// The first supervisor counts as running until its successors have closed its output.
+	p.Eventually("the end of the output", func() bool { return !p.Daemon.Process().Running() })
 }
 
 // TestRefusedUpgrade checks that a binary that cannot take over changes nothing.

@@ -33,6 +33,8 @@ type Status struct {
 	Kafka struct {
 		Writer        string `json:"writer"`
 		RecoveryPoint string `json:"recovery_point"`
+		Error         string `json:"error"`
+		PointDelay    string `json:"point_delay"`
 	} `json:"kafka"`
 	Store struct {
 		Backend   string `json:"backend"`

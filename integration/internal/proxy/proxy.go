@@ -52,11 +52,13 @@ const (
 	// ShortResponse forwards the request and returns the first half of the requested bytes as a
 	// complete response. Short bodies pass intact.
 	ShortResponse
+	// ReadOnly forwards GET and HEAD, and responds to other requests with 403 AccessDenied.
+	ReadOnly
 )
 
 var names = map[Mode]string{
 	Pass: "pass", Refuse: "refuse", Hang: "hang", SlowDown: "503", Slow: "slow", Truncate: "truncate", LostResponse: "lost response",
-	OtherRange: "other range", ShortResponse: "short response",
+	OtherRange: "other range", ShortResponse: "short response", ReadOnly: "read-only",
 }
 
 // String is a short name.
@@ -336,6 +338,12 @@ func (p *Proxy) handle(w *recorder, r *http.Request, m Mode) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		// This fails only if the client is gone.
 		_, _ = io.WriteString(w, slowDownBody)
+	case ReadOnly:
+		if r.Method == http.MethodGet || r.Method == http.MethodHead {
+			p.forward.ServeHTTP(w, r)
+		} else {
+			http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
+		}
 	case Slow:
 		if !p.wait(r.Context(), &p.latency, 1) {
 			panic(http.ErrAbortHandler)

@@ -56,8 +56,8 @@ func TestAlignedWithUploadAfterManifest(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if summary(got) != want {
-			t.Errorf("moved is %t: got %s, want %s", moved, summary(got), want)
+		if summarize(got) != want {
+			t.Errorf("moved is %t: got %s, want %s", moved, summarize(got), want)
 		}
 	}
 }
@@ -78,8 +78,8 @@ func TestAlignedWithLeader(t *testing.T) {
 			}
 		}
 		got := logForReplica(t, b, "t-0")
-		if !strings.HasPrefix(summary(got), want) || got.Seeding.FollowsLeader == lost {
-			t.Errorf("lost is %t: got %s, %t; want %s", lost, summary(got), got.Seeding.FollowsLeader, want)
+		if !strings.HasPrefix(summarize(got), want) || got.Seeding.FollowsLeader == lost {
+			t.Errorf("lost is %t: got %s, %t; want %s", lost, summarize(got), got.Seeding.FollowsLeader, want)
 		}
 	}
 }
@@ -95,11 +95,11 @@ func TestFollowerAheadOfLeader(t *testing.T) {
 		leader.Log("t-0").Upload(0, 10, 20)
 		leader.PutManifests()
 		follower.Log("t-0").Upload(bounds...)
-		if got := summary(logForReplica(t, b, "t-0")); got != want {
+		if got := summarize(logForReplica(t, b, "t-0")); got != want {
 			t.Errorf("before the follower's manifest: got %s; want %s", got, want)
 		}
 		follower.PutManifests()
-		if got := summary(logForReplica(t, b, "t-0")); got != want {
+		if got := summarize(logForReplica(t, b, "t-0")); got != want {
 			t.Errorf("got %s; want %s", got, want)
 		}
 	}
@@ -139,7 +139,7 @@ func TestSnapshotAfterAttach(t *testing.T) {
 		}
 		got, err := kafkalog.OpenTransactions(l.Kafka().Files()["00000000000000000020.snapshot"])
 		if err != nil || !slices.Equal(got, want) {
-			t.Errorf("%s has the open transactions %v, %v; want %v", summary(l), got, err, want)
+			t.Errorf("%s has the open transactions %v, %v; want %v", summarize(l), got, err, want)
 		}
 	}
 }

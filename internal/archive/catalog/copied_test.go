@@ -56,7 +56,7 @@ func TestCopyOfCompactedLog(t *testing.T) {
 			build(g, copied, upload)
 			for i, q := range []Query{{}, {Start: new(uint64(0)), KeepStart: true}, {IncludeRemoved: true}} {
 				if l := g.past(q); len(l.Findings()) > 0 || l.Start != 0 || l.End() != 80 {
-					t.Errorf("query %d: got %s with %v", i, summary(l), l.Findings())
+					t.Errorf("query %d: got %s with %v", i, summarize(l), l.Findings())
 				}
 			}
 		})
@@ -90,7 +90,7 @@ func TestDeletionInCompactedLog(t *testing.T) {
 	g, copied, _ := withCopy(t)
 	g.w.PutManifests()
 	copied.Store(25, 79, slices.Concat(copied.Batches(30, 31), copied.Batches(70, 80)), nil)
-	if got, want := summary(g.past(Query{})), "start 0: 0-79@2 [unknown_start 0-29]"; got != want {
+	if got, want := summarize(g.past(Query{})), "start 0: 0-79@2 [unknown_start 0-29]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -103,7 +103,7 @@ func TestCompactedLogOnCopiedDisk(t *testing.T) {
 	clone.Log("t-0", epoch{0, 0}, epoch{1, 20}, epoch{2, 70}).Upload(0, 90).Compacted = true
 	clone.PutManifests()
 
-	if got := summary(g.past(Query{})); !strings.Contains(got, "conflict 50-") {
+	if got := summarize(g.past(Query{})); !strings.Contains(got, "conflict 50-") {
 		t.Errorf("got %s, want a conflict from offset 50 on", got)
 	}
 }

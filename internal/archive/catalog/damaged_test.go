@@ -123,7 +123,7 @@ func TestRestoreDownloadsFromItsHistory(t *testing.T) {
 	g.v.Private = true
 	g.v.Log("t-0").Upload(0, 10, 20).RemoveManually(10, time.Minute).Emptied(10, 20).Upload(20, 30)
 	g.publish()
-	if got, want := summary(g.log()), "start 0: 0-9 10-19<v 20-29"; got != want {
+	if got, want := summarize(g.log()), "start 0: 0-9 10-19<v 20-29"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

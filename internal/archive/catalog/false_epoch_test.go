@@ -41,7 +41,7 @@ func TestFalseEpochOfStray(t *testing.T) {
 
 			got := slices.ContainsFunc(l.Findings(), func(f Finding) bool { return f.Kind == Conflict })
 			if got != tc.want {
-				t.Errorf("conflict is %t, want %t: %s", got, tc.want, summary(l))
+				t.Errorf("conflict is %t, want %t: %s", got, tc.want, summarize(l))
 			}
 		})
 	}

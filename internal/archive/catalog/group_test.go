@@ -24,7 +24,7 @@ type (
 )
 
 // summary describes a log: its start, its segments, and the kinds and offsets of its findings.
-func summary(l *Reader) string {
+func summarize(l *Reader) string {
 	words := []string{fmt.Sprintf("start %d:", l.Start)}
 	for _, s := range l.Segments {
 		word := fmt.Sprintf("%d-%d", s.Start, s.End)
@@ -218,7 +218,7 @@ func TestGroup(t *testing.T) {
 				if err != nil || len(c.Logs) != 1 {
 					t.Fatalf("%v, %v", c, err)
 				}
-				if got := summary(c.Logs[0]); got != tc.want {
+				if got := summarize(c.Logs[0]); got != tc.want {
 					t.Errorf("under %s:\n got %s\nwant %s\n%v", prefix, got, tc.want, c.Findings)
 				}
 			}
@@ -244,7 +244,7 @@ func TestUploadsAfterTheManifests(t *testing.T) {
 	v.Log("again-0").Upload(0, 5)
 	var got []string
 	for _, l := range read(t, b).Logs {
-		got = append(got, l.Name+" "+summary(l))
+		got = append(got, l.Name+" "+summarize(l))
 	}
 	want := []string{"again-0 start 0: 0-4 [unknown_start 0-]", "new-0 start 0: 0-9 [unknown_start 0-]", "t-0 start 0: 0-9 10-19@2"}
 	if !slices.Equal(got, want) {
@@ -308,8 +308,8 @@ func TestTopicID(t *testing.T) {
 		"CCCCCCCCCCCCCCCCCCCCCQ": "start 0: 0-4 [wrong_topic 0-] [left_out 0-]",
 	} {
 		l, err := c.OpenLog(t.Context(), Query{Name: "t-0", Volume: c.Volume("v"), TopicID: id})
-		if err != nil || summary(l) != want || !l.Own().Keep {
-			t.Errorf("topic id %q: %s, %v; want %s", id, summary(l), err, want)
+		if err != nil || summarize(l) != want || !l.Own().Keep {
+			t.Errorf("topic id %q: %s, %v; want %s", id, summarize(l), err, want)
 		}
 	}
 }

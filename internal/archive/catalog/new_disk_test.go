@@ -39,7 +39,7 @@ func TestNewDiskIsNoTwin(t *testing.T) {
 			tc.change(old, fresh)
 			fresh.Log("t-0", epoch{0, 0}, epoch{1, 10}).Upload(0, 10, 20)
 			fresh.PutManifests()
-			got := summary(read(t, b).Logs[0])
+			got := summarize(read(t, b).Logs[0])
 			if !strings.HasPrefix(got, "start 0: 0-9 10-19@1") || strings.Contains(got, "conflict") != tc.conflict {
 				t.Errorf("%s: got %s", name, got)
 			}

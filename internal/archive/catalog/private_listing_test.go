@@ -41,7 +41,7 @@ func TestUnexpectedPrivateUploads(t *testing.T) {
 			v.Log("t-0").Upload(0, 10, 20, 30)
 			v.PutManifests()
 			build(b.Replica("w", 2, dead))
-			if got, want := summary(read(t, b).Logs[0]), "start 0: 0-9 10-19@2<w"; got != want {
+			if got, want := summarize(read(t, b).Logs[0]), "start 0: 0-9 10-19@2<w"; got != want {
 				t.Errorf("got %s, want %s", got, want)
 			}
 		})
@@ -58,7 +58,7 @@ func TestPrivateUploadOfLegacyClone(t *testing.T) {
 	clone.Private = true
 	clone.PutManifests()
 	clone.Log("t-0", epoch{0, 0}, epoch{9, 15}).Upload(10, 20)
-	if got, want := summary(read(t, b).Logs[0]), "start 0: 0-9 10-19 20-29"; got != want {
+	if got, want := summarize(read(t, b).Logs[0]), "start 0: 0-9 10-19 20-29"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -29,7 +29,7 @@ func (g backedUp) wantRemote(l *Reader, end uint64) {
 		}
 	}
 	if got != end || (l.Kafka().RemoteStart != nil) != (end > 0) {
-		g.Errorf("got %s, want the offsets below %d to be remote", summary(l), end)
+		g.Errorf("got %s, want the offsets below %d to be remote", summarize(l), end)
 	}
 }
 

@@ -45,7 +45,7 @@ func TestKeptUploadsAreSkipped(t *testing.T) {
 			return nil
 		})
 		for _, l := range []*Reader{g.past(Query{}), g.log()} {
-			if got, want := strings.TrimSuffix(summary(l), "<v"), "start 20: 20-29"; got != want {
+			if got, want := strings.TrimSuffix(summarize(l), "<v"), "start 20: 20-29"; got != want {
 				t.Errorf("got %s, want %s", got, want)
 			}
 			released := l.Own().Releasable()
@@ -106,7 +106,7 @@ func TestElectionInReleasedUpload(t *testing.T) {
 	l.Remove(10, 0).Upload(10, 20)
 	g.publish()
 
-	got := summary(g.past(Query{Start: new(uint64(0)), KeepStart: true}))
+	got := summarize(g.past(Query{Start: new(uint64(0)), KeepStart: true}))
 	if want := "start 0: 0-3 10-19@1 [unknown_start 0-3] [gap 4-9]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -120,11 +120,11 @@ func TestAttachedSegmentInTheHistory(t *testing.T) {
 	g.v.Log("t-0").Attach(source, 5).Upload(10, 20, 30).Remove(20, 0)
 	g.publish()
 	l := g.past(Query{IncludeRemoved: true})
-	if got, want := summary(l), "start 0: 0-9 10-19 20-29"; got != want ||
+	if got, want := summarize(l), "start 0: 0-9 10-19 20-29"; got != want ||
 		l.Segments[0].Copies[0].Registration.Shift != 5 {
 		t.Errorf("got %s, want %s with a shift\n%v", got, want, l.Findings())
 	}
-	if got, want := summary(g.past(Query{})), "start 20: 20-29"; got != want {
+	if got, want := summarize(g.past(Query{})), "start 20: 20-29"; got != want {
 		t.Errorf("without the history: got %s, want %s", got, want)
 	}
 }
@@ -194,7 +194,7 @@ func TestUploadThatCrossesTheStart(t *testing.T) {
 
 		l := g.log()
 		if l.Own().BelowStart == nil || len(l.Own().BelowStart.Records) != 1 || len(l.Own().Releasable()) > 0 {
-			t.Errorf("%s; below the start: %+v; releasable: %v", summary(l), l.Own().BelowStart, l.Own().Releasable())
+			t.Errorf("%s; below the start: %+v; releasable: %v", summarize(l), l.Own().BelowStart, l.Own().Releasable())
 		}
 	}
 }
@@ -211,7 +211,7 @@ func TestUploadThatCrossesTheStartBeforeAConflict(t *testing.T) {
 
 	l := g.log()
 	if !hasConflict(Losses(l.Findings())) || l.Segments[0].Start != 5 {
-		t.Fatalf("the log is %s", summary(l))
+		t.Fatalf("the log is %s", summarize(l))
 	}
 	if l.Own().BelowStart != nil {
 		t.Errorf("the history takes %d uploads", len(l.Own().BelowStart.Records))
@@ -248,7 +248,7 @@ func TestSnapshotBeyondTheLimit(t *testing.T) {
 	log := g.past(Query{IncludeRemoved: true, End: 1})
 	got, err := log.Transactions.OpenBefore(t.Context(), 1)
 	if len(log.Segments) != 2 || err != nil || len(got) != 1 {
-		t.Errorf("%s has the open transactions %v at offset 1: %v", summary(log), got, err)
+		t.Errorf("%s has the open transactions %v at offset 1: %v", summarize(log), got, err)
 	}
 }
 
@@ -260,10 +260,10 @@ func TestDisconnectedRecordsAreReported(t *testing.T) {
 	g.publish()
 	l := g.past(Query{IncludeRemoved: true})
 	if f := l.Findings(); l.Start != 30 || len(f) != 1 || f[0].Kind != UnknownStart || f[0].From != 0 {
-		t.Errorf("got %s", summary(l))
+		t.Errorf("got %s", summarize(l))
 	}
 	l = g.past(Query{Start: new(uint64(0)), KeepStart: true, IncludeRemoved: true, End: 20})
 	if l.Start != 0 || l.End() < 20 || len(l.Findings()) > 0 {
-		t.Errorf("an earlier recovery point gets %s", summary(l))
+		t.Errorf("an earlier recovery point gets %s", summarize(l))
 	}
 }

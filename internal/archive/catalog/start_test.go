@@ -41,7 +41,7 @@ func TestStartOnlyInPartitionManifest(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if got := summary(read(t, b).Logs[0]); got != tc.want {
+			if got := summarize(read(t, b).Logs[0]); got != tc.want {
 				t.Errorf("got %s, want %s", got, tc.want)
 			}
 		})
@@ -62,7 +62,7 @@ func TestEpochsTrimmedInsideUpload(t *testing.T) {
 	l.Epochs = []epoch{{1, 22}}
 	l.Store(20, 29, content, nil)
 	const want = "start 0: 0-9 20-29@1 [unknown_start 0-19] [unknown_start 0-21] [gap 10-19]"
-	if got := summary(read(t, b).Logs[0]); got != want {
+	if got := summarize(read(t, b).Logs[0]); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -85,7 +85,7 @@ func TestEpochsTrimmedBeforeUpload(t *testing.T) {
 		v.PutManifests()
 		l.Epochs = []epoch{{1, 20}}
 		l.Upload(20, 30)
-		if got := summary(read(t, b).Logs[0]); got != want {
+		if got := summarize(read(t, b).Logs[0]); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -102,7 +102,7 @@ func TestPrivateCopyOfNewPartition(t *testing.T) {
 	w.Log("t-0").Upload(0, 10, 20)
 	lose(t, b, v.Log("t-0").Upload(0, 10, 20), 0)
 	const want = "start 0: 0-9<w 10-19 [unknown_start 0-]"
-	if got := summary(read(t, b).Logs[0]); got != want {
+	if got := summarize(read(t, b).Logs[0]); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -146,7 +146,7 @@ func TestStartInEpochWithoutRecords(t *testing.T) {
 			l.Epochs = l.Epochs[1:]
 		}
 		l.Store(10, 19, content, nil)
-		if got := summary(read(t, b).Logs[0]); got != want {
+		if got := summarize(read(t, b).Logs[0]); got != want {
 			t.Errorf("trimmed is %t: got %s, want %s", trimmed, got, want)
 		}
 	}
@@ -169,7 +169,7 @@ func TestStartOfRemovedReplica(t *testing.T) {
 		g.must(err)
 		g.b.Object(storefmt.FinalManifestKey(catalogtest.Prefix, "w", marker.NewIncarnation()), final, nil)
 		if l := g.log(); l.Start != want {
-			t.Errorf("got %s, want the start %d", summary(l), want)
+			t.Errorf("got %s, want the start %d", summarize(l), want)
 		}
 	}
 }
@@ -187,6 +187,6 @@ func TestDoubtfulStartOfTail(t *testing.T) {
 	l := g.log()
 	warned := slices.ContainsFunc(l.Findings(), func(f Finding) bool { return f.Kind == UnknownStart })
 	if l.Start != 20 && !warned {
-		t.Errorf("deleted records come back without a finding: %s", summary(l))
+		t.Errorf("deleted records come back without a finding: %s", summarize(l))
 	}
 }

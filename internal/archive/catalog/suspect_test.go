@@ -16,7 +16,7 @@ func TestAcceptedGapOfAnotherReplica(t *testing.T) {
 		w.Log("t-0").Upload(0, 10).Upload(20, 30).Contiguous = true
 		v.PutManifests()
 		w.PutManifests()
-		if got := summary(read(t, b).Logs[0]); got != want {
+		if got := summarize(read(t, b).Logs[0]); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -32,7 +32,7 @@ func TestConflictDoesNotDelete(t *testing.T) {
 	for _, r := range []*catalogtest.Replica{v, w, twin} {
 		r.PutManifests()
 	}
-	if got, want := summary(read(t, b).Logs[0]), "start 0: 0-9 10-19 [conflict 20-]"; got != want {
+	if got, want := summarize(read(t, b).Logs[0]), "start 0: 0-9 10-19 [conflict 20-]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -50,6 +50,6 @@ func TestForkDoesNotOwnNamedReferences(t *testing.T) {
 	own.Markers[0].Hold = theirs.Markers[0].Hold
 	v.PutManifests()
 	if l := read(t, b).Logs[0]; len(l.Segments) != 1 || len(l.Own().Releasable()) > 0 {
-		t.Errorf("%s releases %v", summary(l), l.Own().Releasable())
+		t.Errorf("%s releases %v", summarize(l), l.Own().Releasable())
 	}
 }

@@ -69,7 +69,7 @@ func (g backedUp) wantTail(l *Reader, truth *catalogtest.Log) {
 }
 
 func tailSummary(l *Reader) string {
-	text := summary(l)
+	text := summarize(l)
 	if l.Tail != nil {
 		for _, s := range l.Tail.spans {
 			text += fmt.Sprintf(" +%d-%d", s.from, s.next-1)

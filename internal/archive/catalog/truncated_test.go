@@ -65,7 +65,7 @@ func (c crowded) attaches(name, want string) {
 	c.Helper()
 	l, err := c.open().OpenLog(c.Context(), Query{Name: name, TopicID: catalogtest.TopicID})
 	c.must(err)
-	if got := strings.ReplaceAll(summary(l), "<v", ""); got != want {
+	if got := strings.ReplaceAll(summarize(l), "<v", ""); got != want {
 		c.Errorf("partition %s:\n got %s\nwant %s", name[len(TopicOf(name))+1:], got, want)
 	}
 }
@@ -81,7 +81,7 @@ func (c crowded) restores(want ...string) {
 	for _, name := range names {
 		l, err := catalog.OpenLog(c.Context(), Query{Name: name, Volume: v})
 		c.must(err)
-		got = append(got, name[len(TopicOf(name))+1:]+": "+summary(l))
+		got = append(got, name[len(TopicOf(name))+1:]+": "+summarize(l))
 	}
 	for _, f := range findings {
 		got = append(got, string(f.Kind))
@@ -170,6 +170,6 @@ func TestTruncatedNamesShareUpload(t *testing.T) {
 	l, err := catalog.OpenLog(t.Context(), Query{Name: c.one, Volume: catalog.Volume("v")})
 	c.must(err)
 	if len(l.Segments) != 1 || len(l.Own().Releasable()) > 0 {
-		t.Errorf("%s releases %v", summary(l), l.Own().Releasable())
+		t.Errorf("%s releases %v", summarize(l), l.Own().Releasable())
 	}
 }

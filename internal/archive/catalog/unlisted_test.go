@@ -36,7 +36,7 @@ func TestUnlistedReplicas(t *testing.T) {
 				g.must(err)
 				g.b.Object(storefmt.FinalManifestKey(catalogtest.Prefix, "w", marker.NewIncarnation()), final, nil)
 			}
-			if got := summary(g.log()); got != tc.want {
+			if got := summarize(g.log()); got != tc.want {
 				t.Errorf("got %s, want %s", got, tc.want)
 			}
 		})

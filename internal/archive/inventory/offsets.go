@@ -86,7 +86,7 @@ func SavedOffsets(ctx context.Context, o catalog.Options, q OffsetQuery) (*Offse
 		return nil, fmt.Errorf("no offsets of %s were saved at %s; %s", missing, state.Captured.UTC().Format(time.RFC3339), strings.Join(reasons, "; "))
 	}
 	// A time after the last point is no surprise if the cluster is lost.
-	if age := q.At.Sub(choice.Point.Ended); !choice.Next.IsZero() && age > maxPointAge {
+	if age := q.At.Sub(choice.Point.Ended); !choice.Next.IsZero() && age > clusterstate.AnnouncedLoss(state.Interval) {
 		result.Problems = append(result.Problems, fmt.Sprintf("the recovery point is %s before --at", age.Round(time.Minute)))
 	}
 
@@ -102,9 +102,6 @@ func SavedOffsets(ctx context.Context, o catalog.Options, q OffsetQuery) (*Offse
 	result.planReset(q.Topics, choice.Point, now)
 	return result, nil
 }
-
-// maxPointAge is how much older than the requested time a point may be.
-const maxPointAge = 15 * time.Minute
 
 // checkRecreated adds a problem for each topic whose name belongs to another one by now, because
 // Kafka's tool applies offsets by name.

@@ -105,6 +105,7 @@ func (v *Volume) evaluate(now time.Time) {
 		if v.Summary.BrokerStopped && !v.has("broker-down") && !v.has("disk-failed") {
 			v.add(brokerDown("no broker has the log directory open"))
 		}
+		v.checkLastPoint(now)
 	}
 }
 

@@ -27,7 +27,7 @@ import (
 const parallel = 32
 
 // Read describes the volumes under a prefix. It sends one LIST, two HEADs and three GETs for a volume
-// that has a summary, however many objects the volume has.
+// that has a summary, however many objects the volume has. It also lists the recovery points of each cluster.
 func Read(ctx context.Context, store objstore.Store, prefix string) (*Report, error) {
 	summaries, err := summary.List(ctx, store, prefix)
 	if err != nil {
@@ -49,6 +49,9 @@ func Read(ctx context.Context, store objstore.Store, prefix string) (*Report, er
 		return nil
 	})
 	if err != nil {
+		return nil, err
+	}
+	if err := r.addLastPoints(ctx, volumes); err != nil {
 		return nil, err
 	}
 	report := newReport(slices.DeleteFunc(volumes, func(v *Volume) bool { return v == nil }))

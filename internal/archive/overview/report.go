@@ -90,6 +90,7 @@ type Volume struct {
 	cluster    string
 	directory  string    // Kafka's directory id; empty if unknown
 	claimed    time.Time // when the owner object was written
+	lastPoint  time.Time // of its cluster; zero if there is none, or the volume promises none
 	heartbeats bool      // its mount writes them
 	unmounted  bool
 	unusable   error // why the summary or the owner object cannot be read

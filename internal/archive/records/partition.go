@@ -57,6 +57,9 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 		err = r.readListed(ctx, q, &p, err)
 	}
 	l = r.log
+	if err == nil && j.Past == nil && j.EndOffset == 0 { // the reader has reached the end of the store
+		err = j.lacks(ctx, l.Log)
+	}
 	// An error of the output comes first: the lines before a failure are then incomplete as well.
 	err = cmp.Or(r.printer.finish(), err)
 	p.Undecoded = undecoded

@@ -144,7 +144,8 @@ type job struct {
 	out      *output
 	visit    Visitor // replaces the output; may be nil
 	inflater *inflater
-	reading  atomic.Int32 // the number of running read-aheads
+	lacks    func(context.Context, *catalog.Log) error // see [Selection.lacks]
+	reading  atomic.Int32                              // the number of running read-aheads
 }
 
 // Selection is a topic that exists in the store. It can be read once.
@@ -155,6 +156,8 @@ type Selection struct {
 	catalog *catalog.Catalog
 	topic   topic
 	report  *Report
+
+	stored func() (*catalog.Completeness, error) // reads the recovery points once
 }
 
 // Select finds the topic that the options choose, so that a caller can check several topics before
@@ -195,7 +198,8 @@ func selectAmong(ctx context.Context, c *catalog.Catalog, o Options, known *topi
 		}
 		t.numbers = []int32{*o.Partition}
 	}
-	return &Selection{Options: o, catalog: c, topic: t, report: r}, r, nil
+	stored := sync.OnceValues(func() (*catalog.Completeness, error) { return c.Completeness(ctx, t.cluster, o.Until) })
+	return &Selection{Options: o, catalog: c, topic: t, report: r, stored: stored}, r, nil
 }
 
 // Cluster returns the id of the topic's Kafka cluster, or "" if the store does not record one.
@@ -222,6 +226,7 @@ func (s *Selection) read(ctx context.Context, j *job) (err error) {
 	j.Options = s.Options
 	j.MaxBatchSize = cmp.Or(j.MaxBatchSize, DefaultMaxBatchSize)
 	j.catalog = s.catalog
+	j.lacks = s.lacks
 	j.inflater, err = newInflater(j.MaxBatchSize)
 	if err != nil {
 		return err
@@ -254,9 +259,6 @@ func (j *job) readTopic(ctx context.Context, t topic, r *Report) error {
 		found := make(chan struct{})
 		g.Go(func() error {
 			p, err := read(ctx, t.query(number), number, found)
-			if err == nil && p.Err == nil {
-				p.Err = j.checkTiered(t, p)
-			}
 			if p.Stored {
 				add(p)
 			}

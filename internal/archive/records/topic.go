@@ -19,8 +19,7 @@ type topic struct {
 	cluster string
 	numbers []int32 // of the partitions that the store has, ascending
 	query   func(number int32) catalog.Query
-	// coverage is nil for Iggy.
-	coverage func(number int32) catalog.Coverage
+	kafka   *catalog.Topic // nil for Iggy
 	// missing returns the partitions of which the store has nothing. It may be nil.
 	missing  func(context.Context) ([]int32, error)
 	siblings *topicList // of the same Kafka cluster
@@ -70,7 +69,7 @@ func (j *job) findTopic(ctx context.Context, r *Report, known *topicList) (topic
 		return topic{}, err
 	}
 	r.Deleted = t.Deleted
-	found := topic{cluster: t.Cluster, numbers: t.Partitions, query: t.Query, coverage: t.Coverage}
+	found := topic{cluster: t.Cluster, numbers: t.Partitions, query: t.Query, kafka: &t}
 	siblings := slices.DeleteFunc(slices.Clone(all), func(other catalog.Topic) bool {
 		return other.Cluster != t.Cluster
 	})
@@ -150,16 +149,6 @@ func (j *job) missingPartitions(ctx context.Context, t catalog.Topic) (missing [
 		}
 	}
 	return missing, err
-}
-
-// checkTiered fails if a partition was read to its end, and has later records that the backup does not store.
-func (j *job) checkTiered(t topic, p Partition) error {
-	readsToEnd := j.Past == nil && j.EndOffset == 0 && j.Until.IsZero()
-	isOmitted := t.coverage != nil && t.coverage(p.Number) == catalog.Omitted
-	if !readsToEnd || !isOmitted || p.Watermark <= p.End {
-		return nil
-	}
-	return fmt.Errorf("offsets %d to %d are missing: the partition is new, or tiering is off for its topic", p.End, p.Watermark-1)
 }
 
 // findIggyTopic needs a volume, because nothing in the store identifies an Iggy cluster.

@@ -1,5 +1,5 @@
 // Package summary defines the status summary that each mount publishes in the store, and reads and
-// writes its object. No recovery and no housekeeping depends on a summary.
+// writes its object. Only the exit status of a recovery can depend on a summary, and no housekeeping does.
 //
 // The object is {prefix}/_status/{volume}.summary, in the encoding of package envelope.
 package summary
@@ -60,8 +60,10 @@ type Summary struct {
 	Backup           string            `json:"backup,omitempty"`
 	BackupAgeSeconds float64           `json:"backup_age_seconds,omitempty"`
 	BackupExcluded   []admin.Exclusion `json:"backup_excluded,omitempty"`
-	Cost             *admin.Cost       `json:"cost,omitempty"`
-	StoragePrice     float64           `json:"storage_gib_month,omitempty"` // on which Cost is based
+	// PointIntervalSeconds is backup.interval if the mount takes part in writing recovery points, and otherwise 0.
+	PointIntervalSeconds float64     `json:"point_interval_seconds,omitempty"`
+	Cost                 *admin.Cost `json:"cost,omitempty"`
+	StoragePrice         float64     `json:"storage_gib_month,omitempty"` // on which Cost is based
 	// Brokers are the running brokers as Kafka lists them. It is empty without a working connection.
 	Brokers []Broker `json:"brokers,omitempty"`
 	// AutoSeedSeconds is kafka.auto_seed_timeout. It is 0 unless the mount seeds automatically and reaches
@@ -129,7 +131,7 @@ func (s *Summary) validate() error {
 	if s.VolumeID == "" {
 		return errors.New("no volume id")
 	}
-	numbers := []float64{s.SharingRatio, s.BackupAgeSeconds, s.StoragePrice}
+	numbers := []float64{s.SharingRatio, s.BackupAgeSeconds, s.PointIntervalSeconds, s.StoragePrice}
 	for _, size := range []int64{s.DiskSize, s.DiskUsed, s.Local, s.LocalLogSize(), s.Remote, s.Stored, s.Saved, s.Tails, s.Removed} {
 		numbers = append(numbers, float64(size))
 	}

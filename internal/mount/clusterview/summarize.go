@@ -36,6 +36,9 @@ func Summarize(s *admin.Status) *summary.Summary {
 		out.Backup = b.State
 		out.BackupExcluded = s.BackupExcluded
 		out.BackupAgeSeconds = max(0, b.AgeSeconds)
+		if b.State == "on" && s.Kafka != nil {
+			out.PointIntervalSeconds = b.IntervalSeconds
+		}
 		if b.State == "on" && b.LastRound.IsZero() {
 			out.Backup = "starting"
 		}

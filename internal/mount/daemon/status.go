@@ -108,7 +108,7 @@ func (r *statusReporter) snapshot() metrics.Snapshot {
 		out.Backup.RecoverableUntil = recoverableUntil(s.LostRecords)
 	}
 	for _, kind := range health.Kinds() {
-		found := slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == kind.Code })
+		found := slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == kind.Code && p.Severity == kind.Severity })
 		out.Problems = append(out.Problems, metrics.Problem{Code: kind.Code, Severity: string(kind.Severity), Found: found})
 	}
 	return out

@@ -3,12 +3,49 @@ package health
 import (
 	"fmt"
 	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
-// backupBehind finds committed records that have been in no store for longer than the backup
-// guarantees even after the loss of a replica, which is three intervals. A fourth interval and a
-// minute allow for the upload, and for the other replicas to learn of it. A backup that is slower than
-// the broker is reported earlier.
+// backupOverdue finds a backup that has broken its promise, and is not known to catch up.
+func backupOverdue(m mount) finding {
+	if !m.isBackupOverdue() {
+		return finding{}
+	}
+	return backupBehind(m)
+}
+
+// backupLate finds the other cases of backupBehind.
+func backupLate(m mount) finding {
+	if m.isBackupOverdue() {
+		return finding{}
+	}
+	return backupBehind(m)
+}
+
+// isBackupOverdue is false while a backlog shrinks, as in a first upload, and until that can be measured.
+func (m mount) isBackupOverdue() bool {
+	b := m.Backup
+	if b == nil || b.AgeSeconds <= announcedLoss(b).Seconds() {
+		return false
+	}
+	if b.Error != "" || b.Oldest == "" || m.unreachable() || m.Paused || m.Disowned || fallingBehind(b.Throughput) {
+		return true
+	}
+
+	shrinks := func(t *admin.Throughput) bool { return t != nil && t.Upload > t.Ingest }
+	measured := announcedLoss(b) + time.Minute
+	isMeasured := b.AgeSeconds > measured.Seconds() && m.lasts(m.Started, measured)
+	return isMeasured && !shrinks(b.Throughput) && !shrinks(m.UploadThroughput)
+}
+
+func announcedLoss(b *admin.Backup) time.Duration {
+	return clusterstate.AnnouncedLoss(time.Duration(b.IntervalSeconds * float64(time.Second)))
+}
+
+// backupBehind finds committed records that have been in no store for longer than the backup has announced. A
+// backup that is slower than the broker is reported earlier.
 func backupBehind(m mount) finding {
 	b := m.Backup
 	if b == nil {
@@ -25,7 +62,7 @@ func backupBehind(m mount) finding {
 	state := "is behind"
 	if fallingBehind(rates) {
 		state = "cannot keep up"
-	} else if b.AgeSeconds <= 4*b.IntervalSeconds+60 {
+	} else if b.AgeSeconds <= announcedLoss(b).Seconds() {
 		return finding{}
 	}
 	age := time.Duration(b.AgeSeconds * float64(time.Second))
@@ -33,7 +70,7 @@ func backupBehind(m mount) finding {
 		problem: fmt.Sprintf("the backup %s: records of %s were committed %s ago and are not known to be in the store, so they could be lost with the cluster",
 			state, b.Oldest, age.Round(time.Second)),
 		fix: "no action is needed if the backlog shrinks, as it does after an outage, a pause, or turning backup.enabled on; " +
-			"if a limit slows the uploads for a minute, this warning names it",
+			"if a limit slows the uploads for a minute, the status names it",
 		detail: b.Error, since: m.now.Add(-age),
 	}
 	if b.Oldest == "" {

@@ -27,3 +27,28 @@ func TestUnreadableListIsALateBackup(t *testing.T) {
 		t.Errorf("got %+v", p)
 	}
 }
+
+func TestSeverityOfALateBackup(t *testing.T) {
+	rates := func(ingest, upload int64) *admin.Throughput {
+		return &admin.Throughput{Ingest: ingest, Upload: upload, Limit: "link", FallingBehind: ingest > upload}
+	}
+	for name, c := range map[string]struct {
+		age    time.Duration
+		change func(*admin.Status)
+		want   admin.Severity
+	}{
+		"stuck":                       {time.Hour, func(*admin.Status) {}, admin.SeverityError},
+		"refused":                     {301 * time.Second, func(s *admin.Status) { s.Backup.Error = "access denied" }, admin.SeverityError},
+		"paused":                      {301 * time.Second, func(s *admin.Status) { s.Paused = true }, admin.SeverityError},
+		"too slow":                    {301 * time.Second, func(s *admin.Status) { s.Backup.Throughput = rates(2, 1) }, admin.SeverityError},
+		"too slow, but not late yet":  {3 * time.Minute, func(s *admin.Status) { s.Backup.Throughput = rates(2, 1) }, admin.SeverityWarning},
+		"a backlog that shrinks":      {time.Hour, func(s *admin.Status) { s.Backup.Throughput = rates(1, 2) }, admin.SeverityWarning},
+		"old segments that shrink":    {time.Hour, func(s *admin.Status) { s.UploadThroughput = rates(1, 2) }, admin.SeverityWarning},
+		"the rates are not known yet": {time.Hour, func(s *admin.Status) { s.Started = now.Add(-time.Minute) }, admin.SeverityWarning},
+	} {
+		p := problemOf(t, "backup-behind", lateBackup, func(s *admin.Status) { s.Backup.AgeSeconds = c.age.Seconds() }, c.change)
+		if p.Severity != c.want {
+			t.Errorf("%s: got %+v", name, p)
+		}
+	}
+}

@@ -58,6 +58,7 @@ var rules = []rule{
 	{"segments-damaged", admin.SeverityError, segmentsDamaged},
 	{"objects-missing", admin.SeverityError, objectsMissing},
 	{"partition-fenced", admin.SeverityError, partitionFenced},
+	{"backup-behind", admin.SeverityError, backupOverdue},
 	{"removed-files", admin.SeverityWarning, removedFiles},
 	{"records-lost", admin.SeverityWarning, recordsLost},
 	riskRule("recovery-fails", admin.SeverityWarning),
@@ -76,7 +77,7 @@ var rules = []rule{
 	{"housekeeping-fails", admin.SeverityWarning, housekeepingFails},
 	{"needs-attention", admin.SeverityWarning, needsAttention},
 	{"clock-wrong", admin.SeverityWarning, clockWrong},
-	{"backup-behind", admin.SeverityWarning, backupBehind},
+	{"backup-behind", admin.SeverityWarning, backupLate},
 	{"backup-fails", admin.SeverityWarning, backupFails},
 	{"backup-incomplete", admin.SeverityWarning, backupIncomplete},
 	{"uploads-behind", admin.SeverityWarning, uploadsBehind},
@@ -104,7 +105,7 @@ var rules = []rule{
 	{"no-holder", admin.SeverityWarning, noSupervisor},
 }
 
-// Kinds lists the codes and severities of all possible problems.
+// Kinds lists the codes and severities of all possible problems. A code can have both severities.
 func Kinds() []admin.Problem {
 	kinds := make([]admin.Problem, 0, len(rules))
 	for _, r := range rules {

@@ -320,7 +320,9 @@ func TestEachProblemIsInTheDocs(t *testing.T) {
 		sections = append(sections, string(m[1]))
 	}
 	for _, kind := range Kinds() {
-		codes = append(codes, kind.Code)
+		if !slices.Contains(codes, kind.Code) {
+			codes = append(codes, kind.Code)
+		}
 	}
 	if !slices.Equal(sections, codes) {
 		t.Errorf("docs/reference/problems.md has the sections\n%s\nwant\n%s", sections, codes)

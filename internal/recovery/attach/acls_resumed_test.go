@@ -36,7 +36,7 @@ func TestRepeatReviewsACLs(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, c := newLostCluster(t), newCluster(t, 1)
+				s, c := newLostCluster(t), newCluster(t, 1, 1)
 				o := s.options(t)
 				o.Rename = map[string]string{"users": "people"}
 				o.SkipGroups = test.noGroups

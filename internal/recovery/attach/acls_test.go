@@ -100,7 +100,7 @@ func TestACLsGrantWhatTheSourceGranted(t *testing.T) {
 // A topic that the new cluster has made for itself changes only the ACLs that would apply to it.
 func TestRecoveryWithATopicOfTheTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, c := newLostCluster(t), newCluster(t, 1)
+		s, c := newLostCluster(t), newCluster(t, 1, 1)
 		restored := []clusterstate.ACL{
 			allow("GROUP", "LITERAL", "schema-registry"), allow("GROUP", "PREFIXED", "connect-"), allow("TOPIC", "LITERAL", "future"),
 			allow("TOPIC", "PREFIXED", "ord"), allow("TRANSACTIONAL_ID", "PREFIXED", "tx"),
@@ -123,7 +123,7 @@ func TestRecoveryWithATopicOfTheTarget(t *testing.T) {
 // holds back only the entries that it limits.
 func TestACLsThatArePrinted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, c := newLostCluster(t), newCluster(t, 1)
+		s, c := newLostCluster(t), newCluster(t, 1, 1)
 		c.addTopic("own", nil, []int32{11})
 		c.groups["app-1"] = nil
 		c.producers = []string{"app-2"}
@@ -158,7 +158,7 @@ func TestDenialsSurviveFailures(t *testing.T) {
 		}, 0, 3},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s, c := newLostCluster(t), newCluster(t, 1)
+			s, c := newLostCluster(t), newCluster(t, 1, 1)
 			s.state.ACLs = []clusterstate.ACL{allow("TOPIC", "PREFIXED", "u"), allow("TOPIC", "LITERAL", "users"), deny("TOPIC", "LITERAL", "users")}
 			s.state.Quotas = nil
 			plan := must(Generate(t.Context(), c.target(), s.options(t))).Plan

@@ -35,7 +35,7 @@ func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (
 		return nil, g.noPoint(last)
 	}
 	wanted := candidatesAt(topics, last.Point)
-	maps.DeleteFunc(wanted, func(name string, _ []*candidate) bool { return !g.matches(name) })
+	maps.DeleteFunc(wanted, func(name string, all []*candidate) bool { return !g.matches(name) || all[0].isUntiered() })
 	logs, err := g.keptExtents(ctx, wanted)
 	if err != nil {
 		return nil, err
@@ -57,13 +57,35 @@ func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (
 	byName := candidatesAt(topics, g.point)
 	absent := slices.DeleteFunc(slices.Sorted(maps.Keys(wanted)), func(name string) bool { return byName[name] != nil })
 	g.notePointAt(choice, absent)
+
+	if lag := g.lagOf(ctx, choice, wanted, logs); lag > 0 {
+		g.shortfall("the last complete recovery point is from %s, which is %s before --at %s", human.Time(g.plan.At), lag.Round(time.Second), g.AtText)
+		return byName, nil
+	}
 	return byName, g.noteSkippedLoss(ctx, choice, wanted)
+}
+
+// lagOf returns [catalog.Completeness.Lag] of the point for --at.
+func (g *generator) lagOf(ctx context.Context, choice catalog.PointChoice, wanted map[string][]*candidate, logs []catalog.Extent) time.Duration {
+	continues := func(e catalog.Extent) bool {
+		then, _ := choice.Point.Log(e.TopicID, e.Partition)
+		return int64(e.End) > then.End
+	}
+	if g.At.IsZero() && choice.HeldBackBy == "" && !slices.ContainsFunc(logs, continues) { // the store knows of no later record
+		return 0
+	}
+
+	var topics []catalog.Topic
+	for _, all := range wanted {
+		topics = append(topics, all[0].Topic)
+	}
+	return g.stored.Lag(ctx, choice.Point, g.At, topics)
 }
 
 // noteSkippedLoss reports a point that was chosen because the store has lost records of the following
 // ones. A complete point after --at shows that the backup is not merely behind.
 func (g *generator) noteSkippedLoss(ctx context.Context, choice catalog.PointChoice, byName map[string][]*candidate) error {
-	if !choice.LacksRecords || choice.Next.IsZero() || g.At.Sub(g.plan.At) > maxStaleness { // that is reported already
+	if !choice.LacksRecords || choice.Next.IsZero() {
 		return nil
 	}
 
@@ -110,14 +132,9 @@ func (g *generator) noPoint(c catalog.PointChoice) error {
 // notePointAt records the point in the plan. later has the selected topics that were created after it.
 func (g *generator) notePointAt(choice catalog.PointChoice, later []string) {
 	g.plan.At = choice.Point.Ended.UTC()
-	g.plan.NoteRecoveryPoint(attachplan.RecoveryPoint{Captured: g.state.Captured, HeldBackBy: choice.HeldBackBy, Reason: choice.Reason})
+	g.plan.NoteRecoveryPoint(attachplan.RecoveryPoint{Captured: choice.Point.OffsetsRead(), HeldBackBy: choice.HeldBackBy, Reason: choice.Reason})
 	if choice.Unusable != nil {
 		g.note("a later recovery point cannot be used: %v", choice.Unusable)
-	}
-	// A time after the last point is no surprise if the cluster is lost.
-	age := g.At.Sub(g.plan.At)
-	if !g.At.IsZero() && age > maxStaleness && (!choice.Next.IsZero() || choice.HeldBackBy != "") {
-		g.shortfall("the last complete recovery point is from %s, which is %s before --at", human.Time(g.plan.At), age.Round(time.Minute))
 	}
 	for _, c := range choice.Point.Changes {
 		if c.IsAccident() && g.matches(c.Topic) && g.state.Topic(c.TopicID) != nil {

@@ -25,9 +25,13 @@ func accepting(o Options) Options {
 }
 
 // threePoints returns the points of 30, 20 and 10 minutes ago. They need users-0 up to the offsets 5,
-// 10 and 11, and the store has it up to 10.
+// 10 and 11, and the store has it up to 10. The announced loss is 15 minutes.
 func (s *lostCluster) threePoints() []*clusterstate.Point {
-	return []*clusterstate.Point{s.point(30, 6, 5), s.point(20, 12, 10), s.point(10, 16, 11)}
+	points := []*clusterstate.Point{s.point(30, 6, 5), s.point(20, 12, 10), s.point(10, 16, 11)}
+	for _, p := range points {
+		p.State.Interval = 210 * time.Second
+	}
+	return points
 }
 
 // expireOrders moves the start of orders-0 to offset 20, and deletes the upload of some of its segments.
@@ -43,6 +47,15 @@ func expireOrders(segments ...int) func(*lostCluster, []*clusterstate.Point) {
 		for _, p := range points {
 			p.Logs[ordersID][0] = clusterstate.Log{Start: 2, End: 25}
 		}
+	}
+}
+
+// turnOffUsers gives users records that the store never gets.
+func turnOffUsers(s *lostCluster, points []*clusterstate.Point) {
+	s.state.Topics[1].Untiered = true
+	for _, p := range points {
+		p.State.Topics[1].Untiered = true
+		p.Logs[usersID][0].End = 99
 	}
 }
 
@@ -78,6 +91,9 @@ func TestAt(t *testing.T) {
 			want: []string{"error: ", "--at needs recovery points"}},
 		{name: "latest", options: Options{Selection: Selection{AtText: "latest", Topics: []string{"orders"}}}, want: []string{"orders-1 0-16", "!holds", "!incomplete"}},
 		{name: "latest, held back", options: Options{Selection: Selection{AtText: "latest"}}, want: []string{"orders-1 0-12", "users-0 holds", "!incomplete"}},
+		{name: "latest, held back for long", options: Options{Selection: Selection{AtText: "latest"}}, change: func(_ *lostCluster, p []*clusterstate.Point) {
+			p[1].Logs[usersID][0].End = 11
+		}, want: []string{"users-0 0-5", "incomplete: the last complete recovery point is from"}},
 		{name: "held back", options: at(9), want: []string{"orders-1 0-12", "users-0 0-10", "users-0 holds the recovery point back", "!incomplete"}},
 		{name: "held back by a lag", options: at(19), change: func(_ *lostCluster, p []*clusterstate.Point) { p[1].Logs[usersID][0].End = 11 },
 			want: []string{"users-0 0-5", "users-0 holds the recovery point back", "!incomplete"}},
@@ -90,7 +106,7 @@ func TestAt(t *testing.T) {
 			p[2].Logs[usersID][0].End = 10
 		}, want: []string{"users-0 0-5", "!incomplete"}},
 		{name: "held back for long", options: at(1), want: []string{"orders-1 0-12", "incomplete: the last complete recovery point is from", "19m0s before --at"}},
-		{name: "long after the last point", options: at(-60, "orders"), want: []string{"orders-1 0-16", "!incomplete"}},
+		{name: "long after the last point", options: at(-60, "orders"), want: []string{"orders-1 0-16", "1h10m0s before --at"}},
 		{name: "none is complete", options: at(25), change: func(_ *lostCluster, p []*clusterstate.Point) { p[0].Logs[usersID][0].End = 11 },
 			want: []string{"error: ", "is complete, because of users-0: its log ends at offset 10"}},
 		{name: "none is complete, accepted", options: accepting(at(25)), change: func(_ *lostCluster, p []*clusterstate.Point) { p[0].Logs[usersID][0].End = 11 },
@@ -117,6 +133,13 @@ func TestAt(t *testing.T) {
 			p[1].State.Groups = p[1].State.Groups[:1]
 		}, want: []string{"orders-1 0-12", "!topic users", "incomplete: users did not exist yet"}},
 		{name: "outside the backup", options: at(15), change: addUntiered, want: []string{"left out untiered: untiered-0: the store has no log", "orders-1 0-12"}},
+		{name: "tiering is off", options: at(15), change: turnOffUsers, want: []string{
+			"orders-1 0-12", "!topic users", "users: tiering is off", "!left out", "!incomplete", "!holds",
+		}},
+		{name: "tiering is off, without --at", change: turnOffUsers, want: []string{"!topic users", "!left out", "!incomplete", "!holds"}},
+		{name: "tiering is off, but the topic is named", options: at(15, "orders", "users"), change: turnOffUsers, want: []string{
+			"orders-1 0-12", "left out users: users-0: the store lacks the offsets 10 to 98",
+		}},
 		{name: "only outside the backup", options: at(15, "untiered"), change: addUntiered, want: []string{"left out untiered: untiered-0: the store has no log"}},
 		{name: "outside the backup, accepted", options: accepting(at(15, "untiered")), change: func(s *lostCluster, p []*clusterstate.Point) {
 			addUntiered(s, p)
@@ -157,7 +180,7 @@ func TestAt(t *testing.T) {
 // A relative time means another point when the command is repeated. All topics must have the same.
 func TestRepeatKeepsThePoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, c := newLostCluster(t), newCluster(t, 1)
+		s, c := newLostCluster(t), newCluster(t, 1, 1)
 		s.putPoints(s.threePoints()...)
 		o := at(25)
 		o.Source = s.options(t).Source

@@ -81,7 +81,6 @@ func (g *generator) configure(context.Context) error {
 		if required > factor && g.overrides(&d.Topic)[minISR] != "" {
 			d.problems = append(d.problems, fmt.Sprintf("--topic-config %s=%d exceeds the replication factor %d", minISR, required, factor))
 		} else if required > factor {
-			d.formerMinISR = required
 			d.Configs[minISR] = strconv.Itoa(factor)
 			g.remark(d.Name, "%s is lowered from %d to the replication factor %d", minISR, required, factor)
 		}
@@ -103,10 +102,10 @@ func (g *generator) replicationFactor(d *draft) int {
 		factor = g.sourceFactor(d)
 	}
 	if factor > len(g.brokers) {
-		d.formerFactor = factor
-		return len(g.brokers)
+		d.problems = append(d.problems, fmt.Sprintf("the topic had %d replicas, but %s; start the other brokers, "+
+			"or accept fewer replicas with --replication-factor %d", factor, g.tooFewBrokers(), len(g.brokers)))
 	}
-	return factor
+	return min(factor, len(g.brokers)) // a dry run goes on to find the other problems
 }
 
 // sourceFactor returns the replication factor that a topic had in the source cluster.

@@ -46,7 +46,8 @@ func (s Selection) ByCluster(ctx context.Context, c *catalog.Catalog, topics []c
 		for _, name := range slices.Sorted(maps.Keys(byName)) {
 			all = append(all, name)
 			chosen, ambiguous := s.choose(name, byName[name])
-			if s.matches(name) && name != catalog.RemoteLogMetadata && (chosen != nil || ambiguous != nil) {
+			isChosen := ambiguous != nil || (chosen != nil && !s.skips(chosen))
+			if s.matches(name) && name != catalog.RemoteLogMetadata && isChosen {
 				selected[cluster] = append(selected[cluster], name)
 			}
 		}

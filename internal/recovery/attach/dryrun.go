@@ -46,7 +46,6 @@ func (g *generator) examine(ctx context.Context, p *Proposal) error {
 		}
 	}
 	p.Warnings = g.checkActiveGroups(ctx, slices.Concat(g.plan.Groups, trial.plan.Groups))
-	p.Warnings = append(p.Warnings, warnings(trial.plan)...)
 	return ctx.Err()
 }
 
@@ -88,7 +87,6 @@ func (g *generator) planRegardless(ctx context.Context) error {
 		g.plan.Incomplete = append(g.plan.Incomplete, human.OneLine(err))
 	}
 	g.addRemarks()
-	g.warnOfFewerReplicas()
 	g.leftOut = problems
 	return nil
 }

@@ -36,7 +36,7 @@ func TestDryRunOfTakenName(t *testing.T) {
 		"a missing mount":   {func(_ *lostCluster, c *fakeCluster) { c.brokers = append(c.brokers, Broker{Node: 99}) }, []string{"no running mount of broker 99"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, c := newLostCluster(t), newCluster(t, 1)
+			s, c := newLostCluster(t), newCluster(t, 1, 1)
 			keepDeleted(s, time.Hour)
 			c.topicIDs = map[string]string{"orders": ordersID}
 			c.addTopic("orders", nil, []int32{11}, []int32{11}, []int32{11})

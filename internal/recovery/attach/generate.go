@@ -108,6 +108,7 @@ type generator struct {
 	target  Target
 	cluster *Cluster
 	catalog *catalog.Catalog
+	stored  *catalog.Completeness
 	state   *clusterstate.State // nil if there is none
 	point   *clusterstate.Point // that of --at, or nil; state is then the point's
 	// replaced has [catalog.Extent.Replaced] for a point that is not complete, by partition name.
@@ -145,9 +146,7 @@ type draft struct {
 	problems []string   // why the topic is left out
 	standIn  string     // the name under which a dry run validates a topic whose own name is taken
 
-	// formerFactor and formerMinISR are the values that had to be lowered, or 0.
-	formerFactor, formerMinISR int
-	topicOnly                  []string // inherited settings for which the target has no broker setting
+	topicOnly []string // inherited settings for which the target has no broker setting
 
 	isProgress bool // see progress.go
 }
@@ -206,7 +205,6 @@ func generate(ctx context.Context, target Target, o Options, done map[string]str
 		return nil, err
 	}
 	g.addRemarks()
-	g.warnOfFewerReplicas()
 	proposal := &Proposal{Plan: g.plan, LeftOut: g.leftOut, Superseded: g.superseded, state: g.state}
 	if o.dryRun {
 		err = g.examine(ctx, proposal)
@@ -298,6 +296,10 @@ func (g *generator) selectTopics(ctx context.Context, done map[string]string) er
 			deleted = append(deleted, name)
 			continue
 		}
+		if err == nil && g.skips(c) {
+			g.remark(name, "tiering is off, so the topic is attached only with --topic NAME")
+			continue
+		}
 		selected = append(selected, name)
 		to := g.targetName(name)
 		switch _, isDone := done[to]; {
@@ -360,6 +362,10 @@ func (g *generator) readSource(ctx context.Context, done map[string]string) (_ m
 		return nil, err
 	}
 	g.plan.Source.Cluster = cluster
+	g.stored, err = g.catalog.Completeness(ctx, cluster, g.Until)
+	if err != nil {
+		return nil, err
+	}
 	if g.AtText != "" {
 		return g.returnToPoint(ctx, topics)
 	}
@@ -402,7 +408,8 @@ func (g *generator) chooseState(context.Context) error {
 		needsGroups := f.Part == clusterstate.PartGroups && !g.SkipGroups
 		needsACLs := f.Part == clusterstate.PartACLs && !g.SkipACLs
 		needed := f.Part == clusterstate.PartTopics || needsGroups || needsACLs
-		if needed && g.state.Captured.Sub(f.Complete) > maxStaleness {
+		// The last captures before a disaster often fail in part, because the brokers stop one after another.
+		if needed && g.state.Captured.Sub(f.Complete) > clusterstate.AnnouncedLoss(g.state.Interval) {
 			g.shortfall("the saved cluster state is incomplete: %s", f)
 		} else if f.Part != clusterstate.PartObject { // the catalog has reported that one
 			g.note("the saved cluster state is incomplete: %s", f)
@@ -410,7 +417,3 @@ func (g *generator) chooseState(context.Context) error {
 	}
 	return nil
 }
-
-// maxStaleness is how much older than the saved state one of its parts may be. The last captures
-// before a disaster often fail in part, because the brokers stop one after another.
-const maxStaleness = 15 * time.Minute

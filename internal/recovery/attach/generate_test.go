@@ -116,10 +116,10 @@ func TestGenerate(t *testing.T) {
 			"acl TOPIC PREFIXED ord\n", "acl TOPIC LITERAL users", "acl GROUP LITERAL billing", "acl TRANSACTIONAL_ID", "!acl CLUSTER", "READ --resource-pattern-type literal --cluster",
 			"orders: leader.replication.throttled.replicas is not carried over", "producer_byte_rate=1000000' --entity-type clients --entity-default", "!left out", "!incomplete",
 		}},
-		{name: "smaller cluster", change: func(_ *lostCluster, c *fakeCluster) {
+		{name: "smaller cluster", options: Options{ReplicationFactor: 1}, change: func(_ *lostCluster, c *fakeCluster) {
 			c.brokers, c.settings = c.brokers[:1], map[string]string{minISR: "3", autoCreate: "true"}
 		}, want: []string{
-			"0 aborts, 1 replicas", "topics: orders, users", "warning: the replication factor is lowered from 2 to 1", "orders: min.insync.replicas is lowered from 2",
+			"0 aborts, 1 replicas", "orders: min.insync.replicas is lowered from 2",
 			"users: min.insync.replicas is lowered from 3", "!min.insync.replicas:2", "auto.create.topics.enable is on",
 		}},
 		{name: "no saved state", change: func(s *lostCluster, _ *fakeCluster) { s.state = nil }, want: []string{
@@ -293,7 +293,7 @@ func TestGenerate(t *testing.T) {
 }
 
 func TestOtherBucketIsCopied(t *testing.T) {
-	o, c := newLostCluster(t).options(t), newCluster(t, 1)
+	o, c := newLostCluster(t).options(t), newCluster(t, 1, 1)
 	for url, want := range map[string]bool{"s3://bucket/q": true, "s3://bucket2/q": false} {
 		p := must(Generate(t.Context(), Target{Kafka: c, Stores: []Store{{URL: url, Prefix: "q"}}}, o)).Plan.Topics[1].Partitions[0]
 		if p.ReferencedBytes > 0 != want || p.CopiedBytes > 0 == want {
@@ -303,7 +303,7 @@ func TestOtherBucketIsCopied(t *testing.T) {
 }
 
 func TestNoteOnUnencryptedReferences(t *testing.T) {
-	o, c, keys := newLostCluster(t).options(t), newCluster(t, 1), keyring.Static{must(keyring.NewKey())}
+	o, c, keys := newLostCluster(t).options(t), newCluster(t, 1, 1), keyring.Static{must(keyring.NewKey())}
 	for _, tc := range []struct {
 		url  string
 		keys keyring.Static
@@ -350,7 +350,7 @@ func TestAssignment(t *testing.T) {
 
 // Kafka refuses DeleteRecords for a topic that is only compacted.
 func TestCompactedLogThatStartsInsideABatch(t *testing.T) {
-	s, c := newLostCluster(t), newCluster(t, 1)
+	s, c := newLostCluster(t), newCluster(t, 1, 1)
 	batches, _, next := segmenttest.Kafka(10, 3, 2, 8)
 	for _, r := range s.brokers {
 		r.Files[storefmt.LogStartFile] = []byte("0\n1\nusers 0 13\n")

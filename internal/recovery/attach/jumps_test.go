@@ -30,7 +30,7 @@ func TestJumpedGroupIsNamed(t *testing.T) {
 			o.Source = s.options(t).Source
 			o.BootstrapServers = "k:9092"
 			o.Rename = map[string]string{"orders": "copy"}
-			checkLines(t, describe(Generate(t.Context(), Target{Kafka: newCluster(t, 1)}, o)), test.want)
+			checkLines(t, describe(Generate(t.Context(), Target{Kafka: newCluster(t, 1, 1)}, o)), test.want)
 		})
 	}
 }

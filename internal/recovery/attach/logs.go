@@ -145,6 +145,7 @@ func (g *generator) query(ctx context.Context, c *candidate, number int32, q cat
 	for try := 0; err == nil; try++ {
 		var r resolved
 		if r, err = g.resolve(ctx, l); try == maxRetries || !l.CanRetry(err) {
+			g.checkComplete(ctx, c, l.Log, &r)
 			r.extent = c.Extent(number, l.Log)
 			r.extent.End = r.End
 			if l.Kafka().Overwritten {
@@ -155,6 +156,16 @@ func (g *generator) query(ctx context.Context, c *candidate, number int32, q cat
 		l, err = l.Retry(ctx)
 	}
 	return resolved{}, err
+}
+
+// checkComplete adds the loss of a log that ends earlier than it should. The point of --at has its own ends.
+func (g *generator) checkComplete(ctx context.Context, c *candidate, l *catalog.Log, r *resolved) {
+	if g.point != nil || r.cut || len(r.Losses) > 0 {
+		return
+	}
+	if text := g.stored.Lacks(ctx, c.Topic, l); text != "" {
+		r.Losses = append(r.Losses, text)
+	}
 }
 
 // resolve returns the range of a log that ends before its first gap or conflict.

@@ -136,13 +136,16 @@ func TestChoiceOfThePoint(t *testing.T) {
 			s.Object(storefmt.PointDir(catalogtest.Prefix, catalogtest.Cluster)+"/29990101T000000.000Z-0000000000000000-0000000000000000", []byte("x"), nil)
 		}, want: []string{"orders-1 at 12\n", "a recovery point cannot be used", "!incomplete"}},
 		{name: "none is complete", change: func(_ *lostCluster, p []*clusterstate.Point) {
-			p[0].Logs[usersID][0].End = 11
-			p[1].Logs[usersID][0].End = 11
-		}, want: []string{"orders-1 at 20\n", "mail users-0 at 4\n", noPoint, "users-0 holds", "!incomplete"}},
+			p[0].Logs[usersID][0].End = clusterstate.UnknownEnd
+			p[1].Logs[usersID][0].End = clusterstate.UnknownEnd
+		}, want: []string{"orders-1 at 20\n", "mail users-0 at 4\n", noPoint, "users-0 holds", "incomplete: the groups' offsets may be ahead"}},
+		{name: "more than the announced loss", change: func(_ *lostCluster, p []*clusterstate.Point) { p[1].Logs[usersID][0].End = 11 },
+			want: []string{"left out users: users-0: the store ends at offset 10, but Kafka had committed up to 11"}},
 		{name: "no groups", options: Options{SkipGroups: true}, want: []string{"!from the recovery point", "!no recovery point"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newLostCluster(t)
+			s.state.Interval = 210 * time.Second // the announced loss is 15 minutes
 			points := []*clusterstate.Point{s.point(30, 6, 5), s.point(20, 12, 10), s.point(10, 18, 11)}
 			if test.change != nil {
 				test.change(s, points)

@@ -46,6 +46,10 @@ func LogsAt(ctx context.Context, c *catalog.Catalog, s Selection) (*Past, error)
 	if err != nil {
 		return nil, err
 	}
+	g.stored, err = c.Completeness(ctx, g.plan.Source.Cluster, time.Time{})
+	if err != nil {
+		return nil, err
+	}
 	byName, err := g.returnToPoint(ctx, topics)
 	if errors.Is(err, errNoCompletePoint) {
 		g.shortfall("the store lacks records of that time")
@@ -64,7 +68,7 @@ func LogsAt(ctx context.Context, c *catalog.Catalog, s Selection) (*Past, error)
 		return nil, Selection{Topics: unmatched[:1], AtText: s.AtText}.noMatch(names)
 	}
 	for _, name := range names {
-		if !s.matches(name) {
+		if !s.matches(name) || s.skips(byName[name][0]) {
 			continue
 		}
 		past.Topics[name], err = g.pastTopic(ctx, name, byName[name])

@@ -3,7 +3,6 @@ package attach
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -15,7 +14,7 @@ import (
 )
 
 // Released mounts refuse a plan with an unknown field, so a plan has the unusable log directories
-// and the warnings among its notes.
+// among its notes.
 
 // placeTimeout is how long the brokers may take to report their log directories for a plan.
 const placeTimeout = 30 * time.Second
@@ -95,37 +94,4 @@ func (g *generator) tooFewBrokers() string {
 		text += " with a log directory that is neither offline nor cordoned"
 	}
 	return text
-}
-
-// WarningPrefix begins those notes of a plan that the operator has to act on.
-const WarningPrefix = "warning: "
-
-// warnOfFewerReplicas names every topic that gets fewer replicas than it had, unless a flag asked for that.
-func (g *generator) warnOfFewerReplicas() {
-	topics := map[string][]string{}
-	for _, d := range g.drafts {
-		if d.formerFactor == 0 {
-			continue
-		}
-		text := fmt.Sprintf("the replication factor is lowered from %d to %d, because %s, and Kafka will not raise it; "+
-			"when more brokers are available, add replicas with kafka-reassign-partitions.sh",
-			d.formerFactor, len(g.brokers), g.tooFewBrokers())
-		if d.formerMinISR > 0 {
-			text += fmt.Sprintf(", and then set %s=%d with kafka-configs.sh", minISR, min(d.formerMinISR, d.formerFactor))
-		}
-		topics[text] = append(topics[text], d.Name)
-	}
-	for _, text := range slices.Sorted(maps.Keys(topics)) {
-		g.note(WarningPrefix+"%s (see docs/reference/attach.md#fewer-replicas); topics: %s", text, strings.Join(topics[text], ", "))
-	}
-}
-
-// warnings returns the warnings of a plan, without their prefix.
-func warnings(plan *attachplan.Plan) (texts []string) {
-	for _, note := range plan.Notes {
-		if text, found := strings.CutPrefix(note, WarningPrefix); found {
-			texts = append(texts, text)
-		}
-	}
-	return texts
 }

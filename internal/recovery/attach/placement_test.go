@@ -47,7 +47,7 @@ func TestOnlyUsableLogDirsGetReplicas(t *testing.T) {
 				c.mounts[2].cordoned = true
 				c.mounts[4].cordoned = true
 				report, err := run(t, c, newLostCluster(t).options(t))
-				if err != nil || !report.Complete || len(report.Warnings) > 0 {
+				if err != nil || !report.Complete {
 					t.Fatalf("got %+v, %v", report, err)
 				}
 				c.checkAttached(t)
@@ -101,17 +101,14 @@ func TestTooFewBrokers(t *testing.T) {
 		wantTexts(t, generate(0), "error: no running broker", "broker 12 gets no replicas in /nonexistent/target1, which is cordoned")
 		c.mounts[0].cordoned = false
 		wantTexts(t, generate(2), "error: --replication-factor 2: the target cluster has only 1 running broker with a log directory")
-		wantTexts(t, generate(1), "1 replicas", "!"+WarningPrefix)
+		wantTexts(t, generate(1), "1 replicas")
 
 		c.brokers = c.brokers[:1]
-		c.addTopic("users", nil, []int32{11})
-		wantTexts(t, must(Preview(t.Context(), c.target(), nil, o)).Warnings, "is lowered", "topics: users")
-		clear(c.topics)
-		for range 2 { // a repeat warns again
-			wantTexts(t, must(c.run(t.Context(), o)).Warnings,
-				"the replication factor is lowered from 2 to 1, because the target cluster has only 1 running broker, and",
-				"kafka-reassign-partitions.sh, and then set min.insync.replicas=2", "topics: orders", "topics: users")
+		report := must(c.run(t.Context(), o))
+		if report.Complete || len(c.topics) > 0 {
+			t.Errorf("the target has %d topics after %+v", len(c.topics), report)
 		}
+		wantTexts(t, fmt.Sprint(report.Failed), "orders", "had 2 replicas", "only 1 running broker", "--replication-factor 1")
 	})
 }
 

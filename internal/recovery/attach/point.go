@@ -33,6 +33,11 @@ func (s *pointScope) add(t *attachplan.Topic, logs []catalog.Extent) {
 }
 
 func (s *pointScope) addDraft(d *draft) {
+	if d.source.isUntiered() {
+		s.ignored = append(s.ignored, d.Name)
+		return
+	}
+
 	var logs []catalog.Extent
 	for _, r := range d.logs {
 		logs = append(logs, r.extent)
@@ -72,10 +77,13 @@ func (g *generator) choosePoint(ctx context.Context) (*clusterstate.Point, error
 	}
 	noted := attachplan.RecoveryPoint{HeldBackBy: choice.HeldBackBy, Reason: choice.Reason}
 	if choice.Point == nil {
+		if hasGroups && choice.HeldBackBy != "" { // a store without points proves nothing
+			g.shortfall("the groups' offsets may be ahead of the results in %s, for which no recovery point is complete", choice.HeldBackBy)
+		}
 		g.plan.NoteRecoveryPoint(noted)
 		return nil, nil
 	}
-	noted.Captured = choice.Point.State.Captured
+	noted.Captured = choice.Point.OffsetsRead()
 	g.plan.NoteRecoveryPoint(noted)
 	g.noteAge(scope, noted.Captured)
 	g.noteUncovered(scope, choice.Point)
@@ -149,7 +157,7 @@ func (g *generator) noteAge(scope *pointScope, captured time.Time) {
 	if !g.Until.IsZero() && g.Until.Before(end) {
 		end = g.Until
 	}
-	if age := end.Sub(captured); age > maxStaleness {
+	if age := end.Sub(captured); age > clusterstate.AnnouncedLoss(g.state.Interval) {
 		g.noteOffsets("the recovery point is %s older than the saved state of the topics, so consumers repeat that much work", age.Round(time.Minute))
 	}
 }

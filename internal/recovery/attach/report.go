@@ -26,8 +26,6 @@ type Report struct {
 	// Problems say what the attached topics lack, other than records and a group's offsets.
 	Problems []string `json:"problems,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
-	// Warnings name the topics that have fewer replicas than in the source, and say how to add them.
-	Warnings []string `json:"warnings,omitempty"`
 	// NotApplied is like [attachplan.Plan.NotApplied], with the planned ACLs that were not created.
 	NotApplied []string `json:"not_applied,omitempty"`
 
@@ -103,7 +101,6 @@ func (r *Report) add(other *Report) {
 	}
 	r.Problems = distinct(append(r.Problems, other.Problems...))
 	r.Notes = append(r.Notes, other.Notes...)
-	r.Warnings = append(r.Warnings, other.Warnings...)
 	r.NotApplied = append(r.NotApplied, other.NotApplied...)
 	r.addACLs(other.acls)
 	r.conclude()

@@ -218,7 +218,7 @@ func TestRepeatAfterRetention(t *testing.T) {
 // A repeat with a flag that accepts a loss adds the topic that the first run left out.
 func TestRunAddsWhatWasLeftOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, c := newLostCluster(t), newCluster(t, 1)
+		s, c := newLostCluster(t), newCluster(t, 1, 1)
 		loseSegment(s, c)
 		o := s.options(t)
 		if report := must(c.run(t.Context(), o)); report.Complete || len(c.topics) != 1 {
@@ -238,7 +238,7 @@ func TestRunAddsWhatWasLeftOut(t *testing.T) {
 // The topics are attached without a saved state, but the result is complete only with a flag.
 func TestRunWithoutState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, c := newLostCluster(t), newCluster(t, 1)
+		s, c := newLostCluster(t), newCluster(t, 1, 1)
 		s.state = nil
 		o := s.options(t)
 		for _, o.AcceptLoss = range []bool{false, false, true} {
@@ -277,7 +277,7 @@ func TestRepeatWhileMetadataLags(t *testing.T) {
 
 func TestRepeatWithOtherFlags(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o, c := newLostCluster(t).options(t), newCluster(t, 1)
+		o, c := newLostCluster(t).options(t), newCluster(t, 1, 1)
 		c.members["mail"] = true
 		if report := must(c.run(t.Context(), o)); report.Complete {
 			t.Fatalf("with an active group: %+v", report)
@@ -294,7 +294,7 @@ func TestRepeatWithOtherFlags(t *testing.T) {
 // The target uploads the recovered topics to the source's store. One of them is then deleted.
 func TestEarlierPlanDoesNotChooseTheCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, c := newLostCluster(t), newCluster(t, 1)
+		s, c := newLostCluster(t), newCluster(t, 1, 1)
 		s.state.Groups[0].Offsets = append(s.state.Groups[0].Offsets, clusterstate.Offset{TopicID: usersID, Offset: 1})
 		o := s.options(t)
 		must(c.run(t.Context(), o))
@@ -324,7 +324,7 @@ func TestEarlierPlanDoesNotChooseTheCluster(t *testing.T) {
 }
 
 func TestEditedPlanIsChecked(t *testing.T) {
-	o, c := newLostCluster(t).options(t), newCluster(t, 1)
+	o, c := newLostCluster(t).options(t), newCluster(t, 1, 1)
 	content := string(must(must(Generate(t.Context(), c.target(), o)).Plan.Marshal()))
 	const retention = `"retention.ms": "9000000000000"`
 	line := 1 + strings.Count(content[:strings.Index(content, retention)], "\n")

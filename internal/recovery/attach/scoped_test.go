@@ -58,7 +58,7 @@ func TestScopedFlags(t *testing.T) {
 // A repeat applies the flags to the topics that the first run has created.
 func TestRepeatWithScopedFlags(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o, c := newLostCluster(t).options(t), newCluster(t, 1)
+		o, c := newLostCluster(t).options(t), newCluster(t, 1, 1)
 		c.unknown = "segment.bytes"
 		for _, pattern := range []string{"users", "users", "orders"} {
 			o.Scoped.AcceptLoss = []string{pattern}

@@ -79,6 +79,18 @@ type candidate struct {
 	logs  []clusterstate.Log  // at the point of --at, by partition number
 }
 
+// isUntiered reports whether the topic is outside the backup. Other mounts than the writer of the state may have
+// other settings.
+func (c *candidate) isUntiered() bool {
+	isCovered := func(number int32) bool { return c.Coverage(number) == catalog.Covered }
+	return c.saved != nil && c.saved.Untiered && !slices.ContainsFunc(c.Partitions, isCovered)
+}
+
+// skips reports whether a topic that the patterns match is not selected, because tiering is off for it.
+func (s Selection) skips(c *candidate) bool {
+	return c.isUntiered() && !slices.Contains(s.Topics, c.Name)
+}
+
 // chooseCluster returns the id of the only cluster that has selected topics. A topic in done
 // counts only for the cluster from which it was attached, although the target may have uploaded it
 // to the same store since. An earlier plan therefore never decides where another topic comes from.

@@ -7,8 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/summary"
 )
 
 // writePoints stores one point for each range of orders-0, a step apart, and the last one at a time.
@@ -34,15 +36,14 @@ func TestStoreIsComparedWithKafkasEnds(t *testing.T) {
 		ends []int64 // the store ends at 40
 		want string  // in the error, or else among what is not checked
 	}{
-		"up to date":                        {time.Minute, []int64{40, 40, 40, 40}, "has committed since"},
-		"behind by three intervals":         {time.Minute, []int64{40, 50, 60, 70}, "has committed since"},
-		"behind by more":                    {time.Minute, []int64{50, 60, 70, 80}, lacks},
-		"idle, and never stored":            {time.Minute, []int64{50, 50, 50, 50}, lacks},
-		"short intervals":                   {time.Second, []int64{50, 50, 50, 50, 50}, "no recovery point that is old enough"},
-		"too few points":                    {time.Hour, []int64{50, 50, 50}, "no recovery point that is old enough"},
-		"an election has lowered the end":   {time.Minute, []int64{50, 50, 40, 40}, "has committed since"},
-		"the partition has lost its leader": {time.Minute, []int64{50, 50, 50, unknown}, lacks},
-		"it had no leader":                  {time.Minute, []int64{unknown, 50, 50, 50}, "has committed since"},
+		"up to date":                        {2 * time.Minute, []int64{40, 40, 40, 40}, "has committed since"},
+		"behind by the announced loss":      {100 * time.Second, []int64{40, 50, 60, 70}, "has committed since"},
+		"behind by more":                    {100 * time.Second, []int64{50, 60, 70, 80}, lacks},
+		"idle, and never stored":            {2 * time.Minute, []int64{50, 50, 50, 50}, lacks},
+		"all points are recent":             {time.Minute, []int64{40, 50, 50, 50, 50}, "no recovery point that is old enough"},
+		"an election has lowered the end":   {2 * time.Minute, []int64{50, 50, 40, 40}, "has committed since"},
+		"the partition has lost its leader": {2 * time.Minute, []int64{50, 50, 50, unknown}, lacks},
+		"it had no leader":                  {2 * time.Minute, []int64{40, unknown, 50, 50, 50}, "has committed since"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSource(t)
@@ -50,7 +51,7 @@ func TestStoreIsComparedWithKafkasEnds(t *testing.T) {
 			for _, end := range c.ends {
 				ranges = append(ranges, clusterstate.Log{End: end})
 			}
-			s.writePoints(s.state.Captured, c.step, ranges...)
+			s.writePoints(time.Now(), c.step, ranges...)
 
 			r := s.run(Options{})
 			want := "true orders:attachable users:attachable"
@@ -59,6 +60,41 @@ func TestStoreIsComparedWithKafkasEnds(t *testing.T) {
 			}
 			if verdict(r) != want || !strings.Contains(fmt.Sprint(r.Error, r.NotChecked), c.want) {
 				t.Errorf("got %s, %q, %q", verdict(r), r.Error, r.NotChecked)
+			}
+		})
+	}
+}
+
+// A cluster whose points have stopped may have committed anything since, unless it is known to have stopped too.
+func TestPointsHaveStopped(t *testing.T) {
+	for name, c := range map[string]struct {
+		age           time.Duration
+		brokerStopped bool
+		wantOK        bool
+	}{
+		"within the announced loss":  {age: 4 * time.Minute, wantOK: true},
+		"beyond it":                  {age: 6 * time.Minute},
+		"the broker has stopped too": {age: time.Hour, brokerStopped: true, wantOK: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSource(t)
+			last := time.Now().Add(-c.age)
+			s.writePoints(last, time.Minute, clusterstate.Log{End: 40})
+
+			stored, err := catalog.Open(t.Context(), catalog.Options{Store: s.Bucket, Prefix: catalogtest.Prefix})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, v := range stored.Volumes() {
+				status := &summary.Summary{VolumeID: v.Owner.Volume, Epoch: v.Owner.Epoch, BrokerStopped: c.brokerStopped, BrokerChanged: last}
+				if err := summary.Write(t.Context(), s.Bucket, catalogtest.Prefix, v.Name, status); err != nil {
+					t.Fatal(err)
+				}
+			}
+
+			r := s.run(Options{})
+			if r.OK != c.wantOK || (!r.OK && !strings.Contains(r.Error, "not known to have later records")) {
+				t.Errorf("got %s, %q", verdict(r), r.Error)
 			}
 		})
 	}
@@ -81,8 +117,8 @@ func TestStoreIsComparedWithKafkasStart(t *testing.T) {
 				s := newSource(t)
 				kafka := clusterstate.Log{Start: c.kafkasStart, End: 40}
 				writePoints := func() {
-					time.Sleep(5 * time.Minute)
-					s.writePoints(time.Now(), time.Minute, kafka, kafka, kafka, kafka)
+					time.Sleep(10 * time.Minute)
+					s.writePoints(time.Now(), 2*time.Minute, kafka, kafka, kafka, kafka)
 				}
 				if c.healthy {
 					s.addPrivateReplica("b")

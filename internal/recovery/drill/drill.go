@@ -2,8 +2,8 @@
 // It needs no cluster, and only reads the store.
 //
 // The verdict is that of [attach.Generate] for an empty target cluster. While attach plans a
-// partition, the drill also reads the objects that the target's mounts would need, and compares the
-// log with the offsets that Kafka has reported.
+// partition, the drill also reads the objects that the target's mounts would need. Unlike attach, it asks for
+// the records up to now.
 package drill
 
 import (
@@ -76,13 +76,11 @@ func Run(ctx context.Context, o Options) *Report {
 			r.NotChecked = append(r.NotChecked, fmt.Sprintf("the cluster %s, which gc has begun to delete", id))
 			continue
 		}
-		reported, err := readCommitted(ctx, o.Source, id)
-		if err != nil {
-			r.Fail(fmt.Errorf("%s: %w", o.Source.URL, err))
+		outdated := checkRecent(ctx, c, r, id, topics)
+		cluster := checkCluster(ctx, newVerifier(o), id, selected[id])
+		if outdated != "" {
+			cluster.Incomplete = slices.Insert(cluster.Incomplete, 0, outdated)
 		}
-		r.NotChecked = append(r.NotChecked, reported.unchecked(id))
-
-		cluster := checkCluster(ctx, newVerifier(o, reported), id, selected[id])
 		r.Clusters = append(r.Clusters, cluster)
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(cluster.superseded))) {
 			r.NotChecked = append(r.NotChecked, fmt.Sprintf("the topic %s of an earlier cluster with the id %s", name, id))
@@ -93,6 +91,29 @@ func Run(ctx context.Context, o Options) *Report {
 	}
 	r.conclude()
 	return r
+}
+
+// checkRecent says why the store is not known to have a cluster's recent records, or returns "". It adds to the
+// report what it cannot check.
+func checkRecent(ctx context.Context, c *catalog.Catalog, r *Report, cluster string, topics []catalog.Topic) string {
+	now := time.Now()
+	stored, err := c.Completeness(ctx, cluster, time.Time{})
+	if err != nil {
+		return human.OneLine(err)
+	}
+
+	unchecked := fmt.Sprintf("whether the store has all that cluster %s has committed, because it has no recovery point that is old enough", cluster)
+	if stored.Due != nil {
+		unchecked = fmt.Sprintf("what cluster %s has committed since %s", cluster, stored.Due.Ended.UTC().Format(time.RFC3339))
+	}
+	r.NotChecked = append(r.NotChecked, unchecked)
+
+	ofOthers := func(t catalog.Topic) bool { return t.Cluster != cluster || t.Clone != nil }
+	if stored.Newest == nil || stored.Lag(ctx, stored.Newest, now, slices.DeleteFunc(slices.Clone(topics), ofOthers)) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the last recovery point is from %s, so the store is not known to have later records; `tierfs status` on the brokers says why",
+		human.Time(stored.Newest.Ended))
 }
 
 // listRemovals returns when gc began to delete each cluster, by its [storefmt.ClusterRemovalKey].
@@ -127,7 +148,9 @@ func checkCluster(ctx context.Context, v *verifier, id string, names []string) C
 		return slices.Contains(unmatched, pattern)
 	})
 	// The first segment of a running topic is often past its retention, without any loss.
-	options := attach.Options{Source: o.Source, Selection: attach.Selection{Cluster: id, Topics: patterns}, AcceptRetention: true}
+	options := attach.Options{
+		Source: o.Source, Selection: attach.Selection{Cluster: id, Topics: patterns}, AcceptRetention: true, ReplicationFactor: 1,
+	}
 	target := attach.Target{Kafka: emptyCluster{}, Resolve: v.resolve, Progress: v.showPartitions}
 
 	c := Cluster{ID: id}
@@ -151,7 +174,6 @@ func checkCluster(ctx context.Context, v *verifier, id string, names []string) C
 		}
 		failed = proposal.LeftOut
 	}
-	c.failIncomplete(v.lacking)
 	return c
 }
 

@@ -313,6 +313,7 @@ func TestRecoveryPoint(t *testing.T) {
 		}
 	}
 	check(time.Time{}, "no recovery point is complete")
+	s.state.Captured = time.Now()
 	for i, end := range []int64{40, 41} {
 		state := *s.state
 		state.Captured = state.Captured.Add(time.Duration(i-1) * time.Minute)

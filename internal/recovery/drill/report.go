@@ -3,11 +3,9 @@ package drill
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
@@ -143,21 +141,4 @@ func (c *Cluster) add(proposal *attach.Proposal, newest map[string]time.Time) {
 		c.Topics = append(c.Topics, Topic{Name: name, Result: Failed, Problems: texts})
 	}
 	slices.SortFunc(c.Topics, func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })
-}
-
-// failIncomplete fails the attachable topics that lack records. lacking has a text or "" for each
-// planned partition, by its name.
-func (c *Cluster) failIncomplete(lacking map[string]string) {
-	problems := map[string][]string{}
-	for _, name := range slices.Sorted(maps.Keys(lacking)) {
-		if text := lacking[name]; text != "" {
-			topic := catalog.TopicOf(name)
-			problems[topic] = append(problems[topic], text)
-		}
-	}
-	for i, t := range c.Topics {
-		if t.Result == Attachable && problems[t.Name] != nil {
-			c.Topics[i] = Topic{Name: t.Name, Result: Failed, Problems: problems[t.Name]}
-		}
-	}
 }

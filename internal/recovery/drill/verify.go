@@ -27,23 +27,19 @@ const readers = 32
 // verifier reads the objects of the logs that attach plans.
 type verifier struct {
 	Options
-	committed committed
-	slots     chan struct{} // has an element for each running reader
-	passed    sync.Map      // the keys of the objects that a retry need not read again
+	slots  chan struct{} // has an element for each running reader
+	passed sync.Map      // the keys of the objects that a retry need not read again
 
 	mu                 sync.Mutex           // guards what follows; held during Progress
 	newest             map[string]time.Time // by the name of a partition
-	lacking            map[string]string    // the results of [committed.lacks], by the name of a partition
 	done, total, bytes int64
 }
 
-func newVerifier(o Options, c committed) *verifier {
+func newVerifier(o Options) *verifier {
 	if o.Progress == nil {
 		o.Progress = func(int64, int64, int64) {}
 	}
-	return &verifier{
-		Options: o, committed: c, slots: make(chan struct{}, readers), newest: map[string]time.Time{}, lacking: map[string]string{},
-	}
+	return &verifier{Options: o, slots: make(chan struct{}, readers), newest: map[string]time.Time{}}
 }
 
 func (v *verifier) showPartitions(_ string, done, total int64) {
@@ -79,7 +75,6 @@ func (v *verifier) resolve(ctx context.Context, l *catalog.Reader, until time.Ti
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.newest[l.Name] = r.Newest
-	v.lacking[l.Name] = v.committed.lacks(l.Log)
 	return r, err
 }
 

@@ -1,0 +1,245 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// The manifests only show what the mounts have seen. A recovery point has Kafka's own word, so the store is
+// known to have a partition up to the time of a point whose end it reaches. A reader asks in one of two ways:
+//
+//   - For a time. The store must be known to be complete up to then.
+//   - For what the store has. That fails only if a point proves more than [clusterstate.AnnouncedLoss].
+//
+// With the default interval, points at each minute up to 12:00, and a store that reaches the one of 11:58:
+//
+//	the reader asks for        the result
+//	the records before 11:57   complete
+//	the records before 11:59   incomplete, until the store reaches the point of 12:00
+//	what the store has         complete, because the store reaches the point of 11:55
+//
+// A store without points proves nothing, and so fails no reader.
+
+// Completeness says up to when the store has the committed records of a cluster.
+type Completeness struct {
+	catalog *Catalog
+	// Newest is the last usable point. Due is the last one whose records the backup has promised to have by then.
+	// Each is nil if there is none.
+	Newest, Due *clusterstate.Point
+
+	until time.Time           // the time that the reader asks for, or zero
+	after *clusterstate.Point // the first point that has all records before until, or nil
+
+	// copyDelay is how long after its end the last point was stored, which is long in a later copy of the bucket.
+	copyDelay time.Duration
+	stopped   sync.Map // has a result of brokerStopped for each *Volume
+}
+
+// commitDelay is how much earlier than its commit a record's timestamp may be for a reader that asks for a time.
+const commitDelay = 5 * time.Second
+
+// Completeness reads the points of a cluster for a reader of the records before until, or of all records if that
+// is zero. The caller has just opened the catalog, so that the logs are not older than the points.
+func (c *Catalog) Completeness(ctx context.Context, cluster string, until time.Time) (*Completeness, error) {
+	k := &Completeness{catalog: c, until: until}
+	listed, _, err := clusterstate.ListPoints(ctx, c.opt.Store, c.opt.Prefix, cluster)
+	if err != nil {
+		return nil, err
+	}
+	newestFirst := slices.Clone(listed)
+	slices.Reverse(newestFirst)
+	k.Newest, err = c.firstPoint(ctx, newestFirst, time.Time{})
+	if k.Newest == nil {
+		return k, err
+	}
+
+	last := newestFirst[0]
+	k.copyDelay = max(0, last.Modified.Sub(last.Ended))
+	isRecent := func(p clusterstate.StoredPoint) bool { return k.Newest.Ended.Sub(p.Ended) < k.AnnouncedLoss() }
+	k.Due, err = c.firstPoint(ctx, slices.DeleteFunc(newestFirst, isRecent), time.Time{})
+	if err == nil && !until.IsZero() {
+		k.after, err = c.firstPoint(ctx, listed, until.Add(commitDelay))
+	}
+	return k, err
+}
+
+// firstPoint returns the first usable one of some points that has begun after a time, or nil.
+func (c *Catalog) firstPoint(ctx context.Context, listed []clusterstate.StoredPoint, after time.Time) (*clusterstate.Point, error) {
+	for _, stored := range listed {
+		if !stored.Ended.After(after) {
+			continue
+		}
+
+		p, err := clusterstate.ReadPoint(ctx, c.opt.Store, stored)
+		switch {
+		case errors.Is(err, objstore.ErrNotFound), clusterstate.IsUnusable(err):
+		case err != nil || p.State.Captured.After(after):
+			return p, err
+		}
+	}
+	return nil, nil
+}
+
+// AnnouncedLoss returns [clusterstate.AnnouncedLoss] for the cluster. Newest must not be nil.
+func (k *Completeness) AnnouncedLoss() time.Duration {
+	return clusterstate.AnnouncedLoss(k.Newest.State.Interval)
+}
+
+// Lacks says which of the requested records a log may lack at its ends, or returns "". The log's findings have the
+// gaps in between. The caller does not ask if the log has a record at or after the requested time.
+func (k *Completeness) Lacks(ctx context.Context, t Topic, l *Log) string {
+	if k.Newest == nil || t.Clone != nil {
+		return ""
+	}
+	if k.until.IsZero() {
+		return k.lacksAt(k.Due, l)
+	}
+
+	hasEnd := func(p *clusterstate.Point) bool {
+		then, _ := p.Log(l.TopicID, NumberOf(l.Name))
+		return then.End != clusterstate.UnknownEnd
+	}
+	switch {
+	case k.after == nil:
+	case hasEnd(k.after):
+		return k.lacksAt(k.after, l)
+	case hasEnd(k.Newest):
+		return k.lacksAt(k.Newest, l)
+	}
+
+	// Once the brokers have stopped, no later point can arrive.
+	servedUntil := k.servedUntil(k.until, []Topic{t}, k.brokerStopped(ctx))
+	hasStopped := servedUntil.Before(k.until) && servedUntil.Sub(k.Newest.Ended) <= k.AnnouncedLoss()
+	if hasStopped {
+		return k.lacksAt(k.Due, l)
+	}
+	return fmt.Sprintf("the store is not known to have all records before %s, because no later recovery point has this partition; "+
+		"`tierfs status` on its brokers says why", human.Time(k.until))
+}
+
+// lacksAt compares a log with a point, which may be nil.
+func (k *Completeness) lacksAt(p *clusterstate.Point, l *Log) string {
+	if p == nil {
+		return ""
+	}
+	number := NumberOf(l.Name)
+	then, existed := p.Log(l.TopicID, number)
+	now, exists := k.Newest.Log(l.TopicID, number)
+	if !existed || !exists || then.End == clusterstate.UnknownEnd {
+		return ""
+	}
+
+	// An unclean election may have lowered the end since. Without a leader, Kafka has reported nothing new.
+	start, end := uint64(max(then.Start, now.Start)), uint64(then.End)
+	if now.End != clusterstate.UnknownEnd {
+		end = min(end, uint64(now.End))
+	}
+	if start >= end {
+		return ""
+	}
+
+	at := p.Ended.UTC().Format(time.RFC3339)
+	storedEnd := max(l.Start, l.End())
+	mayBeginLater := l.Compacted || l.Kafka().RemoteStart != nil || now.End == clusterstate.UnknownEnd || p != k.Due
+	switch {
+	case storedEnd < end:
+		return fmt.Sprintf("the store ends at offset %d, but Kafka had committed up to %d by %s; "+
+			"`tierfs status` on its brokers says why", storedEnd, end, at)
+	case l.Start > start && !mayBeginLater && l.Kafka().AllBeganAfter(start, p.State.Captured):
+		return fmt.Sprintf("the store begins at offset %d, but Kafka still had the records from %d on at %s", l.Start, start, at)
+	}
+	return ""
+}
+
+// Lag returns how much earlier than a time a point is, or 0 if that is within the announced loss. The zero time
+// stands for the last one at which the topics' brokers are known to have run.
+func (k *Completeness) Lag(ctx context.Context, p *clusterstate.Point, asked time.Time, topics []Topic) time.Duration {
+	// Most calls end here, without a request.
+	announced := clusterstate.AnnouncedLoss(p.State.Interval)
+	if k.servedUntil(asked, topics, func(*Volume) time.Time { return time.Time{} }).Sub(p.Ended) <= announced {
+		return 0
+	}
+
+	lag := k.servedUntil(asked, topics, k.brokerStopped(ctx)).Sub(p.Ended)
+	if lag <= announced {
+		return 0
+	}
+	return lag
+}
+
+// servedUntil returns up to when a broker may have served one of the topics, at most until the time asked. If that
+// is zero, only the volumes' writes to the store count. stopped returns when a volume's broker has stopped, or zero.
+func (k *Completeness) servedUntil(asked time.Time, topics []Topic, stopped func(*Volume) time.Time) (last time.Time) {
+	for _, t := range topics {
+		var until time.Time
+		if k.Newest != nil && k.Newest.Logs[t.ID] != nil {
+			until = k.Newest.Ended
+		}
+
+		for _, v := range t.Volumes {
+			isReplica := func(number int32) bool { return t.replicaOn(v, t.PartitionName(number)) != nil }
+			switch {
+			case !slices.ContainsFunc(t.Partitions, isReplica):
+				until = latest(until, v.lastIndexed(true))
+			case asked.IsZero() || v.Unmounted:
+				until = latest(until, earliest(k.lastWrite(v), stopped(v)))
+			default:
+				until = latest(until, earliest(asked, stopped(v)))
+			}
+		}
+		last = latest(last, earliest(until, t.Deleted, asked))
+	}
+	return last
+}
+
+// brokerStopped returns a function for servedUntil that reads the volumes' status summaries. A summary can only
+// excuse a missing point, so one that cannot be read is ignored.
+func (k *Completeness) brokerStopped(ctx context.Context) func(*Volume) time.Time {
+	return func(v *Volume) (at time.Time) {
+		if known, ok := k.stopped.Load(v); ok {
+			return known.(time.Time)
+		}
+
+		opt := k.catalog.opt
+		s, err := summary.Read(ctx, opt.Store, objstore.Info{Key: summary.Key(opt.Prefix, v.Name)})
+		if err == nil && s.BrokerStopped && s.VolumeID == v.Owner.Volume && s.Epoch == v.Owner.Epoch {
+			at = s.BrokerChanged
+		}
+		k.stopped.Store(v, at)
+		return at
+	}
+}
+
+// lastWrite returns when a volume last wrote to the store. A heartbeat has only the store's time.
+func (k *Completeness) lastWrite(v *Volume) time.Time {
+	return latest(v.Seen.Add(-k.copyDelay), v.lastIndexed(false))
+}
+
+// lastIndexed returns when the volume, or else an earlier one of its name, last wrote its tail index, or zero.
+func (v *Volume) lastIndexed(earlier bool) (last time.Time) {
+	for _, b := range v.backups {
+		if b.earlier == earlier {
+			last = latest(last, b.view.Load().at.date())
+		}
+	}
+	return last
+}
+
+// earliest lowers a time to each of the limits that is not zero.
+func earliest(t time.Time, limits ...time.Time) time.Time {
+	for _, limit := range limits {
+		if !limit.IsZero() && limit.Before(t) {
+			t = limit
+		}
+	}
+	return t
+}
