@@ -154,6 +154,19 @@ func (r *run) decide(ctx context.Context, l *catalog.Reader) (*catalog.Reader, e
 		})
 		return nil, nil
 	}
+
+	if r.As == "" && !r.volume.Clone() { // a clone follows none of the original's replicas
+		switch outdated, err := l.RejectOutdated(ctx); {
+		case err != nil:
+			return nil, err
+		case outdated != nil && r.Gaps == RefuseGaps:
+			r.updateJournal(l, func(j *journal) { j.stop(l.Log) })
+			return nil, nil
+		case outdated != nil && r.Gaps == TruncateAtGaps:
+			l.TruncateAtGap()
+		}
+	}
+
 	switch wanted, err := r.rules.finalize(ctx, l); {
 	case l.CanRetry(err):
 		l, err = l.Retry(ctx)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -195,6 +196,29 @@ func (b *Broker) WriteManifests() {
 	b.do(err)
 	content, err := storefmt.EncodeManifest(*volume)
 	b.do(err)
+	b.put(key, content)
+}
+
+// Compact stores the manifests of a compacted log. The partition's has the given age, and the volume's
+// shows that the log cleaner has reached an offset.
+func (b *Broker) Compact(age time.Duration, cleaned uint64) {
+	b.t.Helper()
+	b.WriteFile("cleaner-offset-checkpoint", fmt.Appendf(nil, "0\n1\nt 0 %d\n", cleaned))
+	volume, key, err := b.Manifest()
+	b.do(err)
+	volume.Written = time.Now()
+	content, err := storefmt.EncodeManifest(*volume)
+	b.do(err)
+	b.put(key, content)
+
+	p, _ := b.Table.PartitionOf(Partition)
+	m, err := p.Manifest()
+	b.do(err)
+	m.Compacted = true
+	m.Written = time.Now().Add(-age)
+	content, err = storefmt.EncodeManifest(*m)
+	b.do(err)
+	key, _ = p.ManifestKey()
 	b.put(key, content)
 }
 

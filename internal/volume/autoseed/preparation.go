@@ -105,7 +105,7 @@ func (s *Seeder) prepare(ctx context.Context, p *preparation) error {
 		r.Prepared = &p.prepared
 		r.Urgent = p.awaited
 		r.Sidecars = func(ctx context.Context, i int) (map[string][]byte, error) { return s.download(ctx, p, l, i) }
-		return p.accept(l.Log)
+		return p.accept(l)
 	})
 	if p.found.Refused != "" {
 		return refuse(reasonNotStored, "%s", p.found.Refused)
@@ -124,8 +124,8 @@ func (s *Seeder) checkTiered(p *preparation, tieringOff bool) error {
 	return nil
 }
 
-// accept makes the checks that `tierfs seed` leaves to the operator.
-func (p *preparation) accept(l *catalog.Log) error {
+// accept makes the checks that depend on the waiting broker, or on the topic's current settings.
+func (p *preparation) accept(l *catalog.Reader) error {
 	p.expires = time.Time{}
 	switch {
 	case !l.Kafka().HasSnapshot(): // Kafka would read the last segment, on the thread that is now waiting
@@ -135,7 +135,7 @@ func (p *preparation) accept(l *catalog.Log) error {
 	case l.Seeding.ManifestAge == nil:
 		return refuse(reasonCompacted, "no manifest describes it as a compacted log yet")
 	}
-	p.expires = p.batch.began.Add(p.cleanup.deleteRetention/2 - *l.Seeding.ManifestAge)
+	p.expires = p.batch.began.Add(l.TimeLeft(p.cleanup.deleteRetention))
 	return p.checkAge()
 }
 

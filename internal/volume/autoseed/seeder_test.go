@@ -35,17 +35,10 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// compactSource marks the source's stored manifest as that of a compacted log of a given age.
+// compactSource marks the source's stored manifest as that of a compacted log of a given age. The log
+// cleaner has since passed its end.
 func (w *world) compactSource(age time.Duration) {
-	p, _ := w.source.Table.PartitionOf(replicatest.Partition)
-	m, err := p.Manifest()
-	w.do(err)
-	m.Compacted = true
-	m.Written = time.Now().Add(-age)
-	content, err := storefmt.EncodeManifest(*m)
-	w.do(err)
-	key, _ := p.ManifestKey()
-	w.do(w.store.Put(w.t.Context(), key, objstore.BytesBody(content), objstore.PutOptions{}))
+	w.source.Compact(age, 1000)
 	w.described["t"].policy = "compact,delete"
 }
 

@@ -140,8 +140,18 @@ func (o Options) find(ctx context.Context, c *catalog.Catalog, names []string) (
 			q.Leader = o.leader
 			q.TopicID = o.TopicIDs[catalog.TopicOf(name)]
 			l, err := c.OpenLog(ctx, q)
-			if err == nil {
-				out[i], err = Evaluate(ctx, l, q.TopicID)
+			if err != nil {
+				return err
+			}
+
+			out[i], err = Evaluate(ctx, l, q.TopicID)
+			asksKafka := o.leader != "" // the caller of a Finder has the current delete.retention.ms
+			if err != nil || out[i].Refused != "" || asksKafka {
+				return err
+			}
+			outdated, err := l.RejectOutdated(ctx)
+			if outdated != nil {
+				out[i] = Found{Name: name, Refused: outdated.Text, Findings: out[i].Findings}
 			}
 			return err
 		})

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
@@ -124,6 +125,16 @@ func TestFindMatching(t *testing.T) {
 	}
 }
 
+// compacted stores a running replica's compacted log, with the age of its manifest and the offset that
+// its log cleaner has reached since.
+func compacted(age time.Duration, cleaned uint64) func(*testing.T, *sim.Store) {
+	return func(t *testing.T, s *sim.Store) {
+		a := replicatest.New(t, s, "a", 3)
+		a.Upload()
+		a.Compact(age, cleaned)
+	}
+}
+
 // A partition that would lose records, or that the broker would never load, is refused with a
 // reason.
 func TestRefused(t *testing.T) {
@@ -163,6 +174,9 @@ func TestRefused(t *testing.T) {
 			b.UploadFrom(2 * replicatest.PerSegment)
 			b.WriteManifests()
 		}, nil, ""},
+		{"an outdated compacted log", compacted(13*time.Hour, 1000), nil, "deleted keys could come back"},
+		{"a recent compacted log", compacted(11*time.Hour, 1000), nil, ""},
+		{"an idle compacted log", compacted(13*time.Hour, replicatest.PerSegment), nil, ""},
 		{"an id that no replica has", func(t *testing.T, s *sim.Store) {
 			a := replicatest.New(t, s, "a", 3)
 			a.Upload()

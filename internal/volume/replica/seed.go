@@ -13,10 +13,15 @@ import (
 // the broker. onSegment is called for each segment, concurrently. If copies turn out to be
 // unusable, Seed uses other copies or ends the log before them, and updates f.
 func (f *Found) Seed(ctx context.Context, v *segments.Volume, onSegment func()) error {
-	return f.SeedWith(ctx, v, func(_ context.Context, _ *catalog.Reader, r *seed.Request) error {
+	return f.SeedWith(ctx, v, func(ctx context.Context, l *catalog.Reader, r *seed.Request) error {
 		r.Mode = seed.ModeReplica
 		r.OnSegment = onSegment
-		return nil
+
+		outdated, err := l.RejectOutdated(ctx) // a retry may have chosen an older manifest
+		if outdated != nil {
+			return errors.New(outdated.Text)
+		}
+		return err
 	})
 }
 
