@@ -56,7 +56,7 @@ func (r *restoreRequest) printRestored(out io.Writer, result storectl.Restored, 
 		for _, tail := range result.Tails {
 			offsets += int64(tail.To - tail.From + 1)
 		}
-		fmt.Fprintf(out, "the backup %s the last %s of %s, which were in no uploaded segment\n", added,
+		fmt.Fprintf(out, "the backup or another replica's objects %s the last %s of %s\n", added,
 			human.Quantity(offsets, "offset"), human.Quantity(int64(len(result.Tails)), "partition"))
 	}
 	if result.Partitions == 0 && !r.Older {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -134,9 +135,9 @@ func (cb *chainBuilder) pickSegments() {
 
 func (s *Segment) overlaps(h hole) bool { return s.Start <= h.to && s.End >= h.from }
 
-// preferred reports whether a copy can be used without downloading what Kafka would copy anyway. A
-// query for no volume has no replica that Kafka could copy from, and a running owner may have given up
-// its replica.
+// preferred reports whether a chain should use a copy. A running replica is usually ahead, and a chain of
+// its private objects would make a restore download the whole log. The tail gets their newer records
+// instead, except under Iggy, which has none.
 func (cb *chainBuilder) preferred(c *Copy) bool {
 	if cb.q.Group != "" {
 		if !c.Marker.Shared() {
@@ -144,7 +145,8 @@ func (cb *chainBuilder) preferred(c *Copy) bool {
 		}
 		return c.Registration.Shift != 0 || c.root == storefmt.SharedKey(cb.c.opt.SharePrefix, cb.q.Group, cb.q.Name)
 	}
-	return c.Owner == nil || !c.Owner.Running || cb.q.Volume == nil || len(cb.running) == 0
+	ofRunning := c.Owner != nil && c.Owner.Running && len(cb.running) > 0
+	return !ofRunning || cb.q.Volume == nil || cb.layout == layout.Iggy
 }
 
 // readManifestsOnLineage collects the skipped offsets, the empty segments and the producer

@@ -223,16 +223,9 @@ func (cb *chainBuilder) continueGeneration(g *generation, all []*Segment) {
 	}
 }
 
-// compareGenerations orders the best generation first. That is the one that reaches furthest, unless
-// that takes downloads of records that a running replica will supply anyway.
+// compareGenerations orders the best generation first. That is the one that reaches furthest.
 func (cb *chainBuilder) compareGenerations(a, b *generation) int {
-	local := func(g *generation) bool {
-		lacksPreferred := func(s *Segment) bool { return !slices.ContainsFunc(s.Copies, cb.preferred) }
-		return cb.q.Volume != nil && len(cb.running) > 0 && len(g.holes) == 0 && len(g.segments) > 0 &&
-			!slices.ContainsFunc(g.segments, lacksPreferred)
-	}
 	order := cmp.Or(
-		rank(local(a), local(b)),
 		cmp.Compare(b.verified(), a.verified()),
 		cmp.Compare(b.intact(), a.intact()),
 		cmp.Compare(b.next, a.next),

@@ -49,7 +49,9 @@ func (s span) overlaps(h hole) bool { return s.from <= h.to && s.next > h.from }
 // decideTail continues the chain with the backup. It revises the findings about the offsets after
 // the chain, which were made without the backup.
 func (cb *chainBuilder) decideTail() {
-	if !cb.q.Tails || len(cb.tails)+len(cb.removedTails) == 0 {
+	hasBackup := len(cb.tails)+len(cb.removedTails) > 0
+	mayOmitSegments := cb.q.Volume != nil && len(cb.running) > 0 // see [chainBuilder.preferred]
+	if !cb.q.Tails || (!hasBackup && !mayOmitSegments) {
 		return
 	}
 	gaps := slices.DeleteFunc(cb.sorted(), func(f Finding) bool { return f.Kind != Gap || f.To == Unbounded })
@@ -83,10 +85,8 @@ func (cb *chainBuilder) findParts(from uint64) []*part {
 	}
 
 	for _, s := range cb.segments {
-		// A restored broker fetches what only a running replica's private objects have.
-		usable := func(c *Copy) bool { return c.verified() && (cb.q.Volume == nil || cb.preferred(c)) }
 		wanted := s.End >= from && (s.complete || !cb.Compacted)
-		if wanted && cb.lineage.MayHave(s.epoch, s.End) && slices.ContainsFunc(s.Copies, usable) {
+		if wanted && cb.lineage.MayHave(s.epoch, s.End) && slices.ContainsFunc(s.Copies, (*Copy).verified) {
 			parts = append(parts, segmentPart(s))
 		}
 	}

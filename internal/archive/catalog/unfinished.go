@@ -22,9 +22,8 @@ func (cb *chainBuilder) endAtUnfinishedUpload(ctx context.Context) error {
 	if cb.q.KeepHoles {
 		return nil
 	}
-	// Pending is the more exact finding for a replica, which fetches the rest from its leader.
-	forReplica := cb.q.Volume != nil || cb.q.Group != ""
-	isHole := func(f Finding) bool { return f.Kind == Gap || (f.Kind == Pending && !forReplica) }
+	// Pending is the more exact finding for a new replica, which fetches the rest from its leader.
+	isHole := func(f Finding) bool { return f.Kind == Gap || (f.Kind == Pending && cb.q.Group == "") }
 	// A hole at the log start offset stays a gap, because ending there would discard the whole log.
 	lowest := max(cb.Start+1, cb.start.removedBelow, cb.q.Seek.Offset)
 	for _, f := range cb.sorted() {

@@ -62,7 +62,7 @@ func TestNothingToRestore(t *testing.T) {
 		v.PutManifests()
 		w := b.Replica("w", 2, time.Minute)
 		w.Private, w.Files[watermarkFile] = true, checkpointOf(watermark)
-		w.Log("t-0").Upload(0, 10, 20)
+		w.Log("t-0")
 		w.PutManifests()
 		if got := mustRun(t, o).Findings; len(got) != 2 || got[1].String() != want {
 			t.Errorf("got %q, want %q", got, want)

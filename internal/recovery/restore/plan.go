@@ -246,7 +246,8 @@ func (r *run) checkSpace() error {
 	}
 	free := disk.Bavail * uint64(disk.Bsize)
 	if free < tails {
-		return fmt.Errorf("up to %s of records are only in the backup and must be downloaded, but the disk has %s free; use a larger disk; nothing was changed",
+		return fmt.Errorf("up to %s of records follow the usable segments and must be downloaded, but the disk has %s free; "+
+			"use a larger disk, or add --alone to use only this volume's objects; nothing was changed",
 			humanize.IBytes(tails), humanize.IBytes(free))
 	}
 	if needed == 0 {

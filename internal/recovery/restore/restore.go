@@ -206,6 +206,7 @@ func (r *run) finish() (Result, error) {
 		}
 	}
 	omitted := slices.DeleteFunc(slices.Clone(result.Findings), func(f catalog.Finding) bool { return f.Kind != catalog.RemovedFiles })
+	pending := slices.DeleteFunc(slices.Clone(result.Findings), func(f catalog.Finding) bool { return f.Kind != catalog.Pending })
 	lacksGroups := slices.ContainsFunc(result.Findings, func(f catalog.Finding) bool { return f.Kind == catalog.GroupOffsets })
 	switch {
 	case len(result.Stopped) > 0:
@@ -215,6 +216,9 @@ func (r *run) finish() (Result, error) {
 		return result, fmt.Errorf("%w: the cluster's metadata was on the lost disk and is not in the store; do not start a broker on this directory, and see docs/recover.md#a-lost-cluster", ErrIncomplete)
 	case len(omitted) > 0:
 		return result, fmt.Errorf("%w: the directory can be mounted, but lacks records whose files were removed%s", ErrIncomplete, formatFindings(omitted))
+	case len(pending) > 0 && r.Gaps != TruncateAtGaps: // the heartbeat may be that of a lost or restored disk
+		return result, fmt.Errorf("%w: some logs end before a hole%s. If another replica has the rest, mount the directory. Otherwise unmount "+
+			"the other replicas, and run the command again with `--older --gaps keep`", ErrIncomplete, formatFindings(pending))
 	case lacksGroups:
 		return result, ErrNoOffsets
 	}

@@ -183,12 +183,9 @@ func (j *judge) judgeCompleteness(e *evidence, log *recoveredLog) {
 	if log == nil && slices.ContainsFunc(findings, func(r report) bool { return r.loss }) && j.policy == refuseGaps && (e.misled || j.stranded(e)) {
 		return // the partition is stopped until a flag accepts the loss
 	}
-	// Kafka copies the end of the log from a running replica, so it need not be downloaded.
-	required := func(o *object) bool { return isShared(o.key) || !j.running[o.writer.name] }
+	// Kafka copies the end of a seeded log from a running replica. A restore cannot rely on that replica.
+	required := func(o *object) bool { return !j.seeding || isShared(o.key) || !j.running[o.writer.name] }
 	for offset, reach := max(floor, e.beginning()), j.requiredEnd(e, required); offset < reach; offset++ {
-		if !log.has(offset) && j.leftToReplica(e, offset, required) {
-			break
-		}
 		if !log.has(offset) {
 			j.fault(unusedCopy, e, log, "offset %d is missing, but the store has all up to %d", offset, reach)
 			return
@@ -212,18 +209,6 @@ func (j *judge) judgeCompleteness(e *evidence, log *recoveredLog) {
 	if j.policy == keepGaps {
 		j.judgeKept(e, log, required)
 	}
-}
-
-// leftToReplica reports whether a restore has named an offset as pending, to which only a running
-// replica's private objects lead, because the restored log ends inside one of their segments.
-func (j *judge) leftToReplica(e *evidence, offset uint64, required func(*object) bool) bool {
-	pending := func(r report) bool {
-		return r.partition == e.p.name && r.from == offset && strings.HasPrefix(r.text, "pending")
-	}
-	crosses := func(o *object) bool { return o.segment().base < offset && o.segment().covers(offset) }
-	without := *e
-	without.usable = filter(e.usable, required)
-	return !j.attaching && slices.ContainsFunc(j.reports, pending) && slices.ContainsFunc(e.usable, crosses) && without.reach(required) <= offset
 }
 
 // requiredEnd is the offset up to which the log must be recovered. A seeded replica may leave the
