@@ -67,8 +67,8 @@ func printLostTopics(w io.Writer, lost []catalog.Range, plan *gc.Plan) {
 		}
 		delete(kept, p)
 	}
-	printByTopic(w, "attached: another cluster has these topics at least up to their last sealed segments, and gc deletes the rest:", kept)
-	printByTopic(w, "PARTLY ATTACHED: these topics have later records than another cluster has attached, and gc deletes those:", partly)
+	printByTopic(w, "attached: another cluster has these topics up to their last records:", kept)
+	printByTopic(w, "PARTLY ATTACHED: these topics have later records than another cluster is known to have attached, and gc deletes those:", partly)
 	printByTopic(w, "NOT ATTACHED, unless into another bucket, or over a week ago without a shared segment: gc deletes the records of these topics:", unattached)
 	printByTopic(w, "DELETED by this cluster: unless you have recovered these topics, which gave them new ids, gc deletes their last copy:", deleted)
 }

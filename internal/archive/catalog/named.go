@@ -25,6 +25,7 @@ type Named struct {
 	Prefix string
 	// OtherVolume is set if another volume stored the upload, and this volume only reads it.
 	OtherVolume bool
+	SourceEnd   uint64 // see [storefmt.Registration.SourceEnd]
 	// Manifest is the incarnation of the directory whose manifest this is. Current is false if the
 	// volume is known to have removed that directory.
 	Manifest marker.Incarnation
@@ -50,6 +51,7 @@ func (c *Catalog) EachNamed(ctx context.Context, v *Volume, visit func(Named)) (
 		for _, rec := range m.Records {
 			literal := m.Registry[rec.Incarnation.String()]
 			n := Named{Marker: rec, Literal: literal.Stem(rec), Prefix: prefixOf(literal), OtherVolume: literal.Apart}
+			n.SourceEnd = literal.SourceEnd
 			n.Manifest = inc
 			n.Current = !removed[inc]
 			n.Stem = n.Literal

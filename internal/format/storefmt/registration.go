@@ -22,6 +22,8 @@ type Registration struct {
 	// Shift is set if the incarnation's segments are attached: their objects belong to another
 	// lineage, and are served rewritten. Such an incarnation never gets a new upload.
 	Shift kafkalog.Shift `json:"shift,omitempty"`
+	// SourceEnd is the offset before which the attach ended in the source's log, or 0 if that is unknown.
+	SourceEnd uint64 `json:"source_end,omitempty"`
 }
 
 // Check returns an error if r cannot be the registry entry of the given incarnation.

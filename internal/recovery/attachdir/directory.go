@@ -146,6 +146,7 @@ func (d *directory) adjust(ctx context.Context, _ *catalog.Reader, r *seed.Reque
 	for i, p := range d.whole {
 		records[i] = m.Records[p.index]
 		origins[i].Shift = r.Origins[p.index].Shift.Then(d.shift())
+		origins[i].SourceEnd = d.end
 		if d.source.Own {
 			origins[i].Shared = r.Origins[p.index].Shared
 		}

@@ -124,12 +124,30 @@ func TestRandomRanges(t *testing.T) {
 
 			target.createTopic("new-0")
 			target.publish()
+			target.verifySourceEnd("new-0", plan.Topics[0].Partitions[0].End)
 			again, _ := target.plan("new", newTopicID, "third", time.Time{})
 			again.Shift = 0x0101
 			third := (&broker{store: target.store, name: "b", cluster: "third", node: 1}).format(t).start()
 			third.prepare(again)
 			third.verify(again, attachedAs(t, again, want))
 		})
+	}
+}
+
+// verifySourceEnd checks what a partition's manifest tells gc about its attached segments, if it has any.
+func (b *broker) verifySourceEnd(name string, want int64) {
+	b.t.Helper()
+	m, err := b.partition(name).Manifest()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	if m == nil {
+		return
+	}
+	for _, reg := range m.Registry {
+		if reg.Shift != 0 && reg.SourceEnd != uint64(want) {
+			b.t.Errorf("the manifest has the source's end %d, not %d", reg.SourceEnd, want)
+		}
 	}
 }
 

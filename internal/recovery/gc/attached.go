@@ -3,7 +3,6 @@ package gc
 import (
 	"context"
 	"errors"
-	"maps"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
@@ -19,21 +18,18 @@ type Partition struct{ Name, TopicID string }
 
 // findAttached returns [Plan.Attached]. It cannot see an attach into another bucket, nor one that has
 // referenced no shared upload and whose confirmation has expired.
-func (s *survey) findAttached(ctx context.Context, deletions []catalog.Deletion) (map[Partition]uint64, error) {
-	confirmed := map[Partition]uint64{}
+func (s *survey) findAttached(ctx context.Context) (map[Partition]uint64, error) {
+	attached := map[Partition]uint64{}
 	for dir, v := range s.remaining {
 		if v.Clone() {
 			continue
 		}
 		// The credentials may not cover another prefix.
-		if err := s.addConfirmed(ctx, confirmed, dir); err != nil && !errors.Is(err, objstore.ErrAuth) {
+		if err := s.addConfirmed(ctx, attached, dir); err != nil && !errors.Is(err, objstore.ErrAuth) {
 			return nil, err
 		}
 	}
-	attached := map[Partition]uint64{}
-	err := s.addReferenced(ctx, attached, deletions)
-	maps.Copy(attached, confirmed) // only a confirmation has the exact end
-	return attached, err
+	return attached, s.addReferenced(ctx, attached)
 }
 
 // findDeleted returns [Plan.DeletedTopics].
@@ -77,11 +73,7 @@ func (s *survey) addConfirmed(ctx context.Context, attached map[Partition]uint64
 // addReferenced adds the partitions whose shared uploads an attached topic uses. Keys have no topic
 // id, so it reads that from one upload of each topic and attach. That id says nothing about an upload
 // which the removed cluster has attached itself.
-func (s *survey) addReferenced(ctx context.Context, attached map[Partition]uint64, deletions []catalog.Deletion) error {
-	lastDeleted := map[string]uint64{} // the highest base offset, by partition
-	for _, d := range deletions {
-		lastDeleted[d.Path] = max(lastDeleted[d.Path], d.Start)
-	}
+func (s *survey) addReferenced(ctx context.Context, attached map[Partition]uint64) error {
 	type source struct {
 		topic string
 		shift kafkalog.Shift
@@ -102,10 +94,7 @@ func (s *survey) addReferenced(ctx context.Context, attached map[Partition]uint6
 				topicIDs[key] = info.Metadata[layout.TopicIDKey]
 			}
 			p := Partition{u.partition, topicIDs[key]}
-			attached[p] = max(attached[p], u.start)
-			if u.start >= lastDeleted[u.partition] {
-				attached[p] = catalog.Unbounded
-			}
+			attached[p] = max(attached[p], r.reach)
 		}
 	}
 	return nil

@@ -54,7 +54,7 @@ func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) 
 		for _, stem := range []string{n.Stem, n.Literal} {
 			u := s.uploads[stem]
 			if u != nil {
-				u.noteNamed(n.Marker.Hold)
+				u.noteNamed(n)
 			}
 			namesOurs = namesOurs || s.private[stem] || (u != nil && !u.outside)
 			if s.private[stem] || (u != nil && s.endangers(u, n)) {
@@ -99,7 +99,8 @@ func (s *survey) endangers(u *upload, n catalog.Named) bool {
 
 // outsideVolumes returns the volumes under other prefixes of the bucket that may need objects under
 // this one. References and member objects name some. A fork, or a disk whose prefix was changed,
-// keeps its name, so that name is also tried under the neighboring prefixes.
+// keeps its name, so that name is also tried under the neighboring prefixes, even if the bucket's root
+// may not be listed.
 func (s *survey) outsideVolumes(ctx context.Context) ([]*catalog.Volume, error) {
 	dirs := map[string]bool{}
 	for dir := range s.shared.members {
@@ -126,6 +127,17 @@ func (s *survey) outsideVolumes(ctx context.Context) ([]*catalog.Volume, error) 
 			dirs[storefmt.JoinKey(prefix, v.Name)] = true
 		}
 	}
+
+	if len(s.private) > 0 {
+		distant, err := s.findNamesakes(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("search the bucket for forks: %w", err)
+		}
+		for _, dir := range distant {
+			dirs[dir] = true
+		}
+	}
+
 	maps.DeleteFunc(dirs, func(dir string, _ bool) bool { return dir == "" || prefixOf(dir) == s.Prefix })
 	return s.readOutside(ctx, slices.Sorted(maps.Keys(dirs)))
 }

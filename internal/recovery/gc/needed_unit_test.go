@@ -53,7 +53,7 @@ func TestCloneReadsPrivateObjects(t *testing.T) {
 
 // A fork under another prefix is found by its name.
 func TestForkReadsPrivateObjects(t *testing.T) {
-	for _, fork := range []string{"staging/v", "p/staging/v", "v"} {
+	for _, fork := range []string{"staging/v", "p/staging/v", "v", "teams/a/staging/v", "p/tests/2026/may/v"} {
 		inWorld(t, func(w *world) {
 			w.private(2)
 			w.clone(fork, "p/v", false)

@@ -48,8 +48,7 @@ type Plan struct {
 	// Lost are the records that the store has only in the deleted objects. It is nil after a refusal.
 	Lost []catalog.Range
 	// Attached has the partitions of a cluster that a remaining volume has attached and still has, each
-	// with an offset that the attach has reached. That is [catalog.Unbounded] if the store shows only
-	// that the attach includes the last sealed segment.
+	// with an offset that the attach has reached.
 	Attached map[Partition]uint64
 	// DeletedTopics has the ids of the topics that the cluster itself had deleted.
 	DeletedTopics map[string]bool
@@ -106,7 +105,7 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 		return p, nil
 	}
 	if p.Cluster != "" {
-		p.Attached, err = s.findAttached(ctx, deletions)
+		p.Attached, err = s.findAttached(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("find the attached topics: %w", err)
 		}

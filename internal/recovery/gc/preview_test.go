@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
@@ -72,13 +71,18 @@ func TestAttachedPartitions(t *testing.T) {
 		confirmation := &attachplan.Confirmation{Plan: plan, Partitions: []attachplan.Confirmed{{Name: "n-1"}, {Name: "n-2"}}}
 		w.do(attachplan.Write(w.t.Context(), w, "p", "new", confirmation))
 		referenced := gc.Partition{Name: "t-0", TopicID: catalogtest.TopicID}
-		want := map[gc.Partition]uint64{referenced: catalog.Unbounded, {Name: "t-1", TopicID: catalogtest.TopicID}: 20}
+		want := map[gc.Partition]uint64{referenced: 20, {Name: "t-1", TopicID: catalogtest.TopicID}: 20}
 		w.same("attached", w.prepare(w.target).Attached, want)
+
+		// The manifests say how much of the tail was attached, also after a confirmation has expired.
+		r.Logs["n-0"].SourceEnd = 23
+		r.PutManifests()
+		want[referenced] = 23
+		w.same("with a part of the tail", w.prepare(w.target).Attached, want)
 
 		source.Upload(20, 30)
 		w.replicas[0].PutManifests()
 		time.Sleep(time.Hour)
-		want[referenced] = 10
 		w.same("with a segment after the attach", w.prepare(w.target).Attached, want)
 	})
 }

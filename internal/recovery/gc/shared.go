@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
@@ -37,6 +38,7 @@ type reference struct {
 	object
 	id    marker.RefID
 	named bool           // by a current manifest of a remaining volume
+	reach uint64         // if it is named, an offset up to which that volume's log has the source's records
 	by    share.Referrer // zero if the content is not that of a reference
 	of    *removal       // the removed volume that it belongs to, or nil
 }
@@ -152,9 +154,12 @@ func (u *upload) removedShift() (shift kafkalog.Shift) {
 }
 
 // noteNamed marks the reference that a manifest names.
-func (u *upload) noteNamed(id marker.RefID) {
+func (u *upload) noteNamed(n catalog.Named) {
 	for _, r := range u.refs {
-		r.named = r.named || r.id == id
+		if r.id == n.Marker.Hold {
+			r.named = true
+			r.reach = max(n.Marker.End+1, n.SourceEnd)
+		}
 	}
 }
 

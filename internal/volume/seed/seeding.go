@@ -143,14 +143,15 @@ func (s *seeding) assignIncarnations(ctx context.Context) (copied []int, err err
 
 // origin returns the key of a record in s.incarnations.
 func (s *seeding) origin(index int) storefmt.Registration {
-	return storefmt.Registration{Shared: s.Origins[index].Shared, Shift: s.Origins[index].Shift}
+	o := s.Origins[index]
+	return storefmt.Registration{Shared: o.Shared, Shift: o.Shift, SourceEnd: o.SourceEnd}
 }
 
 // registration returns the registry entry of an incarnation of the directory.
 func (s *seeding) registration(inc marker.Incarnation, origin storefmt.Registration) storefmt.Registration {
 	return storefmt.Registration{
 		Prefix: storefmt.PartitionKey(s.opt.Prefix, s.opt.Owner.Name(), s.Name, inc), Path: s.Name,
-		Layout: cmp.Or(s.manifest.Layout, layout.Kafka), Shared: origin.Shared, Shift: origin.Shift,
+		Layout: cmp.Or(s.manifest.Layout, layout.Kafka), Shared: origin.Shared, Shift: origin.Shift, SourceEnd: origin.SourceEnd,
 	}
 }
 

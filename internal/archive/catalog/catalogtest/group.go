@@ -66,6 +66,8 @@ type Log struct {
 	Pieces [][]byte
 	// TailFrom is [tailtest.Partition.From].
 	TailFrom uint64
+	// SourceEnd is [storefmt.Registration.SourceEnd] of the attached segments.
+	SourceEnd uint64
 
 	r     *Replica
 	topic string

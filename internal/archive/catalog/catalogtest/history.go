@@ -1,7 +1,6 @@
 package catalogtest
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -66,7 +65,10 @@ func (l *Log) Attach(source *Log, shift kafkalog.Shift) *Log {
 
 func (l *Log) registry() map[string]storefmt.Registration {
 	all := map[string]storefmt.Registration{l.inc.String(): l.reg}
-	maps.Copy(all, l.attached)
+	for inc, reg := range l.attached {
+		reg.SourceEnd = l.SourceEnd
+		all[inc] = reg
+	}
 	return all
 }
 
