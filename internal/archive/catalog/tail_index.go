@@ -86,6 +86,9 @@ func (c *Catalog) readBackups(ctx context.Context, v *Volume, listed tailKeys) e
 	return nil
 }
 
+// HasDamagedIndex reports whether one of the volume's tail indexes is unusable.
+func (v *Volume) HasDamagedIndex() bool { return v.damagedIndex.Kind != "" }
+
 // read reads the index. listed is an earlier listing, which saves requests if it has all packs. It
 // may be nil.
 func (b *backup) read(ctx context.Context, s objstore.Store, listed tailKeys) (view *backupView, err error) {

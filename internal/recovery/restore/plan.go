@@ -43,6 +43,7 @@ func (r *run) plan(ctx context.Context) error {
 			return fmt.Errorf("--topic-id names the topic %s, but volume %s has no partition of that topic in the store; nothing was changed", topic, r.Volume)
 		}
 	}
+	r.journal.DamagedBackups = r.damagedBackups(names)
 	names = r.resume(names, findings)
 	g, planning := errgroup.WithContext(ctx)
 	g.SetLimit(planners)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -219,6 +220,9 @@ func (r *run) finish() (Result, error) {
 	case len(pending) > 0 && r.Gaps != TruncateAtGaps: // the heartbeat may be that of a lost or restored disk
 		return result, fmt.Errorf("%w: some logs end before a hole%s. If another replica has the rest, mount the directory. Otherwise unmount "+
 			"the other replicas, and run the command again with `--older --gaps keep`", ErrIncomplete, formatFindings(pending))
+	case len(r.journal.DamagedBackups) > 0:
+		return result, fmt.Errorf("%w: the directory can be mounted, but may lack the newest records, because the backup of %s is damaged",
+			ErrIncomplete, strings.Join(r.journal.DamagedBackups, ", "))
 	case lacksGroups:
 		return result, ErrNoOffsets
 	}

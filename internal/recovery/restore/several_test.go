@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
@@ -79,5 +80,27 @@ func TestUnfinishedUploadBesideAMountedVolume(t *testing.T) {
 
 	if result := mustRun(t, o); result.Segments != 1 || len(findings(result, catalog.NotUploaded)) == 0 {
 		t.Errorf("%+v", result)
+	}
+}
+
+// The replicas share the work of the backup, so any of their indexes may have had the newest records.
+func TestDamagedTailIndexIsIncomplete(t *testing.T) {
+	for damaged, want := range map[string]error{"v": ErrIncomplete, "replica": ErrIncomplete, "unrelated": nil} {
+		b, v, o, _ := group(t)
+		replica, unrelated := b.Replica("replica", 2, time.Hour), b.Replica("unrelated", 3, time.Hour)
+		v.Log("t-0").Upload(0, 10).Tail(10, 12)
+		replica.Log("t-0").Upload(0, 10).Tail(12, 15)
+		unrelated.Log("other-0").Upload(0, 10).Tail(10, 12)
+		for _, r := range []*catalogtest.Replica{v, replica, unrelated} {
+			r.PutManifests()
+			if index, _ := r.Backup(); r.Name == damaged {
+				b.Corrupt(index, func(data []byte) []byte { return data[:len(data)/2] })
+			}
+		}
+		o.Gaps = KeepGaps
+
+		if result, err := runAsPredicted(t, o); !errors.Is(err, want) || result.Partitions != 1 {
+			t.Errorf("with a damaged index of %s: %d partitions, %v", damaged, result.Partitions, err)
+		}
 	}
 }

@@ -58,6 +58,20 @@ func (r *run) writeTail(ctx context.Context, l *catalog.Reader, o seed.Options, 
 	return r.savePlan()
 }
 
+// damagedBackups returns the volumes that have a damaged tail index and one of the partitions.
+func (r *run) damagedBackups(partitions []string) (names []string) {
+	for _, v := range r.catalog.Volumes() {
+		if !v.HasDamagedIndex() {
+			continue
+		}
+		isSource := !r.Alone && !r.volume.Clone() && !v.Clone() && v.Cluster == r.volume.Cluster
+		if v == r.volume || (isSource && slices.ContainsFunc(partitions, v.Has)) {
+			names = append(names, v.Name)
+		}
+	}
+	return names
+}
+
 // inheritBackup records that the volume has tails in the store, so that a mount with the backup off
 // deletes them. state is the staged .tierfs.
 func (r *run) inheritBackup(state int) error {
