@@ -46,7 +46,7 @@ func TestOffsetsAndCatAtPoints(t *testing.T) {
 		says          string
 	}{
 		{intact, "offsets --at 2024-03-02", 0, 3, "a,b    orders  0          2       6\n"},
-		{intact, "offsets --at 2024-03-01T00:10Z --group a,b --topic ord* --csv", 0, 1, `"a,b",orders,0,1`},
+		{intact, "offsets --at 2024-03-01T00:04Z --group a,b --topic ord* --csv", 0, 1, `"a,b",orders,0,1`},
 		{intact, "offsets --at 2024-03-02 --json", 0, 14, `"lag": 6`},
 		{intact, "offsets --csv", 1, 1, "group offsets could not be read"},
 		{intact, "cat nothing", 1, 0, "`tierfs topics --from 'fs:/"},
