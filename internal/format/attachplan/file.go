@@ -18,6 +18,9 @@ import (
 const (
 	// Version is the format version of plans and confirmations.
 	Version = 1
+	// ShareGroupVersion is the version of a plan that has a share group. Version 0.9.0 ignores unknown
+	// fields of a plan in the store, and would take such a group for a consumer group.
+	ShareGroupVersion = 2
 	// MaxShift is the highest value of [Plan.Shift].
 	MaxShift = uint16(kafkalog.MaxShift)
 )
@@ -63,7 +66,7 @@ func Parse(b []byte) (*Plan, error) {
 	if err := json.Unmarshal(b, &head); err != nil {
 		return nil, decodeError(b, err)
 	}
-	if head.Version > Version {
+	if head.Version > ShareGroupVersion {
 		return nil, ErrNewer
 	}
 	var p Plan
@@ -113,7 +116,7 @@ func (p *Plan) Validate() error {
 
 func (p *Plan) validate() error {
 	switch {
-	case p.Version != Version || !ValidID(p.ID):
+	case p.Version < Version || p.Version > ShareGroupVersion || !ValidID(p.ID):
 		return errors.New("it has no version or no id; `tierfs attach --generate` writes a plan")
 	case p.Shift == 0 || p.Shift > MaxShift:
 		return fmt.Errorf("shift must be from 1 to %d", MaxShift)
@@ -143,6 +146,9 @@ func (p *Plan) validate() error {
 		}
 	}
 	for _, g := range p.Groups {
+		if g.Share && p.Version < ShareGroupVersion {
+			return fmt.Errorf("the share group %q needs version %d", g.Name, ShareGroupVersion)
+		}
 		for _, o := range g.Offsets {
 			t := topics[o.Topic]
 			if t == nil || o.Partition < 0 || int(o.Partition) >= len(t.Partitions) {

@@ -125,10 +125,13 @@ type Transaction struct {
 	FirstOffset      int64 `json:"first_offset"`
 }
 
-// Group has the offsets to commit for a consumer group.
+// Group has the offsets to commit for a consumer group or a share group.
 type Group struct {
 	Name    string        `json:"name"`
 	Offsets []GroupOffset `json:"offsets"`
+	// Share is set for a share group, and needs [ShareGroupVersion]. Configs has that group's settings.
+	Share   bool              `json:"share,omitempty"`
+	Configs map[string]string `json:"configs,omitempty"`
 }
 
 // GroupOffset is a group's position in one partition of the target cluster.

@@ -46,7 +46,7 @@ func TestPlanFile(t *testing.T) {
 		from, to string
 		want     error
 	}{
-		{`"version": 1`, `"version": 2, "later": true`, ErrNewer},
+		{`"version": 1`, `"version": 3, "later": true`, ErrNewer},
 		{`"replicas"`, `"replicaz"`, ErrInvalid},
 		{`"shift": 7`, `"shift": 0`, ErrInvalid},
 		{`"name": "new"`, `"name": "../x"`, ErrInvalid},

@@ -60,7 +60,7 @@ func (s *State) metadata(ctx context.Context, store objstore.Store) (map[string]
 // topics, what is left of the deleted ones, the parts that could be read, and the earlier clusters.
 func (s *State) coverage() marker.Digest {
 	h := xxh3.New()
-	fmt.Fprintln(h, s.Cluster, s.OffsetsTopic)
+	fmt.Fprintln(h, s.Cluster, s.OffsetsTopic, s.ShareGroupsRead)
 	deleted := map[string]bool{}
 	for _, t := range s.Topics {
 		fmt.Fprintln(h, t.ID, t.Effective != nil)
@@ -69,7 +69,7 @@ func (s *State) coverage() marker.Digest {
 			fmt.Fprintln(h, t.Deleted.Truncate(deletionPrecision).Unix(), t.Partitions, t.Configs, t.Effective, t.ACLs)
 		}
 	}
-	for _, g := range s.Groups {
+	for _, g := range s.AllGroups() {
 		for _, o := range g.Offsets {
 			if deleted[o.TopicID] {
 				fmt.Fprintln(h, g.Name, o.TopicID, o.Partition, o.Offset)

@@ -20,6 +20,9 @@ func (s *State) Complete(part Part) time.Time {
 	if f := s.Failure(part); f != nil {
 		return f.Complete
 	}
+	if part == PartShareGroups && !s.ShareGroupsRead {
+		return time.Time{}
+	}
 	return s.Captured
 }
 
@@ -34,7 +37,9 @@ const captureOverlap = 2 * time.Minute
 func Merge(newer, older *State) *State {
 	s := *newer
 	fromOlder := s.mergeTopics(newer, older)
-	s.mergeGroups(newer, older, fromOlder)
+	s.Groups = mergeGroups(newer.consumerGroups(), older.consumerGroups(), fromOlder)
+	s.ShareGroups = mergeGroups(newer.shareGroups(), older.shareGroups(), fromOlder)
+	s.ShareGroupsRead = newer.ShareGroupsRead || older.ShareGroupsRead
 	s.Failures = slices.Clone(newer.Failures)
 	for i, f := range s.Failures {
 		if !older.Complete(f.Part).After(f.Complete) {
@@ -101,29 +106,45 @@ func (s *State) mergeTopics(newer, older *State) (fromOlder map[string]bool) {
 	return fromOlder
 }
 
-// mergeGroups sets s.Groups. fromOlder is the result of mergeTopics.
-func (s *State) mergeGroups(newer, older *State, fromOlder map[string]bool) {
+// groupList has a state's groups of one type.
+type groupList struct {
+	groups   []Group
+	captured time.Time
+	complete time.Time // when they were last read completely
+}
+
+func (s *State) consumerGroups() groupList {
+	return groupList{s.Groups, s.Captured, s.Complete(PartGroups)}
+}
+
+func (s *State) shareGroups() groupList {
+	complete := slices.MinFunc([]time.Time{s.Complete(PartGroups), s.Complete(PartShareGroups)}, time.Time.Compare)
+	return groupList{s.ShareGroups, s.Captured, complete}
+}
+
+// mergeGroups returns the groups of a merged state. fromOlder is the result of mergeTopics.
+func mergeGroups(newer, older groupList, fromOlder map[string]bool) (merged []Group) {
 	type partition struct {
 		group, topic string
 		number       int32
 	}
 	groups := map[string]Group{}
 	offsets := map[partition]Offset{}
-	for _, g := range newer.Groups {
-		groups[g.Name] = Group{Name: g.Name, Read: g.Read}
+	for _, g := range newer.groups {
+		groups[g.Name] = Group{Name: g.Name, Configs: g.Configs, Read: g.Read}
 		for _, o := range g.Offsets {
 			offsets[partition{g.Name, o.TopicID, o.Partition}] = o
 		}
 	}
-	for _, old := range older.Groups {
-		read := cmp.Or(old.Read, older.Captured)
+	for _, old := range older.groups {
+		read := cmp.Or(old.Read, older.captured)
 		g, known := groups[old.Name]
-		later := read.After(newer.Complete(PartGroups))
+		later := read.After(newer.complete)
 		if known {
-			later = read.After(cmp.Or(g.Read, newer.Captured))
+			later = read.After(cmp.Or(g.Read, newer.captured))
 		}
 		if later || !known {
-			groups[old.Name] = Group{Name: old.Name, Read: read}
+			groups[old.Name] = Group{Name: old.Name, Configs: old.Configs, Read: read}
 		}
 		for _, o := range old.Offsets {
 			key := partition{old.Name, o.TopicID, o.Partition}
@@ -138,12 +159,12 @@ func (s *State) mergeGroups(newer, older *State, fromOlder map[string]bool) {
 		g.Offsets = append(g.Offsets, o)
 		groups[key.group] = g
 	}
-	s.Groups = nil
 	for _, g := range groups {
 		if len(g.Offsets) > 0 {
-			s.Groups = append(s.Groups, g)
+			merged = append(merged, g)
 		}
 	}
+	return merged
 }
 
 // CompareTopics defines the order of [State.Topics].
@@ -151,13 +172,18 @@ func CompareTopics(a, b Topic) int {
 	return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.ID, b.ID))
 }
 
+// CompareOffsets defines the order of [Group.Offsets].
+func CompareOffsets(a, b Offset) int {
+	return cmp.Or(strings.Compare(a.TopicID, b.TopicID), cmp.Compare(a.Partition, b.Partition))
+}
+
 // Sort sorts the topics, the groups and their offsets in place.
 func (s *State) Sort() {
 	slices.SortFunc(s.Topics, CompareTopics)
-	slices.SortFunc(s.Groups, func(a, b Group) int { return strings.Compare(a.Name, b.Name) })
-	for _, g := range s.Groups {
-		slices.SortFunc(g.Offsets, func(a, b Offset) int {
-			return cmp.Or(strings.Compare(a.TopicID, b.TopicID), cmp.Compare(a.Partition, b.Partition))
-		})
+	for _, groups := range [][]Group{s.Groups, s.ShareGroups} {
+		slices.SortFunc(groups, func(a, b Group) int { return strings.Compare(a.Name, b.Name) })
+		for _, g := range groups {
+			slices.SortFunc(g.Offsets, CompareOffsets)
+		}
 	}
 }

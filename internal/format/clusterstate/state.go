@@ -1,5 +1,5 @@
 // Package clusterstate defines what a backup saves of a Kafka cluster besides its records: topics
-// with their settings, consumer group offsets, ACLs and quotas. A recovery [Point] adds the range of
+// with their settings, group offsets, ACLs and quotas. A recovery [Point] adds the range of
 // each log to such a state. The package also reads and writes the objects that contain them, and
 // does not link a Kafka client.
 package clusterstate
@@ -7,6 +7,7 @@ package clusterstate
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -31,6 +32,10 @@ type State struct {
 	ACLs     []ACL     `json:"acls,omitempty"`
 	Quotas   []Quota   `json:"quotas,omitempty"`
 	Failures []Failure `json:"failures,omitempty"`
+	// ShareGroups is like Groups. It is a separate list, because other requests and tools apply to them.
+	// ShareGroupsRead is set unless version 0.9.0 or older has written or copied the state.
+	ShareGroups     []Group `json:"share_groups,omitempty"`
+	ShareGroupsRead bool    `json:"share_groups_read,omitempty"`
 	// NoAuthorizer is set if the cluster has no authorizer, and therefore no ACLs.
 	NoAuthorizer bool `json:"no_authorizer,omitempty"`
 	// Earlier has the last states of other clusters that used the volume's name, newest first. They
@@ -70,10 +75,13 @@ type Topic struct {
 	ACLs []ACL `json:"acls,omitempty"`
 }
 
-// Group is a consumer group that has committed offsets.
+// Group is a consumer group that has committed offsets, or a share group. The offsets of a share group
+// are its start offsets, or -1 in a partition in which it has yet to acknowledge a record.
 type Group struct {
 	Name    string   `json:"name"`
 	Offsets []Offset `json:"offsets"`
+	// Configs has the settings that are set on a share group.
+	Configs map[string]string `json:"configs,omitempty"`
 	// Read is when the offsets were last read. It is zero if that was at [State.Captured].
 	Read time.Time `json:"read,omitzero"`
 }
@@ -126,6 +134,8 @@ const (
 	PartGroups  Part = "group offsets"
 	PartACLs    Part = "ACLs"
 	PartQuotas  Part = "quotas"
+	// PartShareGroups covers their offsets and settings. Their list belongs to PartGroups.
+	PartShareGroups Part = "share groups"
 	// PartObject is a stored state that [Load] could not use. It may be newer than the result.
 	PartObject Part = "a saved cluster state"
 )
@@ -175,9 +185,12 @@ func (s *State) find(match func(*Topic) bool) *Topic {
 	return nil
 }
 
-// TopicGroups returns the groups that have offsets in a topic, each with only those offsets.
+// AllGroups returns the consumer groups, followed by the share groups.
+func (s *State) AllGroups() []Group { return slices.Concat(s.Groups, s.ShareGroups) }
+
+// TopicGroups returns the groups of both types that have offsets in a topic, each with only those offsets.
 func (s *State) TopicGroups(id string) (groups []Group) {
-	for _, g := range s.Groups {
+	for _, g := range s.AllGroups() {
 		var offsets []Offset
 		for _, o := range g.Offsets {
 			if o.TopicID == id {

@@ -190,8 +190,9 @@ func (s *aclSet) readClients(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list the groups and transactional ids: %w", err)
 	}
+	groups := s.state.AllGroups()
 	clients[groupResource] = slices.DeleteFunc(clients[groupResource], func(name string) bool {
-		return slices.ContainsFunc(s.state.Groups, func(saved clusterstate.Group) bool { return saved.Name == name })
+		return slices.ContainsFunc(groups, func(saved clusterstate.Group) bool { return saved.Name == name })
 	})
 	s.clients = clients
 	return nil

@@ -72,7 +72,7 @@ func (e *execution) mayHaveFinished(ctx context.Context) (_ bool, err error) {
 	for _, g := range e.plan.Groups {
 		planned = planned || slices.ContainsFunc(g.Offsets, isAttached)
 		err = retry(ctx, func() error {
-			offsets, err := e.Kafka.GroupOffsets(ctx, g.Name)
+			offsets, err := e.Kafka.GroupOffsets(ctx, g)
 			for p := range offsets {
 				committed = committed || e.attached(p.Topic)
 			}

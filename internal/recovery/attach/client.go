@@ -305,8 +305,12 @@ func (c *Client) ActiveGroups(ctx context.Context) (map[string]bool, error) {
 }
 
 // GroupOffsets implements [Kafka].
-func (c *Client) GroupOffsets(ctx context.Context, group string) (map[Partition]int64, error) {
-	fetched, err := c.admin.FetchOffsets(ctx, group)
+func (c *Client) GroupOffsets(ctx context.Context, group attachplan.Group) (map[Partition]int64, error) {
+	if group.Share {
+		return c.shareGroupOffsets(ctx, group.Name)
+	}
+
+	fetched, err := c.admin.FetchOffsets(ctx, group.Name)
 	if errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, nil
 	}
@@ -321,13 +325,17 @@ func (c *Client) GroupOffsets(ctx context.Context, group string) (map[Partition]
 }
 
 // CommitOffsets implements [Kafka].
-func (c *Client) CommitOffsets(ctx context.Context, group string, offsets []attachplan.GroupOffset) error {
+func (c *Client) CommitOffsets(ctx context.Context, group attachplan.Group, offsets []attachplan.GroupOffset) error {
 	var commit kadm.Offsets
 	for _, o := range offsets {
 		commit.Add(kadm.Offset{Topic: o.Topic, Partition: o.Partition, At: o.Offset, LeaderEpoch: -1, Metadata: o.Metadata})
 	}
+	if group.Share {
+		return c.alterShareGroupOffsets(ctx, group.Name, commit)
+	}
+
 	// The coordinator accepts a commit without a member id only for a group without members.
-	err := c.admin.CommitAllOffsets(ctx, group, commit)
+	err := c.admin.CommitAllOffsets(ctx, group.Name, commit)
 	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.RebalanceInProgress) ||
 		errors.Is(err, kerr.IllegalGeneration) {
 		return ErrGroupActive

@@ -63,18 +63,19 @@ func TestClient(t *testing.T) {
 		t.Errorf("ACLs: %v", got)
 	}
 
+	g := attachplan.Group{Name: "g"}
 	offsets := []attachplan.GroupOffset{{Topic: "t", Offset: 2}}
-	if got := must(c.GroupOffsets(ctx, "g")); len(got) > 0 {
+	if got := must(c.GroupOffsets(ctx, g)); len(got) > 0 {
 		t.Errorf("a new group: %v", got)
 	}
-	must(0, retry(ctx, func() error { return c.CommitOffsets(ctx, "g", offsets) }))
-	if got := must(c.GroupOffsets(ctx, "g")); got[p] != 2 {
+	must(0, retry(ctx, func() error { return c.CommitOffsets(ctx, g, offsets) }))
+	if got := must(c.GroupOffsets(ctx, g)); got[p] != 2 {
 		t.Errorf("after the commit: %v", got)
 	}
 	member := must(kgo.NewClient(kgo.SeedBrokers(server.ListenAddrs()...), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t")))
 	defer member.Close()
 	must(0, member.PollFetches(ctx).Err())
-	if err := c.CommitOffsets(ctx, "g", offsets); !errors.Is(err, ErrGroupActive) {
+	if err := c.CommitOffsets(ctx, g, offsets); !errors.Is(err, ErrGroupActive) {
 		t.Errorf("with a member: %v", err)
 	}
 }

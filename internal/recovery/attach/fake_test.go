@@ -293,15 +293,16 @@ func (c *fakeCluster) CreateACLs(ctx context.Context, acls []attachplan.ACL) err
 
 func (c *fakeCluster) ActiveGroups(context.Context) (map[string]bool, error) { return c.members, nil }
 
-func (c *fakeCluster) GroupOffsets(ctx context.Context, group string) (map[Partition]int64, error) {
+func (c *fakeCluster) GroupOffsets(ctx context.Context, group attachplan.Group) (map[Partition]int64, error) {
 	out := map[Partition]int64{}
 	return out, c.call(ctx, "GroupOffsets", func() error {
-		maps.Copy(out, c.groups[group])
+		maps.Copy(out, c.groups[group.Name])
 		return nil
 	})
 }
 
-func (c *fakeCluster) CommitOffsets(ctx context.Context, group string, offsets []attachplan.GroupOffset) error {
+func (c *fakeCluster) CommitOffsets(ctx context.Context, g attachplan.Group, offsets []attachplan.GroupOffset) error {
+	group := g.Name
 	return c.call(ctx, "CommitOffsets", func() error {
 		if c.members[group] {
 			return ErrGroupActive
@@ -314,6 +315,10 @@ func (c *fakeCluster) CommitOffsets(ctx context.Context, group string, offsets [
 		}
 		return nil
 	})
+}
+
+func (c *fakeCluster) AddGroupConfigs(context.Context, attachplan.Group) error {
+	return errors.ErrUnsupported // see shareTarget
 }
 
 // confirm makes the store agree with the mount's directories of a plan.

@@ -405,7 +405,7 @@ func (g *generator) chooseState(context.Context) error {
 	}
 	g.plan.Source.StateCaptured = g.state.Captured
 	for _, f := range g.state.Failures {
-		needsGroups := f.Part == clusterstate.PartGroups && !g.SkipGroups
+		needsGroups := (f.Part == clusterstate.PartGroups || f.Part == clusterstate.PartShareGroups) && !g.SkipGroups
 		needsACLs := f.Part == clusterstate.PartACLs && !g.SkipACLs
 		needed := f.Part == clusterstate.PartTopics || needsGroups || needsACLs
 		// The last captures before a disaster often fail in part, because the brokers stop one after another.

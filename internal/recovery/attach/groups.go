@@ -49,10 +49,13 @@ func (g *generator) planGroups(point *pointOffsets) {
 	for _, d := range g.drafts {
 		byID[d.SourceID] = d
 	}
-	for _, saved := range g.state.Groups {
-		group := attachplan.Group{Name: saved.Name}
+	for i, saved := range g.state.AllGroups() {
+		group := attachplan.Group{Name: saved.Name, Share: i >= len(g.state.Groups)}
 		for _, o := range saved.Offsets {
 			d := byID[o.TopicID]
+			if d != nil { // without an offset, the settings decide where a share group starts
+				group.Configs = saved.Configs
+			}
 			if d == nil || o.Offset < 0 || o.Partition < 0 || int(o.Partition) >= len(d.Partitions) {
 				continue
 			}
@@ -68,8 +71,13 @@ func (g *generator) planGroups(point *pointOffsets) {
 				Saved: o.Offset, Metadata: o.Metadata,
 			})
 		}
-		if group.Offsets != nil && !g.SkipGroups {
-			g.plan.Groups = append(g.plan.Groups, group)
+		if len(group.Offsets)+len(group.Configs) == 0 || g.SkipGroups {
+			continue
+		}
+
+		g.plan.Groups = append(g.plan.Groups, group)
+		if group.Share {
+			g.plan.Version = attachplan.ShareGroupVersion
 		}
 	}
 	if point != nil {
@@ -84,7 +92,7 @@ func (e *execution) commitGroups(ctx context.Context) error {
 	group.SetLimit(parallel)
 	for i, g := range e.plan.Groups {
 		group.Go(func() error {
-			results[i] = e.commitGroup(ctx, g)
+			results[i] = e.restoreGroup(ctx, g)
 			return ctx.Err()
 		})
 	}
@@ -99,6 +107,22 @@ func (e *execution) commitGroups(ctx context.Context) error {
 	return err
 }
 
+// restoreGroup restores a group's offsets, and then its settings. A group that refuses the offsets may
+// be another application's, so it does not get the settings either.
+func (e *execution) restoreGroup(ctx context.Context, g attachplan.Group) GroupResult {
+	result := e.commitGroup(ctx, g)
+	if len(g.Configs) == 0 || len(e.active) == 0 || result.Problem != "" {
+		return result
+	}
+
+	err := retry(ctx, func() error { return e.Kafka.AddGroupConfigs(ctx, g) })
+	if err != nil {
+		result.Name = g.Name
+		result.Problem = "the settings were not restored: " + human.OneLine(err) + "; set them with kafka-configs.sh"
+	}
+	return result
+}
+
 // commitGroup commits a group's offsets in the partitions in which it has none. It never moves an
 // offset, because consumers may have advanced it since an earlier run.
 func (e *execution) commitGroup(ctx context.Context, g attachplan.Group) (result GroupResult) {
@@ -110,7 +134,7 @@ func (e *execution) commitGroup(ctx context.Context, g attachplan.Group) (result
 	}
 	var taken map[string]bool // new topics in which a consumer has committed first
 	err := retry(ctx, func() error {
-		current, err := e.Kafka.GroupOffsets(ctx, g.Name)
+		current, err := e.Kafka.GroupOffsets(ctx, g)
 		if err != nil {
 			return err
 		}
@@ -131,7 +155,7 @@ func (e *execution) commitGroup(ctx context.Context, g attachplan.Group) (result
 			}
 		}
 		if len(missing) > 0 {
-			err = e.Kafka.CommitOffsets(ctx, g.Name, missing)
+			err = e.Kafka.CommitOffsets(ctx, g, missing)
 		}
 		if err == nil {
 			result.Committed += len(missing)
@@ -139,6 +163,10 @@ func (e *execution) commitGroup(ctx context.Context, g attachplan.Group) (result
 		return err
 	})
 	result.Name = g.Name
+	tool := "kafka-consumer-groups.sh"
+	if g.Share {
+		tool = "kafka-share-groups.sh"
+	}
 	switch {
 	case errors.Is(err, ErrGroupActive):
 		result.Problem = "the group has active members, so its offsets were not committed; stop its consumers and repeat the command"
@@ -146,7 +174,7 @@ func (e *execution) commitGroup(ctx context.Context, g attachplan.Group) (result
 		result.Problem = "the offsets were not committed: " + human.OneLine(err)
 	case len(taken) > 0:
 		result.Problem = fmt.Sprintf("a consumer committed other offsets in %s before the saved ones were restored, and may have skipped records; "+
-			"reset them with kafka-consumer-groups.sh", listSome(slices.Sorted(maps.Keys(taken)), ", "))
+			"reset them with %s", listSome(slices.Sorted(maps.Keys(taken)), ", "), tool)
 	}
 	return result
 }

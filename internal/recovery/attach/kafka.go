@@ -44,11 +44,13 @@ type Kafka interface {
 	CreateACLs(ctx context.Context, acls []attachplan.ACL) error
 	// ActiveGroups reports for each group whether it has members.
 	ActiveGroups(ctx context.Context) (map[string]bool, error)
-	// GroupOffsets returns the offsets that a group has committed.
-	GroupOffsets(ctx context.Context, group string) (map[Partition]int64, error)
+	// GroupOffsets returns the offsets that a group has committed, or a share group's start offsets.
+	GroupOffsets(ctx context.Context, group attachplan.Group) (map[Partition]int64, error)
 	// CommitOffsets commits offsets without a leader epoch. It fails with ErrGroupActive, and
 	// changes nothing, if the group has members.
-	CommitOffsets(ctx context.Context, group string, offsets []attachplan.GroupOffset) error
+	CommitOffsets(ctx context.Context, group attachplan.Group, offsets []attachplan.GroupOffset) error
+	// AddGroupConfigs sets those of a group's planned settings that are not set on it.
+	AddGroupConfigs(ctx context.Context, group attachplan.Group) error
 }
 
 // Creation is the response to [Kafka.CreateTopics].

@@ -29,9 +29,11 @@ func (g *generator) offsetsOf(p *clusterstate.Point) *pointOffsets {
 		return nil
 	}
 	offsets := map[groupPartition]clusterstate.Offset{}
-	for _, group := range p.State.Groups {
+	for _, group := range p.State.AllGroups() {
 		for _, o := range group.Offsets {
-			offsets[groupPartition{group.Name, o.TopicID, o.Partition}] = o
+			if o.Offset >= 0 {
+				offsets[groupPartition{group.Name, o.TopicID, o.Partition}] = o
+			}
 		}
 	}
 	return &pointOffsets{generator: g, captured: p.State.Captured, logs: p.Logs, offsets: offsets}

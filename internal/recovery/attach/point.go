@@ -58,7 +58,7 @@ func (g *generator) choosePoint(ctx context.Context) (*clusterstate.Point, error
 	hasOffsets := func(group clusterstate.Group) bool {
 		return slices.ContainsFunc(group.Offsets, func(o clusterstate.Offset) bool { return planned[o.TopicID] })
 	}
-	hasGroups := !g.SkipGroups && slices.ContainsFunc(g.state.Groups, hasOffsets)
+	hasGroups := !g.SkipGroups && slices.ContainsFunc(g.state.AllGroups(), hasOffsets)
 	hasProgress := slices.ContainsFunc(g.drafts, func(d *draft) bool { return d.isProgress })
 	if !hasGroups && !hasProgress {
 		return nil, nil

@@ -45,6 +45,7 @@ func advance(previous *clusterstate.State, r *reading, keepDeleted time.Duration
 	t.existingTopics()
 	t.missingTopics()
 	t.offsets()
+	t.shareGroups()
 	t.next.NoAuthorizer = errors.Is(r.aclError, kerr.SecurityDisabled)
 	if r.aclError != nil && (!t.next.NoAuthorizer || len(previous.ACLs) > 0) {
 		t.next.ACLs = previous.ACLs
@@ -119,9 +120,9 @@ func (t *transition) existingTopics() {
 		if t.before.topics[name].ID != topic.ID {
 			continue
 		}
-		topic.Configs = t.configs[name].explicit
-		topic.Effective = t.configs[name].effective
-		failed[name] = t.configErrors[name]
+		topic.Configs = t.configs.values[name].explicit
+		topic.Effective = t.configs.values[name].effective
+		failed[name] = t.configs.errors[name]
 		if old := known[topic.ID]; old != nil && failed[name] != nil {
 			topic.Configs = old.Configs
 			topic.Effective = old.Effective
@@ -154,34 +155,39 @@ func (t *transition) missingTopics() {
 	}
 }
 
-// offsets adds the groups.
+// offsets adds the consumer groups.
 func (t *transition) offsets() {
-	previous := map[string]clusterstate.Group{}
-	for _, g := range t.previous.Groups {
-		previous[g.Name] = g
-	}
-	for _, name := range distinct(slices.AppendSeq(slices.Collect(maps.Keys(previous)), maps.Keys(t.groups))) {
-		if g := t.group(name, previous[name]); len(g.Offsets) > 0 {
-			t.next.Groups = append(t.next.Groups, g)
-		}
-	}
+	t.next.Groups = t.advanceGroups(t.previous.Groups, t.groups, t.groupErrors)
 	t.fail(clusterstate.PartGroups, cmp.Or(firstError("group", t.groupErrors), t.listError))
 }
 
-func (t *transition) group(name string, old clusterstate.Group) clusterstate.Group {
+// advanceGroups returns the groups of one type that follow the old ones.
+func (t *transition) advanceGroups(old []clusterstate.Group, read map[string][]clusterstate.Offset, errs map[string]error) (next []clusterstate.Group) {
+	previous := map[string]clusterstate.Group{}
+	for _, g := range old {
+		previous[g.Name] = g
+	}
+	for _, name := range distinct(slices.AppendSeq(slices.Collect(maps.Keys(previous)), maps.Keys(read))) {
+		if g := t.group(name, previous[name], read[name], errs[name] != nil); len(g.Offsets) > 0 {
+			next = append(next, g)
+		}
+	}
+	return next
+}
+
+func (t *transition) group(name string, old clusterstate.Group, read []clusterstate.Offset, failed bool) clusterstate.Group {
 	type partition struct {
 		topic  string
 		number int32
 	}
-	g := clusterstate.Group{Name: name}
+	g := clusterstate.Group{Name: name, Configs: old.Configs}
 	reported := map[partition]bool{}
-	for _, o := range t.groups[name] {
+	for _, o := range read {
 		if t.verified[o.TopicID] {
 			g.Offsets = append(g.Offsets, o)
 			reported[partition{o.TopicID, o.Partition}] = true
 		}
 	}
-	failed := t.groupErrors[name] != nil
 	if failed {
 		g.Read = cmp.Or(old.Read, t.previous.Captured)
 	}

@@ -38,12 +38,12 @@ type reading struct {
 	earliest           time.Time // the same, by the clock that is furthest behind
 
 	before, after listing
-	configs       map[string]topicConfigs // by topic name
-	configErrors  map[string]error        // by topic name
+	configs       configReading // of the topics
 
 	groups      map[string][]clusterstate.Offset
 	groupErrors map[string]error
 	listError   error // the list of groups may be incomplete
+	share       shareReading
 
 	acls       []clusterstate.ACL
 	aclError   error
@@ -62,7 +62,13 @@ type listing struct {
 	bootstrap    string // see [clusterstate.Point.Bootstrap]
 }
 
-type topicConfigs struct{ explicit, effective map[string]string }
+type resourceConfigs struct{ explicit, effective map[string]string }
+
+// configReading has the settings of topics or of groups, by name.
+type configReading struct {
+	values map[string]resourceConfigs
+	errors map[string]error
+}
 
 // capture is what one round reads from a cluster.
 type capture struct {
@@ -73,6 +79,7 @@ type capture struct {
 	// Kafka silently omits from its lists what the client may not describe, and the groups whose
 	// coordinator is down. These topics and groups are therefore requested by name.
 	topics, groups []string
+	shareGroups    []clusterstate.Group // with their previous offsets
 
 	cooperates bool                    // the mount may follow another one, or write recovery points
 	excluded   func(topic string) bool // see [Backup.Excluded]
@@ -83,7 +90,7 @@ type capture struct {
 // Other errors are part of the result.
 func (c *capture) read(ctx context.Context, r *reading) (err error) {
 	names := slices.Sorted(maps.Keys(r.before.topics))
-	c.readConfigs(ctx, r, names)
+	r.configs = c.readConfigs(ctx, kmsg.ConfigResourceTypeTopic, names)
 	if c.all {
 		c.readGroups(ctx, r)
 		r.acls, r.aclError = c.readACLs(ctx)
@@ -160,28 +167,27 @@ func (l listing) add(t kmsg.MetadataResponseTopic, untiered bool) {
 	l.assignments[name] = assignments
 }
 
-func (c *capture) readConfigs(ctx context.Context, r *reading, names []string) {
+func (c *capture) readConfigs(ctx context.Context, resourceType kmsg.ConfigResourceType, names []string) configReading {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
-	r.configs = map[string]topicConfigs{}
-	r.configErrors = map[string]error{}
-	shared := map[string]topicConfigs{} // most topics have the same settings, so they share the maps
+	r := configReading{values: map[string]resourceConfigs{}, errors: map[string]error{}}
+	shared := map[string]resourceConfigs{} // most topics have the same settings, so they share the maps
 	for batch := range slices.Chunk(names, batchSize) {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		for _, name := range batch {
-			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: resourceType, ResourceName: name})
 		}
 		resp, err := req.RequestWith(ctx, c.client)
 		for _, name := range batch {
-			r.configErrors[name] = cmp.Or(err, errNoResponse)
+			r.errors[name] = cmp.Or(err, errNoResponse)
 		}
 		if err != nil {
 			continue
 		}
 		for _, resource := range resp.Resources {
 			name := resource.ResourceName
-			r.configErrors[name] = kerr.ErrorForCode(resource.ErrorCode)
-			if r.configErrors[name] != nil {
+			r.errors[name] = kerr.ErrorForCode(resource.ErrorCode)
+			if r.errors[name] != nil {
 				continue
 			}
 			configs := configsOf(resource.Configs)
@@ -189,21 +195,22 @@ func (c *capture) readConfigs(ctx context.Context, r *reading, names []string) {
 			if _, ok := shared[key]; !ok {
 				shared[key] = configs
 			}
-			r.configs[name] = shared[key]
+			r.values[name] = shared[key]
 		}
 	}
+	return r
 }
 
 var errNoResponse = errors.New("the broker's response omits it")
 
-func configsOf(list []kmsg.DescribeConfigsResponseResourceConfig) topicConfigs {
-	c := topicConfigs{effective: map[string]string{}}
+func configsOf(list []kmsg.DescribeConfigsResponseResourceConfig) resourceConfigs {
+	c := resourceConfigs{effective: map[string]string{}}
 	for _, config := range list {
 		if config.IsSensitive || config.Value == nil {
 			continue
 		}
 		c.effective[config.Name] = *config.Value
-		if config.Source == kmsg.ConfigSourceDynamicTopicConfig {
+		if config.Source == kmsg.ConfigSourceDynamicTopicConfig || config.Source == kmsg.ConfigSourceGroupConfig {
 			if c.explicit == nil {
 				c.explicit = map[string]string{}
 			}
@@ -216,8 +223,10 @@ func configsOf(list []kmsg.DescribeConfigsResponseResourceConfig) topicConfigs {
 func (c *capture) readGroups(ctx context.Context, r *reading) {
 	r.groups = map[string][]clusterstate.Offset{}
 	r.groupErrors = map[string]error{}
-	var listed []string
-	listed, r.listError = c.listGroups(ctx)
+	var listed, shareGroups []string
+	listed, shareGroups, r.listError = c.listGroups(ctx)
+	c.readShareGroups(ctx, r, shareGroups)
+
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	// The groups that no broker has listed come last: requests for them may run into the timeout.
@@ -232,9 +241,9 @@ func (c *capture) readGroups(ctx context.Context, r *reading) {
 	}
 }
 
-// listGroups returns the sorted groups of the brokers that respond, and the error of one that does
-// not.
-func (c *capture) listGroups(ctx context.Context) (names []string, failed error) {
+// listGroups returns the sorted consumer groups and the share groups of the brokers that respond, and
+// the error of one that does not.
+func (c *capture) listGroups(ctx context.Context) (names, shareGroups []string, failed error) {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	for _, shard := range c.client.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest()) {
@@ -242,7 +251,9 @@ func (c *capture) listGroups(ctx context.Context) (names []string, failed error)
 		if resp, ok := shard.Resp.(*kmsg.ListGroupsResponse); ok && err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)
 			for _, g := range resp.Groups {
-				if !strings.EqualFold(g.GroupType, "share") { // a share group has no committed offsets
+				if strings.EqualFold(g.GroupType, "share") {
+					shareGroups = append(shareGroups, g.Group)
+				} else {
 					names = append(names, g.Group)
 				}
 			}
@@ -251,7 +262,7 @@ func (c *capture) listGroups(ctx context.Context) (names []string, failed error)
 			failed = fmt.Errorf("broker %d: %w", shard.Meta.NodeID, err)
 		}
 	}
-	return distinct(names), failed
+	return distinct(names), shareGroups, failed
 }
 
 func (c *capture) fetchOffsets(ctx context.Context, r *reading, names []string) {

@@ -261,6 +261,7 @@ func (w *Watcher) captureAll(ctx context.Context, c *capture, r *reading) error 
 		topics, groups := knownNames(w.state)
 		c.topics = append(c.topics, topics...)
 		c.groups = groups
+		c.shareGroups = w.state.ShareGroups
 	}
 	if c.cooperates {
 		c.draft = &draft{before: r.before, starts: c.listOffsets(ctx, logStart, r.before.partitions())}
