@@ -17,6 +17,10 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
+// needsNewMount reports whether no takeover reaches a point. A takeover leaves the tombstone of a remote segment
+// in place, because it may be the inode of an open file.
+func (p point) needsNewMount() bool { return p.step() == "boot:unbury" }
+
 // tally counts the kills of each point.
 type tally struct {
 	mu    sync.Mutex
@@ -84,6 +88,9 @@ func (v *volume) round(g group, round int, count *tally) {
 	var kills []kill
 	for _, s := range g.scenarios {
 		kills = append(kills, s.kills()...)
+	}
+	if v.verb == die {
+		kills = slices.DeleteFunc(kills, func(k kill) bool { return k.then.needsNewMount() })
 	}
 	var all []*partition
 	parts := map[kill]*partition{}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,7 +30,7 @@ func TestTakenOver(t *testing.T) {
 			for _, g := range groups() {
 				t.Run(g.name, func(t *testing.T) {
 					t.Parallel()
-					count.expect(g.points())
+					count.expect(slices.DeleteFunc(g.points(), point.needsNewMount))
 					takenOver(t, g, writes, count)
 				})
 			}
