@@ -12,8 +12,8 @@ import (
 // maxTransactionWait limits the wait for transactions in one round, which delays the next capture.
 const maxTransactionWait = 30 * time.Second
 
-// writePoint finishes the round's draft, and stores the point. It renews the lease unless another mount may be able to read more. The
-// error is the store's.
+// writePoint finishes the round's draft, and stores the point. It renews the lease unless another
+// mount may be able to read more. The error is the store's.
 func (w *Watcher) writePoint(ctx context.Context, c *capture) error {
 	point, delay, fit := w.readPoint(ctx, c)
 	if ctx.Err() != nil {
