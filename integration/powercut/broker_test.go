@@ -57,6 +57,11 @@ type broker struct {
 
 // run works until ctx is canceled, and returns the first error of any goroutine.
 func (b *broker) run(ctx context.Context) error {
+	if b.pace == idle { // a late `tierfs evict` would repair the damage that a test has just done
+		<-ctx.Done()
+		return nil
+	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var all sync.WaitGroup
