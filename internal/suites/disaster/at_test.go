@@ -130,7 +130,7 @@ func (r *pastAttach) generate(b *broker) (*attachplan.Plan, error) {
 	if !r.at.IsZero() {
 		selection.AtText = r.at.Format(time.RFC3339)
 	}
-	options := attach.Options{Source: store, Selection: selection, AcceptLoss: r.acceptLoss, SkipGroups: true, SkipACLs: true}
+	options := attach.Options{Source: store, Selection: selection, AcceptLoss: r.acceptLoss, SkipGroups: true, SkipACLs: true, ReplicationFactor: 1}
 	proposal, err := attach.Generate(w.t.Context(), attach.Target{Kafka: emptyCluster{}, Stores: []attach.Store{store}}, options)
 	if err != nil {
 		return nil, err
