@@ -105,7 +105,7 @@ func (g *generator) replicationFactor(d *draft) int {
 		d.problems = append(d.problems, fmt.Sprintf("the topic had %d replicas, but %s; start the other brokers, "+
 			"or accept fewer replicas with --replication-factor %d", factor, g.tooFewBrokers(), len(g.brokers)))
 	}
-	return min(factor, len(g.brokers)) // a dry run goes on to find the other problems
+	return min(factor, len(g.brokers)) // a dry run continues, to find the other problems
 }
 
 // sourceFactor returns the replication factor that a topic had in the source cluster.
