@@ -107,7 +107,7 @@ func TestOAuthAndKerberos(t *testing.T) {
 	orders := s.Create("orders", 1, 0)
 	s.Write("orders", orders, false, 100)
 	s.BackedUp("orders", orders)
-	if issued := tokens.issued.Load(); issued < 1 || issued > 2 { // one for the cluster state, and one for seeding
+	if issued := tokens.issued.Load(); issued < 1 || issued > 3 { // one each for the cluster state, seeding and the write mode
 		t.Errorf("the mount has requested %d tokens", issued)
 	}
 	n.Must(os.Rename(n.kafkaOAuth("wrong-hunter2"), file))
