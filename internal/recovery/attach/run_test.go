@@ -310,7 +310,9 @@ func TestEarlierPlanDoesNotChooseTheCluster(t *testing.T) {
 		}
 
 		delete(c.topics, "orders")
-		maps.DeleteFunc(c.mounts[0].dirs, func(name string, _ *fakeDir) bool { return strings.HasPrefix(name, "orders") })
+		for _, m := range c.mounts {
+			maps.DeleteFunc(m.dirs, func(name string, _ *fakeDir) bool { return strings.HasPrefix(name, "orders") })
+		}
 		_, previewed := Preview(t.Context(), c.target(), c.allMounts(), o)
 		_, err := c.run(t.Context(), o)
 		if got := fmt.Sprint(err); !strings.Contains(got, "(C; T, which is the target)") || got != fmt.Sprint(previewed) || c.topics["orders"] != nil {
