@@ -29,7 +29,6 @@ type history struct {
 	historyEpochs []tail.Epochs   // those that Kafka has trimmed, or lost
 	historyHint   string          // see [KafkaLog.HistoryHint]
 
-	lostRecords     bool     // the broker has used offsets again whose records the only replica had lost
 	removedSegments []uint64 // the base offsets of the segments that an operator has removed
 	retainedFrom    uint64   // the highest log start offset that the history ascribes to a broker
 }
@@ -121,7 +120,6 @@ func (src *sources) findRemovedPieces(v *Volume) {
 				continue
 			}
 			if len(r.LostEpochs) > 0 && src.q.Point.End > 0 {
-				src.lostRecords = true
 				src.historyEpochs = append(src.historyEpochs, r.LostEpochs)
 			}
 			src.removedTails = append(src.removedTails, &tailReplica{Partition: &tail.Partition{Pieces: r.Pieces, Replaced: r.Replaced}, backup: b, view: view})

@@ -61,9 +61,7 @@ func decideLineage(src *sources, inv *inventory) lineage {
 		lin.lists = append(lin.lists, one.epochs)
 	}
 	lin.Epochs = mergeEpochs(lin.lists)
-	if src.removedManually || src.lostRecords {
-		lin.undoOverwrite(src.q.Point)
-	}
+	lin.undoOverwrite(src.q.Point)
 
 	for i, r := range src.replicas {
 		for _, other := range src.replicas[:i] {

@@ -55,7 +55,7 @@ func (set *replicaSet) brokersStart(v *Volume, first uint64, epochs tail.Epochs)
 }
 
 // undoOverwrite returns to the lineage of [Query.Point], if the broker has used the point's offsets
-// again after a manual removal, or after the only replica has lost their records.
+// again after an unclean election, a manual removal or another loss on the disk.
 //
 // For example, the point ends at 6000 in epoch 0. The directory is removed, and the broker creates
 // it again with [2:0]. Epoch 2 is then left out, and the lineage is [0:0].

@@ -18,8 +18,8 @@ type Removal struct {
 	// Start is 0 unless the removal only records that DeleteRecords has moved the log start offset
 	// there, within a segment that still exists. The pieces are then still the replica's.
 	Start uint64
-	// LostEpochs is nil unless the only replica has lost the records, and the broker has used their
-	// offsets again. It is then the leader epochs that the log had before.
+	// LostEpochs is nil unless an election or a damaged disk has lost the records, and the broker has used
+	// their offsets again. It is then the leader epochs that the log had before.
 	LostEpochs Epochs
 }
 

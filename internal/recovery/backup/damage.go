@@ -13,7 +13,7 @@ import (
 )
 
 // A piece was verified, and the local segment may have been damaged since. The piece therefore stays
-// until a verified upload has its records, an election has discarded them, or its history has ended.
+// until a verified upload has its records, or its history has ended.
 
 // isOnlyCopy reports whether a piece has records that no verified upload of the volume has. Only its
 // last offset tells, because a piece may begin before its first batch.
@@ -62,9 +62,9 @@ func (r *replica) mayFetchAgain(l *Log, from uint64) bool {
 	return l.Epochs.At(from) < r.Epochs.At(from) && l.Watermark <= from
 }
 
-// findLostRecords sets [Log.lostRecords]. The leader epochs after a loss on the disk look like those
+// reportLostRecords tells the operator about a loss on the disk. The leader epochs then look like those
 // after an unclean election, but a topic with one replica has no election that could discard records.
-func (r *round) findLostRecords(ctx context.Context, logs []Log) error {
+func (r *round) reportLostRecords(ctx context.Context, logs []Log) error {
 	var overwritten []*Log
 	for i, l := range logs {
 		rep := r.state.replicas[replicaKey{l.Name, l.TopicID}]
@@ -90,9 +90,7 @@ func (r *round) findLostRecords(ctx context.Context, logs []Log) error {
 	}
 
 	for _, l := range overwritten {
-		topic := saved.Topic(l.TopicID)
-		l.lostRecords = topic != nil && topic.Replicas == 1
-		if l.lostRecords {
+		if topic := saved.Topic(l.TopicID); topic != nil && topic.Replicas == 1 {
 			r.opt.Log.Error("the only replica has lost committed records, and the broker uses their offsets again; "+
 				"within backup.history, --at with a time before the loss reads them", "partition", l.Name, alert.Event())
 		}

@@ -90,11 +90,10 @@ func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, before tail.
 	s.history = append(s.history, removed)
 }
 
-// keepOverwritten adds those pieces to the history whose offsets the broker uses again after a manual
-// removal or another loss on the disk. It must precede follow, which would drop them as truncated.
+// keepOverwritten adds those pieces to the history whose offsets the broker uses again after an unclean
+// election, a manual removal or another loss on the disk. It must precede follow, which would drop them as truncated.
 func (s *state) keepOverwritten(rep *replica, l *Log, now time.Time) {
-	lost := l.RemovedManually || l.lostRecords
-	if !lost || !rep.isOverwritten(l) {
+	if !rep.isOverwritten(l) {
 		return
 	}
 
@@ -103,7 +102,7 @@ func (s *state) keepOverwritten(rep *replica, l *Log, now time.Time) {
 	removed := newRemoval(tail.Removal{Name: rep.Name, TopicID: rep.TopicID, Removed: now, Pieces: kept})
 	removed.suspect = true
 	removed.overwritten = true
-	if l.lostRecords {
+	if !l.RemovedManually {
 		removed.Epochs = rep.Epochs
 	}
 	s.history = append(s.history, removed)

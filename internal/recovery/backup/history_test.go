@@ -152,6 +152,9 @@ func TestRemovedBatchesAreKept(t *testing.T) {
 			k.restart()
 			w.rounds(period - 4)
 			w.wantStored(0, tc.kept)
+			if slices.ContainsFunc(w.index(k.node).History, isDiscarded) != (w.epoch > 0 && !tc.warns) {
+				t.Errorf("the history is %+v", w.index(k.node).History)
+			}
 			if size := k.Status().HistoryBytes; (size > 0) != (tc.kept > 0) || strings.Contains(k.warnings.String(), "gap") != tc.warns {
 				t.Errorf("the history has %d bytes, and the warnings are %q", size, k.warnings.String())
 			}

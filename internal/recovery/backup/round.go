@@ -69,7 +69,7 @@ func (r *round) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := r.findLostRecords(ctx, logs); err != nil {
+	if err := r.reportLostRecords(ctx, logs); err != nil {
 		return err
 	}
 	added := r.state.follow(logs, r.latest)

@@ -83,8 +83,6 @@ type Log struct {
 	Removed      []RemovedSegment // the recently removed segments, if the topic has a history
 	// RemovedManually is set if an operator has recently removed the directory or some of its files.
 	RemovedManually bool
-
-	lostRecords bool // the only replica has lost committed records; see [round.findLostRecords]
 }
 
 // Range is the offsets from From to before Next, all of one segment.

@@ -147,6 +147,9 @@ func (w *world) batches(n *node, p tail.Partition) map[uint64][]byte {
 	return all
 }
 
+// isDiscarded reports whether only a recovery point on their own lineage reads the records of a history entry.
+func isDiscarded(r tail.Removal) bool { return r.LostEpochs != nil }
+
 // stored returns the indexes in w.log of the batches that the given nodes, or all, have in pieces.
 func (w *world) stored(nodes ...*node) (found []int) {
 	w.Helper()
@@ -154,7 +157,9 @@ func (w *world) stored(nodes ...*node) (found []int) {
 		nodes = w.nodes
 	}
 	for _, n := range nodes {
-		for _, p := range w.index(n).Entries() {
+		x := w.index(n)
+		x.History = slices.DeleteFunc(x.History, isDiscarded)
+		for _, p := range x.Entries() {
 			for base, b := range w.batches(n, p) {
 				if i := int(base / 2); i >= len(w.log) || !bytes.Equal(b, w.log[i]) {
 					w.Fatalf("%s has a batch at offset %d that is not in the log", n.ID.Name, base)

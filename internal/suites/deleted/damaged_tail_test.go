@@ -82,14 +82,11 @@ func TestPiecesOutliveADamagedSegment(t *testing.T) {
 // The broker starts with an emptied active segment, and uses its offsets again in a new leader epoch.
 // With several replicas, that is an election which has discarded the records.
 func TestOffsetsOfAnEmptiedActiveSegmentAreUsedAgain(t *testing.T) {
-	for name, tc := range map[string]struct {
-		replicas int16
-		kept     bool
-	}{"the only replica": {1, true}, "an election": {2, false}} {
+	for name, replicas := range map[string]int16{"the only replica": 1, "an election": 2} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, true, func(t *testing.T, w *world) {
 				b := w.withActiveTail()
-				topic := clusterstate.Topic{Name: "t", ID: oldID, Partitions: 1, Replicas: tc.replicas}
+				topic := clusterstate.Topic{Name: "t", ID: oldID, Partitions: 1, Replicas: replicas}
 				state := &clusterstate.State{Cluster: cluster, Captured: time.Now(), Topics: []clusterstate.Topic{topic}}
 				w.must(clusterstate.Write(t.Context(), w.store, prefix, b.name, state))
 
@@ -107,12 +104,10 @@ func TestOffsetsOfAnEmptiedActiveSegmentAreUsedAgain(t *testing.T) {
 				}
 				l, err := w.catalog().OpenLog(t.Context(), q)
 				w.must(err)
-				if l.Kafka().Overwritten != tc.kept {
-					t.Fatalf("Overwritten is %v", l.Kafka().Overwritten)
+				if !l.Kafka().Overwritten {
+					t.Fatal("the log is not marked as overwritten")
 				}
-				if tc.kept {
-					w.wantRepaired(q, "0-50")
-				}
+				w.wantRepaired(q, "0-50")
 				w.after(2 * period)
 				w.wantInBucket("0-40")
 			})
@@ -123,14 +118,11 @@ func TestOffsetsOfAnEmptiedActiveSegmentAreUsedAgain(t *testing.T) {
 // After a crash, a broker first continues its last leader epoch, and gets a new one only when it has
 // registered again. If the log has lost the start of that epoch, its epochs change without a higher one.
 func TestLossBeforeTheStartOfTheLastEpoch(t *testing.T) {
-	for name, tc := range map[string]struct {
-		replicas int16
-		kept     bool
-	}{"the only replica": {1, true}, "an election": {2, false}} {
+	for name, replicas := range map[string]int16{"the only replica": 1, "an election": 2} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, true, func(t *testing.T, w *world) {
 				b := w.withActiveTail()
-				topic := clusterstate.Topic{Name: "t", ID: oldID, Partitions: 1, Replicas: tc.replicas}
+				topic := clusterstate.Topic{Name: "t", ID: oldID, Partitions: 1, Replicas: replicas}
 				state := &clusterstate.State{Cluster: cluster, Captured: time.Now(), Topics: []clusterstate.Topic{topic}}
 				w.must(clusterstate.Write(t.Context(), w.store, prefix, b.name, state))
 				b.epochs("0 0", "2 50")
@@ -151,12 +143,10 @@ func TestLossBeforeTheStartOfTheLastEpoch(t *testing.T) {
 					}
 					l, err := w.catalog().OpenLog(t.Context(), q)
 					w.must(err)
-					if l.Kafka().Overwritten != tc.kept {
-						t.Fatalf("Overwritten is %v for a point in epoch %d", l.Kafka().Overwritten, epoch)
+					if !l.Kafka().Overwritten {
+						t.Fatalf("the log is not marked as overwritten for a point in epoch %d", epoch)
 					}
-					if tc.kept {
-						w.wantRepaired(q, "0-50")
-					}
+					w.wantRepaired(q, "0-50")
 				}
 				w.after(2 * period)
 				w.wantInBucket("0-40")
