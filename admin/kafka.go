@@ -27,4 +27,6 @@ type KafkaConnection struct {
 	RecoveryPoint time.Time `json:"recovery_point,omitzero"`
 	PointDelay    string    `json:"point_delay,omitempty"`
 	PointDelayed  time.Time `json:"point_delayed,omitzero"`
+	// OtherCluster names the brokers of another running cluster that has the same id and uses the same prefix.
+	OtherCluster string `json:"other_cluster,omitempty"`
 }

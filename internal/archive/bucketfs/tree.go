@@ -214,8 +214,10 @@ func (b *bucket) addTopics(ctx context.Context, t *tree, c *catalog.Catalog, all
 			shown[name] = true
 			if len(clusters[topic.Name]) > 1 {
 				ambiguous = fmt.Errorf("the clusters %q all have a topic %s; choose one with --cluster", slices.Sorted(slices.Values(clusters[topic.Name])), topic.Name)
-				t.ambiguous = ambiguous
+			} else if topic.Concurrent > 0 && slices.ContainsFunc(topics, topic.CompetesWith) {
+				ambiguous = fmt.Errorf("%w, and each has a topic %s; read one with `tierfs cat --topic-id`", catalog.ErrClusterIDShared, topic.Name)
 			}
+			t.ambiguous = cmp.Or(ambiguous, t.ambiguous)
 		}
 		count := max(topic.Partitions[len(topic.Partitions)-1]+1, counts[topic.Cluster][topic.ID])
 		for number := range min(count, catalog.MaxPartitions) {

@@ -56,6 +56,7 @@ type Catalog struct {
 	omitting      sync.Mutex // guards omittedTopics while the volumes are read
 	omittedTopics map[topicKey]bool
 	states        sync.Map // caches a savedState for each cluster id
+	chosenPoints  sync.Map // by cluster id; see [Catalog.ChooseConcurrent]
 }
 
 // parallel is the number of concurrent requests of one call.

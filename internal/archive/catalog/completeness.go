@@ -50,11 +50,15 @@ const commitDelay = 5 * time.Second
 // Completeness reads the points of a cluster for a reader of the records before until, or of all records if that
 // is zero. The caller has just opened the catalog, so that the logs are not older than the points.
 func (c *Catalog) Completeness(ctx context.Context, cluster string, until time.Time) (*Completeness, error) {
-	k := &Completeness{catalog: c, until: until}
-	listed, _, err := clusterstate.ListPoints(ctx, c.opt.Store, c.opt.Prefix, cluster)
+	listed, err := c.Points(ctx, cluster)
 	if err != nil {
 		return nil, err
 	}
+	return c.completeness(ctx, listed, until)
+}
+
+func (c *Catalog) completeness(ctx context.Context, listed []clusterstate.StoredPoint, until time.Time) (_ *Completeness, err error) {
+	k := &Completeness{catalog: c, until: until}
 	newestFirst := slices.Clone(listed)
 	slices.Reverse(newestFirst)
 	k.Newest, err = c.firstPoint(ctx, newestFirst, time.Time{})

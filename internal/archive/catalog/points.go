@@ -76,7 +76,7 @@ func (c *Catalog) NewestCompletePoint(ctx context.Context, cluster string, logs 
 // CompletePointBefore is like [Catalog.NewestCompletePoint], but ignores the points after a time,
 // unless that is zero. Without logs, it returns the last point that it can read.
 func (c *Catalog) CompletePointBefore(ctx context.Context, cluster string, at time.Time, logs []Extent) (PointChoice, error) {
-	listed, _, err := clusterstate.ListPoints(ctx, c.opt.Store, c.opt.Prefix, cluster)
+	listed, err := c.Points(ctx, cluster)
 	if err != nil {
 		return PointChoice{}, err
 	}

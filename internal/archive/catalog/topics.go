@@ -34,6 +34,8 @@ type Topic struct {
 	// a dead volume or a stray directory has left. A topic whose replicas an operator has all
 	// removed is not deleted, but has a KeptUntil.
 	Deleted, KeptUntil time.Time
+	// Concurrent tells apart the clusters with one id that have run at the same time. It is 0 for any other.
+	Concurrent int
 	// Clone is the volume whose separate lineage this is. It is nil for a cluster's own
 	// topics, which include attached ones. A clone's topic has the ids of its original.
 	Clone *Volume
@@ -188,6 +190,9 @@ func (c *Catalog) decideTopics(ctx context.Context, s *topicSet) ([]*topicEviden
 		if _, loaded := states[t.Cluster]; !loaded && t.Clone == nil {
 			state, findings, err := c.ClusterState(ctx, t.Cluster)
 			if err != nil {
+				return nil, nil, err
+			}
+			if err := c.numberConcurrent(ctx, s, state); err != nil {
 				return nil, nil, err
 			}
 			states[t.Cluster] = state

@@ -172,7 +172,9 @@ func (b *Bucket) candidates(all []catalog.Topic) map[string][]catalog.Topic {
 	all = slices.DeleteFunc(all, func(t catalog.Topic) bool { return t.Cluster != b.opt.Cluster })
 	if b.past == nil {
 		for _, t := range all {
-			if b.selects(t) {
+			competes := func(other catalog.Topic) bool { return t.CompetesWith(other) && b.selects(other) }
+			isRival := t.Concurrent > 0 && b.opt.TopicIDs[t.Name] == "" && slices.ContainsFunc(all, competes)
+			if b.selects(t) || isRival {
 				byName[t.Name] = append(byName[t.Name], t)
 			}
 		}
@@ -194,10 +196,10 @@ func (b *Bucket) candidates(all []catalog.Topic) map[string][]catalog.Topic {
 }
 
 // choose returns the topic to serve among those of one name. An existing topic is preferred to deleted
-// ones. If that does not decide, the topic that is being served remains.
+// ones of its cluster. If that does not decide, the topic that is being served remains.
 func choose(named []catalog.Topic, served *Topic) (catalog.Topic, error) {
 	existing := slices.DeleteFunc(slices.Clone(named), func(t catalog.Topic) bool { return !t.Deleted.IsZero() })
-	if len(existing) > 0 {
+	if len(existing) > 0 && !slices.ContainsFunc(named, existing[0].CompetesWith) {
 		named = existing
 	}
 

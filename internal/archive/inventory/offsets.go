@@ -67,6 +67,9 @@ func SavedOffsets(ctx context.Context, o catalog.Options, q OffsetQuery) (*Offse
 			return nil, err
 		}
 	}
+	if _, err := c.ChooseConcurrent(ctx, q.Cluster, nil, q.Topics.Match); err != nil {
+		return nil, err
+	}
 	choice, err := q.choosePoint(ctx, c)
 	if err != nil {
 		return nil, err

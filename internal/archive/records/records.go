@@ -198,7 +198,12 @@ func selectAmong(ctx context.Context, c *catalog.Catalog, o Options, known *topi
 		}
 		t.numbers = []int32{*o.Partition}
 	}
-	stored := sync.OnceValues(func() (*catalog.Completeness, error) { return c.Completeness(ctx, t.cluster, o.Until) })
+	stored := sync.OnceValues(func() (*catalog.Completeness, error) {
+		if t.kafka != nil && t.kafka.Concurrent > 0 {
+			return c.ConcurrentCompleteness(ctx, *t.kafka, o.Until)
+		}
+		return c.Completeness(ctx, t.cluster, o.Until)
+	})
 	return &Selection{Options: o, catalog: c, topic: t, report: r, stored: stored}, r, nil
 }
 

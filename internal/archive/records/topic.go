@@ -71,7 +71,7 @@ func (j *job) findTopic(ctx context.Context, r *Report, known *topicList) (topic
 	r.Deleted = t.Deleted
 	found := topic{cluster: t.Cluster, numbers: t.Partitions, query: t.Query, kafka: &t}
 	siblings := slices.DeleteFunc(slices.Clone(all), func(other catalog.Topic) bool {
-		return other.Cluster != t.Cluster
+		return other.Cluster != t.Cluster || other.Concurrent != t.Concurrent
 	})
 	found.siblings = &topicList{siblings, known.findings}
 	if t.Clone == nil { // a clone has only the partitions of one broker
@@ -91,7 +91,7 @@ func (j *job) choose(all []catalog.Topic, r *Report) (catalog.Topic, error) {
 	names := j.catalog.OmittedTopics("")
 	exists := func(t catalog.Topic) bool { return t.Deleted.IsZero() }
 	deleted := slices.DeleteFunc(slices.Clone(chosen), exists)
-	oneCluster := !slices.ContainsFunc(chosen, func(t catalog.Topic) bool { return t.Cluster != chosen[0].Cluster })
+	oneCluster := !slices.ContainsFunc(chosen, func(t catalog.Topic) bool { return t.Cluster != chosen[0].Cluster || t.CompetesWith(chosen[0]) })
 	switch {
 	case len(chosen) == 1:
 		return chosen[0], nil

@@ -43,6 +43,10 @@ type Progress struct {
 	// without their Settings. MoreAccidents counts those that did not fit.
 	Accidents     []Change `json:"accidents,omitempty"`
 	MoreAccidents int      `json:"more_accidents,omitempty"`
+	// OtherClusterSeen is the time of the last point of another cluster with this id that has run at the same
+	// time, or zero. OtherCluster is that point's [Point.Bootstrap].
+	OtherClusterSeen time.Time `json:"other_cluster_seen,omitzero"`
+	OtherCluster     string    `json:"other_cluster,omitempty"`
 }
 
 var leaseFormat = envelope.Format{Version: 1, MaxStored: 64 << 10, MaxPlain: 64 << 10, Corrupt: ErrCorrupt, Newer: ErrNewer}

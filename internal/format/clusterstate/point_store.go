@@ -40,7 +40,8 @@ type StoredPoint struct {
 	Ended  time.Time
 	Series Series
 	// Dated is the writer's time. It is later than Ended if its clock was ahead, or the store's behind.
-	Dated time.Time
+	Dated  time.Time
+	Writer uint64 // a digest of the name of the writer's volume
 }
 
 // keyTime is the layout of the time in a point's key. The keys sort by it.
@@ -61,13 +62,17 @@ func parsePoint(dir string, o objstore.Info) (StoredPoint, bool) {
 	ended, _ := time.Parse(keyTime, parts[0])
 	series, _ := strconv.ParseUint(parts[1], 16, 64)
 	writer, _ := strconv.ParseUint(parts[2], 16, 64)
-	return StoredPoint{o, clock.NotAfter(ended, o.Modified).UTC(), Series(series), ended}, o.Key == pointKey(dir, ended, Series(series), writer)
+	return StoredPoint{o, clock.NotAfter(ended, o.Modified).UTC(), Series(series), ended, writer}, o.Key == pointKey(dir, ended, Series(series), writer)
 }
 
-// WritePoint stores a point under a new key. volume is the name of the writer's volume.
+// Key returns the key of a point. volume is the name of the writer's volume.
+func (p *Point) Key(prefix, volume string) string {
+	return pointKey(storefmt.PointDir(prefix, p.State.Cluster), p.Ended, p.State.Series(), xxh3.HashString(volume))
+}
+
+// WritePoint stores a point under its [Point.Key], which is new.
 func WritePoint(ctx context.Context, store objstore.Store, prefix, volume string, p *Point) error {
-	key := pointKey(storefmt.PointDir(prefix, p.State.Cluster), p.Ended, p.State.Series(), xxh3.HashString(volume))
-	return pointFormat.Put(ctx, store, key, p.document())
+	return pointFormat.Put(ctx, store, p.Key(prefix, volume), p.document())
 }
 
 // ListPoints returns the points of a cluster, oldest first, and the listing of its lease. The lease
@@ -108,4 +113,15 @@ func ReadPoint(ctx context.Context, store objstore.Store, listed StoredPoint) (*
 	p.Ended = clock.NotAfter(p.Ended, listed.Ended)
 	p.State.place(p.Ended)
 	return p, nil
+}
+
+// UsablePoints returns a [Timeline.Read] that ignores the points that have expired or are unusable.
+func UsablePoints(store objstore.Store) func(context.Context, StoredPoint) (*Point, error) {
+	return func(ctx context.Context, listed StoredPoint) (*Point, error) {
+		p, err := ReadPoint(ctx, store, listed)
+		if errors.Is(err, objstore.ErrNotFound) || IsUnusable(err) {
+			return nil, nil
+		}
+		return p, err
+	}
 }

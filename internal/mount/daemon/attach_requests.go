@@ -19,7 +19,8 @@ func (d *daemon) listenForPlans(ctx context.Context) {
 		Polls: d.conn.Polls,
 		Enabled: func() bool {
 			_, unreachable := d.conn.BreakerOpen()
-			return d.settings.current().Kafka.AcceptPlans && !unreachable && !d.background.Paused()
+			sharesID := d.kafka.OtherCluster() != "" // a request may then be for the other cluster
+			return d.settings.current().Kafka.AcceptPlans && !unreachable && !d.background.Paused() && !sharesID
 		},
 		CheckSource: func(s attachplan.Source) error { return checkPlanSource(d.settings.current(), s) },
 	})

@@ -78,6 +78,6 @@ func (r *statusReporter) kafkaStatus() *admin.KafkaConnection {
 		BootstrapServers: r.settings.initial.Kafka.BootstrapServers, IntervalSeconds: r.settings.initial.Backup.Interval.Std().Seconds(),
 		Captured: s.Captured, Saved: s.Saved, Topics: int64(s.Topics), Groups: int64(s.Groups),
 		Error: message(s.Err), Cause: string(s.Cause), Since: s.Since, CommandConfig: r.settings.initial.Kafka.CommandConfig,
-		Writer: s.Writer, RecoveryPoint: s.Point, PointDelay: s.Delay, PointDelayed: s.Delayed,
+		Writer: s.Writer, RecoveryPoint: s.Point, PointDelay: s.Delay, PointDelayed: s.Delayed, OtherCluster: r.kafka.OtherCluster(),
 	}
 }

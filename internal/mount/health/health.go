@@ -58,6 +58,7 @@ var rules = []rule{
 	{"segments-damaged", admin.SeverityError, segmentsDamaged},
 	{"objects-missing", admin.SeverityError, objectsMissing},
 	{"partition-fenced", admin.SeverityError, partitionFenced},
+	{"cluster-id-shared", admin.SeverityError, clusterIDShared},
 	{"backup-behind", admin.SeverityError, backupOverdue},
 	{"removed-files", admin.SeverityWarning, removedFiles},
 	{"records-lost", admin.SeverityWarning, recordsLost},

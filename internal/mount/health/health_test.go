@@ -69,6 +69,8 @@ var problemCases = map[string]struct {
 	"objects-missing": {func(s *admin.Status) { s.Missing, s.MissingFirst = 2, "orders-0/7" },
 		"2 objects|orders-0/7|older versions|tierfs check /var/lib/kafka"},
 	"partition-fenced": {func(s *admin.Status) { s.NotEvictableBytes["fenced"] = 0 }, ".fenced.|tierfs check /var/lib/kafka"},
+	"cluster-id-shared": {func(s *admin.Status) { s.Kafka = &admin.KafkaConnection{Captured: now, OtherCluster: "staging:9092"} },
+		"staging:9092|new id"},
 	"segments-set-aside": {func(s *admin.Status) { s.SetAside = []string{"a-0/tierfs-gaps/7-9"} },
 		"1 offset gap|a-0/tierfs-gaps/7-9|only copy"},
 	"disk-too-slow": {func(s *admin.Status) {

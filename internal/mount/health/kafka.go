@@ -40,6 +40,17 @@ func kafkaConnection(m mount) finding {
 	return f
 }
 
+// clusterIDShared finds another running cluster that the store cannot tell from this one by its id.
+func clusterIDShared(m mount) finding {
+	if m.Kafka == nil || m.Kafka.OtherCluster == "" {
+		return finding{}
+	}
+	return finding{
+		problem: "another cluster (" + m.Kafka.OtherCluster + ") has the same cluster id and store.prefix, so a recovery must choose between the two",
+		fix:     "recreate one of the clusters with a new id and prefix, and remove its old volumes (docs/reference/problems.md#cluster-id-shared)",
+	}
+}
+
 // pointGrace is how long a recovery point may be delayed without being a problem. It exceeds the
 // default of transaction.max.timeout.ms.
 const pointGrace = 20 * time.Minute

@@ -362,6 +362,10 @@ func (g *generator) readSource(ctx context.Context, done map[string]string) (_ m
 		return nil, err
 	}
 	g.plan.Source.Cluster = cluster
+	topics, err = g.chooseConcurrent(ctx, topics)
+	if err != nil {
+		return nil, err
+	}
 	g.stored, err = g.catalog.Completeness(ctx, cluster, g.Until)
 	if err != nil {
 		return nil, err

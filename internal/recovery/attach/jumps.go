@@ -50,7 +50,7 @@ func (g *generator) findJumps(ctx context.Context) ([]clusterstate.Jump, error) 
 		}
 		kept[d.SourceID] = clusterstate.Kept{Starts: starts, Existed: cmp.Or(d.source.Deleted, g.state.Captured)}
 	}
-	points, _, err := clusterstate.ListPoints(ctx, g.Source.Store, g.Source.Prefix, g.plan.Source.Cluster)
+	points, err := g.catalog.Points(ctx, g.plan.Source.Cluster)
 	if err != nil {
 		return nil, err
 	}

@@ -46,6 +46,10 @@ func LogsAt(ctx context.Context, c *catalog.Catalog, s Selection) (*Past, error)
 	if err != nil {
 		return nil, err
 	}
+	topics, err = g.chooseConcurrent(ctx, topics)
+	if err != nil {
+		return nil, err
+	}
 	g.stored, err = c.Completeness(ctx, g.plan.Source.Cluster, time.Time{})
 	if err != nil {
 		return nil, err

@@ -33,27 +33,37 @@ func (w *Watcher) chooseRole(ctx context.Context, current *clusterstate.State) *
 	// A lease that has changed since the last round is valid, whatever the two clocks say.
 	changed := !w.leaseWritten.IsZero() && !l.Written.Equal(w.leaseWritten)
 	w.leaseWritten = l.Written
-	if l.Series != 0 && l.Series != current.Series() {
+	if l.Series != 0 && !w.isOwn(l, current) && !current.IsEmpty() {
 		return nil
 	}
-	if l.Point.After(w.progress.Load().Point) {
-		w.progress.Store(&l.Progress)
-	}
-	if l.Volume == b.Volume() {
-		return nil
-	}
+
 	valid := changed || w.opt.Clock.Now().Sub(l.Written).Abs() < l.Timeout
 	// The writer decides how long the state and the points keep a deleted topic, and the history.
-	follows := valid && l.KeepDeleted >= b.KeepDeleted && l.History >= b.History()
-	if !l.Saved.Equal(w.copied) && (!follows || w.copyIsDue(l)) {
+	follows := l.Volume != b.Volume() && valid && l.KeepDeleted >= b.KeepDeleted && l.History >= b.History()
+	isDue := l.Volume != b.Volume() && !l.Saved.Equal(w.copied) && (!follows || w.copyIsDue(l))
+	isUnknown := follows && !w.isOwn(l, current) && !current.IsEmpty()
+	if isDue || isUnknown {
 		if err := w.copyState(ctx, l, current, valid); err != nil {
 			w.opt.Log.Debug("cannot read the cluster state of another volume", "volume", l.Volume, "err", err)
 		}
 	}
-	if !follows {
-		return nil
+	if w.isOwn(l, current) && l.Point.After(w.progress.Load().Point) {
+		w.progress.Store(&l.Progress)
 	}
-	return l
+
+	// A cluster without topics has nothing to save, and its points would only hide those of the other cluster.
+	if follows && (w.isOwn(l, current) || current.IsEmpty()) {
+		return l
+	}
+	return nil
+}
+
+// isOwn reports whether a lease is known to be of this cluster, and not of another one with the same id.
+func (w *Watcher) isOwn(l *clusterstate.Lease, current *clusterstate.State) bool {
+	if l.Series != 0 {
+		return l.Series == current.Series()
+	}
+	return l.Volume == w.peer || l.Volume == w.opt.Backup.Volume()
 }
 
 // NewestPoint returns when the state of the newest known point was captured, or zero. A follower reads
@@ -86,8 +96,8 @@ func (w *Watcher) copyIsDue(l *clusterstate.Lease) bool {
 	return len(topics) != l.Topics || l.Saved.Sub(w.state.Captured).Abs() >= clusterstate.RefreshIntervals*w.opt.Interval
 }
 
-// copyState continues the state that the lease's volume has saved. Unless the lease is valid, that
-// may be the state of a lost cluster with the same id, which is left alone.
+// copyState continues the state that the lease's volume has saved. That may be the state of
+// another cluster with the same id, which is left alone.
 func (w *Watcher) copyState(ctx context.Context, l *clusterstate.Lease, current *clusterstate.State, valid bool) error {
 	b := w.opt.Backup
 	other, err := clusterstate.Read(ctx, b.Store, b.Prefix, l.Volume)
@@ -98,7 +108,13 @@ func (w *Watcher) copyState(ctx context.Context, l *clusterstate.Lease, current 
 	if info, err := b.Store.Head(ctx, storefmt.ClusterStateKey(b.Prefix, l.Volume)); err == nil {
 		w.nextCopy = time.Now().Add(w.opt.Interval / CopyRate * time.Duration(info.Size))
 	}
-	if other == nil || other.Cluster != current.Cluster || (!valid && current.Replaces(other)) {
+	if other == nil || other.Cluster != current.Cluster {
+		return nil
+	}
+	bothEmpty := valid && current.IsEmpty() && other.IsEmpty()
+	if current.SharesTopic(other) {
+		w.peer = l.Volume
+	} else if !bothEmpty {
 		return nil
 	}
 	other.Directory = current.Directory

@@ -68,6 +68,9 @@ type Watcher struct {
 	previous  *clusterstate.Point // the last point that this mount has written as the writer, or nil
 	expiryDue time.Time           // when the writer next lists the points
 
+	compared map[string]*clusterstate.Point // by key; see [Watcher.ownPoints]
+	peer     string                         // the last writer whose state had a topic of this cluster
+
 	followed atomic.Pointer[clusterstate.Lease]    // nil unless another mount is the writer
 	progress atomic.Pointer[clusterstate.Progress] // never nil
 	brokers  atomic.Pointer[[]summary.Broker]      // nil after a failed capture

@@ -54,7 +54,7 @@ func (w *Watcher) writePoint(ctx context.Context, c *capture) error {
 	if point == nil || time.Now().Before(w.expiryDue) {
 		return nil
 	}
-	return w.expirePoints(ctx)
+	return w.expirePoints(ctx, &progress)
 }
 
 // undelayed returns the current progress without its delay.
@@ -107,13 +107,17 @@ const listPage = 1000
 
 // expirePoints deletes the expired points. A long history has many points, so the next call is due
 // after as many intervals as the listing had pages.
-func (w *Watcher) expirePoints(ctx context.Context) error {
+func (w *Watcher) expirePoints(ctx context.Context, progress *clusterstate.Progress) error {
 	b := w.opt.Backup
 	points, _, err := clusterstate.ListPoints(ctx, b.Store, b.Prefix, w.state.Cluster)
 	if err != nil {
 		return err
 	}
-	keys := expired(points, w.state, w.opt.Clock.Earliest(), w.opt.Interval, b.History(), max(minMaxAge, b.KeepDeleted))
+	own, err := w.ownPoints(ctx, points, progress)
+	if err != nil {
+		return err
+	}
+	keys := expired(own, w.state, w.opt.Clock.Earliest(), w.opt.Interval, b.History(), max(minMaxAge, b.KeepDeleted))
 	if len(keys) > 0 {
 		if err := b.Store.Delete(ctx, keys...); err != nil {
 			return fmt.Errorf("delete the expired recovery points: %w", err)

@@ -76,7 +76,12 @@ func Run(ctx context.Context, o Options) *Report {
 			r.NotChecked = append(r.NotChecked, fmt.Sprintf("the cluster %s, which gc has begun to delete", id))
 			continue
 		}
-		outdated := checkRecent(ctx, c, r, id, topics)
+		others, err := c.ChooseConcurrent(ctx, id, nil, o.Topics.Match)
+		if err != nil {
+			r.Fail(fmt.Errorf("%s: %w", o.Source.URL, err))
+			continue
+		}
+		outdated := checkRecent(ctx, c, r, id, slices.DeleteFunc(slices.Clone(topics), func(t catalog.Topic) bool { return others[t.ID] }))
 		cluster := checkCluster(ctx, newVerifier(o), id, selected[id])
 		if outdated != "" {
 			cluster.Incomplete = slices.Insert(cluster.Incomplete, 0, outdated)

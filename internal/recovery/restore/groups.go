@@ -28,7 +28,7 @@ func (k kafka) reportUnrestored(ctx context.Context) {
 		return
 	}
 
-	newest, err := k.catalog.CompletePointBefore(ctx, k.volume.Cluster, time.Time{}, nil)
+	newest, err := k.newestPoint(ctx)
 	if err == nil && newest.Point == nil {
 		err = newest.Unusable
 	}
@@ -43,6 +43,18 @@ func (k kafka) reportUnrestored(ctx context.Context) {
 	case newest.Point == nil && wasEmptied(k.volume):
 		k.note("%s: the store has no recovery point", unknown)
 	}
+}
+
+// newestPoint returns the last point of the cluster that has the restored topics.
+func (k kafka) newestPoint(ctx context.Context) (catalog.PointChoice, error) {
+	var ids []string
+	for _, l := range k.logs {
+		ids = append(ids, l.TopicID)
+	}
+	if _, err := k.catalog.ChooseConcurrent(ctx, k.volume.Cluster, ids, func(string) bool { return true }); err != nil {
+		return catalog.PointChoice{}, err
+	}
+	return k.catalog.CompletePointBefore(ctx, k.volume.Cluster, time.Time{}, nil)
 }
 
 // wasEmptied reports whether the volume has lost its checkpoint together with its replicas. Otherwise

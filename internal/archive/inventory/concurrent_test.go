@@ -1,0 +1,16 @@
+package inventory
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+)
+
+func TestOffsetsOfTwoClustersWithOneID(t *testing.T) {
+	store := catalog.Options{Store: catalogtest.TwoClusters(t), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
+	if _, err := SavedOffsets(t.Context(), store, OffsetQuery{}); !errors.Is(err, catalog.ErrClusterIDShared) {
+		t.Errorf("got %v", err)
+	}
+}
