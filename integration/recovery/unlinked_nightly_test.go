@@ -11,7 +11,6 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/ledger"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
 )
 
 // withAndWithoutBackup runs a test on two sites.
@@ -153,14 +152,6 @@ func TestUnlinkedOldestSegments(t *testing.T) {
 				s.T.Fatalf("%s still begins at offset 0", topic)
 			}
 			s.Matches(topic, l)
-
-			// A restore relies on this to tell that a broker has run without the segment.
-			content, err := os.ReadFile(filepath.Join(s.View(), topic+"-0", "leader-epoch-checkpoint"))
-			s.Must(err)
-			epochs, err := catalog.ParseEpochs(content)
-			if err != nil || epochs[0].Start == 0 {
-				s.T.Errorf("the leader epochs of %s are %v: %v", topic, epochs, err)
-			}
 		}
 		s.Eventually("the error ends", func() (bool, error) {
 			_, found := s.Problems()[fixture.SegmentsDamaged]

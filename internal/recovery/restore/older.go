@@ -102,9 +102,8 @@ func findLostFiles(dir int, l *catalog.Log, epochFile []byte) (lost bool, remove
 	if err != nil {
 		return false, nil, err
 	}
-	epochs, _ := catalog.ParseEpochs(epochFile)
-	removed = removedOldest(dir, names)
-	if l.Compacted && hasRunWithout(removed, epochs) { // its cleaner may have dropped the tombstones of their keys
+	removed, firstLeft := removedOldest(dir, names)
+	if l.Compacted && mayBeCleanedSince(dir, removed, firstLeft) { // the tombstones of their keys may be gone
 		return true, nil, nil
 	}
 	names = append(names, removed...)
@@ -119,6 +118,7 @@ func findLostFiles(dir int, l *catalog.Log, epochFile []byte) (lost bool, remove
 	}
 
 	// Retention also trims the leader epochs. Only a mount records a removal in the state.
+	epochs, _ := catalog.ParseEpochs(epochFile)
 	lacksFirst := len(epochs) > 0 && max(l.Start, epochs[0].Start) < first
 	state, _ := backing.ReadPartition(dir)
 	isUnexplained := state.RemovedManually && len(removed) == 0

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	checker "github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -17,8 +17,8 @@ import (
 // segments of such a partition come back in place, from the markers that a mount has kept at their removal.
 
 // removedOldest returns the names of a directory's removed segments that precede all others, in descending
-// order. It returns none if no segment is left.
-func removedOldest(dir int, names []string) (removed []string) {
+// order, and the backing name of the first segment that is left. It returns none if no segment is left.
+func removedOldest(dir int, names []string) (removed []string, first string) {
 	for _, backingName := range slices.Sorted(slices.Values(names)) {
 		name, isMarker := backing.VisibleOfUploaded(backingName)
 		if isMarker && backing.ReadDamage(dir, name).IsRemoval() {
@@ -27,20 +27,19 @@ func removedOldest(dir int, names []string) (removed []string) {
 
 		name, isVisible := backing.Visible(backingName)
 		if _, isSegment := backing.SegmentBaseOffset(name); isVisible && isSegment {
-			return removed
+			return removed, backingName
 		}
 	}
-	return nil
+	return nil, ""
 }
 
-// hasRunWithout reports whether a broker has loaded the log without the result of removedOldest. Kafka then
-// moves the first leader epoch to the log's new start.
-func hasRunWithout(removed []string, epochs tail.Epochs) bool {
-	if len(removed) == 0 || len(epochs) == 0 {
-		return false
-	}
-	last, _ := backing.SegmentBaseOffset(removed[0])
-	return epochs[0].Start > last
+// mayBeCleanedSince reports whether Kafka's cleaner may have run since the upload of a removed segment. Each of its
+// passes replaces the inode of the log's first segment.
+func mayBeCleanedSince(dir int, removed []string, first string) bool {
+	return slices.ContainsFunc(removed, func(name string) bool {
+		marked := sys.Birth(dir, backing.UploadedName(name))
+		return marked == sys.UnknownBirth || sys.Birth(dir, first) > marked
+	})
 }
 
 func (r *run) noteRemoved() {

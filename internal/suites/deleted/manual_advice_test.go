@@ -11,7 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/check"
@@ -79,17 +82,29 @@ func TestAdviceAfterRemoval(t *testing.T) {
 	}
 }
 
+// renewInode replaces a file of the partition by a copy whose inode is newer than that of another file.
+func (b *broker) renewInode(name, older string) {
+	dir := filepath.Join(b.Dir, partition)
+	birth := func(name string) int64 { return sys.Birth(unix.AT_FDCWD, filepath.Join(dir, name)) }
+	content, err := os.ReadFile(filepath.Join(dir, name))
+	b.must(err)
+	for birth(name) <= birth(older) { // testrules: the kernel's clock ticks outside of the bubble
+		b.must(os.WriteFile(filepath.Join(dir, "copy"), content, 0o644))
+		b.must(os.Rename(filepath.Join(dir, "copy"), filepath.Join(dir, name)))
+	}
+}
+
 // A partition that is newer than the store gets its oldest segments back in place. A compacted one does not
-// once a broker has run without them, because its cleaner may have dropped the tombstones of their keys.
+// once the cleaner has run without them, because it may have dropped the tombstones of their keys.
 func TestOldestSegmentReturnsInPlace(t *testing.T) {
 	for name, c := range map[string]struct {
-		changes    []func(*broker)
-		firstEpoch string
-		returns    bool
+		changes  []func(*broker)
+		replaced bool // the first segment that is left has a new inode
+		returns  bool
 	}{
-		"plain":                     {nil, "0 0", true},
-		"compacted":                 {[]func(*broker){compacted}, "0 0", true},
-		"compacted, after a broker": {[]func(*broker){compacted}, "0 10", false},
+		"plain":                        {nil, false, true},
+		"compacted":                    {[]func(*broker){compacted}, false, true},
+		"compacted, after the cleaner": {[]func(*broker){compacted}, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, false, func(t *testing.T, w *world) {
@@ -97,7 +112,9 @@ func TestOldestSegmentReturnsInPlace(t *testing.T) {
 				b.produce(45)
 				b.rmSegments(0)
 				b.unmount()
-				b.epochs(c.firstEpoch)
+				if c.replaced {
+					b.renewInode(backing.SegmentName(10), backing.UploadedName(backing.SegmentName(0)))
+				}
 
 				err := b.restoreOlder()
 				_, absent := os.Stat(filepath.Join(b.Dir, partition, backing.RemoteName(backing.SegmentName(0))))

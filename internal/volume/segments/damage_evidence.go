@@ -3,7 +3,6 @@ package segments
 import (
 	"context"
 	"errors"
-	"math"
 
 	"golang.org/x/sys/unix"
 
@@ -37,35 +36,21 @@ func (d *Damage) collectPlace(p *Partition, start uint64, e *evidence) error {
 	defer unix.Close(dir)
 
 	name := backing.SegmentName(start)
-	marked := birthOf(dir, backing.UploadedName(name))
-	e.unordered = marked == unknownBirth
-	e.newFile = birthOf(dir, name) > marked
+	marked := sys.Birth(dir, backing.UploadedName(name))
+	e.unordered = marked == sys.UnknownBirth
+	e.newFile = sys.Birth(dir, name) > marked
 	e.newSuccessor = successor.file.birth() > marked
 	e.newFirst = first.file.birth() > marked
 	return nil
 }
 
-// unknownBirth is the birth of an inode that is missing, or whose file system records none.
-const unknownBirth = math.MinInt64
-
-// birthOf returns the time at which the kernel created an inode, in nanoseconds. Unlike the mtime, which
-// Kafka's cleaner copies from its input, no program can set it. An empty name means dir itself.
-func birthOf(dir int, name string) int64 {
-	var st unix.Statx_t
-	err := unix.Statx(dir, name, unix.AT_EMPTY_PATH|unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BTIME, &st)
-	if err != nil || st.Mask&unix.STATX_BTIME == 0 {
-		return unknownBirth
-	}
-	return st.Btime.Sec*1e9 + int64(st.Btime.Nsec)
-}
-
 func (f *File) birth() int64 {
 	fd, err := f.open(unix.O_PATH)
 	if err != nil {
-		return unknownBirth
+		return sys.UnknownBirth
 	}
 	defer unix.Close(fd)
-	return birthOf(fd, "")
+	return sys.Birth(fd, "")
 }
 
 // collectContent adds the facts about the batches of the segment that is open as fd.
@@ -74,7 +59,7 @@ func (d *Damage) collectContent(ctx context.Context, fd int, e *evidence) error 
 	if err := unix.Fstat(fd, &st); err != nil {
 		return sys.PathError("stat", backing.SegmentName(e.rec.Start), err)
 	}
-	e.backdated = st.Mtim.Nano() < birthOf(fd, "")
+	e.backdated = st.Mtim.Nano() < sys.Birth(fd, "")
 	e.empty = st.Size == 0
 	if e.empty {
 		return nil

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -24,7 +25,7 @@ func (w *world) nextBirth() {
 		f, err := os.CreateTemp(dir, "")
 		w.do(err)
 		defer f.Close()
-		return birthOf(int(f.Fd()), "")
+		return sys.Birth(int(f.Fd()), "")
 	}
 	for first := born(); born() == first; { // testrules: the kernel's clock ticks outside of the bubble
 	}

@@ -105,7 +105,7 @@ func (s *dirScan) recoverUploaded(d Dir, path, name string, f *File) error {
 	}
 
 	// The cleaner's output can have the size and the mtime of the file that it replaces.
-	isNew := s.handedBack && birthOf(d.FD, name) > birthOf(d.FD, backing.UploadedName(name))
+	isNew := s.handedBack && sys.Birth(d.FD, name) > sys.Birth(d.FD, backing.UploadedName(name))
 	modified := (isNew || st.Mtim.Nano() > uploaded[1].Nano()) && !s.table.stamps.isValid(f)
 	if !changed && !modified {
 		return nil
