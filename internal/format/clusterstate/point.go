@@ -49,6 +49,18 @@ type DatedLog struct {
 	Ended    time.Time `json:"ended"`
 }
 
+// KnownLogs returns the logs of a topic. An offline partition has its last known end and epoch, if there are any.
+func (p *Point) KnownLogs(topicID string) []Log {
+	logs := slices.Clone(p.Logs[topicID])
+	for i := range logs {
+		if last, ok := p.LastKnown[fmt.Sprint(topicID, "-", i)]; ok {
+			logs[i].End = last.End
+			logs[i].Epoch = last.Epoch
+		}
+	}
+	return logs
+}
+
 // ProgressEnd returns an end that was read before the End of every partition. If a record before it
 // says that other records were acknowledged, the point therefore has them.
 func (l Log) ProgressEnd() int64 { return l.End - l.Growth }

@@ -157,7 +157,7 @@ func candidatesAt(topics []catalog.Topic, p *clusterstate.Point) map[string][]*c
 		}
 		c := all[i]
 		c.Deleted = time.Time{}
-		c.logs = p.Logs[c.ID]
+		c.logs = p.KnownLogs(c.ID)
 		c.Partitions = slices.DeleteFunc(slices.Clone(c.Partitions), func(number int32) bool {
 			return number >= c.saved.Partitions
 		})

@@ -86,12 +86,14 @@ func TestHistoryAfterAChange(t *testing.T) {
 	}
 }
 
+// Truncated segments stay for the period, but only a recovery point on their lineage may read them.
 func TestWhatIsNoHistory(t *testing.T) {
 	for name, tc := range map[string]struct {
 		history time.Duration
 		removed []uint64
+		kept    string // in the bucket, during the period
 		want    string
-	}{"a truncation": {period, []uint64{20, 30, 40}, "0-20"}, "a period of 0": {0, []uint64{0}, "10-40"}} {
+	}{"a truncation": {period, []uint64{20, 30, 40}, "0-40", "0-20"}, "a period of 0": {0, []uint64{0}, "10-40", "10-40"}} {
 		for _, restart := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", restart ", restart), func(t *testing.T) {
 				bubble(t, false, func(t *testing.T, w *world) {
@@ -102,7 +104,13 @@ func TestWhatIsNoHistory(t *testing.T) {
 						a.remount()
 					}
 					a.unlinkSegments(tc.removed...)
+					if from := tc.removed[0]; from > 0 { // the epoch of the new leader
+						a.epochs("0 0", fmt.Sprint("2 ", from))
+					}
 					w.after(settle)
+					w.wantInBucket(tc.kept)
+					w.wantLogs(tc.want, tc.want)
+					w.after(2 * tc.history)
 					w.wantNoHistory(tc.want, a)
 				})
 			})

@@ -318,7 +318,7 @@ func (ns *Namespace) beforeSegmentRemoval(d Dir, name string) {
 	}
 	ns.table.mu.RUnlock()
 
-	if fateOf(byTruncation, segmentFacts{damaged: ns.table.damage.isSuspect(last.file)}) == objectToHistory {
+	if ns.table.damage.isSuspect(last.file) {
 		ns.beforeManualRemoval(d, backing.SegmentName(last.start))
 		ns.beforeManualRemoval(d, name)
 	}

@@ -54,8 +54,7 @@ type segmentFacts struct {
 	// log, has been since its upload (see noteRoll), or is linked by Iggy's WAL. In the generic layout,
 	// a program may rewrite any file.
 	rewritable bool
-	// damaged is set if the segment is suspected of damage. For a truncation, that is the segment at
-	// which the log now ends.
+	// damaged is set if the segment is suspected of damage.
 	damaged bool
 }
 
@@ -66,9 +65,7 @@ func fateOf(cause endCause, s segmentFacts) fate {
 		return objectStays
 	case cause == byRelease && s.damaged:
 		return objectStays
-	case cause == byChange, cause == byNewerVersion, cause == byRetention, cause == byOperator:
-		return objectToHistory
-	case cause == byTruncation && s.damaged: // log recovery has cut off records that no election discarded
+	case cause == byChange, cause == byNewerVersion, cause == byRetention, cause == byOperator, cause == byTruncation:
 		return objectToHistory
 	}
 	return objectDeleted

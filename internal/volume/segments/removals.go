@@ -21,7 +21,8 @@ import (
 
 // Kafka removes a segment by renaming N.log to N.log.deleted, and unlinks that file a minute later.
 // The log cleaner does so while a .swap file exists. Retention, which also follows DeleteRecords,
-// always takes the first segment. Any other segment is removed by a truncation, and is not history.
+// always takes the first segment. Any other segment is removed by a truncation. Its upload has committed
+// records, which only a recovery point on their own lineage reads.
 
 // Removals passes the uploads of removed segments to the [keepdeleted.Keeper], and tells the backup
 // about the segments that had no upload. Its methods may be called in parallel.
@@ -194,8 +195,8 @@ func (r *removal) renamed() {
 	if r.version != nil {
 		r.keeper.Note(keepdeleted.Removal{Cluster: r.cluster(), Manifest: *r.version, Cleaned: true})
 	}
-	isHistory := fateOf(r.cause, segmentFacts{}) == objectToHistory // see beforeSegmentRemoval for damage
-	if isHistory && (uploaded || r.segment.Cleaned) {
+	truncated := r.cause == byTruncation
+	if fateOf(r.cause, segmentFacts{}) == objectToHistory && (uploaded || (r.segment.Cleaned && !truncated)) {
 		r.note(rec)
 	}
 	if r.version != nil && r.segment.Cleaned { // after a crash, no file would show this version
@@ -207,7 +208,7 @@ func (r *removal) renamed() {
 		r.seen[r.segment.Inode] = true
 	}
 	wasActive := r.segment.Next == 0
-	if !isHistory || wasActive {
+	if truncated || wasActive {
 		return
 	}
 	r.prune()
@@ -263,7 +264,7 @@ func (r *removal) note(rec marker.Marker) {
 		return
 	}
 	removed := keepdeleted.Removal{Cluster: r.cluster(), Manifest: m, Next: r.segment.Next, Cleaned: r.segment.Cleaned}
-	if r.cause == byOperator && !removed.Cleaned { // only the broker moves the log start offset
+	if r.cause != byRetention && !removed.Cleaned { // only retention moves the log start offset
 		removed.Next = 0
 	}
 	r.keeper.Note(removed)
@@ -328,11 +329,14 @@ func (rs *Removals) noteAgain(p *Partition, d Dir, start uint64, inode handle.Ha
 	f := rs.table.FileOf(inode)
 	defer f.Release()
 	rec, uploaded := f.uploadMarker()
-	cleaned := rec.End >= p.FirstOffset()
-	if !uploaded || (cleaned && !p.Compacted()) {
+	if !uploaded {
 		return
 	}
+	inLog := rec.End >= p.FirstOffset()
 	r := &removal{Removals: rs, p: p, dir: d, cause: byRetention}
-	r.segment = RemovedSegment{Start: start, Next: rec.End + 1, Uploaded: true, Cleaned: cleaned}
+	if inLog && !p.Compacted() {
+		r.cause = byTruncation
+	}
+	r.segment = RemovedSegment{Start: start, Next: rec.End + 1, Uploaded: true, Cleaned: inLog && p.Compacted()}
 	r.note(rec)
 }
