@@ -75,7 +75,7 @@ func SavedOffsets(ctx context.Context, o catalog.Options, q OffsetQuery) (*Offse
 		return nil, err
 	}
 	state := choice.Point.State
-	result := &Offsets{Cluster: q.Cluster, Captured: state.Captured, Offsets: q.selectFrom(choice.Point)}
+	result := &Offsets{Cluster: q.Cluster, Captured: choice.Point.OffsetsRead(), Offsets: q.selectFrom(choice.Point)}
 	if choice.Unusable != nil {
 		result.Problems = append(result.Problems, "a later recovery point cannot be used: "+choice.Unusable.Error())
 	}
@@ -89,7 +89,7 @@ func SavedOffsets(ctx context.Context, o catalog.Options, q OffsetQuery) (*Offse
 		return nil, fmt.Errorf("no offsets of %s were saved at %s; %s", missing, state.Captured.UTC().Format(time.RFC3339), strings.Join(reasons, "; "))
 	}
 	// A time after the last point is no surprise if the cluster is lost.
-	if age := q.At.Sub(choice.Point.Ended); !choice.Next.IsZero() && age > clusterstate.AnnouncedLoss(state.Interval) {
+	if age := q.At.Sub(result.Captured); !choice.Next.IsZero() && age > clusterstate.AnnouncedLoss(state.Interval) {
 		result.Problems = append(result.Problems, fmt.Sprintf("the recovery point is %s before --at", age.Round(time.Minute)))
 	}
 

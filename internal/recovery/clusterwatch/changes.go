@@ -23,6 +23,7 @@ const (
 type comparison struct {
 	backup         *Backup
 	previous, next *clusterstate.Point
+	current        *clusterstate.State            // has later group offsets than next while a transaction is open
 	last           map[string]int                 // the index of each topic's last change, by topic id
 	causes         map[string]clusterstate.Change // each topic's last change that has tightened its retention
 
@@ -38,7 +39,7 @@ func (w *Watcher) addChanges(ctx context.Context, p *clusterstate.Point) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout/2)
 	defer cancel()
 	c := &comparison{
-		backup: w.opt.Backup, previous: w.previous, next: p,
+		backup: w.opt.Backup, previous: w.previous, next: p, current: w.state,
 		last: map[string]int{}, causes: map[string]clusterstate.Change{}, read: map[string]*clusterstate.Point{},
 	}
 	if c.previous == nil || c.previous.State.Cluster != p.State.Cluster ||

@@ -36,7 +36,7 @@ func (c *comparison) addLosses(ctx context.Context, change *clusterstate.Change,
 		lostBelow[int32(i)] = logs[i].Start
 	}
 
-	change.Unread = len(lostBelow) > 0 && !wereRead(c.next.State.TopicGroups(t.ID), lostBelow)
+	change.Unread = len(lostBelow) > 0 && !wereRead(c.current.TopicGroups(t.ID), lostBelow)
 }
 
 // wereRead reports whether each of some partitions has a group, and all its groups have reached an offset. A point

@@ -181,30 +181,45 @@ type finished struct {
 }
 
 // rebased returns a copy with the group offsets and the watermarks of a draft that has run step 4, which may
-// be d itself.
+// be d itself. If that draft has no watermark of a partition, d's own counts once it has passed step 4.
 func (d *draft) rebased(awaited *draft) *draft {
-	isSameTopic := func(p partition) bool { return awaited.topics.topics[p.topic].ID == d.topics.topics[p.topic].ID }
 	result := *d
 	result.watermarks = maps.Clone(d.watermarks)
 	for p, watermark := range awaited.watermarks {
-		if isSameTopic(p) {
+		switch isSameTopic := awaited.topics.topics[p.topic].ID == d.topics.topics[p.topic].ID; {
+		case !isSameTopic:
+		case watermark.err == nil && !slices.Contains(awaited.open, p):
 			result.watermarks[p] = watermark
-		}
-	}
-	for _, p := range awaited.open {
-		if isSameTopic(p) {
+		case slices.Contains(d.open, p):
 			result.watermarks[p] = position{err: errNotAwaited}
 		}
 	}
 
 	if awaited != d {
 		result.state = new(*d.state)
-		result.state.Groups = slices.Clone(awaited.state.Groups)
-		for i, g := range result.state.Groups {
-			result.state.Groups[i].Read = cmp.Or(g.Read, awaited.state.Captured)
-		}
+		result.state.Groups = earlierGroups(d.state.Groups, awaited.state.Groups, awaited.state.Captured)
+		result.state.ShareGroups = earlierGroups(d.state.ShareGroups, awaited.state.ShareGroups, awaited.state.Captured)
 	}
 	return &result
+}
+
+// earlierGroups returns the groups as they were at an earlier time. A group that did not exist yet had read
+// nothing, so its offsets are 0, which a recovery raises to the log start offsets.
+func earlierGroups(now, then []clusterstate.Group, at time.Time) []clusterstate.Group {
+	byName := map[string]clusterstate.Group{}
+	for _, g := range now {
+		g.Offsets = slices.Clone(g.Offsets)
+		for i, o := range g.Offsets {
+			g.Offsets[i] = clusterstate.Offset{TopicID: o.TopicID, Partition: o.Partition}
+		}
+		g.Read = at
+		byName[g.Name] = g
+	}
+	for _, g := range then {
+		g.Read = cmp.Or(g.Read, at)
+		byName[g.Name] = g
+	}
+	return slices.SortedFunc(maps.Values(byName), func(a, b clusterstate.Group) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 // finish is step 5. It lists the topics once more, because ListOffsets identifies a topic by name.

@@ -194,6 +194,28 @@ func TestOpenTransactionHoldsNoRecordBack(t *testing.T) {
 	})
 }
 
+// The points during a long transaction repeat earlier offsets, but neither an earlier error nor the absence of a group.
+func TestOpenTransactionRepeatsOnlyOffsets(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create("out", "-1")
+		fault := w.kafka.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Topic: "orders", Partitions: []int32{0}, Err: kerr.LeaderNotAvailable, Count: -1})
+		w.rounds(w.Watcher)
+		fault.Remove()
+
+		defer w.begin("long", "out")()
+		w.commit("late", "orders", 8)
+		w.rounds(w.Watcher)
+		p := w.newestPoint()
+		if logs := logsOf(p, "orders"); logs[0].End == clusterstate.UnknownEnd {
+			w.t.Errorf("the logs are %v", logs)
+		}
+		i := slices.IndexFunc(p.State.Groups, func(g clusterstate.Group) bool { return g.Name == "late" })
+		if i < 0 || p.State.Groups[i].Offsets[0].Offset != 0 {
+			w.t.Errorf("the groups are %+v", p.State.Groups)
+		}
+	})
+}
+
 // Other mounts may back up a topic that the writer excludes.
 func TestPointHasTheEndsOfExcludedTopics(t *testing.T) {
 	inWorld(t, func(w *world) {

@@ -75,6 +75,9 @@ func (w *Watcher) readPoint(ctx context.Context, c *capture) (_ *clusterstate.Po
 	// A draft keeps waiting in later rounds. A new one would wait for later transactions, and might never finish.
 	w.waiting = cmp.Or(w.waiting, c.draft)
 	delay = w.waiting.awaitTransactions(ctx, c, min(w.opt.Interval/4, maxTransactionWait))
+	if w.waiting != c.draft {
+		c.draft.awaitTransactions(ctx, c, 0)
+	}
 	if delay == "" {
 		w.settled, w.waiting = w.waiting, nil
 	}
