@@ -48,7 +48,7 @@ type Completeness struct {
 const commitDelay = 5 * time.Second
 
 // Completeness reads the points of a cluster for a reader of the records before until, or of all records if that
-// is zero. The caller has just opened the catalog, so that the logs are not older than the points.
+// is zero.
 func (c *Catalog) Completeness(ctx context.Context, cluster string, until time.Time) (*Completeness, error) {
 	listed, err := c.Points(ctx, cluster)
 	if err != nil {
@@ -68,7 +68,8 @@ func (c *Catalog) completeness(ctx context.Context, listed []clusterstate.Stored
 
 	last := newestFirst[0]
 	k.copyDelay = max(0, last.Modified.Sub(last.Ended))
-	isRecent := func(p clusterstate.StoredPoint) bool { return k.Newest.Ended.Sub(p.Ended) < k.AnnouncedLoss() }
+	opened := earliest(k.Newest.Ended, c.opt.Now) // a slow reader still has the logs of that time
+	isRecent := func(p clusterstate.StoredPoint) bool { return opened.Sub(p.Ended) < k.AnnouncedLoss() }
 	k.Due, err = c.firstPoint(ctx, slices.DeleteFunc(newestFirst, isRecent), time.Time{})
 	if err == nil && !until.IsZero() {
 		k.after, err = c.firstPoint(ctx, listed, until.Add(commitDelay))

@@ -55,6 +55,9 @@ func (s *Selection) Pending(ctx context.Context) (pending int, err error) {
 	if err != nil || stored.Newest == nil || time.Since(s.Options.Until).Abs() > stored.AnnouncedLoss() {
 		return 0, err
 	}
+	if saved := stored.Newest.State.Topic(t.ID); saved != nil && saved.Untiered {
+		return 0, nil
+	}
 
 	for _, number := range s.topic.numbers {
 		q := t.Query(number)
@@ -64,7 +67,8 @@ func (s *Selection) Pending(ctx context.Context) (pending int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		if stored.Lacks(ctx, *t, l) != "" {
+		hasLater := l.Tail != nil && l.Tail.MaxTimestamp >= ceilMillis(s.Options.Until)
+		if !hasLater && stored.Lacks(ctx, *t, l) != "" {
 			pending++
 		}
 	}

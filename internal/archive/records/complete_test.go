@@ -1,6 +1,7 @@
 package records
 
 import (
+	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -69,5 +70,41 @@ func TestUntilNeedsALaterPoint(t *testing.T) {
 		r.Backup()
 		expect(t, b, o, 0, 20, "")
 		expect(t, b, Options{}, 0, 20, "")
+	})
+}
+
+func TestUntilFailsInAnOpenTransaction(t *testing.T) {
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, 0)
+	plain := encode(0, 0, 0, -1, []writtenRecord{{timestamp: 1000}})
+	open := encode(1, 1, 1<<4, 9, []writtenRecord{{offset: 1, timestamp: 2000}})
+	upload(r.Log("t-0"), 0, append(plain, open...))
+	r.PutManifests()
+
+	expect(t, b, Options{Until: time.UnixMilli(2000)}, 0, 1, "")
+	expect(t, b, Options{Until: time.UnixMilli(2001)}, 0, 1, "began before --until")
+}
+
+// The points that arrive while a reader is at work have later records than its logs.
+func TestSlowReaderIsComplete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := catalogtest.New(t)
+		r := b.Replica("a", 1, 0)
+		r.Log("t-0").Upload(0, 10)
+		r.PutManifests()
+		r.Backup()
+		o := options(b, Options{})
+		s, _, err := Select(t.Context(), must(catalog.Open(t.Context(), o.Options)), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		for _, end := range []int64{20, 30} {
+			time.Sleep(10 * time.Minute)
+			writePoint(t, b, end)
+		}
+		if report := must(s.Write(t.Context(), io.Discard)); !report.Complete() {
+			t.Errorf("got %+v", report)
+		}
 	})
 }

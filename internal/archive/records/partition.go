@@ -195,11 +195,20 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Reader, p *Partit
 		return partitionErrorf("%s", loss.Text)
 	case open:
 		p.Open = new(max(r.transactions.open.First(), r.from))
-		return r.checkOpenCompacted(*p.Open)
+		return cmp.Or(r.checkOpenCompacted(*p.Open), r.checkOpenUntil(*p.Open))
 	case r.job.EndOffset > p.End:
 		return partitionErrorf("--end-offset %d is beyond the store's end offset %d", r.job.EndOffset, p.End)
 	}
 	return nil
+}
+
+// checkOpenUntil fails if an open transaction holds back records before [Options.Until]. A later run for the
+// following period would skip them too.
+func (r *partitionReader) checkOpenUntil(open uint64) error {
+	if r.job.Until.IsZero() || r.pending[0].batches[0].FirstTimestamp >= r.until*1000 {
+		return nil
+	}
+	return partitionErrorf("the transaction at offset %d began before --until, and has not ended in the store; try again later", open)
 }
 
 // skipped returns the first range of wanted offsets that the brokers' logs lack too, or nil. A log with
