@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/ledger"
 	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
 // cleanedTopics has the value that all keys of each topic must have after a recovery. In each topic
@@ -116,6 +117,9 @@ func cleanTransactions(t *testing.T, store rig.Store) (until string) {
 	s.Eventually("the store has the deletion", func() (bool, error) {
 		return !strings.Contains(s.Tierfs("cat", "--from", store.URL(), "emptied"), "key"), nil
 	})
+	// Only a later point shows that the store has all records of t-open before that time.
+	isLater := func(p *clusterstate.Point) bool { return p.State.Captured.After(before.Add(5 * time.Second)) }
+	s.Must(s.Store.AwaitPoint(s.Ctx, s.ID, "a later time", isLater))
 	s.Must(s.Kill())
 	return before.UTC().Format(time.RFC3339Nano)
 }

@@ -54,7 +54,7 @@ func TestAttachAfterDisaster(t *testing.T) {
 		o := fixture.BackupOptions(store, "one")
 		o.FirstNode = 7
 		s := fixture.StartSite(t, o, "one")
-		t.Log(s.Tierfs(s.AttachArgs(store, "lost", s.View())...))
+		t.Log(s.Tierfs(s.AttachArgs(store, "lost", "--replication-factor", "1", s.View())...))
 		topics := lost.check(s)
 		s.Must(s.Broker.Kill()) // log recovery must not expose aborted records
 		s.Must(s.Broker.Start(s.Ctx))

@@ -34,7 +34,7 @@ func TestPipelineSkipsNothing(t *testing.T) {
 		return
 	}
 	s := fixture.StartSite(t, fixture.BackupOptions(store, "new"), "new")
-	report := s.Tierfs(s.AttachArgs(store, "lost", s.View())...)
+	report := s.Tierfs(s.AttachArgs(store, "lost", "--replication-factor", "1", s.View())...)
 	t.Log(report)
 	offsets, err := s.Admin.FetchOffsets(s.Ctx, pipelineGroup)
 	s.Must(err)

@@ -43,7 +43,7 @@ func TestAttachPlacement(t *testing.T) {
 	s.Write("orders", orders, false, 60)
 	s.BackedUp("orders", orders)
 	args := func(name string, more ...string) []string {
-		return s.AttachArgs(store, "degraded", append([]string{"--topic", "orders", "--rename", "orders=" + name}, more...)...)
+		return s.AttachArgs(store, "degraded", append([]string{"--topic", "orders", "--rename", "orders=" + name, "--replication-factor", "2"}, more...)...)
 	}
 	check := func(name, output, reason string) {
 		t.Helper()
@@ -58,14 +58,14 @@ func TestAttachPlacement(t *testing.T) {
 		if strings.Contains(output, "not carried over") {
 			t.Error("a setting is not carried over within one cluster")
 		}
-		lines := strings.Split(strings.TrimSpace(output), "\n")
-		if !strings.HasPrefix(lines[len(lines)-1], "warning: the replication factor is lowered from 3 to 2") {
-			t.Error("the report does not end with the warning")
-		}
 	}
 
 	s.Cordon(1, dir, true)
 	s.Cordon(3, last.View(), true)
+	_, err = s.Daemon.Do(s.Ctx, s.AttachArgs(store, "degraded", "--topic", "orders", "--rename", "orders=refused")...)
+	if err == nil || !strings.Contains(err.Error(), "--replication-factor 2") {
+		t.Errorf("with too few brokers, and without the flag: %v", err)
+	}
 	plan := filepath.Join(t.TempDir(), "plan.json")
 	output := s.Tierfs(args("cordoned", "--generate", "--plan", plan)...)
 	s.Tierfs("attach", "--plan", plan, first.View())

@@ -34,6 +34,7 @@ func catLines(s *fixture.Site, args ...string) (code, records int) {
 // TestTopicWithoutTieringDoesNotCount loses a cluster that has a busy topic without tiering.
 func TestTopicWithoutTieringDoesNotCount(t *testing.T) {
 	t.Parallel()
+	fixture.ReserveBrokers(t, 2)
 	store := fixture.FSStore(t)
 	o := fixture.BackupOptions(store, "lost")
 	o.Settings += "[[retention.topic]]\nname = \"scratch-*\"\ntiered_storage = false\n"
@@ -73,11 +74,15 @@ func TestBucketThatRefusesWrites(t *testing.T) {
 	s.Write("orders", orders, false, 600)
 	s.BackedUp("orders", orders)
 
-	checks := [][]string{{"status", "--check", s.View()}, {"status", "--check", "--from", store.URL()}, {"check", "--from", store.URL()}}
+	checks := [][]string{
+		{"status", "--check", s.View()},
+		{"status", "--check", "--from", store.URL(), "--config", s.Daemon.Config()},
+		{"check", "--from", store.URL(), "--config", s.Daemon.Config()},
+	}
 	await := func(what string, code int) {
 		for _, args := range checks {
 			s.EventuallyAfter(announcedLoss, strings.Join(args, " ")+" "+what, func() (bool, error) {
-				r, err := s.Daemon.Run(s.Ctx, append(args, "--config", s.Daemon.Config())...)
+				r, err := s.Daemon.Run(s.Ctx, args...)
 				return r.Code == code, err
 			})
 		}

@@ -122,7 +122,7 @@ func TestEmptyAllLogDirectories(t *testing.T) {
 		o := fixture.BackupOptions(store, "new")
 		o.FirstNode = 7
 		target := fixture.StartSite(t, o, "new")
-		t.Log(target.Tierfs(target.AttachArgs(store, "emptied", target.View())...))
+		t.Log(target.Tierfs(target.AttachArgs(store, "emptied", "--replication-factor", "1", target.View())...))
 		for name, l := range topics {
 			target.Attached(name, l, 0)
 		}
