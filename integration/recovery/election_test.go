@@ -68,7 +68,7 @@ func TestAtBeforeUncleanElection(t *testing.T) {
 	s.Must(s.Store.AwaitPoint(s.Ctx, s.ID, "some rounds", func(p *clusterstate.Point) bool { return p.State.Captured.After(settled) }))
 	check("after its truncation")
 
-	t.Log(s.Tierfs(s.AttachArgs(s.Store, s.ID, "--at", at, "--topic", "orders", "--rename", "orders=copy", "--skip-groups")...))
+	t.Log(s.Tierfs(s.AttachArgs(s.Store, "elected", "--at", at, "--topic", "orders", "--rename", "orders=copy", "--skip-groups")...))
 	copied := &keyedLog{Site: s, topic: "copy"}
 	copied.checkServed(before[logs[0]])
 	for _, l := range logs {
