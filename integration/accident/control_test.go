@@ -25,8 +25,7 @@ type control struct {
 
 // obsolete has the keys of objects whose records the broker has ended.
 type obsolete struct {
-	removed   []string // the backup keeps them for backup.history or backup.keep_deleted
-	discarded []string // nothing keeps them, because an election has discarded their records
+	removed []string // the backup keeps them for backup.history or backup.keep_deleted
 }
 
 var controls = []*control{
@@ -69,9 +68,9 @@ func (w *world) runControl(c *control) {
 	w.settle()
 	w.checkLogs("the mount")
 
-	gone := ended.discarded
+	var gone []string
 	if w.plan.backup != withBackup {
-		gone = append(gone, ended.removed...)
+		gone = ended.removed
 	}
 	if !w.eventually("the obsolete objects are deleted", func() bool { return !slices.ContainsFunc(gone, w.hasObject) }) {
 		w.report(kept, "%s", gone[slices.IndexFunc(gone, w.hasObject)])
@@ -189,12 +188,8 @@ func truncation(discarded, common int, how restart) func(*world, *stored) obsole
 		deposed.do(deposed.broker.Commit(victim, deposed.broker.Logs[victim].End))
 		w.awaitUploads()
 		for _, s := range deposed.segments(victim) {
-			switch {
-			case s.Object == "" || *s.End < p.end:
-			case s.Stem <= stem(p.end): // the broker rewrites this segment, and its old object goes into the history
+			if s.Object != "" && *s.End >= p.end {
 				ended.removed = append(ended.removed, s.Object)
-			default:
-				ended.discarded = append(ended.discarded, s.Object)
 			}
 		}
 
