@@ -203,6 +203,20 @@ func TestDoubtsAboutTheDigest(t *testing.T) {
 	}
 }
 
+// A segment to which an earlier one was appended has no valid end, and must not stop the partition's uploads.
+func TestDigestThatEndsBeforeItsStart(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 0)
+		earlier, _, _ := segmenttest.Kafka(0, 2, 5, 100)
+		w.writeReported(0, slices.Concat(w.createSegment(nil), earlier))
+		w.v.Transfers.HashWritten(w.written().File.Handle())
+
+		if !w.verifiesFirst() {
+			t.Error("the upload uses the running digest")
+		}
+	})
+}
+
 // The backup drops the pages that it has read, unless the digest still needs them.
 func TestGapKeepsPages(t *testing.T) { bubble(t, testGapKeepsPages) }
 

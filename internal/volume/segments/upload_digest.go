@@ -35,7 +35,10 @@ func (u *Upload) describeFromDigest(ctx context.Context, fd int, s Segment, size
 		return false
 	}
 	result, ok := u.finishDigest(fd, size)
-	if !ok || u.broker.Follows(result.End, s.Next, u.anchored) != "" || u.endsEarly(result.Contents) {
+	if !ok || result.End < s.Start { // only the verifier checks the order of the batches
+		return false
+	}
+	if u.broker.Follows(result.End, s.Next, u.anchored) != "" || u.endsEarly(result.Contents) {
 		return false
 	}
 
