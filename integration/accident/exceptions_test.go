@@ -17,14 +17,6 @@ type exception struct {
 
 var exceptions = []exception{
 	{
-		limit:  "if every replica has lost the end of its log, the next election discards those records",
-		allows: []violation{lostEnd},
-		applies: func(p plan, a *accident) bool {
-			seenRemoval := a.action.on&directory != 0 && a.moment != unmounted // the history keeps those records
-			return a.hitsActive() && a.allReplicas && p.replicas > 1 && !seenRemoval
-		},
-	},
-	{
 		limit:  "without a new size or mtime, only the comparison before the eviction finds a change",
 		allows: []violation{unreported, unrepaired},
 		applies: func(_ plan, a *accident) bool {
