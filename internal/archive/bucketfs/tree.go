@@ -215,7 +215,7 @@ func (b *bucket) addTopics(ctx context.Context, t *tree, c *catalog.Catalog, all
 			if len(clusters[topic.Name]) > 1 {
 				ambiguous = fmt.Errorf("the clusters %q all have a topic %s; choose one with --cluster", slices.Sorted(slices.Values(clusters[topic.Name])), topic.Name)
 			} else if topic.Concurrent > 0 && slices.ContainsFunc(topics, topic.CompetesWith) {
-				ambiguous = fmt.Errorf("%w, and each has a topic %s; read one with `tierfs cat --topic-id ID TOPIC`", catalog.ErrClusterIDShared, topic.Name)
+				ambiguous = fmt.Errorf("%w, and each has a topic %s; read one with `tierfs cat --from STORE --topic-id TOPIC=ID TOPIC`", catalog.ErrClusterIDShared, topic.Name)
 			}
 			t.ambiguous = cmp.Or(ambiguous, t.ambiguous)
 		}
