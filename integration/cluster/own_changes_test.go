@@ -194,15 +194,9 @@ func truncateAfterElection(c *fixture.Cluster, s *fixture.Site) {
 
 	// In each topic, Kafka truncates the first of the segments that it ends, and deletes the others.
 	ended := slices.DeleteFunc(all, func(key string) bool { return slices.Contains(kept, key) })
-	var truncated []string
-	for _, topic := range topics {
-		i := slices.IndexFunc(ended, func(key string) bool { return strings.Contains(key, "/"+topic+"-0/") })
-		truncated = append(truncated, ended[i])
-	}
-
 	write(1200, topics...)
-	for i, topic := range topics {
-		uploadsOf(loser, topic, truncated[i])
+	for _, topic := range topics {
+		uploadsOf(loser, topic, ended...)
 		stored := loser.Objects("/" + topic + "-0/")
 		for _, key := range ended {
 			if _, stays := stored[key]; !stays && strings.Contains(key, "/"+topic+"-0/") {
