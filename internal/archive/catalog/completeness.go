@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -84,10 +83,8 @@ func (c *Catalog) firstPoint(ctx context.Context, listed []clusterstate.StoredPo
 			continue
 		}
 
-		p, err := clusterstate.ReadPoint(ctx, c.opt.Store, stored)
-		switch {
-		case errors.Is(err, objstore.ErrNotFound), clusterstate.IsUnusable(err):
-		case err != nil || p.State.Captured.After(after):
+		p, err := clusterstate.UsablePoints(c.opt.Store)(ctx, stored)
+		if err != nil || (p != nil && p.State.Captured.After(after)) {
 			return p, err
 		}
 	}
