@@ -30,9 +30,10 @@ broker with --plan FILE MOUNTPOINT, and create the topics with --plan FILE --exe
 clients stopped until attach has finished.
 
 Attach never deletes a topic, and refuses a name that exists. It can be interrupted and repeated. The
-exit status is 1 if a topic, a setting, a group's offsets or an ACL cannot be restored. Records that
-never reached the store are reported, but do not affect the exit status. The same applies to the
-quotas and ACLs that attach skips on purpose; it prints the commands that create them. See docs/recover.md.`
+exit status is 1 if a topic, a setting, a group's offsets or an ACL cannot be restored, or if a
+transaction may be partial. The loss of the last backup intervals is reported, but does not affect the
+exit status. The same applies to the quotas and ACLs that attach skips on purpose; it prints the commands
+that create them. See docs/recover.md.`
 
 const attachExample = `  # Show what would be attached
   tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --dry-run
@@ -64,7 +65,7 @@ type attachRequest struct {
 
 // planningFlags are the flags that shape a plan, and so have no effect on an existing one.
 var planningFlags = strings.Fields("from store cluster topic topic-id rename until at include-removed replication-factor topic-config " +
-	"accept-loss accept-retention skip-groups skip-acls accept-loss-for accept-retention-for progress-topic")
+	"accept-loss accept-retention split-transactions skip-groups skip-acls accept-loss-for accept-retention-for progress-topic")
 
 func attachCommand(p *program) *cobra.Command {
 	r := attachRequest{p: p}
@@ -113,6 +114,7 @@ func (r *attachRequest) addFlags(f *pflag.FlagSet) {
 	f.StringArrayVar(&r.topicConfigs, "topic-config", nil, "`KEY=VALUE` overrides a setting of all attached topics, such as retention.ms=-1, and GLOB:KEY=VALUE overrides it for the matching topics; can be repeated")
 	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "attach what the store has, even if records, settings, group offsets or ACLs are lost; each log ends before its first gap or conflict")
 	f.BoolVar(&r.AcceptRetention, "accept-retention", false, "also attach topics whose retention would delete attached records immediately")
+	f.BoolVar(&r.SplitTransactions, "split-transactions", false, "also attach the records after the recovery point of partitions with transactions, although those transactions may be partial")
 	f.BoolVar(&r.SkipGroups, "skip-groups", false, "do not commit the saved consumer group offsets")
 	f.BoolVar(&r.SkipACLs, "skip-acls", false, "do not create the saved ACLs")
 	f.BoolVar(&r.dryRun, "dry-run", false, "show what would be attached and all reasons for a refusal, and change nothing")

@@ -88,10 +88,10 @@ func printDifferences(w io.Writer, topic string, partitions []attach.PartitionRe
 			fmt.Fprintf(w, "missing: %s ends at offset %d, but the source had reached at least %d\n", name, p.End, p.End+p.Missing)
 		}
 		for _, first := range p.Aborted {
-			fmt.Fprintf(w, "aborted: %s: the transaction that began at offset %d is open at the end of the stored log\n", name, first)
+			fmt.Fprintf(w, "aborted: %s: the transaction that began at offset %d is open at the end of the attached log\n", name, first)
 		}
 		for _, first := range p.Committed {
-			fmt.Fprintf(w, "committed: %s: the transaction that began at offset %d is open at the end of the stored log, but the log cleaner has kept its records\n", name, first)
+			fmt.Fprintf(w, "committed: %s: the transaction that began at offset %d is open at the end of the attached log, but the source had committed it\n", name, first)
 		}
 		for _, text := range p.Findings {
 			fmt.Fprintf(w, "note: %s: %s\n", name, text)

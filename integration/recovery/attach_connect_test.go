@@ -53,7 +53,6 @@ type connectTrial struct {
 
 // TestConnectSkipsNothing kills the two brokers of a source connector under load, and attaches the
 // topics to a new cluster, five times in a row. In the end, the topic has each line of the file.
-// The last lost cluster also has transactions; see checkTransfers.
 func TestConnectSkipsNothing(t *testing.T) {
 	t.Parallel()
 	file, err := os.Create(filepath.Join(t.TempDir(), "lines.txt"))
@@ -67,8 +66,7 @@ func TestConnectSkipsNothing(t *testing.T) {
 			return
 		}
 	}
-	c, s := trial.start(t, connectDisasters)
-	checkTransfers(s, s.AttachArgs(trial.store, streamsCluster(connectDisasters-1), c.Nodes[0].View(), c.Nodes[1].View()))
+	_, s := trial.start(t, connectDisasters)
 	s.Must(trial.appendLine())
 	var copied map[string]bool
 	s.Eventually("the connector has copied the last line", func() (bool, error) {
@@ -156,12 +154,6 @@ func createConnector(s *fixture.Site, worker, file string) {
 
 // lose appends lines, and kills the cluster when the backup of the offsets is ahead of that of the lines.
 func (trial *connectTrial) lose(c *fixture.Cluster, s *fixture.Site) {
-	hasTransfers := s.ID == fixture.ClusterNamed(streamsCluster(connectDisasters-1))
-	if hasTransfers {
-		s.Create(accountOf(1), 1, 0, "brokers=1")
-		s.Create(accountOf(2), 1, 0, "brokers=2")
-		commitTransfers(s, "early")
-	}
 	began := time.Now()
 	inherited := sumOfEnds(s, connectOffsets)
 	ctx, cancel := context.WithCancel(s.Ctx)
@@ -189,11 +181,6 @@ func (trial *connectTrial) lose(c *fixture.Cluster, s *fixture.Site) {
 	leader := topics[connectData].Partitions[0].Leader
 	late := c.Nodes[leader-1]
 	late.Tierfs("pause", late.View())
-	if hasTransfers {
-		commitTransfers(s, "late")
-		ahead := accountOf(3 - leader)
-		s.Must(s.Store.AwaitRecords(s.Ctx, s.ID, ahead, map[int32]int64{0: sumOfEnds(s, ahead)}))
-	}
 	s.Must(s.Store.AwaitRecords(s.Ctx, s.ID, connectOffsets, map[int32]int64{0: sumOfEnds(s, connectOffsets) + 2}))
 	s.Must(c.Kill())
 }

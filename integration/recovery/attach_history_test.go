@@ -17,7 +17,6 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/ledger"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
 const (
@@ -133,12 +132,6 @@ func (m *mishaps) commit(offset int64) {
 	m.Eventually("the commit", func() (bool, error) { return m.Admin.CommitAllOffsets(m.Ctx, mishapGroup, offsets) == nil, nil })
 }
 
-// awaitPoint waits until the store has the cluster as it is now.
-func (m *mishaps) awaitPoint() {
-	since := time.Now()
-	m.Must(m.Store.AwaitPoint(m.Ctx, m.ID, "the current state", func(p *clusterstate.Point) bool { return p.State.Captured.After(since) }))
-}
-
 // markTime sets the time to which --at returns.
 func (m *mishaps) markTime() {
 	m.commit(20)
@@ -147,7 +140,7 @@ func (m *mishaps) markTime() {
 		topic.offsets = m.Offsets(name, topic.Ledger)
 		topic.then = topic.Fork(topic.offsets.End)
 	}
-	m.awaitPoint()
+	m.AwaitNewPoint()
 	m.at = time.Now()
 	for _, name := range []string{"typo", "mistake"} {
 		m.Eventually("an upload of "+name+" has a reference", func() (bool, error) {
@@ -213,7 +206,7 @@ func (m *mishaps) awaitRemovals() {
 		count := func(suffix string) int { return len(m.uploads("erased", suffix)) }
 		return count(".ref") == 0 && count(".doomed") >= count(".log"), nil
 	})
-	m.awaitPoint()
+	m.AwaitNewPoint()
 	// A later upload is abandoned if Kafka removes its segment meanwhile. The tail has those records.
 	for _, upload := range slices.Concat(m.uploads("typo", ".doomed"), m.uploads("mistake", ".doomed")) {
 		if slices.Contains(m.referenced, upload) {

@@ -44,7 +44,7 @@ func TestCleanerAfterHandBack(t *testing.T) {
 		awaitManifest(s.Node, s.Status().Volume, l.topic, basesOf(s.Node, l.topic))
 	}
 	awaitCatPrints(s.Node, uncleaned)
-	at := damagedSite{Site: s}.awaitPoint().Format(time.RFC3339Nano)
+	at := s.AwaitNewPoint().Ended.Format(time.RFC3339Nano)
 
 	s.Must(s.Broker.Stop())
 	s.Must(s.Daemon.Stop())

@@ -14,7 +14,6 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
 // announcedLoss is that of the interval in [fixture.BackupOptions].
@@ -107,7 +106,7 @@ func TestCatWaitsForTheBackup(t *testing.T) {
 	orders := s.Create("orders", 2, 0)
 	s.Write("orders", orders, false, 60)
 	s.BackedUp("orders", orders)
-	awaitNewPoint(s)
+	s.AwaitNewPoint()
 
 	s.Tierfs("pause", s.View())
 	s.Write("orders", orders, false, 540)
@@ -124,12 +123,6 @@ func TestCatWaitsForTheBackup(t *testing.T) {
 	}
 }
 
-func awaitNewPoint(s *fixture.Site) {
-	s.T.Helper()
-	since := time.Now()
-	s.Must(s.Store.AwaitPoint(s.Ctx, s.ID, "the last records", func(p *clusterstate.Point) bool { return p.State.Captured.After(since) }))
-}
-
 // TestAtHasAllRecordsOrFails delays the recovery points by a transaction in another topic, and then ends them.
 func TestAtHasAllRecordsOrFails(t *testing.T) {
 	t.Parallel()
@@ -143,7 +136,7 @@ func TestAtHasAllRecordsOrFails(t *testing.T) {
 	orders := s.Create("orders", 1, 0)
 	s.Create("other", 1, 0)
 	s.Write("orders", orders, false, 120)
-	awaitNewPoint(s)
+	s.AwaitNewPoint()
 
 	client := pipelineClient(s, kgo.TransactionalID("long"), kgo.TransactionTimeout(15*time.Minute))
 	defer client.Close()

@@ -13,7 +13,6 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/ledger"
 	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
 const (
@@ -56,7 +55,7 @@ func startDamagedSite(t *testing.T) damagedSite {
 		s.topics[name] = topic
 	}
 	archiveTopics(s.Node, sentinelTopic, truncatedTopic, overwrittenTopic)
-	s.before = s.awaitPoint().Format(time.RFC3339Nano)
+	s.before = s.AwaitNewPoint().Ended.Format(time.RFC3339Nano)
 	for name, topic := range s.topics {
 		topic.printed = s.Tierfs("cat", "--from", s.Store.URL(), name)
 		if n := strings.Count(topic.printed, "\n"); n != damagedTopicRecords {
@@ -97,18 +96,10 @@ func (s damagedSite) run(name string, step func(damagedSite)) {
 	})
 }
 
-// awaitPoint waits for a new recovery point, and returns a time that selects it.
-func (s damagedSite) awaitPoint() time.Time {
-	since := time.Now()
-	isNew := func(p *clusterstate.Point) bool { return p.State.Captured.After(since) }
-	s.Must(s.Store.AwaitPoint(s.Ctx, s.ID, "the current state", isNew))
-	return time.Now()
-}
-
 // awaitGracePeriod makes the broker end a segment, and waits until the mount has released its object.
 // The grace period of every object that the mount has given up earlier is then over too.
 func (s damagedSite) awaitGracePeriod() {
-	s.awaitPoint()
+	s.AwaitNewPoint()
 	references, err := s.Store.Objects("/"+sentinelTopic+"-0/", ".ref")
 	s.Must(err)
 	if len(references) == 0 {

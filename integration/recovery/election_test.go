@@ -39,7 +39,7 @@ func TestAtBeforeUncleanElection(t *testing.T) {
 		before[l] = slices.Clone(l.acked)
 	}
 	awaitCatPrints(loser, before)
-	awaitNewPoint(s)
+	s.AwaitNewPoint()
 	at := timeFlag(time.Now())
 
 	loser.Must(loser.Broker.Stop())

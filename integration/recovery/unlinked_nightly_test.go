@@ -133,7 +133,7 @@ func TestUnlinkedOldestSegments(t *testing.T) {
 		s.checkAllServed()
 		s.awaitError("after rm")
 		if backup {
-			damagedSite{Site: s.Site}.awaitPoint()
+			s.AwaitNewPoint()
 		}
 
 		s.Must(s.Broker.Stop())

@@ -162,6 +162,27 @@ func (k *Completeness) lacksAt(p *clusterstate.Point, l *Log) string {
 	return ""
 }
 
+// Timely returns the extents of a topic's partitions according to the tail indexes alone, so it sends no request. It
+// omits those that lag by more than the announced loss, which no reader takes for complete, and those without a backup.
+func (k *Completeness) Timely(t Topic) (logs []Extent) {
+	for _, number := range t.Partitions {
+		e := t.Extent(number, nil)
+		entries := t.indexEntries(number)
+		for _, p := range entries {
+			e.End = max(e.End, p.Start, p.Uploaded)
+			if len(p.Pieces) > 0 {
+				e.End = max(e.End, p.Pieces[len(p.Pieces)-1].Next)
+			}
+		}
+
+		isLate := k.Due != nil && e.lacks(k.Due, k.Due.Logs[t.ID] != nil) != ""
+		if len(entries) > 0 && !isLate {
+			logs = append(logs, e)
+		}
+	}
+	return logs
+}
+
 // Lag returns how much earlier than a time a point is, or 0 if that is within the announced loss. The zero time
 // stands for the last one at which the topics' brokers are known to have run.
 func (k *Completeness) Lag(ctx context.Context, p *clusterstate.Point, asked time.Time, topics []Topic) time.Duration {

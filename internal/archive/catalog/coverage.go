@@ -21,22 +21,38 @@ const (
 
 // Coverage returns that of a Kafka partition.
 func (t Topic) Coverage(number int32) Coverage {
-	name := t.PartitionName(number)
-	ofTopic := func(p *tail.Partition) bool { return p.TopicID == t.ID }
+	if len(t.indexEntries(number)) > 0 {
+		return Covered
+	}
 
-	coverage := NoBackup
+	for _, v := range t.Volumes {
+		isActive := func(b *backup) bool { return !b.earlier && b.view.Load().State != tail.Disabled }
+		if slices.ContainsFunc(v.backups, isActive) && t.replicaOn(v, t.PartitionName(number)) != nil {
+			return Omitted
+		}
+	}
+	return NoBackup
+}
+
+// indexEntries returns what the tail indexes of the enabled backups have about a partition.
+func (t Topic) indexEntries(number int32) (entries []*tail.Partition) {
 	for _, v := range t.Volumes {
 		for _, b := range v.backups {
-			switch view := b.view.Load(); {
-			case view.State == tail.Disabled:
-			case slices.ContainsFunc(view.byName[name], ofTopic):
-				return Covered
-			case !b.earlier && t.replicaOn(v, name) != nil:
-				coverage = Omitted
+			view := b.view.Load()
+			for _, p := range view.byName[t.PartitionName(number)] {
+				if p.TopicID == t.ID && view.State != tail.Disabled {
+					entries = append(entries, p)
+				}
 			}
 		}
 	}
-	return coverage
+	return entries
+}
+
+// IsUnmounted reports whether the topic exists, and the mounts of all its volumes have ended cleanly. Their
+// last rounds have then stored all that they knew to be committed.
+func (t Topic) IsUnmounted() bool {
+	return t.Deleted.IsZero() && !slices.ContainsFunc(t.Volumes, func(v *Volume) bool { return !v.Unmounted })
 }
 
 // AllHave reports whether all partitions in the store have a coverage.

@@ -20,6 +20,8 @@ type Header struct {
 	// Role and ProducerID are as [RoleOf] returns them.
 	Role       Role
 	ProducerID int64
+	// ProducerEpoch is that of ProducerID.
+	ProducerEpoch int16
 }
 
 // PeekHeader decodes the header of the next batch, without consuming or verifying the batch. It
@@ -48,6 +50,7 @@ func (b batch) header(head []byte) Header {
 	h := Header{First: b.first, Last: b.last, Size: b.size, Legacy: head[magicAt] < 2, Epoch: -1, MaxTimestamp: b.maxTimestamp}
 	h.Role = b.role(head)
 	h.ProducerID = b.producerID
+	h.ProducerEpoch = b.producerEpoch
 	if !h.Legacy {
 		h.Epoch = int32(be.Uint32(head[prefixSize:]))
 		h.Sparse = uint64(be.Uint32(head[recordCountAt:])) <= h.Last-h.First

@@ -29,6 +29,9 @@ type Plan struct {
 	// version 0.3.0 refuses the plan.
 	At             time.Time `json:"at,omitzero"`
 	IncludeRemoved bool      `json:"include_removed,omitempty"`
+	// Cut is the time of the recovery point at which partitions end so that no transaction is divided, or zero. A
+	// repeated attach ends the remaining topics there too. Version 0.9.0 refuses such a plan.
+	Cut time.Time `json:"cut,omitzero"`
 	// Selection contains the flags that selected and named the topics, in a canonical form. A
 	// repeated one-step attach finds its earlier plan by it.
 	Selection string  `json:"selection"`
@@ -99,7 +102,8 @@ type Partition struct {
 	// the leader epoch at the recovery point. Version 0.7.0 refuses such a plan.
 	PointEpoch *int32 `json:"point_epoch,omitempty"`
 	// Aborts and Commits are the transactions that are open at End. Each gets one marker, in this
-	// order. Commits has those that the source's log cleaner has treated as committed.
+	// order. Commits has those that are committed in another partition, or that the source's log
+	// cleaner has treated as committed.
 	Aborts  []Transaction `json:"aborts,omitempty"`
 	Commits []Transaction `json:"commits,omitempty"`
 	// Absent is set if the store has no log of the partition. Its directories are empty logs.

@@ -18,6 +18,8 @@ type Point struct {
 	// Logs has the partitions of the state's topics, by topic id and partition number. A topic that
 	// could not be read has no entry.
 	Logs map[string][]Log
+	// HasMargins is false for a point of 0.9.0, whose logs have no [Log.Margin].
+	HasMargins bool
 	// Changes has the recent changes of all topics up to this point, the oldest first.
 	Changes []Change
 	// LastKnown has the partitions whose end is unknown, by "<topic id>-<number>".
@@ -38,6 +40,9 @@ type Log struct {
 	Epoch int32
 	// Growth is how far the high watermark advanced while the point was read. It is 0 in a point of 0.4.0.
 	Growth int64
+	// Margin is the part of Growth between the last two readings. A transaction with a marker before it has all
+	// its records before the ends of the point.
+	Margin int64
 }
 
 // DatedLog is the range of a partition at an earlier point, with the times of that point.
@@ -85,6 +90,7 @@ type pointDocument struct {
 	Lengths []int64 `json:"lengths"` // the end minus the start
 	Epochs  []int32 `json:"epochs"`
 	Growths []int64 `json:"growths,omitempty"`
+	Margins []int64 `json:"margins,omitempty"`
 
 	Groups    []groupColumns      `json:"groups"`
 	Changes   []Change            `json:"changes,omitempty"`
@@ -155,6 +161,9 @@ func (p *Point) document() *pointDocument {
 		logs, read := p.Logs[t.ID]
 		d.addLogs(logs, read)
 	}
+	if !p.HasMargins {
+		d.Margins = nil
+	}
 	for _, g := range p.State.Groups {
 		if columns := p.columns(g, topicIndex); len(columns.Lags) > 0 {
 			d.Groups = append(d.Groups, columns)
@@ -174,6 +183,7 @@ func (d *pointDocument) addLogs(logs []Log, read bool) {
 		d.Lengths = append(d.Lengths, l.End-l.Start)
 		d.Epochs = append(d.Epochs, l.Epoch)
 		d.Growths = append(d.Growths, l.Growth)
+		d.Margins = append(d.Margins, l.Margin)
 	}
 }
 
@@ -251,6 +261,13 @@ func (d *pointDocument) readTopics(p *Point) error {
 			return errColumns
 		}
 		logs[i].Growth = growth
+	}
+	for i, margin := range d.Margins {
+		if len(d.Margins) != len(logs) || margin < 0 || margin > logs[i].Growth {
+			return errColumns
+		}
+		logs[i].Margin = margin
+		p.HasMargins = true
 	}
 	for i := range topics {
 		index, n := d.TopicSettings[i], d.TopicLogs[i]

@@ -111,7 +111,7 @@ func TestStoredPoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	offsets := []Offset{{TopicID: "A", Offset: 11, Metadata: "m"}, {TopicID: "A", Partition: 1, Offset: 6}, {TopicID: "B", Offset: 9}}
-	if got := fmt.Sprint(p.Logs); got != "map[A:[{5 15 3 0} {0 -1 -1 0}] B:[{7 9 0 0}]]" || !reflect.DeepEqual(p.State.Groups[0].Offsets, offsets) {
+	if got := fmt.Sprint(p.Logs); got != "map[A:[{5 15 3 0 0} {0 -1 -1 0 0}] B:[{7 9 0 0 0}]]" || p.HasMargins || !reflect.DeepEqual(p.State.Groups[0].Offsets, offsets) {
 		t.Errorf("logs %s, groups %+v", got, p.State.Groups)
 	}
 	s := sim.New(sim.Options{})

@@ -66,6 +66,7 @@ func TestTwoClustersWithOneID(t *testing.T) {
 			}
 
 			test.options.Source = s.options(t).Source
+			test.options.SplitTransactions = true
 			checkLines(t, describe(Generate(t.Context(), Target{Kafka: newCluster(t, 1, 1)}, test.options)), test.want)
 		})
 	}

@@ -17,6 +17,8 @@ func GenerateRest(ctx context.Context, target Target, o Options, done map[string
 	return generate(ctx, target, o, done)
 }
 
+func (g *generator) isDrill() bool { return g.target.Resolve != nil }
+
 func (t Target) resolve(ctx context.Context, l *catalog.Reader, until time.Time) (attachdir.Range, error) {
 	if t.Resolve != nil {
 		return t.Resolve(ctx, l, until)

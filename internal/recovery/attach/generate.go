@@ -70,14 +70,17 @@ type Options struct {
 	// before its first gap or conflict. It also turns [attachplan.Plan.Incomplete] into notes.
 	AcceptLoss bool
 	// AcceptRetention attaches a topic although its retention will delete attached records at once.
-	AcceptRetention      bool
+	AcceptRetention bool
+	// SplitTransactions attaches all stored records, although a transaction may then be partial.
+	SplitTransactions    bool
 	SkipGroups, SkipACLs bool
 	Scoped               Scoped
 
 	// attached has the topics that an interrupted run has created. The recovery point must be
 	// complete for them too.
 	attached []*attachplan.Topic
-	dryRun   bool // set by [Preview]
+	cut      time.Time // [attachplan.Plan.Cut] of that run
+	dryRun   bool      // set by [Preview]
 }
 
 // Proposal is the result of [Generate].
@@ -113,8 +116,9 @@ type generator struct {
 	point   *clusterstate.Point // that of --at, or nil; state is then the point's
 	// replaced has [catalog.Extent.Replaced] for a point that is not complete, by partition name.
 	replaced map[string]uint64
-	earlier  bool // state is that of an earlier cluster with the source's id
-	minISR   int  // the default of the target's brokers; 0 if unknown
+	topics   []catalog.Topic // all that the source has, selected or not
+	earlier  bool            // state is that of an earlier cluster with the source's id
+	minISR   int             // the default of the target's brokers; 0 if unknown
 
 	intents []realignment.Intent // of the source cluster
 
@@ -366,6 +370,7 @@ func (g *generator) readSource(ctx context.Context, done map[string]string) (_ m
 	if err != nil {
 		return nil, err
 	}
+	g.topics = topics
 	g.stored, err = g.catalog.Completeness(ctx, cluster, g.Until)
 	if err != nil {
 		return nil, err

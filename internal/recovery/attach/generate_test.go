@@ -279,6 +279,7 @@ func TestGenerate(t *testing.T) {
 			}
 			o := test.options
 			o.Source = s.options(t).Source
+			o.SplitTransactions = true
 			keys := s.Keys()
 			proposal, err := Generate(t.Context(), Target{Kafka: c}, o)
 			checkLines(t, describe(proposal, err), test.want)

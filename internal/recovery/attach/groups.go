@@ -14,13 +14,13 @@ import (
 )
 
 // planResumption decides where the applications resume: the offsets of their groups, and the ranges of
-// their repartition and progress topics.
+// their repartition, transactional and progress topics.
 func (g *generator) planResumption(ctx context.Context) error {
 	if err := g.findProgressTopics(ctx); err != nil {
 		return err
 	}
 	if g.state == nil {
-		return g.rewindProgress(ctx, nil)
+		return errors.Join(g.cutTransactions(ctx, nil), g.rewindProgress(ctx, nil))
 	}
 	g.addRepartitionOffsets()
 	if err := g.lowerPurgedExtents(ctx); err != nil {
@@ -34,11 +34,14 @@ func (g *generator) planResumption(ctx context.Context) error {
 	if err := g.rewindRepartitions(ctx, point); err != nil {
 		return err
 	}
+	if err := g.cutTransactions(ctx, chosen); err != nil {
+		return err
+	}
 	if err := g.rewindProgress(ctx, chosen); err != nil {
 		return err
 	}
 	g.planGroups(point)
-	return g.noteTransactions(ctx, chosen)
+	return nil
 }
 
 // planGroups adds the groups that have saved offsets in the planned topics. They get the offsets of

@@ -28,6 +28,7 @@ func TestJumpedGroupIsNamed(t *testing.T) {
 			s.putPoints(points...)
 			o := test.options
 			o.Source = s.options(t).Source
+			o.SplitTransactions = true
 			o.BootstrapServers = "k:9092"
 			o.Rename = map[string]string{"orders": "copy"}
 			checkLines(t, describe(Generate(t.Context(), Target{Kafka: newCluster(t, 1, 1)}, o)), test.want)

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/archive/txn"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/keyring"
@@ -43,6 +44,9 @@ type resolved struct {
 
 	checkpointed uint64 // an offset below which Kafka's checkpoint shows that it has no records
 	removedLater bool   // records before Start may have been removed only after --until
+
+	fromHistory bool        // see [attachplan.Partition.FromHistory]
+	window      *txn.Window // the transactions at the recovery point, if they were read
 }
 
 // readLogs decides the range of every partition.
@@ -140,27 +144,42 @@ func (c *candidate) logQuery(number int32) catalog.Query {
 }
 
 // query returns what the store has for a query of one of a topic's partitions.
-func (g *generator) query(ctx context.Context, c *candidate, number int32, q catalog.Query) (resolved, error) {
+func (g *generator) query(ctx context.Context, c *candidate, number int32, q catalog.Query) (r resolved, err error) {
+	var last *catalog.Reader
+	err = g.readRetrying(ctx, q, func(l *catalog.Reader) (err error) {
+		last = l
+		r, err = g.resolve(ctx, l)
+		return err
+	})
+	if last == nil {
+		return r, err
+	}
+
+	g.checkComplete(ctx, c, last.Log, &r)
+	r.extent = c.Extent(number, last.Log)
+	r.extent.End = r.End
+	if last.Kafka().Overwritten {
+		r.PointEpoch = &q.Point.Epoch
+	}
+	return r, err
+}
+
+// readRetrying passes the log of a query to read, and does so again without the copies that prove unusable.
+func (g *generator) readRetrying(ctx context.Context, q catalog.Query, read func(*catalog.Reader) error) error {
 	l, err := g.catalog.OpenLog(ctx, q)
 	for try := 0; err == nil; try++ {
-		var r resolved
-		if r, err = g.resolve(ctx, l); try == maxRetries || !l.CanRetry(err) {
-			g.checkComplete(ctx, c, l.Log, &r)
-			r.extent = c.Extent(number, l.Log)
-			r.extent.End = r.End
-			if l.Kafka().Overwritten {
-				r.PointEpoch = &q.Point.Epoch
-			}
-			return r, err
+		err = read(l)
+		if try == maxRetries || !l.CanRetry(err) {
+			return err
 		}
 		l, err = l.Retry(ctx)
 	}
-	return resolved{}, err
+	return err
 }
 
-// checkComplete adds the loss of a log that ends earlier than it should. The point of --at has its own ends.
+// checkComplete adds the loss of a log that ends earlier than it should. A log that ends at a point does not.
 func (g *generator) checkComplete(ctx context.Context, c *candidate, l *catalog.Log, r *resolved) {
-	if g.point != nil || r.cut || len(r.Losses) > 0 {
+	if g.point != nil || r.cut || l.Limit > 0 || len(r.Losses) > 0 {
 		return
 	}
 	if text := g.stored.Lacks(ctx, c.Topic, l); text != "" {
@@ -236,7 +255,7 @@ func (g *generator) planPartition(number int32, r resolved) attachplan.Partition
 	p := attachplan.Partition{
 		Number: number, Start: int64(r.Start), End: int64(r.End), Compaction: r.Compaction, Absent: r.absent,
 		CopiedBytes: r.Shared + r.Private + r.Local, Findings: slices.Concat(r.Losses, r.notices), Aborts: r.Aborts, Commits: r.Commits,
-		PointEpoch: r.PointEpoch,
+		PointEpoch: r.PointEpoch, FromHistory: r.fromHistory,
 	}
 	if r.End > r.Start {
 		p.FirstSegmentBytes, p.FirstSegmentTime = r.firstSize, max(0, r.Oldest.UnixMilli())

@@ -152,6 +152,7 @@ func TestChoiceOfThePoint(t *testing.T) {
 			}
 			s.putPoints(points...)
 			test.options.Source = s.options(t).Source
+			test.options.SplitTransactions = true
 			proposal := must(Generate(t.Context(), Target{Kafka: newCluster(t, 1, 1)}, test.options))
 			checkLines(t, describe(proposal, nil)+strings.Join(PointNotes(proposal.Plan), "\n"), test.want)
 		})

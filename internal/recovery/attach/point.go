@@ -60,14 +60,15 @@ func (g *generator) choosePoint(ctx context.Context) (*clusterstate.Point, error
 	}
 	hasGroups := !g.SkipGroups && slices.ContainsFunc(g.state.AllGroups(), hasOffsets)
 	hasProgress := slices.ContainsFunc(g.drafts, func(d *draft) bool { return d.isProgress })
-	if !hasGroups && !hasProgress {
+	hasTransactions := !g.SplitTransactions && slices.ContainsFunc(g.drafts, (*draft).hasTransactions)
+	if !hasGroups && !hasProgress && !hasTransactions {
 		return nil, nil
 	}
-	// A later run may attach the topics that are left out, but it moves no offset. If no point is
-	// complete for them, one for the other topics is still better than the saved offsets.
-	scope, choice, err := g.findPoint(ctx, g.refused)
-	if err == nil && choice.Point == nil && len(g.refused) > 0 {
-		scope, choice, err = g.findPoint(ctx, nil)
+	// A later run may attach the other topics, but it moves no offset. If no point is complete for
+	// them, one for the planned topics is still better than the saved offsets.
+	scope, choice, err := g.findPoint(ctx, g.refused, g.unselectedExtents())
+	if err == nil && choice.Point == nil {
+		scope, choice, err = g.findPoint(ctx, nil, nil)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", g.Source.URL, err)
@@ -90,13 +91,16 @@ func (g *generator) choosePoint(ctx context.Context) (*clusterstate.Point, error
 	return choice.Point, nil
 }
 
-// findPoint looks for a point for the planned topics, those of an interrupted run, and refused.
-func (g *generator) findPoint(ctx context.Context, refused []*draft) (*pointScope, catalog.PointChoice, error) {
+// findPoint looks for a point for the planned topics, those of an interrupted run, refused, and others.
+func (g *generator) findPoint(ctx context.Context, refused []*draft, others []catalog.Extent) (*pointScope, catalog.PointChoice, error) {
 	scope := &pointScope{names: map[string]string{}}
 	for _, d := range slices.Concat(g.drafts, refused) {
 		scope.addDraft(d)
 	}
 	for _, t := range g.attached {
+		if !g.cut.IsZero() { // their logs may end just before that point, which was complete for them
+			break
+		}
 		logs, err := g.attachedExtents(ctx, t)
 		if err != nil {
 			return nil, catalog.PointChoice{}, err
@@ -108,17 +112,34 @@ func (g *generator) findPoint(ctx context.Context, refused []*draft) (*pointScop
 			scope.ignored = append(scope.ignored, p.Topic)
 		}
 	}
-	choice, err := g.catalog.NewestCompletePoint(ctx, g.plan.Source.Cluster, scope.logs)
+	if len(scope.logs) == 0 {
+		return scope, catalog.PointChoice{}, nil
+	}
+	choice, err := g.catalog.CompletePointBefore(ctx, g.plan.Source.Cluster, g.cut, slices.Concat(scope.logs, others))
 	return scope, choice, err
+}
+
+// unselectedExtents returns the extents of the topics that another command may attach later. An application may
+// have written its results there, so the point must be complete for them too.
+func (g *generator) unselectedExtents() (logs []catalog.Extent) {
+	isUnselected := map[string]bool{}
+	for _, t := range g.state.Topics {
+		inTarget := g.cluster.TopicIDs[t.Name] == t.ID
+		isUnselected[t.ID] = t.Deleted.IsZero() && !inTarget && !g.matches(t.Name)
+	}
+
+	for _, t := range g.topics {
+		if isUnselected[t.ID] {
+			logs = append(logs, g.stored.Timely(t)...)
+		}
+	}
+	return logs
 }
 
 // attachedExtents returns the extents of a topic that an interrupted run has created. Its plan has
 // no leader epochs, so they come from the store.
 func (g *generator) attachedExtents(ctx context.Context, t *attachplan.Topic) ([]catalog.Extent, error) {
-	topic := catalog.Topic{Cluster: g.plan.Source.Cluster, ID: t.SourceID, Name: t.SourceName}
-	if saved := g.state.Topic(t.SourceID); saved != nil {
-		topic.Deleted = saved.Deleted
-	}
+	topic := g.sourceOf(t)
 	logs := make([]catalog.Extent, len(t.Partitions))
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(parallel)
@@ -136,6 +157,15 @@ func (g *generator) attachedExtents(ctx context.Context, t *attachplan.Topic) ([
 		})
 	}
 	return logs, group.Wait()
+}
+
+// sourceOf returns the source of a topic that an interrupted run has created.
+func (g *generator) sourceOf(t *attachplan.Topic) catalog.Topic {
+	topic := catalog.Topic{Cluster: g.plan.Source.Cluster, ID: t.SourceID, Name: t.SourceName}
+	if saved := g.state.Topic(t.SourceID); saved != nil {
+		topic.Deleted = saved.Deleted
+	}
+	return topic
 }
 
 func (g *generator) noteOffsets(format string, args ...any) {

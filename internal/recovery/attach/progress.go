@@ -140,10 +140,18 @@ func (g *generator) rewindProgress(ctx context.Context, p *clusterstate.Point) e
 // rewindPartition ends one partition of a progress topic where it ended at the point.
 func (g *generator) rewindPartition(ctx context.Context, d *draft, number int32, then clusterstate.Log) error {
 	whole := d.logs[number]
-	if then.End == clusterstate.UnknownEnd || uint64(then.ProgressEnd()) >= whole.End {
+	end := uint64(then.ProgressEnd())
+	if whole.window != nil {
+		end = whole.window.Needed()
+	}
+	if then.End == clusterstate.UnknownEnd || end >= whole.End {
 		return nil
 	}
-	r, fromHistory, err := g.readProgress(ctx, d, number, then)
+	start := whole.Start
+	if end <= start && end > uint64(then.Start) { // Kafka has removed all records of the point since
+		start = uint64(then.Start)
+	}
+	r, err := g.readEarlier(ctx, d, number, start, end)
 	if isDamage(err) {
 		g.topicShortfall(d.Name, "this progress topic cannot end at the recovery point, so its connectors may skip records: %v", err)
 		return nil
@@ -155,7 +163,8 @@ func (g *generator) rewindPartition(ctx context.Context, d *draft, number int32,
 		g.topicShortfall(d.Name, "a connector may lose its progress in partition %d, so check its offsets before it starts: %s", number, loss)
 	}
 	r.cut = true
-	g.replan(d, number, r).FromHistory = fromHistory
+	r.commitKept(whole.window)
+	g.replan(d, number, r)
 	return nil
 }
 
@@ -168,32 +177,31 @@ func (g *generator) replan(d *draft, number int32, r resolved) *attachplan.Parti
 	return &d.Partitions[number]
 }
 
-// readProgress returns a partition's range up to the point. It uses the history if the log cleaner has
-// gone beyond the point.
-func (g *generator) readProgress(ctx context.Context, d *draft, number int32, then clusterstate.Log) (_ resolved, fromHistory bool, _ error) {
+// readEarlier returns a range that ends before a partition's planned one. It uses the history if the log cleaner has
+// gone beyond that end.
+func (g *generator) readEarlier(ctx context.Context, d *draft, number int32, start, end uint64) (resolved, error) {
+	if end <= start {
+		return resolved{Range: attachdir.Range{Start: start, First: start, End: start}}, nil
+	}
 	whole := d.logs[number]
-	if then.ProgressEnd() <= then.Start {
-		return resolved{Range: attachdir.Range{Start: whole.Start, First: whole.Start, End: whole.Start}}, false, nil
-	}
-	q := d.source.queryFrom(number, whole.Start)
-	q.End = uint64(then.ProgressEnd())
+	q := d.source.queryFrom(number, start)
+	q.End = end
 	q.IncludeRemoved = g.plan.UsesHistory()
-	if q.End <= whole.Start { // Kafka has removed all records of the point since
-		q.Start = new(uint64(then.Start))
-	}
 	current, err := g.query(ctx, d.source, number, q)
 	if err != nil || q.IncludeRemoved || len(current.lossesBeyond(whole)) == 0 {
-		return current, false, err
+		return current, err
 	}
+
 	q.IncludeRemoved = true
 	earlier, err := g.query(ctx, d.source, number, q)
 	if err != nil && !isDamage(err) {
-		return resolved{}, false, err
+		return resolved{}, err
 	}
 	if err == nil && earlier.End == q.End && len(earlier.lossesBeyond(whole)) == 0 {
-		return earlier, true, nil
+		earlier.fromHistory = true
+		return earlier, nil
 	}
-	return current, false, nil
+	return current, nil
 }
 
 // lossesBeyond returns the losses that another range of the same log does not have.

@@ -70,16 +70,6 @@ func TestApplications(t *testing.T) {
 			compactUsers(storefmt.CompactedSparse)(s, nil)
 			p.Logs[usersID][0] = clusterstate.Log{Start: 12, End: 15}
 		}, want: []string{"users-0 12-15", "incomplete: users: a connector may lose its progress"}},
-
-		{name: "transactions after the point", want: []string{"transactions follow the recovery point in orders:", "--at latest, which gives up 42 offsets"}},
-		{name: "the same without groups", options: Options{SkipGroups: true}, want: []string{"transactions follow"}},
-		{name: "transactions before the point", change: func(_ *lostCluster, p *clusterstate.Point) { p.Logs[ordersID][1].End = 20 },
-			want: []string{"!transactions"}},
-		{name: "transactions without a point", change: incomplete, want: []string{"in orders can be committed in only some", "!--at latest"}},
-		{name: "transactions with --at", options: latest, change: func(s *lostCluster, p *clusterstate.Point) {
-			s.appendUsers(transactionalBit, "a", "b")
-			p.Logs[usersID][0].End = 11
-		}, want: []string{"there are transactions in users: exactly-once"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newLostCluster(t)
@@ -89,6 +79,7 @@ func TestApplications(t *testing.T) {
 			}
 			s.putPoints(p)
 			test.options.Source = s.options(t).Source
+			test.options.SplitTransactions = true
 			proposal, err := Generate(t.Context(), Target{Kafka: newCluster(t, 1, 1)}, test.options)
 			checkLines(t, describe(proposal, err), test.want)
 			if err == nil {

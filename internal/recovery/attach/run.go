@@ -1,6 +1,7 @@
 package attach
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -123,6 +124,7 @@ func decide(ctx context.Context, target Target, mounts []Mount, o Options) (*Pro
 		}
 		if len(e.unsettled) > 0 { // a relative --at means another point by now
 			o.At = plan.At
+			o.cut = cmp.Or(plan.Cut, o.cut)
 		}
 		o.attached = append(o.attached, e.activeTopics()...)
 		resumed = append(resumed, e)

@@ -72,7 +72,8 @@ func allow(resourceType, pattern, name string) clusterstate.ACL {
 	return clusterstate.ACL{ResourceType: resourceType, ResourceName: name, PatternType: pattern, Principal: "User:a", Host: "*", Operation: "READ", Permission: "ALLOW"}
 }
 
-// options stores the manifests and the state, and returns the options that attach everything.
+// options stores the manifests and the state, and returns the options that attach everything, including
+// the transaction that no recovery point has.
 func (s *lostCluster) options(t *testing.T) Options {
 	for _, r := range s.brokers {
 		r.PutManifests()
@@ -80,7 +81,7 @@ func (s *lostCluster) options(t *testing.T) Options {
 	if s.state != nil {
 		must(0, clusterstate.Write(t.Context(), s.Bucket, catalogtest.Prefix, "a", s.state))
 	}
-	return Options{Source: Store{s.Bucket, "s3://bucket/p", catalogtest.Prefix, catalogtest.Prefix}}
+	return Options{Source: Store{s.Bucket, "s3://bucket/p", catalogtest.Prefix, catalogtest.Prefix}, SplitTransactions: true}
 }
 
 func snapshotWithTransaction(producer, first uint64) []byte {

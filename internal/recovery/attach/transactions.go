@@ -2,74 +2,107 @@ package attach
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
-// remainsAtPoint is what even a recovery point does not guarantee. Kafka cannot report the group
-// offsets and the ends of all partitions at one instant.
-const remainsAtPoint = "exactly-once applications repeat what they processed while the point was read, " +
-	"and a transaction that was being committed at that moment can be partial"
+// The brokers upload independently, so the stored logs end at different times, and any late transaction may be
+// in only some of them. All partitions with such transactions therefore end at the recovery point.
 
-// noteTransactions says what the plan means for users of transactions. p is the point of the group
-// offsets, or nil.
-func (g *generator) noteTransactions(ctx context.Context, p *clusterstate.Point) error {
-	transactional := g.transactionsAfter(&clusterstate.Point{})
-	if len(transactional) == 0 {
-		return nil
-	}
-	if g.point != nil {
-		g.noteOffsets("there are transactions in %s: %s", listSome(transactional, ", "), remainsAtPoint)
-		return nil
-	}
-	if p == nil {
-		_, choice, err := g.findPoint(ctx, nil)
-		if err != nil {
-			return fmt.Errorf("%s: %w", g.Source.URL, err)
-		}
-		p = choice.Point
-	}
-	if p == nil {
-		g.noteOffsets("the transactions of the last backup intervals in %s can be committed in only some of their partitions",
-			listSome(transactional, ", "))
-		return nil
-	}
-	flag := "--at latest"
-	if g.UntilText != "" {
-		flag = "--at in place of --until"
-	}
-	if later := g.transactionsAfter(p); len(later) > 0 {
-		g.noteOffsets("transactions follow the recovery point in %s: any of them can be committed in only some of its partitions, "+
-			"and exactly-once applications repeat their results; to avoid that, use %s, which gives up %s after %s; even then, %s",
-			listSome(later, ", "), flag, human.Quantity(g.offsetsAfter(p), "offset"),
-			human.Time(p.Ended), remainsAtPoint)
-	}
-	return nil
+const splitAdvice = "--split-transactions attaches all stored records, although transactions may then be partial"
+
+func (d *draft) hasTransactions() bool {
+	return slices.ContainsFunc(d.logs, func(r resolved) bool { return r.TransactionsEnd > 0 })
 }
 
-// transactionsAfter returns the planned topics that have transactional batches or markers after a point.
-func (g *generator) transactionsAfter(p *clusterstate.Point) (topics []string) {
+// cutTransactions ends the partitions with transactions at a point, which may be nil.
+func (g *generator) cutTransactions(ctx context.Context, p *clusterstate.Point) error {
+	cuts := g.partitionsToCut(p)
+	var topics []string
+	for _, c := range cuts {
+		topics = append(topics, c.Name)
+	}
+	names := listSome(distinct(topics), ", ")
+
+	switch {
+	case len(cuts) == 0:
+		return nil
+	case g.SplitTransactions:
+		g.noteOffsets("the last transactions in %s may be partial, and exactly-once applications repeat their results", names)
+		return nil
+	}
+	if reason := g.whyNoCut(ctx, p, cuts); reason != "" {
+		return g.refuse(fmt.Sprintf("the transactions in %s cannot be attached whole: %s; %s", names, reason, splitAdvice))
+	}
+	if g.isDrill() { // it reads no records, and the point of a real disaster is another one
+		return nil
+	}
+
+	if g.point == nil {
+		g.plan.Cut = p.Ended.UTC()
+	}
+	g.noteOffsets("the partitions with transactions in %s end at the recovery point of %s; exactly-once applications "+
+		"repeat what they processed while it was read", names, human.Time(p.Ended))
+	return g.applyCuts(ctx, p, cuts)
+}
+
+// partitionsToCut returns the planned partitions that may have a transaction which is not over at a point.
+func (g *generator) partitionsToCut(p *clusterstate.Point) (cuts []*partitionCut) {
 	for _, d := range g.drafts {
 		for number, r := range d.logs {
-			then, _ := p.Log(d.SourceID, int32(number))
-			if int64(r.TransactionsEnd) > max(then.End, 0) {
-				topics = append(topics, d.Name)
+			c := &partitionCut{draft: d, number: int32(number)}
+			if p != nil {
+				c.then, _ = p.Log(d.SourceID, c.number)
+			}
+			if r.Start < r.End && int64(r.TransactionsEnd) > max(c.then.ProgressEnd(), 0) {
+				cuts = append(cuts, c)
 			}
 		}
 	}
-	return slices.Compact(topics)
+	return cuts
 }
 
-// offsetsAfter counts the planned offsets after a point.
-func (g *generator) offsetsAfter(p *clusterstate.Point) (n int64) {
-	for _, d := range g.drafts {
-		for _, planned := range d.Partitions {
-			then, _ := p.Log(d.SourceID, planned.Number)
-			n += max(0, planned.End-max(planned.Start, then.End))
+// whyNoCut says why the partitions must not end at a point without a flag, or returns "".
+func (g *generator) whyNoCut(ctx context.Context, p *clusterstate.Point, cuts []*partitionCut) string {
+	if g.point != nil {
+		return ""
+	}
+	heldBack := ""
+	if noted := g.plan.RecoveryPoint(); noted.HeldBackBy != "" {
+		heldBack = fmt.Sprintf(" (%s: %s)", noted.HeldBackBy, noted.Reason)
+	}
+	if p == nil || (!g.cut.IsZero() && !p.Ended.Equal(g.cut)) {
+		return "no recovery point is complete for them" + heldBack
+	}
+
+	atPoint := fmt.Sprintf("--at %s attaches all topics up to that point", p.Ended.UTC().Format(time.RFC3339Nano))
+	lag := g.stored.Lag(ctx, p, time.Time{}, topicsOf(cuts))
+	for _, c := range cuts {
+		switch {
+		case p.Logs[c.SourceID] == nil:
+			return "the last complete recovery point does not have " + c.Name
+		case int64(c.planned().End) <= c.then.End:
+		case !g.Until.IsZero():
+			return "--until is after the last complete recovery point; " + atPoint
+		case c.source.IsUnmounted():
+			return "the source was unmounted after its last complete recovery point, and the store has later records; " + atPoint
+		case lag > 0:
+			return fmt.Sprintf("the last complete recovery point is %s older than the source's last activity%s; %s", lag.Round(time.Second), heldBack, atPoint)
 		}
 	}
-	return n
+	return ""
+}
+
+// refuse fails an attach before it has created anything. A command that only reports continues.
+func (g *generator) refuse(reason string) error {
+	if !g.dryRun && !g.isDrill() {
+		return errors.New(reason)
+	}
+	g.plan.Incomplete = append(g.plan.Incomplete, reason)
+	return nil
 }

@@ -1,6 +1,10 @@
 package attachdir
 
-import "github.com/tierfs/tierfs/internal/archive/catalog"
+import (
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+)
 
 // Outline estimates the result of [Resolve] without a time limit, and makes no request. It finds
 // neither open transactions nor the losses of a compacted log, so no directory can be built from it.
@@ -14,6 +18,10 @@ func Outline(l *catalog.Reader) Range {
 		}
 		r.Local = p.size
 		r.addTimestamp(l.Tail.MaxTimestamp)
+		if slices.ContainsFunc(l.TailParts(), func(part catalog.TailPart) bool { return part.Segment == nil && !part.NoTransactions }) {
+			r.TransactionsEnd = b.end
+		}
 	}
+	r.addSealedTransactions(l)
 	return r
 }

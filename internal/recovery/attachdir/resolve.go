@@ -26,7 +26,7 @@ type Range struct {
 	// source serves them. Each gets a marker, which takes one offset.
 	Aborts, Commits []attachplan.Transaction
 	// TransactionsEnd is the offset after the last batch or marker of a transaction, or 0 if none is
-	// known. The last sealed segment counts as a whole if its producer snapshot shows transactions.
+	// known. A sealed segment counts as a whole if the last producer snapshot shows transactions.
 	TransactionsEnd uint64
 	// Segments is the number of sealed segments that stay in the store.
 	Segments int
@@ -47,8 +47,9 @@ type Range struct {
 	// Losses say why the range may lack records that the source had at its end.
 	Losses []string
 
-	open  []kafkalog.Transaction // at End
-	skips bool                   // records are missing in the piece that --until or --at has shortened
+	wholeEnd uint64                 // the offset after the last segment that stays in the store
+	open     []kafkalog.Transaction // at End
+	skips    bool                   // records are missing in the piece that --until or --at has shortened
 }
 
 // Resolve returns the range of a log that is attached. If until is not zero, the range is the
@@ -80,6 +81,7 @@ func Resolve(ctx context.Context, l *catalog.Reader, until time.Time) (Range, er
 			break
 		}
 	}
+	r.addSealedTransactions(l)
 	var err error
 	r.Compaction, err = l.CompactionDigest(ctx, r.End)
 	if err != nil {
@@ -165,8 +167,13 @@ func (r *Range) addWhole(p piece) {
 		r.Private += p.size
 	}
 	r.addTimestamp(p.maxTimestamp())
-	if p.index == len(p.log.Segments)-1 && p.log.Kafka().HasTransactionalProducers() {
-		r.TransactionsEnd = p.segment.End + 1
+	r.wholeEnd = p.segment.End + 1
+}
+
+// addSealedTransactions raises TransactionsEnd for the segments that are not read.
+func (r *Range) addSealedTransactions(l *catalog.Reader) {
+	if l.Kafka().HasTransactionalProducers() {
+		r.TransactionsEnd = max(r.TransactionsEnd, r.wholeEnd)
 	}
 }
 

@@ -20,10 +20,12 @@ import (
 //  1. The log start offsets. Whatever a consumer has purged before them, it has committed before
 //     step 2.
 //  2. The group offsets, with the rest of the state.
-//  3. The topics again, and their high watermarks. All that a consumer had produced with acks=all
-//     before its commit is below them, but the markers of its transaction may not be.
-//  4. The last stable offsets, until each has reached its watermark. Those markers are then written.
-//  5. The high watermarks again, which are the point's ends. A progress topic ends at those of step 3.
+//  3. The topics again, and their high watermarks, twice. All that a consumer had produced with acks=all
+//     before its commit is below the first, but the markers of its transaction may not be. A transaction
+//     with a marker below the first has all its records below the second.
+//  4. The last stable offsets, until each has reached its second watermark. Those markers are then written.
+//  5. The high watermarks twice again, for the same reason. The second are the point's ends. A progress
+//     topic ends at the first of step 3.
 //
 // A long transaction must not hold back the records of other topics. While one delays step 4, each round
 // therefore still writes a point, but with the group offsets and the watermarks of the last draft that has
@@ -121,7 +123,8 @@ type draft struct {
 	topics     listing
 	partitions []partition
 	watermarks map[partition]position // with an error if step 3 or 4 has failed
-	open       []partition            // whose last stable offset has not reached the watermark
+	targets    map[partition]position // the second watermarks of step 3
+	open       []partition            // whose last stable offset has not reached the target
 }
 
 // readWatermarks is step 3.
@@ -132,8 +135,20 @@ func (d *draft) readWatermarks(ctx context.Context, c *capture) (err error) {
 	}
 	d.partitions = d.topics.partitions()
 	d.watermarks = c.listOffsets(ctx, highWatermark, d.partitions)
+	d.targets = d.readAgain(ctx, c)
 	d.open = d.readable()
 	return nil
+}
+
+// readAgain returns the current high watermarks. A partition without one is no longer readable.
+func (d *draft) readAgain(ctx context.Context, c *capture) map[partition]position {
+	watermarks := c.listOffsets(ctx, highWatermark, d.readable())
+	for p, watermark := range watermarks {
+		if watermark.err != nil {
+			d.watermarks[p] = watermark
+		}
+	}
+	return watermarks
 }
 
 // readable returns the partitions for which no step has failed.
@@ -155,7 +170,7 @@ func (d *draft) awaitTransactions(ctx context.Context, c *capture, timeout time.
 			if stable[p].err != nil {
 				d.watermarks[p] = stable[p]
 			}
-			return stable[p].offset >= d.watermarks[p].offset
+			return stable[p].err != nil || stable[p].offset >= d.targets[p].offset
 		})
 		i := slices.IndexFunc(d.open, func(p partition) bool { return !c.excluded(p.topic) })
 		if i < 0 {
@@ -203,6 +218,22 @@ func (d *draft) rebased(awaited *draft) *draft {
 	return &result
 }
 
+// draftOf returns a draft that has passed step 4, with the group offsets and the watermarks of a point.
+func draftOf(p *clusterstate.Point) *draft {
+	d := &draft{state: p.State, topics: listing{topics: map[string]clusterstate.Topic{}}, watermarks: map[partition]position{}}
+	for _, t := range p.State.Topics {
+		d.topics.topics[t.Name] = t
+		for number, l := range p.Logs[t.ID] {
+			watermark := position{offset: l.ProgressEnd()}
+			if l.End == clusterstate.UnknownEnd {
+				watermark.err = errNotAwaited
+			}
+			d.watermarks[partition{t.Name, int32(number)}] = watermark
+		}
+	}
+	return d
+}
+
 // earlierGroups returns the groups as they were at an earlier time. A group that did not exist yet had read
 // nothing, so its offsets are 0, which a recovery raises to the log start offsets.
 func earlierGroups(now, then []clusterstate.Group, at time.Time) []clusterstate.Group {
@@ -224,7 +255,8 @@ func earlierGroups(now, then []clusterstate.Group, at time.Time) []clusterstate.
 
 // finish is step 5. It lists the topics once more, because ListOffsets identifies a topic by name.
 func (d *draft) finish(ctx context.Context, c *capture, now func() time.Time) (*finished, error) {
-	ends := c.listOffsets(ctx, highWatermark, d.readable())
+	settled := d.readAgain(ctx, c)
+	ends := d.readAgain(ctx, c)
 	after, err := c.listTopics(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -234,6 +266,7 @@ func (d *draft) finish(ctx context.Context, c *capture, now func() time.Time) (*
 		unread: map[string]error{},
 	}
 	f.Bootstrap = after.bootstrap
+	f.HasMargins = true
 	for name, t := range d.topics.topics {
 		if after.topics[name].ID == t.ID {
 			f.Logs[t.ID] = nil
@@ -244,7 +277,7 @@ func (d *draft) finish(ctx context.Context, c *capture, now func() time.Time) (*
 		if _, exists := f.Logs[id]; !exists {
 			continue
 		}
-		log, err := d.log(p, ends[p])
+		log, err := d.log(p, settled[p], ends[p])
 		f.Logs[id] = append(f.Logs[id], log)
 		if err != nil && err != errNotAwaited && !c.excluded(p.topic) {
 			_, responded := errors.AsType[*kerr.Error](err)
@@ -256,17 +289,18 @@ func (d *draft) finish(ctx context.Context, c *capture, now func() time.Time) (*
 }
 
 // log returns the range of a partition, and why its end is unknown.
-func (d *draft) log(p partition, end position) (clusterstate.Log, error) {
+func (d *draft) log(p partition, settled, end position) (clusterstate.Log, error) {
 	log := clusterstate.Log{End: clusterstate.UnknownEnd, Epoch: -1}
-	if err := cmp.Or(d.watermarks[p].err, end.err); err != nil {
+	if err := d.watermarks[p].err; err != nil {
 		return log, err
 	}
-	if end.offset < d.watermarks[p].offset {
+	if end.offset < settled.offset || settled.offset < d.watermarks[p].offset {
 		return log, fmt.Errorf("the high watermark has fallen: %w", kerr.OffsetNotAvailable)
 	}
 	log.End = end.offset
 	log.Epoch = end.epoch
 	log.Growth = end.offset - d.watermarks[p].offset
+	log.Margin = end.offset - settled.offset
 	start := d.starts[p]
 	if start.err == nil && start.offset <= end.offset && d.before.topics[p.topic].ID == d.topics.topics[p.topic].ID {
 		log.Start = start.offset

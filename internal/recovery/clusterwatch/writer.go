@@ -81,6 +81,9 @@ func (w *Watcher) readPoint(ctx context.Context, c *capture) (_ *clusterstate.Po
 	if delay == "" {
 		w.settled, w.waiting = w.waiting, nil
 	}
+	if w.settled == nil {
+		w.settled = w.inheritedDraft(ctx, c.draft.state)
+	}
 
 	f, err := c.draft.rebased(cmp.Or(w.settled, w.waiting)).finish(ctx, c, w.opt.Clock.Now)
 	if err != nil {
@@ -90,6 +93,19 @@ func (w *Watcher) readPoint(ctx context.Context, c *capture) (_ *clusterstate.Po
 		delay = "no end offset of " + err.Error()
 	}
 	return f.Point, delay, !f.unreachable
+}
+
+// inheritedDraft returns the draft of the last stored point if that is recent, or nil. With it, a long transaction
+// leaves no end unknown after a restart or a change of the writer.
+func (w *Watcher) inheritedDraft(ctx context.Context, state *clusterstate.State) *draft {
+	ctx, cancel := storeContext(ctx)
+	defer cancel()
+	c := &comparison{backup: w.opt.Backup, next: &clusterstate.Point{State: state}, read: map[string]*clusterstate.Point{}}
+	last := c.pointSince(ctx, time.Time{})
+	if last == nil || !last.HasMargins || state.Captured.Sub(last.Ended) > clusterstate.AnnouncedLoss(w.opt.Interval) {
+		return nil
+	}
+	return draftOf(last)
 }
 
 func (w *Watcher) renewLease(ctx context.Context, c *capture, progress clusterstate.Progress) error {
