@@ -45,6 +45,14 @@ var exceptions = []exception{
 		},
 	},
 	{
+		limit:  "whole batches that a compacted log loses before their upload look like the log cleaner's work, also to Kafka",
+		allows: []violation{silent},
+		applies: func(p plan, a *accident) bool {
+			removesBatches := a.action.name == "truncate between batches" || (a.action.name == "rename" && a.moment == unmounted)
+			return p.compacted && removesBatches && a.hitsUnmarked()
+		},
+	},
+	{
 		limit:  "a segment cannot be uploaded while a directory has the name of its marker",
 		allows: []violation{stalled},
 		applies: func(_ plan, a *accident) bool {

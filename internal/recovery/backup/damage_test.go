@@ -121,6 +121,26 @@ func TestPiecesOfAnUnverifiedUpload(t *testing.T) {
 	}
 }
 
+// An operator removes the active segment of a compacted log, so that no upload has its records.
+func TestPiecesThatACompactedLogSkips(t *testing.T) {
+	for _, skips := range []bool{false, true} {
+		w := newWorld(t, 1)
+		n := w.keeper(w.nodes[0]).node
+		p := n.part()
+		p.Compacted = true
+		w.run(2)
+		p.Roll()
+		p.Uploaded = p.End
+		if skips {
+			p.Skipped = []backup.Range{{From: 0, Next: p.End}}
+		}
+		w.rounds(2)
+		if history := w.index(n).History; (len(history) > 0) != skips {
+			t.Errorf("with skipped offsets %t, the history is %+v", skips, history)
+		}
+	}
+}
+
 // A copy of a log that was once compacted skips offsets, which keeps no piece and raises no alert.
 func TestSkippedOffsetsKeepNoPiece(t *testing.T) {
 	w := newWorld(t, 1)

@@ -76,6 +76,10 @@ func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, before tail.
 			return false
 		}
 		offsets := span{p.From, p.Next}
+		isSkipped := func(u Range) bool { return u.From < p.Next && p.From < u.Next && p.From >= l.Cleaned }
+		if slices.ContainsFunc(l.Skipped, isSkipped) { // an accident may have removed the records
+			return false
+		}
 		// In the middle of a pass, the cleaner's checkpoint does not show what it has replaced.
 		mayBeRemoved := p.From < max(l.First, l.Cleaned) || (l.Compacted && p.Next <= rep.loadedEnd)
 		return !local.covers(offsets) && (!mayBeRemoved || uploaded.covers(offsets))

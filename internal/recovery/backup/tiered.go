@@ -170,6 +170,9 @@ func (t *Tiered) addSegments(l *Log, p *segments.Partition) error {
 	}
 	active := all[len(all)-1].Start
 	l.Unverified = unverified(all, l.Compacted)
+	if l.Compacted {
+		l.Skipped = unverified(all, false)
+	}
 	l.First = p.FirstOffset()
 	l.Start = max(l.Start, l.First)
 	lowest := l.Start

@@ -68,6 +68,8 @@ type Log struct {
 	Unlisted bool
 	// Compacted is set if the log cleaner may have changed the sealed segments.
 	Compacted bool
+	// Skipped is Unverified as if the log cleaner did not explain the missing offsets of a compacted log.
+	Skipped []Range
 	// Cleaned is the offset below which the log must not be read. The cleaner may have removed
 	// tombstones there whose keys are still in the store, or is replacing segments. Only a new
 	// manifest can supply those offsets.

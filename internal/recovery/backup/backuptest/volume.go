@@ -56,7 +56,7 @@ type Partition struct {
 	Start, Uploaded, Watermark uint64
 	End                        uint64 // the log end offset
 	Off, Compacted             bool
-	Unverified                 []backup.Range
+	Unverified, Skipped        []backup.Range
 	Segments                   []*Segment
 }
 
@@ -175,6 +175,7 @@ func (v *Volume) Logs() (logs []backup.Log, err error) {
 		l := backup.Log{Name: name, Lineage: p.Lineage, Off: p.Off, Start: p.Start, Watermark: p.Watermark, Uploaded: max(p.Start, p.Uploaded)}
 		l.Compacted = p.Compacted
 		l.Unverified = p.Unverified
+		l.Skipped = p.Skipped
 		for i, s := range p.Segments {
 			if i+1 == len(p.Segments) || p.Segments[i+1].Base > l.Uploaded {
 				l.Segments = append(l.Segments, backup.Segment{
