@@ -45,7 +45,7 @@ type Summary struct {
 
 	// BrokerStopped is set if the directory is formatted for Kafka, and no broker has it open.
 	BrokerStopped bool `json:"broker_stopped,omitempty"`
-	// BrokerChanged is when BrokerStopped last changed, or zero if this daemon has seen no change.
+	// BrokerChanged is when BrokerStopped last changed, or zero if that is unknown.
 	BrokerChanged time.Time `json:"broker_changed,omitzero"`
 	// Starting is set while the sizes are incomplete, because the mount is scanning its directories.
 	Starting bool            `json:"starting,omitempty"`

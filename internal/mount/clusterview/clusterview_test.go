@@ -238,8 +238,14 @@ func TestCacheKeepsItsViewDuringAnOutage(t *testing.T) {
 func TestPublishesWhenTheBrokerChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMount()
+		m.Summary = func() *summary.Summary {
+			return &summary.Summary{VolumeID: "id", BrokerStopped: m.status.BrokerStopped}
+		}
 		var want time.Time
-		for i, stopped := range []bool{true, false, false, true, true} {
+		for i, stopped := range []bool{true, false, false, true, true, true} {
+			if i == 5 { // the mount restarts
+				m.checked, m.published = nil, nil
+			}
 			if i > 0 && stopped != m.status.BrokerStopped {
 				want = time.Now()
 			}

@@ -122,7 +122,7 @@ func (p *Publisher) check(ctx context.Context) time.Duration {
 	}
 	began := time.Now()
 	s := p.Summary()
-	p.dateBrokerChange(s, began)
+	p.dateBrokerChange(ctx, s, began)
 	next := min(max(checkCostFactor*time.Since(began), minCheckInterval), maxCheckInterval)
 	if p.published != nil && heartbeat.Equal(p.heartbeat) && !p.sizesOutdated(s) {
 		if sameHealth(s, p.published) || p.changes.Sub(began) > (changeBurst-1)*changeInterval {
@@ -150,8 +150,15 @@ func (p *Publisher) check(ctx context.Context) time.Duration {
 }
 
 // dateBrokerChange sets [summary.Summary.BrokerChanged].
-func (p *Publisher) dateBrokerChange(s *summary.Summary, now time.Time) {
-	if last := p.checked; last != nil {
+func (p *Publisher) dateBrokerChange(ctx context.Context, s *summary.Summary, now time.Time) {
+	last := p.checked
+	if last == nil && s.BrokerStopped {
+		// The readers of the store expect no recovery point from that time on, also after a restart of the mount.
+		ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+		defer cancel()
+		last, _ = summary.Read(ctx, p.Store, objstore.Info{Key: summary.Key(p.Prefix, p.Volume)}) // the time is then unknown
+	}
+	if last != nil && last.VolumeID == s.VolumeID {
 		s.BrokerChanged = last.BrokerChanged
 		if s.BrokerStopped != last.BrokerStopped {
 			s.BrokerChanged = now.UTC()
