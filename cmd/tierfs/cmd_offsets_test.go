@@ -58,6 +58,7 @@ func TestOffsetsAndCatAtPoints(t *testing.T) {
 		{intact, "offsets --at 2999-01-01", 2, 0, "in the future"},
 		{intact, "offsets --csv --json", 2, 0, "use one of them"},
 		{intact, "offsets --at 2024-03-01T12:00Z --csv", 1, 1, "12h0m0s before --at"},
+		{intact, "offsets --at 2024-03-04 --csv", 1, 1, "24h0m0s before --at"},
 		{recreated, "offsets --at 2024-03-02 --csv", 1, 1, "orders was recreated since"},
 		{noPoints, "offsets --csv", 0, 1, "orders,0,9"},
 		{noPoints, "offsets --at 1h", 1, 0, "no recovery points"},

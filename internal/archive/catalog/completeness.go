@@ -35,6 +35,9 @@ type Completeness struct {
 	// Each is nil if there is none.
 	Newest, Due *clusterstate.Point
 
+	newestFirst []clusterstate.StoredPoint
+	dueOffline  sync.Map // has a result of dueAt for each time at which a partition was last online
+
 	until time.Time           // the time that the reader asks for, or zero
 	after *clusterstate.Point // the first point that has all records before until, or nil
 
@@ -57,23 +60,26 @@ func (c *Catalog) Completeness(ctx context.Context, cluster string, until time.T
 }
 
 func (c *Catalog) completeness(ctx context.Context, listed []clusterstate.StoredPoint, until time.Time) (_ *Completeness, err error) {
-	k := &Completeness{catalog: c, until: until}
-	newestFirst := slices.Clone(listed)
-	slices.Reverse(newestFirst)
-	k.Newest, err = c.firstPoint(ctx, newestFirst, time.Time{})
+	k := &Completeness{catalog: c, until: until, newestFirst: slices.Clone(listed)}
+	slices.Reverse(k.newestFirst)
+	k.Newest, err = c.firstPoint(ctx, k.newestFirst, time.Time{})
 	if k.Newest == nil {
 		return k, err
 	}
 
-	last := newestFirst[0]
+	last := k.newestFirst[0]
 	k.copyDelay = max(0, last.Modified.Sub(last.Ended))
-	opened := earliest(k.Newest.Ended, c.opt.Now) // a slow reader still has the logs of that time
-	isRecent := func(p clusterstate.StoredPoint) bool { return opened.Sub(p.Ended) < k.AnnouncedLoss() }
-	k.Due, err = c.firstPoint(ctx, slices.DeleteFunc(newestFirst, isRecent), time.Time{})
+	k.Due, err = k.dueAt(ctx, earliest(k.Newest.Ended, c.opt.Now)) // a slow reader still has the logs of that time
 	if err == nil && !until.IsZero() {
 		k.after, err = c.firstPoint(ctx, listed, until.Add(commitDelay))
 	}
 	return k, err
+}
+
+// dueAt returns the last point whose records the backup has promised to have by a time, or nil.
+func (k *Completeness) dueAt(ctx context.Context, at time.Time) (*clusterstate.Point, error) {
+	isRecent := func(p clusterstate.StoredPoint) bool { return at.Sub(p.Ended) < k.AnnouncedLoss() }
+	return k.catalog.firstPoint(ctx, slices.DeleteFunc(slices.Clone(k.newestFirst), isRecent), time.Time{})
 }
 
 // firstPoint returns the first usable one of some points that has begun after a time, or nil.
@@ -103,7 +109,7 @@ func (k *Completeness) Lacks(ctx context.Context, t Topic, l *Log) string {
 		return ""
 	}
 	if k.until.IsZero() {
-		return k.lacksAt(k.Due, l)
+		return k.lacksDue(ctx, l)
 	}
 
 	hasEnd := func(p *clusterstate.Point) bool {
@@ -122,10 +128,26 @@ func (k *Completeness) Lacks(ctx context.Context, t Topic, l *Log) string {
 	servedUntil := k.servedUntil(k.until, []Topic{t}, k.brokerStopped(ctx))
 	hasStopped := servedUntil.Before(k.until) && servedUntil.Sub(k.Newest.Ended) <= k.AnnouncedLoss()
 	if hasStopped {
-		return k.lacksAt(k.Due, l)
+		return k.lacksDue(ctx, l)
 	}
 	return fmt.Sprintf("the store is not known to have all records before %s, because no later recovery point has this partition; "+
 		"`tierfs status` on its brokers says why", human.Time(k.until))
+}
+
+// lacksDue compares a log with Due. The cluster writes further points after it has lost a partition's last
+// replica, so the promise for such a partition counts from the last point that has its end.
+func (k *Completeness) lacksDue(ctx context.Context, l *Log) string {
+	last, isOffline := k.Newest.LastKnown[fmt.Sprint(l.TopicID, "-", NumberOf(l.Name))]
+	if !isOffline || k.Due == nil || last.Ended.After(k.Due.Ended) {
+		return k.lacksAt(k.Due, l)
+	}
+
+	read, _ := k.dueOffline.LoadOrStore(last.Ended, sync.OnceValues(func() (*clusterstate.Point, error) { return k.dueAt(ctx, last.Ended) }))
+	due, err := read.(func() (*clusterstate.Point, error))()
+	if err != nil {
+		return "the recovery points from before the partition went offline cannot be read: " + human.OneLine(err)
+	}
+	return k.lacksAt(due, l)
 }
 
 // lacksAt compares a log with a point, which may be nil.

@@ -88,9 +88,8 @@ func SavedOffsets(ctx context.Context, o catalog.Options, q OffsetQuery) (*Offse
 		reasons := append(result.Problems, "check the names, or choose another time with --at")
 		return nil, fmt.Errorf("no offsets of %s were saved at %s; %s", missing, state.Captured.UTC().Format(time.RFC3339), strings.Join(reasons, "; "))
 	}
-	// A time after the last point is no surprise if the cluster is lost.
-	if age := q.At.Sub(result.Captured); !choice.Next.IsZero() && age > clusterstate.AnnouncedLoss(state.Interval) {
-		result.Problems = append(result.Problems, fmt.Sprintf("the recovery point is %s before --at", age.Round(time.Minute)))
+	if age := q.At.Sub(result.Captured); age > clusterstate.AnnouncedLoss(state.Interval) {
+		result.Problems = append(result.Problems, fmt.Sprintf("the recovery point is %s before --at; `--at latest` selects the last one", age.Round(time.Minute)))
 	}
 
 	now, findings, err := c.ClusterState(ctx, q.Cluster)

@@ -95,6 +95,7 @@ func (k kafka) compareWith(ctx context.Context, newest *clusterstate.Point) erro
 func (k kafka) reportGroups(ctx context.Context, newest *clusterstate.Point) error {
 	groups := countGroups(newest)
 	if groups == 0 {
+		k.reportShareGroups(newest)
 		return nil
 	}
 
@@ -125,6 +126,17 @@ func (k kafka) reportGroups(ctx context.Context, newest *clusterstate.Point) err
 	k.result.Findings = append(k.result.Findings, f)
 	k.note("%s", f)
 	return nil
+}
+
+// reportShareGroups is reportGroups for a cluster that has no other groups.
+func (k kafka) reportShareGroups(newest *clusterstate.Point) {
+	if len(newest.State.ShareGroups) == 0 || k.offsetsMaySurvive(newest) {
+		return
+	}
+	f := catalog.PartitionFinding(catalog.GroupOffsets, "", "the store shows no broker that still has the state of the share groups, "+
+		"so they would skip records. Reset them with kafka-share-groups.sh before their consumers start")
+	k.result.Findings = append(k.result.Findings, f)
+	k.note("%s", f)
 }
 
 // countGroups returns the number of groups that have an offset in a topic of the point.

@@ -71,6 +71,10 @@ func TestUnrestored(t *testing.T) {
 		{"newest point is beyond the log", func(w *groupsWorld) { w.addPoint(30, 25) }, true, first},
 		{"all points are beyond the log", func(w *groupsWorld) { w.points[0].Logs[topicID][0].End = 25 }, true, "may then skip work, because t-0"},
 		{"no groups", func(w *groupsWorld) { w.points[0].State.Groups = nil }, false, "!group"},
+		{"only share groups", func(w *groupsWorld) {
+			state := w.points[0].State
+			state.Groups, state.ShareGroups = nil, state.Groups
+		}, true, "kafka-share-groups.sh"},
 		{"rehearsal", func(w *groupsWorld) { w.options.As = "clone" }, false, "!group"},
 		{"emptied without points", func(w *groupsWorld) {
 			empty(w.lost)
@@ -110,6 +114,44 @@ func TestUnrestored(t *testing.T) {
 }
 
 // The error for a guessed name has the generated one.
+func TestBackupWasBehind(t *testing.T) {
+	offline := func(w *groupsWorld, last *clusterstate.Point) {
+		for _, second := range []int{1000, 2000} {
+			p := w.addPoint(second, clusterstate.UnknownEnd)
+			p.LastKnown = map[string]clusterstate.DatedLog{topicID + "-0": {End: 25, Ended: last.Ended}}
+		}
+	}
+	for _, test := range []struct {
+		name       string
+		change     func(*groupsWorld)
+		incomplete bool
+	}{
+		{"by the announced loss", func(w *groupsWorld) { w.addPoint(60, 25) }, false},
+		{"by more", func(w *groupsWorld) { w.addPoint(600, 25); w.addPoint(60, 25) }, true},
+		{"by the announced loss, and the cluster has run on", func(w *groupsWorld) { offline(w, w.addPoint(600, 25)) }, false},
+		{"by more, and the cluster has run on", func(w *groupsWorld) { w.addPoint(60, 25); offline(w, w.addPoint(600, 25)) }, true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			w := &groupsWorld{}
+			w.Bucket, w.lost, w.options, w.dir = group(t)
+			w.options.DryRun = true
+			w.lost.Log("t-0").Upload(0, 10, 20)
+			w.lost.PutManifests()
+			w.addPoint(0, 20)
+			test.change(w)
+			for _, p := range w.points {
+				p.State.Groups = nil
+				check(t, clusterstate.WritePoint(t.Context(), w, catalogtest.Prefix, "a", p))
+			}
+
+			_, err := Run(t.Context(), w.options)
+			if errors.Is(err, ErrIncomplete) != test.incomplete || (err != nil) != test.incomplete {
+				t.Errorf("the restore returns %v", err)
+			}
+		})
+	}
+}
+
 func TestUnknownVolumeName(t *testing.T) {
 	_, _, o, _ := group(t)
 	o.Volume = "guessed"

@@ -41,6 +41,8 @@ type journal struct {
 	Older bool `json:"older,omitempty"`
 	// Partial is set if the restore leaves out data in the store that the broker may have needed.
 	Partial bool `json:"partial,omitempty"`
+	// Behind has the partitions that lack more than the announced loss, and that no running replica can complete.
+	Behind []string `json:"behind,omitempty"`
 	// DamagedBackups names the volumes whose unusable tail indexes may have had newer records.
 	DamagedBackups []string `json:"damaged_backups,omitempty"`
 	// Broker is the broker's identity, as the owner object recorded it before the restore claimed

@@ -157,6 +157,7 @@ func (r *run) decide(ctx context.Context, l *catalog.Reader) (*catalog.Reader, e
 	}
 
 	if r.As == "" && !r.volume.Clone() { // a clone follows none of the original's replicas
+		r.checkComplete(ctx, l)
 		switch outdated, err := l.RejectOutdated(ctx); {
 		case err != nil:
 			return nil, err

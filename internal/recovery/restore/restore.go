@@ -125,6 +125,9 @@ type run struct {
 
 	unknownFiles unknownFiles
 
+	readPoints sync.Once
+	stored     *catalog.Completeness // nil if the points are unreadable
+
 	mu      sync.Mutex // guards journal, empty and removed while partitions are planned or seeded
 	journal journal
 	empty   map[string]uint64   // the high watermarks of the partitions that have nothing to restore
@@ -223,6 +226,9 @@ func (r *run) finish() (Result, error) {
 	case len(r.journal.DamagedBackups) > 0:
 		return result, fmt.Errorf("%w: the directory can be mounted, but may lack the newest records, because the backup of %s is damaged",
 			ErrIncomplete, strings.Join(r.journal.DamagedBackups, ", "))
+	case len(r.journal.Behind) > 0:
+		return result, fmt.Errorf("%w: the directory can be mounted, but the backup was behind, so only another replica can have "+
+			"the later records; for example %s", ErrIncomplete, slices.Min(r.journal.Behind))
 	case lacksGroups:
 		return result, ErrNoOffsets
 	}

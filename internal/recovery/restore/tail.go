@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -70,6 +71,24 @@ func (r *run) damagedBackups(partitions []string) (names []string) {
 		}
 	}
 	return names
+}
+
+// checkComplete notes a log of which a recovery point proves a larger loss than announced. Unreadable points are
+// no reason to refuse the records, and [kafka.reportUnrestored] reports them.
+func (r *run) checkComplete(ctx context.Context, l *catalog.Reader) {
+	if r.volume.Cluster == "" || len(l.Running) > 0 || r.Gaps == TruncateAtGaps {
+		return
+	}
+	r.readPoints.Do(func() { r.stored, _ = r.catalog.Completeness(ctx, r.volume.Cluster, time.Time{}) })
+	if r.stored == nil {
+		return
+	}
+
+	if text := r.stored.Lacks(ctx, catalog.Topic{}, l.Log); text != "" {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.journal.Behind = append(r.journal.Behind, l.Name+": "+text)
+	}
 }
 
 // inheritBackup records that the volume has tails in the store, so that a mount with the backup off
