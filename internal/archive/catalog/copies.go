@@ -148,21 +148,6 @@ func (cr copyReader) readCopy(ctx context.Context, c *Copy, use func(io.Reader) 
 	return nil
 }
 
-// openAtStart returns the transactions that are open at the base offset of a segment, with their
-// served producer ids. known is false if the uploaded producer snapshot is missing or invalid. It
-// fails like [copyReader.storedSidecars].
-func (cr copyReader) openAtStart(ctx context.Context, s *Segment) (open []kafkalog.Transaction, known bool, err error) {
-	files, c, err := cr.uploadedSidecars(ctx, s)
-	if err != nil {
-		return nil, false, err
-	}
-	open, err = kafkalog.OpenTransactions(files[snapshotSuffix])
-	for i := range open {
-		open[i].ProducerID = c.Registration.Shift.ProducerID(open[i].ProducerID)
-	}
-	return open, err == nil, nil
-}
-
 // compactedValue returns a segment's value of [storefmt.CompactedKey], or "" if that is unknown.
 // It sends one request per segment.
 func (cr copyReader) compactedValue(ctx context.Context, s *Segment) (string, error) {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/segment"
@@ -76,12 +75,6 @@ func (k KafkaLog) Files() map[string][]byte {
 // reads the last segment when it opens the log.
 func (k KafkaLog) HasSnapshot() bool {
 	return len(k.log.Segments) > 0 && len(k.snapshots.at[k.log.Next]) > 0
-}
-
-// HasTransactionalProducers reports whether the log has a producer snapshot at Next that shows the use
-// of transactions.
-func (k KafkaLog) HasTransactionalProducers() bool {
-	return kafkalog.HasTransactionalProducers(k.snapshots.at[k.log.Next])
 }
 
 // DivergesAt compares the log's lineage with a replica's leader-epoch-checkpoint. It returns the

@@ -90,7 +90,7 @@ func (r *Reader) endAtAttachedSegment(ctx context.Context) error {
 		if s.shift == 0 {
 			continue
 		}
-		open, known, err := r.copies.openAtStart(ctx, s)
+		open, known, err := r.Transactions.openAtStart(ctx, s)
 		mayNeverEnd := len(open) > 0 && open[0].FirstOffset < r.Start // an attach need not abort it
 		if known && !mayNeverEnd {
 			r.endWithSnapshot(s.Start, kafkalog.SnapshotOf(open))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 )
@@ -13,7 +14,8 @@ import (
 // Transactions finds the transactions that are open in a Kafka log. It remembers the results of the
 // segments that it has replayed.
 type Transactions struct {
-	r *Reader
+	r    *Reader
+	seen atomic.Bool // a snapshot or a replay has shown a transaction
 
 	replaying sync.Mutex                        // held while segments are replayed; taken before r.mu
 	openAt    map[uint64][]kafkalog.Transaction // what replays have found, by offset
@@ -33,6 +35,9 @@ func (ts *Transactions) replay(ctx context.Context, s *Segment, open []kafkalog.
 		indexes, err = kafkalog.Replay(r, s.Start, open)
 		return err
 	})
+	if indexes.Transactional {
+		ts.seen.Store(true)
+	}
 	return indexes, err
 }
 
@@ -91,10 +96,39 @@ func (ts *Transactions) openFromSnapshot(ctx context.Context, i int) (open []kaf
 	// the leader epochs that would show it.
 	snapshot := ts.r.kafka.snapshots.at[offset]
 	if i < len(ts.r.Segments) && (snapshot == nil || i == 0) {
-		return ts.r.copies.openAtStart(ctx, ts.r.Segments[i])
+		return ts.openAtStart(ctx, ts.r.Segments[i])
 	}
-	open, err = kafkalog.OpenTransactions(snapshot)
+	open, err = ts.openIn(snapshot)
 	return open, err == nil, nil
+}
+
+// openAtStart returns the transactions that are open at the base offset of a segment, with their
+// served producer ids. known is false if the uploaded producer snapshot is missing or invalid. It
+// fails like [copyReader.storedSidecars].
+func (ts *Transactions) openAtStart(ctx context.Context, s *Segment) (open []kafkalog.Transaction, known bool, err error) {
+	files, c, err := ts.r.copies.uploadedSidecars(ctx, s)
+	if err != nil {
+		return nil, false, err
+	}
+	open, err = ts.openIn(files[snapshotSuffix])
+	for i := range open {
+		open[i].ProducerID = c.Registration.Shift.ProducerID(open[i].ProducerID)
+	}
+	return open, err == nil, nil
+}
+
+// openIn returns the open transactions in a producer snapshot.
+func (ts *Transactions) openIn(snapshot []byte) ([]kafkalog.Transaction, error) {
+	if kafkalog.HasTransactionalProducers(snapshot) {
+		ts.seen.Store(true)
+	}
+	return kafkalog.OpenTransactions(snapshot)
+}
+
+// InUse reports whether the log's segments are known to have transactions. The newest uploads may be in no manifest,
+// so that only covers all segments before an offset after a call of [Transactions.OpenBefore] for it.
+func (ts *Transactions) InUse() bool {
+	return ts.seen.Load() || kafkalog.HasTransactionalProducers(ts.r.kafka.snapshots.at[ts.r.Next])
 }
 
 // maxReplayed is how many segments are read to find the open transactions. Kafka writes a producer

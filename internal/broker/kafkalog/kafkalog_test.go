@@ -58,6 +58,7 @@ func TestReplayWritesWhatKafkaWrote(t *testing.T) {
 		}
 		want := kafkalog.Indexes{
 			Offset: sample(t, base, ".index"), Time: sample(t, base, ".timeindex"), Aborted: sample(t, base, ".txnindex"), Open: open,
+			Transactional: true,
 		}
 		want.AbortMarkers = len(want.Aborted) / 34
 		if !reflect.DeepEqual(got, want) {

@@ -21,6 +21,8 @@ type Indexes struct {
 	// AbortMarkers counts the abort markers. A marker whose producer has no open transaction is
 	// counted, but gets no entry in Aborted.
 	AbortMarkers int
+	// Transactional is set if the segment has a transactional batch or a marker.
+	Transactional bool
 }
 
 // Replay reads the segment with the given base offset from r, verifies the CRC of each batch, and
@@ -79,6 +81,7 @@ func (s *replay) apply(b batch) error {
 	s.position += b.size
 	s.next = b.last + 1
 	if b.transactional || b.ends {
+		s.Transactional = true
 		s.track(b)
 	}
 	return nil

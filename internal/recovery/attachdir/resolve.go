@@ -26,7 +26,7 @@ type Range struct {
 	// source serves them. Each gets a marker, which takes one offset.
 	Aborts, Commits []attachplan.Transaction
 	// TransactionsEnd is the offset after the last batch or marker of a transaction, or 0 if none is
-	// known. A sealed segment counts as a whole if the last producer snapshot shows transactions.
+	// known. A sealed segment counts as a whole if [catalog.Transactions.InUse] is true.
 	TransactionsEnd uint64
 	// Segments is the number of sealed segments that stay in the store.
 	Segments int
@@ -81,7 +81,6 @@ func Resolve(ctx context.Context, l *catalog.Reader, until time.Time) (Range, er
 			break
 		}
 	}
-	r.addSealedTransactions(l)
 	var err error
 	r.Compaction, err = l.CompactionDigest(ctx, r.End)
 	if err != nil {
@@ -95,6 +94,7 @@ func Resolve(ctx context.Context, l *catalog.Reader, until time.Time) (Range, er
 			return Range{}, fmt.Errorf("%s: find the open transactions: %w", l.Name, err)
 		}
 	}
+	r.addSealedTransactions(l)
 	for _, t := range r.open {
 		planned := attachplan.Transaction{
 			ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: t.CoordinatorEpoch, FirstOffset: int64(t.FirstOffset),
@@ -172,7 +172,7 @@ func (r *Range) addWhole(p piece) {
 
 // addSealedTransactions raises TransactionsEnd for the segments that are not read.
 func (r *Range) addSealedTransactions(l *catalog.Reader) {
-	if l.Kafka().HasTransactionalProducers() {
+	if l.Transactions.InUse() {
 		r.TransactionsEnd = max(r.TransactionsEnd, r.wholeEnd)
 	}
 }

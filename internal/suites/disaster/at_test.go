@@ -131,6 +131,7 @@ func (r *pastAttach) generate(b *broker) (*attachplan.Plan, error) {
 		selection.AtText = r.at.Format(time.RFC3339)
 	}
 	options := attach.Options{Source: store, Selection: selection, AcceptLoss: r.acceptLoss, SkipGroups: true, SkipACLs: true, ReplicationFactor: 1}
+	options.SplitTransactions = true // these transactions do not span partitions, and the points do not wait for them
 	proposal, err := attach.Generate(w.t.Context(), attach.Target{Kafka: emptyCluster{}, Stores: []attach.Store{store}}, options)
 	if err != nil {
 		return nil, err

@@ -176,7 +176,7 @@ func (b *broker) readAttached(p *partition, planned *attachplan.Partition) *reco
 		}
 	}
 	w.note("%s has %s: %s, and aborts %v", b.name, p.name, log, aborted)
-	if len(log.batches()) == 0 || p.compacted { // see [table.judgeValues]
+	if len(log.batches()) == 0 || p.compacted || len(planned.Commits) > 0 { // see [table.judgeValues] and [transfers.judgeAttach]
 		return log
 	}
 	w.judgeAborts(log.afterSplice(), aborted)

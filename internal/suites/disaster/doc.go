@@ -16,6 +16,9 @@
 // Further seeds have backup.history (removals_test.go and removals_compacted_test.go). They compare
 // attach --at and --include-removed with the true logs, and check that the history ends on time.
 //
+// Some seeds have transactions that span partitions (transfers_test.go). They check that an attach which
+// exits with 0 has all that it was asked for, with whole transactions.
+//
 // In others, the PUTs of segments and packs finish or fail out of order (reorder_test.go).
 //
 // In half of all seeds, the clocks of brokers are wrong at times, by up to 20 years (clock_test.go).

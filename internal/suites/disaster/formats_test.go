@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -51,7 +52,7 @@ func (b *batch) encode(serial int) []byte {
 	if b.kind != plainData {
 		data[22] |= 0x10
 		be.PutUint64(data[43:], uint64(b.producer))
-		be.PutUint16(data[51:], 0)
+		be.PutUint16(data[51:], uint16(b.producerEpoch))
 	}
 	if b.kind == transactionalData {
 		be.PutUint32(data[53:], uint32(b.base))
@@ -134,13 +135,20 @@ func parseTransactionIndex(index []byte) (entries []abortEntry) {
 	return entries
 }
 
-// producerSnapshot is the .snapshot of the offset after tip. It lists the open transactions.
+// producerSnapshot is the .snapshot of the offset after tip. It lists the open transactions, and all producers
+// whose transactions span partitions.
 func producerSnapshot(tip *batch) []byte {
-	open := tip.openTransactions()
+	open, epochs := map[int64]uint64{}, map[int64]int16{}
+	for _, b := range filter(tip.since(0), func(b *batch) bool { return b.producer >= firstSpanningProducer }) {
+		open[b.producer], epochs[b.producer] = math.MaxUint64, b.producerEpoch // -1 stands for no transaction
+	}
+	maps.Copy(open, tip.openTransactions())
+
 	data := be.AppendUint32([]byte{0, 1, 0, 0, 0, 0}, uint32(len(open)))
 	for _, producer := range slices.Sorted(maps.Keys(open)) {
 		entry := make([]byte, snapshotEntrySize)
 		be.PutUint64(entry, uint64(producer))
+		be.PutUint16(entry[8:], uint16(epochs[producer]))
 		be.PutUint64(entry[14:], open[producer]) // last offset
 		be.PutUint64(entry[26:], uint64(tip.time.UnixMilli()))
 		be.PutUint64(entry[38:], open[producer]) // first offset of the open transaction

@@ -32,6 +32,8 @@ type batch struct {
 	rolls      bool // segment.ms has passed, so every replica rolls before this batch
 	data       []byte
 
+	producerEpoch int16 // 0 unless the producer's transactions span partitions
+
 	deletedBelow uint64 // the highest log start offset that has reached into this batch
 
 	secured bool      // the backup has had the time to store it
