@@ -4,6 +4,7 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"slices"
@@ -49,11 +50,10 @@ func TestOrdinaryOperationPassesAllChecks(t *testing.T) {
 	o.Write("idle", topics["idle"], false, 60)
 	o.Write("orders", topics["orders"], false, 60)
 	o.Read("billing", "orders", topics["orders"], 10)
-	for _, name := range []string{"orders", "payments", "scratch-1", "moving"} {
-		o.Background(name, topics[name], name == "payments")
-	}
+	defer o.produce("", time.Second, "orders", "scratch-1", "moving")()
+	defer o.produce("short", time.Second, "payments", "payments")()
 	o.AwaitNewPoint()
-	defer o.runLongTransactions(min(*ordinaryFor/4, 10*time.Minute))() // longer than the announced loss
+	defer o.produce("long", min(*ordinaryFor/4, 10*time.Minute), "checkpoints", "checkpoints")() // longer than the announced loss
 
 	o.checkFor(12, nil)
 	for _, f := range c.Nodes {
@@ -73,33 +73,40 @@ func TestOrdinaryOperationPassesAllChecks(t *testing.T) {
 	t.Logf("%d checks have run", o.checks)
 }
 
-// runLongTransactions keeps a transaction open at all times, until stop is called.
-func (o *ordinary) runLongTransactions(length time.Duration) (stop func()) {
+// produce writes a record for each of the topics in every period, until stop is called. With a transactional id,
+// each period is a transaction.
+func (o *ordinary) produce(id string, period time.Duration, topics ...string) (stop func()) {
 	ctx, cancel := context.WithCancel(o.Ctx)
-	client := pipelineClient(o.Site, kgo.TransactionalID("long"), kgo.TransactionTimeout(15*time.Minute))
-	pace := rate.NewLimiter(rate.Every(length), 1)
+	options := []kgo.Opt{kgo.RecordPartitioner(kgo.RoundRobinPartitioner())}
+	if id != "" {
+		options = append(options, kgo.TransactionalID(id), kgo.TransactionTimeout(15*time.Minute))
+	}
+	client := pipelineClient(o.Site, options...)
+	pace := rate.NewLimiter(rate.Every(period), 1)
 	pace.Allow()
-	commitOne := func() error {
-		if err := client.BeginTransaction(); err != nil {
-			return err
+	write := func() error {
+		for _, topic := range topics {
+			if err := client.ProduceSync(ctx, &kgo.Record{Topic: topic}).FirstErr(); err != nil {
+				return err
+			}
 		}
-		if err := client.ProduceSync(ctx, &kgo.Record{Topic: "checkpoints"}, &kgo.Record{Topic: "checkpoints", Partition: 1}).FirstErr(); err != nil {
-			return err
+		return pace.Wait(ctx)
+	}
+	round := write
+	if id != "" {
+		round = func() error {
+			return errors.Join(client.BeginTransaction(), write(), client.EndTransaction(ctx, kgo.TryCommit))
 		}
-		if err := pace.Wait(ctx); err != nil {
-			return err
-		}
-		return client.EndTransaction(ctx, kgo.TryCommit)
 	}
 
 	var running sync.WaitGroup
 	running.Go(func() {
 		var err error
 		for err == nil {
-			err = commitOne()
+			err = round()
 		}
 		if ctx.Err() == nil {
-			o.T.Errorf("a long transaction has failed: %v", err)
+			o.T.Errorf("the producer of %q has failed: %v", topics, err)
 		}
 	})
 	return func() {

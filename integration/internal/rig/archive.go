@@ -111,14 +111,14 @@ func (s Store) AwaitPoint(ctx context.Context, cluster, what string, has func(*c
 	})
 }
 
-// extents returns how far the store has each partition of the existing topics of a cluster.
+// extents returns how far the store has each partition of the existing, tiered topics of a cluster.
 func extents(ctx context.Context, c *catalog.Catalog, cluster string) (logs []catalog.Extent, err error) {
 	state, _, err := c.ClusterState(ctx, cluster)
 	if state == nil {
 		return nil, err
 	}
 	for _, saved := range state.Topics {
-		if !saved.Deleted.IsZero() {
+		if !saved.Deleted.IsZero() || saved.Untiered {
 			continue
 		}
 		t := catalog.Topic{Cluster: cluster, ID: saved.ID, Name: saved.Name}

@@ -22,8 +22,11 @@ import (
 // Window is the part of a log that grew while a recovery point was read.
 type Window struct {
 	From, Settled, End uint64
+	// Undecided is set by [Cut] if the log may have a dropped part of a transaction whose other parts are kept.
+	Undecided bool
 
-	fragments []*fragment         // the committed ones by their markers, and then the open ones
+	fragments []*fragment         // each producer's committed ones by their markers, and then the open ones
+	settled   map[int64]*fragment // each producer's last one with a marker before Settled
 	open      map[int64]*fragment // by producer id
 }
 
@@ -48,6 +51,7 @@ type transaction struct {
 // Begin sets the transactions that are open before the first batch that is added, and forgets earlier batches.
 func (w *Window) Begin(open []kafkalog.Transaction) {
 	w.fragments = nil
+	w.settled = map[int64]*fragment{}
 	w.open = map[int64]*fragment{}
 	for _, t := range open {
 		id := transaction{t.ProducerID, t.ProducerEpoch}
@@ -76,20 +80,36 @@ func (w *Window) Add(h kafkalog.Header) {
 		f.marker = h.First
 		f.reusesEpoch = f.epoch == h.ProducerEpoch
 		if h.First >= w.From {
-			w.fragments = append(w.fragments, f)
+			w.addCommitted(f)
 		}
 	}
 }
 
-// Cut decides which transactions of the windows are kept. It returns the windows that may have a part of a
-// transaction whose other parts are kept.
-func Cut(windows []*Window) (undecided []*Window) {
+// addCommitted lets a settled fragment stand for the producer's earlier ones, because a long transaction in any
+// topic makes all windows long.
+func (w *Window) addCommitted(f *fragment) {
+	if f.marker >= w.Settled {
+		w.fragments = append(w.fragments, f)
+		return
+	}
+
+	last := w.settled[f.producer]
+	if last != nil && f.first < f.next && last.reusesEpoch == f.reusesEpoch && (last.epoch == f.epoch || !f.reusesEpoch) {
+		*last = *f
+		return
+	}
+	w.settled[f.producer] = f
+	w.fragments = append(w.fragments, f)
+}
+
+// Cut decides which transactions of the windows are kept.
+func Cut(windows []*Window) {
 	for _, w := range windows {
 		w.fragments = slices.AppendSeq(w.fragments, maps.Values(w.open))
 		w.open = nil
 	}
 
-	kept := map[transaction]bool{}
+	kept := map[int64]int16{}
 	for grew := true; grew; {
 		grew = false
 		for _, w := range windows {
@@ -112,26 +132,26 @@ func Cut(windows []*Window) (undecided []*Window) {
 	}
 
 	for _, w := range windows {
-		if slices.ContainsFunc(w.fragments, func(f *fragment) bool { return !f.kept && w.mayComplete(f, last[f.transaction]) }) {
-			undecided = append(undecided, w)
-		}
+		w.Undecided = slices.ContainsFunc(w.fragments, func(f *fragment) bool { return !f.kept && w.mayComplete(f, last[f.transaction]) })
 	}
-	return undecided
 }
 
-// keep marks the fragments that must be kept, adds their transactions to kept, and reports whether it has marked any.
-func (w *Window) keep(kept map[transaction]bool) (grew bool) {
+// keep marks the fragments that must be kept, and reports whether it has marked any. kept has the highest
+// epoch of each producer that identifies a kept transaction.
+func (w *Window) keep(kept map[int64]int16) (grew bool) {
 	needed := max(w.Settled, w.Needed())
 	for _, f := range w.fragments {
-		isNeeded := f.marker < needed || (kept[f.transaction] && !f.reusesEpoch)
-		if f.kept || !isNeeded {
+		highest, isKnown := kept[f.producer]
+		isSame := isKnown && f.epoch == highest && !f.reusesEpoch
+		isEarlier := isKnown && f.epoch < highest && f.marker != noMarker // an open one is a hanging transaction
+		if f.kept || (f.marker >= needed && !isSame && !isEarlier) {
 			continue
 		}
 
 		f.kept = true
 		grew = true
-		if !f.reusesEpoch {
-			kept[f.transaction] = true
+		if !f.reusesEpoch && (!isKnown || f.epoch > highest) {
+			kept[f.producer] = f.epoch
 		}
 	}
 	return grew
@@ -144,8 +164,7 @@ func (w *Window) mayComplete(dropped *fragment, kept map[*Window]*fragment) bool
 		isNext := func(f *fragment) bool {
 			return f.producer == k.producer && k.marker < f.first && f.first < other.Settled
 		}
-		hasAllMarkers := slices.ContainsFunc(other.fragments, isNext)
-		if other != w && (dropped.marker != noMarker || !hasAllMarkers) {
+		if other != w && (dropped.marker != noMarker || !slices.ContainsFunc(other.fragments, isNext)) {
 			return true
 		}
 	}

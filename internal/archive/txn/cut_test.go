@@ -130,7 +130,8 @@ func TestCutKeepsWholeTransactions(t *testing.T) {
 			c.step()
 		}
 
-		isUndecided := len(Cut(windows)) > 0
+		Cut(windows)
+		isUndecided := slices.ContainsFunc(windows, func(w *Window) bool { return w.Undecided })
 		switch {
 		case isUndecided && !hasOldClients:
 			t.Fatalf("round %d: a transaction with its own epoch is undecided", round)

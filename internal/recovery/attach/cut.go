@@ -50,15 +50,14 @@ func (g *generator) applyCuts(ctx context.Context, p *clusterstate.Point, cuts [
 	for _, c := range all {
 		windows = append(windows, &c.window)
 	}
-	undecided := txn.Cut(windows)
+	txn.Cut(windows)
 
-	shorten := func(ctx context.Context, c *partitionCut) error { return g.endAt(ctx, c, c.window.Allowed()) }
-	if err := g.forEachCut(ctx, cuts, shorten); err != nil {
+	if err := g.forEachCut(ctx, cuts, g.shorten); err != nil {
 		return err
 	}
 
 	for _, c := range all {
-		if slices.Contains(undecided, &c.window) || c.contradictsEarlierRun() || (!p.HasMargins && !c.window.IsEmpty()) {
+		if c.window.Undecided || c.contradictsEarlierRun() || (!p.HasMargins && !c.window.IsEmpty()) {
 			g.topicShortfall(c.Name, "a transaction that was being committed at the recovery point may be partial; --at selects an earlier point")
 		}
 	}
@@ -136,6 +135,21 @@ func (g *generator) readWindow(ctx context.Context, c *partitionCut) error {
 	return g.readRetrying(ctx, q, func(l *catalog.Reader) error { return attachdir.ReadWindow(ctx, l, &c.window) })
 }
 
+// shorten ends a partition before the markers of the dropped transactions.
+func (g *generator) shorten(ctx context.Context, c *partitionCut) error {
+	err := g.endAt(ctx, c, c.window.Allowed())
+	if err != nil || !c.result.commitsDropped(&c.window) {
+		return err
+	}
+
+	// Only a version from before the log cleaner's pass has the values that an abort must reveal.
+	earlier, ok, err := g.readHistory(ctx, c.draft, c.number, c.result.Start, c.result.End)
+	if ok {
+		c.result = earlier
+	}
+	return err
+}
+
 // endAt lowers the end of a cut's result to an offset.
 func (g *generator) endAt(ctx context.Context, c *partitionCut, end uint64) error {
 	if c.result.End <= end || c.damage != nil {
@@ -155,6 +169,9 @@ func (g *generator) planCut(c *partitionCut) error {
 	if c.damage != nil {
 		losses = append(losses, c.damage.Error())
 	}
+	if c.result.commitsDropped(&c.window) {
+		losses = append(losses, cleanedOpenTransaction)
+	}
 	if len(losses) > 0 && !g.acceptsLoss(c.Name) {
 		return g.refuse(fmt.Sprintf("%s cannot end at the recovery point: %s; %s", c.SourceDir(c.number), losses[0], splitAdvice))
 	}
@@ -165,6 +182,13 @@ func (g *generator) planCut(c *partitionCut) error {
 	r.commitKept(r.window)
 	g.replan(c.draft, c.number, r)
 	return nil
+}
+
+const cleanedOpenTransaction = "the log cleaner has applied a transaction that was open at the recovery point"
+
+// commitsDropped reports whether the log cleaner has kept an open transaction that the other partitions drop. w may be nil.
+func (r *resolved) commitsDropped(w *txn.Window) bool {
+	return w != nil && slices.ContainsFunc(r.Commits, func(t attachplan.Transaction) bool { return !w.Keeps(t.ProducerID, r.End) })
 }
 
 // commitKept commits the open transactions that are committed in other partitions. w may be nil.

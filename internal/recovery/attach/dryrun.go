@@ -56,7 +56,7 @@ func (g *generator) trial() *generator {
 		Created: g.plan.Created, Source: g.plan.Source, Target: g.plan.Target, At: g.plan.At, IncludeRemoved: g.plan.IncludeRemoved,
 	}
 	trial.remarks = map[remark][]string{}
-	trial.drafts, trial.refused, trial.leftOut, trial.brokerConfigs = nil, nil, nil, nil
+	trial.drafts, trial.leftOut, trial.brokerConfigs = nil, nil, nil
 	for i, c := range g.rejected {
 		d := &draft{Topic: attachplan.Topic{Name: g.targetName(c.Name), SourceName: c.Name, SourceID: c.ID}, source: c}
 		if g.cluster.Topics[d.Name] != nil {

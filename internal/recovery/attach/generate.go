@@ -129,7 +129,6 @@ type generator struct {
 	plan       *attachplan.Plan
 	drafts     []*draft
 	leftOut    []Problem
-	refused    []*draft            // those among leftOut whose logs were read
 	superseded []string            // see [Proposal.Superseded]
 	rejected   []*candidate        // the sources of leftOut, unless the flags choose none
 	remarks    map[remark][]string // the topics to which each applies
@@ -146,7 +145,6 @@ type draft struct {
 	attachplan.Topic
 	source   *candidate
 	logs     []resolved // by partition number
-	damaged  bool       // a log could not be read
 	problems []string   // why the topic is left out
 	standIn  string     // the name under which a dry run validates a topic whose own name is taken
 
@@ -267,9 +265,6 @@ func (g *generator) dropProblems() {
 	g.drafts = slices.DeleteFunc(g.drafts, func(d *draft) bool {
 		for _, text := range d.problems {
 			g.leftOut = append(g.leftOut, Problem{d.Name, text})
-		}
-		if len(d.problems) > 0 && d.logs != nil && !d.damaged {
-			g.refused = append(g.refused, d)
 		}
 		if len(d.problems) > 0 {
 			g.rejected = append(g.rejected, d.source)

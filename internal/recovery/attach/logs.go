@@ -68,7 +68,6 @@ func (g *generator) readLogs(ctx context.Context) error {
 				d.logs[number] = log
 				if isDamage(err) {
 					d.problems = append(d.problems, err.Error())
-					d.damaged = true
 					err = nil
 				}
 				done++

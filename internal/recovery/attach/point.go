@@ -66,9 +66,9 @@ func (g *generator) choosePoint(ctx context.Context) (*clusterstate.Point, error
 	}
 	// A later run may attach the other topics, but it moves no offset. If no point is complete for
 	// them, one for the planned topics is still better than the saved offsets.
-	scope, choice, err := g.findPoint(ctx, g.refused, g.unselectedExtents())
+	scope, choice, err := g.findPoint(ctx, g.otherExtents(planned))
 	if err == nil && choice.Point == nil {
-		scope, choice, err = g.findPoint(ctx, nil, nil)
+		scope, choice, err = g.findPoint(ctx, nil)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", g.Source.URL, err)
@@ -91,10 +91,10 @@ func (g *generator) choosePoint(ctx context.Context) (*clusterstate.Point, error
 	return choice.Point, nil
 }
 
-// findPoint looks for a point for the planned topics, those of an interrupted run, refused, and others.
-func (g *generator) findPoint(ctx context.Context, refused []*draft, others []catalog.Extent) (*pointScope, catalog.PointChoice, error) {
+// findPoint looks for a point for the planned topics, those of an interrupted run, and others.
+func (g *generator) findPoint(ctx context.Context, others []catalog.Extent) (*pointScope, catalog.PointChoice, error) {
 	scope := &pointScope{names: map[string]string{}}
-	for _, d := range slices.Concat(g.drafts, refused) {
+	for _, d := range g.drafts {
 		scope.addDraft(d)
 	}
 	for _, t := range g.attached {
@@ -108,7 +108,7 @@ func (g *generator) findPoint(ctx context.Context, refused []*draft, others []ca
 		scope.add(t, logs)
 	}
 	for _, p := range g.leftOut {
-		if !slices.ContainsFunc(refused, func(d *draft) bool { return d.Name == p.Topic }) {
+		if !slices.ContainsFunc(others, func(e catalog.Extent) bool { return catalog.TopicOf(e.Name) == g.sourceName(p.Topic) }) {
 			scope.ignored = append(scope.ignored, p.Topic)
 		}
 	}
@@ -119,17 +119,17 @@ func (g *generator) findPoint(ctx context.Context, refused []*draft, others []ca
 	return scope, choice, err
 }
 
-// unselectedExtents returns the extents of the topics that another command may attach later. An application may
+// otherExtents returns the extents of the topics that another command may attach later. An application may
 // have written its results there, so the point must be complete for them too.
-func (g *generator) unselectedExtents() (logs []catalog.Extent) {
-	isUnselected := map[string]bool{}
+func (g *generator) otherExtents(planned map[string]bool) (logs []catalog.Extent) {
+	isOther := map[string]bool{}
 	for _, t := range g.state.Topics {
 		inTarget := g.cluster.TopicIDs[t.Name] == t.ID
-		isUnselected[t.ID] = t.Deleted.IsZero() && !inTarget && !g.matches(t.Name)
+		isOther[t.ID] = t.Deleted.IsZero() && !inTarget && !planned[t.ID]
 	}
 
 	for _, t := range g.topics {
-		if isUnselected[t.ID] {
+		if isOther[t.ID] {
 			logs = append(logs, g.stored.Timely(t)...)
 		}
 	}

@@ -159,6 +159,9 @@ func (g *generator) rewindPartition(ctx context.Context, d *draft, number int32,
 	if err != nil {
 		return err
 	}
+	if r.commitsDropped(whole.window) {
+		r.Losses = append(r.Losses, cleanedOpenTransaction)
+	}
 	for _, loss := range r.lossesBeyond(whole) {
 		g.topicShortfall(d.Name, "a connector may lose its progress in partition %d, so check its offsets before it starts: %s", number, loss)
 	}
@@ -183,25 +186,35 @@ func (g *generator) readEarlier(ctx context.Context, d *draft, number int32, sta
 	if end <= start {
 		return resolved{Range: attachdir.Range{Start: start, First: start, End: start}}, nil
 	}
-	whole := d.logs[number]
 	q := d.source.queryFrom(number, start)
 	q.End = end
 	q.IncludeRemoved = g.plan.UsesHistory()
 	current, err := g.query(ctx, d.source, number, q)
-	if err != nil || q.IncludeRemoved || len(current.lossesBeyond(whole)) == 0 {
+	if err != nil || len(current.lossesBeyond(d.logs[number])) == 0 {
 		return current, err
 	}
 
-	q.IncludeRemoved = true
-	earlier, err := g.query(ctx, d.source, number, q)
-	if err != nil && !isDamage(err) {
-		return resolved{}, err
-	}
-	if err == nil && earlier.End == q.End && len(earlier.lossesBeyond(whole)) == 0 {
-		earlier.fromHistory = true
+	earlier, ok, err := g.readHistory(ctx, d, number, start, end)
+	if ok {
 		return earlier, nil
 	}
-	return current, nil
+	return current, err
+}
+
+// readHistory returns a range from the least cleaned version of a log. ok is false unless that has all of it.
+func (g *generator) readHistory(ctx context.Context, d *draft, number int32, start, end uint64) (r resolved, ok bool, err error) {
+	if g.plan.UsesHistory() { // the caller has read that version
+		return r, false, nil
+	}
+	q := d.source.queryFrom(number, start)
+	q.End = end
+	q.IncludeRemoved = true
+	r, err = g.query(ctx, d.source, number, q)
+	if isDamage(err) {
+		return r, false, nil
+	}
+	r.fromHistory = true
+	return r, err == nil && r.End == end && len(r.lossesBeyond(d.logs[number])) == 0, err
 }
 
 // lossesBeyond returns the losses that another range of the same log does not have.

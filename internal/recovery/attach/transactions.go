@@ -22,6 +22,15 @@ func (d *draft) hasTransactions() bool {
 
 // cutTransactions ends the partitions with transactions at a point, which may be nil.
 func (g *generator) cutTransactions(ctx context.Context, p *clusterstate.Point) error {
+	if !g.SplitTransactions && g.point == nil && slices.ContainsFunc(g.drafts, (*draft).hasTransactions) {
+		if !g.cut.IsZero() && (p == nil || !p.Ended.Equal(g.cut)) {
+			return g.refuse("the remaining topics lack records of the recovery point at which the attached ones end" + g.heldBack() + "; " + splitAdvice)
+		}
+		if p != nil {
+			g.plan.Cut = p.Ended.UTC()
+		}
+	}
+
 	cuts := g.partitionsToCut(p)
 	var topics []string
 	for _, c := range cuts {
@@ -43,9 +52,6 @@ func (g *generator) cutTransactions(ctx context.Context, p *clusterstate.Point) 
 		return nil
 	}
 
-	if g.point == nil {
-		g.plan.Cut = p.Ended.UTC()
-	}
 	g.noteOffsets("the partitions with transactions in %s end at the recovery point of %s; exactly-once applications "+
 		"repeat what they processed while it was read", names, human.Time(p.Ended))
 	return g.applyCuts(ctx, p, cuts)
@@ -69,22 +75,18 @@ func (g *generator) partitionsToCut(p *clusterstate.Point) (cuts []*partitionCut
 
 // whyNoCut says why the partitions must not end at a point without a flag, or returns "".
 func (g *generator) whyNoCut(ctx context.Context, p *clusterstate.Point, cuts []*partitionCut) string {
-	if g.point != nil {
+	if p == nil {
+		return "no recovery point is complete for them" + g.heldBack()
+	}
+	if g.point != nil || !g.cut.IsZero() { // --at or the interrupted run has chosen it
 		return ""
-	}
-	heldBack := ""
-	if noted := g.plan.RecoveryPoint(); noted.HeldBackBy != "" {
-		heldBack = fmt.Sprintf(" (%s: %s)", noted.HeldBackBy, noted.Reason)
-	}
-	if p == nil || (!g.cut.IsZero() && !p.Ended.Equal(g.cut)) {
-		return "no recovery point is complete for them" + heldBack
 	}
 
 	atPoint := fmt.Sprintf("--at %s attaches all topics up to that point", p.Ended.UTC().Format(time.RFC3339Nano))
 	lag := g.stored.Lag(ctx, p, time.Time{}, topicsOf(cuts))
 	for _, c := range cuts {
 		switch {
-		case p.Logs[c.SourceID] == nil:
+		case p.Logs[c.SourceID] == nil && c.planned().Oldest.Before(p.State.Captured): // it is no new topic, or a copy
 			return "the last complete recovery point does not have " + c.Name
 		case int64(c.planned().End) <= c.then.End:
 		case !g.Until.IsZero():
@@ -92,10 +94,19 @@ func (g *generator) whyNoCut(ctx context.Context, p *clusterstate.Point, cuts []
 		case c.source.IsUnmounted():
 			return "the source was unmounted after its last complete recovery point, and the store has later records; " + atPoint
 		case lag > 0:
-			return fmt.Sprintf("the last complete recovery point is %s older than the source's last activity%s; %s", lag.Round(time.Second), heldBack, atPoint)
+			return fmt.Sprintf("the last complete recovery point is %s older than the source's last activity%s; %s", lag.Round(time.Second), g.heldBack(), atPoint)
 		}
 	}
 	return ""
+}
+
+// heldBack returns why the plan has no later point, in parentheses, or "".
+func (g *generator) heldBack() string {
+	noted := g.plan.RecoveryPoint()
+	if noted.HeldBackBy == "" {
+		return ""
+	}
+	return fmt.Sprintf(" (%s: %s)", noted.HeldBackBy, noted.Reason)
 }
 
 // refuse fails an attach before it has created anything. A command that only reports continues.

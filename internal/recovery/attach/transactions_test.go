@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -122,6 +123,9 @@ func TestTransactionsAreWhole(t *testing.T) {
 		{name: "a topic that the point lacks", debit: ahead, credit: behind, change: func(b *bank) {
 			b.point.State = &clusterstate.State{Cluster: catalogtest.Cluster, Captured: time.Now(), Topics: b.state.Topics[1:]}
 		}, want: []string{refused + "the last complete recovery point does not have debit"}},
+		{name: "a new topic", debit: ahead, credit: behind, change: func(b *bank) {
+			b.point.State = &clusterstate.State{Cluster: catalogtest.Cluster, Captured: segmenttest.Time(0), Topics: b.state.Topics[1:]}
+		}, want: []string{"debit-0 0-0 of 4", "!incomplete"}},
 		{name: "a clean shutdown", debit: ahead, credit: behind, change: func(b *bank) { b.brokers[0].Unmount() }, want: []string{refused + "the source was unmounted"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -162,6 +166,42 @@ func TestRepeatCutsAtTheSamePoint(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The store has nothing of credit at the first run, and later only what an earlier point has.
+func TestRepeatRefusesAnEarlierPoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, c := newBank(t, "r0 c1 r1 c2 | | |", "r0 c1 | | |"), newCluster(t, 1, 1)
+		earlier := *b.point
+		earlier.Ended = time.Now().Add(-time.Minute)
+		earlier.Logs = map[string][]clusterstate.Log{ordersID: {{End: 2}}, usersID: {{End: 2}}, otherID: {{}}}
+		b.putPoints(&earlier)
+		b.point.Logs[usersID][0].End = 4
+		credit := b.brokers[0].Logs["credit-0"]
+		delete(b.brokers[0].Logs, "credit-0")
+		o := Options{Source: b.source(t)}
+		if report := must(c.run(t.Context(), o)); len(report.Topics) != 2 {
+			t.Fatalf("got %+v", report)
+		}
+
+		b.brokers[0].Logs["credit-0"] = credit
+		b.source(t)
+		if _, err := c.run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "the remaining topics lack records") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+// The log cleaner has processed a segment with a transaction that is open at the point, and that credit aborts.
+func TestCleanerHasAppliedAnOpenTransaction(t *testing.T) {
+	b := newBank(t, "| r0 p0 | | c1", "| r0 | | c1")
+	debit := b.brokers[0].Logs["debit-0"]
+	sealed, _ := parseLog("r0")
+	debit.Pieces[0] = debit.Pieces[0][len(sealed):]
+	debit.Store(0, 0, sealed, nil)
+	debit.Compacted, debit.Cleaner = true, &storefmt.CleanerProgress{Offset: 1}
+	o := Options{Source: b.source(t)}
+	checkLines(t, describeEnds(Generate(t.Context(), Target{Kafka: newCluster(t, 1, 1)}, o)), []string{"debit-0 cannot end at the recovery point: " + cleanedOpenTransaction})
 }
 
 // A group reads events and writes to credit, whose backup is one point behind.

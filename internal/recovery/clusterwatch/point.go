@@ -200,13 +200,18 @@ type finished struct {
 func (d *draft) rebased(awaited *draft) *draft {
 	result := *d
 	result.watermarks = maps.Clone(d.watermarks)
-	for p, watermark := range awaited.watermarks {
-		switch isSameTopic := awaited.topics.topics[p.topic].ID == d.topics.topics[p.topic].ID; {
-		case !isSameTopic:
-		case watermark.err == nil && !slices.Contains(awaited.open, p):
+	wasOpen, isOpen := setOf(awaited.open), setOf(d.open)
+	for p := range d.watermarks {
+		watermark, existed := awaited.watermarks[p]
+		existed = existed && awaited.topics.topics[p.topic].ID == d.topics.topics[p.topic].ID
+		switch {
+		case existed && watermark.err == nil && !wasOpen[p]:
 			result.watermarks[p] = watermark
-		case slices.Contains(d.open, p):
+		case !isOpen[p]:
+		case existed:
 			result.watermarks[p] = position{err: errNotAwaited}
+		default:
+			result.watermarks[p] = position{} // the partition had no records then
 		}
 	}
 
@@ -216,6 +221,14 @@ func (d *draft) rebased(awaited *draft) *draft {
 		result.state.ShareGroups = earlierGroups(d.state.ShareGroups, awaited.state.ShareGroups, awaited.state.Captured)
 	}
 	return &result
+}
+
+func setOf(partitions []partition) map[partition]bool {
+	set := map[partition]bool{}
+	for _, p := range partitions {
+		set[p] = true
+	}
+	return set
 }
 
 // draftOf returns a draft that has passed step 4, with the group offsets and the watermarks of a point.
@@ -268,7 +281,7 @@ func (d *draft) finish(ctx context.Context, c *capture, now func() time.Time) (*
 	f.Bootstrap = after.bootstrap
 	f.HasMargins = true
 	for name, t := range d.topics.topics {
-		if after.topics[name].ID == t.ID {
+		if now := after.topics[name]; now.ID == t.ID && now.Partitions == t.Partitions {
 			f.Logs[t.ID] = nil
 		}
 	}
