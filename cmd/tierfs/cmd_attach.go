@@ -31,9 +31,9 @@ clients stopped until attach has finished.
 
 Attach never deletes a topic, and refuses a name that exists. It can be interrupted and repeated. The
 exit status is 1 if a topic, a setting, a group's offsets or an ACL cannot be restored, or if a
-transaction may be partial. The loss of the last backup intervals is reported, but does not affect the
-exit status. The same applies to the quotas and ACLs that attach skips on purpose; it prints the commands
-that create them. See docs/recover.md.`
+transaction may be partial without --split-transactions. The loss of the last backup intervals does not
+affect it. Neither do the quotas and ACLs that attach skips on purpose; it prints the commands that
+create them. See docs/recover.md.`
 
 const attachExample = `  # Show what would be attached
   tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --dry-run

@@ -79,6 +79,7 @@ exit status is 1 unless all selected topics could be attached completely. See do
 	from.Hidden = false
 	from.Usage = "without DIR, test whether the topics in this store could be attached; with DIR, the same as --store"
 	addTopicFlag(cmd.Flags(), &topics, "with --from and without DIR, check only the topics that match `GLOB`")
+	cluster := cmd.Flags().String("cluster", "", "with --from and without DIR, check only the cluster with this `ID`")
 	cmd.Flags().BoolVar(&what.Deep, "deep", false, "also read and verify every byte of the sealed segments and the objects")
 	cmd.Flags().BoolVar(&show.all, "all", false, fmt.Sprintf("print every finding, not only the first %d of each kind", findingsPerKind))
 	cmd.Flags().BoolVar(&show.json, "json", false, "print JSON: one line for each finding, and one for the result; for a drill, one object")
@@ -96,10 +97,10 @@ exit status is 1 unless all selected topics could be attached completely. See do
 			return exitcode.Usage(errors.New("--keep-local and --keep-object need DIR, the unmounted directory"))
 		}
 		if len(args) == 0 && from.Changed {
-			return p.runDrill(cmd, flags, drill.Options{Topics: topics, Deep: what.Deep}, show.json)
+			return p.runDrill(cmd, flags, drill.Options{Cluster: *cluster, Topics: topics, Deep: what.Deep}, show.json)
 		}
-		if len(topics) > 0 {
-			return exitcode.Usage(errors.New("--topic needs --from STORE without DIR; a directory is always checked as a whole"))
+		if len(topics) > 0 || *cluster != "" {
+			return exitcode.Usage(errors.New("--topic and --cluster need --from STORE without DIR; a directory is always checked as a whole"))
 		}
 		dir, err := p.mountArgument(args)
 		if err != nil {

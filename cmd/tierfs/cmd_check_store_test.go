@@ -149,7 +149,7 @@ func TestDrillOfNoStore(t *testing.T) {
 		wantDrill(t, "--from fs:"+empty+" "+flag, 2, name+" cannot be used")
 	}
 	for _, args := range []string{"", "--store fs:" + empty, "--from fs:" + empty + " " + empty} {
-		wantDrill(t, args+" --topic orders", 2, "--topic needs --from STORE without DIR")
+		wantDrill(t, args+" --topic orders", 2, "--topic and --cluster need --from STORE without DIR")
 	}
 	if entries, err := os.ReadDir(empty); err != nil || len(entries) > 0 {
 		t.Errorf("the store has %v: %v", entries, err)

@@ -47,7 +47,7 @@ func TestAttachCleanedTransactions(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "emptied-0: --until leaves no record") {
 		t.Errorf("attach of a topic that was emptied after --until: %v", err)
 	}
-	cut := s.AttachArgs(store, "lost", "--topic", "t-*", "--until", until, s.View())
+	cut := s.AttachArgs(store, "lost", "--topic", "t-*", "--until", until, "--split-transactions", s.View())
 	for name := range cleanedTopics {
 		cut = append(cut, "--rename", name+"=cut-"+name)
 	}
@@ -59,7 +59,7 @@ func TestAttachCleanedTransactions(t *testing.T) {
 	for _, name := range indexes {
 		s.Must(os.Remove(name))
 	}
-	out := s.Tierfs(s.AttachArgs(store, "lost", "--topic", "t-*", s.View())...)
+	out := s.Tierfs(s.AttachArgs(store, "lost", "--topic", "t-*", "--split-transactions", s.View())...)
 	t.Log(out)
 	if strings.Count(out, "\ncommitted: ") != 2 {
 		t.Error("the report does not name two committed transactions")

@@ -99,6 +99,35 @@ func TestBucketThatRefusesWrites(t *testing.T) {
 	await("passes again", 0)
 }
 
+// TestPausedBackup ends a broker whose mount has uploaded nothing since a pause.
+func TestPausedBackup(t *testing.T) {
+	t.Parallel()
+	s := fixture.StartSite(t, fixture.BackupOptions(fixture.FSStore(t), "own"), "own")
+	orders := s.Create("orders", 1, 0)
+	s.Write("orders", orders, false, 60)
+	s.AwaitNewPoint()
+	s.Tierfs("pause", s.View())
+	s.Write("orders", orders, false, 60)
+	s.EventuallyAfter(announcedLoss, "the mount's status in the store makes cat fail", func() (bool, error) {
+		r, err := s.Daemon.Run(s.Ctx, "cat", "--config", s.Daemon.Config(), "orders")
+		return r.Code == 1 && strings.Contains(r.Stderr, "the backup was behind"), err
+	})
+
+	s.Must(s.Broker.Stop())
+	s.Must(s.Daemon.Stop())
+	if r, err := s.Daemon.Run(s.Ctx, "cat", "--config", s.Daemon.Config(), "orders"); r.Code != 1 || !strings.Contains(r.Stderr, "at the unmount") {
+		t.Errorf("after the unmount, cat exits with %d: %v\n%s", r.Code, err, r.Stderr)
+	}
+
+	s.Must(s.Daemon.Start(s.Ctx))
+	s.Tierfs("resume", s.View())
+	s.Must(s.Store.AwaitRecords(s.Ctx, s.ID, "orders", map[int32]int64{0: 120}))
+	s.Must(s.Daemon.Stop())
+	if code, n := catLines(s, "orders"); code != 0 || n != 120 {
+		t.Errorf("after the remedy, cat exits with %d, and has %d of 120 records", code, n)
+	}
+}
+
 // TestCatWaitsForTheBackup asks for the records before a time that has only just passed.
 func TestCatWaitsForTheBackup(t *testing.T) {
 	t.Parallel()

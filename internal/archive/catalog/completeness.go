@@ -9,8 +9,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/summary"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // The manifests only show what the mounts have seen. A recovery point has Kafka's own word, so the store is
@@ -43,7 +41,7 @@ type Completeness struct {
 
 	// copyDelay is how long after its end the last point was stored, which is long in a later copy of the bucket.
 	copyDelay time.Duration
-	stopped   sync.Map // has a result of brokerStopped for each *Volume
+	summaries sync.Map // has a result of summaryOf for each *Volume
 }
 
 // commitDelay is how much earlier than its commit a record's timestamp may be for a reader that asks for a time.
@@ -109,7 +107,7 @@ func (k *Completeness) Lacks(ctx context.Context, t Topic, l *Log) string {
 		return ""
 	}
 	if k.until.IsZero() {
-		return k.lacksDue(ctx, l)
+		return k.lacksUnannounced(ctx, t, l)
 	}
 
 	hasEnd := func(p *clusterstate.Point) bool {
@@ -125,13 +123,22 @@ func (k *Completeness) Lacks(ctx context.Context, t Topic, l *Log) string {
 	}
 
 	// Once the brokers have stopped, no later point can arrive.
-	servedUntil := k.servedUntil(k.until, []Topic{t}, k.brokerStopped(ctx))
-	hasStopped := servedUntil.Before(k.until) && servedUntil.Sub(k.Newest.Ended) <= k.AnnouncedLoss()
+	deadline := k.until.Add(k.AnnouncedLoss())
+	servedUntil := k.servedUntil(deadline, []Topic{t}, k.brokerStopped(ctx))
+	hasStopped := servedUntil.Before(deadline) && earliest(servedUntil, k.until).Sub(k.Newest.Ended) <= k.AnnouncedLoss()
 	if hasStopped {
-		return k.lacksDue(ctx, l)
+		return k.lacksUnannounced(ctx, t, l)
 	}
 	return fmt.Sprintf("the store is not known to have all records before %s, because no later recovery point has this partition; "+
 		"`tierfs status` on its brokers says why", human.Time(k.until))
+}
+
+// lacksUnannounced says how the store proves a larger loss than announced, or returns "".
+func (k *Completeness) lacksUnannounced(ctx context.Context, t Topic, l *Log) string {
+	if text := k.lacksDue(ctx, l); text != "" {
+		return text
+	}
+	return k.lacksByMounts(ctx, t, l.Name)
 }
 
 // lacksDue compares a log with Due. The cluster writes further points after it has lost a partition's last
@@ -244,24 +251,6 @@ func (k *Completeness) servedUntil(asked time.Time, topics []Topic, stopped func
 		last = latest(last, earliest(until, t.Deleted, asked))
 	}
 	return last
-}
-
-// brokerStopped returns a function for servedUntil that reads the volumes' status summaries. A summary can only
-// excuse a missing point, so one that cannot be read is ignored.
-func (k *Completeness) brokerStopped(ctx context.Context) func(*Volume) time.Time {
-	return func(v *Volume) (at time.Time) {
-		if known, ok := k.stopped.Load(v); ok {
-			return known.(time.Time)
-		}
-
-		opt := k.catalog.opt
-		s, err := summary.Read(ctx, opt.Store, objstore.Info{Key: summary.Key(opt.Prefix, v.Name)})
-		if err == nil && s.BrokerStopped && s.VolumeID == v.Owner.Volume && s.Epoch == v.Owner.Epoch {
-			at = s.BrokerChanged
-		}
-		k.stopped.Store(v, at)
-		return at
-	}
 }
 
 // lastWrite returns when a volume last wrote to the store. A heartbeat has only the store's time.

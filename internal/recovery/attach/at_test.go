@@ -70,6 +70,7 @@ func checkLines(t *testing.T, got string, want []string) {
 }
 
 func TestAt(t *testing.T) {
+	began := time.Now()
 	withRemoved := at(15)
 	withRemoved.IncludeRemoved = true
 	for _, test := range []struct {
@@ -157,6 +158,9 @@ func TestAt(t *testing.T) {
 		{name: "only --include-removed", options: Options{Selection: Selection{IncludeRemoved: true}}, change: expireOrders(), want: []string{"orders-0 0-30", "!left out"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
+			if !test.options.At.IsZero() { // the points are dated from now
+				test.options.At = test.options.At.Add(time.Since(began))
+			}
 			s := newLostCluster(t)
 			points := s.threePoints()
 			if test.change != nil {

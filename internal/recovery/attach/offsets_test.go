@@ -90,7 +90,11 @@ func TestChoiceOfThePoint(t *testing.T) {
 		{name: "topic outside the backup", options: Options{AcceptLoss: true}, change: addUntiered,
 			want: []string{"topic untiered", "orders-1 at 12\n", "chosen without regard to untiered,"}},
 		{name: "left out and outside the backup", change: addUntiered, want: []string{"left out untiered", "orders-1 at 12\n", "chosen without regard to untiered,"}},
-		{name: "left out", change: func(s *lostCluster, _ []*clusterstate.Point) { s.state.Topics[1].Partitions = 2 },
+		{name: "left out", change: func(s *lostCluster, _ []*clusterstate.Point) {
+			s.state.Topics[1].Partitions = 2
+			s.brokers[0].Logs["users-0"].Tail(9, 10)
+			s.brokers[0].Backup()
+		},
 			want: []string{"left out users", "orders-1 at 12\n", "users-0 holds", "!may skip"}},
 		{name: "left out and never complete", change: func(s *lostCluster, p []*clusterstate.Point) {
 			s.state.Topics[1].Partitions = 2

@@ -14,7 +14,7 @@ import (
 // The brokers upload independently, so the stored logs end at different times, and any late transaction may be
 // in only some of them. All partitions with such transactions therefore end at the recovery point.
 
-const splitAdvice = "--split-transactions attaches all stored records, although transactions may then be partial"
+const splitAdvice = "--split-transactions attaches all stored records, whose transactions are whole if the producers had stopped in time"
 
 func (d *draft) hasTransactions() bool {
 	return slices.ContainsFunc(d.logs, func(r resolved) bool { return r.TransactionsEnd > 0 })
@@ -82,7 +82,7 @@ func (g *generator) whyNoCut(ctx context.Context, p *clusterstate.Point, cuts []
 		return ""
 	}
 
-	atPoint := fmt.Sprintf("--at %s attaches all topics up to that point", p.Ended.UTC().Format(time.RFC3339Nano))
+	atPoint := fmt.Sprintf("--at %s drops the later records of all topics", p.Ended.UTC().Format(time.RFC3339Nano))
 	lag := g.stored.Lag(ctx, p, time.Time{}, topicsOf(cuts))
 	for _, c := range cuts {
 		switch {
@@ -90,7 +90,7 @@ func (g *generator) whyNoCut(ctx context.Context, p *clusterstate.Point, cuts []
 			return "the last complete recovery point does not have " + c.Name
 		case int64(c.planned().End) <= c.then.End:
 		case !g.Until.IsZero():
-			return "--until is after the last complete recovery point; " + atPoint
+			return "they continue after the last recovery point before --until; " + atPoint
 		case c.source.IsUnmounted():
 			return "the source was unmounted after its last complete recovery point, and the store has later records; " + atPoint
 		case lag > 0:

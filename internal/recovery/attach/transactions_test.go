@@ -79,7 +79,7 @@ func (b *bank) source(t *testing.T) Store {
 
 func describeEnds(proposal *Proposal, err error) string {
 	text := describe(proposal, err)
-	if err != nil {
+	if err != nil || len(proposal.Plan.Topics) == 0 {
 		return text
 	}
 	for _, e := range must(attachplan.Parse(must(proposal.Plan.Marshal()))).Entries() {
@@ -126,7 +126,9 @@ func TestTransactionsAreWhole(t *testing.T) {
 		{name: "a new topic", debit: ahead, credit: behind, change: func(b *bank) {
 			b.point.State = &clusterstate.State{Cluster: catalogtest.Cluster, Captured: segmenttest.Time(0), Topics: b.state.Topics[1:]}
 		}, want: []string{"debit-0 0-0 of 4", "!incomplete"}},
-		{name: "a clean shutdown", debit: ahead, credit: behind, change: func(b *bank) { b.brokers[0].Unmount() }, want: []string{refused + "the source was unmounted"}},
+		{name: "a clean shutdown", debit: ahead, credit: behind, change: func(b *bank) { b.brokers[0].Finish() }, want: []string{refused + "the source was unmounted"}},
+		{name: "an unmount without the last round", debit: behind, credit: behind, change: func(b *bank) { b.brokers[0].Unmount() },
+			want: []string{"left out events: events-0: the newest records may be missing"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			b := newBank(t, test.debit, test.credit)

@@ -29,7 +29,9 @@ import (
 // Options say what to check.
 type Options struct {
 	Source attach.Store
-	Topics topicfilter.Filter
+	// Cluster is the id of the only cluster to check, or "".
+	Cluster string
+	Topics  topicfilter.Filter
 	// Deep verifies every byte, instead of only that each object can be read and decrypted.
 	Deep bool
 	// Progress is called, one call at a time, with the partitions of the current cluster and the bytes
@@ -71,7 +73,13 @@ func Run(ctx context.Context, o Options) *Report {
 	if err != nil {
 		r.Fail(fmt.Errorf("%s: %w", o.Source.URL, err))
 	}
+	if o.Cluster != "" && selected[o.Cluster] == nil {
+		return r.Fail(fmt.Errorf("%s has no selected topic of --cluster %s; `tierfs topics --from STORE` lists the clusters", o.Source.URL, o.Cluster))
+	}
 	for _, id := range slices.Sorted(maps.Keys(selected)) {
+		if o.Cluster != "" && id != o.Cluster {
+			continue
+		}
 		if isBeingDeleted(c, id, removals[storefmt.ClusterRemovalKey(o.Source.Prefix, id)]) {
 			r.NotChecked = append(r.NotChecked, fmt.Sprintf("the cluster %s, which gc has begun to delete", id))
 			continue

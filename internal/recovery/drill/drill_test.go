@@ -285,6 +285,15 @@ func deleteUsers(s *source) {
 }
 
 // Both kinds of drill report the same extent, and progress up to the end.
+func TestOneCluster(t *testing.T) {
+	if r := newSource(t).run(Options{Cluster: catalogtest.Cluster}); !r.OK || len(r.Clusters) != 1 {
+		t.Errorf("got %+v", r)
+	}
+	if r := newSource(t).run(Options{Cluster: "other"}); r.OK || !strings.Contains(r.Error, "--cluster other") {
+		t.Errorf("got %+v", r)
+	}
+}
+
 func TestReportAndProgress(t *testing.T) {
 	for _, deep := range []bool{false, true} {
 		var last [3]int64

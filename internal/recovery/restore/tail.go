@@ -84,7 +84,8 @@ func (r *run) checkComplete(ctx context.Context, l *catalog.Reader) {
 		return
 	}
 
-	if text := r.stored.Lacks(ctx, catalog.Topic{}, l.Log); text != "" {
+	topic := catalog.Topic{ID: l.TopicID, Volumes: r.catalog.Volumes()}
+	if text := r.stored.Lacks(ctx, topic, l.Log); text != "" {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.journal.Behind = append(r.journal.Behind, l.Name+": "+text)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -41,6 +42,8 @@ type Replica struct {
 
 	b    *Bucket
 	node int
+
+	backupState tail.State
 }
 
 // Log is a replica's partition.

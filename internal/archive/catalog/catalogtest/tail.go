@@ -19,6 +19,12 @@ func (l *Log) Tail(bounds ...uint64) *Log {
 	return l
 }
 
+// Finish is [Replica.Unmount] for a backup whose next index is that of its last round.
+func (r *Replica) Finish() {
+	r.Unmount()
+	r.backupState = tail.Unmounted
+}
+
 // Backup stores the volume's tail index, and each piece in a new pack. It returns the keys of the
 // index and of the packs, in the order of the partitions' names and the pieces' offsets.
 func (r *Replica) Backup() (index string, packs []string) {
@@ -34,6 +40,7 @@ func (r *Replica) Backup() (index string, packs []string) {
 	}
 	at, x := tailtest.Write(r.b.t, r.b, storefmt.JoinKey(Prefix, r.Name), tail.Index{
 		Volume: r.Owner.Volume, Cluster: Cluster, Node: strconv.Itoa(r.node), Clone: r.Owner.CloneOf != "", Written: time.Now(),
+		State: r.backupState,
 	}, partitions...)
 	for _, p := range x.Partitions {
 		for _, piece := range p.Pieces {
