@@ -108,9 +108,6 @@ type monitoredStore struct {
 	monitor *storeMonitor
 }
 
-// Unwrap returns the decorated store.
-func (s monitoredStore) Unwrap() objstore.Store { return s.Store }
-
 func (s monitoredStore) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
 	body, err := s.Store.GetRange(ctx, key, off, n)
 	if err != nil {

@@ -16,7 +16,7 @@ func TestModelWithEncodedObjects(t *testing.T) {
 	var plain, encoded int
 	modelWithEvictions(t, func(t *testing.T) *tieredMount {
 		m := tieredTest(t, func(c *mountConfig) {
-			c.options.Store = remote.WithTestEncoding(c.options.Store, frames)
+			c.options.Store = c.options.Store.WithTestEncoding(frames)
 		})
 		t.Cleanup(func() {
 			p, e := remotetest.Count(t, m.store)

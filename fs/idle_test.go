@@ -12,6 +12,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	process "github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -34,7 +35,7 @@ func (l *daemonChain) generate(count int) {
 	check(l.t, l.volume.Close())
 	check(l.t, os.RemoveAll(l.at(".tierfs")))
 	check(l.t, tiertest.Generate(l.path, tiertest.Plan{Prefix: "p", Partitions: 1, Segments: count}))
-	l.opts.Store, l.opts.Prefix = sim.New(sim.Options{}), "p"
+	l.opts.Store, l.opts.Prefix = bucket.Plain(sim.New(sim.Options{})), "p"
 	l.start()
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
@@ -40,7 +41,7 @@ func tieredTest(t *testing.T, configure ...func(*mountConfig)) *tieredMount {
 	check(t, err)
 	t.Cleanup(func() { check(t, cache.Close()) })
 	base := func(c *mountConfig) {
-		c.options = segments.Options{Layout: layout.Generic, Store: store, Cache: cache, Prefix: "p", FetchTimeout: 10 * time.Second}
+		c.options = segments.Options{Layout: layout.Generic, Store: bucket.Plain(store), Cache: cache, Prefix: "p", FetchTimeout: 10 * time.Second}
 		c.prepare = func(src string) { check(t, os.Mkdir(src+"/t-0", 0o755)) }
 	}
 	return &tieredMount{mountTest(t, append([]func(*mountConfig){base}, configure...)...), store, cache}

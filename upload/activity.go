@@ -40,9 +40,6 @@ type observedStore struct {
 	a *activity
 }
 
-// Unwrap implements storevalue.Wrapper.
-func (s observedStore) Unwrap() objstore.Store { return s.Store }
-
 func (s observedStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
 	body.R = observedReader{body.R, s.a}
 	if body.Unlimited != nil {

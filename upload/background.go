@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/silent"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/redundancy"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -42,7 +43,7 @@ type Options struct {
 	// Store must be decorated with deadlines, which report the progress of its requests, and with
 	// retries for at most [StoreRetryTimeout]. It is used only for uploads; evictions and deletions
 	// use the volume's store.
-	Store objstore.Store
+	Store *bucket.Bucket
 	// Features returns the store's features that are known so far. If Features is nil or returns
 	// the zero value, every object is read back after its upload.
 	Features func() objstore.Features

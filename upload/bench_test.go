@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
@@ -98,10 +99,10 @@ func benchPuts(b *testing.B, s *dirstore.Store, logs []string) {
 func benchBackground(b *testing.B, s *dirstore.Store, root string) {
 	fd, err := unix.Open(root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	check(b, err)
-	v, err := tier.Open(b.Context(), segments.Options{Root: fd, Store: s, Prefix: "p"})
+	v, err := tier.Open(b.Context(), segments.Options{Root: fd, Store: bucket.Plain(s), Prefix: "p"})
 	check(b, err)
 	bg := New(Options{
-		Volume: v, Store: s, ConditionalWrites: true, Retention: keepAll(),
+		Volume: v, Store: bucket.Plain(s), ConditionalWrites: true, Retention: keepAll(),
 		Features: func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
 	})
 	ctx, cancel := context.WithCancel(b.Context())
@@ -149,11 +150,11 @@ func BenchmarkRehydrate(b *testing.B) {
 	fd, err := unix.Open(root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	check(b, err)
 	defer unix.Close(fd)
-	v, err := tier.Open(b.Context(), segments.Options{Root: fd, Store: s, Prefix: "p"})
+	v, err := tier.Open(b.Context(), segments.Options{Root: fd, Store: bucket.Plain(s), Prefix: "p"})
 	check(b, err)
 	defer v.Close()
 	bg := New(Options{
-		Volume: v, Store: s, ConditionalWrites: true, Retention: keepAll(),
+		Volume: v, Store: bucket.Plain(s), ConditionalWrites: true, Retention: keepAll(),
 		Features: func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
 	})
 	ctx, cancel := context.WithCancel(b.Context())

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
@@ -37,7 +38,7 @@ func (r *table) wantProgress(want storefmt.CleanerProgress) {
 	r.t.Helper()
 	r.after(5 * time.Minute)
 	key, _ := r.partition("t-0").ManifestKey()
-	m, err := storefmt.ReadManifest[storefmt.Manifest](r.t.Context(), r.store, objstore.Info{Key: key})
+	m, err := storefmt.ReadManifest[storefmt.Manifest](r.t.Context(), bucket.Plain(r.store), objstore.Info{Key: key})
 	r.do(err)
 	if *m.Cleaner != want {
 		r.t.Errorf("the manifest has the progress %+v, want %+v", *m.Cleaner, want)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/replica"
@@ -282,7 +283,7 @@ func TestCompactedRestoreAndSeed(t *testing.T) {
 		root, err := unix.Open(restored, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		w.do(err)
 		defer unix.Close(root)
-		_, err = restore.Run(w.t.Context(), restore.Options{Root: root, Store: w.store, Prefix: "p", SharePrefix: "p", Volume: "v1", TakeOver: true})
+		_, err = restore.Run(w.t.Context(), restore.Options{Root: root, Store: bucket.Plain(w.store), Prefix: "p", SharePrefix: "p", Volume: "v1", TakeOver: true})
 		w.do(err)
 		w.wantCompactedDirectory(restored, b.segments)
 
@@ -295,7 +296,7 @@ func TestCompactedRestoreAndSeed(t *testing.T) {
 		w.do(err)
 		w.do(lock.File.AdmitStartup(1))
 		lock.File.Opened(true)
-		found, err := replica.Find(w.t.Context(), replica.Options{Volume: w.v.Parts(), Store: w.store, Prefix: "p", SharePrefix: "p"}, []string{"t-0"})
+		found, err := replica.Find(w.t.Context(), replica.Options{Volume: w.v.Parts(), Store: bucket.Plain(w.store), Prefix: "p", SharePrefix: "p"}, []string{"t-0"})
 		w.do(err)
 		w.do(found[0].Seed(w.t.Context(), w.v.Parts(), func() {}))
 		w.wantCompactedDirectory(w.path, b.segments)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/segment"
@@ -189,7 +190,7 @@ func (w *world) recovered(query func(*catalog.Catalog, *catalog.Query)) (l *cata
 	w.t.Helper()
 	ctx, store := w.t.Context(), w.store.Clone()
 	store.SetHook(nil)
-	c, err := catalog.Open(ctx, catalog.Options{Store: store, Prefix: "p", SharePrefix: "p", Now: time.Now().Add(24 * time.Hour)})
+	c, err := catalog.Open(ctx, catalog.Options{Store: bucket.Plain(store), Prefix: "p", SharePrefix: "p", Now: time.Now().Add(24 * time.Hour)})
 	w.do(err)
 	q := catalog.Query{Name: "t-0", TopicID: "AAAAAAAAAAAAAAAAAAAAAQ"}
 	if query != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
@@ -21,7 +22,7 @@ import (
 // Housekeeping configures the comparison of the store with the volume's markers. The zero value
 // disables it.
 type Housekeeping struct {
-	Store  objstore.Store // used for listings; nil disables housekeeping
+	Store  *bucket.Bucket // used for listings; nil disables housekeeping
 	Prefix string         // common prefix of all keys
 
 	Interval       time.Duration // between two passes

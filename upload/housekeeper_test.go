@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -21,7 +22,7 @@ const day = 24 * time.Hour
 // enableHousekeeping configures a daily comparison with the store.
 func (w *world) enableHousekeeping() {
 	w.opt.Housekeeping = Housekeeping{
-		Store: w.store, Prefix: "p", Interval: 5 * time.Minute, Requests: 100, SweepInterval: day, MinAge: day, VerifyInterval: day,
+		Store: bucket.Plain(w.store), Prefix: "p", Interval: 5 * time.Minute, Requests: 100, SweepInterval: day, MinAge: day, VerifyInterval: day,
 	}
 }
 

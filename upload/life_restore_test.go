@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 )
@@ -76,7 +77,7 @@ func (m *life) restoreAll() restore.Result {
 	m.must("open an empty directory", err)
 	const id = "A" // as in partition.metadata
 	result, err := restore.Run(context.Background(), restore.Options{
-		Root: root, Store: m.store, Prefix: "p", Volume: volume, Explicit: true, TakeOver: true, Gaps: restore.KeepGaps,
+		Root: root, Store: bucket.Plain(m.store), Prefix: "p", Volume: volume, Explicit: true, TakeOver: true, Gaps: restore.KeepGaps,
 		TopicIDs: map[string]string{"a": id, "b": id},
 	})
 	m.must("restore", errors.Join(err, unix.Close(root)))

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -215,11 +216,11 @@ func (m *life) start() {
 	m.must("open the cache", err)
 	log := slog.New(slog.NewTextHandler(&m.logs, nil))
 	m.v, err = tier.Open(m.t.Context(), segments.Options{
-		Root: m.root, Store: m.store, Cache: m.cache, Prefix: "p", DeleteGrace: lifeGrace, Log: log, Step: m.step, Layout: "kafka",
+		Root: m.root, Store: bucket.Plain(m.store), Cache: m.cache, Prefix: "p", DeleteGrace: lifeGrace, Log: log, Step: m.step, Layout: "kafka",
 	})
 	m.must("start", err)
 	m.b = New(Options{
-		Volume: m.v, Store: m.store, Log: log, Retention: keepAll(), ConditionalWrites: true,
+		Volume: m.v, Store: bucket.Plain(m.store), Log: log, Retention: keepAll(), ConditionalWrites: true,
 		Features: func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
 		Disk:     func() (Disk, error) { return Disk{Used: 1, Total: 100}, nil },
 	})

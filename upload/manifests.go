@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/envelope"
-	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -225,7 +225,7 @@ func (m *Manifests) round(ctx context.Context, last bool) (ok bool) {
 
 // followKey makes all stored manifests due after a reload or a rotation has changed the active key.
 func (m *Manifests) followKey(ctx context.Context) error {
-	key, err := keyring.ActiveName(ctx, m.b.opt.Store)
+	key, err := m.b.opt.Store.ActiveName(ctx)
 	if err != nil || key == m.key {
 		return err
 	}
@@ -402,7 +402,7 @@ func summaryOf(m *storefmt.VolumeManifest) uint64 {
 	return digestOf([]any{m.Partitions, m.Logs, m.Unknown, m.Files[storefmt.LogStartFile]})
 }
 
-func put[M storefmt.Manifest | storefmt.VolumeManifest](ctx context.Context, s objstore.Store, key string, m M) error {
+func put[M storefmt.Manifest | storefmt.VolumeManifest](ctx context.Context, s *bucket.Bucket, key string, m M) error {
 	b, err := storefmt.EncodeManifest(m)
 	if err != nil {
 		return err

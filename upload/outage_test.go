@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -20,7 +21,7 @@ import (
 // The store's own retries do not hide an outage.
 func TestStallShowsBehindRetries(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.opt.Store = objstore.Decorate(w.puts, objstore.Options{Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}})
+		w.opt.Store = bucket.Plain(objstore.Decorate(w.puts, objstore.Options{Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}}))
 		w.opt.SegmentTimeout = 20 * time.Minute
 		for i := range 8 {
 			w.fill(fmt.Sprintf("a-%d", i), 2)
@@ -164,8 +165,8 @@ func TestFlakyStore(t *testing.T) {
 			Seed: 1, Latency: 50 * time.Millisecond, BytesPerSecond: 1 << 20, Throttled: 0.1, Lost: 0.1, Cut: 0.2, Stale: 10 * time.Second, Skew: time.Hour,
 			Outages: []sim.Outage{{From: 2 * time.Second, Until: time.Minute}},
 		})
-		w.opt.Store = objstore.Decorate(flaky, objstore.Options{Gate: &objstore.Limiter{}, Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}})
-		w.tier.Store = objstore.Decorate(flaky, objstore.Options{})
+		w.opt.Store = bucket.Plain(objstore.Decorate(flaky, objstore.Options{Gate: &objstore.Limiter{}, Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}}))
+		w.tier.Store = bucket.Plain(objstore.Decorate(flaky, objstore.Options{}))
 		// so that every object is read back
 		w.opt.Features = func() objstore.Features { return objstore.Features{} }
 		const partitions = 8
@@ -201,8 +202,8 @@ func TestOutageOfTenMinutes(t *testing.T) {
 		var stored segmentsStored
 		w.store.SetAfter(stored.hook)
 		var breaker objstore.Breaker // as in a daemon's store
-		w.opt.Store = objstore.Decorate(w.store, objstore.Options{Breaker: &breaker, Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}})
-		w.tier.Store = objstore.Decorate(w.store, objstore.Options{Breaker: &breaker, Retry: objstore.RetryOptions{Max: 2 * time.Second}})
+		w.opt.Store = bucket.Plain(objstore.Decorate(w.store, objstore.Options{Breaker: &breaker, Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}}))
+		w.tier.Store = bucket.Plain(objstore.Decorate(w.store, objstore.Options{Breaker: &breaker, Retry: objstore.RetryOptions{Max: 2 * time.Second}}))
 		w.opt.Away = breaker.Open
 		w.opt.SegmentTimeout = 20 * time.Minute
 		w.open()

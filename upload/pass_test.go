@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/tier"
@@ -40,11 +41,11 @@ func seeded(tb testing.TB, partitions, perPartition int) *passes {
 	w.root, err = unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)
 	tb.Cleanup(func() { _ = unix.Close(w.root) })
-	w.v, err = tier.Open(tb.Context(), segments.Options{Root: w.root, Store: w.store, Prefix: "p"})
+	w.v, err = tier.Open(tb.Context(), segments.Options{Root: w.root, Store: bucket.Plain(w.store), Prefix: "p"})
 	w.do(err)
 	tb.Cleanup(func() { _ = w.v.Close() })
 	w.do(w.v.CheckOwner(tb.Context()))
-	w.b = New(Options{Volume: w.v, Store: w.store, Retention: Retention{For: func(string) Rule {
+	w.b = New(Options{Volume: w.v, Store: bucket.Plain(w.store), Retention: Retention{For: func(string) Rule {
 		return Rule{Tiered: true, Age: time.Hour, Size: 1 << 30}
 	}}})
 	w.watch = w.v.Watch()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
@@ -65,7 +66,7 @@ func TestEvictNowStoreLosesUploads(t *testing.T) {
 				w.fill("a-0", 2)
 				w.fill("b-0", 2)
 				w.checkpoint(everything)
-				w.opt.Store, w.opt.Retention.For = losingStore{w.store}, fixed(rule)
+				w.opt.Store, w.opt.Retention.For = bucket.Plain(losingStore{w.store}), fixed(rule)
 				w.open()
 				r, _, err := w.evictAll(nil)
 				w.wantStalled(err, "a-0/00000000000000000000.log", "does not have the object")
@@ -165,7 +166,7 @@ func TestEvictNowSlowUpload(t *testing.T) {
 					w.fill("b-0", 1)
 				}
 				w.checkpoint(everything)
-				w.opt.Store, w.opt.VerifyAlways = tricklingStore{w.store}, c.readBack
+				w.opt.Store, w.opt.VerifyAlways = bucket.Plain(tricklingStore{w.store}), c.readBack
 				w.opt.SegmentTimeout, w.opt.Concurrency = time.Hour, 1
 				w.open()
 				w.after(time.Second)
@@ -266,7 +267,7 @@ func TestRehydrateWithoutProgress(t *testing.T) {
 			bubble(t, func(w *world) {
 				w.fill("a-0", 1)
 				w.checkpoint(everything)
-				w.tier.Store = c.store(w.store)
+				w.tier.Store = bucket.Plain(c.store(w.store))
 				w.opt.Disk = func() (Disk, error) { return Disk{Total: 1 << 30}, nil }
 				w.open()
 				_, _, err := w.evictAll(nil)

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -43,7 +44,7 @@ func TestThinLink(t *testing.T) {
 				size = w.fillLarge(fmt.Sprint("a-", i), segments/partitions)
 			}
 			n := &network{total: rate}
-			w.opt.Store = objstore.Decorate(networkStore{w.store, n}, objstore.Options{Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}})
+			w.opt.Store = bucket.Plain(objstore.Decorate(networkStore{w.store, n}, objstore.Options{Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}}))
 			w.opt.SegmentTimeout = time.Second
 			registry := prometheus.NewRegistry()
 			w.opt.Metrics = metrics.New(registry).Upload
@@ -124,7 +125,7 @@ func TestSmallAndUrgentUploadsPassTheBacklog(t *testing.T) {
 func TestLowBandwidthIsNoStall(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 16)
-		w.opt.Store = objstore.Decorate(w.puts, objstore.Options{})
+		w.opt.Store = bucket.Plain(objstore.Decorate(w.puts, objstore.Options{}))
 		w.opt.Bandwidth, w.opt.SegmentTimeout = 100, time.Second
 		w.open()
 		w.after(timeFor(20*segmentSize, w.opt.Bandwidth))

@@ -43,9 +43,6 @@ type scheduledStore struct {
 	activity *activity
 }
 
-// Unwrap implements storevalue.Wrapper.
-func (st scheduledStore) Unwrap() objstore.Store { return st.Store }
-
 // Put begins again whenever the request was canceled for lack of a slot.
 func (st scheduledStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
 	s := st.sender

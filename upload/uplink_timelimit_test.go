@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -31,8 +32,8 @@ func (p proxy) Put(ctx context.Context, key string, body objstore.Body, opts obj
 	return p.Store.Put(limited, key, body, opts)
 }
 
-func behindProxy(s objstore.Store, n *network, limit func() time.Duration) objstore.Store {
-	return objstore.WithRetry(proxy{networkStore{s, n}, limit}, objstore.RetryOptions{Patience: StoreRetryTimeout})
+func behindProxy(s objstore.Store, n *network, limit func() time.Duration) *bucket.Bucket {
+	return bucket.Plain(objstore.WithRetry(proxy{networkStore{s, n}, limit}, objstore.RetryOptions{Patience: StoreRetryTimeout}))
 }
 
 // cutFirst returns a limit for only the first requests.

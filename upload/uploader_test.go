@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -225,7 +226,7 @@ func TestDeadline(t *testing.T) {
 func TestBandwidth(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.Bandwidth = 64 << 10
-		w.opt.Store = prereadingStore{w.opt.Store}
+		w.opt.Store = w.opt.Store.WithStore(prereadingStore{w.opt.Store})
 		w.do(os.Mkdir(filepath.Join(w.path, "a-0"), 0o755))
 		log, _, next := segmenttest.Kafka(0, 64, 10, 1000)
 		w.write(logName("a-0", 0), log)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
@@ -64,9 +65,9 @@ func bubble(t *testing.T, test func(w *world)) {
 		time.Sleep(time.Until(segmenttest.Epoch.Add(time.Hour)))
 		w := &world{t: t, path: t.TempDir(), store: sim.New(sim.Options{})}
 		w.puts = &recorder{Store: w.store}
-		w.tier = segments.Options{Store: w.store, Prefix: "p", DeleteGrace: time.Hour}
+		w.tier = segments.Options{Store: bucket.Plain(w.store), Prefix: "p", DeleteGrace: time.Hour}
 		w.opt = Options{
-			Store:             w.puts,
+			Store:             bucket.Plain(w.puts),
 			Features:          func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
 			ConditionalWrites: true,
 			Retention:         keepAll(),

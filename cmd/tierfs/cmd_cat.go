@@ -23,9 +23,9 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/cli/timeflag"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 const catHelp = `Cat prints the records of topics as JSON lines, with the fields topic, partition, offset,
@@ -101,7 +101,7 @@ func catCommand(p *program) *cobra.Command {
 			return err
 		}
 		// There is nothing to clean up, so Ctrl-C ends the process, even while a write is blocked.
-		return storeconn.With(cmd.Context(), c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
+		return storeconn.With(cmd.Context(), c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
 			r.Options.Options = catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 			return p.cat(cmd.Context(), &r, location)
 		})

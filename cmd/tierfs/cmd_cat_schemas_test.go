@@ -16,6 +16,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
@@ -192,8 +193,8 @@ func TestCatRemovedSchemas(t *testing.T) {
 		state := &clusterstate.State{Cluster: catalogtest.Cluster, Captured: time.Now().Add(-2 * time.Minute), Topics: []clusterstate.Topic{
 			{Name: "orders", ID: catalogtest.TopicID, Partitions: 1}, {Name: "_schemas", ID: schemasID, Partitions: 1},
 		}}
-		must(t, clusterstate.Write(t.Context(), b.Store, catalogtest.Prefix, "a", state))
-		must(t, clusterstate.WritePoint(t.Context(), b.Store, catalogtest.Prefix, "a", &clusterstate.Point{
+		must(t, clusterstate.Write(t.Context(), bucket.Plain(b.Store), catalogtest.Prefix, "a", state))
+		must(t, clusterstate.WritePoint(t.Context(), bucket.Plain(b.Store), catalogtest.Prefix, "a", &clusterstate.Point{
 			State: state, Ended: state.Captured, Logs: map[string][]clusterstate.Log{catalogtest.TopicID: {{End: 51}}, schemasID: {{End: 4}}},
 		}))
 		store := directoryStore(t, b)

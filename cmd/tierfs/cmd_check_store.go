@@ -14,11 +14,11 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/drill"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // runDrill is `tierfs check --from STORE` without a directory.
@@ -53,7 +53,7 @@ func (p *program) checkStore(ctx context.Context, flags *settingFlags, o drill.O
 		showProgress(bar, done, total)
 	}
 	var report *drill.Report
-	err = storeconn.With(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
+	err = storeconn.With(ctx, c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
 		o.Source = attach.Store{Store: s, URL: location, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 		report = drill.Run(ctx, o)
 		return nil

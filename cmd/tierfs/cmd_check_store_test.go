@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/recovery/drill"
 	"github.com/tierfs/tierfs/internal/testutil/fakekafka"
@@ -116,7 +117,7 @@ func TestDrillOfAMount(t *testing.T) {
 	volume := filepath.Base(filepath.Dir(onlyMatch(t, w.store+"/tierfs/*/owner")))
 	orders := clusterstate.Topic{Name: "orders", ID: "AAAAAAAAAAAAAAAAAAAAAQ", Partitions: 1, Replicas: 1, Effective: map[string]string{"retention.ms": "-1"}}
 	state := &clusterstate.State{Cluster: "cluster", Captured: time.Now(), Topics: []clusterstate.Topic{orders}}
-	must(t, clusterstate.Write(t.Context(), store, "tierfs", volume, state))
+	must(t, clusterstate.Write(t.Context(), bucket.Plain(store), "tierfs", volume, state))
 	agrees(0, "orders  attachable", "not checked: the target cluster; the checksums")
 	wantDrill(t, from+" --deep", 0, "ok: 1 topic")
 	w.stop()

@@ -21,11 +21,11 @@ import (
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // gcRequest holds the arguments of `tierfs gc`.
@@ -89,7 +89,7 @@ recovery points. Attach the topics that you need first. Clones and forked disks 
 			return exitcode.Usage(err)
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
-			return storeconn.With(ctx, c, storeconn.NoVolume, func(s objstore.Store, location string) error {
+			return storeconn.With(ctx, c, storeconn.NoVolume, func(s *bucket.Bucket, location string) error {
 				o := gc.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 				if what.Volume == "" && what.Cluster == "" {
 					return what.list(ctx, o, location)

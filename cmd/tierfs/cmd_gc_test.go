@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
@@ -109,7 +110,7 @@ func TestGCShared(t *testing.T) {
 	}
 	upload := sharekey.FolderOf(sharekey.GroupDir("tierfs", "cluster")+"/orders-0", 0, marker.Digest{1}).Upload(7)
 	for i, volume := range []string{"tierfs/kafka-1", "tierfs/kafka-2"} {
-		g := &share.Group{Store: s, Volume: volume}
+		g := &share.Group{Store: bucket.Plain(s), Volume: volume}
 		if err := g.PutRef(t.Context(), upload, marker.RefID(i+1)); err != nil {
 			t.Fatal(err)
 		}

@@ -13,10 +13,10 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/store/keystore"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 func keysCommand(p *program) *cobra.Command {
@@ -163,8 +163,8 @@ func (p *program) onKeys(cmd *cobra.Command, edit keysEdit) *cobra.Command {
 			return err
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
-			return storeconn.With(ctx, c, storeconn.NoVolume, func(s objstore.Store, location string) (err error) {
-				ring := keyring.Of(s).(*keystore.Ring)
+			return storeconn.With(ctx, c, storeconn.NoVolume, func(s *bucket.Bucket, location string) (err error) {
+				ring := s.Keys().(*keystore.Ring)
 				done := ""
 				if edit != nil {
 					done, err = edit(ctx, ring, args)

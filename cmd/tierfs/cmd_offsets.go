@@ -16,9 +16,9 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/inventory"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 const offsetsHelp = `Offsets prints the offsets that consumer groups had committed at a recovery point, and their lag at
@@ -69,7 +69,7 @@ func offsetsCommand(p *program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return storeconn.With(cmd.Context(), c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
+		return storeconn.With(cmd.Context(), c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
 			return p.listOffsets(cmd.Context(), catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}, location, r)
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -22,7 +23,7 @@ func TestOffsetsAndCatAtPoints(t *testing.T) {
 		Cluster: catalogtest.Cluster, Topics: []clusterstate.Topic{{Name: "orders", ID: id, Partitions: 1}},
 		Groups: []clusterstate.Group{{Name: "a,b", Offsets: []clusterstate.Offset{{TopicID: id, Offset: 9}}}},
 	}
-	must(t, clusterstate.Write(t.Context(), b.Store, catalogtest.Prefix, "a", state))
+	must(t, clusterstate.Write(t.Context(), bucket.Plain(b.Store), catalogtest.Prefix, "a", state))
 	noPoints := directoryStore(t, b)
 	for day := int64(1); day <= 3; day++ {
 		state.Captured = time.Date(2024, 3, int(day), 0, 0, 0, 0, time.UTC)
@@ -31,13 +32,13 @@ func TestOffsetsAndCatAtPoints(t *testing.T) {
 			state.Failures = []clusterstate.Failure{{Part: clusterstate.PartGroups}}
 		}
 		p := &clusterstate.Point{State: state, Ended: state.Captured, Logs: map[string][]clusterstate.Log{id: {{Start: 1, End: 4 * day}}}}
-		must(t, clusterstate.WritePoint(t.Context(), b.Store, catalogtest.Prefix, "a", p))
+		must(t, clusterstate.WritePoint(t.Context(), bucket.Plain(b.Store), catalogtest.Prefix, "a", p))
 	}
 	intact := directoryStore(t, b)
 	must(t, b.Delete(t.Context(), l.Key(l.Markers[0], ".log")))
 	damaged := directoryStore(t, b)
 	state.Topics[0].ID = "new"
-	must(t, clusterstate.Write(t.Context(), b.Store, catalogtest.Prefix, "a", state))
+	must(t, clusterstate.Write(t.Context(), bucket.Plain(b.Store), catalogtest.Prefix, "a", state))
 	recreated := directoryStore(t, b)
 	for _, tc := range []struct {
 		store         []string
@@ -102,7 +103,7 @@ func TestOffsetsUndoCoversTodaysPartitions(t *testing.T) {
 			{Name: "h", Offsets: []clusterstate.Offset{{TopicID: "shrunk", Offset: 1}, {TopicID: "shrunk", Partition: 1, Offset: 2}}},
 		},
 	}
-	must(t, clusterstate.WritePoint(t.Context(), b.Store, catalogtest.Prefix, "a", point))
+	must(t, clusterstate.WritePoint(t.Context(), bucket.Plain(b.Store), catalogtest.Prefix, "a", point))
 
 	now := &clusterstate.State{
 		Cluster: catalogtest.Cluster, Captured: then.Add(time.Hour),
@@ -115,7 +116,7 @@ func TestOffsetsUndoCoversTodaysPartitions(t *testing.T) {
 			{Name: "i", Offsets: []clusterstate.Offset{{TopicID: "other", Offset: 100}}},
 		},
 	}
-	must(t, clusterstate.Write(t.Context(), b.Store, catalogtest.Prefix, "a", now))
+	must(t, clusterstate.Write(t.Context(), bucket.Plain(b.Store), catalogtest.Prefix, "a", now))
 	store := directoryStore(t, b)
 
 	for _, tc := range []struct {
@@ -146,7 +147,7 @@ func TestOffsetsUndoCoversTodaysPartitions(t *testing.T) {
 
 	now.Captured = now.Captured.Add(time.Hour)
 	now.Failures = []clusterstate.Failure{{Part: clusterstate.PartTopics}}
-	must(t, clusterstate.Write(t.Context(), b.Store, catalogtest.Prefix, "a", now))
+	must(t, clusterstate.Write(t.Context(), bucket.Plain(b.Store), catalogtest.Prefix, "a", now))
 
 	var out strings.Builder
 	p := program{stdout: &out, stderr: &out}

@@ -17,10 +17,10 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/realign"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 const realignHelp = `Realign lists the partitions whose replicas have different segment boundaries, and what their extra
@@ -80,7 +80,7 @@ func realignCommand(p *program) *cobra.Command {
 		if r.yes {
 			access = storeconn.NoVolume
 		}
-		return storeconn.With(cmd.Context(), c, access, func(s objstore.Store, _ string) error {
+		return storeconn.With(cmd.Context(), c, access, func(s *bucket.Bucket, _ string) error {
 			r.Options.Options = catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.realign(ctx, r) })
 		})

@@ -13,8 +13,8 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/overview"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // clusterWatchInterval is the refresh interval of --watch with --from.
@@ -51,7 +51,7 @@ func (p *program) clusterStatus(ctx context.Context, flags *settingFlags, o stat
 	if o.topics {
 		return exitcode.Usage(errors.New("--topics cannot be used with --from; `tierfs topics --from STORE` lists the topics in a store"))
 	}
-	return storeconn.With(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
+	return storeconn.With(ctx, c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
 		show := func() error {
 			report, err := overview.Read(ctx, s, c.Store.Prefix)
 			if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/archive/overview"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/summary"
 )
 
@@ -21,7 +22,7 @@ func storeWithSummary(t *testing.T, s summary.Summary) []string {
 	b.Replica("b", 2, 0)
 	s.VolumeID = r.Owner.Volume
 	s.Epoch = r.Owner.Epoch
-	must(t, summary.Write(t.Context(), b, catalogtest.Prefix, r.Name, &s))
+	must(t, summary.Write(t.Context(), bucket.Plain(b), catalogtest.Prefix, r.Name, &s))
 	return directoryStore(t, b)
 }
 
@@ -78,11 +79,11 @@ func TestStatusOfALostCluster(t *testing.T) {
 		b := catalogtest.New(t)
 		r := b.Replica("a", 1, time.Hour)
 		sizes := summary.Sizes{DiskSize: 100 << 30, Local: 1 << 30, Stored: 1 << 30}
-		must(t, summary.Write(t.Context(), b, catalogtest.Prefix, r.Name, &summary.Summary{VolumeID: r.Owner.Volume, Epoch: r.Owner.Epoch, Sizes: sizes}))
+		must(t, summary.Write(t.Context(), bucket.Plain(b), catalogtest.Prefix, r.Name, &summary.Summary{VolumeID: r.Owner.Volume, Epoch: r.Owner.Epoch, Sizes: sizes}))
 		if running {
 			b.Replica("b", 2, 0)
 		}
-		report, err := overview.Read(t.Context(), b, catalogtest.Prefix)
+		report, err := overview.Read(t.Context(), bucket.Plain(b), catalogtest.Prefix)
 		must(t, err)
 
 		var out strings.Builder

@@ -22,9 +22,9 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // topicsRequest holds the arguments of `tierfs topics`.
@@ -79,7 +79,7 @@ docs/backup.md.`,
 			return err
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
-			return storeconn.With(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
+			return storeconn.With(ctx, c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
 				return p.listTopics(ctx, catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}, location, what)
 			})
 		})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
@@ -51,7 +52,7 @@ func TestTopicsCommand(t *testing.T) {
 	b.Object(key, final, nil)
 	intact := directoryStore(t, b)
 	ended := time.Date(2026, 3, 1, 8, 0, 0, 5e8, time.UTC)
-	must(t, clusterstate.WritePoint(t.Context(), b.Store, catalogtest.Prefix, "a", &clusterstate.Point{
+	must(t, clusterstate.WritePoint(t.Context(), bucket.Plain(b.Store), catalogtest.Prefix, "a", &clusterstate.Point{
 		State: &clusterstate.State{Cluster: catalogtest.Cluster, Topics: []clusterstate.Topic{{Name: "orders", ID: catalogtest.TopicID}}},
 		Ended: ended, Logs: map[string][]clusterstate.Log{catalogtest.TopicID: {{End: 10}}},
 		Changes: []clusterstate.Change{{

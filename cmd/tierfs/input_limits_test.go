@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/inventory"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/base/text"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -43,7 +44,7 @@ func TestControlCharactersInCSV(t *testing.T) {
 	for _, name := range []string{escape, "b\nc", "d"} {
 		state.Groups = append(state.Groups, clusterstate.Group{Name: name, Offsets: []clusterstate.Offset{{TopicID: id, Offset: 9}}})
 	}
-	must(t, clusterstate.Write(t.Context(), b.Store, catalogtest.Prefix, "a", state))
+	must(t, clusterstate.Write(t.Context(), bucket.Plain(b.Store), catalogtest.Prefix, "a", state))
 
 	var file, stderr strings.Builder
 	p := program{stdout: &file, stderr: &stderr}

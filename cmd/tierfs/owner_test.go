@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -70,7 +71,7 @@ func TestOwnerOnEveryStore(t *testing.T) {
 		}})},
 	} {
 		t.Run(store.name, func(t *testing.T) {
-			s := store.open(t)
+			s := bucket.Plain(store.open(t))
 			for name, test := range map[string]func(*testing.T, *claims){
 				"two at once": twoAtOnce, "two at once, settings without conditional writes": twoUnconditional,
 				"a clone": aClone, "a lost answer": lostResponse, "a lost answer, retried": lostResponseRetried,
@@ -86,7 +87,7 @@ func TestOwnerOnEveryStore(t *testing.T) {
 // claims creates competing backing directories for one new volume.
 type claims struct {
 	t             *testing.T
-	store         objstore.Store
+	store         *bucket.Bucket
 	prefix        string
 	first         bool // the store supports conditional writes
 	unconditional bool // the settings disable conditional writes
@@ -113,7 +114,7 @@ func (c *claims) newBackingDir(of string) string {
 	return dir
 }
 
-func (c *claims) open(dir string, store objstore.Store, take bool) *segments.Volume {
+func (c *claims) open(dir string, store *bucket.Bucket, take bool) *segments.Volume {
 	c.t.Helper()
 	root, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -160,12 +161,12 @@ func twoAtOnce(t *testing.T, c *claims) {
 	volumes, errs := make([]*segments.Volume, 2), make([]error, 2)
 	for i := range volumes {
 		once := sync.OnceFunc(func() { met.Done(); met.Wait() })
-		volumes[i] = c.open(c.newBackingDir(""), &faultyPutStore{Store: c.store, before: func(o objstore.PutOptions) {
+		volumes[i] = c.open(c.newBackingDir(""), bucket.Plain(&faultyPutStore{Store: c.store, before: func(o objstore.PutOptions) {
 			if o.IfAbsent && c.unconditional {
 				t.Error("it was asked for a conditional write")
 			}
 			once()
-		}}, false)
+		}}), false)
 		all.Go(func() { errs[i] = volumes[i].Owner.Check(t.Context()) })
 	}
 	all.Wait()
@@ -203,7 +204,7 @@ func aClone(_ *testing.T, c *claims) {
 // lostResponse loses the response to a claim. The mount's next attempt must recognize that claim.
 func lostResponse(t *testing.T, c *claims) {
 	dir := c.newBackingDir("")
-	v := c.open(dir, &faultyPutStore{Store: c.store, lose: 1}, false)
+	v := c.open(dir, bucket.Plain(&faultyPutStore{Store: c.store, lose: 1}), false)
 	if err := v.Owner.Check(t.Context()); !errors.Is(err, objstore.ErrTransient) {
 		t.Fatalf("an answer was lost, but: %v", err)
 	}
@@ -219,7 +220,7 @@ func lostResponse(t *testing.T, c *claims) {
 
 func lostResponseRetried(_ *testing.T, c *claims) {
 	lost := &faultyPutStore{Store: c.store, lose: 1}
-	c.owns(c.open(c.newBackingDir(""), objstore.WithRetry(lost, objstore.RetryOptions{}), false))
+	c.owns(c.open(c.newBackingDir(""), bucket.Plain(objstore.WithRetry(lost, objstore.RetryOptions{})), false))
 	if lost.lose != 0 {
 		c.t.Error("no answer was lost")
 	}

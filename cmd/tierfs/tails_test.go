@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
@@ -24,12 +25,12 @@ func (w *world) storedTail() (log []byte) {
 	}
 	defer store.Close()
 	at, _ := tail.ParseIndexKey(strings.TrimPrefix(found[0], w.store+"/"))
-	x, err := at.ReadIndex(w.t.Context(), store, 0)
+	x, err := at.ReadIndex(w.t.Context(), bucket.Plain(store), 0)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	for _, piece := range x.Partitions[0].Pieces {
-		data, err := at.ReadPiece(w.t.Context(), store, x, piece)
+		data, err := at.ReadPiece(w.t.Context(), bucket.Plain(store), x, piece)
 		if err != nil {
 			w.t.Fatal(err)
 		}

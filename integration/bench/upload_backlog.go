@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/store/backend"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/location"
@@ -126,11 +127,11 @@ func (bb backlogBench) upload(ctx context.Context, backlog sealedBacklog, e enco
 
 // putFirst stores the first segment of a backlog with one PUT, and returns the rate in MiB/s.
 func (bb backlogBench) putFirst(ctx context.Context, backlog sealedBacklog) (float64, error) {
-	bucket, err := bb.server.MakeBucket(ctx)
+	bucketName, err := bb.server.MakeBucket(ctx)
 	if err != nil {
 		return 0, err
 	}
-	raw, err := rawS3(ctx, bb.endpoint, bucket)
+	raw, err := rawS3(ctx, bb.endpoint, bucketName)
 	if err != nil {
 		return 0, err
 	}
@@ -140,12 +141,12 @@ func (bb backlogBench) putFirst(ctx context.Context, backlog sealedBacklog) (flo
 }
 
 // rawS3 opens a bucket at an endpoint for raw requests.
-func rawS3(ctx context.Context, endpoint, bucket string) (objstore.Store, error) {
+func rawS3(ctx context.Context, endpoint, bucketName string) (*bucket.Bucket, error) {
 	raw, _, err := backend.Open(ctx, location.Config{Backend: "s3", ConnectionIdleTimeout: 5 * time.Second, S3: location.S3{
-		Bucket: bucket, Region: s3test.Region, Endpoint: endpoint, URLStyle: "path", CredentialsSource: "static",
+		Bucket: bucketName, Region: s3test.Region, Endpoint: endpoint, URLStyle: "path", CredentialsSource: "static",
 		AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey,
 	}}, slog.New(slog.DiscardHandler))
-	return raw, err
+	return bucket.Plain(raw), err
 }
 
 func put(ctx context.Context, store objstore.Store, path string) error {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/backup/backuptest"
@@ -29,13 +30,13 @@ func TestOldBinaryBesideIndexSummaries(t *testing.T) {
 	old.Write("t-0/partition.metadata", []byte("version: 0\ntopic_id: "+fixture.SourceTopicID))
 	old.Write("t-0/leader-epoch-checkpoint", []byte("0\n1\n0 0\n"))
 
-	bucket, err := dirstore.Open(store.Root)
+	raw, err := dirstore.Open(store.Root)
 	old.Must(err)
-	defer bucket.Close()
+	defer raw.Close()
 	v := backuptest.NewVolume("new")
 	v.ID.Prefix, v.ID.Cluster = "tierfs", "c"
 	p := v.Create("t-0", fixture.SourceTopicID, 0)
-	b := backup.New(backup.Options{Volume: v, Store: bucket, Interval: time.Minute, MinSavings: math.MinInt64})
+	b := backup.New(backup.Options{Volume: v, Store: bucket.Plain(raw), Interval: time.Minute, MinSavings: math.MinInt64})
 	produce := func() {
 		p.Append(kafkabatch.Encode(p.End, time.Now(), [][]byte{make([]byte, 1000)}))
 		p.Watermark = p.End
@@ -53,9 +54,9 @@ func TestOldBinaryBesideIndexSummaries(t *testing.T) {
 		}
 	}
 
-	info, err := bucket.Head(old.Ctx, v.Location().IndexKey())
+	info, err := raw.Head(old.Ctx, v.Location().IndexKey())
 	old.Must(err)
-	x, err := v.Location().ReadIndex(old.Ctx, bucket, 0)
+	x, err := v.Location().ReadIndex(old.Ctx, bucket.Plain(raw), 0)
 	old.Must(err)
 	if tail.SummaryOf(info) == nil || len(x.Partitions[0].Replaced) == 0 || x.Partitions[0].Pieces[0].From != 1 {
 		t.Errorf("the new index has the metadata %v, and %+v", info.Metadata, x.Partitions)

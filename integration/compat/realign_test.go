@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/realignment"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
@@ -20,12 +21,12 @@ func TestOldBinaryIgnoresRealignment(t *testing.T) {
 	historyReplica(t, store, "new", 2, fixture.Binary).Stop() // gc would wait for minutes after a last reference
 	old := historyReplica(t, store, "old", 1, release)
 	old.Stop()
-	bucket, err := dirstore.Open(store.Root)
+	raw, err := dirstore.Open(store.Root)
 	old.Must(err)
-	defer bucket.Close()
-	journal := realignment.Journal{Store: bucket, Prefix: "tierfs", Cluster: "c"}
+	defer raw.Close()
+	journal := realignment.Journal{Store: bucket.Plain(raw), Prefix: "tierfs", Cluster: "c"}
 	old.Must(journal.Put(old.Ctx, realignment.Intent{Topic: "t", TopicID: fixture.SourceTopicID, Replicas: []int32{1, 2}}))
-	old.Must(bucket.Put(old.Ctx, journal.LeasePrefix()+"0", objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
+	old.Must(raw.Put(old.Ctx, journal.LeasePrefix()+"0", objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
 	run := func(args ...string) {
 		_, err := old.Daemon.Do(old.Ctx, args...)
 		old.Must(err)

@@ -17,8 +17,8 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/internal/store/keystore"
@@ -235,7 +235,7 @@ func (s sample) hasHistory(t *testing.T, version string) {
 }
 
 // decrypted opens the sample's bucket with its keys, until the test ends.
-func (s sample) decrypted(t *testing.T) objstore.Store {
+func (s sample) decrypted(t *testing.T) *bucket.Bucket {
 	bare, err := dirstore.Open(s.store().Root)
 	if err != nil {
 		t.Fatal(err)
@@ -243,7 +243,7 @@ func (s sample) decrypted(t *testing.T) objstore.Store {
 	t.Cleanup(func() { bare.Close() })
 	keys := keystore.New(keystore.Options{Store: bare, Prefix: samplePrefix, SharePrefix: samplePrefix, Settings: keystore.Settings{IdentityFile: s.identity()}})
 	t.Cleanup(func() { keys.Close() })
-	return keyring.With(bare, keys)
+	return bucket.New(bare, keys)
 }
 
 // decodes reads all recovery points, the status summary, and the confirmation of the plan.

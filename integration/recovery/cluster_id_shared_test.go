@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
@@ -85,7 +86,7 @@ func awaitStagingPoints(s *fixture.Site, topicID string) {
 		listed, _, err := clusterstate.ListPoints(s.Ctx, store, "tierfs", s.ID)
 		found := 0
 		for _, stored := range listed {
-			p, err := clusterstate.ReadPoint(s.Ctx, store, stored)
+			p, err := clusterstate.ReadPoint(s.Ctx, bucket.Plain(store), stored)
 			if err == nil && p.Ended.After(since) && p.State.Topic(topicID) != nil { // a point may expire meanwhile
 				found++
 			}

@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/kafka"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
@@ -146,7 +147,7 @@ func awaitState(f *fixture.Node, what string, done func(*clusterstate.State) boo
 	defer store.Close()
 	volume := f.Status().Volume
 	f.Eventually(what, func() (bool, error) {
-		s, err = clusterstate.Read(f.Ctx, store, "tierfs", volume)
+		s, err = clusterstate.Read(f.Ctx, bucket.Plain(store), "tierfs", volume)
 		return s != nil && done(s), err
 	})
 	return s

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure"
 )
@@ -41,22 +42,22 @@ func (s listedBy) List(ctx context.Context, prefix, after string) (objstore.Page
 // key in turn.
 func TestCatalogInHierarchicalNamespace(t *testing.T) {
 	const partitions = 3
-	bucket := catalogtest.New(t)
-	replica := bucket.Replica("a", 1, 0)
+	raw := catalogtest.New(t)
+	replica := raw.Replica("a", 1, 0)
 	for n := range partitions {
 		replica.Log(fmt.Sprint("t-", n)).Upload(0, 10, 20).Tail(20, 30)
 	}
 	replica.PutManifests()
 	replica.Backup()
 
-	keys := bucket.Keys()
+	keys := raw.Keys()
 	for pageSize := 1; pageSize <= len(keys); pageSize++ {
 		server := httptest.NewServer(&hierarchy{keys: keys, pageSize: pageSize})
 		defer server.Close()
 		account := open(t, azure.Config{Account: "account", Container: "container", AccountKey: "a2V5", Endpoint: server.URL})
 
 		c, err := catalog.Open(t.Context(), catalog.Options{
-			Store: listedBy{bucket, account}, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix,
+			Store: bucket.Plain(listedBy{raw, account}), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix,
 		})
 		if err != nil {
 			t.Fatalf("pages of %d: %v", pageSize, err)

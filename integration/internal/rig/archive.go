@@ -9,11 +9,10 @@ import (
 	"strconv"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
@@ -22,7 +21,7 @@ func (s Store) prefix() string { return cmp.Or(s.Prefix, "tierfs") }
 
 // await polls the catalog of the store, until missing returns "". An error of missing does not end
 // the wait, because the mounts are changing the store.
-func (s Store) await(ctx context.Context, missing func(objstore.Store, *catalog.Catalog) (string, error)) (err error) {
+func (s Store) await(ctx context.Context, missing func(*bucket.Bucket, *catalog.Catalog) (string, error)) (err error) {
 	bare, prefix := s.Client, s.prefix()
 	if bare == nil {
 		dir, openErr := dirstore.Open(s.Root)
@@ -35,7 +34,7 @@ func (s Store) await(ctx context.Context, missing func(objstore.Store, *catalog.
 
 	keys := keystore.New(keystore.Options{Store: bare, Prefix: prefix, SharePrefix: prefix, Settings: keystore.Settings{IdentityFile: s.Identity}})
 	defer func() { err = errors.Join(err, keys.Close()) }()
-	store := keyring.With(bare, keys)
+	store := bucket.New(bare, keys)
 	var what string
 	var last error
 	err = wait.Until(ctx, func() (bool, error) {
@@ -53,7 +52,7 @@ func (s Store) await(ctx context.Context, missing func(objstore.Store, *catalog.
 
 // AwaitRecords waits until the backup of a cluster has a topic's partitions up to the given offsets.
 func (s Store) AwaitRecords(ctx context.Context, cluster, topic string, ends map[int32]int64) error {
-	return s.await(ctx, func(_ objstore.Store, c *catalog.Catalog) (string, error) {
+	return s.await(ctx, func(_ *bucket.Bucket, c *catalog.Catalog) (string, error) {
 		for partition, end := range ends {
 			name := topic + "-" + strconv.Itoa(int(partition))
 			log, err := c.OpenLog(ctx, catalog.Query{Name: name, Cluster: cluster, Tails: true})
@@ -70,7 +69,7 @@ func (s Store) AwaitRecords(ctx context.Context, cluster, topic string, ends map
 
 // AwaitState waits until the saved state of a cluster satisfies has. what describes the condition.
 func (s Store) AwaitState(ctx context.Context, cluster, what string, has func(*clusterstate.State) bool) error {
-	return s.await(ctx, func(store objstore.Store, c *catalog.Catalog) (string, error) {
+	return s.await(ctx, func(store *bucket.Bucket, c *catalog.Catalog) (string, error) {
 		var volumes []string
 		for _, v := range c.Volumes() {
 			volumes = append(volumes, v.Name)
@@ -98,7 +97,7 @@ func (s Store) AwaitGroup(ctx context.Context, cluster, group, topic string, off
 // AwaitPoint waits until the newest recovery point that is complete for all existing topics of a
 // cluster satisfies has. what describes the condition.
 func (s Store) AwaitPoint(ctx context.Context, cluster, what string, has func(*clusterstate.Point) bool) error {
-	return s.await(ctx, func(_ objstore.Store, c *catalog.Catalog) (string, error) {
+	return s.await(ctx, func(_ *bucket.Bucket, c *catalog.Catalog) (string, error) {
 		logs, err := extents(ctx, c, cluster)
 		if err != nil {
 			return what, err

@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
@@ -32,18 +33,18 @@ func must(t *testing.T, err error) {
 
 // view is a file system without a kernel.
 type view struct {
-	*bucket
+	*fileSystem
 	t *testing.T
 }
 
 // newView returns a file system that has not read its store yet.
-func newView(t *testing.T, store objstore.Store, o Options) view {
+func newView(t *testing.T, store *bucket.Bucket, o Options) view {
 	o.Catalog = catalog.Options{Store: store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
 	o.CacheParent, o.Log = t.TempDir(), slog.New(slog.DiscardHandler)
 	chunks, remove, err := openCache(o)
 	must(t, err)
 	t.Cleanup(func() { must(t, remove()) })
-	return view{newBucket(o, chunks), t}
+	return view{newFileSystem(o, chunks), t}
 }
 
 func (v view) polled() view {
@@ -121,7 +122,7 @@ func TestFollowsRandomScenarios(t *testing.T) {
 func followRandomScenario(t *testing.T, random *rand.Rand) {
 	b := catalogtest.New(t)
 	replicas := []*catalogtest.Replica{b.Replica("a", 1, 0), b.Replica("b", 2, 0)}
-	v, inodes, bounds := newView(t, b, Options{}), map[uint64]string{}, []uint64{0}
+	v, inodes, bounds := newView(t, bucket.Plain(b), Options{}), map[uint64]string{}, []uint64{0}
 	for step := range 20 {
 		action, end := random.IntN(8), bounds[len(bounds)-1]
 		switch {
@@ -172,7 +173,7 @@ func TestLossesAreFilesThatFail(t *testing.T) {
 	r.PutManifests()
 	must(t, b.Delete(t.Context(), l.Key(l.Markers[1], storefmt.LogSuffix)))
 	b.Corrupt(l.Key(l.Markers[2], storefmt.LogSuffix), flipLast)
-	v := newView(t, b, Options{}).polled()
+	v := newView(t, bucket.Plain(b), Options{}).polled()
 	if names := v.names("orders-0", ".log"); len(names) != 5 {
 		t.Errorf("got %v, want five segments", names)
 	}
@@ -192,7 +193,7 @@ func TestSegmentAfterAnUnfinishedUpload(t *testing.T) {
 	r.PutManifests()
 	b.Metadata = map[string]string{storefmt.UploadedBelowKey: "5"}
 	l.Upload(10, 15)
-	newView(t, b, Options{}).polled().has(logAt(10), l.Batches(10, 15))
+	newView(t, bucket.Plain(b), Options{}).polled().has(logAt(10), l.Batches(10, 15))
 }
 
 func TestKafkaRemoteStorageIsAFileThatFails(t *testing.T) {
@@ -201,7 +202,7 @@ func TestKafkaRemoteStorageIsAFileThatFails(t *testing.T) {
 	l := r.Log("orders-0").Upload(10, 15)
 	l.Start, r.Files[storefmt.LogStartFile] = 10, []byte("0\n1\norders 0 0\n")
 	r.PutManifests()
-	v := newView(t, b, Options{}).polled()
+	v := newView(t, bucket.Plain(b), Options{}).polled()
 	v.fails(logAt(0), "offsets 0 to 9 are only in Kafka's own remote storage")
 	v.has(logAt(10), l.Batches(10, 15))
 }
@@ -218,7 +219,7 @@ func TestNoUnverifiedBytesWithoutTheIndex(t *testing.T) {
 			b.Corrupt(key, flipLast)
 		}
 	}
-	e := newView(t, b, Options{}).polled().entry(logAt(0))
+	e := newView(t, bucket.Plain(b), Options{}).polled().entry(logAt(0))
 	read, err := e.open(t.Context())
 	must(t, err)
 	b.SetHook(func(_ context.Context, _, key string) error {
@@ -239,7 +240,7 @@ func TestOpenSegmentFindsANewCopy(t *testing.T) {
 	first.Private = true
 	l := first.Log("orders-0").Upload(0, 5)
 	first.PutManifests()
-	v := newView(t, b, Options{}).polled()
+	v := newView(t, bucket.Plain(b), Options{}).polled()
 	read, err := v.entry(logAt(0)).open(t.Context())
 	must(t, err)
 	second.Log("orders-0").Upload(0, 5)
@@ -264,7 +265,7 @@ func TestSidecarFiles(t *testing.T) {
 	r.PutManifests()
 	r.Backup()
 	b.Corrupt(l.Key(damaged, storefmt.SidecarSuffix), func(data []byte) []byte { data[0]++; return data })
-	v := newView(t, b, Options{}).polled()
+	v := newView(t, bucket.Plain(b), Options{}).polled()
 	if names := v.names("orders-0", ""); len(names) != 11 {
 		t.Errorf("got %v, want four files of each segment and three small files", names)
 	}
@@ -300,7 +301,7 @@ func TestLostSidecarFilesFail(t *testing.T) {
 		}
 		return nil
 	})
-	v := newView(t, b, Options{}).polled()
+	v := newView(t, bucket.Plain(b), Options{}).polled()
 	v.fails("orders-0/"+segment.FormatBaseOffset(0)+".index", "offsets 0 to 4")
 	_, err := v.find(t.Context(), "orders-0/"+segment.FormatBaseOffset(0)+".txnindex")
 	wantErrorText(t, err, "orders-0", "offsets 0 to 4")

@@ -73,7 +73,7 @@ func Serve(ctx context.Context, point string, o Options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, removeCache()) }()
-	b := newBucket(o, chunks)
+	b := newFileSystem(o, chunks)
 	if err := b.refresh(ctx); err != nil {
 		return fmt.Errorf("%s: %w", o.Location, err)
 	}
@@ -103,8 +103,8 @@ func openCache(o Options) (_ *chunkcache.Cache, remove func() error, err error) 
 	return segread.OpenCache(o.CacheParent, o.Cache)
 }
 
-func newBucket(o Options, chunks *chunkcache.Cache) *bucket {
-	return &bucket{Options: o, chunks: chunks, started: time.Now(), problems: &problems{log: o.Log, logged: map[string]time.Time{}}}
+func newFileSystem(o Options, chunks *chunkcache.Cache) *fileSystem {
+	return &fileSystem{Options: o, chunks: chunks, started: time.Now(), problems: &problems{log: o.Log, logged: map[string]time.Time{}}}
 }
 
 // checkMountPoint returns the canonical path of a directory on which this user can mount.
@@ -129,7 +129,7 @@ func checkMountPoint(point string) (string, error) {
 	return mountinfo.Clean(point)
 }
 
-func (b *bucket) fuseOptions() *fs.Options {
+func (b *fileSystem) fuseOptions() *fs.Options {
 	log := slog.NewLogLogger(b.Log.Handler(), slog.LevelWarn)
 	return &fs.Options{
 		EntryTimeout: new(kernelTimeout), AttrTimeout: new(kernelTimeout), RootStableAttr: &fs.StableAttr{Ino: 1},
@@ -145,7 +145,7 @@ func (b *bucket) fuseOptions() *fs.Options {
 }
 
 // setReadAhead applies mount.read_ahead.
-func (b *bucket) setReadAhead(device string) {
+func (b *fileSystem) setReadAhead(device string) {
 	if err := sys.SetReadAhead(device, b.ReadAhead); err != nil {
 		b.Log.Warn("mount.read_ahead has no effect, because it needs root and a writable /sys", "err", err)
 	}
@@ -153,7 +153,7 @@ func (b *bucket) setReadAhead(device string) {
 
 // follow refreshes the tree in every interval until ctx ends. It returns an error if the last
 // refresh has failed.
-func (b *bucket) follow(ctx context.Context) (stale error) {
+func (b *fileSystem) follow(ctx context.Context) (stale error) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -174,7 +174,7 @@ func (b *bucket) follow(ctx context.Context) (stale error) {
 // detach removes the mount even if it is in use, unless it is gone already. Only root can end the
 // connection while files are open. Otherwise the exit of the process ends it, and with it the
 // goroutines of the server.
-func (b *bucket) detach(own mountinfo.Mount, ended <-chan struct{}) error {
+func (b *fileSystem) detach(own mountinfo.Mount, ended <-chan struct{}) error {
 	select {
 	case <-ended:
 		return nil

@@ -16,7 +16,7 @@ import (
 // node is an inode. It refers to no tree, so that the kernel's caches keep no old catalog in memory.
 type node struct {
 	fs.Inode
-	bucket *bucket
+	bucket *fileSystem
 	// ctx ends with the mount. The context of a request is not used: it ends at any signal to the
 	// caller, and Go programs and JVMs get signals all the time.
 	ctx  context.Context
@@ -34,7 +34,7 @@ var _ interface {
 	fs.NodeFsyncer
 } = (*node)(nil)
 
-func newNode(ctx context.Context, b *bucket, at string, e *entry) *node {
+func newNode(ctx context.Context, b *fileSystem, at string, e *entry) *node {
 	n := &node{bucket: b, ctx: ctx, path: at, id: e.id}
 	n.attr = fuse.Attr{Mode: syscall.S_IFREG | 0o444, Nlink: 1, Size: uint64(e.size), Blocks: uint64(e.size+511) / 512, Blksize: maxRead}
 	modified := e.modified

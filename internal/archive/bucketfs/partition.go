@@ -35,7 +35,7 @@ type logFunc func(context.Context) (*catalog.Reader, error)
 
 // partition is a partition directory of one tree.
 type partition struct {
-	*bucket
+	*fileSystem
 	path string
 	read logFunc
 	// sidecars maps the id of a segment to its map[string]remote.SidecarInfo. The partitions of

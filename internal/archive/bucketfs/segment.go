@@ -57,7 +57,7 @@ func (s *segmentFile) open(context.Context) (readFunc, error) {
 		err := c.ReadAt(ctx, p, off)
 		if objread.IsObjectFault(err) {
 			// If the lookup fails, the error of the read is the one to report.
-			e, _ := s.bucket.find(ctx, path.Join(s.path, backing.SegmentName(s.Start)))
+			e, _ := s.fileSystem.find(ctx, path.Join(s.path, backing.SegmentName(s.Start)))
 			if e != nil && e.id == s.id && e.segment != c.of {
 				c = e.segment.openCopies()
 				current.Store(c)

@@ -24,8 +24,8 @@ var ErrNoVolumes = errors.New("the store has no volume")
 // deletedDir contains a directory for each deleted topic, named by the topic id.
 const deletedDir = "deleted"
 
-// bucket is the file system, without FUSE.
-type bucket struct {
+// fileSystem is the file system, without FUSE.
+type fileSystem struct {
 	Options
 	chunks   *chunkcache.Cache
 	problems *problems
@@ -74,7 +74,7 @@ func (e *entry) directory(below string) *entry {
 }
 
 // find returns the entry at a path, where "." is the root. It returns nil if there is none.
-func (b *bucket) find(ctx context.Context, at string) (*entry, error) {
+func (b *fileSystem) find(ctx context.Context, at string) (*entry, error) {
 	e := b.tree.Load().root
 	if at == "." {
 		return e, nil
@@ -115,7 +115,7 @@ func (e *entry) list(ctx context.Context) (map[string]*entry, error) {
 
 // refresh reads the store's volumes and replaces the tree. The first call also checks that the
 // options select something, and that they select it unambiguously.
-func (b *bucket) refresh(ctx context.Context) error {
+func (b *fileSystem) refresh(ctx context.Context) error {
 	o := b.Catalog
 	o.Scope = catalog.OfTopics(b.Topics).KeepingOthers()
 	o.Removals = &b.removals
@@ -153,7 +153,7 @@ func (b *bucket) refresh(ctx context.Context) error {
 }
 
 // checkSelection fails if the options name something that the store does not have.
-func (b *bucket) checkSelection(t *tree, c *catalog.Catalog, topics []catalog.Topic) error {
+func (b *fileSystem) checkSelection(t *tree, c *catalog.Catalog, topics []catalog.Topic) error {
 	var clusters, names []string
 	for _, v := range c.Volumes() {
 		clusters = append(clusters, v.Cluster)
@@ -183,7 +183,7 @@ func (b *bucket) checkSelection(t *tree, c *catalog.Catalog, topics []catalog.To
 
 // addTopics adds the partitions of the selected Kafka topics. A topic that is deleted, or that a
 // newer topic of its cluster has replaced, goes below deletedDir.
-func (b *bucket) addTopics(ctx context.Context, t *tree, c *catalog.Catalog, all []catalog.Topic) error {
+func (b *fileSystem) addTopics(ctx context.Context, t *tree, c *catalog.Catalog, all []catalog.Topic) error {
 	topics := slices.DeleteFunc(slices.Clone(all), func(topic catalog.Topic) bool {
 		otherCluster := b.Cluster != "" && topic.Cluster != b.Cluster
 		return cmp.Or(topic.Clone, &catalog.Volume{}).Name != b.Volume || otherCluster || !b.Topics.Match(topic.Name)
@@ -268,7 +268,7 @@ func partitionCounts(ctx context.Context, c *catalog.Catalog, cluster string) (m
 }
 
 // addPathLogs adds the directories of the selected Iggy and generic volumes.
-func (b *bucket) addPathLogs(ctx context.Context, t *tree, c *catalog.Catalog) error {
+func (b *fileSystem) addPathLogs(ctx context.Context, t *tree, c *catalog.Catalog) error {
 	for _, v := range c.Volumes() {
 		if v.Name != b.Volume && (b.Volume != "" || v.Clone()) {
 			continue
@@ -290,13 +290,13 @@ func (b *bucket) addPathLogs(ctx context.Context, t *tree, c *catalog.Catalog) e
 }
 
 // add adds a partition to a tree that is being built, or replaces the one at its path.
-func (b *bucket) add(t *tree, dir, name string, read logFunc) {
+func (b *fileSystem) add(t *tree, dir, name string, read logFunc) {
 	at := path.Join(dir, name)
 	if !fs.ValidPath(dir) || !fs.ValidPath(name) {
 		b.problems.fail(at, fmt.Errorf("a manifest names the invalid path %q", dir+"/"+name))
 		return
 	}
-	p := &partition{bucket: b, path: at, read: read, sidecars: new(sync.Map)}
+	p := &partition{fileSystem: b, path: at, read: read, sidecars: new(sync.Map)}
 	if before := b.tree.Load(); before != nil && before.partitions[at] != nil {
 		p.sidecars = before.partitions[at].sidecars
 	}

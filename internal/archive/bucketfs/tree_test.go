@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -35,12 +36,12 @@ func manifestOf(t *testing.T, b *catalogtest.Bucket, volume string) (string, sto
 
 func TestTwoClustersWithOneTopicName(t *testing.T) {
 	b := catalogtest.New(t)
-	wantErrorText(t, newView(t, b, Options{}).refresh(t.Context()), ErrNoVolumes.Error())
+	wantErrorText(t, newView(t, bucket.Plain(b), Options{}).refresh(t.Context()), ErrNoVolumes.Error())
 	r := b.Replica("a", 1, 0)
 	r.Log("orders-0").Upload(0, 5)
 	r.Log("carts-0").Upload(0, 5)
 	r.PutManifests()
-	running := newView(t, b, Options{}).polled()
+	running := newView(t, bucket.Plain(b), Options{}).polled()
 
 	other := b.Replica("b", 1, 0)
 	other.Private, other.Topic = true, "other"
@@ -51,8 +52,8 @@ func TestTwoClustersWithOneTopicName(t *testing.T) {
 	wantErrorText(t, err, `["C" "D"]`, "--cluster")
 	running.entry("carts-0/" + backing.SegmentName(0))
 
-	newView(t, b, Options{Cluster: "D"}).polled().has(logAt(0), l.Batches(0, 7))
-	if names := newView(t, b, Options{Topics: topicfilter.Filter{"carts"}}).polled().names(".", ""); !slices.Equal(names, []string{"carts-0"}) {
+	newView(t, bucket.Plain(b), Options{Cluster: "D"}).polled().has(logAt(0), l.Batches(0, 7))
+	if names := newView(t, bucket.Plain(b), Options{Topics: topicfilter.Filter{"carts"}}).polled().names(".", ""); !slices.Equal(names, []string{"carts-0"}) {
 		t.Errorf("got %v", names)
 	}
 	for want, o := range map[string]Options{
@@ -61,7 +62,7 @@ func TestTwoClustersWithOneTopicName(t *testing.T) {
 		"no topic matches":          {Topics: topicfilter.Filter{"none"}},
 		"no Iggy volume":            {Volume: "a"},
 	} {
-		wantErrorText(t, newView(t, b, o).refresh(t.Context()), want)
+		wantErrorText(t, newView(t, bucket.Plain(b), o).refresh(t.Context()), want)
 	}
 }
 
@@ -72,9 +73,9 @@ func TestCloneIsShownOnRequest(t *testing.T) {
 	r.Claim(0)
 	l := r.Log("orders-1").Upload(0, 5)
 	r.PutManifests()
-	v := newView(t, b, Options{Volume: "clone"}).polled()
+	v := newView(t, bucket.Plain(b), Options{Volume: "clone"}).polled()
 	v.has("orders-1/"+backing.SegmentName(0), l.Batches(0, 5))
-	if own, all := v.names(".", ""), newView(t, b, Options{}).polled().names(".", ""); len(own) != 1 || len(all) != 0 {
+	if own, all := v.names(".", ""), newView(t, bucket.Plain(b), Options{}).polled().names(".", ""); len(own) != 1 || len(all) != 0 {
 		t.Errorf("got %v with the option, and %v without it", own, all)
 	}
 }
@@ -91,7 +92,7 @@ func TestDeletedTopic(t *testing.T) {
 	r.Topic = "new"
 	current := r.Log("orders-0").Upload(0, 3)
 	r.PutManifests()
-	v := newView(t, b, Options{}).polled()
+	v := newView(t, bucket.Plain(b), Options{}).polled()
 	v.has(logAt(0), current.Batches(0, 3))
 	v.has("deleted/"+catalogtest.TopicID+"/"+logAt(0), old.Batches(0, 5))
 }
@@ -111,7 +112,7 @@ func TestAttachedSegmentHasItsServedBytes(t *testing.T) {
 	attached, err := storefmt.EncodeManifest(m)
 	must(t, err)
 	b.Object(key, attached, nil)
-	v := newView(t, b, Options{}).polled()
+	v := newView(t, bucket.Plain(b), Options{}).polled()
 	v.has(logAt(0), shifttest.Served(log, shift))
 	v.has("orders-0/"+segment.FormatBaseOffset(0)+".txnindex", shifttest.Aborted(shifttest.ProducerID(5, shift)))
 }
@@ -120,8 +121,8 @@ func TestCompressedAndEncryptedSegment(t *testing.T) {
 	b := catalogtest.New(t)
 	key, err := keyring.NewKey()
 	must(t, err)
-	always := remote.NewCompression(remote.CompressionOptions{Mode: func(string) remote.Mode { return remote.CompressAlways }})
-	store := keyring.With(remote.WithCompression(b, always), keyring.Static{key})
+	always := bucket.NewCompression(bucket.CompressionOptions{Mode: func(string) bucket.Mode { return bucket.CompressAlways }})
+	store := bucket.New(b, keyring.Static{key}).WithCompression(always)
 	spool, err := os.Open(t.TempDir())
 	must(t, err)
 	defer spool.Close()
@@ -149,5 +150,5 @@ func TestCompressedAndEncryptedSegment(t *testing.T) {
 	v := newView(t, store, Options{}).polled()
 	v.has(logAt(0), log)
 	v.has("orders-0/"+segment.FormatBaseOffset(0)+storefmt.IndexSuffix, index)
-	newView(t, b, Options{}).polled().fails(logAt(0), "orders-0: offsets 0 to 79")
+	newView(t, bucket.Plain(b), Options{}).polled().fails(logAt(0), "orders-0: offsets 0 to 79")
 }

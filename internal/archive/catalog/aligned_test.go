@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -48,7 +49,7 @@ func TestAlignedWithUploadAfterManifest(t *testing.T) {
 			delete(v.Logs, "t-0")
 			v.PutManifests()
 		}
-		c, err := Open(t.Context(), Options{Store: b.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+		c, err := Open(t.Context(), Options{Store: bucket.Plain(b.Store), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -108,7 +109,7 @@ func TestFollowerAheadOfLeader(t *testing.T) {
 // logForReplica returns the log for a new follower of node 1.
 func logForReplica(t *testing.T, b *catalogtest.Bucket, name string) *Reader {
 	t.Helper()
-	c, err := Open(t.Context(), Options{Store: b.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+	c, err := Open(t.Context(), Options{Store: bucket.Plain(b.Store), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/listing"
@@ -22,7 +23,7 @@ import (
 
 // Options select the part of a store to read.
 type Options struct {
-	Store       objstore.Store
+	Store       *bucket.Bucket
 	Prefix      string // key prefix of the volumes
 	SharePrefix string // key prefix of shared objects
 	// Now is the time on the store's clock (see [objstore.Clock]), which decides whether a volume

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -52,7 +53,7 @@ func TestVolumes(t *testing.T) {
 	putVolume(t, s, "a/deeper", "w", 1, 1)
 	put(t, s, "a/probe-x", nil, nil)
 	s.Touch(storefmt.HeartbeatKey("a", "v", 3), time.Unix(1000, 0))
-	c, err := Open(t.Context(), Options{Store: s, Prefix: "a", SharePrefix: "a"})
+	c, err := Open(t.Context(), Options{Store: bucket.Plain(s), Prefix: "a", SharePrefix: "a"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +89,7 @@ func TestVolumesFailedPage(t *testing.T) {
 		}
 		return nil
 	})
-	if got, err := Open(t.Context(), Options{Store: s, Prefix: "a"}); !errors.Is(err, objstore.ErrTransient) {
+	if got, err := Open(t.Context(), Options{Store: bucket.Plain(s), Prefix: "a"}); !errors.Is(err, objstore.ErrTransient) {
 		t.Errorf("Open = %v, %v", got, err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
@@ -35,7 +36,7 @@ func TestContinuedAfterRetention(t *testing.T) {
 			w := b.Replica("w", 2, running)
 			w.Log("t-0", epoch{0, 0}, epoch{1, 30}).Upload(tc.uploads...).Remove(20, 0)
 			w.PutManifests()
-			c, err := Open(t.Context(), Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+			c, err := Open(t.Context(), Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -11,12 +11,12 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 var (
@@ -33,7 +33,7 @@ const (
 
 // copyReader reads the objects of a segment's copies, for the stages of a query and for a [Reader].
 type copyReader struct {
-	store  objstore.Store
+	store  *bucket.Bucket
 	layout layout.Kind
 }
 

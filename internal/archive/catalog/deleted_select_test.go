@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -53,7 +54,7 @@ func TestScopeHasFinalManifestsWithBothKindsOfID(t *testing.T) {
 		"pattern":    {catalog.OfTopics([]string{"a-b", "order?"}), "a-b[0 1 2] orders[0 1]", 5, nil},
 		"misspelled": {catalog.OfTopics([]string{"order"}), "", 3, []string{"a-b", "orders"}},
 	} {
-		o := scopedTo(b)
+		o := scopedTo(bucket.Plain(b))
 		o.Scope = tc.scope
 		before := b.Count("get")
 		c, got := openTopics(t, o)
@@ -67,7 +68,7 @@ func TestScopeHasFinalManifestsWithBothKindsOfID(t *testing.T) {
 func TestRemovalCacheFollowsTheStore(t *testing.T) {
 	b := catalogtest.New(t)
 	r := b.Replica("a", 1, 0)
-	o := scopedTo(b, "t-0")
+	o := scopedTo(bucket.Plain(b), "t-0")
 	o.Removals = &catalog.RemovalCache{}
 	want := func(topics string, gets int) {
 		t.Helper()

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -23,7 +22,7 @@ func byDigest(a, b segmentKey) int { return slices.Compare(a.digest[:], b.digest
 // digestVariants returns a digest, followed by its keyed form for each digest key that is loaded.
 func (c *Catalog) digestVariants(digest marker.Digest) []marker.Digest {
 	variants := []marker.Digest{digest}
-	for _, key := range keyring.Of(c.opt.Store).Loaded() {
+	for _, key := range c.opt.Store.Keys().Loaded() {
 		if keyed := key.Digest(digest); !slices.Contains(variants, keyed) {
 			variants = append(variants, keyed)
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -30,7 +31,7 @@ func TestFalseEpochOfStray(t *testing.T) {
 			v.Log("t-0", tc.recreated...).Upload(0, 5)
 			v.PutManifests()
 
-			c, err := Open(t.Context(), Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+			c, err := Open(t.Context(), Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 			if err != nil {
 				t.Fatal(err)
 			}

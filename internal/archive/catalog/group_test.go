@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/marker"
@@ -19,8 +20,8 @@ const running, dead = time.Minute, time.Hour
 const otherTopic = "BBBBBBBBBBBBBBBBBBBBBQ"
 
 type (
-	bucket = catalogtest.Bucket
-	epoch  = [2]uint64
+	testBucket = catalogtest.Bucket
+	epoch      = [2]uint64
 )
 
 // summary describes a log: its start, its segments, and the kinds and offsets of its findings.
@@ -43,7 +44,7 @@ func summarize(l *Reader) string {
 	return strings.Join(words, " ")
 }
 
-func lose(t *testing.T, b *bucket, l *catalogtest.Log, records ...int) {
+func lose(t *testing.T, b *testBucket, l *catalogtest.Log, records ...int) {
 	t.Helper()
 	for _, i := range records {
 		if err := b.Delete(t.Context(), l.Key(l.Markers[i], storefmt.LogSuffix)); err != nil {
@@ -64,7 +65,7 @@ func uploadUnverified(l *catalogtest.Log, start, next uint64) {
 func TestGroup(t *testing.T) {
 	type group struct {
 		*testing.T
-		b    *bucket
+		b    *testBucket
 		v, w *catalogtest.Replica // w is running
 	}
 	for name, tc := range map[string]struct {
@@ -214,7 +215,7 @@ func TestGroup(t *testing.T) {
 				if prefix != catalogtest.Prefix {
 					s = b.CopyTo(prefix)
 				}
-				c, err := readVolume(t.Context(), s, prefix, "v")
+				c, err := readVolume(t.Context(), bucket.Plain(s), prefix, "v")
 				if err != nil || len(c.Logs) != 1 {
 					t.Fatalf("%v, %v", c, err)
 				}
@@ -263,7 +264,7 @@ func TestRemovedPartitionInCopy(t *testing.T) {
 	for _, key := range s.Keys() {
 		s.Touch(key, now)
 	}
-	if c, err := readVolume(t.Context(), s, "copy", "v"); err != nil || len(c.Logs) != 0 {
+	if c, err := readVolume(t.Context(), bucket.Plain(s), "copy", "v"); err != nil || len(c.Logs) != 0 {
 		t.Errorf("%v, %v", c, err)
 	}
 }
@@ -298,7 +299,7 @@ func TestTopicID(t *testing.T) {
 	v.Topic = otherTopic
 	v.Log("t-0").Upload(0, 5)
 	v.PutManifests()
-	c, err := Open(t.Context(), Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+	c, err := Open(t.Context(), Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 	if err != nil {
 		t.Fatal(err)
 	}

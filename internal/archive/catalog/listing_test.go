@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -23,7 +24,7 @@ func (s *stalled) List(context.Context, string, string) (objstore.Page, error) {
 }
 
 func TestListingWithoutProgress(t *testing.T) {
-	if _, err := Open(t.Context(), Options{Store: &stalled{}, Prefix: "p"}); !errors.Is(err, objstore.ErrListing) {
+	if _, err := Open(t.Context(), Options{Store: bucket.Plain(&stalled{}), Prefix: "p"}); !errors.Is(err, objstore.ErrListing) {
 		t.Error(err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -17,7 +18,7 @@ const densePoints = 32
 // double, and bisects a stride unless the points at its two ends have the same verdict. It may
 // therefore miss a complete point between two such points, but its result is always complete.
 type pointSearch struct {
-	store   objstore.Store
+	store   *bucket.Bucket
 	cluster string
 	logs    []Extent
 	points  []clusterstate.StoredPoint // the oldest first

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
@@ -28,7 +29,7 @@ func newSearchStore(t *testing.T, change func(n int, p *clusterstate.Point)) sea
 			Ended: pointTime(n), Logs: map[string][]clusterstate.Log{"id": {{End: int64(n) + 1, Epoch: tail.NoEpoch}}},
 		}
 		change(n, p)
-		if err := clusterstate.WritePoint(t.Context(), b.Store, "", "a", p); err != nil {
+		if err := clusterstate.WritePoint(t.Context(), bucket.Plain(b.Store), "", "a", p); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -40,7 +41,7 @@ func (s searchStore) search(stuck, want, maxGets int) PointChoice {
 	s.t.Helper()
 	before := s.Count("get")
 	logs := []Extent{{TopicID: "id", Name: "t-0", End: uint64(stuck + 1)}}
-	c := &Catalog{opt: Options{Store: s.Store}}
+	c := &Catalog{opt: Options{Store: bucket.Plain(s.Store)}}
 	choice, err := c.CompletePointBefore(s.t.Context(), "c", time.Time{}, logs)
 	if err != nil {
 		s.t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -86,7 +87,7 @@ func TestListingsOfACluster(t *testing.T) {
 		}
 		v.PutManifests()
 	}
-	c, err := Open(t.Context(), Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+	c, err := Open(t.Context(), Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -22,7 +23,7 @@ type contents struct {
 	Findings []Finding
 }
 
-func readVolume(ctx context.Context, s objstore.Store, prefix, volume string) (*contents, error) {
+func readVolume(ctx context.Context, s *bucket.Bucket, prefix, volume string) (*contents, error) {
 	c, err := Open(ctx, Options{Store: s, Prefix: prefix, SharePrefix: prefix})
 	if err != nil {
 		return nil, err
@@ -45,7 +46,7 @@ func readVolume(ctx context.Context, s objstore.Store, prefix, volume string) (*
 
 func read(t *testing.T, b *catalogtest.Bucket) *contents {
 	t.Helper()
-	c, err := readVolume(t.Context(), b, "p", "v")
+	c, err := readVolume(t.Context(), bucket.Plain(b), "p", "v")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -236,7 +237,7 @@ func TestReadFails(t *testing.T) {
 			}
 			return nil
 		})
-		if c, err := readVolume(t.Context(), b, "p", "v"); err == nil {
+		if c, err := readVolume(t.Context(), bucket.Plain(b), "p", "v"); err == nil {
 			t.Errorf("%s fails: %v", op, c)
 		}
 	}
@@ -252,7 +253,7 @@ func TestScanIsInterrupted(t *testing.T) {
 		}
 		return nil
 	})
-	if c, err := readVolume(t.Context(), b, "p", "v"); !errors.Is(err, objstore.ErrShort) {
+	if c, err := readVolume(t.Context(), bucket.Plain(b), "p", "v"); !errors.Is(err, objstore.ErrShort) {
 		t.Errorf("got %v, %v; want the error of the request", c, err)
 	}
 }

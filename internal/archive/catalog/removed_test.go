@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -17,7 +18,7 @@ import (
 // past returns the log of t-0 as an attach finds it.
 func (g backedUp) past(q Query) *Reader {
 	g.Helper()
-	c, err := Open(g.Context(), Options{Store: g.b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+	c, err := Open(g.Context(), Options{Store: bucket.Plain(g.b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 	g.must(err)
 	q.Name = "t-0"
 	q.TopicID = catalogtest.TopicID
@@ -159,7 +160,7 @@ func TestExclusiveHistory(t *testing.T) {
 			keys := slices.DeleteFunc(g.b.Keys(), func(key string) bool {
 				return !strings.HasPrefix(key, storefmt.HistoryPrefix(catalogtest.Prefix, "v"))
 			})
-			c, err := Open(t.Context(), Options{Store: g.b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+			c, err := Open(t.Context(), Options{Store: bucket.Plain(g.b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 			g.must(err)
 			lost, err := c.Exclusive(t.Context(), []*Volume{c.Volume("v")}, deletions, keys, nil)
 			g.must(err)

@@ -12,11 +12,12 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
 
-func scopedTo(s objstore.Store, names ...string) catalog.Options {
+func scopedTo(s *bucket.Bucket, names ...string) catalog.Options {
 	return catalog.Options{Store: s, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix, Scope: catalog.OfPartitions(names...)}
 }
 
@@ -28,7 +29,7 @@ func TestQueryOutsideTheScope(t *testing.T) {
 	r.Log("u-0").Upload(0, 10)
 	r.PutManifests()
 	r.Backup()
-	c, err := catalog.Open(t.Context(), scopedTo(b, "t-0"))
+	c, err := catalog.Open(t.Context(), scopedTo(bucket.Plain(b), "t-0"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +89,7 @@ func TestOpenReplicasSkipsOnlyUnrelatedVolumes(t *testing.T) {
 		r.Backup()
 		change(r)
 	}
-	c, err := catalog.OpenReplicas(t.Context(), scopedTo(b, "t-1"))
+	c, err := catalog.OpenReplicas(t.Context(), scopedTo(bucket.Plain(b), "t-1"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +121,7 @@ func TestLargeManifestsAreReadOneAtATime(t *testing.T) {
 			reading.Add(-1)
 			return nil
 		})
-		if c, err := catalog.Open(t.Context(), scopedTo(b)); err != nil || len(c.Volume("b").Findings) != 1 {
+		if c, err := catalog.Open(t.Context(), scopedTo(bucket.Plain(b))); err != nil || len(c.Volume("b").Findings) != 1 {
 			t.Errorf("the damaged manifest is not reported, or: %v", err)
 		}
 	})
@@ -137,7 +138,7 @@ func (s emptyDirectory) List(ctx context.Context, prefix, after string) (objstor
 }
 
 func TestEmptyDirectoryIsNoVolume(t *testing.T) {
-	c, err := catalog.Open(t.Context(), scopedTo(emptyDirectory{catalogtest.New(t)}))
+	c, err := catalog.Open(t.Context(), scopedTo(bucket.Plain(emptyDirectory{catalogtest.New(t)})))
 	if err != nil || c.Volume("gone") != nil {
 		t.Errorf("the directory is a volume, or: %v", err)
 	}

@@ -3,8 +3,7 @@ package catalog
 import (
 	"context"
 
-	"github.com/tierfs/tierfs/internal/store/readahead"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 )
 
 // maxPiecesAhead is the number of pieces that the reader of a tail downloads in advance, at most.
@@ -12,7 +11,7 @@ const maxPiecesAhead = 16
 
 // pieceFetcher downloads the pieces of a tail in parallel, within the store's [readahead.Budget].
 type pieceFetcher struct {
-	store   objstore.Store
+	store   *bucket.Bucket
 	fetched int // the number of pieces that the reader has requested
 	queue   []*pieceDownload
 }
@@ -42,7 +41,7 @@ func (f *pieceFetcher) fetch(ctx context.Context, p *part, parts []*part, end ui
 func (f *pieceFetcher) fillWindow(ctx context.Context, from uint64, parts []*part, end uint64) {
 	f.fetched++
 	window := min(4*(f.fetched-2), maxPiecesAhead)
-	budget := readahead.Of(f.store)
+	budget := f.store.ReadAhead()
 	for budget != nil && len(f.queue) < window && from < end {
 		p := best(parts, from)
 		isPiece := p != nil && p.segment == nil
@@ -67,7 +66,7 @@ func (f *pieceFetcher) pop() ([]byte, error) {
 	f.queue = f.queue[1:]
 	<-d.done
 	d.cancel()
-	readahead.Of(f.store).Release(d.part.piece.Size)
+	f.store.ReadAhead().Release(d.part.piece.Size)
 	return d.data, d.err
 }
 

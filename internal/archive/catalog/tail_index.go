@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/listing"
@@ -91,7 +92,7 @@ func (v *Volume) HasDamagedIndex() bool { return v.damagedIndex.Kind != "" }
 
 // read reads the index. listed is an earlier listing, which saves requests if it has all packs. It
 // may be nil.
-func (b *backup) read(ctx context.Context, s objstore.Store, listed tailKeys) (view *backupView, err error) {
+func (b *backup) read(ctx context.Context, s *bucket.Bucket, listed tailKeys) (view *backupView, err error) {
 	info := listed[b.IndexKey()]
 	// A running volume deletes packs after it has merged them into others, and then has a new index.
 	for size, try := info.Size, 0; try < 3; size, try = 0, try+1 {
@@ -137,7 +138,7 @@ func (b *backup) absent(x *tail.Index, listed tailKeys) map[tail.PackID]bool {
 
 // reload replaces a version of the index that names a deleted pack, unless that has happened
 // already. If the index is gone or unusable, the old version stays.
-func (b *backup) reload(ctx context.Context, s objstore.Store, stale *backupView) error {
+func (b *backup) reload(ctx context.Context, s *bucket.Bucket, stale *backupView) error {
 	if b.view.Load() != stale {
 		return nil
 	}

@@ -10,14 +10,14 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // backedUp is a cluster of two lost volumes, whose partition t-0 is restored for v.
 type backedUp struct {
 	*testing.T
-	b    *bucket
+	b    *testBucket
 	v, w *catalogtest.Replica
 }
 
@@ -42,7 +42,7 @@ func (g backedUp) publish() []string {
 	return packs
 }
 
-func (g backedUp) logIn(s objstore.Store, prefix string) *Reader {
+func (g backedUp) logIn(s *bucket.Bucket, prefix string) *Reader {
 	g.Helper()
 	c, err := Open(g.Context(), Options{Store: s, Prefix: prefix, SharePrefix: prefix})
 	g.must(err)
@@ -51,7 +51,7 @@ func (g backedUp) logIn(s objstore.Store, prefix string) *Reader {
 	return l
 }
 
-func (g backedUp) log() *Reader { return g.logIn(g.b, catalogtest.Prefix) }
+func (g backedUp) log() *Reader { return g.logIn(bucket.Plain(g.b), catalogtest.Prefix) }
 
 // wantTail checks that the tail has exactly the batches that truth has at its offsets.
 func (g backedUp) wantTail(l *Reader, truth *catalogtest.Log) {
@@ -141,7 +141,7 @@ func TestTails(t *testing.T) {
 			g := newBackedUp(t)
 			truth := tc.build(g)
 			g.publish()
-			for _, l := range []*Reader{g.log(), g.logIn(g.b.CopyTo("a/copy"), "a/copy")} {
+			for _, l := range []*Reader{g.log(), g.logIn(bucket.Plain(g.b.CopyTo("a/copy")), "a/copy")} {
 				// A copy has no trace of a deleted object's sidecar, so only losses are compared.
 				l.findings = slices.DeleteFunc(l.findings, func(f Finding) bool { return f.Kind == BadObject })
 				if got := tailSummary(l); got != tc.want {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
@@ -14,7 +15,7 @@ import (
 // metadata of tierfs 0.3.0, which does not name the partition.
 type crowded struct {
 	*testing.T
-	b        *bucket
+	b        *testBucket
 	v        *catalogtest.Replica
 	one, ten string
 }
@@ -55,7 +56,7 @@ func (c crowded) must(err error) {
 }
 
 func (c crowded) open() *Catalog {
-	catalog, err := Open(c.Context(), Options{Store: c.b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+	catalog, err := Open(c.Context(), Options{Store: bucket.Plain(c.b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 	c.must(err)
 	return catalog
 }

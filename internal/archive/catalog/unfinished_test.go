@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
@@ -62,7 +63,7 @@ func TestUnfinishedUploads(t *testing.T) {
 			if tc.build != nil {
 				tc.build(g, l)
 			}
-			c, err := Open(t.Context(), Options{Store: g.b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+			c, err := Open(t.Context(), Options{Store: bucket.Plain(g.b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 			g.must(err)
 			tc.query.Name = "t-0"
 			tc.query.Tails = true

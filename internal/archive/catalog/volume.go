@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/listing"
@@ -360,7 +361,7 @@ func compareIncarnations(a, b marker.Incarnation) int { return slices.Compare(a[
 
 // readManifest reads a manifest. It returns nil if there is none, with a finding if the object is
 // there but unusable.
-func readManifest[M storefmt.Manifest | storefmt.VolumeManifest | storefmt.FinalManifest](ctx context.Context, s objstore.Store, o objstore.Info) (*M, *Finding, error) {
+func readManifest[M storefmt.Manifest | storefmt.VolumeManifest | storefmt.FinalManifest](ctx context.Context, s *bucket.Bucket, o objstore.Info) (*M, *Finding, error) {
 	return readUsable(o, func() (M, error) { return storefmt.ReadManifest[M](ctx, s, o) })
 }
 

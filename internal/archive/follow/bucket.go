@@ -295,7 +295,7 @@ func (b *Bucket) poll(before *snapshot, asked bool) error {
 	began := time.Now()
 	o, pages := b.opt.Catalog, newRecorder(b.opt.Catalog.Store)
 	if asked {
-		o.Store = pages
+		o.Store = o.Store.WithStore(pages)
 	}
 	listed, err := listVolumes(b.ctx, o)
 	pages.stop()

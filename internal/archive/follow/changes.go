@@ -74,9 +74,6 @@ func newRecorder(s objstore.Store) *recorder {
 	return &recorder{Store: s, pages: map[[2]string]objstore.Page{}, free: maxRecordedKeys}
 }
 
-// Unwrap returns the store that r wraps.
-func (r *recorder) Unwrap() objstore.Store { return r.Store }
-
 // List implements [objstore.Store]. It replays a page only once.
 func (r *recorder) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	key := [2]string{prefix, after}

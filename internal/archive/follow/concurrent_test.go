@@ -8,11 +8,12 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 )
 
 // Another cluster's topic is not the successor of a deleted one.
 func TestTwoClustersWithOneID(t *testing.T) {
-	store := catalog.Options{Store: catalogtest.TwoClusters(t), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
+	store := catalog.Options{Store: bucket.Plain(catalogtest.TwoClusters(t)), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
 	for _, test := range []struct {
 		topics topicfilter.Filter
 		id     string // of --topic-id, and of the topic that is served

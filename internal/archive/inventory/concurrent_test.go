@@ -6,10 +6,11 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 )
 
 func TestOffsetsOfTwoClustersWithOneID(t *testing.T) {
-	store := catalog.Options{Store: catalogtest.TwoClusters(t), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
+	store := catalog.Options{Store: bucket.Plain(catalogtest.TwoClusters(t)), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
 	if _, err := SavedOffsets(t.Context(), store, OffsetQuery{}); !errors.Is(err, catalog.ErrClusterIDShared) {
 		t.Errorf("got %v", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/archive/inventory"
 	"github.com/tierfs/tierfs/internal/base/text"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
@@ -39,7 +40,7 @@ func TestHistory(t *testing.T) {
 		// Another cluster has taken over the id.
 		later := &clusterstate.Point{State: &clusterstate.State{Cluster: catalogtest.Cluster, OffsetsTopic: "new"}, Ended: minute(n + 100)}
 		for _, one := range []*clusterstate.Point{p, later} {
-			if err := clusterstate.WritePoint(t.Context(), b.Store, catalogtest.Prefix, "a", one); err != nil {
+			if err := clusterstate.WritePoint(t.Context(), bucket.Plain(b.Store), catalogtest.Prefix, "a", one); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -106,7 +107,7 @@ func TestHistoryOfTruncatedLog(t *testing.T) {
 		p.Changes = []clusterstate.Change{{
 			Topic: "orders", TopicID: id, Before: now.Add(-time.Minute), Until: now.Add(time.Hour), Lost: 90, Truncated: true, Missing: missing,
 		}}
-		if err := clusterstate.WritePoint(t.Context(), b.Store, catalogtest.Prefix, "a", p); err != nil {
+		if err := clusterstate.WritePoint(t.Context(), bucket.Plain(b.Store), catalogtest.Prefix, "a", p); err != nil {
 			t.Fatal(err)
 		}
 

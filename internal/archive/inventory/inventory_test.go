@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/archive/inventory"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
@@ -30,7 +31,7 @@ func list(t *testing.T, s *sim.Store, o inventory.Options) ([]string, *inventory
 		return nil
 	})
 	defer s.SetHook(nil)
-	o.Options = catalog.Options{Store: s, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
+	o.Options = catalog.Options{Store: bucket.Plain(s), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
 	r, err := inventory.List(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
@@ -64,9 +65,9 @@ func TestList(t *testing.T) {
 		return [][]byte{segmenttest.KafkaBatch(offset, segmenttest.Time(offset), [][]byte{{1}, {2}})}
 	}
 	index := tail.Index{Volume: dead.Owner.Volume, Cluster: c, Node: "1", Written: time.Now()}
-	tailtest.Write(t, b.Store, catalogtest.Prefix+"/a", index, tailtest.Partition{Partition: tail.Partition{Name: "young-0", TopicID: "y"}, Data: batch(0)})
+	tailtest.Write(t, bucket.Plain(b.Store), catalogtest.Prefix+"/a", index, tailtest.Partition{Partition: tail.Partition{Name: "young-0", TopicID: "y"}, Data: batch(0)})
 	index.Volume, index.Cluster = "earlier", "0lost"
-	tailtest.Write(t, b.Store, catalogtest.Prefix+"/a", index, tailtest.Partition{Partition: tail.Partition{Name: "orders-0", TopicID: "o", Start: 4}, Data: batch(4)})
+	tailtest.Write(t, bucket.Plain(b.Store), catalogtest.Prefix+"/a", index, tailtest.Partition{Partition: tail.Partition{Name: "orders-0", TopicID: "o", Start: 4}, Data: batch(4)})
 	got, r = list(t, b.Store, inventory.Options{})
 	want(t, got, r, 0, "0lost orders: 1 of 1, 2 offsets", c+" orders: 2 of 2, 17 offsets", c+" young: 1 of 1, 2 offsets")
 	if young := r.Topics[2]; !young.Oldest.Equal(segmenttest.Time(0)) || young.Newest.Before(young.Oldest) || young.Bytes == 0 {
@@ -76,7 +77,7 @@ func TestList(t *testing.T) {
 	state := &clusterstate.State{Cluster: c, Captured: time.Now(), Topics: []clusterstate.Topic{
 		{Name: "local", ID: "l", Partitions: 2}, {Name: "orders", ID: catalogtest.TopicID, Partitions: 3},
 	}}
-	if err := clusterstate.Write(t.Context(), b.Store, catalogtest.Prefix, "a", state); err != nil {
+	if err := clusterstate.Write(t.Context(), bucket.Plain(b.Store), catalogtest.Prefix, "a", state); err != nil {
 		t.Fatal(err)
 	}
 	got, r = list(t, b.Store, inventory.Options{Cluster: c})
@@ -107,7 +108,7 @@ func TestCloneIsListedApart(t *testing.T) {
 }
 
 func TestEmptyStore(t *testing.T) {
-	if _, err := inventory.List(t.Context(), inventory.Options{Options: catalog.Options{Store: sim.New(sim.Options{})}}); !errors.Is(err, inventory.ErrNoVolumes) {
+	if _, err := inventory.List(t.Context(), inventory.Options{Options: catalog.Options{Store: bucket.Plain(sim.New(sim.Options{}))}}); !errors.Is(err, inventory.ErrNoVolumes) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/archive/inventory"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -65,7 +66,7 @@ func TestRemovalsAndAdvice(t *testing.T) {
 			if n > 20 {
 				p.Logs[id][0].Start = int64(c.start)
 			}
-			if err := clusterstate.WritePoint(t.Context(), b.Store, catalogtest.Prefix, "a", p); err != nil {
+			if err := clusterstate.WritePoint(t.Context(), bucket.Plain(b.Store), catalogtest.Prefix, "a", p); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -27,6 +27,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/segread"
 	"github.com/tierfs/tierfs/internal/broker/groupoffsets"
 	"github.com/tierfs/tierfs/internal/broker/kafkagroup"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/testutil/pipetest"
 )
@@ -96,7 +97,7 @@ func (w *world) open() (*follow.Bucket, error) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	views := must(logview.NewShared(remote.Cache{Chunks: chunks, Store: w.meter}, w.memory, log))
+	views := must(logview.NewShared(remote.Cache{Chunks: chunks, Store: bucket.Plain(w.meter)}, w.memory, log))
 	w.t.Cleanup(func() {
 		views.Close()
 		if err := remove(); err != nil {
@@ -105,7 +106,7 @@ func (w *world) open() (*follow.Bucket, error) {
 	})
 
 	o := w.follow
-	o.Catalog = catalog.Options{Store: w.meter, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
+	o.Catalog = catalog.Options{Store: bucket.Plain(w.meter), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
 	o.Views, o.Log = views, log
 	bucket, err := follow.Open(context.Background(), o)
 	if err == nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/archive/logview"
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
@@ -27,7 +28,7 @@ import (
 func (w *world) saveState(topics ...clusterstate.Topic) {
 	slices.SortFunc(topics, clusterstate.CompareTopics)
 	state := &clusterstate.State{Cluster: catalogtest.Cluster, Captured: time.Now(), Topics: topics}
-	if err := clusterstate.Write(w.t.Context(), w.Bucket, catalogtest.Prefix, w.replica.Name, state); err != nil {
+	if err := clusterstate.Write(w.t.Context(), bucket.Plain(w.Bucket), catalogtest.Prefix, w.replica.Name, state); err != nil {
 		w.t.Fatal(err)
 	}
 }

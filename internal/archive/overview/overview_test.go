@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
@@ -23,13 +24,13 @@ const prefix = catalogtest.Prefix
 type world struct {
 	*catalogtest.Bucket
 	t     *testing.T
-	store objstore.Store // for summaries, and for reading
+	store *bucket.Bucket // for summaries, and for reading
 }
 
 func inWorld(t *testing.T, test func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := catalogtest.New(t)
-		test(&world{b, t, b})
+		test(&world{b, t, bucket.Plain(b)})
 	})
 }
 
@@ -206,11 +207,11 @@ func TestEncryptedSummaries(t *testing.T) {
 	inWorld(t, func(w *world) {
 		key, err := keyring.NewKey()
 		w.do(err)
-		w.store = keyring.With(w.Bucket, keyring.Static{key})
+		w.store = bucket.New(w.Bucket, keyring.Static{key})
 		w.mount(1, nil)
 		w.mount(2, nil).Claim(time.Hour)
 		w.expect("1 ok; 2 silent silent")
-		w.store = w.Bucket
+		w.store = bucket.Plain(w.Bucket)
 		c := w.expect("1 unknown summary-unreadable; 2 silent silent")
 		if c.Volumes[0].Host != "" || !strings.Contains(c.Problems[0].Cure, "--encryption-identity-file") {
 			t.Errorf("got %+v", c)
@@ -246,7 +247,7 @@ func TestFailsIfTheStoreDoes(t *testing.T) {
 				}
 				return nil
 			})
-			if r, err := Read(w.t.Context(), w, prefix); !errors.Is(err, objstore.ErrTransient) {
+			if r, err := Read(w.t.Context(), bucket.Plain(w), prefix); !errors.Is(err, objstore.ErrTransient) {
 				t.Errorf("%s: got %+v, %v", part, r, err)
 			}
 		})

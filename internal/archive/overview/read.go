@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/realignment"
@@ -28,7 +29,7 @@ const parallel = 32
 
 // Read describes the volumes under a prefix. It sends one LIST, two HEADs and three GETs for a volume
 // that has a summary, however many objects the volume has. It also lists the recovery points of each cluster.
-func Read(ctx context.Context, store objstore.Store, prefix string) (*Report, error) {
+func Read(ctx context.Context, store *bucket.Bucket, prefix string) (*Report, error) {
 	summaries, err := summary.List(ctx, store, prefix)
 	if err != nil {
 		return nil, err
@@ -64,7 +65,7 @@ func Read(ctx context.Context, store objstore.Store, prefix string) (*Report, er
 }
 
 type reader struct {
-	store     objstore.Store
+	store     *bucket.Bucket
 	prefix    string
 	summaries map[string]objstore.Info
 }

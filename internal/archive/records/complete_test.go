@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -21,7 +22,7 @@ func writePoint(t *testing.T, b *catalogtest.Bucket, end int64) {
 		Ended: time.Now(),
 		Logs:  map[string][]clusterstate.Log{topic.ID: {{End: end}}},
 	}
-	if err := clusterstate.WritePoint(t.Context(), b, catalogtest.Prefix, "a", p); err != nil {
+	if err := clusterstate.WritePoint(t.Context(), bucket.Plain(b), catalogtest.Prefix, "a", p); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -28,7 +29,7 @@ func TestCompletenessOfTwoClusters(t *testing.T) {
 	for _, ago := range []time.Duration{time.Hour, 90 * time.Second} {
 		state := &clusterstate.State{Cluster: catalogtest.Cluster, Captured: time.Now().Add(-ago), Topics: topics}
 		p := &clusterstate.Point{State: state, Ended: state.Captured, Logs: map[string][]clusterstate.Log{catalogtest.TopicID: {{End: 20}}}}
-		if err := clusterstate.WritePoint(t.Context(), b, catalogtest.Prefix, "production", p); err != nil {
+		if err := clusterstate.WritePoint(t.Context(), bucket.Plain(b), catalogtest.Prefix, "production", p); err != nil {
 			t.Fatal(err)
 		}
 	}

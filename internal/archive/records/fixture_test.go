@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -62,7 +63,7 @@ type line struct {
 }
 
 func options(b *catalogtest.Bucket, o Options) Options {
-	o.Options = catalog.Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
+	o.Options = catalog.Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
 	if o.Topic == "" {
 		o.Topic = "t"
 	}

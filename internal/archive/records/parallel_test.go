@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/store/readahead"
+	"github.com/tierfs/tierfs/internal/base/readahead"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -40,7 +41,7 @@ func countGets(t *testing.T, b *catalogtest.Bucket, size int64, o Options) (out 
 	budget.SetSize(size)
 	o.Raw = true
 	o = options(b, o)
-	o.Store = readahead.With(b, budget)
+	o.Store = bucket.Plain(b).WithReadAhead(budget)
 	var w bytes.Buffer
 	must(writeTopic(t.Context(), &w, o))
 	if !budget.TryAcquire(size) {

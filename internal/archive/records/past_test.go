@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -35,7 +36,7 @@ func TestExistingTopicIsPreferred(t *testing.T) {
 	r.Topic = newID
 	r.Log("t-0").Upload(0, 3)
 	r.PutManifests()
-	must(0, clusterstate.Write(t.Context(), b, catalogtest.Prefix, "b", &clusterstate.State{
+	must(0, clusterstate.Write(t.Context(), bucket.Plain(b), catalogtest.Prefix, "b", &clusterstate.State{
 		Cluster: catalogtest.Cluster, Captured: time.Now(),
 		Topics: []clusterstate.Topic{{Name: "t", ID: catalogtest.TopicID, Deleted: time.Now()}, {Name: "t", ID: newID}},
 	}))

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -325,7 +326,7 @@ func TestSeekIsCheap(t *testing.T) {
 			var out bytes.Buffer
 			store := &countingStore{Store: b}
 			o = options(b, o)
-			o.Store, o.Count = store, 1
+			o.Store, o.Count = bucket.Plain(store), 1
 			if _, err := writeTopic(t.Context(), &out, o); err != nil || !strings.Contains(out.String(), `"offset":1955,`) {
 				t.Errorf("got %.80s, %v", &out, err)
 			}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -30,7 +31,7 @@ func TestSeekIntoLongLog(t *testing.T) {
 
 		var out bytes.Buffer
 		store, o := &countingStore{Store: b}, options(b, Options{Since: segmenttest.Time(18), Count: 1})
-		o.Store = store
+		o.Store = bucket.Plain(store)
 		if _, err := writeTopic(t.Context(), &out, o); err != nil || !strings.Contains(out.String(), `"offset":18,`) {
 			t.Errorf("got %.80s, %v", &out, err)
 		}

@@ -23,7 +23,7 @@ func count(ctx context.Context, o catalog.Options, volumes int) (map[string]cata
 	if volumes > maxCountedVolumes {
 		return nil, errTooLarge
 	}
-	o.Store = &counting.Store{Store: o.Store, MaxRequests: maxCountRequests, MaxBytes: maxCountBytes, Exceeded: errTooLarge}
+	o.Store = o.Store.WithStore(&counting.Store{Store: o.Store, MaxRequests: maxCountRequests, MaxBytes: maxCountBytes, Exceeded: errTooLarge})
 	c, err := catalog.Open(ctx, o)
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
@@ -31,7 +32,7 @@ func TestEarlierVolumeOfTheName(t *testing.T) {
 		current.PutManifests()
 
 		var m Monitor
-		o := Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix, Self: "self", StoreTime: now}
+		o := Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix, Self: "self", StoreTime: now}
 		if err := m.Pass(t.Context(), o); err != nil {
 			t.Fatal(err)
 		}

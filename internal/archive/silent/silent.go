@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 const (
@@ -40,7 +40,7 @@ type Volume struct {
 
 // Options describe the store and the observing volume.
 type Options struct {
-	Store               objstore.Store
+	Store               *bucket.Bucket
 	Prefix, SharePrefix string
 	// Self is the name of the observing volume.
 	Self string

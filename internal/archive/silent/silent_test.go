@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -52,7 +53,7 @@ func TestWhichVolumesAreSilent(t *testing.T) {
 				putVolume(t, s, "self", &storefmt.Heartbeat{})
 				puts := s.Count("put")
 				var m Monitor
-				o := Options{Store: s, Prefix: "p", SharePrefix: "p", Self: "self", StoreTime: now, Restart: 5 * time.Minute}
+				o := Options{Store: bucket.Plain(s), Prefix: "p", SharePrefix: "p", Self: "self", StoreTime: now, Restart: 5 * time.Minute}
 				if err := m.Pass(t.Context(), o); err != nil {
 					t.Fatal(err)
 				}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 )
@@ -50,13 +51,13 @@ func (t *totals) addCompression(ctx context.Context, o Options) error {
 	var firstErr error
 	for i, name := range names {
 		c := &t.topics[name].Compression
-		mode := remote.CompressOff
+		mode := bucket.CompressOff
 		if o.Compression != nil {
 			mode = o.Compression(name)
 		}
 		c.CompressedBytes = c.UncompressedBytes
 		if i < maxSamples {
-			err := c.sample(ctx, sampler, cmp.Or(mode, remote.CompressAuto), t.uploads[name], each)
+			err := c.sample(ctx, sampler, cmp.Or(mode, bucket.CompressAuto), t.uploads[name], each)
 			firstErr = cmp.Or(firstErr, err)
 		}
 		if c.Samples == 0 {
@@ -82,12 +83,12 @@ func (t *totals) addCompression(ctx context.Context, o Options) error {
 }
 
 // add adds a topic with its configured mode, and returns its size in the store.
-func (s *Store) add(c Compression, mode remote.Mode) int64 {
+func (s *Store) add(c Compression, mode bucket.Mode) int64 {
 	s.Compression.UncompressedBytes += c.UncompressedBytes
 	s.Compression.CompressedBytes += c.CompressedBytes
 	s.Compression.Samples += c.Samples
 	stored := c.CompressedBytes
-	if mode == remote.CompressOff {
+	if mode == bucket.CompressOff {
 		stored = c.UncompressedBytes
 	}
 	s.Bytes += stored
@@ -97,7 +98,7 @@ func (s *Store) add(c Compression, mode remote.Mode) int64 {
 // sample corrects CompressedBytes by the samples of up to count segments. It divides the topic's
 // bytes into count equal parts and takes the segment in the middle of each, so that large segments
 // weigh more. The error says why no segment could be sampled.
-func (c *Compression) sample(ctx context.Context, sampler remote.Sampler, mode remote.Mode, uploads []upload, count int) error {
+func (c *Compression) sample(ctx context.Context, sampler remote.Sampler, mode bucket.Mode, uploads []upload, count int) error {
 	var total, end int64
 	for _, u := range uploads {
 		total += u.size
@@ -129,7 +130,7 @@ func (c *Compression) sample(ctx context.Context, sampler remote.Sampler, mode r
 	return nil
 }
 
-func (u upload) ratio(ctx context.Context, sampler remote.Sampler, mode remote.Mode) (float64, error) {
+func (u upload) ratio(ctx context.Context, sampler remote.Sampler, mode bucket.Mode) (float64, error) {
 	path := u.p.file(*u.logSegment, storefmt.LogSuffix)
 	f, err := open(path, 0)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -26,8 +26,8 @@ func TestCompressionIsWeightedByBytes(t *testing.T) {
 		}
 	}
 	o := options()
-	o.Compression = func(topic string) remote.Mode {
-		return map[string]remote.Mode{"mixed": remote.CompressAuto, "noise": remote.CompressAuto}[topic]
+	o.Compression = func(topic string) bucket.Mode {
+		return map[string]bucket.Mode{"mixed": bucket.CompressAuto, "noise": bucket.CompressAuto}[topic]
 	}
 	r := run(t, o, dir)
 	mixed, random, off := r.Topics[0].Compression, r.Topics[1].Compression, r.Topics[2].Compression

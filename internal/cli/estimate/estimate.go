@@ -18,8 +18,8 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
-	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -42,7 +42,7 @@ type Options struct {
 	// EvictsCompacted reports whether a topic is evicted even if it is compacted. It may be nil.
 	EvictsCompacted func(topic string) bool
 	// Compression returns which segments of a topic are compressed. If it is nil, none are.
-	Compression func(topic string) remote.Mode
+	Compression func(topic string) bucket.Mode
 	// History returns how long the backup keeps a topic's removed records.
 	History func(topic string) time.Duration
 	// BackupInterval is 0 without the backup.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/daemon"
 	"github.com/tierfs/tierfs/internal/mount/settings"
-	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/layout"
@@ -70,7 +70,7 @@ func optionsOf(c *config.Config) Options {
 		Layout: settings.Layout(c), QuietTime: c.Mount.GenericQuietTime.Std(),
 		Rule:            func(topic string) retention.Rule { return retention.Rule(settings.Retention(c, topic)) },
 		EvictsCompacted: func(topic string) bool { return c.Retention.For(topic).EvictCompacted },
-		Compression:     func(topic string) remote.Mode { return settings.Compression(c, topic) },
+		Compression:     func(topic string) bucket.Mode { return settings.Compression(c, topic) },
 		History:         c.HistoryOf,
 		BackupInterval:  backupInterval, DeleteGrace: c.Retention.DeleteGrace.Std(),
 		ManifestInterval:     c.Housekeeping.ManifestUploadInterval.Std(),

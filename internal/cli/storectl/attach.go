@@ -7,10 +7,10 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Attach is one run of `tierfs attach` that connects to the target cluster. Its methods return a nil
@@ -89,7 +89,7 @@ func (a Attach) withSource(ctx context.Context, c *config.Config, f func(attach.
 	for _, m := range mounts {
 		a.TargetStores = append(a.TargetStores, m.Store)
 	}
-	return storeconn.With(ctx, c, storeconn.NoVolume, func(s objstore.Store, location string) error {
+	return storeconn.With(ctx, c, storeconn.NoVolume, func(s *bucket.Bucket, location string) error {
 		a.Source = attach.Store{Store: s, URL: location, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 		if len(a.TargetStores) == 0 {
 			a.TargetStores = []string{location}
@@ -110,7 +110,7 @@ func (a Attach) withTarget(ctx context.Context, f func(attach.Target) error) err
 		if err != nil {
 			return err
 		}
-		return storeconn.With(ctx, c, storeconn.NoVolume, func(s objstore.Store, location string) error {
+		return storeconn.With(ctx, c, storeconn.NoVolume, func(s *bucket.Bucket, location string) error {
 			return use(attach.Store{Store: s, URL: location, Prefix: c.Store.Prefix, SharePrefix: c.Store.Prefix})
 		})
 	}

@@ -5,9 +5,9 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // TopicNames returns the names of the topics in the store of the settings. It only reads, and a name
@@ -41,7 +41,7 @@ func VolumeNames(ctx context.Context, c *config.Config) (volumes, clusters []str
 }
 
 func withCatalog(ctx context.Context, c *config.Config, f func(*catalog.Catalog) error) error {
-	return storeconn.With(ctx, c, storeconn.ReadOnly, func(s objstore.Store, _ string) error {
+	return storeconn.With(ctx, c, storeconn.ReadOnly, func(s *bucket.Bucket, _ string) error {
 		stored, err := catalog.Open(ctx, catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)})
 		if err != nil {
 			return err

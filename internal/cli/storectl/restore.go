@@ -13,13 +13,12 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/container"
 	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 	"github.com/tierfs/tierfs/internal/store/keystore"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Restore is one run of `tierfs restore`.
@@ -108,7 +107,7 @@ func (r Restore) withStore(ctx context.Context, c *config.Config, f func(restore
 	if o.DryRun {
 		access = storeconn.ReadOnly
 	}
-	return storeconn.With(ctx, c, access, func(s objstore.Store, location string) error {
+	return storeconn.With(ctx, c, access, func(s *bucket.Bucket, location string) error {
 		o.Store = s
 		o.Location = location
 		return f(o)
@@ -130,10 +129,10 @@ func restoreInto(ctx context.Context, dir string, o restore.Options) (_ Restored
 	restored := Restored{Result: result, Location: o.Location, Clone: o.As != ""}
 	if err == nil || errors.Is(err, restore.ErrIncomplete) {
 		restored.Finished = true
-		restored.Keys = keyring.Of(o.Store).(*keystore.Ring).Status()
+		restored.Keys = o.Store.Keys().(*keystore.Ring).Status()
 	}
 	if restored.Finished && !o.DryRun {
-		restored.KeyCopyErr = keystore.WriteCopy(ctx, o.Store, o.Root)
+		restored.KeyCopyErr = keystore.WriteCopy(ctx, o.Store.Keys(), o.Root)
 	}
 	if err != nil {
 		return restored, fmt.Errorf("%s: %w", dir, err)

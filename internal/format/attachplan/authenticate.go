@@ -49,7 +49,7 @@ func (f fields) mac(key *keyring.Key, cluster string) []byte {
 
 // sign returns the fields of a request with their MACs.
 func (m Mailbox) sign(ctx context.Context, r *Request) (f fields, err error) {
-	keys := keyring.Of(m.Store)
+	keys := m.Store.Keys()
 	if _, err := keys.Active(ctx); err != nil { // loads the keys
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (m Mailbox) sign(ctx context.Context, r *Request) (f fields, err error) {
 // authenticate fails if the store encrypts, and the request lacks the MAC of the active key. No other
 // key counts, because anyone who can write to the store can add a key that decrypts.
 func (m Mailbox) authenticate(ctx context.Context, f fields) error {
-	key, err := keyring.Of(m.Store).Active(ctx)
+	key, err := m.Store.Keys().Active(ctx)
 	if err != nil || key == nil {
 		return err
 	}

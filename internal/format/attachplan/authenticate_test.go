@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -23,7 +24,7 @@ func TestRequestsNeedTheKey(t *testing.T) {
 	check(err)
 	store := sim.New(sim.Options{})
 	box := func(keys ...*keyring.Key) Mailbox {
-		return Mailbox{keyring.With(store, keyring.Static(keys)), "p", "c"}
+		return Mailbox{bucket.New(store, keyring.Static(keys)), "p", "c"}
 	}
 	mount := box(active, other)
 	request := &Request{ID: NewID(), Written: time.Now(), Discard: "<é>"}

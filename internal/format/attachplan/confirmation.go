@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
@@ -43,7 +44,7 @@ var format = envelope.Format{Version: Version, MaxStored: 256 << 20, MaxPlain: 2
 
 // Write stores a volume's confirmation, and replaces an earlier one for the same plan. Only the
 // volume's owner may call it.
-func Write(ctx context.Context, s objstore.Store, prefix, volume string, c *Confirmation) error {
+func Write(ctx context.Context, s *bucket.Bucket, prefix, volume string, c *Confirmation) error {
 	return format.Put(ctx, s, storefmt.ConfirmationKey(prefix, volume, c.Plan.ID), c)
 }
 
@@ -58,7 +59,7 @@ func Delete(ctx context.Context, s objstore.Store, prefix, volume, planID string
 
 // Read returns a volume's confirmation. The error wraps [objstore.ErrNotFound] if there is none,
 // and [ErrInvalid] or [ErrNewer] if it cannot be decoded.
-func Read(ctx context.Context, s objstore.Store, prefix, volume, planID string) (*Confirmation, error) {
+func Read(ctx context.Context, s *bucket.Bucket, prefix, volume, planID string) (*Confirmation, error) {
 	key := storefmt.ConfirmationKey(prefix, volume, planID)
 	c, err := envelope.Get(ctx, format, s, key, 0, decode)
 	if err == nil && c.Plan.ID != planID {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -31,7 +32,7 @@ var (
 // most one [Request], under a fixed key, so that a mount finds it without a listing. Each mount
 // has one [Response] to it.
 type Mailbox struct {
-	Store           objstore.Store
+	Store           *bucket.Bucket
 	Prefix, Cluster string
 }
 
@@ -56,7 +57,7 @@ func (m Mailbox) Post(ctx context.Context, r *Request) error {
 		b, err = requestFormat.Encode(Version, signed)
 	}
 	if err == nil {
-		b, err = codec.Seal(ctx, m.Store, m.requestKey(), b)
+		b, err = codec.Seal(ctx, m.Store.Keys(), m.requestKey(), b)
 	}
 	if err == nil {
 		metadata := map[string]string{idEntry: r.ID, revisionEntry: strconv.FormatInt(r.Written.UnixMilli(), 10)}
@@ -166,7 +167,7 @@ func (m Mailbox) list(ctx context.Context, prefix string) (all []objstore.Info, 
 	return all, nil
 }
 
-func get[T any](ctx context.Context, f envelope.Format, s objstore.Store, o objstore.Info) (*T, error) {
+func get[T any](ctx context.Context, f envelope.Format, s *bucket.Bucket, o objstore.Info) (*T, error) {
 	v, err := envelope.Get(ctx, f, s, o.Key, o.Size, func(b []byte) (*T, error) {
 		v := new(T)
 		return v, f.Decode(b, v)

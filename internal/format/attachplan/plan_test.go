@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -80,10 +81,10 @@ func TestDigest(t *testing.T) {
 func TestConfirmation(t *testing.T) {
 	ctx, s, id := t.Context(), sim.New(sim.Options{}), sample().ID
 	want := &Confirmation{Plan: sample(), Cluster: "T", Node: 2, LogDir: "/data", Partitions: []Confirmed{{"new-0", 4, 10}}, Volume: "v"}
-	if err := Write(ctx, s, "p", "v", want); err != nil {
+	if err := Write(ctx, bucket.Plain(s), "p", "v", want); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := Read(ctx, s, "p", "v", id); err != nil || !reflect.DeepEqual(got, want) {
+	if got, err := Read(ctx, bucket.Plain(s), "p", "v", id); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	if ids := must(List(ctx, s, "p", "v")); !slices.Equal(ids, []string{id}) {
@@ -97,12 +98,12 @@ func TestConfirmation(t *testing.T) {
 	damaged[len(damaged)-6] ^= 1 // in the checksum
 	for want, content := range map[error][]byte{ErrNewer: later.Bytes(), ErrInvalid: damaged} {
 		must(0, s.Put(ctx, storefmt.ConfirmationKey("p", "v", id), objstore.BytesBody(content), objstore.PutOptions{}))
-		if _, err := Read(ctx, s, "p", "v", id); !errors.Is(err, want) {
+		if _, err := Read(ctx, bucket.Plain(s), "p", "v", id); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}
 	must(0, Delete(ctx, s, "p", "v", id))
-	if _, err := Read(ctx, s, "p", "v", id); !errors.Is(err, objstore.ErrNotFound) {
+	if _, err := Read(ctx, bucket.Plain(s), "p", "v", id); !errors.Is(err, objstore.ErrNotFound) {
 		t.Errorf("after the withdrawal: %v", err)
 	}
 }

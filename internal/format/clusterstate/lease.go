@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Lease names the mount that reads a cluster's state and writes its points. That mount replaces the
@@ -52,12 +52,12 @@ type Progress struct {
 var leaseFormat = envelope.Format{Version: 1, MaxStored: 64 << 10, MaxPlain: 64 << 10, Corrupt: ErrCorrupt, Newer: ErrNewer}
 
 // WriteLease creates or replaces the lease of a cluster.
-func WriteLease(ctx context.Context, store objstore.Store, prefix, cluster string, l *Lease) error {
+func WriteLease(ctx context.Context, store *bucket.Bucket, prefix, cluster string, l *Lease) error {
 	return leaseFormat.Put(ctx, store, storefmt.LeaseKey(prefix, cluster), l)
 }
 
 // ReadLease returns the lease of a cluster. The error wraps [objstore.ErrNotFound] if there is none.
-func ReadLease(ctx context.Context, store objstore.Store, prefix, cluster string) (*Lease, error) {
+func ReadLease(ctx context.Context, store *bucket.Bucket, prefix, cluster string) (*Lease, error) {
 	return envelope.Get(ctx, leaseFormat, store, storefmt.LeaseKey(prefix, cluster), 0, decodeLease)
 }
 

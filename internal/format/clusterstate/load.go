@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/base/clock"
-	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
@@ -44,8 +44,8 @@ const (
 
 // metadata returns the metadata of the state's object. If the store encrypts, the digest is keyed, so
 // that it does not confirm guessed content.
-func (s *State) metadata(ctx context.Context, store objstore.Store) (map[string]string, error) {
-	active, err := keyring.Of(store).Active(ctx)
+func (s *State) metadata(ctx context.Context, store *bucket.Bucket) (map[string]string, error) {
+	active, err := store.Keys().Active(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ type saved struct {
 //
 // An unusable object that Load needs is reported in [State.Failures], or as an error if there is no
 // usable one.
-func Load(ctx context.Context, store objstore.Store, prefix string, volumes []string, cluster string) (*State, error) {
+func Load(ctx context.Context, store *bucket.Bucket, prefix string, volumes []string, cluster string) (*State, error) {
 	pending, err := findSaved(ctx, store, prefix, volumes)
 	if err != nil {
 		return nil, err
@@ -184,7 +184,7 @@ func findSaved(ctx context.Context, store objstore.Store, prefix string, volumes
 }
 
 // readBatch reads the first state, and further ones up to parallelBytes.
-func readBatch(ctx context.Context, store objstore.Store, pending []saved) (batch []saved) {
+func readBatch(ctx context.Context, store *bucket.Bucket, pending []saved) (batch []saved) {
 	var size int64
 	for _, s := range pending[:min(len(pending), parallelReads)] {
 		size += s.size

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
@@ -52,11 +53,11 @@ func TestLoadSkipsOnlyRedundantStates(t *testing.T) {
 				change(s, i == 0)
 				names = append(names, fmt.Sprint("v", i))
 				states = append(states, s.Incarnations()...)
-				if err := Write(t.Context(), store, "p", names[i], s); err != nil {
+				if err := Write(t.Context(), bucket.Plain(store), "p", names[i], s); err != nil {
 					t.Fatal(err)
 				}
 			}
-			got, err := Load(t.Context(), store, "p", names, "C")
+			got, err := Load(t.Context(), bucket.Plain(store), "p", names, "C")
 			if want := mergeAll(states); err != nil || !reflect.DeepEqual(got, want) {
 				t.Errorf("got %+v, %v; want %+v", got, err, want)
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/tierfs/tierfs/internal/base/clock"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -71,7 +72,7 @@ func (p *Point) Key(prefix, volume string) string {
 }
 
 // WritePoint stores a point under its [Point.Key], which is new.
-func WritePoint(ctx context.Context, store objstore.Store, prefix, volume string, p *Point) error {
+func WritePoint(ctx context.Context, store *bucket.Bucket, prefix, volume string, p *Point) error {
 	return pointFormat.Put(ctx, store, p.Key(prefix, volume), p.document())
 }
 
@@ -104,7 +105,7 @@ func IsUnusable(err error) bool {
 
 // ReadPoint reads a listed point. If the object is unusable, the error wraps [ErrCorrupt] or
 // [ErrNewer]. It wraps [objstore.ErrNotFound] if the point has expired since the listing.
-func ReadPoint(ctx context.Context, store objstore.Store, listed StoredPoint) (*Point, error) {
+func ReadPoint(ctx context.Context, store *bucket.Bucket, listed StoredPoint) (*Point, error) {
 	p, err := envelope.Get(ctx, pointFormat, store, listed.Key, listed.Size, decodePoint)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", listed.Key, err)
@@ -116,7 +117,7 @@ func ReadPoint(ctx context.Context, store objstore.Store, listed StoredPoint) (*
 }
 
 // UsablePoints returns a [Timeline.Read] that ignores the points that have expired or are unusable.
-func UsablePoints(store objstore.Store) func(context.Context, StoredPoint) (*Point, error) {
+func UsablePoints(store *bucket.Bucket) func(context.Context, StoredPoint) (*Point, error) {
 	return func(ctx context.Context, listed StoredPoint) (*Point, error) {
 		p, err := ReadPoint(ctx, store, listed)
 		if errors.Is(err, objstore.ErrNotFound) || IsUnusable(err) {

@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
@@ -53,7 +53,7 @@ func randomPoint(r *rand.Rand, topics, partitions int) *Point {
 }
 
 // storeAndRead returns a point as a reader gets it.
-func storeAndRead(t *testing.T, s objstore.Store, p *Point) (*Point, StoredPoint) {
+func storeAndRead(t *testing.T, s *bucket.Bucket, p *Point) (*Point, StoredPoint) {
 	t.Helper()
 	if err := WritePoint(t.Context(), s, "p", "v", p); err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func TestPointRoundTrip(t *testing.T) {
 		p.State.Groups[0].Offsets[0].Metadata = "note"
 		p.State.Groups[0].Offsets = append(p.State.Groups[0].Offsets, p.State.Groups[1].Offsets...)
 		p.State.Groups[1].Read = p.State.Captured.Add(-time.Hour)
-		got, listed := storeAndRead(t, sim.New(sim.Options{}), p)
+		got, listed := storeAndRead(t, bucket.Plain(sim.New(sim.Options{})), p)
 		if !reflect.DeepEqual(got, p) || !listed.Ended.Equal(p.Ended) || listed.Series != p.State.Series() {
 			t.Fatalf("got %+v and %+v, listed as %+v\nwant %+v and %+v", got, got.State, listed, p, p.State)
 		}
@@ -116,7 +116,7 @@ func TestStoredPoint(t *testing.T) {
 	}
 	s := sim.New(sim.Options{})
 	p.State.OffsetsTopic = "o"
-	_, listed := storeAndRead(t, s, p)
+	_, listed := storeAndRead(t, bucket.Plain(s), p)
 	if want := "p/_points/8c40219a46b9f81b/20260301T080001.000Z-f445b65c72ed012b-f7042be43fb80714"; listed.Key != want {
 		t.Errorf("got the key %s, want %s", listed.Key, want)
 	}
@@ -152,8 +152,8 @@ func TestPointIsEncrypted(t *testing.T) {
 		t.Fatal(err)
 	}
 	bare := sim.New(sim.Options{})
-	_, listed := storeAndRead(t, keyring.With(bare, keyring.Static{key}), randomPoint(seedtest.Rand(t), 1, 1))
-	if _, err := ReadPoint(t.Context(), bare, listed); !errors.Is(err, keyring.ErrKey) {
+	_, listed := storeAndRead(t, bucket.New(bare, keyring.Static{key}), randomPoint(seedtest.Rand(t), 1, 1))
+	if _, err := ReadPoint(t.Context(), bucket.Plain(bare), listed); !errors.Is(err, keyring.ErrKey) {
 		t.Errorf("without the key: %v", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
@@ -32,12 +33,12 @@ func TestLoadShareGroups(t *testing.T) {
 					s = writer
 				}
 				s.Cluster, s.Captured, s.Topics = "c", captured, []Topic{{Name: "jobs", ID: "t"}}
-				if err := Write(t.Context(), store, "", volume, &s); err != nil {
+				if err := Write(t.Context(), bucket.Plain(store), "", volume, &s); err != nil {
 					t.Fatal(err)
 				}
 			}
 
-			s, err := Load(t.Context(), store, "", volumes, "c")
+			s, err := Load(t.Context(), bucket.Plain(store), "", volumes, "c")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -34,7 +35,7 @@ func decode(b []byte) (*State, error) {
 }
 
 // Write replaces the saved state of a volume. Only the volume's owner may call it.
-func Write(ctx context.Context, store objstore.Store, prefix, volume string, s *State) error {
+func Write(ctx context.Context, store *bucket.Bucket, prefix, volume string, s *State) error {
 	key := storefmt.ClusterStateKey(prefix, volume)
 	metadata, err := s.metadata(ctx, store)
 	if err != nil {
@@ -45,11 +46,11 @@ func Write(ctx context.Context, store objstore.Store, prefix, volume string, s *
 
 // Read returns the saved state of one volume, or nil if it has none. If the object is unusable, the
 // error wraps [ErrCorrupt] or [ErrNewer].
-func Read(ctx context.Context, store objstore.Store, prefix, volume string) (*State, error) {
+func Read(ctx context.Context, store *bucket.Bucket, prefix, volume string) (*State, error) {
 	return read(ctx, store, storefmt.ClusterStateKey(prefix, volume), 0)
 }
 
-func read(ctx context.Context, store objstore.Store, key string, size int64) (*State, error) {
+func read(ctx context.Context, store *bucket.Bucket, key string, size int64) (*State, error) {
 	s, err := envelope.Get(ctx, format, store, key, size, decode)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return nil, fmt.Errorf("%s: %w", key, err)

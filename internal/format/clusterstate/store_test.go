@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -36,11 +37,11 @@ func load(t *testing.T, states ...*State) *State {
 	store, volumes := sim.New(sim.Options{}), []string{"empty"}
 	for i, s := range states {
 		volumes = append(volumes, string(rune('a'+i)))
-		if err := Write(t.Context(), store, "p", volumes[i+1], s); err != nil {
+		if err := Write(t.Context(), bucket.Plain(store), "p", volumes[i+1], s); err != nil {
 			t.Fatal(err)
 		}
 	}
-	s, err := Load(t.Context(), store, "p", volumes, "c")
+	s, err := Load(t.Context(), bucket.Plain(store), "p", volumes, "c")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,10 +132,10 @@ func TestUnusableObjects(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := Load(t.Context(), store, "", []string{"bad"}, "c"); !errors.Is(err, c.want) {
+		if _, err := Load(t.Context(), bucket.Plain(store), "", []string{"bad"}, "c"); !errors.Is(err, c.want) {
 			t.Errorf("got %v, want %v", err, c.want)
 		}
-		if s, err := Load(t.Context(), store, "", []string{"bad", "good"}, "c"); err != nil || s.Failure(PartObject) == nil {
+		if s, err := Load(t.Context(), bucket.Plain(store), "", []string{"bad", "good"}, "c"); err != nil || s.Failure(PartObject) == nil {
 			t.Errorf("got %+v, %v", s, err)
 		}
 	}
@@ -145,14 +146,14 @@ func TestReadWhileReplaced(t *testing.T) {
 	small, large := &State{Cluster: "c"}, sample(1, "x", 1)
 	for _, states := range [][2]*State{{small, large}, {large, small}} {
 		store := sim.New(sim.Options{})
-		err := Write(t.Context(), store, "", "v", states[0])
+		err := Write(t.Context(), bucket.Plain(store), "", "v", states[0])
 		store.SetHook(func(ctx context.Context, op, _ string) error {
 			if op != "get" {
 				return nil
 			}
-			return Write(ctx, store, "", "v", states[1])
+			return Write(ctx, bucket.Plain(store), "", "v", states[1])
 		})
-		if s, failed := Read(t.Context(), store, "", "v"); errors.Join(err, failed) != nil || !cmp.Equal(s, states[1]) {
+		if s, failed := Read(t.Context(), bucket.Plain(store), "", "v"); errors.Join(err, failed) != nil || !cmp.Equal(s, states[1]) {
 			t.Errorf("got %+v, %v, %v", s, err, failed)
 		}
 	}
@@ -161,7 +162,7 @@ func TestReadWhileReplaced(t *testing.T) {
 // A mount replaces a corrupt object, so a single damaged response must not count as one.
 func TestReadDamagedInTransit(t *testing.T) {
 	store, state, damaged := sim.New(sim.Options{}), sample(1, "x", 1), false
-	err := Write(t.Context(), store, "", "v", state)
+	err := Write(t.Context(), bucket.Plain(store), "", "v", state)
 	store.SetHook(func(_ context.Context, op, _ string) error {
 		if op != "get" || damaged {
 			return nil
@@ -169,7 +170,7 @@ func TestReadDamagedInTransit(t *testing.T) {
 		damaged = true
 		return objstore.ErrChecksum
 	})
-	if s, failed := Read(t.Context(), store, "", "v"); errors.Join(err, failed) != nil || !cmp.Equal(s, state) {
+	if s, failed := Read(t.Context(), bucket.Plain(store), "", "v"); errors.Join(err, failed) != nil || !cmp.Equal(s, state) {
 		t.Errorf("got %+v, %v, %v", s, err, failed)
 	}
 }

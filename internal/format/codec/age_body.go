@@ -25,13 +25,12 @@ import (
 //
 // Encrypt itself fails with ErrChanged unless the content has its checksum; the file key is then
 // discarded, and nothing that it sealed has left this function.
-func Encrypt(ctx context.Context, store objstore.Store, key *keyring.Key, content objstore.Body, label Label) (objstore.Body, error) {
+func Encrypt(ctx context.Context, sums *Checksums, key *keyring.Key, content objstore.Body, label Label) (objstore.Body, error) {
 	header, p, err := newHeader(key, label, content.Size)
 	if err != nil {
 		return objstore.Body{}, err
 	}
 	e := &encrypted{payload: p, header: header, content: content, tags: make([][tagSize]byte, p.chunks)}
-	sums := NewChecksums(store)
 	_, _ = sums.Write(header)
 	err = eachBlock(content, chunkSize, tagSize, func(chunk []byte, i int64) error {
 		sealed := p.seal(chunk, i)
@@ -103,10 +102,10 @@ func (e *encrypted) load(i int64) error {
 // of the key counts, so that a bucket can be copied to another prefix.
 func LabelOf(objectKey string) Label { return xxh3.HashString128(path.Base(objectKey)).Bytes() }
 
-// Seal returns the bytes to store for a small object: b itself, or b encrypted if the keys of store
+// Seal returns the bytes to store for a small object: b itself, or b encrypted if the keys
 // have an active key.
-func Seal(ctx context.Context, store objstore.Store, objectKey string, b []byte) ([]byte, error) {
-	key, err := keyring.Of(store).Active(ctx)
+func Seal(ctx context.Context, keys keyring.Keys, objectKey string, b []byte) ([]byte, error) {
+	key, err := keys.Active(ctx)
 	if err != nil {
 		return nil, err
 	} else if key == nil {
@@ -126,12 +125,12 @@ func Seal(ctx context.Context, store objstore.Store, objectKey string, b []byte)
 
 // Unseal is the inverse of [Seal]. It returns an object that is not encrypted as it is, and fails
 // like [OpenEncrypted].
-func Unseal(ctx context.Context, store objstore.Store, objectKey string, stored []byte) ([]byte, error) {
+func Unseal(ctx context.Context, keys keyring.Keys, objectKey string, stored []byte) ([]byte, error) {
 	if !IsEncrypted(stored) {
 		return stored, nil
 	}
 	read := ReadFrom(bytes.NewReader(stored))
-	d, err := OpenEncrypted(ctx, keyring.Of(store), read, int64(len(stored)), LabelOf(objectKey))
+	d, err := OpenEncrypted(ctx, keys, read, int64(len(stored)), LabelOf(objectKey))
 	if err != nil {
 		return nil, err
 	}

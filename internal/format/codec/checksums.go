@@ -6,16 +6,8 @@ import (
 
 	"github.com/minio/crc64nvme"
 
-	"github.com/tierfs/tierfs/internal/format/storevalue"
 	"github.com/tierfs/tierfs/objstore"
 )
-
-// noCRC32C is the store value that WithoutCRC32C attaches.
-type noCRC32C struct{}
-
-// WithoutCRC32C marks a store that does not use [objstore.Body.CRC32C], so that [Checksums] skips it.
-// A wrong mark costs only time, because a store that needs the checksum then computes it itself.
-func WithoutCRC32C(store objstore.Store) objstore.Store { return storevalue.With(store, noCRC32C{}) }
 
 // Checksums computes the size and the checksums of a body. Its Write never fails.
 type Checksums struct {
@@ -25,9 +17,9 @@ type Checksums struct {
 	castagnoli *crc32.Table // nil if the CRC-32C is skipped
 }
 
-// NewChecksums returns the Checksums of no bytes, for a PUT to store.
-func NewChecksums(store objstore.Store) *Checksums {
-	if _, skip := storevalue.Get[noCRC32C](store); skip {
+// NewChecksums returns the Checksums of no bytes. Only some stores use a CRC-32C.
+func NewChecksums(withCRC32C bool) *Checksums {
+	if !withCRC32C {
 		return &Checksums{}
 	}
 	return &Checksums{castagnoli: crc32.MakeTable(crc32.Castagnoli)}

@@ -8,15 +8,14 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// A body has a CRC-32C unless its store is marked as not using one.
+// A body has a CRC-32C only if its store uses one.
 func TestCRC32COnlyForStoresThatUseIt(t *testing.T) {
 	key := must(keyring.NewKey())(t)
 	content := objstore.BytesBody(text(FrameSize + 1))
-	marked := keyring.With(WithoutCRC32C(nil), keyring.Static{key})
-	for store, want := range map[objstore.Store]bool{nil: true, marked: false} {
+	for _, want := range []bool{true, false} {
 		for name, body := range map[string]objstore.Body{
-			"encrypted":  must(Encrypt(t.Context(), store, key, content, Label{}))(t),
-			"compressed": must(NewCompressor(1).Compress(t.Context(), store, new(spool), content, Label{}))(t),
+			"encrypted":  must(Encrypt(t.Context(), NewChecksums(want), key, content, Label{}))(t),
+			"compressed": must(NewCompressor(1).Compress(t.Context(), NewChecksums(want), new(spool), content, Label{}))(t),
 		} {
 			sum := crc32.Checksum(bytesOf(t, body), crc32.MakeTable(crc32.Castagnoli))
 			if has := body.CRC32C != nil; has != want {

@@ -54,11 +54,11 @@ func bytesOf(t testing.TB, body objstore.Body) []byte {
 }
 
 func compress(t testing.TB, content []byte) []byte {
-	return bytesOf(t, must(NewCompressor(1).Compress(t.Context(), nil, new(spool), objstore.BytesBody(content), Label{1}))(t))
+	return bytesOf(t, must(NewCompressor(1).Compress(t.Context(), NewChecksums(true), new(spool), objstore.BytesBody(content), Label{1}))(t))
 }
 
 func encrypt(t testing.TB, key *keyring.Key, content []byte) []byte {
-	return bytesOf(t, must(Encrypt(t.Context(), nil, key, objstore.BytesBody(content), Label{1}))(t))
+	return bytesOf(t, must(Encrypt(t.Context(), NewChecksums(true), key, objstore.BytesBody(content), Label{1}))(t))
 }
 
 // The libraries' own readers decode whole objects, and agree with ours on random ranges.
@@ -99,7 +99,7 @@ func TestLibrariesAgree(t *testing.T) {
 // the same content, as after a restart, has another key and nonce.
 func TestNeverSealsOtherBytes(t *testing.T) {
 	key, content := must(keyring.NewKey())(t), text(3*chunkSize)
-	body := must(Encrypt(t.Context(), nil, key, objstore.BytesBody(content), Label{}))(t)
+	body := must(Encrypt(t.Context(), NewChecksums(true), key, objstore.BytesBody(content), Label{}))(t)
 	first := bytesOf(t, body)
 	for _, at := range []int{0, chunkSize, len(content) - 1} {
 		_, _ = body.R.ReadAt(make([]byte, 1), int64(HeaderSize+(at/chunkSize+1)%3*sealedSize)) // the body keeps one chunk
@@ -149,18 +149,18 @@ func TestHugeFrames(t *testing.T) {
 
 func TestSealAndUnseal(t *testing.T) {
 	ctx, content := t.Context(), text(chunkSize+1)
-	store := keyring.With(nil, keyring.Static{must(keyring.NewKey())(t)})
-	sealed := must(Seal(ctx, store, "a/manifest", content))(t)
-	if bytes.Contains(sealed, content[:32]) || !bytes.Equal(must(Unseal(ctx, store, "copy/manifest", sealed))(t), content) {
+	keys := keyring.Static{must(keyring.NewKey())(t)}
+	sealed := must(Seal(ctx, keys, "a/manifest", content))(t)
+	if bytes.Contains(sealed, content[:32]) || !bytes.Equal(must(Unseal(ctx, keys, "copy/manifest", sealed))(t), content) {
 		t.Error("the object is not encrypted, or does not decrypt under another prefix")
 	}
-	if _, err := Unseal(ctx, store, "a/cluster", sealed); !errors.Is(err, ErrCorrupt) {
+	if _, err := Unseal(ctx, keys, "a/cluster", sealed); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("under another name: %v", err)
 	}
-	if _, err := Unseal(ctx, nil, "a/manifest", sealed); !errors.Is(err, keyring.ErrKey) {
+	if _, err := Unseal(ctx, keyring.Static(nil), "a/manifest", sealed); !errors.Is(err, keyring.ErrKey) {
 		t.Errorf("without the key: %v", err)
 	}
-	if plain := must(Seal(ctx, nil, "a/manifest", content))(t); !bytes.Equal(must(Unseal(ctx, store, "a/manifest", plain))(t), content) {
+	if plain := must(Seal(ctx, keyring.Static(nil), "a/manifest", content))(t); !bytes.Equal(must(Unseal(ctx, keys, "a/manifest", plain))(t), content) {
 		t.Error("a plain object is not read as it is")
 	}
 }

@@ -102,8 +102,7 @@ type Spool interface {
 
 // Compress writes content to spool as a seekable zstd stream, and returns the body for a PUT to
 // store. It fails with ErrChanged unless the content has its checksum.
-func (c *Compressor) Compress(ctx context.Context, store objstore.Store, spool Spool, content objstore.Body, label Label) (objstore.Body, error) {
-	sums := NewChecksums(store)
+func (c *Compressor) Compress(ctx context.Context, sums *Checksums, spool Spool, content objstore.Body, label Label) (objstore.Body, error) {
 	out := io.MultiWriter(spool, sums)
 	var frame, entries []byte
 	err := eachBlock(content, FrameSize, 0, func(block []byte, _ int64) (err error) {

@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/objstore"
@@ -94,12 +95,12 @@ func (f Format) Decode(b []byte, content any) error {
 }
 
 // Put encodes content in the highest format version, and creates or replaces an object with it.
-func (f Format) Put(ctx context.Context, s objstore.Store, key string, content any) error {
+func (f Format) Put(ctx context.Context, s *bucket.Bucket, key string, content any) error {
 	return f.PutWith(ctx, s, key, content, nil)
 }
 
 // PutWith is like [Format.Put], and gives the object metadata, which is never encrypted.
-func (f Format) PutWith(ctx context.Context, s objstore.Store, key string, content any, metadata map[string]string) error {
+func (f Format) PutWith(ctx context.Context, s *bucket.Bucket, key string, content any, metadata map[string]string) error {
 	b, err := f.Encode(f.Version, content)
 	if err == nil {
 		err = put(ctx, s, key, b, metadata)
@@ -112,12 +113,12 @@ func (f Format) PutWith(ctx context.Context, s objstore.Store, key string, conte
 
 // Put creates or replaces an object with the result of [Format.Encode], which it encrypts if the
 // store has an active key. It sends nothing if it cannot tell whether there is one.
-func Put(ctx context.Context, s objstore.Store, key string, encoded []byte) error {
+func Put(ctx context.Context, s *bucket.Bucket, key string, encoded []byte) error {
 	return put(ctx, s, key, encoded, nil)
 }
 
-func put(ctx context.Context, s objstore.Store, key string, encoded []byte, metadata map[string]string) error {
-	b, err := codec.Seal(ctx, s, key, encoded)
+func put(ctx context.Context, s *bucket.Bucket, key string, encoded []byte, metadata map[string]string) error {
+	b, err := codec.Seal(ctx, s.Keys(), key, encoded)
 	if err != nil {
 		return err
 	}
@@ -132,7 +133,7 @@ const maxReads = 5
 //
 // The writer may replace the object between two requests, and a response may be damaged in transit.
 // Get therefore reports a corrupt object only if a second read fails too, and the size is unchanged.
-func Get[T any](ctx context.Context, f Format, s objstore.Store, key string, size int64, decode func([]byte) (T, error)) (v T, err error) {
+func Get[T any](ctx context.Context, f Format, s *bucket.Bucket, key string, size int64, decode func([]byte) (T, error)) (v T, err error) {
 	for try := range maxReads {
 		if try > 0 || size <= 0 {
 			info, failed := s.Head(ctx, key)
@@ -155,7 +156,7 @@ func Get[T any](ctx context.Context, f Format, s objstore.Store, key string, siz
 	return v, err
 }
 
-func (f Format) read(ctx context.Context, s objstore.Store, key string, size int64) ([]byte, error) {
+func (f Format) read(ctx context.Context, s *bucket.Bucket, key string, size int64) ([]byte, error) {
 	if size <= 0 || size > codec.EncryptedSize(f.MaxStored) {
 		return nil, fmt.Errorf("%w: it has %d bytes", f.Corrupt, size)
 	}
@@ -165,7 +166,7 @@ func (f Format) read(ctx context.Context, s objstore.Store, key string, size int
 	} else if err != nil {
 		return nil, err
 	}
-	if b, err = codec.Unseal(ctx, s, key, b); errors.Is(err, codec.ErrCorrupt) {
+	if b, err = codec.Unseal(ctx, s.Keys(), key, b); errors.Is(err, codec.ErrCorrupt) {
 		return nil, fmt.Errorf("%w: %w", f.Corrupt, err)
 	}
 	return b, err

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/objstore"
@@ -73,7 +74,7 @@ func TestGet(t *testing.T) {
 			}
 			return nil
 		})
-		got, err := Get(t.Context(), format, store, "key", c.size, decode)
+		got, err := Get(t.Context(), format, bucket.Plain(store), "key", c.size, decode)
 		if !errors.Is(err, c.want) || (err == nil && got != "a") || gets != c.gets {
 			t.Errorf("%s: got %q and %v with %d GETs", name, got, err, gets)
 		}
@@ -89,21 +90,21 @@ func TestEncrypted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	bucket := sim.New(sim.Options{})
-	if err := format.Put(t.Context(), keyring.With(bucket, failingKeys{}), "key", "a"); !errors.Is(err, keyring.ErrKey) || bucket.Count("put") > 0 {
+	raw := sim.New(sim.Options{})
+	if err := format.Put(t.Context(), bucket.New(raw, failingKeys{}), "key", "a"); !errors.Is(err, keyring.ErrKey) || raw.Count("put") > 0 {
 		t.Fatalf("without the active key: %v", err)
 	}
-	store := keyring.With(bucket, keyring.Static{key})
+	store := bucket.New(raw, keyring.Static{key})
 	if err := format.Put(t.Context(), store, "key", "a"); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := Get(t.Context(), format, store, "key", 0, decode); got != "a" || err != nil {
 		t.Errorf("got %q, %v", got, err)
 	}
-	if _, err := Get(t.Context(), format, bucket, "key", 0, decode); !errors.Is(err, keyring.ErrKey) || errors.Is(err, format.Corrupt) {
+	if _, err := Get(t.Context(), format, bucket.Plain(raw), "key", 0, decode); !errors.Is(err, keyring.ErrKey) || errors.Is(err, format.Corrupt) {
 		t.Errorf("without a key: %v", err)
 	}
-	bucket.Corrupt("key", func(b []byte) []byte { return b[:len(b)-1] })
+	raw.Corrupt("key", func(b []byte) []byte { return b[:len(b)-1] })
 	if _, err := Get(t.Context(), format, store, "key", 0, decode); !errors.Is(err, format.Corrupt) {
 		t.Errorf("truncated: %v", err)
 	}

@@ -10,7 +10,6 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/tierfs/tierfs/internal/format/storevalue"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -62,17 +61,6 @@ type Keys interface {
 	// Loaded returns, without a request, all keys that are known so far. They include every key
 	// that Active or Lookup has returned.
 	Loaded() []*Key
-}
-
-// With attaches keys to a store.
-func With(store objstore.Store, keys Keys) objstore.Store { return storevalue.With(store, keys) }
-
-// Of returns the keys of a store. A store without any encrypts nothing, and fails each Lookup.
-func Of(store objstore.Store) Keys {
-	if keys, ok := storevalue.Get[Keys](store); ok {
-		return keys
-	}
-	return Static(nil)
 }
 
 // Static is a fixed list of keys, of which the first is the active one.

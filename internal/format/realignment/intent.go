@@ -14,6 +14,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -73,7 +74,7 @@ func decode(b []byte) (in Intent, err error) {
 
 // Journal is the place of one cluster's objects.
 type Journal struct {
-	Store           objstore.Store
+	Store           *bucket.Bucket
 	Prefix, Cluster string
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/layout"
@@ -165,7 +166,7 @@ func VolumeManifestKey(prefix, volume string) string {
 
 // ManifestKeys returns the keys of the manifests of a volume's current partitions, by their paths. It
 // returns nil if the volume has no manifest.
-func ManifestKeys(ctx context.Context, s objstore.Store, prefix, volume string) (map[string]string, error) {
+func ManifestKeys(ctx context.Context, s *bucket.Bucket, prefix, volume string) (map[string]string, error) {
 	key := VolumeManifestKey(prefix, volume)
 	m, err := ReadManifest[VolumeManifest](ctx, s, objstore.Info{Key: key})
 	if errors.Is(err, objstore.ErrNotFound) {
@@ -233,6 +234,6 @@ func DecodeManifest[M Manifest | VolumeManifest | FinalManifest](b []byte) (m M,
 }
 
 // ReadManifest reads and decodes a listed manifest, which a running volume may replace meanwhile.
-func ReadManifest[M Manifest | VolumeManifest | FinalManifest](ctx context.Context, s objstore.Store, o objstore.Info) (M, error) {
+func ReadManifest[M Manifest | VolumeManifest | FinalManifest](ctx context.Context, s *bucket.Bucket, o objstore.Info) (M, error) {
 	return envelope.Get(ctx, manifestFormat, s, o.Key, o.Size, DecodeManifest[M])
 }

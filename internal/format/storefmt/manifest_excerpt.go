@@ -8,6 +8,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -26,7 +27,7 @@ type Omitted struct {
 
 // ReadExcerpt is like [ReadManifest], but does not decode the directories that are not wanted. It omits
 // none if wanted is nil, or if the manifest is unusual, as one with an escape in a path is.
-func ReadExcerpt(ctx context.Context, s objstore.Store, o objstore.Info, wanted func(path string) bool) (Excerpt, error) {
+func ReadExcerpt(ctx context.Context, s *bucket.Bucket, o objstore.Info, wanted func(path string) bool) (Excerpt, error) {
 	return envelope.Get(ctx, manifestFormat, s, o.Key, o.Size, func(b []byte) (Excerpt, error) {
 		if wanted != nil {
 			if e, ok := decodeExcerpt(manifestFormat.Content(b), wanted); ok {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -43,7 +44,7 @@ func TestReadExcerpt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return ReadExcerpt(t.Context(), s, objstore.Info{Key: "k"}, beginsWithA)
+		return ReadExcerpt(t.Context(), bucket.Plain(s), objstore.Info{Key: "k"}, beginsWithA)
 	}
 	got, err := read(extendedVersion, sampleVolume(), 0)
 	want := Excerpt{narrowed(sampleVolume()), map[string]Omitted{"b-0": {"1", []byte("id")}, "b-1": {"", []byte{}}}}

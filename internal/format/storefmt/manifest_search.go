@@ -5,14 +5,14 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/envelope"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // ManifestMayList reports whether a [VolumeManifest] may list a wanted Kafka partition, in a fraction
 // of the time and memory that decoding takes. wanted is called with each string of the document that
 // could be the name of such a directory. A manifest without [VolumeManifest.Logs] may list any.
-func ManifestMayList(ctx context.Context, s objstore.Store, key string, wanted func(path string) bool) (bool, error) {
+func ManifestMayList(ctx context.Context, s *bucket.Bucket, key string, wanted func(path string) bool) (bool, error) {
 	return envelope.Get(ctx, manifestFormat, s, key, 0, func(b []byte) (bool, error) {
 		var found, hasLogs bool
 		err := manifestFormat.Scan(b, func(text []byte) bool {

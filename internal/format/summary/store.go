@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -29,7 +30,7 @@ const suffix = ".summary"
 func Key(prefix, volume string) string { return storefmt.JoinKey(prefix, Dir, volume+suffix) }
 
 // Write creates or replaces the summary of a volume. Only the owner of a name may write under it.
-func Write(ctx context.Context, store objstore.Store, prefix, volume string, s *Summary) error {
+func Write(ctx context.Context, store *bucket.Bucket, prefix, volume string, s *Summary) error {
 	return format.Put(ctx, store, Key(prefix, volume), s)
 }
 
@@ -53,7 +54,7 @@ func List(ctx context.Context, store objstore.Store, prefix string) (map[string]
 
 // Read reads a listed summary. If the object is unusable, the error wraps [ErrCorrupt], [ErrNewer] or
 // keyring.ErrKey.
-func Read(ctx context.Context, store objstore.Store, listed objstore.Info) (*Summary, error) {
+func Read(ctx context.Context, store *bucket.Bucket, listed objstore.Info) (*Summary, error) {
 	s, err := envelope.Get(ctx, format, store, listed.Key, listed.Size, decode)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", listed.Key, err)

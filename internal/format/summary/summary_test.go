@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -40,7 +41,7 @@ func TestStoredFormat(t *testing.T) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	store := sim.New(sim.Options{})
-	err := Write(t.Context(), store, "p", "owner", want)
+	err := Write(t.Context(), bucket.Plain(store), "p", "owner", want)
 	for _, foreign := range []string{"README", "a.summary.bak", "old/a.summary", ".summary"} {
 		err = errors.Join(err, store.Put(t.Context(), "p/_status/"+foreign, objstore.BytesBody([]byte("x")), objstore.PutOptions{}))
 	}
@@ -48,7 +49,7 @@ func TestStoredFormat(t *testing.T) {
 	if err != nil || listErr != nil || len(listed) != 1 || listed["owner"].Key != "p/_status/owner.summary" || backing.ValidName(Dir) {
 		t.Fatal(listed, err, listErr)
 	}
-	if got, err := Read(t.Context(), store, listed["owner"]); err != nil || !reflect.DeepEqual(got, want) {
+	if got, err := Read(t.Context(), bucket.Plain(store), listed["owner"]); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }

@@ -10,10 +10,10 @@ import (
 	"filippo.io/age"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/format/tail/tailtest"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -27,7 +27,7 @@ func (decryptOnly) Active(context.Context) (*keyring.Key, error) { return nil, n
 type encryptedTail struct {
 	tail.Location
 	bucket *sim.Store
-	store  objstore.Store
+	store  *bucket.Bucket
 	key    *keyring.Key
 	index  *tail.Index
 	piece  tail.Piece
@@ -40,7 +40,7 @@ func newEncryptedTail(t *testing.T) *encryptedTail {
 		t.Fatal(err)
 	}
 	e := &encryptedTail{bucket: sim.New(sim.Options{}), key: key}
-	e.store = keyring.With(e.bucket, keyring.Static{key})
+	e.store = bucket.New(e.bucket, keyring.Static{key})
 	e.log, _, _ = segmenttest.Kafka(10, 30, 2, 3000)
 	e.Location, e.index = tailtest.Write(t, e.store, "p/v", tail.Index{}, tailtest.Partition{Data: [][]byte{e.log}})
 	e.piece = e.index.Partitions[0].Pieces[0]
@@ -48,7 +48,7 @@ func newEncryptedTail(t *testing.T) *encryptedTail {
 }
 
 // wantPiece reads the index and the piece, and checks the number of GETs for the piece.
-func (e *encryptedTail) wantPiece(t *testing.T, store objstore.Store, gets int) *tail.Index {
+func (e *encryptedTail) wantPiece(t *testing.T, store *bucket.Bucket, gets int) *tail.Index {
 	t.Helper()
 	x, err := e.ReadIndex(t.Context(), store, 0)
 	if err != nil {
@@ -81,16 +81,16 @@ func TestEncryptedPieceCostsOneGet(t *testing.T) {
 
 func TestPlainIndexHasNoKeys(t *testing.T) {
 	e := newEncryptedTail(t)
-	store := keyring.With(e.bucket, decryptOnly{keyring.Static{e.key}})
+	store := bucket.New(e.bucket, decryptOnly{keyring.Static{e.key}})
 	if err := e.WriteIndex(t.Context(), store, e.index); err != nil {
 		t.Fatal(err)
 	}
 	e.wantPiece(t, store, 2)
-	x, err := e.ReadIndex(t.Context(), e.bucket, 0)
+	x, err := e.ReadIndex(t.Context(), bucket.Plain(e.bucket), 0)
 	if err != nil || x.Pack(e.piece.Pack).Key != nil || e.index.Pack(e.piece.Pack).Key == nil {
 		t.Fatalf("the plain index has a key, or the writer has lost it: %v", err)
 	}
-	if _, err := e.ReadPiece(t.Context(), e.bucket, x, e.piece); !errors.Is(err, keyring.ErrKey) ||
+	if _, err := e.ReadPiece(t.Context(), bucket.Plain(e.bucket), x, e.piece); !errors.Is(err, keyring.ErrKey) ||
 		errors.Is(err, tail.ErrCorrupt) {
 		t.Errorf("without a key: %v", err)
 	}
@@ -98,7 +98,7 @@ func TestPlainIndexHasNoKeys(t *testing.T) {
 
 func TestDamageIsNotAMissingKey(t *testing.T) {
 	e := newEncryptedTail(t)
-	if _, err := e.ReadIndex(t.Context(), e.bucket, 0); !errors.Is(err, keyring.ErrKey) ||
+	if _, err := e.ReadIndex(t.Context(), bucket.Plain(e.bucket), 0); !errors.Is(err, keyring.ErrKey) ||
 		errors.Is(err, tail.ErrCorrupt) {
 		t.Errorf("without a key: %v", err)
 	}

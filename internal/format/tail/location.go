@@ -14,6 +14,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/keyring"
@@ -93,8 +94,8 @@ func Unchanged(a, b objstore.Info) bool {
 
 // WriteIndex stores an index, encrypted if the store has an active key. A plain index is stored
 // without the keys of its packs. All of the packs must be stored already.
-func (l Location) WriteIndex(ctx context.Context, s objstore.Store, x *Index) error {
-	active, err := keyring.Of(s).Active(ctx)
+func (l Location) WriteIndex(ctx context.Context, s *bucket.Bucket, x *Index) error {
+	active, err := s.Keys().Active(ctx)
 	if err != nil {
 		return err
 	}
@@ -125,13 +126,13 @@ func (x *Index) withoutKeys() *Index {
 // ReadIndex reads the index. size is its size according to a listing or a HEAD, or 0 if that is
 // unknown. The error wraps [objstore.ErrNotFound], [ErrCorrupt], [ErrNewer], keyring.ErrKey or a
 // store's error.
-func (l Location) ReadIndex(ctx context.Context, s objstore.Store, size int64) (*Index, error) {
+func (l Location) ReadIndex(ctx context.Context, s *bucket.Bucket, size int64) (*Index, error) {
 	return l.ReadPartitions(ctx, s, size, nil)
 }
 
 // ReadPartitions is like [Location.ReadIndex], but omits the entries for whose names wanted returns
 // false, unless that is nil.
-func (l Location) ReadPartitions(ctx context.Context, s objstore.Store, size int64, wanted func(name string) bool) (*Index, error) {
+func (l Location) ReadPartitions(ctx context.Context, s *bucket.Bucket, size int64, wanted func(name string) bool) (*Index, error) {
 	format := envelope.Format{MaxStored: maxIndexSize, Corrupt: ErrCorrupt}
 	x, err := envelope.Get(ctx, format, s, l.IndexKey(), size, func(b []byte) (*Index, error) {
 		return decode(b, wanted)
@@ -144,8 +145,8 @@ func (l Location) ReadPartitions(ctx context.Context, s objstore.Store, size int
 
 // WritePack stores a pack, encrypted if the store has an active key. The sources of its pieces must
 // stay open until WritePack returns.
-func (l Location) WritePack(ctx context.Context, s objstore.Store, p *Pack) (StoredPack, error) {
-	active, err := keyring.Of(s).Active(ctx)
+func (l Location) WritePack(ctx context.Context, s *bucket.Bucket, p *Pack) (StoredPack, error) {
+	active, err := s.Keys().Active(ctx)
 	if err != nil {
 		return StoredPack{}, err
 	}
@@ -162,7 +163,7 @@ func (l Location) WritePack(ctx context.Context, s objstore.Store, p *Pack) (Sto
 // unless it is a single batch. The error wraps [ErrCorrupt], keyring.ErrKey or the store's error.
 // After [objstore.ErrNotFound], a newer index may have the offsets in another pack, or a segment may
 // have them.
-func (l Location) ReadPiece(ctx context.Context, s objstore.Store, x *Index, p Piece) ([]byte, error) {
+func (l Location) ReadPiece(ctx context.Context, s *bucket.Bucket, x *Index, p Piece) ([]byte, error) {
 	key := l.PackKey(p.Pack)
 	b, err := l.ReadRange(ctx, s, x, p, 0, p.Size+TrailerSize)
 	if err != nil {
@@ -178,7 +179,7 @@ func (l Location) ReadPiece(ctx context.Context, s objstore.Store, x *Index, p P
 
 // ReadRange is [Location.ReadPiece] for n bytes from the position off in the piece. The piece's
 // checksum does not apply to a range, so the caller must verify the batches.
-func (l Location) ReadRange(ctx context.Context, s objstore.Store, x *Index, p Piece, off, n int64) ([]byte, error) {
+func (l Location) ReadRange(ctx context.Context, s *bucket.Bucket, x *Index, p Piece, off, n int64) ([]byte, error) {
 	b, err := readPack(ctx, s, l.PackKey(p.Pack), x.Pack(p.Pack), p.Position+off, n)
 	if errors.Is(err, objstore.ErrRange) || errors.Is(err, codec.ErrCorrupt) {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
@@ -187,7 +188,7 @@ func (l Location) ReadRange(ctx context.Context, s objstore.Store, x *Index, p P
 }
 
 // readPack returns n bytes of a pack's content from offset off.
-func readPack(ctx context.Context, s objstore.Store, key string, p StoredPack, off, n int64) (b []byte, err error) {
+func readPack(ctx context.Context, s *bucket.Bucket, key string, p StoredPack, off, n int64) (b []byte, err error) {
 	read := func(off, n int64) ([]byte, error) { return objread.Range(ctx, s, key, off, n) }
 	var d codec.Decoder
 	switch {
@@ -196,7 +197,7 @@ func readPack(ctx context.Context, s objstore.Store, key string, p StoredPack, o
 	case p.Key != nil:
 		d, err = p.Key.Open(p.Size)
 	default:
-		d, err = codec.OpenEncrypted(ctx, keyring.Of(s), read, p.Size, codec.LabelOf(key))
+		d, err = codec.OpenEncrypted(ctx, s.Keys(), read, p.Size, codec.LabelOf(key))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("decrypt %s: %w", key, err)
@@ -213,9 +214,9 @@ func readPack(ctx context.Context, s objstore.Store, key string, p StoredPack, o
 }
 
 // put sends every index and pack, encrypted unless active is nil. It returns the stored body.
-func put(ctx context.Context, s objstore.Store, active *keyring.Key, key string, body objstore.Body, o objstore.PutOptions) (_ objstore.Body, err error) {
+func put(ctx context.Context, s *bucket.Bucket, active *keyring.Key, key string, body objstore.Body, o objstore.PutOptions) (_ objstore.Body, err error) {
 	if active != nil {
-		body, err = codec.Encrypt(ctx, s, active, body, codec.LabelOf(key))
+		body, err = codec.Encrypt(ctx, s.NewChecksums(), active, body, codec.LabelOf(key))
 	}
 	if err == nil {
 		err = s.Put(ctx, key, body, o)

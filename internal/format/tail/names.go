@@ -10,13 +10,13 @@ import (
 
 	"github.com/klauspost/compress/flate"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/envelope"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // ReadNames is like [Location.ReadIndex], but returns only the partition names of the index's entries.
 // It decompresses only the first columns.
-func (l Location) ReadNames(ctx context.Context, s objstore.Store, size int64) ([]string, error) {
+func (l Location) ReadNames(ctx context.Context, s *bucket.Bucket, size int64) ([]string, error) {
 	names, err := envelope.Get(ctx, envelope.Format{MaxStored: maxIndexSize, Corrupt: ErrCorrupt}, s, l.IndexKey(), size, decodeNames)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", l.IndexKey(), err)

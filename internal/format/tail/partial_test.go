@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -24,7 +25,7 @@ func TestReadPartitions(t *testing.T) {
 		wanted := func(name string) bool { return xxh3.HashStringSeed(name, seed)%2 == 0 }
 		want.Partitions = slices.DeleteFunc(want.Partitions, func(p tail.Partition) bool { return !wanted(p.Name) })
 		want.History = slices.DeleteFunc(want.History, func(r tail.Removal) bool { return !wanted(r.Name) })
-		got, err := at.ReadPartitions(t.Context(), store, 0, wanted)
+		got, err := at.ReadPartitions(t.Context(), bucket.Plain(store), 0, wanted)
 		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); err != nil || diff != "" {
 			t.Fatalf("seed %d: %v\n%s", seed, err, diff)
 		}

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -54,11 +55,11 @@ func NewSummary(pack PackID, digest uint64, readers int) *Summary {
 func (s *Summary) SlotOf(reader ID) Slot { return Slot(2 + uint64(reader)%s.Slots) }
 
 // WriteSummary stores the pack of a summary. No section may be empty.
-func (l Location) WriteSummary(ctx context.Context, store objstore.Store, s *Summary, sections map[Slot][]byte) error {
+func (l Location) WriteSummary(ctx context.Context, store *bucket.Bucket, s *Summary, sections map[Slot][]byte) error {
 	key := l.PackKey(s.Pack)
 	p := NewPack(s.Pack)
 	for _, slot := range slices.Sorted(maps.Keys(sections)) {
-		sealed, err := codec.Seal(ctx, store, key, sections[slot])
+		sealed, err := codec.Seal(ctx, store.Keys(), key, sections[slot])
 		if err != nil {
 			return err
 		}
@@ -72,7 +73,7 @@ func (l Location) WriteSummary(ctx context.Context, store objstore.Store, s *Sum
 
 // ReadSection returns a section with one GET, or nil if the summary has none in the slot. It fails like
 // [Location.ReadPiece].
-func (l Location) ReadSection(ctx context.Context, store objstore.Store, s *Summary, slot Slot) ([]byte, error) {
+func (l Location) ReadSection(ctx context.Context, store *bucket.Bucket, s *Summary, slot Slot) ([]byte, error) {
 	piece := Piece{Pack: s.Pack, Position: int64(len(packHeader)), Size: s.sizes[slot]}
 	if piece.Size == 0 {
 		return nil, nil
@@ -86,7 +87,7 @@ func (l Location) ReadSection(ctx context.Context, store objstore.Store, s *Summ
 	if err != nil {
 		return nil, err
 	}
-	return codec.Unseal(ctx, store, l.PackKey(s.Pack), sealed)
+	return codec.Unseal(ctx, store.Keys(), l.PackKey(s.Pack), sealed)
 }
 
 func (s *Summary) metadata() string {

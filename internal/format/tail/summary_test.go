@@ -6,6 +6,7 @@ import (
 	"math"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -19,15 +20,15 @@ func TestSummaryForManyReaders(t *testing.T) {
 		for i := range readers {
 			sections[written.SlotOf(tail.IDOf(fmt.Sprint(i), "c"))] = bytes.Repeat([]byte{byte(i)}, 20_000+i)
 		}
-		if err := at.WriteSummary(ctx, store, written, sections); err != nil {
+		if err := at.WriteSummary(ctx, bucket.Plain(store), written, sections); err != nil {
 			t.Fatal(err)
 		}
-		if err := at.WriteIndex(ctx, store, &tail.Index{Summary: written}); err != nil {
+		if err := at.WriteIndex(ctx, bucket.Plain(store), &tail.Index{Summary: written}); err != nil {
 			t.Fatal(err)
 		}
 		info, _ := store.Head(ctx, at.IndexKey())
 		for slot, want := range sections {
-			got, err := at.ReadSection(ctx, store, tail.SummaryOf(info), slot)
+			got, err := at.ReadSection(ctx, bucket.Plain(store), tail.SummaryOf(info), slot)
 			if err != nil || !bytes.Equal(got, want) {
 				t.Fatalf("%d readers, slot %d: %d bytes, %v", readers, slot, len(got), err)
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/format/tail/tailtest"
@@ -169,9 +170,9 @@ func TestKeys(t *testing.T) {
 func TestReadPiece(t *testing.T) {
 	store := sim.New(sim.Options{})
 	log, _, _ := segmenttest.Kafka(10, 3, 2, 20)
-	at, x := tailtest.Write(t, store, "p/v", tail.Index{}, tailtest.Partition{Data: [][]byte{log}})
+	at, x := tailtest.Write(t, bucket.Plain(store), "p/v", tail.Index{}, tailtest.Partition{Data: [][]byte{log}})
 	piece := x.Partitions[0].Pieces[0]
-	if got, err := at.ReadPiece(t.Context(), store, x, piece); err != nil || !bytes.Equal(got, log) ||
+	if got, err := at.ReadPiece(t.Context(), bucket.Plain(store), x, piece); err != nil || !bytes.Equal(got, log) ||
 		piece.From != 10 || piece.Next != 16 {
 		t.Fatalf("got %+v, %v", piece, err)
 	}
@@ -180,7 +181,7 @@ func TestReadPiece(t *testing.T) {
 		func(b []byte) []byte { return b[:len(b)-1] },
 	} {
 		store.Corrupt(at.PackKey(piece.Pack), damage)
-		if _, err := at.ReadPiece(t.Context(), store, x, piece); !errors.Is(err, tail.ErrCorrupt) {
+		if _, err := at.ReadPiece(t.Context(), bucket.Plain(store), x, piece); !errors.Is(err, tail.ErrCorrupt) {
 			t.Errorf("got %v", err)
 		}
 	}
@@ -195,10 +196,10 @@ func TestReadIndexWhileItIsReplaced(t *testing.T) {
 		}
 		x := randomIndex(1, sizes[0])
 		sizes = sizes[1:]
-		return at.WriteIndex(ctx, store, x)
+		return at.WriteIndex(ctx, bucket.Plain(store), x)
 	}
 	store.SetHook(replace)
-	if x, err := at.ReadIndex(t.Context(), store, 50); err != nil || len(x.Partitions) != 1 {
+	if x, err := at.ReadIndex(t.Context(), bucket.Plain(store), 50); err != nil || len(x.Partitions) != 1 {
 		t.Errorf("got %+v, %v", x, err)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
@@ -34,7 +35,7 @@ type mount struct {
 func newMount() *mount {
 	m := &mount{store: sim.New(sim.Options{})}
 	m.Publisher = &Publisher{
-		Store: m.store, Prefix: "p", Volume: "v", Log: alert.Watch(slog.New(slog.DiscardHandler)),
+		Store: bucket.Plain(m.store), Prefix: "p", Volume: "v", Log: alert.Watch(slog.New(slog.DiscardHandler)),
 		Heartbeat:  func() time.Time { return m.heartbeat },
 		StoreFails: func() bool { return m.status.Store.Error != "" },
 		Summary:    func() *summary.Summary { return Summarize(&m.status) },
@@ -133,7 +134,7 @@ func TestLostKeyDeletesTheSummary(t *testing.T) {
 		m := newMount()
 		m.heartbeat = time.Now()
 		m.putsInAMinute(t)
-		m.Store = keyring.With(m.store, lostKey{})
+		m.Store = bucket.New(m.store, lostKey{})
 		m.status.Problems = []admin.Problem{{Code: "encryption-key"}}
 		if puts := m.putsInAMinute(t); puts != 0 || len(m.store.Keys()) != 0 {
 			t.Errorf("%d PUTs; the store has %v", puts, m.store.Keys())
@@ -181,7 +182,7 @@ func withCache(t *testing.T, test func(t *testing.T, b *catalogtest.Bucket, c *C
 			t.Fatal(err)
 		}
 		b.Object(storefmt.FinalManifestKey(catalogtest.Prefix, "a", marker.NewIncarnation()), final, nil)
-		c := NewCache(catalog.Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}, "a", func() string { return catalogtest.Cluster })
+		c := NewCache(catalog.Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}, "a", func() string { return catalogtest.Cluster })
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/lastknown"
 	"github.com/tierfs/tierfs/internal/base/sleep"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/summary"
@@ -48,7 +49,7 @@ const (
 // Publisher writes a mount's summary after each heartbeat, at each change of its health, and after a
 // large change of its size in the store.
 type Publisher struct {
-	Store          objstore.Store
+	Store          *bucket.Bucket
 	Prefix, Volume string
 	// Heartbeat returns when the mount wrote its last heartbeat, or zero unless it owns the volume.
 	Heartbeat func() time.Time

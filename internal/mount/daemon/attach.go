@@ -17,7 +17,6 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/store/keystore"
-	"github.com/tierfs/tierfs/internal/store/readahead"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/location"
@@ -40,7 +39,7 @@ func newAttachCommands(live *liveSettings, volume *segments.Volume, conn *storec
 		LogDir: c.Mount.Mountpoint, Put: a.putCopy, OpenSource: a.openSource, Log: log,
 		Concurrency: func() int { return live.current().Upload.Concurrency },
 		ImportKeys: func(ctx context.Context, keys ...*keyring.Key) error {
-			return keystore.Import(ctx, conn.Checks, keys...)
+			return keystore.Import(ctx, conn.Checks.Keys(), keys...)
 		},
 	})
 	return a
@@ -103,8 +102,7 @@ func (a *attachCommands) openSource(ctx context.Context, url string) (attachdir.
 		return attachdir.Source{}, err
 	}
 	closeStore := func() error { return storeconn.Close(store) }
-	s := attachdir.Source{Store: readOnly{storeconn.FailFast(store, nil, nil)}, Close: closeStore}
-	s.Store = readahead.With(s.Store, a.conn.ReadAhead)
+	s := attachdir.Source{Store: a.conn.Checks.WithStore(readOnly{storeconn.FailFast(store, nil, nil)}), Close: closeStore}
 	return a.withSourceKeys(s, url), nil
 }
 
@@ -117,7 +115,7 @@ func (a *attachCommands) withSourceKeys(s attachdir.Source, url string) attachdi
 	}
 	ring := a.conn.Keys.Other(s.Store, prefix)
 	closeStore := s.Close
-	s.Store, s.Close = keyring.With(s.Store, ring), func() error {
+	s.Store, s.Close = s.Store.WithKeys(ring), func() error {
 		if err := ring.Close(); err != nil || closeStore == nil {
 			return err
 		}
@@ -155,9 +153,6 @@ func withBucket(c *config.Config, url string) (*config.Config, error) {
 
 // readOnly guarantees that nothing changes in another bucket.
 type readOnly struct{ objstore.Store }
-
-// Unwrap implements storevalue.Wrapper.
-func (r readOnly) Unwrap() objstore.Store { return r.Store }
 
 var errReadOnly = errors.New("the source of an attach is only read")
 

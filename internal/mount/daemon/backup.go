@@ -53,7 +53,7 @@ func (d *daemon) newBackup() *backup.Backup {
 		points = &backup.Points{Newest: d.kafka.NewestPoint, Checkpointed: volume.Checkpointed}
 	}
 	return backup.New(backup.Options{
-		Volume: volume, Store: store, Points: points, Clock: d.clock, Backlog: &backing.BacklogFile{State: d.volume.Disk.State},
+		Volume: volume, Store: d.conn.Uploads.WithStore(store), Points: points, Clock: d.clock, Backlog: &backing.BacklogFile{State: d.volume.Disk.State},
 		Interval: c.Backup.Interval.Std(), KeepDeleted: c.Backup.KeepDeleted.Std(), Disabled: !c.Backup.Enabled, Log: d.log,
 		Grace: grace, History: history, Unsaved: d.volume.Removals.Unsaved(),
 		Concurrency: d.background.Concurrency,

@@ -13,12 +13,12 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/control"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/upload"
 )
@@ -27,7 +27,7 @@ import (
 type volumeCommands struct {
 	settings   *liveSettings
 	root       int            // the backing directory
-	store      objstore.Store // fails fast during an outage
+	store      *bucket.Bucket // fails fast during an outage
 	volume     *segments.Volume
 	cache      *chunkcache.Cache
 	background *upload.Background

@@ -7,10 +7,9 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/settings"
-	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // skipLogInterval is the minimum time between two log lines about uncompressed uploads.
@@ -28,10 +27,10 @@ type compressor struct {
 }
 
 // decorate returns a store whose uploads are compressed according to the current settings.
-func (c *compressor) decorate(store objstore.Store) objstore.Store {
-	return remote.WithCompression(store, remote.NewCompression(remote.CompressionOptions{
+func (c *compressor) decorate(store *bucket.Bucket) *bucket.Bucket {
+	return store.WithCompression(bucket.NewCompression(bucket.CompressionOptions{
 		Cores:    c.cores,
-		Mode:     func(topic string) remote.Mode { return settings.Compression(c.settings.current(), topic) },
+		Mode:     func(topic string) bucket.Mode { return settings.Compression(c.settings.current(), topic) },
 		Headroom: c.headroom,
 		Skipped:  c.recordSkipped,
 	}))

@@ -16,7 +16,11 @@ import (
 // serve starts the background loops and serves the control socket.
 func (d *daemon) serve() {
 	started := time.Now()
-	d.conn.Keys.Maintain(keystore.Volume{Root: d.dir.FD, Misplaced: d.dir.misplaced})
+	identity := func() (name, id, cluster string) {
+		own := d.volume.Owner.Identity()
+		return own.Name, own.ID, d.volume.Identity().Cluster
+	}
+	d.conn.Keys.Maintain(keystore.Volume{Root: d.dir.FD, Misplaced: d.dir.misplaced, Identity: identity})
 	d.risks = &riskTracker{settings: d.settings, keys: d.conn.Keys, log: d.log}
 	d.lifecycle = &lifecyclewatch.Monitor{
 		Store: d.settings.initial.Store, Settings: d.settings.current, Root: d.dir.FD,

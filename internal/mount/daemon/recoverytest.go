@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/text"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
@@ -90,7 +91,7 @@ func (t *recoveryTester) restrictsEviction() bool {
 }
 
 // openStore implements [segments.ReadBack.Open].
-func (t *recoveryTester) openStore() (objstore.Store, func() error) {
+func (t *recoveryTester) openStore() (*bucket.Bucket, func() error) {
 	store, ring := t.conn.ForRecovery(t.settings.current())
 	return store, ring.Close
 }

@@ -12,13 +12,12 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/codec"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -29,7 +28,7 @@ func (d *daemon) openCache(dir int) (*chunkcache.Cache, error) {
 	o.Store = d.conn.Store
 	o.Log = d.log
 	o.Metrics = d.metrics.Cache
-	settings.LimitCacheMemory(&o, d.cfg, d.memory.watcher, d.log)
+	settings.LimitCacheMemory(&o, d.conn.ReadAhead, d.cfg, d.memory.watcher, d.log)
 	return chunkcache.New(o)
 }
 
@@ -140,10 +139,10 @@ func setColdReadLimits(o *segments.Options, c *config.Config) {
 }
 
 // volumeStore returns the store, with the values that say how uploads to it are prepared.
-func (d *daemon) volumeStore() objstore.Store {
+func (d *daemon) volumeStore() *bucket.Bucket {
 	store := d.compressor.decorate(d.conn.Store)
 	if d.cfg.Store.Backend != "gcs" {
-		return codec.WithoutCRC32C(store)
+		return store.WithoutCRC32C()
 	}
 	return store
 }

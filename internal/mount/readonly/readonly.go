@@ -18,11 +18,11 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/bucketfs"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/cgroup"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/daemon"
 	"github.com/tierfs/tierfs/internal/mount/logging"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Options returns the options that follow from the settings. Without cache.path, it creates a
@@ -59,11 +59,11 @@ func Serve(ctx context.Context, c *config.Config, point string, o bucketfs.Optio
 	if err != nil {
 		o.Log.Warn("cannot read the memory limit of this process; with a low limit, set fetch.memory", "err", err)
 	}
-	return storeconn.With(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
+	return storeconn.With(ctx, c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
 		o.Catalog = catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 		o.Location = location
 		o.Cache.Store = s
-		settings.LimitCacheMemory(&o.Cache, c, limits, o.Log)
+		settings.LimitCacheMemory(&o.Cache, s.ReadAhead(), c, limits, o.Log)
 		err := bucketfs.Serve(ctx, point, o)
 		if errors.Is(err, bucketfs.ErrNoVolumes) {
 			return catalog.NoVolumesError(location, c.Store.Prefix)

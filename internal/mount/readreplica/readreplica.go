@@ -24,12 +24,12 @@ import (
 	"github.com/tierfs/tierfs/internal/base/cgroup"
 	"github.com/tierfs/tierfs/internal/broker/groupoffsets"
 	"github.com/tierfs/tierfs/internal/broker/kafkagroup"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/logging"
 	"github.com/tierfs/tierfs/internal/mount/readonly"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // maxMemory is the size of the caches of pieces and indexes, and also that of all requests and
@@ -96,7 +96,7 @@ func Serve(ctx context.Context, c *config.Config, o Options, stderr io.Writer) (
 	defer stopAdmin()
 	r.metrics = metrics
 
-	return storeconn.With(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
+	return storeconn.With(ctx, c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
 		r.location = location
 		return r.serveStore(ctx, s)
 	})
@@ -120,13 +120,13 @@ func (r *replica) limitMemory() {
 	}
 }
 
-func (r *replica) serveStore(ctx context.Context, s objstore.Store) (err error) {
+func (r *replica) serveStore(ctx context.Context, s *bucket.Bucket) (err error) {
 	cache := readonly.Options(r.config)
 	cache.Cache.Store, cache.Cache.Log = s, r.log
 	if r.config.Origin("cache.chunk_size").Source == config.FromDefault {
 		cache.Cache.ChunkSize = defaultChunkSize
 	}
-	settings.LimitCacheMemory(&cache.Cache, r.config, r.limits, r.log)
+	settings.LimitCacheMemory(&cache.Cache, s.ReadAhead(), r.config, r.limits, r.log)
 	chunks, removeCache, err := segread.OpenCache(cache.CacheParent, cache.Cache)
 	if err != nil {
 		return err

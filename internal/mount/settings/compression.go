@@ -4,16 +4,16 @@ import (
 	"cmp"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 )
 
 // Compression returns which segments of a topic are compressed.
-func Compression(c *config.Config, topic string) remote.Mode {
+func Compression(c *config.Config, topic string) bucket.Mode {
 	switch cmp.Or(c.Retention.For(topic).Compression, c.Store.Compression) {
 	case "auto":
-		return remote.CompressAuto
+		return bucket.CompressAuto
 	case "zstd":
-		return remote.CompressAlways
+		return bucket.CompressAlways
 	}
-	return remote.CompressOff
+	return bucket.CompressOff
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 )
 
 // A rule without the key follows store.compression, also after a reload that changes nothing else.
@@ -20,13 +20,13 @@ func TestCompressionOfATopic(t *testing.T) {
 		t.Fatal(err)
 	}
 	after := before.With(read, before.Changes(read, before.Fixed()), config.AtOnce)
-	for topic, want := range map[string][2]remote.Mode{
-		"off":      {remote.CompressOff, remote.CompressOff},
-		"zstd":     {remote.CompressAlways, remote.CompressAlways},
-		"inherits": {remote.CompressOff, remote.CompressAuto},
-		"no rule":  {remote.CompressOff, remote.CompressAuto},
+	for topic, want := range map[string][2]bucket.Mode{
+		"off":      {bucket.CompressOff, bucket.CompressOff},
+		"zstd":     {bucket.CompressAlways, bucket.CompressAlways},
+		"inherits": {bucket.CompressOff, bucket.CompressAuto},
+		"no rule":  {bucket.CompressOff, bucket.CompressAuto},
 	} {
-		if got := [2]remote.Mode{Compression(before, topic), Compression(after, topic)}; got != want {
+		if got := [2]bucket.Mode{Compression(before, topic), Compression(after, topic)}; got != want {
 			t.Errorf("%s: modes before and after the reload = %v, want %v", topic, got, want)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/cgroup"
 	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/store/readahead"
+	"github.com/tierfs/tierfs/internal/base/readahead"
 )
 
 const (
@@ -69,8 +69,8 @@ func fetchMemory(setting config.AutoBytes, machine, limit int64) int64 {
 }
 
 // LimitCacheMemory adapts the options of a chunk cache to fetch.memory and to the memory limit. The
-// cache yields the memory that the other downloads from o.Store use.
-func LimitCacheMemory(o *chunkcache.Options, c *config.Config, limits *cgroup.Watcher, log *slog.Logger) {
+// cache yields the memory that the other downloads use.
+func LimitCacheMemory(o *chunkcache.Options, others *readahead.Budget, c *config.Config, limits *cgroup.Watcher, log *slog.Logger) {
 	limit := limits.Limit().Bytes
 	o.Buffers = FetchMemory(c, limit)
 	if o.Buffers < int64(c.Fetch.Memory) {
@@ -78,7 +78,7 @@ func LimitCacheMemory(o *chunkcache.Options, c *config.Config, limits *cgroup.Wa
 			"lower it, and run `tierfs reload --restart`",
 			"configured", c.Fetch.Memory.String(), "used", human.Size(o.Buffers), alert.Event())
 	}
-	o.BufferLimiter = cacheShare{total: o.Buffers, isAuto: c.Fetch.Memory == config.BytesAuto, others: readahead.Of(o.Store), limits: limits}
+	o.BufferLimiter = cacheShare{total: o.Buffers, isAuto: c.Fetch.Memory == config.BytesAuto, others: others, limits: limits}
 	if limit > 0 {
 		o.Memory = min(o.Memory, limit/8)
 	}

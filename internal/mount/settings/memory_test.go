@@ -6,7 +6,7 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/cgroup"
-	"github.com/tierfs/tierfs/internal/store/readahead"
+	"github.com/tierfs/tierfs/internal/base/readahead"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
@@ -41,8 +41,8 @@ func TestDownloadsShareTheMemory(t *testing.T) {
 	var others readahead.Budget
 	others.SetSize(SequentialMemory(c, 0))
 	o := Cache(c)
-	o.Store = readahead.With(sim.New(sim.Options{}), &others)
-	LimitCacheMemory(&o, c, limits, slog.New(slog.DiscardHandler))
+	o.Store = sim.New(sim.Options{})
+	LimitCacheMemory(&o, &others, c, limits, slog.New(slog.DiscardHandler))
 	alone := o.BufferLimiter.BufferLimit(0)
 	others.TryAcquire(4 << 20)
 	if beside := o.BufferLimiter.BufferLimit(0); alone != 32<<20 || beside != 28<<20 {

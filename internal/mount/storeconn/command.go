@@ -7,15 +7,16 @@ import (
 	"log/slog"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/store/hedge"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
-// With calls f with the store of the settings, which carries its encryption keys, and then closes
-// the store. access is [NoVolume] or [ReadOnly]. With fails if the file system of a directory store
+// With calls f with the bucket of the settings, and then closes
+// its store. access is [NoVolume] or [ReadOnly]. With fails if the file system of a directory store
 // is not mounted.
-func With(ctx context.Context, c *config.Config, access int, f func(s objstore.Store, location string) error) error {
+func With(ctx context.Context, c *config.Config, access int, f func(s *bucket.Bucket, location string) error) error {
 	if c.Store.Backend == "fs" {
 		if err := CheckFstab(c); err != nil {
 			return err

@@ -11,11 +11,12 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/base/lifecycle"
+	"github.com/tierfs/tierfs/internal/base/readahead"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/store/hedge"
 	"github.com/tierfs/tierfs/internal/store/keystore"
-	"github.com/tierfs/tierfs/internal/store/readahead"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
@@ -25,14 +26,14 @@ import (
 // Conn is a mount's connection to its object store. The exported fields never change, and all
 // methods are safe for concurrent use.
 type Conn struct {
-	Store     objstore.Store // for reads, and everything not listed below
-	Uploads   objstore.Store // for uploads
-	Checks    objstore.Store // for commands that a user waits for; see [FailFast]
-	Keys      *keystore.Ring // attached to the three stores
-	Polls     objstore.Store // for periodic checks: one attempt, whose failure is not an outage
+	Store     *bucket.Bucket // for reads, and everything not listed below
+	Uploads   *bucket.Bucket // for uploads
+	Checks    *bucket.Bucket // for commands that a user waits for; see [FailFast]
+	Keys      *keystore.Ring // those of all the buckets
+	Polls     *bucket.Bucket // for periodic checks: one attempt, whose failure is not an outage
 	Location  string         // the store's [URL]
 	Lifecycle *lifecyclewatch.Tracker
-	// ReadAhead is attached to Store and Checks. It is empty until the caller sets its size.
+	// ReadAhead is that of Store and Checks. It is empty until the caller sets its size.
 	ReadAhead *readahead.Budget
 
 	bare       objstore.Store
@@ -107,16 +108,13 @@ func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slo
 	tracker := lifecyclewatch.NewTracker(bare, func() objstore.Store { return backendOf(bare) })
 	a := &Conn{Lifecycle: tracker, bare: bare, prefix: c.Store.Prefix, log: log}
 	seen := &observed{bare, a.observe, a.Lifecycle, &a.puts}
-	a.Store = a.forReads(seen, c, m.Store)
-	a.Uploads = a.forUploads(seen, c, m.Store)
-	a.Checks = &mountedStore{FailFast(seen, m.Store, &a.limiter), bare}
 	a.unobserved = &mountedStore{FailFast(bare, m.Store, &a.limiter), bare}
-	a.Polls = objstore.WithDeadline(objstore.WithMetrics(bare, m.Store), objstore.DeadlineOptions{})
 	a.Keys = newRing(c, a.unobserved, log)
-	a.Store, a.Uploads, a.Checks = a.withKeys(a.Store), a.withKeys(a.Uploads), a.withKeys(a.Checks)
 	a.ReadAhead = &readahead.Budget{}
-	a.Store = readahead.With(a.Store, a.ReadAhead)
-	a.Checks = readahead.With(a.Checks, a.ReadAhead)
+	a.Store = a.withKeys(a.forReads(seen, c, m.Store)).WithReadAhead(a.ReadAhead)
+	a.Uploads = a.withKeys(a.forUploads(seen, c, m.Store))
+	a.Checks = a.withKeys(&mountedStore{FailFast(seen, m.Store, &a.limiter), bare}).WithReadAhead(a.ReadAhead)
+	a.Polls = a.withKeys(objstore.WithDeadline(objstore.WithMetrics(bare, m.Store), objstore.DeadlineOptions{}))
 	return a
 }
 

@@ -87,9 +87,6 @@ type mountedStore struct {
 	bare objstore.Store
 }
 
-// Unwrap implements storevalue.Wrapper.
-func (p *mountedStore) Unwrap() objstore.Store { return p.Store }
-
 func (p *mountedStore) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	if err := CheckMounted(ctx, p.bare); err != nil {
 		return objstore.Page{}, err

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
@@ -37,10 +38,10 @@ func TestReadOnlyCommandsHedge(t *testing.T) {
 	c := config.Default()
 	c.Store.Backend, c.Store.S3.Bucket, c.Store.S3.Endpoint = "s3", s3test.Bucket, server.URL
 	c.Store.S3.Region, c.Store.S3.AccessKey, c.Store.S3.SecretKey = "r", "key", "secret"
-	must(t, With(t.Context(), c, NoVolume, func(s objstore.Store, _ string) error {
+	must(t, With(t.Context(), c, NoVolume, func(s *bucket.Bucket, _ string) error {
 		return s.Put(t.Context(), "late", objstore.BytesBody([]byte("x")), objstore.PutOptions{})
 	}))
-	must(t, With(t.Context(), c, ReadOnly, func(s objstore.Store, _ string) error {
+	must(t, With(t.Context(), c, ReadOnly, func(s *bucket.Bucket, _ string) error {
 		_, err := objread.All(t.Context(), s, "late", 1)
 		return err
 	}))

@@ -7,10 +7,10 @@ import (
 	"log/slog"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/base/readahead"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/store/keystore"
-	"github.com/tierfs/tierfs/internal/store/readahead"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -28,11 +28,11 @@ func newRing(c *config.Config, store objstore.Store, log *slog.Logger) *keystore
 const commandReadAhead = 128 << 20
 
 // ForCommand decorates the result of [Open] for a command without a mount: calls fail soon during an
-// outage, and the store carries its keys. The caller must close the ring, which never writes by
+// outage, and the bucket has its keys. The caller must close the ring, which never writes by
 // itself. root is the descriptor of a volume's backing directory, or [NoVolume].
 //
 // An identity that cannot be read is an error. A wrong one fails only the reads that need a key.
-func ForCommand(ctx context.Context, c *config.Config, bare objstore.Store, root int) (objstore.Store, *keystore.Ring, error) {
+func ForCommand(ctx context.Context, c *config.Config, bare objstore.Store, root int) (*bucket.Bucket, *keystore.Ring, error) {
 	store := FailFast(bare, nil, nil)
 	ring := newRing(c, store, nil)
 	var err error
@@ -51,22 +51,22 @@ func ForCommand(ctx context.Context, c *config.Config, bare objstore.Store, root
 	}
 	budget := &readahead.Budget{}
 	budget.SetSize(commandReadAhead)
-	return readahead.With(keyring.With(ring.Guard(store), ring), budget), ring, nil
+	return bucket.New(ring.Guard(store), ring).WithReadAhead(budget), ring, nil
 }
 
 // ForRecovery returns the mount's store as a recovery command with the settings c would see it: its
 // keys come from the identity and the store alone. The caller must close the ring.
-func (a *Conn) ForRecovery(c *config.Config) (objstore.Store, *keystore.Ring) {
+func (a *Conn) ForRecovery(c *config.Config) (*bucket.Bucket, *keystore.Ring) {
 	ring := newRing(c, a.unobserved, nil)
-	return keyring.With(a.unobserved, ring), ring
+	return bucket.New(a.unobserved, ring), ring
 }
 
 // Unobserved returns a store like [Conn.Checks] for optional work. Its failures do not count as an
 // outage.
-func (a *Conn) Unobserved() objstore.Store { return a.withKeys(a.unobserved) }
+func (a *Conn) Unobserved() *bucket.Bucket { return a.withKeys(a.unobserved) }
 
-// withKeys attaches the mount's keys to a store, and makes it refuse plain objects while the volume
+// withKeys returns a bucket with the mount's keys, which refuses plain objects while the volume
 // must encrypt.
-func (a *Conn) withKeys(s objstore.Store) objstore.Store {
-	return keyring.With(a.Keys.Guard(s), a.Keys)
+func (a *Conn) withKeys(s objstore.Store) *bucket.Bucket {
+	return bucket.New(a.Keys.Guard(s), a.Keys)
 }

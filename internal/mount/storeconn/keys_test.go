@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -63,7 +64,7 @@ func TestCommandSignsAttachRequests(t *testing.T) {
 		defer ring.Close()
 		request := &attachplan.Request{ID: attachplan.NewID()}
 		check(attachplan.Mailbox{Store: store, Cluster: "c"}.Post(ctx, request))
-		_, err = attachplan.Mailbox{Store: keyring.With(bare, mount), Cluster: "c"}.Request(ctx, request.ID)
+		_, err = attachplan.Mailbox{Store: bucket.New(bare, mount), Cluster: "c"}.Request(ctx, request.ID)
 		check(err)
 	}
 }

@@ -18,9 +18,6 @@ type observed struct {
 	puts      *flow.Requests
 }
 
-// Unwrap implements storevalue.Wrapper.
-func (o *observed) Unwrap() objstore.Store { return o.Store }
-
 func (o *observed) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
 	began := time.Now()
 	err := o.Store.Put(o.lifecycle.Observe(ctx, key), key, body, opts)

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics"
@@ -84,7 +85,7 @@ func TestCheckFailsFast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		unreachable := unreachableFor(time.Hour, func() {})
 		a := newConn(unreachable, config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler))
-		for what, store := range map[string]objstore.Store{"mounted": a.Checks, "unmounted": FailFast(unreachable, nil, nil)} {
+		for what, store := range map[string]*bucket.Bucket{"mounted": a.Checks, "unmounted": bucket.Plain(FailFast(unreachable, nil, nil))} {
 			began := time.Now()
 			_, err := check.Run(t.Context(), check.Options{Root: root, Store: store, Report: func(check.Finding) {}, Progress: func(check.Progress) {}})
 			if took := time.Since(began); !errors.Is(err, objstore.ErrTransient) || took > upload.StoreRetryTimeout {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -21,8 +22,8 @@ func (s *lostCluster) addStaging(t *testing.T, minutes ...int) {
 		at := time.Now().Add(-time.Duration(ago) * time.Minute)
 		state := &clusterstate.State{Cluster: catalogtest.Cluster, Directory: "staging", Captured: at, Topics: []clusterstate.Topic{orders}, Groups: groups}
 		point := &clusterstate.Point{State: state, Ended: at, Logs: map[string][]clusterstate.Log{otherID: {{End: 3}}}, Bootstrap: "staging:9092"}
-		must(0, clusterstate.WritePoint(t.Context(), s.Bucket, catalogtest.Prefix, "staging", point))
-		must(0, clusterstate.Write(t.Context(), s.Bucket, catalogtest.Prefix, "staging", state))
+		must(0, clusterstate.WritePoint(t.Context(), bucket.Plain(s.Bucket), catalogtest.Prefix, "staging", point))
+		must(0, clusterstate.Write(t.Context(), bucket.Plain(s.Bucket), catalogtest.Prefix, "staging", state))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 )
 
 func TestConfirmationsAreReadWithoutTheManifests(t *testing.T) {
@@ -12,7 +13,7 @@ func TestConfirmationsAreReadWithoutTheManifests(t *testing.T) {
 	b := catalogtest.New(t)
 	b.Synthesize(catalogtest.Large{Volumes: volumes, Replicas: 100})
 	m := &catalogtest.Meter{Store: b}
-	stores := []Store{{Store: m, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}}
+	stores := []Store{{Store: bucket.Plain(m), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}}
 	must(readConfirmations(t.Context(), stores, &attachplan.Plan{ID: "0123456789abcdef"}))
 	if keys, bytes := m.Keys.Load(), m.Bytes.Load(); keys > 10*volumes || bytes > 1024*volumes {
 		t.Errorf("%d keys were listed, and %d bytes were read", keys, bytes)

@@ -8,13 +8,14 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
 // The target still has the topic orders, whose name the operator wants to free.
 func TestDryRunOfTakenName(t *testing.T) {
 	keepDeleted := func(s *lostCluster, d time.Duration) {
-		must(0, clusterstate.WriteLease(t.Context(), s.Bucket, catalogtest.Prefix, catalogtest.Cluster, &clusterstate.Lease{Volume: "a", KeepDeleted: d}))
+		must(0, clusterstate.WriteLease(t.Context(), bucket.Plain(s.Bucket), catalogtest.Prefix, catalogtest.Cluster, &clusterstate.Lease{Volume: "a", KeepDeleted: d}))
 	}
 	for name, test := range map[string]struct {
 		change func(*lostCluster, *fakeCluster)

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 )
 
 const targetID = "T"
@@ -91,7 +92,7 @@ func newCluster(t *testing.T, logDirs ...int) *fakeCluster {
 
 func (c *fakeCluster) target() Target {
 	// The prefixes differ only in the URL, because the test buckets all have the same.
-	return Target{Kafka: c, Stores: []Store{{c.bucket, "s3://bucket/target", catalogtest.Prefix, catalogtest.Prefix}}}
+	return Target{Kafka: c, Stores: []Store{{bucket.Plain(c.bucket), "s3://bucket/target", catalogtest.Prefix, catalogtest.Prefix}}}
 }
 
 func (c *fakeCluster) allMounts() (mounts []Mount) {
@@ -333,7 +334,7 @@ func (m *fakeMount) confirm(ctx context.Context, plan *attachplan.Plan) error {
 	if len(c.Partitions) == 0 {
 		return attachplan.Delete(ctx, m.c.bucket, catalogtest.Prefix, m.info.Volume, plan.ID)
 	}
-	return attachplan.Write(ctx, m.c.bucket, catalogtest.Prefix, m.info.Volume, c)
+	return attachplan.Write(ctx, bucket.Plain(m.c.bucket), catalogtest.Prefix, m.info.Volume, c)
 }
 
 // PrepareAttach assumes batches of two records, so an odd log start offset is inside a batch.

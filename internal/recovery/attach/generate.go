@@ -13,21 +13,18 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/realignment"
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Store is the part of an object store that has a set of volumes.
 type Store struct {
-	objstore.Store
+	Store               *bucket.Bucket
 	URL                 string // with the prefix, as --from accepts it
 	Prefix, SharePrefix string
 }
-
-// Unwrap implements storevalue.Wrapper.
-func (s Store) Unwrap() objstore.Store { return s.Store }
 
 func (s Store) catalog(ctx context.Context, scope catalog.Scope) (*catalog.Catalog, error) {
 	return catalog.Open(ctx, catalog.Options{Store: s.Store, Prefix: s.Prefix, SharePrefix: s.SharePrefix, Scope: scope})

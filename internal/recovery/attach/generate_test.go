@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/realignment"
@@ -89,7 +90,7 @@ func emptyOrders(s *lostCluster, _ *fakeCluster) {
 func deleteUsers(s *lostCluster, _ *fakeCluster) { s.state.Topics[1].Deleted = time.Now() }
 
 func journalOf(s *lostCluster) realignment.Journal {
-	return realignment.Journal{Store: s.Bucket, Prefix: catalogtest.Prefix, Cluster: catalogtest.Cluster}
+	return realignment.Journal{Store: bucket.Plain(s.Bucket), Prefix: catalogtest.Prefix, Cluster: catalogtest.Cluster}
 }
 
 // interruptRealignment leaves an intent with three replicas of orders-0, and saves another number.
@@ -296,7 +297,7 @@ func TestGenerate(t *testing.T) {
 func TestOtherBucketIsCopied(t *testing.T) {
 	o, c := newLostCluster(t).options(t), newCluster(t, 1, 1)
 	for url, want := range map[string]bool{"s3://bucket/q": true, "s3://bucket2/q": false} {
-		p := must(Generate(t.Context(), Target{Kafka: c, Stores: []Store{{URL: url, Prefix: "q"}}}, o)).Plan.Topics[1].Partitions[0]
+		p := must(Generate(t.Context(), Target{Kafka: c, Stores: []Store{{Store: o.Source.Store, URL: url, Prefix: "q"}}}, o)).Plan.Topics[1].Partitions[0]
 		if p.ReferencedBytes > 0 != want || p.CopiedBytes > 0 == want {
 			t.Errorf("%s: %+v", url, p)
 		}
@@ -310,7 +311,7 @@ func TestNoteOnUnencryptedReferences(t *testing.T) {
 		keys keyring.Static
 		want bool
 	}{{"s3://bucket/q", keys, true}, {"s3://bucket/q", nil, false}, {"s3://bucket2/q", keys, false}} {
-		target := Target{Kafka: c, Stores: []Store{{Store: keyring.With(o.Source.Store, tc.keys), URL: tc.url, Prefix: "q"}}}
+		target := Target{Kafka: c, Stores: []Store{{Store: bucket.New(o.Source.Store, tc.keys), URL: tc.url, Prefix: "q"}}}
 		notes := strings.Join(must(Generate(t.Context(), target, o)).Plan.Notes, "\n")
 		if strings.Contains(notes, "stay unencrypted") != tc.want {
 			t.Errorf("%s with %d keys: %s", tc.url, len(tc.keys), notes)
@@ -389,7 +390,7 @@ func TestNewClusterWithTheSameID(t *testing.T) {
 			if name == "a" {
 				state.Earlier = []*clusterstate.State{s.state}
 			}
-			must(0, clusterstate.Write(t.Context(), s.Bucket, catalogtest.Prefix, name, state))
+			must(0, clusterstate.Write(t.Context(), bucket.Plain(s.Bucket), catalogtest.Prefix, name, state))
 		}
 		got := describe(Generate(t.Context(), Target{Kafka: c}, o))
 		for _, want := range []string{

@@ -14,7 +14,6 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/txn"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 )
 
@@ -96,7 +95,7 @@ func (g *generator) readLogs(ctx context.Context) error {
 // settings. Active fails only if those name an identity.
 func (g *generator) targetEncrypts(ctx context.Context) bool {
 	return slices.ContainsFunc(append([]Store{g.Source}, g.target.Stores...), func(s Store) bool {
-		key, err := keyring.ActiveName(ctx, s.Store)
+		key, err := s.Store.ActiveName(ctx)
 		return key != "" || err != nil
 	})
 }

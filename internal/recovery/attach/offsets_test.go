@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -36,7 +37,7 @@ func (s *lostCluster) point(minutes int, offset, results int64) *clusterstate.Po
 
 func (s *lostCluster) putPoints(points ...*clusterstate.Point) {
 	for _, p := range points {
-		must(0, clusterstate.WritePoint(context.Background(), s.Bucket, catalogtest.Prefix, "a", p))
+		must(0, clusterstate.WritePoint(context.Background(), bucket.Plain(s.Bucket), catalogtest.Prefix, "a", p))
 	}
 }
 
@@ -108,7 +109,7 @@ func TestChoiceOfThePoint(t *testing.T) {
 			}
 		}, want: []string{"the recovery point is 1h10m0s older than the saved state", "!holds"}},
 		{name: "point with a missing key", change: func(s *lostCluster, _ []*clusterstate.Point) {
-			encrypted := keyring.With(s.Bucket, keyring.Static{must(keyring.NewKey())})
+			encrypted := bucket.New(s.Bucket, keyring.Static{must(keyring.NewKey())})
 			must(0, clusterstate.WritePoint(context.Background(), encrypted, catalogtest.Prefix, "a", s.point(5, 19, 10)))
 		}, want: []string{"orders-1 at 12\n", "a recovery point cannot be used", "encryption key"}},
 		{name: "unclean election that the store has missed", change: func(_ *lostCluster, p []*clusterstate.Point) {

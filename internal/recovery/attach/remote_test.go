@@ -15,12 +15,13 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
 
 func (c *fakeCluster) mailbox() attachplan.Mailbox {
-	return attachplan.Mailbox{Store: c.bucket, Prefix: catalogtest.Prefix, Cluster: targetID}
+	return attachplan.Mailbox{Store: bucket.Plain(c.bucket), Prefix: catalogtest.Prefix, Cluster: targetID}
 }
 
 // listen has mounts serve the requests in the store until the test ends. Each preparation takes the
@@ -60,7 +61,7 @@ func (m *fakeMount) serve(ctx context.Context, id string, takes time.Duration) {
 	i := slices.IndexFunc(request.Shares, func(s attachplan.Share) bool { return s.Matches(m.info.Node, m.info.Path) })
 	switch {
 	case request.Discard != "":
-		if c, missing := attachplan.Read(ctx, m.c.bucket, catalogtest.Prefix, m.info.Volume, request.Discard); missing == nil {
+		if c, missing := attachplan.Read(ctx, bucket.Plain(m.c.bucket), catalogtest.Prefix, m.info.Volume, request.Discard); missing == nil {
 			_, err = m.DiscardAttach(ctx, must(json.Marshal(c.Plan)))
 		}
 	case i < 0:
@@ -167,7 +168,7 @@ func TestRunThroughTheStoreIsRepeatable(t *testing.T) {
 				defer cancel()
 				target := c.target()
 				if killed {
-					target.Stores[0].Store = mortalStore{c.bucket, ctx}
+					target.Stores[0].Store = bucket.Plain(mortalStore{c.bucket, ctx})
 				}
 				_, _ = Run(ctx, target, nil, o, func(*Proposal) {})
 				if !killed && len(c.topics) == 0 && len(c.unused()) > 0 {

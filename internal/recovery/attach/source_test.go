@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
@@ -79,9 +80,9 @@ func (s *lostCluster) options(t *testing.T) Options {
 		r.PutManifests()
 	}
 	if s.state != nil {
-		must(0, clusterstate.Write(t.Context(), s.Bucket, catalogtest.Prefix, "a", s.state))
+		must(0, clusterstate.Write(t.Context(), bucket.Plain(s.Bucket), catalogtest.Prefix, "a", s.state))
 	}
-	return Options{Source: Store{s.Bucket, "s3://bucket/p", catalogtest.Prefix, catalogtest.Prefix}, SplitTransactions: true}
+	return Options{Source: Store{bucket.Plain(s.Bucket), "s3://bucket/p", catalogtest.Prefix, catalogtest.Prefix}, SplitTransactions: true}
 }
 
 func snapshotWithTransaction(producer, first uint64) []byte {

@@ -21,6 +21,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/format/tail/tailtest"
@@ -120,7 +121,7 @@ func (b *broker) start() *broker {
 			return objstore.PutVerified(ctx, b.store, key, body, objstore.PutOptions{Metadata: metadata}, objstore.Features{}, false)
 		},
 		OpenSource: func(context.Context, string) (Source, error) {
-			return Source{Store: cmp.Or(b.fromRing, b.ring).attachTo(cmp.Or(b.from, b.store)), Own: b.from == nil}, nil
+			return Source{Store: cmp.Or(b.fromRing, b.ring).attachTo(bucket.Plain(cmp.Or(b.from, b.store))), Own: b.from == nil}, nil
 		},
 	})
 	b.restart()

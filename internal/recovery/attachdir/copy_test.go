@@ -12,6 +12,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -24,7 +25,7 @@ func TestObjectReader(t *testing.T) {
 	must(t, store.Put(t.Context(), "key", objstore.BytesBody(content), objstore.PutOptions{}))
 	size, digest := int64(len(content)), xxh3.Hash128(content).Bytes()
 	open := func() *objectReader {
-		return &objectReader{ctx: t.Context(), store: store, key: "key", size: size, hash: xxh3.New(), digest: &digest}
+		return &objectReader{ctx: t.Context(), store: bucket.Plain(store), key: "key", size: size, hash: xxh3.New(), digest: &digest}
 	}
 	r := open()
 	for pass := 1; pass <= 2; pass++ { // the second is the retry of a PUT
@@ -52,7 +53,7 @@ func TestCopyWithinAThrottledStore(t *testing.T) {
 			bare.SetHook(nil)
 		}
 		throttle()
-		r := &objectReader{ctx: t.Context(), store: store, key: "key", size: body.Size, hash: xxh3.New()}
+		r := &objectReader{ctx: t.Context(), store: bucket.Plain(store), key: "key", size: body.Size, hash: xxh3.New()}
 		defer r.close()
 		_, err := r.ReadAt(make([]byte, 1), 0) // by a PUT that has then failed
 		must(t, err)
@@ -75,7 +76,7 @@ func TestSlowCopyOutlastsItsGET(t *testing.T) {
 			lastRequest = time.Now()
 			return nil
 		})
-		r := &objectReader{ctx: t.Context(), store: objstore.WithDeadline(bare, objstore.DeadlineOptions{}), key: "key", size: size, hash: xxh3.New()}
+		r := &objectReader{ctx: t.Context(), store: bucket.Plain(objstore.WithDeadline(bare, objstore.DeadlineOptions{})), key: "key", size: size, hash: xxh3.New()}
 		defer r.close()
 		for off := int64(0); off < size; off += copyChunk {
 			_, err := r.ReadAt(make([]byte, 1), off)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -24,7 +25,7 @@ import (
 // it also gives the mount's store the source's keys, so that the topic outlives the source's prefix.
 // That includes all of them, because the volume may later switch to another upload of a segment.
 func (d *directory) prepareKeys(ctx context.Context) (err error) {
-	d.key, err = keyring.Of(d.Store).Active(ctx)
+	d.key, err = d.Store.Keys().Active(ctx)
 	if err != nil {
 		return err
 	}
@@ -41,8 +42,8 @@ func (d *directory) prepareKeys(ctx context.Context) (err error) {
 	if _, err := d.log.Sidecars(ctx, d.whole[i].index); err != nil {
 		return err
 	}
-	missing := slices.DeleteFunc(slices.Clone(keyring.Of(d.source.Store).Loaded()), func(k *keyring.Key) bool {
-		return slices.ContainsFunc(keyring.Of(d.Store).Loaded(), func(have *keyring.Key) bool {
+	missing := slices.DeleteFunc(slices.Clone(d.source.Store.Keys().Loaded()), func(k *keyring.Key) bool {
+		return slices.ContainsFunc(d.Store.Keys().Loaded(), func(have *keyring.Key) bool {
 			return have.Name() == k.Name()
 		})
 	})
@@ -95,7 +96,7 @@ func (d *directory) encryptSegment(ctx context.Context, p piece, from, to remote
 		content.Log = hasher.Body(r, r.size)
 	}
 	// The marker has fixed the stored size already, so this store has no compression settings.
-	encoded, err := remote.Encode(ctx, keyring.With(nil, keyring.Static{d.key}), to.Marker, content)
+	encoded, err := remote.Encode(ctx, bucket.New(nil, keyring.Static{d.key}), to.Marker, content)
 	if err != nil {
 		return err
 	}

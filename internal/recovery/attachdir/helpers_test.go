@@ -4,9 +4,8 @@ import (
 	"context"
 	"sync"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // ring is a list of keys that can grow.
@@ -37,18 +36,18 @@ func (r *ring) add(_ context.Context, keys ...*keyring.Key) error {
 	return nil
 }
 
-func (r *ring) attachTo(s objstore.Store) objstore.Store {
+func (r *ring) attachTo(s *bucket.Bucket) *bucket.Bucket {
 	if r == nil {
 		return s
 	}
-	return keyring.With(s, r)
+	return bucket.New(s, r)
 }
 
 // keyed returns the broker's store with its keys and its compression.
-func (b *broker) keyed() objstore.Store {
-	s := b.ring.attachTo(b.store)
+func (b *broker) keyed() *bucket.Bucket {
+	s := b.ring.attachTo(bucket.Plain(b.store))
 	if !b.compress {
 		return s
 	}
-	return remote.WithCompression(s, remote.NewCompression(remote.CompressionOptions{Mode: func(string) remote.Mode { return remote.CompressAlways }}))
+	return s.WithCompression(bucket.NewCompression(bucket.CompressionOptions{Mode: func(string) bucket.Mode { return bucket.CompressAlways }}))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -22,7 +23,7 @@ const deniedInterval = 3 * attachplan.PollInterval
 // ListenOptions configure [Mount.Listen].
 type ListenOptions struct {
 	// Polls is the mount's store without retries.
-	Polls objstore.Store
+	Polls *bucket.Bucket
 	// Enabled reports whether the mount looks for requests at present.
 	Enabled func() bool
 	// CheckSource fails unless the mount's settings allow a plan from the store to read a source.

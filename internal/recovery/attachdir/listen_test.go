@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -25,12 +26,12 @@ func (b *broker) listen() attachplan.Mailbox {
 	var running sync.WaitGroup
 	b.t.Cleanup(running.Wait)
 	b.t.Cleanup(cancel)
-	o := ListenOptions{Polls: b.store, Enabled: func() bool { return true }, CheckSource: func(s attachplan.Source) error {
+	o := ListenOptions{Polls: bucket.Plain(b.store), Enabled: func() bool { return true }, CheckSource: func(s attachplan.Source) error {
 		return map[string]error{"other": errors.New("not this source")}[s.Prefix]
 	}}
 	running.Go(func() { b.mount.Listen(ctx, o) })
 	synctest.Wait()
-	return attachplan.Mailbox{Store: b.store, Prefix: b.prefix, Cluster: b.cluster}
+	return attachplan.Mailbox{Store: bucket.Plain(b.store), Prefix: b.prefix, Cluster: b.cluster}
 }
 
 func nextPoll() {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
@@ -20,7 +21,7 @@ import (
 type Options struct {
 	Volume *segments.Volume
 	// Store is the volume's store, with the key prefixes of its volumes and of its shared objects.
-	Store               objstore.Store
+	Store               *bucket.Bucket
 	Prefix, SharePrefix string
 	LogDir              string // the mount point
 	// Put writes an object of a copied segment to Store, and verifies it. metadata is nil except for
@@ -38,7 +39,7 @@ type Options struct {
 
 // Source is an open store from which topics are attached.
 type Source struct {
-	Store objstore.Store
+	Store *bucket.Bucket
 	// Own is set if the store is the mount's own bucket, whose shared objects can be referenced.
 	Own bool
 	// Close is called when the store is no longer needed. It may be nil.

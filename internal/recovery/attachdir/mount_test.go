@@ -18,6 +18,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore"
@@ -192,7 +193,7 @@ func TestMembership(t *testing.T) {
 			for _, key := range keys(b.store, "q/") {
 				b.store.Touch(key, time.Now().Add(-30*24*time.Hour))
 			}
-			plan, err := gc.Prepare(b.t.Context(), gc.Options{Store: b.store, Prefix: "q", SharePrefix: "q", Wait: 1}, gc.Target{Volume: "a"})
+			plan, err := gc.Prepare(b.t.Context(), gc.Options{Store: bucket.Plain(b.store), Prefix: "q", SharePrefix: "q", Wait: 1}, gc.Target{Volume: "a"})
 			must(b.t, err)
 			if _, err := plan.Run(b.t.Context()); err != nil || len(keys(b.store, "q/a/")) > 0 {
 				b.t.Errorf("%v; left: %v", err, keys(b.store, "q/a/"))

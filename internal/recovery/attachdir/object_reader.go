@@ -12,7 +12,8 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/store/readahead"
+	"github.com/tierfs/tierfs/internal/base/readahead"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -30,7 +31,7 @@ const (
 // use, and must be closed.
 type objectReader struct {
 	ctx   context.Context
-	store objstore.Store
+	store *bucket.Bucket
 	key   string
 	size  int64
 	// decoded, if it is not nil, provides the content of a segment instead of the object's bytes.
@@ -133,7 +134,7 @@ func (r *objectReader) readChunk() (continued bool, err error) {
 	if continued {
 		r.idle.Stop()
 	} else {
-		r.download, err = readahead.Open(withoutQueueing(r.ctx), r.store, r.get, r.at, r.size-r.at)
+		r.download, err = readahead.Open(withoutQueueing(r.ctx), r.store.ReadAhead(), r.get, r.at, r.size-r.at)
 		if err != nil {
 			return false, err
 		}

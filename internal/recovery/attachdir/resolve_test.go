@@ -9,20 +9,21 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // The source commits a transaction that the plan aborts, and the cleaner removes the previous values
 // of its keys. The store lacks the marker, so the log still ends where the plan does.
 func TestSourceCompactsAfterPlannedAbort(t *testing.T) {
-	bucket := catalogtest.New(t)
-	r := bucket.Replica("src", 1, 0)
+	raw := catalogtest.New(t)
+	r := raw.Replica("src", 1, 0)
 	stored := r.Log("old-0")
 	stored.Compacted = true
 	stored.Sparse = true
 	stored.Upload(0, 10, 20)
 	r.PutManifests()
-	l := queryLog(t, bucket, catalog.Query{Name: "old-0", TopicID: catalogtest.TopicID})
+	l := queryLog(t, raw, catalog.Query{Name: "old-0", TopicID: catalogtest.TopicID})
 	current, err := l.CompactionDigest(t.Context(), 20)
 	if err != nil || current == "" {
 		t.Fatalf("the digest is %q: %v", current, err)
@@ -62,15 +63,15 @@ func TestLimitInACleanedTail(t *testing.T) {
 		}, 15, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bucket := catalogtest.New(t)
-			replica := bucket.Replica("src", 1, 0)
+			raw := catalogtest.New(t)
+			replica := raw.Replica("src", 1, 0)
 			stored := replica.Log("old-0")
 			stored.Compacted = true
 			stored.Upload(0, 10)
 			stored.Pieces = [][]byte{slices.Concat(stored.Batches(10, 12), test.clean(stored.Batches(12, 13)), stored.Batches(13, 20))}
 			replica.PutManifests()
 			replica.Backup()
-			l := queryLog(t, bucket, catalog.Query{Name: "old-0", TopicID: catalogtest.TopicID, Tails: true, IncludeRemoved: true, End: test.end})
+			l := queryLog(t, raw, catalog.Query{Name: "old-0", TopicID: catalogtest.TopicID, Tails: true, IncludeRemoved: true, End: test.end})
 			r, err := Resolve(t.Context(), l, time.Time{})
 			if err != nil || r.End != test.end || (len(r.Losses) > 0) != test.wantLoss {
 				t.Errorf("the range ends at %d, with the losses %q: %v", r.End, r.Losses, err)
@@ -79,9 +80,9 @@ func TestLimitInACleanedTail(t *testing.T) {
 	}
 }
 
-func queryLog(t *testing.T, bucket *catalogtest.Bucket, q catalog.Query) *catalog.Reader {
+func queryLog(t *testing.T, raw *catalogtest.Bucket, q catalog.Query) *catalog.Reader {
 	t.Helper()
-	c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+	c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Plain(raw.Store), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,15 +25,15 @@ import (
 	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/tail"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Options configure the backup of one volume.
 type Options struct {
 	Volume Volume
 	// Store must verify each PUT, apply the bandwidth limit, and have deadlines.
-	Store       objstore.Store
+	Store       *bucket.Bucket
 	Interval    time.Duration
 	KeepDeleted time.Duration
 	// History returns how long the pieces stay whose records Kafka has removed from a topic. It may be nil.

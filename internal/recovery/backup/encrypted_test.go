@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
@@ -19,13 +20,13 @@ func (w *world) newKeys() keyring.Static {
 }
 
 func (w *world) restartWith(n *node, keys keyring.Keys) {
-	w.restart(n, func(o *backup.Options) { o.Store = keyring.With(w.store, keys) })
+	w.restart(n, func(o *backup.Options) { o.Store = bucket.New(w.store, keys) })
 }
 
 // wantDecrypted checks that a node's tail is the whole log, and returns the number of plain packs.
 func (w *world) wantDecrypted(n *node, keys keyring.Keys) (plain int) {
 	w.Helper()
-	store := keyring.With(w.store, keys)
+	store := bucket.New(w.store, keys)
 	x, err := n.Location().ReadIndex(w.Context(), store, 0)
 	w.must(err)
 	var got []byte
@@ -85,7 +86,7 @@ func TestMissingKeyChangesNothing(t *testing.T) {
 	for _, change := range []func(*backup.Options){
 		nil,
 		func(o *backup.Options) { o.Disabled = true },
-		func(o *backup.Options) { o.Store = keyring.With(w.store, failingKeys{keys}) },
+		func(o *backup.Options) { o.Store = bucket.New(w.store, failingKeys{keys}) },
 	} {
 		w.restart(n, change)
 		before := w.store.Count("put") + w.store.Count("delete")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/backup/backuptest"
@@ -39,7 +40,7 @@ func TestForecastOfARound(t *testing.T) {
 		store := &packMeter{Store: sim.New(sim.Options{})}
 		v := backuptest.NewVolume("v")
 		now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-		b := backup.New(backup.Options{Volume: v, Store: store, Interval: time.Minute, Now: func() time.Time { return now }})
+		b := backup.New(backup.Options{Volume: v, Store: bucket.Plain(store), Interval: time.Minute, Now: func() time.Time { return now }})
 		var logs []*backuptest.Partition
 		for i := range c.partitions {
 			logs = append(logs, v.Create(fmt.Sprint("t-", i), "AAAAAAAAAAAAAAAAAAAAAQ", 0))

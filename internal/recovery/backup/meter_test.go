@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -15,7 +16,7 @@ func TestFlow(t *testing.T) {
 		w := newWorld(t, 1)
 		n := w.nodes[0]
 		w.restart(n, func(o *backup.Options) {
-			o.Store = sim.WithFaults(w.store, sim.Faults{BytesPerSecond: 2000})
+			o.Store = bucket.Plain(sim.WithFaults(w.store, sim.Faults{BytesPerSecond: 2000}))
 			o.Now, o.Interval, o.MaxPack = nil, 5*time.Second, 10_000
 			o.Concurrency = func() int { return 2 }
 		})

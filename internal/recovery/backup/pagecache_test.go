@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
@@ -50,7 +51,7 @@ func TestBackupLeavesPagesToUpload(t *testing.T) {
 				verified.Close()
 			}
 			tiered := &backup.Tiered{Volume: v.Volume, Root: v.Root, Prefix: replicatest.Prefix}
-			w.must(backup.New(backup.Options{Volume: tiered, Store: w.store, Interval: time.Minute}).Round(t.Context()))
+			w.must(backup.New(backup.Options{Volume: tiered, Store: bucket.Plain(w.store), Interval: time.Minute}).Round(t.Context()))
 			if n := cached(); (uploading && n < len(log)) || (!uploading && n > len(log)/2) {
 				t.Errorf("%d of %d bytes are cached after a round", n, len(log))
 			}

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -267,7 +268,7 @@ func TestAgeAndPacksUnderLoad(t *testing.T) {
 				w := newWorld(t, 1)
 				n := w.nodes[0]
 				w.restart(n, func(o *backup.Options) {
-					o.Store = sim.WithFaults(w.store, sim.Faults{BytesPerSecond: perRequest})
+					o.Store = bucket.Plain(sim.WithFaults(w.store, sim.Faults{BytesPerSecond: perRequest}))
 					o.Now, o.Interval, o.MinRound = nil, period, 4<<20
 				})
 				go n.Run(t.Context())

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
@@ -15,7 +16,7 @@ const lagRounds = int(tail.ReplicationLag / interval)
 func (w *world) recoversWithout(late ...string) bool {
 	copied := w.store.Clone()
 	w.must(copied.Delete(w.Context(), late...))
-	c, err := catalog.Open(w.Context(), catalog.Options{Store: copied, Prefix: "p", SharePrefix: "p"})
+	c, err := catalog.Open(w.Context(), catalog.Options{Store: bucket.Plain(copied), Prefix: "p", SharePrefix: "p"})
 	w.must(err)
 	l, err := c.OpenLog(w.Context(), catalog.Query{Name: name, Tails: true})
 	w.must(err)
@@ -51,7 +52,7 @@ func TestLateSegment(t *testing.T) {
 	if !w.recoversWithout() {
 		t.Error("the log is lost with the segment")
 	}
-	c, err := catalog.Open(t.Context(), catalog.Options{Store: w.store, Prefix: "p", SharePrefix: "p"})
+	c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Plain(w.store), Prefix: "p", SharePrefix: "p"})
 	w.must(err)
 	if only, err := c.ExclusiveTails(t.Context(), []*catalog.Volume{c.Volume(n.ID.Name)}, false); len(only) != 1 || only[0].To != 9 {
 		t.Errorf("gc would warn of %v, %v", only, err)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
@@ -367,7 +366,7 @@ func (r *round) storeIndex(ctx context.Context, writer tail.State) error {
 // writeIndex writes the index, unless the store has it already and with the active key.
 func (r *round) writeIndex(ctx context.Context, writer tail.State) error {
 	s := r.state
-	key, err := keyring.ActiveName(ctx, r.opt.Store)
+	key, err := r.opt.Store.ActiveName(ctx)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/backup/backuptest"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -53,7 +54,7 @@ func TestRoundsFollowThePoints(t *testing.T) {
 			defer time.AfterFunc(tc.removal, func() { unsaved <- struct{}{} }).Stop()
 			v := &timedVolume{Volume: backuptest.NewVolume("v"), began: time.Now()}
 			points := &backup.Points{Newest: tc.newest, Checkpointed: func() time.Time { return time.Now().Truncate(tc.checkpoint) }}
-			backup.New(backup.Options{Volume: v, Store: sim.New(sim.Options{}), Interval: interval, Points: points, Unsaved: unsaved}).Run(ctx)
+			backup.New(backup.Options{Volume: v, Store: bucket.Plain(sim.New(sim.Options{})), Interval: interval, Points: points, Unsaved: unsaved}).Run(ctx)
 			if !slices.Equal(v.rounds, tc.want) {
 				t.Errorf("%s: the rounds began at the seconds %v, want %v", what, v.rounds, tc.want)
 			}

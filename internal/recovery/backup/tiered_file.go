@@ -193,9 +193,6 @@ type UploadStore struct {
 	Throttle func(ctx context.Context, body io.ReaderAt) io.ReaderAt
 }
 
-// Unwrap implements storevalue.Wrapper.
-func (s UploadStore) Unwrap() objstore.Store { return s.Store }
-
 // Put stores a body within the bandwidth limit, and verifies the object.
 func (s UploadStore) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
 	body.R, body.Unlimited = s.Throttle(ctx, body.R), body.R

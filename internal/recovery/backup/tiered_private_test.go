@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
@@ -22,10 +23,10 @@ func TestPrivateSegmentIsNotBackedUp(t *testing.T) {
 	w := &world{T: t, store: sim.New(sim.Options{})}
 	v := replicatest.New(t, w.store, "v", 2)
 	v.Start()
-	manifests := upload.New(upload.Options{Volume: v.Released, Store: w.store}).Manifests(time.Hour)
+	manifests := upload.New(upload.Options{Volume: v.Released, Store: bucket.Plain(w.store)}).Manifests(time.Hour)
 	b := backup.New(backup.Options{
 		Volume: &backup.Tiered{Volume: v.Volume, Root: v.Root, Prefix: replicatest.Prefix, Manifests: manifests, ManifestTimeout: time.Hour},
-		Store:  w.store, Interval: interval,
+		Store:  bucket.Plain(w.store), Interval: interval,
 	})
 	partition := filepath.Join(v.Dir, replicatest.Partition)
 	w.must(os.Chown(partition, 1234, 1234))
@@ -35,7 +36,7 @@ func TestPrivateSegmentIsNotBackedUp(t *testing.T) {
 	for _, mode := range []os.FileMode{0o600, 0o644} {
 		w.must(os.Chmod(filepath.Join(partition, backing.SegmentName(0)), mode))
 		roundErr := b.Round(t.Context())
-		x, err := at.ReadIndex(t.Context(), w.store, 0)
+		x, err := at.ReadIndex(t.Context(), bucket.Plain(w.store), 0)
 		w.must(err)
 		if pieces := x.Partitions[0].Pieces; (len(pieces) > 0) != (mode == 0o644) {
 			t.Errorf("with the mode %v the backup has %v, after the error %v", mode, pieces, roundErr)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
@@ -24,10 +25,10 @@ func TestTiered(t *testing.T) {
 	w := &world{T: t, store: sim.New(sim.Options{})}
 	v := replicatest.New(t, w.store, "v", 2)
 	v.Start()
-	manifests := upload.New(upload.Options{Volume: v.Released, Store: w.store}).Manifests(time.Hour)
+	manifests := upload.New(upload.Options{Volume: v.Released, Store: bucket.Plain(w.store)}).Manifests(time.Hour)
 	b := backup.New(backup.Options{
 		Volume: &backup.Tiered{Volume: v.Volume, Root: v.Root, Prefix: replicatest.Prefix, Manifests: manifests, ManifestTimeout: time.Hour},
-		Store:  w.store, Interval: interval,
+		Store:  bucket.Plain(w.store), Interval: interval,
 	})
 	var log []byte
 	for i := range uint64(3) {
@@ -43,11 +44,11 @@ func TestTiered(t *testing.T) {
 	wantTail := func(from, next int) { // batches have four offsets and the same size
 		t.Helper()
 		w.must(b.Round(t.Context()))
-		x, err := at.ReadIndex(t.Context(), w.store, 0)
+		x, err := at.ReadIndex(t.Context(), bucket.Plain(w.store), 0)
 		w.must(err)
 		var got []byte
 		for _, piece := range x.Partitions[0].Pieces {
-			data, err := at.ReadPiece(t.Context(), w.store, x, piece)
+			data, err := at.ReadPiece(t.Context(), bucket.Plain(w.store), x, piece)
 			w.must(err)
 			got = append(got, data...)
 		}

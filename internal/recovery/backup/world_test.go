@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/backup/backuptest"
@@ -57,7 +58,7 @@ func newWorld(t *testing.T, nodes int) *world {
 
 // restart gives a node a new backup, whose options change may modify.
 func (w *world) restart(n *node, change func(*backup.Options)) {
-	o := backup.Options{Volume: n.Volume, Store: w.store, Interval: interval, KeepDeleted: keepDeleted, Now: func() time.Time { return w.now }}
+	o := backup.Options{Volume: n.Volume, Store: bucket.Plain(w.store), Interval: interval, KeepDeleted: keepDeleted, Now: func() time.Time { return w.now }}
 	o.MinSavings = w.minSavings
 	if change != nil {
 		change(&o)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/format/tail/tailtest"
@@ -32,7 +33,7 @@ func newBackedUp(t *testing.T) backedUp {
 func (c *checked) backUp() (index, pack string) {
 	first, _, _ := segmenttest.Kafka(20, 1, 2, 50)
 	second, _, _ := segmenttest.Kafka(22, 1, 2, 50)
-	at, x := tailtest.Write(c.t, c.store, "p/v", tail.Index{Volume: "0123456789abcdef0123456789abcdef", Cluster: "c"},
+	at, x := tailtest.Write(c.t, bucket.Plain(c.store), "p/v", tail.Index{Volume: "0123456789abcdef0123456789abcdef", Cluster: "c"},
 		tailtest.Partition{Partition: tail.Partition{Name: "orders-0", TopicID: "t"}, Data: [][]byte{first, second}})
 	return at.IndexKey(), at.PackKey(x.Partitions[0].Pieces[1].Pack)
 }

@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 const (
@@ -27,7 +27,7 @@ const (
 // Options configure a check.
 type Options struct {
 	Root  int // descriptor of the backing directory, not of the mount
-	Store objstore.Store
+	Store *bucket.Bucket
 	Rules layout.Rules // nil if the layout is unknown
 	Deep  bool         // also read every byte of the sealed segments and the objects
 	// Location is the store location in the settings. If it is not nil, it is compared with the

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
@@ -132,7 +133,7 @@ func (c *checked) run(change func(*Options)) (Result, []string, error) {
 		c.t.Fatal(err)
 	}
 	o := Options{
-		Root: root, Store: c.store, Rules: broker.Rules(), Progress: func(Progress) {},
+		Root: root, Store: bucket.Plain(c.store), Rules: broker.Rules(), Progress: func(Progress) {},
 		Report: func(f Finding) {
 			if f.Remedy == "" {
 				c.t.Errorf("%s: no remedy", f.Path)

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -54,7 +55,7 @@ func (b brokenBodyStore) GetRange(ctx context.Context, key string, off, n int64)
 func TestDeepCheckWhileBodiesBreak(t *testing.T) {
 	for _, failure := range []error{objstore.ErrTransient, objstore.ErrAuth} {
 		d := newDeepChecked(t)
-		_, found, err := d.run(func(o *Options) { o.Deep, o.Store = true, brokenBodyStore{d.store, failure} })
+		_, found, err := d.run(func(o *Options) { o.Deep, o.Store = true, bucket.Plain(brokenBodyStore{d.store, failure}) })
 		if !errors.Is(err, failure) || len(found) > 0 {
 			t.Errorf("%v: found %q, %v", failure, found, err)
 		}
@@ -94,7 +95,7 @@ func TestDeepCheckOfLargeObjects(t *testing.T) {
 		d := newDeepChecked(t)
 		s := &slowFailingStore{Store: d.store}
 		_, found, err := d.run(func(o *Options) {
-			o.Deep, o.Store = true, objstore.Decorate(s, objstore.Options{Retry: objstore.RetryOptions{Patience: time.Minute}})
+			o.Deep, o.Store = true, bucket.Plain(objstore.Decorate(s, objstore.Options{Retry: objstore.RetryOptions{Patience: time.Minute}}))
 		})
 		if err != nil || len(found) > 0 || !s.broken {
 			t.Errorf("found %q, %v", found, err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -28,11 +29,11 @@ func TestListingWithoutProgress(t *testing.T) {
 	c := newChecked(t)
 	newRepairer := func() *repairer {
 		r := &repairer{ctx: t.Context(), c: &checker{registry: map[marker.Incarnation]storefmt.Registration{c.inc: {Prefix: c.prefix()}}}}
-		r.Store = &stalled{Store: c.store}
+		r.Store = bucket.Plain(&stalled{Store: c.store})
 		return r
 	}
 	errs := map[string]error{}
-	_, _, errs["check"] = c.run(func(o *Options) { o.Store = &stalled{Store: c.store} })
+	_, _, errs["check"] = c.run(func(o *Options) { o.Store = bucket.Plain(&stalled{Store: c.store}) })
 	_, errs["registry entry"] = newRepairer().keysOf("p/v", c.inc, "")
 	_, errs["marker"] = newRepairer().uploadsOf(c.inc, 0)
 	for name, err := range errs {

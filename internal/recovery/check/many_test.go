@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
@@ -145,7 +146,7 @@ func (m many) check(tb testing.TB, progress func(Progress)) (Result, []Finding) 
 	}
 	var found []Finding
 	r, err := Run(tb.Context(), Options{
-		Root: m.root, Store: m.store, Rules: rules, MaxPerKind: 3,
+		Root: m.root, Store: bucket.Plain(m.store), Rules: rules, MaxPerKind: 3,
 		Report: func(f Finding) { found = append(found, f) }, Progress: progress,
 	})
 	if err != nil {

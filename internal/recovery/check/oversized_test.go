@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
@@ -37,7 +38,7 @@ func TestOversizedSidecarIsNotRead(t *testing.T) {
 		}
 		return nil
 	})
-	_, found, err := d.run(func(o *Options) { o.Deep, o.Store = true, inflated{d.store} })
+	_, found, err := d.run(func(o *Options) { o.Deep, o.Store = true, bucket.Plain(inflated{d.store}) })
 	if err != nil || len(found) != 1 || !strings.Contains(found[0], "was not read; the maximum is") {
 		t.Errorf("%q, %v", found, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/store/counting"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -28,7 +29,7 @@ const (
 // Recovery is a test of whether the recovery commands can read a volume's data. It uses the store
 // alone, and its cost does not grow with the length of a log.
 type Recovery struct {
-	Store               objstore.Store
+	Store               *bucket.Bucket
 	Prefix, SharePrefix string
 	Volume              string // its name
 	Format              segment.Format
@@ -56,7 +57,7 @@ func (r Recovery) Run(ctx context.Context) (read int, err error) {
 	scope := catalog.OfPartitions(paths...).KeepingOthers() // a generic directory may have any name
 
 	store := &counting.Store{Store: r.Store, MaxRequests: maxRecoveryRequests, Exceeded: errTooCostly}
-	c, err := catalog.Open(ctx, catalog.Options{Store: store, Prefix: r.Prefix, SharePrefix: r.SharePrefix, Only: r.Volume, Scope: scope})
+	c, err := catalog.Open(ctx, catalog.Options{Store: r.Store.WithStore(store), Prefix: r.Prefix, SharePrefix: r.SharePrefix, Only: r.Volume, Scope: scope})
 	if errors.Is(err, objstore.ErrAuth) { // the credentials may be limited to this volume on purpose
 		return 0, fmt.Errorf("%w: the credentials do not allow reading all of store.prefix: %w", ErrNotChecked, err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
@@ -142,7 +143,7 @@ func TestRemedyOfMarkedUpload(t *testing.T) {
 		d.store.Corrupt(stem.Log(), func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
 		var repaired, remedies []string
 		o := RepairOptions{Prefix: "p", SharedDir: d.sharing, Repaired: func(_, done string) { repaired = append(repaired, done) }}
-		o.Root, o.Store, o.Rules, o.Deep = d.open(d.path), d.store, d.rules(), true
+		o.Root, o.Store, o.Rules, o.Deep = d.open(d.path), bucket.Plain(d.store), d.rules(), true
 		o.Progress, o.Report = func(Progress) {}, func(f Finding) { remedies = append(remedies, f.Remedy) }
 		for range 2 {
 			_, err := repair(t.Context(), o)
@@ -165,7 +166,7 @@ func TestRepairMarksUploadThatIsNotAdoptedYet(t *testing.T) {
 		d.do(os.Remove(filepath.Join(d.path, d.name(1, ".uploaded"))))
 		stem := sharekey.Stem(reg.Stem(d.markers[1]))
 		o := RepairOptions{Prefix: "p", SharedDir: d.sharing, Repaired: func(_, _ string) {}}
-		o.Root, o.Store, o.Rules, o.Deep = d.open(d.path), d.store, d.rules(), true
+		o.Root, o.Store, o.Rules, o.Deep = d.open(d.path), bucket.Plain(d.store), d.rules(), true
 		o.Progress, o.Report = func(Progress) {}, func(f Finding) { t.Error(f) }
 		for _, damaged := range []bool{false, true} {
 			if damaged {
@@ -210,7 +211,7 @@ func TestRepairWithFailingStat(t *testing.T) {
 	const broken = -1 // every system call on this descriptor fails
 	newRepairer := func(d *deepChecked, reg storefmt.Registration) *repairer {
 		r := &repairer{ctx: t.Context(), tombstones: broken, c: &checker{registry: map[marker.Incarnation]storefmt.Registration{d.inc: reg}}}
-		r.Store, r.Rules = d.store, d.rules()
+		r.Store, r.Rules = bucket.Plain(d.store), d.rules()
 		return r
 	}
 	shared, reg := newShared(t)

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -44,7 +45,7 @@ func (d *deepChecked) upload(rec marker.Marker, log []byte) {
 func (d *deepChecked) repair(step func(string) error) (result Result, found, repaired []string, err error) {
 	d.t.Helper()
 	o := RepairOptions{Prefix: "p", SharedDir: d.sharing, Step: step, Repaired: func(path, done string) { repaired = append(repaired, path+": "+done) }}
-	o.Root, o.Store, o.Rules, o.Deep = d.open(d.path), d.store, d.rules(), true
+	o.Root, o.Store, o.Rules, o.Deep = d.open(d.path), bucket.Plain(d.store), d.rules(), true
 	o.Progress, o.Report = func(Progress) {}, func(f Finding) { found = append(found, f.Path+": "+f.Problem) }
 	result, err = Repair(d.t.Context(), o)
 	return result, found, repaired, err

@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -51,7 +52,7 @@ type openCatalog struct {
 }
 
 // get returns a catalog with the partition of d, and the others in the backing directory root.
-func (cs *catalogs) get(ctx context.Context, store objstore.Store, root int, d *directory) (*catalog.Catalog, error) {
+func (cs *catalogs) get(ctx context.Context, store *bucket.Bucket, root int, d *directory) (*catalog.Catalog, error) {
 	p := d.query.storePrefixes
 	cs.mu.Lock()
 	defer cs.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -57,6 +58,6 @@ func (w *world) pointWith(l clusterstate.Log) *clusterstate.Point {
 		Ended: time.Now(), Logs: map[string][]clusterstate.Log{"id": {l}},
 	}
 	w.do(w.addChanges(w.t.Context(), p))
-	w.do(clusterstate.WritePoint(w.t.Context(), w.store, "", "v", p))
+	w.do(clusterstate.WritePoint(w.t.Context(), bucket.Plain(w.store), "", "v", p))
 	return p
 }

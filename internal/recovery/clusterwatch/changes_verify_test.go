@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 )
 
 // No volume has backed up the topic, although the settings promise a history.
@@ -17,7 +18,7 @@ func TestLossIsSearchedInTheStore(t *testing.T) {
 			if !scope.Selects("t-0") {
 				w.t.Error("the search leaves out the partition")
 			}
-			return catalog.Open(ctx, catalog.Options{Store: w.store, Scope: scope})
+			return catalog.Open(ctx, catalog.Options{Store: bucket.Plain(w.store), Scope: scope})
 		}
 		time.Sleep(time.Millisecond / 2) // a point's key has only whole milliseconds
 		w.history = 24 * time.Hour

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/testutil/clocktest"
 )
@@ -38,7 +39,7 @@ func TestWrongClock(t *testing.T) {
 
 				var ends, want []int64
 				for i, listed := range w.points() {
-					p, err := clusterstate.ReadPoint(t.Context(), w.store, listed)
+					p, err := clusterstate.ReadPoint(t.Context(), bucket.Plain(w.store), listed)
 					w.do(err)
 					ends, want = append(ends, logsOf(p, "orders")[1].End), append(want, int64(i))
 					if !p.Ended.Equal(listed.Modified) {
@@ -62,8 +63,8 @@ func TestMisdatedByEarlierVersion(t *testing.T) {
 		time.Sleep(time.Second)
 		stored := time.Now()
 		misdated.Ended, misdated.State.Captured = stored.Add(2*time.Hour), stored.Add(2*time.Hour)
-		w.do(clusterstate.WritePoint(ctx, w.store, "", "old", misdated))
-		w.do(clusterstate.Write(ctx, w.store, "", "old", misdated.State))
+		w.do(clusterstate.WritePoint(ctx, bucket.Plain(w.store), "", "old", misdated))
+		w.do(clusterstate.Write(ctx, bucket.Plain(w.store), "", "old", misdated.State))
 
 		if p := w.newestPoint(); !p.Ended.Equal(stored) || !p.State.Captured.Equal(stored) {
 			t.Errorf("the point of %v has the times %v and %v", stored, p.Ended, p.State.Captured)
@@ -71,7 +72,7 @@ func TestMisdatedByEarlierVersion(t *testing.T) {
 
 		w.commit("billing", "orders", 5000)
 		w.next()
-		state, err := clusterstate.Load(ctx, w.store, "", []string{"old", "v"}, "c")
+		state, err := clusterstate.Load(ctx, bucket.Plain(w.store), "", []string{"old", "v"}, "c")
 		w.do(err)
 		for name, s := range map[string]*clusterstate.State{"point": w.newestPoint().State, "state": state} {
 			if got := s.Groups[0].Offsets[0].Offset; got != 5000 {

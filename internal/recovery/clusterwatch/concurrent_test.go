@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -34,7 +35,7 @@ func (w *world) staggered(mounts ...*Watcher) {
 // pointsWith returns the keys of the stored points that have a topic.
 func (w *world) pointsWith(id string) (keys []string) {
 	for _, stored := range w.points() {
-		p, err := clusterstate.ReadPoint(w.t.Context(), w.store, stored)
+		p, err := clusterstate.ReadPoint(w.t.Context(), bucket.Plain(w.store), stored)
 		w.do(err)
 		if p.State.Topic(id) != nil {
 			keys = append(keys, stored.Key)
@@ -58,7 +59,7 @@ func TestTwoClustersWithOneID(t *testing.T) {
 			if m.OtherCluster() == "" {
 				t.Errorf("%s reports no other cluster", volume)
 			}
-			s, err := clusterstate.Read(t.Context(), w.store, "", volume)
+			s, err := clusterstate.Read(t.Context(), bucket.Plain(w.store), "", volume)
 			w.do(err)
 			if isProduction := i < 2; s == nil || len(s.Topics) != 1 || (s.Topics[0].ID == id) != isProduction {
 				t.Errorf("%s has saved %+v", volume, s)
@@ -75,7 +76,7 @@ func TestTwoClustersWithOneID(t *testing.T) {
 			t.Errorf("production has %d of its %d points", len(after), len(before))
 		}
 		points := w.points()
-		lifetimes, err := clusterstate.Timeline{Points: points, Read: clusterstate.UsablePoints(w.store)}.Concurrent(t.Context())
+		lifetimes, err := clusterstate.Timeline{Points: points, Read: clusterstate.UsablePoints(bucket.Plain(w.store))}.Concurrent(t.Context())
 		if len(lifetimes) != 2 || len(points) >= len(before)+3*recentPoints || staging.OtherCluster() != "" {
 			t.Errorf("%d clusters in %d points, %v; staging reports %q", len(lifetimes), len(points), err, staging.OtherCluster())
 		}
@@ -92,7 +93,7 @@ func TestEmptyClusterWithTheSameID(t *testing.T) {
 		}
 
 		w.checkOrders(w.next(), w.Latest().Topics[0].ID, false)
-		s, err := clusterstate.Read(t.Context(), w.store, "", "other")
+		s, err := clusterstate.Read(t.Context(), bucket.Plain(w.store), "", "other")
 		w.do(err)
 		if len(w.points()) != 5 || len(w.pointsWith(w.Latest().Topics[0].ID)) != 4 || len(s.Topics) > 0 {
 			t.Errorf("%d points; staging has saved %+v", len(w.points()), s)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
@@ -31,7 +32,7 @@ func TestCopiesOfALargeStateAreLimited(t *testing.T) {
 		for i := range intervals {
 			w.create(fmt.Sprint("new-", i), "1")
 			w.rounds(w.Watcher)
-			w.do(clusterstate.Write(w.t.Context(), w.store, "", "v", &large))
+			w.do(clusterstate.Write(w.t.Context(), bucket.Plain(w.store), "", "v", &large))
 			follower.round(w.t.Context())
 		}
 		if b, _ := w.store.Bytes(key); downloaded < 2*len(b) || downloaded > len(b)+intervals*CopyRate {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
@@ -34,7 +35,7 @@ func (w *world) newestPoint() *clusterstate.Point {
 	if len(points) == 0 {
 		w.t.Fatalf("no point; status %+v", w.Status())
 	}
-	p, err := clusterstate.ReadPoint(w.t.Context(), w.store, points[len(points)-1])
+	p, err := clusterstate.ReadPoint(w.t.Context(), bucket.Plain(w.store), points[len(points)-1])
 	w.do(err)
 	return p
 }
@@ -260,7 +261,7 @@ func TestLongestKeepDeletedApplies(t *testing.T) {
 		w.rounds(w.Watcher, other)
 		w.do(w.kafka.DeleteTopic("orders"))
 		w.rounds(w.Watcher, other)
-		s, err := clusterstate.Load(w.t.Context(), w.store, "", []string{"v", "f"}, "c")
+		s, err := clusterstate.Load(w.t.Context(), bucket.Plain(w.store), "", []string{"v", "f"}, "c")
 		w.do(err)
 		w.checkOrders(s, id, true)
 		if s := w.Status(); s.Writer != "f" {
@@ -347,7 +348,7 @@ func TestFollowerStepsIn(t *testing.T) {
 			w.t.Errorf("%d new points, status %+v", n, g.Status())
 		}
 		load := func() *clusterstate.State {
-			s, err := clusterstate.Load(w.t.Context(), w.store, "", []string{"f", "g"}, "c")
+			s, err := clusterstate.Load(w.t.Context(), bucket.Plain(w.store), "", []string{"f", "g"}, "c")
 			w.do(err)
 			return s
 		}
@@ -398,7 +399,7 @@ func TestCloneWritesNoPoints(t *testing.T) {
 	inWorld(t, func(w *world) {
 		clone := w.mount("clone")
 		w.rounds(clone)
-		_, err := clusterstate.ReadLease(w.t.Context(), w.store, "", "c")
+		_, err := clusterstate.ReadLease(w.t.Context(), bucket.Plain(w.store), "", "c")
 		w.rounds(w.Watcher, clone)
 		if s := clone.Status(); !errors.Is(err, objstore.ErrNotFound) || len(w.points()) != 1 || s.Writer != "" || s.Saved.IsZero() {
 			w.t.Errorf("lease: %v; points %v; status %+v", err, w.points(), s)

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/realignment"
 )
 
@@ -34,7 +35,7 @@ func TestReplicationFactor(t *testing.T) {
 				w.next()
 				w.reassign(c.replicas, c.removing, c.listError)
 
-				journal := realignment.Journal{Store: w.store, Cluster: "c"}
+				journal := realignment.Journal{Store: bucket.Plain(w.store), Cluster: "c"}
 				in := realignment.Intent{
 					Topic: "orders", TopicID: kafkaconn.TopicID(w.kafka.TopicInfo("orders").TopicID),
 					Replicas: []int32{0, 1}, Replace: []int32{1}, Spare: new(int32(2)),

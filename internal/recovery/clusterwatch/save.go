@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/objstore"
 )
 
 // Backup says where the state is saved.
 type Backup struct {
-	Store       objstore.Store
+	Store       *bucket.Bucket
 	Prefix      string
 	Volume      func() string // returns the volume's name, which a fork changes
 	KeepDeleted time.Duration
@@ -92,7 +92,7 @@ func (s *saver) restore(ctx context.Context, current *clusterstate.State) (*clus
 func (s *saver) save(ctx context.Context, state *clusterstate.State) error {
 	ctx, cancel := storeContext(ctx)
 	defer cancel()
-	key, err := keyring.ActiveName(ctx, s.Store)
+	key, err := s.Store.ActiveName(ctx)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/backup/backuptest"
 )
@@ -29,7 +30,7 @@ func TestPointIsCompleteWithin20Seconds(t *testing.T) {
 			points := &backup.Points{Newest: m.NewestPoint, Checkpointed: b.checkpointed}
 			running.Go(func() { m.Run(ctx) })
 			running.Go(func() {
-				backup.New(backup.Options{Volume: b, Store: w.store, Interval: interval, Points: points}).Run(ctx)
+				backup.New(backup.Options{Volume: b, Store: bucket.Plain(w.store), Interval: interval, Points: points}).Run(ctx)
 			})
 			brokers = append(brokers, b)
 		}
@@ -80,7 +81,7 @@ func (w *world) wantComplete(brokers []*broker) {
 	if !p.State.Captured.Truncate(time.Second).Equal(time.Now().Truncate(interval)) {
 		w.t.Errorf("at %v, the newest point is of %v", time.Now(), p.State.Captured)
 	}
-	c, err := catalog.Open(w.t.Context(), catalog.Options{Store: w.store, Prefix: "p", SharePrefix: "p"})
+	c, err := catalog.Open(w.t.Context(), catalog.Options{Store: bucket.Plain(w.store), Prefix: "p", SharePrefix: "p"})
 	w.do(err)
 	for _, b := range brokers {
 		l, err := c.OpenLog(w.t.Context(), catalog.Query{Name: b.ID.Name + "-1", Tails: true})

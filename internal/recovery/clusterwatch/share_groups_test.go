@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -50,7 +51,7 @@ func TestShareGroupIsSaved(t *testing.T) {
 
 		points, _, err := clusterstate.ListPoints(w.t.Context(), w.store, "", "c")
 		w.do(err)
-		point, err := clusterstate.ReadPoint(w.t.Context(), w.store, points[0])
+		point, err := clusterstate.ReadPoint(w.t.Context(), bucket.Plain(w.store), points[0])
 		w.do(err)
 		w.checkWorkers(point.State, 300)
 

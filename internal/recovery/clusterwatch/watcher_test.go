@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/objstore"
@@ -65,12 +66,12 @@ func TestEncryptedState(t *testing.T) {
 		rounds(1)
 		key, err := keyring.NewKey()
 		w.do(err)
-		w.opt.Backup.Store = keyring.With(w.store, keyring.Static{key})
+		w.opt.Backup.Store = bucket.New(w.store, keyring.Static{key})
 		rounds(2)
 		w.restart()
 		w.commit("billing", "orders", 8)
 		rounds(2)
-		if _, err := clusterstate.Read(w.t.Context(), w.store, "", "v"); !errors.Is(err, keyring.ErrKey) {
+		if _, err := clusterstate.Read(w.t.Context(), bucket.Plain(w.store), "", "v"); !errors.Is(err, keyring.ErrKey) {
 			w.t.Errorf("without the key: %v", err)
 		}
 	})
@@ -196,11 +197,11 @@ func TestOtherCluster(t *testing.T) {
 // After a disaster, a new cluster may use the volume's name before the old topics are attached.
 func TestKeepsEarlierCluster(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.do(clusterstate.Write(w.t.Context(), w.store, "", "v", &clusterstate.State{Cluster: "lost", Topics: []clusterstate.Topic{{ID: "x"}}}))
+		w.do(clusterstate.Write(w.t.Context(), bucket.Plain(w.store), "", "v", &clusterstate.State{Cluster: "lost", Topics: []clusterstate.Topic{{ID: "x"}}}))
 		if s := w.next(); s.Cluster != "c" || s.Topic("x") != nil {
 			w.t.Errorf("got %+v", s)
 		}
-		if s, err := clusterstate.Load(w.t.Context(), w.store, "", []string{"v"}, "lost"); err != nil || s.Topic("x") == nil {
+		if s, err := clusterstate.Load(w.t.Context(), bucket.Plain(w.store), "", []string{"v"}, "lost"); err != nil || s.Topic("x") == nil {
 			w.t.Errorf("got %+v, %v", s, err)
 		}
 	})
@@ -217,7 +218,7 @@ func TestKeepsEarlierClusterWithTheSameID(t *testing.T) {
 			inWorld(t, func(w *world) {
 				lost := w.next()
 				lose(lost)
-				w.do(clusterstate.Write(t.Context(), w.store, "", "v", lost))
+				w.do(clusterstate.Write(t.Context(), bucket.Plain(w.store), "", "v", lost))
 				w.do(w.kafka.DeleteTopic("orders"))
 				_, err := w.admin.DeleteACLs(w.t.Context(), ordersACL())
 				w.do(err)
@@ -229,7 +230,7 @@ func TestKeepsEarlierClusterWithTheSameID(t *testing.T) {
 				}
 				w.create("orders", "2000")
 				w.next()
-				s, err := clusterstate.Load(w.t.Context(), w.store, "", []string{"v"}, "c")
+				s, err := clusterstate.Load(w.t.Context(), bucket.Plain(w.store), "", []string{"v"}, "c")
 				w.do(err)
 				if len(s.Topics) != 1 || s.ACLs != nil || len(s.Earlier) != 1 {
 					w.t.Fatalf("got %+v", s)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -95,7 +96,7 @@ func (w *world) mount(volume string) *Watcher {
 		Bootstrap: strings.Join(w.kafka.ListenAddrs(), ","), Interval: interval, Log: slog.New(slog.NewTextHandler(&w.log, nil)),
 		Identity: func() (string, string) { return w.cluster, w.directory }, LocalTopics: func() []string { return []string{"orders", "stray"} },
 		Backup: &Backup{
-			Store: w.store, Volume: func() string { return volume }, KeepDeleted: keepDeleted, History: func() time.Duration { return w.history },
+			Store: bucket.Plain(w.store), Volume: func() string { return volume }, KeepDeleted: keepDeleted, History: func() time.Duration { return w.history },
 			HistoryOf: func(string) time.Duration { return w.history },
 			Suspended: func() bool { return w.suspended }, CheckOwner: func(context.Context) error { return w.notOwner },
 			Clone: func() bool { return volume == "clone" }, Excluded: func(topic string) bool { return topic == "untiered" },
@@ -121,7 +122,7 @@ func (w *world) next() *clusterstate.State {
 	w.t.Helper()
 	time.Sleep(interval)
 	w.round(w.t.Context())
-	s, err := clusterstate.Read(w.t.Context(), w.store.Clone(), "", "v")
+	s, err := clusterstate.Read(w.t.Context(), bucket.Plain(w.store.Clone()), "", "v")
 	w.do(err)
 	return s
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/summary"
 )
@@ -22,7 +23,7 @@ func (s *source) writePoints(last time.Time, step time.Duration, ranges ...clust
 			State: &state, Ended: state.Captured,
 			Logs: map[string][]clusterstate.Log{catalogtest.TopicID: {orders}, usersID: {{End: 10}}},
 		}
-		if err := clusterstate.WritePoint(s.t.Context(), s.Bucket, catalogtest.Prefix, "a", p); err != nil {
+		if err := clusterstate.WritePoint(s.t.Context(), bucket.Plain(s.Bucket), catalogtest.Prefix, "a", p); err != nil {
 			s.t.Fatal(err)
 		}
 	}
@@ -81,13 +82,13 @@ func TestPointsHaveStopped(t *testing.T) {
 			last := time.Now().Add(-c.age)
 			s.writePoints(last, time.Minute, clusterstate.Log{End: 40})
 
-			stored, err := catalog.Open(t.Context(), catalog.Options{Store: s.Bucket, Prefix: catalogtest.Prefix})
+			stored, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Plain(s.Bucket), Prefix: catalogtest.Prefix})
 			if err != nil {
 				t.Fatal(err)
 			}
 			for _, v := range stored.Volumes() {
 				status := &summary.Summary{VolumeID: v.Owner.Volume, Epoch: v.Owner.Epoch, BrokerStopped: c.brokerStopped, BrokerChanged: last}
-				if err := summary.Write(t.Context(), s.Bucket, catalogtest.Prefix, v.Name, status); err != nil {
+				if err := summary.Write(t.Context(), bucket.Plain(s.Bucket), catalogtest.Prefix, v.Name, status); err != nil {
 					t.Fatal(err)
 				}
 			}

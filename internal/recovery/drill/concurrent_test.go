@@ -5,11 +5,12 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 )
 
 func TestTwoClustersWithOneID(t *testing.T) {
-	source := attach.Store{Store: catalogtest.TwoClusters(t), URL: "s3://bucket/p", Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
+	source := attach.Store{Store: bucket.Plain(catalogtest.TwoClusters(t)), URL: "s3://bucket/p", Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
 	if r := Run(t.Context(), Options{Source: source}); !strings.Contains(r.Error, "cluster-id-shared") {
 		t.Errorf("got %+v", r)
 	}

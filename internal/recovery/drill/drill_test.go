@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -59,7 +60,7 @@ func (s *source) addTopic(name, id string) {
 func (s *source) publish() {
 	s.broker.PutManifests()
 	_, s.packs = s.broker.Backup()
-	if err := clusterstate.Write(s.t.Context(), s.Bucket, catalogtest.Prefix, "a", s.state); err != nil {
+	if err := clusterstate.Write(s.t.Context(), bucket.Plain(s.Bucket), catalogtest.Prefix, "a", s.state); err != nil {
 		s.t.Error(err)
 	}
 }
@@ -127,7 +128,7 @@ func (s *source) run(o Options) *Report {
 		}
 		return nil
 	})
-	o.Source = attach.Store{Store: s.Bucket, URL: "s3://bucket/p", Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
+	o.Source = attach.Store{Store: bucket.Plain(s.Bucket), URL: "s3://bucket/p", Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
 	return Run(context.WithValue(s.t.Context(), drillKey{}, true), o)
 }
 
@@ -327,7 +328,7 @@ func TestRecoveryPoint(t *testing.T) {
 		state := *s.state
 		state.Captured = state.Captured.Add(time.Duration(i-1) * time.Minute)
 		p := &clusterstate.Point{State: &state, Ended: state.Captured, Logs: map[string][]clusterstate.Log{catalogtest.TopicID: {{End: end}}, usersID: {{End: 10}}}}
-		if err := clusterstate.WritePoint(t.Context(), s.Bucket, catalogtest.Prefix, "a", p); err != nil {
+		if err := clusterstate.WritePoint(t.Context(), bucket.Plain(s.Bucket), catalogtest.Prefix, "a", p); err != nil {
 			t.Fatal(err)
 		}
 	}

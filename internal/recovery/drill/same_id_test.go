@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -21,7 +22,7 @@ func TestNewClusterWithTheSameID(t *testing.T) {
 	orders := s.state.Topics[0]
 	orders.ID = newID
 	state := &clusterstate.State{Cluster: catalogtest.Cluster, Directory: "b", Captured: time.Now(), Topics: []clusterstate.Topic{orders}}
-	if err := clusterstate.Write(t.Context(), s.Bucket, catalogtest.Prefix, "b", state); err != nil {
+	if err := clusterstate.Write(t.Context(), bucket.Plain(s.Bucket), catalogtest.Prefix, "b", state); err != nil {
 		t.Fatal(err)
 	}
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -17,7 +18,7 @@ func TestStoreClockAhead(t *testing.T) {
 		for _, key := range w.keys("p/v/") {
 			w.Touch(key, time.Now())
 		}
-		w.opt.Store = &clockAhead{Store: w.Store}
+		w.opt.Store = bucket.Plain(&clockAhead{Store: w.Store})
 		w.same("state", w.list()["v"].State, gc.InUse)
 	})
 }

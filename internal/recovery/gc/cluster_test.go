@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/realignment"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
@@ -39,7 +40,7 @@ func withLostCluster(t *testing.T, volumes int, test func(w *lostCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := catalogtest.New(t)
 		w := &lostCluster{
-			world:  &world{b.Store, t, gc.Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}},
+			world:  &world{b.Store, t, gc.Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}},
 			bucket: b, target: gc.Target{Cluster: catalogtest.Cluster},
 		}
 		for i := range volumes {
@@ -65,23 +66,23 @@ func withLostCluster(t *testing.T, volumes int, test func(w *lostCluster)) {
 }
 
 func (w *world) publish(r *catalogtest.Replica, cluster string) {
-	w.do(summary.Write(w.t.Context(), w, "p", r.Name, &summary.Summary{VolumeID: r.Owner.Volume, Epoch: r.Owner.Epoch, Cluster: cluster}))
+	w.do(summary.Write(w.t.Context(), bucket.Plain(w), "p", r.Name, &summary.Summary{VolumeID: r.Owner.Volume, Epoch: r.Owner.Epoch, Cluster: cluster}))
 }
 
 func (w *world) putPoint(cluster string) {
 	point := &clusterstate.Point{State: &clusterstate.State{Cluster: cluster}, Ended: time.Now()}
-	w.do(clusterstate.WritePoint(w.t.Context(), w, "p", "k-0", point))
-	w.do(clusterstate.WriteLease(w.t.Context(), w, "p", cluster, &clusterstate.Lease{Volume: "k-0"}))
+	w.do(clusterstate.WritePoint(w.t.Context(), bucket.Plain(w), "p", "k-0", point))
+	w.do(clusterstate.WriteLease(w.t.Context(), bucket.Plain(w), "p", cluster, &clusterstate.Lease{Volume: "k-0"}))
 }
 
 // putRequest writes what a killed attach and a killed realign leave.
 func (w *world) putRequest(cluster string) {
-	box := attachplan.Mailbox{Store: w, Prefix: "p", Cluster: cluster}
+	box := attachplan.Mailbox{Store: bucket.Plain(w), Prefix: "p", Cluster: cluster}
 	request := &attachplan.Request{ID: attachplan.NewID()}
 	w.do(box.Post(w.t.Context(), request))
 	w.do(box.Respond(w.t.Context(), request.ID, "k-0", &attachplan.Response{}))
 
-	journal := realignment.Journal{Store: w, Prefix: "p", Cluster: cluster}
+	journal := realignment.Journal{Store: bucket.Plain(w), Prefix: "p", Cluster: cluster}
 	w.do(journal.Put(w.t.Context(), realignment.Intent{Topic: "t", TopicID: catalogtest.TopicID}))
 	w.put(journal.LeasePrefix()+"0123456789abcdef", "{}")
 }
@@ -345,7 +346,7 @@ func TestRemovesTheSummaryOfAVolume(t *testing.T) {
 func TestDrillDuringRemoval(t *testing.T) {
 	withLostCluster(t, 3, func(w *lostCluster) {
 		check := func() (clusters []string, r *drill.Report) {
-			source := attach.Store{Store: w.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
+			source := attach.Store{Store: bucket.Plain(w.Store), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
 			r = drill.Run(w.t.Context(), drill.Options{Source: source})
 			for _, c := range r.Clusters {
 				clusters = append(clusters, c.ID)
@@ -385,7 +386,7 @@ func TestRemovalNoticeIsDenied(t *testing.T) {
 			return nil
 		})
 
-		source := attach.Store{Store: w.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
+		source := attach.Store{Store: bucket.Plain(w.Store), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
 		w.same("checked clusters", len(drill.Run(w.t.Context(), drill.Options{Source: source}).Clusters), 1)
 
 		w.do(w.run(w.prepare(w.target)))
@@ -421,7 +422,7 @@ func TestClaimWithoutUpload(t *testing.T) {
 		stem := strings.TrimSuffix(keys[slices.IndexFunc(keys, func(key string) bool { return strings.HasSuffix(key, ".log") })], ".log")
 		w.bucket.Object(sharekey.Stem(stem).Ref(1), []byte(`{"volume":"staging/k-9","id":"other"}`), nil)
 
-		plan, err := gc.Prepare(w.t.Context(), gc.Options{Store: w.bucket, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}, w.target)
+		plan, err := gc.Prepare(w.t.Context(), gc.Options{Store: bucket.Plain(w.bucket), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}, w.target)
 		w.do(err)
 		_, err = plan.Run(w.t.Context())
 		w.do(err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
@@ -16,8 +17,8 @@ func TestRemovesPointsWithTheLastVolume(t *testing.T) {
 	withBackups(t, func(w *world, _, _ *catalogtest.Replica) {
 		for _, cluster := range []string{catalogtest.Cluster, "another"} {
 			point := &clusterstate.Point{State: &clusterstate.State{Cluster: cluster}, Ended: time.Now()}
-			w.do(clusterstate.WritePoint(t.Context(), w, "p", "other", point))
-			w.do(clusterstate.WriteLease(t.Context(), w, "p", cluster, &clusterstate.Lease{Volume: "other"}))
+			w.do(clusterstate.WritePoint(t.Context(), bucket.Plain(w), "p", "other", point))
+			w.do(clusterstate.WriteLease(t.Context(), bucket.Plain(w), "p", cluster, &clusterstate.Lease{Volume: "other"}))
 		}
 		dir := storefmt.PointDir("p", catalogtest.Cluster)
 		w.put(dir+"/notes.txt", "x")

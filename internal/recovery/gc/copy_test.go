@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 )
 
@@ -38,7 +39,7 @@ func TestForeignLookalikes(t *testing.T) {
 		for _, key := range []string{"p/backup/owner", "p/a/.tierfs/manifest.bak", "p/a/.tierfs/alive-1.bak"} {
 			w.put(key, "x")
 		}
-		c, err := catalog.Open(w.t.Context(), catalog.Options{Store: w.Store, Prefix: "p", SharePrefix: "p"})
+		c, err := catalog.Open(w.t.Context(), catalog.Options{Store: bucket.Plain(w.Store), Prefix: "p", SharePrefix: "p"})
 		w.do(err)
 		w.same("volumes", []int{len(c.Volumes()), len(w.list())}, "[1 1]")
 		w.same("silent for an hour", time.Since(c.Volume("a").Seen) >= time.Hour, true)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/marker"
@@ -39,7 +40,7 @@ func TestLostRecordsOfDeletedTopics(t *testing.T) {
 	for _, private := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			b := catalogtest.New(t)
-			w := &world{b.Store, t, gc.Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}}
+			w := &world{b.Store, t, gc.Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}}
 			v := b.Replica("v", 1, 0)
 			v.Private, v.Topic = private, first
 			v.Log("t-0").Upload(0, 10, 20).Tail(20, 25).Compacted = true

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
@@ -31,7 +32,7 @@ func (w *world) replace() *replicatest.Broker {
 	}
 	var err error
 	b.Volume, err = segments.Open(w.t.Context(), segments.Options{
-		Root: b.Root, Store: w.Store, Prefix: replicatest.Prefix, Name: "a", TakeOwnership: true,
+		Root: b.Root, Store: bucket.Plain(w.Store), Prefix: replicatest.Prefix, Name: "a", TakeOwnership: true,
 		Share: membership.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1},
 	})
 	w.do(err)

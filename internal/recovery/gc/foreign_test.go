@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
@@ -78,7 +79,7 @@ func (s folderMarkers) List(ctx context.Context, prefix, after string) (objstore
 func TestFolderMarkers(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.lost("a", 2)
-		w.opt.Store = folderMarkers{w.Store}
+		w.opt.Store = bucket.Plain(folderMarkers{w.Store})
 		w.same("state", w.list()["a"].State, gc.MayBeInUse)
 		w.remove("a", "t-0: offsets 0 to 79")
 		w.same("keys", w.Keys(), none)
@@ -137,7 +138,7 @@ func TestInterruptedDeletionOfPrivateUpload(t *testing.T) {
 		w.lost("a", 1)
 		stem := sharekey.Stem(privateStem("p/a"))
 		w.put(stem.Log(), "x")
-		group := share.Group{Store: w.Store, Volume: "p/a"}
+		group := share.Group{Store: bucket.Plain(w.Store), Volume: "p/a"}
 		_, err := group.Release(w.t.Context(), &share.Release{Upload: stem})
 		w.do(err)
 		w.same("markers", len(w.keys("p/a/", ".doomed")), 1)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -32,7 +33,7 @@ func FuzzKeys(f *testing.F) {
 			own, s := ownObjects{dir: "p/a"}, sharedObjects{members: map[string][]string{}}
 			taken := own.add(object{key: "p/a/" + key + ending})
 			store := oneObject{info: objstore.Info{Key: "p/_shared/" + key + ending, Size: int64(len(strings.Trim(ending, "/")))}}
-			if err := s.list(t.Context(), Options{Store: store}, "p/_shared/", false); err != nil {
+			if err := s.list(t.Context(), Options{Store: bucket.Plain(store)}, "p/_shared/", false); err != nil {
 				t.Fatal(err)
 			}
 			if ending != "" && (taken || len(s.foreign) != 1) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/clock"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -27,7 +28,7 @@ var (
 
 // Options select the part of a store to use.
 type Options struct {
-	Store       objstore.Store
+	Store       *bucket.Bucket
 	Prefix      string // key prefix of the volumes
 	SharePrefix string // key prefix of shared objects
 	// Wait is [share.Group.Wait].

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/marker"
@@ -18,7 +19,7 @@ import (
 // segments of t-0.
 func (w *world) private(segments int) *catalogtest.Bucket {
 	b := catalogtest.New(w.t)
-	w.Store, w.opt.Store, b.Payload = b.Store, b.Store, 1
+	w.Store, w.opt.Store, b.Payload = b.Store, bucket.Plain(b.Store), 1
 	b.Claim(0)
 	b.Segment("t-0", marker.NewIncarnation(), 0, catalogtest.First)
 	for range segments - 1 {

@@ -34,9 +34,6 @@ type guard struct {
 
 const checkAllInterval = time.Minute
 
-// Unwrap implements storevalue.Wrapper.
-func (g *guard) Unwrap() objstore.Store { return g.Store }
-
 func (g *guard) Delete(ctx context.Context, keys ...string) error {
 	if keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return g.foreign[key] }); len(keys) == 0 {
 		return nil

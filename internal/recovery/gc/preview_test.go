@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
@@ -69,7 +70,7 @@ func TestAttachedPartitions(t *testing.T) {
 		}
 		w.do(plan.Validate())
 		confirmation := &attachplan.Confirmation{Plan: plan, Partitions: []attachplan.Confirmed{{Name: "n-1"}, {Name: "n-2"}}}
-		w.do(attachplan.Write(w.t.Context(), w, "p", "new", confirmation))
+		w.do(attachplan.Write(w.t.Context(), bucket.Plain(w), "p", "new", confirmation))
 		referenced := gc.Partition{Name: "t-0", TopicID: catalogtest.TopicID}
 		want := map[gc.Partition]uint64{referenced: 20, {Name: "t-1", TopicID: catalogtest.TopicID}: 20}
 		w.same("attached", w.prepare(w.target).Attached, want)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
@@ -23,7 +24,7 @@ func (w *world) rehearse(of string) *replicatest.Broker {
 	w.t.Helper()
 	b := replicatest.Empty(w.t, w.Store, "clone")
 	_, err := restore.Run(w.t.Context(), restore.Options{
-		Root: b.Root, Store: w.Store, Prefix: w.opt.Prefix, SharePrefix: w.opt.SharePrefix, Volume: of, As: "clone",
+		Root: b.Root, Store: bucket.Plain(w.Store), Prefix: w.opt.Prefix, SharePrefix: w.opt.SharePrefix, Volume: of, As: "clone",
 		TopicIDs: map[string]string{"t": replicatest.TopicID}, Log: slog.New(slog.DiscardHandler),
 	})
 	w.do(err)
@@ -81,7 +82,7 @@ func TestEndFork(t *testing.T) {
 		w.do(exec.Command("cp", "-a", original.Dir+"/.", fork.Dir).Run())
 		var err error
 		fork.Volume, err = segments.Open(w.t.Context(), segments.Options{
-			Root: fork.Root, Store: w.Store, Prefix: "staging", Name: "a", Share: membership.Sharing{Group: replicatest.Group, Prefix: "staging", Wait: 1},
+			Root: fork.Root, Store: bucket.Plain(w.Store), Prefix: "staging", Name: "a", Share: membership.Sharing{Group: replicatest.Group, Prefix: "staging", Wait: 1},
 		})
 		w.do(err)
 		w.do(fork.Owner.Take(w.t.Context(), false))

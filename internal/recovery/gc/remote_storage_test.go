@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 )
@@ -18,7 +19,7 @@ func TestKafkaRemoteStorage(t *testing.T) {
 	for removed, kept := range map[string]string{"a": "b", "b": "a"} {
 		synctest.Test(t, func(t *testing.T) {
 			b := catalogtest.New(t)
-			w := &world{b.Store, t, gc.Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}}
+			w := &world{b.Store, t, gc.Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}}
 			for name, start := range starts {
 				r := b.Replica(name, int(start), 0)
 				r.Files[storefmt.LogStartFile] = []byte("0\n1\nt 0 0\n")
@@ -32,7 +33,7 @@ func TestKafkaRemoteStorage(t *testing.T) {
 			time.Sleep(time.Hour)
 			w.remove(removed) // Kafka's remote storage has the offsets 10 to 19
 
-			c, err := catalog.Open(t.Context(), catalog.Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+			c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 			w.do(err)
 			l, err := c.OpenLog(t.Context(), catalog.Query{Name: "t-0", Volume: c.Volume(kept)})
 			w.do(err)

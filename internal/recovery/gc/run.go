@@ -75,7 +75,7 @@ func (p *Plan) announce(ctx context.Context) error {
 
 // groupOf returns the handle with which a volume's references are written.
 func (p *Plan) groupOf(v *removal) *share.Group {
-	return &share.Group{Store: p.guard, Volume: v.own.dir, ID: v.id, Wait: p.opt.Wait}
+	return &share.Group{Store: p.opt.Store.WithStore(p.guard), Volume: v.own.dir, ID: v.id, Wait: p.opt.Wait}
 }
 
 // undo writes the references of all volumes again, also after a failure.

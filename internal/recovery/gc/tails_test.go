@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 )
 
@@ -24,7 +25,7 @@ func withBackups(t *testing.T, test func(w *world, v, other *catalogtest.Replica
 			r.Backup()
 		}
 		time.Sleep(time.Hour)
-		test(&world{b.Store, t, gc.Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}}, v, other)
+		test(&world{b.Store, t, gc.Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}}, v, other)
 	})
 }
 

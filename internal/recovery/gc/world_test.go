@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
@@ -29,7 +30,7 @@ type world struct {
 func inWorld(t *testing.T, test func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		test(&world{s, t, gc.Options{Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix}})
+		test(&world{s, t, gc.Options{Store: bucket.Plain(s), Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix}})
 	})
 }
 
@@ -118,7 +119,7 @@ func (w *world) derive(dir, from string, owner storefmt.Owner, references bool) 
 	w.t.Helper()
 	w.putJSON(dir+"/owner", owner)
 	w.putJSON(storefmt.HeartbeatKey("", dir, owner.Epoch), storefmt.Heartbeat{Volume: owner.Volume, Epoch: owner.Epoch})
-	group := share.Group{Store: w.Store, Volume: dir, ID: owner.Volume}
+	group := share.Group{Store: bucket.Plain(w.Store), Volume: dir, ID: owner.Volume}
 	for _, key := range w.keys(from + "/.tierfs/manifest-") {
 		b, _ := w.Bytes(key)
 		m, err := storefmt.DecodeManifest[storefmt.Manifest](b)

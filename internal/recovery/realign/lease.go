@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/sleep"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
@@ -31,7 +32,7 @@ var (
 // A lease excludes other commands without conditional writes: each one writes its own object, and
 // proceeds only if a listing then shows no other.
 type lease struct {
-	store objstore.Store
+	store *bucket.Bucket
 	key   string
 	until atomic.Int64 // in Unix nanoseconds, because the monotonic clock stops during a suspend
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/archive/overview"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/realignment"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/objstore"
@@ -88,7 +89,7 @@ func (w *world) publish(id int32, change func(*summary.Summary)) {
 		StoragePrice: 1 << 30, Cost: &admin.Cost{Currency: "USD"},
 	}
 	change(s)
-	w.do(summary.Write(w.t.Context(), w.Store, catalogtest.Prefix, b.Name, s))
+	w.do(summary.Write(w.t.Context(), bucket.Plain(w.Store), catalogtest.Prefix, b.Name, s))
 }
 
 // create adds the next partition.
@@ -252,7 +253,7 @@ func (w *world) objects(part string) []string {
 
 func (w *world) options() Options {
 	return Options{
-		Options: catalog.Options{Store: w, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix},
+		Options: catalog.Options{Store: bucket.Plain(w), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix},
 		Kafka:   w, Progress: func(_, _ int64) {}, Step: func(string) {},
 	}
 }
@@ -275,7 +276,7 @@ func (w *world) after(n int, do func()) {
 
 // reported reports whether `tierfs status --from` names t-0 as unfinished.
 func (w *world) reported() bool {
-	r, err := overview.Read(w.t.Context(), w.Store, catalogtest.Prefix)
+	r, err := overview.Read(w.t.Context(), bucket.Plain(w.Store), catalogtest.Prefix)
 	w.do(err)
 	return slices.ContainsFunc(r.Clusters[0].Problems, func(p overview.Problem) bool {
 		return p.Code == "realign-unfinished" && strings.Contains(p.Problem.Problem, fmt.Sprint("t-0 had ", w.originals["t-0"]))

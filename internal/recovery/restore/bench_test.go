@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
@@ -48,7 +49,7 @@ func benchRestore(b *testing.B, store *catalogtest.Bucket) {
 	for b.Loop() {
 		before := requests(store.Store)
 		o := options(open(b, b.TempDir()), store)
-		o.Store, o.SharePrefix, o.Explicit, o.TakeOver = sim.WithFaults(store, sim.Faults{Latency: 10 * time.Millisecond}), catalogtest.Prefix, true, true
+		o.Store, o.SharePrefix, o.Explicit, o.TakeOver = bucket.Plain(sim.WithFaults(store, sim.Faults{Latency: 10 * time.Millisecond})), catalogtest.Prefix, true, true
 		if _, err := Run(b.Context(), o); err != nil {
 			b.Fatal(err)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -23,8 +24,6 @@ type recordingStore struct {
 	mu     sync.Mutex
 	writes []string
 }
-
-func (s *recordingStore) Unwrap() objstore.Store { return s.Store }
 
 func (s *recordingStore) record(keys ...string) {
 	s.mu.Lock()
@@ -67,7 +66,7 @@ func runAsPredicted(t *testing.T, o Options) (Result, error) {
 	store := &recordingStore{Store: o.Store}
 	dry := o
 	dry.DryRun = true
-	dry.Store = store
+	dry.Store = bucket.Plain(store)
 	dry.Begin, dry.Prepared, dry.Progress = nil, nil, nil
 	before := fileStates(t, o.Root)
 	predicted, predictedErr := Run(t.Context(), dry)

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/objstore"
@@ -66,7 +67,7 @@ func TestSidecarIsRebuilt(t *testing.T) {
 		"flipped": func(b *catalogtest.Bucket, _ *Options, key string) {
 			b.Corrupt(key, func(data []byte) []byte { data[3] ^= 1; return data })
 		},
-		"oversized": func(b *catalogtest.Bucket, o *Options, key string) { o.Store = oversized{b, t, key} },
+		"oversized": func(b *catalogtest.Bucket, o *Options, key string) { o.Store = bucket.Plain(oversized{b, t, key}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			b, v, o, dir := group(t)
@@ -191,7 +192,7 @@ func TestOpenTransaction(t *testing.T) {
 	w.Log("my-topic-3")
 	w.PutManifests()
 	_, _, clone, _ := group(t)
-	clone.Store, clone.As = b, "clone"
+	clone.Store, clone.As = bucket.Plain(b), "clone"
 	if got := findings(mustRun(t, clone), catalog.OpenTransaction); !slices.Equal(got, open) {
 		t.Errorf("a clone beside a running replica finds %+v", got)
 	}
@@ -221,7 +222,7 @@ func TestCopiedBucket(t *testing.T) {
 	v.Log("private-0").Upload(0, 10, 20)
 	v.PutManifests()
 	s := b.CopyTo("backup")
-	o.Store, o.Prefix, o.SharePrefix = s, "backup", "backup"
+	o.Store, o.Prefix, o.SharePrefix = bucket.Plain(s), "backup", "backup"
 	if result := mustRun(t, o); result.Segments != 4 {
 		t.Errorf("%+v", result)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -98,7 +99,7 @@ func TestUnrestored(t *testing.T) {
 			w.addPoint(0, 20)
 			test.change(w)
 			for _, p := range w.points {
-				check(t, clusterstate.WritePoint(t.Context(), w, catalogtest.Prefix, "a", p))
+				check(t, clusterstate.WritePoint(t.Context(), bucket.Plain(w), catalogtest.Prefix, "a", p))
 			}
 
 			result, err := Run(t.Context(), w.options)
@@ -141,7 +142,7 @@ func TestBackupWasBehind(t *testing.T) {
 			test.change(w)
 			for _, p := range w.points {
 				p.State.Groups = nil
-				check(t, clusterstate.WritePoint(t.Context(), w, catalogtest.Prefix, "a", p))
+				check(t, clusterstate.WritePoint(t.Context(), bucket.Plain(w), catalogtest.Prefix, "a", p))
 			}
 
 			_, err := Run(t.Context(), w.options)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -36,7 +37,7 @@ func uploaded(t testing.TB, partitions, each int, manifests bool) *catalogtest.B
 // group returns a bucket with the lost volume, and the options that restore it into a new directory.
 func group(t testing.TB) (b *catalogtest.Bucket, v *catalogtest.Replica, o Options, dir string) {
 	b, dir = catalogtest.New(t), t.TempDir()
-	o = Options{Root: open(t, dir), Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix, Volume: catalogtest.Volume}
+	o = Options{Root: open(t, dir), Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix, Volume: catalogtest.Volume}
 	return b, b.Replica(catalogtest.Volume, 1, time.Hour), o, dir
 }
 

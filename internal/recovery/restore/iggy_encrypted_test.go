@@ -7,13 +7,14 @@ import (
 	"io"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/objstore"
 )
 
 // encrypt replaces the node's uploads of a partition with encrypted ones.
-func (n *node) encrypt(store objstore.Store, key *keyring.Key, at string) {
+func (n *node) encrypt(store *bucket.Bucket, key *keyring.Key, at string) {
 	for i, rec := range n.logs[at].records {
 		log, _ := n.Bytes(n.key(at, i, ".log"))
 		index, _ := n.Bytes(n.key(at, i, ".index"))
@@ -42,7 +43,7 @@ func TestIggyEncryptedReplica(t *testing.T) {
 	}
 	n, dir := newNode(t), t.TempDir()
 	o := n.options(t, dir)
-	o.Store = keyring.With(o.Store, keyring.Static{key})
+	o.Store = bucket.New(o.Store, keyring.Static{key})
 	replica := &node{Bucket: n.Bucket, t: t, name: "replica", clock: n.clock, logs: map[string]*nodeLog{}}
 	replica.create(iggyPartition)
 	n.upload(iggyPartition, 3, replica)

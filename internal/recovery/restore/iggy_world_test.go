@@ -17,6 +17,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -161,7 +162,7 @@ func (n *node) options(t *testing.T, dir string) Options {
 			t.Error(err)
 		}
 	})
-	return Options{Root: open(t, dir), Store: n.Bucket, Prefix: catalogtest.Prefix, Volume: catalogtest.Volume, Explicit: true, TakeOver: true}
+	return Options{Root: open(t, dir), Store: bucket.Plain(n.Bucket), Prefix: catalogtest.Prefix, Volume: catalogtest.Volume, Explicit: true, TakeOver: true}
 }
 
 // want checks that a partition in dir has exactly these segments, each with its index and, if it is

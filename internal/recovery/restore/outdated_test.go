@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
@@ -53,7 +54,7 @@ func (w *outdatedWorld) addPoint(end int64) {
 	w.addReplica("w", 2, "10", 0, threeDays)
 	logs := map[string][]clusterstate.Log{catalogtest.TopicID: {{End: end}}}
 	point := &clusterstate.Point{Ended: time.Now(), State: w.state("86400000"), Logs: logs}
-	check(w.t, clusterstate.WritePoint(w.t.Context(), w, catalogtest.Prefix, "w", point))
+	check(w.t, clusterstate.WritePoint(w.t.Context(), bucket.Plain(w), catalogtest.Prefix, "w", point))
 }
 
 func newOutdatedWorld(t *testing.T) *outdatedWorld {
@@ -78,7 +79,7 @@ func TestOutdatedCompactedLog(t *testing.T) {
 		{"a clone", func(w *outdatedWorld) { w.reportCleaned("50"); w.options.As = "clone" }, false},
 		{"a long delete.retention.ms", func(w *outdatedWorld) {
 			w.reportCleaned("50")
-			check(w.t, clusterstate.Write(w.t.Context(), w, catalogtest.Prefix, "w", w.state("9223372036854775807")))
+			check(w.t, clusterstate.Write(w.t.Context(), bucket.Plain(w), catalogtest.Prefix, "w", w.state("9223372036854775807")))
 		}, false},
 
 		{"uploads that lag", func(w *outdatedWorld) { w.reportCleaned("50") }, true},

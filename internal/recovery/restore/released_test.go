@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 )
 
 // releasedBucket loads a bucket that commit 1cef9b6 wrote. Volume a has the offsets 0 to 119 of t-0
@@ -50,7 +51,7 @@ func releasedBucket(t *testing.T) *catalogtest.Bucket {
 func TestReleasedBucket(t *testing.T) {
 	for volume, want := range map[string][]uint64{"a": {0, 40, 80, 120}, "b": {0, 40, 80, 120}, "drill": {40, 80, 120, 160}} {
 		b := releasedBucket(t)
-		o := Options{Root: open(t, t.TempDir()), Store: b, Prefix: "p", SharePrefix: "p", Volume: volume, Explicit: true, TakeOver: true}
+		o := Options{Root: open(t, t.TempDir()), Store: bucket.Plain(b), Prefix: "p", SharePrefix: "p", Volume: volume, Explicit: true, TakeOver: true}
 		mustRun(t, o)
 		if got := starts(t, mounted(t, o.Root, b), "t-0"); !slices.Equal(got, want) {
 			t.Errorf("%s: the segments begin at %v, want %v", volume, got, want)

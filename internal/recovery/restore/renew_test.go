@@ -5,6 +5,7 @@ package restore
 import (
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -21,7 +22,7 @@ func sharedRestored(t *testing.T) Options {
 	lost.Upload()
 	lost.WriteManifests()
 	lost.Close()
-	o := Options{Root: open(t, t.TempDir()), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Explicit: true, TakeOver: true}
+	o := Options{Root: open(t, t.TempDir()), Store: bucket.Plain(s), Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Explicit: true, TakeOver: true}
 	mustRun(t, o)
 	return o
 }

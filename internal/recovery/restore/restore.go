@@ -14,15 +14,15 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Options configure a restore.
 type Options struct {
 	Root   int // descriptor of the target directory
-	Store  objstore.Store
+	Store  *bucket.Bucket
 	Prefix string // prefix of all keys
 	// SharePrefix is the key prefix of shared objects.
 	SharePrefix string

@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -144,7 +145,7 @@ func TestHeartbeatAgeWithWrongClock(t *testing.T) {
 		for heartbeatAge, running := range map[time.Duration]bool{time.Minute: true, time.Hour: false} {
 			b := lost(t, 1, heartbeatAge)
 			o := options(open(t, t.TempDir()), b)
-			o.Store = sim.WithFaults(o.Store, sim.Faults{Skew: skew})
+			o.Store = o.Store.WithStore(sim.WithFaults(o.Store, sim.Faults{Skew: skew}))
 			if _, err := Run(t.Context(), o); (running && (err == nil || !strings.Contains(err.Error(), "in use"))) || (!running && err != nil) {
 				t.Errorf("the store's clock is %v ahead, the sign %v old: %v", skew, heartbeatAge, err)
 			}

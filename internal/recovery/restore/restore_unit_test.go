@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -41,7 +42,7 @@ func open(t testing.TB, dir string) int {
 }
 
 func options(root int, b *catalogtest.Bucket) Options {
-	return Options{Root: root, Store: b, Prefix: catalogtest.Prefix, Volume: catalogtest.Volume, TopicIDs: map[string]string{"a": topicID, "b": topicID}}
+	return Options{Root: root, Store: bucket.Plain(b), Prefix: catalogtest.Prefix, Volume: catalogtest.Volume, TopicIDs: map[string]string{"a": topicID, "b": topicID}}
 }
 
 // mounted opens a directory as a mount does, and returns its volume.
@@ -50,7 +51,7 @@ func mounted(t *testing.T, root int, b *catalogtest.Bucket) *segments.Volume {
 	if err := backing.CheckState(t.Context(), root); err != nil {
 		t.Fatal(err)
 	}
-	v, err := segments.Open(t.Context(), segments.Options{Root: root, Store: b, Prefix: catalogtest.Prefix})
+	v, err := segments.Open(t.Context(), segments.Options{Root: root, Store: bucket.Plain(b), Prefix: catalogtest.Prefix})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -49,7 +50,7 @@ func TestRestoreShared(t *testing.T) {
 			lost.Upload()
 			lost.Close()
 
-			c, err := catalog.Open(t.Context(), catalog.Options{Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix})
+			c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Plain(s), Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -57,7 +58,7 @@ func TestRestoreShared(t *testing.T) {
 				t.Errorf("the volumes are %+v, %v", usage, err)
 			}
 			dir := t.TempDir()
-			o := Options{Root: open(t, dir), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", As: tc.as, Explicit: true, TakeOver: true}
+			o := Options{Root: open(t, dir), Store: bucket.Plain(s), Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", As: tc.as, Explicit: true, TakeOver: true}
 			result, err := Run(t.Context(), o)
 			if err != nil || result.Segments != 4 {
 				t.Fatalf("%+v, %v", result, err)
@@ -68,7 +69,7 @@ func TestRestoreShared(t *testing.T) {
 			if id, err := os.ReadFile(filepath.Join(dir, ".tierfs", "volume")); err != nil || strings.Contains(string(id), `"shares":true`) != (tc.as == "") {
 				t.Errorf("only the original continues to share: %s, %v", id, err)
 			}
-			v, err := segments.Open(t.Context(), segments.Options{Root: o.Root, Store: s, Prefix: replicatest.Prefix, Share: membership.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1}})
+			v, err := segments.Open(t.Context(), segments.Options{Root: o.Root, Store: bucket.Plain(s), Prefix: replicatest.Prefix, Share: membership.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1}})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -107,7 +108,7 @@ func TestRestoreWithoutFirstSegment(t *testing.T) {
 	lost.WriteManifests()
 	lost.Close()
 	dir := t.TempDir()
-	o := Options{Root: open(t, dir), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Explicit: true, TakeOver: true}
+	o := Options{Root: open(t, dir), Store: bucket.Plain(s), Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Explicit: true, TakeOver: true}
 	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "t-0: offsets 0 to") {
 		t.Fatalf("the gap is not named: %v", err)
 	}
@@ -126,7 +127,7 @@ func TestRestoreOfUnknownBeginning(t *testing.T) {
 	lost := replicatest.New(t, s, "lost", 3)
 	lost.UploadFrom(replicatest.PerSegment)
 	lost.Close()
-	o := Options{Root: open(t, t.TempDir()), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Explicit: true, TakeOver: true}
+	o := Options{Root: open(t, t.TempDir()), Store: bucket.Plain(s), Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Explicit: true, TakeOver: true}
 	if result, err := Run(t.Context(), o); err != nil || !strings.Contains(strings.Join(result.Notes, "\n"), "t-0: the log begins at offset 40") {
 		t.Errorf("%+v, %v", result, err)
 	}

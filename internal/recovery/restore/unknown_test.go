@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -21,7 +22,7 @@ func setUnknown(t *testing.T, b *catalogtest.Bucket, files unknownByPartition) {
 	t.Helper()
 	key := storefmt.VolumeManifestKey(catalogtest.Prefix, catalogtest.Volume)
 	info, errHead := b.Head(t.Context(), key)
-	m, errRead := storefmt.ReadManifest[storefmt.VolumeManifest](t.Context(), b, info)
+	m, errRead := storefmt.ReadManifest[storefmt.VolumeManifest](t.Context(), bucket.Plain(b), info)
 	m.Unknown = files
 	encoded, err := storefmt.EncodeManifest(m)
 	if err := errors.Join(errHead, errRead, err); err != nil {

@@ -19,9 +19,6 @@ type Store struct {
 	requests, bytes atomic.Int64
 }
 
-// Unwrap implements storevalue.Wrapper.
-func (s *Store) Unwrap() objstore.Store { return s.Store }
-
 // Requests returns the number of requests so far, including those that failed.
 func (s *Store) Requests() int { return int(s.requests.Load()) }
 

@@ -37,9 +37,6 @@ type store struct {
 	peers      *peers
 }
 
-// Unwrap returns the store that s wraps.
-func (s *store) Unwrap() objstore.Store { return s.Store }
-
 // byteRange is what a GET requests.
 type byteRange struct {
 	key    string

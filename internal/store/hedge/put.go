@@ -21,9 +21,6 @@ type putStore struct {
 	peers *peers
 }
 
-// Unwrap returns the store that s wraps.
-func (s *putStore) Unwrap() objstore.Store { return s.Store }
-
 // Put implements [objstore.Store].
 func (s *putStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
 	if body.Unlimited == nil { // a pass for a checksum is no transfer

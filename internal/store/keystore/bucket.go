@@ -17,8 +17,8 @@ import (
 // Dir is the directory of the key objects below a prefix. It is not a valid volume name.
 const Dir = "_keys"
 
-// bucket reads and writes the key objects of a store. It is not safe for concurrent use.
-type bucket struct {
+// keyObjects reads and writes the key objects of a store. It is not safe for concurrent use.
+type keyObjects struct {
 	store objstore.Store
 	// dirs are the key prefixes that each have all keys. A shared one comes first.
 	dirs  []string
@@ -96,7 +96,7 @@ func (list entries) lacksOwnKey() bool {
 }
 
 // list returns the key objects in the store, by object key, and the names of their keys.
-func (b *bucket) list(ctx context.Context) (objects map[string]objstore.Info, names []string, err error) {
+func (b *keyObjects) list(ctx context.Context) (objects map[string]objstore.Info, names []string, err error) {
 	objects = map[string]objstore.Info{}
 	for _, dir := range b.dirs {
 		err := listing.Of(b.store, dir).Each(ctx, func(o objstore.Info) {
@@ -114,7 +114,7 @@ func (b *bucket) list(ctx context.Context) (objects map[string]objstore.Info, na
 
 // scan returns the keys in the store, merged with the key objects in known, which are by name. It
 // does not trust the listing to show a known key.
-func (b *bucket) scan(ctx context.Context, ids identities, known map[string][]byte) (list entries, err error) {
+func (b *keyObjects) scan(ctx context.Context, ids identities, known map[string][]byte) (list entries, err error) {
 	listed, names, err := b.list(ctx)
 	if err != nil {
 		return nil, err
@@ -147,7 +147,7 @@ func (b *bucket) scan(ctx context.Context, ids identities, known map[string][]by
 }
 
 // read returns a key object. It sends no request if the listing shows the cached version.
-func (b *bucket) read(ctx context.Context, key string, listed objstore.Info) ([]byte, error) {
+func (b *keyObjects) read(ctx context.Context, key string, listed objstore.Info) ([]byte, error) {
 	if c, ok := b.cache[key]; ok && listed.Key != "" && sameVersion(c.info, listed) {
 		return c.bytes, nil
 	}
@@ -172,7 +172,7 @@ func (b *bucket) read(ctx context.Context, key string, listed objstore.Info) ([]
 
 // put writes the object of a key into a directory, and reads it back. Unless replace is set, it
 // keeps an object that another mount has just written.
-func (b *bucket) put(ctx context.Context, dir, name string, object []byte, replace bool) ([]byte, error) {
+func (b *keyObjects) put(ctx context.Context, dir, name string, object []byte, replace bool) ([]byte, error) {
 	key := dir + name
 	body := objstore.BytesBody(object)
 	delete(b.cache, key)
@@ -187,7 +187,7 @@ func (b *bucket) put(ctx context.Context, dir, name string, object []byte, repla
 }
 
 // write stores a new key, or a new revision of a key, in all directories.
-func (b *bucket) write(ctx context.Context, f *keyFile) (object []byte, err error) {
+func (b *keyObjects) write(ctx context.Context, f *keyFile) (object []byte, err error) {
 	if object, err = f.seal(); err != nil {
 		return nil, err
 	}
@@ -206,7 +206,7 @@ func (b *bucket) write(ctx context.Context, f *keyFile) (object []byte, err erro
 // repair writes the best version of a key into each directory that lacks the key or has an earlier
 // revision, and returns those object keys. It never replaces an object that it cannot open, nor a
 // later revision without a MAC, which `tierfs keys remove` writes with a recovery key.
-func (b *bucket) repair(ctx context.Context, e *entry) (written []string, err error) {
+func (b *keyObjects) repair(ctx context.Context, e *entry) (written []string, err error) {
 	if e.best == nil || e.err != nil {
 		return nil, nil
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Info describes a store key. It is the JSON output of `tierfs keys`.
@@ -232,8 +231,7 @@ func (r *Ring) Rotate(ctx context.Context) error {
 
 // Import stores keys of another prefix among those of a mount's store, where they only decrypt. It
 // skips the keys that the store has already. The recipients are those of the store's active key.
-func Import(ctx context.Context, store objstore.Store, keys ...*keyring.Key) error {
-	own := keyring.Of(store)
+func Import(ctx context.Context, own keyring.Keys, keys ...*keyring.Key) error {
 	keys = slices.DeleteFunc(slices.Clone(keys), func(k *keyring.Key) bool {
 		return slices.ContainsFunc(own.Loaded(), func(have *keyring.Key) bool { return have.Name() == k.Name() })
 	})

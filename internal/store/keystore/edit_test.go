@@ -86,9 +86,9 @@ func TestImport(t *testing.T) {
 		own := f.active(r)
 		key, err := r.Other(f.store, "source").Lookup(t.Context(), foreign.Name())
 		must(t, err)
-		failsWith(t, Import(t.Context(), keyring.With(f.store, f.command(s)), key), "only a mount")
-		failsWith(t, Import(t.Context(), f.store, key), "no identity")
-		must(t, Import(t.Context(), keyring.With(f.store, r), key))
+		failsWith(t, Import(t.Context(), f.command(s), key), "only a mount")
+		failsWith(t, Import(t.Context(), keyring.Static(nil), key), "no identity")
+		must(t, Import(t.Context(), r, key))
 		infos, err := r.List(t.Context())
 		if err != nil || len(infos) != 2 || infos[0].State != "imported" || !f.opens(s, foreign) || f.active(r).Name() != own.Name() {
 			t.Errorf("got %+v, %v", infos, err)

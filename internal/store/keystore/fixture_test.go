@@ -70,7 +70,7 @@ func (f fixture) command(s Settings) *Ring {
 func (f fixture) mount(s Settings, disk int) *Ring {
 	r := f.command(s)
 	must(f.t, r.ReadCopy(f.t.Context(), disk))
-	r.Maintain(Volume{Root: disk, Misplaced: func() bool { return false }})
+	r.Maintain(Volume{Root: disk, Misplaced: func() bool { return false }, Identity: func() (_, _, _ string) { return "", "", "" }})
 	return r
 }
 

@@ -27,8 +27,6 @@ type guard struct {
 	ring *Ring
 }
 
-func (g *guard) Unwrap() objstore.Store { return g.Store }
-
 func (g *guard) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
 	if g.ring.MustEncrypt() && (!plainKey.MatchString(key) || uploadKey.MatchString(key)) {
 		content := body.R

@@ -42,7 +42,7 @@ func (r *Ring) load(ctx context.Context) (entries, error) {
 	failing := r.state.problem != nil
 	r.mu.Unlock()
 	if !s.HasIdentity() {
-		return nil, r.warnOfPlainUploads(ctx, s, epoch)
+		return nil, r.checkPlainUploads(ctx, s, epoch, volume)
 	}
 	if epoch != r.idsEpoch {
 		r.restored = nil
@@ -205,23 +205,4 @@ var errUntrusted = fmt.Errorf("%w: the identity can decrypt, but it cannot encry
 func cannotOpen(name string, reason error, ids identities) error {
 	return fmt.Errorf("%w: the identity of %s cannot open the store key %s: %v",
 		keyring.ErrKey, strings.Join(ids.recipients(), ", "), name, reason)
-}
-
-// warnOfPlainUploads checks whether other volumes encrypt, although this one has no identity.
-func (r *Ring) warnOfPlainUploads(ctx context.Context, settings Settings, epoch int) error {
-	if settings.DecryptOnly || r.MustEncrypt() {
-		return nil
-	}
-	_, names, err := r.bucket.list(ctx)
-	if err != nil {
-		return err
-	}
-	r.update(epoch, func(s *state) {
-		s.warning = ""
-		if len(names) > 0 {
-			s.warning = "the store has encryption keys, but this volume has no identity and uploads in the clear; " +
-				"set encryption.identity_file, or set encryption.decrypt_only if that is intended"
-		}
-	})
-	return nil
 }

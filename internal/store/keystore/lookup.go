@@ -12,11 +12,12 @@ import (
 
 // Active implements [keyring.Keys]. It sends requests only until the key or a problem is known.
 func (r *Ring) Active(ctx context.Context) (key *keyring.Key, err error) {
+	isChecked := r.plainCheck()
 	decided := func() bool {
 		key = nil
 		err = nil
 		if !r.mustEncrypt() {
-			return true
+			return isChecked()
 		}
 		if err = r.problem(); err == nil {
 			key = r.state.active

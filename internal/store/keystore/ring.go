@@ -37,7 +37,8 @@ type Ring struct {
 
 	// semaphore serializes refreshes and edits. It guards the fields below it.
 	semaphore chan struct{}
-	bucket    bucket
+	bucket    keyObjects
+	prefix    string // of the volumes
 	loader
 
 	mu       sync.Mutex // guards the fields below; never held during I/O
@@ -66,6 +67,7 @@ type state struct {
 	since      time.Time
 	warning    string
 	unreadable map[string]error // by key name
+	plain      plainVerdict
 }
 
 // New returns a ring without sending a request. The caller must close it.
@@ -75,7 +77,8 @@ func New(o Options) *Ring {
 		semaphore: make(chan struct{}, 1), changed: make(chan struct{}),
 		settings: o.Settings, epoch: 1, keys: map[string]*keyring.Key{}, missed: map[string]miss{},
 		verifying: make(chan struct{}, 1), opened: map[string][]byte{}, openers: identities{},
-		bucket: bucket{store: o.Store, cache: map[string]cachedObject{}},
+		prefix: o.Prefix,
+		bucket: keyObjects{store: o.Store, cache: map[string]cachedObject{}},
 		loader: loader{known: map[string][]byte{}, saved: map[string][]byte{}},
 	}
 	for _, prefix := range slices.Compact([]string{o.SharePrefix, o.Prefix}) {
@@ -160,7 +163,7 @@ func (r *Ring) MustEncrypt() bool {
 }
 
 func (r *Ring) mustEncrypt() bool {
-	return !r.settings.DecryptOnly && (r.used || r.settings.HasIdentity())
+	return !r.settings.DecryptOnly && (r.used || r.settings.HasIdentity() || r.state.plain.encryptedBy != "")
 }
 
 var (
@@ -171,8 +174,11 @@ var (
 
 // problem returns what the operator has to fix, or nil.
 func (r *Ring) problem() error {
-	if r.mustEncrypt() && !r.settings.HasIdentity() {
+	switch {
+	case !r.mustEncrypt() || r.settings.HasIdentity():
+		return r.state.problem
+	case r.used:
 		return errNoIdentity
 	}
-	return r.state.problem
+	return r.state.plain.refusal()
 }

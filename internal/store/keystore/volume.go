@@ -10,7 +10,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Volume is a mounted volume for which a ring maintains the keys.
@@ -19,6 +18,8 @@ type Volume struct {
 	// Misplaced reports whether the volume belongs in another store or prefix. The ring then writes
 	// nothing to the store.
 	Misplaced func() bool
+	// Identity returns the volume's name and id, and the id of its Kafka cluster or "". It may wait for the disk.
+	Identity func() (name, id, cluster string)
 }
 
 // ReadCopy reads the local copy of the key objects from a backing directory. It must precede the
@@ -39,9 +40,9 @@ func (r *Ring) ReadCopy(ctx context.Context, root int) error {
 	})
 }
 
-// WriteCopy saves the keys that a store has loaded as the local copy of a backing directory.
-func WriteCopy(ctx context.Context, store objstore.Store, root int) error {
-	r, ok := keyring.Of(store).(*Ring)
+// WriteCopy saves the loaded keys as the local copy of a backing directory.
+func WriteCopy(ctx context.Context, keys keyring.Keys, root int) error {
+	r, ok := keys.(*Ring)
 	if !ok {
 		return nil
 	}

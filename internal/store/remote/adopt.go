@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -69,7 +70,7 @@ func (s Segment) AdoptFound(ctx context.Context, group *share.Group, partition s
 }
 
 // compareDigest fails with objstore.ErrChecksum if the stored segment is damaged.
-func (s Segment) compareDigest(ctx context.Context, store objstore.Store) error {
+func (s Segment) compareDigest(ctx context.Context, store *bucket.Bucket) error {
 	intact, err := s.Verify(ctx, store)
 	if err == nil && !intact {
 		return fmt.Errorf("%w: %s does not have the digest of the segment", objstore.ErrChecksum, s.Key())

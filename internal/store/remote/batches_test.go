@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -36,7 +37,7 @@ func TestCompleteIndex(t *testing.T) {
 	defer chunks.Close()
 	batch := s.Marker.Size / 100
 	complete := func(starts ...int64) ([]int64, error) {
-		return Cache{Chunks: chunks, Store: store}.completeIndex(t.Context(), s, segment.Kafka, starts, maxGap)
+		return Cache{Chunks: chunks, Store: bucket.Plain(store)}.completeIndex(t.Context(), s, segment.Kafka, starts, maxGap)
 	}
 	starts, err := complete(0, batch)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -17,7 +18,7 @@ import (
 // same in every encoding and with every shift.
 type Cache struct {
 	Chunks *chunkcache.Cache
-	Store  objstore.Store // supplies the keys; the chunk cache sends requests to its own store
+	Store  *bucket.Bucket // supplies the keys; the chunk cache sends requests to its own store
 	Tables *Tables        // may be nil
 	Label  string         // see chunkcache.Object.Label
 }
@@ -109,7 +110,7 @@ func (c Cache) readPart(ctx context.Context, s Segment, p part) ([]byte, error) 
 // encodedSidecar serves the ranges of an encoded sidecar object from one download.
 type encodedSidecar struct {
 	segment Segment
-	store   objstore.Store
+	store   *bucket.Bucket
 	content atomic.Pointer[[]byte]
 }
 

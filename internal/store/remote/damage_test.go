@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -133,12 +134,12 @@ func TestLocalTables(t *testing.T) {
 func TestWrongKey(t *testing.T) {
 	log := text(1000)
 	bare, store, s := upload(t, remote.Encrypted, log, log[:16])
-	for name, keyless := range map[string]objstore.Store{"no key": bare, "another key": withEncoding(t, bare, remote.Encrypted)} {
-		_, read := s.Reader(keyless).ReadRange(t.Context(), 0, 10)
-		_, verify := s.Verify(t.Context(), keyless)
-		_, index := s.VerifyIndex(t.Context(), keyless)
-		_, _, original := s.Original(t.Context(), keyless)
-		for i, err := range []error{read, verify, index, original, s.CheckDecodable(t.Context(), keyless, nil)} {
+	for name, keyless := range map[string]objstore.Store{"no key": bare, "another key": withEncoding(t, bucket.Plain(bare), remote.Encrypted)} {
+		_, read := s.Reader(bucket.Plain(keyless)).ReadRange(t.Context(), 0, 10)
+		_, verify := s.Verify(t.Context(), bucket.Plain(keyless))
+		_, index := s.VerifyIndex(t.Context(), bucket.Plain(keyless))
+		_, _, original := s.Original(t.Context(), bucket.Plain(keyless))
+		for i, err := range []error{read, verify, index, original, s.CheckDecodable(t.Context(), bucket.Plain(keyless), nil)} {
 			if !errors.Is(err, keyring.ErrKey) || errors.Is(err, objstore.ErrChecksum) {
 				t.Errorf("%s, call %d: %v", name, i, err)
 			}

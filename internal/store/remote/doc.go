@@ -16,5 +16,5 @@
 //   - [MarkerOf] rebuilds a marker from an object's metadata.
 //   - [Copies] compares the uploads of a shared segment, whose encodings may differ.
 //
-// The keys and the compression settings are attached to the store; see package storevalue.
+// The keys and the compression settings are those of the [bucket.Bucket].
 package remote

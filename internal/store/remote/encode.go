@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/storevalue"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -85,13 +85,13 @@ func (e *Encoded) Close() {
 // Encode returns the objects of an upload. rec is the result of [Content.Describe]. The returned
 // marker has another encoding and stored size if the objects are compressed. Encode may fail with
 // ErrChanged.
-func Encode(ctx context.Context, store objstore.Store, rec marker.Marker, c Content) (*Encoded, error) {
-	if test, ok := storevalue.Get[TestEncoding](store); ok && c.Key == nil && test.Use() {
+func Encode(ctx context.Context, store *bucket.Bucket, rec marker.Marker, c Content) (*Encoded, error) {
+	if test := store.TestEncoding(); test != nil && c.Key == nil && test.Use() {
 		rec.Encoding = test.Number()
 		return encoder{store: store, content: c, test: test}.encode(ctx, rec)
 	}
-	if compression, ok := storevalue.Get[*Compression](store); ok {
-		wanted, err := compression.wants(ctx, c)
+	if compression := store.Compression(); compression != nil {
+		wanted, err := compression.Wants(ctx, c.Topic, c.Log)
 		if wanted && err == nil {
 			compressed := rec
 			compressed.Encoding |= Compressed
@@ -101,10 +101,8 @@ func Encode(ctx context.Context, store objstore.Store, rec marker.Marker, c Cont
 				return e, nil
 			}
 		}
-		if _, skip := errors.AsType[spoolError](err); err != nil && !skip {
+		if err != nil && !compression.Skips(c.Topic, err) {
 			return nil, err
-		} else if skip && compression.opt.Skipped != nil {
-			compression.opt.Skipped(c.Topic, err)
 		}
 	}
 	return encoder{store: store, content: c}.encode(ctx, rec)
@@ -112,10 +110,10 @@ func Encode(ctx context.Context, store objstore.Store, rec marker.Marker, c Cont
 
 // encoder applies the layers of one encoding.
 type encoder struct {
-	store       objstore.Store
+	store       *bucket.Bucket
 	content     Content
-	compression *Compression // nil if the objects are not compressed
-	test        TestEncoding
+	compression *bucket.Compression // nil if the objects are not compressed
+	test        bucket.TestEncoding
 }
 
 func (e encoder) encode(ctx context.Context, rec marker.Marker) (_ *Encoded, err error) {
@@ -162,12 +160,12 @@ func (e encoder) wrap(ctx context.Context, out *Encoded, suffix string, body obj
 	}
 	if e.compression != nil {
 		var free func()
-		if body, free, err = e.compression.compress(ctx, e.store, e.content.SpoolDir, body, label); err == nil {
+		if body, free, err = e.compression.Compress(ctx, e.store.NewChecksums(), e.content.SpoolDir, body, label); err == nil {
 			out.free = append(out.free, free)
 		}
 	}
 	if e.content.Key != nil && err == nil {
-		body, err = codec.Encrypt(ctx, e.store, e.content.Key, body, label)
+		body, err = codec.Encrypt(ctx, e.store.NewChecksums(), e.content.Key, body, label)
 	}
 	if err != nil {
 		return Body{}, fmt.Errorf("encode the %s object: %w", suffix, err)

@@ -6,6 +6,7 @@ import (
 	"math"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/store/remote"
 )
 
@@ -27,26 +28,26 @@ func TestEncodeRefusesChangedContent(t *testing.T) {
 func TestCompressionYields(t *testing.T) {
 	const size = 2 << 20
 	for name, tc := range map[string]struct {
-		mode       remote.Mode
+		mode       bucket.Mode
 		log        []byte
 		headroom   int64
 		noSpoolDir bool
 		compressed bool
 		skipped    bool
 	}{
-		"off":                    {mode: remote.CompressOff, log: text(size), headroom: math.MaxInt64},
-		"auto":                   {mode: remote.CompressAuto, log: text(size), headroom: math.MaxInt64, compressed: true},
-		"auto, incompressible":   {mode: remote.CompressAuto, log: randomBytes(size), headroom: math.MaxInt64},
-		"auto, a part shrinks":   {mode: remote.CompressAuto, log: append(randomBytes(size), text(size)...), headroom: math.MaxInt64, compressed: true},
-		"always":                 {mode: remote.CompressAlways, log: randomBytes(size), headroom: math.MaxInt64, compressed: true},
-		"pressure":               {mode: remote.CompressAlways, log: text(100), skipped: true},
-		"the spool has no space": {mode: remote.CompressAlways, log: text(size), headroom: size / 10, skipped: true},
-		"no spool file":          {mode: remote.CompressAlways, log: text(size), headroom: math.MaxInt64, noSpoolDir: true, skipped: true},
+		"off":                    {mode: bucket.CompressOff, log: text(size), headroom: math.MaxInt64},
+		"auto":                   {mode: bucket.CompressAuto, log: text(size), headroom: math.MaxInt64, compressed: true},
+		"auto, incompressible":   {mode: bucket.CompressAuto, log: randomBytes(size), headroom: math.MaxInt64},
+		"auto, a part shrinks":   {mode: bucket.CompressAuto, log: append(randomBytes(size), text(size)...), headroom: math.MaxInt64, compressed: true},
+		"always":                 {mode: bucket.CompressAlways, log: randomBytes(size), headroom: math.MaxInt64, compressed: true},
+		"pressure":               {mode: bucket.CompressAlways, log: text(100), skipped: true},
+		"the spool has no space": {mode: bucket.CompressAlways, log: text(size), headroom: size / 10, skipped: true},
+		"no spool file":          {mode: bucket.CompressAlways, log: text(size), headroom: math.MaxInt64, noSpoolDir: true, skipped: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			skipped, dir := false, tempDir(t)
-			store := remote.WithCompression(withEncoding(t, nil, remote.Encrypted), remote.NewCompression(remote.CompressionOptions{
-				Mode: func(string) remote.Mode { return tc.mode }, Headroom: func() int64 { return tc.headroom },
+			store := withEncoding(t, nil, remote.Encrypted).WithCompression(bucket.NewCompression(bucket.CompressionOptions{
+				Mode: func(string) bucket.Mode { return tc.mode }, Headroom: func() int64 { return tc.headroom },
 				Skipped: func(string, error) { skipped = true },
 			}))
 			if tc.noSpoolDir {
@@ -65,8 +66,8 @@ func TestCompressionYields(t *testing.T) {
 // The spool files of all open uploads count against the headroom, until the uploads are closed.
 func TestSpoolsShareTheHeadroom(t *testing.T) {
 	log := randomBytes(2 << 20)
-	store := remote.WithCompression(nil, remote.NewCompression(remote.CompressionOptions{
-		Mode: func(string) remote.Mode { return remote.CompressAlways }, Headroom: func() int64 { return 3 << 20 },
+	store := bucket.Plain(nil).WithCompression(bucket.NewCompression(bucket.CompressionOptions{
+		Mode: func(string) bucket.Mode { return bucket.CompressAlways }, Headroom: func() int64 { return 3 << 20 },
 	}))
 	next := func(want uint32) *remote.Encoded {
 		e, err := encode(t.Context(), store, tempDir(t), log, log[:16], bytes.NewReader(log))

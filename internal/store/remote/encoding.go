@@ -10,11 +10,9 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/format/storevalue"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // These are the encoding numbers in markers and metadata. An object that is both compressed and
@@ -42,11 +40,11 @@ func IsEncrypted(rec marker.Marker) bool {
 // HasDigest reports whether content with the XXH3-128 plain is the segment. The marker of an
 // encrypted upload has a keyed digest, so the result is false as long as its key is not loaded. A
 // read of the object loads the key.
-func (s Segment) HasDigest(store objstore.Store, plain marker.Digest) bool {
+func (s Segment) HasDigest(store *bucket.Bucket, plain marker.Digest) bool {
 	if !IsEncrypted(s.Marker) {
 		return plain == s.Marker.LogHash
 	}
-	for _, key := range keyring.Of(store).Loaded() {
+	for _, key := range store.Keys().Loaded() {
 		if key.Digest(plain) == s.Marker.LogHash {
 			return true
 		}
@@ -62,37 +60,17 @@ func labelOf(rec marker.Marker, suffix string) codec.Label {
 	return xxh3.Hash128(append(b, suffix...)).Bytes()
 }
 
-// A TestEncoding stands in for compression in tests. Its blocks can be much smaller than frames.
-type TestEncoding interface {
-	// Number returns the encoding's number, from the range that markers reserve for tests.
-	Number() uint32
-	// Use reports whether a new upload gets the encoding.
-	Use() bool
-	// Encode fails with ErrChanged unless content has its checksum.
-	Encode(content objstore.Body) (objstore.Body, error)
-	Open(read codec.ReadFunc, storedSize int64) (codec.Decoder, error)
-}
-
-// WithTestEncoding attaches a further encoding to a store.
-func WithTestEncoding(store objstore.Store, e TestEncoding) objstore.Store {
-	return storevalue.With(store, e)
-}
-
 // A layer opens one of the formats in which an object is wrapped. size is that of the layer's
 // content, or 0 if it is unknown.
 type layer func(ctx context.Context, read codec.ReadFunc, storedSize, size int64, label codec.Label) (codec.Decoder, error)
 
 // layersOf returns the layers of an encoding other than Plain, the outermost first.
-func layersOf(store objstore.Store, encoding uint32) ([]layer, error) {
+func layersOf(store *bucket.Bucket, encoding uint32) ([]layer, error) {
 	decrypt := func(ctx context.Context, read codec.ReadFunc, storedSize, _ int64, label codec.Label) (codec.Decoder, error) {
-		return codec.OpenEncrypted(ctx, keyring.Of(store), read, storedSize, label)
+		return codec.OpenEncrypted(ctx, store.Keys(), read, storedSize, label)
 	}
 	decompress := func(_ context.Context, read codec.ReadFunc, storedSize, size int64, label codec.Label) (codec.Decoder, error) {
-		var decoders *codec.Decoders
-		if c, ok := storevalue.Get[*Compression](store); ok {
-			decoders = c.decoders
-		}
-		return codec.OpenCompressed(decoders, read, storedSize, size, label)
+		return codec.OpenCompressed(store.Compression().Decoders(), read, storedSize, size, label)
 	}
 	switch encoding {
 	case Compressed:
@@ -102,7 +80,7 @@ func layersOf(store objstore.Store, encoding uint32) ([]layer, error) {
 	case Compressed | Encrypted:
 		return []layer{decrypt, decompress}, nil
 	}
-	if e, ok := storevalue.Get[TestEncoding](store); ok && e.Number() == encoding {
+	if e := store.TestEncoding(); e != nil && e.Number() == encoding {
 		return []layer{func(_ context.Context, read codec.ReadFunc, storedSize, _ int64, _ codec.Label) (codec.Decoder, error) {
 			return e.Open(read, storedSize)
 		}}, nil

@@ -5,6 +5,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -18,7 +19,7 @@ type Hasher struct {
 }
 
 // NewHasher returns a Hasher of no bytes, for an upload to store.
-func NewHasher(store objstore.Store) *Hasher { return &Hasher{xxh3.New(), codec.NewChecksums(store)} }
+func NewHasher(store *bucket.Bucket) *Hasher { return &Hasher{xxh3.New(), store.NewChecksums()} }
 
 func (h *Hasher) Write(p []byte) (int, error) {
 	_, _ = h.digest.Write(p)

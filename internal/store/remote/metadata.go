@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // ErrMetadata means that an object lacks the metadata of a segment. Copying a bucket may drop it.
@@ -72,7 +72,7 @@ func ShiftOf(metadata map[string]string) kafkalog.Shift {
 
 // MarkerOf returns the marker of a segment from the metadata of its object in store. It makes no
 // request, and fails with ErrNewerObject or ErrMetadata.
-func MarkerOf(store objstore.Store, metadata map[string]string) (marker.Marker, error) {
+func MarkerOf(store *bucket.Bucket, metadata map[string]string) (marker.Marker, error) {
 	if v, err := strconv.Atoi(metadata["formatversion"]); err == nil && v > latestVersion {
 		return marker.Marker{}, fmt.Errorf("%w: version %d", ErrNewerObject, v)
 	}
@@ -115,7 +115,7 @@ func MarkerOf(store objstore.Store, metadata map[string]string) (marker.Marker, 
 
 // withUpload returns rec for another upload of the same segment, given that upload's metadata. The
 // encoding and the sidecar object, and so the size of the index, are those of the uploader.
-func withUpload(store objstore.Store, rec marker.Marker, id marker.UploadID, metadata map[string]string) (marker.Marker, error) {
+func withUpload(store *bucket.Bucket, rec marker.Marker, id marker.UploadID, metadata map[string]string) (marker.Marker, error) {
 	theirs, err := MarkerOf(store, metadata)
 	if err != nil {
 		return rec, err

@@ -7,8 +7,9 @@ import (
 	"io"
 	"sync/atomic"
 
+	"github.com/tierfs/tierfs/internal/base/readahead"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
-	"github.com/tierfs/tierfs/internal/store/readahead"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -16,7 +17,7 @@ import (
 // table, which the Reader keeps. Its methods may be called in parallel.
 type Reader struct {
 	segment Segment
-	store   objstore.Store
+	store   *bucket.Bucket
 	tables  *Tables // may be nil
 	strict  bool    // use only the table in the object itself
 
@@ -25,11 +26,11 @@ type Reader struct {
 }
 
 // Reader returns a reader of the segment's bytes. It makes no request yet.
-func (s Segment) Reader(store objstore.Store) *Reader { return &Reader{segment: s, store: store} }
+func (s Segment) Reader(store *bucket.Bucket) *Reader { return &Reader{segment: s, store: store} }
 
 // StrictReader is like Reader, but does not work around a damaged table. A read of the whole
 // segment therefore verifies every byte of the object.
-func (s Segment) StrictReader(store objstore.Store) *Reader {
+func (s Segment) StrictReader(store *bucket.Bucket) *Reader {
 	return &Reader{segment: s, store: store, strict: true}
 }
 
@@ -42,7 +43,7 @@ func (r *Reader) GetRange(ctx context.Context, off, n int64) (io.ReadCloser, err
 
 // Stream is GetRange for a long range. It reads ahead with parallel requests; see [readahead.Open].
 func (r *Reader) Stream(ctx context.Context, off, n int64) (io.ReadCloser, error) {
-	return readahead.Open(ctx, r.store, r.GetRange, off, n)
+	return readahead.Open(ctx, r.store.ReadAhead(), r.GetRange, off, n)
 }
 
 // getFrom is GetRange with the requests sent to store, which is r.store or has the same objects.

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -43,11 +44,11 @@ func text(n int) []byte {
 }
 
 // encode returns the marker and the objects of a segment with an index.
-func encode(ctx context.Context, store objstore.Store, spoolDir int, log, index []byte, from io.ReaderAt) (*remote.Encoded, error) {
+func encode(ctx context.Context, store *bucket.Bucket, spoolDir int, log, index []byte, from io.ReaderAt) (*remote.Encoded, error) {
 	h := remote.NewHasher(store)
 	_, _ = h.Write(log)
 	rec := marker.Marker{Size: int64(len(log)), LogHash: h.Digest(), Incarnation: marker.NewIncarnation(), UploadID: 1}
-	key, err := keyring.Of(store).Active(ctx)
+	key, err := store.Keys().Active(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -64,18 +65,18 @@ func encodings() []uint32 {
 }
 
 // withEncoding returns a store whose uploads get an encoding.
-func withEncoding(t *testing.T, store objstore.Store, encoding uint32) objstore.Store {
+func withEncoding(t *testing.T, store *bucket.Bucket, encoding uint32) *bucket.Bucket {
 	if encoding == remotetest.Number {
-		return remote.WithTestEncoding(store, remotetest.NewFrames(encoding))
+		return store.WithTestEncoding(remotetest.NewFrames(encoding))
 	}
 	if encoding&remote.Compressed != 0 {
-		always := func(string) remote.Mode { return remote.CompressAlways }
-		store = remote.WithCompression(store, remote.NewCompression(remote.CompressionOptions{Mode: always}))
+		always := func(string) bucket.Mode { return bucket.CompressAlways }
+		store = store.WithCompression(bucket.NewCompression(bucket.CompressionOptions{Mode: always}))
 	}
 	if encoding&remote.Encrypted != 0 {
 		key, err := keyring.NewKey()
 		must(t, err)
-		store = keyring.With(store, keyring.Static{key})
+		store = store.WithKeys(keyring.Static{key})
 	}
 	return store
 }
@@ -88,10 +89,10 @@ func tempDir(t *testing.T) int {
 }
 
 // upload stores a segment with an index in a new store.
-func upload(t *testing.T, encoding uint32, log, index []byte) (*sim.Store, objstore.Store, remote.Segment) {
+func upload(t *testing.T, encoding uint32, log, index []byte) (*sim.Store, *bucket.Bucket, remote.Segment) {
 	t.Helper()
 	bare := sim.New(sim.Options{})
-	store := withEncoding(t, bare, encoding)
+	store := withEncoding(t, bucket.Plain(bare), encoding)
 	s := put(t, store, "p/s", log, index)
 	if s.Marker.Encoding != encoding {
 		t.Fatalf("the upload has encoding %d instead of %d", s.Marker.Encoding, encoding)
@@ -99,7 +100,7 @@ func upload(t *testing.T, encoding uint32, log, index []byte) (*sim.Store, objst
 	return bare, store, s
 }
 
-func put(t *testing.T, store objstore.Store, stem string, log, index []byte) remote.Segment {
+func put(t *testing.T, store *bucket.Bucket, stem string, log, index []byte) remote.Segment {
 	t.Helper()
 	e, err := encode(t.Context(), store, tempDir(t), log, index, bytes.NewReader(log))
 	must(t, err)
@@ -177,10 +178,10 @@ func (s fixedBody) GetRange(context.Context, string, int64, int64) (io.ReadClose
 func TestPlainReadsAreDirect(t *testing.T) {
 	store := fixedBody{body: io.NopCloser(new(bytes.Reader))}
 	s := remote.Segment{Stem: "p/s", Marker: marker.Marker{Size: 10}}
-	if body, err := s.Reader(store).GetRange(t.Context(), 0, 10); body != store.body || err != nil {
+	if body, err := s.Reader(bucket.Plain(store)).GetRange(t.Context(), 0, 10); body != store.body || err != nil {
 		t.Errorf("the body is a %T, %v", body, err)
 	}
-	if (remote.Cache{Store: store}).Object(s).Get != nil {
+	if (remote.Cache{Store: bucket.Plain(store)}).Object(s).Get != nil {
 		t.Error("the chunk cache does not read the store directly")
 	}
 }
@@ -188,10 +189,10 @@ func TestPlainReadsAreDirect(t *testing.T) {
 // A store without an upload's encoding returns no stored byte as if it were the segment's.
 func TestUnknownEncoding(t *testing.T) {
 	bare, _, s := upload(t, remotetest.Number, randomBytes(100), randomBytes(16))
-	_, read := s.Reader(bare).GetRange(t.Context(), 0, 10)
-	_, sidecar := s.ReadIndex(t.Context(), bare)
-	_, metadata := remote.MarkerOf(bare, remote.Metadata(s.Marker))
-	for i, err := range []error{read, sidecar, s.CheckDecodable(t.Context(), bare, nil), metadata} {
+	_, read := s.Reader(bucket.Plain(bare)).GetRange(t.Context(), 0, 10)
+	_, sidecar := s.ReadIndex(t.Context(), bucket.Plain(bare))
+	_, metadata := remote.MarkerOf(bucket.Plain(bare), remote.Metadata(s.Marker))
+	for i, err := range []error{read, sidecar, s.CheckDecodable(t.Context(), bucket.Plain(bare), nil), metadata} {
 		if !errors.Is(err, remote.ErrNewerObject) {
 			t.Errorf("call %d: %v", i, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 )
 
@@ -15,12 +16,12 @@ func NewSampler() Sampler { return Sampler{codec.NewCompressor(1)} }
 
 // Ratio returns the bytes that mode would store per byte of a segment. It reads the same few frames
 // as an upload with CompressAuto, and fails with ErrChanged if the segment has been truncated.
-func (s Sampler) Ratio(ctx context.Context, mode Mode, segment io.ReaderAt, size int64) (float64, error) {
-	if mode == CompressOff {
+func (s Sampler) Ratio(ctx context.Context, mode bucket.Mode, segment io.ReaderAt, size int64) (float64, error) {
+	if mode == bucket.CompressOff {
 		return 1, nil
 	}
 	ratio, err := s.compressor.Sample(ctx, segment, size)
-	if mode == CompressAuto && ratio > WorthwhileRatio {
+	if mode == bucket.CompressAuto && ratio > bucket.WorthwhileRatio {
 		return 1, nil
 	}
 	return ratio, err

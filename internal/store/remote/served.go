@@ -9,10 +9,10 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -64,21 +64,21 @@ func (s Segment) ServedSidecars(files map[string][]byte) (map[string][]byte, err
 // Original is what a local copy of a segment must match.
 type Original struct {
 	segment Segment
-	store   objstore.Store
+	store   *bucket.Bucket
 	served  marker.Digest // the XXH3-128 of an attached segment's served bytes
 }
 
 // Original returns the means to verify a local copy by its digest. For an attached segment it reads
 // the whole object, and ok is false if the object is missing, archived or damaged. For an encrypted
 // segment it loads the key, and may fail with keyring.ErrKey.
-func (s Segment) Original(ctx context.Context, store objstore.Store) (o Original, ok bool, err error) {
+func (s Segment) Original(ctx context.Context, store *bucket.Bucket) (o Original, ok bool, err error) {
 	o = Original{segment: s, store: store}
 	if s.Shift == 0 {
 		if IsEncrypted(s.Marker) {
 			_, err = s.Reader(store).open(ctx, store)
 		}
 		if objread.IsObjectFault(err) { // the keys that are loaded may still match
-			return o, len(keyring.Of(store).Loaded()) > 0, nil
+			return o, len(store.Keys().Loaded()) > 0, nil
 		}
 		return o, err == nil, err
 	}
@@ -116,9 +116,9 @@ func (o Original) IsCopy(r io.Reader) (bool, error) {
 // served bytes. It compares the digest, and fails with keyring.ErrKey if that is keyed and no key is
 // loaded. For an attached segment it instead requires valid batches with the marker's size, offsets
 // and timestamp, which an unverified segment never has. Any other error is that of r.
-func (s Segment) IsLocalCopy(store objstore.Store, r io.Reader) (bool, error) {
+func (s Segment) IsLocalCopy(store *bucket.Bucket, r io.Reader) (bool, error) {
 	if s.Shift == 0 {
-		if IsEncrypted(s.Marker) && len(keyring.Of(store).Loaded()) == 0 {
+		if IsEncrypted(s.Marker) && len(store.Keys().Loaded()) == 0 {
 			return false, fmt.Errorf("%w: the local copy of an encrypted segment cannot be verified", keyring.ErrKey)
 		}
 		return Original{segment: s, store: store}.IsCopy(r)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/testutil/shifttest"
 	"github.com/tierfs/tierfs/marker"
@@ -51,7 +52,7 @@ func newAttachedObject(t *testing.T, log, index []byte, withSums bool) *attached
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = errors.Join(chunks.Close(), dir.Close()) })
-	a.cache = remote.Cache{Chunks: chunks, Store: a.store}
+	a.cache = remote.Cache{Chunks: chunks, Store: bucket.Plain(a.store)}
 	return a
 }
 

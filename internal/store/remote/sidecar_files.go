@@ -6,16 +6,16 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // SidecarFiles returns the sidecar files of an upload as the broker may see them, by suffix. It returns
 // none if their object is missing or damaged, because an index without its transaction index would hide that.
-func (s Segment) SidecarFiles(ctx context.Context, store objstore.Store) (map[string][]byte, error) {
+func (s Segment) SidecarFiles(ctx context.Context, store *bucket.Bucket) (map[string][]byte, error) {
 	files, err := s.uploadedSidecars(ctx, store)
 	if err == nil {
 		files, err = s.ServedSidecars(files)
@@ -28,7 +28,7 @@ func (s Segment) SidecarFiles(ctx context.Context, store objstore.Store) (map[st
 
 // IndexFiles returns those of [Segment.SidecarFiles] that must match the segment. The broker deletes a
 // producer snapshot when it likes.
-func (s Segment) IndexFiles(ctx context.Context, store objstore.Store) (map[string][]byte, error) {
+func (s Segment) IndexFiles(ctx context.Context, store *bucket.Bucket) (map[string][]byte, error) {
 	files, err := s.SidecarFiles(ctx, store)
 	for suffix := range files {
 		if !strings.HasSuffix(suffix, "index") {
@@ -39,7 +39,7 @@ func (s Segment) IndexFiles(ctx context.Context, store objstore.Store) (map[stri
 }
 
 // uploadedSidecars reads the sidecar object, or the object of each file for an upload in the old format.
-func (s Segment) uploadedSidecars(ctx context.Context, store objstore.Store) (map[string][]byte, error) {
+func (s Segment) uploadedSidecars(ctx context.Context, store *bucket.Bucket) (map[string][]byte, error) {
 	files := map[string][]byte{}
 	for o, err := range listing.Of(store, s.Stem+".").Objects(ctx) {
 		if err != nil {

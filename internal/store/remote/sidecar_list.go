@@ -7,9 +7,9 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 const (
@@ -39,7 +39,7 @@ func DescribeSidecars(files map[string][]byte) map[string]SidecarInfo {
 // ListSidecar describes the stored files of the upload's sidecar object by their suffixes. It reads
 // only the end of the object, and so does not verify the files. storedSize is as for
 // [Segment.ReadSidecar]. ListSidecar fails like [ParseSidecar] for an invalid directory.
-func (s Segment) ListSidecar(ctx context.Context, store objstore.Store, storedSize int64) (map[string]SidecarInfo, error) {
+func (s Segment) ListSidecar(ctx context.Context, store *bucket.Bucket, storedSize int64) (map[string]SidecarInfo, error) {
 	end, size, err := s.sidecarEnd(ctx, store, s.object(storefmt.SidecarSuffix, storedSize))
 	if err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func (s Segment) ListSidecar(ctx context.Context, store objstore.Store, storedSi
 
 // sidecarEnd returns at least the last maxListedEnd bytes of an object's content, and the size of the
 // content.
-func (s Segment) sidecarEnd(ctx context.Context, store objstore.Store, object Object) (end []byte, size int64, err error) {
+func (s Segment) sidecarEnd(ctx context.Context, store *bucket.Bucket, object Object) (end []byte, size int64, err error) {
 	if s.Marker.Encoding == Plain {
 		n := min(object.Size, maxListedEnd)
 		end, err = objread.Range(ctx, store, object.Key, object.Size-n, n)

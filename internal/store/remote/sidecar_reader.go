@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -15,11 +16,11 @@ import (
 
 // ReadSidecar returns the whole content of an object of the upload other than the segment's.
 // storedSize is the size that a HEAD or a listing has shown, at most MaxSidecarSize.
-func (s Segment) ReadSidecar(ctx context.Context, store objstore.Store, suffix string, storedSize int64) ([]byte, error) {
+func (s Segment) ReadSidecar(ctx context.Context, store *bucket.Bucket, suffix string, storedSize int64) ([]byte, error) {
 	return s.readSidecar(ctx, store, store, s.object(suffix, storedSize))
 }
 
-func (s Segment) readSidecar(ctx context.Context, store, via objstore.Store, object Object) ([]byte, error) {
+func (s Segment) readSidecar(ctx context.Context, store *bucket.Bucket, via objstore.Store, object Object) ([]byte, error) {
 	stored, err := objread.All(ctx, via, object.Key, object.Size)
 	if err != nil || s.Marker.Encoding == Plain {
 		return stored, err
@@ -41,7 +42,7 @@ func (s Segment) readSidecar(ctx context.Context, store, via objstore.Store, obj
 
 // readEncodedSidecar returns the content of an encoded sidecar object. It reads the whole object,
 // which takes fewer requests than its table and a range would.
-func (s Segment) readEncodedSidecar(ctx context.Context, store, via objstore.Store) ([]byte, error) {
+func (s Segment) readEncodedSidecar(ctx context.Context, store *bucket.Bucket, via objstore.Store) ([]byte, error) {
 	object := s.sidecarObject(1)
 	info, err := via.Head(ctx, object.Key)
 	if err != nil {
@@ -54,11 +55,11 @@ func (s Segment) readEncodedSidecar(ctx context.Context, store, via objstore.Sto
 }
 
 // ReadIndex returns the uploaded index of a segment whose marker counts an index.
-func (s Segment) ReadIndex(ctx context.Context, store objstore.Store) ([]byte, error) {
+func (s Segment) ReadIndex(ctx context.Context, store *bucket.Bucket) ([]byte, error) {
 	return s.readPart(ctx, store, s.index())
 }
 
-func (s Segment) readPart(ctx context.Context, store objstore.Store, p part) ([]byte, error) {
+func (s Segment) readPart(ctx context.Context, store *bucket.Bucket, p part) ([]byte, error) {
 	if s.Marker.Encoding == Plain {
 		return objread.Range(ctx, store, p.key, p.offset, p.size)
 	}
@@ -78,7 +79,7 @@ func (p part) in(content []byte) ([]byte, error) {
 }
 
 // sidecarTable returns the copy of the table that the sidecar object has, or nil if it is unreadable.
-func (s Segment) sidecarTable(ctx context.Context, store, via objstore.Store) []byte {
+func (s Segment) sidecarTable(ctx context.Context, store *bucket.Bucket, via objstore.Store) []byte {
 	content, err := s.readEncodedSidecar(ctx, store, via)
 	if err != nil {
 		return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -81,7 +82,7 @@ func (t *Tables) Remove(rec marker.Marker) {
 // CheckDecodable shows that this process can decode an upload, and keeps its table for cold reads. A
 // volume calls it before it evicts the segment. It makes no request for a plain upload or a known
 // table, and fails like [Reader.GetRange].
-func (s Segment) CheckDecodable(ctx context.Context, store objstore.Store, tables *Tables) error {
+func (s Segment) CheckDecodable(ctx context.Context, store *bucket.Bucket, tables *Tables) error {
 	if s.Marker.Encoding == Plain {
 		return nil
 	}
@@ -95,7 +96,7 @@ func (s Segment) CheckDecodable(ctx context.Context, store objstore.Store, table
 }
 
 // encoded describes an encoded object of the upload, whose Size must be exact.
-func (s Segment) encoded(store objstore.Store, object Object) (encodedObject, error) {
+func (s Segment) encoded(store *bucket.Bucket, object Object) (encodedObject, error) {
 	layers, err := layersOf(store, s.Marker.Encoding)
 	o := encodedObject{layers: layers, label: labelOf(s.Marker, object.Suffix), storedSize: object.Size}
 	if object.Suffix == storefmt.LogSuffix {
@@ -105,7 +106,7 @@ func (s Segment) encoded(store objstore.Store, object Object) (encodedObject, er
 }
 
 // tableOf returns the table of the segment's object, given the object's bytes.
-func (s Segment) tableOf(ctx context.Context, store objstore.Store, stored io.ReaderAt) ([]byte, error) {
+func (s Segment) tableOf(ctx context.Context, store *bucket.Bucket, stored io.ReaderAt) ([]byte, error) {
 	o, err := s.encoded(store, s.Log())
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -24,7 +25,7 @@ const (
 // that a chunk cache sees. Its methods may be called in parallel.
 type verifiedBlocks struct {
 	Segment
-	store  objstore.Store // for the checksums
+	store  *bucket.Bucket // for the checksums
 	reader *Reader
 
 	checksums atomic.Pointer[segment.BlockChecksums]

@@ -12,6 +12,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/tierfs/tierfs/internal/base/stall"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -49,7 +50,7 @@ func confirm(key string, read func() (digest marker.Digest, intact bool, err err
 
 // Verify reports whether the stored segment has the marker's digest. It reads the whole object in
 // constant memory, and depends on no index.
-func (s Segment) Verify(ctx context.Context, store objstore.Store) (bool, error) {
+func (s Segment) Verify(ctx context.Context, store *bucket.Bucket) (bool, error) {
 	return confirm(s.Key(), func() (marker.Digest, bool, error) {
 		digest, err := s.StrictReader(store).copyTo(ctx, io.Discard)
 		if errors.Is(err, ErrCorrupt) { // the digest is that of the bytes before the damage
@@ -61,7 +62,7 @@ func (s Segment) Verify(ctx context.Context, store objstore.Store) (bool, error)
 
 // RebuildBlockChecksums computes the block checksums from the whole stored segment. It returns nil if the
 // segment does not have the marker's digest.
-func (s Segment) RebuildBlockChecksums(ctx context.Context, store objstore.Store) (*segment.BlockChecksums, error) {
+func (s Segment) RebuildBlockChecksums(ctx context.Context, store *bucket.Bucket) (*segment.BlockChecksums, error) {
 	var sums segment.BlockChecksumsWriter
 	digest, err := s.Reader(store).copyTo(ctx, &sums)
 	switch {
@@ -98,7 +99,7 @@ func copyRange(ctx context.Context, r *Reader, off, n int64, w io.Writer) error 
 
 // VerifyIndex reports whether the object that contains the index is readable and intact. A sidecar
 // object is verified by its checksums; an index that is an object of its own has none.
-func (s Segment) VerifyIndex(ctx context.Context, store objstore.Store) (bool, error) {
+func (s Segment) VerifyIndex(ctx context.Context, store *bucket.Bucket) (bool, error) {
 	objects := s.Objects()
 	if len(objects) < 2 {
 		return true, nil

@@ -7,9 +7,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Deletions tracks, in memory, releases that wait concurrently. If the process exits before they
@@ -145,7 +145,7 @@ func (d *Deletions) Finish(ctx context.Context, progress func(left int, next tim
 // has not begun to delete objects. The other releases keep their notices, because a DELETE may
 // still be in flight. Undo sends its requests to s, which is the group's store or another client
 // for it. No other method may be called during or after Undo.
-func (d *Deletions) Undo(ctx context.Context, s objstore.Store, releases []Release) error {
+func (d *Deletions) Undo(ctx context.Context, s *bucket.Bucket, releases []Release) error {
 	g := &Group{Store: s, Volume: d.Group.Volume, ID: d.Group.ID}
 	var steps errgroup.Group
 	steps.SetLimit(parallelReleases)

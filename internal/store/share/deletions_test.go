@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -20,7 +21,7 @@ func TestFinish(t *testing.T) {
 			put(s, key)
 		}
 		for want, r := range []Release{{Upload: stem, RefID: 1}, {Upload: stem, RefID: 2}} {
-			gone := &Deletions{Group: &Group{Store: s}}
+			gone := &Deletions{Group: &Group{Store: bucket.Plain(s)}}
 			gone.Add(r)
 			gone.Add(r)
 			began := time.Now()
@@ -40,7 +41,7 @@ func TestFinish(t *testing.T) {
 func TestFailureCancelsNoRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		gone := &Deletions{Group: &Group{Store: s}}
+		gone := &Deletions{Group: &Group{Store: bucket.Plain(s)}}
 		gone.Add(Release{Upload: folder.Upload(1), RefID: 7})
 		gone.Add(Release{Upload: folder.Upload(2), RefID: 7})
 		s.SetHook(func(ctx context.Context, _, key string) error {

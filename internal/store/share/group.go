@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -24,7 +25,7 @@ const (
 // Group is a volume's handle on its sharing group. Its methods may be called concurrently. The
 // exported fields must not change once the group is in use.
 type Group struct {
-	Store objstore.Store
+	Store *bucket.Bucket
 	// Volume is the volume's key prefix, without a trailing slash. It is written into references,
 	// for operators and for `tierfs gc`.
 	Volume string

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -19,7 +20,7 @@ func TestGuest(t *testing.T) {
 		}
 	}
 	ctx, store, dir := t.Context(), sim.New(sim.Options{}), sharekey.GroupDir("p", "old")
-	replica, guest := &Group{Store: store, Volume: "p/replica"}, &Group{Store: store, Volume: "p/guest"}
+	replica, guest := &Group{Store: bucket.Plain(store), Volume: "p/replica"}, &Group{Store: bucket.Plain(store), Volume: "p/guest"}
 	var membership Guest
 	must(membership.Join(ctx, guest, dir))
 	must(guest.Announce(ctx, sharekey.GroupDir("p", "new"), "t-0"))

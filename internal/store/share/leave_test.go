@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -19,7 +20,7 @@ func TestLeave(t *testing.T) {
 			put(s, MemberKey(dir, "other"))
 			time.Sleep(silent)
 			put(s, MemberKey(dir, "own"))
-			if last, err := (&Group{Store: s, Volume: "own"}).Leave(t.Context(), dir); last != want || err != nil {
+			if last, err := (&Group{Store: bucket.Plain(s), Volume: "own"}).Leave(t.Context(), dir); last != want || err != nil {
 				t.Errorf("with a member that was silent for %v: last %v, %v", silent, last, err)
 			}
 		})
@@ -30,7 +31,7 @@ func TestLeave(t *testing.T) {
 func TestLeaveTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, dir := sim.WithFaults(sim.New(sim.Options{}), sim.Faults{Stale: 10 * time.Second}), sharekey.GroupDir("p", "c")
-		groups := []*Group{{Store: s, Volume: "a"}, {Store: s, Volume: "b"}}
+		groups := []*Group{{Store: bucket.Plain(s), Volume: "a"}, {Store: bucket.Plain(s), Volume: "b"}}
 		for _, g := range groups {
 			if err := g.Announce(t.Context(), dir); err != nil {
 				t.Fatal(err)

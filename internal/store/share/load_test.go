@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -28,7 +29,7 @@ func requestsOf(s *sim.Store, do func()) requests {
 func TestRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		a, b := newVolume(s, "a"), newVolume(s, "b")
+		a, b := newVolume(bucket.Plain(s), "a"), newVolume(bucket.Plain(s), "b")
 		for _, c := range []struct {
 			name string
 			do   func(context.Context) error
@@ -56,7 +57,7 @@ func TestRequests(t *testing.T) {
 func TestRequestsAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		a, b := newVolume(s, "a"), newVolume(s, "b")
+		a, b := newVolume(bucket.Plain(s), "a"), newVolume(bucket.Plain(s), "b")
 		want := func(what string, want requests, do func(context.Context) error) {
 			t.Helper()
 			got := requestsOf(s, func() {
@@ -105,7 +106,7 @@ func TestSteadyLoad(t *testing.T) {
 				var all sync.WaitGroup
 				var volumes []*volume
 				for _, name := range []string{"a", "b", "c"} {
-					volumes = append(volumes, newVolume(slow, name))
+					volumes = append(volumes, newVolume(bucket.Plain(slow), name))
 				}
 				for range 2 * len(volumes) {
 					if v := volumes[0]; c.turns {
@@ -159,11 +160,11 @@ func (v *volume) storeWithBackoff(ctx context.Context) error {
 func TestDeadClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		if _, err := newVolume(s, "dead").FindOrClaim(t.Context(), folder); err != nil {
+		if _, err := newVolume(bucket.Plain(s), "dead").FindOrClaim(t.Context(), folder); err != nil {
 			t.Fatal(err)
 		}
 		began := time.Now()
-		if err := newVolume(s, "pressed").storeWithBackoff(t.Context()); err != nil || time.Since(began) > DefaultClaimTTL {
+		if err := newVolume(bucket.Plain(s), "pressed").storeWithBackoff(t.Context()); err != nil || time.Since(began) > DefaultClaimTTL {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -17,7 +18,7 @@ const groupDir = "p/" + sharekey.Dir + "/cluster"
 func TestMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		a, b, c := newVolume(s, "p/a"), newVolume(s, "p/b"), newVolume(s, "p/c")
+		a, b, c := newVolume(bucket.Plain(s), "p/a"), newVolume(bucket.Plain(s), "p/b"), newVolume(bucket.Plain(s), "p/c")
 		announce := func(all ...*volume) {
 			t.Helper()
 			for _, v := range all {

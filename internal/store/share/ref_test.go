@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -12,8 +13,8 @@ import (
 // by which tierfs 0.2.0 finds the segments of a volume.
 func TestUndoKeepsTheShift(t *testing.T) {
 	store, upload := sim.New(sim.Options{}), sharekey.FolderOf(sharekey.GroupDir("p", "c")+"/t-0", 0, [16]byte{}).Upload(1)
-	deletions := &Deletions{Group: &Group{Store: store, Volume: "p/v", ID: "id"}}
-	if err := deletions.Undo(t.Context(), store, []Release{{Upload: upload, RefID: 2, Shift: 3}}); err != nil {
+	deletions := &Deletions{Group: &Group{Store: bucket.Plain(store), Volume: "p/v", ID: "id"}}
+	if err := deletions.Undo(t.Context(), bucket.Plain(store), []Release{{Upload: upload, RefID: 2, Shift: 3}}); err != nil {
 		t.Fatal(err)
 	}
 	ref, _ := store.Bytes(upload.Ref(2))

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -20,7 +21,7 @@ type broker struct {
 	partitions []string
 }
 
-func newBroker(s objstore.Store, name string, partitions ...string) *broker {
+func newBroker(s *bucket.Bucket, name string, partitions ...string) *broker {
 	return &broker{Group: &Group{Store: s, Volume: "p/" + name}, partitions: partitions}
 }
 
@@ -45,9 +46,9 @@ func introduce(t *testing.T, brokers ...*broker) {
 // the first for a share of the segments, and a sole replica never waits.
 func TestStaggerAmongReplicas(t *testing.T) {
 	s := sim.New(sim.Options{})
-	all := []*broker{newBroker(s, "a", "t-0", "solo-0"), newBroker(s, "b", "t-0"), newBroker(s, "c", "t-0"), newBroker(s, "empty")}
+	all := []*broker{newBroker(bucket.Plain(s), "a", "t-0", "solo-0"), newBroker(bucket.Plain(s), "b", "t-0"), newBroker(bucket.Plain(s), "c", "t-0"), newBroker(bucket.Plain(s), "empty")}
 	for i := range 20 {
-		all = append(all, newBroker(s, fmt.Sprint("other", i), "t-1"))
+		all = append(all, newBroker(bucket.Plain(s), fmt.Sprint("other", i), "t-1"))
 	}
 	introduce(t, all...)
 	first := make([]int, 3)
@@ -81,8 +82,8 @@ func TestMembersWithUnknownPartitions(t *testing.T) {
 			if err := s.Put(t.Context(), MemberKey(groupDir, "p/x"), objstore.BytesBody([]byte(body)), objstore.PutOptions{}); err != nil {
 				t.Fatal(err)
 			}
-			a := newBroker(s, "a", "t-0")
-			introduce(t, a, newBroker(s, "b", "t-1"))
+			a := newBroker(bucket.Plain(s), "a", "t-0")
+			introduce(t, a, newBroker(bucket.Plain(s), "b", "t-1"))
 			if got := a.roster.replicas(a.Group, "t-0"); !slices.Equal(got, []string{"p/x"}) {
 				t.Errorf("the other replicas are %q", got)
 			}
@@ -93,7 +94,7 @@ func TestMembersWithUnknownPartitions(t *testing.T) {
 // Without claims, replicas stagger a new partition's uploads even before they know of each other.
 func TestNewPartitionWithoutClaims(t *testing.T) {
 	s := sim.New(sim.Options{})
-	a, b := newBroker(s, "a"), newBroker(s, "b")
+	a, b := newBroker(bucket.Plain(s), "a"), newBroker(bucket.Plain(s), "b")
 	a.NoClaims = true
 	introduce(t, a, b)
 	a.partitions = []string{"t-0"}
@@ -111,7 +112,7 @@ func TestNewPartitionWithoutClaims(t *testing.T) {
 func TestRefreshRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		a, b, c := newBroker(s, "a", "t-0"), newBroker(s, "b", "t-1"), newBroker(s, "c", "t-0")
+		a, b, c := newBroker(bucket.Plain(s), "a", "t-0"), newBroker(bucket.Plain(s), "b", "t-1"), newBroker(bucket.Plain(s), "c", "t-0")
 		introduce(t, a, b, c)
 		time.Sleep(time.Minute)
 		b.partitions = []string{"t-0"}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -42,7 +43,7 @@ type volume struct {
 	folder sharekey.Folder
 }
 
-func newVolume(s objstore.Store, name string) *volume {
+func newVolume(s *bucket.Bucket, name string) *volume {
 	return &volume{Group: &Group{Store: s, Volume: name}, folder: folder}
 }
 
@@ -127,7 +128,7 @@ func TestShare(t *testing.T) {
 		s := sim.New(sim.Options{})
 		var all []*volume
 		for _, name := range []string{"a", "b", "c"} {
-			v := newVolume(s, name)
+			v := newVolume(bucket.Plain(s), name)
 			if err := v.store(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -156,7 +157,7 @@ func TestShare(t *testing.T) {
 func TestConcurrentDeletionOfTwoCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		a, b := newVolume(s, "a"), newVolume(s, "b")
+		a, b := newVolume(bucket.Plain(s), "a"), newVolume(bucket.Plain(s), "b")
 		deletions := &Deletions{Group: a.Group}
 		for _, v := range []*volume{a, b} {
 			if err := v.store(t.Context()); err != nil {
@@ -179,7 +180,7 @@ func TestConcurrentDeletionOfTwoCopies(t *testing.T) {
 func TestClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		a, b := newVolume(s, "a"), newVolume(s, "b")
+		a, b := newVolume(bucket.Plain(s), "a"), newVolume(bucket.Plain(s), "b")
 		if id, err := a.FindOrClaim(t.Context(), folder); id != 0 || err != nil {
 			t.Fatal(id, err)
 		}
@@ -207,14 +208,14 @@ func TestClaim(t *testing.T) {
 func TestClaimAfterRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		if _, err := newVolume(s, "a").FindOrClaim(t.Context(), folder); err != nil {
+		if _, err := newVolume(bucket.Plain(s), "a").FindOrClaim(t.Context(), folder); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if _, err := newVolume(s, "b").FindOrClaim(t.Context(), folder); !errors.Is(err, ErrClaimed) {
+		if _, err := newVolume(bucket.Plain(s), "b").FindOrClaim(t.Context(), folder); !errors.Is(err, ErrClaimed) {
 			t.Errorf("another volume has the claim: %v", err)
 		}
-		a := newVolume(s, "a")
+		a := newVolume(bucket.Plain(s), "a")
 		for range 2 {
 			if id, err := a.FindOrClaim(t.Context(), folder); id != 0 || err != nil {
 				t.Errorf("%v, %v", id, err)
@@ -229,7 +230,7 @@ func TestClaimAfterRestart(t *testing.T) {
 func TestReleaseClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		a, b := newVolume(s, "a"), newVolume(s, "b")
+		a, b := newVolume(bucket.Plain(s), "a"), newVolume(bucket.Plain(s), "b")
 		const partition = "p/_shared/c/t-0"
 		folder := sharekey.FolderOf(partition, 7, marker.Digest{1})
 		claim := func(g *volume, want error) {

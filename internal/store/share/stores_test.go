@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -21,7 +22,7 @@ func TestStaleListings(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := sim.New(sim.Options{NoConditional: true})
 			stale := sim.WithFaults(s, sim.Faults{Stale: DefaultWait})
-			a, b := newVolume(stale, "a"), newVolume(stale, "b")
+			a, b := newVolume(bucket.Plain(stale), "a"), newVolume(bucket.Plain(stale), "b")
 			if err := a.store(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -58,11 +59,11 @@ func TestClockOfStore(t *testing.T) {
 	for _, skew := range []time.Duration{-3 * time.Hour, 3 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			s := sim.WithFaults(sim.New(sim.Options{}), sim.Faults{Skew: skew})
-			if _, err := newVolume(s, "a").FindOrClaim(t.Context(), folder); err != nil {
+			if _, err := newVolume(bucket.Plain(s), "a").FindOrClaim(t.Context(), folder); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Minute)
-			_, err := newVolume(s, "b").FindOrClaim(t.Context(), folder)
+			_, err := newVolume(bucket.Plain(s), "b").FindOrClaim(t.Context(), folder)
 			var claimed *ClaimedError
 			if !errors.As(err, &claimed) || time.Until(claimed.Until) != DefaultClaimTTL-time.Minute {
 				t.Errorf("skew %v: %v", skew, err)
@@ -76,7 +77,7 @@ func TestClockOfStore(t *testing.T) {
 func TestNoConditionalWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{NoConditional: true})
-		all := []*volume{newVolume(s, "a"), newVolume(s, "b"), newVolume(s, "c")}
+		all := []*volume{newVolume(bucket.Plain(s), "a"), newVolume(bucket.Plain(s), "b"), newVolume(bucket.Plain(s), "c")}
 		for _, v := range all {
 			if id, err := v.FindOrClaim(t.Context(), folder); id != 0 || err != nil {
 				t.Fatal(id, err)
@@ -120,7 +121,7 @@ func TestFailures(t *testing.T) {
 // fails. It returns false if there were fewer than n such calls.
 func failOnce(t *testing.T, n int, effect, needed bool) (failed bool) {
 	s := sim.New(sim.Options{})
-	a, b := newVolume(s, "a"), newVolume(s, "b")
+	a, b := newVolume(bucket.Plain(s), "a"), newVolume(bucket.Plain(s), "b")
 	if err := errors.Join(a.store(t.Context()), b.store(t.Context())); err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +165,7 @@ func failOnce(t *testing.T, n int, effect, needed bool) (failed bool) {
 func TestRefusedDeletions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		a, b := newVolume(s, "a"), newVolume(s, "b")
+		a, b := newVolume(bucket.Plain(s), "a"), newVolume(bucket.Plain(s), "b")
 		if err := a.store(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -193,7 +194,7 @@ func TestNotAdoptable(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := sim.New(sim.Options{})
-			a, b := newVolume(s, "a"), newVolume(s, "b")
+			a, b := newVolume(bucket.Plain(s), "a"), newVolume(bucket.Plain(s), "b")
 			if err := a.store(t.Context()); err != nil {
 				t.Fatal(err)
 			}

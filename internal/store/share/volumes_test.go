@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/clock"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -239,7 +240,7 @@ func (w *world) crash(i int) {
 // group returns a volume's Group, with a store that executes one more call.
 func (w *world) group(i int, responses []response, attempt uint64) (*Group, *turn) {
 	t := &turn{store: w.store, responses: responses}
-	g := &Group{Store: t, NoClaims: !w.rules.claims, newID: func() uint64 { return attempt }, now: func() time.Time { return time.Unix(1, 0) }}
+	g := &Group{Store: bucket.Plain(t), NoClaims: !w.rules.claims, newID: func() uint64 { return attempt }, now: func() time.Time { return time.Unix(1, 0) }}
 	g.Clock = clock.New(clock.Process())
 	g.Clock.CompareWithStore(time.Now().Add(24*time.Hour), 0)
 	if w.all[i].alone {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/check"
@@ -196,7 +197,7 @@ func TestRepeatedRestoreOfOlderState(t *testing.T) {
 		w.must(os.RemoveAll(filepath.Join(b.Dir, name)))
 		for range 2 {
 			_, err := restore.Run(w.Context(), restore.Options{
-				Root: b.Root, Store: w.store, Prefix: prefix, SharePrefix: prefix, Volume: b.name,
+				Root: b.Root, Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, Volume: b.name,
 				Explicit: true, BrokerOnly: true, TakeOver: true, Older: true,
 			})
 			w.must(err)
@@ -266,7 +267,7 @@ func TestSeedKeepsTheShift(t *testing.T) {
 		b := w.broker("seeded", first.cluster)
 		b.OpenLockFile()
 		found, err := replica.Find(w.Context(), replica.Options{
-			Volume: b.Volume, Store: w.store, Prefix: prefix, SharePrefix: prefix, TopicIDs: map[string]string{name[:1]: newID},
+			Volume: b.Volume, Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, TopicIDs: map[string]string{name[:1]: newID},
 		}, []string{name})
 		w.must(err)
 		w.must(found[0].Seed(w.Context(), b.Volume, nil))

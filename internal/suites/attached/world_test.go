@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
@@ -75,7 +76,7 @@ func (w *world) served(i int, s kafkalog.Shift) []byte {
 }
 
 func (w *world) catalog() *catalog.Catalog {
-	c, err := catalog.Open(w.Context(), catalog.Options{Store: w.store, Prefix: prefix, SharePrefix: prefix})
+	c, err := catalog.Open(w.Context(), catalog.Options{Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix})
 	w.must(err)
 	return c
 }
@@ -143,7 +144,7 @@ func (b *broker) open() {
 	b.w.Helper()
 	b.Close()
 	b.OpenWith(segments.Options{
-		Root: b.Root, Store: b.w.store, Cache: b.cache, Prefix: prefix, Name: b.name, Layout: layout.Kafka,
+		Root: b.Root, Store: bucket.Plain(b.w.store), Cache: b.cache, Prefix: prefix, Name: b.name, Layout: layout.Kafka,
 		Share: membership.Sharing{Group: b.cluster, Prefix: prefix, Wait: 1},
 	})
 	b.w.must(b.Scanner.Wait(b.w.Context()))
@@ -261,7 +262,7 @@ func (b *broker) check(repair bool) (found []check.Finding) {
 	rules, err := layout.Find(layout.Kafka, 0)
 	b.w.must(err)
 	o := check.Options{
-		Root: b.Root, Store: b.w.store, Rules: rules, Deep: true,
+		Root: b.Root, Store: bucket.Plain(b.w.store), Rules: rules, Deep: true,
 		Report: func(f check.Finding) { found = append(found, f) }, Progress: func(check.Progress) {},
 	}
 	if repair {
@@ -276,7 +277,7 @@ func (b *broker) check(repair bool) (found []check.Finding) {
 
 func (b *broker) restore() error {
 	_, err := restore.Run(b.w.Context(), restore.Options{
-		Root: b.Root, Store: b.w.store, Prefix: prefix, SharePrefix: prefix, Volume: b.name,
+		Root: b.Root, Store: bucket.Plain(b.w.store), Prefix: prefix, SharePrefix: prefix, Volume: b.name,
 		Explicit: true, BrokerOnly: true, TakeOver: true, Log: slog.New(slog.DiscardHandler),
 	})
 	return err

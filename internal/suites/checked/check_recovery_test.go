@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/objstore"
@@ -58,7 +59,7 @@ func TestRecovery(t *testing.T) {
 
 func recoveryOf(c *checked, local bool) check.Recovery {
 	return check.Recovery{
-		Store: c.store, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "a", Format: segment.Kafka,
+		Store: bucket.Plain(c.store), Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "a", Format: segment.Kafka,
 		Samples: []check.Sample{{Path: replicatest.Partition, Start: 40, End: 79, Local: local}},
 	}
 }

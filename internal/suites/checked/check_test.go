@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/check"
@@ -80,7 +81,7 @@ func (c *checked) keys(suffix string) []string {
 
 func (c *checked) options(found *[]check.Finding) check.Options {
 	return check.Options{
-		Root: c.Root, Store: c.store, Rules: c.Table.Broker().Rules(), Deep: true,
+		Root: c.Root, Store: bucket.Plain(c.store), Rules: c.Table.Broker().Rules(), Deep: true,
 		Report: func(f check.Finding) { *found = append(*found, f) }, Progress: func(check.Progress) {},
 	}
 }

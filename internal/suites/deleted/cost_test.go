@@ -19,13 +19,13 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/inventory"
 	"github.com/tierfs/tierfs/internal/archive/records"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/drill"
 	"github.com/tierfs/tierfs/internal/volume/replica"
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -58,7 +58,7 @@ func (b *broker) removeEach(names []string, interval time.Duration) {
 }
 
 // oneTopicCommands returns the operations that concern only the topic "t".
-func oneTopicCommands(ctx context.Context, s objstore.Store, seeded *broker) map[string]func() error {
+func oneTopicCommands(ctx context.Context, s *bucket.Bucket, seeded *broker) map[string]func() error {
 	topics := []string{"t"}
 	o := catalog.Options{Store: s, Prefix: prefix, SharePrefix: prefix}
 	return map[string]func() error{
@@ -113,7 +113,7 @@ func TestRemovedReplicasCostOtherTopicsNothing(t *testing.T) {
 		requests := func() map[string]int64 {
 			meter := &catalogtest.Meter{Store: w.store}
 			counts := map[string]int64{}
-			for name, run := range oneTopicCommands(t.Context(), meter, seeded) {
+			for name, run := range oneTopicCommands(t.Context(), bucket.Plain(meter), seeded) {
 				if err := run(); err != nil {
 					t.Errorf("%s: %v", name, err)
 				}

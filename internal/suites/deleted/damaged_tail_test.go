@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -88,7 +89,7 @@ func TestOffsetsOfAnEmptiedActiveSegmentAreUsedAgain(t *testing.T) {
 				b := w.withActiveTail()
 				topic := clusterstate.Topic{Name: "t", ID: oldID, Partitions: 1, Replicas: replicas}
 				state := &clusterstate.State{Cluster: cluster, Captured: time.Now(), Topics: []clusterstate.Topic{topic}}
-				w.must(clusterstate.Write(t.Context(), w.store, prefix, b.name, state))
+				w.must(clusterstate.Write(t.Context(), bucket.Plain(w.store), prefix, b.name, state))
 
 				other, _ := content(newID, 40)
 				b.rewriteActive(func([]byte) []byte { return other })
@@ -124,7 +125,7 @@ func TestLossBeforeTheStartOfTheLastEpoch(t *testing.T) {
 				b := w.withActiveTail()
 				topic := clusterstate.Topic{Name: "t", ID: oldID, Partitions: 1, Replicas: replicas}
 				state := &clusterstate.State{Cluster: cluster, Captured: time.Now(), Topics: []clusterstate.Topic{topic}}
-				w.must(clusterstate.Write(t.Context(), w.store, prefix, b.name, state))
+				w.must(clusterstate.Write(t.Context(), bucket.Plain(w.store), prefix, b.name, state))
 				b.epochs("0 0", "2 50")
 				w.after(settle)
 

@@ -16,8 +16,8 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
@@ -81,7 +81,7 @@ func (b *broker) repair() {
 	b.must(err)
 	_, err = check.Repair(b.t.Context(), check.RepairOptions{
 		Options: check.Options{
-			Root: b.Root, Store: b.store, Rules: rules, Progress: func(check.Progress) {},
+			Root: b.Root, Store: bucket.Plain(b.store), Rules: rules, Progress: func(check.Progress) {},
 			Report: func(f check.Finding) { b.t.Errorf("check: %s %s", f.Path, f.Problem) },
 		},
 		Prefix: prefix, Repaired: func(file, done string) { b.t.Errorf("repaired %s: %s", file, done) },
@@ -214,7 +214,7 @@ func TestBrokerThatIsDown(t *testing.T) {
 			t.Error("the deleted topic was taken for a moved replica")
 		}
 		state := &clusterstate.State{Cluster: cluster, Captured: time.Now(), Topics: []clusterstate.Topic{{Name: "t", ID: oldID, Deleted: deleted}}}
-		w.must(clusterstate.Write(t.Context(), w.store, prefix, "a", state))
+		w.must(clusterstate.Write(t.Context(), bucket.Plain(w.store), prefix, "a", state))
 		w.want("old deleted 0-30")
 
 		w.must(w.store.Delete(t.Context(), storefmt.ClusterStateKey(prefix, "a")))
@@ -227,7 +227,7 @@ func TestBrokerThatIsDown(t *testing.T) {
 // restore restores the volume of the directory's name, and reports whether the partition is there.
 func (b *broker) restore() (restored bool, err error) {
 	_, err = restore.Run(b.t.Context(), restore.Options{
-		Root: b.Root, Store: keyring.With(b.store, b.ring), Prefix: prefix, SharePrefix: prefix, Volume: b.name, Explicit: true, BrokerOnly: true, TakeOver: true,
+		Root: b.Root, Store: bucket.New(b.store, b.ring), Prefix: prefix, SharePrefix: prefix, Volume: b.name, Explicit: true, BrokerOnly: true, TakeOver: true,
 	})
 	_, missing := os.Stat(filepath.Join(b.Dir, partition))
 	return missing == nil, err
@@ -246,7 +246,7 @@ func TestRestoreAndSeedLeaveItDeleted(t *testing.T) {
 		all[0].remove()
 		w.after(time.Second)
 		for _, ids := range []map[string]string{nil, {"t": oldID}} {
-			found, err := replica.Find(t.Context(), replica.Options{Volume: c.volume.Parts(), Store: w.store, Prefix: prefix, SharePrefix: prefix, TopicIDs: ids}, []string{partition})
+			found, err := replica.Find(t.Context(), replica.Options{Volume: c.volume.Parts(), Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, TopicIDs: ids}, []string{partition})
 			w.must(err)
 			if found[0].Refused == "" {
 				t.Errorf("seeding with the ids %v accepts the deleted topic", ids)
@@ -258,7 +258,7 @@ func TestRestoreAndSeedLeaveItDeleted(t *testing.T) {
 			t.Errorf("restore of b without a cluster state: restored is %v, with the error %v", restored, err)
 		}
 		state := &clusterstate.State{Cluster: cluster, Captured: time.Now(), Topics: []clusterstate.Topic{{Name: "t", ID: oldID, Deleted: time.Now()}}}
-		w.must(clusterstate.Write(t.Context(), w.store, prefix, "c", state))
+		w.must(clusterstate.Write(t.Context(), bucket.Plain(w.store), prefix, "c", state))
 		for _, name := range []string{"b", "a"} {
 			if restored, err := w.disk(name).restore(); restored || err == nil || !strings.Contains(err.Error(), "not restored") {
 				t.Errorf("restore of %s: restored is %v, with the error %v", name, restored, err)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -110,7 +111,7 @@ func TestMixedReplicas(t *testing.T) {
 			b.remount() // it reads the members of its group
 			w.after(settle)
 			var m redundancy.Monitor
-			w.must(m.Pass(t.Context(), w.store, b.volume.Parts()))
+			w.must(m.Pass(t.Context(), bucket.Plain(w.store), b.volume.Parts()))
 			if r := m.Report(); len(r.Diverged) > 0 || r.Ratio < 2 {
 				t.Errorf("%s: %+v", b.name, r)
 			}
@@ -142,7 +143,7 @@ func TestCommandsNeedTheKey(t *testing.T) {
 		ring, before := w.ring, w.store.Keys()
 		w.ring = nil
 		restored, restoreErr := w.disk("a").restore()
-		_, gcErr := gc.Prepare(t.Context(), gc.Options{Store: w.store, Prefix: prefix, SharePrefix: prefix}, gc.Target{Volume: "a"})
+		_, gcErr := gc.Prepare(t.Context(), gc.Options{Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix}, gc.Target{Volume: "a"})
 		if restored || !errors.Is(restoreErr, keyring.ErrKey) || !errors.Is(gcErr, keyring.ErrKey) || !slices.Equal(before, w.store.Keys()) {
 			t.Errorf("restore: %v; gc: %v", restoreErr, gcErr)
 		}
@@ -158,7 +159,7 @@ func TestCommandsNeedTheKey(t *testing.T) {
 		rules, err := layout.New(layout.Kafka, 0)
 		w.must(err)
 		_, err = check.Repair(t.Context(), check.RepairOptions{
-			Options: check.Options{Root: b.Root, Store: keyring.With(w.store, ring), Rules: rules, Progress: func(check.Progress) {}, Report: func(check.Finding) {}},
+			Options: check.Options{Root: b.Root, Store: bucket.New(w.store, ring), Rules: rules, Progress: func(check.Progress) {}, Report: func(check.Finding) {}},
 			Prefix:  prefix, Repaired: func(string, string) {},
 		})
 		if got, _ := os.ReadFile(file); err != nil || len(got) != len(intact) || !bytes.Equal(got[:104], intact[:104]) || b.formatVersion() != backing.EncodedFormat {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
@@ -212,7 +213,7 @@ func TestGCOfTheHistory(t *testing.T) {
 		for i, b := range all {
 			w.wantLogs("10-40", "0-40")
 			b.unmount()
-			plan, err := gc.Prepare(t.Context(), gc.Options{Store: w.store, Prefix: prefix, SharePrefix: prefix, Wait: time.Second}, gc.Target{Volume: b.name})
+			plan, err := gc.Prepare(t.Context(), gc.Options{Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, Wait: time.Second}, gc.Target{Volume: b.name})
 			w.must(err)
 			w.must(plan.Refusal)
 			if last := i == len(all)-1; last != slices.ContainsFunc(plan.Lost, func(r catalog.Range) bool { return r.From == 0 }) {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -65,7 +66,7 @@ func (b *broker) reload(history time.Duration) {
 	b.loops.Tune(upload.Tuning{DiskHigh: 90, DiskLow: 80})
 }
 
-func (b *broker) newBackup(store objstore.Store) *backup.Backup {
+func (b *broker) newBackup(store *bucket.Bucket) *backup.Backup {
 	return backup.New(backup.Options{
 		Volume: &backup.Tiered{
 			Volume: b.volume.Parts(), Root: b.Root, Prefix: prefix, Manifests: b.manifests, ManifestTimeout: 15 * time.Second,

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 	"github.com/tierfs/tierfs/objstore"
@@ -35,7 +36,7 @@ func (w *world) restored(name string) (*broker, string) {
 	w.t.Helper()
 	b := w.disk(name)
 	result, err := restore.Run(w.t.Context(), restore.Options{
-		Root: b.Root, Store: w.store, Prefix: prefix, SharePrefix: prefix, Volume: name, Explicit: true, BrokerOnly: true, TakeOver: true,
+		Root: b.Root, Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, Volume: name, Explicit: true, BrokerOnly: true, TakeOver: true,
 	})
 	w.must(err)
 	if result.Segments != 3 {
@@ -103,7 +104,7 @@ func TestProducerStateAfterRestore(t *testing.T) {
 
 				fresh := w.disk("a")
 				result, err := restore.Run(t.Context(), restore.Options{
-					Root: fresh.Root, Store: w.store, Prefix: prefix, SharePrefix: prefix, Volume: "a", Explicit: true, TakeOver: true,
+					Root: fresh.Root, Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, Volume: "a", Explicit: true, TakeOver: true,
 				})
 				w.must(err)
 				notes := strings.Join(result.Notes, "\n")

@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
@@ -30,7 +31,7 @@ func (b *broker) problems() (all []string) {
 	rules, err := layout.Find(layout.Kafka, 0)
 	b.must(err)
 	_, err = check.Run(b.t.Context(), check.Options{
-		Root: b.Root, Store: b.store, Rules: rules, Progress: func(check.Progress) {},
+		Root: b.Root, Store: bucket.Plain(b.store), Rules: rules, Progress: func(check.Progress) {},
 		Report: func(f check.Finding) { all = append(all, "check:"+string(f.Kind)) },
 	})
 	b.must(err)
@@ -45,7 +46,7 @@ func (b *broker) wantProblems(want ...string) {
 }
 
 func (b *broker) restoreOlder() error {
-	_, err := restore.Run(b.t.Context(), restore.Options{Root: b.Root, Store: b.store, Prefix: prefix, SharePrefix: prefix, Volume: b.name, Older: true})
+	_, err := restore.Run(b.t.Context(), restore.Options{Root: b.Root, Store: bucket.Plain(b.store), Prefix: prefix, SharePrefix: prefix, Volume: b.name, Older: true})
 	return err
 }
 

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -77,7 +78,7 @@ func TestKilledAfterRemoval(t *testing.T) {
 
 				w.store.SetHook(nil)
 				_, err := restore.Run(t.Context(), restore.Options{
-					Root: b.Root, Store: w.store, Prefix: prefix, SharePrefix: prefix, Volume: b.name, Explicit: true, Older: true, TakeOver: true,
+					Root: b.Root, Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, Volume: b.name, Explicit: true, Older: true, TakeOver: true,
 				})
 				w.must(err)
 				log, err := os.ReadFile(filepath.Join(b.Dir, partition, backing.SegmentName(0)))

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/overview"
 	"github.com/tierfs/tierfs/internal/cli/estimate"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/internal/mount/clusterview"
 	"github.com/tierfs/tierfs/internal/store/listing"
@@ -27,7 +28,7 @@ func (b *broker) publish() {
 	id := b.volume.Identity()
 	s := &summary.Summary{VolumeID: id.ID, Epoch: id.Epoch, Uploads: clusterview.SampleUploads(b.volume.Parts())}
 	s.Tails = b.backup.Status().StoredBytes
-	b.must(summary.Write(b.t.Context(), b.store, prefix, b.name, s))
+	b.must(summary.Write(b.t.Context(), bucket.Plain(b.store), prefix, b.name, s))
 }
 
 // listSizes sums up the objects by kind. A segment is a removed one unless a manifest names it.
@@ -89,7 +90,7 @@ func compareSizes(w *world, compact bool) {
 		for _, b := range all {
 			b.publish()
 		}
-		report, err := overview.Read(w.t.Context(), w.store, prefix)
+		report, err := overview.Read(w.t.Context(), bucket.Plain(w.store), prefix)
 		w.must(err)
 		got, want := report.Cluster(cluster).Totals, w.listSizes()
 		for kind, pair := range map[string][2]int64{

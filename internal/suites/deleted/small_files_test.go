@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
@@ -55,7 +56,7 @@ func (b *broker) read(path string) []byte {
 func (b *broker) storedFiles(path string) (all [][]byte) {
 	b.t.Helper()
 	key := storefmt.VolumeManifestKey(prefix, b.name)
-	volume, err := storefmt.ReadManifest[storefmt.VolumeManifest](b.t.Context(), b.store, objstore.Info{Key: key})
+	volume, err := storefmt.ReadManifest[storefmt.VolumeManifest](b.t.Context(), bucket.Plain(b.store), objstore.Info{Key: key})
 	b.must(err)
 	name, ofPartition := strings.CutPrefix(path, partition+"/")
 	if !ofPartition {
@@ -64,7 +65,7 @@ func (b *broker) storedFiles(path string) (all [][]byte) {
 
 	all = append(all, volume.Logs[partition].Files[name])
 	for _, key := range b.keys("/manifest-") {
-		m, err := storefmt.ReadManifest[storefmt.Manifest](b.t.Context(), b.store, objstore.Info{Key: key})
+		m, err := storefmt.ReadManifest[storefmt.Manifest](b.t.Context(), bucket.Plain(b.store), objstore.Info{Key: key})
 		b.must(err)
 		all = append(all, m.Files[name])
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
 )
@@ -46,7 +47,7 @@ func TestGC(t *testing.T) {
 		for i, b := range all {
 			w.want("old deleted 0-30")
 			b.unmount()
-			plan, err := gc.Prepare(t.Context(), gc.Options{Store: w.store, Prefix: prefix, SharePrefix: prefix, Wait: time.Second}, gc.Target{Volume: b.name})
+			plan, err := gc.Prepare(t.Context(), gc.Options{Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, Wait: time.Second}, gc.Target{Volume: b.name})
 			w.must(err)
 			w.must(plan.Refusal)
 			if last := i == len(all)-1; last != slices.ContainsFunc(plan.Lost, func(r catalog.Range) bool { return r.From == 0 && r.To >= 29 }) {
@@ -72,7 +73,7 @@ func TestGCIgnoresLeftovers(t *testing.T) {
 		b.unmount()
 		w.after(settle)
 		a.unmount()
-		plan, err := gc.Prepare(t.Context(), gc.Options{Store: w.store, Prefix: prefix, SharePrefix: prefix}, gc.Target{Volume: "a"})
+		plan, err := gc.Prepare(t.Context(), gc.Options{Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix}, gc.Target{Volume: "a"})
 		w.must(err)
 		if got := fmt.Sprint(plan.Lost); got != "[t-0: offsets 0 to 44]" {
 			t.Errorf("gc reports the loss of %s, and the refusal %v", got, plan.Refusal)

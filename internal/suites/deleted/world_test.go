@@ -21,6 +21,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
@@ -29,7 +30,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -91,7 +91,7 @@ func (w *world) keys(text string) []string {
 
 func (w *world) catalog() *catalog.Catalog {
 	w.t.Helper()
-	c, err := catalog.Open(w.t.Context(), catalog.Options{Store: keyring.With(w.store, w.ring), Prefix: prefix, SharePrefix: prefix})
+	c, err := catalog.Open(w.t.Context(), catalog.Options{Store: bucket.New(w.store, w.ring), Prefix: prefix, SharePrefix: prefix})
 	w.must(err)
 	return c
 }
@@ -228,9 +228,9 @@ func (b *broker) checkpoint(file string, offset uint64) {
 
 func (b *broker) mount() {
 	b.t.Helper()
-	var store objstore.Store = b.store
+	var store *bucket.Bucket = bucket.Plain(b.store)
 	if b.mountKeys != nil {
-		store = keyring.With(store, b.mountKeys)
+		store = bucket.New(store, b.mountKeys)
 	}
 	o := segments.Options{Root: b.Root, Store: store, Prefix: prefix, Name: b.name, DeleteGrace: gracePeriod, KeepDeleted: b.keep, Step: b.step}
 	b.log = alert.Watch(slog.New(slog.DiscardHandler))

@@ -15,9 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
-	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/testutil/clocktest"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
@@ -93,14 +92,14 @@ type mount struct {
 
 func (b *broker) running() bool { return b.mount != nil }
 
-func (b *broker) store() objstore.Store {
-	var store objstore.Store = client{b.w.bucket.store, b.w.bucket, b}
+func (b *broker) store() *bucket.Bucket {
+	store := bucket.Plain(client{b.w.bucket.store, b.w.bucket, b})
 	if b.w.settings != nil {
 		store = b.w.settings.attach(store, b.name)
 	} else if b.w.encoding != nil {
-		store = remote.WithTestEncoding(store, b.w.encoding)
+		store = store.WithTestEncoding(b.w.encoding)
 	}
-	return keyring.With(store, scheduledKeys{keyring.Of(store), b.w.scheduler})
+	return store.WithKeys(scheduledKeys{store.Keys(), b.w.scheduler})
 }
 
 func (b *broker) newDisk() {

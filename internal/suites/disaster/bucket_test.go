@@ -17,8 +17,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// bucket is the store, and a ledger of who wrote each object in which state.
-type bucket struct {
+// testBucket is the store, and a ledger of who wrote each object in which state.
+type testBucket struct {
 	store   *sim.Store
 	damaged bool // the scenario has damaged something
 
@@ -89,7 +89,7 @@ func sidecarKey(key string) string { return strings.TrimSuffix(key, ".log") + ".
 // client is the store as one volume, or one command for that volume, uses it.
 type client struct {
 	objstore.Store
-	bucket *bucket
+	bucket *testBucket
 	user   *broker
 }
 
@@ -188,20 +188,20 @@ func (c client) Delete(ctx context.Context, keys ...string) error {
 	return nil
 }
 
-func (k *bucket) register(b *batch) {
+func (k *testBucket) register(b *batch) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.batches[string(b.data)] = b
 }
 
 // parse returns the batches of a segment. ok is false if it has bytes that no producer wrote.
-func (k *bucket) parse(data []byte) (batches []*batch, ok bool) {
+func (k *testBucket) parse(data []byte) (batches []*batch, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.parseLocked(data)
 }
 
-func (k *bucket) parseLocked(data []byte) (batches []*batch, ok bool) {
+func (k *testBucket) parseLocked(data []byte) (batches []*batch, ok bool) {
 	for _, part := range splitBatches(data) {
 		b := k.batches[string(part)]
 		if b == nil {
@@ -215,7 +215,7 @@ func (k *bucket) parseLocked(data []byte) (batches []*batch, ok bool) {
 // ledger is a copy of the bucket's ledger at one moment.
 type ledger map[string]*object
 
-func (k *bucket) ledger() ledger {
+func (k *testBucket) ledger() ledger {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	l := make(ledger, len(k.objects))
@@ -226,11 +226,11 @@ func (k *bucket) ledger() ledger {
 }
 
 // fork returns an independent copy of the bucket.
-func (k *bucket) fork() *bucket {
-	return &bucket{store: k.store.Clone(), damaged: k.damaged, objects: k.ledger(), batches: k.batches}
+func (k *testBucket) fork() *testBucket {
+	return &testBucket{store: k.store.Clone(), damaged: k.damaged, objects: k.ledger(), batches: k.batches}
 }
 
-func (k *bucket) object(key string) *object {
+func (k *testBucket) object(key string) *object {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if o := k.objects[key]; o != nil {
@@ -275,7 +275,7 @@ func (l ledger) readable(key string) bool {
 }
 
 // damageObject damages an object. position selects the bit to flip.
-func (k *bucket) damageObject(ctx context.Context, key string, how damage, position int) error {
+func (k *testBucket) damageObject(ctx context.Context, key string, how damage, position int) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	o := k.objects[key]
@@ -324,7 +324,7 @@ func skipLeaderEpoch(batches []*batch, position int) int {
 
 // move copies every object below a prefix to another prefix, and deletes the originals. The copies
 // have the present time, as after `aws s3 sync`.
-func (k *bucket) move(ctx context.Context, from, to string) error {
+func (k *testBucket) move(ctx context.Context, from, to string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, key := range slices.Collect(maps.Keys(k.objects)) {
@@ -354,7 +354,7 @@ func (k *bucket) move(ctx context.Context, from, to string) error {
 
 // assumeCurrent records that a volume has had the time to publish its log start offsets. If it did
 // not rewrite its manifest, the oracle still expects a restore to know them.
-func (k *bucket) assumeCurrent(b *broker) {
+func (k *testBucket) assumeCurrent(b *broker) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := b.state.Load()

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/records"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 	"github.com/tierfs/tierfs/objstore"
@@ -224,7 +225,7 @@ func (t *table) withoutProgress() *sim.Store {
 
 // judge checks attach, also with --until, and cat and the advice of restore.
 func (t *table) judge(store *sim.Store, inPass bool) {
-	ctx, options := t.t.Context(), catalog.Options{Store: store, Prefix: t.prefix, SharePrefix: t.prefix}
+	ctx, options := t.t.Context(), catalog.Options{Store: bucket.Plain(store), Prefix: t.prefix, SharePrefix: t.prefix}
 	c, err := catalog.Open(ctx, options)
 	t.must(err)
 	l, err := c.OpenLog(ctx, catalog.Query{Name: t.partition.name, TopicID: t.partition.topicID, Tails: true, Download: true})

@@ -124,7 +124,7 @@ type world struct {
 	random *rand.Rand
 	dir    string
 	began  time.Time
-	bucket *bucket
+	bucket *testBucket
 
 	scheduler *scheduler
 	mu        sync.Mutex // guards changes
@@ -159,7 +159,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)))
 	return &world{
 		t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir(), began: time.Now(), prefix: "prod",
-		bucket: &bucket{store: sim.New(sim.Options{}), objects: map[string]*object{}, batches: map[string]*batch{}},
+		bucket: &testBucket{store: sim.New(sim.Options{}), objects: map[string]*object{}, batches: map[string]*batch{}},
 
 		scheduler: startScheduler(seed), clocks: newWrongClocks(seed),
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 	"github.com/tierfs/tierfs/objstore"
@@ -131,8 +132,8 @@ func (r *replication) runEvents(events []event) {
 }
 
 // lateCopy returns a bucket in which each key is as it was at a time of its own, up to maxLag ago.
-func (r *replication) lateCopy(variant int) *bucket {
-	copied := &bucket{store: sim.New(sim.Options{}), objects: ledger{}, batches: r.bucket.batches}
+func (r *replication) lateCopy(variant int) *testBucket {
+	copied := &testBucket{store: sim.New(sim.Options{}), objects: ledger{}, batches: r.bucket.batches}
 	for key, o := range r.bucket.ledger() {
 		hash := hashOf(r.seed, time.Now().UnixNano(), variant, withoutIDs(key), o.time.UnixNano()) >> 20
 		lag := []time.Duration{0, maxLag, time.Duration(hash) % maxLag}[hash%3]
@@ -157,7 +158,7 @@ func (r *replication) lateCopy(variant int) *bucket {
 }
 
 // judgeCopy checks the log that an attach gets from a copy, and optionally that of a restore.
-func (r *replication) judgeCopy(copied *bucket, restores bool) {
+func (r *replication) judgeCopy(copied *testBucket, restores bool) {
 	var due uint64
 	var replicas map[*broker]*replica
 	for _, s := range filter(r.secured, func(s securedEnd) bool { return time.Since(s.at) >= maxLag }) {
@@ -167,7 +168,7 @@ func (r *replication) judgeCopy(copied *bucket, restores bool) {
 	if due <= p.everDeleted() {
 		return
 	}
-	c, err := catalog.Open(ctx, catalog.Options{Store: copied.store, Prefix: r.prefix, SharePrefix: r.prefix})
+	c, err := catalog.Open(ctx, catalog.Options{Store: bucket.Plain(copied.store), Prefix: r.prefix, SharePrefix: r.prefix})
 	r.must(err)
 	l, err := c.OpenLog(ctx, catalog.Query{Name: p.name, TopicID: p.topicID, Tails: true, Download: true})
 	r.must(err)
@@ -178,7 +179,7 @@ func (r *replication) judgeCopy(copied *bucket, restores bool) {
 
 	if from := p.leader; restores && from != nil && replicas[from] == from.replicas[p.name] {
 		into := &broker{w: r.world, name: from.name, node: from.node, prefix: r.prefix, shares: from.shares, compacts: from.compacts}
-		defer func(original *bucket) {
+		defer func(original *testBucket) {
 			into.stop(false)
 			r.bucket = original
 		}(r.bucket)
@@ -192,7 +193,7 @@ func (r *replication) judgeCopy(copied *bucket, restores bool) {
 }
 
 // judgeLog checks that a log has the offsets below due, or a value for each of their keys.
-func (r *replication) judgeLog(output string, log *recoveredLog, due uint64, copied *bucket) {
+func (r *replication) judgeLog(output string, log *recoveredLog, due uint64, copied *testBucket) {
 	p := r.partitions[0]
 	foreign := func(b *batch) bool { return !p.tip.contains(b) }
 	if r.table == nil && log != nil && slices.ContainsFunc(log.batches(), foreign) {
@@ -226,7 +227,7 @@ func namesRemovedKey(output string, offset uint64) bool {
 
 // hasPieceUpTo reports whether an index has a piece that begins at or before an offset. Only that
 // tells the catalog that a version of the log that ends there is recent.
-func hasPieceUpTo(copied *bucket, offset uint64) bool {
+func hasPieceUpTo(copied *testBucket, offset uint64) bool {
 	early := func(p tail.Piece) bool { return p.From <= offset }
 	for _, o := range copied.objects {
 		if o.index == nil {

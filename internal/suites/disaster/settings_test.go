@@ -14,6 +14,7 @@ import (
 	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/objstore"
@@ -22,7 +23,7 @@ import (
 func (w *world) useSettings(uploads *[4]atomic.Int64) {
 	w.settings = &settings{
 		w: w, random: rand.New(rand.NewPCG(w.seed, 1)), alwaysEncrypt: w.seed%3 == 0, uploads: uploads,
-		encodings: map[string]uint32{}, compressions: map[string]*remote.Compression{},
+		encodings: map[string]uint32{}, compressions: map[string]*bucket.Compression{},
 	}
 	w.settings.rotate()
 }
@@ -38,7 +39,7 @@ type settings struct {
 	random       *rand.Rand     // separate from the scenario's, so that a seed keeps its scenario
 	keys         keyring.Static // newest first
 	encodings    map[string]uint32
-	compressions map[string]*remote.Compression
+	compressions map[string]*bucket.Compression
 }
 
 // change may change the settings of the volumes, or rotate the key.
@@ -89,19 +90,19 @@ func (s *settings) encodingOf(volume string) uint32 {
 }
 
 // attach returns store with the current and future settings of a volume.
-func (s *settings) attach(store objstore.Store, volume string) objstore.Store {
+func (s *settings) attach(store objstore.Store, volume string) *bucket.Bucket {
 	s.encodingOf(volume) // chosen here, so that the order of concurrent uploads does not matter
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.compressions[volume] == nil {
-		s.compressions[volume] = remote.NewCompression(remote.CompressionOptions{Mode: func(string) remote.Mode {
+		s.compressions[volume] = bucket.NewCompression(bucket.CompressionOptions{Mode: func(string) bucket.Mode {
 			if s.encodingOf(volume)&remote.Compressed == 0 {
-				return remote.CompressOff
+				return bucket.CompressOff
 			}
-			return remote.CompressAlways
+			return bucket.CompressAlways
 		}})
 	}
-	return remote.WithCompression(keyring.With(store, volumeKeys{s, volume}), s.compressions[volume])
+	return bucket.New(store, volumeKeys{s, volume}).WithCompression(s.compressions[volume])
 }
 
 func (s *settings) Loaded() []*keyring.Key {

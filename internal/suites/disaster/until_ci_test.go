@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 )
 
@@ -34,7 +35,7 @@ func TestUntilAfterEmptying(t *testing.T) {
 		p.pause()
 		p.broker.stop(true) // writes the manifests once more
 
-		c, err := catalog.Open(t.Context(), catalog.Options{Store: w.bucket.store, Prefix: w.prefix, SharePrefix: w.prefix})
+		c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Plain(w.bucket.store), Prefix: w.prefix, SharePrefix: w.prefix})
 		w.must(err)
 		l, err := c.OpenLog(t.Context(), catalog.Query{Name: p.partition.name, TopicID: p.partition.topicID, Tails: true})
 		w.must(err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -35,18 +36,18 @@ const sealed = 4 // segments of each broker
 type broker struct {
 	*replicatest.Broker
 	t     *testing.T
-	store objstore.Store
+	store *bucket.Bucket
 	logs  [][]byte // of the sealed segments
 }
 
 // newBroker returns a broker whose uploads get the encodings of cycle in turn.
-func newBroker(t *testing.T, bucket *sim.Store, name string, cycle ...uint32) *broker {
-	return newBrokerOn(t, bucket, name, remote.WithTestEncoding(bucket, remotetest.NewFrames(cycle...)))
+func newBroker(t *testing.T, raw *sim.Store, name string, cycle ...uint32) *broker {
+	return newBrokerOn(t, raw, name, bucket.Plain(raw).WithTestEncoding(remotetest.NewFrames(cycle...)))
 }
 
 // newBrokerOn returns a broker that uses bucket through store.
-func newBrokerOn(t *testing.T, bucket *sim.Store, name string, store objstore.Store) *broker {
-	b := &broker{Broker: replicatest.New(t, bucket, name, sealed), t: t, store: store}
+func newBrokerOn(t *testing.T, raw *sim.Store, name string, store *bucket.Bucket) *broker {
+	b := &broker{Broker: replicatest.New(t, raw, name, sealed), t: t, store: store}
 	b.Close()
 	b.do(os.WriteFile(filepath.Join(b.Dir, "meta.properties"), []byte("node.id=1\n"), 0o644))
 	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
@@ -112,18 +113,18 @@ func (b *broker) tierOut() {
 
 // count is like remotetest.Count. It also requires every encoded object to differ from its segment
 // in length and bytes, because the tests would otherwise not notice code that confuses the two.
-func count(t *testing.T, bucket *sim.Store) (plain, encoded int) {
+func count(t *testing.T, raw *sim.Store) (plain, encoded int) {
 	t.Helper()
-	for _, key := range bucket.Keys() {
+	for _, key := range raw.Keys() {
 		if !strings.HasSuffix(key, storefmt.LogSuffix) {
 			continue
 		}
-		if !remotetest.IsEncoded(t, bucket, key) {
+		if !remotetest.IsEncoded(t, raw, key) {
 			plain++
 			continue
 		}
 		encoded++
-		object, _ := bucket.Bytes(key)
+		object, _ := raw.Bytes(key)
 		content, _ := remotetest.Decode(object) // IsEncoded reports the error
 		if n := min(len(object), len(content)); len(object) == len(content) || bytes.Equal(object[:n], content[:n]) {
 			t.Errorf("%s has the length or the bytes of its segment", key)
@@ -171,8 +172,8 @@ func (b *broker) deepCheck() (findings []check.Finding) {
 }
 
 // key returns the key of an object of a broker's segment.
-func (b *broker) key(bucket *sim.Store, i int, suffix string) string {
-	keys := bucket.Keys()
+func (b *broker) key(raw *sim.Store, i int, suffix string) string {
+	keys := raw.Keys()
 	return keys[slices.IndexFunc(keys, func(key string) bool { return strings.HasSuffix(key, b.marker(i).UploadID.String()+suffix) })]
 }
 
@@ -180,12 +181,12 @@ func (b *broker) key(bucket *sim.Store, i int, suffix string) string {
 // survive a remount, pass a deep check, and are read and rehydrated.
 func TestMixedPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		bucket := sim.New(sim.Options{})
-		b := newBroker(t, bucket, "a", remotetest.Number, remote.Plain, remotetest.Number, remotetest.Number)
+		raw := sim.New(sim.Options{})
+		b := newBroker(t, raw, "a", remotetest.Number, remote.Plain, remotetest.Number, remotetest.Number)
 		b.logs[2][100] ^= 1 // so the segment is uploaded with block checksums
 		b.do(os.WriteFile(b.path(2), b.logs[2], 0o644))
 		b.tierOut()
-		if plain, encoded := count(t, bucket); plain != 1 || encoded != 3 || b.marker(2).Flags&marker.FlagBlockChecksums == 0 {
+		if plain, encoded := count(t, raw); plain != 1 || encoded != 3 || b.marker(2).Flags&marker.FlagBlockChecksums == 0 {
 			t.Fatalf("%d plain and %d encoded segments; %+v", plain, encoded, b.marker(2))
 		}
 		b.open()
@@ -218,14 +219,14 @@ func TestDamagedObject(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				bucket := sim.New(sim.Options{})
-				b := newBroker(t, bucket, "a", remotetest.Number)
+				raw := sim.New(sim.Options{})
+				b := newBroker(t, raw, "a", remotetest.Number)
 				b.tierOut()
 				if found := b.deepCheck(); len(found) != 0 {
 					t.Fatalf("findings before the damage: %+v", found)
 				}
-				key := b.key(bucket, 1, tc.suffix)
-				bucket.Corrupt(key, tc.damage)
+				key := b.key(raw, 1, tc.suffix)
+				raw.Corrupt(key, tc.damage)
 				found := b.deepCheck()
 				if !slices.ContainsFunc(found, func(f check.Finding) bool { return f.Kind == tc.finding && strings.Contains(f.Problem, key) }) {
 					t.Errorf("findings: %+v", found)
@@ -245,9 +246,9 @@ func TestDamagedObject(t *testing.T) {
 // compares stored bytes only with those of a plain object.
 func TestReplicaAdoptsTheUploadersEncoding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		bucket := sim.New(sim.Options{})
-		a := newBroker(t, bucket, "a", remote.Plain, remotetest.Number)
-		b := newBroker(t, bucket, "b", remote.Plain, remote.Plain, remotetest.Number, remotetest.Number)
+		raw := sim.New(sim.Options{})
+		a := newBroker(t, raw, "a", remote.Plain, remotetest.Number)
+		b := newBroker(t, raw, "b", remote.Plain, remote.Plain, remotetest.Number, remotetest.Number)
 		a.Upload()
 		for i := range sealed {
 			p, s := b.segment(i)
@@ -257,7 +258,7 @@ func TestReplicaAdoptsTheUploadersEncoding(t *testing.T) {
 			u, err := verification.Begin()
 			b.do(err)
 			b.do(u.Reference(t.Context(), func(ctx context.Context, o segments.UploadObject) error {
-				return objstore.Verify(ctx, bucket, o.Key, o.Body, objstore.Features{}, true)
+				return objstore.Verify(ctx, raw, o.Key, o.Body, objstore.Features{}, true)
 			}))
 			b.do(u.Commit())
 			u.Close()
@@ -269,7 +270,7 @@ func TestReplicaAdoptsTheUploadersEncoding(t *testing.T) {
 		for i := range sealed {
 			b.do(b.read(i))
 		}
-		if plain, encoded := count(t, bucket); plain != 2 || encoded != 2 {
+		if plain, encoded := count(t, raw); plain != 2 || encoded != 2 {
 			t.Errorf("%d plain and %d encoded segments", plain, encoded)
 		}
 	})
@@ -278,10 +279,10 @@ func TestReplicaAdoptsTheUploadersEncoding(t *testing.T) {
 // A reader of a damaged encoded upload continues with another replica's plain upload.
 func TestFallbackToAnotherEncoding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		bucket := sim.New(sim.Options{})
-		a, b := newBroker(t, bucket, "a", remotetest.Number), newBroker(t, bucket, "b", remote.Plain)
+		raw := sim.New(sim.Options{})
+		a, b := newBroker(t, raw, "a", remotetest.Number), newBroker(t, raw, "b", remote.Plain)
 		a.tierOut()
-		bucket.Corrupt(a.key(bucket, 0, storefmt.LogSuffix), func(b []byte) []byte { b[0] ^= 1; return b })
+		raw.Corrupt(a.key(raw, 0, storefmt.LogSuffix), func(b []byte) []byte { b[0] ^= 1; return b })
 		if err := a.read(0); !errors.Is(err, chunkcache.ErrBadObject) {
 			t.Fatalf("read: %v", err)
 		}

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -37,13 +38,13 @@ func newKey(t *testing.T) *keyring.Key {
 }
 
 // withSettings returns a store whose uploads get an encoding. It has keys only if it encrypts.
-func withSettings(store objstore.Store, encoding uint32, keys ...*keyring.Key) objstore.Store {
+func withSettings(store *bucket.Bucket, encoding uint32, keys ...*keyring.Key) *bucket.Bucket {
 	if encoding&remote.Encrypted != 0 {
-		store = keyring.With(store, keyring.Static(keys))
+		store = store.WithKeys(keyring.Static(keys))
 	}
 	if encoding&remote.Compressed != 0 {
-		always := func(string) remote.Mode { return remote.CompressAlways }
-		store = remote.WithCompression(store, remote.NewCompression(remote.CompressionOptions{Mode: always}))
+		always := func(string) bucket.Mode { return bucket.CompressAlways }
+		store = store.WithCompression(bucket.NewCompression(bucket.CompressionOptions{Mode: always}))
 	}
 	return store
 }
@@ -55,9 +56,9 @@ func TestReplicasWithDifferentSettings(t *testing.T) {
 		for second := range both + 1 {
 			t.Run(fmt.Sprintf("encodings %d and %d", first, second), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					bucket, key := sim.New(sim.Options{}), newKey(t)
-					a := newBrokerOn(t, bucket, "a", withSettings(bucket, first, key))
-					b := newBrokerOn(t, bucket, "b", withSettings(bucket, second, key))
+					raw, key := sim.New(sim.Options{}), newKey(t)
+					a := newBrokerOn(t, raw, "a", withSettings(bucket.Plain(raw), first, key))
+					b := newBrokerOn(t, raw, "b", withSettings(bucket.Plain(raw), second, key))
 					a.tierOut()
 					b.tierOut()
 					share, want := first&remote.Encrypted == second&remote.Encrypted, second
@@ -84,11 +85,11 @@ func TestReplicasWithDifferentSettings(t *testing.T) {
 // does not report damage. It finds such uploads after a rotation, which keeps the key of the digests.
 func TestReplicaThatCannotDecrypt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		bucket, old, rotated := sim.New(sim.Options{}), newKey(t), newKey(t)
+		raw, old, rotated := sim.New(sim.Options{}), newKey(t), newKey(t)
 		rotated.DigestKey = old.DigestKey
-		a := newBrokerOn(t, bucket, "a", withSettings(bucket, both, rotated, old))
-		b := newBrokerOn(t, bucket, "b", a.store)
-		c := newBrokerOn(t, bucket, "c", withSettings(bucket, both, old))
+		a := newBrokerOn(t, raw, "a", withSettings(bucket.Plain(raw), both, rotated, old))
+		b := newBrokerOn(t, raw, "b", a.store)
+		c := newBrokerOn(t, raw, "c", withSettings(bucket.Plain(raw), both, old))
 		a.Upload()
 		b.Upload()
 		time.Sleep(time.Hour) // the first uploader's claims expire
@@ -111,7 +112,7 @@ func TestReplicaThatCannotDecrypt(t *testing.T) {
 		}
 		b.Repairer.Repair(t.Context(), time.Now())
 		c.Repairer.Repair(t.Context(), time.Now())
-		for _, key := range bucket.Keys() {
+		for _, key := range raw.Keys() {
 			if strings.HasSuffix(key, ".bad") {
 				t.Errorf("an upload is marked as damaged: %s", key)
 			}
@@ -181,9 +182,9 @@ func TestSegmentChangesBetweenTries(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				bucket := sim.New(sim.Options{})
-				tap := &wiretap{Store: bucket, down: true}
-				b := newBrokerOn(t, bucket, "a", withSettings(tap, tc.encoding, newKey(t)))
+				raw := sim.New(sim.Options{})
+				tap := &wiretap{Store: raw, down: true}
+				b := newBrokerOn(t, raw, "a", withSettings(bucket.Plain(tap), tc.encoding, newKey(t)))
 				log, index, _ := segmenttest.Kafka(0, 10, 4, 8000) // several chunks of age's payload
 				b.do(errors.Join(os.WriteFile(b.path(0), log, 0o644), os.WriteFile(strings.TrimSuffix(b.path(0), "log")+"index", index, 0o644)))
 				b.logs[0] = log

@@ -14,15 +14,15 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/inventory"
 	"github.com/tierfs/tierfs/internal/archive/overview"
 	"github.com/tierfs/tierfs/internal/archive/silent"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/drill"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 const prefix = catalogtest.Prefix
 
-func options(s objstore.Store, scope catalog.Scope) catalog.Options {
+func options(s *bucket.Bucket, scope catalog.Scope) catalog.Options {
 	return catalog.Options{Store: s, Prefix: prefix, SharePrefix: prefix, Scope: scope}
 }
 
@@ -62,7 +62,7 @@ func retained(t *testing.T, f func() (any, error)) int64 {
 }
 
 // scanForSilent unmounts the last volume, and lets the first one notice that.
-func scanForSilent(t *testing.T, s objstore.Store, all []*catalogtest.Replica) {
+func scanForSilent(t *testing.T, s *bucket.Bucket, all []*catalogtest.Replica) {
 	t.Helper()
 	gone := all[len(all)-1]
 	gone.Unmount()
@@ -84,22 +84,22 @@ func TestAHundredVolumes(t *testing.T) {
 	partition := topic + "-0"
 	state, _ := b.Bytes(storefmt.ClusterStateKey(prefix, all[0].Name))
 	whole := &catalogtest.Meter{Store: b}
-	wholeHeap := retained(t, func() (any, error) { return catalog.Open(t.Context(), options(whole, catalog.Scope{})) })
+	wholeHeap := retained(t, func() (any, error) { return catalog.Open(t.Context(), options(bucket.Plain(whole), catalog.Scope{})) })
 
 	t.Run("an unmounted volume", func(t *testing.T) {
 		m := &catalogtest.Meter{Store: b}
-		scanForSilent(t, m, all)
+		scanForSilent(t, bucket.Plain(m), all)
 		within(t, m, cost{500, 3*volumes + 2*replicas, whole.Bytes.Load() / 20})
 	})
 	t.Run("the cluster status", func(t *testing.T) {
 		m := &catalogtest.Meter{Store: b}
-		_, err := overview.Read(t.Context(), m, prefix)
+		_, err := overview.Read(t.Context(), bucket.Plain(m), prefix)
 		must(t, err)
 		within(t, m, cost{7 * volumes, 5 * volumes, whole.Bytes.Load() / 20})
 	})
 	t.Run("automatic seeding", func(t *testing.T) {
 		m := &catalogtest.Meter{Store: b}
-		c, err := catalog.OpenReplicas(t.Context(), options(m, catalog.OfPartitions(partition)))
+		c, err := catalog.OpenReplicas(t.Context(), options(bucket.Plain(m), catalog.OfPartitions(partition)))
 		must(t, err)
 		l, err := c.OpenLog(t.Context(), catalog.Query{Name: partition, TopicID: id, Group: catalogtest.Cluster})
 		must(t, err)
@@ -110,7 +110,7 @@ func TestAHundredVolumes(t *testing.T) {
 	})
 	t.Run("one topic", func(t *testing.T) {
 		m := &catalogtest.Meter{Store: b}
-		r, err := inventory.List(t.Context(), inventory.Options{Options: options(m, catalog.Scope{}), Topics: []string{topic}})
+		r, err := inventory.List(t.Context(), inventory.Options{Options: options(bucket.Plain(m), catalog.Scope{}), Topics: []string{topic}})
 		must(t, err)
 		if len(r.Topics) != 1 || len(r.Names) != size.Topics() || r.Topics[0].Partitions[0].End != catalogtest.LargeRecords {
 			t.Errorf("the report has %d names, and the topics %+v", len(r.Names), r.Topics)
@@ -118,10 +118,12 @@ func TestAHundredVolumes(t *testing.T) {
 		within(t, m, cost{20 * volumes, whole.Keys.Load() * 12 / 10, whole.Bytes.Load() + 30*int64(len(state))})
 	})
 	for name, open := range map[string]func() (any, error){
-		"one partition": func() (any, error) { return catalog.Open(t.Context(), options(b, catalog.OfPartitions(partition))) },
-		"the volumes":   func() (any, error) { return catalog.Survey(t.Context(), options(b, catalog.Scope{})) },
+		"one partition": func() (any, error) {
+			return catalog.Open(t.Context(), options(bucket.Plain(b), catalog.OfPartitions(partition)))
+		},
+		"the volumes": func() (any, error) { return catalog.Survey(t.Context(), options(bucket.Plain(b), catalog.Scope{})) },
 		"the topics": func() (any, error) {
-			topics, _, err := catalog.ReadTopics(t.Context(), options(b, catalog.Scope{}))
+			topics, _, err := catalog.ReadTopics(t.Context(), options(bucket.Plain(b), catalog.Scope{}))
 			if len(topics) != size.Topics() {
 				return nil, fmt.Errorf("found %d topics: %w", len(topics), err)
 			}
@@ -144,7 +146,7 @@ func TestOtherPartitionsAreNotDecoded(t *testing.T) {
 	b := catalogtest.New(t)
 	b.Synthesize(catalogtest.Large{Volumes: volumes, Replicas: replicas})
 	perReplica := testing.AllocsPerRun(1, func() {
-		_, err := catalog.Open(t.Context(), options(b, catalog.OfPartitions()))
+		_, err := catalog.Open(t.Context(), options(bucket.Plain(b), catalog.OfPartitions()))
 		must(t, err)
 	}) / (volumes * replicas)
 	t.Logf("%.1f allocations per replica", perReplica)
@@ -158,7 +160,7 @@ func TestCountOfPinnedBytesIsLimited(t *testing.T) {
 	b := catalogtest.New(t)
 	all := b.Synthesize(catalogtest.Large{Volumes: 3, Replicas: 250, Readable: 5})
 	m := &catalogtest.Meter{Store: b}
-	scanForSilent(t, m, all)
+	scanForSilent(t, bucket.Plain(m), all)
 	within(t, m, cost{500, 10_000, 2 << 20})
 }
 
@@ -168,7 +170,7 @@ func TestDrillGrowsLinearly(t *testing.T) {
 		b := catalogtest.New(t)
 		b.Synthesize(catalogtest.Large{Volumes: volumes, Replicas: 15, Readable: volumes})
 		m := &catalogtest.Meter{Store: b}
-		r := drill.Run(t.Context(), drill.Options{Source: attach.Store{Store: m, Prefix: prefix, SharePrefix: prefix}})
+		r := drill.Run(t.Context(), drill.Options{Source: attach.Store{Store: bucket.Plain(m), Prefix: prefix, SharePrefix: prefix}})
 		if len(r.Clusters) != 1 || r.Clusters[0].Error != "" {
 			t.Fatalf("the report is %+v", r)
 		}

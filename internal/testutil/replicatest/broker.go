@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -79,7 +80,7 @@ func (b *Broker) Segment(start uint64) {
 func (b *Broker) Open() {
 	b.t.Helper()
 	b.OpenWith(segments.Options{
-		Root: b.Root, Store: b.store, Prefix: Prefix, Name: filepath.Base(b.Dir), Share: membership.Sharing{Group: Group, Prefix: Prefix, Wait: 1},
+		Root: b.Root, Store: bucket.Plain(b.store), Prefix: Prefix, Name: filepath.Base(b.Dir), Share: membership.Sharing{Group: Group, Prefix: Prefix, Wait: 1},
 	})
 	b.do(b.Owner.Check(b.t.Context()))
 	b.do(b.Owner.Heartbeat(b.t.Context()))

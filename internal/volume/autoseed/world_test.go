@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
@@ -101,7 +102,7 @@ func newWorldWith(t *testing.T, segments int) *world {
 	w.control(kmsg.Metadata, w.metadata)
 	w.control(kmsg.DescribeConfigs, w.configs)
 	w.Seeder = New(Options{
-		Options:   replica.Options{Volume: w.target.Volume, Store: w.store, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix},
+		Options:   replica.Options{Volume: w.target.Volume, Store: bucket.Plain(w.store), Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix},
 		Bootstrap: w.fake.ListenAddrs()[other], Timeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 		KeepsLocal: func(string, bool) string { return w.keepsLocal.Load().(string) },
 	})

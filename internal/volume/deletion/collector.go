@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/layout"
@@ -60,7 +61,7 @@ type Ownership struct {
 // Options configure a [Collector].
 type Options struct {
 	Queue     *Queue
-	Store     objstore.Store
+	Store     *bucket.Bucket
 	Group     *share.Group
 	Table     Table
 	Ownership Ownership

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/layout"
@@ -54,7 +55,7 @@ func newFixture(t *testing.T) *fixture {
 	log := slog.New(slog.DiscardHandler)
 	f.queue = NewQueue(QueueOptions{Dir: int(dir.Fd()), Grace: gracePeriod, Step: f.step, Log: log})
 	f.collector = NewCollector(Options{
-		Queue: f.queue, Store: f.store, Group: &share.Group{Store: f.store, Volume: "p/v"}, Point: f.step, Log: log,
+		Queue: f.queue, Store: bucket.Plain(f.store), Group: &share.Group{Store: bucket.Plain(f.store), Volume: "p/v"}, Point: f.step, Log: log,
 		Table: Table{
 			Usage: func(candidates []marker.Marker) *Usage {
 				u := NewUsage(candidates)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
@@ -20,12 +21,12 @@ func TestLastVolumeDeletesThePoints(t *testing.T) {
 		}
 		state := &clusterstate.State{Cluster: catalogtest.Cluster}
 		err := errors.Join(
-			clusterstate.Write(t.Context(), b, catalogtest.Prefix, "a", state),
-			clusterstate.WritePoint(t.Context(), b, catalogtest.Prefix, "a", &clusterstate.Point{State: state, Ended: time.Now()}))
+			clusterstate.Write(t.Context(), bucket.Plain(b), catalogtest.Prefix, "a", state),
+			clusterstate.WritePoint(t.Context(), bucket.Plain(b), catalogtest.Prefix, "a", &clusterstate.Point{State: state, Ended: time.Now()}))
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := NewCollector(Options{Store: b})
+		c := NewCollector(Options{Store: bucket.Plain(b)})
 		for _, left := range []string{"", storefmt.JoinKey(catalogtest.Prefix, "a") + "/unknown"} {
 			if left != "" {
 				b.Object(left, []byte("x"), nil)

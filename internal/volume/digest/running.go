@@ -22,6 +22,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -46,7 +47,7 @@ type Running struct {
 }
 
 // New returns the digest of an empty segment with the base offset start, for an upload to store.
-func New(store objstore.Store, format segment.Format, start uint64) *Running {
+func New(store *bucket.Bucket, format segment.Format, start uint64) *Running {
 	return &Running{hasher: remote.NewHasher(store), headers: headerWalk{format: format, contents: newContents(start)}}
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -54,7 +55,7 @@ type file struct {
 }
 
 func newFile(format segment.Format) *file {
-	return &file{format: format, running: New(sim.New(sim.Options{}), format, baseOffset)}
+	return &file{format: format, running: New(bucket.Plain(sim.New(sim.Options{})), format, baseOffset)}
 }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
@@ -115,7 +116,7 @@ func (f *file) finish(t *testing.T) bool {
 		return false
 	}
 
-	hasher := remote.NewHasher(sim.New(sim.Options{}))
+	hasher := remote.NewHasher(bucket.Plain(sim.New(sim.Options{})))
 	_, _ = hasher.Write(f.data)
 	body := hasher.Body(nil, size)
 	sameBody := got.Body.Size == size && got.Body.CRC64NVME == body.CRC64NVME && *got.Body.CRC32C == *body.CRC32C

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -28,7 +29,7 @@ func notedKeeper(t *testing.T) (k *Keeper, stored func() int) {
 	run := func(_ string, do func() error) error { return do() }
 	k, err = Open(Options{
 		Period: 24 * time.Hour, History: func(string) time.Duration { return time.Hour },
-		StateDir: int(dir.Fd()), Store: sim.New(sim.Options{}), Prefix: "p", Queue: new(deletion.Queue),
+		StateDir: int(dir.Fd()), Store: bucket.Plain(sim.New(sim.Options{})), Prefix: "p", Queue: new(deletion.Queue),
 		Step: run, Point: run, Log: slog.New(slog.DiscardHandler),
 		Volume: Volume{
 			Identity:   func() backing.Identity { return backing.Identity{Name: "v"} },

@@ -20,11 +20,11 @@ import (
 	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Volume is the keeper's view of its volume. The functions are called with no lock held, and may be
@@ -52,7 +52,7 @@ type Options struct {
 	HadBackup bool
 	// StateDir is a descriptor of .tierfs. The caller keeps it open and closes it.
 	StateDir            int
-	Store               objstore.Store
+	Store               *bucket.Bucket
 	Prefix, SharePrefix string
 	Volume              Volume
 	Queue               *deletion.Queue

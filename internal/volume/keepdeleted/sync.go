@@ -199,7 +199,7 @@ func (p *pass) sync(ctx context.Context, e *entry) error {
 		saveErr = p.save(e.id, &m)
 		e.saved = saveErr == nil
 	}
-	key, putErr := keyring.ActiveName(ctx, p.opt.Store)
+	key, putErr := p.opt.Store.ActiveName(ctx)
 	if putErr == nil && (!e.stored || key != e.storedKey) {
 		putErr = p.put(ctx, e, &m)
 		e.stored = putErr == nil

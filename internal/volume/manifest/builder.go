@@ -6,12 +6,12 @@ import (
 	"sync/atomic"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/unknownfiles"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Options configure a Builder.
@@ -19,7 +19,7 @@ type Options struct {
 	Disk     *disk.Disk
 	Registry *backing.Registry
 	Owner    *ownership.Manager
-	Store    objstore.Store
+	Store    *bucket.Bucket
 	Prefix   string // the prefix of the volume's keys
 	Log      *slog.Logger
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -14,11 +15,11 @@ import (
 
 // Read returns a stored manifest. It returns nil if there is none, or if no retry can make it
 // usable, because such a manifest must not keep the volume from writing its successor.
-func Read[M storefmt.Manifest | storefmt.VolumeManifest](ctx context.Context, s objstore.Store, key string) (*M, error) {
+func Read[M storefmt.Manifest | storefmt.VolumeManifest](ctx context.Context, s *bucket.Bucket, key string) (*M, error) {
 	m, err := storefmt.ReadManifest[M](ctx, s, objstore.Info{Key: key})
 	switch {
 	case errors.Is(err, keyring.ErrKey): // final, unless all keys are unavailable
-		_, err = keyring.ActiveName(ctx, s)
+		_, err = s.ActiveName(ctx)
 		return nil, err
 	case objread.IsObjectFault(err), errors.Is(err, storefmt.ErrNewerManifest):
 		return nil, nil

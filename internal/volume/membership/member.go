@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
@@ -23,7 +24,7 @@ const AnnounceInterval = share.AnnounceInterval
 // Options configure a Member.
 type Options struct {
 	Sharing       Sharing
-	Store         objstore.Store // may be nil
+	Store         *bucket.Bucket // may be nil
 	Prefix        string         // the prefix of the volume's own keys
 	Unconditional bool           // do not use conditional writes
 

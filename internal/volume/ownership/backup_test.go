@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/format/tail/tailtest"
@@ -32,7 +33,7 @@ func TestNameWithBackup(t *testing.T) {
 			if err := old.Check(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			tailtest.Write(t, store, "p/"+old.name, tail.Index{Volume: old.Identity().ID, Cluster: "lost", Written: time.Now()})
+			tailtest.Write(t, bucket.Plain(store), "p/"+old.name, tail.Index{Volume: old.Identity().ID, Cluster: "lost", Written: time.Now()})
 			time.Sleep(2 * storefmt.HeartbeatTimeout)
 			m.name = old.name
 			if cluster != "" {

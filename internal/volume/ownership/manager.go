@@ -50,7 +50,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 )
 
 // ErrNotOwner reports that another instance owns the volume, that the backing directory was rolled
@@ -95,7 +95,7 @@ type Options struct {
 	Volume   Volume
 	Registry *backing.Registry
 
-	Store         objstore.Store   // nil if no store is configured; every check then fails
+	Store         *bucket.Bucket   // nil if no store is configured; every check then fails
 	Unconditional bool             // do not use conditional writes
 	Location      backing.Location // the configured location
 	Name          string           // the configured name of the volume; may be empty

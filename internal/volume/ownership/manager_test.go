@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
@@ -43,7 +44,7 @@ func newManager(t *testing.T, store *sim.Store) *Manager {
 	}
 	m, err := Open(Options{
 		Root: tempDir(), StateDir: tempDir(), Volume: emptyVolume{}, Registry: registry,
-		Store: store, Location: backing.Location{Prefix: "p"}, Step: run, Point: run, Log: log,
+		Store: bucket.Plain(store), Location: backing.Location{Prefix: "p"}, Step: run, Point: run, Log: log,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/objstore"
@@ -43,7 +44,7 @@ func TestNameOfReplacedDisk(t *testing.T) {
 			store := sim.New(sim.Options{})
 			old, m := newManager(t, store), newManager(t, store)
 			must(t, old.Check(ctx))
-			must(t, summary.Write(ctx, store, "p", old.name, &summary.Summary{
+			must(t, summary.Write(ctx, bucket.Plain(store), "p", old.name, &summary.Summary{
 				VolumeID: old.Identity().ID, Cluster: "C", Node: "3", Directory: "old", Mountpoint: "/data",
 			}))
 			m.name = old.name

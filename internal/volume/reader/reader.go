@@ -8,13 +8,13 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -22,7 +22,7 @@ import (
 type Options struct {
 	Disk     *disk.Disk
 	Registry *backing.Registry
-	Store    objstore.Store    // if nil, every read fails
+	Store    *bucket.Bucket    // if nil, every read fails
 	Cache    *chunkcache.Cache // nil if and only if Store is nil
 	Tables   *remote.Tables
 	Group    *share.Group

@@ -8,6 +8,7 @@ import (
 	"sort"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -82,7 +83,7 @@ type upload struct {
 
 // meter measures the partitions of one pass.
 type meter struct {
-	store     objstore.Store
+	store     *bucket.Bucket
 	volume    string                       // this volume's name
 	members   []string                     // the names of the group's volumes, including this one
 	manifests map[string]map[string]string // caches [storefmt.ManifestKeys] by a volume's key prefix
@@ -190,7 +191,7 @@ func withoutTwins(ctx context.Context, heads *lastHead, uploads []upload) (rest 
 
 // lastHead remembers the result of the last HEAD.
 type lastHead struct {
-	store objstore.Store
+	store *bucket.Bucket
 	key   string
 	info  objstore.Info
 	err   error

@@ -16,11 +16,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 const (
@@ -87,7 +87,7 @@ func (m *Monitor) Report() Report {
 
 // Pass measures the partitions with the oldest results. It stops at the first error. A volume that
 // is alone in its group makes no requests.
-func (m *Monitor) Pass(ctx context.Context, store objstore.Store, v *segments.Volume) error {
+func (m *Monitor) Pass(ctx context.Context, store *bucket.Bucket, v *segments.Volume) error {
 	var partitions []*segments.Partition
 	if v.Member.GroupName() != "" {
 		partitions = slices.DeleteFunc(v.Table.Partitions(), func(p *segments.Partition) bool {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
@@ -19,7 +20,7 @@ import (
 // Options identify the store to search, and the volume to seed.
 type Options struct {
 	Volume *segments.Volume
-	Store  objstore.Store
+	Store  *bucket.Bucket
 	Prefix string // prefix of all keys
 	// SharePrefix is the key prefix of shared objects.
 	SharePrefix string

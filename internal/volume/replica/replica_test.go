@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -32,7 +33,7 @@ func find(t *testing.T, s *sim.Store, ids map[string]string) (*replicatest.Broke
 	if err := b.Seeder.Check(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	found, err := Find(t.Context(), Options{Volume: b.Volume, Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, TopicIDs: ids}, []string{replicatest.Partition})
+	found, err := Find(t.Context(), Options{Volume: b.Volume, Store: bucket.Plain(s), Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, TopicIDs: ids}, []string{replicatest.Partition})
 	if err != nil || len(found) != 1 {
 		t.Fatalf("%+v, %v", found, err)
 	}
@@ -115,7 +116,7 @@ func TestFindMatching(t *testing.T) {
 		}
 		return nil
 	})
-	o := Options{Volume: b.Volume, Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix}
+	o := Options{Volume: b.Volume, Store: bucket.Plain(s), Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix}
 	found, present, err := FindMatching(t.Context(), o, nil, func(layout.Partition) bool { return true })
 	if err != nil || len(present) != 0 || len(found) != 1 || found[0].Name != replicatest.Partition || found[0].Segments != 3 {
 		t.Errorf("found %+v, present %q, %v", found, present, err)

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
@@ -27,7 +28,7 @@ func BenchmarkOpen(b *testing.B) {
 	for b.Loop() {
 		runtime.GC()
 		runtime.ReadMemStats(&before)
-		v, err := Open(b.Context(), Options{Root: fd, Store: sim.New(sim.Options{}), Prefix: "p"})
+		v, err := Open(b.Context(), Options{Root: fd, Store: bucket.Plain(sim.New(sim.Options{})), Prefix: "p"})
 		if err != nil {
 			b.Fatal(err)
 		}

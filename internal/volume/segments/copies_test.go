@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -207,7 +208,7 @@ func testDamageInTransitIsNotMarked(t *testing.T) {
 		w.store.Corrupt(own.Log(), flipBit)
 		w.do(w.readsFirst())
 		w.store.Corrupt(own.Log(), flipBit)
-		w.v.Member.Group.Store = &noisy{w.store, damagedReads}
+		w.v.Member.Group.Store = bucket.Plain(&noisy{w.store, damagedReads})
 		w.repairCopies(0)
 		if w.hasKey(own.Bad()) || w.stem() != own {
 			t.Errorf("%d damaged reads: the marker names %s, and the store has %v", damagedReads, w.stem(), w.store.Keys())

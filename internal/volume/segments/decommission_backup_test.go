@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/format/tail/tailtest"
@@ -23,8 +24,8 @@ func testDecommissionWithBackup(t *testing.T) {
 	dir := storefmt.JoinKey(w.v.opt.Prefix, id.Name)
 	data, _, _ := segmenttest.Kafka(0, 2, 2, 10)
 	p := tailtest.Partition{Partition: tail.Partition{Name: "t-0"}, Data: [][]byte{data}}
-	tailtest.Write(t, w.store, dir, tail.Index{Volume: id.ID}, p)
-	earlier, x := tailtest.Write(t, w.store, dir, tail.Index{Volume: "earlier"}, p)
+	tailtest.Write(t, bucket.Plain(w.store), dir, tail.Index{Volume: id.ID}, p)
+	earlier, x := tailtest.Write(t, bucket.Plain(w.store), dir, tail.Index{Volume: "earlier"}, p)
 	if done, err := w.v.Decommission(t.Context()); !done || err == nil || !strings.Contains(err.Error(), earlier.IndexKey()) {
 		t.Errorf("%v, %v", done, err)
 	}

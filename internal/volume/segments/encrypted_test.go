@@ -6,13 +6,14 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/store/remote"
 )
 
 // useKeys mounts the volume again with these keys.
 func (w *world) useKeys(keys keyring.Keys) {
-	w.tune = func(o *Options) { o.Store = keyring.With(w.store, keys) }
+	w.tune = func(o *Options) { o.Store = bucket.New(w.store, keys) }
 	w.reopen()
 }
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // While the recovery test fails, an object of the right size is no evidence that its segment can be read.
@@ -17,7 +17,7 @@ import (
 type ReadBack struct {
 	Required func() bool
 	// Open returns the store as a recovery would see it, without the keys that the mount has in memory.
-	Open func() (store objstore.Store, release func() error)
+	Open func() (store *bucket.Bucket, release func() error)
 }
 
 // SetReadBack applies to the evictions that begin later.

@@ -8,13 +8,13 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 )
 
 func (w *world) requireReadBack() {
 	w.v.StoreCheck.SetReadBack(ReadBack{
 		Required: func() bool { return true },
-		Open:     func() (objstore.Store, func() error) { return w.store, func() error { return nil } },
+		Open:     func() (*bucket.Bucket, func() error) { return bucket.Plain(w.store), func() error { return nil } },
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -39,7 +40,7 @@ type StoreCheck struct {
 	owner    *ownership.Manager
 	registry *backing.Registry
 	tables   *remote.Tables
-	store    objstore.Store
+	store    *bucket.Bucket
 	log      *slog.Logger
 
 	mu             sync.Mutex

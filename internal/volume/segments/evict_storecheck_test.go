@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -184,7 +185,7 @@ func TestEvictionChecksDuringUploads(t *testing.T) { bubble(t, testEvictionCheck
 func testEvictionChecksDuringUploads(t *testing.T) {
 	w := newWorld(t, 3)
 	limiter := new(objstore.Limiter)
-	w.tune = func(o *Options) { o.Store = objstore.WithLimiter(w.store, limiter, objstore.Ordinary) }
+	w.tune = func(o *Options) { o.Store = bucket.Plain(objstore.WithLimiter(w.store, limiter, objstore.Ordinary)) }
 	w.reopen()
 	w.do(w.v.Owner.Check(t.Context()))
 	w.do(w.upload("t-0", 0))

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -85,7 +86,7 @@ func openAt(t *testing.T, path string, store *sim.Store) *Volume {
 		t.Fatal(err)
 	}
 	defer unix.Close(root) // only the identity is used after this
-	v, err := Open(t.Context(), Options{Root: root, Store: store, Prefix: "p"})
+	v, err := Open(t.Context(), Options{Root: root, Store: bucket.Plain(store), Prefix: "p"})
 	if err != nil {
 		t.Fatal(err)
 	}

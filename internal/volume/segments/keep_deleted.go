@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/internal/volume/disk"
@@ -21,7 +22,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // This file connects the volume to package keepdeleted, which keeps deleted topics in the
@@ -36,7 +36,7 @@ type deletedTopics struct {
 	registry   *backing.Registry
 	deletions  *deletion.Queue
 	deleted    *keepdeleted.Keeper
-	store      objstore.Store
+	store      *bucket.Bucket
 	log        *slog.Logger
 
 	manual sync.Mutex // held by keepManual; taken before the locks of files

@@ -9,12 +9,12 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/base/clock"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Options configure a volume.
@@ -29,7 +29,7 @@ type Options struct {
 	// sealed.
 	QuietTime time.Duration
 
-	Store  objstore.Store    // if nil, nothing is tiered and remote segments cannot be read
+	Store  *bucket.Bucket    // if nil, nothing is tiered and remote segments cannot be read
 	Cache  *chunkcache.Cache // nil if and only if Store is nil
 	Prefix string            // the prefix of the volume's keys
 	// Location is the URL of Store with Prefix, such as s3://bucket/prefix. The volume records it

@@ -25,6 +25,7 @@ var notPinged = map[string]string{
 	"disk.Housekeeping.mu":               "reads and writes the housekeeping file",
 	"disk.swaps.listing":                 "lists a directory or renames a segment",
 	"keepdeleted.Keeper.flushing":        "writes a history manifest",
+	"readahead.Budget.mu":                "belongs to the bucket, which no request of the broker waits for",
 	"reserve.Reserve.mu":                 "allocates and truncates the ballast file",
 	"reserve.fullness.notifying":         "runs the OnFull callback, which calls the kernel",
 	"reserve.steps.mu":                   "creates and removes ballast files",

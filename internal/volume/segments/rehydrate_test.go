@@ -8,6 +8,7 @@ import (
 	"io"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -44,7 +45,7 @@ func TestRehydrationResumes(t *testing.T) {
 		w := newWorld(t, 3)
 		w.remote(0)
 		var offs []int64
-		w.tune = func(o *Options) { o.Store = breaking{w.store, after, &offs, t} }
+		w.tune = func(o *Options) { o.Store = bucket.Plain(breaking{w.store, after, &offs, t}) }
 		w.reopen()
 		err := w.v.Transfers.Rehydrate(t.Context(), w.segment("t-0", 0).File)
 		return w, offs, err

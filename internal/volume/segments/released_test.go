@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 	"github.com/tierfs/tierfs/segment"
@@ -80,7 +81,7 @@ func TestReleasedVolumeOpens(t *testing.T) {
 	cache, err := chunkcache.New(chunkcache.Options{Dir: cacheDir, Store: store})
 	w.do(err)
 	defer cache.Close()
-	w.tune = func(o *Options) { o.Store, o.Cache, o.Prefix = objstore.Store(store), cache, "tierfs" }
+	w.tune = func(o *Options) { o.Store, o.Cache, o.Prefix = bucket.Plain(objstore.Store(store)), cache, "tierfs" }
 	w.open()
 	defer w.close()
 	before, _, _ := w.identity()

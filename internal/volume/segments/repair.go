@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -49,7 +50,7 @@ type Repairer struct {
 	owner     *ownership.Manager
 	registry  *backing.Registry
 	deletions *deletion.Queue
-	store     objstore.Store
+	store     *bucket.Bucket
 	log       *slog.Logger
 
 	mu    sync.Mutex // guards files; a leaf lock

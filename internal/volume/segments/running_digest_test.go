@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -132,7 +132,7 @@ func TestMismatchDuringTheUpload(t *testing.T) {
 		"the broker wrote a corrupt batch":    {alter: func(log, _ []byte) { log[5000]++ }, unverified: true},
 		"the broker wrote a wrong index":      {alter: func(_, index []byte) { index[len(index)-1]++ }},
 	} {
-		for encoding, mode := range map[string]remote.Mode{"plain": remote.CompressOff, "compressed": remote.CompressAlways} {
+		for encoding, mode := range map[string]bucket.Mode{"plain": bucket.CompressOff, "compressed": bucket.CompressAlways} {
 			runInBubble(t, fault+", "+encoding, func(t *testing.T) {
 				w := newWorld(t, 0)
 				w.tune = compressing(mode)
@@ -254,7 +254,7 @@ func TestHashingNeverReadsTheDisk(t *testing.T) {
 // The PUT reads the spool file, so the segment's pages must not push that out of the page cache.
 func TestCompressionDropsPagesBehindIt(t *testing.T) {
 	w := newFullWorld(t, 0, 0, 0)
-	w.tune = compressing(remote.CompressAlways)
+	w.tune = compressing(bucket.CompressAlways)
 	w.reopen()
 	w.createSegment(nil)
 	log, _, _ := segmenttest.Kafka(writtenStart, 40, 5, dropStep/190) // the same offsets, in larger records
@@ -270,10 +270,10 @@ func TestCompressionDropsPagesBehindIt(t *testing.T) {
 	}
 }
 
-func compressing(mode remote.Mode) func(*Options) {
+func compressing(mode bucket.Mode) func(*Options) {
 	return func(opt *Options) {
-		compression := remote.NewCompression(remote.CompressionOptions{Mode: func(string) remote.Mode { return mode }})
-		opt.Store = remote.WithCompression(opt.Store, compression)
+		compression := bucket.NewCompression(bucket.CompressionOptions{Mode: func(string) bucket.Mode { return mode }})
+		opt.Store = opt.Store.WithCompression(compression)
 	}
 }
 

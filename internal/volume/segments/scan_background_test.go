@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment"
@@ -47,7 +48,7 @@ func openGenerated(t *testing.T, plan tiertest.Plan, opt Options) (root int, v *
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = unix.Close(root) })
-	opt.Root, opt.Store, opt.Prefix = root, sim.New(sim.Options{}), plan.Prefix
+	opt.Root, opt.Store, opt.Prefix = root, bucket.Plain(sim.New(sim.Options{})), plan.Prefix
 	if v, err = Open(t.Context(), opt); err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
@@ -25,7 +26,7 @@ func TestOpenOverManyRemoteSegments(t *testing.T) {
 	}
 	defer unix.Close(fd)
 	store := sim.New(sim.Options{})
-	v, err := Open(t.Context(), Options{Root: fd, Store: store, Prefix: "p"})
+	v, err := Open(t.Context(), Options{Root: fd, Store: bucket.Plain(store), Prefix: "p"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
@@ -88,7 +89,7 @@ func testMarkedObjectIsReferencedAgain(t *testing.T) {
 	old, _ := w.segment("t-0", 0).File.Record()
 	reg, err := w.v.registry.Lookup(old)
 	w.do(err)
-	last := share.Group{Store: w.store, Volume: w.v.Member.Group.Volume}
+	last := share.Group{Store: bucket.Plain(w.store), Volume: w.v.Member.Group.Volume}
 	_, err = last.Release(t.Context(), &share.Release{Upload: sharekey.Stem(reg.Stem(old)), RefID: old.Hold})
 	w.do(err)
 	w.do(w.v.owned.NoteTakeover(time.Now()))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/internal/volume/disk"
@@ -15,7 +16,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Transfers moves the data of segments between the disk and the store: it uploads, evicts and
@@ -39,7 +39,7 @@ type Transfers struct {
 	deletions  *deletion.Queue
 	unlinked   *unlinkedFiles
 	writeback  *writeback
-	store      objstore.Store
+	store      *bucket.Bucket
 	cache      *chunkcache.Cache
 	metrics    *metrics.Tier
 	prefix     string

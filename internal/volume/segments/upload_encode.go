@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/stall"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -20,10 +21,10 @@ const ReasonKey layout.Reason = "the encryption key is missing or wrong"
 
 // activeKey returns the key for new uploads, or nil if they are not encrypted. It fails with a
 // [*Refused] if the key is missing or wrong.
-func activeKey(ctx context.Context, store objstore.Store) (*keyring.Key, error) {
+func activeKey(ctx context.Context, store *bucket.Bucket) (*keyring.Key, error) {
 	wait, cancel := context.WithTimeout(ctx, storeCheckTimeout)
 	defer cancel()
-	key, err := keyring.Of(store).Active(wait)
+	key, err := store.Keys().Active(wait)
 	return key, refuseWithoutKey(err)
 }
 

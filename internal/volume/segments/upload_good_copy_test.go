@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -51,7 +51,7 @@ func TestGoodCopyIsFromTheSameLog(t *testing.T) {
 	} {
 		runInBubble(t, what, func(t *testing.T) {
 			healthy, damaged := kafkaReplicas(t)
-			healthy.tune = compressing(remote.CompressAlways)
+			healthy.tune = compressing(bucket.CompressAlways)
 			healthy.reopen()
 			healthy.do(healthy.upload("t-0", 0))
 

@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
@@ -101,7 +102,7 @@ func (w *world) tryOpen() (err error) {
 		w.do(err)
 	}
 	opt := Options{
-		Root: w.root, Store: w.store, Prefix: "p", DeleteGrace: w.gracePeriod, TakeOwnership: w.takeOwnership,
+		Root: w.root, Store: bucket.Plain(w.store), Prefix: "p", DeleteGrace: w.gracePeriod, TakeOwnership: w.takeOwnership,
 		WriteFile: w.writeFile,
 		Step: func(name string) {
 			if w.step != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
@@ -19,7 +20,7 @@ const sharedKey = "p/_shared/c/t"
 func sharing(w *world) (released *[]sharekey.Stem) {
 	released = new([]sharekey.Stem)
 	w.opt.Shared = &Shared{
-		Group: &share.Group{Store: w.store, Volume: "p/v"}, Dirs: []string{"p/_shared/c"},
+		Group: &share.Group{Store: bucket.Plain(w.store), Volume: "p/v"}, Dirs: []string{"p/_shared/c"},
 		Release: func(s sharekey.Stem) { *released = append(*released, s) },
 	}
 	for _, inc := range w.incs {

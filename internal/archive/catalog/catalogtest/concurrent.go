@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -28,12 +29,12 @@ func TwoClusters(t *testing.T) *Bucket {
 		state.Groups = []clusterstate.Group{{Name: "billing", Offsets: []clusterstate.Offset{{TopicID: one.id, Offset: 1}}}}
 		for _, minutes := range []int{4, 2} {
 			state.Captured = time.Now().Add(-time.Duration(minutes-node) * time.Minute)
-			if err := clusterstate.WritePoint(t.Context(), b, Prefix, one.volume, &clusterstate.Point{State: state, Ended: state.Captured}); err != nil {
+			if err := clusterstate.WritePoint(t.Context(), bucket.Plain(b), Prefix, one.volume, &clusterstate.Point{State: state, Ended: state.Captured}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		state.Topics[0].Deleted = one.deleted
-		if err := clusterstate.Write(t.Context(), b, Prefix, one.volume, state); err != nil {
+		if err := clusterstate.Write(t.Context(), bucket.Plain(b), Prefix, one.volume, state); err != nil {
 			t.Fatal(err)
 		}
 	}

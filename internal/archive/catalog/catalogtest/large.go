@@ -12,6 +12,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
@@ -168,11 +169,11 @@ func (v *largeVolume) store() {
 	for id := range v.index.Packs {
 		b.Object(at.PackKey(id), placeholder, nil)
 	}
-	stored, err := at.WritePack(context.Background(), b, v.pack)
+	stored, err := at.WritePack(context.Background(), bucket.Plain(b), v.pack)
 	b.must(nil, err)
 	v.index.AddPack(v.pack.ID, stored)
 	v.index.Written = time.Now()
-	b.must(nil, at.WriteIndex(context.Background(), b, &v.index))
+	b.must(nil, at.WriteIndex(context.Background(), bucket.Plain(b), &v.index))
 }
 
 // putStates stores the same cluster state for each volume.
@@ -191,7 +192,7 @@ func (b *Bucket) putStates(c Large, volumes []*Replica, random *rand.Rand) {
 		}
 		state.Groups = append(state.Groups, group)
 	}
-	b.must(nil, clusterstate.Write(context.Background(), b, Prefix, volumes[0].Name, state))
+	b.must(nil, clusterstate.Write(context.Background(), bucket.Plain(b), Prefix, volumes[0].Name, state))
 	info, err := b.Head(context.Background(), storefmt.ClusterStateKey(Prefix, volumes[0].Name))
 	b.must(nil, err)
 	content, _ := b.Bytes(info.Key)

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/format/tail/tailtest"
@@ -38,7 +39,7 @@ func (r *Replica) Backup() (index string, packs []string) {
 		}
 		partitions = append(partitions, tailtest.Partition{Partition: p, Data: l.Pieces, From: l.TailFrom})
 	}
-	at, x := tailtest.Write(r.b.t, r.b, storefmt.JoinKey(Prefix, r.Name), tail.Index{
+	at, x := tailtest.Write(r.b.t, bucket.Plain(r.b), storefmt.JoinKey(Prefix, r.Name), tail.Index{
 		Volume: r.Owner.Volume, Cluster: Cluster, Node: strconv.Itoa(r.node), Clone: r.Owner.CloneOf != "", Written: time.Now(),
 		State: r.backupState,
 	}, partitions...)

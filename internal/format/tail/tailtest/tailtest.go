@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/tail"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -27,7 +27,7 @@ type Partition struct {
 
 // Write adds partitions to an index, and stores it in the key directory dir, {prefix}/{volume}. Each
 // piece gets a pack of its own. Write returns the location and the index as stored.
-func Write(t testing.TB, s objstore.Store, dir string, x tail.Index, partitions ...Partition) (tail.Location, *tail.Index) {
+func Write(t testing.TB, s *bucket.Bucket, dir string, x tail.Index, partitions ...Partition) (tail.Location, *tail.Index) {
 	t.Helper()
 	at := tail.Location{Dir: dir, ID: tail.IDOf(x.Volume, x.Cluster)}
 	x.Partitions = slices.Clone(x.Partitions)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
@@ -43,9 +44,9 @@ func MeasureDownloads(ctx context.Context, c Cluster) (Downloads, error) {
 	for i := range c.Volumes {
 		v := NewVolume(fmt.Sprint("kafka-", i))
 		s.volumes = append(s.volumes, v)
-		o := backup.Options{Volume: v, Store: keyring.With(store, c.Keys), Interval: time.Minute, Now: func() time.Time { return s.now }}
+		o := backup.Options{Volume: v, Store: bucket.New(store, c.Keys), Interval: time.Minute, Now: func() time.Time { return s.now }}
 		if i > 0 {
-			o.Store = keyring.With(onePeer{store.Store, s.volumes[0].Location()}, c.Keys)
+			o.Store = bucket.New(onePeer{store.Store, s.volumes[0].Location()}, c.Keys)
 			o.MinSavings = backup.DefaultMinSavings / int64(c.Volumes-1)
 		}
 		backups = append(backups, backup.New(o))

@@ -16,7 +16,9 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
+	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/objstore"
@@ -65,7 +67,7 @@ func Simulate(ctx context.Context, load Load) (Costs, error) {
 	volumes := newCluster(brokers, load.Partitions, random)
 	var backups []*backup.Backup
 	for _, v := range volumes {
-		backups = append(backups, backup.New(backup.Options{Volume: v, Store: store, Interval: time.Minute, Now: func() time.Time { return now }}))
+		backups = append(backups, backup.New(backup.Options{Volume: v, Store: bucket.Plain(store), Interval: time.Minute, Now: func() time.Time { return now }}))
 	}
 	var produced int64
 	var pieces int
@@ -82,7 +84,7 @@ func Simulate(ctx context.Context, load Load) (Costs, error) {
 		}
 		if name, n := store.mostPieces(); n > pieces {
 			counted := store.Clone()
-			if err := verify(ctx, counted, volumes[0], name); err != nil {
+			if err := verify(ctx, bucket.Plain(counted), volumes[0], name); err != nil {
 				return f, err
 			}
 			pieces = n
@@ -94,7 +96,7 @@ func Simulate(ctx context.Context, load Load) (Costs, error) {
 	f.WithMerges = float64(store.packed+store.indexed+store.merged) / float64(produced)
 	f.IndexBytes = float64(store.indexed) / float64(load.Intervals*load.Partitions)
 	f.Reads, f.Lists = float64(store.Count("get")+store.Count("head"))/rounds, float64(store.Count("list"))/rounds
-	return f, verify(ctx, store.Store, volumes[0], slices.Collect(maps.Keys(volumes[0].Partitions))...)
+	return f, verify(ctx, bucket.Plain(store.Store), volumes[0], slices.Collect(maps.Keys(volumes[0].Partitions))...)
 }
 
 func partitionName(i int) string { return fmt.Sprintf("events.of.service-%d-%d", i/20, i%20) }
@@ -157,7 +159,7 @@ func (m *meter) Put(ctx context.Context, key string, body objstore.Body, o objst
 	case isIndex:
 		b, err := io.ReadAll(body.Reader())
 		if err == nil {
-			b, err = codec.Unseal(ctx, m.Store, key, b)
+			b, err = codec.Unseal(ctx, keyring.Static(nil), key, b)
 		}
 		if err == nil {
 			m.indexes[key], err = tail.Decode(b)
@@ -191,7 +193,7 @@ func (m *meter) mostPieces() (name string, most int) {
 }
 
 // verify reads the tails of partitions as attach does, and compares them with the logs of a volume.
-func verify(ctx context.Context, store objstore.Store, v *Volume, names ...string) error {
+func verify(ctx context.Context, store *bucket.Bucket, v *Volume, names ...string) error {
 	c, err := catalog.Open(ctx, catalog.Options{Store: store, Prefix: v.ID.Prefix, SharePrefix: v.ID.Prefix})
 	if err != nil {
 		return err

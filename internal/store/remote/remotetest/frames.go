@@ -41,7 +41,7 @@ type Frames struct {
 	uploads atomic.Int64
 }
 
-// Encode implements remote.TestEncoding. It keeps the whole object in memory.
+// Encode implements bucket.TestEncoding. It keeps the whole object in memory.
 func (*Frames) Encode(content objstore.Body) (objstore.Body, error) {
 	size := content.Size
 	plain, err := codec.ReadFrom(content.R)(0, size)
@@ -61,7 +61,7 @@ func (*Frames) Encode(content objstore.Body) (objstore.Body, error) {
 	return objstore.BytesBody(object), nil
 }
 
-// Open implements remote.TestEncoding, with two reads.
+// Open implements bucket.TestEncoding, with two reads.
 func (f *Frames) Open(read codec.ReadFunc, storedSize int64) (codec.Decoder, error) {
 	readSealed := func(end, n int64) ([]byte, error) {
 		if n > end {

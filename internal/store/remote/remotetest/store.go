@@ -9,6 +9,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -21,10 +22,10 @@ const Number uint32 = 1 << 31
 // which are remote.Plain or Number.
 func NewFrames(cycle ...uint32) *Frames { return &Frames{cycle: cycle} }
 
-// Number implements remote.TestEncoding.
+// Number implements bucket.TestEncoding.
 func (*Frames) Number() uint32 { return Number }
 
-// Use implements remote.TestEncoding.
+// Use implements bucket.TestEncoding.
 func (f *Frames) Use() bool { return f.cycle[int(f.uploads.Add(1)-1)%len(f.cycle)] == Number }
 
 // Decode returns the content of a whole object in the encoding Frames.
@@ -61,7 +62,7 @@ func IsEncoded(t testing.TB, store *sim.Store, key string) bool {
 		t.Error(err)
 		return false
 	}
-	rec, err := remote.MarkerOf(remote.WithTestEncoding(store, new(Frames)), info.Metadata)
+	rec, err := remote.MarkerOf(bucket.Plain(store).WithTestEncoding(new(Frames)), info.Metadata)
 	if err != nil {
 		t.Errorf("%s: %v", key, err)
 	}

@@ -1,4 +1,4 @@
-package remote
+package bucket
 
 import (
 	"bytes"
@@ -16,7 +16,6 @@ import (
 	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/codec"
-	"github.com/tierfs/tierfs/internal/format/storevalue"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -75,14 +74,27 @@ func NewCompression(opt CompressionOptions) *Compression {
 	return &Compression{opt: opt, compressor: codec.NewCompressor(opt.Cores / coresPerWorker), decoders: codec.NewDecoders()}
 }
 
-// WithCompression makes [Encode] compress the uploads to a store. Reading needs no such option.
-func WithCompression(store objstore.Store, c *Compression) objstore.Store {
-	return storevalue.With(store, c)
+// Decoders returns those for the mount's reads. c may be nil, and the result is then nil too.
+func (c *Compression) Decoders() *codec.Decoders {
+	if c == nil {
+		return nil
+	}
+	return c.decoders
 }
 
-// wants reports whether a segment is to be compressed. It fails with ErrPressure.
-func (c *Compression) wants(ctx context.Context, content Content) (bool, error) {
-	mode := c.opt.Mode(content.Topic)
+// Skips reports whether a segment can be uploaded uncompressed after an error of [Compression.Wants] or
+// [Compression.Compress]. It then calls [CompressionOptions.Skipped].
+func (c *Compression) Skips(topic string, err error) bool {
+	_, skips := errors.AsType[spoolError](err)
+	if skips && c.opt.Skipped != nil {
+		c.opt.Skipped(topic, err)
+	}
+	return skips
+}
+
+// Wants reports whether a segment is to be compressed. It fails with ErrPressure.
+func (c *Compression) Wants(ctx context.Context, topic string, log objstore.Body) (bool, error) {
+	mode := c.opt.Mode(topic)
 	switch {
 	case mode == CompressOff:
 		return false, nil
@@ -91,7 +103,7 @@ func (c *Compression) wants(ctx context.Context, content Content) (bool, error) 
 	case mode == CompressAlways:
 		return true, nil
 	}
-	ratio, err := c.compressor.Sample(ctx, content.Log.R, content.Log.Size)
+	ratio, err := c.compressor.Sample(ctx, log.R, log.Size)
 	return ratio <= WorthwhileRatio, err
 }
 
@@ -101,11 +113,11 @@ func (c *Compression) hasSpace(total int64) bool {
 	return total <= maxSpooled && (c.opt.Headroom == nil || total < c.opt.Headroom())
 }
 
-// compress returns the compressed body, and the function that frees its spool. dir is the directory
+// Compress returns the compressed body, and the function that frees its spool. dir is the directory
 // for a spool file.
-func (c *Compression) compress(ctx context.Context, store objstore.Store, dir int, content objstore.Body, label codec.Label) (objstore.Body, func(), error) {
+func (c *Compression) Compress(ctx context.Context, sums *codec.Checksums, dir int, content objstore.Body, label codec.Label) (objstore.Body, func(), error) {
 	if content.Size <= maxInMemory {
-		body, err := c.compressor.Compress(ctx, store, new(memorySpool), content, label)
+		body, err := c.compressor.Compress(ctx, sums, new(memorySpool), content, label)
 		return body, func() {}, err
 	}
 	fd, err := sys.Open(dir, ".", unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
@@ -114,7 +126,7 @@ func (c *Compression) compress(ctx context.Context, store objstore.Store, dir in
 	}
 	spool := &fileSpool{File: os.NewFile(uintptr(fd), "spool file"), ctx: ctx, of: c}
 	spool.reader = diskpace.NewReader(context.WithoutCancel(ctx), fd)
-	body, err := c.compressor.Compress(ctx, store, spool, content, label)
+	body, err := c.compressor.Compress(ctx, sums, spool, content, label)
 	if err != nil {
 		spool.free()
 		return objstore.Body{}, nil, err

@@ -24,7 +24,7 @@ const (
 
 // object responds on the fake clock, and counts the requests.
 type object struct {
-	store   objstore.Store
+	budget  *Budget
 	content []byte // nil if the bytes do not matter
 	breakAt int64  // the offset at which a response fails; 0 for none
 	link    int    // bytes per second that the responses share; 0 for no limit
@@ -36,7 +36,7 @@ type object struct {
 func withObject(t *testing.T, budget int64, test func(*testing.T, *object)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &Budget{size: budget}
-		o := &object{store: With(nil, b)}
+		o := &object{budget: b}
 		test(t, o)
 		if b.used != 0 || b.streams != 0 || o.inFlight != 0 {
 			t.Errorf("%d bytes, %d streams and %d requests remain", b.used, b.streams, o.inFlight)
@@ -94,7 +94,7 @@ func (r *response) Close() error {
 }
 
 func (o *object) open(t *testing.T, off, n int64) io.ReadCloser {
-	r, err := Open(t.Context(), o.store, o.get, off, n)
+	r, err := Open(t.Context(), o.budget, o.get, off, n)
 	if err != nil {
 		t.Error(err)
 		return io.NopCloser(iotest.ErrReader(err))

@@ -10,9 +10,6 @@ package readahead
 
 import (
 	"sync"
-
-	"github.com/tierfs/tierfs/internal/format/storevalue"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Budget limits the bytes that are downloaded before their consumers need them. The zero value
@@ -23,15 +20,6 @@ type Budget struct {
 	mu         sync.Mutex // guards the fields below
 	size, used int64
 	streams    int64 // that are open
-}
-
-// With returns a store that carries a budget.
-func With(store objstore.Store, b *Budget) objstore.Store { return storevalue.With(store, b) }
-
-// Of returns the budget of a store, or nil.
-func Of(store objstore.Store) *Budget {
-	b, _ := storevalue.Get[*Budget](store)
-	return b
 }
 
 // SetSize sets the limit in bytes.

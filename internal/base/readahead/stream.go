@@ -7,8 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"time"
-
-	"github.com/tierfs/tierfs/objstore"
 )
 
 const (
@@ -29,11 +27,10 @@ const (
 // GetFunc is [objstore.Store.GetRange] for one object. It is called in parallel.
 type GetFunc func(ctx context.Context, off, n int64) (io.ReadCloser, error)
 
-// Open is like get(ctx, off, n), but reads ahead within the budget of the store. Without a budget,
+// Open is like get(ctx, off, n), but reads ahead within a budget. If that is nil,
 // it sends a single request. The reader returns all bytes before the first failure, and then that
 // error. It is not safe for concurrent use. Its Close cancels the requests, and waits for them.
-func Open(ctx context.Context, store objstore.Store, get GetFunc, off, n int64) (io.ReadCloser, error) {
-	budget := Of(store)
+func Open(ctx context.Context, budget *Budget, get GetFunc, off, n int64) (io.ReadCloser, error) {
 	if budget == nil || n <= blockSize {
 		return get(ctx, off, n)
 	}

@@ -1,0 +1,131 @@
+package keystore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
+	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// A replaced machine easily lacks the identity. A volume that has never uploaded therefore uploads nothing in the
+// clear if another volume of its cluster encrypts. Other volumes continue, so that an operator can turn
+// encryption on broker by broker.
+
+// plainVerdict is the result of [Ring.checkPlainUploads].
+type plainVerdict struct {
+	isKnown bool
+	// isFinal is set unless the store has keys and the volume has no cluster id yet.
+	isFinal     bool
+	encryptedBy string // a volume that forbids plain uploads, or ""
+}
+
+func (v plainVerdict) refusal() error {
+	return fmt.Errorf("%w: volume %s of this cluster encrypts, but the settings name no identity; set encryption.identity_file "+
+		"or encryption.identity_command, or encryption.decrypt_only to upload in the clear", keyring.ErrKey, v.encryptedBy)
+}
+
+// plainCheck returns a function that reports whether the verdict applies. The caller of that function has the lock.
+func (r *Ring) plainCheck() func() bool {
+	r.mu.Lock()
+	v := r.volume
+	isExempt := v == nil || r.settings.DecryptOnly || r.mustEncrypt() || r.state.plain.isFinal
+	r.mu.Unlock()
+	if isExempt {
+		return func() bool { return true }
+	}
+
+	_, _, cluster := v.Identity()
+	return func() bool {
+		return r.settings.DecryptOnly || r.state.plain.isFinal || (r.state.plain.isKnown && cluster == "")
+	}
+}
+
+// checkPlainUploads decides whether a volume without an identity may upload. v is nil for a ring that only reads.
+func (r *Ring) checkPlainUploads(ctx context.Context, settings Settings, epoch int, v *Volume) error {
+	if settings.DecryptOnly || r.MustEncrypt() {
+		return nil
+	}
+	_, names, err := r.bucket.list(ctx)
+	if err != nil && !errors.Is(err, objstore.ErrAuth) { // the credentials may be limited to the volume
+		return err
+	}
+
+	verdict := plainVerdict{isKnown: v != nil, isFinal: v != nil && len(names) == 0}
+	if v != nil && len(names) > 0 {
+		verdict, err = r.judgePlainUploads(ctx, v)
+		if err != nil {
+			return err
+		}
+	}
+	r.update(epoch, func(s *state) {
+		if v != nil {
+			s.plain = verdict
+		}
+		s.warning = ""
+		if len(names) > 0 && verdict.encryptedBy == "" {
+			s.warning = "the store has encryption keys, but this volume has no identity and uploads in the clear; " +
+				"set encryption.identity_file, or set encryption.decrypt_only if that is intended"
+		}
+	})
+	return nil
+}
+
+func (r *Ring) judgePlainUploads(ctx context.Context, v *Volume) (plainVerdict, error) {
+	name, id, cluster := v.Identity()
+	verdict := plainVerdict{isKnown: true, isFinal: cluster != ""}
+	if cluster == "" {
+		return verdict, nil
+	}
+
+	// A manifest from before the directory was formatted has no cluster id, and so does not count as an upload.
+	own, err := storefmt.ReadManifest[storefmt.VolumeManifest](ctx, bucket.Plain(r.bucket.store), objstore.Info{Key: storefmt.VolumeManifestKey(r.prefix, name)})
+	if err == nil && own.Volume == id && bytes.Contains(own.Files[storefmt.MetaFile], []byte(cluster)) {
+		return verdict, nil
+	}
+	if objread.IsOutage(err) {
+		return verdict, err
+	}
+
+	volumes, err := listing.Below(r.bucket.store, r.prefix).Directories(ctx)
+	for _, other := range volumes {
+		var encrypts bool
+		encrypts, err = r.encryptsFor(ctx, other, cluster)
+		if encrypts {
+			verdict.encryptedBy = other
+		}
+		if encrypts || err != nil {
+			break
+		}
+	}
+	if errors.Is(err, objstore.ErrAuth) {
+		err = nil
+	}
+	return verdict, err
+}
+
+// encryptsFor reports whether a volume has an encrypted manifest, and is not known to be of another cluster.
+func (r *Ring) encryptsFor(ctx context.Context, volume, cluster string) (bool, error) {
+	magic, err := objread.Range(ctx, r.bucket.store, storefmt.VolumeManifestKey(r.prefix, volume), 0, int64(len(ageMagic)))
+	if objread.IsObjectFault(err) || errors.Is(err, objstore.ErrRange) {
+		return false, nil
+	}
+	if err != nil || string(magic) != ageMagic {
+		return false, err
+	}
+
+	_, content, err := objread.Small(ctx, r.bucket.store, storefmt.OwnerKey(r.prefix, volume), storefmt.MaxOwnerSize)
+	if err != nil && !objread.IsObjectFault(err) {
+		return false, err
+	}
+	owner, _ := storefmt.ParseOwner(content) // a damaged one names no cluster
+	return cmp.Or(kafkaconf.Properties(owner.Broker)["cluster.id"], cluster) == cluster, nil
+}

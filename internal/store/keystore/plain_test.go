@@ -1,0 +1,63 @@
+package keystore
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/format/codec"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// putVolume stores the owner object and the manifest of a volume, whose name is also its id.
+func (f fixture) putVolume(keys keyring.Keys, name, cluster string) {
+	ctx, meta := f.t.Context(), "cluster.id="+cluster
+	owner, err := json.Marshal(storefmt.Owner{Volume: name, Broker: meta})
+	must(f.t, err)
+	must(f.t, f.store.Put(ctx, storefmt.OwnerKey(f.prefix, name), objstore.BytesBody(owner), objstore.PutOptions{}))
+	encoded, err := storefmt.EncodeManifest(storefmt.VolumeManifest{Volume: name, Files: map[string][]byte{storefmt.MetaFile: []byte(meta)}})
+	must(f.t, err)
+	key := storefmt.VolumeManifestKey(f.prefix, name)
+	sealed, err := codec.Seal(ctx, keys, key, encoded)
+	must(f.t, err)
+	must(f.t, f.store.Put(ctx, key, objstore.BytesBody(sealed), objstore.PutOptions{}))
+}
+
+func TestVolumeWithoutAnIdentity(t *testing.T) {
+	for name, test := range map[string]struct {
+		other    string // the cluster of the volume that encrypts
+		uploaded bool
+		settings Settings
+		refused  bool
+	}{
+		"new in a cluster that encrypts":      {other: "ours", refused: true},
+		"new beside a volume of any cluster":  {other: "", refused: true},
+		"new beside another cluster":          {other: "theirs"},
+		"new, with decrypt_only":              {other: "ours", settings: Settings{DecryptOnly: true}},
+		"not yet reached by the introduction": {other: "ours", uploaded: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.putVolume(f.mount(using(t, newIdentity(t)), newDisk(t)), "other", test.other)
+			r := f.command(test.settings)
+			var cluster string
+			r.Maintain(Volume{Root: newDisk(t), Identity: func() (_, _, _ string) { return "own", "own", cluster }})
+
+			// The directory is mounted before it is formatted.
+			f.putVolume(r, "own", "")
+			if test.uploaded {
+				f.putVolume(keyring.Static(nil), "own", "ours")
+			}
+			cluster = "ours"
+
+			key, err := r.Active(t.Context())
+			if test.refused {
+				failsWith(t, err, "encryption.identity_file")
+				failsWith(t, r.Status().Problem, "volume other of this cluster encrypts")
+			} else if key != nil || err != nil {
+				t.Errorf("got %v, %v", key, err)
+			}
+		})
+	}
+}
