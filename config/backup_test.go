@@ -6,19 +6,30 @@ import (
 	"time"
 )
 
-// Released versions ignore these variables, so they must not stop a mount.
-func TestUnknownBackupVariablesOnlyWarn(t *testing.T) {
+// A typo must not select the default, which would turn encryption or the backup off.
+func TestMisspelledVariablesAreRefused(t *testing.T) {
 	for name, hint := range map[string]string{
-		"TIERFS_BACKUP_ENABLE":          "TIERFS_BACKUP_ENABLED",
-		"TIERFS_KAFKA_BOOTSTRAP_SERVER": "TIERFS_KAFKA_BOOTSTRAP_SERVERS",
-		"TIERFS_KAFKA_HOME_DIRECTORY":   "remove it",
+		"TIERFS_ENCRYPTION_IDENTITY_FLE": "TIERFS_ENCRYPTION_IDENTITY_FILE",
+		"TIERFS_ENCRYPTON_IDENTITY_FILE": "TIERFS_ENCRYPTION_IDENTITY_FILE",
+		"TIERFS_BACKUP_ENABLE":           "TIERFS_BACKUP_ENABLED",
+		"TIERFS_KAFKA_BOOTSTRAP_SERVER":  "TIERFS_KAFKA_BOOTSTRAP_SERVERS",
+		"TIERFS_KAFKA_HOME_DIRECTORY":    "remove it",
 	} {
-		c, err := Load(Input{Env: []string{name + "=x"}})
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
+		if _, err := Load(Input{Env: []string{name + "=x"}}); err == nil || !strings.Contains(err.Error(), hint) {
+			t.Errorf("%s: got %v; want an error with %q", name, err, hint)
 		}
-		if warnings := c.Warnings(); len(warnings) != 1 || !strings.Contains(warnings[0].Error(), hint) {
-			t.Errorf("%s: the warnings are %v; want one with %q", name, warnings, hint)
+	}
+}
+
+// Kubernetes gives each pod these variables for a Service with a name such as tierfs-kafka.
+func TestVariablesOfServicesAreIgnored(t *testing.T) {
+	for _, service := range []string{"KAFKA", "KAFKA_KAFKA_BOOTSTRAP", "BACKUP", "ENCRYPTION"} {
+		for _, suffix := range strings.Fields(`SERVICE_HOST SERVICE_PORT SERVICE_PORT_TCP_CLIENTS PORT PORT_9092_TCP
+			PORT_9092_TCP_PROTO PORT_9092_TCP_PORT PORT_9092_TCP_ADDR`) {
+			c, err := Load(Input{Env: []string{"TIERFS_" + service + "_" + suffix + "=x"}})
+			if err != nil || len(c.Warnings()) > 0 {
+				t.Errorf("%s of %s gives an error or a warning: %v", suffix, service, err)
+			}
 		}
 	}
 }

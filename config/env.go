@@ -65,11 +65,7 @@ func (l *loader) environment(environ []string) error {
 		case serviceVariable.MatchString(name):
 		default:
 			if e := unknownVariable(name, slices.Sorted(maps.Keys(byEnv))); e != nil {
-				if refusedByReleases(name, byEnv) {
-					return e
-				}
-				l.cfg.warnings[name] = e
-				continue
+				return e
 			}
 			// only a warning, because released versions accept the name
 			if near := suggest.Nearest(name, shortVariables, 3); near != "" {
@@ -103,16 +99,6 @@ func (l *loader) secretFile(path, file string, origin Origin) error {
 		return &Error{Where: origin.Where, Key: path, Problem: "is empty in " + file, Remedy: "write the value into the file"}
 	}
 	return l.text(path, value, origin)
-}
-
-// laterVariable matches the variables of the tables that were added after 0.2.0.
-var laterVariable = regexp.MustCompile(`^TIERFS_(BACKUP|KAFKA|ENCRYPTION)_`)
-
-// refusedByReleases reports whether an unknown variable is an error even without the later tables.
-// Any other unknown variable gets only a warning, so that an environment that worked keeps working.
-func refusedByReleases(name string, byEnv map[string]string) bool {
-	released := slices.DeleteFunc(slices.Sorted(maps.Keys(byEnv)), laterVariable.MatchString)
-	return unknownVariable(name, released) != nil
 }
 
 func unknownVariable(name string, known []string) *Error {
