@@ -29,7 +29,7 @@ Consumer groups work as in Kafka, but are unrelated to the cluster's. Their offs
 It prints a line with its address when it is ready, and runs until it is interrupted. See
 docs/read-bucket.md.`
 
-const serveExample = `  # All topics, for clients on this machine
+const serveExample = `  # All topics, for your own clients on this machine
   tierfs serve --from s3://my-bucket/kafka
 
   # A deleted topic, on another port
@@ -88,7 +88,7 @@ func (r *serveRequest) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&r.network.Certificate, "tls-cert", "", "use TLS with the certificate chain in this PEM `FILE`")
 	f.StringVar(&r.network.Key, "tls-key", "", "the PEM `FILE` with the private key of --tls-cert")
 	f.StringVar(&r.network.Users, "users", "", "require SASL/PLAIN, for the users in this `FILE`; each line has a name, a password, and the globs of the topics that the user may read")
-	f.BoolVar(&r.network.AllowAnonymous, "allow-anonymous", false, "listen on an address other than loopback without TLS or without --users")
+	f.BoolVar(&r.network.AllowAnonymous, "allow-anonymous", false, "admit other users of this machine without --users, and other machines without TLS or --users")
 	addTopicFlag(f, &r.Follow.Topics, "serve only the topics that match this `GLOB`; an exact name also selects a deleted topic, or one without tiering")
 	f.StringVar(&r.Follow.Cluster, "cluster", "", "the `ID` of the cluster, if the store has several")
 	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "choose among topics of the same name with `TOPIC=ID`, or with @FILE for the saved output of kafka-topics.sh --describe")

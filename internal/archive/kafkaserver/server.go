@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -31,6 +32,8 @@ type Options struct {
 	Peers  Peers
 	// Groups is nil unless this server coordinates them.
 	Groups *Groups
+	// Admit is [kafkawire.Options.Admit].
+	Admit func(net.Conn) error
 	// Users is nil if every client may read every topic. See also [Server.SetUsers].
 	Users Users
 	// Memory is the number of bytes for the requests and responses of all connections.
@@ -107,7 +110,7 @@ func New(o Options) *Server {
 	server.users.Store(&o.Users)
 	o.Groups.setUsers(o.Users)
 
-	wire := kafkawire.Options{Memory: o.Memory, Log: o.Log}
+	wire := kafkawire.Options{Admit: o.Admit, Memory: o.Memory, Log: o.Log}
 	for _, r := range server.routes {
 		wire.APIs = append(wire.APIs, r.API)
 	}

@@ -53,6 +53,8 @@ type Handler func(context.Context, *Call) (kmsg.Response, error)
 type Options struct {
 	// APIs are those of the handlers. The server answers ApiVersions and SASL itself.
 	APIs []API
+	// Admit is called for each new connection, and closes it with an error. It may be nil.
+	Admit func(net.Conn) error
 	// Authenticate checks a password of SASL/PLAIN, at the login and again after NewHandler. If it
 	// is nil, clients need none. ctx ends if the client gives the login up.
 	Authenticate func(ctx context.Context, user, password string) bool
@@ -123,10 +125,25 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) {
 			s.connections.Add(1)
 			running.Go(func() {
 				defer s.connections.Add(-1)
-				s.serveConn(ctx, socket)
+				if s.admit(socket) {
+					s.serveConn(ctx, socket)
+				}
 			})
 		}
 	}
+}
+
+// admit closes a connection that [Options.Admit] refuses, and reports whether it stays open.
+func (s *Server) admit(socket net.Conn) bool {
+	if s.opt.Admit == nil {
+		return true
+	}
+	err := s.opt.Admit(socket)
+	if err != nil {
+		s.refuse(socket, err)
+		socket.Close()
+	}
+	return err == nil
 }
 
 // refuse notes why a connection is closed.

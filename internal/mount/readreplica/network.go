@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 
 	"github.com/tierfs/tierfs/internal/archive/kafkaserver"
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // Network has the flags that say where the server is, and who may use it. Addresses are HOST:PORT. All
@@ -117,6 +119,24 @@ func (e Endpoint) open() (net.Listener, kafkaserver.Peers, error) {
 		l = tls.NewListener(l, &tls.Config{GetCertificate: current, MinVersion: tls.VersionTLS12})
 	}
 	return l, peers, nil
+}
+
+// admit refuses the other users of this machine, unless the flags say who may read. The server decrypts
+// records with its own credentials, which those users lack.
+func (n Network) admit(conn net.Conn) error {
+	if n.Users != "" || n.AllowAnonymous {
+		return nil
+	}
+
+	const fix = "start the server with --users, or admit every user with --allow-anonymous"
+	uid, err := sys.LoopbackPeer(conn)
+	switch {
+	case err != nil:
+		return fmt.Errorf("cannot identify the client's user: %w; %s", err, fix)
+	case uid != 0 && int(uid) != os.Geteuid():
+		return fmt.Errorf("the client's user %d is neither root nor the server's; %s", uid, fix)
+	}
+	return nil
 }
 
 func parseAddress(flag, text string) (kafkaserver.Address, error) {

@@ -156,6 +156,7 @@ func (r *replica) serveStore(ctx context.Context, s objstore.Store) (err error) 
 
 func (r *replica) serveBucket(ctx context.Context, bucket *follow.Bucket) error {
 	o := kafkaserver.Options{Bucket: bucket, Peers: r.peers, Users: r.Endpoint.users, Memory: r.memory, Served: r.metrics.addServed, Log: r.log}
+	o.Admit = r.Endpoint.flags.admit
 	if r.peers.Coordinates() {
 		groups, err := r.openGroups(bucket.Cluster())
 		if err != nil {
