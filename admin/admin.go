@@ -3,7 +3,8 @@
 //
 // The package guarantees:
 //   - Only root can reach the control socket, because its directory has mode 0700.
-//   - Every user can read the status from a second socket, which serves nothing else.
+//   - A second socket serves only the status. Users who cannot list the log directory get just the
+//     verdict and the problem codes.
 //   - Each mount has its own control socket. The socket's name is the volume id, plus a number if
 //     another copy of the backing directory is mounted on this machine. /proc/self/mountinfo shows
 //     that name as the mount's source, so a command finds the daemon without accessing the mount.
@@ -76,6 +77,9 @@ type Status struct {
 	// Problems lists the current problems, most severe first. It is null from older daemons.
 	Problems []Problem `json:"problems"`
 	Alerts   []Alert   `json:"alerts,omitempty"`
+	// Restricted is set for a user who cannot list the log directory. The problems then have no texts,
+	// and the figures are zero.
+	Restricted bool `json:"restricted,omitempty"`
 	// StaleSeconds is 0 if the status is current. If the daemon could not collect one in time, this is
 	// the last known status, and StaleSeconds is its age. Disk.StalledSince is always current.
 	StaleSeconds float64 `json:"stale_seconds,omitempty"`

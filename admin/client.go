@@ -90,7 +90,7 @@ func Connect(runDir, path string) (*Client, string, error) {
 const stalePoll = 200 * time.Millisecond
 
 // Status returns a status that is no older than the call, and so may wait for the daemon's disk.
-// Unlike most other methods, it does not need root.
+// Unlike most other methods, it does not need root, but it fails if the status is restricted.
 func (c *Client) Status(ctx context.Context, topics bool) (Status, error) {
 	called := time.Now()
 	waiting, cancel := c.bounded(ctx, "the daemon waits for I/O, and has not updated its status")
@@ -98,6 +98,9 @@ func (c *Client) Status(ctx context.Context, topics bool) (Status, error) {
 
 	for {
 		s, err := c.LastStatus(ctx, topics)
+		if s.Restricted {
+			return Status{}, errNotRoot
+		}
 		if err != nil || s.StaleSeconds <= time.Since(called).Seconds() {
 			return s, err
 		}
@@ -107,7 +110,7 @@ func (c *Client) Status(ctx context.Context, topics bool) (Status, error) {
 	}
 }
 
-// LastStatus is like [Client.Status], but does not wait, so its result may be stale.
+// LastStatus is like [Client.Status], but does not wait, so its result may be stale or restricted.
 func (c *Client) LastStatus(ctx context.Context, topics bool) (Status, error) {
 	var s Status
 	query := ""

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"sync"
@@ -31,6 +32,9 @@ func (s *Server) serveLimited(l net.Listener, connections int, h http.Handler) *
 	server.ReadTimeout = statusReadTimeout
 	server.WriteTimeout = statusWriteTimeout
 	server.MaxHeaderBytes = statusHeaderBytes
+	server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		return context.WithValue(ctx, clientKey{}, c.RemoteAddr())
+	}
 	server.SetKeepAlivesEnabled(false)
 	s.accept(server, netutil.LimitListener(l, connections))
 	return server
@@ -66,8 +70,8 @@ func limited(n int) func(http.HandlerFunc) http.HandlerFunc {
 }
 
 // recentStatus serves the status. It computes one at a time, and reuses it for statusMaxAge, because
-// computing the status of a large volume is expensive.
-func recentStatus(d Daemon) http.Handler {
+// computing the status of a large volume is expensive. A client that maySeeAll refuses gets only the verdict.
+func recentStatus(d Daemon, maySeeAll func(*http.Request) bool) http.Handler {
 	type result struct {
 		status  Status
 		expires time.Time
@@ -82,6 +86,9 @@ func recentStatus(d Daemon) http.Handler {
 		}
 		status := recent[topics].status
 		computing.Unlock()
+		if !maySeeAll(r) {
+			status = status.verdict()
+		}
 		writeJSON(w, status)
 	})
 }

@@ -24,7 +24,7 @@ func public(o Options) http.Handler {
 		_, _ = w.Write([]byte("ready\n")) // an error means that the client is gone
 	})
 	page := http.NewServeMux()
-	page.Handle("GET /api/status", recentStatus(o.Daemon))
+	page.Handle("GET /api/status", recentStatus(o.Daemon, func(*http.Request) bool { return true }))
 	servePage(page)
 	serveView(page, o.Daemon)
 	serveCluster(page, o.Daemon)

@@ -15,6 +15,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // Options configures a Server.
@@ -27,6 +29,8 @@ type Options struct {
 	Control, Monitoring *os.File
 	Listen              string // address of the HTTP listener; "" = none
 	Metrics             prometheus.Gatherer
+	// MayList reports whether a user could list the log directory. It must not wait for the disk.
+	MayList func(sys.Peer) bool
 	// Ready returns nil if the mount serves reads. /readyz calls it.
 	Ready func() error
 	Log   *slog.Logger

@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // The status socket serves only GET /status, to users other than root. It has its own directory,
@@ -29,7 +31,7 @@ func (s *Server) serveStatus() {
 		s.o.Log.Warn("cannot create the status socket; `tierfs status` works only for root", "err", err)
 		return
 	}
-	s.status = s.serveLimited(l, statusConnections, s.statusRoutes())
+	s.status = s.serveLimited(peerListener{l}, statusConnections, s.statusRoutes())
 }
 
 func (s *Server) statusPath() string { return SocketPath(statusDir(s.o.RunDir), s.Name()) }
@@ -78,8 +80,57 @@ func listenStatus(path string) (net.Listener, error) {
 // statusRoutes returns the handler of the status socket.
 func (s *Server) statusRoutes() http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /status", rateLimited(statusPerSecond, recentStatus(s.o.Daemon)))
+	mux.Handle("GET /status", rateLimited(statusPerSecond, recentStatus(s.o.Daemon, s.maySeeAll)))
 	return mux
+}
+
+// peerListener gives each connection of a Unix socket the client's credentials as its remote address.
+type peerListener struct{ net.Listener }
+
+type peerConn struct {
+	net.Conn
+	peer peerAddr
+}
+
+type peerAddr struct {
+	net.Addr
+	sys.Peer
+}
+
+// clientKey is the context key of a request's remote address.
+type clientKey struct{}
+
+func (c peerConn) RemoteAddr() net.Addr { return c.peer }
+
+func (l peerListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	if peer, err := sys.UnixPeer(conn.(*net.UnixConn)); err == nil { // an unknown client sees the least
+		conn = peerConn{conn, peerAddr{conn.RemoteAddr(), peer}}
+	}
+	return conn, nil
+}
+
+// maySeeAll reports whether the client of a request could list the log directory itself.
+func (s *Server) maySeeAll(r *http.Request) bool {
+	client, known := r.Context().Value(clientKey{}).(peerAddr)
+	return known && (int(client.UID) == os.Geteuid() || s.o.MayList(client.Peer))
+}
+
+// verdict returns the part of a status that every user may see.
+func (s Status) verdict() Status {
+	v := Status{
+		Restricted: true, Problems: []Problem{}, StaleSeconds: s.StaleSeconds, Unread: s.Unread,
+		Version: s.Version, Mountpoint: s.Mountpoint,
+	}
+	for _, p := range s.Problems {
+		v.Problems = append(v.Problems, Problem{
+			Code: p.Code, Severity: p.Severity, Since: p.Since, Problem: p.Code, Cure: "run `tierfs status` as root for the details",
+		})
+	}
+	return v
 }
 
 // statusTimeout is how long a client waits for a response on the status socket.

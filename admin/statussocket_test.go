@@ -78,7 +78,7 @@ func TestStatusSocketReusesTheStatus(t *testing.T) {
 		f := &fake{}
 		routes := (&Server{o: Options{Daemon: f}}).statusRoutes()
 		get := func() string {
-			f.status.PID++
+			f.status.Unread++
 			w := httptest.NewRecorder()
 			routes.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/status", nil))
 			return w.Body.String()
@@ -92,4 +92,18 @@ func TestStatusSocketReusesTheStatus(t *testing.T) {
 			t.Error("the status was not computed again")
 		}
 	})
+}
+
+// A client whose credentials are unknown gets no text of the daemon.
+func TestVerdict(t *testing.T) {
+	const secret = "payroll"
+	f := &fake{status: Status{
+		Problems: []Problem{{Code: "store-away", Severity: SeverityError, Problem: secret, Cure: secret, Detail: secret}},
+		Alerts:   []Alert{{Message: secret}}, Store: Store{Location: secret}, Topics: []Topic{{Name: secret}},
+	}}
+	w := httptest.NewRecorder()
+	(&Server{o: Options{Daemon: f}}).statusRoutes().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/status?topics=true", nil))
+	if got := w.Body.String(); strings.Contains(got, secret) || !strings.Contains(got, `"code":"store-away","severity":"error"`) {
+		t.Errorf("got %s", got)
+	}
 }

@@ -25,7 +25,7 @@ func statusCommand(p *program) *cobra.Command {
 			return p.watch(ctx, watchInterval, show)
 		})
 	cmd.Long = `Show the problems of a mount and how to fix them, then its local and remote data, its uploads and
-its chunk cache. Users other than root can run this command too.
+its chunk cache. A user who cannot list the log directory sees only the problem codes.
 
 A segment is active while the broker appends to it, sealed after the broker has rolled it,
 uploaded when it is both on the disk and in the store, and remote after tierfs has evicted it.
@@ -85,7 +85,7 @@ func (p *program) showStatus(ctx context.Context, c *admin.Client, o statusOptio
 		err = printJSON(p.stdout, s.Problems)
 	case o.json:
 		err = printJSON(p.stdout, s)
-	case o.check:
+	case o.check, s.Restricted:
 		printProblems(p.stdout, &s, time.Now())
 	default:
 		printProblems(p.stdout, &s, time.Now())

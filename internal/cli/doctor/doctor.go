@@ -190,6 +190,9 @@ func diagnoseMount(ctx context.Context, runDir, backingDir string) (found []Diag
 	for _, problem := range s.Problems {
 		found = append(found, Diagnosis{Finding: problem.Problem, Fix: problem.Cure, Warning: problem.Severity == admin.SeverityWarning})
 	}
+	if s.Restricted {
+		return append(found, Diagnosis{Finding: "the mount's details: this user cannot list " + backingDir, NotChecked: true})
+	}
 	reported := func(d Diagnosis) bool { return d.Warning } // as a problem
 	found = append(found, slices.DeleteFunc(diagnoseExclusions(s.BackupExcluded), reported)...)
 	if s.Holder.Kind == string(holder.Systemd) {

@@ -20,7 +20,6 @@ import (
 	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/diskwatch"
 	"github.com/tierfs/tierfs/internal/base/flusher"
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/session"
 	"github.com/tierfs/tierfs/internal/mount/crashpoint"
 	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
@@ -49,6 +48,7 @@ type daemon struct {
 	registry *prometheus.Registry
 	metrics  *metrics.Metrics
 	clock    *clock.Clock
+	access   rootAccess
 
 	keeper         *holder.Keeper
 	supervisor     *supervisorLink
@@ -272,7 +272,7 @@ func (d *daemon) openCacheDir() (int, error) {
 func (d *daemon) listen() (err error) {
 	o := admin.Options{
 		Daemon: &d.api, RunDir: d.options.RunDir, Volume: d.volume.Owner.Identity().ID, Listen: d.cfg.Admin.Listen,
-		Metrics: d.registry, Ready: d.ready, Log: d.log,
+		Metrics: d.registry, MayList: d.access.mayList, Ready: d.ready, Log: d.log,
 	}
 	for name, file := range map[string]**os.File{keptControl: &o.Control, keptMonitoring: &o.Monitoring} {
 		if fd, ok := d.keeper.Take(name); ok {
@@ -315,6 +315,8 @@ func (d *daemon) mount(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	d.access.root.Store(&mountRoot{d.cfg.Mount.Mountpoint, root})
+
 	o := fs.Options{
 		Root:        d.dir.FD,
 		Volume:      d.released,
@@ -322,7 +324,7 @@ func (d *daemon) mount(ctx context.Context) error {
 		FsName:      d.admin.Name(),
 		ReadAhead:   int64(d.cfg.Mount.ReadAhead),
 		RootAttr:    fs.RootAttr(root),
-		SetRootAttr: func(a fs.RootAttr) error { return d.volume.Disk.SetRootAttr(backing.RootAttr(a)) },
+		SetRootAttr: d.setRootAttr,
 		Table:       d.table,
 		Keeper:      d.keeper,
 		Alive:       d.checkLiveness,
