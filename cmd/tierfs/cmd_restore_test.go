@@ -98,3 +98,24 @@ func TestRestoreKeepsWipeGuard(t *testing.T) {
 		t.Errorf("after the failed mount: %v", err)
 	}
 }
+
+// TestRestoreKeepsModes checks that an empty directory gets the modes that the lost broker gave its files.
+func TestRestoreKeepsModes(t *testing.T) {
+	w := newClusterWorld(t, 1)
+	must(t, os.Chmod(filepath.Join(w.backingDir, "replication-offset-checkpoint"), 0o600))
+	w.mountWithManifests()
+	w.stop()
+
+	dir := w.backingDir + "-clone"
+	must(t, os.Mkdir(dir, 0o755))
+	w.must("restore", "--from", "fs:"+w.store, "--as", "clone", dir)
+	paths, err := filepath.Glob(filepath.Join(dir, "orders-0", "[^.]*"))
+	must(t, err)
+	for _, path := range append(paths, filepath.Join(dir, "orders-0"), filepath.Join(dir, "replication-offset-checkpoint")) {
+		info, err := os.Stat(path)
+		must(t, err)
+		if info.Mode()&0o077 != 0 {
+			t.Errorf("%s has the mode %v", path, info.Mode())
+		}
+	}
+}

@@ -132,6 +132,7 @@ func rank(a, b bool) int {
 func (v *Volume) addListed(m *storefmt.VolumeManifest) {
 	v.Files = m.Files
 	v.Unknown = m.Unknown
+	v.FileMode = m.FileMode
 	v.Layout = m.Layout
 	if m.Layout == layout.Iggy {
 		v.logs = m.Logs

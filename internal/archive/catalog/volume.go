@@ -46,6 +46,8 @@ type Volume struct {
 	Files map[string][]byte
 	// Unknown is [storefmt.VolumeManifest.Unknown]; nil in a catalog with a scope.
 	Unknown map[string]storefmt.UnknownFiles
+	// FileMode is [storefmt.VolumeManifest.FileMode].
+	FileMode uint32
 	// Findings concern the whole volume.
 	Findings []Finding
 

@@ -37,7 +37,25 @@ var candidates = []evidence{
 	// No other key may follow, because server.properties has node.id too, next to its passwords.
 	{path: "meta.properties", byAdmin: true, content: regexp.MustCompile(`^(#.*\n)*((version|(cluster|node|broker|directory)\.id)=[\w-]+\n)+$`)},
 	// Iggy writes its settings at each startup.
-	{path: "runtime/current_config.toml", content: regexp.MustCompile(`^(\n|[\s\[\]].*\n|\w+ = .*\n)*\[tcp\]\n`)},
+	{path: "runtime/current_config.toml", atStartup: true, content: regexp.MustCompile(`^(\n|[\s\[\]].*\n|\w+ = .*\n)*\[tcp\]\n`)},
+}
+
+// Files describes the files that a broker creates.
+type Files struct {
+	UID, GID uint32
+	Mode     uint32 // the permission bits; 0 if no file shows them
+}
+
+// FilesOf returns the attributes of a file that the broker itself has created in the root of a log
+// directory. The content does not matter, because the result permits no read of an existing file.
+func FilesOf(root int) Files {
+	for _, e := range candidates {
+		var st unix.Stat_t
+		if !e.byAdmin && sys.Stat(root, e.path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG {
+			return Files{UID: st.Uid, GID: st.Gid, Mode: st.Mode & 0o666}
+		}
+	}
+	return Files{}
 }
 
 // maxDepth is the depth of Iggy's partitions, in streams/N/topics/N/partitions/N.

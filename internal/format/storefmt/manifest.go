@@ -73,6 +73,9 @@ type VolumeManifest struct {
 	// Unknown contains the files for which tierfs has no rule, by the path of their partition, or "."
 	// for all others. It is nil if the writer did not record it.
 	Unknown map[string]UnknownFiles `json:"unknown,omitzero"`
+	// FileMode has the permission bits that the broker gives its files. It is 0 if the writer did not
+	// record it.
+	FileMode uint32 `json:"file_mode,omitempty"`
 	// AttachedCopies is set if the volume has copies of attached segments under its own keys.
 	// Partitions does not list their incarnations, so tierfs 0.2.0 would leave them out of a restore
 	// without reading their partition's manifest, and the restored volume would sweep them.

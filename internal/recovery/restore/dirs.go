@@ -38,11 +38,12 @@ func iggyDirs(root int, pattern string) (paths []string) {
 // last directory.
 func (r *run) makeDirs(parent int, at string) (int, error) {
 	name, rest, nested := strings.Cut(at, "/")
-	dir, err := durable.Mkdir(parent, name, 0o755)
+	o := r.seedOptions()
+	dir, err := durable.Mkdir(parent, name, o.DirMode())
 	if err != nil {
 		return -1, err
 	}
-	if err = r.seedOptions().SetOwner(dir, name, 0o755); err == nil && !nested {
+	if err = o.SetOwner(dir, name, o.DirMode()); err == nil && !nested {
 		return dir, nil
 	}
 	defer unix.Close(dir)
@@ -62,7 +63,7 @@ func (r *run) writeFiles(parent int, dirs []string, files map[string][]byte) err
 		_ = unix.Close(dir) // only opened for reading
 	}
 	for name, content := range files {
-		write := func(dir int) error { return r.writeFile(dir, path.Base(name), content, 0o644) }
+		write := func(dir int) error { return r.writeFile(dir, path.Base(name), content, r.seedOptions().FileMode()) }
 		if err := inDir(parent, path.Dir(name), write); err != nil {
 			return err
 		}

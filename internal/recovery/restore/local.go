@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/broker/brokeruser"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/disk"
@@ -191,7 +193,8 @@ func (r *run) takeOwnerFromPartitions() {
 
 // seedOptions returns the options that give new files their owner and mode.
 func (r *run) seedOptions() seed.Options {
-	return seed.Options{UID: int(r.owner.UID), GID: int(r.owner.GID), RootMode: r.owner.Mode}
+	mode := cmp.Or(r.volume.FileMode, brokeruser.FilesOf(r.Root).Mode)
+	return seed.Options{UID: int(r.owner.UID), GID: int(r.owner.GID), RootMode: r.owner.Mode, BrokerMode: mode}
 }
 
 // writeHousekeeping keeps the next mount from deleting as orphans the objects that this restore has

@@ -59,7 +59,7 @@ func (r kafka) writeRoot() error {
 		if _, err := backing.ReadOptional(r.Root, name); err != nil {
 			return err
 		}
-		write := func() error { return r.writeFile(r.staging, name, files[name], 0o644) }
+		write := func() error { return r.writeFile(r.staging, name, files[name], r.seedOptions().FileMode()) }
 		if err := r.Step.Do("root:"+name, write); err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/broker/brokeruser"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
@@ -19,6 +20,7 @@ func (b *Builder) Volume(broker *layout.Broker, partitions []func() Snapshot) (m
 	m = &storefmt.VolumeManifest{Volume: id.ID, Home: storefmt.JoinKey(b.opt.Prefix, id.Name), Partitions: map[string]string{}}
 	key = storefmt.VolumeManifestKey(b.opt.Prefix, id.Name)
 	previous := cmp.Or(b.previous.Load(), &storefmt.VolumeManifest{})
+	m.FileMode = cmp.Or(brokeruser.FilesOf(b.opt.Disk.Root).Mode, previous.FileMode)
 
 	switch {
 	case broker != nil:

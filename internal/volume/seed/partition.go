@@ -31,6 +31,8 @@ type Options struct {
 	UID, GID int
 	// RootMode is the mode of the log directory, from which the new files may inherit write permissions.
 	RootMode uint32
+	// BrokerMode has the permission bits that the broker gives its own files, or 0 if they are unknown.
+	BrokerMode uint32
 	// Sidecars returns the sidecar files, by suffix, of the segment with the given index in the
 	// manifest's Records.
 	Sidecars func(ctx context.Context, index int) (map[string][]byte, error)
@@ -56,8 +58,8 @@ type Options struct {
 
 const (
 	fetchers = 16 // segments whose sidecar files are fetched concurrently
-	dirMode  = 0o755
-	fileMode = 0o644
+	// defaultMode stands in for an unknown [Options.BrokerMode].
+	defaultMode = 0o640
 
 	timeIndexSuffix = ".timeindex"
 )
@@ -78,7 +80,7 @@ func Partition(ctx context.Context, m *storefmt.Manifest, o Options) error {
 		return err
 	}
 	hidden := hiddenName()
-	if err := sys.PathError("mkdir", hidden, unix.Mkdirat(o.Parent, hidden, dirMode)); err != nil {
+	if err := sys.PathError("mkdir", hidden, unix.Mkdirat(o.Parent, hidden, o.DirMode())); err != nil {
 		return err
 	}
 	err := o.populate(ctx, m, hidden)
@@ -156,7 +158,7 @@ func (o Options) populate(ctx context.Context, m *storefmt.Manifest, name string
 	if err := backing.WriteJSON(dir, backing.PartitionFile, state); err != nil {
 		return err
 	}
-	if err := o.SetOwner(dir, name, dirMode); err != nil {
+	if err := o.SetOwner(dir, name, o.DirMode()); err != nil {
 		return err
 	}
 	if o.Sync != nil {
@@ -284,13 +286,13 @@ func (o Options) writeFile(dir int, name string, content []byte, modified time.T
 }
 
 func (o Options) create(dir int, name string, modified time.Time, write func(*os.File) error) error {
-	fd, err := sys.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC|unix.O_NOFOLLOW|unix.O_CLOEXEC, fileMode)
+	fd, err := sys.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC|unix.O_NOFOLLOW|unix.O_CLOEXEC, o.FileMode())
 	if err != nil {
 		return err
 	}
 	f := os.NewFile(uintptr(fd), name)
 	if err = write(f); err == nil {
-		err = o.SetOwner(fd, name, fileMode)
+		err = o.SetOwner(fd, name, o.FileMode())
 	}
 	if err == nil {
 		at := unix.NsecToTimespec(modified.UnixNano())
@@ -299,6 +301,14 @@ func (o Options) create(dir int, name string, modified time.Time, write func(*os
 	}
 	return errors.Join(err, f.Close())
 }
+
+// FileMode returns the mode of a new file: the broker's, and readable for those who inherit write permission.
+func (o Options) FileMode() uint32 {
+	return cmp.Or(o.BrokerMode&0o666, defaultMode) | 0o600 | o.inheritedMode()<<1
+}
+
+// DirMode returns the mode of a new directory, which the readers of its files may search.
+func (o Options) DirMode() uint32 { return o.FileMode() | (o.FileMode()&0o444)>>2 }
 
 // SetOwner sets the owner and mode of an open file or directory that the broker sees.
 func (o Options) SetOwner(fd int, name string, mode uint32) error {

@@ -23,7 +23,7 @@ func index(context.Context, int) (map[string][]byte, error) {
 func TestPartition(t *testing.T) {
 	disktest.Each(t, disktest.Smallest, func(t *testing.T, _ disktest.Kind, dir string) {
 		parent, m := open(t, dir), described()
-		o := Options{Parent: parent, UID: 12, GID: 34, Sidecars: index}
+		o := Options{Parent: parent, UID: 12, GID: 34, BrokerMode: 0o644, Sidecars: index}
 		if err := Partition(t.Context(), m, o); err != nil {
 			t.Fatal(err)
 		}
@@ -68,6 +68,32 @@ func TestPartitionInheritsWritePermissions(t *testing.T) {
 			err := unix.Stat(filepath.Join(dir, name), &st)
 			if err != nil || st.Mode&0o022 != c.want {
 				t.Errorf("%s below the mode %o of user %d has the mode %o, %v", name, c.rootMode, c.owner, st.Mode, err)
+			}
+		}
+	}
+}
+
+func TestModes(t *testing.T) {
+	for _, c := range []struct {
+		options   Options
+		file, dir uint32
+	}{
+		{Options{UID: 12, RootMode: 0o755, BrokerMode: 0o644}, 0o644, 0o755},
+		{Options{UID: 12, RootMode: 0o755, BrokerMode: 0o600}, 0o600, 0o700},
+		{Options{UID: 12, RootMode: 0o755}, 0o640, 0o750},
+		{Options{UID: 12, RootMode: 0o770, BrokerMode: 0o600}, 0o660, 0o770}, // the broker may need the group
+		{Options{UID: 12, RootMode: 0o755, BrokerMode: 0o4511}, 0o600, 0o700},
+	} {
+		dir, o := t.TempDir(), c.options
+		o.Parent, o.Sidecars = open(t, dir), index
+		if err := Partition(t.Context(), described(), o); err != nil {
+			t.Fatal(err)
+		}
+
+		for name, want := range map[string]uint32{"t-0": c.dir, "t-0/00000000000000000010.remote": c.file} {
+			var st unix.Stat_t
+			if err := unix.Stat(filepath.Join(dir, name), &st); err != nil || st.Mode&0o7777 != want {
+				t.Errorf("%+v: %s has the mode %o, %v", c.options, name, st.Mode, err)
 			}
 		}
 	}

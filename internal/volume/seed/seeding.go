@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/broker/brokeruser"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/disk"
@@ -246,15 +247,21 @@ func (s *seeding) stagePrepared(ctx context.Context) error {
 	return s.stage(ctx, "prepared."+rand.Text(), o)
 }
 
-// stagingOptions returns the options for a directory in staging that has the owner of the root.
+// stagingOptions returns the options for a directory in staging with the owner and modes of the broker's files.
 func (s *seeding) stagingOptions(staging int) (Options, error) {
 	attr, err := s.opt.Disk.RootAttr()
 	if err != nil {
 		return Options{}, err
 	}
 
+	// Root's checkpoint may be a leftover, and a broker that runs as root can use any owner's files.
+	broker := brokeruser.FilesOf(s.opt.Disk.Root)
+	if broker.UID != 0 {
+		attr = backing.RootAttr{UID: broker.UID, GID: broker.GID} // the owner needs no inherited permission
+	}
+
 	return Options{
-		Parent: staging, UID: int(attr.UID), GID: int(attr.GID), RootMode: attr.Mode,
+		Parent: staging, UID: int(attr.UID), GID: int(attr.GID), RootMode: attr.Mode, BrokerMode: broker.Mode,
 		Sidecars: s.Sidecars, Reserve: s.Reserve, OnSegment: s.OnSegment, Attach: s.Attach, Sync: s.syncs.begin(),
 	}, nil
 }
