@@ -5,10 +5,12 @@
 //
 // The evidence is a file that the broker writes itself. The directory's owner can give any file that
 // name, but cannot choose the content of another user's file, so the content must be the broker's too.
+// The owner can also keep a file that root has left, so such a file says nothing about later files.
 package brokeruser
 
 import (
 	"regexp"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -20,7 +22,9 @@ type evidence struct {
 	path string
 	// byAdmin is set if root may have written the file for another user, as with `sudo kafka-storage.sh`.
 	byAdmin bool
-	content *regexp.Regexp // matches from the first byte on, because other files may quote such content
+	// atStartup is set if the broker does not rewrite the file while it runs.
+	atStartup bool
+	content   *regexp.Regexp // matches from the first byte on, because other files may quote such content
 }
 
 // headSize is the number of bytes that are compared.
@@ -29,7 +33,7 @@ const headSize = 64 << 10
 var checkpoint = regexp.MustCompile(`^0\n(0\n$|\d+\n[\w.-]+ \d+ \d+\n)`)
 
 // candidates has the files that a broker replaces most often first. Only the first one that has content
-// counts.
+// and is not outdated counts.
 var candidates = []evidence{
 	{path: "replication-offset-checkpoint", content: checkpoint},
 	{path: "recovery-point-offset-checkpoint", content: checkpoint},
@@ -74,7 +78,7 @@ func OwnerOf(dir int) (sys.Owner, error) {
 func mayRead(dir, depth, fd int, file *unix.Stat_t) bool {
 	for _, e := range candidates {
 		head, st := readHead(dir, e.path)
-		if len(head) > 0 {
+		if len(head) > 0 && !e.isOutdated(&st, file) {
 			return e.content.Match(head) && e.allows(&st, fd, file)
 		}
 	}
@@ -88,6 +92,18 @@ func mayRead(dir, depth, fd int, file *unix.Stat_t) bool {
 	}
 	defer unix.Close(parent)
 	return mayRead(parent, depth-1, fd, file)
+}
+
+// checkpointLag is how long a running Kafka may take to rewrite a checkpoint, with a wide margin.
+const checkpointLag = 10 * time.Minute
+
+// isOutdated reports whether root had stopped writing the evidence with the attributes st when a file was
+// last written or renamed. The directory's owner can neither set back a ctime, nor touch root's evidence.
+func (e evidence) isOutdated(st, file *unix.Stat_t) bool {
+	if st.Uid != 0 || e.byAdmin || e.atStartup || file.Mode&unix.S_IFMT == unix.S_IFDIR {
+		return false
+	}
+	return time.Unix(file.Ctim.Unix()).Sub(time.Unix(st.Mtim.Unix())) > checkpointLag
 }
 
 // allows reports whether valid evidence with the attributes st shows that the broker could read a file.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
 )
@@ -92,6 +93,31 @@ func TestIDsAreNoSecret(t *testing.T) {
 			t.Errorf("%q: got %v", content, err)
 		}
 		must(t, opened.Close())
+	}
+}
+
+// The directory's owner must not be able to pose as root with a checkpoint that root has left.
+func TestCheckpointThatRootHasLeft(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(dir, watermarks), []byte(validWatermarks), 0o600))
+	must(t, os.Chtimes(filepath.Join(dir, watermarks), time.Time{}, time.Now().Add(-time.Hour)))
+	must(t, os.WriteFile(filepath.Join(dir, "segment"), []byte("secret"), 0o600))
+	must(t, os.Chtimes(filepath.Join(dir, "segment"), time.Time{}, time.Now().Add(-2*time.Hour)))
+	opened, err := os.Open(dir)
+	must(t, err)
+	defer opened.Close()
+	must(t, opened.Chown(owner, owner))
+
+	o, err := OwnerOf(int(opened.Fd()))
+	must(t, err)
+	if _, err := o.ReadFile(int(opened.Fd()), "segment", 100); !errors.Is(err, sys.ErrPrivate) {
+		t.Errorf("a file that arrived after root's last checkpoint: got %v", err)
+	}
+
+	// A broker without partitions rewrites only this checkpoint.
+	must(t, os.WriteFile(filepath.Join(dir, "recovery-point-offset-checkpoint"), []byte("0\n0\n"), 0o600))
+	if _, err := o.ReadFile(int(opened.Fd()), "segment", 100); err != nil {
+		t.Errorf("while the broker runs as root: got %v", err)
 	}
 }
 
