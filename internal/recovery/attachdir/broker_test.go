@@ -41,6 +41,8 @@ const (
 
 // broker is a log directory with a real volume, which the test uses as Kafka would.
 type broker struct {
+	rotates bool // it changes its key before each upload
+
 	t             *testing.T
 	store         *sim.Store
 	name, cluster string
@@ -264,6 +266,9 @@ func (b *broker) publish() {
 }
 
 func (b *broker) upload(p *segments.Partition, s segments.Segment) error {
+	if b.rotates {
+		b.ring.rotate()
+	}
 	ctx := b.t.Context()
 	verification, err := b.v.Transfers.Verify(ctx, p, s)
 	if refused, ok := errors.AsType[*segments.Refused](err); ok && refused.Reason == segments.ReasonEmpty {

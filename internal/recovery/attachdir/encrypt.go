@@ -21,8 +21,7 @@ import (
 )
 
 // prepareKeys looks up the key for the directory's copies. If the directory has encrypted segments,
-// it also gives the mount's store the source's keys, so that the topic outlives the source's prefix.
-// That includes all of them, because the volume may later switch to another upload of a segment.
+// it also gives the mount's store their keys, so that the topic outlives the source's prefix.
 func (d *directory) prepareKeys(ctx context.Context) (err error) {
 	d.key, err = keyring.Of(d.Store).Active(ctx)
 	if err != nil {
@@ -46,9 +45,10 @@ func (d *directory) prepareKeys(ctx context.Context) (err error) {
 			return have.Name() == k.Name()
 		})
 	})
+	missing, err = d.keysInUse(ctx, missing)
 	switch {
-	case len(missing) == 0:
-		return nil
+	case err != nil, len(missing) == 0:
+		return err
 	case d.ImportKeys == nil:
 		return fmt.Errorf("%w: this mount lacks the store key %s of %s", keyring.ErrKey, missing[0].Name(), d.plan.Source.Store)
 	}

@@ -82,3 +82,17 @@ func TestKeysAreImported(t *testing.T) {
 		t.Errorf("without keys of its own: %s", why)
 	}
 }
+
+// The target gets the keys of the attached segments, and no other key of the source.
+func TestOnlyNeededKeysAreImported(t *testing.T) {
+	src := &broker{ring: &ring{keys: slices.Concat(newRing(t).keys, newRing(t).keys, newRing(t).keys)}, rotates: true}
+	plan, _, want := newEncodedSource(t, src)
+	b := &broker{store: sim.New(sim.Options{}), from: src.store, ring: newRing(t), fromRing: src.ring, name: "a", cluster: "fresh", node: 1}
+	b.format(t).start().prepare(plan)
+	b.verify(plan, want)
+	for i, key := range src.ring.keys {
+		if has := slices.Contains(b.ring.Loaded(), key); has != (i < 2) {
+			t.Errorf("the target has key %d: %t", i, has)
+		}
+	}
+}

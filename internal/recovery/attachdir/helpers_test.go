@@ -37,6 +37,13 @@ func (r *ring) add(_ context.Context, keys ...*keyring.Key) error {
 	return nil
 }
 
+// rotate makes the second key the active one, and the active key the second.
+func (r *ring) rotate() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.keys = append(keyring.Static{r.keys[1], r.keys[0]}, r.keys[2:]...)
+}
+
 func (r *ring) attachTo(s objstore.Store) objstore.Store {
 	if r == nil {
 		return s
