@@ -23,7 +23,8 @@ func ReadPlan(name string) (*attachplan.Plan, error) {
 }
 
 // WritePlan writes a plan to a new file. It overwrites no file, because a plan that is prepared
-// somewhere is needed to finish it or to discard it.
+// somewhere is needed to finish it or to discard it. The file is private, because a plan has ACLs and
+// settings.
 func WritePlan(name string, plan *attachplan.Plan) error {
 	content, err := plan.Marshal()
 	if err != nil {
@@ -32,7 +33,7 @@ func WritePlan(name string, plan *attachplan.Plan) error {
 	if len(content) > text.MaxPlan {
 		return fmt.Errorf("--plan: %w: the limit is %d MiB; select fewer topics with --topic", text.ErrTooLarge, text.MaxPlan>>20)
 	}
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return fmt.Errorf("--plan: %w; name a new file", err)
 	}
