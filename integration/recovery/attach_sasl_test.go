@@ -3,14 +3,17 @@
 package recovery
 
 import (
+	"errors"
 	"maps"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/kafka"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/recovery/attach"
 )
 
 // TestAttachOverSASL attaches a copy of a topic, with its ACL, to a cluster with an authorizer. The
@@ -42,4 +45,27 @@ func TestAttachOverSASL(t *testing.T) {
 		found, err := s.Admin.DescribeACLs(s.Ctx, filter)
 		return err == nil && len(found) == 1 && len(found[0].Described) == 1, err
 	})
+
+	checkHiddenTopics(s)
+}
+
+// checkHiddenTopics checks how attach can tell that Kafka hides topics from its principal.
+func checkHiddenTopics(s *fixture.Site) {
+	const user, password = "limited", "limited-hunter2"
+	_, err := s.Admin.AlterUserSCRAMs(s.Ctx, nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}})
+	s.Must(err)
+	createACLs(s.Node, s.Admin, kadm.NewACLs().Allow("User:"+user).Topics("copy").Operations(kadm.OpDescribe))
+	properties, err := s.Broker.ClientProperties(user, password)
+	s.Must(err)
+	client, err := attach.Connect(s.Broker.SecureBootstrap(), properties)
+	s.Must(err)
+	defer client.Close()
+
+	s.Eventually("the user sees only the copy", func() (bool, error) {
+		cluster, err := client.Describe(s.Ctx, nil) // fails until the broker has the password
+		return err == nil && len(cluster.Topics) == 1 && cluster.Topics["copy"] != nil, nil
+	})
+	if _, err := client.Describe(s.Ctx, []string{"absent"}); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		s.T.Errorf("a topic that does not exist: got %v", err)
+	}
 }

@@ -2,10 +2,13 @@ package attach
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
@@ -58,6 +61,7 @@ type aclSet struct {
 	present  map[clusterstate.ACL]bool     // in the target or in list
 	renamed  map[clusterstate.ACL]bool     // the literal ACLs that have followed a renamed topic
 	clients  map[string][]string           // the target's own groups and transactional ids, by resource type
+	unseen   []clusterstate.ACL            // patterns of the topics that the target may hide from attach
 	list     []attachplan.ACL
 	narrowed bool
 }
@@ -87,9 +91,10 @@ func (s *aclSet) addFor(acl clusterstate.ACL, name string) {
 // must not reach a topic to which it did not apply in the source.
 func (s *aclSet) canKeep(acl clusterstate.ACL) bool {
 	everything := len(s.Topics) == 0 || slices.Contains(s.Topics, wildcard)
-	unused := len(s.cluster.Topics) == 0
+	unused := len(s.cluster.Topics) == 0 && !slices.Contains(s.unseen, allTopics())
+	overlaps := func(unseen clusterstate.ACL) bool { return covers(acl, unseen) || covers(unseen, acl) }
 	switch {
-	case !everything && !unused, !canSend(acl):
+	case !everything && !unused, !canSend(acl), slices.ContainsFunc(s.unseen, overlaps):
 		return false
 	case acl.ResourceType == groupResource, acl.ResourceType == transactionResource:
 		matches := func(name string) bool { return acl.Matches(acl.ResourceType, name) }
@@ -198,6 +203,30 @@ func (s *aclSet) readClients(ctx context.Context) error {
 	return nil
 }
 
+func allTopics() clusterstate.ACL {
+	return clusterstate.ACL{ResourceType: topicResource, PatternType: literalPattern, ResourceName: wildcard}
+}
+
+// findUnseen determines which topics the target may have without listing them. Kafka lists only those that
+// the principal may describe, and refuses a request for any other name, whether or not it exists.
+func (s *aclSet) findUnseen(ctx context.Context, existing []attachplan.ACL) error {
+	_, err := s.target.Kafka.Describe(ctx, []string{rand.Text()})
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		s.unseen = append(s.unseen, allTopics())
+		return nil
+	}
+
+	// A DENY entry hides a topic, and with allow.everyone.if.no.acl.found, so does an entry for another user.
+	for _, one := range existing {
+		acl := clusterstate.ACL(one)
+		isTargets := acl.ResourceType == topicResource && acl.ResourceName != wildcard && !slices.Contains(s.state.ACLs, acl)
+		if isTargets && !slices.ContainsFunc(s.drafts, func(d *draft) bool { return acl.Matches(topicResource, d.Name) }) {
+			s.unseen = append(s.unseen, acl)
+		}
+	}
+	return err
+}
+
 // planACLs adds the saved ACLs that the target lacks, or the commands that would create them.
 func (g *generator) planACLs(ctx context.Context) error {
 	if g.state == nil || g.SkipACLs || len(g.drafts) == 0 {
@@ -208,7 +237,10 @@ func (g *generator) planACLs(ctx context.Context) error {
 	for _, acl := range existing {
 		set.present[clusterstate.ACL(acl)] = true
 	}
-	if err == nil && len(g.cluster.Topics) > 0 {
+	if err == nil && len(g.state.ACLs) > 0 {
+		err = set.findUnseen(ctx, existing)
+	}
+	if err == nil && len(g.cluster.Topics)+len(set.unseen) > 0 {
 		err = set.readClients(ctx)
 	}
 	set.collect()

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
@@ -169,5 +170,61 @@ func TestDenialsSurviveFailures(t *testing.T) {
 				t.Errorf("%s: ACLs %v, report %+v", name, c.acls, report)
 			}
 		})
+	}
+}
+
+// No saved ACL reaches a topic that the target hides from attach.
+func TestACLsSpareHiddenTopics(t *testing.T) {
+	hiding := deny("TOPIC", "LITERAL", "payroll")
+	hiding.Principal, hiding.Operation = "User:attach", "DESCRIBE"
+	for name, hide := range map[string]func(*fakeCluster){
+		"without a grant for all topics": func(c *fakeCluster) {
+			c.describes = func(topic string) bool { return topic == "orders" || topic == "users" }
+		},
+		"with a denial": func(c *fakeCluster) {
+			c.describes = func(topic string) bool { return topic != "payroll" }
+			c.acls = []attachplan.ACL{attachplan.ACL(hiding)}
+		},
+	} {
+		s, c := newLostCluster(t), newCluster(t, 1, 1)
+		c.addTopic("payroll", nil, []int32{11})
+		hide(c)
+		s.state.ACLs = []clusterstate.ACL{allow("TOPIC", "LITERAL", "*"), allow("TOPIC", "PREFIXED", "pay"), allow("TOPIC", "LITERAL", "payroll")}
+		plan := must(Generate(t.Context(), c.target(), s.options(t))).Plan
+		if permits(plan.ACLs, "User:a", "TOPIC", "payroll") || !permits(plan.ACLs, "User:a", "TOPIC", "orders") {
+			t.Errorf("%s: the plan has %v", name, plan.ACLs)
+		}
+	}
+}
+
+func TestAtRestoresNoRevokedGrant(t *testing.T) {
+	grant := allow("TOPIC", "LITERAL", "*")
+	withoutUsers := func(s *clusterstate.State, last ...clusterstate.ACL) {
+		s.ACLs, s.Topics[1].Deleted, s.Topics[1].ACLs = nil, time.Now(), last
+	}
+	for name, c := range map[string]struct {
+		since         func(*clusterstate.State)
+		orders, users bool
+	}{
+		"nothing has changed":          {func(*clusterstate.State) {}, true, true},
+		"the grant was removed":        {func(s *clusterstate.State) { s.ACLs = nil }, false, false},
+		"a denial was added":           {func(s *clusterstate.State) { s.ACLs = append(s.ACLs, deny("TOPIC", "PREFIXED", "u")) }, true, false},
+		"it outlived a deleted topic":  {func(s *clusterstate.State) { withoutUsers(s, grant) }, false, true},
+		"a deleted topic had a denial": {func(s *clusterstate.State) { withoutUsers(s, grant, deny("TOPIC", "LITERAL", "users")) }, false, false},
+	} {
+		s := newLostCluster(t)
+		point := s.threePoints()[0]
+		point.State.ACLs, s.state.ACLs = []clusterstate.ACL{grant}, []clusterstate.ACL{grant}
+		s.putPoints(point)
+		c.since(s.state)
+
+		o := s.options(t)
+		o.Selection = at(25).Selection
+		plan := must(Generate(t.Context(), newCluster(t, 1, 1).target(), o)).Plan
+		orders, users := permits(plan.ACLs, "User:a", "TOPIC", "orders"), permits(plan.ACLs, "User:a", "TOPIC", "users")
+		printed := slices.Contains(plan.NotApplied, aclCommand(plan.Target, attachplan.ACL(grant)))
+		if orders != c.orders || users != c.users || printed == c.orders {
+			t.Errorf("%s: the plan has %v, and prints %q", name, plan.ACLs, plan.NotApplied)
+		}
 	}
 }

@@ -115,7 +115,8 @@ func TestAt(t *testing.T) {
 			name := time.Now().UTC().Add(-6 * time.Minute).Format("/20060102T150405.000Z-0000000000000000-0000000000000000")
 			s.Object(storefmt.PointDir(catalogtest.Prefix, catalogtest.Cluster)+name, []byte("x"), nil)
 		}, want: []string{"orders-1 0-16", "a later recovery point cannot be used"}},
-		{name: "settings and ACLs", options: at(15), change: func(_ *lostCluster, p []*clusterstate.Point) {
+		{name: "settings and ACLs", options: at(15), change: func(s *lostCluster, p []*clusterstate.Point) {
+			s.state.ACLs = append(s.state.ACLs, allow("TOPIC", "LITERAL", "orders"))
 			p[1].State.Topics[0].Configs = map[string]string{"segment.bytes": "3000000"}
 			p[1].State.ACLs = []clusterstate.ACL{allow("TOPIC", "LITERAL", "orders")}
 		}, want: []string{"segment.bytes:3000000", "acl TOPIC LITERAL orders\n", "!acl TOPIC PREFIXED", "!acl GROUP"}},

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
@@ -41,6 +43,7 @@ type fakeCluster struct {
 	rate      float64                       // controller_mutation_rate; 0 for none
 	quotaFree time.Time                     // when the quota admits the next topic
 	noACLs    bool
+	describes func(topic string) bool            // the principal's permission; nil for all topics
 	fault     func(call string, done bool) error // called before and after each call; may be nil
 	beforeNew func()                             // called before topics are created; may be nil
 }
@@ -151,7 +154,14 @@ func (c *fakeCluster) Describe(ctx context.Context, topics []string) (*Cluster, 
 	out := &Cluster{ID: targetID, Topics: map[string][]Replicas{}, TopicIDs: c.topicIDs}
 	return out, c.call(ctx, "Describe", func() error {
 		out.Brokers = c.brokers
+		isHidden := func(name string) bool { return c.describes != nil && !c.describes(name) }
+		if slices.ContainsFunc(topics, isHidden) {
+			return kerr.TopicAuthorizationFailed
+		}
 		for name, t := range c.topics {
+			if isHidden(name) {
+				continue
+			}
 			if t.lag > 0 {
 				t.lag--
 				continue

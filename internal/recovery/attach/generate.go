@@ -187,7 +187,7 @@ func generate(ctx context.Context, target Target, o Options, done map[string]str
 	if err := g.selectTopics(ctx, done); err != nil {
 		return nil, err
 	}
-	steps := []func(context.Context) error{g.chooseState, g.readLogs, g.checkBrokers, g.readIntents, g.configure, g.validate}
+	steps := []func(context.Context) error{g.chooseState, g.applyRevocations, g.readLogs, g.checkBrokers, g.readIntents, g.configure, g.validate}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return nil, err
