@@ -14,7 +14,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -66,7 +65,7 @@ func runAsPredicted(t *testing.T, o Options) (Result, error) {
 	store := &recordingStore{Store: o.Store}
 	dry := o
 	dry.DryRun = true
-	dry.Store = bucket.Plain(store)
+	dry.Store = o.Store.WithStore(store)
 	dry.Begin, dry.Prepared, dry.Progress = nil, nil, nil
 	before := fileStates(t, o.Root)
 	predicted, predictedErr := Run(t.Context(), dry)
