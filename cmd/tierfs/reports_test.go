@@ -15,7 +15,7 @@ func TestReportsShowTheirFlags(t *testing.T) {
 	flag := regexp.MustCompile(`(?m)^ {2}--([a-z-]+)`)
 	for command, want := range map[string]string{
 		"doctor":  "bundle config encryption-identity-file layout store",
-		"check":   "all config deep encryption-identity-file from json keep-local keep-object layout repair store topic",
+		"check":   "all cluster config deep encryption-identity-file from json keep-local keep-object layout repair store topic",
 		"restore": "alone as broker-only config create dry-run encryption-identity-file from gaps json older take-ownership topic-id volume",
 		"gc":      "cluster cluster-is-gone config earlier encryption-identity-file from volume-is-gone yes",
 		"topics":  "cluster config encryption-identity-file from history json topic",

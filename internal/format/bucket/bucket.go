@@ -76,8 +76,10 @@ func (b Bucket) WithReadAhead(budget *readahead.Budget) *Bucket {
 	return &b
 }
 
-// NewChecksums returns the checksums of no bytes, for a PUT to the bucket.
-func (b *Bucket) NewChecksums() *codec.Checksums { return codec.NewChecksums(!b.skipsCRC32C) }
+// NewChecksums returns the checksums of no bytes, for a PUT to the bucket. b is nil for a volume without a store.
+func (b *Bucket) NewChecksums() *codec.Checksums {
+	return codec.NewChecksums(b == nil || !b.skipsCRC32C)
+}
 
 // WithoutCRC32C saves the time for [objstore.Body.CRC32C]. A store that needs that checksum then computes it itself.
 func (b Bucket) WithoutCRC32C() *Bucket {

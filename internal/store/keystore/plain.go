@@ -39,13 +39,14 @@ func (r *Ring) plainCheck() func() bool {
 	v := r.volume
 	isExempt := v == nil || r.settings.DecryptOnly || r.mustEncrypt() || r.state.plain.isFinal
 	r.mu.Unlock()
-	if isExempt {
-		return func() bool { return true }
-	}
 
-	_, _, cluster := v.Identity()
+	var lacksCluster bool
+	if !isExempt {
+		_, _, cluster := v.Identity()
+		lacksCluster = cluster == ""
+	}
 	return func() bool {
-		return r.settings.DecryptOnly || r.state.plain.isFinal || (r.state.plain.isKnown && cluster == "")
+		return v == nil || r.settings.DecryptOnly || r.state.plain.isFinal || (r.state.plain.isKnown && lacksCluster)
 	}
 }
 
@@ -55,12 +56,13 @@ func (r *Ring) checkPlainUploads(ctx context.Context, settings Settings, epoch i
 		return nil
 	}
 	_, names, err := r.bucket.list(ctx)
-	if err != nil && !errors.Is(err, objstore.ErrAuth) { // the credentials may be limited to the volume
+	isDenied := errors.Is(err, objstore.ErrAuth) // the credentials may be limited to the volume
+	if err != nil && !isDenied {
 		return err
 	}
 
-	verdict := plainVerdict{isKnown: v != nil, isFinal: v != nil && len(names) == 0}
-	if v != nil && len(names) > 0 {
+	verdict := plainVerdict{isKnown: true, isFinal: true}
+	if v != nil && (isDenied || len(names) > 0) {
 		verdict, err = r.judgePlainUploads(ctx, v)
 		if err != nil {
 			return err
@@ -91,25 +93,28 @@ func (r *Ring) judgePlainUploads(ctx context.Context, v *Volume) (plainVerdict, 
 	if err == nil && own.Volume == id && bytes.Contains(own.Files[storefmt.MetaFile], []byte(cluster)) {
 		return verdict, nil
 	}
-	if objread.IsOutage(err) {
+	if objread.IsOutage(err) || errors.Is(err, objstore.ErrAuth) { // credentials that do not work yet prove nothing
 		return verdict, err
 	}
 
 	volumes, err := listing.Below(r.bucket.store, r.prefix).Directories(ctx)
+	if errors.Is(err, objstore.ErrAuth) {
+		volumes = []string{name} // its earlier disk may have encrypted
+	} else if err != nil {
+		return verdict, err
+	}
+
 	for _, other := range volumes {
-		var encrypts bool
-		encrypts, err = r.encryptsFor(ctx, other, cluster)
+		encrypts, err := r.encryptsFor(ctx, other, cluster)
+		if err != nil && !errors.Is(err, objstore.ErrAuth) {
+			return verdict, err
+		}
 		if encrypts {
 			verdict.encryptedBy = other
-		}
-		if encrypts || err != nil {
 			break
 		}
 	}
-	if errors.Is(err, objstore.ErrAuth) {
-		err = nil
-	}
-	return verdict, err
+	return verdict, nil
 }
 
 // encryptsFor reports whether a volume has an encrypted manifest, and is not known to be of another cluster.

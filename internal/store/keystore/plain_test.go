@@ -1,7 +1,10 @@
 package keystore
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
+	"sync/atomic"
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/format/codec"
@@ -22,6 +25,43 @@ func (f fixture) putVolume(keys keyring.Keys, name, cluster string) {
 	sealed, err := codec.Seal(ctx, keys, key, encoded)
 	must(f.t, err)
 	must(f.t, f.store.Put(ctx, key, objstore.BytesBody(sealed), objstore.PutOptions{}))
+}
+
+// deniedStore refuses all reads while denied is set, as with credentials that are not in effect yet.
+type deniedStore struct {
+	objstore.Store
+	denied atomic.Bool
+}
+
+func (s *deniedStore) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+	if s.denied.Load() {
+		return objstore.Page{}, objstore.ErrAuth
+	}
+	return s.Store.List(ctx, prefix, after)
+}
+
+func (s *deniedStore) Head(ctx context.Context, key string) (objstore.Info, error) {
+	if s.denied.Load() {
+		return objstore.Info{}, objstore.ErrAuth
+	}
+	return s.Store.Head(ctx, key)
+}
+
+func TestDeniedRequestsAllowNoPlainUploads(t *testing.T) {
+	f := newFixture(t)
+	f.putVolume(f.mount(using(t, newIdentity(t)), newDisk(t)), "other", "ours")
+	store := &deniedStore{Store: f.store}
+	store.denied.Store(true)
+	r := New(Options{Store: store, Prefix: f.prefix, SharePrefix: f.prefix})
+	defer r.Close()
+	r.Maintain(Volume{Root: newDisk(t), Identity: func() (_, _, _ string) { return "own", "own", "ours" }})
+	if _, err := r.Active(t.Context()); !errors.Is(err, objstore.ErrAuth) {
+		t.Errorf("while the store denies all requests: %v", err)
+	}
+
+	store.denied.Store(false)
+	_, err := r.Active(t.Context())
+	failsWith(t, err, "volume other of this cluster encrypts")
 }
 
 func TestVolumeWithoutAnIdentity(t *testing.T) {

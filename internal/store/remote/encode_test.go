@@ -15,7 +15,7 @@ func TestEncodeRefusesChangedContent(t *testing.T) {
 	forEncodings(t, encodings(), func(t *testing.T, encoding uint32) {
 		log := randomBytes(3000)
 		for name, now := range map[string][]byte{"overwritten": append([]byte{^log[0]}, log[1:]...), "truncated": log[:2000]} {
-			_, err := encode(t.Context(), withEncoding(t, nil, encoding), -1, log, log[:16], bytes.NewReader(now))
+			_, err := encode(t.Context(), withEncoding(t, bucket.Plain(nil), encoding), -1, log, log[:16], bytes.NewReader(now))
 			if !errors.Is(err, remote.ErrChanged) {
 				t.Errorf("%s: %v", name, err)
 			}
@@ -46,7 +46,7 @@ func TestCompressionYields(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			skipped, dir := false, tempDir(t)
-			store := withEncoding(t, nil, remote.Encrypted).WithCompression(bucket.NewCompression(bucket.CompressionOptions{
+			store := withEncoding(t, bucket.Plain(nil), remote.Encrypted).WithCompression(bucket.NewCompression(bucket.CompressionOptions{
 				Mode: func(string) bucket.Mode { return tc.mode }, Headroom: func() int64 { return tc.headroom },
 				Skipped: func(string, error) { skipped = true },
 			}))
