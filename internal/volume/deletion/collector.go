@@ -36,7 +36,7 @@ type Table struct {
 	Usage func(candidates []marker.Marker) *Usage
 	// Registration returns the registry entry that locates an upload's objects.
 	Registration func(marker.Marker) (storefmt.Registration, error)
-	// Uncache drops a deleted upload from the chunk cache.
+	// Uncache drops an upload from the chunk cache.
 	Uncache func(marker.Marker)
 	// ForgetInode receives the inode of a removed tombstone, which is zero for most tombstones.
 	ForgetInode func(handle.Handle)
@@ -106,12 +106,15 @@ func (c *Collector) Collect(ctx context.Context, due []Tombstone) (int, error) {
 		return 0, err
 	}
 
+	// The chunks go first, so that an erased object is in no cache. A release ends long after its deletion.
+	for _, d := range ready {
+		c.opt.Table.Uncache(d.Record)
+	}
 	done, storeErr := c.removeFromStore(ctx, ready)
 
 	// The tombstones go after the objects, so that a crash repeats a deletion and leaks nothing.
 	incarnations := make([]marker.Incarnation, len(done))
 	for i, d := range done {
-		c.opt.Table.Uncache(d.Record)
 		if err := c.opt.Queue.Remove(d.Tombstone); err != nil {
 			return i, err
 		}
