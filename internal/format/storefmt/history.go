@@ -33,6 +33,10 @@ type History struct {
 	CleanedEnd uint64 `json:"cleaned_end,omitempty"`
 }
 
+// VersionInterval is the longest time after which a pass of the log cleaner begins a new version in the history.
+// A version expires as a whole, so its first removed records outlast their period by that much.
+const VersionInterval = 30 * time.Minute
+
 // A PartitionHash is the beginning of the ids of a partition's history manifests. With it, a reader
 // finds them in a listing.
 type PartitionHash [8]byte

@@ -65,7 +65,7 @@ type decoder struct {
 func decodeColumns(plain []byte, version uint16, wanted func(name string) bool) (*Index, error) {
 	d := &decoder{end: map[PackID]int64{}}
 	for i := range d.col {
-		if i == colFlags && len(plain) == 0 {
+		if i >= colFlags && len(plain) == 0 {
 			break
 		}
 		size, n := binary.Uvarint(plain)
@@ -109,13 +109,20 @@ func (d *decoder) addEntries(x *Index, count uint64, wanted func(name string) bo
 		entries = append(entries, p)
 	}
 	hasReplaced := len(d.col[colShape]) > 0
+	hasErasure := len(d.col[colErasure]) > 0
 	for _, p := range entries {
+		if hasErasure {
+			p.InLog = d.seconds(x.Written)
+		}
 		if hasReplaced {
 			p.Replaced = d.appendPieces(p.Replaced[:0], p, written)
 		}
 		if p != omitted {
 			x.addEntry(*p)
 		}
+	}
+	if hasErasure {
+		x.Erasure = d.erasure(x.Written)
 	}
 }
 

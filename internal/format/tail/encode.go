@@ -35,7 +35,8 @@ const (
 	colSize
 	colCount
 	colTime
-	colFlags // optional; versions up to 0.6.0 neither write nor read it
+	colFlags   // optional; versions up to 0.6.0 neither write nor read it
+	colErasure // optional; versions up to 0.9.0 neither write nor read it
 	columns
 )
 
@@ -92,6 +93,9 @@ func Encode(x *Index) ([]byte, error) {
 			e.pieces(p.Replaced, p.Uploaded, x.Written.UnixMilli())
 		}
 	}
+	if x.Erasure != nil {
+		e.erasure(x, entries)
+	}
 	out := bytes.NewBufferString(indexMagic)
 	version := byte(plainVersion)
 	if len(x.Encrypted) > 0 {
@@ -106,6 +110,9 @@ func Encode(x *Index) ([]byte, error) {
 func (e *encoder) deflate(out *bytes.Buffer) {
 	size := 0
 	for i, col := range e.col {
+		if i == colErasure && len(col) == 0 {
+			break
+		}
 		e.col[i] = append(binary.AppendUvarint(nil, uint64(len(col))), col...)
 		size += len(e.col[i])
 	}

@@ -12,9 +12,10 @@ type Removal struct {
 	Name, TopicID string
 	// Removed is when the volume noticed the removal, and Until is when it drops the pieces.
 	Removed, Until time.Time
-	Cleaned        bool    // the log cleaner has replaced the records
-	Pieces         []Piece // ascending, and without overlaps
-	Replaced       []Piece // see [Partition.Replaced]
+	InLog          time.Time // see [Partition.InLog]
+	Cleaned        bool      // the log cleaner has replaced the records
+	Pieces         []Piece   // ascending, and without overlaps
+	Replaced       []Piece   // see [Partition.Replaced]
 	// Start is 0 unless the removal only records that DeleteRecords has moved the log start offset
 	// there, within a segment that still exists. The pieces are then still the replica's.
 	Start uint64
@@ -36,7 +37,7 @@ func (r Removal) entry() Partition {
 		kind = cleanedKind
 	}
 	topicID := fmt.Sprintf("%s:%s:%d", r.TopicID, kind, r.Until.UnixNano())
-	return Partition{Name: r.Name, TopicID: topicID, Removed: r.Removed, Pieces: r.Pieces, Replaced: r.Replaced, Start: r.Start, Epochs: r.LostEpochs}
+	return Partition{Name: r.Name, TopicID: topicID, Removed: r.Removed, InLog: r.InLog, Pieces: r.Pieces, Replaced: r.Replaced, Start: r.Start, Epochs: r.LostEpochs}
 }
 
 // Entries returns the partitions as they are encoded, which includes the history.
@@ -60,6 +61,6 @@ func (x *Index) addEntry(p Partition) {
 	}
 	x.History = append(x.History, Removal{
 		Name: p.Name, TopicID: topicID, Removed: p.Removed, Until: time.Unix(0, until).UTC(), Cleaned: kind == cleanedKind,
-		Pieces: p.Pieces, Replaced: p.Replaced, Start: p.Start, LostEpochs: p.Epochs,
+		Pieces: p.Pieces, Replaced: p.Replaced, Start: p.Start, LostEpochs: p.Epochs, InLog: p.InLog,
 	})
 }

@@ -41,6 +41,8 @@ type Index struct {
 	// Encrypted has an entry for each of these packs that is encrypted. The key saves the GET of the
 	// pack's header. It is nil if the index has been stored without encryption since.
 	Encrypted map[PackID]*codec.FileKey
+	// Erasure is nil in an index of 0.9.0 or earlier, whose entries also lack [Partition.InLog].
+	Erasure *Erasure
 	// Summary, unless it is nil, goes into the object's metadata. Readers get it from [SummaryOf].
 	Summary *Summary
 }
@@ -116,6 +118,9 @@ type Partition struct {
 	// Removed is when the volume found that the directory was gone, or zero. The topic was deleted,
 	// or this replica has moved. The other fields keep their last values.
 	Removed time.Time
+	// InLog is the last time at which the log is known to have had all records of the entry and of the
+	// replica's manifest, other than those below Start. It is zero if that is when the index was written.
+	InLog time.Time
 	// Pieces are ascending and do not overlap. Other replicas may have the offsets between them.
 	Pieces []Piece
 	// Replaced are the pieces that a merged piece or a segment has replaced within [ReplicationLag]. They

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,11 +19,13 @@ const (
 	GracePeriod = time.Hour
 	// listInterval is the time between two listings of the volume's packs.
 	listInterval = 6 * time.Hour
+	// renewal is the age at which an unchanged index is written again. Its date shows that Kafka has removed
+	// nothing else since, and an idle volume would otherwise never notice the loss of its index.
+	renewal = GracePeriod
 )
 
 // listPacks compares the known packs with the store if that is due. It finds the packs that a crash
 // has orphaned, and drops the pieces of packs that have disappeared, so that they are uploaded again.
-// It also has the index written again, because an idle volume would never notice its loss.
 func (r *round) listPacks(ctx context.Context) error {
 	s := r.state
 	listedRecently := !s.listed.IsZero() && r.now.Sub(s.listed) < listInterval
@@ -35,8 +38,9 @@ func (r *round) listPacks(ctx context.Context) error {
 	}
 	for id, size := range found {
 		if s.packs[id] == nil {
-			s.packs[id] = &pack{StoredPack: tail.StoredPack{Size: size}}
+			s.packs[id] = &pack{}
 		}
+		s.packs[id].Size = cmp.Or(s.packs[id].Size, size) // the index has no size for a pack without pieces
 	}
 	lost := map[tail.PackID]bool{}
 	for id := range s.index(tail.Running, r.now).Packs {
@@ -51,7 +55,6 @@ func (r *round) listPacks(ctx context.Context) error {
 			lost[id] = true
 		}
 	}
-	s.uncertain = s.uncertain || !s.listed.IsZero()
 	s.listed = r.now
 	if len(lost) > 0 {
 		r.opt.Log.Error("packs of the backup are missing or truncated; the records that are still local are uploaded again", "packs", len(lost), "prefix", s.at.PackPrefix(), alert.Event())
@@ -93,7 +96,7 @@ func (r *round) storedPacks(ctx context.Context) (map[tail.PackID]int64, error) 
 // period. The index must describe the current state.
 func (r *round) deleteUnused(ctx context.Context) error {
 	s := r.state
-	now := r.opt.Now()
+	now := r.latest.Add(r.opt.Now().Sub(r.now)) // the round may have taken long to store the index
 	used := map[tail.PackID]bool{}
 	for _, entry := range s.stored.Entries() {
 		for _, p := range entry.Pieces {
@@ -105,12 +108,17 @@ func (r *round) deleteUnused(ctx context.Context) error {
 		switch _, named := s.stored.Packs[id]; {
 		case used[id]:
 		case p.unused.IsZero():
-			p.unused = now
-		case !named && now.Sub(p.unused) >= GracePeriod:
+			p.unused = now.Add(time.Second - 1).Truncate(time.Second).UTC() // as it is stored
+		case !named && r.hasExpired(p):
 			due = append(due, id)
 		}
 	}
 	return r.deletePacks(ctx, due)
+}
+
+// hasExpired reports whether a pack has been unused for the grace period.
+func (r *round) hasExpired(p *pack) bool {
+	return !p.unused.IsZero() && r.earliest.Sub(p.unused) >= GracePeriod
 }
 
 func (r *round) deletePacks(ctx context.Context, ids []tail.PackID) error {

@@ -1,12 +1,12 @@
 package backup
 
 import (
-	"bytes"
 	"context"
 	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
@@ -16,7 +16,7 @@ import (
 
 // removal is the backup's state of a [tail.Removal].
 type removal struct {
-	replica // only the name, the topic id, the time of removal, the start, the epochs and the pieces are stored
+	replica // only the name, the topic id, the times, the start, the epochs and the pieces are stored
 	until   time.Time
 	cleaned bool
 	// suspect is set if an unclean election may have truncated the records. The removed segment is then
@@ -29,11 +29,12 @@ type removal struct {
 func newRemoval(stored tail.Removal) *removal {
 	entry := tail.Partition{Name: stored.Name, TopicID: stored.TopicID, Removed: stored.Removed, Pieces: stored.Pieces, Replaced: stored.Replaced, Start: stored.Start}
 	entry.Epochs = stored.LostEpochs
+	entry.InLog = stored.InLog
 	return &removal{replica: replica{Partition: entry}, until: stored.Until, cleaned: stored.Cleaned}
 }
 
 func (r *removal) stored() tail.Removal {
-	return tail.Removal{Name: r.Name, TopicID: r.TopicID, Removed: r.Removed, Until: r.until, Cleaned: r.cleaned, Pieces: r.Pieces, Replaced: r.Replaced, Start: r.Start, LostEpochs: r.Epochs}
+	return tail.Removal{Name: r.Name, TopicID: r.TopicID, Removed: r.Removed, InLog: r.InLog, Until: r.until, Cleaned: r.cleaned, Pieces: r.Pieces, Replaced: r.Replaced, Start: r.Start, LostEpochs: r.Epochs}
 }
 
 func (r *removal) isEmpty() bool { return len(r.Pieces) == 0 && r.Start == 0 }
@@ -200,19 +201,21 @@ func (r *round) expireHistory() {
 }
 
 // period returns the length of a partition's history.
-func (r *round) period(name string) time.Duration {
+func (r *round) period(name string) time.Duration { return r.topicPeriod(catalog.TopicOf(name)) }
+
+func (r *round) topicPeriod(topic string) time.Duration {
 	if r.opt.History == nil || r.state.id.Clone {
 		return 0
 	}
-	return r.opt.History(catalog.TopicOf(name))
+	return r.opt.History(topic)
 }
 
 // setUntil sets the end of a removal. The pieces of a compacted log continue a version of it that
-// may stay for two periods.
+// may have begun earlier.
 func (r *round) setUntil(one *removal) {
 	period := r.period(one.Name)
 	if one.cleaned {
-		period *= 2
+		period += min(period, storefmt.VersionInterval)
 	}
 
 	// Settings that have lost backup.enabled may have lost a longer history too.
@@ -236,12 +239,7 @@ func (r *round) moveHistory(ctx context.Context, p *packer, sparse map[tail.Pack
 				continue
 			}
 			moved += piece.Size
-			data, err := s.at.ReadPiece(ctx, r.opt.Store, s.stored, piece)
-			if err == nil {
-				p.pack.Write(data)
-				copied := p.pack.EndPiece(piece, bytes.NewReader(data), 0)
-				p.keep(stretch{rep: &one.replica, pieces: []tail.Piece{copied}, ends: []pieceEnd{{}}})
-			}
+			_ = p.copyPiece(ctx, &one.replica, piece) // the piece stays
 		}
 	}
 }

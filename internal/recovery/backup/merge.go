@@ -58,15 +58,7 @@ func (r *round) mergePieces(ctx context.Context) error {
 		if p.size() >= r.mergeBudget || p.full() || limited.Err() != nil {
 			break
 		}
-		// After an error the old pieces stay, and they are as valid as before. A shorter result
-		// comes from a damaged segment.
-		s, err := p.read(limited, w.rep, w.span)
-		if err == nil && s.size() >= w.size && s.pieces[len(s.pieces)-1].Next == w.next {
-			for i := range s.pieces {
-				s.pieces[i].Level = w.level
-			}
-			p.keep(s)
-		}
+		p.rewrite(limited, w)
 	}
 	r.moveHistory(limited, p, sparse)
 	if len(p.stretches) == 0 {
@@ -84,6 +76,20 @@ func (r *round) mergePieces(ctx context.Context) error {
 		r.mergeBudget = min(r.mergeBudget+r.mergeBudget/4, r.opt.MinRound)
 	}
 	return err
+}
+
+// rewrite adds a span of the local log to the packer, and reports whether it replaces the old pieces. After an
+// error those stay, and they are as valid as before. A shorter result comes from a damaged segment.
+func (p *packer) rewrite(ctx context.Context, w rewrite) bool {
+	s, err := p.read(ctx, w.rep, w.span)
+	if err != nil || s.size() < w.size || s.pieces[len(s.pieces)-1].Next != w.next {
+		return false
+	}
+	for i := range s.pieces {
+		s.pieces[i].Level = w.level
+	}
+	p.keep(s)
+	return true
 }
 
 // rewrites returns the merges that are due and then the pieces of sparse packs, the smallest first.

@@ -35,6 +35,7 @@ type stretch struct {
 	rep    *replica
 	pieces []tail.Piece
 	ends   []pieceEnd // one for each piece
+	copied bool       // from another pack, so that it says nothing about the local log
 }
 
 func (s stretch) size() (n int64) {

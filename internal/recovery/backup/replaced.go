@@ -9,7 +9,8 @@ import (
 
 // A copy of the bucket can get an index before the merged pack or the segment that has replaced some
 // pieces. The index therefore keeps naming those for [tail.ReplicationLag], in
-// [tail.Partition.Replaced]. They count for nothing else. After a restart, that time begins again.
+// [tail.Partition.Replaced]. They count for nothing else. After a restart, that time begins again,
+// but it ends with the grace period of their pack.
 
 // replace moves the pieces for which obsolete is true to the replaced ones, and returns them.
 func (r *replica) replace(obsolete func(tail.Piece) bool) (moved []tail.Piece) {
@@ -84,6 +85,13 @@ func (s *state) expireReplaced(now time.Time) {
 	}
 	for _, r := range s.history {
 		r.expireReplaced(now)
+	}
+}
+
+// dropReplacedInExpiredPacks keeps frequent restarts from postponing the deletion of a pack.
+func (r *round) dropReplacedInExpiredPacks() {
+	for _, rep := range r.state.entries() {
+		rep.dropReplaced(func(p tail.Piece) bool { return r.hasExpired(r.state.packs[p.Pack]) })
 	}
 }
 

@@ -102,9 +102,12 @@ func (r *replica) dropCurrent(obsolete func(tail.Piece) bool) {
 // add puts stored pieces in the place of those that they overlap.
 func (r *replica) add(s stretch) {
 	all := span{s.pieces[0].From, s.pieces[len(s.pieces)-1].Next}
+	last, lastCRC := r.last, r.LastCRC
 	r.replace(func(p tail.Piece) bool { return p.From < all.next && all.from < p.Next })
 	i := sort.Search(len(r.Pieces), func(i int) bool { return r.Pieces[i].From >= all.next })
-	if i == len(r.Pieces) {
+	if s.copied {
+		r.last, r.LastCRC = last, lastCRC
+	} else if i == len(r.Pieces) {
 		end := s.ends[len(s.ends)-1]
 		r.last = end.cursor
 		r.LastCRC = end.crc

@@ -76,6 +76,7 @@ func (r *round) run(ctx context.Context) error {
 	r.markStarts()
 	r.expireHistory()
 	r.state.expireReplaced(r.now)
+	r.dropReplacedInExpiredPacks()
 	if r.opt.Disabled {
 		return r.runDisabled(ctx)
 	}
@@ -94,7 +95,7 @@ func (r *round) run(ctx context.Context) error {
 	if r.last {
 		return r.problem()
 	}
-	return cmp.Or(r.problem(), listing, r.deleteUnused(ctx), r.mergePieces(ctx))
+	return cmp.Or(r.problem(), listing, r.deleteUnused(ctx), r.evacuate(ctx), r.mergePieces(ctx))
 }
 
 func (r *round) readClocks() {
@@ -364,7 +365,7 @@ func (r *round) storeIndex(ctx context.Context, writer tail.State) error {
 	return nil
 }
 
-// writeIndex writes the index, unless the store has it already and with the active key.
+// writeIndex writes the index, unless the store has it already, recently and with the active key.
 func (r *round) writeIndex(ctx context.Context, writer tail.State) error {
 	s := r.state
 	key, err := keyring.ActiveName(ctx, r.opt.Store)
@@ -372,7 +373,8 @@ func (r *round) writeIndex(ctx context.Context, writer tail.State) error {
 		return err
 	}
 	r.noteInterruption()
-	if x := s.index(writer, r.now); !s.isStored(x) || key != s.storedKey {
+	s.trackResidue(r.date)
+	if x := s.index(writer, r.now); !s.isStored(x) || key != s.storedKey || r.date.Sub(s.stored.Written) >= renewal {
 		if err := r.confirmOwner(ctx); err != nil {
 			return err
 		}

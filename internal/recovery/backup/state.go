@@ -23,6 +23,7 @@ type state struct {
 	replicas map[replicaKey]*replica
 	history  []*removal
 	peers    peers
+	ledger   ledger
 
 	stored    *tail.Index // the index that was last read or written; nil if there is none
 	uncertain bool        // the store may have another index, for example after a failed PUT
@@ -41,7 +42,8 @@ type state struct {
 // pack is a pack that may exist in the store.
 type pack struct {
 	tail.StoredPack
-	unused time.Time // since when the stored index has had no current piece in it, or zero
+	residue
+	unused time.Time // see [tail.Residue.Unused]
 }
 
 // load reads the stored index.
@@ -50,6 +52,7 @@ func (b *Backup) load(ctx context.Context, id Identity) (*state, error) {
 		id: id, at: tail.Location{Dir: storefmt.JoinKey(id.Prefix, id.Name), ID: tail.IDOf(id.ID, id.Cluster)},
 		replicas: map[replicaKey]*replica{}, packs: map[tail.PackID]*pack{}, nextPack: tail.FirstPackID(),
 	}
+	s.ledger.inherited = map[string]time.Time{tail.AnyTopic: {}} // unless an index says what the packs have
 	x, err := s.at.ReadIndex(ctx, b.opt.Store, 0)
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
@@ -76,6 +79,7 @@ func (b *Backup) load(ctx context.Context, id Identity) (*state, error) {
 	for id := range x.Packs {
 		s.packs[id] = &pack{StoredPack: x.Pack(id)}
 	}
+	s.loadResidue(x)
 	return s, nil
 }
 
@@ -126,7 +130,7 @@ func compareEntries(a, b tail.Partition) int {
 func (s *state) index(writer tail.State, now time.Time) *tail.Index {
 	x := &tail.Index{
 		Volume: s.id.ID, Cluster: s.id.Cluster, Node: s.id.Node, Clone: s.id.Clone, State: writer,
-		Packs: map[tail.PackID]int64{},
+		Packs: map[tail.PackID]int64{}, Erasure: s.erasure(),
 	}
 	for _, r := range s.sorted() {
 		x.Partitions = append(x.Partitions, s.entry(r, now))
@@ -158,6 +162,6 @@ func (s *state) storedEntry(r *replica) tail.Partition {
 
 // isStored reports whether the store is known to have an index with the content of x.
 func (s *state) isStored(x *tail.Index) bool {
-	return s.stored != nil && !s.uncertain && s.stored.State == x.State && s.stored.Node == x.Node &&
+	return s.stored != nil && !s.uncertain && s.stored.State == x.State && s.stored.Node == x.Node && reflect.DeepEqual(s.stored.Erasure, x.Erasure) &&
 		reflect.DeepEqual(s.stored.Partitions, x.Partitions) && reflect.DeepEqual(s.stored.History, x.History)
 }

@@ -244,7 +244,7 @@ func TestHistoryOfABusyCompactedLog(t *testing.T) {
 			for base := uint64(0); base < a.end; base += perSegment {
 				uncleaned := w.copies(base)
 				outputs += w.copies(base+perBatch) - uncleaned
-				if uncleaned > 1 || (uncleaned == 1 && a.end-base > (2*passes+4)*perSegment) {
+				if uncleaned > 1 || (uncleaned == 1 && a.end-base > (passes+passes/2+3)*perSegment) {
 					t.Fatalf("pass %d: the segment at offset %d has %d copies", pass, base, uncleaned)
 				}
 			}

@@ -8,6 +8,9 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
+// maxBatching keeps the expiry of a long history within the deadline for erasure.
+const maxBatching = 15 * time.Minute
+
 // nextExpiry returns when a manifest, or the first segment in it, is due to be released. It adds a
 // hundredth of the period for a segment, so that one PUT releases many.
 func nextExpiry(m *storefmt.FinalManifest) time.Time {
@@ -15,7 +18,7 @@ func nextExpiry(m *storefmt.FinalManifest) time.Time {
 		return m.Until
 	}
 	period := m.Until.Sub(m.Removed)
-	first := slices.MinFunc(m.History.Times, time.Time.Compare).Add(period + period/100)
+	first := slices.MinFunc(m.History.Times, time.Time.Compare).Add(period + min(period/100, maxBatching))
 	if first.After(m.Until) {
 		return m.Until
 	}

@@ -66,10 +66,11 @@ func (p *pass) syncGroup(ctx context.Context, group []*entry) error {
 }
 
 // beginsVersion reports whether a version of a compacted log is kept in addition to the previous
-// one. That happens once in each period, so that the previous one can expire.
+// one. That lets the previous one expire.
 func (k *Keeper) beginsVersion(m, previous *storefmt.FinalManifest) bool {
 	isWhole := m.History.Cleaned && m.Manifest.Compacted
-	return isWhole && (!previous.Manifest.Compacted || m.History.Began.Sub(previous.History.Began) >= k.period(m))
+	interval := min(k.period(m), storefmt.VersionInterval)
+	return isWhole && (!previous.Manifest.Compacted || m.History.Began.Sub(previous.History.Began) >= interval)
 }
 
 // absorb adds a later manifest of the same partition to m, and returns the uploads that it has added.
