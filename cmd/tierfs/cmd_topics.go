@@ -33,6 +33,9 @@ type topicsRequest struct {
 	topics  topicfilter.Filter
 	history bool
 	json    bool
+
+	keeping    []objstore.KeepingSetting // the bucket's settings that keep deleted objects
+	notChecked error                     // why there may be more of them
 }
 
 func topicsCommand(p *program) *cobra.Command {
@@ -51,6 +54,7 @@ adds the offsets and findings of each partition.
 --history shows how far back each topic can be recovered, and when it suddenly lost records or
 changed its settings. It prints the commands that undo a loss, and that move back the consumer groups
 that have skipped records. All figures then include the removed records that backup.history keeps.
+The store has no records of the segments that Kafka has dropped before ERASED BEFORE.
 
 The exit status is 1 if an object is unreadable, or if offsets or partitions are missing. See
 docs/backup.md.`,
@@ -80,6 +84,9 @@ docs/backup.md.`,
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return storeconn.With(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
+				if what.history {
+					what.keeping, what.notChecked = storeconn.KeepsDeleted(ctx, c)
+				}
 				return p.listTopics(ctx, catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}, location, what)
 			})
 		})
@@ -93,7 +100,13 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	o := inventory.Options{Options: in, Cluster: what.cluster, Topics: what.topics, Progress: progress}
 	o.History = what.history
 	o.Advice = p.advice
+	for _, s := range what.keeping {
+		o.BucketHolds = append(o.BucketHolds, inventory.Hold{Kind: "bucket", Reason: "the bucket's " + s.Name + " keeps deleted objects", Fix: s.Fix})
+	}
 	report, err := inventory.List(ctx, o)
+	if err == nil && what.notChecked != nil {
+		report.NotChecked = human.OneLine(what.notChecked)
+	}
 	err = errors.Join(err, bar.Clear())
 	switch {
 	case errors.Is(err, inventory.ErrNoVolumes):
@@ -152,6 +165,9 @@ func printTopicReport(w io.Writer, location string, r *inventory.Report) error {
 			return err
 		}
 	}
+	if r.NotChecked != "" {
+		fmt.Fprintf(w, "not checked for ERASED BEFORE: %s\n", r.NotChecked)
+	}
 	for _, f := range r.Findings {
 		fmt.Fprintln(w, f)
 	}
@@ -184,6 +200,8 @@ func storedPartitions(t inventory.Topic) string {
 func storedTopicState(t inventory.Topic) string {
 	exists := t.Deleted.IsZero() && t.KeptUntil.IsZero()
 	switch {
+	case t.Gone:
+		return "gone, but may not be erased"
 	case t.Clone != "":
 		return "in the clone " + t.Clone
 	case t.Volume != "":

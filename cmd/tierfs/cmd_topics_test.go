@@ -70,6 +70,7 @@ func TestTopicsCommand(t *testing.T) {
 		{intact, "", 0, "deleted 2020-01-02T03:04Z, kept until 2100-01-02T03:04Z"},
 		{intact, "--topic ord* --json", 0, `"end_offset": 10`},
 		{intact, "--history", 0, "no recovery points"},
+		{intact, "--history", 0, "ERASED BEFORE of orders: the mounts have not reported later removals yet.\n  this ends by itself"},
 		{withPoint, "--history --topic orders", 0, "2026-03-01T08:00:01Z  "},
 		{withPoint, "--history", 0, "retention.ms changed from 9 to 1\n  tierfs attach --from 'fs:"},
 		{withPoint, "--history --store-share-prefix p --kafka-bootstrap-servers k:1", 0, " --store-share-prefix=p --bootstrap-server k:1 "},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -34,7 +35,7 @@ func (t statusTable) history(s *admin.Status) {
 // printTopicHistory prints the table and the changes of `tierfs topics --history`.
 func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tEARLIEST --at\tOLDEST RECORD\tREMOVED OFFSETS\tCHANGES\tSTATE")
+	fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tEARLIEST --at\tOLDEST RECORD\tREMOVED OFFSETS\tCHANGES\tERASED BEFORE\tSTATE")
 	var points, placeholder bool
 	latest := map[string]time.Time{} // by cluster
 	for _, t := range topics {
@@ -47,8 +48,8 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 			earliest = pointTime(h.Earliest)
 		}
 		points = points || h.Points > 0
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", printable(orElse(t.Cluster, "-")), printable(t.Name), printable(orElse(t.ID, "-")),
-			earliest, human.Minute(t.Oldest), h.RemovedOffsets, len(h.Changes), storedTopicState(t))
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\n", printable(orElse(t.Cluster, "-")), printable(t.Name), printable(orElse(t.ID, "-")),
+			earliest, human.Minute(t.Oldest), h.RemovedOffsets, len(h.Changes), erasedBefore(h.Erasure), storedTopicState(t))
 	}
 	if err := table.Flush(); err != nil {
 		return err
@@ -72,6 +73,7 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 			printCommand(g.Command)
 		}
 	}
+	printHolds(w, topics)
 	fmt.Fprintln(w, "\n`tierfs attach` and `tierfs cat` with --include-removed read from OLDEST RECORD up to now.")
 	for _, cluster := range slices.Sorted(maps.Keys(latest)) {
 		fmt.Fprintf(w, "The changes of cluster %s are known up to %s (%s). Later ones appear with its next recovery point.\n",
@@ -85,4 +87,31 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 			"Kafka's mounts write them with backup.enabled and kafka.bootstrap_servers.")
 	}
 	return nil
+}
+
+func erasedBefore(e *inventory.Erasure) string {
+	switch {
+	case e == nil:
+		return "-"
+	case e.Before.IsZero():
+		return "unknown"
+	}
+	return human.Minute(e.Before)
+}
+
+// printHolds prints what holds ERASED BEFORE back, with the topics that it concerns.
+func printHolds(w io.Writer, topics []inventory.Topic) {
+	const maxNames = 3
+	names := map[string][]string{} // by the text of a hold
+	for _, t := range topics {
+		for _, h := range cmp.Or(t.History.Erasure, &inventory.Erasure{}).Holds {
+			text := printable(h.Reason) + ".\n  " + printable(orElse(h.Fix, "this ends by itself"))
+			names[text] = append(names[text], printable(t.Name))
+		}
+	}
+	for _, text := range slices.Sorted(maps.Keys(names)) {
+		all := slices.Compact(names[text])
+		which := strings.Join(all[:min(len(all), maxNames)], ", ") + when(len(all) > maxNames, fmt.Sprintf(" and %d more", len(all)-maxNames))
+		fmt.Fprintf(w, "\nERASED BEFORE of %s: %s\n", which, text)
+	}
 }

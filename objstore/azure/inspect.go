@@ -2,6 +2,7 @@ package azure
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -80,4 +81,17 @@ func properties[O, R any](ctx context.Context, s *Store, get func(context.Contex
 		return s.failure(ctx, "inspect", "", err)
 	})
 	return resp, err
+}
+
+// KeepsDeleted implements objstore.DeletedKeeper.
+func (s *Store) KeepsDeleted(ctx context.Context) (settings []objstore.KeepingSetting, err error) {
+	service, err := properties(ctx, s, s.account.GetProperties)
+	if err != nil {
+		return nil, fmt.Errorf("the account's blob versioning and soft delete: %w", err)
+	}
+	if value(value(service.DeleteRetentionPolicy).Enabled) {
+		fix := "run `az storage account blob-service-properties update --account-name ACCOUNT --enable-delete-retention false`, and wait for its duration"
+		settings = append(settings, objstore.KeepingSetting{Name: "soft delete", Fix: fix})
+	}
+	return settings, errors.New("the account's blob versioning, which only a write reveals")
 }

@@ -141,3 +141,19 @@ func deletesVersions(rule lifecycleRule, prefix string) bool {
 	return rule.Action.Type == "Delete" && onlyNoncurrent(rule) && rule.Condition.NumNewerVersions == 0 &&
 		!conditional(rule) && slices.ContainsFunc(prefixesOf(rule), covers)
 }
+
+// KeepsDeleted implements objstore.DeletedKeeper.
+func (s *Store) KeepsDeleted(ctx context.Context) (settings []objstore.KeepingSetting, err error) {
+	b, err := s.bucket(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("the bucket's versioning and soft delete: %w", err)
+	}
+	update := "run `gcloud storage buckets update gs://" + b.Name
+	if value(b.Versioning).Enabled {
+		settings = append(settings, objstore.KeepingSetting{Name: "versioning", Fix: update + " --no-versioning`, and delete the noncurrent versions"})
+	}
+	if value(b.SoftDeletePolicy).RetentionDurationSeconds > 0 {
+		settings = append(settings, objstore.KeepingSetting{Name: "soft delete", Fix: update + " --clear-soft-delete`, and wait for its duration"})
+	}
+	return settings, nil
+}

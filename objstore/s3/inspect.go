@@ -118,3 +118,20 @@ func bucketSetting[In, Out any](ctx context.Context, s *Store, get func(context.
 
 // isArchive reports whether objects in a class must be restored before they can be read.
 func isArchive[Class ~string](c Class) bool { return c == "GLACIER" || c == "DEEP_ARCHIVE" }
+
+// KeepsDeleted implements objstore.DeletedKeeper.
+func (s *Store) KeepsDeleted(ctx context.Context) ([]objstore.KeepingSetting, error) {
+	v, err := bucketSetting(ctx, s, s.get.GetBucketVersioning, &s3.GetBucketVersioningInput{Bucket: &s.cfg.Bucket})
+	switch {
+	case errors.Is(err, objstore.ErrUnsupported):
+	case err != nil:
+		return nil, fmt.Errorf("the bucket's versioning, which needs s3:GetBucketVersioning: %w", err)
+	case v.Status == types.BucketVersioningStatusSuspended:
+		return nil, errors.New("the noncurrent versions from before the bucket's versioning was suspended")
+	case v.Status == types.BucketVersioningStatusEnabled:
+		fix := "run `aws s3api put-bucket-versioning --bucket " + s.cfg.Bucket + " --versioning-configuration Status=Suspended`, " +
+			"and expire the noncurrent versions with a lifecycle rule"
+		return []objstore.KeepingSetting{{Name: "versioning", Fix: fix}}, nil
+	}
+	return nil, nil
+}

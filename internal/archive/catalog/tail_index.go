@@ -79,6 +79,7 @@ func (c *Catalog) readBackups(ctx context.Context, v *Volume, listed tailKeys) e
 			own = b
 		}
 	}
+	v.hasStrayPacks = c.hasStrayPacks(v, listed)
 	if own != nil {
 		own.earlier = false
 		v.addIndexed(own.view.Load())

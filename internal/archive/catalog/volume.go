@@ -63,8 +63,9 @@ type Volume struct {
 	omitted []omission
 	keyless bool // only its empty directory is left
 
-	backups      []*backup
-	damagedIndex Finding // zero unless one of its tail indexes is unusable
+	backups       []*backup
+	damagedIndex  Finding // zero unless one of its tail indexes is unusable
+	hasStrayPacks bool    // see [Catalog.hasStrayPacks]
 
 	manifestStamp stamp                                // of its own manifest; zero if there is none
 	manifests     map[marker.Incarnation]objstore.Info // of partitions, including removed ones

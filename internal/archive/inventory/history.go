@@ -28,6 +28,7 @@ type History struct {
 	Changes []Change  `json:"changes"` // the oldest first
 
 	SkippedGroups []SkippedGroup `json:"skipped_groups,omitempty"`
+	Erasure       *Erasure       `json:"erasure,omitempty"` // nil for Iggy and for a clone
 }
 
 // Change is a change of a topic's settings, or a sudden loss of its records.
@@ -48,10 +49,11 @@ type Change struct {
 // pointReader compares the recovery points of a cluster with its topics.
 type pointReader struct {
 	Options
-	report *Report
-	last   *clusterstate.Point // the last result of read
-	key    string              // its key
-	newest *clusterstate.Point // the newest usable point of the current cluster, or nil
+	report   *Report
+	remnants map[string][]catalog.Remnant
+	last     *clusterstate.Point // the last result of read
+	key      string              // its key
+	newest   *clusterstate.Point // the newest usable point of the current cluster, or nil
 }
 
 // newestLogs returns the logs in the newest recovery points of the topics' clusters, by topic id. A
@@ -76,7 +78,12 @@ func newestLogs(ctx context.Context, c *catalog.Catalog, topics []catalog.Topic)
 }
 
 // addHistory sets the history of the report's topics, whose logs are read.
-func (r *Report) addHistory(ctx context.Context, o Options) error {
+func (r *Report) addHistory(ctx context.Context, c *catalog.Catalog, o Options) error {
+	began := cmp.Or(o.Now, time.Now())
+	remnants, err := r.findRemnants(ctx, c, o)
+	if err != nil {
+		return err
+	}
 	clusters := map[string][]*Topic{}
 	for i := range r.Topics {
 		t := &r.Topics[i]
@@ -88,7 +95,7 @@ func (r *Report) addHistory(ctx context.Context, o Options) error {
 			clusters[t.Cluster] = append(clusters[t.Cluster], t)
 		}
 	}
-	reader := &pointReader{Options: o, report: r}
+	reader := &pointReader{Options: o, report: r, remnants: remnants}
 	for _, cluster := range slices.Sorted(maps.Keys(clusters)) {
 		points, _, err := clusterstate.ListPoints(ctx, o.Store, o.Prefix, cluster)
 		if err != nil {
@@ -96,6 +103,11 @@ func (r *Report) addHistory(ctx context.Context, o Options) error {
 		}
 		if err := reader.addCluster(ctx, points, clusters[cluster]); err != nil {
 			return err
+		}
+	}
+	for i := range r.Topics {
+		if t := &r.Topics[i]; t.Clone == "" && t.Volume == "" {
+			t.History.Erasure = o.erasure(t, remnants, began.Add(-catalog.ReportingLag))
 		}
 	}
 	return nil
@@ -129,6 +141,9 @@ func (r *pointReader) addCluster(ctx context.Context, points []clusterstate.Stor
 		return nil
 	}
 	line := clusterstate.Timeline{Points: points, Read: r.read}
+	if err := dateRemnants(ctx, line, topics, r.remnants); err != nil {
+		return err
+	}
 	removals, err := findRemovals(ctx, line, topics, changes)
 	if err != nil {
 		return err

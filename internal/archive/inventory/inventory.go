@@ -42,6 +42,8 @@ type Options struct {
 	// Advice has the arguments for the commands in it. Its brokers default to those of the newest point.
 	History bool
 	Advice  text.Advice
+	// BucketHolds are the settings of the bucket that keep deleted objects, for [History.Erasure].
+	BucketHolds []Hold
 	// Progress is called, one call at a time, with the number of partitions read. It may be nil.
 	Progress func(done, total int64)
 }
@@ -51,6 +53,8 @@ type Report struct {
 	Topics []Topic `json:"topics"`
 	// Findings concern no single partition of the listed topics.
 	Findings []catalog.Finding `json:"findings"`
+	// NotChecked names the settings of the bucket that [History.Erasure] does not account for.
+	NotChecked string `json:"not_checked,omitempty"`
 
 	// Clusters has the sorted ids of all clusters in the store, and Names has the sorted names of all
 	// topics in the selected clusters. They explain why nothing matches.
@@ -80,6 +84,8 @@ type Topic struct {
 	// no records at all, because tiering is off or the topic is new. Neither is set for Iggy or a clone.
 	BackedUp bool `json:"backed_up"`
 	Untiered bool `json:"-"`
+	// Gone is set if the store can have only remnants of the topic. The topic then has no cluster and no id.
+	Gone bool `json:"gone,omitempty"`
 	Extent
 	Partitions []Partition `json:"partitions"`
 	History    *History    `json:"history,omitempty"` // nil without [Options.History]
@@ -141,7 +147,7 @@ func List(ctx context.Context, o Options) (*Report, error) {
 		return nil, err
 	}
 	if o.History {
-		if err := r.addHistory(ctx, o); err != nil {
+		if err := r.addHistory(ctx, c, o); err != nil {
 			return nil, err
 		}
 	}

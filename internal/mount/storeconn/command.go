@@ -67,3 +67,16 @@ func Probe(ctx context.Context, c *config.Config, report func(ProbeResult) error
 	r.Server, _ = store.(fmt.Stringer)
 	return errors.Join(r.Err, report(r))
 }
+
+// KeepsDeleted is [objstore.DeletedKeeper.KeepsDeleted] for the store of the settings.
+func KeepsDeleted(ctx context.Context, c *config.Config) (_ []objstore.KeepingSetting, err error) {
+	bare, _, err := Open(ctx, c, ReadOnly, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, Close(bare)) }()
+	if k, ok := backendOf(bare).(objstore.DeletedKeeper); ok {
+		return k.KeepsDeleted(ctx)
+	}
+	return nil, nil
+}

@@ -112,7 +112,7 @@ func (v *mixedVolume) remove(name string, period time.Duration) {
 	}
 }
 
-func (v *mixedVolume) disturb(random *rand.Rand, name string) {
+func (v *mixedVolume) disturb(random *rand.Rand, name string, mayDelete bool) {
 	p := v.Partitions[name]
 	switch n := random.IntN(400); {
 	case name == "quiet-0": // its pieces keep every pack in use
@@ -122,7 +122,7 @@ func (v *mixedVolume) disturb(random *rand.Rand, name string) {
 		p.Roll()
 		p.Segments, p.Start = p.Segments[len(p.Segments)-1:], p.End
 		v.remove(name, v.periods[catalog.TopicOf(name)])
-	case n < 18 && name != "none-0":
+	case n < 18 && mayDelete && name != "none-0":
 		delete(v.Partitions, name)
 		v.remove(name, 3*time.Hour)
 	}
@@ -188,20 +188,21 @@ func (v *mixedVolume) check(marker *regexp.Regexp) {
 func TestErasureDeadline(t *testing.T) {
 	const step = 3 * time.Minute
 	marker := regexp.MustCompile(`<<\d+>>`)
-	for seed := range uint64(scale(6, 60)) {
+	for seed := range uint64(scale(4, 60)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			v := newMixedVolume(t, step, map[string]time.Duration{"none": 0, "short": time.Hour, "long": 4 * time.Hour, "quiet": 24 * time.Hour})
 			w := v.w
+			restartEvery := []int{1000, 13, 6, 3}[seed%4]
 			var recent []*tail.Index
 			for round := range 200 {
 				for _, name := range slices.Sorted(maps.Keys(v.Partitions)) {
-					v.disturb(random, name)
+					v.disturb(random, name, restartEvery > 5) // a removed replica needs five rounds of one daemon
 					if v.Partitions[name] != nil && round < 100 && random.IntN(3) > 0 {
 						v.produce(name)
 					}
 				}
-				if every := []int{1000, 13, 6}[seed%3]; round%every == every-1 {
+				if round%restartEvery == restartEvery-1 {
 					v.restart()
 				}
 				w.now = w.now.Add(step)

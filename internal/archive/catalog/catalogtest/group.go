@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -38,6 +39,8 @@ type Replica struct {
 	// Files are the broker's files in the root.
 	Files map[string][]byte
 	Logs  map[string]*Log // by the path of the directory
+	// Erasure goes into the tail index. If it is nil, the index is like one of 0.9.0.
+	Erasure *tail.Erasure
 
 	b    *Bucket
 	node int

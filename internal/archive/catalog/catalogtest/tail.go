@@ -34,6 +34,7 @@ func (r *Replica) Backup() (index string, packs []string) {
 	}
 	at, x := tailtest.Write(r.b.t, r.b, storefmt.JoinKey(Prefix, r.Name), tail.Index{
 		Volume: r.Owner.Volume, Cluster: Cluster, Node: strconv.Itoa(r.node), Clone: r.Owner.CloneOf != "", Written: time.Now(),
+		Erasure: r.Erasure,
 	}, partitions...)
 	for _, p := range x.Partitions {
 		for _, piece := range p.Pieces {
