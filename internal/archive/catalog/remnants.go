@@ -314,6 +314,10 @@ func (m *manifestSearch) addDirectory(ctx context.Context, v *Volume, name strin
 	if !d.current || v.Clone() {
 		return nil
 	}
+	// An active segment counts too, because its upload would bring the records back into the store.
+	if d.state != nil && d.state.start < v.logStartOf(name, d) {
+		m.add(TopicOf(name), Remnant{Kind: BelowStart, Volume: v, TopicID: d.topicID, Partition: name, Offset: d.state.start})
+	}
 	manifest, _, err := readManifest[storefmt.Manifest](ctx, m.opt.Store, v.manifests[d.inc])
 	if manifest == nil || len(manifest.Records) == 0 {
 		return err

@@ -53,7 +53,7 @@ func (o Options) hold(r catalog.Remnant) Hold {
 		h.Reason, h.Fix = "volume "+v.Name+" has a stray directory of the topic", "remove it; see docs/reference/problems.md#stray-partitions"
 	case r.Kind == catalog.BelowStart:
 		h.Reason = "a segment that is still in the log has records below the log start offset"
-		h.Fix = "run `kafka-delete-records.sh` up to the end of that segment"
+		h.Fix = "run `kafka-delete-records.sh` up to the end of that segment; if it is active, first lower segment.ms and produce a record"
 	case r.Kind == catalog.InCopy:
 		h.Reason, h.Fix = "an attached topic has segments that this topic has removed", "remove the records from that topic too"
 	case r.Kind == catalog.InUnknown:

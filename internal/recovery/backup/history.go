@@ -34,7 +34,10 @@ func newRemoval(stored tail.Removal) *removal {
 }
 
 func (r *removal) stored() tail.Removal {
-	return tail.Removal{Name: r.Name, TopicID: r.TopicID, Removed: r.Removed, InLog: r.InLog, Until: r.until, Cleaned: r.cleaned, Pieces: r.Pieces, Replaced: r.Replaced, Start: r.Start, LostEpochs: r.Epochs}
+	return tail.Removal{
+		Name: r.Name, TopicID: r.TopicID, Removed: r.Removed, InLog: r.InLog, Until: r.until, Cleaned: r.cleaned,
+		Pieces: r.Pieces, Replaced: r.Replaced, Start: r.Start, LostEpochs: r.Epochs,
+	}
 }
 
 func (r *removal) isEmpty() bool { return len(r.Pieces) == 0 && r.Start == 0 }

@@ -223,3 +223,19 @@ func TestNoLockHeldAcrossCalls(t *testing.T) {
 		})
 	}
 }
+
+// An operator concludes from the store that records are erased.
+func TestChunksGoBeforeTheirObject(t *testing.T) {
+	run(t, "private", func(f *fixture) {
+		uncached := false
+		f.collector.opt.Table.Uncache = func(marker.Marker) {
+			uncached = true
+			f.want(true, true)
+		}
+		f.must(f.collect())
+		f.want(false, false)
+		if !uncached {
+			f.Error("the chunks remain")
+		}
+	})
+}
