@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
@@ -96,7 +97,7 @@ func (r *round) storedPacks(ctx context.Context) (map[tail.PackID]int64, error) 
 // period. The index must describe the current state.
 func (r *round) deleteUnused(ctx context.Context) error {
 	s := r.state
-	now := r.latest.Add(r.opt.Now().Sub(r.now)) // the round may have taken long to store the index
+	now := r.date.Add(r.opt.Now().Sub(r.now)) // the round may have taken long to store the index
 	used := map[tail.PackID]bool{}
 	for _, entry := range s.stored.Entries() {
 		for _, p := range entry.Pieces {
@@ -107,7 +108,7 @@ func (r *round) deleteUnused(ctx context.Context) error {
 	for id, p := range s.packs {
 		switch _, named := s.stored.Packs[id]; {
 		case used[id]:
-		case p.unused.IsZero():
+		case p.unused.IsZero(), p.unused.Sub(now) > clock.Tolerance: // an earlier daemon's clock may have been ahead
 			p.unused = now.Add(time.Second - 1).Truncate(time.Second).UTC() // as it is stored
 		case !named && r.hasExpired(p):
 			due = append(due, id)

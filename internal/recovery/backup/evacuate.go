@@ -76,7 +76,7 @@ func (r *round) evacuees() (all []evacuee) {
 
 	for _, rep := range r.state.entries() {
 		for _, p := range rep.Pieces {
-			if end, has := ends[p.Pack]; has && r.latest.Sub(end) >= evacuationDelay {
+			if end, has := ends[p.Pack]; has && r.date.Sub(end) >= evacuationDelay {
 				all = append(all, evacuee{p, rep, periodOf(catalog.TopicOf(rep.Name))})
 			}
 		}

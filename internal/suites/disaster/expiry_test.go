@@ -44,13 +44,14 @@ func (w *world) outlive(period time.Duration) {
 	}
 	w.judgeExpired(w.bucket.ledger())
 
-	inHandover := w.bucket.ledger().packsOfRemovedReplicas()
+	pending := w.bucket.ledger().packsOfRemovedReplicas()
+	maps.Copy(pending, w.bucket.ledger().packsToEvacuate())
 	w.wait(backup.GracePeriod + 2*time.Minute)
-	w.judgeDeleted(w.bucket.ledger(), inHandover)
+	w.judgeDeleted(w.bucket.ledger(), pending)
 
-	// A handover can outlast a short history, and the grace period of its packs begins only after it.
-	if len(inHandover) > 0 {
-		w.wait(handoverBound)
+	// A handover or an evacuation can outlast the history, and the grace period of its packs begins only after it.
+	if len(pending) > 0 {
+		w.wait(max(handoverBound, backup.GracePeriod/3))
 		w.judgeDeleted(w.bucket.ledger(), nil)
 	}
 
@@ -97,6 +98,23 @@ func (l ledger) packsOfRemovedReplicas() map[string]bool {
 			}
 			for _, piece := range entry.Pieces {
 				keys[at.PackKey(piece.Pack)] = true
+			}
+		}
+	}
+	return keys
+}
+
+// packsToEvacuate returns the keys of the packs that have both current pieces and residue.
+func (l ledger) packsToEvacuate() map[string]bool {
+	keys := map[string]bool{}
+	for _, o := range l.all((*object).exists) {
+		at, isIndex := tail.ParseIndexKey(o.key)
+		if !isIndex || o.index.Erasure == nil {
+			continue
+		}
+		for id, residue := range o.index.Erasure.Packs {
+			if residue.Unused.IsZero() {
+				keys[at.PackKey(id)] = true
 			}
 		}
 	}
