@@ -202,11 +202,13 @@ func TestErasureDeadline(t *testing.T) {
 						v.produce(name)
 					}
 				}
-				if round%restartEvery == restartEvery-1 {
+				// A restart forgets which topics a pack has, so the claim catches up only when the restarts end.
+				restarts := round < 170
+				if restarts && round%restartEvery == restartEvery-1 {
 					v.restart()
 				}
 				w.now = w.now.Add(step)
-				if round > 0 && random.IntN(40) == 0 {
+				if restarts && round > 0 && random.IntN(40) == 0 {
 					v.crashBeforeIndex()
 				}
 				w.must(w.nodes[0].Round(t.Context()))
