@@ -39,6 +39,8 @@ type Replica struct {
 	// Files are the broker's files in the root.
 	Files map[string][]byte
 	Logs  map[string]*Log // by the path of the directory
+	// Erasure goes into the tail index. If it is nil, the index is like one of 0.9.0.
+	Erasure *tail.Erasure
 
 	b    *Bucket
 	node int
