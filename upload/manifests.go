@@ -61,6 +61,8 @@ type written struct {
 	key    string
 	digest uint64 // of all fields except the timestamp
 	next   uint64 // see storefmt.Manifest.Next; 0 without a manifest
+
+	postponed bool // see [Manifests.IsPostponed]
 }
 
 // extendedBy reports whether m continues the stored manifest of a Kafka log with further uploads. A
@@ -294,6 +296,7 @@ func (m *Manifests) partition(ctx context.Context, p *segments.Partition, manife
 	if manifest != nil {
 		now.next = manifest.Next
 	}
+	before.postponed = false
 	unchanged := known && now == before
 	neverNeeded := manifest == nil && !ever
 	if unchanged || neverNeeded {

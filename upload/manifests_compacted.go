@@ -20,13 +20,25 @@ func (m *Manifests) publish(ctx context.Context, p *segments.Partition, confirme
 		changed, err = m.partition(ctx, p, manifest, confirmed)
 		return err
 	})
-	if !errors.Is(err, manifest.ErrUnsettled) {
-		return changed, err
-	}
+	isUnsettled := errors.Is(err, manifest.ErrUnsettled)
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if w, known := m.written[p]; known {
+		w.postponed = err != nil
+		m.written[p] = w
+	}
+	if !isUnsettled {
+		return changed, err
+	}
 	m.unsettled[p] = struct{}{}
 	return false, nil
+}
+
+// IsPostponed reports whether the last attempt to bring a partition's manifest up to date has left the stored one.
+func (m *Manifests) IsPostponed(p *segments.Partition) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.written[p].postponed
 }
 
 // retryUnsettled makes the manifests due that publish has postponed.

@@ -25,6 +25,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // topicsRequest holds the arguments of `tierfs topics`.

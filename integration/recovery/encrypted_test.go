@@ -39,6 +39,38 @@ const (
 	secretManifest                       = "leader-epoch-checkpoint" // a partition's manifest has that file
 )
 
+// TestReplacedMachineWithoutAnIdentity replaces the only broker of a cluster that encrypts.
+func TestReplacedMachineWithoutAnIdentity(t *testing.T) {
+	t.Parallel()
+	store := fixture.FSStore(t)
+	identity := fixture.NewIdentity(t).File
+	if !t.Run("original", func(t *testing.T) {
+		o := fixture.BackupOptions(store, "own")
+		o.Store.Identity = identity
+		o.Store.Settings = fixture.WithEncoding(store.Settings, fixture.Encoding{Identity: identity})
+		s := fixture.StartSite(t, o, "own")
+		s.AwaitNewPoint()
+		s.Must(s.Kill())
+	}) {
+		return
+	}
+
+	s := fixture.StartSite(t, fixture.BackupOptions(store, "own"), "own")
+	s.Write("orders", s.Create("orders", 1, 0), false, 2400)
+	s.Eventually("the status names the setting", func() (bool, error) {
+		r, err := s.Daemon.Run(s.Ctx, "status", "--check", s.View())
+		return r.Code == 1 && strings.Contains(r.Stdout, "encryption.identity_file"), err
+	})
+	s.Must(s.Broker.Stop())
+	s.Must(s.Daemon.Stop()) // an unmount uploads all that it may
+	for _, part := range []string{".log", "pack"} {
+		objects, err := store.Objects(part, "")
+		if err != nil || len(objects) > 0 {
+			t.Errorf("the store has the objects %v: %v", objects, err)
+		}
+	}
+}
+
 // TestEncryptedBucket runs a Kafka with compression, encryption and the backup, and searches its whole
 // bucket for secrets. It then loses the disk, attaches the topics to a new cluster, and deletes the
 // lost volume. As a control, the new cluster turns encryption off, and the search finds every secret.

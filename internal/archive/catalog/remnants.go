@@ -168,7 +168,7 @@ func (s *remnantSearch) addBackup(b *backup) {
 		case !p.Removed.IsZero() && hasPieces:
 			add(TopicOf(p.Name), Remnant{Kind: InRemoved, Since: p.InLog})
 		case !p.Removed.IsZero():
-		case b.earlier && hasPieces, !p.InLog.IsZero():
+		case hasPieces, !p.InLog.IsZero(): // the rounds may have failed since, while the manifests have continued
 			add(TopicOf(p.Name), Remnant{Kind: Unreported, Since: cmp.Or(p.InLog, lagged(view.at.date()))})
 		}
 		if hasPieces && p.Removed.IsZero() && p.Pieces[0].From < p.Start {
@@ -324,6 +324,9 @@ func (m *manifestSearch) addDirectory(ctx context.Context, v *Volume, name strin
 	}
 
 	m.compacted = m.compacted || manifest.Compacted
+	if manifest.Compacted && len(v.backups) == 0 { // only a tail index says that the cleaner has not worked since
+		m.add(TopicOf(name), Remnant{Kind: Unreported, Volume: v, Since: lagged(manifest.Written)})
+	}
 	for _, rec := range manifest.Records {
 		reg := m.rebased(manifest.Registry[rec.Incarnation.String()])
 		if reg.Shift == 0 {

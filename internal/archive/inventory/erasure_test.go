@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/archive/inventory"
 	"github.com/tierfs/tierfs/internal/base/text"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
@@ -41,7 +42,7 @@ func (c erasureCase) startMoved(start int64) {
 		if hours < 4 {
 			p.Logs[id][0].Start = start
 		}
-		if err := clusterstate.WritePoint(c.t.Context(), c.Store, catalogtest.Prefix, "a", p); err != nil {
+		if err := clusterstate.WritePoint(c.t.Context(), bucket.Plain(c.Store), catalogtest.Prefix, "a", p); err != nil {
 			c.t.Fatal(err)
 		}
 	}
@@ -123,6 +124,22 @@ func TestTopicIsListedUntilItIsErased(t *testing.T) {
 		t.Fatalf("with versioning, the topics are %+v", r.Topics)
 	}
 	if e := r.Topics[1].History.Erasure; !e.Before.IsZero() || !slices.Equal(e.Holds, o.BucketHolds) {
+		t.Errorf("the erasure is %+v", e)
+	}
+}
+
+// Kafka may have removed the records of the tail since the last round that has succeeded.
+func TestOldIndexHoldsErasureBack(t *testing.T) {
+	b := catalogtest.New(t)
+	replica := b.Replica("a", 1, 0)
+	replica.Erasure = &tail.Erasure{}
+	replica.Log("orders-0").Tail(0, 5)
+	index, _ := replica.Backup()
+	b.Touch(index, ago(3*time.Hour))
+	replica.PutManifests()
+
+	_, r := list(t, b.Store, inventory.Options{History: true})
+	if e := r.Topics[0].History.Erasure; e.Before.After(ago(3 * time.Hour)) {
 		t.Errorf("the erasure is %+v", e)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/backup/backuptest"
@@ -56,20 +57,20 @@ func newMixedVolume(t *testing.T, step time.Duration, periods map[string]time.Du
 func (v *mixedVolume) restart() {
 	v.w.restart(v.w.nodes[0], func(o *backup.Options) {
 		o.Volume = v
-		o.Store = packMeter{o.Store, &v.written}
+		o.Store = bucket.Plain(packCounter{o.Store, &v.written})
 		o.Interval = v.step
 		o.KeepDeleted = 3 * time.Hour
 		o.History = func(topic string) time.Duration { return v.periods[topic] }
 	})
 }
 
-// packMeter adds up the sizes of the packs that are written.
-type packMeter struct {
+// packCounter adds up the sizes of the packs that are written.
+type packCounter struct {
 	objstore.Store
 	written *int64
 }
 
-func (m packMeter) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
+func (m packCounter) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
 	if _, _, isPack := tail.ParsePackKey(key); isPack {
 		atomic.AddInt64(m.written, body.Size)
 	}

@@ -88,6 +88,7 @@ func (p *packer) rewrite(ctx context.Context, w rewrite) bool {
 	for i := range s.pieces {
 		s.pieces[i].Level = w.level
 	}
+	s.atomic = true
 	p.keep(s)
 	return true
 }

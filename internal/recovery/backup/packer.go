@@ -36,6 +36,7 @@ type stretch struct {
 	pieces []tail.Piece
 	ends   []pieceEnd // one for each piece
 	copied bool       // from another pack, so that it says nothing about the local log
+	atomic bool       // it replaces stored pieces, so a part of it would leave a hole
 }
 
 func (s stretch) size() (n int64) {

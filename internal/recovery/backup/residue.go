@@ -121,7 +121,7 @@ func (s *state) dateEntries(previous time.Time) {
 	}
 	for _, rep := range s.replicas {
 		// Until the cleaner's output is uploaded, the store has its input as a part of the log.
-		if rep.log != nil && rep.log.Cleaned <= rep.log.Uploaded {
+		if rep.log != nil && rep.log.Cleaned <= rep.log.Uploaded && !rep.log.Outdated {
 			rep.InLog = time.Time{}
 		} else {
 			rep.InLog = cmp.Or(rep.InLog, earlier(rep.Removed, previous))

@@ -108,6 +108,9 @@ func (s *sender) publish(stretches []stretch) (added bool) {
 		}
 		if i := slices.IndexFunc(one.pieces, func(p tail.Piece) bool { return !stored[p.Pack] }); i >= 0 {
 			interrupted[one.rep] = true
+			if one.atomic {
+				continue
+			}
 			one.pieces, one.ends = one.pieces[:i], one.ends[:i]
 		}
 		if len(one.pieces) > 0 {

@@ -188,6 +188,7 @@ func (t *Tiered) addSegments(l *Log, p *segments.Partition) error {
 		var known bool
 		l.Uploaded, known = t.Manifests.Listed(p)
 		l.Unlisted = !known
+		l.Outdated = l.Compacted && (!known || t.unlisted || t.Manifests.IsPostponed(p))
 	} else if rest := p.NotUploaded(); len(rest) > 0 {
 		l.Uploaded = rest[0].Start
 	}

@@ -66,6 +66,8 @@ type Log struct {
 	Uploaded uint64
 	// Unlisted is set if the stored manifest is unknown, so that Uploaded may be too low.
 	Unlisted bool
+	// Outdated is set if the stored manifest may name segments that the log cleaner has replaced.
+	Outdated bool
 	// Compacted is set if the log cleaner may have changed the sealed segments.
 	Compacted bool
 	// Skipped is Unverified as if the log cleaner did not explain the missing offsets of a compacted log.
