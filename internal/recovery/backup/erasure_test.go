@@ -256,7 +256,7 @@ func TestErasureOfEarlierResidue(t *testing.T) {
 		if legacy {
 			x := w.index(n)
 			x.Erasure = nil
-			w.must(n.Location().WriteIndex(t.Context(), w.store, x))
+			w.must(n.Location().WriteIndex(t.Context(), bucket.Plain(w.store), x))
 			v.restart()
 		} else {
 			v.periods["orders"] = 0
