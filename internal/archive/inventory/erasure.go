@@ -82,7 +82,8 @@ func (r *Report) findRemnants(ctx context.Context, c *catalog.Catalog, o Options
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(remnants)), func(name string) bool {
 		return !slices.ContainsFunc(remnants[name], inCluster)
 	})
-	if mayHaveAny := len(o.BucketHolds) > 0 || slices.Contains(names, tail.AnyTopic); mayHaveAny && !o.Topics.HasWildcard() {
+	mayHaveAny := len(o.BucketHolds) > 0 || slices.Contains(names, tail.AnyTopic)
+	if mayHaveAny && !o.Topics.HasWildcard() {
 		names = append(names, o.Topics...)
 	}
 	for _, name := range names {
