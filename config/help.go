@@ -16,7 +16,7 @@ var help = map[string]string{
 	"store.backend":                 "The kind of store: fs, s3, gcs or azure.",
 	"store.volume":                  "A readable name for this log directory in the store. It cannot be changed later. If empty: an ID that the first mount generates.",
 	"store.take_ownership":          "Take ownership of the volume although another disk or machine owns it. Use this only if that owner is permanently gone.",
-	"store.share":                   "Deduplicates identical segments across replicas. auto: among the volumes of one Kafka cluster. off: no deduplication. Any other value names a group of volumes that share objects. A volume from 0.1.0 shares only if you set this, even to auto; see docs/reference/versions.md.",
+	"store.share":                   "Deduplicates identical segments across replicas. auto: among the volumes of one Kafka cluster. off: no deduplication. Any other value names a group of volumes that share objects. A volume from 0.1.0 shares only if you set this, even to auto.",
 	"store.share_prefix":            "The key prefix of shared objects. It must be the same for all volumes of the group. If empty: store.prefix.",
 	"store.prefix":                  "The prefix of all object keys. Many volumes can use the same bucket and prefix.",
 	"store.conditional_writes":      "Use conditional writes, so that an existing object is never replaced. Set this to false only if the store lacks them and tierfs does not detect that from its responses.",
