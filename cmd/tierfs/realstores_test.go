@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/testutil/realstores"
 	"github.com/tierfs/tierfs/objstore"
@@ -165,7 +166,7 @@ func cycle(t *testing.T, server *realstores.Server, bucket string) {
 // collect deletes the volume as `tierfs gc --yes` does, but without the minutes for which that
 // command waits before it deletes shared objects.
 func collect(t *testing.T, store objstore.Store) {
-	plan, err := gc.Prepare(t.Context(), gc.Options{Store: store, Prefix: "kafka", SharePrefix: "kafka", Wait: time.Second}, gc.Target{Volume: "broker"})
+	plan, err := gc.Prepare(t.Context(), gc.Options{Store: bucket.Plain(store), Prefix: "kafka", SharePrefix: "kafka", Wait: time.Second}, gc.Target{Volume: "broker"})
 	must(t, err)
 	must(t, plan.Refusal)
 	_, err = plan.Run(t.Context())
