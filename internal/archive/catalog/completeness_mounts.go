@@ -26,7 +26,10 @@ func (k *Completeness) lacksByMounts(ctx context.Context, t Topic, name string) 
 	}
 
 	pointsContinue := k.catalog.opt.Now.Sub(k.Newest.Ended) <= k.AnnouncedLoss()
-	keptUp := func(v *Volume) bool { return k.summaryOf(ctx, v).BackupAgeSeconds < k.AnnouncedLoss().Seconds() }
+	keptUp := func(v *Volume) bool {
+		// A last round is newer than the last status.
+		return v.hasBackupIn(tail.Unmounted) || k.summaryOf(ctx, v).BackupAgeSeconds < k.AnnouncedLoss().Seconds()
+	}
 	if pointsContinue || slices.ContainsFunc(replicas, keptUp) {
 		return ""
 	}
@@ -44,8 +47,12 @@ func (v *Volume) backsUp(t Topic, name string) bool {
 
 // skippedLastRound reports whether the mount has ended cleanly, but its backup has not.
 func (v *Volume) skippedLastRound() bool {
-	isRunning := func(b *backup) bool { return !b.earlier && b.view.Load().State == tail.Running }
-	return v.Unmounted && slices.ContainsFunc(v.backups, isRunning)
+	return v.Unmounted && v.hasBackupIn(tail.Running)
+}
+
+// hasBackupIn reports whether the volume's own tail index has a state.
+func (v *Volume) hasBackupIn(state tail.State) bool {
+	return slices.ContainsFunc(v.backups, func(b *backup) bool { return !b.earlier && b.view.Load().State == state })
 }
 
 // brokerStopped returns a function for servedUntil.

@@ -96,7 +96,7 @@ type State uint8
 const (
 	// Running is the state of a writer that uploads in every interval, unless it has died.
 	Running State = iota
-	// Unmounted is the state after a clean unmount.
+	// Unmounted is the state after a clean unmount whose last round has left no backlog.
 	Unmounted
 	// Disabled means that the backup was switched off. The pieces are valid, but are about to be
 	// deleted.

@@ -284,6 +284,33 @@ func TestFinishUploadsABacklog(t *testing.T) {
 	}
 	w.must(w.nodes[0].Finish(t.Context()))
 	w.wantStored(0, 3)
+	if state := w.index(w.nodes[0]).State; state != tail.Unmounted {
+		t.Errorf("the index has the state %d", state)
+	}
+}
+
+func TestInterruptedFinishClaimsNoEnd(t *testing.T) {
+	w := newWorld(t, 1)
+	n := w.nodes[0]
+	w.restart(n, func(o *backup.Options) { o.MinRound = 1000 })
+	w.rounds(1)
+	for range 3 {
+		w.commit(1000)
+	}
+	indexed := false
+	w.store.SetHook(func(_ context.Context, op, key string) error {
+		if op == "put" && indexed {
+			return errDown
+		}
+		indexed = indexed || (op == "put" && key == n.Location().IndexKey())
+		return nil
+	})
+	if err := n.Finish(t.Context()); !errors.Is(err, errDown) {
+		t.Fatalf("got %v", err)
+	}
+	if x := w.index(n); x.State != tail.Running || len(x.Partitions[0].Pieces) == 0 {
+		t.Errorf("got %+v", x)
+	}
 }
 
 func TestIdleVolumeReplacesALostIndex(t *testing.T) {

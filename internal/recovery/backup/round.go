@@ -277,11 +277,11 @@ func (r *round) upload(ctx context.Context) error {
 	if err := r.readNew(ctx, p, rescues, tasks); err != nil {
 		return err
 	}
+	added, packErr := p.store(ctx)
 	writer := tail.Running
-	if r.last {
+	if r.last && !r.backlog && packErr == nil { // readers take this state for a backup that has caught up
 		writer = tail.Unmounted
 	}
-	added, packErr := p.store(ctx)
 	var indexErr error
 	if packErr == nil {
 		r.measure(p.uploads, r.opt.Now().Sub(began))
