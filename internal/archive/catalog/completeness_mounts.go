@@ -65,7 +65,8 @@ func (k *Completeness) brokerStopped(ctx context.Context) func(*Volume) time.Tim
 	}
 }
 
-// summaryOf returns the status summary of a volume's last mount. It is empty if it cannot be read, and then proves nothing.
+// summaryOf returns the status summary of a volume's last mount. It is empty if it cannot be read,
+// and then proves nothing.
 func (k *Completeness) summaryOf(ctx context.Context, v *Volume) *summary.Summary {
 	if known, ok := k.summaries.Load(v); ok {
 		return known.(*summary.Summary)

@@ -20,7 +20,8 @@ type partitionCut struct {
 	number int32
 	then   clusterstate.Log // zero if the partition was created after the point
 
-	// attached is set if an interrupted run has created the topic. The partition then only shows what that run has kept.
+	// attached is set if an interrupted run has created the topic. The partition then only shows
+	// what that run has kept.
 	attached *attachplan.Partition
 
 	result resolved
@@ -186,7 +187,8 @@ func (g *generator) planCut(c *partitionCut) error {
 
 const cleanedOpenTransaction = "the log cleaner has applied a transaction that was open at the recovery point"
 
-// commitsDropped reports whether the log cleaner has kept an open transaction that the other partitions drop. w may be nil.
+// commitsDropped reports whether the log cleaner has kept an open transaction that the other
+// partitions drop. w may be nil.
 func (r *resolved) commitsDropped(w *txn.Window) bool {
 	return w != nil && slices.ContainsFunc(r.Commits, func(t attachplan.Transaction) bool { return !w.Keeps(t.ProducerID, r.End) })
 }

@@ -204,7 +204,8 @@ func (x *transfers) judgeAttach(selection attach.Selection, asked time.Time) {
 		visible = append(visible, b.readAttached(p, &proposal.Plan.Topics[i].Partitions[0]).committed()...)
 	}
 
-	// The point that is due can be an interval older than the announced loss, and the last one an interval older than the end.
+	// The point that is due can be an interval older than the announced loss, and the last one an
+	// interval older than the end.
 	due := asked.Add(-clusterstate.AnnouncedLoss(backupInterval) - 2*backupInterval)
 	for _, t := range x.all {
 		got := filter(t.records, func(record *batch) bool { return slices.Contains(visible, record) })
