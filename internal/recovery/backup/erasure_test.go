@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
@@ -31,7 +32,8 @@ type mixedVolume struct {
 	step    time.Duration            // the backup's interval
 	records map[string]*markedRecord // by value
 
-	written int64 // bytes of packs
+	written  int64 // bytes of packs
+	outdated bool  // see [backup.Log.Outdated]
 }
 
 type markedRecord struct {
@@ -81,6 +83,7 @@ func (v *mixedVolume) Logs() ([]backup.Log, error) {
 	logs, err := v.Volume.Logs()
 	for i, l := range logs {
 		logs[i].First = l.Start
+		logs[i].Outdated = v.outdated
 		logs[i].KeepsHistory = v.periods[catalog.TopicOf(l.Name)] > 0
 	}
 	return logs, err
@@ -241,6 +244,48 @@ func (v *mixedVolume) crashBeforeIndex() {
 	_ = n.Round(v.w.Context()) // it succeeds if the index has not changed
 	v.w.store.SetHook(nil)
 	v.restart()
+}
+
+// The piece that leaves a pack with removed records needs three new packs, of which only the first is stored.
+func TestFailedEvacuationKeepsThePiece(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		n := w.nodes[0]
+		for range 3 {
+			w.commit(10)
+		}
+		other := n.Create("other-0", "t2", 0)
+		other.Append(newBatch(0, 0, nil))
+		other.Watermark = other.End
+		w.rounds(1)
+
+		w.restart(n, packPerBatch)
+		other.Roll()
+		other.Segments, other.Start = other.Segments[1:], other.End
+		w.rounds(1)
+		w.now = w.now.Add(time.Hour)
+		w.failPacks(n, &packOrder{}, false, 1, 2)
+		delete(n.Partitions, name) // so that no round can fill a hole
+		w.rounds(1)
+		w.wantStored(0, 3)
+	})
+}
+
+// A manifest that names the cleaner's input keeps those records readable.
+func TestOutdatedManifestHoldsErasureBack(t *testing.T) {
+	v := newMixedVolume(t, interval, map[string]time.Duration{"orders": 0})
+	w := v.w
+	v.produce("orders-0")
+	w.rounds(2)
+	since := w.now
+
+	for _, v.outdated = range []bool{true, false} {
+		w.rounds(30)
+		inLog := w.index(w.nodes[0]).Partitions[0].InLog
+		if inLog.IsZero() == v.outdated || inLog.After(since) {
+			t.Errorf("with outdated = %t since %v, the index has %v", v.outdated, since, inLog)
+		}
+	}
 }
 
 // A shorter history applies to the packs that were written before, also those of 0.9.0, which knew no residue.
