@@ -49,6 +49,7 @@ func TestReplacedMachineWithoutAnIdentity(t *testing.T) {
 		o.Store.Identity = identity
 		o.Store.Settings = fixture.WithEncoding(store.Settings, fixture.Encoding{Identity: identity})
 		s := fixture.StartSite(t, o, "own")
+		s.Create("empty", 1, 0) // a cluster without topics has no complete point
 		s.AwaitNewPoint()
 		s.Must(s.Kill())
 	}) {
