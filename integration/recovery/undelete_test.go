@@ -44,7 +44,18 @@ func TestAttachDeletedTopic(t *testing.T) {
 			}
 			return true, nil
 		})
-		t.Log(s.Tierfs(s.AttachArgs(store, "own", "--topic", "payments", "--topic-id", "payments="+id, s.View())...))
+
+		// Attach refuses if no recovery point has followed the last transaction. It must not drop that.
+		attach = s.AttachArgs(store, "own", "--topic", "payments", "--topic-id", "payments="+id, s.View())
+		r, err := s.Daemon.Run(s.Ctx, attach...)
+		s.Must(err)
+		t.Log(r.Stdout, r.Stderr)
+		if r.Code != 0 && !strings.Contains(r.Stderr, "payments was deleted after the last complete recovery point") {
+			t.Fatalf("attach exits with %d", r.Code)
+		}
+		if r.Code != 0 {
+			t.Log(s.Tierfs(append(attach, "--split-transactions")...))
+		}
 		payments = s.Attached("payments", payments, 7)
 		s.Resumes("audit", "payments", payments, offsets)
 		if got := s.Setting("payments", "max.message.bytes"); got != "2000000" {
@@ -54,6 +65,7 @@ func TestAttachDeletedTopic(t *testing.T) {
 		s.Evict()
 		s.Matches("payments", payments)
 	}
+	s.AwaitNewPoint() // the first one that has the attached topic
 	s.Tierfs(s.AttachArgs(store, "own", "--topic", "payments", "--topic-id", "payments="+topicIDOf(s.Node, "payments-0"),
 		"--rename", "payments=copy", "--skip-groups", "--accept-loss", s.View())...)
 	s.Eventually("the status counts each object once", func() (bool, error) {

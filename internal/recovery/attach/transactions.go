@@ -91,6 +91,8 @@ func (g *generator) whyNoCut(ctx context.Context, p *clusterstate.Point, cuts []
 		case int64(c.planned().End) <= c.then.End:
 		case !g.Until.IsZero():
 			return "they continue after the last recovery point before --until; " + atPoint
+		case !c.source.Deleted.IsZero(): // the topics that remain have their parts of the later transactions
+			return c.Name + " was deleted after the last complete recovery point, and the store has later records; " + atPoint
 		case c.source.IsUnmounted():
 			return "the source was unmounted after its last complete recovery point, and the store has later records; " + atPoint
 		case lag > 0:

@@ -3,6 +3,7 @@ package attach
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -92,6 +93,12 @@ func TestTransactionsAreWhole(t *testing.T) {
 	const ahead, behind, refused = "r0 c1 | | | r1 c2", "r0 c1 | | |", "error: the transactions in debit cannot be attached whole: "
 	const partial = "incomplete: credit: a transaction that was being committed"
 	noPoint := func(b *bank) { b.point = nil }
+	deleteDebit := func(b *bank) {
+		b.point.State = &clusterstate.State{Cluster: catalogtest.Cluster, Captured: b.state.Captured, Topics: slices.Clone(b.state.Topics)}
+		b.state.Captured = time.Now()
+		b.state.Topics[0].Deleted = time.Now()
+	}
+	onlyDebit := Options{Selection: Selection{Topics: []string{"debit"}}}
 	for _, test := range []struct {
 		name, debit, credit string
 		change              func(*bank)
@@ -127,6 +134,8 @@ func TestTransactionsAreWhole(t *testing.T) {
 			b.point.State = &clusterstate.State{Cluster: catalogtest.Cluster, Captured: segmenttest.Time(0), Topics: b.state.Topics[1:]}
 		}, want: []string{"debit-0 0-0 of 4", "!incomplete"}},
 		{name: "a clean shutdown", debit: ahead, credit: behind, change: func(b *bank) { b.brokers[0].Finish() }, want: []string{refused + "the source was unmounted"}},
+		{name: "a deleted topic", debit: ahead, credit: ahead, change: deleteDebit, options: onlyDebit, want: []string{refused + "debit was deleted after"}},
+		{name: "a quiet deleted topic", debit: behind, credit: ahead, change: deleteDebit, options: onlyDebit, want: []string{"debit ends at 2", "!incomplete"}},
 		{name: "an unmount without the last round", debit: behind, credit: behind, change: func(b *bank) { b.brokers[0].Unmount() },
 			want: []string{"left out events: events-0: the newest records may be missing"}},
 	} {
