@@ -21,7 +21,7 @@ func (k *Completeness) lacksByMounts(ctx context.Context, t Topic, name string) 
 	}
 
 	remedy := fmt.Sprintf("if the disk of volume %s has survived, mount it without a broker until its backup has caught up", replicas[0].Name)
-	if !slices.ContainsFunc(replicas, func(v *Volume) bool { return !v.skippedLastRound() }) {
+	if !slices.ContainsFunc(replicas, func(v *Volume) bool { return !k.skippedLastRound(ctx, v) }) {
 		return "the newest records may be missing, because the backup was paused or failing at the unmount; " + remedy
 	}
 
@@ -45,9 +45,25 @@ func (v *Volume) backsUp(t Topic, name string) bool {
 	return t.replicaOn(v, name) != nil && slices.ContainsFunc(v.backups, lists)
 }
 
-// skippedLastRound reports whether the mount has ended cleanly, but its backup has not.
-func (v *Volume) skippedLastRound() bool {
-	return v.Unmounted && v.hasBackupIn(tail.Running)
+// skippedLastRound reports whether the mount has ended cleanly, but its backup had no round after the broker's stop.
+func (k *Completeness) skippedLastRound(ctx context.Context, v *Volume) bool {
+	if !v.Unmounted || !v.hasBackupIn(tail.Running) {
+		return false
+	}
+	s := k.summaryOf(ctx, v)
+	if !s.BrokerStopped || s.BackupAgeSeconds >= k.AnnouncedLoss().Seconds() {
+		return true
+	}
+
+	stopped := s.BrokerChanged
+	if stopped.IsZero() { // it was before the summary
+		info, err := k.catalog.opt.Store.Head(ctx, summary.Key(k.catalog.opt.Prefix, v.Name))
+		if err != nil {
+			return true
+		}
+		stopped = info.Modified
+	}
+	return !slices.ContainsFunc(v.backups, func(b *backup) bool { return !b.earlier && b.view.Load().at.stored.After(stopped) })
 }
 
 // hasBackupIn reports whether the volume's own tail index has a state.

@@ -12,8 +12,10 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -98,6 +100,14 @@ func TestTransactionsAreWhole(t *testing.T) {
 		b.state.Captured = time.Now()
 		b.state.Topics[0].Deleted = time.Now()
 	}
+	stopBroker := func(afterIndex time.Duration) func(*bank) {
+		return func(b *bank) {
+			r := b.brokers[0]
+			r.Unmount()
+			s := &summary.Summary{VolumeID: r.Owner.Volume, Epoch: r.Owner.Epoch, BrokerStopped: true, BrokerChanged: time.Now().Add(afterIndex)}
+			must(0, summary.Write(t.Context(), bucket.Plain(b.Bucket), catalogtest.Prefix, r.Name, s))
+		}
+	}
 	onlyDebit := Options{Selection: Selection{Topics: []string{"debit"}}}
 	for _, test := range []struct {
 		name, debit, credit string
@@ -138,6 +148,8 @@ func TestTransactionsAreWhole(t *testing.T) {
 		{name: "a quiet deleted topic", debit: behind, credit: ahead, change: deleteDebit, options: onlyDebit, want: []string{"debit ends at 2", "!incomplete"}},
 		{name: "an unmount without the last round", debit: behind, credit: behind, change: func(b *bank) { b.brokers[0].Unmount() },
 			want: []string{"left out events: events-0: the newest records may be missing"}},
+		{name: "a round has followed the broker's stop", debit: behind, credit: behind, change: stopBroker(-time.Hour), want: []string{"events ends at 3"}},
+		{name: "no round has", debit: behind, credit: behind, change: stopBroker(time.Minute), want: []string{"left out events"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			b := newBank(t, test.debit, test.credit)
