@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/layout"
@@ -125,9 +126,9 @@ func (p *partition) historyBytes(period, grace time.Duration) float64 {
 		return g.rate * kept
 	}
 	// The cleaner is assumed to run after each roll. A version has the cleaned log, and the input of the
-	// passes of one period. It stays for another period. The other passes' output is deleted.
+	// passes of one interval. It then stays for the period. The other passes' output is deleted.
 	cleaned := float64(sizeOf(p.uploads))
-	passes := math.Ceil(period.Seconds() / g.rollInterval())
+	passes := math.Ceil(min(period, storefmt.VersionInterval).Seconds() / g.rollInterval())
 	collecting := (passes - 1) * g.rollInterval()
 	return g.rate*(kept+collecting/2) + cleaned*(collecting+kept+(passes-1)*grace.Seconds())/(passes*g.rollInterval())
 }
