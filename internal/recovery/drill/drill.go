@@ -90,7 +90,7 @@ func Run(ctx context.Context, o Options) *Report {
 			continue
 		}
 		outdated := checkRecent(ctx, c, r, id, slices.DeleteFunc(slices.Clone(topics), func(t catalog.Topic) bool { return others[t.ID] }))
-		cluster := checkCluster(ctx, newVerifier(o), id, selected[id])
+		cluster := checkCluster(ctx, newVerifier(ctx, o, c, id), id, selected[id])
 		if outdated != "" {
 			cluster.Incomplete = slices.Insert(cluster.Incomplete, 0, outdated)
 		}

@@ -29,17 +29,23 @@ type verifier struct {
 	Options
 	slots  chan struct{} // has an element for each running reader
 	passed sync.Map      // the keys of the objects that a retry need not read again
+	// lacksPoints reports whether the cluster has no recovery points.
+	lacksPoints func() bool
 
 	mu                 sync.Mutex           // guards what follows; held during Progress
 	newest             map[string]time.Time // by the name of a partition
 	done, total, bytes int64
 }
 
-func newVerifier(o Options) *verifier {
+func newVerifier(ctx context.Context, o Options, c *catalog.Catalog, cluster string) *verifier {
 	if o.Progress == nil {
 		o.Progress = func(int64, int64, int64) {}
 	}
-	return &verifier{Options: o, slots: make(chan struct{}, readers), newest: map[string]time.Time{}}
+	lacksPoints := sync.OnceValue(func() bool {
+		points, _ := c.Points(ctx, cluster) // after an error, the drill only reads more
+		return len(points) == 0
+	})
+	return &verifier{Options: o, slots: make(chan struct{}, readers), lacksPoints: lacksPoints, newest: map[string]time.Time{}}
 }
 
 func (v *verifier) showPartitions(_ string, done, total int64) {
@@ -68,6 +74,10 @@ func (v *verifier) resolve(ctx context.Context, l *catalog.Reader, until time.Ti
 		r, err = attachdir.Resolve(ctx, l, until)
 	default:
 		r = attachdir.Outline(l)
+		// Transactions need a recovery point, and an outline only knows that a tail may have some.
+		if r.TransactionsEnd > 0 && v.lacksPoints() {
+			r, err = attachdir.Resolve(ctx, l, until)
+		}
 	}
 	if errors.Is(err, keyring.ErrKey) { // other topics may not need that key
 		err = fmt.Errorf("%w: %w", catalog.ErrUnusable, err)
