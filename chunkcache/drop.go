@@ -25,6 +25,13 @@ func (c *Cache) Drop(key string) {
 	c.dispose(d.files)
 }
 
+// Keys returns the keys of the objects that have been read since the cache was opened, and are still in it.
+func (c *Cache) Keys() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Keys(c.byKey))
+}
+
 // Purge is like Drop for several objects. If all is set, it also drops every other object that has
 // chunks. It returns the number of bytes removed. It waits until the cache directory has been
 // scanned, and briefly for the objects' fetches in flight, so that these do not overlap with the

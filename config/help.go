@@ -84,7 +84,7 @@ var help = map[string]string{
 	"housekeeping.idle_threshold_rps":       "The number of file system requests per second up to which the mount counts as idle.",
 	"housekeeping.request_quota":            "The approximate limit on requests to the store in one pass. The next pass continues from there.",
 	"housekeeping.orphan_sweep_interval":    "The time between two sweeps for orphans, which are objects that nothing references.",
-	"housekeeping.orphan_min_age":           "The minimum age of an orphan before it is deleted, by both the store's clock and this machine's.",
+	"housekeeping.orphan_min_age":           "The minimum age of an orphan before it is deleted, by both the store's clock and this machine's. The sweeps after a restore use at most 30 minutes.",
 	"housekeeping.manifest_upload_interval": "The minimum time between two uploads of a partition's manifest, which tells a restore what is in the store.",
 	"housekeeping.verify_interval":          "The time between two scans for missing objects.",
 	"housekeeping.recovery_test_interval":   "The time between two tests that read a few partitions from the store as a recovery would. See docs/reference/backup.md#the-recovery-test.",

@@ -40,6 +40,10 @@ type Housekeeping struct {
 	Metrics *metrics.Housekeeping // may be nil
 }
 
+// restoreDelay is the time from a restore to the deletion of what only the lost disk knew. That includes the
+// segments which Kafka had removed, so the delay counts toward the deadline for erasure.
+const restoreDelay = 30 * time.Minute
+
 // housekeeper periodically compares the store with the volume's markers. Only its own goroutine
 // uses it.
 type housekeeper struct {
@@ -82,15 +86,18 @@ func (k *housekeeper) due(now time.Time) *backing.Comparison {
 	} else { // the objects may have been restored, or their segments deleted
 		verifyInterval = min(verifyInterval, max(k.rescanDelay, k.opt.Interval))
 	}
-	if !elapsed(now, h.Swept, k.opt.SweepInterval) && !elapsed(now, h.Verified, verifyInterval) {
+	sweepInterval := k.opt.SweepInterval
+	if h.FollowsRestore() { // the interval doubles, because an object may be locked for years
+		sweepInterval = min(sweepInterval, max(h.Swept.Sub(h.Restored), restoreDelay))
+	}
+	if !elapsed(now, h.Swept, sweepInterval) && !elapsed(now, h.Verified, verifyInterval) {
 		return nil
 	}
 	// If the other kind of scan is due soon, one listing serves both.
 	comparison := &backing.Comparison{
-		Began: now, Sweep: elapsed(now, h.Swept, k.opt.SweepInterval/2), Verify: elapsed(now, h.Verified, verifyInterval/2),
+		Began: now, Sweep: elapsed(now, h.Swept, sweepInterval/2), Verify: elapsed(now, h.Verified, verifyInterval/2),
 	}
-	restored := !h.Restored.IsZero() && h.Taken.IsZero() && !h.Renew
-	comparison.References = comparison.Sweep && restored && now.Sub(h.Restored) >= k.opt.MinAge
+	comparison.References = comparison.Sweep && h.FollowsRestore() && now.Sub(h.Restored) >= min(k.opt.MinAge, restoreDelay)
 	err := k.b.volume.Disk.Housekeeping.Update(func(h *backing.Housekeeping) {
 		h.Under = comparison
 		for i := range h.Unconfirmed {
@@ -112,10 +119,11 @@ func (k *housekeeper) due(now time.Time) *backing.Comparison {
 func elapsed(now, then time.Time, d time.Duration) bool { return now.Sub(then) >= d || then.After(now) }
 
 // waitForIdle waits until the mount is nearly idle. It stops waiting once the comparison has been
-// due for longer than its interval, and does not wait while objects are reported as missing. It
-// returns false if ctx has ended.
+// due for longer than its interval, and does not wait after a restore, or while objects are reported
+// as missing. It returns false if ctx has ended.
 func (k *housekeeper) waitForIdle(ctx context.Context, comparison *backing.Comparison) bool {
-	if k.b.volume.Disk.Housekeeping.Read().Missing > 0 {
+	h := k.b.volume.Disk.Housekeeping.Read()
+	if h.Missing > 0 || h.FollowsRestore() {
 		return true
 	}
 	interval := max(k.opt.SweepInterval, k.opt.VerifyInterval)
@@ -150,7 +158,7 @@ func (k *housekeeper) pass(ctx context.Context, comparison backing.Comparison, o
 		return
 	}
 	comparison.At = r.At
-	comparison.References = comparison.References && !r.ReferencesPostponed
+	comparison.Repeat = comparison.Repeat || r.ReferencesPostponed || r.Released > 0
 	comparison.Missing += r.Missing
 	if comparison.First == "" {
 		comparison.First = r.First
@@ -184,7 +192,7 @@ func recordProgress(h *backing.Housekeeping, comparison backing.Comparison, whol
 		h.Swept = comparison.Began
 		h.Unconfirmed = slices.DeleteFunc(h.Unconfirmed, func(p backing.Period) bool { return p.Swept && !p.HasOrphans })
 	}
-	if comparison.References {
+	if comparison.References && !comparison.Repeat {
 		h.Restored = time.Time{}
 	}
 	if comparison.Verify {
@@ -220,9 +228,13 @@ func (k *housekeeper) compare(ctx context.Context, comparison backing.Comparison
 			shared.Stale = stored.Stale()
 		}
 	}
+	minAge := k.opt.MinAge
+	if comparison.References { // the lost disk's uploads are no longer in flight
+		minAge = min(minAge, restoreDelay)
+	}
 	r, err := sweep.Run(ctx, sweep.Options{
 		Store: k.opt.Store, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: storefmt.OwnerKey(k.opt.Prefix, v.Owner.Identity().Name),
-		Shared: shared, DeleteOrphans: comparison.Sweep, MinAge: k.opt.MinAge, Clock: v.Clock, Verify: comparison.Verify, RequestBudget: k.opt.Requests, Log: k.b.opt.Log,
+		Shared: shared, DeleteOrphans: comparison.Sweep, MinAge: minAge, Clock: v.Clock, Verify: comparison.Verify, RequestBudget: k.opt.Requests, Log: k.b.opt.Log,
 	}, comparison.At)
 	r.Requests += ownerRequests
 	if err == nil && comparison.Verify {

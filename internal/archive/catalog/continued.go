@@ -11,8 +11,8 @@ import (
 
 // Continued reports whether the partition of a replica that volume v has removed continued on a
 // running volume, which means that the replica has only moved. uploaded is then the offset below
-// which one of the running replicas has uploaded or deleted every segment. If needsHistory is set, a
-// deleted segment counts only if the backup.history of a running volume has its records.
+// which the running replicas have deleted every record, or stored it in a segment or a tail. If needsHistory
+// is set, a deleted segment counts only if the backup.history of a running volume has its records.
 //
 // A volume whose broker is down also lists a deleted topic. The evidence is therefore a later leader
 // epoch, which every reassignment that removes a replica begins, or another log directory of the
@@ -33,6 +33,7 @@ func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.Fina
 			return false, 0, err
 		}
 	}
+	var pieces []*part
 	for _, other := range c.volumes {
 		if !other.Running || other.Clone() || other.Cluster != v.Cluster || !other.Heartbeat.After(final.Removed) {
 			continue
@@ -58,9 +59,29 @@ func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.Fina
 			if m != nil && firstBaseOffset(m) <= kept {
 				uploaded = max(uploaded, m.Next)
 			}
+			pieces = append(pieces, other.currentPieces(final.Manifest.Path, topicID)...)
 		}
 	}
-	return moved, uploaded, nil
+	slices.SortFunc(pieces, compareParts)
+	return moved, reach(pieces, uploaded), nil
+}
+
+// currentPieces returns the offsets that the store has in the tail of one of the volume's replicas.
+func (v *Volume) currentPieces(name, topicID string) (parts []*part) {
+	for _, b := range v.backups {
+		view := b.view.Load()
+		for _, p := range view.byName[name] {
+			if b.earlier || p.TopicID != topicID || !p.Removed.IsZero() {
+				continue
+			}
+			for _, piece := range p.Pieces {
+				if !view.missing[piece.Pack] {
+					parts = append(parts, &part{span: span{piece.From, piece.Next}})
+				}
+			}
+		}
+	}
+	return parts
 }
 
 // historyEnd returns the first offset of a removed replica that is in no running volume's history.

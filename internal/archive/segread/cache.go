@@ -1,15 +1,21 @@
 package segread
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/base/sleep"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // cachePrefix begins the name of each process's private cache directory.
@@ -22,6 +28,9 @@ const (
 	// firstResponse is how many of those bytes a small read waits for.
 	firstResponse = 64 << 10
 )
+
+// erasureInterval is the time between two checks for deleted objects. It counts toward the deadline for erasure.
+const erasureInterval = 15 * time.Minute
 
 // OpenCache creates a chunk cache in a new private directory below parent. remove closes the
 // cache and deletes the directory. The directory stays locked until then.
@@ -37,10 +46,34 @@ func OpenCache(parent string, o chunkcache.Options) (_ *chunkcache.Cache, remove
 	if err != nil {
 		return nil, nil, errors.Join(err, removeDir())
 	}
+
+	ctx, cancel := context.WithCancel(context.Background())
+	var erasing sync.WaitGroup
+	erasing.Go(func() { eraseDeleted(ctx, chunks, o.Store) })
 	return chunks, func() error {
+		cancel()
+		erasing.Wait()
 		_ = chunks.Close() // it fails only if it cannot save a file that is deleted next
 		return removeDir()
 	}, nil
+}
+
+// eraseDeleted drops the chunks of the segments that have left the store, until ctx ends. Only a volume
+// knows of its deletions, so a reader of the bucket has to ask.
+func eraseDeleted(ctx context.Context, chunks *chunkcache.Cache, store objstore.Store) {
+	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
+	for sleep.For(ctx, erasureInterval) {
+		for _, cached := range chunks.Keys() {
+			key, isSegment := remote.SegmentKey(cached)
+			if !isSegment {
+				continue
+			}
+			_, err := store.Head(ctx, key)
+			if errors.Is(err, objstore.ErrNotFound) { // after another error, the next check tries again
+				chunks.Drop(cached)
+			}
+		}
+	}
 }
 
 func makeCacheDir(parent string) (*os.File, error) {

@@ -35,13 +35,18 @@ type Housekeeping struct {
 	// HandedBack is set from a mount of a directory that was handed back until all of it is scanned.
 	HandedBack bool `json:"handed_back,omitempty"`
 	// Restored is when a restore began, by the store's clock, if it has left out nothing that the broker
-	// needed. It is cleared once a sweep has deleted the references that only the lost disk knew.
+	// needed. It is cleared once a sweep finds nothing more that only the lost disk knew.
 	Restored time.Time `json:"restored,omitzero"`
 	// Unconfirmed has, in ascending order, the periods from the last heartbeat of a mount that has died
 	// until the next claim. If the disk was rolled back to a snapshot from such a period, no heartbeat
 	// shows that, so the orphan sweep leaves the period's objects alone. A sweep that finds none there
 	// removes the period.
 	Unconfirmed []Period `json:"unconfirmed,omitempty"`
+}
+
+// FollowsRestore reports whether the sweep has to delete what only the disk before a restore knew.
+func (h Housekeeping) FollowsRestore() bool {
+	return !h.Restored.IsZero() && h.Taken.IsZero() && !h.Renew
 }
 
 // Period is an entry of [Housekeeping.Unconfirmed]. Its times are by the store's clock.
@@ -89,4 +94,6 @@ type Comparison struct {
 	SharedPart  int64 `json:"shared_part,omitempty"`
 	// References is set while the comparison deletes stale references; see [Housekeeping.Restored].
 	References bool `json:"references,omitempty"`
+	// Repeat is set if such a comparison has postponed a deletion, or has begun one that a restart would forget.
+	Repeat bool `json:"repeat,omitempty"`
 }

@@ -6,12 +6,14 @@ import (
 	"io"
 	"maps"
 	"strconv"
+	"strings"
 
 	"github.com/zeebo/xxh3"
 
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -31,7 +33,18 @@ func (s Segment) cacheKey() string {
 	if s.Shift == 0 {
 		return s.Key()
 	}
-	return s.Key() + "#shift-" + strconv.Itoa(int(s.Shift))
+	return s.Key() + shiftInfix + strconv.Itoa(int(s.Shift))
+}
+
+const shiftInfix = "#shift-"
+
+// SegmentKey returns the key in the store of a segment that a chunk cache has. ok is false for a sidecar file.
+func SegmentKey(cacheKey string) (key string, ok bool) {
+	i := strings.LastIndex(cacheKey, storefmt.LogSuffix+shiftInfix)
+	if i >= 0 {
+		return cacheKey[:i] + storefmt.LogSuffix, true
+	}
+	return cacheKey, strings.HasSuffix(cacheKey, storefmt.LogSuffix)
 }
 
 // Served returns a reader of the served bytes, given a reader of the segment's whole content.

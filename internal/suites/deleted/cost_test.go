@@ -193,8 +193,8 @@ func TestLaterRemovalsDoNotRepeatASearch(t *testing.T) {
 
 		a.remove()
 		a.removeEach(names, 10*time.Minute)
-		if n := checks.Load(); n != 4 {
-			t.Errorf("the new replica was checked %d times, want after 15, 30, 60 and 120 minutes", n)
+		if n := checks.Load(); n != 5 {
+			t.Errorf("the new replica was checked %d times, want after 15, 30, 60, 120 and 180 minutes", n)
 		}
 	})
 }

@@ -4,8 +4,11 @@ package deleted
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -60,5 +63,35 @@ func TestMovedReplicaStaysUntilItIsCovered(t *testing.T) {
 			t.Errorf("the moved replica still keeps %q", left)
 		}
 		w.want("old exists 0-30")
+	})
+}
+
+// The new replica begins its segments at other offsets, so its active segment has the old one's last
+// records. Their tail is backup enough, however late it is complete.
+func TestMovedReplicaMeetsTheErasureDeadline(t *testing.T) {
+	bubble(t, false, func(t *testing.T, w *world) {
+		a := w.broker("a", 1)
+		a.keep = 7 * 24 * time.Hour
+		a.fill(oldID, 0, 30, "0 0")
+		a.mount()
+		b := w.broker("b", 2)
+		b.history = new(atomic.Int64)
+		b.tails = true
+		b.fill(oldID, 0, 20, "0 0", "1 30")
+		b.mount()
+		w.after(settle)
+		a.remove()
+		w.after(5 * time.Hour)
+		if len(w.keys("/a/"+partition)) == 0 {
+			t.Fatal("the only backup of the offsets 20 to 29 is deleted")
+		}
+
+		b.produce(30)
+		b.deleteSegment(0)
+		w.after(2 * time.Hour)
+		if left := w.keys("/a/" + partition); len(left) > 0 {
+			t.Errorf("the moved replica still keeps %q", left)
+		}
+		w.wantRepaired(catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster, Tails: true}, "10-30")
 	})
 }

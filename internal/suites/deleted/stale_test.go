@@ -11,7 +11,48 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
-// The tombstones of a deleted topic are lost with the disk. The restored volume deletes the topic's
+// restoredWithoutTombstones returns the restored disk of a broker that had just recreated its topic. The
+// tombstones of the old topic are lost with the disk. keep is that disk's backup.keep_deleted.
+func (w *world) restoredWithoutTombstones(keep time.Duration) *broker {
+	a := w.broker("a", 1)
+	a.keep = keep
+	a.fill(oldID, 0, 30, "0 0")
+	a.mount()
+	w.after(settle)
+	a.remove()
+	a.unmount()
+	w.must(os.RemoveAll(filepath.Join(a.Dir, backing.StateDir, backing.TombstonesDir)))
+	a.fill(newID, 0, 30, "0 0")
+	a.mount()
+	w.after(settle)
+	return a.replacement()
+}
+
+// What the lost disk had yet to delete does not wait for the daily sweep, or for an idle broker. A
+// restart during the deletion does not bring that wait back.
+func TestRestoreMeetsTheErasureDeadline(t *testing.T) {
+	for _, restartAfter := range []time.Duration{time.Minute, 37 * time.Minute, 41 * time.Minute} {
+		bubble(t, true, func(t *testing.T, w *world) {
+			a := w.restoredWithoutTombstones(0)
+			a.busy = true
+			a.mount()
+			w.after(restartAfter)
+			a.remount()
+			w.after(2*time.Hour - restartAfter)
+			if len(w.keys(".log")) != 3 {
+				t.Errorf("after a restart at %v, the store has %q", restartAfter, w.keys(".log"))
+			}
+			w.want("new exists 0-30")
+
+			w.after(4 * time.Hour)
+			if h := a.volume.Parts().Disk.Housekeeping.Read(); !h.Restored.IsZero() {
+				t.Errorf("the sweeps continue: %+v", h)
+			}
+		})
+	}
+}
+
+// The restored volume deletes the topic's
 // references, unless something in it may still need them.
 func TestStaleReferencesAfterARestore(t *testing.T) {
 	const marker = partition + "/00000000000000000010" + backing.RemoteSuffix
@@ -29,19 +70,7 @@ func TestStaleReferencesAfterARestore(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, true, func(t *testing.T, w *world) {
-				a := w.broker("a", 1)
-				a.keep = tc.keep
-				a.fill(oldID, 0, 30, "0 0")
-				a.mount()
-				w.after(settle)
-				a.remove()
-				a.unmount()
-				w.must(os.RemoveAll(filepath.Join(a.Dir, backing.StateDir, backing.TombstonesDir)))
-				a.fill(newID, 0, 30, "0 0")
-				a.mount()
-				w.after(settle)
-
-				a = a.replacement()
+				a := w.restoredWithoutTombstones(tc.keep)
 				tc.change(a)
 				a.mount()
 				w.after(time.Hour)

@@ -149,6 +149,7 @@ type broker struct {
 	history   *atomic.Int64 // the period of the history; nil for a mount without the backup
 	tails     bool          // the next mount uploads tails
 	compacted bool
+	busy      bool              // the next mount is never idle, and has the default intervals of housekeeping
 	mountKeys keyring.Keys      // of the next mount; may be nil
 	step      func(name string) // segments.Options.Step of the next mount
 	log       *slog.Logger      // of the volume
@@ -252,14 +253,20 @@ func (b *broker) mount() {
 	var err error
 	b.volume, err = tier.Open(b.t.Context(), o)
 	b.must(err)
+	housekeeping := upload.Housekeeping{
+		Store: store, Prefix: prefix, Interval: 5 * time.Minute, Requests: 1000,
+		SweepInterval: 5 * time.Minute, MinAge: 5 * time.Minute, VerifyInterval: 5 * time.Minute,
+	}
+	if b.busy {
+		const day = 24 * time.Hour
+		housekeeping.SweepInterval, housekeeping.MinAge, housekeeping.VerifyInterval = day, day, day
+		housekeeping.IdleTimeout = 10 * time.Second
+		housekeeping.Answered = func() int64 { return time.Now().UnixMilli() }
+	}
 	b.loops = upload.New(upload.Options{
-		Volume: b.volume, Store: store,
+		Volume: b.volume, Store: store, Housekeeping: housekeeping,
 		Retention: upload.Retention{For: func(string) upload.Rule { return upload.Rule{Tiered: true} }}, // evicts at once
 		Disk:      func() (upload.Disk, error) { return upload.Disk{Used: 1, Total: 100}, nil },
-		Housekeeping: upload.Housekeeping{
-			Store: store, Prefix: prefix, Interval: 5 * time.Minute, Requests: 1000,
-			SweepInterval: 5 * time.Minute, MinAge: 5 * time.Minute, VerifyInterval: 5 * time.Minute,
-		},
 	})
 	b.manifests = b.loops.Manifests(time.Minute)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -22,6 +22,10 @@ const firstCheck = storefmt.HeartbeatTimeout
 // minCheckInterval is the least time between two searches, so that many removals share one.
 const minCheckInterval = 5 * time.Minute
 
+// maxCheckInterval is the longest time between two searches for a replica that is known to have moved. Its
+// uploads can have records that Kafka has removed since, so the wait counts toward the deadline for erasure.
+const maxCheckInterval = 4 * firstCheck
+
 // settled reports whether a manifest is of a replica that has moved, and keeps no upload. Such a
 // manifest remains until its period is over, because it marks the volume's older manifests and its
 // tail as outdated.
@@ -38,7 +42,12 @@ func (k *Keeper) nextCheck() (next time.Time) {
 		}
 		at := e.manifest.Removed.Add(firstCheck)
 		if !k.checked.Before(at) {
-			at = k.checked.Add(k.checked.Sub(e.manifest.Removed))
+			age := k.checked.Sub(e.manifest.Removed)
+			wait := age
+			if e.manifest.Moved {
+				wait = min(wait, maxCheckInterval-age%maxCheckInterval)
+			}
+			at = k.checked.Add(wait)
 		}
 		if earliest := k.checked.Add(minCheckInterval); at.Before(earliest) {
 			at = earliest
@@ -51,9 +60,15 @@ func (k *Keeper) nextCheck() (next time.Time) {
 }
 
 // checksDue returns how many searches should have included a removal by some time: one after firstCheck,
-// and another whenever its age has doubled. Later removals thus add no requests for an earlier one.
+// and another whenever its age has doubled, or a moved replica's age has grown by maxCheckInterval. Later
+// removals thus add no requests for an earlier one.
 func checksDue(m *storefmt.FinalManifest, by time.Time) int {
-	return bits.Len64(uint64(max(by.Sub(m.Removed), 0) / firstCheck))
+	age := max(by.Sub(m.Removed), 0)
+	checks := bits.Len64(uint64(age / firstCheck))
+	if m.Moved {
+		checks += int(age / maxCheckInterval)
+	}
+	return checks
 }
 
 // findMoved searches the catalog for replicas that have moved, if a search is due. It returns when
@@ -125,7 +140,7 @@ func (k *Keeper) needsHistory(m *storefmt.FinalManifest) bool {
 }
 
 // markMoved records that a replica has moved, and releases its uploads if the remaining replicas
-// have uploaded all of their offsets. It releases all uploads or none, because the replicas' segment
+// have stored all of their offsets. It releases all uploads or none, because the replicas' segment
 // boundaries may differ, and a part of the chain would then connect to nothing.
 func (p *pass) markMoved(ctx context.Context, e *entry, uploaded uint64) error {
 	m := *e.manifest

@@ -65,6 +65,7 @@ type Result struct {
 	First     string // path of one missing segment
 	Reuploads int    // segments that are uploaded again because their object is lost
 
+	Released            int  // calls of [Shared.Release]
 	StaleReferences     int  // deleted
 	ReferencesPostponed bool // see [ErrPostponed]
 

@@ -124,6 +124,7 @@ func (p *pass) release(ctx context.Context, before time.Time) error {
 			}
 		default:
 			p.Shared.Release(sharekey.Stem(u.Stem()))
+			p.Released++
 			p.Orphans.Uploads++
 			p.Orphans.Bytes += u.Bytes()
 		}

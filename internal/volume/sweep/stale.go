@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/share"
@@ -25,7 +26,7 @@ type Stale struct {
 
 // Reference is a reference that the volume has written.
 type Reference struct {
-	Key       string
+	Upload    sharekey.Stem
 	ID        marker.RefID
 	Partition string // as in [storefmt.Registration.Shared]
 }
@@ -70,7 +71,7 @@ func (p *pass) findStale(ctx context.Context, recs *markerIter, u storefmt.Uploa
 		}
 		if own {
 			s.ours = true
-			s.found = append(s.found, Reference{ref.Key, ref.RefID, s.partition})
+			s.found = append(s.found, Reference{sharekey.Stem(u.Stem()), ref.RefID, s.partition})
 		}
 	}
 	return nil
@@ -98,8 +99,8 @@ func (p *pass) wrote(ctx context.Context, ref listing.Object) (bool, error) {
 	return share.ReferrerOf(content) == share.Referrer{Volume: p.Shared.Group.Volume, ID: p.Shared.Group.ID}, err
 }
 
-// deleteStale deletes the stale references. An upload that has lost its last one is an orphan for the
-// next sweep.
+// deleteStale deletes the stale references. It then releases their uploads, which deletes those
+// without another reference.
 func (p *pass) deleteStale(ctx context.Context) error {
 	if len(p.stale.found) == 0 {
 		return nil
@@ -114,8 +115,16 @@ func (p *pass) deleteStale(ctx context.Context) error {
 	}
 	var keys []string
 	for _, ref := range unused {
-		keys = append(keys, ref.Key)
+		keys = append(keys, ref.Upload.Ref(ref.ID))
+	}
+	if err := p.Store.Delete(ctx, keys...); err != nil {
+		return err
 	}
 	p.StaleReferences = len(keys)
-	return p.Store.Delete(ctx, keys...)
+
+	for _, ref := range unused {
+		p.Shared.Release(ref.Upload)
+		p.Released++
+	}
+	return nil
 }
