@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// The files get the owner and the modes of the broker's own, whoever owns the log directory.
+// The files get the owner and the modes of the broker's own, also if another user owns the log directory.
 func TestFilesAreLikeTheBrokers(t *testing.T) {
 	const user = 1234
 	src := &broker{}

@@ -363,3 +363,42 @@ func TestCostOfErasure(t *testing.T) {
 		}
 	}
 }
+
+// A drained broker has thousands of replicas whose pieces only the store has, and each GET takes 30 ms.
+func TestEvacuationOfManyRemovedReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const replicas = 3000
+		v := newMixedVolume(t, time.Minute, map[string]time.Duration{"none": 0, "long": 24 * time.Hour})
+		w, n := v.w, v.w.nodes[0]
+		for i := 1; i < replicas; i++ {
+			v.Create(fmt.Sprint("long-", i), "long", 0)
+		}
+		for name := range v.Partitions {
+			v.produce(name)
+		}
+		w.rounds(1)
+		first := w.index(n).Packs
+
+		maps.DeleteFunc(v.Partitions, func(name string, _ *backuptest.Partition) bool { return name != "none-0" })
+		erased := v.Partitions["none-0"]
+		erased.Roll()
+		erased.Segments, erased.Start = erased.Segments[1:], erased.End
+		w.rounds(6)
+
+		w.store.SetHook(func(context.Context, string, string) error {
+			time.Sleep(30 * time.Millisecond)
+			return nil
+		})
+		w.now = w.now.Add(time.Hour)
+		w.rounds(2) // the second one stores the index
+		moved := 0
+		for _, p := range w.index(n).Partitions {
+			if len(p.Pieces) > 0 && first[p.Pieces[0].Pack] == 0 {
+				moved++
+			}
+		}
+		if moved != replicas {
+			t.Errorf("one round has moved %d of %d pieces", moved, replicas)
+		}
+	})
+}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/format/tail"
@@ -20,6 +22,8 @@ const (
 	evacuationDelay = GracePeriod / 3
 	// maxEvacuated is the number of pieces in one batch. Each may keep a segment open.
 	maxEvacuated = 2000
+	// parallelDownloads is the number of concurrent requests for the pieces that only the store has.
+	parallelDownloads = 32
 )
 
 // evacuee is a current piece in a pack whose residue must be erased.
@@ -27,6 +31,7 @@ type evacuee struct {
 	tail.Piece
 	rep    *replica
 	period time.Duration // of its topic's history
+	data   []byte        // nil unless it is downloaded
 }
 
 // evacuate moves all pieces out of the packs whose residue has outlasted its history, so that those packs become
@@ -77,7 +82,7 @@ func (r *round) evacuees() (all []evacuee) {
 	for _, rep := range r.state.entries() {
 		for _, p := range rep.Pieces {
 			if end, has := ends[p.Pack]; has && r.date.Sub(end) >= evacuationDelay {
-				all = append(all, evacuee{p, rep, periodOf(catalog.TopicOf(rep.Name))})
+				all = append(all, evacuee{Piece: p, rep: rep, period: periodOf(catalog.TopicOf(rep.Name))})
 			}
 		}
 	}
@@ -101,38 +106,66 @@ func (r *round) batchSize(all []evacuee) (n int) {
 
 // evacuateBatch writes pieces to new packs. Topics with different histories get different packs, so that a
 // short history does not move the pieces of all other topics again and again. After an error a piece stays.
-func (r *round) evacuateBatch(ctx context.Context, batch []evacuee, stop time.Time) (failed error) {
+func (r *round) evacuateBatch(ctx context.Context, batch []evacuee, stop time.Time) error {
+	batch = slices.Clone(batch) // the downloads are released with it
 	slices.SortStableFunc(batch, func(a, b evacuee) int { return cmp.Compare(a.period, b.period) })
+	failed := r.download(ctx, batch, stop)
 	p := r.newPacker(r.packSize(), math.MaxInt64)
 	defer p.close()
 	p.due = stop
 
-	var inMemory int64
+	var inMemory int64 // of the local pieces that had to be downloaded
+	var period time.Duration
 	for i, e := range batch {
-		if i > 0 && (time.Now().After(stop) || inMemory >= maxMoved) {
-			break
-		}
-		if !p.pack.Empty() && (e.period != batch[i-1].period || p.pack.Size() >= p.packLimit) {
-			p.nextPack(ctx)
-		}
-		if e.isLocal() && p.rewrite(ctx, rewrite{e.rep, span{e.From, e.Next}, e.Size, e.Level}) {
+		exhausted := i > 0 && (time.Now().After(stop) || inMemory >= maxMoved)
+		if e.data == nil && (exhausted || !e.isLocal()) {
 			continue
 		}
-		inMemory += e.Size
-		failed = cmp.Or(failed, p.copyPiece(ctx, e.rep, e.Piece))
+		if !p.pack.Empty() && (e.period != period || p.pack.Size() >= p.packLimit) {
+			p.nextPack(ctx)
+		}
+		period = e.period
+
+		switch {
+		case e.data != nil:
+			p.addCopy(e.rep, e.Piece, e.data)
+		case !p.rewrite(ctx, rewrite{e.rep, span{e.From, e.Next}, e.Size, e.Level}):
+			inMemory += e.Size
+			failed = cmp.Or(failed, p.copyPiece(ctx, e.rep, e.Piece))
+		}
 	}
 	_, err := p.store(ctx)
 	return cmp.Or(err, failed)
 }
 
+// download reads the pieces that only the store has, until stop. It continues after an error.
+func (r *round) download(ctx context.Context, batch []evacuee, stop time.Time) error {
+	var g errgroup.Group
+	g.SetLimit(parallelDownloads)
+	for i := range batch {
+		e := &batch[i]
+		if e.isLocal() || (i > 0 && time.Now().After(stop)) {
+			continue
+		}
+		g.Go(func() (err error) {
+			e.data, err = r.state.at.ReadPiece(ctx, r.opt.Store, r.state.stored, e.Piece)
+			return err
+		})
+	}
+	return g.Wait()
+}
+
 // copyPiece adds a piece of the stored index to the packer, and keeps its records in memory.
 func (p *packer) copyPiece(ctx context.Context, rep *replica, piece tail.Piece) error {
 	data, err := p.state.at.ReadPiece(ctx, p.opt.Store, p.state.stored, piece)
-	if err != nil {
-		return err
+	if err == nil {
+		p.addCopy(rep, piece, data)
 	}
+	return err
+}
+
+func (p *packer) addCopy(rep *replica, piece tail.Piece, data []byte) {
 	p.pack.Write(data)
 	copied := p.pack.EndPiece(piece, bytes.NewReader(data), 0)
 	p.keep(stretch{rep: rep, pieces: []tail.Piece{copied}, ends: []pieceEnd{{}}, copied: true})
-	return nil
 }
