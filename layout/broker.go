@@ -39,7 +39,6 @@ type Broker struct {
 	contents        []string
 	rootSetting     string
 	manyRoots       bool
-	identityFile    string
 	unmountedErrors []string // %s stands for the path of the data directory
 	emptiedFile     string
 	emptyContent    string // the content of emptiedFile when it is empty

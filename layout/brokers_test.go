@@ -89,8 +89,8 @@ func TestEveryBrokerIsListed(t *testing.T) {
 
 // The owner object gets the broker's identity, if the broker stores it in a file.
 func TestDescribeBroker(t *testing.T) {
-	root := files{"meta.properties": "#\nversion=1\nnode.id=1\n"}
-	if got := layout.DescribeBroker(root.read); got != "# version=1 node.id=1" {
+	root := files{"meta.properties": "cluster.id = NEW \n# cluster.id=OLD\nversion:1\nnode.id=1\nnote=was node.id=2\n"}
+	if got := layout.DescribeBroker(root.read); got != "cluster.id=NEW node.id=1 version=1" {
 		t.Errorf("%q", got)
 	}
 	if got := layout.DescribeBroker(files{}.read); got != "" {

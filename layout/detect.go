@@ -101,20 +101,6 @@ func (b *Broker) UnmountedErrors(dir string) []string {
 // file.
 func (b *Broker) EmptiedFile() (name, empty string) { return b.emptiedFile, b.emptyContent }
 
-// DescribeBroker returns the content of the broker's identity file on a single line, for use in messages, or
-// "" if there is no such file.
-func DescribeBroker(read ReadFile) string {
-	for _, b := range brokers {
-		if b.identityFile == "" {
-			continue
-		}
-		if text, err := read(b.identityFile); err == nil {
-			return strings.Join(strings.Fields(string(text)), " ")
-		}
-	}
-	return ""
-}
-
 // isLog reports whether name is the name of a segment file.
 func isLog(name string) bool {
 	_, suffix, ok := segment.ParseBaseOffset(name)

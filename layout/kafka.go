@@ -47,10 +47,9 @@ var kafka = Broker{
 		p, _ := classifyKafka(filepath.Base(path))
 		return filepath.Dir(path), p.Topic != ""
 	},
-	contents:     []string{identityFile, "TOPIC-PARTITION directories"},
-	rootSetting:  "log.dirs",
-	manyRoots:    true,
-	identityFile: identityFile,
+	contents:    []string{identityFile, "TOPIC-PARTITION directories"},
+	rootSetting: "log.dirs",
+	manyRoots:   true,
 	unmountedErrors: []string{
 		"AccessDeniedException: %s/" + identityFile,
 		"Found directory ... is not in the form of topic-partition",

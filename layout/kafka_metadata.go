@@ -75,15 +75,4 @@ func kafkaPartitionFiles(next uint64) []string {
 }
 
 // kafkaCluster reads the id of the cluster from the file that `kafka-storage.sh format` writes.
-func kafkaCluster(read ReadFile) string {
-	b, err := read(identityFile)
-	if err != nil {
-		return ""
-	}
-	for line := range strings.Lines(string(b)) {
-		if id, ok := strings.CutPrefix(strings.TrimSpace(line), "cluster.id="); ok {
-			return id
-		}
-	}
-	return ""
-}
+func kafkaCluster(read ReadFile) string { return ReadMeta(read)["cluster.id"] }

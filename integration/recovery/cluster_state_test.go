@@ -40,7 +40,7 @@ func TestClusterStateOverSASL(t *testing.T) {
 	bad := bytes.Replace(good, []byte("SCRAM-SHA-512"), []byte("GSSAPI"), 1)
 	f.Must(os.WriteFile(file, bad, 0o600))
 	refused, err := f.Daemon.Run(f.Ctx, "mount", "--config", f.Daemon.Config(), f.BackingDir)
-	if err != nil || refused.Code == 0 || !strings.Contains(refused.Stderr, file+":2: sasl.mechanism is GSSAPI") {
+	if err != nil || refused.Code == 0 || !strings.Contains(refused.Stderr, file+": sasl.mechanism is GSSAPI") {
 		t.Fatalf("a mount with GSSAPI: %+v, %v", refused, err)
 	}
 	f.Must(os.WriteFile(file, good, 0o600))

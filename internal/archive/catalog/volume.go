@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -120,7 +121,7 @@ func (v *Volume) Broker() string {
 // Differs compares the volume's broker with the content of a meta.properties file. It returns the first
 // setting that both have and that differs, as "key=value" of the volume and of the file.
 func (v *Volume) Differs(meta []byte) (own, other string) {
-	about := kafkaconf.Properties(string(meta))
+	about := layout.ParseMeta(meta)
 	settings := [][2]string{
 		{"cluster.id", v.Cluster}, {"node.id", v.Node}, {"broker.id", v.Node}, {"directory.id", v.logDir},
 	}
@@ -245,7 +246,8 @@ func (c *Catalog) readState(ctx context.Context, v *Volume, state map[string]obj
 }
 
 func (v *Volume) identifyBroker() {
-	about := kafkaconf.Properties(v.Owner.Broker + " " + string(v.Files[storefmt.MetaFile]))
+	about := layout.ParseDescription(v.Owner.Broker)
+	maps.Copy(about, layout.ParseMeta(v.Files[storefmt.MetaFile]))
 	v.Cluster = about["cluster.id"]
 	v.Node = kafkaconf.NodeOf(about)
 	v.logDir = about["directory.id"]

@@ -21,6 +21,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/internal/store/listing"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -95,7 +96,7 @@ func (r reader) volume(ctx context.Context, name string) (*Volume, error) {
 		return &Volume{Name: name, unusable: fmt.Errorf("%s is not a valid owner object", info.Key)}, nil
 	}
 	v := &Volume{Name: name, Clone: owner.CloneOf != "", claimed: info.Modified, heartbeats: owner.WritesHeartbeats}
-	v.identify(owner.Broker)
+	v.identify(layout.ParseDescription(owner.Broker))
 	if err := r.addHeartbeat(ctx, v, owner); err != nil {
 		return nil, err
 	}
@@ -133,9 +134,8 @@ func (r reader) withoutName(ctx context.Context, id string) (*Volume, error) {
 	return v, nil
 }
 
-// identify takes the ids from the text of a meta.properties file.
-func (v *Volume) identify(meta string) {
-	about := kafkaconf.Properties(meta)
+// identify takes the ids from the entries of meta.properties.
+func (v *Volume) identify(about map[string]string) {
 	v.cluster = cmp.Or(about["cluster.id"], v.cluster)
 	v.directory = cmp.Or(about["directory.id"], v.directory)
 	v.Node = cmp.Or(kafkaconf.NodeOf(about), v.Node)
@@ -188,7 +188,7 @@ func (r reader) addManifest(ctx context.Context, v *Volume, owner storefmt.Owner
 	case err != nil:
 		return err
 	case m.Volume == owner.Volume:
-		v.identify(string(m.Files[storefmt.MetaFile]))
+		v.identify(layout.ParseMeta(m.Files[storefmt.MetaFile]))
 	}
 	return nil
 }

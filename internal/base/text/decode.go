@@ -3,49 +3,21 @@
 package text
 
 import (
-	"bytes"
-	"encoding/binary"
 	"strings"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-const byteOrderMark = "\ufeff"
+// Decode returns the text of a file in UTF-8, or in the encoding that its byte-order mark declares. It ends
+// all lines with "\n". Invalid UTF-8 is kept, because a secret may consist of any bytes.
+func Decode(file []byte) string { return decode(file, transform.Nop) }
 
-// Decode returns the text of a file in UTF-8 or UTF-16. It ends all lines with "\n", and removes
-// byte-order marks, including those that the concatenation of files leaves at the start of a line.
-// Invalid UTF-8 is kept, because only the file's format can say what it means.
-func Decode(file []byte) string {
-	s := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(toUTF8(file))
-	s = strings.ReplaceAll(s, "\n"+byteOrderMark, "\n")
-	return strings.TrimLeft(s, byteOrderMark)
-}
+// DecodeLatin1 is like [Decode] for a file in ISO-8859-1, which Kafka assumes for its properties files.
+func DecodeLatin1(file []byte) string { return decode(file, charmap.ISO8859_1.NewDecoder()) }
 
-func toUTF8(file []byte) string {
-	order := utf16Order(file)
-	if order == nil {
-		return string(file)
-	}
-	units := make([]uint16, len(file)/2)
-	for i := range units {
-		units[i] = order.Uint16(file[2*i:])
-	}
-	return string(utf16.Decode(units))
-}
-
-// utf16Order returns the byte order of a file that begins with UTF-16's byte-order mark or with two
-// ASCII characters in UTF-16. It returns nil for any other file.
-func utf16Order(file []byte) binary.ByteOrder {
-	switch {
-	case bytes.HasPrefix(file, []byte{0xff, 0xfe}):
-		return binary.LittleEndian
-	case bytes.HasPrefix(file, []byte{0xfe, 0xff}):
-		return binary.BigEndian
-	case len(file) < 4:
-		return nil
-	case file[0] != 0 && file[1] == 0 && file[2] != 0 && file[3] == 0:
-		return binary.LittleEndian
-	case file[0] == 0 && file[1] != 0 && file[2] == 0 && file[3] != 0:
-		return binary.BigEndian
-	}
-	return nil
+func decode(file []byte, decoder transform.Transformer) string {
+	decoded, _, _ := transform.Bytes(unicode.BOMOverride(decoder), file) // these decoders accept all bytes
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(decoded))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/openfiles"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/broker/brokeruser"
+	"github.com/tierfs/tierfs/layout"
 )
 
 // ReadReassignment reads a plan for kafka-reassign-partitions.sh.
@@ -48,7 +49,7 @@ func ReadMeta(point string) (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s is not a formatted Kafka log directory: %w", point, err)
 	}
-	return Properties(string(content)), nil
+	return layout.ParseMeta(content), nil
 }
 
 // NodeID returns the id of the broker whose log directory is mounted at point.
@@ -63,8 +64,8 @@ func NodeID(point string) (string, error) {
 	return "", fmt.Errorf("%s/meta.properties has no node.id", point)
 }
 
-// NodeOf returns the broker's id among the result of [Properties], or "". A cluster with ZooKeeper
-// calls it broker.id.
+// NodeOf returns the broker's id among the entries of meta.properties, or "". A cluster with
+// ZooKeeper calls it broker.id.
 func NodeOf(about map[string]string) string { return cmp.Or(about["node.id"], about["broker.id"]) }
 
 // recoveryPoints is a file that a broker creates in each of its log directories, but not in a
@@ -99,18 +100,6 @@ func logDirs(point string) ([]string, error) {
 	}
 	slices.Sort(dirs)
 	return dirs, nil
-}
-
-// Properties parses words of the form key=value, as in meta.properties and in a volume's owner
-// object.
-func Properties(about string) map[string]string {
-	out := map[string]string{}
-	for _, word := range strings.Fields(about) {
-		if key, value, ok := strings.Cut(word, "="); ok {
-			out[key] = value
-		}
-	}
-	return out
 }
 
 // CheckLogDir returns an error if the broker may create one of the wanted partitions in a log

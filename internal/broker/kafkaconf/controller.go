@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"slices"
 	"strconv"
+
+	"github.com/tierfs/tierfs/layout"
 )
 
 // metadataLog is the directory of KRaft's metadata log. Brokers have one too, as observers.
@@ -51,7 +53,7 @@ func IsController(dir fs.FS) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	about := Properties(string(text))
+	about := layout.ParseMeta(text)
 
 	if voters := StaticVoters(state); len(voters) > 0 {
 		return slices.Contains(voters, NodeOf(about)), nil

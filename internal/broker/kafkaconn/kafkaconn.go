@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 )
 
@@ -57,7 +58,7 @@ func (c *Connector) options(file string) ([]kgo.Opt, error) {
 		if err != nil {
 			return nil, err
 		}
-		if p, err = parseProperties(file, raw); err != nil {
+		if p, err = parseProperties(file, text.DecodeLatin1(raw)); err != nil {
 			return nil, err
 		}
 	}

@@ -197,14 +197,14 @@ func TestRefusals(t *testing.T) {
 	)
 	chain := inline(keyStoreChain, "client.pem")
 	checkRefusals(t, [][2]string{
-		{"security.protocol=TLS", ":1: security.protocol is TLS, which is not supported"},
+		{"security.protocol=TLS", ": security.protocol is TLS, which is not supported"},
 		{"security.protocol=SSL\\\nssl.key.password=hunter2", "security.protocol has an invalid value"},
 		{"security.protocl=SSL", "security.protocl is not supported"},
 		{saslLines("PLAIN"), "sasl.mechanism has no effect without security.protocol"},
 		{sasl, "its default, GSSAPI"},
-		{sasl + saslLines("OAUTHBEARER"), ":2: sasl.mechanism is OAUTHBEARER"},
+		{sasl + saslLines("OAUTHBEARER"), ": sasl.mechanism is OAUTHBEARER"},
 		{sasl + "sasl.mechanism=AWS_MSK_IAM\nsasl.client.callback.handler.class=x", "is AWS_MSK_IAM"},
-		{sasl + saslLines("PLAIN") + "sasl.login.callback.handler.class=x", ":5: sasl.login.callback.handler.class is not supported"},
+		{sasl + saslLines("PLAIN") + "sasl.login.callback.handler.class=x", ": sasl.login.callback.handler.class is not supported"},
 		{sasl + "config.providers=file\nsasl.mechanism=${file:a:b}", "config.providers.file.class is missing"},
 		{sasl + "sasl.mechanism=PLAIN", "sasl.jaas.config is missing"},
 		{jaas + "com.sun.Krb5LoginModule required;", "names com.sun.Krb5LoginModule"},
@@ -214,7 +214,7 @@ func TestRefusals(t *testing.T) {
 		{plain + `username=“u” password=“hunter2”;`, "quotation mark"},
 		{plain + `username="u" "hunter2";`, "not of the form"},
 		{plain + `username="u"; password="hunter2";`, "after the semicolon"},
-		{ssl + `ssl.key.password=\uhunter2`, `:2: \u is not followed`},
+		{ssl + `ssl.key.password=\uhunter2`, `Line 2: invalid unicode literal`},
 		{ssl + `ssl.key.password"hunter2 x"`, "ssl.key.password... is not supported"},
 		{ssl + "ssl.cipher.suites=x", "ssl.cipher.suites is not supported"},
 		{ssl + "ssl.keystore.type=PKCS11", "is PKCS11"},

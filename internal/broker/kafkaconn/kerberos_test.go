@@ -71,7 +71,7 @@ func TestKerberosRefusals(t *testing.T) {
 		{text + `principal="user@B.TEST";`, "has no AES key of user@B.TEST"},
 		{text + `principal="old";`, "has no AES key of old@A.TEST"},
 		{text + ";\nsasl.login.class=x", "sasl.login.class is not supported"},
-		{"security.protocol=SASL_SSL\n" + saslLines("GSSAPI"), ":2: sasl.mechanism is GSSAPI, which needs Krb5LoginModule"},
+		{"security.protocol=SASL_SSL\n" + saslLines("GSSAPI"), ": sasl.mechanism is GSSAPI, which needs Krb5LoginModule"},
 	})
 	for name, want := range map[string]string{
 		"empty": "has no default_realm", "absent": "no such file", "cycle": "included in a cycle", "one line": "begin a new line",

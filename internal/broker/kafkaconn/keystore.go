@@ -15,6 +15,7 @@ import (
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
 	"software.sslmate.com/src/go-pkcs12"
 
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/base/truststore"
 )
 
@@ -104,11 +105,11 @@ func (p *properties) readStore(location string, inline ...string) (raw []byte, k
 // decodeKeystore recognizes the format by the content, because Java opens JKS and PKCS12 files with
 // either type.
 func decodeKeystore(raw []byte, pass passwords) (c contents, err error) {
-	switch text := decodeText(raw); {
+	switch content := text.Decode(raw); {
 	case bytes.HasPrefix(raw, []byte{0xfe, 0xed, 0xfe, 0xed}):
 		return decodeJKS(raw, pass)
-	case strings.Contains(text, "-----BEGIN "):
-		blocks, err := pemBlocks(text)
+	case strings.Contains(content, "-----BEGIN "):
+		blocks, err := pemBlocks(content)
 		if err != nil {
 			return c, err
 		}

@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/jcmturner/gokrb5/v8/config"
+
+	"github.com/tierfs/tierfs/internal/base/text"
 )
 
 // krb5Conf has the parts of krb5.conf that locate a KDC. The library's own parser does not follow
@@ -56,7 +58,7 @@ func (c *krb5Conf) read(path string, depth int) error {
 	}
 	var blocks []string // the section, and the blocks that are open in it
 	var previous string // the name on the previous line, which may be that of a block
-	for line := range strings.Lines(decodeText(raw)) {
+	for line := range strings.Lines(text.Decode(raw)) {
 		line, _, _ = strings.Cut(line, "#")
 		line, _, _ = strings.Cut(line, ";")
 		line = strings.TrimSpace(line)

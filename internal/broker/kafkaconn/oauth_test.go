@@ -32,7 +32,7 @@ const (
 
 // authenticate returns the first message that a client with the given properties sends to a broker.
 func authenticate(ctx context.Context, file string, tokens *tokenCache) (string, error) {
-	p := must(parseProperties(file, must(readFile(file))))
+	p := must(parseProperties(file, string(must(readFile(file)))))
 	mechanism, err := p.mechanism(tokens)
 	if err != nil {
 		return "", err
@@ -231,7 +231,7 @@ func TestOAuthRefusals(t *testing.T) {
 	strimzi := strings.Replace(strimziOAuth, "URL", "https://127.0.0.1:1", 1)
 	checkRefusals(t, [][2]string{
 		{oauthLines + oauthJAAS + ";", "sasl.login.callback.handler.class is missing or not supported"},
-		{kafka + ";\n" + keyLoginHandler + "=io.confluent.Handler", ":6: sasl.login.callback.handler.class is missing or not supported"},
+		{kafka + ";\n" + keyLoginHandler + "=io.confluent.Handler", ": sasl.login.callback.handler.class is missing or not supported"},
 		{kafka + ";\nsasl.client.callback.handler.class=x", "sasl.client.callback.handler.class is not supported"},
 		{kafka + "\n scope=\"x\";", "does not end with a semicolon"},
 		{kafka + ";\nsasl.oauthbearer.assertion.file=f", "sasl.oauthbearer.assertion.file is not supported"},
@@ -242,7 +242,7 @@ func TestOAuthRefusals(t *testing.T) {
 		{kafka + ";\n" + keyTokenURL + "=https://127.0.0.1/\\\nsecret: hunter2", "is not a URL"},
 		{kafka + `clientId="";`, "client.id is missing; set it, or clientId"},
 		{kafka + `clientSecret="";`, "client.secret is missing; set it, or clientSecret"},
-		{kafka + `ssl.cipher.suites="x";`, ":5: sasl.jaas.config option ssl.cipher.suites is not supported"},
+		{kafka + `ssl.cipher.suites="x";`, ": sasl.jaas.config option ssl.cipher.suites is not supported"},
 		{strimzi + `oauth.refresh.token="hunter2";`, "option oauth.refresh.token is not supported"},
 		{strimzi + `oauth.access.token.location="f";`, "option oauth.access.token.location is not supported"},
 		{strimzi + `oauth.client.id="";`, "option oauth.client.id is missing"},

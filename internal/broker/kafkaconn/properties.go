@@ -8,11 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"syscall"
-	"unicode/utf16"
-	"unicode/utf8"
 
 	"github.com/tierfs/tierfs/internal/base/text"
 )
@@ -27,7 +24,6 @@ type properties struct {
 
 type entry struct {
 	value    string
-	line     int  // on which the entry begins
 	provided bool // the value may be a secret from a config provider
 }
 
@@ -49,17 +45,13 @@ func (p *properties) list(key string) []string {
 // part of its key.
 var printableKey = regexp.MustCompile(`^(?:[\w.-]*?(?:password|secret|passphrase)|[\w.-]*)`)
 
-// errorf returns an error that begins with the file, the line and the key.
+// errorf returns an error that begins with the file and the key.
 func (p *properties) errorf(key, format string, args ...any) error {
-	where := p.file
-	if line := p.entries[key].line; line > 0 {
-		where += ":" + strconv.Itoa(line)
-	}
 	name := printableKey.FindString(key)
 	if name != key {
 		name += "..."
 	}
-	return fmt.Errorf("%s: %s%s %w", where, p.label, name, fmt.Errorf(format, args...))
+	return fmt.Errorf("%s: %s%s %w", p.file, p.label, name, fmt.Errorf(format, args...))
 }
 
 // oneWord matches a value that is safe to print. After a stray backslash, a value continues with
@@ -111,96 +103,19 @@ func readFile(path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, maxFileSize))
 }
 
-// decodeText is like [text.Decode], but reads invalid UTF-8 as ISO-8859-1, the encoding of Java's
-// properties files.
-func decodeText(raw []byte) string {
-	decoded := text.Decode(raw)
-	if utf8.ValidString(decoded) {
-		return decoded
-	}
-	runes := make([]rune, len(decoded))
-	for i := range len(decoded) {
-		runes[i] = rune(decoded[i])
-	}
-	return string(runes)
-}
-
-// blank has the characters that the syntax counts as whitespace.
-const blank = " \t\f"
-
-func parseProperties(file string, raw []byte) (*properties, error) {
-	text := decodeText(raw)
-	if strings.ContainsRune(text, 0) || strings.HasPrefix(text, "-----BEGIN ") {
+// parseProperties parses the decoded content of a file.
+func parseProperties(file, content string) (*properties, error) {
+	if strings.ContainsRune(content, 0) || strings.HasPrefix(content, "-----BEGIN ") {
 		return nil, fmt.Errorf("%s is not a properties file; name a text file with lines such as security.protocol=SSL", file)
 	}
+	values, err := text.ParseProperties(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+
 	p := &properties{file: file, entries: map[string]entry{}}
-	lines := strings.Split(text, "\n")
-	for i := 0; i < len(lines); i++ {
-		number := i + 1
-		line := strings.TrimLeft(lines[i], blank)
-		if line == "" || line[0] == '#' || line[0] == '!' {
-			continue
-		}
-		var joined strings.Builder
-		for continues(line) {
-			joined.WriteString(line[:len(line)-1])
-			line = ""
-			i++
-			if i < len(lines) {
-				line = strings.TrimLeft(lines[i], blank)
-			}
-		}
-		rawKey, rawValue := splitEntry(joined.String() + line)
-		key, keyOK := unescape(rawKey)
-		value, valueOK := unescape(rawValue)
-		if !keyOK || !valueOK {
-			return nil, fmt.Errorf(`%s:%d: \u is not followed by four hexadecimal digits; write a backslash as \\`, file, number)
-		}
-		p.entries[key] = entry{value: value, line: number}
+	for key, value := range values {
+		p.entries[key] = entry{value: value}
 	}
 	return p, nil
-}
-
-// continues reports whether a line ends with an odd number of backslashes.
-func continues(line string) bool { return (len(line)-len(strings.TrimRight(line, `\`)))%2 == 1 }
-
-// splitEntry splits a line at the first separator that is not escaped.
-func splitEntry(line string) (key, value string) {
-	for i := 0; i < len(line); i++ {
-		if line[i] == '\\' {
-			i++
-		} else if strings.IndexByte("=:"+blank, line[i]) >= 0 {
-			value = strings.TrimLeft(line[i:], blank)
-			if value != "" && (value[0] == '=' || value[0] == ':') {
-				value = value[1:]
-			}
-			return line[:i], strings.TrimLeft(value, blank)
-		}
-	}
-	return line, ""
-}
-
-// unescape resolves backslash escapes. It returns false for a malformed Unicode escape.
-func unescape(s string) (string, bool) {
-	var units []uint16 // two Unicode escapes can form a surrogate pair
-	for in := []rune(s); len(in) > 0; in = in[1:] {
-		r := in[0]
-		if r == '\\' && len(in) > 1 {
-			in = in[1:]
-			if r = in[0]; r == 'u' {
-				unit, err := strconv.ParseUint(string(in[1:min(5, len(in))]), 16, 16)
-				if err != nil || len(in) < 5 {
-					return "", false
-				}
-				units = append(units, uint16(unit))
-				in = in[4:]
-				continue
-			}
-			if i := strings.IndexRune("tnrf", r); i >= 0 {
-				r = rune("\t\n\r\f"[i])
-			}
-		}
-		units = utf16.AppendRune(units, r)
-	}
-	return string(utf16.Decode(units)), true
 }

@@ -1,33 +1,25 @@
 package kafkaconn
 
 import (
-	"maps"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
 )
 
-func TestPropertiesSyntax(t *testing.T) {
-	for text, want := range map[string]map[string]string{
-		"a=1\nb:2\nc 3\n d = 4 \ne\tf\ng":     {"a": "1", "b": "2", "c": "3", "d": "4", "e": "f", "g": ""},
-		"# a=1 \\\nb=2\n  ! c=3\nd=# 4":       {"b": "2", "d": "# 4"},
-		"a=1 \\\r\n   2\\\r\n#3\r\nb=4\rc=5":  {"a": "1 2#3", "b": "4", "c": "5"},
-		"a=1\\\\\nb=2\\\n\nc=3\\":             {"a": `1\`, "b": "2", "c": "3"},
-		"a=1\na==2":                           {"a": "=2"},
-		`a\=b\ c=\t1\n\q\u00e4\ud83d\ude00$x`: {"a=b c": "1\nqä😀$x"},
-		"\ufeffa=ä":                           {"a": "ä"},
-		"a=\xe4":                              {"a": "ä"},
-		"\xff\xfea\x00=\x00\xe4\x00":          {"a": "ä"},
+// Kafka's tools read their file as ISO-8859-1, and its config providers read theirs as UTF-8.
+func TestEncodingOfAPassword(t *testing.T) {
+	const password = "p\u00e4" + secret
+	address := broker(t, kfake.EnableSASL(), kfake.Superuser("PLAIN", "user", password))
+	dir := writeFiles(t, map[string]string{"values": "key=" + password, "password": password})
+	for written, works := range map[string]bool{
+		"p\xe4" + secret: true, `p\u00e4` + secret: true, password: false,
+		"${file:" + dir + "/values:key}": true, "${dir:" + dir + ":password}": true,
 	} {
-		p, err := parseProperties("f", []byte(text))
-		if err != nil {
-			t.Fatalf("%q: %v", text, err)
-		}
-		got := map[string]string{}
-		for key := range p.entries {
-			got[key] = p.get(key)
-		}
-		if !maps.Equal(got, want) {
-			t.Errorf("%q: got %q, want %q", text, got, want)
+		err := request(t, address, providerLines+"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"+
+			`sasl.jaas.config=a.PlainLoginModule required username="user" password="`+written+`";`)
+		if (err == nil) != works {
+			t.Errorf("%q: %v", written, err)
 		}
 	}
 }
@@ -55,7 +47,7 @@ func FuzzProperties(f *testing.F) {
 	f.Add(kafkaOAuth + `extension_a="b";`)
 	f.Add(strimziOAuth + ";")
 	f.Fuzz(func(t *testing.T, text string) {
-		p, err := parseProperties("f", []byte(text))
+		p, err := parseProperties("f", text)
 		if err == nil {
 			_, err = p.mechanism(nil)
 			if blocks, err := pemBlocks(p.get(keyStoreKey)); err == nil {

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/tierfs/tierfs/internal/base/text"
 )
 
 const (
@@ -89,7 +91,7 @@ func (p *properties) fromFile(settings, path, key string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	values, err := parseProperties(path, raw)
+	values, err := parseProperties(path, text.Decode(raw)) // unlike Kafka's tools, its provider reads UTF-8
 	if err != nil {
 		return "", err
 	}
@@ -109,7 +111,7 @@ func (p *properties) fromDirectory(settings, path, key string) (string, error) {
 	}
 	raw, err := p.readNamed(filepath.Join(path, key))
 	// The line break at the end of a file would end a quoted string in sasl.jaas.config.
-	return strings.TrimRight(decodeText(raw), "\n"), err
+	return strings.TrimRight(text.Decode(raw), "\n"), err
 }
 
 // checkPath checks the path of a variable against the provider's allowed.paths.

@@ -51,7 +51,7 @@ func TestProviderRefusals(t *testing.T) {
 	const id = providerLines + "client.id="
 	checkRefusals(t, [][2]string{
 		{"config.providers=file\nclient.id=${env:SECRET}", "config.providers does not list env"},
-		{id + "${vault:a:b}", ":6: client.id has ${vault:a:b}, which cannot be resolved: config.providers.vault.class is missing or not supported"},
+		{id + "${vault:a:b}", ": client.id has ${vault:a:b}, which cannot be resolved: config.providers.vault.class is missing or not supported"},
 		{id + "${env:NO_SUCH_VARIABLE}", "has no such variable"},
 		{id + "${env:/path:SECRET}", "it has a path"},
 		{id + "${env:SECRET}\nconfig.providers.env.param.allowlist.pattern=SEC", "does not match"},

@@ -100,7 +100,7 @@ func (p *properties) jaasOptions(options map[string]string, prefix string) *prop
 	e := p.entries[keyJAAS]
 	for name, value := range options {
 		if key, found := strings.CutPrefix(name, prefix); found {
-			o.entries[key] = entry{value: value, line: e.line, provided: e.provided}
+			o.entries[key] = entry{value: value, provided: e.provided}
 		}
 	}
 	return o
@@ -108,8 +108,9 @@ func (p *properties) jaasOptions(options map[string]string, prefix string) *prop
 
 var (
 	// jaasToken matches whitespace, a comment, a quoted string, a separator or a word. Only the
-	// last three are in the submatch.
-	jaasToken = regexp.MustCompile(`^(?:\s+|//.*|/\*(?s:.*?)\*/|("(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|[=;]|[^\s=;"'“”‘’]+))`)
+	// last three are in the submatch. In a file that is read as ISO-8859-1, a typographic quotation mark of
+	// UTF-8 or Windows-1252 has a control character.
+	jaasToken = regexp.MustCompile(`^(?:\s+|//.*|/\*(?s:.*?)\*/|("(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|[=;]|[^\s=;"'“”‘’\x{80}-\x{9f}]+))`)
 	// jaasEscape matches an escape sequence of java.io.StreamTokenizer.
 	jaasEscape  = regexp.MustCompile(`\\(?:[0-3][0-7]{2}|[0-7]{1,2}|.)`)
 	loginModule = regexp.MustCompile(`^(?:\w+\.)*\w+LoginModule$`)

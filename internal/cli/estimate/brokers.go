@@ -42,7 +42,7 @@ func brokersOf(dirs []*logDir) (brokers []Broker) {
 	byNode := map[string][]*logDir{}
 	for _, d := range dirs {
 		if d.broker.Kind() == layout.Kafka {
-			node := d.cluster + "/" + kafkaconf.NodeOf(kafkaconf.Properties(layout.DescribeBroker(d.read)))
+			node := d.cluster + "/" + kafkaconf.NodeOf(layout.ReadMeta(d.read))
 			byNode[node] = append(byNode[node], d)
 		}
 	}

@@ -87,7 +87,7 @@ func nameOf(p layout.Partition) string { return p.Topic + "-" + p.Number }
 // meta returns the directory's meta.properties, which is empty until the directory is formatted.
 func (c *Cluster) meta() map[string]string {
 	read := func(name string) ([]byte, error) { return disk.ReadSmallFile(c.Root, name) }
-	return kafkaconf.Properties(layout.DescribeBroker(read))
+	return layout.ReadMeta(read)
 }
 
 // saved returns what Kafka has last reported. Without a usable file, no other broker is known.

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -164,7 +165,7 @@ func (m *Mount) identify(ctx context.Context, plan *attachplan.Plan) (int32, err
 
 // parseMeta returns the ids in Kafka's meta.properties.
 func parseMeta(meta []byte) (cluster string, node int32, err error) {
-	about := kafkaconf.Properties(string(meta))
+	about := layout.ParseMeta(meta)
 	cluster = about["cluster.id"]
 	n, err := strconv.ParseInt(kafkaconf.NodeOf(about), 10, 32)
 	if err != nil || cluster == "" {

@@ -3,12 +3,13 @@ package restore
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/layout"
 )
 
 // quorum describes the cluster's controllers, according to the lost directory's quorum-state file.
@@ -43,23 +44,15 @@ func lostClusterAdvice(cluster string) string {
 // metaProperties returns the content of meta.properties, or nil if the file must not be restored or
 // its content is unknown. In that case it adds a note that tells the operator what to do.
 func (r *run) metaProperties() []byte {
-	lines := slices.DeleteFunc(strings.Fields(r.journal.Broker), func(word string) bool {
-		return !strings.Contains(word, "=") || strings.HasPrefix(word, "#")
-	})
-	value := func(key string) (value string) {
-		for _, line := range lines {
-			if rest, ok := strings.CutPrefix(line, key+"="); ok {
-				value = rest
-			}
-		}
-		return value
-	}
+	described := layout.ParseDescription(r.journal.Broker)
 	content := r.volume.Files[metaFile]
-	if content == nil && len(lines) > 0 {
-		content = []byte(strings.Join(lines, "\n") + "\n")
+	if content == nil {
+		for _, key := range slices.Sorted(maps.Keys(described)) {
+			content = fmt.Appendf(content, "%s=%s\n", key, described[key])
+		}
 	}
-	q := quorumOf(r.volume.Files, value("node.id"))
-	cluster := cmp.Or(value("cluster.id"), r.volume.Cluster, "CLUSTER-ID")
+	q := quorumOf(r.volume.Files, described["node.id"])
+	cluster := cmp.Or(described["cluster.id"], r.volume.Cluster, "CLUSTER-ID")
 	format := formatCommand(cluster, q)
 	switch {
 	case r.As != "":

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/layout"
 )
 
 // noteOnlyReplicas adds a note on the partitions of which the broker must not become leader again.
@@ -15,10 +16,8 @@ func (r *run) noteOnlyReplicas() {
 		return
 	}
 	own := slices.Concat(slices.Collect(maps.Keys(r.journal.Planned)), r.journal.Stopped)
-	own = slices.DeleteFunc(own, func(at string) bool {
-		node := r.OnlyInSync[at]
-		return node == "" || !strings.Contains(r.journal.Broker+" ", "node.id="+node+" ")
-	})
+	node := layout.ParseDescription(r.journal.Broker)["node.id"]
+	own = slices.DeleteFunc(own, func(at string) bool { return node == "" || r.OnlyInSync[at] != node })
 	slices.Sort(own)
 	const (
 		harm = "it would become leader with a shorter log, and the followers would truncate their extra records"

@@ -12,14 +12,12 @@ import (
 func Variants(text string) map[string][]byte {
 	windows := strings.ReplaceAll(text, "\n", "\r\n")
 	return map[string][]byte{
-		"UTF-8":                  []byte(text),
-		"CRLF":                   []byte(windows),
-		"CR":                     []byte(strings.ReplaceAll(text, "\n", "\r")),
-		"UTF-8 with a BOM":       []byte("\ufeff" + windows),
-		"UTF-16LE":               wide(binary.LittleEndian, "\ufeff"+windows),
-		"UTF-16BE":               wide(binary.BigEndian, "\ufeff"+windows),
-		"UTF-16LE without a BOM": wide(binary.LittleEndian, windows),
-		"UTF-16BE without a BOM": wide(binary.BigEndian, text),
+		"UTF-8":            []byte(text),
+		"CRLF":             []byte(windows),
+		"CR":               []byte(strings.ReplaceAll(text, "\n", "\r")),
+		"UTF-8 with a BOM": []byte("\ufeff" + windows),
+		"UTF-16LE":         wide(binary.LittleEndian, "\ufeff"+windows),
+		"UTF-16BE":         wide(binary.BigEndian, "\ufeff"+windows),
 	}
 }
 

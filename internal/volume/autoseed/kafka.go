@@ -181,7 +181,7 @@ func (c *connection) close() {
 // metadata sends one request, which never creates a topic.
 func (c *connection) metadata(ctx context.Context, client *kgo.Client, topics []string) (*view, error) {
 	read := func(name string) ([]byte, error) { return disk.ReadSmallFile(c.root, name) }
-	meta := kafkaconf.Properties(layout.DescribeBroker(read))
+	meta := layout.ReadMeta(read)
 	node, err := strconv.ParseInt(kafkaconf.NodeOf(meta), 10, 32)
 	if err != nil {
 		return nil, errors.New("the directory has no meta.properties with a node id")

@@ -5,15 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
-	"unicode"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/layout"
 )
 
 // A running broker does not read partition.metadata, leader-epoch-checkpoint and meta.properties again,
@@ -138,20 +139,23 @@ func intactTopicFile(content []byte) []byte {
 	return content
 }
 
-// intactMeta returns the lines of a meta.properties up to the first one that is no comment and no
-// property, and its id. It returns nil if they name neither a cluster nor a node.
+// intactMeta returns the lines of a meta.properties up to the first one that is binary or has a key without
+// a value, and its id. It returns nil if they name neither a cluster nor a node.
 func intactMeta(content []byte) (intact []byte, id string) {
-	isBinary := func(r rune) bool { return r == 0 || r == unicode.ReplacementChar }
+	var entry []byte
 	for line := range bytes.Lines(content) {
-		text := strings.TrimSpace(string(line))
-		isProperty := strings.ContainsAny(text, "=:") && !strings.ContainsFunc(text, isBinary)
-		if text != "" && text[0] != '#' && !isProperty {
+		entry = append(entry, line...)
+		if bytes.HasSuffix(bytes.TrimRight(line, "\r\n"), []byte(`\`)) { // the next line may continue it
+			continue
+		}
+		values := slices.Collect(maps.Values(layout.ParseMeta(entry)))
+		if bytes.ContainsRune(entry, 0) || slices.Contains(values, "") {
 			break
 		}
-		intact = append(intact, line...)
+		intact, entry = append(intact, entry...), nil
 	}
 
-	properties := parseProperties(intact)
+	properties := layout.ParseMeta(intact)
 	cluster := properties["cluster.id"]
 	node := kafkaconf.NodeOf(properties)
 	switch {
@@ -161,12 +165,4 @@ func intactMeta(content []byte) (intact []byte, id string) {
 		return intact, ""
 	}
 	return nil, ""
-}
-
-// parseProperties returns the entries of a meta.properties, without those in comments.
-func parseProperties(content []byte) map[string]string {
-	lines := slices.DeleteFunc(strings.Split(string(content), "\n"), func(line string) bool {
-		return strings.HasPrefix(strings.TrimSpace(line), "#")
-	})
-	return kafkaconf.Properties(strings.Join(lines, "\n"))
 }

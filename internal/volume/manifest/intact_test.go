@@ -35,6 +35,8 @@ func TestIdentityInOtherSpellings(t *testing.T) {
 		"cluster.id=c\r\nnode.id=1\r\n",
 		"#caf\xe9\n\ncluster.id=c\nnode.id=1",
 		"#cluster.id=old\ncluster.id=c\nbroker.id=1\n",
+		"\ufeff#\r\ncluster.id = c \r\n! cluster.id=old\r\nnode.id: 1\r\n",
+		"cluster.id c\n# node.id=2\nnode.id=\\\n  1\n",
 	} {
 		v := parseVersion(storefmt.MetaFile, []byte(content))
 		if v == nil || v.id != "c 1" || string(v.content) != content {

@@ -31,7 +31,7 @@ func (b *Builder) Identity() (id Identity) {
 		content, _ = durable.ReadFile(b.opt.Disk.Root, storefmt.MetaFile, disk.MaxSmallFile)
 	}
 
-	properties := parseProperties(content)
+	properties := layout.ParseMeta(content)
 	id.Cluster = properties["cluster.id"]
 	id.Node = kafkaconf.NodeOf(properties)
 	id.Directory = properties["directory.id"]

@@ -121,7 +121,7 @@ func (m *Manager) readOwner(ctx context.Context, key string) (owner storefmt.Own
 	return owner, nil
 }
 
-// brokerName returns the broker's identity file in one line, or "".
+// brokerName returns the entries of the broker's meta.properties in one line, or "".
 func (m *Manager) brokerName() string {
 	return layout.DescribeBroker(func(name string) ([]byte, error) { return durable.ReadFile(m.opt.Root, name, 4<<10) })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -75,7 +76,7 @@ func (m *Manager) describeHeartbeat(ctx context.Context, owner storefmt.Owner) (
 // distinguishes it from another log directory of the broker.
 func (m *Manager) replaces(ctx context.Context, owner storefmt.Owner) (bool, error) {
 	own := m.snapshot()
-	meta := kafkaconf.Properties(m.brokerName())
+	meta := layout.ParseDescription(m.brokerName())
 	node := kafkaconf.NodeOf(meta)
 	if own.mountpoint == "" || node == "" || own.saved.Claimed {
 		return false, nil

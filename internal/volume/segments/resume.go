@@ -10,7 +10,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
@@ -249,7 +248,7 @@ func (dt *deletedTopics) compareLog(ctx context.Context, stored *storefmt.Volume
 	m.Files = files
 	m.Path = path
 	loss := keepdeleted.Loss{
-		Name: name, Cluster: kafkaconf.Properties(string(stored.Files[storefmt.MetaFile]))["cluster.id"],
+		Name: name, Cluster: layout.ParseMeta(stored.Files[storefmt.MetaFile])["cluster.id"],
 		Manifest: *m, Start: log.Start, Segments: lost, Described: stored.Written,
 	}
 	loss.LogStarts.Offsets, _ = layout.ParseCheckpoint(stored.Files[storefmt.LogStartFile]) // an invalid one has none
