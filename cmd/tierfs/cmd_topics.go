@@ -35,6 +35,7 @@ type topicsRequest struct {
 	history bool
 	json    bool
 
+	price      inventory.Price
 	keeping    []objstore.KeepingSetting // the bucket's settings that keep deleted objects
 	notChecked error                     // why there may be more of them
 }
@@ -51,6 +52,9 @@ An Iggy topic is listed as STREAM/TOPIC, once for each volume, and "tierfs cat" 
 OFFSETS is the number of offsets in all partitions, and SIZE is that of one replica. OLDEST and
 NEWEST are record timestamps in UTC, and AGE is the age of the newest record in the store. --json
 adds the offsets and findings of each partition.
+
+STORED is the topic's part of the total in "tierfs status --from", with its tails and history. COST
+is its monthly price, from prices.storage_gib_month of this command or else of the mounts.
 
 --history shows how far back each topic can be recovered, and when it suddenly lost records or
 changed its settings. It prints the commands that undo a loss, and that move back the consumer groups
@@ -83,6 +87,7 @@ docs/backup.md.`,
 		if err != nil {
 			return err
 		}
+		what.price = inventory.Price{GiBMonth: float64(c.Prices.StorageGiBMonth), Currency: c.Prices.Currency}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return storeconn.With(ctx, c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
 				if what.history {
@@ -101,6 +106,7 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	o := inventory.Options{Options: in, Cluster: what.cluster, Topics: what.topics, Progress: progress}
 	o.History = what.history
 	o.Advice = p.advice
+	o.Price = what.price
 	for _, s := range what.keeping {
 		o.BucketHolds = append(o.BucketHolds, inventory.Hold{Kind: "bucket", Reason: "the bucket's " + s.Name + " keeps deleted objects", Fix: s.Fix})
 	}
@@ -147,10 +153,10 @@ const maxTopicFindings = 5
 
 func printTopicTable(w io.Writer, topics []inventory.Topic) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tPARTITIONS\tOFFSETS\tSIZE\tOLDEST\tNEWEST\tAGE\tSTATE")
+	fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tPARTITIONS\tOFFSETS\tSIZE\tSTORED\tCOST\tOLDEST\tNEWEST\tAGE\tSTATE")
 	for _, t := range topics {
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\n", printable(cmp.Or(t.Cluster, "-")), printable(t.Name), printable(cmp.Or(t.ID, "-")), storedPartitions(t),
-			t.Offsets, human.Size(t.Bytes), human.Minute(t.Oldest), human.Minute(t.Newest), recordAge(t.Newest), storedTopicState(t))
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", printable(cmp.Or(t.Cluster, "-")), printable(t.Name), printable(cmp.Or(t.ID, "-")), storedPartitions(t),
+			t.Offsets, human.Size(t.Bytes), human.Size(t.StoredBytes), monthlyCost(t), human.Minute(t.Oldest), human.Minute(t.Newest), recordAge(t.Newest), storedTopicState(t))
 	}
 	return table.Flush()
 }
@@ -196,6 +202,13 @@ func storedPartitions(t inventory.Topic) string {
 		return fmt.Sprintf("%d of %d", len(t.Partitions), t.PartitionCount)
 	}
 	return strconv.Itoa(len(t.Partitions))
+}
+
+func monthlyCost(t inventory.Topic) string {
+	if t.MonthlyCost == nil {
+		return "-"
+	}
+	return printable(strings.TrimSpace(fmt.Sprintf("%.2f %s", *t.MonthlyCost, t.Currency)))
 }
 
 func storedTopicState(t inventory.Topic) string {

@@ -101,6 +101,7 @@ func buildKafkaLog(ctx context.Context, req request) (_ *Reader, mayFallBack boo
 
 	l := set.newLog(start, chain)
 	l.TopicID = inv.storedTopicID
+	l.Uploads = inv.uploads
 	l.kafka = KafkaLog{
 		Epochs: lin.Epochs, Overwritten: lin.overwritten, HistoryHint: src.historyHint,
 		RemovedBelow: start.removedBelow, RemoteStart: chain.remoteStart, start: start.startEvidence,

@@ -93,6 +93,7 @@ func buildIggyLog(ctx context.Context, req request) (*Reader, error) {
 
 	l := set.newLog(lin.start, chain)
 	l.Iggy = lin.IggyLog
+	l.Uploads = inv.uploads
 	l.own, err = findOwnObjects(ctx, set, inv, l)
 	return set.c.newReader(set.q, l), err
 }

@@ -45,6 +45,7 @@ func takeIggyInventory(ctx context.Context, src *sources, listed iggyLineage) (*
 		return nil, listed, err
 	}
 	col.segments.joinEncryptedCopies(col.c)
+	col.uploads = col.storedUploads()
 	return &col.inventory, col.iggyLineage, nil
 }
 

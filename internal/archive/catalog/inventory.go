@@ -21,6 +21,7 @@ import (
 type inventory struct {
 	segments segmentSet
 	of       map[*upload]*Segment
+	uploads  []StoredUpload // see [Log.Uploads]
 
 	storedTopicID string // that of the replicas, or else the one in the metadata of an upload
 	compacted     bool   // a manifest or the metadata of an upload says that the log is compacted
@@ -104,6 +105,7 @@ func takeInventory(ctx context.Context, src *sources, seek seekPlan) (*inventory
 		col.add(WrongTopic, 0, Unbounded, "the store does not record the topic id, without which a broker would not recognize the partition; give "+
 			"the id with --topic-id %s=ID, or with --topic-id @FILE and the output of `kafka-topics.sh --bootstrap-server HOST:PORT --describe`", TopicOf(col.q.Name))
 	}
+	col.uploads = col.storedUploads()
 	return &col.inventory, nil
 }
 

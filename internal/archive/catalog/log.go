@@ -26,6 +26,8 @@ type Log struct {
 	// Running are the running volumes, other than the query's, that have the partition. They can give
 	// a broker the records after Next.
 	Running []*Volume
+	// Uploads has all copies of the segments, also of removed ones. It is nil without [Query.Uploads].
+	Uploads []StoredUpload
 
 	Seeding Seeding
 	Iggy    IggyLog

@@ -16,6 +16,8 @@ type Query struct {
 	// IncludeRemoved begins the log at the oldest record that backup.history keeps, unless KeepStart is
 	// set. It selects the least compacted version of a compacted log. It needs Tails.
 	IncludeRemoved bool
+	// Uploads sets [Log.Uploads].
+	Uploads bool
 	// End, unless it is 0, is the offset before which the caller stops. The log may have later segments,
 	// but no findings about them.
 	End uint64

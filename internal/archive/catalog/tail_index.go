@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/tierfs/tierfs/internal/format/bucket"
@@ -23,6 +24,8 @@ type backup struct {
 	// earlier is set if the index is that of an earlier volume of the name, or of another cluster.
 	earlier bool
 	view    atomic.Pointer[backupView]
+	// packBytes is the size of all its packs when the catalog was opened, including the unused ones.
+	packBytes int64
 }
 
 // backupView is one version of a tail index. It is immutable.
@@ -47,6 +50,15 @@ func (k tailKeys) add(v *Volume, o objstore.Info) bool {
 		k[o.Key] = o
 	}
 	return ok
+}
+
+func (k tailKeys) sizeBelow(prefix string) (size int64) {
+	for key, o := range k {
+		if strings.HasPrefix(key, prefix) {
+			size += o.Size
+		}
+	}
+	return size
 }
 
 // readBackups reads the volume's tail indexes, and adds what its own one says about the volume.
@@ -74,6 +86,7 @@ func (c *Catalog) readBackups(ctx context.Context, v *Volume, listed tailKeys) e
 			return err
 		}
 		b.view.Store(view)
+		b.packBytes = listed.sizeBelow(b.PackPrefix())
 		v.backups = append(v.backups, b)
 		same := cmp.Or(v.Owner.Volume, view.Volume) == view.Volume && cmp.Or(v.Cluster, view.Cluster) == view.Cluster
 		if same && (own == nil || view.at.compare(own.view.Load().at) > 0) {

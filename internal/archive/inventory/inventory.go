@@ -44,6 +44,8 @@ type Options struct {
 	Advice  text.Advice
 	// BucketHolds are the settings of the bucket that keep deleted objects, for [History.Erasure].
 	BucketHolds []Hold
+	// Price replaces the prices that the mounts have published, unless it is unknown.
+	Price Price
 	// Progress is called, one call at a time, with the number of partitions read. It may be nil.
 	Progress func(done, total int64)
 }
@@ -87,6 +89,12 @@ type Topic struct {
 	// Gone is set if the store can have only remnants of the topic. The topic then has no cluster and no id.
 	Gone bool `json:"gone,omitempty"`
 	Extent
+	// StoredBytes is the size of the segments' objects in all copies, with the history and the topic's part of the
+	// backup's packs. Like the status, it omits index files and manifests. MonthlyCost is nil without a price.
+	StoredBytes int64    `json:"stored_bytes"`
+	MonthlyCost *float64 `json:"monthly_cost,omitempty"`
+	Currency    string   `json:"currency,omitempty"`
+
 	Partitions []Partition `json:"partitions"`
 	History    *History    `json:"history,omitempty"` // nil without [Options.History]
 	// Findings concern the whole topic.
@@ -117,6 +125,7 @@ type Partition struct {
 	Extent
 	Findings []catalog.Finding `json:"findings"`
 
+	uploads      []catalog.StoredUpload
 	removed      []span
 	removedBelow uint64 // Kafka's log start offset
 	cleanedTo    uint64 // the lowest end at which a compacted log has the last record of each key
@@ -143,7 +152,11 @@ func List(ctx context.Context, o Options) (*Report, error) {
 	for _, t := range stored {
 		r.Topics = append(r.Topics, describe(t, states[t.Cluster]))
 	}
-	if err := r.readLogs(ctx, c, stored, o); err != nil {
+	uploads := claims{}
+	if err := r.readLogs(ctx, c, stored, uploads, o); err != nil {
+		return nil, err
+	}
+	if err := r.addCosts(ctx, c, stored, uploads, o); err != nil {
 		return nil, err
 	}
 	if o.History {
@@ -244,8 +257,8 @@ func describe(t catalog.Topic, state *clusterstate.State) Topic {
 }
 
 // readLogs fills in the partitions and the extents of the report's topics, which correspond to
-// stored.
-func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []catalog.Topic, o Options) (err error) {
+// stored. It adds their claims to uploads.
+func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []catalog.Topic, uploads claims, o Options) (err error) {
 	var newest clusterstate.Point
 	if o.History {
 		newest.Logs, err = newestLogs(ctx, c, stored)
@@ -253,7 +266,7 @@ func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []cata
 			return err
 		}
 	}
-	var mu sync.Mutex // guards done and the topics' extents
+	var mu sync.Mutex // guards done, uploads and the topics' extents
 	var done, total int64
 	for _, t := range stored {
 		total += int64(len(t.Partitions))
@@ -266,6 +279,8 @@ func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []cata
 				p, err := readPartition(ctx, c, t, number, o.History, &newest)
 				mu.Lock()
 				defer mu.Unlock()
+				uploads.add(int32(i), p.uploads)
+				p.uploads = nil
 				r.Topics[i].Partitions[j] = p
 				r.Topics[i].add(p.Extent)
 				done++
@@ -282,12 +297,14 @@ func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []cata
 func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, number int32, history bool, newest *clusterstate.Point) (Partition, error) {
 	q := t.Query(number)
 	q.Tails = true
+	q.Uploads = true
 	q.IncludeRemoved = history && t.Iggy == nil
 	l, err := c.OpenLog(ctx, q)
 	if err != nil {
 		return Partition{}, err
 	}
 	p := Partition{Number: number, Start: l.Start, End: l.End(), Watermark: l.Watermark, Segments: len(l.Segments), Findings: []catalog.Finding{}}
+	p.uploads = l.Uploads
 	p.removedBelow = l.Kafka().RemovedBelow
 	if then, ok := newest.Log(t.ID, number); ok && t.Clone == nil {
 		p.removedBelow = max(p.removedBelow, uint64(then.Start))

@@ -1,0 +1,99 @@
+package inventory
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Price is the price of storage.
+type Price struct {
+	GiBMonth float64 // 0 if it is unknown
+	Currency string
+}
+
+// claims assigns each upload to one topic, so that the topics add up to the store.
+type claims map[marker.UploadID]claim
+
+type claim struct {
+	size  int64
+	topic int32 // an index into [Report.Topics]
+	use   catalog.Use
+}
+
+// add keeps the strongest claim on each upload, and among equal ones that of the first topic.
+func (all claims) add(topic int32, uploads []catalog.StoredUpload) {
+	for _, u := range uploads {
+		if other, ok := all[u.ID]; !ok || u.Use > other.use || (u.Use == other.use && topic < other.topic) {
+			all[u.ID] = claim{u.Size, topic, u.Use}
+		}
+	}
+}
+
+// addCosts sets the stored bytes and the costs of the report's topics, which correspond to stored.
+func (r *Report) addCosts(ctx context.Context, c *catalog.Catalog, stored []catalog.Topic, uploads claims, o Options) error {
+	bytes, err := c.PackBytes(ctx, stored)
+	if err != nil {
+		return err
+	}
+	for _, u := range uploads {
+		bytes[u.topic] += u.size
+	}
+
+	var published map[string]Price
+	if o.Price.GiBMonth == 0 {
+		published, err = publishedPrices(ctx, o.Options)
+	}
+	for i := range stored {
+		t := &r.Topics[i]
+		t.StoredBytes = bytes[i]
+
+		price := o.Price
+		if published != nil {
+			price = published[t.Cluster]
+		}
+		if price.GiBMonth > 0 {
+			t.MonthlyCost, t.Currency = new(float64(t.StoredBytes)/(1<<30)*price.GiBMonth), price.Currency
+		}
+	}
+	return err
+}
+
+// publishedPrices returns the prices in the settings of the mounts, by cluster id. If they differ, the last
+// volume by name decides.
+func publishedPrices(ctx context.Context, o catalog.Options) (map[string]Price, error) {
+	listed, err := summary.List(ctx, o.Store, o.Prefix)
+	if err != nil {
+		return nil, err
+	}
+
+	summaries := make([]*summary.Summary, len(listed))
+	var g errgroup.Group
+	g.SetLimit(readers)
+	for i, name := range slices.Sorted(maps.Keys(listed)) {
+		g.Go(func() (err error) {
+			summaries[i], err = summary.Read(ctx, o.Store, listed[name])
+			if errors.Is(err, objstore.ErrNotFound) || summary.IsUnusable(err) {
+				return nil
+			}
+			return err
+		})
+	}
+	err = g.Wait()
+
+	prices := map[string]Price{}
+	for _, s := range summaries {
+		if s != nil && s.Cost != nil && s.StoragePrice > 0 {
+			prices[s.Cluster] = Price{s.StoragePrice, s.Cost.Currency}
+		}
+	}
+	return prices, err
+}
