@@ -101,6 +101,8 @@ func (p *program) estimate(ctx context.Context, flags *settingFlags, dirs []stri
 
 func printEstimate(out io.Writer, r estimate.Result, c *config.Config) error {
 	w := bufio.NewWriter(out)
+	printEstimateVerdict(w, r)
+	fmt.Fprintln(w)
 	for _, d := range r.Directories {
 		fmt.Fprintf(w, "Log directory: %s (%s)\n", d.Path, d.Layout)
 	}
@@ -114,7 +116,6 @@ func printEstimate(out io.Writer, r estimate.Result, c *config.Config) error {
 	for _, problem := range r.Unreadable {
 		fmt.Fprintf(w, "Not counted: %s\n", problem)
 	}
-	printEstimateVerdict(w, r)
 	return w.Flush()
 }
 
@@ -176,6 +177,10 @@ func printEstimatedTotals(w io.Writer, r estimate.Result) {
 	}
 	if r.Store.TailBytes > 0 {
 		fmt.Fprintf(w, "        plus %s for the backup's tails\n", human.Size(r.Store.TailBytes))
+	}
+	if r.Store.AdoptionTailBytes > r.Store.TailBytes {
+		fmt.Fprintf(w, "          at first up to %s of tails, because the backup also copies segments that wait for their upload\n",
+			human.Size(r.Store.AdoptionTailBytes))
 	}
 	if r.Store.HistoryBytes > 0 {
 		fmt.Fprintf(w, "        plus %s of removed records for backup.history\n", human.Size(r.Store.HistoryBytes))

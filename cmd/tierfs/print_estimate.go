@@ -95,7 +95,7 @@ func printEstimatedLimits(w io.Writer, brokers []estimate.Broker) {
 
 // printEstimateVerdict sums up an estimate in a sentence about the disk and one about the cost.
 func printEstimateVerdict(w io.Writer, r estimate.Result) {
-	fmt.Fprint(w, "\nVerdict: ")
+	fmt.Fprint(w, "Verdict: ")
 	if n := len(r.Unreadable); n > 0 {
 		fmt.Fprintf(w, "This is incomplete, because %s could not be read.\n         ", human.Quantity(int64(n), "directory"))
 	}

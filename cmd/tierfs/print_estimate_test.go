@@ -47,9 +47,9 @@ func TestEstimateVerdict(t *testing.T) {
 			[]string{"This is incomplete, because 2 directories could not be read.", "There are no segments to base an estimate on."},
 		},
 	} {
-		want := "\nVerdict: " + strings.Join(c.want, "\n         ") + "\n"
-		if out := printedEstimate(t, c.result); !strings.HasSuffix(out, want) {
-			t.Errorf("the estimate does not end with%s%s", want, out)
+		want := "Verdict: " + strings.Join(c.want, "\n         ") + "\n"
+		if out := printedEstimate(t, c.result); !strings.HasPrefix(out, want+"\n") {
+			t.Errorf("the estimate does not begin with\n%s%s", want, out)
 		}
 	}
 }

@@ -121,6 +121,9 @@ type Store struct {
 	// HistoryBytes is what backup.history adds to Bytes on average, and TailBytes the backup's packs.
 	HistoryBytes int64 `json:"history_bytes"`
 	TailBytes    int64 `json:"tail_bytes"`
+	// AdoptionTailBytes bounds the packs after the first mount. The backup then also copies the sealed segments
+	// that wait for their upload, and a race with the uploads decides how many.
+	AdoptionTailBytes int64 `json:"adoption_tail_bytes"`
 	// Sharing is set if replicas on other brokers can use the same objects.
 	Sharing bool `json:"sharing"`
 	// These project the write and list requests, the other requests except cold reads, and the uploads.
@@ -373,13 +376,16 @@ func (t *totals) addBackup(d *logDir, o Options) {
 		}
 		if !t.backedUp[id] {
 			tails = append(tails, p.tail())
+			t.Store.AdoptionTailBytes += sizeOf(p.uploads)
 		}
 		if !t.backedUp[id] || d.group == "" {
 			t.history[p.name.Topic] += p.historyBytes(o.History(p.name.Topic), o.DeleteGrace)
 		}
 		t.backedUp[id] = true
 	}
-	t.Store.TailBytes += backup.ForecastPacks(tails, o.BackupInterval)
+	packs := backup.ForecastPacks(tails, o.BackupInterval)
+	t.Store.TailBytes += packs
+	t.Store.AdoptionTailBytes += packs
 }
 
 // Label returns the reason in human-readable form.

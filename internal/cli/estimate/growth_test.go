@@ -64,6 +64,7 @@ func TestFiguresDoNotDependOnTheDay(t *testing.T) {
 		if tail := int64(hours) * hourly; r.Store.TailBytes < tail || r.Store.TailBytes > 2*tail+3*hourly {
 			t.Errorf("the tails%s: %d bytes for an active segment of %d", at, r.Store.TailBytes, tail)
 		}
+		near(t, "the tails of the adoption"+at, r.Store.AdoptionTailBytes, r.Store.TailBytes+r.Store.Bytes)
 	}
 }
 
