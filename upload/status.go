@@ -214,6 +214,7 @@ func (s *survey) partition(p *segments.Partition) {
 	remoteBefore := t.Remote
 	s.remote(t, tally)
 	explained := s.b.explain(p, others, s.pass)
+	t.includeOldest(explained)
 	for i, seg := range explained {
 		s.noteWaiting(explained, i)
 		if seg.State == segments.Quarantined {

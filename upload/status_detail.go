@@ -1,6 +1,8 @@
 package upload
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -92,20 +94,26 @@ func (s Segment) logBytes() int64 {
 	return s.Usage.Size
 }
 
-// include adds a segment's sizes and the time of its first record to the topic's status.
+// include adds a segment's sizes to the topic's status.
 func (t *Topic) include(s Segment, state string) {
 	t.LocalLog += s.logBytes()
 	if state == "uploaded" {
 		t.Uploaded += s.Usage.Allocated
 		t.UploadedLog += s.logBytes()
 	}
+}
 
-	if s.Usage.Size == 0 || !local(s.Segment) {
+// includeOldest adds the time of the first local record among a partition's segments to the topic's status.
+func (t *Topic) includeOldest(all []Segment) {
+	i := slices.IndexFunc(all, func(s Segment) bool { return s.Usage.Size > 0 && local(s.Segment) })
+	if i < 0 {
 		return
 	}
-	first := s.Usage.Created
-	if s.State == segments.Uploaded && s.Record.FirstTimestamp > 0 {
-		first = time.UnixMicro(s.Record.FirstTimestamp)
+
+	s := all[i]
+	first := time.UnixMicro(s.Record.FirstTimestamp)
+	if s.State != segments.Uploaded || s.Record.FirstTimestamp <= 0 {
+		first = cmp.Or(s.File.FirstRecordTime(s.Usage), s.Usage.Created) // a generic file has no timestamps
 	}
 	if t.Oldest.IsZero() || first.Before(t.Oldest) {
 		t.Oldest = first

@@ -68,7 +68,7 @@ func TestStatusOfTopics(t *testing.T) {
 				}
 				// The cache is filled after the read returns.
 				wait.Eventually(t, "the segment to be cached", func() bool { return w.topic(name).CachedBytes >= int64(len(read)) })
-				if got := w.topic(name); got.CachedBytes > got.RemoteBytes || got.OldestLocal.Before(segmenttest.Time(3*40)) {
+				if got := w.topic(name); got.CachedBytes > got.RemoteBytes || !got.OldestLocal.Equal(segmenttest.Time(3*40)) {
 					t.Errorf("three segments of 40 records are evicted: %+v", got)
 				}
 			}

@@ -2,6 +2,7 @@ package segments
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -25,6 +26,8 @@ type usageCache struct {
 	state   State
 	valid   bool
 	usage   Usage
+	// firstRecord caches [File.FirstRecordTime] in microseconds, or is 0. No lock is held during the read.
+	firstRecord atomic.Int64
 }
 
 // Usage returns the file's size and age. It calls stat only if the file has changed since the last
@@ -47,12 +50,25 @@ func (f *File) Usage() (Usage, error) {
 	if err := f.Stat(fd, &st); err != nil {
 		return Usage{}, err
 	}
+	if st.Size < m.usage.Size {
+		m.firstRecord.Store(0)
+	}
 	m.usage = Usage{Size: st.Size, Allocated: st.Blocks * 512, Modified: time.Unix(st.Mtim.Unix())}
 	m.usage.Created = creationTime(fd, m.usage.Modified)
 	m.changes = changes
 	m.state = state
 	m.valid = idle
 	return m.usage, nil
+}
+
+// FirstRecordTime returns the timestamp of a local segment's first record, or the zero time if that is unknown. It
+// reads the file again only after [File.Usage] has seen it shrink.
+func (f *File) FirstRecordTime(use Usage) time.Time {
+	m := loadOrInit(&f.ensureUse().sizes, func() *usageCache { return &usageCache{} })
+	if m.firstRecord.Load() == 0 {
+		m.firstRecord.Store(max(0, f.firstRecordTime(use.Size).UnixMicro()))
+	}
+	return recordTime(m.firstRecord.Load())
 }
 
 // creationTime returns the birth time of an inode. It returns modified instead if the birth time is
