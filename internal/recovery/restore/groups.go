@@ -116,7 +116,12 @@ func (k kafka) reportGroups(ctx context.Context, newest *clusterstate.Point) err
 	remedy := fmt.Sprintf("keep the consumers stopped, save the output of `tierfs offsets --from STORE --cluster %s --at %s --csv`, "+
 		"and apply it when the brokers run (docs/recover.md#all-replicas-are-gone)%s", text.ShellQuote(k.volume.Cluster), at, caveat)
 	what := "the offsets of " + human.Quantity(int64(groups), "consumer group")
-	if k.offsetsMaySurvive(newest) {
+	switch {
+	case k.hasLocal(offsetsTopic):
+		k.note("the directory keeps its own %s. Only if that is outdated or incomplete, and no other broker has an in-sync replica, "+
+			"get %s from the store: %s", offsetsTopic, what, remedy)
+		return nil
+	case k.offsetsMaySurvive(newest):
 		k.note("%s are not restored. If no other broker has an in-sync replica of %s, %s", what, offsetsTopic, remedy)
 		return nil
 	}

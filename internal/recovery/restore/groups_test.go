@@ -67,7 +67,7 @@ func TestUnrestored(t *testing.T) {
 			dir := filepath.Join(w.dir, "__consumer_offsets-0")
 			check(t, os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(dir, backing.SegmentName(0)), nil, 0o644))
 			w.options.Older = true
-		}, false, conditional},
+		}, false, "the directory keeps its own __consumer_offsets"},
 		{"newest point is complete", func(w *groupsWorld) { w.addPoint(30, 20) }, true, "08:00:30.001Z"},
 		{"newest point is beyond the log", func(w *groupsWorld) { w.addPoint(30, 25) }, true, first},
 		{"all points are beyond the log", func(w *groupsWorld) { w.points[0].Logs[topicID][0].End = 25 }, true, "may then skip work, because t-0"},
