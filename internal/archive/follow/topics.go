@@ -235,7 +235,7 @@ func (b *Bucket) addPartitions(t *Topic, count int32, earlier *Topic) {
 // checkBackup reports the topics that no backup covers. A new topic has a grace period,
 // because a manifest can name it before a tail index does.
 func (b *Bucket) checkBackup(topics, earlier *Topics, isFirst bool) {
-	var names []string
+	var withoutBackup, omitted []string
 	for _, t := range topics.All {
 		if before := earlier.WithID(t.ID); before != nil {
 			t.appeared = before.appeared
@@ -245,16 +245,25 @@ func (b *Bucket) checkBackup(topics, earlier *Topics, isFirst bool) {
 
 		isLive := b.past == nil && t.stored.Deleted.IsZero()
 		hasNoBackup := func(number int32) bool { return t.stored.Coverage(number) == catalog.NoBackup }
-		lacksBackup := slices.ContainsFunc(t.stored.Partitions, hasNoBackup) || t.stored.AllHave(catalog.Omitted)
-		if isLive && time.Since(t.appeared) >= maxAge && lacksBackup {
-			names = append(names, t.Name)
+		switch {
+		case !isLive || time.Since(t.appeared) < maxAge:
+		case slices.ContainsFunc(t.stored.Partitions, hasNoBackup):
+			withoutBackup = append(withoutBackup, t.Name)
+		case t.stored.AllHave(catalog.Omitted):
+			omitted = append(omitted, t.Name)
 		}
 	}
 
-	if len(names) > 0 {
-		err := fmt.Errorf("no backup covers %s, such as %s; set backup.enabled on the brokers' mounts", human.Quantity(int64(len(names)), "topic"), names[0])
-		b.problems.report(slog.LevelWarn, "clients get no records of active segments or of compacted topics", "", err)
+	report := func(names []string, message, cause string) {
+		if len(names) > 0 {
+			err := fmt.Errorf("no backup covers %s, such as %s: %s", human.Quantity(int64(len(names)), "topic"), names[0], cause)
+			b.problems.report(slog.LevelWarn, message, "", err)
+		}
 	}
+	report(withoutBackup, "clients get no records of active segments or of compacted topics",
+		"the mount of a broker lacks backup.enabled, or its backup has not completed a round yet")
+	report(omitted, "clients get no new records of some topics",
+		"such a topic is new, or its tiering is off, which `tierfs status` on its broker shows")
 }
 
 // reportSelection logs what an operator may not expect of the first selection.
