@@ -24,7 +24,9 @@ func TestCauseOfAMissingBackup(t *testing.T) {
 
 		var log strings.Builder
 		store := catalog.Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}
-		_, err := Open(t.Context(), Options{Catalog: store, Interval: time.Second, Log: slog.New(slog.NewTextHandler(&log, nil))})
+		_, err := Open(t.Context(), Options{
+			Catalog: store, Topics: []string{"scratch"}, Interval: time.Second, Log: slog.New(slog.NewTextHandler(&log, nil)),
+		})
 		if err != nil || strings.Contains(log.String(), "backup.enabled") == enabled || strings.Contains(log.String(), "tiering is off") != enabled {
 			t.Errorf("with backup.enabled = %t: %v, %s", enabled, err, &log)
 		}

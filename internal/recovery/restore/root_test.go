@@ -13,7 +13,7 @@ const broker = "#Sun version=1 cluster.id=C node.id=7"
 // A controller that has lost its log must not vote under its old identity. meta.properties is
 // restored only if the store shows, or the operator states, that the directory had no voter's log.
 func TestMetaProperties(t *testing.T) {
-	const meta = "version=1\ncluster.id=C\nnode.id=7\n"
+	const meta = "cluster.id=C\nnode.id=7\nversion=1\n" // a file without a stored copy has sorted keys
 	quorum := func(voter string) map[string][]byte {
 		return map[string][]byte{metaFile: []byte(meta), storefmt.QuorumFile: []byte(`{"leaderId":1,"currentVoters":[{"voterId":` + voter + `}],"data_version":0}`)}
 	}
