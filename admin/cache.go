@@ -19,6 +19,8 @@ type CacheRequest struct {
 	Paths []string `json:"paths"`
 	// Since limits warming to the records from this time on.
 	Since time.Time `json:"since,omitzero"`
+	// Topic limits warming to some topics, like [EvictRequest.Topic].
+	Topic string `json:"topic,omitempty"`
 }
 
 // DropResult describes the data that the daemon has removed from its chunk cache.
@@ -79,7 +81,11 @@ func (c *Client) DropCache(ctx context.Context, request CacheRequest) (DropResul
 // WarmCache loads evicted segments into the daemon's chunk cache. It fails if less than was
 // selected is cached at the end; the result then says how much is.
 func (c *Client) WarmCache(ctx context.Context, request CacheRequest, progress func(Progress)) (WarmResult, error) {
-	last, err := c.stream(ctx, "/cache/warm", request, onProgress(progress))
+	route := "/cache/warm"
+	if request.Topic != "" { // an older daemon would ignore the field
+		route += severalTopics
+	}
+	last, err := c.stream(ctx, route, request, onProgress(progress))
 	if last.Warmed == nil {
 		return WarmResult{}, err
 	}

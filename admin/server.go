@@ -238,7 +238,7 @@ func (s *Server) routes() http.Handler {
 	mux.HandleFunc("POST /attach/prepare", s.attach(false))
 	mux.HandleFunc("POST /attach/discard", s.attach(true))
 	mux.HandleFunc("POST /cache/drop", s.dropCache)
-	mux.HandleFunc("POST /cache/warm", s.warmCache)
+	handleTopics(mux, "/cache/warm", s.warmCache)
 	return mux
 }
 

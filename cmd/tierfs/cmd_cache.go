@@ -11,8 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/cli/mountctl"
 	"github.com/tierfs/tierfs/internal/cli/timeflag"
 	"github.com/tierfs/tierfs/internal/mount/control"
 )
@@ -27,7 +29,7 @@ func cacheCommand(p *program) *cobra.Command {
   tierfs cache drop /var/lib/kafka
 
   # Load the last six hours of a topic
-  tierfs cache warm --since 6h /var/lib/kafka/orders-[0-9]*`,
+  tierfs cache warm --since 6h --topic orders /var/lib/kafka`,
 		Args: rejectUnknownCommand,
 		RunE: func(*cobra.Command, []string) error {
 			return exitcode.Usage(errors.New("no command given; use `tierfs cache drop` or `tierfs cache warm`"))
@@ -57,12 +59,9 @@ The exit status is 1 if data remains cached because a process is reading it or h
   # Only one partition
   tierfs cache drop /var/lib/kafka/orders-0`,
 		RunE: func(cmd *cobra.Command, paths []string) error {
-			if len(paths) == 0 {
-				point, err := p.mountArgument(nil)
-				if err != nil {
-					return err
-				}
-				paths = []string{point}
+			paths, err := p.pathsOrOnlyMount(paths)
+			if err != nil {
+				return err
 			}
 			return interruptible(cmd.Context(), func(ctx context.Context) error {
 				return p.dropCache(ctx, paths, asJSON)
@@ -71,6 +70,15 @@ The exit status is 1 if data remains cached because a process is reading it or h
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
+}
+
+// pathsOrOnlyMount returns paths, or the only mount point if there are none.
+func (p *program) pathsOrOnlyMount(paths []string) ([]string, error) {
+	if len(paths) > 0 {
+		return paths, nil
+	}
+	point, err := p.mountArgument(nil)
+	return []string{point}, err
 }
 
 func (p *program) dropCache(ctx context.Context, paths []string, asJSON bool) error {
@@ -106,23 +114,25 @@ func (p *program) dropCache(ctx context.Context, paths []string, asJSON bool) er
 func cacheWarmCommand(p *program) *cobra.Command {
 	var asJSON bool
 	var since string
+	var topics topicfilter.Filter
 	cmd := &cobra.Command{
-		Use:   "warm PATH...",
+		Use:   "warm [PATH...]",
 		Short: "Load evicted data into the chunk cache, to prepare a replay",
 		Long: `Load the evicted segments of each PATH into the chunk cache, oldest first. PATH is a mount point, a
-partition directory or a segment's .log file. Consumers' reads have priority.
+partition directory or a segment's .log file. With --topic, PATH defaults to the only mount.
+Consumers' reads have priority.
 
 The data stays cached until newer reads need its space. If it does not fit, the command loads the
 oldest part, names the setting to raise, and exits with status 1. After an interruption, run the
 command again to continue.`,
 		Example: `  # The last six hours of a topic
-  tierfs cache warm --since 6h /var/lib/kafka/orders-[0-9]*
+  tierfs cache warm --since 6h --topic orders /var/lib/kafka
 
   # One partition, starting at a date
   tierfs cache warm --since 2026-03-01 /var/lib/kafka/orders-0`,
 		RunE: func(cmd *cobra.Command, paths []string) (err error) {
-			if len(paths) == 0 {
-				return exitcode.Usage(errors.New("no path given; name a mount point, a partition directory or a segment"))
+			if len(paths)+len(topics) == 0 {
+				return exitcode.Usage(errors.New("no path given; name a mount point, a partition directory or a segment, or use --topic"))
 			}
 			var from time.Time
 			if cmd.Flags().Changed("since") {
@@ -130,26 +140,40 @@ command again to continue.`,
 					return exitcode.Usage(fmt.Errorf("--since: %w", err))
 				}
 			}
+			paths, err = p.pathsOrOnlyMount(paths)
+			if err != nil {
+				return err
+			}
 			return interruptible(cmd.Context(), func(ctx context.Context) error {
-				return p.warmCache(ctx, paths, from, asJSON)
+				return p.warmCache(ctx, paths, from, topics, asJSON)
 			})
 		},
 	}
+	addTopicFlag(cmd.Flags(), &topics, "load only the topics that match `GLOB`, such as 'orders-*'")
 	cmd.Flags().StringVar(&since, "since", "", "load only the records at or after `TIME`: a time with its zone, a date, or a duration such as 6h")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func (p *program) warmCache(ctx context.Context, paths []string, since time.Time, asJSON bool) error {
+func (p *program) warmCache(ctx context.Context, paths []string, since time.Time, topics topicfilter.Filter, asJSON bool) error {
 	targets, err := control.CacheTargets(p.runDir, paths)
 	if err != nil {
 		return err
 	}
+	what := admin.CacheRequest{Since: since, Topic: topics.Encode()}
 	bar := p.progress("warming")
 	r, err := acrossTakeovers(p, bar, func() (admin.WarmResult, error) {
-		return control.WarmCaches(ctx, targets, since, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
+		return control.WarmCaches(ctx, targets, what, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
 	})
-	if err = errors.Join(err, bar.Exit()); err != nil && r == (admin.WarmResult{}) {
+	err = errors.Join(err, bar.Exit())
+	if err == nil { // only now have the daemons read all directories
+		var mounts []*admin.Client
+		for _, t := range targets {
+			mounts = append(mounts, t.Client)
+		}
+		err = mountctl.CheckTopics(ctx, topics, p.warn, mounts...)
+	}
+	if err != nil && r == (admin.WarmResult{}) {
 		return err
 	}
 	if asJSON {

@@ -84,6 +84,24 @@ func TestCacheDropAndWarm(t *testing.T) {
 	}
 }
 
+func TestCacheWarmTopic(t *testing.T) {
+	w := newWorld(t, 4)
+	w.addTopic("other")
+	w.mount()
+	w.must("evict", "--all", w.backingDir)
+	all := w.status().Segments["remote"]
+	for args, want := range map[string]int64{"--topic orders": 3, "--topic oth*": all - 3, "--topic orders --topic other": all} {
+		r, _ := decoded[admin.WarmResult](w, 0, append([]string{"cache", "warm", w.backingDir}, strings.Fields(args)...)...)
+		if r.Segments != want || want == 0 {
+			t.Errorf("%s: got %+v, want %d segments", args, r, want)
+		}
+	}
+	for _, topic := range []string{"ordres", "none-*"} {
+		w.fails(1, []string{topic}, "cache", "warm", "--topic", topic, w.backingDir)
+	}
+	w.stop()
+}
+
 func TestCacheArguments(t *testing.T) {
 	w := newWorld(t, 2)
 	w.mount()

@@ -90,7 +90,7 @@ func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.Reh
 		err = p.printRehydrated(result, what.Off)
 	}
 	if filter := topicfilter.Decode(what.Topic); len(filter) > 1 { // the daemon fails only if none matches
-		err = errors.Join(err, mountctl.CheckTopics(ctx, c, filter, p.warn))
+		err = errors.Join(err, mountctl.CheckTopics(ctx, filter, p.warn, c))
 	}
 	if len(result.Stayed) == 0 {
 		return err

@@ -37,7 +37,7 @@ func (e Eviction) Run(ctx context.Context, c *admin.Client) (result admin.EvictR
 	if err != nil {
 		return result, err
 	}
-	return result, CheckTopics(ctx, c, topicfilter.Decode(e.Topic), e.Warn) // only now has the daemon read all directories
+	return result, CheckTopics(ctx, topicfilter.Decode(e.Topic), e.Warn, c) // only now has the daemon read all directories
 }
 
 // evictionError returns an error if a failure or a problem of the mount has kept a segment local.
@@ -71,23 +71,28 @@ func evictionError(result admin.EvictResult) error {
 	return nil
 }
 
-// CheckTopics fails if the mount has no topic of a given name. It only warns if a pattern with
-// wildcards matches nothing, because a script can run before its topics are created.
-func CheckTopics(ctx context.Context, c *admin.Client, filter topicfilter.Filter, warn func(string)) error {
+// CheckTopics fails if no mount has a topic of a given name, or if the filter matches nothing at all. It
+// only warns if one of several patterns matches nothing, because a script can run before its topics are
+// created.
+func CheckTopics(ctx context.Context, filter topicfilter.Filter, warn func(string), mounts ...*admin.Client) error {
 	if len(filter) == 0 {
 		return nil
 	}
-	s, err := c.Status(ctx, true)
-	if err != nil {
-		return err
+	var points, topics []string
+	for _, c := range mounts {
+		s, err := c.Status(ctx, true)
+		if err != nil {
+			return err
+		}
+		points = append(points, s.Mountpoint)
+		for _, t := range s.Topics {
+			topics = append(topics, t.Name)
+		}
 	}
-	var topics []string
-	for _, t := range s.Topics {
-		topics = append(topics, t.Name)
-	}
-	for _, pattern := range filter.Unmatched(topics) {
-		err := settings.NoTopicError(s.Mountpoint, pattern, topics)
-		if !strings.ContainsAny(pattern, "*?") {
+	unmatched := filter.Unmatched(topics)
+	for _, pattern := range unmatched {
+		err := settings.NoTopicError(strings.Join(points, ", "), pattern, topics)
+		if !strings.ContainsAny(pattern, "*?") || len(unmatched) == len(filter) {
 			return err
 		}
 		warn(err.Error())

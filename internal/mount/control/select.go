@@ -42,7 +42,8 @@ func CacheTargets(runDir string, paths []string) ([]CacheTarget, error) {
 // selected is a segment with its path below the mount point.
 type selected struct {
 	segments.Segment
-	path string
+	path  string
+	topic string
 }
 
 // selectSegments returns the segments at or below the paths, each once. It fails if a path other
@@ -57,10 +58,10 @@ func selectSegments(ctx context.Context, v *segments.Volume, paths []string) ([]
 	}
 	var list []selected
 	for _, p := range v.Table.Partitions() {
-		dir := p.Path()
+		dir, topic := p.Path(), p.Name().Topic
 		for _, s := range p.Segments() {
 			if name := path.Join(dir, s.Name()); match(matched, name) {
-				list = append(list, selected{s, name})
+				list = append(list, selected{s, name, topic})
 			}
 		}
 	}

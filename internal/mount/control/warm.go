@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
@@ -31,8 +32,9 @@ func WarmCache(
 	})
 	var places []chunkcache.PrefetchTarget
 	var unreadable error // error of the first unreadable segment; the others are still loaded
+	topics := topicfilter.Decode(what.Topic)
 	for _, s := range list {
-		if endsBefore(s.Segment, what.Since) {
+		if !topics.Match(s.topic) || endsBefore(s.Segment, what.Since) {
 			continue
 		}
 		switch place, remote, err := s.CachePlace(what.Since); {
@@ -95,10 +97,12 @@ func shortfall(r admin.WarmResult, capacity, budget int64, settings config.Cache
 }
 
 // WarmCaches warms the targets one after the other, and adds up the results. It stops at an error.
-func WarmCaches(ctx context.Context, targets []CacheTarget, since time.Time, progress func(admin.Progress)) (admin.WarmResult, error) {
+// The paths of each target replace those in what.
+func WarmCaches(ctx context.Context, targets []CacheTarget, what admin.CacheRequest, progress func(admin.Progress)) (admin.WarmResult, error) {
 	var sum admin.WarmResult
 	for _, t := range targets {
-		r, err := t.Client.WarmCache(ctx, admin.CacheRequest{Paths: t.Paths, Since: since}, func(p admin.Progress) {
+		what.Paths = t.Paths
+		r, err := t.Client.WarmCache(ctx, what, func(p admin.Progress) {
 			progress(admin.Progress{Done: sum.Bytes + p.Done, Total: sum.Bytes + p.Total})
 		})
 		sum.Segments += r.Segments
