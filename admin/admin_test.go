@@ -285,7 +285,7 @@ func TestCloseEndsEvictions(t *testing.T) {
 func TestUnmountRefused(t *testing.T) {
 	f := &fake{unmount: fmt.Errorf("process 12 (java): %w", ErrBusy), status: Status{PID: os.Getpid()}}
 	_, c := start(t, f, nil)
-	if err := c.Unmount(t.Context()); !errors.Is(err, ErrBusy) || !strings.Contains(err.Error(), "process 12 (java)") {
+	if _, err := c.Unmount(t.Context()); !errors.Is(err, ErrBusy) || !strings.Contains(err.Error(), "process 12 (java)") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -139,12 +139,20 @@ func (c *Client) Pause(ctx context.Context, paused bool) error {
 	return c.do(ctx, http.MethodPost, "/resume", nil, nil)
 }
 
+// UnmountResult says what has become of the volume after an unmount.
+type UnmountResult struct {
+	// Leaving is set if tiering was off for the whole volume.
+	Leaving bool `json:"leaving,omitempty"`
+	// Failure says why the volume is still in the store although no topic is tiered, and what to do.
+	Failure string `json:"failure,omitempty"`
+}
+
 // Unmount unmounts the file system, and waits until the daemon and any tierfs supervisor process
 // have exited.
-func (c *Client) Unmount(ctx context.Context) error {
+func (c *Client) Unmount(ctx context.Context) (result UnmountResult, err error) {
 	s, err := c.Status(ctx, false)
 	if err != nil {
-		return err
+		return result, err
 	}
 	pids := []int{s.PID}
 	if s.Holder.Kind == "process" {
@@ -154,22 +162,22 @@ func (c *Client) Unmount(ctx context.Context) error {
 	for _, pid := range pids {
 		pidfd, err := unix.PidfdOpen(pid, 0)
 		if err != nil {
-			return fmt.Errorf("watch the daemon, process %d: %w", pid, err)
+			return result, fmt.Errorf("watch the daemon, process %d: %w", pid, err)
 		}
 		defer unix.Close(pidfd)
 		ends = append(ends, pidfd)
 	}
-	if err := c.do(ctx, http.MethodPost, "/unmount", nil, nil); err != nil {
-		return err
+	if err := c.do(ctx, http.MethodPost, "/unmount", nil, &result); err != nil {
+		return result, err
 	}
 	ctx, cancel := c.bounded(ctx, "the mount is gone, but its daemon has not exited")
 	defer cancel()
 	for _, pidfd := range ends {
 		if err := waitExit(ctx, pidfd); err != nil {
-			return err
+			return result, err
 		}
 	}
-	return nil
+	return result, nil
 }
 
 // Upgrade asks the daemon to hand over the mount to another binary, and returns just before the

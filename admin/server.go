@@ -224,7 +224,11 @@ func (s *Server) routes() http.Handler {
 			writeError(w, err)
 			return
 		}
-		writeJSON(w, struct{}{})
+		var result UnmountResult
+		if d, ok := s.o.Daemon.(interface{ AwaitUnmounted() UnmountResult }); ok {
+			result = d.AwaitUnmounted()
+		}
+		writeJSON(w, result)
 	})
 	mux.HandleFunc("POST /upgrade", s.upgrade)
 	mux.HandleFunc("POST /own", s.takeOwnership)

@@ -151,6 +151,9 @@ func (r *rehydration) countUnavailable(parts []*segments.Partition) {
 				r.stayed(storedSegment{s, p}, segments.ReasonQuarantine)
 			}
 		}
+		for range p.Holes() {
+			count(r.result.Stayed, segments.ReasonDamaged, 0)
+		}
 	}
 }
 
@@ -191,20 +194,29 @@ func (r *rehydration) partitions() []*segments.Partition {
 // storedSegment is a segment that has an object in the store.
 type storedSegment struct {
 	segments.Segment
-	p *segments.Partition
+	p *segments.Partition // nil for one of [segments.Table.RenamedSegments]
 }
 
 func (s storedSegment) remote() bool { return !local(s.Segment) }
 
-func (s storedSegment) String() string { return s.p.Path() + "/" + s.Name() }
+func (s storedSegment) String() string {
+	if s.p == nil {
+		return "the renamed segment " + s.Name()
+	}
+	return s.p.Path() + "/" + s.Name()
+}
 
 // gone reports whether the broker has deleted or replaced the segment.
 func (s storedSegment) gone() bool {
+	if s.p == nil {
+		return false
+	}
 	segs := s.p.Segments()
 	return !slices.ContainsFunc(segs, func(now segments.Segment) bool { return now.Start == s.Start && now.File == s.File })
 }
 
-// collect lists the segments that have an object, sorted by topic and age.
+// collect lists the segments that have an object, sorted by topic and age. If tiering ends for the whole
+// volume, the files that belong to no log follow.
 func (r *rehydration) collect(parts []*segments.Partition) (out []storedSegment) {
 	for _, p := range parts {
 		for _, s := range p.Segments() {
@@ -220,5 +232,10 @@ func (r *rehydration) collect(parts []*segments.Partition) (out []storedSegment)
 			cmp.Compare(a.Start, b.Start),
 		)
 	})
+	if r.o.Off && r.o.Topics == nil {
+		for _, s := range r.b.volume.Table.RenamedSegments() {
+			out = append(out, storedSegment{Segment: s})
+		}
+	}
 	return out
 }

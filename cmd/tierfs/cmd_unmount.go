@@ -20,7 +20,8 @@ func unmountCommand(p *program) *cobra.Command {
 command fails and names that process.
 
 If segments are evicted, the broker cannot use the directory until the next mount. To run the
-broker without tierfs, run "tierfs rehydrate --off" before unmounting.
+broker without tierfs, run "tierfs rehydrate --off" before unmounting. The unmount then deletes
+the volume's objects, and exits with status 1 if any remain or if the directory stays locked.
 
 While "tierfs status" reports the error identity-lost, the command refuses to unmount, because the
 daemon may have the last copy of the encryption key. Restore the identity file, or run
@@ -43,7 +44,7 @@ func (p *program) unmount(ctx context.Context, point string, force bool) error {
 	if u.Dead {
 		fmt.Fprintf(p.stdout, "removed the dead mount on %s\n", u.Point)
 		p.warn(u.Point + " stays locked until the next mount; stop the broker if it is still running")
-		return nil
+		return u.Incomplete
 	}
 	fmt.Fprintf(p.stdout, "unmounted %s\n", u.Point)
 	if u.Evicted > 0 {
@@ -51,5 +52,5 @@ func (p *program) unmount(ctx context.Context, point string, force bool) error {
 			"to run without tierfs, mount it and run `tierfs rehydrate --off %s`",
 			u.BackingDir, human.Quantity(u.Evicted, "evicted segment"), text.ShellQuote(u.Point)))
 	}
-	return nil
+	return u.Incomplete
 }

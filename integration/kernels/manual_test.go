@@ -60,6 +60,16 @@ func TestRecoveryCommands(t *testing.T) {
 	}
 }
 
+// TestLeavingCommands runs the manual's steps for leaving tierfs as they are written, on a real broker
+// that has just deleted segments and topics.
+func TestLeavingCommands(t *testing.T) {
+	runManual(t, map[string]string{
+		"run.sh":               readText(t, "testdata/leave.sh"),
+		"adopt-a-broker.sh":    sections(readText(t, "../../docs/install.md"))["adopt-a-broker"],
+		"stop-using-tierfs.sh": sections(readText(t, "../../docs/upgrade.md"))["stop-using-tierfs"],
+	}, "kafka.service")
+}
+
 // runManual runs the file run.sh, and returns its output. The machine is a container with a real
 // systemd, its own network, Kafka's jars and an S3 server. It has the files in /trial, and lacks the
 // given units.

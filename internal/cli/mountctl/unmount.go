@@ -1,9 +1,12 @@
 package mountctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -11,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/bucketfs"
 	"github.com/tierfs/tierfs/internal/base/deadmount"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -25,6 +29,9 @@ type Unmounted struct {
 	// known only if a daemon has served the mount.
 	Evicted    int64
 	BackingDir string
+	// Incomplete is set if tiering was off for the whole volume, and either the store still has the
+	// volume or the directory is not a plain one.
+	Incomplete error
 }
 
 // Unmount removes a broker's mount, a dead mount or a read-only mount. Without force, it refuses to
@@ -37,9 +44,12 @@ func Unmount(ctx context.Context, runDir, point string, force bool) (Unmounted, 
 		}
 		return Unmounted{Point: m.Point}, nil
 	}
-	s, failed := stopDaemon(ctx, runDir, point, force)
+	s, result, failed := stopDaemon(ctx, runDir, point, force)
 	switch {
 	case failed == nil:
+		if result.Leaving {
+			return Unmounted{Point: s.Mountpoint, Incomplete: checkLeft(s, result)}, nil
+		}
 		return Unmounted{Point: s.Mountpoint, Evicted: s.Segments["remote"], BackingDir: s.Source}, nil
 	case errors.Is(failed, admin.ErrBusy), errors.Is(failed, errLastKey):
 		return Unmounted{}, failed
@@ -47,32 +57,51 @@ func Unmount(ctx context.Context, runDir, point string, force bool) (Unmounted, 
 	if removed, err := deadmount.Remove(point); !removed {
 		return Unmounted{}, errors.Join(failed, err)
 	}
-	return Unmounted{Point: point, Dead: true}, nil
+	u := Unmounted{Point: point, Dead: true}
+	if _, err := os.Lstat(filepath.Join(point, backing.StateDir, backing.TieringOffFile)); err == nil {
+		u.Incomplete = fmt.Errorf("%s: tiering is off for all topics, but the mount was dead; mount and unmount again", point)
+	}
+	return u, nil
+}
+
+// checkLeft returns [Unmounted.Incomplete] after the daemon has exited.
+func checkLeft(s admin.Status, result admin.UnmountResult) error {
+	state, err := os.Lstat(filepath.Join(s.Source, backing.StateDir))
+	locked := err == nil && state.IsDir() // a hand-back removes or packs the directory
+	switch {
+	case locked:
+		return fmt.Errorf("%s stays locked, so do not start the broker: %s", s.Source,
+			cmp.Or(result.Failure, "the daemon's log has the cause; fix it, and mount and unmount again"))
+	case result.Failure != "":
+		return fmt.Errorf("%s: the broker can run without tierfs; %s", s.Source, result.Failure)
+	}
+	return nil
 }
 
 // stopDaemon asks a daemon to unmount, and returns its last status.
-func stopDaemon(ctx context.Context, runDir, point string, force bool) (admin.Status, error) {
+func stopDaemon(ctx context.Context, runDir, point string, force bool) (s admin.Status, result admin.UnmountResult, err error) {
 	c, err := Connect(runDir, point)
 	if err != nil {
-		return admin.Status{}, err
+		return s, result, err
 	}
-	s, err := c.Status(ctx, false)
+	s, err = c.Status(ctx, false)
 	if err != nil {
-		return s, err
+		return s, result, err
 	}
 	identityLost := slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == "identity-lost" })
 	if identityLost && !force {
-		return s, fmt.Errorf("%s: %w; put the identity back and run `tierfs reload`, or run `tierfs keys rescue`; "+
+		return s, result, fmt.Errorf("%s: %w; put the identity back and run `tierfs reload`, or run `tierfs keys rescue`; "+
 			"--force unmounts and discards the key; see docs/reference/problems.md#identity-lost", s.Mountpoint, errLastKey)
 	}
-	if err := c.Unmount(ctx); err != nil {
+	result, err = c.Unmount(ctx)
+	if err != nil {
 		m, _, findErr := mountinfo.Find(".")
 		if errors.Is(err, admin.ErrBusy) && findErr == nil && m.Point == s.Mountpoint {
-			return s, fmt.Errorf("%s: %w: your current directory is inside the mount; cd out of it first", s.Mountpoint, admin.ErrBusy)
+			return s, result, fmt.Errorf("%s: %w: your current directory is inside the mount; cd out of it first", s.Mountpoint, admin.ErrBusy)
 		}
-		return s, err
+		return s, result, err
 	}
-	return s, nil
+	return s, result, nil
 }
 
 // UnmountAt asks the daemon to unmount. It calls umount2 directly if the daemon does not respond,
@@ -91,7 +120,8 @@ func UnmountAt(runDir, point string, lazy, force bool) error {
 			return err
 		}
 		if _, err := client.Status(context.Background(), false); err == nil {
-			return client.Unmount(context.Background())
+			_, err = client.Unmount(context.Background()) // umount(8) reports only whether the mount is gone
+			return err
 		}
 	}
 	if err := unix.Unmount(point, how); err != nil {

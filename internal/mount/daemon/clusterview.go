@@ -89,10 +89,10 @@ func (d *daemon) publishNameConflict(ctx context.Context) {
 	p.Run(ctx)
 }
 
-// deleteSummary deletes the summary if the volume is about to be decommissioned. Afterwards, a
+// deleteSummary deletes the summary of a volume that is about to be decommissioned. Afterwards, a
 // directory store would no longer be recognized as the volume's. Readers ignore a summary that remains.
 func (d *daemon) deleteSummary(ctx context.Context) {
-	if parts := d.volume; parts.Owner.Err() != nil || !parts.MayDecommission(ctx) {
+	if d.volume.Owner.Err() != nil {
 		return
 	}
 	name := d.volume.Owner.Identity().Name

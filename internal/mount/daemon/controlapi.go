@@ -36,6 +36,7 @@ var _ interface {
 	admin.Seeder
 	PartitionList() admin.PartitionList
 	ClusterView() any
+	AwaitUnmounted() admin.UnmountResult
 	PlanEviction(context.Context, admin.EvictRequest) (admin.EvictResult, error)
 	DropCache(context.Context, admin.CacheRequest) (admin.DropResult, error)
 	WarmCache(context.Context, admin.CacheRequest, func(admin.Progress)) (admin.WarmResult, error)
@@ -53,7 +54,10 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 	api.attachCommands = attach
 	api.clusterViewer = d.newClusterViewer()
 	api.pauseSwitch = &pauseSwitch{table: d.table, background: d.background}
-	api.unmounter = &unmounter{mountpoint: d.cfg.Mount.Mountpoint, server: d.server, flushers: []*flusher.Flusher{d.flusher, d.guardFlusher}}
+	api.unmounter = &unmounter{
+		mountpoint: d.cfg.Mount.Mountpoint, server: d.server,
+		flushers: []*flusher.Flusher{d.flusher, d.guardFlusher}, finished: make(chan struct{}),
+	}
 	api.sampler = &sampler{
 		started: started, settings: d.settings, metrics: d.metrics,
 		cache: d.cache, volume: d.volume, server: d.server, log: d.log,

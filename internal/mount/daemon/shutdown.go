@@ -8,9 +8,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/mountinfo"
 )
@@ -26,12 +28,13 @@ const (
 // daemon.
 func (d *daemon) end() error {
 	if err := d.server.Err(); err != nil {
+		d.api.unmounter.finish(admin.UnmountResult{})
 		return err
 	}
 	d.supervisor.notify("stopping", d.keeper.Stopping)
 	d.ended = true
 	stopped := d.closers.closeLast() // stops the background loops, which must no longer use the volume
-	d.decommission()
+	d.api.unmounter.finish(d.finishVolume())
 	d.recordCleanUnmount()
 	if err := errors.Join(stopped, d.closers.closeAll(), d.stillMounted(), d.keeper.DropAll()); err != nil {
 		return err
@@ -57,43 +60,67 @@ func (d *daemon) finishManifests() {
 	d.manifests.Finish(ctx)
 }
 
-// decommission runs after the unmount. It uploads the final manifests, and removes the volume from
+// finishVolume runs after the unmount. It uploads the final manifests, and removes the volume from
 // the store if tiering is off for all topics.
-func (d *daemon) decommission() {
+func (d *daemon) finishVolume() (result admin.UnmountResult) {
 	if !d.unmounted() {
-		return
+		return result
 	}
 	d.finishBackup()
 	d.finishManifests()
-	if d.table.Paused() {
-		return
-	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), decommissionTimeout)
 	defer cancel()
+	result.Leaving, _ = backing.TieringOff(d.volume.Disk.State) // PrepareDecommission logs an error
+	ready, err := d.volume.PrepareDecommission(ctx)
+	if ready {
+		err = d.decommission(ctx)
+	}
+	log := d.log.With("store", d.conn.Location)
+	if err == nil {
+		if d.decommissioned {
+			log.Info("the volume was removed from the store; objects that it shared now belong to the remaining volumes")
+		}
+		return result
+	}
+
+	const left = "tiering is off for all topics, but the store still has objects of the volume"
+	fix := d.decommissionFix(ready, err)
+	log.Warn(left, "err", err, "fix", fix)
+	result.Failure = fmt.Sprintf("%s: %v; %s", left, err, fix)
+	return result
+}
+
+// decommission removes the volume from the store.
+func (d *daemon) decommission(ctx context.Context) error {
+	if d.table.Paused() {
+		return errors.New("deletions are paused")
+	}
+
 	d.deleteSummary(ctx)
 	var err error
 	d.decommissioned, err = d.volume.Decommission(ctx)
 	if d.decommissioned {
 		_ = backing.SetHasTails(d.volume.Disk.State, false) // after an error, the unmount only keeps a file
 	}
-	const (
-		left = "tiering is off for all topics, but the store still has objects of the volume"
-		byGC = "if no other copy of this directory needs them, run this command after 15 minutes, with the mount's store settings and credentials that allow deletion"
-	)
-	log := d.log.With("store", d.conn.Location)
+	return err
+}
+
+// decommissionFix returns what an operator can do after an error. ready is set if no file needs the store.
+func (d *daemon) decommissionFix(ready bool, err error) string {
 	advice := storeconn.Advice(d.cfg, text.Flag("--config", configFileOf(d.keeper, d.options)))
-	gc := "tierfs gc " + advice.From() + " --yes " + d.volume.Owner.Identity().Name
+	gc := fmt.Sprintf("if no other copy of this directory needs the objects, run `tierfs gc %s --yes %s` after 15 minutes, "+
+		"with credentials that allow deletion", advice.From(), d.volume.Owner.Identity().Name)
+	repeat := fmt.Sprintf("mount again, run `tierfs rehydrate --off %s`, and unmount", text.ShellQuote(d.cfg.Mount.Mountpoint))
 	switch {
-	case err == nil && d.decommissioned:
-		log.Info("the volume was removed from the store; objects that it shared now belong to the remaining volumes")
-	case err == nil: // some topic is still tiered
 	case errors.Is(err, ownership.ErrNotOwner): // another mount may need the objects
-		log.Warn(left+"; only its owner deletes them", "err", err)
+		return "only the volume's owner deletes them; see docs/reference/problems.md#not-owner"
 	case d.decommissioned:
-		log.Warn(left+"; "+byGC, "command", gc, "err", err)
-	default: // .tierfs records the remaining work
-		log.Warn(left+"; to delete them, mount and unmount again, or, "+byGC, "command", gc, "err", err)
+		return gc
+	case !ready, errors.Is(err, keepdeleted.ErrKept): // gc could delete the only copy
+		return repeat
 	}
+	return repeat + "; or, " + gc
 }
 
 // releaseBackingDir closes the backing directory. If the directory is not mounted, it is first

@@ -17,6 +17,21 @@ type unmounter struct {
 	mountpoint string
 	server     *fs.Server
 	flushers   []*flusher.Flusher
+
+	finished chan struct{} // closed when result is set
+	result   admin.UnmountResult
+}
+
+// finish publishes the result of the unmount. The daemon calls it once, before it closes its sockets.
+func (u *unmounter) finish(result admin.UnmountResult) {
+	u.result = result
+	close(u.finished)
+}
+
+// AwaitUnmounted waits until the daemon has finished its work in the store.
+func (u *unmounter) AwaitUnmounted() admin.UnmountResult {
+	<-u.finished
+	return u.result
 }
 
 // Unmount implements admin.Daemon.

@@ -266,7 +266,7 @@ func (b *broker) mount() {
 	b.loops = upload.New(upload.Options{
 		Volume: b.volume, Store: store, Housekeeping: housekeeping,
 		Retention: upload.Retention{For: func(string) upload.Rule { return upload.Rule{Tiered: true} }}, // evicts at once
-		Disk:      func() (upload.Disk, error) { return upload.Disk{Used: 1, Total: 100}, nil },
+		Disk:      func() (upload.Disk, error) { return upload.Disk{Used: 1, Total: 1 << 30}, nil },
 	})
 	b.manifests = b.loops.Manifests(time.Minute)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize/english"
+	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/share"
@@ -101,9 +103,9 @@ type Drained struct {
 	TakenOver bool
 }
 
-// FinalKeys lists the store, and returns the keys that remain to be deleted: the recovery points if
-// the volume is the cluster's last, the manifests, the heartbeats, the backup, and last the owner
-// object.
+// FinalKeys empties the groups without members, lists the store, and returns the keys that remain to be
+// deleted: the recovery points if the volume is the cluster's last, the manifests, the heartbeats, the
+// backup, and last the owner object.
 //
 // unknown describes an object that would remain even then, such as an orphan or a leftover of an
 // earlier disk. If unknown is not empty, the keys omit this mount's heartbeat, because `tierfs gc`
@@ -162,9 +164,13 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 	return append(keys, heartbeat, owner), "", nil
 }
 
-// leftInGroups describes a shared object or reference that no sweep will delete, or returns "".
+// leftInGroups empties the groups that have no member left. It describes a shared object or reference
+// that remains and that no sweep will delete, or returns "".
 func (c *Collector) leftInGroups(ctx context.Context, v Drained) (string, error) {
 	for _, dir := range v.Groups.empty {
+		if err := c.deleteUnreferenced(ctx, dir); err != nil {
+			return "", err
+		}
 		if left, err := c.opt.Group.CleanUp(ctx, dir); left != "" || err != nil {
 			return left, err
 		}
@@ -173,4 +179,28 @@ func (c *Collector) leftInGroups(ctx context.Context, v Drained) (string, error)
 		return "any references to shared objects from before the change of ownership", nil
 	}
 	return "", nil
+}
+
+// deleteUnreferenced deletes the uploads that earlier members of a group have left to the sweeps of the
+// remaining ones. Each deletion takes the sharing protocol, which checks the references again.
+func (c *Collector) deleteUnreferenced(ctx context.Context, dir string) error {
+	referenced := map[sharekey.Stem]bool{}
+	err := listing.Below(c.opt.Store, dir).Each(ctx, func(o objstore.Info) {
+		if k, ok := sharekey.ParseKey(dir, o.Key); ok && k.Kind != sharekey.Claim {
+			upload := k.Folder.Upload(k.Upload)
+			referenced[upload] = referenced[upload] || k.Kind == sharekey.Ref
+		}
+	})
+	if err != nil {
+		return err
+	}
+
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallelReleases)
+	for upload, hasReference := range referenced {
+		if !hasReference {
+			g.Go(func() error { return c.releaseWithoutWaiting(ctx, &share.Release{Upload: upload}) })
+		}
+	}
+	return g.Wait()
 }

@@ -2,6 +2,7 @@ package segments
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,20 +13,26 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
+// ErrStoreNeeded reports that a volume cannot be decommissioned although its tiering is off.
+var ErrStoreNeeded = errors.New("the volume still needs the store")
+
 // Decommission decommissions the volume. It deletes the volume's objects from the store without a
 // grace period, and removes the state in .tierfs that refers to them. It does so only if tiering is
-// off for all topics and every segment is local. Otherwise it changes nothing and returns false.
+// off for all topics and every segment is local; see [Volume.PrepareDecommission].
 // The volume must no longer be served, and only Close may be called afterwards.
 //
 // If Decommission returns false and an error, the next mount continues from the state that it left.
 // If it returns true and an error, the volume is decommissioned, but the store has unknown objects
 // under the volume's name. They remain for `tierfs gc`.
 func (v *Volume) Decommission(ctx context.Context) (bool, error) {
-	if !v.MayDecommission(ctx) {
-		return false, nil
+	if ready, err := v.PrepareDecommission(ctx); !ready {
+		return false, err
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	if err := v.Owner.Check(ctx); err != nil {
+		return false, err
+	}
+	if err := v.Resume(ctx); err != nil { // a short mount may not have got that far
 		return false, err
 	}
 	if err := v.Deleted.Drain(ctx); err != nil {
@@ -65,24 +72,47 @@ func (v *Volume) Decommission(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// MayDecommission reports whether [Volume.Decommission] would begin. It sends no request.
-func (v *Volume) MayDecommission(ctx context.Context) bool {
+// PrepareDecommission reports whether [Volume.Decommission] can begin. If tiering is off, it first
+// removes the uploaded files that the broker has deleted. It fails if tiering is off for the whole
+// volume and the result is false. It sends no request, and the volume must no longer be served.
+func (v *Volume) PrepareDecommission(ctx context.Context) (bool, error) {
+	wholeVolume := v.Table.isTieringOffForVolume()
 	tiered := func(p *Partition) bool { return p.Reason() == "" }
-	if v.opt.Store == nil || slices.ContainsFunc(v.Table.Partitions(), tiered) {
-		return false
+	if v.opt.Store == nil || (!wholeVolume && slices.ContainsFunc(v.Table.Partitions(), tiered)) {
+		return false, nil
 	}
-	return v.Scanner.Wait(ctx) == nil && v.tieringEnded()
+
+	err := v.Scanner.Wait(ctx)
+	if err == nil {
+		v.Table.propagateTieringOff()
+		err = v.checkUntiered(wholeVolume)
+	}
+	if err != nil && !wholeVolume {
+		return false, nil
+	}
+	return err == nil, err
 }
 
-// tieringEnded reports whether tiering was turned off, and no partition, marker or intent of the
-// volume needs the store any longer.
-func (v *Volume) tieringEnded() bool {
-	if intents, err := sys.Names(v.Disk.Intents); err != nil || len(intents) > 0 {
-		return false
+// checkUntiered fails unless tiering was turned off, and no partition, marker or intent of the volume
+// needs the store any longer.
+func (v *Volume) checkUntiered(wholeVolume bool) error {
+	if !v.Table.isUntiered(wholeVolume) {
+		return fmt.Errorf("%w: a partition is tiered, or its %s is unreadable", ErrStoreNeeded, backing.PartitionFile)
 	}
-	if !v.references.inUse(deletion.Markers(v.Deletions.List())).Empty() {
-		return false
+	if err := v.Namespace.unlinkDeleted(); err != nil {
+		return fmt.Errorf("remove the segments that the broker has deleted: %w", err)
 	}
-	tieringOff, err := backing.TieringOff(v.Disk.State)
-	return err == nil && v.Table.isUntiered(tieringOff)
+
+	intents, err := sys.Names(v.Disk.Intents)
+	switch usage := v.references.inUse(deletion.Markers(v.Deletions.List())); {
+	case err != nil:
+		return err
+	case len(intents) > 0:
+		return fmt.Errorf("%w: an upload is unfinished", ErrStoreNeeded)
+	case usage.AnyBlocked():
+		return fmt.Errorf("%w: a segment is missing or quarantined", ErrStoreNeeded)
+	case !usage.Empty():
+		return fmt.Errorf("%w: a segment is evicted, or has not been compared with its object", ErrStoreNeeded)
+	}
+	return nil
 }

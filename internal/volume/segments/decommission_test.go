@@ -188,19 +188,18 @@ func testGroupDecommissions(t *testing.T) {
 	}
 }
 
-// The last member reports an orphan of an earlier member that no sweep has found yet, and stays
-// visible to `tierfs gc`.
-func TestLastMemberNamesOrphans(t *testing.T) { bubble(t, testLastMemberNamesOrphans) }
+// The last member deletes an orphan of an earlier member that no sweep has found yet.
+func TestLastMemberDeletesOrphans(t *testing.T) { bubble(t, testLastMemberDeletesOrphans) }
 
-func testLastMemberNamesOrphans(t *testing.T) {
+func testLastMemberDeletesOrphans(t *testing.T) {
 	all := members(t, 2)
 	first, last := all[0], all[1]
 	tieringEnded(first)
 	first.do(decommission(first))
 	last.do(endTiering(last))
-	done, err := last.v.Decommission(t.Context())
-	if !done || err == nil || !strings.Contains(err.Error(), sharekey.Dir) || !slices.Contains(last.store.Keys(), last.v.Owner.HeartbeatKey(last.v.Owner.Identity().Epoch)) {
-		t.Errorf("%v, %v, and the store has %v", done, err, last.store.Keys())
+	last.do(decommission(last))
+	if keys := last.store.Keys(); len(keys) != 0 {
+		t.Errorf("objects stay: %v", keys)
 	}
 }
 
