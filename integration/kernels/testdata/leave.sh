@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# leave.sh takes a real broker off tierfs as the manual says, just after Kafka has deleted segments and a
-# topic. The last line of its output says "passed".
+# leave.sh takes a real broker off tierfs as the manual says, just after Kafka has deleted segments and
+# topics. The last line of its output says "passed".
 # shellcheck source=integration/kernels/testdata/machine.sh
 . /trial/machine.sh
 trap '[ $? = 0 ] || tail -n 30 /trial/log /trial/*.log; systemctl --force poweroff' EXIT
@@ -59,35 +59,35 @@ seq --format '%01000.0f' 5500 >produced.txt
 for topic in orders deleted-before deleted-after; do
   kafka-console-producer.sh "${broker[@]}" --topic $topic <produced.txt
 done
+kafka-topics.sh "${broker[@]}" --create --topic compacted --config cleanup.policy=compact --config min.cleanable.dirty.ratio=0.01
+write_keys() { sed 's/.*\(...\)/\1\t&/' produced.txt | kafka-console-producer.sh "${broker[@]}" --topic compacted --property parse.key=true; }
+write_keys
 bash -ex /trial/adopt-a-broker.sh
 until_true listens
 until_true state_saved
 tierfs evict --all /var/lib/kafka
+has_objects() { [ -n "$(find /trial/s3/my-bucket -type f -path "*$1*")" ]; }
+until_true has_objects /compacted-0/
 
-# Each of these leaves evicted files that belong to no log.
+# Each of these leaves uploaded files that belong to no log.
+write_keys
 echo '{"partitions": [{"topic": "orders", "partition": 0, "offset": 2500}]}' >first.json
 kafka-delete-records.sh "${broker[@]}" --offset-json-file first.json
 kafka-topics.sh "${broker[@]}" --delete --topic deleted-before
+until_true exists 'compacted-0/*.log.deleted'
 until_true exists 'orders-0/*.log.deleted'
 until_true exists 'deleted-before-0.*-delete'
 
 # The broker deletes another topic between the steps.
-systemctl() {
-  [ "$*" != 'stop kafka' ] || kafka-topics.sh "${broker[@]}" --delete --topic deleted-after
-  command systemctl "$@"
-}
+sed -i "/^systemctl stop kafka/i kafka-topics.sh ${broker[*]} --delete --topic deleted-after" /trial/stop-using-tierfs.sh
 echo 'backup.keep_deleted = "0 s"' >>/etc/tierfs/tierfs.toml
-set -x
-# shellcheck source=/dev/null
-. /trial/stop-using-tierfs.sh
-unset -f systemctl
+bash -ex /trial/stop-using-tierfs.sh
 
-[ -z "$(find /trial/s3/my-bucket/kafka -type f)" ]
+[ -z "$(find /trial/s3/my-bucket -type f)" ]
 [ -z "$(find /var/lib/kafka -name '*tierfs*' ! -name .tierfs-partition -o -name '*.remote' -o -name '*.uploaded')" ]
 [ "$(systemctl is-active tierfs@var-lib-kafka)" = inactive ]
 until_true listens
 kafka-console-consumer.sh "${broker[@]}" --topic orders --partition 0 --offset earliest \
   --max-messages 3000 --timeout-ms 180000 | cmp - <(tail -n 3000 produced.txt)
 systemctl stop kafka
-set +x
 echo passed

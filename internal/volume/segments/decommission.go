@@ -25,7 +25,8 @@ var ErrStoreNeeded = errors.New("the volume still needs the store")
 // If it returns true and an error, the volume is decommissioned, but the store has unknown objects
 // under the volume's name. They remain for `tierfs gc`.
 func (v *Volume) Decommission(ctx context.Context) (bool, error) {
-	if ready, err := v.PrepareDecommission(ctx); !ready {
+	ready, err := v.PrepareDecommission(ctx)
+	if !ready {
 		return false, err
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
@@ -104,9 +105,11 @@ func (v *Volume) checkUntiered(wholeVolume bool) error {
 	}
 
 	intents, err := sys.Names(v.Disk.Intents)
-	switch usage := v.references.inUse(deletion.Markers(v.Deletions.List())); {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	usage := v.references.inUse(deletion.Markers(v.Deletions.List()))
+	switch {
 	case len(intents) > 0:
 		return fmt.Errorf("%w: an upload is unfinished", ErrStoreNeeded)
 	case usage.AnyBlocked():
