@@ -20,7 +20,7 @@ const (
 	// number of direct WRITEs per mount that may wait for the disk.
 	maxDirectRequests = 32
 	// backlogPoll is how often a queued READ checks whether it is beyond the backlog's limit.
-	backlogPoll = 250 * time.Millisecond
+	backlogPoll = time.Second
 )
 
 // isDirect reports whether the open(2) flags include O_DIRECT.
@@ -57,7 +57,7 @@ func (f *fileSystem) readDirect(cancel <-chan struct{}, in *fuse.ReadIn, o *open
 
 	if !needsRehydration(o.node.file.State()) {
 		d.running <- struct{}{}
-	} else if err := d.acquire(&f.volume.Cold.Backlog); err != nil {
+	} else if err := d.acquire(f.volume.Cold.Backlog); err != nil {
 		return nil, f.coldStatus("read", coldRead{o.node, int64(in.Offset), len(buf)}, err)
 	}
 	defer func() { d.release(code) }()
@@ -80,7 +80,7 @@ func (d *directReads) tryAcquire() bool {
 }
 
 // acquire waits for a slot after tryAcquire has failed. It returns an error if the READ is beyond the
-// backlog's limit.
+// backlog's limit while the store is silent.
 func (d *directReads) acquire(backlog *coldread.Backlog) error {
 	place := backlog.Join()
 	defer place.Leave()

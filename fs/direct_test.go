@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
@@ -30,32 +32,51 @@ func TestQueuedDirectReads(t *testing.T) {
 	check(t, <-fio.ended)
 }
 
-// Half of the kernel's queue may be direct reads that wait for the store.
-func TestDirectReadsOfManyHandles(t *testing.T) {
-	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout = -1 })
-	m.fill(1, 4<<20)
-	m.tierOut()
-	store := m.hang()
-	fio := launch(t, command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=64k", "--thread",
-		"--ioengine=libaio", "--direct=1", fmt.Sprint("--iodepth=", maxDirectRequests), fmt.Sprint("--numjobs=", coldread.MaxBacklog/maxDirectRequests)))
-	wait.Eventually(t, "all reads", func() bool { return m.cache.Stats().Waiting == coldread.MaxBacklog })
-	store.resume()
-	check(t, <-fio.ended)
+// queueLength returns the kernel's limit on the background requests of a mount.
+func (m *tieredMount) queueLength() (length int) {
+	dir, err := openConnection(m.server.Device())
+	check(m.t, err)
+	defer unix.Close(dir)
+	text, err := os.ReadFile(procPath(dir) + "/max_background")
+	check(m.t, err)
+	_, err = fmt.Sscan(string(text), &length)
+	check(m.t, err)
+	return length
 }
 
-// If one reader fills the kernel's queue, the excess fails, and the store is not blamed.
-func TestDirectReadsBeyondTheBacklog(t *testing.T) {
-	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout = -1 })
+// queueReads starts jobs that each queue 64 direct reads.
+func (m *tieredMount) queueReads(t *testing.T, jobs int) launched {
+	return launch(t, command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=4k", "--thread",
+		"--ioengine=libaio", "--direct=1", "--iodepth=64", "--number_ios=64", fmt.Sprint("--numjobs=", jobs), "--output=/dev/null"))
+}
+
+// The kernel's queue grows with the reads that wait for the store, so none fails, and write-back continues.
+func TestQueueGrowsWithWaitingReads(t *testing.T) {
+	const jobs = 40
+	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout, c.writeback = -1, true })
 	m.fill(1, 4<<20)
 	m.tierOut()
 	store := m.hang()
-	fio := launch(t, command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=4k",
-		"--ioengine=libaio", "--direct=1", fmt.Sprint("--iodepth=", maxBackground), "--output=/dev/null"))
+	fio := m.queueReads(t, jobs)
+	wait.Eventually(t, "all reads", func() bool { return m.queueLength() == jobs*64+maxBackground-coldread.BacklogShare })
+	check(t, os.WriteFile(m.path("written"), make([]byte, 1<<20), 0o644))
+
+	store.resume()
+	check(t, <-fio.ended)
+	wait.Eventually(t, "the queue shrinks", func() bool { return m.queueLength() == maxBackground })
+}
+
+// If more reads wait for a silent store than the queue can grow to hold, the excess fails.
+func TestDirectReadsBeyondTheBacklog(t *testing.T) {
+	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout, c.writeback = -1, true })
+	m.fill(1, 4<<20)
+	m.tierOut()
+	store := m.hang()
+	fio := m.queueReads(t, (maxBacklog+maxBackground)/64)
 	wait.Eventually(t, "the excess fails", func() bool { return m.server.ReadFailures().Reads > 0 })
 	check(t, os.WriteFile(m.path("written"), make([]byte, 1<<20), 0o644))
 
-	f := m.server.ReadFailures()
-	if !errors.Is(f.Err, coldread.ErrBacklog) || f.Unavailable != nil || f.Unreadable != nil {
+	if f := m.server.ReadFailures(); !errors.Is(f.Err, coldread.ErrBacklog) {
 		t.Errorf("the failures are %+v", f)
 	}
 	store.resume()

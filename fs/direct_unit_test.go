@@ -12,20 +12,28 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
-// Of the direct reads that queue for their handle, only those beyond half of the kernel's queue fail.
+// Of the direct reads that queue for their handle, only those beyond the backlog's limit fail, and only
+// once the store is silent.
 func TestManyDirectReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var backlog coldread.Backlog
+		var silent atomic.Bool
+		backlog := coldread.NewBacklog(func() bool { return !silent.Load() })
 		var reads directReads
 		var failed atomic.Int32
 		for range maxDirectRequests + maxBackground {
 			go func() {
-				if !reads.tryAcquire() && errors.Is(reads.acquire(&backlog), coldread.ErrBacklog) {
+				if !reads.tryAcquire() && errors.Is(reads.acquire(backlog), coldread.ErrBacklog) {
 					failed.Add(1)
 				}
 			}()
 		}
 
+		time.Sleep(time.Minute)
+		if n := failed.Load(); n != 0 {
+			t.Errorf("%d queued reads have failed while the store delivers", n)
+		}
+
+		silent.Store(true)
 		time.Sleep(time.Minute)
 		if n := failed.Load(); n != maxBackground/2 {
 			t.Errorf("%d of %d queued reads have failed", n, maxBackground)

@@ -22,8 +22,9 @@ const (
 	maxRequest = 1 << 20
 
 	// maxBackground is the number of read-ahead requests that the kernel may have in flight. With
-	// the default of 12, 12 cold reads would block all warm reads. Other programs may fill half.
-	maxBackground = 2 * coldread.MaxBacklog
+	// the default of 12, 12 cold reads would block all warm reads. Other programs may fill half,
+	// and queue.go adds places for their further reads.
+	maxBackground = 2 * coldread.BacklogShare
 )
 
 // wantedFlags are the FUSE features that every mount requests in addition to go-fuse's defaults:

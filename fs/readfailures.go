@@ -69,7 +69,7 @@ func (r *readFailures) record(n *node, err error, now time.Time) {
 	switch {
 	case errors.Is(err, coldread.ErrDenied):
 		// denied by configuration, not by a fault of the store or an object
-	case errors.Is(err, coldread.ErrBusy), errors.Is(err, coldread.ErrBacklog), errors.Is(err, coldread.ErrBandwidth):
+	case errors.Is(err, coldread.ErrBusy), errors.Is(err, coldread.ErrBandwidth):
 		// caused by other readers or by a setting
 	case errors.Is(err, coldread.ErrUnavailable):
 		r.unavailable.add(n, err, now, unavailableMaxGap)

@@ -256,6 +256,7 @@ func (s *Server) finish() {
 		})
 	})
 	background.Go(func() { s.maintainLimit(time.Tick(s.limitPoll)) })
+	background.Go(s.resizeQueue)
 	background.Go(s.refreshAfterTakeover)
 	if s.fs.sessionTable.Takeovers() > 0 {
 		background.Go(s.fs.finishRebuild)

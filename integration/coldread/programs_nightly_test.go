@@ -173,3 +173,16 @@ func TestBrokerBesideFio(t *testing.T) {
 	}
 	f.CheckOnline()
 }
+
+// TestDeepQueues has fio queue more reads than the kernel's queue usually holds, and then more than it
+// can grow to. Nothing fails.
+func TestDeepQueues(t *testing.T) {
+	t.Parallel()
+	v := newSlowVolume(t, "kafka")
+	v.store.Latency(350 * time.Millisecond)
+
+	for _, jobs := range []int{40, 128} {
+		v.fio(jobs, "--rw=randread", "--bs=4k", "--ioengine=libaio", "--direct=1", "--iodepth=64", "--size=256k", "--offset_increment=256k")
+	}
+	v.Stop()
+}

@@ -51,7 +51,6 @@ func TestAlerts(t *testing.T) {
 func TestOneFailedReadNamesItsCause(t *testing.T) {
 	for want, err := range map[string]error{
 		"fetch.deny":          coldread.ErrDenied,
-		"too many":            coldread.ErrBacklog,
 		"give way":            fmt.Errorf("%w: %w", coldread.ErrBusy, coldread.ErrUnavailable),
 		"fetch.bandwidth":     fmt.Errorf("%w: %w", coldread.ErrBandwidth, coldread.ErrUnavailable),
 		"slow or unreachable": coldread.ErrUnavailable,

@@ -22,7 +22,6 @@ func (m mount) readCause(message string) (cause, fix string) {
 		cause, fix string
 	}{
 		{coldread.ErrDenied, "fetch.deny forbids the reading process", "keep that program away from evicted segments, or remove it from fetch.deny"},
-		{coldread.ErrBacklog, "too many were waiting at once", "run fewer readers, or lower their queue depth"},
 		{coldread.ErrBusy, "they had to give way to the broker's other requests", "read again, with fewer readers at a time"},
 		{coldread.ErrBandwidth, "fetch.bandwidth delayed them beyond fetch.timeout", "raise one of those settings, or run fewer readers"},
 		{keyring.ErrKey, "the encryption key is missing or wrong", "configure the identity that the data was encrypted for, and run " + m.command("reload")},

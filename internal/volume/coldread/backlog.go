@@ -3,24 +3,27 @@ package coldread
 import (
 	"fmt"
 	"sync"
-	"time"
 )
 
-const (
-	// MaxBacklog is the number of READs that may stay in a [Backlog]. It is half of the kernel's request
-	// queue, which the broker's writes and read-ahead need too.
-	MaxBacklog = 512
-	// backlogGrace is how long a READ beyond MaxBacklog may wait if its reader would see the error.
-	backlogGrace = time.Second
-)
+// BacklogShare is the number of places in the kernel's request queue that a [Backlog] may take, unless
+// the queue grows. The broker's writes and read-ahead need the others.
+const BacklogShare = 512
 
-// ErrBacklog is the error of a READ beyond MaxBacklog.
-var ErrBacklog = fmt.Errorf("%w because more than %d reads are waiting", ErrUnavailable, MaxBacklog)
+// ErrBacklog is the error of a READ beyond the limit of a [Backlog].
+var ErrBacklog = fmt.Errorf("%w while the kernel's request queue is full of waiting reads", ErrUnavailable)
 
 // A Backlog counts the waiting READs whose number no slot limits: those of other programs, and queued
-// ones. The zero value is ready to use, and the methods are safe for concurrent use.
+// ones. The methods are safe for concurrent use.
+//
+// A backlog beyond its limit is no reason for an error while the store delivers. When the kernel's queue is
+// full, the readers wait in the kernel, and write-back gets each place that becomes free. While the store is
+// silent, no place becomes free, so the excess must fail.
 type Backlog struct {
+	storeDelivers func() bool
+	changed       chan struct{}
+
 	mu     sync.Mutex // guards the following fields and all places; a leaf lock
+	limit  int
 	all    int
 	needed int // the READs that are not read-ahead
 }
@@ -28,39 +31,73 @@ type Backlog struct {
 // A Place represents one READ in a Backlog.
 type Place struct {
 	backlog   *Backlog
-	joined    time.Time
 	readAhead bool
-	overflow  bool // the READ has found MaxBacklog needed ones before it
+	overflow  bool // the READ has found the limit reached by needed ones
 	left      bool
 }
 
-// Join adds a READ that is not read-ahead. The caller must call Leave, and should call IsExcess a few
-// times a second until then.
+// NewBacklog returns a backlog whose limit is BacklogShare. It calls storeDelivers with no lock held.
+func NewBacklog(storeDelivers func() bool) *Backlog {
+	return &Backlog{storeDelivers: storeDelivers, changed: make(chan struct{}, 1), limit: BacklogShare}
+}
+
+// SetLimit tells the backlog how many READs the kernel's queue can grow to hold.
+func (b *Backlog) SetLimit(limit int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.limit = limit
+}
+
+// Growth returns by how many places the kernel's queue must be longer than usual.
+func (b *Backlog) Growth() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return max(min(b.all, b.limit)-BacklogShare, 0)
+}
+
+// Changed returns a channel that receives a value when Growth may have changed. It is for one receiver.
+func (b *Backlog) Changed() <-chan struct{} { return b.changed }
+
+// Join adds a READ that is not read-ahead. The caller must call Leave, and should call IsExcess about
+// once a second until then.
 func (b *Backlog) Join() *Place { return b.join(false) }
 
 func (b *Backlog) join(readAhead bool) *Place {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	b.all++
-	if !readAhead {
-		b.needed++
-	}
-	return &Place{backlog: b, joined: time.Now(), readAhead: readAhead, overflow: b.needed > MaxBacklog}
+	b.add(1, readAhead)
+	return &Place{backlog: b, readAhead: readAhead, overflow: b.needed > b.limit}
 }
 
-// IsExcess reports whether the READ must fail with ErrBacklog. Read-ahead fails first, because the
-// kernel hides its error from the reader, and then the READs that have arrived last. The READ leaves at
-// once, so that only the excess fails.
+// add changes the number of READs. The caller holds b.mu.
+func (b *Backlog) add(n int, readAhead bool) {
+	b.all += n
+	if !readAhead {
+		b.needed += n
+	}
+	if b.all >= BacklogShare {
+		select {
+		case b.changed <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// IsExcess reports whether the READ must fail with ErrBacklog. Read-ahead fails first, even while the store
+// delivers, because the kernel hides its error from the reader. The READs that have arrived last follow. The
+// READ leaves at once, so that only the excess fails.
 func (p *Place) IsExcess() bool {
+	mayFail := p.readAhead || (p.overflow && !p.backlog.storeDelivers())
+	if !mayFail {
+		return false
+	}
+
 	b := p.backlog
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	isExcess := b.all > MaxBacklog
-	if !p.readAhead {
-		isExcess = p.overflow && b.needed > MaxBacklog && time.Since(p.joined) >= backlogGrace
-	}
+	isExcess := b.needed > b.limit || (p.readAhead && b.all > b.limit)
 	if isExcess {
 		p.leave()
 	}
@@ -75,13 +112,8 @@ func (p *Place) Leave() {
 }
 
 func (p *Place) leave() {
-	if p.left {
-		return
-	}
-
-	p.left = true
-	p.backlog.all--
-	if !p.readAhead {
-		p.backlog.needed--
+	if !p.left {
+		p.left = true
+		p.backlog.add(-1, p.readAhead)
 	}
 }

@@ -114,6 +114,9 @@ func decide(f facts) plan {
 			delivering: withoutSlot, silent: short, withSlot: noLimit, silence: unavailableAfter,
 		}
 
+	case f.queued && f.owner == unidentified && f.rules != nil && f.rules.ReadsOneByOne():
+		return programPlan(f) // Kafka does not use O_DIRECT
+
 	case f.step == readAheadStep:
 		return sendPlan(f)
 

@@ -64,6 +64,7 @@ func TestDecide(t *testing.T) {
 		"a very short timeout":  {generic, facts{owner: broker, timeout: budget}, row{normal, budget, budget, budget, noGuard}},
 		"a program under Kafka": {kafka, facts{owner: program}, row{low, noLimit, timeout, 0, guardPages}},
 		"its direct read":       {kafka, facts{owner: program, queued: true}, row{low, noLimit, timeout, 0, noGuard}},
+		"one from another pod":  {kafka, facts{queued: true}, row{low, noLimit, timeout, 0, noGuard}},
 		"a handler behind it":   {kafka, facts{owner: program, handlerWaits: true}, row{normal, timeout, timeout, 0, guardPages}},
 		"a program":             {generic, facts{owner: program}, row{low, noLimit, timeout, 0, noGuard}},
 		"the user's timeout":    {generic, facts{owner: program, timeoutSet: true}, row{low, timeout, timeout, 0, noGuard}},

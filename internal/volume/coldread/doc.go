@@ -27,10 +27,10 @@
 //	(e) While lookups keep timing out, short, which the lookups of one thread share.
 //
 // A read ends earlier if it blocks threads that producers need: Kafka's threads that wait for the
-// same pages (threads.go), or the last worker of an io_uring (workers.go). It also does if it is beyond
-// half of the kernel's request queue (backlog.go). The reads of a startup never end for these reasons,
-// because a starting broker treats unreadable data as lost (startup.go). clients.go explains Kafka's
-// lookups and sends, and barriers.go why a share group's read of cached data may have to wait.
+// same pages (threads.go), or the last worker of an io_uring (workers.go). It also does if it fills the
+// kernel's request queue while the store is silent (backlog.go). The reads of a startup never end for these
+// reasons, because a starting broker treats unreadable data as lost (startup.go). clients.go explains
+// Kafka's lookups and sends, and barriers.go why a share group's read of cached data may have to wait.
 //
 // To serve one fetch of a consumer, a broker reads one partition after another. The policy predicts
 // the next reads and prefetches their data while the current read waits (rounds.go).

@@ -102,7 +102,7 @@ type Options struct {
 // Policy applies the read timeouts of one volume. Its methods are safe for concurrent use.
 type Policy struct {
 	// Backlog is exported for READs that wait before they reach the policy.
-	Backlog Backlog
+	Backlog *Backlog
 
 	opt         Options
 	blocked     atomic.Int64 // the slots that are taken
@@ -127,6 +127,7 @@ type Policy struct {
 func New(opt Options) *Policy {
 	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
 	p := &Policy{opt: opt, queues: queues{reads: map[uint32]int{}}, pageSize: os.Getpagesize(), largeFolios: hasLargeFolios()}
+	p.Backlog = NewBacklog(func() bool { return p.opt.Cache.StoreResponds(unavailableAfter) })
 	p.warnHidden.Interval = alert.EventLifetime / 2
 	p.threads = threads{
 		callOf: callOf, inodeOf: inodeOf, listAll: p.servingThreads,

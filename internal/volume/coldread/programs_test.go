@@ -99,16 +99,25 @@ func TestProgramThatBlocksAHandler(t *testing.T) {
 	})
 }
 
-// Beyond MaxBacklog, read-ahead fails first, and no more READs fail than necessary.
+// Beyond the backlog's limit, read-ahead fails first. Other READs fail only if the store is silent, and no
+// more than necessary.
 func TestExcessFails(t *testing.T) {
-	for name, tc := range map[string]struct{ readAhead, needed, wantReadAhead, wantNeeded int }{
-		"at the limit":        {256, 256, 0, 0},
-		"too much read-ahead": {600, 0, 88, 0},
-		"displaced":           {512, 256, 256, 0},
-		"too many of both":    {100, 600, 100, 88},
+	for name, tc := range map[string]struct {
+		readAhead, needed, wantReadAhead, wantNeeded int
+		silent                                       bool
+	}{
+		"at the limit":          {256, 256, 0, 0, true},
+		"too much read-ahead":   {600, 0, 88, 0, false},
+		"displaced":             {512, 256, 256, 0, false},
+		"too many of both":      {100, 600, 100, 88, true},
+		"a store that delivers": {100, 600, 100, 0, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := newPolicy(t, layout.Generic, func(o *Options) { o.Cache = &fakeCache{fetch: after(5 * time.Second)} })
+			cache := &fakeCache{fetch: after(5 * time.Second)}
+			if tc.silent {
+				cache.silent = time.Now()
+			}
+			p := newPolicy(t, layout.Generic, func(o *Options) { o.Cache = cache })
 			var hidden, visible atomic.Int32
 			var reads sync.WaitGroup
 			read := func(size int) {
