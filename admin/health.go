@@ -29,6 +29,9 @@ type Disk struct {
 	Size      int64 `json:"size_bytes"` // excluding blocks reserved for root
 	Used      int64 `json:"used_bytes"`
 	Available int64 `json:"available_bytes"`
+	// Inodes and FreeInodes are 0 if the file system does not count its inodes.
+	Inodes     int64 `json:"inodes,omitempty"`
+	FreeInodes int64 `json:"free_inodes,omitempty"`
 	// Growth is the recent increase of Used in bytes per second, without what was freed meanwhile.
 	Growth int64 `json:"growth_bytes_per_second,omitempty"`
 	// When usage exceeds HighPercent, the oldest segments are evicted until usage is at most
@@ -53,6 +56,14 @@ func (d Disk) UsedPercent() float64 {
 	}
 	return 100 * float64(d.Used) / float64(d.Size)
 }
+
+// InodesHigh reports whether the share of used inodes exceeds HighPercent.
+func (d Disk) InodesHigh() bool {
+	return d.HighPercent > 0 && 100*(d.Inodes-d.FreeInodes) > int64(d.HighPercent)*d.Inodes
+}
+
+// OutOfInodes reports whether the disk lacks the inodes for a new segment and its index files.
+func (d Disk) OutOfInodes() bool { return d.Inodes > 0 && d.FreeInodes < 4 }
 
 // FailedReads counts the reads that failed since the daemon started.
 type FailedReads struct {

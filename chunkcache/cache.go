@@ -47,6 +47,7 @@ type Cache struct {
 	closing          atomic.Bool
 	throttled        atomic.Bool  // the next fetch waits for the bucket
 	toDisk           atomic.Int64 // bytes in files being written, after lingering or not
+	filesToDisk      atomic.Int64 // the number of those files
 	// retryAt is the time of the next write to a failing disk. It is nil while the disk works.
 	retryAt atomic.Pointer[time.Time]
 

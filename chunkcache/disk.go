@@ -79,23 +79,34 @@ func (d disk) create(dir, name string) (fd int, err error) {
 // broker's files. The headroom is a 32nd of the disk or maxHeadroom, whichever is less.
 const maxHeadroom = 1 << 30
 
-// available returns the size of the disk, and how many more bytes the cache may use. If free is
-// negative, the cache must release space.
-func (d disk) available() (size, free int64, err error) {
+// maxInodeHeadroom does the same for inodes, of which the cache leaves an eighth. The share is larger
+// because eviction frees no inodes, and the status warns when a tenth is left.
+const maxInodeHeadroom = 1 << 16
+
+// usage returns the size of the disk, and how much more of it the cache may use.
+func (d disk) usage() (diskUsage, error) {
 	disk, err := sys.SpaceOf(d.dir)
 	if err != nil {
-		return 0, 0, fmt.Errorf("check free space: %w", err)
+		return diskUsage{}, fmt.Errorf("check free space: %w", err)
 	}
-	return disk.Size, disk.Available - min(maxHeadroom, disk.Size/32), nil
+	return diskUsage{
+		size: disk.Size, free: disk.Available - min(maxHeadroom, disk.Size/32), isKnown: true,
+		freeInodes: disk.FreeInodes - min(maxInodeHeadroom, disk.Inodes/8), countsInodes: disk.Inodes > 0,
+	}, nil
 }
 
-// checkSpace fails with ENOSPC if the cache may not use n more bytes.
-func (d disk) checkSpace(n int64) error {
-	_, free, err := d.available()
-	if err == nil && n > free {
-		err = fmt.Errorf("%w for %d bytes: the cache may use only %d more", unix.ENOSPC, n, free)
+// checkSpace fails with ENOSPC if the cache may not use that many more bytes and inodes.
+func (d disk) checkSpace(bytes, inodes int64) error {
+	u, err := d.usage()
+	switch {
+	case err != nil:
+		return err
+	case bytes > u.free:
+		return fmt.Errorf("%w for %d bytes: the cache may use only %d more", unix.ENOSPC, bytes, u.free)
+	case u.countsInodes && inodes > u.freeInodes:
+		return fmt.Errorf("%w for %d inodes: the cache may use only %d more", unix.ENOSPC, inodes, u.freeInodes)
 	}
-	return err
+	return nil
 }
 
 // write writes the data of a complete load to e's file, and returns the open file. If write fails,

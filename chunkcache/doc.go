@@ -15,8 +15,8 @@
 //     context.
 //   - The files on disk and the space reserved for future files together never exceed the budget.
 //   - A failing or busy disk costs only performance, because reads then go to the store.
-//   - The cache leaves a 32nd of the disk free, up to 1 GiB. If other programs use that space, the
-//     cache shrinks within a second.
+//   - The cache leaves a 32nd of the disk free, up to 1 GiB, and an eighth of its inodes, up to 65,536.
+//     If other programs use that space, the cache shrinks within a second.
 //   - Close stops all activity and waits for it to end.
 //
 // # Parts

@@ -17,9 +17,9 @@ import (
 func (f *fixture) leaveFree(bytes int64) (undo func()) {
 	f.t.Helper()
 	other := filepath.Join(f.dir, "other")
-	_, free, err := f.disk.available()
+	usage, err := f.disk.usage()
 	if err == nil {
-		err = os.WriteFile(other, make([]byte, free-bytes), 0o600)
+		err = os.WriteFile(other, make([]byte, usage.free-bytes), 0o600)
 	}
 	if err != nil {
 		f.t.Fatal(err)
@@ -29,8 +29,8 @@ func (f *fixture) leaveFree(bytes int64) (undo func()) {
 
 func (f *fixture) wantHeadroom() {
 	f.t.Helper()
-	if _, free, err := f.disk.available(); free < 0 || err != nil {
-		f.t.Errorf("the cache took %d bytes of the headroom; %v", -free, err)
+	if usage, err := f.disk.usage(); usage.free < 0 || err != nil {
+		f.t.Errorf("the cache took %d bytes of the headroom; %v", -usage.free, err)
 	}
 }
 

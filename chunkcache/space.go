@@ -16,7 +16,7 @@ package chunkcache
 // Invariants:
 //
 //   - used is the size of all reservations and files, including files that are not deleted yet.
-//   - No reservation takes used beyond the budget, or files beyond maxFiles. None is granted before
+//   - No reservation takes used beyond the budget, or files beyond fileBudget. None is granted before
 //     rank, because used is incomplete until then.
 //   - After rank, each entry with a file is on exactly one list.
 //   - A trim never selects a pinned entry.
@@ -25,9 +25,10 @@ type space struct {
 	lowPercent int // of the limits; a trim ends there
 	chunkSize  int64
 
-	budget int64
-	shrunk bool // the cache has shrunk because the disk is nearly full
-	ranked bool
+	budget     int64
+	fileBudget int  // maxFiles, or less if the disk is short of inodes
+	shrunk     bool // the cache has shrunk because the disk is nearly full
+	ranked     bool
 
 	used           int64
 	files          int   // counted like used
@@ -86,10 +87,14 @@ func (s *space) setLimits(l spaceLimits) {
 	s.spaceLimits = l
 }
 
-// diskUsage is the size of the disk, and how many more bytes the cache may use, which can be negative.
+// diskUsage is the size of the disk, and how many more bytes and inodes the cache may use. Both can be
+// negative.
 type diskUsage struct {
 	size, free int64
 	isKnown    bool
+
+	freeInodes   int64
+	countsInodes bool
 }
 
 // resize computes the budget, and reports whether a full disk has begun to displace files. The cache
@@ -107,6 +112,13 @@ func (s *space) resize(d diskUsage) (beginsToShrink bool) {
 		s.budget = max(available, 0)
 	}
 
+	s.fileBudget = s.maxFiles
+	if files := int64(s.files) + d.freeInodes; d.countsInodes && s.ranked && files < int64(s.maxFiles) {
+		isScarce = true
+		s.fileBudget = int(max(files, 0))
+		s.budget = min(s.budget, int64(s.fileBudget)*s.chunkSize) // scans bypass a small cache
+	}
+
 	hadShrunk := s.shrunk
 	s.shrunk = isScarce && (hadShrunk || s.isOverBudget())
 	return s.shrunk && !hadShrunk
@@ -118,14 +130,14 @@ func (s *space) diskFull(e *entry) { s.budget = min(s.budget, s.used-e.size) }
 // kept returns the bytes that remain when the running deletions have finished.
 func (s *space) kept() int64 { return s.used - s.unlinking }
 
-func (s *space) isOverBudget() bool { return s.kept() > s.budget }
+func (s *space) isOverBudget() bool { return s.exceeds(s.budget, int64(s.fileBudget)) }
 
 // couldFit reports whether a file of the given size would fit after a trim of all others.
 func (s *space) couldFit(size int64) bool { return s.ranked && size <= s.budget }
 
 // reserve reserves size bytes for the file of e, and reports whether they were free.
 func (s *space) reserve(e *entry, size int64) bool {
-	if !s.ranked || s.used+size > s.budget || s.files >= s.maxFiles {
+	if !s.ranked || s.used+size > s.budget || s.files >= s.fileBudget {
 		return false
 	}
 	s.charge(e, size)

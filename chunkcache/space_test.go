@@ -37,14 +37,14 @@ func TestSpaceBudget(t *testing.T) {
 		warns  bool
 	}{
 		{diskUsage{}, 1600, false},
-		{diskUsage{9000, 5000, true}, 1600, false},
-		{diskUsage{1800, 700, true}, 900, false},
-		{diskUsage{9000, 0, true}, 1000, false},
-		{diskUsage{9000, -1, true}, 999, true},
-		{diskUsage{9000, 100, true}, 1100, false},
-		{diskUsage{9000, -2000, true}, 0, false}, // the same shortage
-		{diskUsage{9000, 600, true}, 1600, false},
-		{diskUsage{9000, -1, true}, 999, true},
+		{diskUsage{size: 9000, free: 5000, isKnown: true}, 1600, false},
+		{diskUsage{size: 1800, free: 700, isKnown: true}, 900, false},
+		{diskUsage{size: 9000, free: 0, isKnown: true}, 1000, false},
+		{diskUsage{size: 9000, free: -1, isKnown: true}, 999, true},
+		{diskUsage{size: 9000, free: 100, isKnown: true}, 1100, false},
+		{diskUsage{size: 9000, free: -2000, isKnown: true}, 0, false}, // the same shortage
+		{diskUsage{size: 9000, free: 600, isKnown: true}, 1600, false},
+		{diskUsage{size: 9000, free: -1, isKnown: true}, 999, true},
 	} {
 		if warns := s.resize(step.disk); s.budget != step.budget || warns != step.warns {
 			t.Errorf("%+v: the budget is %d, warning: %v", step, s.budget, warns)
@@ -142,6 +142,28 @@ func TestSpaceForColdReaders(t *testing.T) {
 		}
 		if s.tooManyCold() != c.tooMany {
 			t.Errorf("%+v: got the opposite", c)
+		}
+	}
+}
+
+func TestSpaceCountsInodes(t *testing.T) {
+	s := testSpace()
+	for range 10 {
+		s.mustStore(t, entry{}, 10)
+	}
+	for _, step := range []struct {
+		disk  diskUsage
+		files int
+		warns bool
+	}{
+		{diskUsage{}, 20, false}, // as on btrfs
+		{diskUsage{countsInodes: true, freeInodes: 100}, 20, false},
+		{diskUsage{countsInodes: true, freeInodes: 3}, 13, false},
+		{diskUsage{countsInodes: true, freeInodes: -1}, 9, true},
+		{diskUsage{countsInodes: true, freeInodes: -100}, 0, false},
+	} {
+		if warns := s.resize(step.disk); s.fileBudget != step.files || warns != step.warns || s.isOverBudget() != (step.files < 10) {
+			t.Errorf("%+v: the budget is %d files, warning: %v", step, s.fileBudget, warns)
 		}
 	}
 }

@@ -14,7 +14,7 @@ const coldPenalty = time.Hour
 func (s *space) low(limit int64) int64 { return limit * int64(s.lowPercent) / 100 }
 
 // capacity returns what the cache keeps after a trim.
-func (s *space) capacity() (bytes, files int64) { return s.low(s.budget), s.low(int64(s.maxFiles)) }
+func (s *space) capacity() (bytes, files int64) { return s.low(s.budget), s.low(int64(s.fileBudget)) }
 
 // exceeds reports whether more than the given bytes or files remain after the running deletions.
 func (s *space) exceeds(bytes, files int64) bool {
@@ -25,7 +25,7 @@ func (s *space) exceeds(bytes, files int64) bool {
 // trim before rank would only delay the next one.
 func (s *space) needsTrim() bool {
 	high := func(limit int64) int64 { return limit - (limit-s.low(limit))/4 }
-	return s.ranked && s.exceeds(high(s.budget), high(int64(s.maxFiles)))
+	return s.ranked && s.exceeds(high(s.budget), high(int64(s.fileBudget)))
 }
 
 // trim removes entries down to the low watermark, and returns them.
@@ -36,7 +36,7 @@ func (s *space) trim(now time.Time) []*entry {
 
 // trimFor is like trim, but only makes space for one file of the given size.
 func (s *space) trimFor(size int64, now time.Time) []*entry {
-	return s.trimTo(s.budget-size, int64(s.maxFiles)-1, now)
+	return s.trimTo(s.budget-size, int64(s.fileBudget)-1, now)
 }
 
 // trimTo removes unpinned entries until at most the given bytes and files remain, and returns them.

@@ -4,10 +4,10 @@ import "time"
 
 // refreshBudget checks the free space of the disk, and reports whether files must be dropped.
 func (c *Cache) refreshBudget() (over bool) {
-	size, free, err := c.disk.available()
+	usage, _ := c.disk.usage() // after an error, only the settings limit the cache
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.space.resize(diskUsage{size: size, free: free, isKnown: err == nil}) {
+	if c.space.resize(usage) {
 		c.log.Warn("the cache disk is nearly full; shrinking the cache", "keeps", c.space.budget, "of", c.space.used)
 	}
 	c.policy.diskBudget = c.space.budget

@@ -119,7 +119,9 @@ const fileOverhead = 3 * blockSize
 func (c *Cache) withSpace(size int64, write func() error) error {
 	size += fileOverhead
 	defer c.toDisk.Add(-size)
-	if err := c.disk.checkSpace(c.toDisk.Add(size)); err != nil {
+	defer c.filesToDisk.Add(-1)
+	inodes := 2*c.filesToDisk.Add(1) + 1 // with their directories
+	if err := c.disk.checkSpace(c.toDisk.Add(size), inodes); err != nil {
 		return err
 	}
 	return write()

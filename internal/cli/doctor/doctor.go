@@ -129,7 +129,7 @@ func diagnoseDirectory(ctx context.Context, c *config.Config) []Diagnosis {
 		what := fmt.Sprintf("%s can be mounted when process %d (%s) has been stopped", backingDir, used.By.PID, used.By.Command)
 		fix := "stop the process just before you mount, and start it again afterwards"
 		return slices.Concat(diagnoseFormat(backingDir), diagnoseController(backingDir), diagnoseUnmountedBackup(c), diagnoseCache(c),
-			diagnoseUnmountedLimits(ctx, c), []Diagnosis{{Finding: what, Fix: fix, Warning: true}})
+			diagnoseInodes(c), diagnoseUnmountedLimits(ctx, c), []Diagnosis{{Finding: what, Fix: fix, Warning: true}})
 	}
 	if err != nil {
 		return []Diagnosis{{Finding: backingDir + " cannot be mounted now", Fix: human.OneLine(err)}}
@@ -137,7 +137,7 @@ func diagnoseDirectory(ctx context.Context, c *config.Config) []Diagnosis {
 	defer unix.Close(dir.FD)
 	found := []Diagnosis{{Finding: backingDir + " can be mounted"}, diagnoseFileSystem(dir.FD, backingDir)}
 	return slices.Concat(found, diagnoseFormat(backingDir), diagnoseController(backingDir), diagnoseUnmountedLimits(ctx, c),
-		diagnoseLocation(c, dir.FD), diagnoseKeyless(ctx, c, dir.FD), diagnoseUnmountedBackup(c), diagnoseCache(c))
+		diagnoseLocation(c, dir.FD), diagnoseKeyless(ctx, c, dir.FD), diagnoseUnmountedBackup(c), diagnoseCache(c), diagnoseInodes(c))
 }
 
 // diagnoseCache finds a cache directory that the mount would refuse. The mount creates a missing one,

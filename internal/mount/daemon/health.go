@@ -143,6 +143,7 @@ func diskStatus(volume *segments.Volume, c *config.Config) admin.Disk {
 	used := space.Size - space.Free
 	disk := admin.Disk{
 		Size: used + space.Available, Used: used, Available: space.Available,
+		Inodes: space.Inodes, FreeInodes: space.FreeInodes,
 		HighPercent: c.Retention.DiskHighPercent, LowPercent: c.Retention.DiskLowPercent,
 		UploadsFirst: volume.Pacer.Urgent(),
 	}
@@ -151,7 +152,7 @@ func diskStatus(volume *segments.Volume, c *config.Config) admin.Disk {
 		disk.Failure = failure.Error()
 	case volume.Disk.Reserve.Full():
 		disk.Full, disk.FullWhy = true, volume.Disk.Reserve.WhyFull().Error()
-	case space.Available < fullBelow:
+	case space.Available < fullBelow || disk.OutOfInodes():
 		disk.Full, disk.FullWhy = true, unix.ENOSPC.Error()
 	}
 	return disk

@@ -80,5 +80,5 @@ func (m mount) evictionWouldSuffice() bool {
 	} {
 		after.Used -= m.NotEvictableBytes[string(why)]
 	}
-	return after.UsedPercent() <= float64(after.HighPercent)
+	return after.UsedPercent() <= float64(after.HighPercent) && !after.InodesHigh()
 }

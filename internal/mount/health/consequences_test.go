@@ -113,3 +113,14 @@ func TestNoBacklogIsNoProblem(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+// Eviction frees no inodes, so their lack does not follow from an outage.
+func TestLackOfInodes(t *testing.T) {
+	few := func(s *admin.Status) { s.Disk.Inodes, s.Disk.FreeInodes = 512, 36 }
+	if got := problemOf(t, "disk-high", few, problemCases["store-away"].change); got.Cure != MoreInodes {
+		t.Errorf("got %+v", got)
+	}
+	if got := report(func(s *admin.Status) { s.Disk.Inodes, s.Disk.FreeInodes = 512, 52 }); got != "" {
+		t.Errorf("below the threshold: %s", got)
+	}
+}

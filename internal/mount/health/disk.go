@@ -53,9 +53,19 @@ func StaleText(s *admin.Status) string {
 	return fmt.Sprintf("the daemon waits for I/O, so its status is %.0f s old", s.StaleSeconds)
 }
 
+// MoreInodes is the fix for a lack of inodes.
+const MoreInodes = "enlarge the disk, or delete files from it that do not belong to the broker, which `du --inodes -x` finds; " +
+	"eviction frees no inodes, but larger segments or a shorter retention do"
+
 func diskFull(m mount) finding {
 	if !m.Disk.Full {
 		return finding{}
+	}
+	if m.Disk.OutOfInodes() && m.Disk.Available > m.Disk.Size/100 { // XFS makes inodes from free blocks
+		return finding{
+			problem: fmt.Sprintf("the broker cannot create files: the disk of %s has %d of %d inodes free", m.Source, m.Disk.FreeInodes, m.Disk.Inodes),
+			fix:     MoreInodes + "; then restart the broker if it has stopped",
+		}
 	}
 	f := finding{problem: fmt.Sprintf("the broker's writes fail: %s on the disk of %s (%s free)", m.Disk.FullWhy, m.Source, size(m.Disk.Available))}
 	switch free := m.freeable(); {
@@ -72,17 +82,30 @@ func diskFull(m mount) finding {
 func diskHigh(m mount) finding {
 	d := m.Disk
 	writesFail := d.Full || d.Failure != ""
-	if writesFail || d.HighPercent <= 0 || d.Size == 0 || d.UsedPercent() <= float64(d.HighPercent) {
+	bytesHigh := d.HighPercent > 0 && d.UsedPercent() > float64(d.HighPercent)
+	if writesFail || (!bytesHigh && !d.InodesHigh()) {
 		return finding{}
 	}
+
+	inodes := fmt.Sprintf("only %d of %d inodes free", d.FreeInodes, d.Inodes)
+	if !bytesHigh {
+		return finding{
+			problem: fmt.Sprintf("the disk of %s has %s, so its usage is above disk_high_percent = %d", m.Source, inodes, d.HighPercent),
+			fix:     MoreInodes,
+		}
+	}
+
 	f := finding{problem: fmt.Sprintf("the disk of %s is %.0f %% full, above disk_high_percent = %d; %s are free", m.Source, d.UsedPercent(), d.HighPercent, size(d.Available))}
+	if d.InodesHigh() {
+		f.problem += "; it has " + inodes
+	}
 	if uploadsGoFirst(m.Status) {
 		f.problem += "; " + uploadsFirst
 	}
 	switch {
 	case m.Paused:
 		f.fix = m.command("resume") + " lets tierfs evict segments again"
-	case m.freeable() > littleFreeable && m.Store.Reachable && m.Owner:
+	case !d.InodesHigh() && m.freeable() > littleFreeable && m.Store.Reachable && m.Owner:
 		f.fix = "tierfs is evicting the oldest segments; no action is needed if disk usage falls"
 	default:
 		f.fix = "enlarge the disk, or delete files that do not belong to the broker from it" + m.alsoBecause()
