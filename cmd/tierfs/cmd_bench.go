@@ -30,7 +30,8 @@ and ignores all other settings. Without STORE, it uses the store in the settings
 scratch prefix and the scratch directory at the end, also after Ctrl-C.
 
 The exit status is 1 if the request counts show that a cold read was not cold, or that a cached or
-local read reached the store. docs/reference/measuring.md explains the figures and the fio job files.`
+local read reached the store. It is also 1 if a busy machine made those reads slower than the cold
+ones. docs/reference/measuring.md explains the figures and the fio job files.`
 
 const benchExample = `  # Measure cold reads from a bucket
   tierfs bench s3://my-bucket/kafka

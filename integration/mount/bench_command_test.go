@@ -14,10 +14,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/mountinfo"
 )
@@ -69,7 +71,13 @@ func (b *benchRun) checkClean() {
 }
 
 func TestBenchCommand(t *testing.T) {
-	store, _ := fixture.S3Store(t)
+	// Even on a busy machine, cold reads must be the slowest, or a check fails.
+	store, faults := fixture.FaultyStore(t)
+	faults.Latency(200 * time.Millisecond)
+	faults.Bandwidth(16 << 20)
+	if err := faults.Set(t.Context(), proxy.Slow); err != nil {
+		t.Fatal(err)
+	}
 	b := newBenchRun(t, store, "--json")
 	var stderr bytes.Buffer
 	b.Stderr = &stderr

@@ -101,6 +101,35 @@ func TestFailedCheckIsReported(t *testing.T) {
 	}
 }
 
+// Cached reads that are slower than cold ones never pass. They fail if other programs took the CPUs.
+func TestCachedSlowerThanCold(t *testing.T) {
+	for name, c := range map[string]struct {
+		elapsed time.Duration
+		cpu     cpuTimes
+		want    string
+	}{
+		"a busy machine":      {2 * time.Second, cpuTimes{busy: 4, own: 1}, "FAILED: slower than the cold reads"},
+		"a slow disk":         {2 * time.Second, cpuTimes{busy: 1, idle: 3, own: 0.2}, "slower than the store"},
+		"a slow CPU":          {2 * time.Second, cpuTimes{busy: 4, own: 3.5}, "slower than the store"},
+		"busy, but plausible": {time.Second / 2, cpuTimes{busy: 1}, "Checks passed"},
+	} {
+		r := &run{Plan: &Plan{jobs: jobsFor([]int{1})}}
+		s := sample{bytes: 100 * smallRead, elapsed: time.Second, latencies: histogram{time.Millisecond: 100}}
+		s.daemon = counters{gets: 100, received: s.bytes}
+		r.addResult(r.jobs[1], Cold, s)
+		s.elapsed, s.daemon = c.elapsed, counters{hits: 100, cpu: c.cpu}
+		r.addResult(r.jobs[1], Cached, s)
+
+		report := Report{Results: r.results, Complete: true}
+		var out strings.Builder
+		err := errors.Join(report.Print(&out), report.failedCheck())
+		passes := strings.Contains(out.String(), "Checks passed")
+		if !strings.Contains(out.String(), c.want) || passes != (c.want == "Checks passed") || (err != nil) != (name == "a busy machine") {
+			t.Errorf("%s: %v\n%s", name, err, &out)
+		}
+	}
+}
+
 func TestOnlyACompleteRunPasses(t *testing.T) {
 	for _, complete := range []bool{false, true} {
 		var out strings.Builder

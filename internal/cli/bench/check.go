@@ -1,6 +1,9 @@
 package bench
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // check returns why a sample does not measure reads from the source, or "" if it does.
 func check(j job, location ReadLocation, s sample) string {
@@ -29,6 +32,14 @@ func check(j job, location ReadLocation, s sample) string {
 		return "not local: the reads came from the chunk cache"
 	}
 	return ""
+}
+
+// slowerThanCold reports whether reads from the scratch disk were slower than the same job's cold reads. That
+// alone fails no check, because a cloud disk can be slower than the store.
+func slowerThanCold(r Result, all []Result) bool {
+	return (r.Location == Cached || r.Location == Local) && slices.ContainsFunc(all, func(cold Result) bool {
+		return cold.Job == r.Job && cold.Location == Cold && cold.MBPerSec > r.MBPerSec
+	})
 }
 
 // fetchedAny reports whether the daemon fetched segment data. Its periodic ownership check reads

@@ -50,7 +50,8 @@ type Result struct {
 	ReceivedBytes int64 `json:"received_bytes"`
 	// FromMemory is set if the kernel did not report that the bytes were read from a disk.
 	FromMemory bool `json:"from_memory"`
-	// Failed says why the reads did not come from Location. It is empty if the check passed.
+	// Failed says why the reads did not come from Location, or measure a busy machine. It is empty if the
+	// check passed.
 	Failed string `json:"failed,omitempty"`
 
 	order int // of the job
@@ -65,6 +66,9 @@ func (r *run) addResult(j job, location ReadLocation, s sample) {
 		Job: j.name, Location: location, ReadBytes: j.size, Depth: max(j.depth, 1), Reads: s.latencies.count(),
 		MBPerSec: float64(s.bytes) / 1e6 / s.elapsed.Seconds(), P50: milliseconds(50), P99: milliseconds(99),
 		FromMemory: fromMemory(location, s), Failed: check(j, location, s), order: slices.Index(r.jobs, j),
+	}
+	if result.Failed == "" && s.daemon.cpu.contended() && slowerThanCold(result, r.results) {
+		result.Failed = "slower than the cold reads, while other programs took most of the CPU time; run again on a quiet machine"
 	}
 	if fetchedAny(s) {
 		result.Gets, result.ReceivedBytes = s.daemon.gets, s.daemon.received
@@ -134,9 +138,14 @@ func (r Report) Print(w io.Writer) error {
 	if slices.ContainsFunc(r.Results, func(result Result) bool { return result.FromMemory }) {
 		out.WriteString("* Probably read from memory: the kernel counted few or no reads from a disk.\n")
 	}
-	if !r.Complete {
+	slowDisk := slices.ContainsFunc(r.Results, func(result Result) bool { return slowerThanCold(result, r.Results) })
+	switch {
+	case !r.Complete:
 		out.WriteString("Incomplete: the run ended early, so some measurements and their checks are missing.\n")
-	} else if r.failedCheck() == nil {
+	case r.failedCheck() != nil:
+	case slowDisk:
+		out.WriteString("Some cached or local reads were slower than cold ones: the scratch disk is busy, or slower than the store.\n")
+	default:
 		out.WriteString("Checks passed: all cold reads came from the store, and no cached or local read did.\n")
 	}
 	out.WriteString("\n" + r.verdict() + "\n")

@@ -53,6 +53,7 @@ type counters struct {
 	gets, received int64 // from the store
 	hits, misses   int64 // of the chunk cache
 	diskBytes      int64 // read from a block device, not from the page cache
+	cpu            cpuTimes
 }
 
 // plus returns c plus sign times d.
@@ -60,6 +61,6 @@ func (c counters) plus(d counters, sign int64) counters {
 	return counters{
 		gets: c.gets + sign*d.gets, received: c.received + sign*d.received,
 		hits: c.hits + sign*d.hits, misses: c.misses + sign*d.misses,
-		diskBytes: c.diskBytes + sign*d.diskBytes,
+		diskBytes: c.diskBytes + sign*d.diskBytes, cpu: c.cpu.plus(d.cpu, float64(sign)),
 	}
 }

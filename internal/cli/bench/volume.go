@@ -147,6 +147,7 @@ func (v *volume) counters(ctx context.Context) (counters, time.Time, error) {
 		return counters{}, time.Time{}, fmt.Errorf("the daemon has restarted; %s", v.lastLogLine())
 	}
 	c := counters{gets: s.Today.Get, received: s.Today.Received, hits: int64(s.Cache.Hits), misses: int64(s.Cache.Misses)}
+	c.cpu, _ = readCPUTimes(s.PID) // without /proc/stat, the machine never counts as busy
 	// Without I/O accounting in the kernel the count stays 0, and the report marks the figures.
 	accounting, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", s.PID))
 	if _, rest, ok := strings.Cut(string(accounting), "\nread_bytes:"); ok {
