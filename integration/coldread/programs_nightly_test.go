@@ -179,7 +179,8 @@ func TestBrokerBesideFio(t *testing.T) {
 func TestDeepQueues(t *testing.T) {
 	t.Parallel()
 	v := newSlowVolume(t, "kafka")
-	v.store.Latency(350 * time.Millisecond)
+	v.store.Latency(30 * time.Millisecond)
+	v.store.Bandwidth(2 << 20) // reads wait for seconds, although the store is never silent
 
 	for _, jobs := range []int{40, 128} {
 		v.fio(jobs, "--rw=randread", "--bs=4k", "--ioengine=libaio", "--direct=1", "--iodepth=64", "--size=256k", "--offset_increment=256k")
