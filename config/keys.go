@@ -67,10 +67,7 @@ func fields(prefix string, table reflect.Value) []key {
 func (k key) setText(s string) error {
 	switch p := k.field.Addr().Interface().(type) {
 	case *string:
-		if k.path == "store.s3.role_arn" { // unlike a path or a secret, an ARN has no white space
-			s = strings.TrimSpace(s)
-		}
-		*p = k.word(decoded(s))
+		*p = k.word(cleanPasted(k.path, decoded(s)))
 		return nil
 	case *bool:
 		return parse(p, s, parseBool)

@@ -21,7 +21,7 @@ const (
 // directory takes its prefix as fs:/dir?prefix=name. If the URL has no prefix, store.prefix is
 // unchanged. where is the flag's name.
 func StoreURL(raw, where string) ([]Setting, error) {
-	b, err := location.ParseURL(raw)
+	b, err := location.ParseURL(unquote(raw))
 	if err != nil {
 		return nil, &Error{
 			Where: where, Problem: err.Error(),

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -202,7 +203,9 @@ func (v *validator) kafka() {
 		return
 	}
 	_, err := kafkaconf.ParseAddresses(k.BootstrapServers)
-	v.must(err == nil, "kafka.bootstrap_servers", "is not a list of addresses", `write it like "kafka-1:9092,kafka-2:9092"`)
+	if wrong, ok := errors.AsType[*kafkaconf.AddressError](err); ok {
+		v.must(false, "kafka.bootstrap_servers", "has an entry that "+wrong.Problem, `write it like "kafka-1:9092,kafka-2:9092"`)
+	}
 	invalid := func(url string) bool {
 		_, err := StoreURL(strings.TrimSpace(url), "")
 		return err != nil

@@ -243,19 +243,19 @@ func wrongValues() map[string]wrongSetting {
 		},
 		"endpoint": {
 			file: "[store.s3]\nendpoint = \"minio:9000\"\n",
-			want: `FILE:2: store.s3.endpoint = "minio:9000" is not a URL: use the form "https://host:9000"`,
+			want: `FILE:2: store.s3.endpoint = "minio:9000" does not begin with https:// or http://: use the form "https://host:9000"`,
 		},
 		"endpoint with a password": {
 			file: "[store.s3]\nendpoint = \"https://me:hush@minio:9000\"\n",
-			want: `FILE:2: store.s3.endpoint = *** is not a URL: use the form "https://host:9000"`,
+			want: `FILE:2: store.s3.endpoint = *** contains credentials or a query: use the form "https://host:9000"`,
 		},
 		"endpoint with a signature": {
 			file: "[store.azure]\nendpoint = \"https://a.blob.core.windows.net/?sig=hush\"\n",
-			want: `FILE:2: store.azure.endpoint = *** is not a URL: use the form "https://account.blob.core.windows.net"`,
+			want: `FILE:2: store.azure.endpoint = *** contains credentials or a query: use the form "https://account.blob.core.windows.net"`,
 		},
 		"endpoint of gcs": {
 			file: "[store.gcs]\nendpoint = \"127.0.0.1:4443\"\n",
-			want: `FILE:2: store.gcs.endpoint = "127.0.0.1:4443" is not a URL: use the form "https://host:443", or "" for storage.googleapis.com`,
+			want: `FILE:2: store.gcs.endpoint = "127.0.0.1:4443" does not begin with https:// or http://: use the form "https://host:443", or "" for storage.googleapis.com`,
 		},
 		"credentials in the clear": {
 			file: "[store.gcs]\nendpoint = \"http://127.0.0.1:4443\"\ncredentials_file = \"/f\"\n",

@@ -2,10 +2,11 @@ package location
 
 import (
 	"fmt"
+	"net/url"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
-
-	"github.com/tierfs/tierfs/objstore/wire"
 )
 
 // SettingError describes a store setting that cannot work, alone or in combination with other settings.
@@ -43,7 +44,7 @@ func (c *checks) word(key, value string) {
 		fmt.Sprintf("use one of %q", words[key]))
 }
 
-// name rejects a URL where only a bucket or container name is expected.
+// name rejects a URL or a path where only a bucket or container name is expected.
 func (c *checks) name(key, value string) {
 	_, name, isURL := strings.Cut(value, "://")
 	name, prefix, _ := strings.Cut(name[strings.LastIndexByte(name, '@')+1:], "/")
@@ -52,11 +53,37 @@ func (c *checks) name(key, value string) {
 		remedy += ", and put the rest in store.prefix"
 	}
 	c.must(!isURL, key, "is a URL", remedy)
+	c.must(!strings.HasPrefix(value, "arn:aws:s3:::"), key, "is an ARN", "use only the name at its end")
+	isAccessPoint := strings.HasPrefix(value, "arn:")
+	c.must(isAccessPoint || !strings.Contains(value, "/"), key, "contains a slash", "use only the name, and put the rest in store.prefix")
 }
 
+// console matches the hosts of the providers' web consoles.
+var console = regexp.MustCompile(`(?i)(^|\.)(console\.aws\.amazon|cloud\.google|portal\.azure|dash\.cloudflare)\.com$`)
+
+// url checks an endpoint, which may be empty.
 func (c *checks) url(key, value, remedy string) {
-	c.must(wire.CheckURL(key, value) == nil, key, "is not a URL", remedy)
+	if value == "" {
+		return
+	}
+
+	scheme, _, _ := strings.Cut(strings.ToLower(value), "://")
+	c.must(scheme == "http" || scheme == "https", key, "does not begin with https:// or http://", remedy)
+	u, err := url.Parse(value)
+	if err != nil || u.Host == "" {
+		c.must(false, key, "is not a URL", remedy)
+		return
+	}
+
+	port, _ := strconv.Atoi(u.Port())
+	c.must(port <= 65535, key, "has a port that is out of range", remedy)
+	c.must(!console.MatchString(u.Hostname()), key, "is the address of a web console", remedy)
+	c.must(u.User == nil && u.RawQuery == "", key, "contains credentials or a query", remedy)
+	c.must(!strings.HasSuffix(u.Host, ".blob.core.windows.net") || len(u.Path) <= 1, key, "has a path", remedy)
 }
+
+// regionCode matches every region that the SDK accepts, and the empty one.
+var regionCode = regexp.MustCompile(`^[\w.-]*$`)
 
 // Check returns the first setting that cannot work, or nil. It does not check that required
 // settings are present.
@@ -65,6 +92,8 @@ func (s *S3) Check() *SettingError {
 	c.name("store.s3.bucket", s.Bucket)
 	c.must(!strings.HasSuffix(s.Bucket, "--x-s3"), "store.s3.bucket", "is a directory bucket, which does not list keys in order", "use a general purpose bucket")
 	c.url("store.s3.endpoint", s.Endpoint, `use the form "https://host:9000"`)
+	c.must(regionCode.MatchString(s.Region), "store.s3.region", "is not the code of a region", `use the form "eu-west-1"`)
+	c.must(!strings.ContainsAny(s.AccessKey, "\r\n"), "store.s3.access_key", "has several lines", "use only the key's ID")
 	c.word("store.s3.url_style", s.URLStyle)
 	c.word("store.s3.credentials_source", s.CredentialsSource)
 	class := strings.ToUpper(s.StorageClass)

@@ -29,6 +29,8 @@ func ParseURL(raw string) (Config, error) {
 		return Config{Backend: "sim"}, nil
 	case "s3", "gs", "az":
 		return parseBucket(raw, scheme, rest)
+	case "http", "https":
+		return Config{}, fmt.Errorf("store %q: a server's address is a separate setting, such as store.s3.endpoint", redact(raw))
 	}
 	return Config{}, fmt.Errorf("store %q: unknown scheme; the schemes are fs, s3, gs and az", redact(raw))
 }

@@ -138,6 +138,13 @@ func (s *Store) classifyRefusal(r refusal) (text string, kind error) {
 	if r.Locked() {
 		return lockHint + ": " + text, wire.ErrRefused
 	}
+	if hint, kind := s.suspectSetting(r); hint != "" {
+		return hint + ": " + text, kind
+	}
+	// The SDK derives the code from the status if a response has no error document, which only a HEAD may lack.
+	if r.op != "head" && (code == "BadRequest" || code == "Forbidden") && message == http.StatusText(status) {
+		text = "store.s3.endpoint: is this an S3 endpoint, and does it need https? " + text
+	}
 	if c, ok := codes[code]; ok {
 		if code == "SignatureDoesNotMatch" && strings.Contains(strings.ToLower(message), "region") {
 			c = codes["AuthorizationHeaderMalformed"]

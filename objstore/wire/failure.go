@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
-	"net/url"
 	"os/exec"
 	"regexp"
 	"strconv"
@@ -29,21 +28,6 @@ var ErrRefused = errors.New("the store refused the request")
 type Endpoint struct {
 	Setting string // the name of the setting, such as store.s3.endpoint
 	Where   string // a description for users, without secrets
-}
-
-// CheckURL validates an endpoint's URL. It accepts "".
-func CheckURL(setting, raw string) error {
-	if raw == "" {
-		return nil
-	}
-	u, err := url.Parse(raw)
-	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
-		return fmt.Errorf("%s is not a URL of the form https://host:port", setting)
-	}
-	if u.User != nil || u.RawQuery != "" {
-		return fmt.Errorf("%s must not contain credentials or a query", setting)
-	}
-	return nil
 }
 
 // Call names a call in an error: the operation, and the key if there is one.

@@ -1,7 +1,6 @@
 package kafkaconf
 
 import (
-	"errors"
 	"slices"
 	"testing"
 )
@@ -21,7 +20,7 @@ func TestParseAddresses(t *testing.T) {
 		"user@a:1":                 nil,
 	} {
 		got, err := ParseAddresses(list)
-		if !slices.Equal(got, want) || errors.Is(err, ErrAddress) != (want == nil) {
+		if !slices.Equal(got, want) || (err != nil) != (want == nil) {
 			t.Errorf("Parse(%q) = %q, %v; want %q", list, got, err, want)
 		}
 	}
