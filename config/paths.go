@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -109,11 +108,16 @@ func (c *Config) outside(path, value, own string) error {
 	if !filepath.IsAbs(value) {
 		return wrong("is not an absolute path", "use a path that starts with /")
 	}
-	if path != "store.fs.path" && (within(value, own) || within(realPath(value), own)) {
+	mounts, err := mountinfo.Mounts()
+	if err != nil {
+		return err
+	}
+	resolved := mountinfo.ResolveLocal(mounts, value) // a mount must start while its store hangs
+	if path != "store.fs.path" && (within(value, own) || within(resolved, own)) {
 		return nil
 	}
 	for _, dir := range []string{c.Mount.Source, c.Mount.Mountpoint} {
-		if within(value, dir) || within(realPath(value), realPath(dir)) {
+		if within(value, dir) || within(resolved, dir) {
 			return wrong("is inside "+dir, "choose a directory outside of the mount")
 		}
 	}
@@ -124,19 +128,4 @@ func (c *Config) outside(path, value, own string) error {
 func within(path, dir string) bool {
 	rel, err := filepath.Rel(dir, path)
 	return err == nil && rel != ".." && !strings.HasPrefix(rel, "../")
-}
-
-// realPath resolves symlinks in the part of path that exists.
-func realPath(path string) string {
-	rest := ""
-	for at := filepath.Clean(path); ; at = filepath.Dir(at) {
-		if _, err := os.Lstat(at); err == nil || at == "/" {
-			resolved, err := filepath.EvalSymlinks(at)
-			if err != nil {
-				return filepath.Clean(path)
-			}
-			return filepath.Join(resolved, rest)
-		}
-		rest = filepath.Join(filepath.Base(at), rest)
-	}
 }

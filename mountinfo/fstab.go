@@ -13,7 +13,8 @@ const Fstab = "/etc/fstab"
 
 // Awaited returns the mount point of the file system that contains path according to the file
 // fstab, if that file system is not mounted yet. The mount point is path itself or its nearest
-// ancestor in fstab. In all other cases, including a missing fstab, the result is "".
+// ancestor in fstab. In all other cases, including a missing fstab, the result is "". path must
+// be absolute.
 func Awaited(fstab, path string) (string, error) {
 	b, err := os.ReadFile(fstab)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -22,29 +23,24 @@ func Awaited(fstab, path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("configured mounts: %w", err)
 	}
-	at, err := Clean(path)
+	mounts, err := Mounts()
 	if err != nil {
 		return "", err
 	}
+	at := ResolveLocal(mounts, path)
 	nearest := ""
 	for line := range strings.Lines(string(b)) {
 		fields := strings.Fields(line)
 		if len(fields) < 2 || strings.HasPrefix(fields[0], "#") || !strings.HasPrefix(fields[1], "/") {
 			continue
 		}
-		point, err := Clean(unescape(fields[1]))
-		if err != nil {
-			return "", err
-		}
+		point := ResolveLocal(mounts, unescape(fields[1]))
 		if (point == at || strings.HasPrefix(at, point+"/")) && len(point) > len(nearest) {
 			nearest = point
 		}
 	}
-	if nearest == "" {
+	if len(stack(mounts, nearest)) > 0 {
 		return "", nil
-	}
-	if _, mounted, err := At(nearest); mounted || err != nil {
-		return "", err
 	}
 	return nearest, nil
 }

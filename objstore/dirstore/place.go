@@ -105,7 +105,7 @@ func (p *PathStore) enter(ctx context.Context) (*lookup, error) {
 	case <-v.done:
 	case <-ctx.Done():
 		p.leave(v)
-		return nil, fmt.Errorf("locate the store: %w", context.Cause(ctx))
+		return nil, fmt.Errorf("store.fs.path: %s does not respond: %w", p.path, context.Cause(ctx))
 	}
 	if v.err != nil {
 		p.leave(v)

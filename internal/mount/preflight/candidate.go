@@ -102,20 +102,30 @@ func refuseMountsBelow(c *config.Config) error {
 // refusePart refuses a directory inside a broker's data directory, such as a partition, because the
 // broker could not remove it while it is mounted.
 func (d candidate) refusePart() error {
-	whole := filepath.Dir(d.path)
-	for _, b := range layout.Brokers() {
-		if root, ok := b.RootOf(d.path); ok {
-			whole = filepath.Join("/", root)
-		}
-	}
-	broker, err := brokerOf(unix.AT_FDCWD, whole)
-	if broker == nil || err != nil {
+	mounts, err := mountinfo.Mounts()
+	if err != nil {
 		return err
 	}
-	if root, ok := broker.RootOf(d.path); ok && filepath.Join("/", root) == whole {
-		return fmt.Errorf("%s is only a part of %s's directory %s, and the broker could not remove "+
-			"it while it is mounted; mount the whole directory: `tierfs mount %[3]s`",
-			d.path, broker.Kind(), whole)
+
+	for _, b := range layout.Brokers() {
+		root, ok := b.RootOf(d.path)
+		if !ok {
+			continue
+		}
+		whole := filepath.Join("/", root)
+		kind, _ := layout.Detect(func(dir string) ([]string, error) {
+			// A sibling on another file system is no partition, and that file system may hang.
+			dir = filepath.Join(whole, dir)
+			isOtherMount := func(m mountinfo.Mount) bool { return m.Point == dir && !contains(dir, d.path) }
+			if slices.ContainsFunc(mounts, isOtherMount) {
+				return nil, nil
+			}
+			return d.names(dir), nil
+		})
+		if kind == b.Kind() {
+			return fmt.Errorf("%s is only a part of %s's directory %s, and the broker could not remove "+
+				"it while it is mounted; mount the whole directory: `tierfs mount %[3]s`", d.path, kind, whole)
+		}
 	}
 	return nil
 }
@@ -274,8 +284,8 @@ func (d candidate) logsBelow() (found []string) {
 	return found
 }
 
-// names returns the entries of a directory below the candidate, as a broker would see them. It
-// returns nil if dir cannot be opened as a directory.
+// names returns the entries of a directory, as a broker would see them. dir is absolute, or relative to
+// the candidate. names returns nil if dir cannot be opened as a directory.
 func (d candidate) names(dir string) []string {
 	fd, err := unix.Openat(d.fd, dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {

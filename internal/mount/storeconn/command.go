@@ -54,10 +54,18 @@ type ProbeResult struct {
 
 // Probe tests the store of the settings. Unless the store cannot be opened, it passes the result to
 // report, also after a failed operation. The returned error includes that of the result.
-func Probe(ctx context.Context, c *config.Config, report func(ProbeResult) error) (err error) {
-	store, location, err := Open(ctx, c, NoVolume, slog.New(slog.DiscardHandler))
+func Probe(ctx context.Context, c *config.Config, report func(ProbeResult) error) error {
+	r, err := unlessHung(ctx, c, probeTimeout, func() (ProbeResult, error) { return probe(ctx, c) })
 	if err != nil {
 		return err
+	}
+	return errors.Join(r.Err, report(r))
+}
+
+func probe(ctx context.Context, c *config.Config) (_ ProbeResult, err error) {
+	store, location, err := Open(ctx, c, NoVolume, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return ProbeResult{}, err
 	}
 	defer func() { err = errors.Join(err, Close(store)) }()
 	r := ProbeResult{Location: location}
@@ -66,7 +74,7 @@ func Probe(ctx context.Context, c *config.Config, report func(ProbeResult) error
 		r.Warnings = append(r.Warnings, "no volume has used this directory yet; if you expect one, the store's file system is not mounted yet")
 	}
 	r.Server, _ = store.(fmt.Stringer)
-	return errors.Join(r.Err, report(r))
+	return r, nil
 }
 
 // KeepsDeleted is [objstore.DeletedKeeper.KeepsDeleted] for the store of the settings.

@@ -71,7 +71,7 @@ type Volume struct {
 func Connect(ctx context.Context, c *config.Config, v Volume, m *metrics.Metrics, log *slog.Logger) (*Conn, error) {
 	known := v.Known || v.Takeover
 	if c.Store.Backend == "fs" && !known {
-		if err := initializeStore(c); err != nil {
+		if err := initializeStore(ctx, c); err != nil {
 			return nil, err
 		}
 	}
@@ -94,7 +94,8 @@ func Connect(ctx context.Context, c *config.Config, v Volume, m *metrics.Metrics
 	if v.Known {
 		return a, nil
 	}
-	if err := a.probe(ctx); err != nil {
+	_, err = unlessHung(ctx, c, probeTimeout, func() (any, error) { return nil, a.probe(ctx) })
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("store %s: %w", location, err), a.Close())
 	}
 	return a, nil

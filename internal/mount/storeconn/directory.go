@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/abandon"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/mountinfo"
@@ -67,17 +69,41 @@ func (o *storeVerifier) load() (claimed bool, dirs []string, err error) {
 
 // initializeStore turns the directory that the settings name into a store. It is called at the
 // first mount of a volume.
-func initializeStore(c *config.Config) error {
+func initializeStore(ctx context.Context, c *config.Config) error {
 	if err := c.CheckStore(); err != nil {
 		return exitcode.Usage(err)
 	}
 	if err := CheckFstab(c); err != nil {
 		return err
 	}
-	if err := dirstore.Initialise(c.Store.FS.Path); err != nil {
-		return fmt.Errorf("store.fs.path: %w", withRemedy(err))
+	_, err := unlessHung(ctx, c, accessTimeout, func() (any, error) {
+		if err := dirstore.Initialise(c.Store.FS.Path); err != nil {
+			return nil, fmt.Errorf("store.fs.path: %w", withRemedy(err))
+		}
+		return nil, nil
+	})
+	return err
+}
+
+// These limit the wait for a directory store: for the first access, which gets as long as the first
+// request of a probe does in a bucket, and for a whole probe.
+const (
+	accessTimeout = 10 * time.Second
+	probeTimeout  = time.Minute
+)
+
+// unlessHung returns the results of f, which accesses the store. If that is a directory, it abandons
+// f after the timeout, because a context does not end a system call.
+func unlessHung[T any](ctx context.Context, c *config.Config, timeout time.Duration, f func() (T, error)) (T, error) {
+	if c.Store.Backend != "fs" {
+		return f()
 	}
-	return nil
+
+	result, err := abandon.After(ctx, timeout, f)
+	if errors.Is(err, abandon.ErrHung) {
+		err = fmt.Errorf("%w: store.fs.path: %s %w; check its file system, and the server if it has one", objstore.ErrTransient, c.Store.FS.Path, err)
+	}
+	return result, err
 }
 
 // mountedStore is a store whose listings fail immediately if its file system is not mounted,

@@ -34,14 +34,23 @@ func Open(ctx context.Context, c *config.Config, backingFD int, log *slog.Logger
 		return nil, "", exitcode.Usage(err)
 	}
 	if c.Store.Backend == "fs" && backingFD == ReadOnly {
-		if _, err := os.Stat(c.Store.FS.Path); err != nil {
-			return nil, "", withRemedy(fmt.Errorf("store.fs.path: %w", err))
+		_, err := unlessHung(ctx, c, accessTimeout, func() (any, error) {
+			if _, err := os.Stat(c.Store.FS.Path); err != nil {
+				return nil, fmt.Errorf("store.fs.path: %w", err)
+			}
+			return nil, nil
+		})
+		if err != nil {
+			return nil, "", withRemedy(err)
 		}
 	}
 	if c.Store.Backend == "fs" && backingFD != NoVolume {
 		return directoryStore(c, backingFD), URL(c), nil
 	}
-	store, _, err = backend.Open(ctx, c.Store.Location(), log)
+	store, err = unlessHung(ctx, c, accessTimeout, func() (objstore.Store, error) {
+		s, _, err := backend.Open(ctx, c.Store.Location(), log)
+		return s, err
+	})
 	return store, URL(c), withRemedy(err)
 }
 
