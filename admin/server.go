@@ -78,6 +78,18 @@ func listenMonitoring(o Options) (net.Listener, error) {
 	return l, errors.Join(err, o.Monitoring.Close())
 }
 
+// TryListen returns the error that [Listen] would return for [Options.Listen].
+func TryListen(address string) error {
+	if address == "" {
+		return nil
+	}
+	l, err := listenMonitoring(Options{Listen: address})
+	if err != nil {
+		return listenError(address, err)
+	}
+	return l.Close()
+}
+
 // listenError adds a fix to the error of listening at the configured address.
 func listenError(address string, err error) error {
 	remedy := "choose another address"

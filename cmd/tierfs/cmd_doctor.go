@@ -23,8 +23,9 @@ broker's data directory DIR, the store, and the connection to Kafka. It prints O
 for each, with the fix. For a mounted DIR it also prints the problems that "tierfs status" reports.
 It compares a Kafka broker's limits with the segments that the retention leads to.
 
-Doctor changes nothing in DIR. It tests the store as "tierfs probe" does, with a test object that it
-deletes again. The exit status is 1 if there is an ERROR.`,
+Doctor runs the mount's own checks, also while the broker is running, and changes nothing in DIR. It
+tests the store as "tierfs probe" does, with a test object that it deletes again, and reads the
+cluster's state from Kafka once. The exit status is 1 if there is an ERROR.`,
 		Example: `  # Check everything before the first mount
   tierfs doctor /var/lib/kafka --store s3://my-bucket/kafka
 

@@ -19,6 +19,9 @@ const verifyTimeout = 10 * time.Second
 // ErrReadReplica reports a connection to `tierfs serve` where a cluster is needed.
 var ErrReadReplica = errors.New("the server is a read replica (`tierfs serve`), not a Kafka cluster")
 
+// ErrOtherCluster reports a server whose cluster id is not that of the log directory.
+var ErrOtherCluster = errors.New("belongs to another cluster")
+
 // ClusterID returns the id of the cluster that has sent a response, or [ErrReadReplica]. A read
 // replica has the id of its cluster, but neither its current topics nor its groups.
 func ClusterID(resp *kmsg.MetadataResponse) (string, error) {
@@ -59,7 +62,7 @@ func Verify(ctx context.Context, bootstrap, file, cluster string) (silent []erro
 		case errs[i] != nil:
 			silent = append(silent, fmt.Errorf("the broker at %s does not respond: %w", server, errs[i]))
 		case cluster != "" && ids[i] != cluster:
-			return nil, fmt.Errorf("%s belongs to another cluster: its id is %q, and meta.properties has %q", server, ids[i], cluster)
+			return nil, fmt.Errorf("%s %w: its id is %q, and meta.properties has %q", server, ErrOtherCluster, ids[i], cluster)
 		}
 	}
 	if len(silent) == len(servers) {

@@ -4,16 +4,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -21,11 +28,12 @@ import (
 // kafkaTimeout is how long `tierfs doctor` waits for a broker.
 const kafkaTimeout = 10 * time.Second
 
-// diagnoseBackup checks the connection to Kafka, without which a backup has only records.
-func diagnoseBackup(ctx context.Context, c *config.Config) []Diagnosis {
+// diagnoseBackup checks the connection to Kafka, without which a backup has only records. dir is nil for
+// a mounted directory, whose daemon reports its own requests, and for one that cannot be opened.
+func diagnoseBackup(ctx context.Context, c *config.Config, dir *preflight.BackingDir) []Diagnosis {
 	switch {
 	case c.Kafka.BootstrapServers != "":
-		return []Diagnosis{diagnoseKafka(ctx, c.Kafka)}
+		return []Diagnosis{diagnoseKafka(ctx, c, dir)}
 	case c.Backup.Enabled:
 		return []Diagnosis{{Finding: "the backup will have no topic settings, group offsets or ACLs", Fix: "set kafka.bootstrap_servers", Warning: true}}
 	}
@@ -90,28 +98,50 @@ func endedTopics(backingDir string) (map[string]bool, error) {
 	return ended, nil
 }
 
+// refusal matches the errors of Kafka that last until the credentials or their ACLs are corrected.
+var refusal = regexp.MustCompile(`_AUTHORIZATION_FAILED|SASL_AUTHENTICATION_FAILED|UNSUPPORTED_SASL_MECHANISM`)
+
 // diagnoseKafka connects to a broker. A mount needs none, so only unusable settings are an error.
-func diagnoseKafka(ctx context.Context, settings config.Kafka) Diagnosis {
+func diagnoseKafka(ctx context.Context, c *config.Config, dir *preflight.BackingDir) Diagnosis {
+	settings := c.Kafka
 	bootstrap := settings.BootstrapServers
 	client, err := kafkaconn.New(bootstrap, settings.CommandConfig)
 	if err != nil {
 		return Diagnosis{Finding: "the connection to Kafka cannot be set up: " + human.OneLine(err), Fix: "correct kafka.command_config"}
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, kafkaTimeout)
+	connecting, cancel := context.WithTimeout(ctx, kafkaTimeout)
 	defer cancel()
-	if err := client.Ping(ctx); err != nil {
+	if err := client.Ping(connecting); err != nil {
 		return Diagnosis{
 			Finding: fmt.Sprintf("Kafka at %s does not respond: %s", bootstrap, human.OneLine(err)),
 			Fix:     "if a broker is running, correct kafka.bootstrap_servers or kafka.command_config",
-			Warning: true,
+			Warning: !refusal.MatchString(err.Error()),
 		}
 	}
+
+	var cluster string
+	if dir != nil {
+		meta, _ := kafkaconf.ReadMeta(c.Mount.Source) // a directory that is not formatted yet fits any cluster
+		cluster = meta["cluster.id"]
+	}
 	// Ping has reached only one of the servers. The others may be down, which is no fault.
-	_, err = kafkaconn.Verify(ctx, bootstrap, settings.CommandConfig, "")
-	if errors.Is(err, kafkaconn.ErrReadReplica) {
+	_, err = kafkaconn.Verify(connecting, bootstrap, settings.CommandConfig, cluster)
+	if errors.Is(err, kafkaconn.ErrReadReplica) || errors.Is(err, kafkaconn.ErrOtherCluster) {
 		return Diagnosis{Finding: human.OneLine(err), Fix: "name the cluster's brokers in kafka.bootstrap_servers"}
 	}
+	if dir != nil {
+		if err := readClusterState(ctx, c, cluster); err != nil {
+			return Diagnosis{
+				Finding: "a mount could not read the whole cluster state from Kafka: " + human.OneLine(err),
+				Fix:     "grant the ACLs in docs/backup.md#connect-to-a-secured-cluster, or start the broker that is down",
+				Warning: !refusal.MatchString(err.Error()),
+			}
+		}
+	}
+
+	ctx, cancel = context.WithTimeout(ctx, kafkaTimeout)
+	defer cancel()
 	responds := "Kafka at " + bootstrap + " responds"
 	if settings.AutoSeed && kafkaconn.LeadsToOneBroker(ctx, bootstrap, client) {
 		return Diagnosis{
@@ -121,4 +151,12 @@ func diagnoseKafka(ctx context.Context, settings config.Kafka) Diagnosis {
 		}
 	}
 	return Diagnosis{Finding: responds}
+}
+
+// readClusterState sends the requests of the next mount to Kafka.
+func readClusterState(ctx context.Context, c *config.Config, cluster string) error {
+	local, _ := endedTopics(c.Mount.Source) // without them, only a topic that Kafka hides goes unnoticed
+	maps.DeleteFunc(local, func(name string, _ bool) bool { return strings.HasPrefix(name, "__") })
+	topics := slices.Collect(maps.Keys(local))
+	return clusterwatch.Check(ctx, c.Kafka.BootstrapServers, c.Kafka.CommandConfig, cluster, topics, c.Backup.Enabled)
 }

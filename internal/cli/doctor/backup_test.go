@@ -28,7 +28,7 @@ func TestDiagnoseBackup(t *testing.T) {
 			c.Backup.Enabled = true
 			c.Kafka.BootstrapServers = test.bootstrap
 			c.Kafka.CommandConfig = test.commandConfig
-			found := diagnoseBackup(t.Context(), &c)
+			found := diagnoseBackup(t.Context(), &c, nil)
 			if len(found) != 1 || !strings.Contains(found[0].Finding, test.finding) {
 				t.Fatalf("found %+v, want %q", found, test.finding)
 			}

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -17,11 +16,13 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/base/abandon"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/mount/daemon"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
@@ -51,10 +52,12 @@ func Diagnose(ctx context.Context, c *config.Config, settingsErr error, runDir s
 	case mountOf(c) != "":
 		found = append(found, diagnoseMounted(ctx, c, runDir)...)
 	default:
-		found = append(found, diagnoseDirectory(ctx, c)...)
-		found = append(found, diagnoseIdentityFile(c.Encryption.IdentityFile)...)
-		found = append(found, diagnoseStore(ctx, c, runDir)...)
-		found = append(found, diagnoseBackup(ctx, c)...)
+		dir, directory := diagnoseDirectory(ctx, c)
+		found = slices.Concat(found, directory, diagnoseIdentityFile(c.Encryption.IdentityFile),
+			diagnoseStore(ctx, c, runDir, dir), diagnoseBackup(ctx, c, dir))
+		if dir != nil {
+			unix.Close(dir.FD)
+		}
 	}
 	readOnly := health.ReadOnlySys()
 	d := Diagnosis{Finding: readOnly.Problem, Fix: readOnly.Cure, Warning: true}
@@ -114,48 +117,41 @@ func diagnoseHost() (found []Diagnosis) {
 	return found
 }
 
-// diagnoseDirectory checks the directory that the settings name, which is not mounted.
-func diagnoseDirectory(ctx context.Context, c *config.Config) []Diagnosis {
-	backingDir := c.Mount.Source
-	if backingDir == "" {
-		return []Diagnosis{{Finding: "no directory was given, so none was checked", Fix: "name the broker's data directory: `tierfs doctor /var/lib/kafka`", Warning: true}}
+// diagnoseDirectory checks the directory that the settings name, which is not mounted. The caller
+// closes dir, which is nil if the directory cannot be opened for a mount.
+func diagnoseDirectory(ctx context.Context, c *config.Config) (dir *preflight.BackingDir, found []Diagnosis) {
+	if c.Mount.Source == "" {
+		return nil, []Diagnosis{{Finding: "no directory was given, so none was checked", Fix: "name the broker's data directory: `tierfs doctor /var/lib/kafka`", Warning: true}}
 	}
 	if err := c.Resolve(); err != nil {
-		return []Diagnosis{{Finding: human.OneLine(err), Fix: "name the broker's data directory"}}
+		return nil, []Diagnosis{{Finding: human.OneLine(err), Fix: "name the broker's data directory"}}
 	}
-	backingDir = c.Mount.Source
-	dir, err := preflight.Open(c, slog.New(slog.DiscardHandler))
-	if used, ok := errors.AsType[*preflight.OpenFilesError](err); ok {
+	backingDir := c.Mount.Source
+	refused := func(err error) Diagnosis {
+		return Diagnosis{Finding: backingDir + " cannot be mounted now", Fix: human.OneLine(err)}
+	}
+	dir, err := preflight.OpenInUse(c, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return nil, []Diagnosis{refused(err)}
+	}
+
+	for _, err := range daemon.Check(c, dir.FD) {
+		found = append(found, refused(err))
+	}
+	err = dir.CheckUnused(backingDir)
+	switch used, isUsed := errors.AsType[*preflight.OpenFilesError](err); {
+	case err != nil && !isUsed:
+		found = append(found, refused(err))
+	case found != nil: // the broker should keep running
+	case isUsed:
 		what := fmt.Sprintf("%s can be mounted when process %d (%s) has been stopped", backingDir, used.By.PID, used.By.Command)
-		fix := "stop the process just before you mount, and start it again afterwards"
-		return slices.Concat(diagnoseFormat(backingDir), diagnoseController(backingDir), diagnoseUnmountedBackup(c), diagnoseCache(c),
-			diagnoseInodes(c), diagnoseUnmountedLimits(ctx, c), []Diagnosis{{Finding: what, Fix: fix, Warning: true}})
+		found = []Diagnosis{{Finding: what, Fix: "stop the process just before you mount, and start it again afterwards", Warning: true}}
+	default:
+		found = []Diagnosis{{Finding: backingDir + " can be mounted"}}
 	}
-	if err != nil {
-		return []Diagnosis{{Finding: backingDir + " cannot be mounted now", Fix: human.OneLine(err)}}
-	}
-	defer unix.Close(dir.FD)
-	found := []Diagnosis{{Finding: backingDir + " can be mounted"}, diagnoseFileSystem(dir.FD, backingDir)}
-	return slices.Concat(found, diagnoseFormat(backingDir), diagnoseController(backingDir), diagnoseUnmountedLimits(ctx, c),
-		diagnoseLocation(c, dir.FD), diagnoseKeyless(ctx, c, dir.FD), diagnoseUnmountedBackup(c), diagnoseCache(c), diagnoseInodes(c))
-}
-
-// diagnoseCache finds a cache directory that the mount would refuse. The mount creates a missing one,
-// and the default one inside .tierfs is always its own.
-func diagnoseCache(c *config.Config) []Diagnosis {
-	if c.Cache.Path == filepath.Join(c.Mount.Source, backing.StateDir, "cache") {
-		return nil
-	}
-	fd, err := unix.Open(c.Cache.Path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return nil
-	}
-	defer unix.Close(fd)
-
-	if err := preflight.CheckCacheContent(fd, c.Cache.Path); err != nil {
-		return []Diagnosis{{Finding: "the mount would refuse its cache directory", Fix: human.OneLine(err)}}
-	}
-	return nil
+	found = append(found, diagnoseFileSystem(dir.FD, backingDir))
+	return dir, slices.Concat(found, diagnoseFormat(backingDir), diagnoseController(backingDir), diagnoseUnmountedLimits(ctx, c),
+		diagnoseLocation(c, dir.FD), diagnoseKeyless(ctx, c, dir.FD), diagnoseUnmountedBackup(c), diagnoseInodes(c))
 }
 
 // diagnoseFormat warns if a directory that is not mounted has an untested storage format.
@@ -273,19 +269,32 @@ func diagnoseFileSystem(fd int, path string) Diagnosis {
 	return Diagnosis{Finding: fmt.Sprintf("the file system has the untested type %#x", st.Type), Fix: "prefer ext4, XFS or btrfs: tierfs is tested with these", Warning: true}
 }
 
-// diagnoseStore tests the store of the settings, as `tierfs probe` does.
-func diagnoseStore(ctx context.Context, c *config.Config, runDir string) []Diagnosis {
+// diagnoseStore tests the store of the settings, as the next mount of dir would. dir may be nil.
+func diagnoseStore(ctx context.Context, c *config.Config, runDir string, dir *preflight.BackingDir) []Diagnosis {
 	if c.Store.Backend == "" {
 		return []Diagnosis{{Finding: "no store was given, so none was checked", Fix: "add --store s3://bucket/prefix, or [store] to the settings", Warning: true}}
 	}
-	if c.Store.Backend == "fs" {
+
+	// A context does not end the system calls of a directory store that begins to hang during the test.
+	found, err := abandon.After(ctx, 2*probeTimeout, func() ([]Diagnosis, error) { return probeStore(ctx, c, runDir, dir), nil })
+	if err != nil {
+		return []Diagnosis{{Finding: fmt.Sprintf("the store %s: %v", storeconn.URL(c), err), Fix: "check the store's file system or server"}}
+	}
+	return found
+}
+
+func probeStore(ctx context.Context, c *config.Config, runDir string, dir *preflight.BackingDir) []Diagnosis {
+	root := storeconn.NoVolume
+	if dir != nil && dir.Known {
+		root = dir.FD // a directory store must have the volume's objects
+	} else if c.Store.Backend == "fs" {
 		if err := storeconn.CheckFstab(c); err != nil {
 			return []Diagnosis{{Finding: "the store cannot be used", Fix: human.OneLine(err)}}
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	store, location, err := storeconn.Open(ctx, c, storeconn.NoVolume, slog.New(slog.DiscardHandler))
+	store, location, err := storeconn.Open(ctx, c, root, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return []Diagnosis{{Finding: "the store cannot be used: " + human.OneLine(err), Fix: "correct the store settings"}}
 	}
@@ -296,7 +305,14 @@ func diagnoseStore(ctx context.Context, c *config.Config, runDir string) []Diagn
 	}
 	found := []Diagnosis{{Finding: "the store " + location + " works"}}
 	found = append(found, diagnoseBucket(ctx, c, runDir, report)...)
-	return append(found, diagnoseEncryption(ctx, c, store)...)
+	found = append(found, diagnoseSharePrefix(ctx, c, store)...)
+
+	withKeys, ring, err := storeconn.ForCommand(ctx, c, store, storeconn.NoVolume)
+	if err != nil {
+		return append(found, Diagnosis{Finding: human.OneLine(err), Fix: identityFix})
+	}
+	defer ring.Close()
+	return slices.Concat(found, diagnoseName(ctx, c, withKeys, dir), diagnoseEncryption(ctx, c, ring))
 }
 
 // MountWouldFail reports whether one of the diagnoses is an error.

@@ -6,13 +6,12 @@ import (
 	"os"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/abandon"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/store/keystore"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 const identityFix = "set encryption.identity_file or encryption.identity_command to an identity that opens the store's keys; see docs/reference/encryption.md"
@@ -36,12 +35,7 @@ func diagnoseKeyless(ctx context.Context, c *config.Config, root int) []Diagnosi
 }
 
 // diagnoseEncryption checks the identity of the settings against the keys in a store.
-func diagnoseEncryption(ctx context.Context, c *config.Config, bare objstore.Store) (found []Diagnosis) {
-	_, ring, err := storeconn.ForCommand(ctx, c, bare, storeconn.NoVolume)
-	if err != nil {
-		return []Diagnosis{{Finding: human.OneLine(err), Fix: identityFix}}
-	}
-	defer ring.Close()
+func diagnoseEncryption(ctx context.Context, c *config.Config, ring *keystore.Ring) (found []Diagnosis) {
 	hasIdentity := keystore.Settings(c.Encryption).HasIdentity()
 	if !hasIdentity {
 		_ = ring.Refresh(ctx) // only looks for keys; the probe has tested the store
@@ -71,7 +65,7 @@ func diagnoseEncryption(ctx context.Context, c *config.Config, bare objstore.Sto
 
 // diagnoseIdentityFile warns if the group or other users can read the identity file.
 func diagnoseIdentityFile(file string) []Diagnosis {
-	info, err := os.Stat(file)
+	info, err := abandon.After(context.Background(), responseTimeout, func() (os.FileInfo, error) { return os.Stat(file) })
 	if err != nil || info.Mode().Perm()&0o044 == 0 {
 		return nil
 	}

@@ -1,11 +1,18 @@
 package doctor
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // diagnoseLocation compares the store and the prefix of the settings with those that an unmounted
@@ -30,4 +37,31 @@ func diagnoseLocation(c *config.Config, root int) []Diagnosis {
 		Fix:     "correct the settings; if you are moving the volume, see docs/reference/volumes.md",
 		Warning: true,
 	}}
+}
+
+// diagnoseName finds a store.volume that another volume has. dir may be nil.
+func diagnoseName(ctx context.Context, c *config.Config, store *bucket.Bucket, dir *preflight.BackingDir) []Diagnosis {
+	if dir == nil {
+		return nil
+	}
+	o := ownership.Options{
+		Root: dir.FD, Store: store, Location: backing.Location{Prefix: c.Store.Prefix},
+		Name: c.Store.Volume, TakeOwnership: c.Store.TakeOwnership,
+	}
+	if err := ownership.CheckName(ctx, o, c.Mount.Mountpoint); err != nil {
+		return []Diagnosis{{Finding: "a mount would upload and evict nothing", Fix: human.OneLine(err)}}
+	}
+	return nil
+}
+
+// diagnoseSharePrefix probes the prefix of shared objects, if it differs from the volume's.
+func diagnoseSharePrefix(ctx context.Context, c *config.Config, store objstore.Store) []Diagnosis {
+	prefix := settings.Sharing(c).Prefix
+	if prefix == "" || prefix == c.Store.Prefix {
+		return nil
+	}
+	if _, err := objstore.Probe(ctx, store, prefix); err != nil {
+		return []Diagnosis{{Finding: "store.share_prefix cannot be used: " + human.OneLine(err), Fix: "grant the same permissions there as below store.prefix"}}
+	}
+	return nil
 }

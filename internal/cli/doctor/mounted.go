@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/abandon"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/mountinfo"
@@ -43,7 +44,7 @@ func diagnoseMounted(ctx context.Context, c *config.Config, runDir string) []Dia
 	checking.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 		defer cancel()
-		backup = diagnoseBackup(ctx, c)
+		backup = diagnoseBackup(ctx, c, nil)
 	})
 
 	mount := diagnoseMount(ctx, runDir, mountOf(c))
@@ -56,19 +57,15 @@ func diagnoseMounted(ctx context.Context, c *config.Config, runDir string) []Dia
 func diagnoseStoreUnlessHung(ctx context.Context, c *config.Config, runDir string) []Diagnosis {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	returned := make(chan struct{})
-	go func() {
-		defer close(returned)
+	_, err := abandon.After(ctx, responseTimeout, func() (any, error) {
 		pingStore(ctx, c)
-	}()
-
-	select {
-	case <-returned:
-		return diagnoseStore(ctx, c, runDir)
-	case <-time.After(responseTimeout):
+		return nil, nil
+	})
+	if err != nil {
 		finding := fmt.Sprintf("the store %s has not responded within %v, so it was not tested", storeconn.URL(c), responseTimeout)
 		return []Diagnosis{{Finding: finding, Fix: "`tierfs probe --from STORE` waits longer, and names the error", Warning: true}}
 	}
+	return diagnoseStore(ctx, c, runDir, nil)
 }
 
 // pingStore sends one request to the store. diagnoseStore reports any error.

@@ -43,7 +43,11 @@ func warnOfCachePath(c *config.Config, log *slog.Logger) {
 // other's chunks. It refuses a directory that has another purpose.
 func claimCacheDir(c *config.Config, fd int) error {
 	if err := unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return fmt.Errorf("cache.path = %q: another tierfs mount uses this cache directory; give each mount its own directory", c.Cache.Path)
+		setting := fmt.Sprintf("cache.path = %q", c.Cache.Path)
+		if c.Cache.Path == filepath.Join(c.Mount.StateDir, "cache") {
+			setting += ", the default for this mount.state_dir"
+		}
+		return fmt.Errorf("%s: another tierfs mount uses this cache directory; give each mount its own directory", setting)
 	}
 	if ownCachePath(c) == "cache" {
 		return nil

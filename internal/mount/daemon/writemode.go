@@ -93,20 +93,33 @@ func (d *daemon) writebackAllowed(ctx context.Context) (allowed bool, why string
 		return false, ""
 	case d.keeper.Kind() == holder.None:
 		return false, "there is no supervisor, so dirty pages would be lost if the daemon died"
-	case d.sysWasReadOnly:
-		return false, "/sys is read-only, so tierfs cannot limit the kernel's dirty pages"
-	case !fs.Lockable():
-		return false, "memory cannot be locked; raise LimitMEMLOCK"
-	case preflight.QuotaRefuses(d.dir.FD):
-		return false, "the backing disk enforces quotas, and a quota error during write-back could not be reported to the broker"
-	case preflight.FileSizeLimited():
-		return false, "this process has a file size limit; set LimitFSIZE=infinity"
-	case d.cfg.Mount.Writes == writeback:
-		return true, ""
 	}
 
-	why = d.replicationObjection(ctx)
+	why = hostObjection(d.dir.FD, d.sysWasReadOnly)
+	if why == "" && d.cfg.Mount.Writes != writeback {
+		why = d.replicationObjection(ctx)
+	}
 	return why == "", why
+}
+
+// hostObjection returns why this process cannot use the write-back cache for a backing directory, or "".
+func hostObjection(root int, sysReadOnly bool) string {
+	switch {
+	case sysReadOnly:
+		return "/sys is read-only, so tierfs cannot limit the kernel's dirty pages"
+	case !fs.Lockable():
+		return "memory cannot be locked; raise LimitMEMLOCK"
+	case preflight.QuotaRefuses(root):
+		return "the backing disk enforces quotas, and a quota error during write-back could not be reported to the broker"
+	case preflight.FileSizeLimited():
+		return "this process has a file size limit; set LimitFSIZE=infinity"
+	}
+	return ""
+}
+
+// noWriteback returns the error of a mount whose settings require the write-back cache.
+func noWriteback(why string) error {
+	return fmt.Errorf("mount.writes = %q: %s; use \"auto\" or \"through\"", writeback, why)
 }
 
 // useWriteback makes the final decision on the write-back cache once the volume is open. In
@@ -140,7 +153,7 @@ func (d *daemon) recordWriteMode(why string) error {
 		d.volume.Disk.Reserve.NoWriteback()
 	}
 	if d.cfg.Mount.Writes == writeback && d.writes.mode != writeback && !d.takeover {
-		return fmt.Errorf("mount.writes = %q: %s; use \"auto\" or \"through\"", writeback, d.writes.why)
+		return noWriteback(d.writes.why)
 	}
 	if d.writes.why == "" || d.takeover {
 		return nil

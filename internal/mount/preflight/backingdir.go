@@ -34,6 +34,18 @@ type BackingDir struct {
 // directory, and neither tierfs nor another process uses it. Open detaches a dead tierfs mount from
 // the path, and changes nothing on disk.
 func Open(c *config.Config, log *slog.Logger) (*BackingDir, error) {
+	s, err := OpenInUse(c, log)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.CheckUnused(c.Mount.Source); err != nil {
+		return nil, errors.Join(err, unix.Close(s.FD))
+	}
+	return s, nil
+}
+
+// OpenInUse is [Open] without [BackingDir.CheckUnused], for a directory whose broker may be running.
+func OpenInUse(c *config.Config, log *slog.Logger) (*BackingDir, error) {
 	for _, point := range []string{c.Mount.Mountpoint, c.Mount.Source} {
 		if err := clearMount(point, log); err != nil {
 			return nil, err
@@ -52,7 +64,6 @@ func Open(c *config.Config, log *slog.Logger) (*BackingDir, error) {
 		func() error { return s.lock(c.Mount.Source) },
 		func() error { return s.checkPath(c, log) },
 		func() error { return s.checkState(c.Mount.Source) },
-		func() error { return s.checkUnused(c.Mount.Source) },
 	} {
 		if err := check(); err != nil {
 			return nil, errors.Join(err, unix.Close(fd))
@@ -78,9 +89,9 @@ func (s *BackingDir) checkState(path string) error {
 	return nil
 }
 
-// checkUnused returns an error that names a process with open files in the backing directory, if
+// CheckUnused returns an error that names a process with open files in the backing directory, if
 // there is one.
-func (s *BackingDir) checkUnused(path string) error {
+func (s *BackingDir) CheckUnused(path string) error {
 	u, used, err := openfiles.InDirectory(path)
 	if used {
 		return &OpenFilesError{path, u}

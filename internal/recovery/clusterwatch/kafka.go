@@ -132,7 +132,7 @@ func (c *capture) listTopics(ctx context.Context, names []string) (listing, erro
 	if err != nil {
 		return l, fmt.Errorf("%w; name the brokers in kafka.bootstrap_servers", err)
 	}
-	if id != c.cluster {
+	if id != c.cluster && c.cluster != "" {
 		return l, fmt.Errorf("%w: its id is %q, and meta.properties has %q", errOtherCluster, id, c.cluster)
 	}
 	l.brokers = brokersOf(resp)

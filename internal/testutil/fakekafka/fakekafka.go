@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -56,4 +57,24 @@ func StartReadReplica(t testing.TB, clusterID string) string {
 		return resp, nil, true
 	})
 	return address.String()
+}
+
+// StartDenying starts a cluster on loopback whose client may not describe a topic, and returns its
+// address. Like Kafka, it reports the denial only if a request names the topic.
+func StartDenying(t testing.TB, clusterID, topic string) string {
+	t.Helper()
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.ClusterID(clusterID))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cluster.Close)
+
+	cluster.ControlKey(kmsg.Metadata.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		resp := req.ResponseKind().(*kmsg.MetadataResponse)
+		resp.ClusterID = &clusterID
+		resp.Topics = []kmsg.MetadataResponseTopic{{Topic: &topic, ErrorCode: kerr.TopicAuthorizationFailed.Code}}
+		return resp, nil, len(req.(*kmsg.MetadataRequest).Topics) > 0
+	})
+	return cluster.ListenAddrs()[0]
 }

@@ -67,20 +67,29 @@ func (m *Manager) loadIdentity() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		id, err = m.generateIdentity()
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case id.HasNewerFormat():
-		return fmt.Errorf("%s/%s was written by a later version of tierfs; mount the volume with that version", backing.StateDir, backing.VolumeFile)
-	case !id.Valid():
-		return fmt.Errorf("%s/%s: not a valid volume identity; restore the file from a backup", backing.StateDir, backing.VolumeFile)
-	case m.opt.Name != "" && m.opt.Name != id.Name:
-		return fmt.Errorf("store.volume is %q, but this volume was created as %q; its name cannot change", m.opt.Name, id.Name)
+	}
+	if err := checkIdentity(id, m.opt.Name); err != nil {
+		return err
 	}
 	m.name = id.Name
 	m.shares = id.Shares
 	m.state.Name = id.Name
 	return m.setIdentity(id)
+}
+
+// checkIdentity returns an error if a volume cannot be mounted with the configured name.
+func checkIdentity(id backing.Identity, name string) error {
+	switch {
+	case id.HasNewerFormat():
+		return fmt.Errorf("%s/%s was written by a later version of tierfs; mount the volume with that version", backing.StateDir, backing.VolumeFile)
+	case !id.Valid():
+		return fmt.Errorf("%s/%s: not a valid volume identity; restore the file from a backup", backing.StateDir, backing.VolumeFile)
+	case name != "" && name != id.Name:
+		return fmt.Errorf("store.volume is %q, but this volume was created as %q; its name cannot change", name, id.Name)
+	}
+	return nil
 }
 
 // setIdentity adopts the id that .tierfs/volume now has. It also takes the host fingerprint,

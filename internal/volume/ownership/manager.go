@@ -141,6 +141,18 @@ type Manager struct {
 // Open reads the volume's identity, or generates it at the first mount, and chooses the mount's
 // epoch.
 func Open(opt Options) (*Manager, error) {
+	m := withoutIdentity(opt)
+	if err := m.loadIdentity(); err != nil {
+		return nil, err
+	}
+	if err := m.loadEpoch(); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// withoutIdentity returns a Manager that has read nothing from the disk.
+func withoutIdentity(opt Options) *Manager {
 	m := &Manager{
 		opt:      opt,
 		checking: make(chan struct{}, 1),
@@ -150,13 +162,7 @@ func Open(opt Options) (*Manager, error) {
 		opt.Clock = clock.New(clock.Process())
 	}
 	m.heartbeats = &heartbeats{store: opt.Store, prefix: opt.Location.Prefix, key: m.HeartbeatKey, state: m.snapshot, point: opt.Point, log: opt.Log, clock: opt.Clock}
-	if err := m.loadIdentity(); err != nil {
-		return nil, err
-	}
-	if err := m.loadEpoch(); err != nil {
-		return nil, err
-	}
-	return m, nil
+	return m
 }
 
 // Err returns the result of the last conclusive check: nil for the owner, or [ErrNotOwner] with the

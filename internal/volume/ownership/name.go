@@ -28,34 +28,43 @@ func (m *Manager) SetMountpoint(path string) {
 // store.volume was kept, or two log directories have the same settings. An operator can give the name
 // to this volume unless the other one is running. The other volume's keys are never reused.
 func (m *Manager) claimName(ctx context.Context, owner storefmt.Owner, f force) error {
-	recent, last, err := m.describeHeartbeat(ctx, owner)
+	recent, err := m.mayTakeName(ctx, owner, f)
 	if err != nil {
 		return err
 	}
+	return m.takeName(ctx, owner, f, recent)
+}
+
+// mayTakeName makes the decision of claimName, and reports whether the owner has a recent heartbeat.
+func (m *Manager) mayTakeName(ctx context.Context, owner storefmt.Owner, f force) (bool, error) {
+	recent, last, err := m.describeHeartbeat(ctx, owner)
+	if err != nil {
+		return false, err
+	}
 	replaced, err := m.replaces(ctx, owner)
 	if err != nil {
-		return err
+		return false, err
 	}
 	// The setting may be stale, so it applies only to a volume that has never been claimed.
 	bySetting := f == forceSetting && !recent && !m.snapshot().saved.Claimed
 	byCommand := f > forceSetting && (replaced || !recent)
 	if bySetting || byCommand {
-		return m.takeName(ctx, owner, f, recent)
+		return recent, nil
 	}
 	objects, err := m.countObjects(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
 	const effect = "this volume then takes the name and replaces that volume's manifest, and the existing segments stay in the store"
 	taken := fmt.Errorf("%w: %w: %s belongs to volume %s (broker %q, %s; %s)",
 		ErrNotOwner, backing.ErrNameTaken, m.OwnerKey(), owner.Volume, owner.Broker, objects, last)
 	switch {
 	case replaced:
-		return fmt.Errorf("%w; %w; if that disk is permanently gone, run `tierfs take-ownership` on this mount: %s", taken, backing.ErrDiskReplaced, effect)
+		return false, fmt.Errorf("%w; %w; if that disk is permanently gone, run `tierfs take-ownership` on this mount: %s", taken, backing.ErrDiskReplaced, effect)
 	case recent:
-		return fmt.Errorf("%w; set a different store.volume or store.prefix", taken)
+		return false, fmt.Errorf("%w; set a different store.volume or store.prefix", taken)
 	}
-	return fmt.Errorf("%w; set a different store.volume or store.prefix; or, if that volume is permanently gone, "+
+	return false, fmt.Errorf("%w; set a different store.volume or store.prefix; or, if that volume is permanently gone, "+
 		"mount with --take-ownership, or run `tierfs take-ownership` on this mount: %s", taken, effect)
 }
 
