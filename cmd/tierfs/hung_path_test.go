@@ -43,6 +43,7 @@ func TestHungSibling(t *testing.T) {
 			hang(t, filepath.Join(parent, "nas"))
 
 			w.wantOutput(0, "can be mounted", "doctor", "--store", "fs:"+w.store, w.backingDir)
+			w.wantOutput(1, "is only a part of", "mount", "--store", "fs:"+w.store, w.backingDir+"/orders-0")
 			w.mount()
 			w.readBack()
 			w.stop()

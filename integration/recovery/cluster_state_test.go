@@ -51,10 +51,12 @@ func TestClusterStateOverSASL(t *testing.T) {
 	awaitConnection(f, "the missing permissions", func(k *admin.KafkaConnection) bool {
 		return k.Cause == "incomplete" && strings.Contains(k.Error, `topic "orders": TOPIC_AUTHORIZATION_FAILED`)
 	})
+	checkDoctor(f, `topic "orders": TOPIC_AUTHORIZATION_FAILED`)
 	createACLs(f, adm, kadm.NewACLs().Allow("User:tierfs").Topics("*").Clusters().Operations(kadm.OpDescribe, kadm.OpDescribeConfigs))
 	createACLs(f, adm, kadm.NewACLs().Allow("User:tierfs").Groups("*").Operations(kadm.OpDescribe))
 	s := awaitState(f, "a complete state", func(s *clusterstate.State) bool { return s.Failures == nil && len(s.Groups) > 0 })
 	id := checkState(f, s, &s.Topics[0])
+	checkDoctor(f, f.Broker.SecureBootstrap()+" responds")
 
 	f.Must(os.WriteFile(file, bad, 0o600))
 	f.Tierfs("upgrade", f.View())
@@ -69,6 +71,21 @@ func TestClusterStateOverSASL(t *testing.T) {
 	s = awaitState(f, "the deletion", func(s *clusterstate.State) bool { return s.TopicNamed("orders") == nil })
 	checkState(f, s, s.Topic(id))
 	checkNoSecret(f, "hunter2", refused.Stderr+status.Stdout+f.Daemon.Log().Text())
+}
+
+// checkDoctor runs doctor with the mount's settings on another log directory of the broker, which is
+// not mounted.
+func checkDoctor(f *fixture.Node, want string) {
+	dir := f.T.TempDir()
+	meta, err := os.ReadFile(filepath.Join(f.View(), "meta.properties"))
+	f.Must(err)
+	f.Must(os.WriteFile(filepath.Join(dir, "meta.properties"), meta, 0o644))
+	f.Must(os.Mkdir(filepath.Join(dir, "orders-0"), 0o755))
+
+	r, err := f.Daemon.Run(f.Ctx, "doctor", "--config", f.Daemon.Config(), "--mount-mountpoint", dir, dir)
+	if err != nil || !strings.Contains(strings.Join(strings.Fields(r.Stdout), " "), want) {
+		f.T.Errorf("doctor does not say %q: %+v, %v", want, r, err)
+	}
 }
 
 // adminOverSASL returns a client of the super user, on the SASL_SSL listener.
