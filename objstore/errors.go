@@ -36,6 +36,10 @@ var (
 	ErrInvalid = errors.New("invalid request")
 	// ErrTooLarge means that the store does not accept an object of this size in one request.
 	ErrTooLarge = errors.New("object too large for the store")
+	// ErrFull means that a Put was refused because of a quota or a lack of space. Deletions still work.
+	ErrFull = errors.New("the store is full")
+	// ErrVersionLimit means that a Put was refused because the key has too many noncurrent versions.
+	ErrVersionLimit = errors.New("the store limits the versions of an object")
 	// ErrChecksum means that bytes do not match their checksum.
 	ErrChecksum = errors.New("checksum mismatch")
 )

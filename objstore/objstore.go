@@ -89,6 +89,8 @@ type PutOptions struct {
 	// StorageClass is the provider's name for a storage class, or "" for the bucket's default.
 	// Stores without storage classes ignore it.
 	StorageClass string
+	// LikeSegment selects the storage class that the store's settings have for segments.
+	LikeSegment bool
 }
 
 // Info describes one object.

@@ -125,7 +125,7 @@ func (p *probe) put(ctx context.Context) error {
 	if err := p.tryDelete(ctx); err != nil {
 		return err
 	}
-	err := p.s.Put(ctx, p.key, BytesBody(p.body), PutOptions{Metadata: map[string]string{"probe": "1"}})
+	err := p.s.Put(ctx, p.key, BytesBody(p.body), PutOptions{Metadata: map[string]string{"probe": "1"}, LikeSegment: true})
 	if errors.Is(err, ErrAuth) && p.scratchExists(ctx) {
 		return nil
 	}
@@ -203,9 +203,10 @@ func unlessUnsupported(err error) error {
 		return err
 	}
 
-	// A lock also refuses the overwrites that use no optional feature.
+	// A lock or a limit also refuses the writes that use no optional feature.
 	var refusal interface{ Locked() bool }
-	if errors.As(err, &refusal) && refusal.Locked() {
+	locked := errors.As(err, &refusal) && refusal.Locked()
+	if locked || errors.Is(err, ErrFull) || errors.Is(err, ErrVersionLimit) {
 		return err
 	}
 	return nil

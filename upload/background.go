@@ -200,6 +200,9 @@ func (b *Background) Paused() bool { return b.paused.Load() }
 // mayAct reports whether anything may be put, evicted or deleted now.
 func (b *Background) mayAct() bool { return !b.paused.Load() && b.volume.Owner.Err() == nil }
 
+// mayDelete is mayAct for the loops that free a full store, which refuses the claim.
+func (b *Background) mayDelete() bool { return !b.paused.Load() && b.volume.Owner.MayDelete() }
+
 // wakeAll wakes every loop.
 func (b *Background) wakeAll() {
 	b.uploader.wakeup.wake()
@@ -279,8 +282,14 @@ func (b *Background) ownerUnknown(err error) {
 	b.ownerErr = err
 	b.mu.Unlock()
 	b.changed.fire()
+
+	message := "cannot check the volume's owner in the store; uploads, evictions and deletions are on hold"
+	if b.volume.Owner.MayDelete() {
+		message = "cannot claim the volume in a full store; uploads and evictions are on hold, and deletions continue"
+		b.collector.wakeup.wake()
+	}
 	if first {
-		b.opt.Log.Warn("cannot check the volume's owner in the store; uploads, evictions and deletions are on hold", "err", err, alert.Ongoing("owner check"))
+		b.opt.Log.Warn(message, "err", err, alert.Ongoing("owner check"))
 	}
 }
 

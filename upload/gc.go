@@ -59,13 +59,13 @@ func (r *collector) pass(ctx context.Context) time.Time {
 	if r.b.volume.Scanner.Remaining() > 0 { // the volume wakes the loop once it has read all markers
 		return time.Time{}
 	}
-	if r.b.mayAct() {
+	if r.b.mayDelete() {
 		if err := r.b.volume.Renewer.Renew(ctx); err != nil {
 			return r.failed(ctx, err)
 		}
 	}
 	prepared := false
-	for ctx.Err() == nil && r.b.mayAct() {
+	for ctx.Err() == nil && r.b.mayDelete() {
 		due, next := r.b.volume.Deletions.Due(time.Now(), r.b.opt.DeleteBatch)
 		if len(due) == 0 {
 			alert.Clear(r.b.opt.Log, "deletion")

@@ -26,7 +26,7 @@ func (b *Background) keepDeleted(ctx context.Context) {
 		changed := b.changed.wait()
 		var next time.Time
 		var err error
-		if b.mayAct() {
+		if b.mayDelete() {
 			next, err = b.syncKept(ctx)
 		}
 		keeper.ReportMissing(b.volume.Disk.Root)

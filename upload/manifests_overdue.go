@@ -31,7 +31,7 @@ func (m *Manifests) writeOverdue(ctx context.Context) error {
 	if time.Since(current) <= overdueIntervals*m.every {
 		return nil
 	}
-	if err := m.b.volume.Owner.Check(objstore.WithPriority(ctx, objstore.Housekeeping)); err != nil {
+	if err := m.b.volume.Owner.CheckDeletion(objstore.WithPriority(ctx, objstore.Housekeeping)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, overdueTimeout)

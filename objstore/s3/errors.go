@@ -74,6 +74,7 @@ var codes = map[string]struct {
 	"InvalidStorageClass":         {objstore.ErrConfig, "store.s3.storage_class: the store does not support this storage class"},
 	"KeyTooLongError":             {objstore.ErrInvalid, ""},
 	"EntityTooLarge":              {objstore.ErrTooLarge, ""},
+	"MaxVersionsExceeded":         {objstore.ErrVersionLimit, ""}, // MinIO, RustFS
 	"InternalError":               {objstore.ErrTransient, ""},
 	"RequestTimeout":              {objstore.ErrTransient, ""},
 	"IncompleteBody":              {objstore.ErrTransient, ""},
@@ -138,6 +139,9 @@ func (s *Store) classifyRefusal(r refusal) (text string, kind error) {
 	if r.Locked() {
 		return lockHint + ": " + text, wire.ErrRefused
 	}
+	if r.op == "put" && (status == http.StatusInsufficientStorage || fullMessage.MatchString(code+" "+message)) {
+		return text, objstore.ErrFull
+	}
 	if hint, kind := s.suspectSetting(r); hint != "" {
 		return hint + ": " + text, kind
 	}
@@ -154,6 +158,9 @@ func (s *Store) classifyRefusal(r refusal) (text string, kind error) {
 		}
 		if r.MayNeedHeader() {
 			c.hint = s.deniedPutHint()
+		}
+		if r.op == "delete" && code == "AccessDenied" {
+			c.hint = deniedDeleteHint
 		}
 		if c.hint != "" {
 			text = c.hint + ": " + text
@@ -185,6 +192,13 @@ func (s *Store) classifyRefusal(r refusal) (text string, kind error) {
 	}
 	return text, wire.ErrRefused
 }
+
+// fullMessage matches the codes of MinIO, Ceph and versitygw for a quota, and the message of Backblaze B2.
+var fullMessage = regexp.MustCompile(`QuotaExceeded|storage cap exceeded`)
+
+// deniedDeleteHint names both causes, because the response seldom does. Amazon S3 applies such a
+// Deny also to a request without a version.
+const deniedDeleteHint = "either a policy explicitly denies s3:DeleteObjectVersion, or the credentials may not delete"
 
 // lockMessage matches the refusals of Object Lock, whose codes also have other meanings.
 var lockMessage = regexp.MustCompile(`(?i)protected by object lock|WORM protected`)

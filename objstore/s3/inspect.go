@@ -48,7 +48,8 @@ func (s *Store) InspectSettings(ctx context.Context, prefix string) (warnings, u
 		l.ObjectLockConfiguration != nil && l.ObjectLockConfiguration.Rule != nil {
 		warnings = append(warnings, "the bucket has object lock with a default retention: objects cannot be deleted until the retention ends")
 	}
-	for _, rule := range harmful(rules) {
+	tiers, _ := s.archiveTiers(ctx, rules) // the probe gets the error from LifecycleRules
+	for _, rule := range append(harmful(rules), tiers...) {
 		if rule.Touches(prefix) {
 			warnings = append(warnings, rule.Warning())
 		}

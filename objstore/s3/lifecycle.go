@@ -19,11 +19,15 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// LifecycleRules returns the bucket's rules that delete or archive objects. It is meant for tierfs
-// itself; other programs use [Store.Inspect].
+// LifecycleRules returns the bucket's rules that delete or archive objects, including the archive
+// tiers of Intelligent-Tiering. It is meant for tierfs itself; other programs use [Store.Inspect].
 func (s *Store) LifecycleRules(ctx context.Context) ([]lifecycle.Rule, error) {
 	all, err := s.enabledRules(ctx)
-	return harmful(all), err
+	if err != nil {
+		return nil, err
+	}
+	tiers, err := s.archiveTiers(ctx, all)
+	return append(harmful(all), tiers...), err
 }
 
 // enabledRules returns the rules that can match an object of tierfs, which has no tags.

@@ -188,6 +188,9 @@ func (s *Store) deleteMany(ctx context.Context, d *dialect, keys []string) error
 			kind = objstore.ErrThrottled
 		} else if lockMessage.MatchString(message) {
 			message += " (" + lockHint + ")"
+		} else if code == "AccessDenied" {
+			kind = objstore.ErrAuth
+			message += " (" + deniedDeleteHint + ")"
 		} else if c, ok := codes[code]; ok {
 			kind = c.kind
 		} else if code == "" {

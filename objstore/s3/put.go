@@ -87,6 +87,9 @@ func (s *Store) send(ctx context.Context, d *dialect, key string, body objstore.
 		Metadata:      d.metadata(opts.Metadata, body.CRC64NVME),
 		StorageClass:  types.StorageClass(opts.StorageClass),
 	}
+	if opts.LikeSegment {
+		in.StorageClass = types.StorageClass(s.cfg.StorageClass)
+	}
 	if !d.plain {
 		in.ChecksumCRC64NVME = aws.String(wire.EncodeCRC64(body.CRC64NVME))
 	}

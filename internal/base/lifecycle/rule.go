@@ -37,7 +37,8 @@ type Rule struct {
 
 // Reader is a store whose bucket can have lifecycle rules.
 type Reader interface {
-	// LifecycleRules returns the enabled rules that delete or archive objects.
+	// LifecycleRules returns the enabled rules that delete or archive objects. With an error, it
+	// may return some of them.
 	LifecycleRules(ctx context.Context) ([]Rule, error)
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 func isHousekeeping(a admin.Alert) bool { return strings.HasPrefix(a.Condition, "housekeeping") }
@@ -61,6 +62,9 @@ func needsAttention(m mount) (f finding) {
 	for _, a := range m.Alerts {
 		isEvent := a.Condition == ""
 		hasRule := isHousekeeping(a) || a.Condition == keepdeleted.MissingCondition
+		if mentions(a.Detail, objstore.ErrFull) && m.storeFull() != "" {
+			continue
+		}
 		if !isEvent && (hasRule || m.unreachable() || m.Disowned || !m.lasts(a.Since, unreachableAfter)) {
 			continue
 		}

@@ -30,6 +30,12 @@ func (m mount) referToCauses(found []admin.Problem) {
 // possibleCauses returns the codes of the problems of which any one explains p.
 func (m mount) possibleCauses(p admin.Problem) []string {
 	nothingUploaded := []string{"disk-failed", "disk-stalled", "store-away", "not-owner", "encryption-key", "paused"}
+	if p.Code != "uploads-fail" && m.storeFull() != "" {
+		nothingUploaded = append(nothingUploaded, "uploads-fail")
+		if mentions(p.Detail, objstore.ErrFull) {
+			return nothingUploaded
+		}
+	}
 
 	switch p.Code {
 	case "backup-behind", "uploads-behind", "uploads-fail":

@@ -121,6 +121,7 @@ func Problems(s *admin.Status, now time.Time) []admin.Problem {
 	advice := Advice(s)
 	for _, r := range rules {
 		if f := r.find(mount{s, now}); f.problem != "" {
+			f.nameStoreCause()
 			found = append(found, admin.Problem{
 				Code: r.code, Severity: r.severity, Problem: advice.Complete(f.problem), Since: f.since,
 				Cure: advice.Complete(f.fix), Detail: advice.Complete(f.detail),

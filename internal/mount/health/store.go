@@ -52,6 +52,39 @@ func encryptionCause(message string) (_ storeCause, found bool) {
 	return storeCause{}, false
 }
 
+// nameStoreCause gives a finding the cause and the fix of a store's error that any request may meet.
+func (f *finding) nameStoreCause() {
+	switch {
+	case mentions(f.detail, objstore.ErrVersionLimit):
+		f.problem += "; an object has reached the store's limit on versions"
+		f.fix = "make a lifecycle rule expire noncurrent versions after at most 5 days, " +
+			"because tierfs replaces some objects every minute"
+	case strings.Contains(f.detail, "s3:DeleteObjectVersion"):
+		f.problem += "; a policy denies s3:DeleteObjectVersion, or does not allow s3:DeleteObject"
+		f.fix = "remove any explicit Deny of s3:DeleteObjectVersion, which also denies ordinary deletions, " +
+			"and allow s3:DeleteObject"
+	}
+}
+
+// storeFull returns an error that shows a full store, or "".
+func (m mount) storeFull() string {
+	messages := []string{m.UploadStalledWhy}
+	if m.Backup != nil {
+		messages = append(messages, m.Backup.Error)
+	}
+	for _, a := range m.Alerts {
+		if a.Condition != "" && !isHousekeeping(a) { // the other alerts outlast their cause
+			messages = append(messages, a.Detail)
+		}
+	}
+	for _, message := range messages {
+		if mentions(message, objstore.ErrFull) {
+			return message
+		}
+	}
+	return ""
+}
+
 // mentions reports whether a message contains that of one of the errors.
 func mentions(message string, errs ...error) bool {
 	return slices.ContainsFunc(errs, func(err error) bool { return strings.Contains(message, err.Error()) })
@@ -89,8 +122,17 @@ func storeUnreachable(m mount) finding {
 }
 
 func uploadsFail(m mount) finding {
-	if !m.UploadStalled || m.unreachable() || m.Disowned || m.Paused {
+	full := m.storeFull()
+	if (!m.UploadStalled && full == "") || m.unreachable() || m.Disowned || m.Paused {
 		return finding{}
+	}
+	if full != "" {
+		return finding{
+			problem: "the store is full: nothing is uploaded, and the disk fills up", detail: full,
+			fix: "raise the bucket's quota, or free space: set backup.history to \"0 s\" and run " + m.command("reload") +
+				" on every broker, which ends the history, and lower the topics' retention; tierfs deletes the objects " +
+				"20 minutes after retention.delete_grace has passed, and then resumes",
+		}
 	}
 	// The circuit breaker suspends the uploads before an outage has lasted for unreachableAfter.
 	if !m.Store.Reachable && strings.HasPrefix(m.UploadStalledWhy, "the store has been unreachable") {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/wire"
@@ -69,6 +70,49 @@ func TestOutageIsNeverReportedAsFailingUploads(t *testing.T) {
 			}
 			if got != want {
 				t.Fatalf("%q after %v: got %q, want %q", why, age, got, want)
+			}
+		}
+	}
+}
+
+// Whichever loop meets a full store, the status has one fix, and names the way to free space.
+func TestFullStore(t *testing.T) {
+	message := "put p/k: " + objstore.ErrFull.Error()
+	manifests := admin.Alert{Condition: "manifests", Message: "cannot write manifests", Detail: message, Since: now.Add(-time.Hour)}
+	for name, change := range map[string]func(*admin.Status){
+		"uploads":   func(s *admin.Status) { s.UploadStalled, s.UploadStalledWhy = true, message },
+		"manifests": func(s *admin.Status) { s.Alerts = []admin.Alert{manifests} },
+		"backup":    func(s *admin.Status) { s.Backup = &admin.Backup{Error: message, AgeSeconds: 3600, IntervalSeconds: 60} },
+	} {
+		s := healthyStatus()
+		change(s)
+		got := Problems(s, now)
+		if len(got) == 0 || got[0].Code != "uploads-fail" || !strings.Contains(got[0].Cure, "backup.history") {
+			t.Errorf("%s: %+v", name, got)
+			continue
+		}
+		for _, p := range got[1:] {
+			if p.Code == "needs-attention" || !strings.Contains(p.Cure, "(uploads-fail)") {
+				t.Errorf("%s: %+v", name, p)
+			}
+		}
+	}
+}
+
+func TestVersioningCauses(t *testing.T) {
+	for message, want := range map[string][2]string{
+		objstore.ErrVersionLimit.Error():                    {"limit on versions", "expire noncurrent versions"},
+		"a policy explicitly denies s3:DeleteObjectVersion": {"denies s3:DeleteObjectVersion", "explicit Deny"},
+	} {
+		for _, change := range []func(*admin.Status){
+			func(s *admin.Status) { s.Alerts = []admin.Alert{{Message: "it fails", Detail: message}} },
+			func(s *admin.Status) { s.Backup = &admin.Backup{Error: message, AgeSeconds: 3600, IntervalSeconds: 60} },
+		} {
+			s := healthyStatus()
+			change(s)
+			got := Problems(s, now)
+			if len(got) != 1 || !strings.Contains(got[0].Problem, want[0]) || !strings.Contains(got[0].Cure, want[1]) {
+				t.Errorf("%s: %+v", message, got)
 			}
 		}
 	}

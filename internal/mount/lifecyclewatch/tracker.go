@@ -131,7 +131,12 @@ func (t *Tracker) readRules(ctx context.Context) {
 	defer t.mu.Unlock()
 	t.unread = err
 	if err == nil {
-		t.read = rules
+		t.read = nil
+	}
+	for _, r := range rules { // after an error they are incomplete, and end no earlier rule
+		if !slices.Contains(t.read, r) {
+			t.read = append(t.read, r)
+		}
 	}
 }
 

@@ -40,6 +40,27 @@ func trackerOf(s objstore.Store) *Tracker {
 	return NewTracker(s, func() objstore.Store { return s })
 }
 
+// partialStore may read only some of its rules.
+type partialStore struct{ *ruledStore }
+
+func (s partialStore) LifecycleRules(context.Context) ([]lifecycle.Rule, error) {
+	return s.rules, s.err
+}
+
+func TestIncompleteRules(t *testing.T) {
+	store := partialStore{&ruledStore{rules: []lifecycle.Rule{{Name: "earlier"}}}}
+	l := trackerOf(store)
+	l.Refresh(t.Context(), nil)
+	store.rules = []lifecycle.Rule{{Name: "new"}}
+	store.err = objstore.ErrAuth
+	for range 2 {
+		l.Refresh(t.Context(), nil)
+		if rules, err := l.Rules([]string{"p"}); len(rules) != 2 || err == nil {
+			t.Errorf("got %v, %v", rules, err)
+		}
+	}
+}
+
 // A rule stays known during an outage, and ends when the store no longer has it.
 func TestLifecycleRefresh(t *testing.T) {
 	store := &ruledStore{

@@ -17,9 +17,12 @@ import (
 // Adopt takes the reference that a shared marker names, on the upload that the marker describes.
 // The marker must be durable first: see [share.Group.Adopt].
 func (s Segment) Adopt(ctx context.Context, group *share.Group) error {
-	_, err := group.AdoptShifted(ctx, sharekey.Stem(s.Stem), s.Marker.Hold, s.Shift, func(info objstore.Info) string {
+	adopted, err := group.AdoptShifted(ctx, sharekey.Stem(s.Stem), s.Marker.Hold, s.Shift, func(info objstore.Info) string {
 		return s.mismatch(info, StoredSize(s.Marker), nil)
 	})
+	if err == nil && s.hasSidecar() && adopted.Sidecar < 0 && !adopted.Established {
+		return fmt.Errorf("%w: %s has neither a sidecar object nor another reference", share.ErrNotAdoptable, s.Key())
+	}
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
@@ -22,6 +23,9 @@ var ErrNotAdoptable = errors.New("the upload in the store cannot be shared")
 type Adopted struct {
 	Log     objstore.Info // the segment's object, with its metadata
 	Sidecar int64         // size of the sidecar object in bytes; -1 if there is none
+	// Established is set if another reference has prevented the upload's deletion. Otherwise a missing
+	// sidecar object counts as a deletion notice.
+	Established bool
 }
 
 // PutRef writes the reference for an upload that this volume is about to make. The caller calls it
@@ -78,7 +82,16 @@ func (g *Group) AdoptShifted(ctx context.Context, s sharekey.Stem, refID marker.
 	if info.Archived {
 		return Adopted{}, fmt.Errorf("%w: %s is in an archive storage class", ErrNotAdoptable, s.Log())
 	}
-	return Adopted{Log: info, Sidecar: sidecarSize(u)}, nil
+	return Adopted{Log: info, Sidecar: sidecarSize(u), Established: g.isEstablished(u, s.Ref(refID), info.Modified)}, nil
+}
+
+// isEstablished reports whether an upload has a reference other than own that every deleter has seen.
+// A new one may belong to a volume that is just as late, unless no deletion can be that far yet.
+func (g *Group) isEstablished(u listing.Upload, own string, uploaded time.Time) bool {
+	now := u.Objects[slices.IndexFunc(u.Objects, func(o listing.Object) bool { return o.Key == own })].Modified
+	return slices.ContainsFunc(u.All(sharekey.Ref), func(o listing.Object) bool {
+		return o.Key != own && (now.Sub(o.Modified) > 2*g.wait() || o.Modified.Sub(uploaded) < g.wait())
+	})
 }
 
 // listWith lists an upload's objects, and retries until the listing includes ref, which the caller

@@ -29,6 +29,11 @@
 // marker in the same volume. No volume removes another attempt's notice while the object exists.
 // The tests of this package run these steps in every interleaving.
 //
+// A full store refuses the notice. The deleter then deletes the sidecar object in its place, with the
+// same wait and the same check afterwards, and an adopter takes a missing sidecar object for a notice.
+// The deleter also waits and checks before that step. It thus costs an adopter the sidecar object only
+// if the store accepts the reference between two refused notices, and the check does not list it.
+//
 // A listing may be stale. A volume repeats a listing that lacks an object that the volume itself
 // has written.
 package share

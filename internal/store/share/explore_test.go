@@ -11,6 +11,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -79,6 +80,7 @@ var errParked = errors.New("parked")
 type turn struct {
 	store     *sim.Store
 	responses []response
+	full      bool // see rules
 	next      int
 	taken     string // the call that was executed
 	key       string // the key of that call
@@ -104,6 +106,9 @@ func (t *turn) call(name, key string, do func() response) response {
 }
 
 func (t *turn) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+	if t.full && strings.HasSuffix(key, sharekey.NoticeSuffix) {
+		return objstore.ErrFull
+	}
 	return t.call("put", key, func() response { return response{err: t.store.Put(ctx, key, body, opts)} }).err
 }
 

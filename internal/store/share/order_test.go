@@ -17,6 +17,9 @@ func TestEveryOrder(t *testing.T) {
 		"neither of two knows the other":    {rounds: []int{1, 1}, alone: []int{0, 1}, crashes: 1},
 		"three volumes, one has it":         {rounds: []int{1, 1, 1}, begun: []int{0}, adopt: true},
 		"three volumes, two have it":        {rounds: []int{1, 1, 1}, begun: []int{0, 1}},
+		"a full store and a crash":          {rounds: []int{1, 1}, full: true, crashes: 1},
+		"a full store, one is not known":    {rounds: []int{1, 1}, full: true, alone: []int{0}},
+		"soak: a full store and three":      {rounds: []int{1, 1, 1}, begun: []int{0}, adopt: true, full: true},
 		"soak: three volumes":               {rounds: []int{1, 1, 1}},
 		"soak: three volumes and a crash":   {rounds: []int{1, 1, 1}, begun: []int{0}, adopt: true, crashes: 1},
 		"soak: two have it, and a crash":    {rounds: []int{1, 1, 1}, begun: []int{0, 1}, crashes: 1},
@@ -40,6 +43,7 @@ func TestEveryOrder(t *testing.T) {
 func TestWrongOrders(t *testing.T) {
 	for name, r := range map[string]rules{
 		"the object is checked before the notices": {rounds: []int{1, 1}, headFirst: true},
+		"a missing sidecar object is no notice":    {rounds: []int{1, 1}, full: true, noSidecar: true},
 		"one mark for all":                         {rounds: []int{1, 1, 1, 1}, begun: []int{0, 1}, adopt: true, oneMark: true},
 		"one mark for a volume":                    {rounds: []int{2, 1, 1}, begun: []int{0, 0}, adopt: true, markPerVolume: true},
 		"one ref for a volume":                     {rounds: []int{2, 1}, refPerVolume: true},

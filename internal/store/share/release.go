@@ -2,12 +2,14 @@ package share
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // Release is the state of one attempt to remove a reference, and to delete the upload if no other
@@ -18,6 +20,8 @@ type Release struct {
 	RefID  marker.RefID // 0 if the upload is an orphan
 	// Shift is that of the reference. Only [Deletions.Undo] needs it.
 	Shift kafkalog.Shift
+	// HasSidecar is set if the upload is known to have had a sidecar object. A full store needs that.
+	HasSidecar bool
 
 	// Deleted is set once the release has deleted the upload's objects.
 	Deleted bool
@@ -33,10 +37,12 @@ type Release struct {
 type step int
 
 const (
-	dropRef step = iota // remove the reference, and write a notice if no other reference exists
-	confirm             // check for references again
-	remove              // delete the objects
-	cleanUp             // delete the notices and old claims
+	dropRef     step = iota // remove the reference, and write a notice if no other reference exists
+	dropSidecar             // the store is full: delete the sidecar object in place of a notice
+	dropSegment             // the store is full: check for references again, and delete the objects
+	confirm                 // check for references again
+	remove                  // delete the objects
+	cleanUp                 // delete the notices and old claims
 	done
 )
 
@@ -51,6 +57,8 @@ func (g *Group) Release(ctx context.Context, r *Release) (again time.Time, err e
 		switch r.at {
 		case dropRef:
 			err = g.dropRef(ctx, r)
+		case dropSidecar, dropSegment:
+			err = g.withoutNotice(ctx, r)
 		case confirm:
 			err = g.confirm(ctx, r)
 		case remove:
@@ -80,7 +88,10 @@ func (g *Group) dropRef(ctx context.Context, r *Release) error {
 		}
 	}
 	if r.RefID != 0 && g.isAlone() && !g.isGuestAt(r.Upload) { // the confirm step finds any other reference
-		return g.putNotice(ctx, r)
+		err := g.putNotice(ctx, r)
+		if !errors.Is(err, objstore.ErrFull) {
+			return err
+		}
 	}
 	listed, err := g.list(ctx, r.Upload.Scope())
 	if err != nil {
@@ -101,7 +112,42 @@ func (g *Group) dropRef(ctx context.Context, r *Release) error {
 		r.next(nil, cleanUp, g.wait(), g)
 		return nil
 	}
-	return g.putNotice(ctx, r)
+
+	err = g.putNotice(ctx, r)
+	if errors.Is(err, objstore.ErrFull) && (r.HasSidecar || u.Has(sharekey.Sidecar)) {
+		r.next(nil, dropSidecar, g.wait(), g) // a reference from before the store was full may not be listed yet
+		return nil
+	}
+	return err
+}
+
+// withoutNoticeTimeout bounds the time from the check for references to the deletion that follows it.
+const withoutNoticeTimeout = time.Minute
+
+// withoutNotice takes the next step of a deletion in a full store, or returns to the ordinary steps
+// if the store now accepts the notice.
+func (g *Group) withoutNotice(ctx context.Context, r *Release) error {
+	err := g.putNotice(ctx, r)
+	if !errors.Is(err, objstore.ErrFull) {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, withoutNoticeTimeout)
+	defer cancel()
+	listed, err := g.list(ctx, r.Upload.Scope())
+	switch {
+	case err != nil:
+		return err
+	case listed.of(r.Upload).Has(sharekey.Ref):
+		return g.abort(ctx, r)
+	case r.at == dropSegment:
+		r.collect(listed)
+		return g.remove(ctx, r)
+	}
+
+	err = g.Store.Delete(ctx, r.Upload.Sidecar())
+	r.next(err, dropSegment, g.wait(), g)
+	return err
 }
 
 // putNotice writes this attempt's deletion notice.

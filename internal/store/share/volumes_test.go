@@ -24,15 +24,19 @@ type rules struct {
 	crashes int   // total number of crashes
 	claims  bool  // the store has conditional writes; claims expire at once, so no volume waits
 	alone   []int // volumes that believe that they are alone
+	full    bool  // the store refuses all deletion notices, but accepts everything else
 
 	// These protocol variants lose data.
 	headFirst     bool // check the object before the deletion notices
 	oneMark       bool // all attempts use the same deletion notice
 	markPerVolume bool // all attempts of a volume use the same deletion notice
 	refPerVolume  bool // all markers of a volume use the same reference
+	noSidecar     bool // adopt an upload that has no sidecar object
 }
 
-func (r rules) wrong() bool { return r.headFirst || r.oneMark || r.markPerVolume || r.refPerVolume }
+func (r rules) wrong() bool {
+	return r.headFirst || r.oneMark || r.markPerVolume || r.refPerVolume || r.noSidecar
+}
 
 // use is an upload together with a volume's reference to it.
 type use struct {
@@ -213,6 +217,7 @@ func (w *world) writeTombstone(i int) {
 }
 
 func (w *world) deletion(i int, r Release) deletion {
+	r.HasSidecar = w.rules.full
 	d := deletion{r: r, attempt: w.id(i)}
 	switch {
 	case w.rules.oneMark:
@@ -239,7 +244,7 @@ func (w *world) crash(i int) {
 
 // group returns a volume's Group, with a store that executes one more call.
 func (w *world) group(i int, responses []response, attempt uint64) (*Group, *turn) {
-	t := &turn{store: w.store, responses: responses}
+	t := &turn{store: w.store, responses: responses, full: w.rules.full}
 	g := &Group{Store: bucket.Plain(t), NoClaims: !w.rules.claims, newID: func() uint64 { return attempt }, now: func() time.Time { return time.Unix(1, 0) }}
 	g.Clock = clock.New(clock.Process())
 	g.Clock.CompareWithStore(time.Now().Add(24*time.Hour), 0)
@@ -275,11 +280,15 @@ func (w *world) advance(i int) *turn {
 		if w.rules.headFirst {
 			err = adoptListingFirst(g, s, r.use.refID)
 		} else {
-			_, err = g.Adopt(context.Background(), s, r.use.refID, mismatch)
+			var adopted Adopted
+			adopted, err = g.Adopt(context.Background(), s, r.use.refID, mismatch)
+			if err == nil && w.rules.full && adopted.Sidecar < 0 && !w.rules.noSidecar {
+				err = ErrNotAdoptable
+			}
 		}
 	case uploads:
 		v := volume{Group: g}
-		err = v.uploadAs(context.Background(), s, r.use.refID, false)
+		err = v.uploadAs(context.Background(), s, r.use.refID, w.rules.full)
 	}
 	r.calls = (calls{t.responses, t.parked})
 	if t.parked != "" {

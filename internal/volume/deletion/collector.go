@@ -258,9 +258,12 @@ func isRefusal(err error) bool {
 
 // postponeRefused counts, logs and postpones an upload that the store refuses to delete.
 func (c *Collector) postponeRefused(d candidate, err error) {
+	c.opt.Queue.postpone(d.Tombstone, RefusedBackoff, false)
+	if errors.Is(err, objstore.ErrFull) { // it has refused the deletion notice of an upload without a sidecar object
+		return
+	}
 	c.opt.Metrics.DeletionRefused()
 	c.opt.Log.Warn("the store refuses to delete the objects of an upload", "object", d.keys[len(d.keys)-1], "err", err, alert.Event())
-	c.opt.Queue.postpone(d.Tombstone, RefusedBackoff, false)
 }
 
 func (c *Collector) logDeleted(ctx context.Context, d candidate) {

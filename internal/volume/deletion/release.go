@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/marker"
 )
 
 // parallelReleases is how many releases use the store at the same time.
@@ -117,7 +118,8 @@ func (c *Collector) release(ctx context.Context, t Tombstone) (complete bool, er
 	}
 
 	stem := sharekey.Stem(reg.Stem(t.Record))
-	r := c.opt.Queue.beginRelease(t.name, share.Release{Upload: stem, RefID: t.Record.Hold})
+	hasSidecar := t.Record.Flags&marker.FlagSidecar != 0
+	r := c.opt.Queue.beginRelease(t.name, share.Release{Upload: stem, RefID: t.Record.Hold, HasSidecar: hasSidecar})
 	if r == nil { // another collection is advancing it
 		return false, nil
 	}

@@ -34,6 +34,24 @@ const MissingGrace = time.Minute
 // can be temporary, so the caller checks again periodically.
 func (m *Manager) Check(ctx context.Context) error { return m.decide(ctx, forceNone) }
 
+// CheckDeletion is [Manager.Check] for a caller that frees space. It also succeeds if only a full store
+// prevents the claim, and this is the disk and the machine of the last claim. A disk that seems to have
+// moved does not pass, because the original cannot write heartbeats either.
+func (m *Manager) CheckDeletion(ctx context.Context) error {
+	err := m.Check(ctx)
+	if isClaimPending(err) {
+		return nil
+	}
+	return err
+}
+
+// claimPending is the error of a claim that [Manager.CheckDeletion] does without.
+type claimPending struct{ error }
+
+func (e claimPending) Unwrap() error { return e.error }
+
+func isClaimPending(err error) bool { return errors.As(err, new(claimPending)) }
+
 // Take makes this mount the owner at an operator's request. It fails with [ErrNotOwner] if another
 // running volume has the same name, or if the store has none of the evicted segments and lost is
 // false. If the location differs from the recorded one, Take moves or forks the volume.
@@ -58,7 +76,7 @@ func (m *Manager) decide(ctx context.Context, f force) error {
 		f = forceSetting
 	}
 	err = m.check(ctx, f)
-	if err == nil || errors.Is(err, ErrNotOwner) {
+	if err == nil || errors.Is(err, ErrNotOwner) || isClaimPending(err) {
 		m.mu.Lock()
 		m.verdict = err
 		m.mu.Unlock()
@@ -101,7 +119,11 @@ func (m *Manager) check(ctx context.Context, f force) error {
 	case err != nil:
 		return err
 	case reason == "":
-		return m.succeed(ctx, owner)
+		err := m.succeed(ctx, owner)
+		if errors.Is(err, objstore.ErrFull) && s.host.relationTo(owner) == original {
+			return claimPending{err}
+		}
+		return err
 	case f == forceNone:
 		m.saveRefused(true)
 		return fmt.Errorf("%w: %s", ErrNotOwner, reason)

@@ -166,11 +166,18 @@ func withoutIdentity(opt Options) *Manager {
 }
 
 // Err returns the result of the last conclusive check: nil for the owner, or [ErrNotOwner] with the
-// reason. Before the first conclusive check it returns another error.
+// reason. Before the first conclusive check, and while a full store prevents the claim, it returns
+// another error.
 func (m *Manager) Err() error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.verdict
+}
+
+// MayDelete reports whether the last conclusive check has passed [Manager.CheckDeletion].
+func (m *Manager) MayDelete() bool {
+	err := m.Err()
+	return err == nil || isClaimPending(err)
 }
 
 // MayOwn reports whether the store may name this mount as the owner, which includes a claim that was

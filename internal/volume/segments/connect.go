@@ -74,7 +74,7 @@ func (v *Volume) newCollector() *deletion.Collector {
 			},
 		},
 		Ownership: deletion.Ownership{
-			Check: v.Owner.Check, Inherited: v.Owner.Inherited, IsClone: v.Owner.IsClone,
+			Check: v.Owner.CheckDeletion, Inherited: v.Owner.Inherited, IsClone: v.Owner.IsClone,
 			Sharing: func() bool { return v.Member.GroupName() != "" },
 		},
 	})

@@ -118,7 +118,7 @@ func (v *Volume) openKeeper() (*keepdeleted.Keeper, error) {
 				id := v.Owner.Identity()
 				return backing.Identity{ID: id.ID, Name: id.Name}
 			},
-			CheckOwner: v.Owner.Check,
+			CheckOwner: v.Owner.CheckDeletion,
 			Tombstone:  v.deletedTopics.tombstoneUntracked,
 		},
 	})

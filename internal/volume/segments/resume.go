@@ -136,7 +136,7 @@ func hasSuffix(path string, name layout.Partition) bool { return path != name.To
 
 // findRemoved compares all logs of the stored volume manifest with the scan.
 func (dt *deletedTopics) findRemoved(ctx context.Context, stored *storefmt.VolumeManifest, hasBackup bool) error {
-	if err := dt.owner.Check(ctx); err != nil {
+	if err := dt.owner.CheckDeletion(ctx); err != nil {
 		return err
 	}
 	info, err := dt.store.Head(ctx, dt.table.manifests.VolumeKey())
@@ -206,7 +206,7 @@ func (dt *deletedTopics) skipIfRefused(ctx context.Context, read func() error) (
 		if err == nil || objstore.Retryable(err) || errors.Is(err, keyring.ErrKey) || ctx.Err() != nil {
 			return err
 		}
-		if err := dt.owner.Check(ctx); err != nil {
+		if err := dt.owner.CheckDeletion(ctx); err != nil {
 			return err
 		}
 	}
