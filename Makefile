@@ -27,7 +27,7 @@ build:
 
 # Regenerates the parts of docs/reference that come from the code.
 reference:
-	go test -count=1 -run '^TestReference$$' ./cmd/tierfs -write-reference
+	go test -count=1 -run '^Test(Reference|JSONReports)$$' ./cmd/tierfs -write-reference
 
 compiled:
 	go build ./...
@@ -125,7 +125,6 @@ lint: build/packages.stamp lint-clients
 	go vet -C $(LINTER) -vettool=$(CURDIR)/build/lint .
 	go test -C $(LINTER) -count=1 .
 	go test -count=1 ./internal/tools/imports # the test cache does not track what `go list` reads
-	go test -run TestReleased ./cmd/tierfs
 
 # The Python and JavaScript programs of the tests.
 lint-clients: build/clients.stamp
@@ -252,7 +251,7 @@ bench-cold: bench
 soak: export TIERFS_TEST_SEED := $(SEED)
 soak: setup build/kafka-3.9.stamp build/kerberos.stamp $(APPLICATIONS) fuzz
 	@echo "== make soak SEED=$(SEED)"
-	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./tier ./internal/volume/... ./upload ./fs ./holder ./internal/format/session
+	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./internal/volume/... ./upload ./fs ./holder ./internal/format/session
 	scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000
 	TIERFS_SOAK=1 TIERFS_FS_TEST_WRITES=writeback scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./fs
 	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -p 1 -timeout 120m -v ./integration/{mount,tiering,coldread,takeover,cluster,recovery,compat,readbucket}

@@ -31,8 +31,7 @@
 //     binary cannot be replaced.
 //
 // The field "topic" of a request to /evict, /evict/dry-run, /rehydrate or /plant can have several
-// patterns, separated by the character NUL. Append /topics to the path of such a request, so that an
-// older daemon refuses it. [Client] does that.
+// patterns, separated by the character NUL.
 //
 // An error response has a 4xx or 5xx status and the body {"error": "one line"}.
 package admin
@@ -133,8 +132,8 @@ type Status struct {
 	Segments map[string]int64 `json:"segments"` // by state
 	Bytes    map[string]int64 `json:"bytes"`    // by location
 	// LocalLogBytes is the size of the local segments. Bytes["local"] is their disk space, which
-	// includes preallocated blocks and markers. It is nil from a daemon up to version 0.6.0.
-	LocalLogBytes *int64 `json:"local_log_bytes,omitempty"`
+	// includes preallocated blocks and markers.
+	LocalLogBytes int64 `json:"local_log_bytes"`
 
 	NotEvictableBytes map[string]int64 `json:"not_evictable_bytes"` // by reason
 	// RollAdvice says what a shorter segment.ms would save on which topics, if that matters.
@@ -316,9 +315,9 @@ type Topic struct {
 	// UploadedBytes is the part of LocalBytes that is also in the store.
 	UploadedBytes int64 `json:"uploaded_bytes"`
 	// LocalLogBytes and UploadedLogBytes are LocalBytes and UploadedBytes without preallocated blocks
-	// and markers. They are nil from a daemon up to version 0.6.0.
-	LocalLogBytes    *int64 `json:"local_log_bytes,omitempty"`
-	UploadedLogBytes *int64 `json:"uploaded_log_bytes,omitempty"`
+	// and markers.
+	LocalLogBytes    int64 `json:"local_log_bytes"`
+	UploadedLogBytes int64 `json:"uploaded_log_bytes"`
 	// StoredBytes is the size of the objects of the topic's uploaded and remote segments.
 	StoredBytes int64 `json:"stored_bytes"`
 	// CachedBytes counts the topic's bytes in the chunk cache.

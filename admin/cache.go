@@ -82,8 +82,8 @@ func (c *Client) DropCache(ctx context.Context, request CacheRequest) (DropResul
 // selected is cached at the end; the result then says how much is.
 func (c *Client) WarmCache(ctx context.Context, request CacheRequest, progress func(Progress)) (WarmResult, error) {
 	route := "/cache/warm"
-	if request.Topic != "" { // an older daemon would ignore the field
-		route += severalTopics
+	if request.Topic != "" { // the daemon of 0.9.0 would ignore the field, but it lacks this route
+		route += "/topics"
 	}
 	last, err := c.stream(ctx, route, request, onProgress(progress))
 	if last.Warmed == nil {

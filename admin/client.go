@@ -235,7 +235,7 @@ func waitExit(ctx context.Context, pidfd int) error {
 // Evict requests an eviction and calls progress for each step. After an error, the result describes
 // the completed work, if the daemon has reported it.
 func (c *Client) Evict(ctx context.Context, request EvictRequest, progress func(EvictStep)) (EvictResult, error) {
-	last, err := c.stream(ctx, routeFor("/evict", request.Topic), request, func(l Line) {
+	last, err := c.stream(ctx, "/evict", request, func(l Line) {
 		if l.Step != nil {
 			progress(*l.Step)
 		}

@@ -23,5 +23,5 @@ func (s *Server) planEviction(w http.ResponseWriter, r *http.Request) {
 // PlanEviction returns the expected result of Evict, and changes nothing. It has its own route
 // because an older daemon would ignore a new field of the request, and evict.
 func (c *Client) PlanEviction(ctx context.Context, request EvictRequest) (EvictResult, error) {
-	return call[EvictResult](ctx, c, routeFor("/evict/dry-run", request.Topic), request)
+	return call[EvictResult](ctx, c, "/evict/dry-run", request)
 }

@@ -140,13 +140,13 @@ func TestPageBehindProxy(t *testing.T) {
 	}
 }
 
-// The log size leaves out preallocated blocks, unless only the disk space is known.
+// The log size leaves out preallocated blocks.
 func TestPageShowsLogSize(t *testing.T) {
 	d := &shown{}
 	d.status = Status{Disk: Disk{Size: 100 << 30, Used: 50 << 30}, Topics: []Topic{
-		{Name: "new", LocalBytes: 24 << 30, UploadedBytes: 15 << 30, LocalLogBytes: new(int64(19 << 30)), UploadedLogBytes: new(int64(12 << 30))},
-		{Name: "empty", LocalBytes: 1 << 30, LocalLogBytes: new(int64(0))},
-		{Name: "old", LocalBytes: 10 << 30, UploadedBytes: 1 << 30},
+		{Name: "new", LocalBytes: 24 << 30, UploadedBytes: 15 << 30, LocalLogBytes: 19 << 30, UploadedLogBytes: 12 << 30},
+		{Name: "empty", LocalBytes: 1 << 30},
+		{Name: "sealed", LocalBytes: 10 << 30, UploadedBytes: 1 << 30, LocalLogBytes: 10 << 30, UploadedLogBytes: 1 << 30},
 	}}
 	s, _ := start(t, &d.fake, func(o *Options) {
 		o.Daemon, o.Listen, o.Metrics = d, "127.0.0.1:0", prometheus.NewRegistry()

@@ -17,7 +17,7 @@ const markup = `<img src=x onerror="document.title='run'"><script>document.title
 type shown struct{ fake }
 
 func (s *shown) Partitions(string) []Partition {
-	return []Partition{{Path: markup + "-0", Segments: 1, LocalBytes: 1 << 20, RemoteBytes: 1 << 30}}
+	return []Partition{{Path: markup + "-0", Segments: 1, LocalBytes: 1 << 20, LocalLogBytes: 1 << 20, RemoteBytes: 1 << 30}}
 }
 
 func (s *shown) History() History {
@@ -43,7 +43,7 @@ func startPage(t *testing.T) *Server {
 			{Code: "quarantined", Severity: SeverityError, Problem: "a segment is missing", Cure: "`tierfs check` lists the segments"},
 			{Code: "disk-high", Severity: SeverityWarning, Problem: "tierfs cannot evict", Cure: "cache.size is too large"},
 		},
-		Topics: []Topic{{Name: markup, Partitions: 1, LocalBytes: 1 << 20, RemoteBytes: 1 << 30, Why: markup, Rule: markup}},
+		Topics: []Topic{{Name: markup, Partitions: 1, LocalBytes: 1 << 20, LocalLogBytes: 1 << 20, RemoteBytes: 1 << 30, Why: markup, Rule: markup}},
 		Cost:   &Cost{Currency: markup, StorageMonth: 123456.78},
 		Backup: &Backup{State: "on", AgeSeconds: 180, Oldest: markup},
 		Kafka:  &KafkaConnection{Captured: time.Now(), Topics: 1, Groups: 2, Error: markup, Cause: "connection"},

@@ -49,7 +49,7 @@ func (s *Server) rehydrate(w http.ResponseWriter, r *http.Request) {
 // Rehydrate asks the daemon to turn remote segments into local files, and calls progress with the
 // number of downloaded bytes.
 func (c *Client) Rehydrate(ctx context.Context, request RehydrateRequest, progress func(Progress)) (RehydrateResult, error) {
-	last, err := c.stream(ctx, routeFor("/rehydrate", request.Topic), request, onProgress(progress))
+	last, err := c.stream(ctx, "/rehydrate", request, onProgress(progress))
 	if err != nil {
 		return RehydrateResult{}, err
 	}

@@ -60,7 +60,7 @@ func (s *Server) seed(w http.ResponseWriter, r *http.Request) {
 
 // Seed asks the daemon to seed replicas, and calls progress with the number of seeded segments.
 func (c *Client) Seed(ctx context.Context, request SeedRequest, progress func(Progress)) (SeedResult, error) {
-	last, err := c.stream(ctx, routeFor("/plant", request.Topic), request, onProgress(progress))
+	last, err := c.stream(ctx, "/plant", request, onProgress(progress))
 	if err != nil {
 		return SeedResult{}, err
 	}

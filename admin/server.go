@@ -246,15 +246,16 @@ func (s *Server) routes() http.Handler {
 	mux.HandleFunc("POST /own", s.takeOwnership)
 	mux.HandleFunc("POST /reload", s.reload)
 	mux.HandleFunc("POST /keys/rescue", s.rescueKeys)
-	handleTopics(mux, "/evict", s.evict)
-	handleTopics(mux, "/evict/dry-run", s.planEviction)
+	mux.HandleFunc("POST /evict", s.evict)
+	mux.HandleFunc("POST /evict/dry-run", s.planEviction)
 	mux.HandleFunc("POST /check", s.check)
-	handleTopics(mux, "/rehydrate", s.rehydrate)
-	handleTopics(mux, "/plant", s.seed)
+	mux.HandleFunc("POST /rehydrate", s.rehydrate)
+	mux.HandleFunc("POST /plant", s.seed)
 	mux.HandleFunc("POST /attach/prepare", s.attach(false))
 	mux.HandleFunc("POST /attach/discard", s.attach(true))
 	mux.HandleFunc("POST /cache/drop", s.dropCache)
-	handleTopics(mux, "/cache/warm", s.warmCache)
+	mux.HandleFunc("POST /cache/warm", s.warmCache)
+	mux.HandleFunc("POST /cache/warm/topics", s.warmCache)
 	return mux
 }
 

@@ -24,8 +24,8 @@ type Partition struct {
 	RemoteBytes   int64  `json:"remote_bytes"`   // only in the store
 	LagBytes      int64  `json:"upload_lag_bytes"`
 	// LocalLogBytes and UploadedLogBytes are as in [Topic].
-	LocalLogBytes    *int64 `json:"local_log_bytes,omitempty"`
-	UploadedLogBytes *int64 `json:"uploaded_log_bytes,omitempty"`
+	LocalLogBytes    int64 `json:"local_log_bytes"`
+	UploadedLogBytes int64 `json:"uploaded_log_bytes"`
 }
 
 // Requests counts the requests to the store and their body bytes.

@@ -30,7 +30,6 @@ type Cache struct {
 	monitor storeMonitor
 
 	writingDirect chan struct{} // a semaphore for writes with O_DIRECT
-	verifying     sync.Mutex    // held by verifyFile, which has a whole extent in memory
 
 	// badBytes limits the log lines about data that fails verification, because a corrupt object is
 	// read repeatedly.

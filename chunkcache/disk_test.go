@@ -90,8 +90,8 @@ func testWalk(t *testing.T) {
 	}
 	in := func(name string) string { return filepath.Join(chunksDir, filepath.Base(object), name) }
 	gone := []string{
-		in("00000000000000000000-100-0123456789abcdef.part"), in("something"), filepath.Join(chunksDir, "stranger"),
-		in("00000000000000000001-100-0123456789abcdef"), // overlaps
+		in("00000000000000000000_100_0123456789abcdef.part"), in("something"), filepath.Join(chunksDir, "stranger"),
+		in("00000000000000000001_100_0123456789abcdef"), // overlaps
 	}
 	for _, name := range gone {
 		write(name)

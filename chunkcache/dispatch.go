@@ -46,7 +46,8 @@ func (c *Cache) add(obj *object, l *load) *extent {
 
 // newExtent inserts the extent of a load into its object. The caller holds c.mu.
 func (c *Cache) newExtent(obj *object, l *load) *extent {
-	e := makeExtent(obj, l.start, l.end, c.nextNonce(l.object))
+	c.nonce++
+	e := makeExtent(obj, l.start, l.end, c.nonce)
 	e.load = l
 	e.cold = obj.cold
 	e.accessed = time.Now().UnixNano()

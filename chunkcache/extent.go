@@ -4,7 +4,6 @@ import (
 	"math"
 	"slices"
 	"sort"
-	"sync/atomic"
 )
 
 // state is the state of an extent. It only advances in the order of the constants.
@@ -25,8 +24,6 @@ type extent struct {
 
 	obj   *object // immutable
 	nonce uint64  // immutable; part of the file name
-
-	verified atomic.Bool // verifyFile has accepted the file
 
 	state     state
 	load      *load // nil unless the data is being fetched or in memory

@@ -101,14 +101,15 @@ func parseHeader(b []byte) (header, error) {
 // maxLength is the largest length that is accepted from a file's name or header.
 const maxLength = 1 << 32
 
-// fileName returns the name of e's file in its object's directory.
+// fileName returns the name of e's file in its object's directory. A cache file of another format needs
+// another name, so that the scan deletes it.
 func fileName(e *extent) string {
-	return fmt.Sprintf("%020d-%d-%016x", e.start, e.length(), e.nonce)
+	return fmt.Sprintf("%020d_%d_%016x", e.start, e.length(), e.nonce)
 }
 
 // parseFileName is the inverse of fileName. It accepts only names that fileName can produce.
 func parseFileName(name string) (start, length int64, nonce uint64, ok bool) {
-	f := strings.Split(name, "-")
+	f := strings.Split(name, "_")
 	if len(f) != 3 || len(f[0]) != 20 || len(f[2]) != 16 {
 		return 0, 0, 0, false
 	}

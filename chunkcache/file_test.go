@@ -81,7 +81,7 @@ func FuzzHeader(f *testing.F) {
 func TestFileName(t *testing.T) {
 	e := &extent{entry: entry{start: 123, end: 456}, nonce: 0xabc}
 	name := fileName(e)
-	if name != "00000000000000000123-333-0000000000000abc" {
+	if name != "00000000000000000123_333_0000000000000abc" {
 		t.Error(name)
 	}
 	if start, length, nonce, ok := parseFileName(name); !ok || start != 123 || length != 333 || nonce != 0xabc {
@@ -90,7 +90,7 @@ func TestFileName(t *testing.T) {
 	for _, bad := range []string{
 		"", "x", name + ".part", name + "0", "0" + name, strings.ToUpper(name), strings.Replace(name, "333", "0333", 1),
 		strings.Replace(name, "333", "0", 1), strings.Replace(name, "333", "-3", 1), strings.Replace(name, "333", "+3", 1),
-		strings.Replace(name, "333", "99999999999999", 1), "99999999999999999999-333-0000000000000abc", "09223372036854775807-333-0000000000000abc",
+		strings.Replace(name, "333", "99999999999999", 1), "99999999999999999999_333_0000000000000abc", "09223372036854775807_333_0000000000000abc",
 	} {
 		if _, _, _, ok := parseFileName(bad); ok {
 			t.Errorf("%q is accepted", bad)
@@ -99,7 +99,7 @@ func TestFileName(t *testing.T) {
 }
 
 func FuzzFileName(f *testing.F) {
-	f.Add("00000000000000000123-333-0000000000000abc")
+	f.Add("00000000000000000123_333_0000000000000abc")
 	f.Fuzz(func(t *testing.T, name string) {
 		start, length, nonce, ok := parseFileName(name)
 		if e := (&extent{entry: entry{start: start, end: start + length}, nonce: nonce}); ok && (fileName(e) != name || start < 0 || length <= 0) {

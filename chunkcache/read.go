@@ -390,9 +390,6 @@ func (c *Cache) readFile(o Object, g pinned, p []byte, pos int64) (err error) {
 			return err
 		}
 	}
-	if err := c.verifyFile(o, g.extent, f); err != nil {
-		return err
-	}
 	return f.readAt(p, pos, &c.scratch)
 }
 

@@ -67,7 +67,6 @@ type Store struct {
 	VerifyUploads         string   `toml:"verify_uploads"` // auto, always
 	Compression           string   `toml:"compression"`    // off, auto, zstd
 	ConnectionIdleTimeout Duration `toml:"connection_idle_timeout"`
-	PartSize              Bytes    `toml:"part_size"`
 	CAFile                string   `toml:"ca_file"`
 	Proxy                 string   `toml:"proxy" secret:"user"`
 	FS                    StoreFS  `toml:"fs"`
@@ -207,7 +206,6 @@ func Default() *Config {
 			VerifyUploads:         "auto",
 			Compression:           "off",
 			ConnectionIdleTimeout: Duration(5 * time.Second),
-			PartSize:              64 * MiB,
 			S3:                    S3{URLStyle: "auto", CredentialsSource: "auto"},
 		},
 		Upload: Upload{

@@ -30,7 +30,6 @@ conditional_writes = true
 verify_uploads = "auto"
 compression = "off"
 connection_idle_timeout = "5 s"
-part_size = "64 MiB"
 ca_file = ""
 proxy = ""
 [store.fs]

@@ -23,7 +23,6 @@ var help = map[string]string{
 	"store.verify_uploads":          "How uploads are verified. auto: by the store's checksum, or by reading the object back if the store verifies no checksum. always: by reading the object back.",
 	"store.compression":             "Compresses segments before their upload. off: none. auto: a segment is compressed if a sample of it shrinks by at least a tenth. zstd: all. A topic rule can override this. Compression prevents a downgrade below 0.3.0; see docs/configure.md#compress-objects.",
 	"store.connection_idle_timeout": "How long an idle connection stays open. Keep this below the server's idle timeout.",
-	"store.part_size":               "Has no effect, because tierfs does not use multipart uploads.",
 	"store.ca_file":                 "A file with additional CA certificates for verifying the store's TLS certificate: PEM, DER, JKS, or PKCS12 with no password or the password changeit.",
 	"store.proxy":                   "The URL of an HTTP proxy for requests to the store. If empty: taken from the environment (HTTPS_PROXY).",
 

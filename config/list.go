@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"reflect"
-	"slices"
 	"strconv"
 )
 
@@ -13,11 +12,6 @@ type Line struct {
 	Path   string
 	Value  string // in the file's syntax; "***" for a secret that is set
 	Origin Origin
-
-	// Idle is always false.
-	//
-	// Deprecated: every documented setting has an effect.
-	Idle bool
 }
 
 // Lines lists all settings, with each entry of retention.topic expanded.
@@ -26,28 +20,19 @@ func (c *Config) Lines() []Line {
 	keys := c.keys()
 	for _, k := range keys {
 		if k.path != topicPath {
-			lines = append(lines, Line{k.path, k.shown(k.quoted()), c.Origin(k.path), false})
+			lines = append(lines, Line{k.path, k.shown(k.quoted()), c.Origin(k.path)})
 			continue
 		}
 		for i, rule := range c.Retention.Topic {
 			rule.Compression = cmp.Or(rule.Compression, c.Store.Compression)
 			prefix := fmt.Sprintf("%s.%d.", topicPath, i)
 			for _, k := range fields(prefix, reflect.ValueOf(&rule).Elem()) {
-				lines = append(lines, Line{k.path, k.quoted(), c.Origin(k.path), false})
+				lines = append(lines, Line{k.path, k.quoted(), c.Origin(k.path)})
 			}
 		}
 	}
 	return lines
 }
-
-// unused lists released settings that never had an effect. They are silently accepted, and are not
-// documented.
-var unused = []string{"store.part_size"}
-
-// Idle returns nil.
-//
-// Deprecated: every documented setting has an effect.
-func (c *Config) Idle() []Line { return nil }
 
 // Origin returns the origin of a key's value.
 func (c *Config) Origin(path string) Origin {
@@ -88,7 +73,6 @@ type Key struct {
 	Bool    bool // a flag without a value means true
 	Secret  bool // must not be passed on a command line, which other users can see
 	Help    string
-	Unused  bool // silently accepted, without an effect
 }
 
 // Keys lists all settings that take a single value.
@@ -99,7 +83,7 @@ func Keys() []Key {
 			continue
 		}
 		_, isBool := k.field.Interface().(bool)
-		list = append(list, Key{k.path, k.flag(), k.env(), k.text(), isBool, k.secret == "whole", k.help, slices.Contains(unused, k.path)})
+		list = append(list, Key{k.path, k.flag(), k.env(), k.text(), isBool, k.secret == "whole", k.help})
 	}
 	return list
 }

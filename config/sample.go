@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -37,7 +36,7 @@ func Sample() []byte {
 	b.WriteString(sampleHead)
 	section := ""
 	for _, k := range Default().keys() {
-		if k.path == topicPath || slices.Contains(unused, k.path) {
+		if k.path == topicPath {
 			continue
 		}
 		if next := parent(k.path); next != section {

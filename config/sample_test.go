@@ -42,7 +42,7 @@ func TestSample(t *testing.T) {
 		t.Errorf("a line that is no comment any more has another value than the default:\n%s", diff)
 	}
 	for _, k := range Keys() {
-		if k.Path != "store.part_size" && c.Origin(k.Path).Source != FromFile {
+		if c.Origin(k.Path).Source != FromFile {
 			t.Errorf("%s is missing", k.Path)
 		}
 	}

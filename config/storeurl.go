@@ -10,13 +10,6 @@ import (
 // setting itself.
 const storeURLPath = "store.url"
 
-// inMemory is the backend for tests. The settings reject it.
-const (
-	inMemory      = "sim"
-	memoryProblem = "keeps everything in memory: all data would be lost when tierfs exits, crashes or is upgraded"
-	memoryRemedy  = "name a directory, such as fs:/dir, or a bucket"
-)
-
 // StoreURL converts the value of --store into settings; see location.ParseURL for the syntax. A
 // directory takes its prefix as fs:/dir?prefix=name. If the URL has no prefix, store.prefix is
 // unchanged. where is the flag's name.
@@ -27,9 +20,6 @@ func StoreURL(raw, where string) ([]Setting, error) {
 			Where: where, Problem: err.Error(),
 			Remedy: "write fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix",
 		}
-	}
-	if b.Backend == inMemory {
-		return nil, &Error{Where: where, Problem: b.Backend + ": " + memoryProblem, Remedy: memoryRemedy}
 	}
 	list := []Setting{{Path: "store.backend", Value: b.Backend, Where: where}}
 	if dir, prefix, ok := strings.Cut(b.FS.Path, "?prefix="); ok {

@@ -118,10 +118,8 @@ func (v *validator) store() {
 	v.word("store.verify_uploads", s.VerifyUploads)
 	v.word("store.compression", s.Compression)
 	v.duration("store.connection_idle_timeout", s.ConnectionIdleTimeout, Duration(100*time.Millisecond), Duration(time.Hour))
-	v.size("store.part_size", s.PartSize, 5*MiB, 5*GiB)
 	v.must(s.Proxy == "" || isURL(s.Proxy), "store.proxy", "is not a URL", `write it like "http://proxy:3128"`)
 	if s.Backend != "" {
-		v.must(s.Backend != inMemory, "store.backend", memoryProblem, memoryRemedy)
 		v.word("store.backend", s.Backend)
 	}
 	for _, wrong := range []*location.SettingError{s.S3.Check(), s.GCS.Check(), s.Azure.Check()} {

@@ -233,10 +233,6 @@ func wrongValues() map[string]wrongSetting {
 			file: "[store]\nbackend = \"swift\"\n",
 			want: `FILE:2: store.backend = "swift" is not known: use one of ["fs" "s3" "gcs" "azure"]`,
 		},
-		"a store in memory": {
-			file: "[store]\nbackend = \"sim\"\n",
-			want: `FILE:2: store.backend = "sim" keeps everything in memory: all data would be lost when tierfs exits, crashes or is upgraded: name a directory, such as fs:/dir, or a bucket`,
-		},
 		"half a pair of keys": {
 			file: "[store.s3]\nsecret_key = \"hush\"\n",
 			want: `store.s3.access_key = "" is missing: set it together with store.s3.secret_key`,
@@ -354,7 +350,6 @@ func TestCheckStore(t *testing.T) {
 		"[store]\nbackend = \"fs\"\n[store.fs]\npath = \"/abs\"\n":       "",
 		"[store]\nbackend = \"azure\"\n":                                 "FILE:2: store.azure.account is missing: name the account, or use --store az://account/container/prefix",
 		"[store]\nbackend = \"azure\"\n[store.azure]\naccount = \"a\"\n": "FILE:2: store.azure.container is missing: name the container, or use --store az://account/container/prefix",
-		"[store]\nbackend = \"sim\"\n":                                   "",
 	} {
 		path := writeFile(t, file)
 		c, err := Load(Input{File: path})

@@ -64,7 +64,7 @@ func CreateFile(dir int, name string, data []byte, perm uint32) error {
 // then the old directory (once if they are the same). It does not sync the file's content. As in
 // POSIX, it does nothing if both names are links to the same inode.
 func Rename(oldDir int, oldName string, newDir int, newName string) error {
-	return disk{}.rename(oldDir, oldName, newDir, newName, 0)
+	return disk{}.rename(oldDir, oldName, newDir, newName)
 }
 
 // Unlink removes name, which must not be a directory, and syncs the directory. No space is freed
@@ -155,7 +155,7 @@ func (d disk) writeAndSync(fd, dir int, name string, data []byte, perm uint32) e
 	return d.call("fsync", dir, name, func() error { return unix.Fsync(fd) })
 }
 
-func (d disk) rename(oldDir int, oldName string, newDir int, newName string, flags uint) error {
+func (d disk) rename(oldDir int, oldName string, newDir int, newName string) error {
 	if err := checkName("rename", oldDir, oldName); err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (d disk) rename(oldDir int, oldName string, newDir int, newName string, fla
 		return err
 	}
 	defer doneNew()
-	if err := d.renameat2(oldDir, oldName, newDir, newName, flags); err != nil {
+	if err := d.renameat2(oldDir, oldName, newDir, newName, 0); err != nil {
 		return err
 	}
 	// Sync the new directory first: after a crash the file may have both names, but never neither.

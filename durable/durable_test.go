@@ -135,15 +135,12 @@ func TestCreateFile(t *testing.T) {
 	})
 }
 
-// Rename replaces its target and RenameNoReplace does not; a failure changes nothing and
-// names both paths.
+// Rename replaces its target; a failure changes nothing and names both paths.
 func TestRename(t *testing.T) {
-	t.Run("no replace", func(t *testing.T) {
+	t.Run("replace", func(t *testing.T) {
 		tr := newTree(t)
 		tr.write("f", "one")
 		tr.write("g", "two")
-		tr.wantErr(RenameNoReplace(tr.fd, "f", tr.fd, "g"), unix.EEXIST)
-		tr.want("-rw------- f \"one\"\n-rw------- g \"two\"\n")
 		tr.do(Rename(tr.fd, "f", tr.fd, "g"))
 		tr.want("-rw------- g \"one\"\n")
 	})
@@ -176,8 +173,7 @@ func TestUnlink(t *testing.T) {
 	tr.want("drwx------ sub \"\"\n")
 }
 
-// Mkdir ignores the umask and accepts a directory that exists, but no file or symlink;
-// MkdirAll takes only clean relative paths.
+// Mkdir ignores the umask and accepts a directory that exists, but no file or symlink.
 func TestMkdir(t *testing.T) {
 	t.Run("mode", func(t *testing.T) {
 		tr := newTree(t)
@@ -190,24 +186,6 @@ func TestMkdir(t *testing.T) {
 			tr.want("drwxr-xr-x sub \"\"\n-rw------- sub/f \"x\"\n")
 		}
 	})
-	t.Run("all", func(t *testing.T) {
-		tr := newTree(t)
-		fd, err := MkdirAll(tr.fd, "a/b/c", 0o700)
-		tr.do(err)
-		tr.do(unix.Close(fd))
-		fd, err = MkdirAll(tr.fd, "a/d", 0o700)
-		tr.do(err)
-		tr.do(unix.Close(fd))
-		tr.want("drwx------ a \"\"\ndrwx------ a/b \"\"\ndrwx------ a/b/c \"\"\ndrwx------ a/d \"\"\n")
-	})
-	for _, path := range []string{"", "/a", "a/", "a//b", "..", "a/../b", "."} {
-		t.Run("all of "+path, func(t *testing.T) {
-			_, err := MkdirAll(newTree(t).fd, path, 0o700)
-			if !errors.Is(err, unix.EINVAL) {
-				t.Errorf("MkdirAll(%q): %v", path, err)
-			}
-		})
-	}
 	t.Run("something else is there", func(t *testing.T) {
 		tr := newTree(t)
 		tr.write("f", "")
@@ -296,14 +274,13 @@ func TestNames(t *testing.T) {
 		_, readErr := ReadFile(tr.fd, name, 10)
 		_, mkdirErr := Mkdir(tr.fd, name, 0o700)
 		for call, err := range map[string]error{
-			"WriteFile":       WriteFile(tr.fd, name, nil, 0o600),
-			"CreateFile":      CreateFile(tr.fd, name, nil, 0o600),
-			"ReadFile":        readErr,
-			"Rename from":     Rename(tr.fd, name, tr.fd, "g"),
-			"Rename to":       Rename(tr.fd, "f", tr.fd, name),
-			"RenameNoReplace": RenameNoReplace(tr.fd, "f", tr.fd, name),
-			"Unlink":          Unlink(tr.fd, name),
-			"Mkdir":           mkdirErr,
+			"WriteFile":   WriteFile(tr.fd, name, nil, 0o600),
+			"CreateFile":  CreateFile(tr.fd, name, nil, 0o600),
+			"ReadFile":    readErr,
+			"Rename from": Rename(tr.fd, name, tr.fd, "g"),
+			"Rename to":   Rename(tr.fd, "f", tr.fd, name),
+			"Unlink":      Unlink(tr.fd, name),
+			"Mkdir":       mkdirErr,
 		} {
 			t.Run(fmt.Sprintf("%s %q", call, name), func(t *testing.T) {
 				if !errors.Is(err, unix.EINVAL) {

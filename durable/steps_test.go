@@ -29,14 +29,12 @@ func operations() []operation {
 	write := func(flags uint) func(disk, tree) error {
 		return func(d disk, tr tree) error { return d.writeFile(tr.fd, "f", []byte("new"), 0o640, flags) }
 	}
-	mkdirAll := func(path string) func(disk, tree) error {
-		return func(d disk, tr tree) error {
-			fd, err := d.mkdirAll(tr.fd, path, 0o750)
-			if err == nil {
-				unix.Close(fd)
-			}
-			return err
+	mkdir := func(d disk, tr tree) error {
+		fd, err := d.mkdir(tr.fd, "sub", 0o750)
+		if err == nil {
+			unix.Close(fd)
 		}
+		return err
 	}
 	return []operation{
 		{"WriteFile, no file", none, write(0)},
@@ -46,24 +44,20 @@ func operations() []operation {
 		}},
 		{"CreateFile", none, write(unix.RENAME_NOREPLACE)},
 		{"Rename, one directory", file, func(d disk, tr tree) error {
-			return d.rename(tr.fd, "f", tr.fd, "g", 0)
+			return d.rename(tr.fd, "f", tr.fd, "g")
 		}},
 		{"Rename, one directory by two descriptors", file, func(d disk, tr tree) error {
-			return d.rename(tr.fd, "f", tr.open(".", unix.O_RDONLY), "g", 0)
+			return d.rename(tr.fd, "f", tr.open(".", unix.O_RDONLY), "g")
 		}},
 		{"Rename, two directories", func(tr tree) {
 			twoDirs(tr)
 			tr.write("b/f", "replaced")
 		}, func(d disk, tr tree) error {
-			return d.rename(tr.open("a", unix.O_RDONLY), "f", tr.open("b", unix.O_PATH), "f", 0)
-		}},
-		{"RenameNoReplace", twoDirs, func(d disk, tr tree) error {
-			return d.rename(tr.open("a", unix.O_RDONLY), "f", tr.open("b", unix.O_RDONLY), "f", unix.RENAME_NOREPLACE)
+			return d.rename(tr.open("a", unix.O_RDONLY), "f", tr.open("b", unix.O_PATH), "f")
 		}},
 		{"Unlink", file, func(d disk, tr tree) error { return d.unlink(tr.fd, "f") }},
-		{"Mkdir", none, mkdirAll("sub")},
-		{"Mkdir, there already", func(tr tree) { tr.do(os.Mkdir(tr.path+"/sub", 0o700)) }, mkdirAll("sub")},
-		{"MkdirAll", none, mkdirAll("sub/deep")},
+		{"Mkdir", none, mkdir},
+		{"Mkdir, there already", func(tr tree) { tr.do(os.Mkdir(tr.path+"/sub", 0o700)) }, mkdir},
 		{"SyncDir", none, func(d disk, tr tree) error { return d.syncDir(tr.fd) }},
 		{"SweepTemp", func(tr tree) {
 			tr.write(TempPrefix+"0123456789abcdef", "left")
@@ -145,7 +139,6 @@ func TestFailure(t *testing.T) {
 				case !errors.Is(err, errInjected):
 					t.Errorf("call %d, %s: error %v", k, fail.op, err)
 				case got == old:
-				case op.name == "MkdirAll" && strings.HasPrefix(done, got): // the first of two
 				case got != done || fail.op != "fsync":
 					t.Errorf("call %d, %s: left\n%swant\n%sor, if it is the last fsync,\n%s", k, fail.op, got, old, done)
 				}
@@ -164,7 +157,7 @@ func TestCrash(t *testing.T) {
 				fail := failing{first: k, last: calls * 2}
 				tr, _ := fail.run(t, op)
 				got := withoutTemp(tr.state())
-				if got != withoutTemp(old) && got != done && (op.name != "MkdirAll" || !strings.HasPrefix(done, got)) {
+				if got != withoutTemp(old) && got != done {
 					t.Errorf("dead before call %d, %s: left\n%swant\n%sor\n%s", k, fail.op, got, old, done)
 				}
 				if err := RemoveTemp(tr.fd); err != nil {

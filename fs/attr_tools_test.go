@@ -26,7 +26,7 @@ func inEachWriteMode(t *testing.T, test func(*testing.T, *tieredMount)) {
 func (m *tieredMount) uploadOnly(i int) {
 	m.t.Helper()
 	m.waitReleased()
-	p := m.volume.Partitions()[0]
+	p := m.volume.Table.Partitions()[0]
 	check(m.t, m.upload(m.t.Context(), p, p.Segments()[i]))
 }
 

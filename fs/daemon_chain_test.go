@@ -19,7 +19,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/session"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // daemonChain is a file system without a mount, served by one daemon after another. The test calls
@@ -30,7 +29,7 @@ type daemonChain struct {
 	root   int
 	memory *session.Table
 	kept   *keptFDs
-	volume *tier.Volume
+	volume *segments.Volume
 	f      *fileSystem
 	step   func(string) // called at each durable step of the volume
 	// rebuilding is called before the next daemon rebuilds its tables, unless it is nil.
@@ -71,7 +70,7 @@ func (l *daemonChain) start() {
 		}
 	}
 	var err error
-	l.volume, err = tier.Open(context.Background(), opts)
+	l.volume, err = segments.Open(context.Background(), opts)
 	check(l.t, err)
 	l.f, err = newFileSystem(context.Background(), Options{
 		Root: l.root, Volume: l.volume, Table: l.memory, Keeper: l.kept,

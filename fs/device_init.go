@@ -11,10 +11,9 @@ import (
 // binary that served the mount before can still serve it.
 var ErrCannotTakeOver = errors.New("the mount cannot be taken over")
 
-// handleInit reads the kernel's INIT request and replies to it. choose is called with the request
-// first, and may replace the device's protocol server. keep is called with the request and the
+// handleInit reads the kernel's INIT request and replies to it. keep is called with the request and the
 // reply before the reply is sent, because the next daemon needs both.
-func (d *device) handleInit(choose func(request []byte), keep func(request, reply []byte) error) error {
+func (d *device) handleInit(keep func(request, reply []byte) error) error {
 	slot := d.requests.Take()
 	defer d.requests.Free(slot)
 	n, err := d.read(slot.Buffer())
@@ -22,7 +21,6 @@ func (d *device) handleInit(choose func(request []byte), keep func(request, repl
 		return fmt.Errorf("read INIT: %w", err)
 	}
 	request := slot.Buffer()[:n]
-	choose(request)
 	reply, err := d.initReply(request)
 	if err != nil {
 		return err

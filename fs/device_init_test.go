@@ -62,9 +62,9 @@ func TestNegotiation(t *testing.T) {
 		kernel    uint64
 		has, lack uint64
 	}{
-		"by default": {Options{}, everything, wantedFlags | fuse.CAP_HAS_RESEND, unwantedFlags | fuse.CAP_WRITEBACK_CACHE},
-		"writeback":  {Options{Writeback: true}, everything, fuse.CAP_WRITEBACK_CACHE | fuse.CAP_HAS_RESEND, unwantedFlags},
-		"masked":     {Options{NoResend: true}, everything, wantedFlags, fuse.CAP_HAS_RESEND},
+		"by default": {Options{}, everything, wantedFlags, unwantedFlags | fuse.CAP_WRITEBACK_CACHE | fuse.CAP_HAS_RESEND},
+		"writeback":  {Options{Writeback: true}, everything, fuse.CAP_WRITEBACK_CACHE, unwantedFlags},
+		"inherited":  {Options{resend: true}, everything, wantedFlags | fuse.CAP_HAS_RESEND, unwantedFlags},
 		"old kernel": {Options{Writeback: true}, wantedFlags, wantedFlags, fuse.CAP_HAS_RESEND | fuse.CAP_WRITEBACK_CACHE},
 	} {
 		request := initRequest(tc.kernel)

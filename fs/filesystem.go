@@ -87,7 +87,7 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 		root:             opt.Root,
 		rootDev:          st.Dev,
 		holes:            reportsHoles(opt.Root),
-		volume:           opt.Volume.Parts(),
+		volume:           opt.Volume,
 		sessionTable:     table,
 		ownsSessionTable: opt.Table == nil,
 		inodes:           inodes,
@@ -114,7 +114,7 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 
 // newDropper allows the backing files a quarter of the page cache.
 func newDropper(opt Options) *pagedrop.Dropper {
-	v := cmp.Or(opt.Volume.Parts(), new(segments.Volume)) // some tests have no volume
+	v := cmp.Or(opt.Volume, new(segments.Volume)) // some tests have no volume
 	budget := func() int64 {
 		if v.PageCache == nil {
 			return cmp.Or(opt.backingCache, backingCache)

@@ -14,9 +14,9 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	process "github.com/tierfs/tierfs/internal/testutil/child"
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
 // wantDescriptors checks how many descriptors this process has of the files in dir.

@@ -82,7 +82,7 @@ const selfKilling = "serve until killed"
 func selfKillingChild(args []string) error {
 	writeback, survives := args[0] == "true", args[1] == "true"
 	raw := &oneFile{RawFileSystem: fuse.NewDefaultRawFileSystem(), back: 5}
-	opt := Options{Writeback: writeback, Log: slog.New(slog.NewTextHandler(os.Stderr, nil)), NoResend: true}
+	opt := Options{Writeback: writeback, Log: slog.New(slog.NewTextHandler(os.Stderr, nil))}
 	d := newDevice(3, fuse.NewProtocolServer(raw, mountOptions(opt)), opt.Log, func() {})
 	var err error
 	d.requests, err = session.OpenRequests(4, d.buffers.lock)
@@ -92,7 +92,7 @@ func selfKillingChild(args []string) error {
 	const initial = "/proc/self/fd/6"
 	request, err := os.ReadFile(initial)
 	if err == nil && len(request) == 0 {
-		err = d.handleInit(func([]byte) {}, func(request, _ []byte) error { return os.WriteFile(initial, request, 0o600) })
+		err = d.handleInit(func(request, _ []byte) error { return os.WriteFile(initial, request, 0o600) })
 	} else if err == nil {
 		_, err = d.initReply(request)
 	}

@@ -25,7 +25,7 @@ func TestWriteBeforeEviction(t *testing.T) {
 		defer f.Close()
 		opened = append(opened, f)
 	}
-	p := m.volume.Partitions()[0]
+	p := m.volume.Table.Partitions()[0]
 	for _, s := range p.Segments()[:2] {
 		check(t, m.upload(t.Context(), p, s))
 	}
@@ -38,7 +38,7 @@ func TestWriteBeforeEviction(t *testing.T) {
 	}
 	for i, want := range []segments.State{segments.Remote, segments.Local} {
 		s := p.Segments()[i]
-		if err := m.volume.Evict(t.Context(), p, s); !harmless(err) {
+		if err := m.volume.Transfers.Evict(t.Context(), p, s); !harmless(err) {
 			t.Fatal(err)
 		}
 		if got := s.File.State(); got != want {

@@ -84,7 +84,7 @@ func TestAttrLeases(t *testing.T) {
 			_, err := opened.WriteAt(make([]byte, pageBytes), 0)
 			check(t, err)
 
-			all := m.volume.Partitions()[0].Segments()
+			all := m.volume.Table.Partitions()[0].Segments()
 			want := segments.Local
 			if len(all) > 1 { // a sealed segment keeps its object
 				want = segments.Uploaded

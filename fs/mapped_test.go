@@ -50,8 +50,8 @@ func TestMappedIndex(t *testing.T) {
 	check(t, trim.Close())
 	check(t, os.WriteFile(m.path("t-0", segment.FormatBaseOffset(next)+".log"), tail, 0o644))
 
-	p := m.volume.Partitions()[0]
-	u, err := m.volume.Prepare(t.Context(), p, p.Segments()[0])
+	p := m.volume.Table.Partitions()[0]
+	u, err := m.volume.Transfers.Prepare(t.Context(), p, p.Segments()[0])
 	check(t, err)
 	defer u.Close()
 	for _, o := range u.Objects {

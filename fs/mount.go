@@ -97,7 +97,7 @@ func mountHint(err error) string {
 // go-fuse's options.
 func wantedFeatures(opt Options) uint64 {
 	flags := uint64(wantedFlags)
-	if !opt.NoResend {
+	if opt.resend {
 		flags |= fuse.CAP_HAS_RESEND
 	}
 	if opt.Writeback {

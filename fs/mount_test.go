@@ -27,7 +27,6 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // childVar selects what this test binary does as a child process. Page faults on a mapping and
@@ -53,7 +52,7 @@ type testMount struct {
 	backingDir string // path of the backing directory
 	mnt        string
 	root       int
-	volume     *tier.Volume
+	volume     *segments.Volume
 	server     *Server
 	reg        *prometheus.Registry
 	log        *syncBuffer
@@ -75,10 +74,10 @@ type mountConfig struct {
 	fs        Options
 	over      bool // mount over the backing directory
 	prepare   func(src string)
-	opened    func(*tier.Volume) // called before the volume is mounted
-	takeover  bool               // a successor can take the mount over
-	writeback bool               // enable the write-back cache
-	disk      string             // location of the backing directory; "" for the default
+	opened    func(*segments.Volume) // called before the volume is mounted
+	takeover  bool                   // a successor can take the mount over
+	writeback bool                   // enable the write-back cache
+	disk      string                 // location of the backing directory; "" for the default
 }
 
 // withWriteback enables the write-back cache.
@@ -148,7 +147,7 @@ func (m *testMount) start(cfg mountConfig) {
 	if cfg.writeback {
 		cfg.fs.Writeback, cfg.options.Writeback, cfg.options.Flush = true, true, m.flush
 	}
-	m.volume, err = tier.Open(context.Background(), cfg.options)
+	m.volume, err = segments.Open(context.Background(), cfg.options)
 	check(t, err)
 	t.Cleanup(m.close)
 	if cfg.opened != nil {

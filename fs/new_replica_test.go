@@ -14,7 +14,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // fakeSeeder implements seed.Automatic.
@@ -47,7 +46,7 @@ func TestDirectoryIsReplacedDuringLookup(t *testing.T) {
 		<-replaced
 	}}
 	m := mountTest(t, func(c *mountConfig) {
-		c.opened = func(v *tier.Volume) { v.Parts().Seeder.Automatic = s }
+		c.opened = func(v *segments.Volume) { v.Seeder.Automatic = s }
 	})
 	checkpoint := filepath.Join(m.mnt, "t-0", storefmt.LeaderEpochFile)
 	check(t, os.Mkdir(filepath.Dir(checkpoint), 0o755))
@@ -81,7 +80,7 @@ func TestReplayedLookupOfANewReplica(t *testing.T) {
 	in.Unique |= replayedBit
 	l.takeOver()
 	s := &fakeSeeder{opening: func(segments.Dir) { t.Error("a replayed request waits") }}
-	l.volume.Parts().Seeder.Automatic = s
+	l.volume.Seeder.Automatic = s
 	var out fuse.EntryOut
 	if code := l.f.Lookup(nil, &in, storefmt.LeaderEpochFile, &out); !code.Ok() || out.NodeId != 0 || s.interrupted != 1 {
 		t.Errorf("in the empty directory: %v, node %d, %d interruptions", code, out.NodeId, s.interrupted)

@@ -102,15 +102,15 @@ func (c *race) checkEnd(t *testing.T) {
 	wait.Eventually(t, "the closes have come", func() bool { // the kernel sends them after close(2) has returned
 		check(t, c.collectGarbage(t.Context(), nil))
 		held := 0
-		for _, s := range c.m.volume.Partitions()[0].Segments() {
+		for _, s := range c.m.volume.Table.Partitions()[0].Segments() {
 			if s.CountsAsUploaded() {
 				held++
 			}
 		}
 		return len(c.m.store.Keys()) == held+2 // plus the owner object and its heartbeat
 	})
-	for _, s := range c.m.volume.Partitions()[0].Segments() {
-		check(t, c.m.volume.Rehydrate(t.Context(), s.File))
+	for _, s := range c.m.volume.Table.Partitions()[0].Segments() {
+		check(t, c.m.volume.Transfers.Rehydrate(t.Context(), s.File))
 	}
 	for _, r := range c.all {
 		if r.racedInode == nil {
@@ -161,21 +161,21 @@ func (c *race) tierOut(ctx context.Context, _ *rand.Rand) error {
 
 func (c *race) rehydrate(ctx context.Context, r *rand.Rand) error {
 	time.Sleep(time.Duration(r.IntN(20)) * time.Millisecond) // so that segments stay remote for a while
-	all := c.m.volume.Partitions()[0].Segments()
+	all := c.m.volume.Table.Partitions()[0].Segments()
 	s := all[r.IntN(len(all))]
 	if s.State != segments.Remote {
 		return nil
 	}
 	c.count("rehydrate", 1)
-	if err := c.m.volume.Rehydrate(ctx, s.File); !harmless(err) {
+	if err := c.m.volume.Transfers.Rehydrate(ctx, s.File); !harmless(err) {
 		return fmt.Errorf("rehydrate: %w", err)
 	}
 	return nil
 }
 
 func (c *race) collectGarbage(ctx context.Context, _ *rand.Rand) error {
-	due, _ := c.m.volume.Due(time.Now().Add(time.Hour), 100)
-	n, err := c.m.volume.Parts().Collector.Collect(ctx, due)
+	due, _ := c.m.volume.Deletions.Due(time.Now().Add(time.Hour), 100)
+	n, err := c.m.volume.Collector.Collect(ctx, due)
 	if n > 0 {
 		c.count("collect", n)
 	}

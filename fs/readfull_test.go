@@ -18,8 +18,8 @@ func TestReadWhileFull(t *testing.T) {
 	check(t, os.Chmod(path, 0o600)) // the kernel drops the attributes
 	ended, end := context.WithCancel(t.Context())
 	end()
-	_ = m.volume.Parts().Disk.Reserve.Writeback(ended, func() error { return unix.ENOSPC })
-	if !m.volume.Full() {
+	_ = m.volume.Disk.Reserve.Writeback(ended, func() error { return unix.ENOSPC })
+	if !m.volume.Disk.Reserve.Full() {
 		t.Fatal("the volume is not full")
 	}
 	if n, err := unix.Pread(int(held.Fd()), make([]byte, 10), size-5); n != 5 || err != nil {

@@ -18,7 +18,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/session"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const lifeVar = "TIERFS_FS_TEST_LIFE"
@@ -34,7 +33,7 @@ func TestLife(t *testing.T) {
 	check(t, err)
 	memory, err := session.OpenTable(3)
 	check(t, err)
-	volume, err := tier.Open(context.Background(), segments.Options{Root: root, Takeover: true})
+	volume, err := segments.Open(context.Background(), segments.Options{Root: root, Takeover: true})
 	check(t, err)
 	f, err := newFileSystem(context.Background(), Options{
 		Root: root, Volume: volume, Table: memory, Keeper: &keptFDs{fds: map[string]int{}},

@@ -49,13 +49,13 @@ func newTieredChain(t *testing.T, evict bool) *tieredChain {
 	}
 	l.takeOver() // the next daemon finds the segments
 	out := &tieredMount{testMount: &testMount{t: t, volume: l.volume}, store: store}
-	for _, p := range l.volume.Partitions() {
+	for _, p := range l.volume.Table.Partitions() {
 		for _, s := range p.Segments()[:2] {
 			check(t, out.upload(t.Context(), p, s))
 		}
 		for _, s := range p.Segments()[:2] {
 			if evict {
-				check(t, l.volume.Evict(context.Background(), p, s))
+				check(t, l.volume.Transfers.Evict(context.Background(), p, s))
 			}
 		}
 	}

@@ -54,7 +54,7 @@ func TestWritesAreHashedBeforeTheDrop(t *testing.T) {
 				check(t, f.Close())
 				check(t, os.WriteFile(m.path(segmentPath(int(next))), nil, 0o644))
 
-				p, transfers := m.volume.Partitions()[0], m.volume.Parts().Transfers
+				p, transfers := m.volume.Table.Partitions()[0], m.volume.Transfers
 				verified, err := transfers.Verify(t.Context(), p, p.Segments()[0])
 				check(t, err)
 				verified.Close()

@@ -18,7 +18,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/mountinfo"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // RootAttr contains the mode and owner of the mount's root as the broker sees them. The backing
@@ -42,7 +41,7 @@ type Options struct {
 	// Root is a descriptor of the backing directory. It must not use O_PATH, and must be opened
 	// before the mount covers the directory. The caller closes it after the server has stopped.
 	Root   int
-	Volume *tier.Volume
+	Volume *segments.Volume
 	// Mountpoint is an existing directory. It may be the backing directory itself.
 	Mountpoint string
 	// FsName is the mount's source field in /proc/self/mountinfo. Commands use it to find the
@@ -87,12 +86,6 @@ type Options struct {
 	// because it hung: see [debug.SetCrashOutput]. It is empty if that daemon was killed. With
 	// GODEBUG=tracebacklabels=1, the output identifies the poison request. Only TakeOver uses it.
 	Crash string
-	// Drained is set if the previous daemon answered every request before it exited. It matters
-	// only for a session table of version 1, on a kernel that cannot resend requests.
-	Drained bool
-	// NoResend disables the kernel's resending of unanswered requests. It matters only for mounts
-	// whose requests are not saved: see table_v1.go.
-	NoResend bool
 
 	// Opened is called with the descriptor of /dev/fuse before anything is mounted. The mount stays
 	// alive for as long as a duplicate of the descriptor is open. The server closes the original.
@@ -101,10 +94,10 @@ type Options struct {
 	Log     *slog.Logger
 	Metrics *metrics.Fuse
 
+	resend           bool                   // the mount negotiated the resending of requests, which is unused
 	noACLs           bool                   // the mount did not negotiate ACLs
 	noIDMap          bool                   // the mount did not negotiate idmapped mounts
 	noAsyncDirect    bool                   // the mount did not negotiate concurrent direct I/O
-	tableV1          bool                   // for tests: Mount leaves the session table at version 1
 	writebackTimeout time.Duration          // for tests; 0 means the constant writebackTimeout
 	backingCache     int64                  // for tests; 0 means the constant backingCache
 	beforeReply      func(operation uint32) // for tests: called before a reply is written
@@ -127,8 +120,6 @@ type Server struct {
 	limitPoll  time.Duration // how often limit is checked
 	onAlive    func()        // Options.Alive; may be nil
 	tuned      chan struct{} // closed when limit is set
-	// inheritedV1 is set if the session table had version 1 at the takeover.
-	inheritedV1 bool
 	// abandoned is closed when all handlers have returned and the mount is left to the next daemon.
 	abandoned chan struct{}
 	done      chan struct{} // closed when all goroutines of the server have ended
@@ -137,7 +128,6 @@ type Server struct {
 // Mount mounts the volume, and returns once the mount is serving requests. Requests inherit the
 // values of ctx, but canceling ctx does not end the mount: see [Server.Unmount].
 func Mount(ctx context.Context, opt Options) (*Server, error) {
-	opt.NoResend = opt.NoResend || opt.keepsRequests()
 	s, err := newServer(ctx, &opt)
 	if err != nil {
 		return nil, err
@@ -184,7 +174,7 @@ func newServer(ctx context.Context, opt *Options) (*Server, error) {
 		poll = headroomPoll
 	}
 	return &Server{
-		mountpoint: point, fs: f, stop: stop, volume: opt.Volume.Parts(), limitPoll: poll, onAlive: opt.Alive,
+		mountpoint: point, fs: f, stop: stop, volume: opt.Volume, limitPoll: poll, onAlive: opt.Alive,
 		raiser: newLimitRaiser(f, opt.MaxDirty),
 		tuned:  make(chan struct{}), abandoned: make(chan struct{}), done: make(chan struct{}),
 	}, nil
@@ -209,12 +199,7 @@ func (s *Server) prepare(fd int, opt Options, requests func(lock func([]byte)) (
 
 // startSession handles the kernel's INIT request.
 func (s *Server) startSession(opt Options) error {
-	return s.device.handleInit(func(request []byte) {
-		if opt.Writeback && losesWrites(opt, request) {
-			opt.Writeback = false
-			s.device.protocol = fuse.NewProtocolServer(umaskFS{s.fs}, mountOptions(opt))
-		}
-	}, func(request, reply []byte) error {
+	return s.device.handleInit(func(request, reply []byte) error {
 		s.features = negotiated(reply)
 		if missing := wantedFlags &^ offered(request); missing != 0 {
 			opt.Log.Warn("the kernel lacks some FUSE features; the mount works, but is slower", "missing", fmt.Sprintf("%#x", missing))

@@ -54,7 +54,7 @@ func checkInitSaved(request, reply []byte) error {
 func (o *Options) setNegotiated(reply []byte) {
 	features := negotiated(reply)
 	o.Writeback = features&fuse.CAP_WRITEBACK_CACHE != 0
-	o.NoResend = features&fuse.CAP_HAS_RESEND == 0
+	o.resend = features&fuse.CAP_HAS_RESEND != 0
 	o.noACLs = features&fuse.CAP_POSIX_ACL == 0
 	o.noAsyncDirect = features&fuse.CAP_ASYNC_DIO == 0
 	o.noIDMap = features&fuse.CAP_ALLOW_IDMAP == 0

@@ -60,15 +60,10 @@ const refreshDelay = 2 * time.Second
 
 // refreshAfterTakeover makes the kernel look up every name again, once after a takeover. With the
 // write-back cache, a caller that was killed while no daemon was running may have left an error on
-// an inode (see pendingCtimes). With a session table of version 1, such a caller may also have
-// changed a name without the kernel's knowledge. The refresh is skipped if another file system is
-// mounted inside the mount, because the kernel would detach it. Stale names then last for at most
-// an hour.
+// an inode (see pendingCtimes). The refresh is skipped if another file system is mounted inside the
+// mount, because the kernel would detach it. Stale names then last for at most an hour.
 func (s *Server) refreshAfterTakeover() {
-	if s.fs.sessionTable.Takeovers() == 0 {
-		return
-	}
-	if !s.Writeback() && !s.inheritedV1 {
+	if s.fs.sessionTable.Takeovers() == 0 || !s.Writeback() {
 		return
 	}
 	wait := time.NewTimer(refreshDelay)
@@ -88,10 +83,7 @@ func (s *Server) refreshAfterTakeover() {
 // replayed.
 func (s *Server) inherit(request, reply []byte, opt Options) ([]session.RequestSlot, error) {
 	unix.CloseOnExec(opt.Fuse)
-	requests := session.NewRequests
-	if opt.Table.KeepsRequests() {
-		requests = func(lock func([]byte)) (*session.Requests, error) { return inheritRequests(opt.Keeper, lock) }
-	}
+	requests := func(lock func([]byte)) (*session.Requests, error) { return inheritRequests(opt.Keeper, lock) }
 	if err := s.prepare(opt.Fuse, opt, requests); err != nil {
 		return nil, err
 	}
@@ -100,9 +92,5 @@ func (s *Server) inherit(request, reply []byte, opt Options) ([]session.RequestS
 		return nil, err
 	}
 	s.fs.rebuild()
-	s.inheritedV1 = !opt.Table.KeepsRequests()
-	if s.inheritedV1 {
-		return nil, s.inheritV1(opt)
-	}
 	return s.device.findUnanswered()
 }

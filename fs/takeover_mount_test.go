@@ -14,7 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/session"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // enableTakeover gives a mount the table and the keeper that later servers need.
@@ -86,13 +86,13 @@ func (m *testMount) abandon() (fuse int) {
 // reopen opens the volume as the next daemon does: with the inherited lock.
 func (m *testMount) reopen() {
 	m.t.Helper()
-	lock, err := unix.FcntlInt(uintptr(m.volume.LockFD()), unix.F_DUPFD_CLOEXEC, 3)
+	lock, err := unix.FcntlInt(uintptr(m.volume.Disk.LockFD()), unix.F_DUPFD_CLOEXEC, 3)
 	check(m.t, err)
 	check(m.t, m.volume.Close())
 	m.volume = nil
 	opt := m.cfg.options
 	opt.Lock, opt.Takeover = lock, true
-	v, err := tier.Open(context.Background(), opt)
+	v, err := segments.Open(context.Background(), opt)
 	check(m.t, errors.Join(err, unix.Close(lock)))
 	m.volume, m.cfg.fs.Volume = v, v
 }

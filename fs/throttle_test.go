@@ -50,6 +50,6 @@ func TestGetAttrBeforeWritesOfMovingReplica(t *testing.T) {
 		t.Errorf("the kernel sent %d requests before 3 writes after the move", n)
 	}
 	// Kafka may confirm that a replica is a copy only after the broker has begun to write it.
-	m.volume.Parts().Table.SetCopying("t-0", true)
+	m.volume.Table.SetCopying("t-0", true)
 	check(t, wait.Until(t.Context(), func() (bool, error) { return getAttrs(other) == 3, nil }))
 }

@@ -67,14 +67,14 @@ func (m *tieredMount) tierOut() int {
 }
 
 func (m *tieredMount) tryTierOut(ctx context.Context) (evicted int, err error) {
-	for _, p := range m.volume.Partitions() {
+	for _, p := range m.volume.Table.Partitions() {
 		for _, s := range p.Segments() {
 			if err := m.upload(ctx, p, s); !harmless(err) {
 				return evicted, fmt.Errorf("upload %s: %w", s.Name(), err)
 			}
 		}
 		for _, s := range p.Segments() {
-			switch err := m.volume.Evict(ctx, p, s); {
+			switch err := m.volume.Transfers.Evict(ctx, p, s); {
 			case err == nil:
 				evicted++
 			case !harmless(err):
@@ -93,7 +93,7 @@ func harmless(err error) bool {
 }
 
 func (m *tieredMount) upload(ctx context.Context, p *segments.Partition, s segments.Segment) error {
-	u, err := m.volume.Prepare(ctx, p, s)
+	u, err := m.volume.Transfers.Prepare(ctx, p, s)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func TestNamesDuringEvictions(t *testing.T) {
 	})
 	go watch(func() string {
 		for i := range count {
-			e, err := m.volume.Lookup(d, strings.TrimPrefix(segmentPath(i*1000), "t-0/"))
+			e, err := m.volume.Namespace.Lookup(d, strings.TrimPrefix(segmentPath(i*1000), "t-0/"))
 			if err != nil || e.Stat.Size != 1000 {
 				return fmt.Sprintf("lookup of %d: size %d, %v", i, e.Stat.Size, err)
 			}
@@ -152,9 +152,9 @@ func TestNamesDuringEvictions(t *testing.T) {
 	})
 	for range 3 {
 		m.tierOut()
-		for _, p := range m.volume.Partitions() {
+		for _, p := range m.volume.Table.Partitions() {
 			for _, s := range p.Segments() {
-				check(t, m.volume.Rehydrate(t.Context(), s.File))
+				check(t, m.volume.Transfers.Rehydrate(t.Context(), s.File))
 			}
 		}
 	}

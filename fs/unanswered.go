@@ -27,7 +27,7 @@ import (
 const requestsName = "requests"
 
 // keepsRequests reports whether the request slots are saved for the next daemon.
-func (o *Options) keepsRequests() bool { return o.Table != nil && o.Keeper != nil && !o.tableV1 }
+func (o *Options) keepsRequests() bool { return o.Table != nil && o.Keeper != nil }
 
 // keepRequests passes the request slots to the Keeper. From then on, the mount can be taken over at
 // any time.
@@ -35,11 +35,7 @@ func (s *Server) keepRequests(opt Options) error {
 	if !opt.keepsRequests() {
 		return nil
 	}
-	if err := opt.Keeper.Put(requestsName, s.device.requests.FD()); err != nil {
-		return err
-	}
-	opt.Table.KeepRequests()
-	return nil
+	return opt.Keeper.Put(requestsName, s.device.requests.FD())
 }
 
 // inheritRequests takes the request slots from the Keeper.

@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
 // The kernel sends many appends in few WRITEs, and after an fsync the backing file has all of them.
@@ -123,8 +123,8 @@ func TestFullDiskWithWriteback(t *testing.T) {
 	m := mountTest(t, withWriteback, func(c *mountConfig) {
 		c.disk, c.options.DirtyCap, c.fs.MaxDirty = disk, maxAccepted, smallCap
 	})
-	if m.volume.Parts().Disk.Reserve.ForWriteback() < maxAccepted {
-		t.Fatalf("a reserve of %d bytes", m.volume.Parts().Disk.Reserve.ForWriteback())
+	if m.volume.Disk.Reserve.ForWriteback() < maxAccepted {
+		t.Fatalf("a reserve of %d bytes", m.volume.Disk.Reserve.ForWriteback())
 	}
 	log := m.path("t-0/00000000000000000000.log")
 	check(t, os.Mkdir(filepath.Dir(log), 0o777))
@@ -133,13 +133,13 @@ func TestFullDiskWithWriteback(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	t.Logf("%s", out)
-	if !m.volume.Full() {
+	if !m.volume.Disk.Reserve.Full() {
 		t.Error("the volume is not full")
 	}
 	check(t, os.Remove(filepath.Join(disk, "ballast")))
-	m.volume.Parts().Disk.Reserve.Resize()
-	if m.volume.Full() || m.volume.Parts().Disk.Reserve.ForWriteback() < maxAccepted {
-		t.Errorf("there is free space, but full %v, reserve %d", m.volume.Full(), m.volume.Parts().Disk.Reserve.ForWriteback())
+	m.volume.Disk.Reserve.Resize()
+	if m.volume.Disk.Reserve.Full() || m.volume.Disk.Reserve.ForWriteback() < maxAccepted {
+		t.Errorf("there is free space, but full %v, reserve %d", m.volume.Disk.Reserve.Full(), m.volume.Disk.Reserve.ForWriteback())
 	}
 	out, err = child("append", log).CombinedOutput()
 	if err != nil {

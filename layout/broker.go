@@ -98,20 +98,6 @@ type ReadFile = func(name string) ([]byte, error)
 // Brokers returns all supported brokers. The last element is the generic broker.
 func Brokers() []*Broker { return slices.Clone(brokers) }
 
-// New is like Find, but returns the broker as Rules.
-func New(kind Kind, quiet time.Duration) (Rules, error) {
-	b, err := Find(kind, quiet)
-	return b.Rules(), err
-}
-
-// Rules returns b as a Rules value, which is nil if b is nil.
-func (b *Broker) Rules() Rules {
-	if b == nil {
-		return nil
-	}
-	return b
-}
-
 // Find returns the broker for a layout. quiet sets the QuietTime of the generic broker; the other
 // brokers ignore it.
 func Find(kind Kind, quiet time.Duration) (*Broker, error) {

@@ -88,11 +88,11 @@ func TestDetectIsBounded(t *testing.T) {
 // New refuses an unknown kind, "auto" included, and a negative quiet time.
 func TestNew(t *testing.T) {
 	for _, kind := range []layout.Kind{"", "auto", "Kafka", "redpanda"} {
-		if _, err := layout.New(kind, 0); !errors.Is(err, layout.ErrKind) {
+		if _, err := layout.Find(kind, 0); !errors.Is(err, layout.ErrKind) {
 			t.Errorf("%q: %v", kind, err)
 		}
 	}
-	if _, err := layout.New(layout.Generic, -1); err == nil {
+	if _, err := layout.Find(layout.Generic, -1); err == nil {
 		t.Error("a negative quiet time is accepted")
 	}
 }

@@ -9,10 +9,7 @@ package layout
 
 import (
 	"errors"
-	"io"
 	"time"
-
-	"github.com/tierfs/tierfs/segment"
 )
 
 // Kind is the name of a layout, as written in the settings.
@@ -60,27 +57,6 @@ type Partition struct {
 
 // Range is a byte range of a file.
 type Range struct{ Offset, Length int64 }
-
-// Rules is the released subset of the methods of [Broker], where each method is documented. No
-// method may be added, because other programs may implement the interface.
-type Rules interface {
-	Kind() Kind
-	Format() segment.Format
-	Classify(path string) (Partition, Reason)
-	Disqualifies(name string) Reason
-	Follows(end, next uint64, anchored bool) Reason
-	Bounds(read ReadCheckpoint) (Bounds, error)
-	SideSuffixes() []string
-	IndexSuffix() string
-	AnchorSuffix() string
-	BootRanges(index []byte, log io.ReaderAt, size int64) ([]Range, error)
-	FetchTimeout() time.Duration
-	MaxBlocked(cpus int) int
-	ReadsInRows() bool
-	UsedFirst(p Partition) bool
-	FirstFetch() int64
-	QuietTime() time.Duration
-}
 
 // Bounds is a snapshot of a broker's checkpoints. A partition's checkpoints only advance, so stale
 // Bounds are conservative unless the partition has been truncated since.

@@ -31,11 +31,6 @@ func (b *Broker) FirstResponse() int64 { return cmp.Or(b.firstResponse, b.FirstF
 // on a thread that other requests wait for.
 func (b *Broker) ReadsOneByOne() bool { return b.readsOneByOne }
 
-// ReadsInRows is the same as ReadsOneByOne.
-//
-// Deprecated: call ReadsOneByOne.
-func (b *Broker) ReadsInRows() bool { return b.readsOneByOne }
-
 // UsedFirst reports whether the broker opens and writes a partition before it loads the others.
 func (b *Broker) UsedFirst(p Partition) bool { return b.firstTopic != "" && p.Topic == b.firstTopic }
 

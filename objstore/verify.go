@@ -71,13 +71,6 @@ func PutResult(ctx context.Context, s Store, key string, body Body, opts PutOpti
 	return err
 }
 
-// Settle is the former name of PutResult.
-//
-// Deprecated: use [PutResult].
-func Settle(ctx context.Context, s Store, key string, body Body, opts PutOptions, putErr error) error {
-	return PutResult(ctx, s, key, body, opts, putErr)
-}
-
 func readBack(ctx context.Context, s Store, key string, body Body) error {
 	sum, err := storedChecksum(ctx, s, key, body.Size)
 	if err != nil {

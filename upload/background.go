@@ -22,7 +22,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Unlimited is the size or rate that means no limit.
@@ -39,7 +38,7 @@ var (
 // Options configure the background work of one volume. A field's comment gives the meaning of its
 // zero value where that is special.
 type Options struct {
-	Volume *tier.Volume
+	Volume *segments.Volume
 	// Store must be decorated with deadlines, which report the progress of its requests, and with
 	// retries for at most [StoreRetryTimeout]. It is used only for uploads; evictions and deletions
 	// use the volume's store.
@@ -96,7 +95,7 @@ func (o Options) withDefaults() Options {
 		o.Retention.For = func(string) Rule { return Rule{} }
 	}
 	if o.Disk == nil {
-		v := o.Volume.Parts()
+		v := o.Volume
 		o.Disk = func() (Disk, error) { return diskOf(v.Disk.State) }
 	}
 	if o.Log == nil {
@@ -136,7 +135,7 @@ type Background struct {
 
 // New returns a Background. Nothing runs until Run is called.
 func New(opt Options) *Background {
-	b := &Background{opt: opt.withDefaults(), volume: opt.Volume.Parts(), stopped: make(chan struct{}), disowned: newWakeup()}
+	b := &Background{opt: opt.withDefaults(), volume: opt.Volume, stopped: make(chan struct{}), disowned: newWakeup()}
 	b.uploader = newUploader(b)
 	b.evictor = newEvictor(b)
 	b.collector = &collector{b: b, wakeup: newWakeup()}
@@ -313,7 +312,7 @@ func (b *Background) learnedNotOwner(err error) {
 	b.disowned.wake()
 }
 
-// TakeOwnership makes this mount the volume's owner; see [tier.Volume.TakeOwnership].
+// TakeOwnership makes this mount the volume's owner; see [ownership.Manager.Take].
 func (b *Background) TakeOwnership(ctx context.Context, lost bool) error {
 	ctx, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.DiskPressure), claimTimeout)
 	defer cancel()

@@ -51,7 +51,7 @@ func TestStopDuringUpload(t *testing.T) {
 		w.open()
 		w.after(time.Second)
 		w.halt()
-		if n := len(w.v.Tombstones()); n != 1 {
+		if n := len(w.v.Deletions.Pending()); n != 1 {
 			t.Errorf("%d tombstones of an upload that was given up", n)
 		}
 		if left, err := os.ReadDir(filepath.Join(w.path, ".tierfs/intents")); err != nil || len(left) != 0 {
@@ -74,7 +74,7 @@ func TestNotOwner(t *testing.T) {
 		w.want("a-0", "uul")
 		w.deleteSegment("a-0", 0)
 		// Another mount takes the volume over, and the garbage collector notices.
-		owner := "p/" + w.v.Identity().Name + "/owner"
+		owner := "p/" + w.v.Owner.Identity().Name + "/owner"
 		claim, _ := w.store.Bytes(owner)
 		other := strings.Replace(string(claim), `"epoch":1`, `"epoch":7`, 1)
 		w.do(w.store.Put(w.t.Context(), owner, objstore.BytesBody([]byte(other)), objstore.PutOptions{}))
@@ -90,7 +90,7 @@ func TestNotOwner(t *testing.T) {
 			t.Errorf("evict: %v", err)
 		}
 		s := w.b.Status()
-		if !errors.Is(s.Owner, ownership.ErrNotOwner) || !s.Stalled || len(w.v.Tombstones()) != 1 {
+		if !errors.Is(s.Owner, ownership.ErrNotOwner) || !s.Stalled || len(w.v.Deletions.Pending()) != 1 {
 			t.Errorf("status %+v", s)
 		}
 		if n := strings.Count(w.logs.String(), "not the volume's owner"); n != 1 {

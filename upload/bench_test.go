@@ -19,7 +19,6 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const benchSegments = 8
@@ -99,7 +98,7 @@ func benchPuts(b *testing.B, s *dirstore.Store, logs []string) {
 func benchBackground(b *testing.B, s *dirstore.Store, root string) {
 	fd, err := unix.Open(root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	check(b, err)
-	v, err := tier.Open(b.Context(), segments.Options{Root: fd, Store: bucket.Plain(s), Prefix: "p"})
+	v, err := segments.Open(b.Context(), segments.Options{Root: fd, Store: bucket.Plain(s), Prefix: "p"})
 	check(b, err)
 	bg := New(Options{
 		Volume: v, Store: bucket.Plain(s), ConditionalWrites: true, Retention: keepAll(),
@@ -110,7 +109,7 @@ func benchBackground(b *testing.B, s *dirstore.Store, root string) {
 	go func() { ended <- bg.Run(ctx) }()
 	for {
 		changed := bg.uploader.changed.wait()
-		if p, ok := v.PartitionOf("a-0"); ok && uploadedOf(p) == benchSegments {
+		if p, ok := v.Table.PartitionOf("a-0"); ok && uploadedOf(p) == benchSegments {
 			break
 		}
 		<-changed
@@ -150,7 +149,7 @@ func BenchmarkRehydrate(b *testing.B) {
 	fd, err := unix.Open(root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	check(b, err)
 	defer unix.Close(fd)
-	v, err := tier.Open(b.Context(), segments.Options{Root: fd, Store: bucket.Plain(s), Prefix: "p"})
+	v, err := segments.Open(b.Context(), segments.Options{Root: fd, Store: bucket.Plain(s), Prefix: "p"})
 	check(b, err)
 	defer v.Close()
 	bg := New(Options{
@@ -189,10 +188,10 @@ func BenchmarkRehydrate(b *testing.B) {
 
 // benchGets downloads the partition's objects with the concurrency of Rehydrate, writes them to
 // files, and syncs the files.
-func benchGets(b *testing.B, v *tier.Volume, s *dirstore.Store, dir string) {
+func benchGets(b *testing.B, v *segments.Volume, s *dirstore.Store, dir string) {
 	var g errgroup.Group
 	g.SetLimit(rehydrateConcurrency)
-	page, err := s.List(b.Context(), "p/"+v.Identity().Name+"/a-0/", "")
+	page, err := s.List(b.Context(), "p/"+v.Owner.Identity().Name+"/a-0/", "")
 	check(b, err)
 	for _, o := range page.Objects {
 		if !strings.HasSuffix(o.Key, ".log") {

@@ -83,7 +83,7 @@ func TestMountDuringCleanerPass(t *testing.T) {
 		r.crash()
 		r.write(logName("t-0", 12)+".cleaned", nil)
 		r.mount()
-		r.do(r.v.Unlink(r.dir("t-0"), backing.SegmentName(12)+".cleaned"))
+		r.do(r.v.Namespace.Unlink(r.dir("t-0"), backing.SegmentName(12)+".cleaned"))
 		r.finishPass()
 	})
 }

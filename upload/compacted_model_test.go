@@ -84,7 +84,7 @@ func (m *tableModel) run() {
 		m.fail("in the end the log ends at %d of %d: %v", l.Next, len(m.produced), l.Findings())
 	}
 	for i, r := range m.replicas {
-		if due, _ := r.v.Due(time.Now(), 100); len(due) > 0 || len(r.v.Tombstones()) > 0 {
+		if due, _ := r.v.Deletions.Due(time.Now(), 100); len(due) > 0 || len(r.v.Deletions.Pending()) > 0 {
 			m.fail("replica %d has pending deletions", i)
 		}
 	}
@@ -201,7 +201,7 @@ func (m *tableModel) checkNoGarbage() {
 	current := map[string]bool{}
 	for _, r := range m.replicas {
 		for _, s := range r.partition("t-0").Segments() {
-			current[r.v.ObjectKey(s)] = true
+			current[r.v.Table.ObjectKey(s)] = true
 		}
 	}
 	for _, key := range m.store.Keys() {

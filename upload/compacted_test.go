@@ -118,7 +118,7 @@ func TestCompactedWithTieringOff(t *testing.T) {
 		r.b.Pause()
 		r.rollTimes(2)
 		r.pass(1, even)
-		r.do(backing.SetTieringOff(r.v.StateDir()))
+		r.do(backing.SetTieringOff(r.v.Disk.State))
 		r.crash()
 		r.rule.Store(&evictable)
 		r.mount()
@@ -237,11 +237,11 @@ func TestCompactedObjectLost(t *testing.T) {
 		if l, offsets := w.recovered(asA); !slices.Equal(offsets, a.offsets()) || len(l.Findings()) > 0 {
 			t.Errorf("the own chain has %v: %v", offsets, l.Findings())
 		}
-		w.do(w.store.Delete(w.t.Context(), a.v.ObjectKey(a.partition("t-0").Segments()[1])))
+		w.do(w.store.Delete(w.t.Context(), a.v.Table.ObjectKey(a.partition("t-0").Segments()[1])))
 		if l, offsets := w.recovered(asA); !slices.Equal(offsets, b.offsets()) || len(l.Findings()) > 0 {
 			t.Errorf("the other chain has %v: %v", offsets, l.Findings())
 		}
-		w.do(w.store.Delete(w.t.Context(), b.v.ObjectKey(b.partition("t-0").Segments()[1])))
+		w.do(w.store.Delete(w.t.Context(), b.v.Table.ObjectKey(b.partition("t-0").Segments()[1])))
 		l, offsets := w.recovered(asA)
 		if losses := catalog.Losses(l.Findings()); !slices.Equal(offsets, []uint64{0, 2, 4, 6}) || len(losses) != 1 || losses[0].From != 8 {
 			t.Errorf("without an intact chain the log has %v: %v", offsets, losses)
@@ -292,13 +292,13 @@ func TestCompactedRestoreAndSeed(t *testing.T) {
 		w.tier.Name, w.tier.Share, w.tier.Layout = "v3", share, layout.Kafka
 		w.open()
 		w.after(time.Second)
-		lock, err := w.v.Lookup(w.dir("."), ".lock")
+		lock, err := w.v.Namespace.Lookup(w.dir("."), ".lock")
 		w.do(err)
 		w.do(lock.File.AdmitStartup(1))
 		lock.File.Opened(true)
-		found, err := replica.Find(w.t.Context(), replica.Options{Volume: w.v.Parts(), Store: bucket.Plain(w.store), Prefix: "p", SharePrefix: "p"}, []string{"t-0"})
+		found, err := replica.Find(w.t.Context(), replica.Options{Volume: w.v, Store: bucket.Plain(w.store), Prefix: "p", SharePrefix: "p"}, []string{"t-0"})
 		w.do(err)
-		w.do(found[0].Seed(w.t.Context(), w.v.Parts(), func() {}))
+		w.do(found[0].Seed(w.t.Context(), w.v, func() {}))
 		w.wantCompactedDirectory(w.path, b.segments)
 	})
 }

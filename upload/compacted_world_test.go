@@ -130,7 +130,7 @@ func (r *table) planPass(keep func(offset uint64) bool, groupSize func() int) {
 	r.segments, r.cleaned = append(after, active), active.base
 	r.steps = append(r.steps, func() {
 		r.create(".", "cleaner-offset-checkpoint.tmp", fmt.Appendf(nil, "0\n1\nt 0 %d\n", active.base)).close()
-		r.do(r.v.Rename(r.dir("."), "cleaner-offset-checkpoint.tmp", r.dir("."), "cleaner-offset-checkpoint", 0))
+		r.do(r.v.Namespace.Rename(r.dir("."), "cleaner-offset-checkpoint.tmp", r.dir("."), "cleaner-offset-checkpoint", 0))
 	})
 }
 
@@ -140,7 +140,7 @@ func (r *table) planSwap(old []tableSegment, merged tableSegment) {
 		for _, suffix := range suffixes {
 			r.steps = append(r.steps, func() {
 				d := r.dir("t-0")
-				r.do(r.v.Rename(d, s.name(suffix+from), d, s.name(suffix+to), 0))
+				r.do(r.v.Namespace.Rename(d, s.name(suffix+from), d, s.name(suffix+to), 0))
 			})
 		}
 	}
@@ -155,7 +155,7 @@ func (r *table) planSwap(old []tableSegment, merged tableSegment) {
 		rename(s, "", ".deleted")
 		r.steps = append(r.steps, func() {
 			for _, suffix := range suffixes {
-				r.do(r.v.Unlink(r.dir("t-0"), s.name(suffix+".deleted")))
+				r.do(r.v.Namespace.Unlink(r.dir("t-0"), s.name(suffix+".deleted")))
 			}
 		})
 	}

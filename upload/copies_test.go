@@ -23,7 +23,7 @@ func evictedAndLocal(w *world) (evicted, local *world) {
 	}
 	w.after(time.Hour)
 	for _, s := range w.partition("a-0").Segments()[:2] {
-		w.do(w.v.Evict(w.t.Context(), w.partition("a-0"), s))
+		w.do(w.v.Transfers.Evict(w.t.Context(), w.partition("a-0"), s))
 	}
 	return all[0], all[1]
 }
@@ -57,7 +57,7 @@ func TestRemovedPartitionSwitchesNoCopy(t *testing.T) {
 		evicted, local := evictedAndLocal(w)
 		defer local.close()
 		const removed = "a-0.0123456789abcdef0123456789abcdef-delete"
-		w.do(evicted.v.Rename(evicted.dir("."), "a-0", evicted.dir("."), removed, 0))
+		w.do(evicted.v.Namespace.Rename(evicted.dir("."), "a-0", evicted.dir("."), removed, 0))
 		before := evicted.partition(removed).Segments()[0].Record
 		w.markBad(w.shared(".log")[0])
 		w.after(2*day + 3*time.Hour)

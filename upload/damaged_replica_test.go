@@ -55,15 +55,15 @@ func kafkaPeers(w *world, count int) (all []*world, log []byte) {
 
 		f := w.create("a-0", filepath.Base(logName("", 0)), nil)
 		f.write(0, log)
-		w.v.Parts().Transfers.Wrote(f.file, 0, [][]byte{log})
-		w.v.Parts().Transfers.HashWritten(f.file.Handle())
+		w.v.Transfers.Wrote(f.file, 0, [][]byte{log})
+		w.v.Transfers.HashWritten(f.file.Handle())
 		f.close()
 		w.create("a-0", filepath.Base(logName("", perSegment)), nil).close()
 	})
 
 	for range 2 { // the second round shows the first volume the later ones
 		for _, p := range all {
-			_, err := p.v.Parts().Member.Announce(w.t.Context())
+			_, err := p.v.Member.Announce(w.t.Context())
 			w.do(err)
 		}
 	}
@@ -75,7 +75,7 @@ func (w *world) suffer(fault diskFault, log []byte) {
 	if fault.restart {
 		w.close()
 		w.openVolume()
-		_, err := w.v.Parts().Member.Announce(w.t.Context())
+		_, err := w.v.Member.Announce(w.t.Context())
 		w.do(err)
 	}
 }
@@ -97,7 +97,7 @@ func (w *world) first() segments.Segment { return w.partition("a-0").Segments()[
 func (w *world) wantEvictedTo(log []byte) {
 	w.t.Helper()
 	w.want("a-0", "rl")
-	if stored, _ := w.store.Bytes(w.v.Parts().Table.ObjectKey(w.first())); !bytes.Equal(stored, log) {
+	if stored, _ := w.store.Bytes(w.v.Table.ObjectKey(w.first())); !bytes.Equal(stored, log) {
 		w.t.Errorf("the segment was evicted to other bytes: %+v\n%s", w.first().Record, w.logs.String())
 	}
 }

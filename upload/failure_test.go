@@ -63,7 +63,7 @@ func TestBackoff(t *testing.T) {
 		if s := w.b.Status(); s.Stalled || s.LagBytes != 0 || s.Queued != 0 {
 			t.Errorf("after the outage: %+v", s)
 		}
-		if n := len(w.v.Tombstones()); n != 0 {
+		if n := len(w.v.Deletions.Pending()); n != 0 {
 			t.Errorf("an outage left %d tombstones", n)
 		}
 		// Success resets the backoff.
@@ -301,8 +301,8 @@ func TestChangedDuringUpload(t *testing.T) {
 		w.after(2 * time.Second)
 		w.want("a-0", "ul")
 		logs := w.puts.logs()
-		if len(logs) != 2 || len(w.v.Tombstones()) != 1 {
-			t.Errorf("puts %v, %d tombstones", logs, len(w.v.Tombstones()))
+		if len(logs) != 2 || len(w.v.Deletions.Pending()) != 1 {
+			t.Errorf("puts %v, %d tombstones", logs, len(w.v.Deletions.Pending()))
 		}
 		f.close()
 	})
@@ -327,7 +327,7 @@ func TestStoreThatKeepsWrongBytes(t *testing.T) {
 		w.open()
 		w.after(5 * time.Second)
 		w.want("a-0", "ll")
-		if n := len(w.v.Tombstones()); n < 2 {
+		if n := len(w.v.Deletions.Pending()); n < 2 {
 			t.Errorf("%d tombstones of uploads that did not verify", n)
 		}
 		fine.Store(true)
@@ -351,7 +351,7 @@ func TestDeletedWhileItFails(t *testing.T) {
 		w.after(time.Minute)
 		w.deleteSegment("a-0", 0)
 		w.after(time.Second)
-		if n := len(w.v.Tombstones()); n != 1 {
+		if n := len(w.v.Deletions.Pending()); n != 1 {
 			t.Errorf("%d tombstones", n)
 		}
 		w.store.SetHook(nil)

@@ -34,7 +34,7 @@ func TestUnmountDuringClaim(t *testing.T) {
 			})
 			w.open()
 			synctest.Wait()
-			owner := w.v.Parts().Owner
+			owner := w.v.Owner
 			claimed = owner.Err() == nil
 			beforeClaim := !began.Load()
 

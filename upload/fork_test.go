@@ -68,7 +68,7 @@ func TestCopiedCluster(t *testing.T) {
 				staging = append(staging, c)
 			}
 			w.after(2 * time.Hour)
-			if err := staging[0].v.Owner(); !errors.Is(err, backing.ErrLocation) || !slices.Equal(before, w.store.Keys()) {
+			if err := staging[0].v.Owner.Err(); !errors.Is(err, backing.ErrLocation) || !slices.Equal(before, w.store.Keys()) {
 				t.Fatalf("the copy: %v; the store had %v, and has %v", err, before, w.store.Keys())
 			}
 			forkAndDelete(w, staging, before)

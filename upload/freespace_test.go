@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/tier/tiertest"
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 )
 
 // A volume that has no space left for write-back is checked periodically, even while nothing may be
@@ -27,7 +27,7 @@ func TestFullVolumeIsChecked(t *testing.T) {
 		eaten := filepath.Join(disk, "eaten")
 		w.do(tiertest.Fill(eaten))
 		failed := false
-		w.do(w.v.Parts().Disk.Reserve.Writeback(t.Context(), func() error {
+		w.do(w.v.Disk.Reserve.Writeback(t.Context(), func() error {
 			if !failed {
 				failed = true
 				return unix.ENOSPC
@@ -35,13 +35,13 @@ func TestFullVolumeIsChecked(t *testing.T) {
 			return nil
 		}))
 		w.after(time.Minute)
-		if !w.v.Full() || w.v.Parts().Disk.Reserve.ForWriteback() >= w.tier.DirtyCap {
-			t.Fatalf("full: %v, reserve %d", w.v.Full(), w.v.Parts().Disk.Reserve.ForWriteback())
+		if !w.v.Disk.Reserve.Full() || w.v.Disk.Reserve.ForWriteback() >= w.tier.DirtyCap {
+			t.Fatalf("full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
 		}
 		w.do(os.Remove(eaten))
 		w.after(2 * evictTick)
-		if w.v.Full() || w.v.Parts().Disk.Reserve.ForWriteback() < w.tier.DirtyCap {
-			t.Errorf("with free space: full: %v, reserve %d", w.v.Full(), w.v.Parts().Disk.Reserve.ForWriteback())
+		if w.v.Disk.Reserve.Full() || w.v.Disk.Reserve.ForWriteback() < w.tier.DirtyCap {
+			t.Errorf("with free space: full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
 		}
 	})
 }

@@ -69,14 +69,14 @@ func TestFullStoreIsFreed(t *testing.T) {
 					t.Errorf("%d sidecar objects", n)
 				}
 				for _, p := range all {
-					if logs := p.logs.String(); len(p.v.Tombstones()) > 0 || strings.Contains(logs, "refuses to delete") {
-						t.Errorf("%d tombstones; the log:\n%s", len(p.v.Tombstones()), logs)
+					if logs := p.logs.String(); len(p.v.Deletions.Pending()) > 0 || strings.Contains(logs, "refuses to delete") {
+						t.Errorf("%d tombstones; the log:\n%s", len(p.v.Deletions.Pending()), logs)
 					}
 				}
 
 				w.store.SetHook(nil)
 				w.after(2 * time.Minute)
-				w.do(w.v.Parts().Owner.Err())
+				w.do(w.v.Owner.Err())
 			})
 		})
 	}

@@ -33,8 +33,8 @@ func TestGC(t *testing.T) {
 			t.Fatalf("%d objects of %d before the end of the grace", n, objects)
 		}
 		w.after(2 * time.Second)
-		if n := len(w.objects()); n != 1+2 || len(w.v.Tombstones()) != 0 {
-			t.Errorf("%d objects and %d tombstones after the grace", n, len(w.v.Tombstones()))
+		if n := len(w.objects()); n != 1+2 || len(w.v.Deletions.Pending()) != 0 {
+			t.Errorf("%d objects and %d tombstones after the grace", n, len(w.v.Deletions.Pending()))
 		}
 		if n := w.store.Count("delete"); n != 3 {
 			t.Errorf("%d batches of at most 10 for 24 uploads", n)
@@ -64,7 +64,7 @@ func TestGCWaits(t *testing.T) {
 		}},
 		{"for the last open handle", func(w *world) func() {
 			d := w.dir("a-0")
-			e, err := w.v.Lookup(d, filepath.Base(logName("a-0", 0)))
+			e, err := w.v.Namespace.Lookup(d, filepath.Base(logName("a-0", 0)))
 			w.do(err)
 			e.File.Opened(false)
 			return func() {
@@ -114,9 +114,9 @@ func TestGCClockSetBack(t *testing.T) {
 		w.close()
 		w.open()
 		w.after(59 * time.Minute)
-		waiting := len(w.v.Tombstones())
+		waiting := len(w.v.Deletions.Pending())
 		w.after(2 * time.Minute)
-		if left := len(w.v.Tombstones()); waiting != 1 || left != 0 {
+		if left := len(w.v.Deletions.Pending()); waiting != 1 || left != 0 {
 			t.Errorf("%d tombstones before the end of the grace, %d after it", waiting, left)
 		}
 	})

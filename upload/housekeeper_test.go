@@ -33,7 +33,7 @@ func (w *world) passes() int { return strings.Count(w.logs.String(), "msg=housek
 func (w *world) orphan(dir string) string {
 	w.t.Helper()
 	rec := w.partition(dir).Segments()[0].Record
-	reg := w.v.Parts().Sweeper.View().Registry()[rec.Incarnation]
+	reg := w.v.Sweeper.View().Registry()[rec.Incarnation]
 	key := reg.Key(marker.Marker{Start: 5, UploadID: marker.NewUploadID()}, ".log")
 	w.do(w.store.Put(w.t.Context(), key, objstore.BytesBody([]byte("late")), objstore.PutOptions{}))
 	return key
@@ -50,7 +50,7 @@ func TestHousekeeping(t *testing.T) {
 		w.want("t-0", "uuul")
 		orphan := w.orphan("t-0")
 		lost := w.partition("t-0").Segments()[1].Record
-		w.do(w.store.Delete(t.Context(), w.v.Parts().Sweeper.View().Registry()[lost.Incarnation].Key(lost, ".log")))
+		w.do(w.store.Delete(t.Context(), w.v.Sweeper.View().Registry()[lost.Incarnation].Key(lost, ".log")))
 		w.after(10 * time.Minute)
 		if _, there := w.store.Bytes(orphan); !there || w.passes() != 1 {
 			t.Fatalf("a young orphan is gone: %v, %d passes", !there, w.passes())
@@ -59,8 +59,8 @@ func TestHousekeeping(t *testing.T) {
 			t.Errorf("the lost segment is %v", now.State)
 		}
 		w.after(day + 2*time.Hour)
-		if _, there := w.store.Bytes(orphan); there || w.passes() != 2 || len(w.v.Tombstones()) > 0 {
-			t.Errorf("the orphan is there: %v, after %d passes; %v", there, w.passes(), w.v.Tombstones())
+		if _, there := w.store.Bytes(orphan); there || w.passes() != 2 || len(w.v.Deletions.Pending()) > 0 {
+			t.Errorf("the orphan is there: %v, after %d passes; %v", there, w.passes(), w.v.Deletions.Pending())
 		}
 		if !strings.Contains(w.logs.String(), "orphans=1") || !strings.Contains(w.logs.String(), "uploaded_again=1") {
 			t.Error(w.logs.String())
@@ -151,7 +151,7 @@ func TestHousekeepingClockSetBack(t *testing.T) {
 		w.fill("t-0", 3)
 		w.openVolume()
 		ahead := time.Now().Add(day)
-		w.do(w.v.NoteHousekeeping(func(h *backing.Housekeeping) { h.Swept, h.Verified = ahead, ahead }))
+		w.do(w.v.Disk.Housekeeping.Update(func(h *backing.Housekeeping) { h.Swept, h.Verified = ahead, ahead }))
 		w.run()
 		w.after(10 * time.Minute)
 		if w.passes() != 1 {

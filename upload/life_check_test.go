@@ -59,7 +59,7 @@ func (m *life) list(path string, dirs []string) error {
 	}
 	var got []string
 	err := m.in(path, func(d segments.Dir) error {
-		list, err := m.v.List(d)
+		list, err := m.v.Namespace.List(d)
 		for _, e := range list {
 			got = append(got, e.Name)
 		}
@@ -110,7 +110,7 @@ func (m *life) matchesDir(path string, remote map[*lifeFile]bool) error {
 }
 
 func (m *life) matchesName(d segments.Dir, name string, f *lifeFile) (segments.State, error) {
-	e, err := m.v.Lookup(d, name)
+	e, err := m.v.Namespace.Lookup(d, name)
 	if err != nil {
 		return 0, err
 	}
@@ -262,7 +262,7 @@ func (m *life) exact() error {
 	for path, d := range m.tree {
 		err := m.in(path, func(dir segments.Dir) error {
 			for name := range d.files {
-				e, err := m.v.Lookup(dir, name)
+				e, err := m.v.Namespace.Lookup(dir, name)
 				if err != nil {
 					return err
 				}
@@ -287,7 +287,7 @@ func (m *life) exact() error {
 			return errors.New("an object is left that nothing names")
 		}
 	}
-	for _, t := range m.v.Tombstones() {
+	for _, t := range m.v.Deletions.Pending() {
 		if !live[uploadName(t.Record)] {
 			return errors.New("a tombstone is left that waits for nothing")
 		}
@@ -311,10 +311,10 @@ func (m *life) registered() error {
 	var used strings.Builder
 	// a restored partition may have several incarnations, which former segments still name
 	used.WriteString(strings.Join(m.store.Keys(), " "))
-	for _, t := range m.v.Tombstones() {
+	for _, t := range m.v.Deletions.Pending() {
 		used.WriteString(t.Record.Incarnation.String())
 	}
-	for _, p := range m.v.Partitions() {
+	for _, p := range m.v.Table.Partitions() {
 		for _, s := range p.Segments() {
 			used.WriteString(s.Record.Incarnation.String())
 		}
@@ -333,7 +333,7 @@ func (m *life) registered() error {
 
 // complete returns an error if a sealed segment was not uploaded although it could have been.
 func (m *life) complete() error {
-	for _, p := range m.v.Partitions() {
+	for _, p := range m.v.Table.Partitions() {
 		d := m.tree[p.Path()]
 		if d == nil {
 			return fmt.Errorf("the segment table has a partition %s", p.Path())

@@ -46,7 +46,7 @@ func (m *life) create(dir, name string, f *lifeFile) {
 	*f = empty
 	m.do("create", func() error {
 		return m.in(dir, func(d segments.Dir) error {
-			fd, e, err := m.v.Create(d, name, unix.O_RDWR, 0o644)
+			fd, e, err := m.v.Namespace.Create(d, name, unix.O_RDWR, 0o644)
 			if err != nil {
 				return err
 			}
@@ -83,7 +83,7 @@ func (m *life) handle(dir, name string) *lifeHandle {
 func (m *life) open(dir, name string) *lifeHandle {
 	h := &lifeHandle{inode: m.tree[dir].files[name]}
 	m.must("open", m.in(dir, func(d segments.Dir) error {
-		e, err := m.v.Lookup(d, name)
+		e, err := m.v.Namespace.Lookup(d, name)
 		if err != nil {
 			return err
 		}
@@ -150,7 +150,7 @@ func (m *life) shorten(h *lifeHandle, size int) error {
 
 func (m *life) unlink(dir, name string) {
 	m.do("unlink", func() error {
-		return m.in(dir, func(d segments.Dir) error { return m.v.Unlink(d, name) })
+		return m.in(dir, func(d segments.Dir) error { return m.v.Namespace.Unlink(d, name) })
 	}, func() { m.tree[dir].remove(name) })
 }
 
@@ -168,13 +168,13 @@ func (m *life) rename(dir, from, to string) {
 		delete(d.files, from)
 	}
 	m.do("rename", func() error {
-		return m.in(dir, func(d segments.Dir) error { return m.v.Rename(d, from, d, to, 0) })
+		return m.in(dir, func(d segments.Dir) error { return m.v.Namespace.Rename(d, from, d, to, 0) })
 	}, moved, func() { d.remove(to) })
 }
 
 func (m *life) renameDir(from, to string) {
 	m.do("rename of a directory", func() error {
-		return m.in("", func(d segments.Dir) error { return m.v.Rename(d, from, d, to, 0) })
+		return m.in("", func(d segments.Dir) error { return m.v.Namespace.Rename(d, from, d, to, 0) })
 	}, func() {
 		m.tree[to] = m.tree[from]
 		delete(m.tree, from)
@@ -183,19 +183,19 @@ func (m *life) renameDir(from, to string) {
 
 func (m *life) rmdir(path string) {
 	m.do("rmdir", func() error {
-		return m.in("", func(d segments.Dir) error { return m.v.Rmdir(d, path) })
+		return m.in("", func(d segments.Dir) error { return m.v.Namespace.Rmdir(d, path) })
 	}, func() { delete(m.tree, path) })
 }
 
 func (m *life) hardLink(dir, from, to string) {
 	m.do("link", func() error {
 		return m.in(dir, func(d segments.Dir) error {
-			e, err := m.v.Lookup(d, from)
+			e, err := m.v.Namespace.Lookup(d, from)
 			if err != nil {
 				return err
 			}
 			defer e.File.Release()
-			l, err := m.v.Link(e.File, d, to)
+			l, err := m.v.Namespace.Link(e.File, d, to)
 			if err == nil {
 				l.File.Release()
 			}

@@ -92,7 +92,7 @@ func (m *life) replaceWhileOpen() {
 // loses its object, which would otherwise stay.
 func (m *life) corruptBaseOffset() {
 	h := m.handle("a-0", lifeName(0, ".log"))
-	m.must("discard", m.v.Parts().Transfers.DiscardUpload(h.file))
+	m.must("discard", m.v.Transfers.DiscardUpload(h.file))
 	m.must("write", m.write(h, h.inode.batches[0].at+4, []byte{1}))
 }
 

@@ -70,7 +70,7 @@ func (m *life) uploaded() (current, former []lifeObject) {
 
 // restoreAll replaces the disk with an empty one, restores the volume onto it, and starts tierfs.
 func (m *life) restoreAll() restore.Result {
-	volume := m.v.Identity().Name
+	volume := m.v.Owner.Identity().Name
 	m.stop()
 	m.must("lose the disk", errors.Join(os.RemoveAll(m.path+"/src"), os.RemoveAll(m.path+"/cache"), os.Mkdir(m.path+"/src", 0o755), os.Mkdir(m.path+"/cache", 0o755)))
 	root, err := unix.Open(m.path+"/src", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -123,7 +123,7 @@ func (m *life) checkDisplaced(s lifeObject, former []lifeObject, findings []cata
 // takeRestored resets the model to the restored directory, so that the run can continue. A segment
 // that the model had keeps its batches.
 func (m *life) takeRestored() {
-	if !m.v.Housekeeping().Taken.IsZero() { // something was left out
+	if !m.v.Disk.Housekeeping.Read().Taken.IsZero() { // something was left out
 		m.spared = m.store.Keys()
 		m.clearFaults() // advances the clock, so that later uploads are newer than the restore
 	}
@@ -134,12 +134,12 @@ func (m *life) takeRestored() {
 		}
 	}
 	m.tree, m.remote = lifeTree{"": {files: map[string]*lifeFile{}}}, map[*lifeFile]bool{}
-	for _, p := range m.v.Partitions() {
+	for _, p := range m.v.Table.Partitions() {
 		m.tree[p.Path()] = &lifeDir{files: map[string]*lifeFile{}}
 	}
 	for path, d := range m.tree {
 		m.must("list what is restored", m.in(path, func(dir segments.Dir) error {
-			list, err := m.v.List(dir)
+			list, err := m.v.Namespace.List(dir)
 			for _, e := range list {
 				if m.tree[e.Name] == nil {
 					d.add(e.Name, &lifeFile{})

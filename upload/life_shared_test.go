@@ -122,7 +122,7 @@ func (l *sharedLife) act(p *world) {
 		for _, s := range p.partition("a-0").Segments() {
 			if !s.Active && (s.State == segments.Local || s.State == segments.Uploaded) {
 				if s.State == segments.Uploaded {
-					l.kept[filepath.Join(p.path, "a-0", s.Name())] = p.v.ObjectKey(s)
+					l.kept[filepath.Join(p.path, "a-0", s.Name())] = p.v.Table.ObjectKey(s)
 				}
 				f := p.edit("a-0", s.Name())
 				// the leader epoch of the first batch, which its checksum does not cover
@@ -145,7 +145,7 @@ func (l *sharedLife) act(p *world) {
 func (l *sharedLife) delete(p *world, s segments.Segment) {
 	p.deleteSegment("a-0", s.Start)
 	if !s.Active {
-		p.do(p.v.Unlink(p.dir("a-0"), strings.TrimSuffix(s.Name(), ".log")+".index"))
+		p.do(p.v.Namespace.Unlink(p.dir("a-0"), strings.TrimSuffix(s.Name(), ".log")+".index"))
 	}
 	l.note(p, "deletes "+s.Name())
 }
@@ -165,13 +165,13 @@ func (l *sharedLife) check() {
 		for _, s := range p.partition("a-0").Segments() {
 			path := filepath.Join(p.path, "a-0", s.Name())
 			kept, damaged := l.kept[path]
-			if damaged && p.v.ObjectKey(s) != kept {
+			if damaged && p.v.Table.ObjectKey(s) != kept {
 				l.t.Errorf("%s has given up %s", path, kept)
 			}
 			if !s.CountsAsUploaded() || s.Empty {
 				continue
 			}
-			object, there := l.store.Bytes(p.v.ObjectKey(s))
+			object, there := l.store.Bytes(p.v.Table.ObjectKey(s))
 			want, _, _ := segmenttest.Kafka(s.Start, 2, perSegment/2, 1000)
 			if there && len(object) == len(want) {
 				copy(want[12:16], object[12:16])
@@ -179,7 +179,7 @@ func (l *sharedLife) check() {
 			local, err := os.ReadFile(path)
 			differs := s.State == segments.Uploaded && !damaged && (err != nil || !bytes.Equal(object, local))
 			if !there || !bytes.Equal(object, want) || differs {
-				l.note(p, "has lost "+s.Name()+", "+p.v.ObjectKey(s))
+				l.note(p, "has lost "+s.Name()+", "+p.v.Table.ObjectKey(s))
 				l.t.Error("an object is lost")
 				return
 			}

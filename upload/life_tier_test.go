@@ -55,16 +55,16 @@ func (m *life) tolerate(what string, err error) {
 }
 
 func (m *life) claim() {
-	m.background("claim", func() error { return m.v.CheckOwner(context.Background()) })
+	m.background("claim", func() error { return m.v.Owner.Check(context.Background()) })
 }
 
 // knownPartition draws one of the partitions in the segment table.
 func (m *life) knownPartition(t *rapid.T) *segments.Partition {
 	var paths []string
-	for _, p := range m.v.Partitions() {
+	for _, p := range m.v.Table.Partitions() {
 		paths = append(paths, p.Path())
 	}
-	p, _ := m.v.PartitionOf(pick(t, "partition", paths))
+	p, _ := m.v.Table.PartitionOf(pick(t, "partition", paths))
 	return p
 }
 
@@ -122,7 +122,7 @@ func (m *life) upload(t *rapid.T) {
 func (m *life) uploadAll() {
 	m.writeCheckpoints(false)
 	m.refreshDeleted()
-	for _, p := range m.v.Partitions() {
+	for _, p := range m.v.Table.Partitions() {
 		for range 30 {
 			if !m.uploadNext(p) {
 				break
@@ -136,7 +136,7 @@ func (m *life) uploadAll() {
 func (m *life) refreshDeleted() {
 	u := m.b.uploader
 	gone := slices.SortedFunc(maps.Keys(u.queues), func(a, b *segments.Partition) int { return strings.Compare(a.Path(), b.Path()) })
-	gone = slices.DeleteFunc(gone, func(p *segments.Partition) bool { return slices.Contains(m.v.Partitions(), p) })
+	gone = slices.DeleteFunc(gone, func(p *segments.Partition) bool { return slices.Contains(m.v.Table.Partitions(), p) })
 	for _, p := range gone {
 		m.background("look", func() error { u.refresh(p, true, u.watermarks()); return nil })
 	}
@@ -144,7 +144,7 @@ func (m *life) refreshDeleted() {
 
 // uploadStep takes an upload one step further, or begins one.
 func (m *life) uploadStep(t *rapid.T) {
-	if m.v.Owner() != nil {
+	if m.v.Owner.Err() != nil {
 		t.Skip("not claimed")
 	}
 	ctx := context.Background()
@@ -152,7 +152,7 @@ func (m *life) uploadStep(t *rapid.T) {
 	if i >= len(m.inFlight) {
 		p, s := m.segment(t, nil)
 		m.background("verify", func() error {
-			verified, err := m.v.Parts().Transfers.Verify(ctx, p, s)
+			verified, err := m.v.Transfers.Verify(ctx, p, s)
 			if err == nil {
 				m.inFlight = append(m.inFlight, &lifeUpload{verification: verified})
 			}
@@ -200,14 +200,14 @@ func (m *life) uploadStep(t *rapid.T) {
 // evict tries to evict a random segment, whether it is evictable or not.
 func (m *life) evict(t *rapid.T) {
 	p, s := m.segment(t, nil)
-	m.background("evict", func() error { return m.v.Evict(context.Background(), p, s) })
+	m.background("evict", func() error { return m.v.Transfers.Evict(context.Background(), p, s) })
 }
 
 // evictBackwards tries to evict all segments, in the order in which the fewest are evictable.
 func (m *life) evictBackwards(*rapid.T) {
-	for _, p := range m.v.Partitions() {
+	for _, p := range m.v.Table.Partitions() {
 		for _, s := range slices.Backward(p.Segments()) {
-			m.background("evict", func() error { return m.v.Evict(context.Background(), p, s) })
+			m.background("evict", func() error { return m.v.Transfers.Evict(context.Background(), p, s) })
 		}
 	}
 }
@@ -217,14 +217,14 @@ func (m *life) evictBackwards(*rapid.T) {
 func (m *life) evictAfterLocalGap(t *rapid.T) {
 	m.uploadAll()
 	_, s := m.segment(t, func(s segments.Segment) bool { return s.State == segments.Uploaded })
-	m.background("discard an upload", func() error { return m.v.Parts().Transfers.DiscardUpload(s.File) })
+	m.background("discard an upload", func() error { return m.v.Transfers.DiscardUpload(s.File) })
 	m.evictBackwards(t)
 }
 
 func (m *life) evictByRule(r Rule) {
 	m.b.opt.Retention.For = func(string) Rule { return r }
 	m.background("evict by rule", func() error {
-		m.b.evictor.changed(context.Background(), m.v.Partitions())
+		m.b.evictor.changed(context.Background(), m.v.Table.Partitions())
 		return nil
 	})
 	m.b.opt.Retention = keepAll()
@@ -239,7 +239,7 @@ func (m *life) tierOut(*rapid.T) {
 
 func (m *life) rehydrate(t *rapid.T) {
 	_, s := m.segment(t, func(s segments.Segment) bool { return s.State == segments.Remote || s.State == segments.Rehydrating })
-	m.background("rehydrate", func() error { return m.v.Rehydrate(context.Background(), s.File) })
+	m.background("rehydrate", func() error { return m.v.Transfers.Rehydrate(context.Background(), s.File) })
 }
 
 // collectGarbage advances the clock and deletes the objects that are due.
@@ -275,7 +275,7 @@ func (m *life) isUnconfirmedPut(key string) bool {
 
 	info, err := m.store.Head(context.Background(), key)
 	m.must("head", err)
-	for _, period := range m.v.Parts().Disk.Housekeeping.Read().Unconfirmed {
+	for _, period := range m.v.Disk.Housekeeping.Read().Unconfirmed {
 		if period.Contains(info.Modified) {
 			return true
 		}
@@ -308,7 +308,7 @@ func (m *life) delayedPut(t *rapid.T) {
 func (m *life) sweep() {
 	time.Sleep(time.Second)
 	m.background("sweep", func() error {
-		if err := m.v.CheckOwner(context.Background()); err != nil {
+		if err := m.v.Owner.Check(context.Background()); err != nil {
 			return err
 		}
 		r, err := m.compare()
@@ -321,9 +321,9 @@ func (m *life) sweep() {
 }
 
 func (m *life) compare() (sweep.Result, error) {
-	stored := m.v.Parts().Sweeper.View()
+	stored := m.v.Sweeper.View()
 	return sweep.Run(context.Background(), sweep.Options{
-		Store: m.store, Volume: stored, Prefix: "p", Dirs: stored.Dirs(), Owner: "p/" + m.v.Identity().Name + "/owner",
+		Store: m.store, Volume: stored, Prefix: "p", Dirs: stored.Dirs(), Owner: "p/" + m.v.Owner.Identity().Name + "/owner",
 		DeleteOrphans: true, Verify: true, RequestBudget: 1000, Log: m.b.opt.Log,
 	}, "")
 }
@@ -331,7 +331,7 @@ func (m *life) compare() (sweep.Result, error) {
 // lose deletes the object of a segment that is still local, and runs housekeeping before any other
 // operation can notice.
 func (m *life) lose(t *rapid.T) {
-	if m.storeFault != storeHealthy || m.stepsToKill >= 0 || m.v.Owner() != nil {
+	if m.storeFault != storeHealthy || m.stepsToKill >= 0 || m.v.Owner.Err() != nil {
 		t.Skip("other things go wrong")
 	}
 	_, s := m.segment(t, func(s segments.Segment) bool { return s.State == segments.Uploaded })

@@ -19,7 +19,6 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment/segmenttest"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const (
@@ -46,7 +45,7 @@ type life struct {
 	store         *sim.Store
 	cache         *chunkcache.Cache
 	cacheLocation int // of the cache
-	v             *tier.Volume
+	v             *segments.Volume
 	b             *Background
 	logs          syncBuffer
 
@@ -215,7 +214,7 @@ func (m *life) start() {
 	})
 	m.must("open the cache", err)
 	log := slog.New(slog.NewTextHandler(&m.logs, nil))
-	m.v, err = tier.Open(m.t.Context(), segments.Options{
+	m.v, err = segments.Open(m.t.Context(), segments.Options{
 		Root: m.root, Store: bucket.Plain(m.store), Cache: m.cache, Prefix: "p", DeleteGrace: lifeGrace, Log: log, Step: m.step, Layout: "kafka",
 	})
 	m.must("start", err)
@@ -224,7 +223,7 @@ func (m *life) start() {
 		Features: func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
 		Disk:     func() (Disk, error) { return Disk{Used: 1, Total: 100}, nil },
 	})
-	m.tolerate("claim", m.v.CheckOwner(context.Background()))
+	m.tolerate("claim", m.v.Owner.Check(context.Background()))
 }
 
 // stop ends tierfs, and the broker with it.

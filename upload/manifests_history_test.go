@@ -33,7 +33,7 @@ func TestHistoryManifestIsStoredFirst(t *testing.T) {
 			return nil
 		})
 		const first = "00000000000000000000.log"
-		w.do(w.v.Rename(w.dir("a-0"), first, w.dir("a-0"), first+".deleted", 0))
+		w.do(w.v.Namespace.Rename(w.dir("a-0"), first, w.dir("a-0"), first+".deleted", 0))
 		synctest.Wait()
 		if !m.Sync(w.t.Context()) {
 			w.t.Fatalf("no manifests after the removal:\n%s", w.logs.String())

@@ -37,7 +37,7 @@ func TestManifestPrecedesDeletion(t *testing.T) {
 				w.after(2*time.Hour + manifestPace/4)
 				resume()
 				w.after(manifestPace / 4)
-				if n := len(w.v.Tombstones()); n != 0 {
+				if n := len(w.v.Deletions.Pending()); n != 0 {
 					t.Fatalf("%d tombstones are left", n)
 				}
 				if parts, _ := w.stored(); len(parts["a-0"].Records) != 2 {
@@ -64,7 +64,7 @@ func TestDeletionWithoutManifests(t *testing.T) {
 		})
 		w.deleteSegment("a-0", 0)
 		w.after(time.Hour + overdueTimeout + time.Second)
-		if n := len(w.v.Tombstones()); n != 0 {
+		if n := len(w.v.Deletions.Pending()); n != 0 {
 			t.Errorf("%d tombstones are left", n)
 		}
 	})

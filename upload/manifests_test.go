@@ -99,15 +99,15 @@ func TestManifests(t *testing.T) {
 			t.Errorf("%d requests while nothing changed", n)
 		}
 		w.deleteSegment("a-0", 0)
-		w.do(w.v.Unlink(w.dir("a-0"), "00000000000000000000.index"))
+		w.do(w.v.Namespace.Unlink(w.dir("a-0"), "00000000000000000000.index"))
 		w.deleteSegment("c-0", 0)
-		w.do(w.v.Unlink(w.dir("c-0"), "00000000000000000000.index"))
+		w.do(w.v.Namespace.Unlink(w.dir("c-0"), "00000000000000000000.index"))
 		w.after(2 * manifestPace)
 		if n := requests.Load(); n != 3 { // two partitions, and the volume
 			t.Errorf("%d requests for the manifests of two partitions", n)
 		}
 		w.write("b-0/leader-epoch-checkpoint.tmp", []byte("0\n1\n1 0\n"))
-		w.do(w.v.Rename(w.dir("b-0"), "leader-epoch-checkpoint.tmp", w.dir("b-0"), "leader-epoch-checkpoint", 0))
+		w.do(w.v.Namespace.Rename(w.dir("b-0"), "leader-epoch-checkpoint.tmp", w.dir("b-0"), "leader-epoch-checkpoint", 0))
 		finish()
 
 		parts, root := w.stored()
@@ -246,7 +246,7 @@ func TestManifestsOfAnotherOwner(t *testing.T) {
 		w.deleteSegment("a-0", 0)
 		w.after(2 * manifestPace)
 		finish()
-		if err := w.v.Owner(); err == nil {
+		if err := w.v.Owner.Err(); err == nil {
 			t.Error("the mount still takes itself for the owner")
 		}
 	})
@@ -268,7 +268,7 @@ func TestLogStartReachesTheStore(t *testing.T) {
 			t.Errorf("after DeleteRecords the manifest has the files %q", root.Files)
 		}
 		w.deleteSegment("a-0", 0)
-		w.do(w.v.Unlink(w.dir("a-0"), "00000000000000000000.index"))
+		w.do(w.v.Namespace.Unlink(w.dir("a-0"), "00000000000000000000.index"))
 		w.after(manifestPace)
 		parts, root := w.stored()
 		if log := root.Logs["a-0"]; len(parts) != 0 || log.Start != perSegment || !strings.HasSuffix(string(log.Files[storefmt.TopicFile]), " x") {

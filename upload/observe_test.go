@@ -86,7 +86,7 @@ func TestSharingRatio(t *testing.T) {
 				all := replicasOf(w, c.logs, "a-0")
 				want := redundancy.Divergence{Partition: "a-0", Cause: c.cause}
 				if c.cause == redundancy.Replica {
-					want.Volume = all[2].v.Identity().Name
+					want.Volume = all[2].v.Owner.Identity().Name
 				}
 				for i, p := range all {
 					defer p.close()
@@ -186,7 +186,7 @@ func TestStatusListsStrays(t *testing.T) {
 		if s := w.b.Status(); len(s.Strays) != 0 {
 			t.Errorf("the strays are %v", s.Strays)
 		}
-		w.do(w.v.Rename(w.dir("."), "a-0", w.dir("."), stray, 0))
+		w.do(w.v.Namespace.Rename(w.dir("."), "a-0", w.dir("."), stray, 0))
 		for _, when := range []string{"after the rename", "after a remount"} {
 			if s := w.b.Status(); len(s.Strays) != 1 || s.Strays[stray] != 2*segmentSize {
 				t.Errorf("%s the strays are %v", when, s.Strays)
@@ -216,7 +216,7 @@ func TestStatusListsSilentVolumes(t *testing.T) {
 		w.open()
 		other.open()
 		defer other.close()
-		name := other.v.Identity().Name
+		name := other.v.Owner.Identity().Name
 		w.after(3 * time.Hour)
 		if got := w.b.Status().Silent; len(got) != 0 || counts.Load() != 0 {
 			t.Fatalf("while all volumes are running, %d references were read and the status lists %+v", counts.Load(), got)

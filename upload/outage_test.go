@@ -142,7 +142,7 @@ func TestLongOutageOfManyPartitions(t *testing.T) {
 		if n := checks.Load(); n > maxInterrupted+8 {
 			t.Errorf("%d segments were read during the outage", n)
 		}
-		if n := len(w.v.Tombstones()); n > 8 {
+		if n := len(w.v.Deletions.Pending()); n > 8 {
 			t.Errorf("%d tombstones", n)
 		}
 		tries := len(w.puts.all())
@@ -251,7 +251,7 @@ func TestOutageOfTenMinutes(t *testing.T) {
 				}
 			}
 		}
-		if n := len(w.v.Tombstones()); n > 8 {
+		if n := len(w.v.Deletions.Pending()); n > 8 {
 			t.Errorf("%d tombstones", n)
 		}
 	})

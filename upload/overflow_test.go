@@ -189,7 +189,7 @@ func TestCleanerWaitsForEvictions(t *testing.T) {
 		r.pass(1, anyOffset)
 		name := r.segments[0].name(".log.cleaned")
 		r.put(name, nil)
-		output, err := r.v.Lookup(r.dir("t-0"), name)
+		output, err := r.v.Namespace.Lookup(r.dir("t-0"), name)
 		r.do(err)
 		defer output.File.Release()
 		waits := func(f *segments.File) bool {

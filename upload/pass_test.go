@@ -13,10 +13,9 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/tier"
-	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
 // passes is a seeded volume with a Background whose loops do not run. The test runs their passes
@@ -25,7 +24,7 @@ type passes struct {
 	tb    testing.TB
 	root  int
 	store *sim.Store
-	v     *tier.Volume
+	v     *segments.Volume
 	b     *Background
 	watch *segments.Watch
 }
@@ -41,14 +40,14 @@ func seeded(tb testing.TB, partitions, perPartition int) *passes {
 	w.root, err = unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)
 	tb.Cleanup(func() { _ = unix.Close(w.root) })
-	w.v, err = tier.Open(tb.Context(), segments.Options{Root: w.root, Store: bucket.Plain(w.store), Prefix: "p"})
+	w.v, err = segments.Open(tb.Context(), segments.Options{Root: w.root, Store: bucket.Plain(w.store), Prefix: "p"})
 	w.do(err)
 	tb.Cleanup(func() { _ = w.v.Close() })
-	w.do(w.v.CheckOwner(tb.Context()))
+	w.do(w.v.Owner.Check(tb.Context()))
 	w.b = New(Options{Volume: w.v, Store: bucket.Plain(w.store), Retention: Retention{For: func(string) Rule {
 		return Rule{Tiered: true, Age: time.Hour, Size: 1 << 30}
 	}}})
-	w.watch = w.v.Watch()
+	w.watch = w.v.Table.Watch()
 	tb.Cleanup(w.watch.Close)
 	return w
 }
@@ -75,13 +74,13 @@ func (w *passes) change(files []*segments.File) {
 // actives returns the active segments of the first n partitions.
 func (w *passes) actives(n int) (files []*segments.File) {
 	w.tb.Helper()
-	for _, p := range w.v.Partitions()[:n] {
+	for _, p := range w.v.Table.Partitions()[:n] {
 		fd, err := unix.Openat(w.root, p.Path(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		w.do(err)
 		h, err := handle.At(fd, "")
 		w.do(err)
 		segs := p.Segments()
-		e, err := w.v.Lookup(segments.Dir{FD: fd, Handle: h}, segs[len(segs)-1].Name())
+		e, err := w.v.Namespace.Lookup(segments.Dir{FD: fd, Handle: h}, segs[len(segs)-1].Name())
 		w.do(err)
 		files = append(files, e.File)
 		w.tb.Cleanup(e.File.Release)
@@ -124,7 +123,7 @@ func TestPassCost(t *testing.T) {
 		if n := requests() - claim; n > 0 {
 			t.Errorf("%d requests", n)
 		}
-		for _, p := range w.v.Partitions() {
+		for _, p := range w.v.Table.Partitions() {
 			if n, m := len(p.NotUploaded()), len(p.NotRemote()); n != 1 || m != 1 {
 				t.Errorf("a pass checks %d and %d of %d segments", n, m, segments)
 			}
@@ -142,7 +141,7 @@ func TestPassCost(t *testing.T) {
 func TestPassFinishesWhatStopped(t *testing.T) {
 	w := seeded(t, 1, 5)
 	w.pass(t.Context())
-	p := w.v.Partitions()[0]
+	p := w.v.Table.Partitions()[0]
 	s := p.Segments()[2]
 	inWay := p.Path() + "/" + s.Name()
 	w.do(unix.Mkdirat(w.root, inWay, 0o700))

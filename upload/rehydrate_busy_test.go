@@ -67,7 +67,7 @@ func (w *world) readSealed(partition string, segments uint64) (remote int) {
 	w.t.Helper()
 	for i := range segments {
 		want, _, _ := segmenttest.Kafka(i*perSegment, 2, perSegment/2, 1000)
-		e, err := w.v.Lookup(w.dir(partition), backing.SegmentName(i*perSegment))
+		e, err := w.v.Namespace.Lookup(w.dir(partition), backing.SegmentName(i*perSegment))
 		w.do(err)
 		got, src := make([]byte, len(want)), e.File.ReadLocation()
 		if src.Local() {

@@ -118,7 +118,7 @@ func TestRehydrateDuringEvictorPass(t *testing.T) {
 			t.Error("the evictor has not begun to evict the first segment")
 		}
 		p := w.partition("a-0")
-		err := w.v.Evict(w.t.Context(), p, p.Segments()[1])
+		err := w.v.Transfers.Evict(w.t.Context(), p, p.Segments()[1])
 		r, backErr := w.b.Rehydrate(w.t.Context(), RehydrateOptions{})
 		close(resume)
 		if err != nil || backErr != nil || r.Back.Segments != 1 {

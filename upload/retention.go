@@ -10,7 +10,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Retention configures which segments stay local.
@@ -21,7 +20,7 @@ type Retention struct {
 	// ForPartition, if it is not nil, adjusts the result of For for one partition. known is false
 	// while the broker's own settings of the topic are awaited. Only disk pressure and an explicit
 	// request then evict the partition's segments.
-	ForPartition func(p *tier.Partition, rule Rule) (adjusted Rule, known bool)
+	ForPartition func(p *segments.Partition, rule Rule) (adjusted Rule, known bool)
 	// When more than DiskHigh percent of the local disk is in use, the oldest segments of all
 	// topics are evicted until at most DiskLow percent is in use. A DiskHigh of 0 or above 99
 	// disables this.

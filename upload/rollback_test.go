@@ -106,7 +106,7 @@ func TestRollbackBehindStoredManifest(t *testing.T) {
 
 		crash := w.mountUntilCrash()
 		w.after(3 * day)
-		if err := w.v.Parts().Owner.Err(); !errors.Is(err, ownership.ErrNotOwner) || !strings.Contains(err.Error(), "restore --older") {
+		if err := w.v.Owner.Err(); !errors.Is(err, ownership.ErrNotOwner) || !strings.Contains(err.Error(), "restore --older") {
 			w.t.Errorf("the ownership check returns %v", err)
 		}
 		if manifests, _ := w.stored(); len(manifests["t-0"].Records) != 4 {
@@ -130,7 +130,7 @@ func TestUndetectedRollbackKeepsObjects(t *testing.T) {
 		for range 3 {
 			crash := w.mountUntilCrash()
 			w.after(time.Hour)
-			w.do(w.v.Parts().Owner.Err())
+			w.do(w.v.Owner.Err())
 			w.orphan("t-0")
 			w.after(3 * day)
 			w.wantObjects(objects)
@@ -166,7 +166,7 @@ func TestCrashesAreNoRollback(t *testing.T) {
 		}
 
 		w.wantObjects(objects)
-		if h := w.v.Parts().Disk.Housekeeping.Read(); len(h.Unconfirmed) > 0 || !h.Taken.IsZero() {
+		if h := w.v.Disk.Housekeeping.Read(); len(h.Unconfirmed) > 0 || !h.Taken.IsZero() {
 			w.t.Errorf("the housekeeping state is %+v", h)
 		}
 	})

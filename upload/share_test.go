@@ -66,7 +66,7 @@ func TestReplicasUploadOnce(t *testing.T) {
 			}
 			p.deleteSegment("b-0", 0)
 			p.after(2 * time.Hour)
-			if n := len(p.v.Tombstones()); n > 0 {
+			if n := len(p.v.Deletions.Pending()); n > 0 {
 				t.Errorf("%d tombstones are left", n)
 			}
 		}
@@ -149,7 +149,7 @@ func (w *world) deleteFirst(dir string, count int) {
 	for _, s := range w.partition(dir).Segments()[:count] {
 		w.deleteSegment(dir, s.Start)
 		if !s.Active {
-			w.do(w.v.Unlink(w.dir(dir), strings.TrimSuffix(s.Name(), ".log")+".index"))
+			w.do(w.v.Namespace.Unlink(w.dir(dir), strings.TrimSuffix(s.Name(), ".log")+".index"))
 		}
 	}
 }

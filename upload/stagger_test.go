@@ -175,7 +175,7 @@ func TestStaggerFollowsPartitions(t *testing.T) {
 		longestStagger := func(w *world, partition string) (longest time.Duration) {
 			p := w.partition(partition)
 			for start := range uint64(100) {
-				longest = max(longest, w.v.Parts().Transfers.StaggerDelay(p, segments.Segment{Start: start}))
+				longest = max(longest, w.v.Transfers.StaggerDelay(p, segments.Segment{Start: start}))
 			}
 			return longest
 		}
@@ -185,7 +185,7 @@ func TestStaggerFollowsPartitions(t *testing.T) {
 		}
 		for _, p := range all[:2] {
 			p.do(os.Mkdir(filepath.Join(p.path, "new-0"), 0o755))
-			_, err := p.v.Lookup(p.dir("."), "new-0")
+			_, err := p.v.Namespace.Lookup(p.dir("."), "new-0")
 			p.do(err)
 			p.create("new-0", filepath.Base(logName("new-0", 0)), nil).close()
 		}
@@ -215,7 +215,7 @@ func TestNoStaggerBelowAttachedEnd(t *testing.T) {
 		w.after(2 * announceChanges)
 		delays := map[bool]time.Duration{}
 		for start := range uint64(2 * end) {
-			delays[start < end] += w.v.Parts().Transfers.StaggerDelay(w.partition("a-0"), segments.Segment{Start: start})
+			delays[start < end] += w.v.Transfers.StaggerDelay(w.partition("a-0"), segments.Segment{Start: start})
 		}
 		if delays[true] != 0 || delays[false] == 0 {
 			t.Errorf("the delays total %v below the attached end, and %v from there on", delays[true], delays[false])

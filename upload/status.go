@@ -14,7 +14,6 @@ import (
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Status describes where the segments are and which background work is pending. The keys of
@@ -87,8 +86,8 @@ type Topic struct {
 
 // Segment is one segment of a partition, with the reason why it may not be evicted.
 type Segment struct {
-	tier.Segment
-	Usage tier.Usage
+	segments.Segment
+	Usage segments.Usage
 	Why   layout.Reason // "" if the segment is evictable or already evicted
 }
 

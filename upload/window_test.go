@@ -226,7 +226,7 @@ func TestWindowResumes(t *testing.T) {
 		w.want("a-0", "uuuuuuuuuul")
 		steps.want(t, 10, 10)
 		w.wantReading()
-		if n := len(w.v.Tombstones()); n != 0 {
+		if n := len(w.v.Deletions.Pending()); n != 0 {
 			t.Errorf("%d tombstones", n)
 		}
 	})
@@ -297,7 +297,7 @@ func TestWindowAtPauseAndStop(t *testing.T) {
 		w.after(time.Second)
 		w.halt()
 		w.wantReading()
-		if n := len(w.v.Tombstones()); n != windowSize {
+		if n := len(w.v.Deletions.Pending()); n != windowSize {
 			t.Errorf("%d tombstones", n)
 		}
 	})

@@ -25,7 +25,6 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment/segmenttest"
-	"github.com/tierfs/tierfs/tier"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -47,7 +46,7 @@ type world struct {
 	root  int
 	store *sim.Store
 	puts  *recorder
-	v     *tier.Volume
+	v     *segments.Volume
 	b     *Background
 	logs  syncBuffer
 
@@ -175,7 +174,7 @@ func (w *world) openVolume() {
 	w.root, err = unix.Open(w.path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)
 	w.tier.Root = w.root
-	w.v, err = tier.Open(w.t.Context(), w.tier)
+	w.v, err = segments.Open(w.t.Context(), w.tier)
 	w.do(err)
 }
 
@@ -228,7 +227,7 @@ func (w *world) dir(path string) segments.Dir {
 
 func (w *world) partition(path string) *segments.Partition {
 	w.t.Helper()
-	p, ok := w.v.PartitionOf(path)
+	p, ok := w.v.Table.PartitionOf(path)
 	if !ok {
 		w.t.Fatalf("no partition %s", path)
 	}
@@ -256,7 +255,7 @@ func (w *world) want(path, states string) {
 // create makes a file through the volume, as the broker does, and leaves it open.
 func (w *world) create(dir, name string, b []byte) *openFile {
 	w.t.Helper()
-	fd, e, err := w.v.Create(w.dir(dir), name, unix.O_RDWR, 0o644)
+	fd, e, err := w.v.Namespace.Create(w.dir(dir), name, unix.O_RDWR, 0o644)
 	w.do(err)
 	e.File.Opened(true)
 	f := &openFile{w, fd, e.File}
@@ -268,7 +267,7 @@ func (w *world) create(dir, name string, b []byte) *openFile {
 func (w *world) edit(dir, name string) *openFile {
 	w.t.Helper()
 	d := w.dir(dir)
-	e, err := w.v.Lookup(d, name)
+	e, err := w.v.Namespace.Lookup(d, name)
 	w.do(err)
 	fd, err := unix.Openat(d.FD, name, unix.O_RDWR|unix.O_CLOEXEC, 0)
 	w.do(err)
@@ -281,8 +280,8 @@ func (w *world) deleteSegment(dir string, start uint64) {
 	w.t.Helper()
 	d := w.dir(dir)
 	name := filepath.Base(logName(dir, start))
-	w.do(w.v.Rename(d, name, d, name+".deleted", 0))
-	w.do(w.v.Unlink(d, name+".deleted"))
+	w.do(w.v.Namespace.Rename(d, name, d, name+".deleted", 0))
+	w.do(w.v.Namespace.Unlink(d, name+".deleted"))
 }
 
 type openFile struct {

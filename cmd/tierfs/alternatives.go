@@ -82,8 +82,7 @@ func alternativesWithFlag(cmd *cobra.Command, name string) string {
 	}
 	return adviseAlternatives(cmd, func(a alternative) bool {
 		other, _, _ := cmd.Root().Find([]string{a.name})
-		f := other.Flags().Lookup(name)
-		return f != nil && f.Annotations[noEffect] == nil
+		return other.Flags().Lookup(name) != nil
 	})
 }
 

@@ -22,7 +22,7 @@ func TestWrongAlternative(t *testing.T) {
 		"attach --partition 0":              "seed",
 		"attach " + from + " " + empty:      "restore",
 		"seed --from fs:/x":                 "restore attach",
-		"plant --rename a=b":                "attach",
+		"seed --rename a=b":                 "attach",
 		"seed --topic orders " + empty:      "restore",
 		"rehydrate --store fs:/x":           "restore attach",
 		"rehydrate fs:/x":                   "restore attach",

@@ -46,7 +46,7 @@ func TestChartSchema(t *testing.T) {
 	got := schema.Properties["settings"].keys("")
 	var want []string
 	for _, k := range config.Keys() {
-		if !k.Secret && !k.Unused && !slices.Contains(notInChart, k.Path) {
+		if !k.Secret && !slices.Contains(notInChart, k.Path) {
 			want = append(want, k.Path)
 		}
 	}

@@ -5,24 +5,23 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/flusher"
 	"github.com/tierfs/tierfs/internal/mount/daemon"
 )
 
 // daemonCommand returns the hidden command that a supervisor starts.
 func daemonCommand(p *program) *cobra.Command {
-	var check, handedOver bool
+	var check bool
 	cmd := &cobra.Command{
 		Use: "daemon", Hidden: true, Args: between(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if check {
 				return daemon.CheckTakeover()
 			}
-			return daemon.Serve(cmd.Context(), handedOver, p.daemonOptions())
+			return daemon.Serve(cmd.Context(), p.daemonOptions())
 		},
 	}
-	cmd.Flags().BoolVar(&handedOver, "handed-over", false, "the previous daemon has executed this binary in place")
+	cmd.Flags().Bool("handed-over", false, "marks a daemon that its predecessor has executed in place")
 	cmd.Flags().BoolVar(&check, "check", false, "only check whether this binary can take the mount over")
 	return cmd
 }
@@ -48,16 +47,5 @@ func (p *program) daemonOptions() daemon.Options {
 	name, _ := buildVersion()
 	return daemon.Options{
 		Version: name, RunDir: p.runDir, Environ: p.environ, Stderr: p.stderr, Starter: &p.starter,
-		ParseMountArgs: parseSettingFlags,
 	}
-}
-
-// parseSettingFlags returns the origin of the settings that a command line of `tierfs mount` gives.
-func parseSettingFlags(args []string) (config.Input, error) {
-	cmd := &cobra.Command{}
-	flags := addSettingFlags(cmd)
-	if err := cmd.ParseFlags(args); err != nil {
-		return config.Input{}, err
-	}
-	return flags.input(&program{environ: os.Environ()}), nil
 }

@@ -71,7 +71,7 @@ func printPartitions(w io.Writer, list []admin.TopicPartition) error {
 	fmt.Fprintln(table, "PARTITION\tTOPIC\tSEGMENTS\tLOCAL\tREMOTE\tUPLOAD LAG")
 	var segments, local, remote int64
 	for _, t := range list {
-		size := localLogSize(t.LocalLogBytes, t.LocalBytes)
+		size := t.LocalLogBytes
 		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", printable(t.Path), printable(t.Topic), t.Segments, human.Size(size), human.Size(t.RemoteBytes), human.Size(t.LagBytes))
 		segments += t.Segments
 		local += size

@@ -67,7 +67,7 @@ func (what *readOnlyRequest) checkFlags(cmd *cobra.Command) (err error) {
 // affectsReadOnly reports whether a setting has an effect on a read-only mount.
 func affectsReadOnly(k config.Key) bool {
 	table, _, _ := strings.Cut(k.Path, ".")
-	ofCacheOrLog := !k.Unused && (table == "cache" || table == "log")
+	ofCacheOrLog := table == "cache" || table == "log"
 	return affects(k, "cat") || ofCacheOrLog ||
 		slices.Contains([]string{"fetch.concurrency", "fetch.bandwidth", "fetch.memory", "mount.read_ahead"}, k.Path)
 }

@@ -22,9 +22,8 @@ func seedCommand(p *program) *cobra.Command {
 	var what mountctl.SeedSelection
 	var number uint32
 	cmd := &cobra.Command{
-		Use:     "seed [--topic GLOB] [--partition N] [--reassignment FILE] [MOUNTPOINT [TOPIC-PARTITION...]]",
-		Aliases: []string{"plant"},
-		Short:   "Seed new Kafka replicas from the store before a partition reassignment",
+		Use:   "seed [--topic GLOB] [--partition N] [--reassignment FILE] [MOUNTPOINT [TOPIC-PARTITION...]]",
+		Short: "Seed new Kafka replicas from the store before a partition reassignment",
 		Long: `Seed creates partitions on this broker from the segments that other brokers have uploaded, without
 downloading them. When Kafka then assigns the partitions to this broker, the broker copies only the
 records that are not in the store yet.
@@ -37,9 +36,7 @@ mount and no partition is named.
 reassignment. Partitions that the broker already has are left unchanged.
 
 Execute the reassignment right after this command. If the broker restarts before it has opened a
-seeded partition, tierfs removes that partition again. See docs/operate.md#move-partitions.
-
-"tierfs plant" is an older name of this command.`,
+seeded partition, tierfs removes that partition again. See docs/operate.md#move-partitions.`,
 		Example: `  # Seed the partitions that a plan assigns to this broker, then execute the plan
   tierfs seed --reassignment plan.json /var/lib/kafka
   kafka-reassign-partitions.sh --bootstrap-server localhost:9092 --execute --reassignment-json-file plan.json

@@ -112,7 +112,7 @@ func TestSeedUsage(t *testing.T) {
 		"--reassignment plan orders-0":  "either",
 		"--topic orders --partition -1": "--partition",
 	} {
-		_, err := runHere(t, nil, append([]string{"plant", t.TempDir()}, strings.Fields(args)...)...)
+		_, err := runHere(t, nil, append([]string{"seed", t.TempDir()}, strings.Fields(args)...)...)
 		if exitStatus(err) != 2 || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", args, err)
 		}

@@ -45,7 +45,7 @@ func TestTexts(t *testing.T) {
 	}
 	settings := page("man/man5/tierfs.toml.5")
 	for _, k := range config.Keys() {
-		if k.Path != "store.part_size" && !strings.Contains(settings, manpage.Escape(k.Help)) {
+		if !strings.Contains(settings, manpage.Escape(k.Help)) {
 			t.Errorf("the page of settings does not say what %s is", k.Path)
 		}
 	}

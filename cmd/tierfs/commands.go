@@ -55,11 +55,8 @@ func (p *program) commands() (root *cobra.Command, started *bool) {
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
-		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
-			*started = true
-			p.warnOfUnusedFlags(cmd)
-		},
-		Args: rejectUnknownCommand,
+		PersistentPreRun:  func(*cobra.Command, []string) { *started = true },
+		Args:              rejectUnknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if showVersion {
 				return p.printVersion()

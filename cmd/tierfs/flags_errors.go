@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -38,6 +39,9 @@ func flagAdvice(cmd *cobra.Command, name string) string {
 	if k, ok := secretKey(name); ok {
 		return fmt.Sprintf("other users can read a command line, so set %s, or %s in the settings file", k.Env, k.Path)
 	}
+	if isSettingFlag(name) && cmd.Flags().Lookup("config") != nil {
+		return "that setting has no effect on `" + cmd.CommandPath() + "`, so omit the flag"
+	}
 	if advice := alternativesWithFlag(cmd, name); advice != "" {
 		return advice + "; `" + helpLine(cmd) + "` lists the flags of this command"
 	}
@@ -50,12 +54,13 @@ func flagAdvice(cmd *cobra.Command, name string) string {
 // nearestFlag returns the flag that was probably meant by name, or "".
 func nearestFlag(flags *pflag.FlagSet, name string) string {
 	var names []string
-	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Annotations[noEffect] == nil {
-			names = append(names, f.Name)
-		}
-	})
+	flags.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 	return suggest.Name(name, names)
+}
+
+// isSettingFlag reports whether a name is the long flag of a setting.
+func isSettingFlag(name string) bool {
+	return slices.ContainsFunc(config.Keys(), func(k config.Key) bool { return k.Flag == name })
 }
 
 // secretKey returns the secret setting that would have this flag.

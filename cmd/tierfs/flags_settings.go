@@ -95,8 +95,8 @@ var shortFlags = map[string]string{
 	"mount.sidecar":        "sidecar",
 }
 
-// addSettingFlags gives a command --config, --store, --from and a flag for each setting. Flags that
-// have no effect on the command are hidden; see commandSettings.
+// addSettingFlags gives a command --config, --store, --from and a flag for each setting that it
+// uses; see commandSettings.
 func addSettingFlags(cmd *cobra.Command) *settingFlags { return addSettingFlagsOf(cmd, cmd.Name()) }
 
 // addSettingFlagsOf is addSettingFlags for a command that has another name in commandSettings.
@@ -110,7 +110,7 @@ func addSettingFlagsOf(cmd *cobra.Command, command string) *settingFlags {
 		annotate(flag, placeholderKey, "STORE")
 	}
 	for _, k := range config.Keys() {
-		if k.Secret { // every user can see the command line of a process
+		if k.Secret || !affects(k, command) { // every user can see the command line of a process
 			continue
 		}
 		names := []string{k.Flag}
@@ -123,10 +123,6 @@ func addSettingFlagsOf(cmd *cobra.Command, command string) *settingFlags {
 			longForm := i == 0 && k.Path != "encryption.identity_file"
 			onlyForMount := k.Path == "mount.sidecar" && command != "mount"
 			flag.Hidden = longForm || onlyForMount
-			if !affects(k, command) {
-				flag.Hidden = true
-				annotate(flag, noEffect, "")
-			}
 			annotate(flag, placeholderKey, settingPlaceholder(k.Path))
 			if k.Bool {
 				flag.NoOptDefVal = "true"

@@ -81,13 +81,11 @@ func TestDidYouMean(t *testing.T) {
 	}
 }
 
-// A flag without an effect is accepted with a warning, and the help does not show it.
+// A command has the flags of only those settings that it uses.
 func TestFlagWithoutEffect(t *testing.T) {
-	var stdout, stderr strings.Builder
-	p := program{stdout: &stdout, stderr: &stderr}
-	must(t, p.run(t.Context(), []string{"probe", "fs:" + t.TempDir(), "--layout=kafka", "--store-prefix=p"}))
-	if want := "tierfs: warning: --layout has no effect on `tierfs probe`\n"; stderr.String() != want {
-		t.Errorf("got %q, want %q", &stderr, want)
+	_, err := runHere(t, nil, "probe", "fs:"+t.TempDir(), "--store-prefix=p", "--cache-size=1GiB")
+	if exitStatus(err) != 2 || !strings.Contains(err.Error(), "--cache-size; that setting has no effect on `tierfs probe`") {
+		t.Errorf("got %v", err)
 	}
 	if help, _ := runHere(t, nil, "help", "probe"); strings.Contains(help, "--layout") {
 		t.Errorf("the help shows --layout:\n%s", help)

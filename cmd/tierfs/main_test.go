@@ -25,7 +25,7 @@ func runHere(t *testing.T, env []string, args ...string) (stdout string, err err
 // The config command shows each value with where it came from, and no secret.
 func TestConfigCommand(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "t.toml")
-	if err := os.WriteFile(file, []byte("[upload]\nconcurrency = 7\n[store]\npart_size = \"32 MiB\"\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte("[upload]\nconcurrency = 7\n[store]\nconnection_idle_timeout = \"3 s\"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	env := []string{"TIERFS_CONFIG=" + file, "TIERFS_STORE_S3_ACCESS_KEY=me", "TIERFS_STORE_S3_SECRET_KEY=hush", "TIERFS_CACHE_SIZE=1 GiB"}
@@ -41,7 +41,7 @@ func TestConfigCommand(t *testing.T) {
 		`store.prefix = "kafka-1" # flag --store`,
 		"store.s3.secret_key = *** # environment TIERFS_STORE_S3_SECRET_KEY",
 		`fetch.timeout = "auto" # default`,
-		`store.part_size = "32 MiB" # file ` + file + ":4",
+		`store.connection_idle_timeout = "3 s" # file ` + file + ":4",
 	} {
 		found := false
 		for line := range strings.Lines(out) {
@@ -95,7 +95,7 @@ func TestPrintStatus(t *testing.T) {
 	s := admin.Status{
 		PID: 7, Mountpoint: "/m", Source: "/s", Writes: "through", Volume: "id", VolumeName: "kafka-1", OwnerWhy: "it is a copy",
 		Store:    admin.Store{Backend: "fs", Location: "fs:/d", Error: "away"},
-		Segments: map[string]int64{"remote": 12345}, Bytes: map[string]int64{"local": 3 << 30, "remote": 5 << 40},
+		Segments: map[string]int64{"remote": 12345}, Bytes: map[string]int64{"local": 3 << 30, "remote": 5 << 40}, LocalLogBytes: 3 << 30,
 		NotEvictableBytes: map[string]int64{"high watermark": 1 << 20}, UploadStalled: true, UploadStalledWhy: "no answer",
 		UploadLagBytes: 7 << 20, UploadOldestSeconds: 90, Quarantined: 2, Paused: true,
 		Cache:        admin.Cache{RefetchedBytes: 12 << 30, WantedBytes: 6 << 30},

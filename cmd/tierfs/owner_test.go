@@ -16,11 +16,11 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/store/backend"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure/azuretest"
-	"github.com/tierfs/tierfs/objstore/backend"
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
 	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
@@ -61,7 +61,7 @@ func TestOwnerOnEveryStore(t *testing.T) {
 		open func(*testing.T) objstore.Store
 	}{
 		{"fs", opened(location.Config{Backend: "fs", FS: location.FS{Path: t.TempDir()}})},
-		{"sim", opened(location.Config{Backend: "sim"})},
+		{"sim", func(*testing.T) objstore.Store { return sim.New(sim.Options{}) }},
 		{"sim without conditional writes", func(*testing.T) objstore.Store { return sim.New(sim.Options{NoConditional: true}) }},
 		{"s3", opened(s3(amazon.Endpoint))},
 		{"s3 without conditional writes", opened(s3(plain.URL))},

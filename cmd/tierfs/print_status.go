@@ -53,7 +53,7 @@ func (t statusTable) data(s *admin.Status) {
 	if s.Unread > 0 {
 		t.row("startup", "%s still to be read, and not included below", human.Quantity(s.Unread, "directory"))
 	}
-	t.row("log size", "%s", logSize(localLogSize(s.LocalLogBytes, s.Bytes["local"]), s.Bytes["remote"]))
+	t.row("log size", "%s", logSize(s.LocalLogBytes, s.Bytes["remote"]))
 	if stored := s.Stored; stored.TailBytes+stored.RemovedBytes+stored.RepeatedBytes > 0 {
 		t.row("in the store", "%s%s", storedText(stored.Bytes-stored.RepeatedBytes, stored.TailBytes, stored.RemovedBytes), when(len(s.Shared.Others) > 0, "; shared objects count in full"))
 	}
@@ -128,15 +128,6 @@ func (t statusTable) daemon(s *admin.Status) {
 		t.row("own supervisor", "%s", s.Holder.Why)
 	}
 	t.row("write mode", "%s", because(s.Writes, s.WritesWhy))
-}
-
-// localLogSize returns the size of local segments. A daemon up to version 0.6.0 reports only the
-// space that is allocated to them.
-func localLogSize(size *int64, allocated int64) int64 {
-	if size == nil {
-		return allocated
-	}
-	return *size
 }
 
 // logSize splits the size of the log between the local disk and the store.
@@ -239,7 +230,7 @@ func printTopics(w io.Writer, topics []admin.Topic, compressed bool) error {
 			segments += n
 		}
 		fmt.Fprintf(table, "%s\t%d\t%d\t%s\t%s\t%s%s\t%s\t%s\t%s\t%s\n", printable(t.Name), t.Partitions, segments,
-			human.Size(localLogSize(t.LocalLogBytes, t.LocalBytes)), human.Size(t.RemoteBytes), when(compressed, human.Size(t.StoredBytes)+"\t"),
+			human.Size(t.LocalLogBytes), human.Size(t.RemoteBytes), when(compressed, human.Size(t.StoredBytes)+"\t"),
 			human.Size(t.LagBytes), human.Size(t.CachedBytes), human.Minute(t.OldestLocal), orElse(t.Rule, "-"), health.ReasonLabel(t.Why))
 	}
 	fmt.Fprintln(table, sizeLegend+"CACHED: the part of REMOTE that is in the chunk cache."+

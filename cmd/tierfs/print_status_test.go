@@ -106,7 +106,7 @@ func TestDescribeUnstored(t *testing.T) {
 // A cold scan that the read-ahead has kept from waiting has no hits, and only all is 100 %.
 func TestStatusRates(t *testing.T) {
 	s := admin.Status{
-		Bytes: map[string]int64{"local": 1 << 10, "remote": 96 << 20},
+		Bytes: map[string]int64{"local": 1 << 10, "remote": 96 << 20}, LocalLogBytes: 1 << 10,
 		Cache: admin.Cache{Hits: 1499, Misses: 1, ReadBytes: 96 << 20},
 	}
 	var out strings.Builder

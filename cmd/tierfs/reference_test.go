@@ -20,7 +20,7 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-var writeReference = flag.Bool("write-reference", false, "regenerate the pages in docs/reference")
+var writeReference = flag.Bool("write-reference", false, "regenerate the pages in docs/reference, and the list of JSON fields")
 
 // TestReference checks that the generated part of each reference page matches the code.
 func TestReference(t *testing.T) {
@@ -118,9 +118,6 @@ func settingsReference() string {
 	var b strings.Builder
 	section := ""
 	for _, k := range config.Keys() {
-		if k.Unused {
-			continue
-		}
 		dot := strings.LastIndexByte(k.Path, '.')
 		if k.Path[:dot] != section {
 			section = k.Path[:dot]

@@ -37,10 +37,10 @@ func TestReportsShowTheirFlags(t *testing.T) {
 	}
 }
 
-// check and plant choose the only mount if the command line names none.
+// check and seed choose the only mount if the command line names none.
 func TestReportsUseTheOnlyMount(t *testing.T) {
 	point := filepath.Join(t.TempDir(), "gone")
-	for _, args := range [][]string{{"check", "--store", "fs:" + t.TempDir()}, {"plant", "--topic", "orders"}} {
+	for _, args := range [][]string{{"check", "--store", "fs:" + t.TempDir()}, {"seed", "--topic", "orders"}} {
 		p := program{stdout: io.Discard, stderr: io.Discard, runDir: t.TempDir(), mountTable: func() ([]mountinfo.Mount, error) {
 			return []mountinfo.Mount{{Point: point, Type: mountinfo.FSType}}, nil
 		}}

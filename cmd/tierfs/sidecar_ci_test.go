@@ -66,7 +66,7 @@ func TestSeededPermissions(t *testing.T) {
 	} {
 		must(t, os.Chown(w.backingDir, int(c.uid), 7))
 		must(t, unix.Chmod(w.backingDir, c.root))
-		w.must("plant", w.backingDir, partition)
+		w.must("seed", w.backingDir, partition)
 		for name, want := range map[string]uint32{"": c.dir, "00000000000000000000.index": c.file, "leader-epoch-checkpoint": c.file} {
 			var st unix.Stat_t
 			must(t, unix.Stat(filepath.Join(w.backingDir, partition, name), &st))

@@ -22,9 +22,9 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/testutil/child"
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
 // agedPartitions is the number of partitions in the group "broker-segments".

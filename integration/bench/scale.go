@@ -14,7 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/tier/tiertest"
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 )
 
 // perPartition is how many remote segments each partition of the group "scale" has.

@@ -33,7 +33,7 @@ func newScratch(ctx context.Context, url string) (*scratch, error) {
 	if err != nil {
 		return nil, err
 	}
-	if given.Backend == "fs" || given.Backend == "sim" {
+	if given.Backend == "fs" {
 		return nil, errors.New("STORE must be a bucket: s3://, gs:// or az://")
 	}
 	if err := checkEnvironment(); err != nil {

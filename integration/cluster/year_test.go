@@ -17,14 +17,14 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 )
 
-// release050 is the commit of tierfs 0.5.0.
-const release050 = "3f40c2a7"
+// lastRelease is the commit of tierfs 0.9.0.
+const lastRelease = "8562ea3a"
 
 // TestYear takes a cluster of three brokers through the accidents of a year. After each one, the
 // status must be OK, the drill must have no finding, and the topics must match their ledgers. The
 // binary has waits of seconds, so that all grace periods pass within the test.
 func TestYear(t *testing.T) {
-	old := fixture.BinaryOfCommit(t, release050)
+	old := fixture.BinaryOfCommit(t, lastRelease)
 	y := newYear(t, fixture.BinaryOf(t, binaries.ShortWaits))
 	t.Parallel()
 	fixture.ReserveBrokers(t, 6)

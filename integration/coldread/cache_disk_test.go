@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/tier/tiertest"
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 )
 
 // TestFullCacheDisk completely fills the cache's disk. The cache releases its space and reads

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/tier/tiertest"
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 )
 
 // TestFewInodes has other files take the inodes of a disk that has free blocks. Cold reads leave the last
@@ -46,7 +46,7 @@ func TestFewInodes(t *testing.T) {
 
 	leave(36)
 	p.VerifyAll()
-	p.Stop() // waits for the cache's writes
+	p.Stop()                 // waits for the cache's writes
 	if n := free(); n < 32 { // an unmount saves a few files
 		t.Fatalf("cold reads have left %d of 36 inodes", n)
 	}

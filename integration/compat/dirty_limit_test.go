@@ -33,11 +33,11 @@ const (
 	dirtyRounds = 44
 )
 
-// TestFullDiskUnderRaisedLimit upgrades a mount of 0.7.0, whose limit on dirty pages is fixed. It
-// fills the disk once the limit has risen and the kernel has many dirty pages. Every byte that
+// TestFullDiskUnderRaisedLimit upgrades a mount of the last release. It fills the disk
+// once the limit on dirty pages has risen and the kernel has many dirty pages. Every byte that
 // write(2) has accepted must reach the disk, whichever daemon serves the mount by then.
 func TestFullDiskUnderRaisedLimit(t *testing.T) {
-	old := fixture.BinaryOfCommit(t, release070)
+	old := fixture.BinaryOfCommit(t, lastRelease)
 	for name, takeOver := range map[string]func(*fixture.Plain){
 		"same daemon": func(*fixture.Plain) {},
 		"crash": func(p *fixture.Plain) {

@@ -1,6 +1,5 @@
-// Package compat tests this version against the released ones. It opens a sample that the last
-// release wrote, upgrades running mounts of the releases, and checks that they refuse newer
-// formats.
+// Package compat tests this version against the released ones. It opens the disk and the bucket of
+// each release, and upgrades running mounts of the last one.
 //
 // The tests build the releases from the repository's history, so they need a clone that has it.
 package compat

@@ -4,12 +4,9 @@ package compat
 
 import (
 	"errors"
-	"maps"
 	"os"
 	"os/exec"
-	"strings"
 	"sync"
-	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 )
@@ -17,7 +14,7 @@ import (
 // startFakeBroker starts a process that keeps the lock file open, as a running broker does. The
 // caller may stop the process early.
 //
-// The test process must not open the file itself. `tierfs plant` takes all lock files of a process
+// The test process must not open the file itself. `tierfs seed` takes all lock files of a process
 // for the log directories of one broker, which would include those of parallel tests.
 func startFakeBroker(p *fixture.Plain) (stop func()) {
 	p.T.Helper()
@@ -39,32 +36,10 @@ func startFakeBroker(p *fixture.Plain) (stop func()) {
 	return stop
 }
 
-// stateAndSegments returns a picture of the backing directory without the cache, and without the
-// directory that stops brokers, whose README each version writes in its own words.
-func stateAndSegments(p *fixture.Plain) map[string]string {
-	all := fixture.Snapshot(p.T, p.Path(""))
-	maps.DeleteFunc(all, func(path, _ string) bool {
-		return path == "/." || strings.HasPrefix(path, "/.tierfs/cache") || strings.Contains(path, "RUN-tierfs-mount-FIRST")
-	})
-	return all
-}
-
-// release is the commit of the first release, which does not support shared objects.
-const release = "587c6bc"
-
-// firstRelease builds the first release from the project's history. That takes a minute, so only
-// the long form of the tests does it.
-func firstRelease(t *testing.T) string {
-	t.Helper()
-	if !fixture.Soak() {
-		t.Skip("it needs the first release, which the long form of the tests builds")
-	}
-	return fixture.BinaryOfCommit(t, release)
-}
-
-// The commits of later releases. A test of what one version does not know names that version, and
-// only a test that applies to every release uses lastRelease.
+// The commits of the releases. Only the last one can be taken over.
 const (
+	release010  = "587c6bc"
+	release020  = "1cef9b6"
 	release030  = "4cca2ff"
 	release040  = "ae4d5a9"
 	release050  = "3f40c2a7"

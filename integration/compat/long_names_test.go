@@ -17,9 +17,9 @@ import (
 )
 
 // TestAttachLongNames recovers a topic with the longest name that Kafka allows, whose partitions all
-// have the same name in keys. Version 0.3.0 uploads the first segments, and this version the rest.
+// have the same name in keys. The last release uploads the first segments, and this version the rest.
 func TestAttachLongNames(t *testing.T) {
-	old := fixture.BinaryOfCommit(t, release030)
+	old := fixture.BinaryOfCommit(t, lastRelease)
 	t.Parallel()
 	store, topic := fixture.FSStore(t), strings.Repeat("t", 249)
 	var written *ledger.Ledger

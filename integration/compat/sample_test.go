@@ -74,7 +74,7 @@ func openSample(t *testing.T, commit string) sample {
 // 0.2.0 has no `tierfs cat`, so the test knows the records' values.
 func TestSampleOf020Opens(t *testing.T) {
 	t.Parallel()
-	s := unpackSample(t, fixture.SharingRelease)
+	s := unpackSample(t, release020)
 
 	for topic, stored := range map[string]struct{ from, next int }{"t": {6, 24}, "local": {0, 6}} {
 		records := fixture.RunIn(t, s.dir, fmt.Sprintf("%s cat --from %q %s", fixture.Binary, s.store().URL(), topic))

@@ -166,30 +166,3 @@ func TestEvictionReadsOnlySegmentsInDoubt(t *testing.T) {
 		r.Mount()
 	})
 }
-
-// 0.7.0 neither writes stamps nor records how its mounts end.
-func TestStampsBeside070(t *testing.T) {
-	old := fixture.BinaryOfCommit(t, release070)
-	t.Parallel()
-
-	t.Run("within one mount", func(t *testing.T) {
-		r := newEvictionRounds(t, 1)
-		r.upgradeTo(old)
-		r.wantNoRead("a downgrade and an upgrade", func() { r.upgradeTo(fixture.Binary) })
-	})
-	t.Run("its mount dies", func(t *testing.T) {
-		r := newEvictionRounds(t, 1)
-		r.wantCompared("an unclean end of 0.7.0", func() {
-			r.Stop()
-			r.mountWith(old)
-			r.Must(r.Daemon.Kill())
-			r.mountWith(fixture.Binary)
-		})
-	})
-	t.Run("it mounts after an unclean end", func(t *testing.T) {
-		r := newEvictionRounds(t, 1)
-		r.Must(r.Daemon.Kill())
-		r.mountWith(old)
-		r.wantCompared("an upgrade from 0.7.0", func() { r.upgradeTo(fixture.Binary) })
-	})
-}

@@ -13,9 +13,9 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 )
 
-// TestUpgradeKeepsLastKey deletes the identity under a daemon of a release that does not notice it.
+// TestUpgradeKeepsLastKey deletes the identity under a daemon of the last release.
 func TestUpgradeKeepsLastKey(t *testing.T) {
-	old := fixture.BinaryOfCommit(t, release030)
+	old := fixture.BinaryOfCommit(t, lastRelease)
 	t.Parallel()
 	e, id := fixture.NewEncoded(t, fixture.FSStore(t), "v", 1), fixture.NewIdentity(t)
 	const refusal = "last copy of the encryption key"
@@ -81,13 +81,8 @@ func TestTakeoverOfOpenEvictedSegments(t *testing.T) {
 	verify("after a crash")
 }
 
-func TestTakeoverOf030(t *testing.T) {
-	takesOverRelease(t, fixture.BinaryOfCommit(t, release030))
-}
-
-// The daemon of 0.3.0 does not check its keys before an upgrade, so the new binary has to.
-func TestTakeoverOf030WithoutIdentity(t *testing.T) {
-	old := fixture.BinaryOfCommit(t, release030)
+func TestTakeoverWithoutIdentity(t *testing.T) {
+	old := fixture.BinaryOfCommit(t, lastRelease)
 	t.Parallel()
 	e := fixture.NewEncoded(t, fixture.FSStore(t), "v", 1)
 	identity := fixture.NewIdentity(t).File

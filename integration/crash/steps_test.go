@@ -25,18 +25,14 @@ var (
 	withoutDaemon = regexp.MustCompile(`/check/(attached|indexes|repair)|/restore/|/backing/restore\.go$`)
 )
 
-// sourceSteps returns the names of all durable steps in the source code of package tier and the
-// packages below internal: every string that looks like a step, every argument of step, and the
+// sourceSteps returns the names of all durable steps in the source code of the packages below
+// internal: every string that looks like a step, every argument of step, and the
 // names that convertToMarker builds from its caller's operation.
 func sourceSteps(t *testing.T) map[string]bool {
 	t.Helper()
-	var files []string
-	for _, pattern := range []string{"../../tier/*.go", "../../internal/*/*/*.go"} {
-		found, err := filepath.Glob(pattern)
-		if err != nil || len(found) == 0 {
-			t.Fatalf("no sources %s: %v", pattern, err)
-		}
-		files = append(files, found...)
+	files, err := filepath.Glob("../../internal/*/*/*.go")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no sources: %v", err)
 	}
 	found := map[string]bool{}
 	var operations, suffixes []string

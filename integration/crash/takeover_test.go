@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
 // TestTakenOver runs the matrix with takeovers. Only the daemon dies, at each point that a running

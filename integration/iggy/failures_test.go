@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
 // Iggy's own proposal for tiered storage has a table of failures and their required outcomes.

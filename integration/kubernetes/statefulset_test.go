@@ -77,7 +77,7 @@ spec: {enableServiceLinks: false, volumes: [{name: disk, emptyDir: {}}], contain
     {name: KAFKA_PROCESS_ROLES, value: broker}, {name: KAFKA_LISTENERS, value: "PLAINTEXT://$(IP):9092"},
     {name: KAFKA_CONTROLLER_LISTENER_NAMES, value: CONTROLLER}, {name: KAFKA_CONTROLLER_QUORUM_VOTERS, value: "0@%s:9093"}]}]}}`, first))
 	n.awaitReady("second")
-	n.t.Log(n.tierfs("second", `{"version": 1, "partitions": [{"topic": "orders", "partition": 0, "replicas": [1]}]}`, "plant", "--reassignment", "/dev/stdin"))
+	n.t.Log(n.tierfs("second", `{"version": 1, "partitions": [{"topic": "orders", "partition": 0, "replicas": [1]}]}`, "seed", "--reassignment", "/dev/stdin"))
 	moveFirstPartition(n.t, first, 1)
 	if n.status("second").Segments["remote"] == 0 {
 		n.t.Error("the seeded replica has no remote segment")

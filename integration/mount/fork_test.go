@@ -23,19 +23,14 @@ func setPrefix(p *fixture.Plain, from, to string) {
 }
 
 // TestForkedDisk mounts a copy of a disk under another prefix, forks it, and deletes a topic there.
-// The original loses nothing. In the long form of the tests the last release writes the disk, and
-// must refuse the fork.
+// The original loses nothing.
 func TestForkedDisk(t *testing.T) {
-	writer := fixture.Binary
-	if fixture.Soak() {
-		writer = fixture.BinaryOfCommit(t, fixture.SharingRelease)
-	}
 	for name, meta := range map[string]string{"private": "", "shared": "cluster.id=c\n"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := fixture.NewPlain(t, fixture.FSStore(t), fixture.ShortGraceSettings, "a", "b")
 			p.Write("meta.properties", []byte("version=1\nnode.id=1\n"+meta))
-			p.Daemon.SetBinary(writer)
+			p.Daemon.SetBinary(fixture.Binary)
 			p.Mount()
 			p.Evict()
 			id := p.Status().Volume
@@ -55,9 +50,6 @@ func TestForkedDisk(t *testing.T) {
 			forkVolume(c, id)
 			deleteTopic(c, "a")
 			c.VerifyAll()
-			if writer != fixture.Binary {
-				checkRefusedBy(c, writer)
-			}
 			deleteTopic(c, "b")
 			fixture.Unchanged(t, before, p.KeysWithPrefix("tierfs"))
 			p.Mount()
@@ -95,18 +87,4 @@ func deleteTopic(p *fixture.Plain, topic string) {
 	p.Must(os.RemoveAll(p.View(topic + "-0")))
 	maps.DeleteFunc(p.Logs, func(name string, _ []byte) bool { return strings.HasPrefix(name, topic+"-0/") })
 	p.EventuallyAfter(5*time.Minute, "the tombstones are gone", func() bool { return p.Metric("tierfs_tombstones") == 0 })
-}
-
-// checkRefusedBy checks that a release neither takes over the running mount nor mounts the disk.
-func checkRefusedBy(p *fixture.Plain, release string) {
-	p.T.Helper()
-	if out, err := p.Daemon.DoWith(p.Ctx, release, "upgrade", p.BackingDir); err == nil {
-		p.T.Errorf("the release has taken over the mount: %s", out)
-	}
-	p.VerifyAll()
-	p.Stop()
-	if _, err := p.Daemon.DoWith(p.Ctx, release, "mount", "--config", p.Daemon.Config(), p.BackingDir); err == nil || !strings.Contains(err.Error(), "later version") {
-		p.T.Errorf("a mount by the release: %v", err)
-	}
-	p.Mount()
 }

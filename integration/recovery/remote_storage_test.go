@@ -84,11 +84,11 @@ func TestRecoveryWithRemoteStorage(t *testing.T) {
 	}
 
 	first.Eventually("the store has the partition's local start", func() (bool, error) {
-		r, err := second.Daemon.Run(c.Ctx, "plant", "--dry-run", "--topic", "tiered", second.View())
+		r, err := second.Daemon.Run(c.Ctx, "seed", "--dry-run", "--topic", "tiered", second.View())
 		want := fmt.Sprintf("offsets 0 to %d are (only )?in Kafka's own remote storage", basesOf(first, "tiered")[0]-1)
 		return r.Code == 0 && regexp.MustCompile(want).MatchString(r.Stdout+r.Stderr), err
 	})
-	t.Log(second.Tierfs("plant", "--topic", "tiered", second.View()))
+	t.Log(second.Tierfs("seed", "--topic", "tiered", second.View()))
 	c.MustDo("reassign", "topic=tiered", "brokers=1,2")
 	readable(second)
 	t.Log(first.Tierfs("check", first.View()))

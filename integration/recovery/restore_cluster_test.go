@@ -230,7 +230,7 @@ func seedDuringRehearsal(c *fixture.Cluster, settings string) {
 	deleteRecords(from, "rehearsed", bases[2])
 	archiveTopics(from, "rehearsed")
 
-	output := target.Tierfs("plant", "--topic", "rehearsed", target.View())
+	output := target.Tierfs("seed", "--topic", "rehearsed", target.View())
 	c.T.Log(output)
 	if !strings.Contains(output, from.Status().Volume) {
 		c.T.Error("seeding does not name the volume that it has used")
@@ -294,7 +294,7 @@ func seedOpenTransaction(c *fixture.Cluster, network *proxy.Proxy) {
 	from, target := c.Nodes[1], c.Nodes[2]
 	createWithTransactions(c, "seeded", "2")
 	archiveTopics(from, "seeded")
-	c.T.Log(target.Tierfs("plant", "--topic", "seeded", target.View()))
+	c.T.Log(target.Tierfs("seed", "--topic", "seeded", target.View()))
 	if bases := basesOf(target, "seeded"); bases[len(bases)-1] <= lastTransaction {
 		c.T.Fatalf("the seeded segments %v end before the last transaction", bases)
 	}

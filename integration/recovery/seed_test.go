@@ -93,7 +93,7 @@ func seedUnassigned(c *fixture.Cluster, f *fixture.Node, topic string, partition
 	})
 }
 
-// seededRow matches a partition's row in the output of `tierfs plant`, up to the segment count.
+// seededRow matches a partition's row in the output of `tierfs seed`, up to the segment count.
 var seededRow = regexp.MustCompile(`(?m)^\S+-\d+ +(\d+) `)
 
 // seedTopic seeds a broker with a topic's partitions, using a plan that assigns them to it and to
@@ -107,7 +107,7 @@ func seedTopic(c *fixture.Cluster, f *fixture.Node, topic string, partitions int
 	plan := filepath.Join(c.T.TempDir(), "plan.json")
 	f.Must(os.WriteFile(plan, []byte(`{"version":1,"partitions":[`+strings.Join(moves, ",")+`]}`), 0o600))
 	f.Eventually("the other brokers have described the partitions", func() (bool, error) {
-		r, err := f.Daemon.Run(c.Ctx, "plant", "--dry-run", "--reassignment", plan, f.View())
+		r, err := f.Daemon.Run(c.Ctx, "seed", "--dry-run", "--reassignment", plan, f.View())
 		c.T.Logf("%s%s", r.Stdout, r.Stderr)
 		segments := 0 // a manifest may be from the time of the first uploads
 		for _, row := range seededRow.FindAllStringSubmatch(r.Stdout, -1) {
@@ -119,7 +119,7 @@ func seedTopic(c *fixture.Cluster, f *fixture.Node, topic string, partitions int
 	if n := len(f.Remote()); n > 0 {
 		c.T.Errorf("a dry run has seeded %d segments", n)
 	}
-	c.T.Log(f.Tierfs("plant", "--reassignment", plan, f.View()))
+	c.T.Log(f.Tierfs("seed", "--reassignment", plan, f.View()))
 	seeded := f.Remote()
 	if len(seeded) < 4 {
 		c.T.Fatalf("seeded: %v", seeded)
@@ -144,10 +144,10 @@ func TestSeededReplicaTruncates(t *testing.T) {
 	c.MustDo("served", "topic=main")
 	c.MustDo("produce", "topic=main", "records=2000", "batch=65536")
 	first.Eventually("the leader has described records that the other broker lacks", func() (bool, error) {
-		r, err := target.Daemon.Run(c.Ctx, "plant", "--dry-run", "--topic", "ma*", target.View())
+		r, err := target.Daemon.Run(c.Ctx, "seed", "--dry-run", "--topic", "ma*", target.View())
 		return regexp.MustCompile(`main-0 +[4-9] `).MatchString(r.Stdout), err
 	})
-	t.Log(target.Tierfs("plant", "--topic", "ma*", target.View()))
+	t.Log(target.Tierfs("seed", "--topic", "ma*", target.View()))
 	c.MustDo("reassign", "topic=main", "brokers=1,2,3")
 	first.Must(errors.Join(target.Broker.Stop(), first.Broker.Stop()))
 	behind.Must(behind.Broker.Start(c.Ctx))

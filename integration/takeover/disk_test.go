@@ -17,8 +17,8 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/loopdisk"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/testutil/child"
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
 // TestTakeoverOnFullDisk takes over a mount whose disk, which also has the cache, is completely

@@ -15,7 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
-	"github.com/tierfs/tierfs/tier/tiertest"
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 )
 
 const (

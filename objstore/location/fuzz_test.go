@@ -10,7 +10,7 @@ import (
 
 // FuzzParseURL checks that an accepted URL names a store and a valid key prefix.
 func FuzzParseURL(f *testing.F) {
-	for _, s := range []string{"fs:/dir", "s3://bucket/prefix", "gs://b/p", "az://a/c/p", "sim:", "s3://k:s@b/p"} {
+	for _, s := range []string{"fs:/dir", "s3://bucket/prefix", "gs://b/p", "az://a/c/p", "s3://k:s@b/p"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, raw string) {
@@ -19,7 +19,7 @@ func FuzzParseURL(f *testing.F) {
 			return
 		}
 		named := map[string]bool{
-			"s3": c.S3.Bucket != "", "gcs": c.GCS.Bucket != "", "azure": c.Azure.Account != "" && c.Azure.Container != "", "fs": path.IsAbs(c.FS.Path), "sim": true,
+			"s3": c.S3.Bucket != "", "gcs": c.GCS.Bucket != "", "azure": c.Azure.Account != "" && c.Azure.Container != "", "fs": path.IsAbs(c.FS.Path),
 		}
 		if !named[c.Backend] {
 			t.Errorf("%q: %+v", raw, c)

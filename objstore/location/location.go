@@ -15,8 +15,7 @@ import (
 
 // ParseURL parses the argument of `--store`: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or
 // az://account/container/prefix. The result has only the fields that the URL specifies; Prefix is
-// "" if the URL has no prefix. The scheme sim: selects the in-memory store for tests, which the
-// settings reject.
+// "" if the URL has no prefix.
 func ParseURL(raw string) (Config, error) {
 	scheme, rest, ok := strings.Cut(raw, ":")
 	if !ok {
@@ -25,8 +24,6 @@ func ParseURL(raw string) (Config, error) {
 	switch scheme = strings.ToLower(scheme); scheme {
 	case "fs":
 		return parseFS(raw, rest)
-	case "sim":
-		return Config{Backend: "sim"}, nil
 	case "s3", "gs", "az":
 		return parseBucket(raw, scheme, rest)
 	case "http", "https":

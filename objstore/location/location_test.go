@@ -20,7 +20,6 @@ func TestParseURL(t *testing.T) {
 	for url, want := range map[string]location.Config{
 		"fs:/var/store":         {Backend: "fs", FS: location.FS{Path: "/var/store"}},
 		"fs:///var/store/":      {Backend: "fs", FS: location.FS{Path: "/var/store"}},
-		"sim:":                  {Backend: "sim"},
 		"s3://bucket":           s3("bucket", ""),
 		"s3://bucket/":          s3("bucket", ""),
 		"s3://bucket/kafka-1":   s3("bucket", "kafka-1"),

@@ -68,7 +68,7 @@ func diagnoseUnmountedBackup(c *config.Config) []Diagnosis {
 
 // endedTopics returns the Kafka topics in a backing directory, and whether their tiering was ended.
 func endedTopics(backingDir string) (map[string]bool, error) {
-	kafka, err := layout.New(layout.Kafka, 0)
+	kafka, err := layout.Find(layout.Kafka, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -35,9 +35,6 @@ Durations are written "300 ms", "6 h" or "1 d", sizes "64 MiB" or "4 GB".`)
 	section := ""
 	for _, k := range config.Keys() {
 		dot := strings.LastIndexByte(k.Path, '.')
-		if k.Unused {
-			continue
-		}
 		if k.Path[:dot] != section {
 			section = k.Path[:dot]
 			m.Macro("SH", "["+section+"]")

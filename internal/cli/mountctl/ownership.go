@@ -30,7 +30,7 @@ func TakeOwnership(
 		return result, err
 	}
 	if request.Volume == "" {
-		mayFork := reportsWrongLocation(before.OwnerWhy) && strings.Contains(before.OwnerWhy, "fork")
+		mayFork := strings.Contains(before.OwnerWhy, backing.ErrLocation.Error()) && strings.Contains(before.OwnerWhy, "fork")
 		request.Volume, err = confirm(before, mayFork)
 		if err != nil {
 			return result, err
@@ -48,11 +48,4 @@ func TakeOwnership(
 		result.ForkLocation = after.Store.Location
 	}
 	return result, nil
-}
-
-// reportsWrongLocation reports whether a daemon's message contains [backing.ErrLocation], in the
-// current wording or in that of an older daemon.
-func reportsWrongLocation(message string) bool {
-	const olderWording = "the settings name another location than the volume's"
-	return strings.Contains(message, backing.ErrLocation.Error()) || strings.Contains(message, olderWording)
 }

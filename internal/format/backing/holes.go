@@ -17,7 +17,7 @@ import (
 // A directory has no holes if its layout has no index, if it is not a partition, or if it is being
 // deleted. A segment that the broker is about to delete or replace (N.log.deleted and the like)
 // counts as present, because the broker finishes that operation at its next startup.
-func Holes(rules layout.Rules, path string, names []string) []uint64 {
+func Holes(rules *layout.Broker, path string, names []string) []uint64 {
 	suffix := storefmt.IndexSuffix
 	if rules != nil {
 		suffix = rules.IndexSuffix()

@@ -33,10 +33,10 @@ func TestHoles(t *testing.T) {
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			for kind, want := range map[layout.Kind]bool{layout.Kafka: c.kafka, "": c.unknown, layout.Generic: false} {
-				var rules layout.Rules
+				var rules *layout.Broker
 				if kind != "" {
 					var err error
-					if rules, err = layout.New(kind, 0); err != nil {
+					if rules, err = layout.Find(kind, 0); err != nil {
 						t.Fatal(err)
 					}
 				}

@@ -37,7 +37,7 @@ func parseHeader(mem []byte) (*Table, error) {
 		return nil, damaged("wrong magic number")
 	}
 	version := binary.NativeEndian.Uint32(mem[versionAt:])
-	if version < firstVersion || version > attachedVersion {
+	if version < oldestVersion || version > tableVersion {
 		return nil, ErrVersion
 	}
 	if binary.NativeEndian.Uint32(mem[sumAt:]) != headerSum(mem, version) {

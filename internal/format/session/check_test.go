@@ -38,7 +38,7 @@ func TestDamagedTable(t *testing.T) {
 		harm func(mem []byte)
 	}{
 		"magic":              {ErrDamaged, func(mem []byte) { mem[0]++ }},
-		"version":            {ErrVersion, func(mem []byte) { mem[versionAt] = attachedVersion + 1 }},
+		"version":            {ErrVersion, func(mem []byte) { mem[versionAt] = tableVersion + 1 }},
 		"room":               {ErrDamaged, func(mem []byte) { mem[inodesAt]++ }},
 		"text":               {ErrDamaged, func(mem []byte) { mem[requestAt+16]++ }},
 		"length of a text":   {ErrDamaged, func(mem []byte) { mem[nameAt+7]++ }},

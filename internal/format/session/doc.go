@@ -4,6 +4,5 @@
 // The memory is a memfd. The daemon maps it and passes the descriptor to its supervisor; the next
 // daemon receives it and continues to serve the same mount. [Table] and [Requests] describe the
 // guarantees when a daemon is killed. The layout of the table is fixed, so that one released
-// version can take over the mount of another. [Table.RefuseOlder] and [Table.KeepRequests] exclude
-// binaries that know only table version 1.
+// version can take over the mount of another.
 package session

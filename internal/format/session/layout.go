@@ -1,12 +1,12 @@
 package session
 
-// The table, version 1 to 6, is a memfd that the daemon maps shared. Numbers are in native byte
+// The table is a memfd that the daemon maps shared. Numbers are in native byte
 // order. A 4-byte checksum is the low half of XXH3-64. Each mutable field is one aligned word,
 // which no checksum covers.
 //
 //	offset  size  field
 //	0       8     magic "tierfsHT"
-//	8       4     version, u32; see Table.RefuseOlder
+//	8       4     version, u32
 //	12      4     checksum, u32, of bytes 0 to 11 and 16 to 31
 //	16      8     inode capacity, u64, a multiple of 32
 //	24      8     handle capacity, u64, a multiple of 64
@@ -55,18 +55,10 @@ package session
 //	        nanoseconds since 1970; 0: not known
 const (
 	tableMagic = "tierfsHT"
-	// firstVersion marks a table that every binary can take over. The other versions have the same
-	// layout. laterVersion marks a volume that binaries with only firstVersion cannot serve,
-	// requestsVersion a mount with Requests, and sharedVersion such a mount whose volume shares
-	// objects with other volumes.
-	firstVersion    = 1
-	laterVersion    = 2
-	requestsVersion = 3
-	sharedVersion   = 4
-	// attachedVersion marks a mount with Requests whose volume is a clone or has attached segments,
-	// and attachedBareVersion such a mount without Requests.
-	attachedBareVersion = 5
-	attachedVersion     = 6
+	// tableVersion is the version of a new table. A mount that 0.9.0 serves can also have the versions from
+	// oldestVersion on, which have the same layout.
+	tableVersion  = 6
+	oldestVersion = 3
 
 	headerSize = 4096
 	versionAt  = 8

@@ -32,7 +32,7 @@ func TestLayoutIsReleased(t *testing.T) {
 		must(t, err)
 	}
 	must(t, table.NoteExchange(Exchange{Unique: 5, Before: [2]handle.Handle{file("a"), file("bc")}}))
-	if got := xxh3.Hash(table.mem.bytes); got != 0x2431f69ea024ba6a {
+	if got := xxh3.Hash(table.mem.bytes); got != 0x844d28e3bd6b8c01 {
 		t.Errorf("the layout has changed: checksum %#x", got)
 	}
 }

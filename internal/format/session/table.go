@@ -85,55 +85,9 @@ func (t *Table) format() {
 	copy(t.mem.bytes, tableMagic)
 	binary.NativeEndian.PutUint64(t.mem.bytes[inodesAt:], t.inodes)
 	binary.NativeEndian.PutUint64(t.mem.bytes[handlesAt:], t.handles)
-	t.setVersion(firstVersion)
+	binary.NativeEndian.PutUint32(t.mem.bytes[versionAt:], tableVersion)
+	binary.NativeEndian.PutUint32(t.mem.bytes[sumAt:], headerSum(t.mem.bytes, tableVersion))
 	t.mem.set64(lastNodeAt, rootNumber)
-}
-
-// setVersion stores the version and the header's checksum atomically.
-func (t *Table) setVersion(v uint32) {
-	var word [8]byte
-	binary.NativeEndian.PutUint32(word[:], v)
-	binary.NativeEndian.PutUint32(word[4:], headerSum(t.mem.bytes, v))
-	t.mem.set64(versionAt, binary.NativeEndian.Uint64(word[:]))
-}
-
-func (t *Table) version() uint32 { return t.mem.get32(versionAt) }
-
-// RefuseOlder makes binaries that know only table version 1 refuse to take over the mount.
-func (t *Table) RefuseOlder() { t.setVersion(max(t.version(), laterVersion)) }
-
-// RefuseUnshared makes binaries without support for shared objects refuse the table. It has an
-// effect only if the mount has [Requests].
-func (t *Table) RefuseUnshared() {
-	if t.KeepsRequests() {
-		t.setVersion(max(t.version(), sharedVersion))
-	}
-}
-
-// RefuseUnattached makes binaries that support neither clones nor attached segments refuse the
-// table.
-func (t *Table) RefuseUnattached() {
-	if t.KeepsRequests() {
-		t.setVersion(attachedVersion)
-	} else {
-		t.setVersion(attachedBareVersion)
-	}
-}
-
-// KeepRequests records that the supervisor keeps this mount's [Requests] from now on. Binaries
-// without support for them refuse the table.
-func (t *Table) KeepRequests() {
-	if t.version() == attachedBareVersion {
-		t.setVersion(attachedVersion)
-	} else {
-		t.setVersion(max(t.version(), requestsVersion))
-	}
-}
-
-// KeepsRequests reports whether the supervisor keeps this mount's [Requests]. If not, a binary
-// without support for them created the mount.
-func (t *Table) KeepsRequests() bool {
-	return t.version() >= requestsVersion && t.version() != attachedBareVersion
 }
 
 // rootNumber is the inode number of the root, which has no slot.
@@ -246,11 +200,11 @@ func (t *Table) SetPaused(paused bool) {
 }
 
 // StampSeries returns the number with which the mount's daemons stamp the segments that they have
-// verified, or 0 if none has set it. It is no method, because package holder releases those.
-func StampSeries(t *Table) uint64 { return t.mem.get64(stampSeriesAt) }
+// verified, or 0 if none has set it.
+func (t *Table) StampSeries() uint64 { return t.mem.get64(stampSeriesAt) }
 
-// SetStampSeries records the [StampSeries] for the next daemon.
-func SetStampSeries(t *Table, series uint64) { t.mem.set64(stampSeriesAt, series) }
+// SetStampSeries records the [Table.StampSeries] for the next daemon.
+func (t *Table) SetStampSeries(series uint64) { t.mem.set64(stampSeriesAt, series) }
 
 // NextNode returns an inode number that was never used before.
 func (t *Table) NextNode() uint64 { return t.mem.increment(lastNodeAt) }

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"encoding/binary"
 	"errors"
 	"slices"
 	"strings"
@@ -251,73 +250,5 @@ func TestInitOf(t *testing.T) {
 	}
 	if _, err := OpenTable(table.FD()); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a successor takes it: %v", err)
-	}
-}
-
-// Binaries without support for shared objects reject the table permanently, whatever is recorded in
-// it later.
-func TestRefuseUnshared(t *testing.T) {
-	table, err := newTable(32, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer table.Close()
-	table.RefuseUnshared()
-	if table.KeepsRequests() {
-		t.Error("a mount without requests seems to have them")
-	}
-	table.KeepRequests()
-	table.RefuseUnshared()
-	table.KeepRequests()
-	table.RefuseOlder()
-	if v := table.version(); v != sharedVersion {
-		t.Errorf("version %d", v)
-	}
-}
-
-// RefuseOlder changes the version that the first released binary checks, and nothing else.
-func TestRefuseOlder(t *testing.T) {
-	table, err := newTable(32, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer table.Close()
-	if err := table.SetInit([]byte("request"), []byte("reply")); err != nil {
-		t.Fatal(err)
-	}
-	if v := binary.NativeEndian.Uint32(table.mem.bytes[8:]); v != 1 {
-		t.Fatalf("a new table has version %d", v)
-	}
-	for range 2 {
-		table.RefuseOlder()
-		// The released version compares this word with 1 before it looks at anything else.
-		if v := binary.NativeEndian.Uint32(table.mem.bytes[8:]); v == 1 {
-			t.Fatal("the released version would take the table over")
-		}
-		if request, reply, err := InitOf(table.FD()); err != nil || string(request) != "request" || string(reply) != "reply" {
-			t.Fatalf("%q, %q, %v", request, reply, err)
-		}
-	}
-	again, err := OpenTable(table.FD())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := again.Close(); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// Released binaries know the versions up to sharedVersion.
-func TestRefuseUnattached(t *testing.T) {
-	table, err := newTable(32, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer table.Close()
-	for i, step := range []func(){table.RefuseUnattached, table.RefuseUnshared, table.KeepRequests, table.RefuseUnshared, table.RefuseOlder, table.RefuseUnattached} {
-		step()
-		if table.version() <= sharedVersion || table.KeepsRequests() != (i >= 2) {
-			t.Errorf("version %d after step %d", table.version(), i)
-		}
 	}
 }

@@ -30,8 +30,7 @@ func (u Upload) Bytes() (n int64) {
 
 // KnownMarker is a marker from a volume's in-memory state, for a comparison with the store.
 type KnownMarker struct {
-	//lint:ignore SA1019 programs reach this field by its released name, through tier.Stored
-	marker.Record
+	marker.Marker
 	Local bool // the segment also has a local copy
 }
 

@@ -26,7 +26,7 @@ func Summarize(s *admin.Status) *summary.Summary {
 		Sizes: summary.Sizes{
 			DiskSize: s.Disk.Size, DiskUsed: s.Disk.Used, Local: s.Bytes["local"], Remote: s.Bytes["remote"],
 			Stored: max(0, s.Stored.Bytes-s.Shared.SavedBytes), Saved: max(0, s.Shared.SavedBytes),
-			Tails: s.Stored.TailBytes, Removed: s.Stored.RemovedBytes, LocalLog: s.LocalLogBytes,
+			Tails: s.Stored.TailBytes, Removed: s.Stored.RemovedBytes, LocalLog: new(s.LocalLogBytes),
 		},
 	}
 	for _, p := range s.Problems {

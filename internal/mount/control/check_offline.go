@@ -103,7 +103,6 @@ func (d DirectoryCheck) offline(ctx context.Context, c *config.Config, backingDi
 	if err != nil {
 		return result, fmt.Errorf("%s: %w", backingDir, err)
 	}
-	rules := broker.Rules()
 	decorated, keys, err := storeconn.ForCommand(ctx, c, store, root)
 	if err != nil {
 		return result, err
@@ -113,7 +112,7 @@ func (d DirectoryCheck) offline(ctx context.Context, c *config.Config, backingDi
 	if d.Repaired != nil {
 		run = repairer(c, d.Decisions, d.Repaired)
 	}
-	o := check.Options{Root: root, Store: decorated, Location: locationOf(c), Rules: rules, Deep: d.Deep, MaxPerKind: d.Each}
+	o := check.Options{Root: root, Store: decorated, Location: locationOf(c), Rules: broker, Deep: d.Deep, MaxPerKind: d.Each}
 	o.MissingKey = keys.Keyless(ctx)
 	result, err = run(ctx, o, d.Report, d.Progress)
 	if err != nil {
@@ -133,11 +132,10 @@ func locationOf(c *config.Config) *backing.Location {
 
 // sharedDir returns the key prefix of the sharing group that the settings select for the volume, or
 // "" if the volume shares nothing.
-func sharedDir(c *config.Config, rules layout.Rules, root int) string {
+func sharedDir(c *config.Config, broker *layout.Broker, root int) string {
 	group := settings.Sharing(c).Group
 	if group == membership.ByCluster {
-		broker, ok := rules.(*layout.Broker)
-		if !ok {
+		if broker == nil {
 			return ""
 		}
 		group = broker.Cluster(func(name string) ([]byte, error) { return disk.ReadSmallFile(root, name) })

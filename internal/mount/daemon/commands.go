@@ -87,7 +87,7 @@ func (c *volumeCommands) PartitionList() admin.PartitionList {
 func partitionLine(p upload.PartitionStatus) admin.Partition {
 	line := admin.Partition{
 		Path: p.Path, LocalBytes: p.Local, UploadedBytes: p.Uploaded, RemoteBytes: p.Remote, LagBytes: p.LagBytes,
-		LocalLogBytes: new(p.LocalLog), UploadedLogBytes: new(p.UploadedLog),
+		LocalLogBytes: p.LocalLog, UploadedLogBytes: p.UploadedLog,
 	}
 	for _, n := range p.Segments {
 		line.Segments += n
@@ -189,7 +189,7 @@ func (c *volumeCommands) WarmCache(ctx context.Context, what admin.CacheRequest,
 // Check implements admin.Daemon.
 func (c *volumeCommands) Check(ctx context.Context, what admin.CheckRequest, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
 	return control.Check(c.volume.Pacer.For(ctx, diskpace.Check), check.Options{
-		Root: c.root, Store: c.store, Rules: c.volume.Table.Broker().Rules(), Deep: what.Deep, MaxPerKind: what.Each, ListStable: c.volume.Disk.WithoutSwapsAt,
+		Root: c.root, Store: c.store, Rules: c.volume.Table.Broker(), Deep: what.Deep, MaxPerKind: what.Each, ListStable: c.volume.Disk.WithoutSwapsAt,
 		MissingKey: c.keys.missingKey(ctx), Suspect: c.volume.Damage.SuspectFile,
 	}, report, progress)
 }

@@ -114,7 +114,7 @@ func (d *daemon) newReloader(keys *keyMonitor) *reloader {
 func (d *daemon) newStatusReporter(api *controlAPI) *statusReporter {
 	r := &statusReporter{
 		// These do not change while the daemon runs.
-		version: d.options.Version, writes: d.writes, configFile: configFileOf(d.keeper, d.options),
+		version: d.options.Version, writes: d.writes, configFile: configFileOf(d.keeper),
 
 		settings: d.settings, reloader: api.reloader, keeper: d.keeper, table: d.table,
 		volume: d.volume, disk: &d.disk, topics: d.topics, background: d.background,

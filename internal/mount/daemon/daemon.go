@@ -32,7 +32,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/autoseed"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -53,7 +52,6 @@ type daemon struct {
 	keeper         *holder.Keeper
 	supervisor     *supervisorLink
 	takeover       bool // this process took over a running mount
-	drained        bool // no request was in flight at the takeover
 	ended          bool // the mount is gone
 	decommissioned bool // the volume was removed from the store
 
@@ -75,7 +73,6 @@ type daemon struct {
 	cache          *chunkcache.Cache
 	compressor     *compressor
 	volume         *segments.Volume
-	released       *tier.Volume       // the same volume, only for the options of fs and upload
 	autoSeeder     *autoseed.Seeder   // may be nil
 	follower       *autoseed.Follower // may be nil
 	admin          *admin.Server
@@ -106,7 +103,7 @@ type daemon struct {
 func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *config.Config, log *slog.Logger) (_ *daemon, err error) {
 	d := &daemon{
 		clock: clock.New(clock.System),
-		cfg:   c, log: log, keeper: keeper, takeover: keeper.Has(keptFuse), drained: p.handedOver, options: p.Options,
+		cfg:   c, log: log, keeper: keeper, takeover: keeper.Has(keptFuse), options: p.Options,
 		step: crashpoint.Hook(p.Environ, p.Stderr, keeper.PID()), registry: prometheus.NewRegistry(), level: &p.level,
 		cores: p.cores, settings: &liveSettings{initial: c}, supervisor: &supervisorLink{keeper: keeper, environ: p.Environ, log: log},
 	}
@@ -233,14 +230,13 @@ func (d *daemon) openVolume(ctx context.Context) error {
 		return err
 	}
 	d.closers.push(d.closeCache)
-	d.released, err = d.openTier(ctx)
+	d.volume, err = d.openVolumeDir(ctx)
 	if err != nil {
 		return err
 	}
-	d.volume = d.released.Parts()
 	d.closers.push(d.volume.Close)
-	series := d.volume.Stamps.Inherit(session.StampSeries(d.table))
-	session.SetStampSeries(d.table, series)
+	series := d.volume.Stamps.Inherit(d.table.StampSeries())
+	d.table.SetStampSeries(series)
 	if d.takeover {
 		return nil
 	}
@@ -319,7 +315,7 @@ func (d *daemon) mount(ctx context.Context) error {
 
 	o := fs.Options{
 		Root:        d.dir.FD,
-		Volume:      d.released,
+		Volume:      d.volume,
 		Mountpoint:  d.cfg.Mount.Mountpoint,
 		FsName:      d.admin.Name(),
 		ReadAhead:   int64(d.cfg.Mount.ReadAhead),
@@ -354,7 +350,6 @@ func (d *daemon) mount(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		o.Drained = d.drained
 		d.server, err = fs.TakeOver(ctx, o)
 	} else {
 		d.server, err = fs.Mount(ctx, o)

@@ -109,7 +109,7 @@ func (d *daemon) runBackground() (stop func() error) {
 func (d *daemon) newBackground() *upload.Background {
 	c := d.cfg
 	return upload.New(upload.Options{
-		Volume:            d.released,
+		Volume:            d.volume,
 		Store:             d.conn.Uploads,
 		Features:          d.conn.Features,
 		Away:              d.conn.BreakerOpen,

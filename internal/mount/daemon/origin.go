@@ -3,11 +3,9 @@ package daemon
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
@@ -52,16 +50,16 @@ func (o settingsOrigin) memfd() (*os.File, error) {
 }
 
 // configFileOf returns the settings file that was named for the mount, or "" if none is known.
-func configFileOf(keeper *holder.Keeper, options Options) string {
-	o, _ := readOrigin(keeper, options) // a reload reports the error
+func configFileOf(keeper *holder.Keeper) string {
+	o, _ := readOrigin(keeper) // a reload reports the error
 	return o.File
 }
 
 // readOrigin returns where the settings of this mount come from.
-func readOrigin(keeper *holder.Keeper, options Options) (o settingsOrigin, err error) {
+func readOrigin(keeper *holder.Keeper) (o settingsOrigin, err error) {
 	fd, ok := keeper.Take(keptOrigin)
 	if !ok {
-		return originFromSupervisor(keeper, options.ParseMountArgs)
+		return o, errors.New("the version that created this mount did not record where its settings come from; unmount and mount once to enable reloading")
 	}
 	f := os.NewFile(uintptr(fd), keptOrigin)
 	defer f.Close()
@@ -70,19 +68,4 @@ func readOrigin(keeper *holder.Keeper, options Options) (o settingsOrigin, err e
 		o.Flags[i].Value = string(o.Values[i])
 	}
 	return o, err
-}
-
-// originFromSupervisor recovers the origin of the settings from the supervisor's command line. It
-// is the fallback for a mount whose supervisor keeps no keptOrigin.
-func originFromSupervisor(keeper *holder.Keeper, parse func([]string) (config.Input, error)) (o settingsOrigin, err error) {
-	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", keeper.PID()))
-	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
-	if err != nil || keeper.Kind() != holder.Process || len(args) < 2 || args[1] != "mount" {
-		return o, errors.New("the older version that created this mount did not record where its settings come from; unmount and mount once to enable reloading")
-	}
-	in, err := parse(args[2:])
-	if err != nil {
-		return o, err
-	}
-	return settingsOrigin{File: in.File, Flags: in.Flags}, nil
 }

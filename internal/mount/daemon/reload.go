@@ -46,7 +46,7 @@ func (r *reloader) Reload(ctx context.Context) (result admin.Reloaded, err error
 	r.settings.reloading.Lock()
 	defer r.settings.reloading.Unlock()
 	defer func() { r.recordReload(result, err) }()
-	from, err := readOrigin(r.keeper, r.options)
+	from, err := readOrigin(r.keeper)
 	if err != nil {
 		return admin.Reloaded{}, err
 	}

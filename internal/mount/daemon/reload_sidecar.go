@@ -50,7 +50,7 @@ func (r *reloader) watchSettings(ctx context.Context) {
 func (r *reloader) settingsVersion() (version string, applied bool) {
 	r.settings.reloading.Lock()
 	defer r.settings.reloading.Unlock()
-	from, err := readOrigin(r.keeper, r.options)
+	from, err := readOrigin(r.keeper)
 	if err != nil {
 		return err.Error(), false
 	}

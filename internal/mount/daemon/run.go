@@ -31,19 +31,14 @@ type Options struct {
 
 	// Starter is told when the mount serves reads. It must not be nil.
 	Starter *background.Starter
-
-	// ParseMountArgs parses the arguments of `tierfs mount`. A reload needs it only for a mount
-	// whose supervisor is too old to have recorded where the settings come from.
-	ParseMountArgs func(args []string) (config.Input, error)
 }
 
 // process is the state of this process that exists before a daemon has started.
 type process struct {
 	Options
-	level      slog.LevelVar
-	advice     atomic.Pointer[text.Advice]
-	cores      int  // the CPU cores that the process may use, before serve raises GOMAXPROCS
-	handedOver bool // the previous daemon has executed this binary in place
+	level  slog.LevelVar
+	advice atomic.Pointer[text.Advice]
+	cores  int // the CPU cores that the process may use, before serve raises GOMAXPROCS
 	// giveUp aborts a mount that systemd keeps, unless this process takes it over first. It may be nil.
 	giveUp *time.Timer
 }
@@ -55,10 +50,8 @@ func newProcess(o Options) (*process, *slog.Logger) {
 }
 
 // Serve runs the daemon that a supervisor has started, and returns when the mount is gone.
-// handedOver means that the previous daemon has executed this binary in place.
-func Serve(ctx context.Context, handedOver bool, o Options) (err error) {
+func Serve(ctx context.Context, o Options) (err error) {
 	p, log := newProcess(o)
-	p.handedOver = handedOver
 	keeper, err := holder.Connect(os.Getenv)
 	if err != nil {
 		return err

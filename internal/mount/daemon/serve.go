@@ -69,7 +69,7 @@ func (p *process) serve(ctx context.Context, keeper *holder.Keeper, c *config.Co
 		case <-started:
 		}
 	}()
-	advice := storeconn.Advice(c, text.Flag("--config", configFileOf(keeper, p.Options)))
+	advice := storeconn.Advice(c, text.Flag("--config", configFileOf(keeper)))
 	p.advice.Store(&advice)
 	d, err := p.startDaemon(starting, keeper, c, log)
 	if p.giveUp != nil {

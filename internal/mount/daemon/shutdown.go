@@ -108,7 +108,7 @@ func (d *daemon) decommission(ctx context.Context) error {
 
 // decommissionFix returns what an operator can do after an error. ready is set if no file needs the store.
 func (d *daemon) decommissionFix(ready bool, err error) string {
-	advice := storeconn.Advice(d.cfg, text.Flag("--config", configFileOf(d.keeper, d.options)))
+	advice := storeconn.Advice(d.cfg, text.Flag("--config", configFileOf(d.keeper)))
 	gc := fmt.Sprintf("if no other copy of this directory needs the objects, run `tierfs gc %s --yes %s` after 15 minutes, "+
 		"with credentials that allow deletion", advice.From(), d.volume.Owner.Identity().Name)
 	repeat := fmt.Sprintf("mount again, run `tierfs rehydrate --off %s`, and unmount", text.ShellQuote(d.cfg.Mount.Mountpoint))

@@ -138,7 +138,7 @@ func (r *statusReporter) statusOf(b *upload.Status) admin.Status {
 		Unread:              int64(b.Unread),
 		Segments:            b.Segments,
 		Bytes:               b.Bytes,
-		LocalLogBytes:       new(localLogBytes(b.Topics)),
+		LocalLogBytes:       localLogBytes(b.Topics),
 		NotEvictableBytes:   make(map[string]int64),
 		UploadStalled:       b.Stalled,
 		UploadStalledWhy:    b.StalledWhy,

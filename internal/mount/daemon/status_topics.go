@@ -16,7 +16,7 @@ func (r *statusReporter) topicList(topics []upload.Topic) []admin.Topic {
 		list = append(list, admin.Topic{
 			Name: t.Name, Partitions: t.Partitions, Segments: t.Segments, LocalBytes: t.Local, RemoteBytes: t.Remote, LagBytes: t.LagBytes, Why: string(t.Why),
 			UploadedBytes: t.Uploaded, StoredBytes: t.Stored, CachedBytes: r.cached[t.Name], OldestLocal: encodable(t.Oldest), Rule: r.topics.rules.Text(t.Name),
-			LocalLogBytes: new(t.LocalLog), UploadedLogBytes: new(t.UploadedLog),
+			LocalLogBytes: t.LocalLog, UploadedLogBytes: t.UploadedLog,
 		})
 	}
 	return list

@@ -102,24 +102,14 @@ const (
 // `tierfs daemon --check`, and reads the descriptors that the running daemon passes to that
 // command.
 func CheckTakeover() error {
-	c, err := loadSettings(checkedSettings)
-	if err != nil {
+	if _, err := loadSettings(checkedSettings); err != nil {
 		return err
-	}
-	if c.Store.Backend == "sim" { // a backend that is no longer supported
-		return errors.New("the store is in the running daemon's memory and would be lost; rehydrate everything, unmount, and mount with another store")
 	}
 	request, reply, err := session.InitOf(checkedTable)
 	if err != nil {
 		return err
 	}
-	if err := fs.CanTakeOver(request, reply); err != nil {
-		return err
-	}
-	if skipsKeyCheck(os.Args[0]) {
-		return nil
-	}
-	return checkKeysSurvive(c)
+	return fs.CanTakeOver(request, reply)
 }
 
 // execute replaces the binary of this process. It returns only if the exec fails, and the process

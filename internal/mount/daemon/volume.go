@@ -18,7 +18,6 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/tier"
 )
 
 func (d *daemon) openCache(dir int) (*chunkcache.Cache, error) {
@@ -32,8 +31,8 @@ func (d *daemon) openCache(dir int) (*chunkcache.Cache, error) {
 	return chunkcache.New(o)
 }
 
-// openTier opens the volume.
-func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
+// openVolumeDir opens the volume.
+func (d *daemon) openVolumeDir(ctx context.Context) (*segments.Volume, error) {
 	c := d.cfg
 	d.compressor = &compressor{
 		settings: d.settings, cores: d.cores, root: d.dir.FD, metrics: d.metrics.Upload, log: d.log,
@@ -59,15 +58,15 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		defer unix.Close(lock) // the volume uses a duplicate
 		o.Lock = lock
 	}
-	v, err := tier.Open(ctx, o)
+	v, err := segments.Open(ctx, o)
 	if errors.Is(err, backing.ErrServed) {
 		return nil, preflight.LockedError(c.Mount.Source)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.Mount.Source, err)
 	}
-	v.Parts().Seeder.Indexes = seed.NewIndexBudget(limited(seed.DefaultIndexMemory, d.memory.atStart/16))
-	d.shareDisk(v.Parts())
+	v.Seeder.Indexes = seed.NewIndexBudget(limited(seed.DefaultIndexMemory, d.memory.atStart/16))
+	d.shareDisk(v)
 	return v, nil
 }
 
@@ -75,38 +74,35 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 func (d *daemon) volumeOptions() segments.Options {
 	c := d.cfg
 	o := segments.Options{
-		Root:             d.dir.FD,
-		Takeover:         d.takeover,
-		Behind:           true,
-		Starts:           d.table,
-		RefuseOlder:      d.table.RefuseOlder,
-		RefuseUnshared:   d.table.RefuseUnshared,
-		RefuseUnattached: d.table.RefuseUnattached,
-		Flush:            d.flusher.Flush,
-		Resize:           d.flusher.Resize,
-		WriteFile:        d.flusher.WriteFile,
-		HandedBack:       d.dir.HandedBack,
-		RecoverReads:     d.flusher.Recover,
-		Layout:           settings.Layout(c),
-		QuietTime:        c.Mount.GenericQuietTime.Std(),
-		Store:            d.volumeStore(),
-		Cache:            d.cache,
-		Prefix:           c.Store.Prefix,
-		Location:         storeconn.URL(c),
-		Name:             c.Store.Volume,
-		TakeOwnership:    c.Store.TakeOwnership,
-		Share:            settings.Sharing(c),
-		Unconditional:    !c.Store.ConditionalWrites,
-		BusyTimeout:      c.Fetch.BusyTimeout.Std(),
-		Deny:             c.Fetch.Deny,
-		DeleteGrace:      c.Retention.DeleteGrace.Std(),
-		DeletePending:    c.Retention.DeletePendingPerPartition,
-		KeepDeleted:      keepDeleted(c),
-		Compaction:       d.rules.Compaction,
-		Clock:            d.clock,
-		Log:              d.log,
-		Metrics:          d.metrics.Tier,
-		Step:             d.step,
+		Root:          d.dir.FD,
+		Takeover:      d.takeover,
+		Behind:        true,
+		Starts:        d.table,
+		Flush:         d.flusher.Flush,
+		Resize:        d.flusher.Resize,
+		WriteFile:     d.flusher.WriteFile,
+		HandedBack:    d.dir.HandedBack,
+		RecoverReads:  d.flusher.Recover,
+		Layout:        settings.Layout(c),
+		QuietTime:     c.Mount.GenericQuietTime.Std(),
+		Store:         d.volumeStore(),
+		Cache:         d.cache,
+		Prefix:        c.Store.Prefix,
+		Location:      storeconn.URL(c),
+		Name:          c.Store.Volume,
+		TakeOwnership: c.Store.TakeOwnership,
+		Share:         settings.Sharing(c),
+		Unconditional: !c.Store.ConditionalWrites,
+		BusyTimeout:   c.Fetch.BusyTimeout.Std(),
+		Deny:          c.Fetch.Deny,
+		DeleteGrace:   c.Retention.DeleteGrace.Std(),
+		DeletePending: c.Retention.DeletePendingPerPartition,
+		KeepDeleted:   keepDeleted(c),
+		Compaction:    d.rules.Compaction,
+		Clock:         d.clock,
+		Log:           d.log,
+		Metrics:       d.metrics.Tier,
+		Step:          d.step,
 	}
 	if c.Backup.Enabled {
 		o.History = d.history

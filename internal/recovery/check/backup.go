@@ -17,7 +17,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -37,8 +36,8 @@ const (
 func (c *checker) locateBackup(s *backing.State) *tail.Location {
 	var id backing.Identity
 	var epoch backing.Epoch
-	broker, ok := c.Rules.(*layout.Broker)
-	if !ok || !s.HasTails() || s.ReadJSON(backing.VolumeFile, &id) != nil {
+	broker := c.Rules
+	if broker == nil || !s.HasTails() || s.ReadJSON(backing.VolumeFile, &id) != nil {
 		return nil
 	}
 	_ = s.ReadJSON(backing.EpochFile, &epoch) // a finding of its own

@@ -28,8 +28,8 @@ const (
 type Options struct {
 	Root  int // descriptor of the backing directory, not of the mount
 	Store *bucket.Bucket
-	Rules layout.Rules // nil if the layout is unknown
-	Deep  bool         // also read every byte of the sealed segments and the objects
+	Rules *layout.Broker // nil if the layout is unknown
+	Deep  bool           // also read every byte of the sealed segments and the objects
 	// Location is the store location in the settings. If it is not nil, it is compared with the
 	// recorded location.
 	Location *backing.Location

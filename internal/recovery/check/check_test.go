@@ -133,7 +133,7 @@ func (c *checked) run(change func(*Options)) (Result, []string, error) {
 		c.t.Fatal(err)
 	}
 	o := Options{
-		Root: root, Store: bucket.Plain(c.store), Rules: broker.Rules(), Progress: func(Progress) {},
+		Root: root, Store: bucket.Plain(c.store), Rules: broker, Progress: func(Progress) {},
 		Report: func(f Finding) {
 			if f.Remedy == "" {
 				c.t.Errorf("%s: no remedy", f.Path)

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
 // The data that a check reads does not stay in the page cache.

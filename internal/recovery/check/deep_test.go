@@ -75,11 +75,11 @@ func (d *deepChecked) open(dir string) int {
 	return fd
 }
 
-func (d *deepChecked) rules() layout.Rules {
+func (d *deepChecked) rules() *layout.Broker {
 	d.t.Helper()
 	broker, err := backing.BrokerOf(d.open(d.path), "", 0)
 	d.do(err)
-	return broker.Rules()
+	return broker
 }
 
 func (d *deepChecked) putBytes(key string, b []byte) {

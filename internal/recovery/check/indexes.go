@@ -26,9 +26,8 @@ import (
 // reads that whole segment at every startup and never refills the index.
 
 // needsIndex reports whether the broker does not start on a segment without an index.
-func needsIndex(rules layout.Rules) bool {
-	b, ok := rules.(*layout.Broker)
-	return ok && b.NeedsIndex()
+func needsIndex(rules *layout.Broker) bool {
+	return rules != nil && rules.NeedsIndex()
 }
 
 // checkRequiredIndexes reports missing and empty indexes if the broker requires indexes.

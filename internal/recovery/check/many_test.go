@@ -18,10 +18,10 @@ import (
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
 // listed is a store that has only the keys and sizes of objects. It counts the requests.
@@ -140,7 +140,7 @@ func objectsOf(state *backing.State, path string) (list []objstore.Info, err err
 
 func (m many) check(tb testing.TB, progress func(Progress)) (Result, []Finding) {
 	tb.Helper()
-	rules, err := layout.New(layout.Kafka, 0)
+	rules, err := layout.Find(layout.Kafka, 0)
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -84,8 +84,8 @@ type logQuery struct {
 // logQueryOf returns the catalog query for a directory. It returns nil unless the directory is a
 // Kafka partition that has a topic id and that the volume has uploaded from.
 func (c *checker) logQueryOf(fd int, at string) *logQuery {
-	broker, ok := c.Rules.(*layout.Broker)
-	if !ok || broker.Kind() != layout.Kafka {
+	broker := c.Rules
+	if broker == nil || broker.Kind() != layout.Kafka {
 		return nil
 	}
 	if name, why := broker.Classify(at); why != "" || at != name.Topic+"-"+name.Number {

@@ -51,7 +51,7 @@ func (r *run) noteRemoved() {
 }
 
 func (r *run) putBackRemoved(ctx context.Context) error {
-	kafka, _ := layout.New(layout.Kafka, 0) // fails only for an unknown kind
+	kafka, _ := layout.Find(layout.Kafka, 0) // fails only for an unknown kind
 	o := checker.Options{Root: r.Root, Store: r.Store, Rules: kafka}
 	for partition, names := range r.removed {
 		for _, name := range names {

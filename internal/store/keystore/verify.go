@@ -8,9 +8,9 @@ import (
 	"slices"
 )
 
-// CheckIdentity reads the identity that the settings name, and checks that it opens the key objects,
+// checkIdentity reads the identity that the settings name, and checks that it opens the key objects,
 // which are by key name. It ignores a damaged object. An error wraps keyring.ErrKey.
-func CheckIdentity(ctx context.Context, s Settings, objects map[string][]byte) error {
+func checkIdentity(ctx context.Context, s Settings, objects map[string][]byte) error {
 	if !s.HasIdentity() {
 		return ErrNeedsIdentity
 	}
@@ -47,7 +47,7 @@ func (r *Ring) Verify(ctx context.Context) error {
 		return nil
 	}
 	r.runs.Go(func() {
-		result <- CheckIdentity(ctx, s, objects)
+		result <- checkIdentity(ctx, s, objects)
 		<-r.verifying
 	})
 	r.mu.Unlock()

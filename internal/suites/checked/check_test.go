@@ -81,7 +81,7 @@ func (c *checked) keys(suffix string) []string {
 
 func (c *checked) options(found *[]check.Finding) check.Options {
 	return check.Options{
-		Root: c.Root, Store: bucket.Plain(c.store), Rules: c.Table.Broker().Rules(), Deep: true,
+		Root: c.Root, Store: bucket.Plain(c.store), Rules: c.Table.Broker(), Deep: true,
 		Report: func(f check.Finding) { *found = append(*found, f) }, Progress: func(check.Progress) {},
 	}
 }

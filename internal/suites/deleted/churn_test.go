@@ -63,14 +63,14 @@ func (w *world) churn(brokers []*broker, from, next int) {
 		}
 		b.In(dir, func(d segments.Dir) { // retention
 			name := backing.SegmentName(0)
-			b.must(b.volume.Rename(d, name, d, name+".deleted", 0))
+			b.must(b.volume.Namespace.Rename(d, name, d, name+".deleted", 0))
 		})
 	})
 	w.after(settle)
 
 	each(func(b *broker, dir string) {
 		to := dir + strings.TrimPrefix(renamed, partition)
-		b.In(".", func(root segments.Dir) { b.must(b.volume.Rename(root, dir, root, to, 0)) })
+		b.In(".", func(root segments.Dir) { b.must(b.volume.Namespace.Rename(root, dir, root, to, 0)) })
 		b.removeDir(to)
 		b.commit(b.end)
 	})
@@ -85,7 +85,7 @@ func (b *broker) createPartition(dir string) {
 
 	b.In(dir, func(d segments.Dir) {
 		for i := range uint64(3) {
-			fd, entry, err := b.volume.Create(d, backing.SegmentName(i*perSegment), unix.O_RDWR, 0o644)
+			fd, entry, err := b.volume.Namespace.Create(d, backing.SegmentName(i*perSegment), unix.O_RDWR, 0o644)
 			b.must(err)
 			log, _ := content(oldID, i*perSegment)
 			_, err = unix.Write(fd, log)

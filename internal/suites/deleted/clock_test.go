@@ -33,7 +33,7 @@ func TestWrongClock(t *testing.T) {
 				if tc.restarts {
 					b.remount()
 				}
-				b.volume.Parts().Deleted.Wake()
+				b.volume.Deleted.Wake()
 			}
 			step(tc.atRemoval)
 			end := time.Now().Add(period)

@@ -52,7 +52,7 @@ func (w *world) crowded(topics, partitions int) (b *broker, names []string) {
 func (b *broker) removeEach(names []string, interval time.Duration) {
 	suffix := strings.TrimPrefix(renamed, partition)
 	for _, name := range names {
-		b.In(".", func(root segments.Dir) { b.must(b.volume.Rename(root, name, root, name+suffix, 0)) })
+		b.In(".", func(root segments.Dir) { b.must(b.volume.Namespace.Rename(root, name, root, name+suffix, 0)) })
 		time.Sleep(interval)
 	}
 }
@@ -92,7 +92,7 @@ func oneTopicCommands(ctx context.Context, s *bucket.Bucket, seeded *broker) map
 			return err
 		},
 		"automatic seeding": func() error {
-			finder, err := replica.NewFinder(ctx, replica.Options{Volume: seeded.volume.Parts(), Store: s, Prefix: prefix, SharePrefix: prefix}, []string{partition})
+			finder, err := replica.NewFinder(ctx, replica.Options{Volume: seeded.volume, Store: s, Prefix: prefix, SharePrefix: prefix}, []string{partition})
 			if err != nil {
 				return err
 			}

@@ -77,7 +77,7 @@ func TestKeptForThePeriod(t *testing.T) {
 
 func (b *broker) repair() {
 	b.t.Helper()
-	rules, err := layout.New(layout.Kafka, 0)
+	rules, err := layout.Find(layout.Kafka, 0)
 	b.must(err)
 	_, err = check.Repair(b.t.Context(), check.RepairOptions{
 		Options: check.Options{
@@ -122,7 +122,7 @@ func TestCompactedTopicDuringASwap(t *testing.T) {
 		a.step = func(step string) {
 			if step == "keep:save" && overtaken {
 				overtaken = false
-				a.In(partition, func(d segments.Dir) { w.must(a.volume.Unlink(d, name+".swap")) })
+				a.In(partition, func(d segments.Dir) { w.must(a.volume.Namespace.Unlink(d, name+".swap")) })
 				w.after(settle)
 			}
 		}
@@ -130,11 +130,11 @@ func TestCompactedTopicDuringASwap(t *testing.T) {
 		a.mount()
 		w.after(settle)
 		a.In(partition, func(d segments.Dir) {
-			fd, e, err := a.volume.Create(d, name+".cleaned", os.O_RDWR, 0o644)
+			fd, e, err := a.volume.Namespace.Create(d, name+".cleaned", os.O_RDWR, 0o644)
 			w.must(err)
 			w.must(unix.Close(fd))
 			e.File.Release()
-			w.must(a.volume.Rename(d, name+".cleaned", d, name+".swap", 0))
+			w.must(a.volume.Namespace.Rename(d, name+".cleaned", d, name+".swap", 0))
 		})
 		a.deleteSegment(10)
 		w.after(settle)
@@ -246,7 +246,7 @@ func TestRestoreAndSeedLeaveItDeleted(t *testing.T) {
 		all[0].remove()
 		w.after(time.Second)
 		for _, ids := range []map[string]string{nil, {"t": oldID}} {
-			found, err := replica.Find(t.Context(), replica.Options{Volume: c.volume.Parts(), Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, TopicIDs: ids}, []string{partition})
+			found, err := replica.Find(t.Context(), replica.Options{Volume: c.volume, Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, TopicIDs: ids}, []string{partition})
 			w.must(err)
 			if found[0].Refused == "" {
 				t.Errorf("seeding with the ids %v accepts the deleted topic", ids)

@@ -44,7 +44,7 @@ func TestDivergedReplicaIsRemoved(t *testing.T) {
 		objects := w.keys(".ref")
 		for i, b := range slices.Backward(diverged) {
 			var m redundancy.Monitor
-			w.must(m.Pass(t.Context(), bucket.Plain(w.store), kept.volume.Parts()))
+			w.must(m.Pass(t.Context(), bucket.Plain(w.store), kept.volume))
 			if len(m.Report().Diverged) != 1 {
 				t.Fatalf("with %d diverged replicas, the report is %+v", i+1, m.Report())
 			}
@@ -53,7 +53,7 @@ func TestDivergedReplicaIsRemoved(t *testing.T) {
 		}
 
 		var m redundancy.Monitor
-		w.must(m.Pass(t.Context(), bucket.Plain(w.store), kept.volume.Parts()))
+		w.must(m.Pass(t.Context(), bucket.Plain(w.store), kept.volume))
 		if r := m.Report(); len(r.Diverged) > 0 || r.Ratio < 2 || !slices.Equal(objects, w.keys(".ref")) {
 			t.Errorf("the report is %+v, with %d of %d references", r, len(w.keys(".ref")), len(objects))
 		}
@@ -71,7 +71,7 @@ func TestDivergedReplicaIsLost(t *testing.T) {
 		w.after(settle)
 
 		var m redundancy.Monitor
-		w.must(m.Pass(t.Context(), bucket.Plain(w.store), kept.volume.Parts()))
+		w.must(m.Pass(t.Context(), bucket.Plain(w.store), kept.volume))
 		if r := m.Report(); len(r.Diverged) > 0 || r.Ratio <= 1 {
 			t.Errorf("the report is %+v", r)
 		}

@@ -111,7 +111,7 @@ func TestMixedReplicas(t *testing.T) {
 			b.remount() // it reads the members of its group
 			w.after(settle)
 			var m redundancy.Monitor
-			w.must(m.Pass(t.Context(), bucket.Plain(w.store), b.volume.Parts()))
+			w.must(m.Pass(t.Context(), bucket.Plain(w.store), b.volume))
 			if r := m.Report(); len(r.Diverged) > 0 || r.Ratio < 2 {
 				t.Errorf("%s: %+v", b.name, r)
 			}
@@ -156,7 +156,7 @@ func TestCommandsNeedTheKey(t *testing.T) {
 		file := filepath.Join(b.Dir, partition, backing.RemoteName(backing.SegmentName(10)))
 		intact, err := os.ReadFile(file)
 		w.must(errors.Join(err, os.WriteFile(file, []byte("damaged"), 0o644), os.Remove(filepath.Join(b.Dir, backing.StateDir, backing.FormatFile))))
-		rules, err := layout.New(layout.Kafka, 0)
+		rules, err := layout.Find(layout.Kafka, 0)
 		w.must(err)
 		_, err = check.Repair(t.Context(), check.RepairOptions{
 			Options: check.Options{Root: b.Root, Store: bucket.New(w.store, ring), Rules: rules, Progress: func(check.Progress) {}, Report: func(check.Finding) {}},

@@ -24,7 +24,7 @@ func (b *broker) replaceEpochs(versions ...string) {
 	for _, version := range versions {
 		entries := strings.FieldsFunc(version, func(r rune) bool { return r == ',' })
 		b.must(os.WriteFile(filepath.Join(b.Dir, partition, temporary), fmt.Appendf(nil, "0\n%d\n%s\n", len(entries), strings.Join(entries, "\n")), 0o644))
-		b.In(partition, func(d segments.Dir) { b.must(b.volume.Rename(d, temporary, d, storefmt.LeaderEpochFile, 0)) })
+		b.In(partition, func(d segments.Dir) { b.must(b.volume.Namespace.Rename(d, temporary, d, storefmt.LeaderEpochFile, 0)) })
 	}
 }
 

@@ -37,7 +37,7 @@ func TestHistoryOfRemovedSegments(t *testing.T) {
 		b.mount()
 		w.after(time.Until(first.Add(period - time.Second)))
 		w.wantLogs("20-40", "0-40")
-		if u, manifests := a.volume.Parts().Deleted.HistoryUsage(), w.keys("/history-"); u.Segments != 2 || len(manifests) != 2 {
+		if u, manifests := a.volume.Deleted.HistoryUsage(), w.keys("/history-"); u.Segments != 2 || len(manifests) != 2 {
 			t.Errorf("the usage is %+v, and the manifests are %q", u, manifests)
 		}
 		w.after(settle + deleteDelay)
@@ -196,7 +196,7 @@ func TestDecommissioningEndsTheHistory(t *testing.T) {
 		w.wantInBucket("0-10")
 		a.write(backing.StateDir+"/"+backing.TieringOffFile, "")
 		a.stop()
-		if done, err := a.volume.Parts().Decommission(t.Context()); !done || err != nil || len(w.store.Keys())+len(a.historyFiles()) > 0 {
+		if done, err := a.volume.Decommission(t.Context()); !done || err != nil || len(w.store.Keys())+len(a.historyFiles()) > 0 {
 			t.Fatalf("decommissioned is %v, with the error %v and the keys %q", done, err, w.store.Keys())
 		}
 	})

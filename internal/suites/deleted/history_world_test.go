@@ -69,11 +69,11 @@ func (b *broker) reload(history time.Duration) {
 func (b *broker) newBackup(store *bucket.Bucket) *backup.Backup {
 	return backup.New(backup.Options{
 		Volume: &backup.Tiered{
-			Volume: b.volume.Parts(), Root: b.Root, Prefix: prefix, Manifests: b.manifests, ManifestTimeout: 15 * time.Second,
+			Volume: b.volume, Root: b.Root, Prefix: prefix, Manifests: b.manifests, ManifestTimeout: 15 * time.Second,
 			KeepsHistory: func(topic string) bool { return b.historyOf(topic) > 0 },
 		},
-		Store: store, Interval: time.Minute, KeepDeleted: b.keep, History: b.historyOf, Unsaved: b.volume.Parts().Removals.Unsaved(),
-		Clock: b.volume.Parts().Clock,
+		Store: store, Interval: time.Minute, KeepDeleted: b.keep, History: b.historyOf, Unsaved: b.volume.Removals.Unsaved(),
+		Clock: b.volume.Clock,
 	})
 }
 
@@ -95,9 +95,9 @@ func (b *broker) appendTo(dir, name string, data []byte) {
 	b.t.Helper()
 	b.In(dir, func(d segments.Dir) {
 		var fd int
-		e, err := b.volume.Lookup(d, name)
+		e, err := b.volume.Namespace.Lookup(d, name)
 		if errors.Is(err, unix.ENOENT) {
-			fd, e, err = b.volume.Create(d, name, unix.O_RDWR, 0o644)
+			fd, e, err = b.volume.Namespace.Create(d, name, unix.O_RDWR, 0o644)
 		} else if err == nil {
 			fd, err = e.Handle.Open(b.Root, unix.O_RDWR|unix.O_APPEND)
 		}
@@ -155,12 +155,12 @@ func (b *broker) eachFile(starts []uint64, do func(d segments.Dir, name string) 
 
 func (b *broker) renameSegments(from, to string, starts ...uint64) {
 	b.t.Helper()
-	b.eachFile(starts, func(d segments.Dir, name string) error { return b.volume.Rename(d, name+from, d, name+to, 0) })
+	b.eachFile(starts, func(d segments.Dir, name string) error { return b.volume.Namespace.Rename(d, name+from, d, name+to, 0) })
 }
 
 func (b *broker) unlinkSegments(starts ...uint64) {
 	b.t.Helper()
-	b.eachFile(starts, func(d segments.Dir, name string) error { return b.volume.Unlink(d, name+".deleted") })
+	b.eachFile(starts, func(d segments.Dir, name string) error { return b.volume.Namespace.Unlink(d, name+".deleted") })
 }
 
 // beginRetention removes the first segments as retention does, but does not unlink them yet.
@@ -190,7 +190,7 @@ func (b *broker) beginCleaning(starts ...uint64) {
 	b.renameSegments(".swap", "", starts[0])
 	const file = "cleaner-offset-checkpoint"
 	b.appendTo(".", file+".tmp", fmt.Appendf(nil, "0\n1\nt 0 %d\n", b.active))
-	b.In(".", func(d segments.Dir) { b.must(b.volume.Rename(d, file+".tmp", d, file, 0)) })
+	b.In(".", func(d segments.Dir) { b.must(b.volume.Namespace.Rename(d, file+".tmp", d, file, 0)) })
 }
 
 func (b *broker) clean(starts ...uint64) {

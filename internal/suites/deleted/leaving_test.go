@@ -87,10 +87,10 @@ func (b *broker) leave() {
 		b.must(b.backup.Finish(b.t.Context()))
 	}
 	b.manifests.Finish(b.t.Context())
-	if done, err := b.volume.Parts().Decommission(b.t.Context()); !done || err != nil {
+	if done, err := b.volume.Decommission(b.t.Context()); !done || err != nil {
 		b.t.Fatalf("%s: decommissioned is %v, with the error %v", b.name, done, err)
 	}
-	b.must(backing.SetHasTails(b.volume.Parts().Disk.State, false))
+	b.must(backing.SetHasTails(b.volume.Disk.State, false))
 	b.kill()
 
 	if left, err := backing.HandBack(b.t.Context(), b.Root); err != nil || left != (backing.HandBackResult{}) {
@@ -182,7 +182,7 @@ func TestLeavingRehydratesOtherFiles(t *testing.T) {
 		a.beginRetention(0)
 		a.In(partition, func(d segments.Dir) {
 			a.In(".", func(root segments.Dir) {
-				w.must(a.volume.Rename(d, backing.SegmentName(0)+".deleted", root, "saved.deleted", 0))
+				w.must(a.volume.Namespace.Rename(d, backing.SegmentName(0)+".deleted", root, "saved.deleted", 0))
 			})
 		})
 		a.tieringOff()
@@ -208,7 +208,7 @@ func TestLeavingWithHole(t *testing.T) {
 			t.Errorf("rehydrate: %v; still remote: %v", err, r.Stayed)
 		}
 		a.stop()
-		if done, err := a.volume.Parts().Decommission(t.Context()); done || !errors.Is(err, segments.ErrStoreNeeded) || w.copies(10) == 0 {
+		if done, err := a.volume.Decommission(t.Context()); done || !errors.Is(err, segments.ErrStoreNeeded) || w.copies(10) == 0 {
 			t.Errorf("decommissioned is %v, with the error %v", done, err)
 		}
 	})

@@ -144,7 +144,7 @@ func TestRemovalBesideRunningBroker(t *testing.T) {
 
 func (b *broker) wantWhole() {
 	b.t.Helper()
-	p, ok := b.volume.Parts().Table.PartitionOf(partition)
+	p, ok := b.volume.Table.PartitionOf(partition)
 	if !ok || len(p.Segments()) != 5 || p.Reason() != "" {
 		b.t.Errorf("the directory has %q", b.files(partition))
 	}

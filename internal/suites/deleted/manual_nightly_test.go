@@ -30,7 +30,7 @@ func TestRemoveSegments(t *testing.T) {
 				b.serveAfterRestart()
 				w.after(period * 3 / 4)
 				w.wantLogs(c.current, "0-65")
-				if usage := b.volume.Parts().Deleted.HistoryUsage(); usage.Segments == 0 {
+				if usage := b.volume.Deleted.HistoryUsage(); usage.Segments == 0 {
 					t.Error("the history has no segment")
 				}
 				w.after(3 * period)
@@ -97,7 +97,7 @@ func TestRemoveOneReplica(t *testing.T) {
 		a.mount()
 		w.after(storefmt.HeartbeatTimeout + 2*period)
 		w.wantLogs("0-40", "0-40")
-		if usage := a.volume.Parts().Deleted.RemovedUsage(); usage.Segments > 0 {
+		if usage := a.volume.Deleted.RemovedUsage(); usage.Segments > 0 {
 			t.Errorf("the rebuilt broker still keeps %d segments of its former directory", usage.Segments)
 		}
 
@@ -111,7 +111,7 @@ func TestRemoveOneReplica(t *testing.T) {
 		a.kill()
 		next := b.replacement()
 		next.mount()
-		restored, _ := next.volume.Parts().Table.PartitionOf(partition)
+		restored, _ := next.volume.Table.PartitionOf(partition)
 		if got := len(restored.Segments()); got != 5 {
 			t.Errorf("b is restored with %d segments, want 5", got)
 		}

@@ -40,7 +40,7 @@ func (w *world) everyState(name string, node int) *broker {
 // files returns the sorted paths of the files that the mount shows in a directory.
 func (b *broker) files(dir string) (paths []string) {
 	b.In(dir, func(d segments.Dir) {
-		entries, err := b.volume.Parts().Namespace.List(d)
+		entries, err := b.volume.Namespace.List(d)
 		b.must(err)
 		for _, e := range entries {
 			info, err := os.Stat(filepath.Join(b.Dir, dir, e.Name))
@@ -56,7 +56,7 @@ func (b *broker) files(dir string) (paths []string) {
 func (b *broker) rm(paths ...string) {
 	b.t.Helper()
 	for _, path := range paths {
-		b.In(filepath.Dir(path), func(d segments.Dir) { b.must(b.volume.Unlink(d, filepath.Base(path))) })
+		b.In(filepath.Dir(path), func(d segments.Dir) { b.must(b.volume.Namespace.Unlink(d, filepath.Base(path))) })
 	}
 }
 
@@ -70,7 +70,7 @@ func (b *broker) rmSegments(starts ...uint64) {
 func (b *broker) rmDir(dir string) {
 	b.t.Helper()
 	b.rm(b.files(dir)...)
-	b.In(".", func(root segments.Dir) { b.must(b.volume.Rmdir(root, dir)) })
+	b.In(".", func(root segments.Dir) { b.must(b.volume.Namespace.Rmdir(root, dir)) })
 }
 
 // serve replaces the checkpoint of the high watermarks, as a running broker does all the time.
@@ -78,12 +78,12 @@ func (b *broker) serve() {
 	b.after(5 * time.Second)
 	const file = storefmt.WatermarkFile
 	b.appendTo(".", file+".tmp", fmt.Appendf(nil, "0\n1\nt 0 %d\n", b.end))
-	b.In(".", func(d segments.Dir) { b.must(b.volume.Rename(d, file+".tmp", d, file, 0)) })
+	b.In(".", func(d segments.Dir) { b.must(b.volume.Namespace.Rename(d, file+".tmp", d, file, 0)) })
 }
 
 // load opens each segment for writing, as a broker does at its startup.
 func (b *broker) load() {
-	p, _ := b.volume.Parts().Table.PartitionOf(partition)
+	p, _ := b.volume.Table.PartitionOf(partition)
 	for _, s := range p.Segments() {
 		s.File.OpenedBy(0, false)
 	}
@@ -281,7 +281,7 @@ func TestRemovalsAfterTheTopicFile(t *testing.T) {
 		w.wantLogs("0-55", "0-55")
 
 		b.rmSegments(0)
-		if usage := b.volume.Parts().Deleted.HistoryUsage(); usage.Segments != 1 {
+		if usage := b.volume.Deleted.HistoryUsage(); usage.Segments != 1 {
 			t.Errorf("the history has %d segments", usage.Segments)
 		}
 		w.after(settle)

@@ -17,7 +17,7 @@ func TestReplacedSegmentWithAnotherLink(t *testing.T) {
 		name := backing.SegmentName(0)
 		b.appendTo(partition, "edited", []byte("damage"))
 		b.In(partition, func(d segments.Dir) {
-			ns := b.volume.Parts().Namespace
+			ns := b.volume.Namespace
 			segment, err := ns.Lookup(d, name)
 			b.must(err)
 			defer segment.File.Release()

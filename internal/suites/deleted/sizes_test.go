@@ -25,8 +25,8 @@ import (
 
 // publish writes the sizes of the mount's status summary.
 func (b *broker) publish() {
-	id := b.volume.Identity()
-	s := &summary.Summary{VolumeID: id.ID, Epoch: id.Epoch, Uploads: clusterview.SampleUploads(b.volume.Parts())}
+	id := b.volume.Owner.Identity()
+	s := &summary.Summary{VolumeID: id.ID, Epoch: id.Epoch, Uploads: clusterview.SampleUploads(b.volume)}
 	s.Tails = b.backup.Status().StoredBytes
 	b.must(summary.Write(b.t.Context(), bucket.Plain(b.store), prefix, b.name, s))
 }

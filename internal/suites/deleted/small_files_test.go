@@ -149,7 +149,7 @@ func (b *broker) replaceFile(path, suffix, content string) {
 	b.t.Helper()
 	b.write(path+suffix, content)
 	name := filepath.Base(path)
-	b.In(filepath.Dir(path), func(d segments.Dir) { b.must(b.volume.Rename(d, name+suffix, d, name, 0)) })
+	b.In(filepath.Dir(path), func(d segments.Dir) { b.must(b.volume.Namespace.Rename(d, name+suffix, d, name, 0)) })
 }
 
 // Only Kafka's own rename changes the topic id or the cluster id of a mounted directory.

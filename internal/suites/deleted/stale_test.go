@@ -45,7 +45,7 @@ func TestRestoreMeetsTheErasureDeadline(t *testing.T) {
 			w.want("new exists 0-30")
 
 			w.after(4 * time.Hour)
-			if h := a.volume.Parts().Disk.Housekeeping.Read(); !h.Restored.IsZero() {
+			if h := a.volume.Disk.Housekeeping.Read(); !h.Restored.IsZero() {
 				t.Errorf("the sweeps continue: %+v", h)
 			}
 		})
@@ -79,7 +79,7 @@ func TestStaleReferencesAfterARestore(t *testing.T) {
 				}
 				if name == "stale" {
 					w.want("new exists 0-30")
-					if h := a.volume.Parts().Disk.Housekeeping.Read(); !h.Restored.IsZero() {
+					if h := a.volume.Disk.Housekeeping.Read(); !h.Restored.IsZero() {
 						t.Errorf("the search is repeated: %+v", h)
 					}
 				}

@@ -40,7 +40,7 @@ func (b *broker) rmUnmounted(patterns ...string) {
 func (b *broker) wantKeptAsRemoved() {
 	b.t.Helper()
 	b.after(b.keep - settle)
-	if paths := b.volume.Parts().Deleted.RemovedManually(); len(paths) != 1 {
+	if paths := b.volume.Deleted.RemovedManually(); len(paths) != 1 {
 		b.t.Errorf("%v count as removed by an operator", paths)
 	}
 	b.wantLogs("0-65", "0-65")
@@ -113,7 +113,7 @@ func withoutBackup(b *broker) { b.history, b.keep = nil, 0 }
 
 // missing returns the base offsets of the missing segments.
 func (b *broker) missing() (starts []uint64) {
-	for _, m := range b.volume.Parts().Damage.Missing() {
+	for _, m := range b.volume.Damage.Missing() {
 		starts = append(starts, m.Record.Start)
 	}
 	return starts
@@ -227,7 +227,7 @@ func TestCrashIsNoRemoval(t *testing.T) {
 				remove(b)
 				b.remount()
 				w.after(time.Minute)
-				if paths := b.volume.Parts().Deleted.RemovedManually(); len(paths) > 0 {
+				if paths := b.volume.Deleted.RemovedManually(); len(paths) > 0 {
 					t.Errorf("%v count as removed by an operator", paths)
 				}
 				if starts := b.missing(); len(starts) > 0 {
@@ -261,7 +261,7 @@ func TestResumeAfterSecondStart(t *testing.T) {
 		w.refuseSegments()
 		b.mount()
 		w.after(period * 3 / 4)
-		if n := b.volume.Parts().Deleted.HistoryUsage().Segments; n != 1 {
+		if n := b.volume.Deleted.HistoryUsage().Segments; n != 1 {
 			t.Errorf("the history has %d segments", n)
 		}
 		w.wantInBucket("0-65")
@@ -279,7 +279,7 @@ func TestResumeReadsOnlyChangedLogs(t *testing.T) {
 
 		b.rmUnmounted(partition + "/0*10.*")
 		b.mount()
-		w.must(b.volume.Parts().Resume(t.Context())) // a refusal must not stop the backup
+		w.must(b.volume.Resume(t.Context())) // a refusal must not stop the backup
 		if reads.Load() != 2 {
 			t.Errorf("the changed log is read %d times", reads.Load())
 		}
@@ -317,7 +317,7 @@ func TestResumeAfterBrokerWithoutMount(t *testing.T) {
 				b.mount()
 				w.after(period / 2)
 				w.wantInBucket("0-40")
-				if paths := b.volume.Parts().Deleted.RemovedManually(); len(paths) > 0 {
+				if paths := b.volume.Deleted.RemovedManually(); len(paths) > 0 {
 					t.Errorf("%v count as removed by an operator", paths)
 				}
 			})

@@ -23,14 +23,14 @@ func TestDecommissioningWaits(t *testing.T) {
 		w.after(settle)
 		a.write(backing.StateDir+"/"+backing.TieringOffFile, "")
 		a.stop()
-		if done, err := a.volume.Parts().Decommission(t.Context()); done || !errors.Is(err, keepdeleted.ErrKept) {
+		if done, err := a.volume.Decommission(t.Context()); done || !errors.Is(err, keepdeleted.ErrKept) {
 			t.Fatalf("decommissioned is %v, with the error %v", done, err)
 		}
 		w.want("old deleted 0-30")
 		a.keep = -1
 		a.remount()
 		a.stop()
-		if done, err := a.volume.Parts().Decommission(t.Context()); !done || err != nil || len(w.store.Keys()) > 0 {
+		if done, err := a.volume.Decommission(t.Context()); !done || err != nil || len(w.store.Keys()) > 0 {
 			t.Fatalf("decommissioned is %v, with the error %v and the keys %q", done, err, w.store.Keys())
 		}
 	})

@@ -33,7 +33,6 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -153,7 +152,7 @@ type broker struct {
 	mountKeys keyring.Keys      // of the next mount; may be nil
 	step      func(name string) // segments.Options.Step of the next mount
 	log       *slog.Logger      // of the volume
-	volume    *tier.Volume
+	volume    *segments.Volume
 	loops     *upload.Background
 	manifests *upload.Manifests
 	backup    *backup.Backup // nil without tails
@@ -251,7 +250,7 @@ func (b *broker) mount() {
 		}
 	}
 	var err error
-	b.volume, err = tier.Open(b.t.Context(), o)
+	b.volume, err = segments.Open(b.t.Context(), o)
 	b.must(err)
 	housekeeping := upload.Housekeeping{
 		Store: store, Prefix: prefix, Interval: 5 * time.Minute, Requests: 1000,
@@ -310,8 +309,8 @@ func (b *broker) deleteSegment(start uint64) {
 	b.In(partition, func(d segments.Dir) {
 		for _, suffix := range []string{".log", ".index", ".timeindex"} {
 			name := segment.FormatBaseOffset(start) + suffix
-			b.must(b.volume.Rename(d, name, d, name+".deleted", 0))
-			b.must(b.volume.Unlink(d, name+".deleted"))
+			b.must(b.volume.Namespace.Rename(d, name, d, name+".deleted", 0))
+			b.must(b.volume.Namespace.Unlink(d, name+".deleted"))
 		}
 	})
 }
@@ -327,7 +326,7 @@ func (b *broker) remove() {
 
 func (b *broker) rename(to string) {
 	b.t.Helper()
-	b.In(".", func(root segments.Dir) { b.must(b.volume.Rename(root, partition, root, to, 0)) })
+	b.In(".", func(root segments.Dir) { b.must(b.volume.Namespace.Rename(root, partition, root, to, 0)) })
 }
 
 func (b *broker) unlinkAll() {
@@ -342,11 +341,11 @@ func (b *broker) removeDir(dir string) {
 	b.In(dir, func(d segments.Dir) {
 		for _, e := range entries {
 			if name, remote := backing.VisibleOfRemote(e.Name()); remote {
-				b.must(b.volume.Unlink(d, name))
-			} else if !b.volume.Reserves(d, e.Name()) {
-				b.must(b.volume.Unlink(d, e.Name()))
+				b.must(b.volume.Namespace.Unlink(d, name))
+			} else if !b.volume.Namespace.Reserves(d, e.Name()) {
+				b.must(b.volume.Namespace.Unlink(d, e.Name()))
 			}
 		}
 	})
-	b.In(".", func(root segments.Dir) { b.must(b.volume.Rmdir(root, dir)) })
+	b.In(".", func(root segments.Dir) { b.must(b.volume.Namespace.Rmdir(root, dir)) })
 }

@@ -127,7 +127,7 @@ func (w *world) resolve(j *judge, p *partition, c *catalog.Catalog, topics []cat
 // prepareAttach builds the plan's directory.
 func (w *world) prepareAttach(b *broker, plan *attachplan.Plan) attachdir.Result {
 	mount := attachdir.New(attachdir.Options{
-		Volume: b.volume.Parts(), Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, LogDir: "/mnt", Log: w.logger(b.name),
+		Volume: b.volume, Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, LogDir: "/mnt", Log: w.logger(b.name),
 		Put: func(ctx context.Context, key string, body objstore.Body, metadata map[string]string) error {
 			return b.store().Put(ctx, key, body, objstore.PutOptions{Metadata: metadata})
 		},

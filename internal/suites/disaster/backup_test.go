@@ -17,13 +17,13 @@ const (
 )
 
 func (b *broker) newBackup() *backup.Backup {
-	volume := &backup.Tiered{Volume: b.volume.Parts(), Root: b.root, Prefix: b.prefix, Manifests: b.manifests, ManifestTimeout: backupInterval / 4}
+	volume := &backup.Tiered{Volume: b.volume, Root: b.root, Prefix: b.prefix, Manifests: b.manifests, ManifestTimeout: backupInterval / 4}
 	options := backup.Options{Volume: volume, Store: b.store(), Interval: backupInterval, KeepDeleted: keepDeleted, Log: b.w.logger(b.name)}
-	options.Clock = b.volume.Parts().Clock
+	options.Clock = b.volume.Clock
 	if b.w.period > 0 {
 		volume.KeepsHistory = func(string) bool { return true }
 		options.History = b.w.periodOf
-		options.Unsaved = b.volume.Parts().Removals.Unsaved()
+		options.Unsaved = b.volume.Removals.Unsaved()
 	}
 	if b.w.reordering != nil {
 		options.Volume = observedVolume{volume, b}
@@ -111,7 +111,7 @@ func (e *evidence) withTail(end uint64) uint64 {
 // secure notes that the backup has had the time to store the records of the running replicas.
 func (w *world) secure() {
 	for _, p := range w.livePartitions() {
-		if slices.ContainsFunc(p.inSync(), func(b *broker) bool { return b.prefix == w.prefix && b.volume.Owner() == nil }) {
+		if slices.ContainsFunc(p.inSync(), func(b *broker) bool { return b.prefix == w.prefix && b.volume.Owner.Err() == nil }) {
 			p.secured, p.securedStart = p.tip, p.leader.replicas[p.name].start
 			for _, b := range p.inSync() {
 				p.securedStart = min(p.securedStart, b.replicas[p.name].start)

@@ -22,7 +22,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -81,7 +80,7 @@ type broker struct {
 type mount struct {
 	root, cacheDir int
 	cache          *chunkcache.Cache
-	volume         *tier.Volume
+	volume         *segments.Volume
 	lock           *segments.File // Kafka's .lock
 	background     *upload.Background
 	manifests      *upload.Manifests
@@ -143,9 +142,9 @@ func (b *broker) open() {
 	if b.shares {
 		options.Share = membership.Sharing{Group: membership.ByCluster, Prefix: b.prefix, Asked: true, Wait: shareWait}
 	}
-	m.volume, err = tier.Open(w.t.Context(), options)
+	m.volume, err = segments.Open(w.t.Context(), options)
 	w.must(err)
-	_ = m.volume.CheckOwner(w.t.Context()) // a copied disk is not the owner
+	_ = m.volume.Owner.Check(w.t.Context()) // a copied disk is not the owner
 }
 
 // start mounts the directory if necessary, and starts Kafka and the background work.
@@ -225,9 +224,9 @@ func (b *broker) stop(clean bool) {
 // noteNeeds records which objects the volume's markers name.
 func (b *broker) noteNeeds() {
 	b.needs = map[string]string{}
-	for _, p := range b.volume.Partitions() {
+	for _, p := range b.volume.Table.Partitions() {
 		for _, s := range p.Segments() {
-			if key := b.volume.ObjectKey(s); key != "" && (b.replicas[p.Path()] != nil || p.Path() == b.attached) {
+			if key := b.volume.Table.ObjectKey(s); key != "" && (b.replicas[p.Path()] != nil || p.Path() == b.attached) {
 				b.needs[key] = p.Path() + "/" + s.Name()
 			}
 		}

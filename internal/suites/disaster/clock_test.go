@@ -53,5 +53,5 @@ func (b *broker) pointDate() time.Time {
 	if ahead := b.machine.Ahead(); b.w.clocks.oldPoints && ahead > 0 {
 		return time.Now().Add(ahead)
 	}
-	return b.volume.Parts().Clock.Now()
+	return b.volume.Clock.Now()
 }

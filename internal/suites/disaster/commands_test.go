@@ -59,11 +59,11 @@ func (w *world) restore(from, into *broker, policy gapPolicy) outcome {
 
 func (w *world) runSeedCommand(b *broker, name string, topicIDs map[string]string) outcome {
 	ctx := w.t.Context()
-	w.must(b.volume.Parts().Seeder.Check(ctx))
-	options := replicas.Options{Volume: b.volume.Parts(), Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, TopicIDs: topicIDs}
+	w.must(b.volume.Seeder.Check(ctx))
+	options := replicas.Options{Volume: b.volume, Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, TopicIDs: topicIDs}
 	found, err := replicas.Find(ctx, options, []string{name})
 	w.must(err)
-	err = found[0].Seed(ctx, b.volume.Parts(), func() {})
+	err = found[0].Seed(ctx, b.volume, func() {})
 	return outcome{failed: err != nil, err: err, reports: reportsOf(found[0].Findings)}
 }
 
@@ -80,7 +80,7 @@ func (w *world) checkAndRepair(b *broker) (result outcome) {
 	}
 	options := check.RepairOptions{
 		Options: check.Options{
-			Root: root, Store: b.store(), Rules: kafka.Rules(), Deep: true,
+			Root: root, Store: b.store(), Rules: kafka, Deep: true,
 			Report: func(f check.Finding) { add(f.Path, f.Problem) }, Progress: func(check.Progress) {},
 		},
 		Prefix: w.prefix, Repaired: func(file, done string) { add(file, "repaired: "+done) },

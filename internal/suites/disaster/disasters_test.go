@@ -289,7 +289,7 @@ func (w *world) repair() {
 		return
 	}
 	local := map[string]bool{}
-	for _, p := range b.volume.Partitions() {
+	for _, p := range b.volume.Table.Partitions() {
 		for _, s := range p.Segments() {
 			local[p.Path()+"/"+s.Name()] = s.State == segments.Local || s.State == segments.Uploaded
 		}

@@ -32,9 +32,9 @@ func (b *broker) in(dir string, use func(segments.Dir) error) error {
 func (b *broker) change(dir, name string, kind segments.Mutation, do func(fd int) error) error {
 	return b.in(dir, func(d segments.Dir) error {
 		var fd int
-		e, err := b.volume.Lookup(d, name)
+		e, err := b.volume.Namespace.Lookup(d, name)
 		if errors.Is(err, unix.ENOENT) {
-			fd, e, err = b.volume.Create(d, name, unix.O_RDWR, 0o644)
+			fd, e, err = b.volume.Namespace.Create(d, name, unix.O_RDWR, 0o644)
 		} else if err == nil {
 			fd, err = e.Handle.Open(b.root, unix.O_RDWR)
 		}
@@ -86,12 +86,12 @@ func (b *broker) replace(dir, name string, data []byte) {
 }
 
 func (b *broker) rename(dir, from, to string) {
-	b.w.must(b.in(dir, func(d segments.Dir) error { return b.volume.Rename(d, from, d, to, 0) }))
+	b.w.must(b.in(dir, func(d segments.Dir) error { return b.volume.Namespace.Rename(d, from, d, to, 0) }))
 }
 
 // unlink removes a file if it exists.
 func (b *broker) unlink(dir, name string) {
-	if err := b.in(dir, func(d segments.Dir) error { return b.volume.Unlink(d, name) }); !errors.Is(err, unix.ENOENT) {
+	if err := b.in(dir, func(d segments.Dir) error { return b.volume.Namespace.Unlink(d, name) }); !errors.Is(err, unix.ENOENT) {
 		b.w.must(err)
 	}
 }
@@ -100,12 +100,12 @@ func (b *broker) removeDir(dir string) {
 	for _, name := range b.list(dir) {
 		b.unlink(dir, name)
 	}
-	b.w.must(b.in("", func(d segments.Dir) error { return b.volume.Rmdir(d, dir) }))
+	b.w.must(b.in("", func(d segments.Dir) error { return b.volume.Namespace.Rmdir(d, dir) }))
 }
 
 func (b *broker) list(dir string) (names []string) {
 	b.w.must(b.in(dir, func(d segments.Dir) error {
-		entries, err := b.volume.List(d)
+		entries, err := b.volume.Namespace.List(d)
 		for _, e := range entries {
 			if e.Name != "." && e.Name != ".." {
 				names = append(names, e.Name)
@@ -119,7 +119,7 @@ func (b *broker) list(dir string) (names []string) {
 // openForBroker opens a file for writing as a starting broker does, and leaves it open.
 func (b *broker) openForBroker(dir, name string) (file *segments.File) {
 	b.w.must(b.in(dir, func(d segments.Dir) error {
-		e, err := b.volume.Lookup(d, name)
+		e, err := b.volume.Namespace.Lookup(d, name)
 		if err != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func (b *broker) openForBroker(dir, name string) (file *segments.File) {
 // read reads a whole file, from the store if it is evicted.
 func (b *broker) read(dir, name string) (data []byte, err error) {
 	err = b.in(dir, func(d segments.Dir) error {
-		e, err := b.volume.Lookup(d, name)
+		e, err := b.volume.Namespace.Lookup(d, name)
 		if err != nil {
 			return err
 		}

@@ -121,12 +121,12 @@ func (b *broker) readSegment(dir string, base uint64) recoveredSegment {
 		}
 		return s
 	}
-	p, _ := b.volume.PartitionOf(dir)
+	p, _ := b.volume.Table.PartitionOf(dir)
 	for _, stored := range p.Segments() {
 		if stored.Start != base {
 			continue
 		}
-		key := b.volume.ObjectKey(stored)
+		key := b.volume.Table.ObjectKey(stored)
 		if o := before[key]; o == nil || o.damage == intact || before.readable(key) {
 			w.fault(unreadable, "%s cannot read %s at %d from %s: %v", b.name, dir, base, key, err)
 			w.t.FailNow()

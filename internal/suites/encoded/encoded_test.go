@@ -161,7 +161,7 @@ func (b *broker) rehydrate(i int) error {
 func (b *broker) deepCheck() (findings []check.Finding) {
 	b.t.Helper()
 	result, err := check.Run(b.t.Context(), check.Options{
-		Root: b.Root, Store: b.store, Rules: b.Table.Broker().Rules(), Deep: true,
+		Root: b.Root, Store: b.store, Rules: b.Table.Broker(), Deep: true,
 		Report: func(f check.Finding) { findings = append(findings, f) }, Progress: func(check.Progress) {},
 	})
 	b.do(err)

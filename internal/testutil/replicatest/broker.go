@@ -17,7 +17,6 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment/segmenttest"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const (
@@ -35,7 +34,7 @@ const (
 type Broker struct {
 	*LogDir
 	*segments.Volume
-	Released *tier.Volume // the same volume, for upload.Options
+	Released *segments.Volume // the same volume, for upload.Options
 
 	store *sim.Store
 }
@@ -89,9 +88,9 @@ func (b *Broker) Open() {
 // OpenWith opens the volume with the caller's options, and does not claim it in the store.
 func (b *Broker) OpenWith(o segments.Options) {
 	b.t.Helper()
-	v, err := tier.Open(b.t.Context(), o)
+	v, err := segments.Open(b.t.Context(), o)
 	b.do(err)
-	b.Volume, b.Released = v.Parts(), v
+	b.Volume, b.Released = v, v
 }
 
 // Start formats the directory, opens the lock file as a broker does at startup, and keeps it open.

@@ -11,7 +11,6 @@ var layers = [][]string{
 	{"internal/recovery"},
 	{"fs"},
 	{"upload"},
-	{"tier"},
 	{"internal/volume"},
 	{"internal/archive"},
 	{"config"},
@@ -25,24 +24,6 @@ var layers = [][]string{
 
 // independent lists imports that the order would allow, but that must not exist.
 var independent = map[string]string{"fs": "upload"}
-
-// tierUses maps the only files that may import package tier to the names that they may use. These
-// files declare a released signature, or open a volume for one. All other code uses the names in
-// internal/volume, so that each type has one name.
-var tierUses = map[string][]string{
-	"fs/server.go":                    {"Volume"},
-	"upload/background.go":            {"Volume"},
-	"upload/retention.go":             {"Partition"},
-	"upload/status.go":                {"Segment", "Usage"},
-	"internal/mount/daemon/daemon.go": {"Volume"},
-	"internal/mount/daemon/volume.go": {"Open", "Volume"},
-
-	"fs/*_test.go":                            {"Open", "Volume"},
-	"upload/*_test.go":                        {"Open", "Volume"},
-	"internal/suites/deleted/*":               {"Open", "Volume"},
-	"internal/suites/disaster/*":              {"Open", "Volume"},
-	"internal/testutil/replicatest/broker.go": {"Open", "Volume"},
-}
 
 // onlyFor maps a third-party module to the only packages that may import it.
 var onlyFor = map[string][]string{
@@ -68,12 +49,10 @@ var testOnly = []string{
 	"internal/store/remote/remotetest",
 	"internal/format/tail/tailtest",
 	"objstore/azure/azuretest",
-	"objstore/backend", // released, and links objstore/sim
 	"objstore/gcs/gcstest",
 	"objstore/proxytest",
 	"objstore/s3/s3test",
 	"objstore/sim",
 	"objstore/storetest",
 	"segment/segmenttest",
-	"tier/tiertest",
 }

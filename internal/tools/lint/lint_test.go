@@ -29,7 +29,7 @@ func TestLint(t *testing.T) {
 		}
 	}
 	slices.Sort(lines)
-	if lines = slices.Compact(lines); !slices.Equal(lines, []string{"11", "15", "16", "23", "34"}) {
+	if lines = slices.Compact(lines); !slices.Equal(lines, []string{"11", "15", "16", "23"}) {
 		t.Errorf("faults in the lines %q:\n%s", lines, out)
 	}
 }

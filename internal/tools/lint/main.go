@@ -76,7 +76,7 @@ func registerFacts(a *analysis.Analyzer) {
 }
 
 func all() []*analysis.Analyzer {
-	checks := append(slices.Clone(vet.Suite), packedSteps, ownDeprecated)
+	checks := append(slices.Clone(vet.Suite), packedSteps)
 	analyzers := slices.Concat(simple.Analyzers, staticcheck.Analyzers, stylecheck.Analyzers, []*lint.Analyzer{unusedCode})
 	for _, a := range analyzers {
 		if !a.Doc.NonDefault {

@@ -8,11 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/tierfs/tierfs/internal/testutil/releasetest"
 )
-
-const releasedLinks = "internal/tools/manual/testdata/links.txt"
 
 var manualLink = regexp.MustCompile(`docs/[\w/-]+\.md(?:#[\w-]+)?`)
 
@@ -96,7 +92,7 @@ func sources(t *testing.T, project fs.FS) map[string]string {
 			return err
 		case entry.IsDir() && slices.Contains([]string{".git", "bin", "build"}, name):
 			return fs.SkipDir
-		case entry.Type().IsRegular() && name != releasedLinks:
+		case entry.Type().IsRegular():
 			texts[name] = read(t, project, name)
 		}
 		return nil
@@ -124,36 +120,4 @@ func TestLinksFromCode(t *testing.T) {
 	if links == 0 {
 		t.Fatal("found no links")
 	}
-}
-
-// TestReleasedLinks checks the links that released programs and their alert rules print. Operators
-// of those versions follow them into the current manual. The list omits the pages without an anchor
-// that only 0.2.0 and 0.3.0 print, which 0.4.0 has removed.
-func TestReleasedLinks(t *testing.T) {
-	project := os.DirFS("../../..")
-	texts := pages(t, project)
-	releasetest.Compare(t, path.Join("../../..", releasedLinks), func(old []string) []string {
-		links := slices.Concat(old, printedLinks(t, project))
-
-		// The alert rules build a link from each problem's code.
-		const problems = "docs/reference/problems.md"
-		for _, code := range anchors(texts[problems]) {
-			links = append(links, problems+"#"+code)
-		}
-
-		return slices.DeleteFunc(links, func(link string) bool { return !exists(texts, link) })
-	})
-}
-
-// printedLinks returns the links in the product's code and packaging, except those in comments.
-func printedLinks(t *testing.T, project fs.FS) (links []string) {
-	t.Helper()
-	notProduct := regexp.MustCompile(`\.md$|_test\.|^(integration|scripts)/`)
-	comment := regexp.MustCompile(`(?m)^\s*(//|#).*`)
-	for name, source := range sources(t, project) {
-		if !notProduct.MatchString(name) {
-			links = append(links, manualLink.FindAllString(comment.ReplaceAllString(source, ""), -1)...)
-		}
-	}
-	return links
 }

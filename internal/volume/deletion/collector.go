@@ -195,7 +195,7 @@ func (c *Collector) keys(rec marker.Marker) ([]string, error) {
 	}
 
 	var sidecars, keys []string
-	if rules, err := layout.New(reg.Layout, 0); err == nil {
+	if rules, err := layout.Find(reg.Layout, 0); err == nil {
 		sidecars = rules.SideSuffixes()
 	}
 	for _, suffix := range storefmt.Suffixes(rec, sidecars) {

@@ -26,9 +26,7 @@ type Options struct {
 	Partitions func() int
 	// Hook, if set, is called at each crash point with its name.
 	Hook func(name string)
-	// Refusals are called when the format version rises.
-	Refusals Refusals
-	Log      *slog.Logger
+	Log  *slog.Logger
 }
 
 // A Disk is an open and locked backing directory. Its descriptors are valid until Close. All other
@@ -75,7 +73,7 @@ func Open(opt Options) (*Disk, error) {
 	}
 	d.swaps.seed = maphash.MakeSeed()
 	d.Reserve = reserve.Open(reserve.Options{StateDir: d.State, Partitions: opt.Partitions, Log: opt.Log, Point: d.Point})
-	d.Format = &Format{stateDir: d.State, step: d.Step, log: opt.Log, refusals: opt.Refusals}
+	d.Format = &Format{stateDir: d.State, step: d.Step, log: opt.Log}
 	d.Housekeeping = &Housekeeping{stateDir: d.State, step: d.Step, log: opt.Log}
 	if err := d.loadBlockSize(); err != nil {
 		d.Close()

@@ -16,7 +16,6 @@ type Format struct {
 	stateDir int
 	step     backing.StepFunc
 	log      *slog.Logger
-	refusals Refusals
 
 	mu      sync.Mutex   // held while the file is changed
 	current atomic.Int32 // a backing.FormatVersion
@@ -32,7 +31,6 @@ func (f *Format) Load(clone bool) error {
 		return err
 	}
 	f.current.Store(int32(version))
-	f.announce(version)
 	if clone {
 		return f.Require(backing.CloneFormat)
 	}
@@ -40,14 +38,13 @@ func (f *Format) Load(clone bool) error {
 }
 
 // Require durably raises the version to at least need. Versions of tierfs that do not know need
-// then refuse to mount the volume or to take its mount over.
+// then refuse to mount the volume.
 func (f *Format) Require(need backing.FormatVersion) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.Version() >= need {
 		return nil
 	}
-	f.announce(need)
 	if err := f.step("volume:form", func() error { return backing.RaiseFormat(f.stateDir, need) }); err != nil {
 		return fmt.Errorf("raise the volume's format version: %w", err)
 	}
@@ -75,26 +72,4 @@ func (f *Format) Restore(need backing.FormatVersion) {
 	if err := f.Require(need); err != nil {
 		f.log.Warn("cannot raise the volume's format version; an earlier version of tierfs would mount this volume and quarantine segments", "err", err, alert.Event())
 	}
-}
-
-// announce tells the supervisor which versions of tierfs must not take the mount over.
-func (f *Format) announce(version backing.FormatVersion) {
-	if version > backing.BaseFormat && f.refusals.Older != nil {
-		f.refusals.Older()
-	}
-	if version >= backing.SharedFormat && f.refusals.Unshared != nil {
-		f.refusals.Unshared()
-	}
-	if version >= backing.CloneFormat && f.refusals.Unattached != nil {
-		f.refusals.Unattached()
-	}
-}
-
-// Refusals tell the supervisor which binaries must not take the mount over. Each is called when the
-// volume has, or is about to get, a format version that those binaries do not know. Each may be
-// nil.
-type Refusals struct {
-	Older      func() // binaries that know only the base format
-	Unshared   func() // binaries that do not support shared objects
-	Unattached func() // binaries that support neither clones nor attached segments
 }

@@ -19,9 +19,6 @@
 // keepdeleted and coldread. Those do not import this package, and call it only through the small
 // interfaces in their options.
 //
-// Package tier has aliases of File, Partition and other types. An exported method or field of such
-// a type is therefore released. Add new operations to the parts instead.
-//
 // # Guarantees
 //
 //   - A local copy is removed only after a verified object with exactly the same bytes exists, and

@@ -127,7 +127,7 @@ func testSegmentRemovedDuringAScan(t *testing.T) {
 	w.do(err)
 	version := p.segments.version
 	w.do(w.delete(w.dir("t-0"), name(w.starts[0])))
-	if p.updateHoles(backing.Holes(w.v.Table.Broker().Rules(), p.Path(), before), time.Now(), version) || p.scanForHoles() {
+	if p.updateHoles(backing.Holes(w.v.Table.Broker(), p.Path(), before), time.Now(), version) || p.scanForHoles() {
 		t.Error("a hole")
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/tierfs/tierfs/tier/tiertest"
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 )
 
 // TestSmallWritesOnFullDisk checks that a running broker can write its metadata on a disk without a

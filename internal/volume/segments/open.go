@@ -27,7 +27,6 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 	var err error
 	v.Disk, err = disk.Open(disk.Options{
 		Root: opt.Root, Lock: opt.Lock, Partitions: v.Table.countPartitions, Hook: opt.Step, Log: v.log,
-		Refusals: disk.Refusals{Older: opt.RefuseOlder, Unshared: opt.RefuseUnshared, Unattached: opt.RefuseUnattached},
 	})
 	if err != nil {
 		return nil, err

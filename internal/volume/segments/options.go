@@ -81,15 +81,6 @@ type Options struct {
 	// Starts records the broker startups in progress for a successor (see [File.OpenedBy]). If it
 	// is nil, a takeover forgets them.
 	Starts coldread.StartupTable
-	// RefuseOlder is called when the volume has, or is about to get, a format version above the
-	// base format. A binary that knows only the base format must then not take the mount over. It
-	// may be nil.
-	RefuseOlder func()
-	// RefuseUnshared is like RefuseOlder, for binaries that do not support shared objects.
-	RefuseUnshared func()
-	// RefuseUnattached is like RefuseOlder, for binaries that support neither clones nor attached
-	// segments.
-	RefuseUnattached func()
 
 	// Writeback is set if the kernel's write-back cache is enabled. writeback.go describes the
 	// consequences.

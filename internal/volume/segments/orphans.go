@@ -226,7 +226,7 @@ func (p *orphanPass) classify(u storefmt.Upload) (verdict, error) {
 // knownSuffixes reports whether this version writes objects with all of the given suffixes.
 func knownSuffixes(kind layout.Kind, suffixes []string) bool {
 	ours := []string{storefmt.LogSuffix, storefmt.SidecarSuffix, storefmt.ChecksumsSuffix}
-	if rules, err := layout.New(kind, 0); err == nil {
+	if rules, err := layout.Find(kind, 0); err == nil {
 		ours = append(ours, rules.SideSuffixes()...)
 	}
 	return !slices.ContainsFunc(suffixes, func(s string) bool { return !slices.Contains(ours, s) })

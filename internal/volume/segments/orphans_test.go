@@ -265,10 +265,10 @@ func testStored(t *testing.T) {
 	if len(got) != 2 || got[0].Start != w.starts[0] || got[0].Local || got[1].Start != w.starts[1] || !got[1].Local {
 		t.Errorf("%+v", got)
 	}
-	if again, err := s.DiscardUpload(got[0].Record); again || err != nil {
+	if again, err := s.DiscardUpload(got[0].Marker); again || err != nil {
 		t.Errorf("a remote segment was given up: %v", err)
 	}
-	again, err := s.DiscardUpload(got[1].Record)
+	again, err := s.DiscardUpload(got[1].Marker)
 	w.wantState("t-0", w.starts[1], Local)
 	if !again || err != nil {
 		t.Errorf("an uploaded one was not: %v", err)

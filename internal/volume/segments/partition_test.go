@@ -38,7 +38,7 @@ func TestRules(t *testing.T) { bubble(t, testRules) }
 
 func testRules(t *testing.T) {
 	w := newWorld(t, 1)
-	if got := w.v.Table.Broker().Rules().Kind(); got != layout.Kafka {
+	if got := w.v.Table.Broker().Kind(); got != layout.Kafka {
 		t.Fatalf("layout %s", got)
 	}
 }

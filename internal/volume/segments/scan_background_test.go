@@ -16,9 +16,9 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
+	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
 // pauseScan reopens the volume with the background scan paused until the returned function is called.

@@ -18,7 +18,7 @@ type segmentKey struct {
 
 // findHoles adds the holes of one directory to the segment table.
 func (s *dirScan) findHoles(d Dir, path string, names []string) {
-	if found := backing.Holes(s.table.Broker().Rules(), path, names); len(found) > 0 {
+	if found := backing.Holes(s.table.Broker(), path, names); len(found) > 0 {
 		s.addHoles(s.table.ensurePartition(d, path), d, found)
 	}
 }

@@ -260,17 +260,14 @@ func TestFirstSharedMarker(t *testing.T) { bubble(t, testFirstSharedMarker) }
 
 func testFirstSharedMarker(t *testing.T) {
 	w := replicas(t, 1, 3)[0]
-	notified := 0
-	w.tune = func(o *Options) { o.RefuseUnshared = func() { notified++ } }
-	w.reopen()
 	w.do(w.uploadPrivately(w.starts[1]))
-	if version, err := backing.ReadFormat(w.v.Disk.State); err != nil || version != backing.FlagsFormat || notified != 0 {
-		t.Fatalf("form %d, told %d times, %v", version, notified, err)
+	if version, err := backing.ReadFormat(w.v.Disk.State); err != nil || version != backing.FlagsFormat {
+		t.Fatalf("format %d, %v", version, err)
 	}
 	w.step = func(s string) {
 		if s == "upload:intent" {
-			if version, err := backing.ReadFormat(w.v.Disk.State); err != nil || version != backing.SharedFormat || notified != 1 {
-				t.Errorf("form %d, told %d times, %v", version, notified, err)
+			if version, err := backing.ReadFormat(w.v.Disk.State); err != nil || version != backing.SharedFormat {
+				t.Errorf("format %d, %v", version, err)
 			}
 			var reg storefmt.Registration
 			inc := w.partition("t-0").state.Incarnation
@@ -283,9 +280,6 @@ func testFirstSharedMarker(t *testing.T) {
 	w.group = ""
 	w.reopen() // shared objects stay readable when sharing is off
 	w.wantContent(w.dir("t-0"), name(0), w.logs[0])
-	if notified != 2 {
-		t.Errorf("told %d times", notified)
-	}
 }
 
 // uploadPrivately uploads a segment without sharing it.

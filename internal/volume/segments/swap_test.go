@@ -74,7 +74,7 @@ func namesDuringSwaps(t *testing.T) {
 	all.Go(func() {
 		for ; ctx.Err() == nil; holes++ {
 			names, err := p.fileNames()
-			if found := backing.Holes(w.v.Table.Broker().Rules(), "t-0", names); err != nil || len(found) != 0 {
+			if found := backing.Holes(w.v.Table.Broker(), "t-0", names); err != nil || len(found) != 0 {
 				t.Errorf("holes %v, %v", found, err)
 				return
 			}

@@ -61,7 +61,7 @@ func (s *SweepView) Named(inc marker.Incarnation) []storefmt.KnownMarker {
 func (p *Partition) namedUploads() (out []storefmt.KnownMarker) {
 	for _, seg := range p.Segments() {
 		if hasObject(seg.State) {
-			out = append(out, storefmt.KnownMarker{Record: seg.Record, Local: seg.State == Uploaded})
+			out = append(out, storefmt.KnownMarker{Marker: seg.Record, Local: seg.State == Uploaded})
 		}
 	}
 	return out

@@ -220,13 +220,9 @@ func TestRefuseOlder(t *testing.T) { bubble(t, testRefuseOlder) }
 func testRefuseOlder(t *testing.T) {
 	w := unverifiedWorld(t, damages["torn"])
 	w.withoutIndexes()
-	notified := 0
-	tune := w.tune
-	w.tune = func(o *Options) { tune(o); o.RefuseOlder = func() { notified++ } }
-	w.reopen()
 	before, name, inode := w.identity()
 	w.do(w.upload("t-0", w.starts[1]))
-	if now, _, _ := w.identity(); now != before || notified != 0 {
+	if now, _, _ := w.identity(); now != before {
 		t.Fatalf("a volume that needs nothing new has the id %s, was %s", now, before)
 	}
 	w.step = func(s string) {
@@ -236,8 +232,8 @@ func testRefuseOlder(t *testing.T) {
 	}
 	w.do(w.upload("t-0", 0))
 	after, sameName, sameInode := w.identity()
-	if sameName != name || sameInode != inode || notified != 1 || after == before {
-		t.Fatalf("id %s, name %s, inode %d; was %s, %s, %d; told %d times", after, sameName, sameInode, before, name, inode, notified)
+	if sameName != name || sameInode != inode || after == before {
+		t.Fatalf("id %s, name %s, inode %d; was %s, %s, %d", after, sameName, sameInode, before, name, inode)
 	}
 	path := filepath.Join(w.path, backing.StateDir, backing.VolumeFile)
 	whole, err := os.ReadFile(path)
@@ -250,9 +246,6 @@ func testRefuseOlder(t *testing.T) {
 			t.Errorf("%d digits written: %+v", n, id)
 		}
 		w.wantRefusedByReleased()
-	}
-	if notified != 4 {
-		t.Errorf("told %d times", notified)
 	}
 }
 

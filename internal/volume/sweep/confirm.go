@@ -40,7 +40,7 @@ func (p *pass) confirm(ctx context.Context) error {
 	exact := len(lost) <= maxHeads
 	checked := map[marker.UploadID]bool{}
 	for i := range min(len(lost), maxHeads) {
-		rec := lost[i*len(lost)/min(len(lost), maxHeads)].Record
+		rec := lost[i*len(lost)/min(len(lost), maxHeads)].Marker
 		exists, err := p.headObjects(ctx, of, rec)
 		switch {
 		case err != nil:
@@ -67,17 +67,17 @@ func (p *pass) confirm(ctx context.Context) error {
 func (p *pass) handleMissing(ctx context.Context, of part, n storefmt.KnownMarker, checked bool) error {
 	if n.Local && (checked || !p.exhausted()) {
 		if !checked {
-			if exists, err := p.headObjects(ctx, of, n.Record); exists || err != nil {
+			if exists, err := p.headObjects(ctx, of, n.Marker); exists || err != nil {
 				return err
 			}
 		}
-		again, err := p.Volume.DiscardUpload(n.Record)
+		again, err := p.Volume.DiscardUpload(n.Marker)
 		if err != nil {
 			return err
 		}
 		if again {
 			p.Reuploads++
-			p.Log.Error("an object is lost; the local segment is intact and will be uploaded again", "object", of.reg.Key(n.Record, storefmt.LogSuffix), alert.Event())
+			p.Log.Error("an object is lost; the local segment is intact and will be uploaded again", "object", of.reg.Key(n.Marker, storefmt.LogSuffix), alert.Event())
 			return nil
 		}
 	}
@@ -87,7 +87,7 @@ func (p *pass) handleMissing(ctx context.Context, of part, n storefmt.KnownMarke
 	}
 	if p.Missing <= maxHeads {
 		p.Log.Error("an object is missing, or its size differs from its marker", "segment", of.reg.Path+"/"+backing.SegmentName(n.Start),
-			"object", of.reg.Key(n.Record, storefmt.LogSuffix))
+			"object", of.reg.Key(n.Marker, storefmt.LogSuffix))
 	}
 	return nil
 }
@@ -96,13 +96,13 @@ func (p *pass) handleMissing(ctx context.Context, of part, n storefmt.KnownMarke
 // These were uploaded after the first listing, so there can only be a few. If there are more, the
 // first listing was incomplete, and relist fails.
 func (p *pass) relist(ctx context.Context, of part, lost []storefmt.KnownMarker) ([]storefmt.KnownMarker, error) {
-	first := of.reg.Stem(lost[0].Record)
-	last := of.reg.Stem(lost[len(lost)-1].Record)
+	first := of.reg.Stem(lost[0].Marker)
+	last := of.reg.Stem(lost[len(lost)-1].Marker)
 	dir := p.dirOf(of)
 	list := listing.Pager{Store: p.Store, Prefix: dir.name + "/", After: first, Before: last + prefixEnd}
 	want := make(map[marker.UploadID]marker.Marker, len(lost))
 	for _, n := range lost {
-		want[n.UploadID] = n.Record
+		want[n.UploadID] = n.Marker
 	}
 	uploads := len(want)
 	for listed, err := range list.Uploads(ctx) {

@@ -117,7 +117,7 @@ func (r *markerIter) stem() (string, bool) {
 		r.named = r.current.named(r.v)
 	}
 	if r.first == "" {
-		r.first = r.current.reg.Stem(r.named[0].Record)
+		r.first = r.current.reg.Stem(r.named[0].Marker)
 	}
 	return r.first, true
 }

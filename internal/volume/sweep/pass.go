@@ -249,7 +249,7 @@ func (p *pass) upload(ctx context.Context, recs *markerIter, u storefmt.Upload, 
 	if shared {
 		p.checkRefs(recs, listed.All(sharekey.Ref))
 	}
-	if !hasObjects(u, remote.Of(recs.current.reg, recs.named[0].Record).Objects()) {
+	if !hasObjects(u, remote.Of(recs.current.reg, recs.named[0].Marker).Objects()) {
 		if err := p.noteAbsent(ctx, recs); err != nil {
 			return err
 		}

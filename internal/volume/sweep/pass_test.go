@@ -70,7 +70,7 @@ func newWorld(t testing.TB, partitions, segments int) *world {
 		w.incs = append(w.incs, inc)
 		for i := range segments {
 			rec := marker.Marker{Incarnation: inc, Start: uint64(i) * 100, End: uint64(i)*100 + 99, Size: 3, UploadID: marker.NewUploadID()}
-			w.named[inc] = append(w.named[inc], storefmt.KnownMarker{Record: rec})
+			w.named[inc] = append(w.named[inc], storefmt.KnownMarker{Marker: rec})
 			w.put(w.key(rec), []byte("log"))
 		}
 	}
@@ -155,7 +155,7 @@ func TestOrphansWithWrongClock(t *testing.T) {
 func TestMissing(t *testing.T) {
 	w := newWorld(t, 3, 5)
 	gone := func(n, i int) marker.Marker {
-		rec := w.named[w.incs[n]][i].Record
+		rec := w.named[w.incs[n]][i].Marker
 		if err := w.store.Delete(t.Context(), w.key(rec)); err != nil {
 			t.Fatal(err)
 		}
@@ -164,7 +164,7 @@ func TestMissing(t *testing.T) {
 	gone(0, 4)
 	w.named[w.incs[1]][2].Local = true
 	again := gone(1, 2)
-	w.put(w.key(w.named[w.incs[2]][0].Record), []byte("longer"))
+	w.put(w.key(w.named[w.incs[2]][0].Marker), []byte("longer"))
 	r := w.run("")
 	if r.Missing != 2 || r.First != "t-00000/00000000000000000400.log" || r.Reuploads != 1 || !slices.Equal(w.reuploaded, []marker.Marker{again}) {
 		t.Errorf("%+v, again %v", r, w.reuploaded)
@@ -260,7 +260,7 @@ func TestRequestBudget(t *testing.T) {
 		w := newWorld(t, 7, 700)
 		for i := range 7 {
 			w.orphan(w.incs[i], 35000, old, ".log", ".index")
-			_ = w.store.Delete(t.Context(), w.key(w.named[w.incs[i]][i*100].Record))
+			_ = w.store.Delete(t.Context(), w.key(w.named[w.incs[i]][i*100].Marker))
 		}
 		w.opt.RequestBudget = quota
 		var missing int64
@@ -297,7 +297,7 @@ func TestTombstoneFails(t *testing.T) {
 // Other objects count as progress, but the markers that sort before them are still compared.
 func TestMissingObjectBeforeOtherObjects(t *testing.T) {
 	w := newWorld(t, 1, 1)
-	if err := w.store.Delete(t.Context(), w.key(w.named[w.incs[0]][0].Record)); err != nil {
+	if err := w.store.Delete(t.Context(), w.key(w.named[w.incs[0]][0].Marker)); err != nil {
 		t.Fatal(err)
 	}
 	for i := range 2 * objstore.PageSize {

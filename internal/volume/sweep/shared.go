@@ -69,7 +69,7 @@ func (p *pass) checkRefs(recs *markerIter, refs []listing.Object) {
 		inherited := p.registry[n.Incarnation].Apart // the reference belongs to the original volume
 		listed := slices.ContainsFunc(refs, func(o listing.Object) bool { return o.RefID == n.Hold })
 		if !listed && !inherited && len(p.missingRefs) < maxOrphans {
-			p.missingRefs = append(p.missingRefs, missingRef{recs.current, n.Record})
+			p.missingRefs = append(p.missingRefs, missingRef{recs.current, n.Marker})
 		}
 	}
 }

@@ -47,7 +47,7 @@ func (w *world) shared(start uint64, age time.Duration, suffixes ...string) (sha
 
 func (w *world) addMarker(inc marker.Incarnation, rec marker.Marker) marker.Marker {
 	rec.Incarnation = inc
-	w.named[inc] = append(w.named[inc], storefmt.KnownMarker{Record: rec})
+	w.named[inc] = append(w.named[inc], storefmt.KnownMarker{Marker: rec})
 	return rec
 }
 
@@ -86,7 +86,7 @@ func TestSharedMarkers(t *testing.T) {
 	w.addMarker(w.incs[0], rec)
 	again := w.addMarker(w.incs[1], rec)
 	again.Hold++ // a second reference to the same upload
-	w.named[w.incs[1]][3].Record = again
+	w.named[w.incs[1]][3].Marker = again
 	w.put(stem.Ref(again.Hold), nil)
 	_, gone := w.shared(4, old)
 	w.addMarker(w.incs[2], gone)

@@ -36,25 +36,3 @@ func TestSign(t *testing.T) {
 		}
 	}
 }
-
-// Keys that XML cannot represent are decoded, and documents other than listings are rejected.
-func TestParseListing(t *testing.T) {
-	l, err := ParseListing([]byte("\xef\xbb\xbf<?xml version=\"1.0\"?><EnumerationResults><Blobs>" +
-		"<Blob><Name>a%20b</Name><Properties><Last-Modified>Sun, 20 Dec 2026 04:00:00 GMT</Last-Modified><Content-Length>7</Content-Length></Properties></Blob>" +
-		"<Blob><Name Encoded=\"true\">a%EF%BF%BF+</Name><Properties><ResourceType>directory</ResourceType></Properties></Blob>" +
-		"</Blobs><NextMarker>m</NextMarker></EnumerationResults>"))
-	if err != nil || l.Next != "m" || len(l.Blobs) != 2 {
-		t.Fatalf("%+v, %v", l, err)
-	}
-	if b := l.Blobs[0]; b.Name != "a%20b" || b.Size != 7 || b.Modified.Unix() != 1797739200 || b.Directory {
-		t.Errorf("%+v", b)
-	}
-	if b := l.Blobs[1]; b.Name != "a\uffff+" || !b.Directory {
-		t.Errorf("%+v", b)
-	}
-	for _, doc := range []string{"", "<html></html>", "<Error></Error>", "<EnumerationResults></EnumerationResults>"} {
-		if _, err := ParseListing([]byte(doc)); err == nil {
-			t.Errorf("%q was taken for a listing", doc)
-		}
-	}
-}

@@ -24,11 +24,3 @@ func Packed(counts map[string]int) {
 		clear(counts)
 	}
 }
-
-// Old is an earlier name.
-//
-// Deprecated: Use [Faulty].
-func Old() { Faulty() }
-
-// Outdated calls a deprecated function of its own package.
-func Outdated() { Old() }

@@ -9,13 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"go.uber.org/goleak"
-
-	"github.com/tierfs/tierfs/objstore/backend"
+	"github.com/tierfs/tierfs/internal/store/backend"
 	"github.com/tierfs/tierfs/objstore/location"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // TestEveryStore checks that each kind of store in package location can be opened, and that its
 // package runs the contract suite.
@@ -25,7 +21,7 @@ func TestEveryStore(t *testing.T) {
 		if _, _, err := backend.Open(t.Context(), location.Config{Backend: name}, nil); err == nil || !strings.Contains(err.Error(), "store."+name+".") {
 			t.Errorf("%s without settings: %v; want the name of one that is missing", name, err)
 		}
-		files, err := filepath.Glob(filepath.Join("..", cmp.Or(dirs[name], name), "*_test.go"))
+		files, err := filepath.Glob(filepath.Join("../../../objstore", cmp.Or(dirs[name], name), "*_test.go"))
 		if err != nil {
 			t.Fatal(err)
 		}

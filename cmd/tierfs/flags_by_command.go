@@ -1,18 +1,13 @@
 package main
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/tierfs/tierfs/config"
 )
-
-// noEffect annotates a flag that a command accepts for compatibility, but does not use.
-const noEffect = "no-effect"
 
 // connectionSettings are the settings with which a command reaches the store. An entry that ends
 // with a dot stands for a whole table.
@@ -45,18 +40,9 @@ var commandSettings = map[string]string{
 // affects reports whether a setting has an effect on a command.
 func affects(k config.Key, command string) bool {
 	used, limited := commandSettings[command]
-	return !k.Unused && (!limited || slices.ContainsFunc(strings.Fields(used), func(path string) bool {
+	return !limited || slices.ContainsFunc(strings.Fields(used), func(path string) bool {
 		inSection := strings.HasSuffix(path, ".") && strings.HasPrefix(k.Path, path)
 		return k.Path == path || inSection
-	}))
-}
-
-// warnOfUnusedFlags warns about each flag on the command line that has no effect.
-func (p *program) warnOfUnusedFlags(cmd *cobra.Command) {
-	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if f.Annotations[noEffect] != nil {
-			p.warn(fmt.Sprintf("--%s has no effect on `%s`", f.Name, cmd.CommandPath()))
-		}
 	})
 }
 

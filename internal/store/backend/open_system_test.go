@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/store/backend"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/backend"
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
 	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
@@ -23,7 +23,6 @@ func TestOpen(t *testing.T) {
 		cfg        location.Config
 	}{
 		{"fs", "fs:/", location.Config{Backend: "fs", FS: location.FS{Path: t.TempDir()}}},
-		{"sim", "in memory", location.Config{Backend: "sim"}},
 		{"s3", "bucket-", location.Config{Backend: "s3", S3: location.S3{
 			Bucket: srv.Bucket(t), Endpoint: srv.Endpoint, AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey,
 		}}},
