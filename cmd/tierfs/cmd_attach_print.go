@@ -47,7 +47,7 @@ func printPlan(w io.Writer, plan *attachplan.Plan) {
 			len(t.Partitions[0].Replicas), offsets, human.Size(referenced), human.Size(copied), orElse(t.Configs["cleanup.policy"], "-"), orElse(t.Configs["retention.ms"], "-"))
 	}
 	_ = table.Flush() // an error means that the output is closed
-	if saved, point := plan.Source.StateCaptured, plan.RecoveryPoint().Captured; !point.IsZero() {
+	if saved, point := plan.Source.StateCaptured, plan.RecoveryPoint.Captured; !point.IsZero() {
 		fmt.Fprintf(w, "from the cluster state saved %s: settings, %s\n", savedAt(saved), quantity(len(plan.ACLs), "ACL"))
 		fmt.Fprintf(w, "from the recovery point of %s: offsets of %s\n", savedAt(point), quantity(len(plan.Groups), "group"))
 	} else if !saved.IsZero() {
@@ -60,8 +60,7 @@ func printPlan(w io.Writer, plan *attachplan.Plan) {
 			fmt.Fprintf(w, "note: %s: offsets known to be missing at the ends: %d; open transactions to abort: %d; findings: %d\n", t.Name, missing, aborted, findings)
 		}
 	}
-	_, notes := plan.SplitNotes()
-	for _, note := range slices.Concat(plan.Incomplete, notes, attach.PointNotes(plan)) {
+	for _, note := range slices.Concat(plan.Incomplete, plan.Notes, plan.ManagedNotes, attach.PointNotes(plan)) {
 		fmt.Fprintln(w, "note: "+note)
 	}
 	if skips := attach.Skips(plan); len(skips) > 0 {

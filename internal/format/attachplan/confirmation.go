@@ -94,5 +94,6 @@ func decode(b []byte) (*Confirmation, error) {
 	if c.Plan == nil {
 		return nil, fmt.Errorf("%w: the plan is missing", ErrInvalid)
 	}
+	c.Plan.migrateNotes()
 	return &c, c.Plan.Validate()
 }

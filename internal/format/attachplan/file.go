@@ -75,6 +75,7 @@ func Parse(b []byte) (*Plan, error) {
 	if err := d.Decode(&p); err != nil {
 		return nil, decodeError(b, err)
 	}
+	p.migrateNotes()
 	if err := p.Validate(); err != nil {
 		return nil, err
 	}

@@ -25,12 +25,11 @@ type Plan struct {
 	// Until is the time at which the logs were truncated, or zero. [Partition.End] reflects it.
 	Until time.Time `json:"until,omitzero"`
 	// At is the time of the recovery point to which the topics return, or zero. IncludeRemoved is set
-	// if the logs begin at the oldest kept record. With either, the logs come from backup.history, and
-	// version 0.3.0 refuses the plan.
+	// if the logs begin at the oldest kept record. With either, the logs come from backup.history.
 	At             time.Time `json:"at,omitzero"`
 	IncludeRemoved bool      `json:"include_removed,omitempty"`
 	// Cut is the time of the recovery point at which partitions end so that no transaction is divided, or zero. A
-	// repeated attach ends the remaining topics there too. Version 0.9.0 refuses such a plan.
+	// repeated attach ends the remaining topics there too.
 	Cut time.Time `json:"cut,omitzero"`
 	// Selection contains the flags that selected and named the topics, in a canonical form. A
 	// repeated one-step attach finds its earlier plan by it.
@@ -43,9 +42,14 @@ type Plan struct {
 	// Incomplete says what the source had and the plan cannot restore, unless --accept-loss has
 	// accepted that. The plan can be executed, but the exit status is then 1.
 	Incomplete []string `json:"incomplete,omitempty"`
-	// Notes tell the operator what the plan changes or omits, and name its [RecoveryPoint]. They have
-	// no effect.
-	Notes []string `json:"notes,omitempty"`
+	// RecoveryPoint says where the group offsets come from.
+	RecoveryPoint RecoveryPoint `json:"recovery_point,omitzero"`
+	// The notes have no effect. Notes tell the operator what the plan changes or omits. Each report
+	// repeats OffsetNotes, which say where applications resume, and ManagedNotes, which name the settings
+	// that a manager of topics would undo.
+	Notes        []string `json:"notes,omitempty"`
+	OffsetNotes  []string `json:"offset_notes,omitempty"`
+	ManagedNotes []string `json:"managed_notes,omitempty"`
 	// NotApplied has the saved ACLs and quotas that the plan does not restore, each with the command
 	// of Kafka's tools that would. They have no effect.
 	NotApplied []string `json:"not_applied,omitempty"`
@@ -69,9 +73,17 @@ type Target struct {
 	BootstrapServers string `json:"bootstrap_servers"`
 	// Brokers has the node ids of the brokers that were running. Only they can get replicas.
 	Brokers []int32 `json:"brokers,omitempty"`
+	// Unusable has the log directories that were offline or cordoned. They get no replicas.
+	Unusable []LogDir `json:"unusable_log_dirs,omitempty"`
 	// CommandConfig is the path of the client.properties file with which the plan was generated.
 	// It appears in suggested commands, and is never read.
 	CommandConfig string `json:"command_config,omitempty"`
+}
+
+// LogDir is a log directory of a broker.
+type LogDir struct {
+	Node int32  `json:"node"`
+	Path string `json:"path"`
 }
 
 // Topic is one topic to create.
@@ -96,10 +108,10 @@ type Partition struct {
 	// Compaction identifies what the source's log cleaner had removed before End, and is empty if
 	// it had removed nothing. A mount refuses a log that has since grown and been compacted further.
 	Compaction string `json:"compaction,omitempty"`
-	// FromHistory is like [Plan.UsesHistory] for this partition alone. Version 0.4.0 refuses such a plan.
+	// FromHistory is like [Plan.UsesHistory] for this partition alone.
 	FromHistory bool `json:"from_history,omitempty"`
 	// PointEpoch is nil unless the source has used the offsets again after a manual removal. It is then
-	// the leader epoch at the recovery point. Version 0.7.0 refuses such a plan.
+	// the leader epoch at the recovery point.
 	PointEpoch *int32 `json:"point_epoch,omitempty"`
 	// Aborts and Commits are the transactions that are open at End. Each gets one marker, in this
 	// order. Commits has those that are committed in another partition, or that the source's log

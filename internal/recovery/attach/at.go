@@ -132,7 +132,7 @@ func (g *generator) noPoint(c catalog.PointChoice) error {
 // notePointAt records the point in the plan. later has the selected topics that were created after it.
 func (g *generator) notePointAt(choice catalog.PointChoice, later []string) {
 	g.plan.At = choice.Point.Ended.UTC()
-	g.plan.NoteRecoveryPoint(attachplan.RecoveryPoint{Captured: choice.Point.OffsetsRead(), HeldBackBy: choice.HeldBackBy, Reason: choice.Reason})
+	g.plan.RecoveryPoint = attachplan.RecoveryPoint{Captured: choice.Point.OffsetsRead().UTC(), HeldBackBy: choice.HeldBackBy, Reason: choice.Reason}
 	if choice.Unusable != nil {
 		g.note("a later recovery point cannot be used: %v", choice.Unusable)
 	}

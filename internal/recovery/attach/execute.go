@@ -101,7 +101,7 @@ func (e *execution) finish(ctx context.Context, missing []*attachplan.Topic) err
 		})
 	}
 	if len(e.active) > 0 {
-		e.report.Notes = slices.Concat(e.report.Notes, PointNotes(e.plan), managedNotes(e.plan))
+		e.report.Notes = slices.Concat(e.report.Notes, PointNotes(e.plan), e.plan.ManagedNotes)
 	}
 	e.report.conclude()
 	return nil

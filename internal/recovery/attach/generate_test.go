@@ -47,7 +47,7 @@ func describe(proposal *Proposal, err error) string {
 	for _, text := range proposal.Plan.Incomplete {
 		fmt.Fprintf(&out, "incomplete: %s\n", text)
 	}
-	return out.String() + strings.Join(slices.Concat(proposal.Plan.Notes, proposal.Plan.NotApplied), "\n")
+	return out.String() + strings.Join(slices.Concat(proposal.Plan.Notes, proposal.Plan.ManagedNotes, offsetNotes(proposal.Plan), proposal.Plan.NotApplied), "\n")
 }
 
 func loseSegment(s *lostCluster, _ *fakeCluster) {

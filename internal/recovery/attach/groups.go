@@ -104,7 +104,7 @@ func (e *execution) commitGroups(ctx context.Context) error {
 		return r.Committed+r.Kept == 0 && r.Problem == ""
 	})
 	if len(e.report.Groups) > 0 {
-		e.report.RecoveryPoint = e.plan.RecoveryPoint()
+		e.report.RecoveryPoint = e.plan.RecoveryPoint
 		e.report.Skipped = slices.DeleteFunc(Skips(e.plan), func(s Skip) bool { return !e.attached(s.Topic) })
 	}
 	return err

@@ -1,23 +1,11 @@
 package attach
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/tierfs/tierfs/internal/format/attachplan"
 )
-
-// copyPrefix begins the notes of [generator.noteManagedSettings].
-const copyPrefix = "copy "
-
-// managedNotes returns those notes of a plan. Each report repeats them, because the output of an
-// earlier run may be gone.
-func managedNotes(plan *attachplan.Plan) []string {
-	return slices.DeleteFunc(slices.Clone(plan.Notes), func(note string) bool {
-		return !strings.HasPrefix(note, copyPrefix)
-	})
-}
 
 // noteManagedSettings lists the settings that a manager of topics would undo. Strimzi's Topic Operator,
 // for example, resets a topic to its resource, which has only the settings of the source's topic.
@@ -30,8 +18,9 @@ func (g *generator) noteManagedSettings() {
 		}
 	}
 	for _, list := range slices.Sorted(maps.Keys(topics)) {
-		g.note(copyPrefix+"%s into whatever manages these topics, such as Strimzi or Terraform, before it resets them: %s",
+		note := fmt.Sprintf("copy %s into whatever manages these topics, such as Strimzi or Terraform, before it resets them: %s",
 			list, strings.Join(topics[list], ", "))
+		g.plan.ManagedNotes = append(g.plan.ManagedNotes, note)
 	}
 }
 

@@ -97,10 +97,17 @@ func Skips(plan *attachplan.Plan) (skips []Skip) {
 
 // PointNotes says what an operator must know about where a plan lets the applications resume.
 func PointNotes(plan *attachplan.Plan) (notes []string) {
-	if len(plan.Groups) > 0 && plan.RecoveryPoint().Captured.IsZero() {
+	if len(plan.Groups) > 0 && plan.RecoveryPoint.Captured.IsZero() {
 		notes = append(notes, "no recovery point is complete, so the groups get their last saved offsets, and a pipeline may skip records; "+
 			"move its group back before it starts")
 	}
-	offsets, _ := plan.SplitNotes()
-	return append(notes, offsets...)
+	return append(notes, offsetNotes(plan)...)
+}
+
+// offsetNotes returns the notes about a plan's recovery point and group offsets.
+func offsetNotes(plan *attachplan.Plan) (notes []string) {
+	if point := plan.RecoveryPoint; point.HeldBackBy != "" {
+		notes = append(notes, point.HeldBackBy+" holds the recovery point back: "+point.Reason)
+	}
+	return append(notes, plan.OffsetNotes...)
 }

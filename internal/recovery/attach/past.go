@@ -63,7 +63,7 @@ func LogsAt(ctx context.Context, c *catalog.Catalog, s Selection) (*Past, error)
 	if err != nil {
 		return nil, err
 	}
-	past := &Past{Cluster: g.plan.Source.Cluster, At: g.plan.At, Topics: map[string]PastTopic{}, Notes: slices.Concat(g.plan.SplitNotes())}
+	past := &Past{Cluster: g.plan.Source.Cluster, At: g.plan.At, Topics: map[string]PastTopic{}, Notes: slices.Concat(offsetNotes(g.plan), g.plan.Notes)}
 	for _, line := range g.plan.Incomplete {
 		past.Incomplete = append(past.Incomplete, strings.TrimSuffix(line, acceptAdvice))
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -21,8 +20,9 @@ const placeTimeout = 30 * time.Second
 
 // placement says where Kafka would put new replicas.
 type placement struct {
-	brokers []Broker // the running ones that have a usable log directory
-	notes   []string // about the log directories that are unusable or unknown
+	brokers  []Broker // the running ones that have a usable log directory
+	unusable []attachplan.LogDir
+	notes    []string // about the log directories that are unusable or unknown
 }
 
 // place asks the running brokers for their log directories. A broker that does not report them counts
@@ -47,24 +47,18 @@ func (t Target) place(ctx context.Context, cluster *Cluster) (p placement) {
 		}
 		for _, d := range dirs {
 			if !d.Usable() {
-				p.notes = append(p.notes, unusablePrefix(b.Node, d.Path)+d.Obstacle())
+				p.notes = append(p.notes, fmt.Sprintf("broker %d gets no replicas in %s, which is %s", b.Node, d.Path, d.Obstacle()))
+				p.unusable = append(p.unusable, attachplan.LogDir{Node: b.Node, Path: d.Path})
 			}
 		}
 	}
 	return p
 }
 
-// unusablePrefix begins the note about a log directory that gets no replicas. Other versions of tierfs
-// read it from plan files, so its text must not change.
-func unusablePrefix(node int32, path string) string {
-	return fmt.Sprintf("broker %d gets no replicas in %s, which is ", node, path)
-}
-
 // avoids reports whether a mount was unusable when the plan was generated. The step that prepares a
 // plan file has no connection to Kafka.
 func avoids(plan *attachplan.Plan, m Mount) bool {
-	prefix := unusablePrefix(m.Node, m.Path)
-	return slices.ContainsFunc(plan.Notes, func(note string) bool { return strings.HasPrefix(note, prefix) })
+	return slices.Contains(plan.Target.Unusable, attachplan.LogDir{Node: m.Node, Path: m.Path})
 }
 
 // unusableError reports a log directory that has become unusable since the plan was generated.
@@ -77,6 +71,7 @@ func unusableError(node int32, dirs kafkaconn.LogDirs) error {
 func (g *generator) chooseBrokers(ctx context.Context) error {
 	p := g.target.place(ctx, g.cluster)
 	g.brokers = p.brokers
+	g.plan.Target.Unusable = p.unusable
 	g.plan.Notes = append(g.plan.Notes, p.notes...)
 	switch {
 	case len(g.brokers) == 0:

@@ -76,17 +76,15 @@ func (g *generator) choosePoint(ctx context.Context) (*clusterstate.Point, error
 	if choice.Unusable != nil {
 		g.noteOffsets("a recovery point cannot be used: %v", choice.Unusable)
 	}
-	noted := attachplan.RecoveryPoint{HeldBackBy: choice.HeldBackBy, Reason: choice.Reason}
+	g.plan.RecoveryPoint = attachplan.RecoveryPoint{HeldBackBy: choice.HeldBackBy, Reason: choice.Reason}
 	if choice.Point == nil {
 		if hasGroups && choice.HeldBackBy != "" { // a store without points proves nothing
 			g.shortfall("the groups' offsets may be ahead of the results in %s, for which no recovery point is complete", choice.HeldBackBy)
 		}
-		g.plan.NoteRecoveryPoint(noted)
 		return nil, nil
 	}
-	noted.Captured = choice.Point.OffsetsRead()
-	g.plan.NoteRecoveryPoint(noted)
-	g.noteAge(scope, noted.Captured)
+	g.plan.RecoveryPoint.Captured = choice.Point.OffsetsRead().UTC()
+	g.noteAge(scope, choice.Point.OffsetsRead())
 	g.noteUncovered(scope, choice.Point)
 	return choice.Point, nil
 }
@@ -169,7 +167,7 @@ func (g *generator) sourceOf(t *attachplan.Topic) catalog.Topic {
 }
 
 func (g *generator) noteOffsets(format string, args ...any) {
-	g.plan.NoteOffsets(fmt.Sprintf(format, args...))
+	g.plan.OffsetNotes = append(g.plan.OffsetNotes, fmt.Sprintf(format, args...))
 }
 
 // noteAge notes a point that is much older than the time to which the topics are recovered.

@@ -104,7 +104,7 @@ func (g *generator) whyNoCut(ctx context.Context, p *clusterstate.Point, cuts []
 
 // heldBack returns why the plan has no later point, in parentheses, or "".
 func (g *generator) heldBack() string {
-	noted := g.plan.RecoveryPoint()
+	noted := g.plan.RecoveryPoint
 	if noted.HeldBackBy == "" {
 		return ""
 	}

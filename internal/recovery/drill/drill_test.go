@@ -339,7 +339,7 @@ func TestOldestPointOfAllRounds(t *testing.T) {
 	var c Cluster
 	for _, seconds := range []int64{2, 1, 3} {
 		plan := &attachplan.Plan{Groups: []attachplan.Group{{}}}
-		plan.NoteRecoveryPoint(attachplan.RecoveryPoint{Captured: time.Unix(seconds, 0)})
+		plan.RecoveryPoint.Captured = time.Unix(seconds, 0).UTC()
 		c.add(&attach.Proposal{Plan: plan}, nil)
 	}
 	c.add(&attach.Proposal{Plan: &attachplan.Plan{}}, nil) // a plan without groups needs no point

@@ -114,7 +114,7 @@ func (c *Cluster) add(proposal *attach.Proposal, newest map[string]time.Time) {
 		c.StateCaptured = captured.UTC()
 		c.StateAgeSeconds = new(int64(time.Since(captured).Seconds()))
 	}
-	point := plan.RecoveryPoint()
+	point := plan.RecoveryPoint
 	if len(plan.Groups) > 0 && (c.RecoveryPoint == nil || point.Captured.Before(c.RecoveryPoint.Captured)) {
 		c.RecoveryPoint = &RecoveryPoint{point, attach.PointNotes(plan)}
 	}
