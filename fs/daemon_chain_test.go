@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 )
@@ -70,6 +71,7 @@ func (l *daemonChain) start() {
 		}
 	}
 	var err error
+	opts.Log = bugtest.Fatal(opts.Log)
 	l.volume, err = segments.Open(context.Background(), opts)
 	check(l.t, err)
 	l.f, err = newFileSystem(context.Background(), Options{

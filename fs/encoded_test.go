@@ -9,14 +9,13 @@ import (
 	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
 )
 
-// TestModelWithEvictions again, with two of three uploads in an encoding that changes their length
-// and their bytes.
+// TestModelWithEvictions again, with two of three uploads compressed.
 func TestModelWithEncodedObjects(t *testing.T) {
-	frames := remotetest.NewFrames(remotetest.Number, remotetest.Number, remote.Plain)
+	compression := remotetest.Cycle(remote.Compressed, remote.Compressed, remote.Plain)
 	var plain, encoded int
 	modelWithEvictions(t, func(t *testing.T) *tieredMount {
 		m := tieredTest(t, func(c *mountConfig) {
-			c.options.Store = c.options.Store.WithTestEncoding(frames)
+			c.options.Store = c.options.Store.WithCompression(compression)
 		})
 		t.Cleanup(func() {
 			p, e := remotetest.Count(t, m.store)
@@ -24,7 +23,7 @@ func TestModelWithEncodedObjects(t *testing.T) {
 		})
 		return m
 	})
-	if plain == 0 || encoded == 0 || frames.Decoded.Load() == 0 {
-		t.Errorf("%d plain and %d encoded segments were stored, and %d ranges decoded", plain, encoded, frames.Decoded.Load())
+	if plain == 0 || encoded == 0 {
+		t.Errorf("%d plain and %d encoded segments were stored", plain, encoded)
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -147,6 +148,7 @@ func (m *testMount) start(cfg mountConfig) {
 	if cfg.writeback {
 		cfg.fs.Writeback, cfg.options.Writeback, cfg.options.Flush = true, true, m.flush
 	}
+	cfg.options.Log = bugtest.Fatal(cfg.options.Log)
 	m.volume, err = segments.Open(context.Background(), cfg.options)
 	check(t, err)
 	t.Cleanup(m.close)

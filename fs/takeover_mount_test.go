@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 )
@@ -92,6 +93,7 @@ func (m *testMount) reopen() {
 	m.volume = nil
 	opt := m.cfg.options
 	opt.Lock, opt.Takeover = lock, true
+	opt.Log = bugtest.Fatal(opt.Log)
 	v, err := segments.Open(context.Background(), opt)
 	check(m.t, errors.Join(err, unix.Close(lock)))
 	m.volume, m.cfg.fs.Volume = v, v

@@ -126,7 +126,7 @@ func checkUnused(b []byte, version uint16) error {
 	switch {
 	case version == plainVersion && !zero(b[offEncoding:offStart]), version == plainVersion && !zero(b[offStoredSize:]):
 		return ErrReserved
-	case !knownEncoding(encoding):
+	case encoding > lastEncoding:
 		return fmt.Errorf("%w: encoding %d", ErrEncoding, encoding)
 	case encoding == 0 && size != 0:
 		return fmt.Errorf("%w: stored size %d", ErrEncoding, size)

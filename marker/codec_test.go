@@ -201,21 +201,21 @@ func wantRejected(t *testing.T, b []byte, want error, field string) {
 	}
 }
 
-// A marker preserves a test encoding and its stored size. A marker with only one of the two, or
+// A marker preserves an encoding and its stored size. A marker with only one of the two, or
 // with an encoding but no sidecar object, is invalid.
 func TestEncoding(t *testing.T) {
 	want, err := Parse(goldenFile(t, "v2-shared.txt"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	want.Flags, want.Encoding, want.StoredSize = want.Flags|FlagSidecar, firstTestEncoding, 1<<33
+	want.Flags, want.Encoding, want.StoredSize = want.Flags|FlagSidecar, lastEncoding, 1<<33
 	b := want.Marshal()
 	if got, err := Parse(b[:]); got != want || err != nil {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	for name, spoil := range map[string]func(*Marker){
 		"no encoding":       func(r *Marker) { r.Encoding = 0 },
-		"a later encoding":  func(r *Marker) { r.Encoding = firstTestEncoding - 1 },
+		"a later encoding":  func(r *Marker) { r.Encoding = lastEncoding + 1 },
 		"no stored size":    func(r *Marker) { r.StoredSize = 0 },
 		"a negative size":   func(r *Marker) { r.StoredSize = -1 },
 		"no sidecar object": func(r *Marker) { r.Flags &^= FlagSidecar },

@@ -37,7 +37,6 @@ package marker
 import (
 	"errors"
 	"fmt"
-	"testing"
 )
 
 // Size is the length of a marker in bytes.
@@ -57,18 +56,8 @@ const FlagShared uint16 = 4
 
 const knownFlags = FlagBlockChecksums | FlagSidecar | FlagShared
 
-const (
-	// lastEncoding is that of an object that is both compressed (1) and encrypted (2).
-	lastEncoding = 3
-	// firstTestEncoding is the lowest encoding that is reserved for tests.
-	firstTestEncoding = 1 << 31
-)
-
-// knownEncoding reports whether this version of tierfs accepts the encoding in a marker. Only
-// test binaries accept the encodings that are reserved for tests.
-func knownEncoding(encoding uint32) bool {
-	return encoding <= lastEncoding || (encoding >= firstTestEncoding && testing.Testing())
-}
+// lastEncoding is that of an object that is both compressed (1) and encrypted (2).
+const lastEncoding = 3
 
 // Parse, Read and Validate return these sentinel errors.
 var (
@@ -133,7 +122,7 @@ func (r Marker) Validate() error {
 	switch {
 	case r.Flags&^knownFlags != 0:
 		return &FieldError{"Flags", fmt.Sprintf("unknown flags %#04x", r.Flags)}
-	case !knownEncoding(r.Encoding), r.Encoding != 0 && r.Flags&FlagSidecar == 0:
+	case r.Encoding > lastEncoding, r.Encoding != 0 && r.Flags&FlagSidecar == 0:
 		return &FieldError{"Encoding", fmt.Sprintf("is %d with flags %#04x", r.Encoding, r.Flags)}
 	case r.StoredSize < 0, (r.StoredSize == 0) != (r.Encoding == 0):
 		return &FieldError{"StoredSize", fmt.Sprintf("is %d with encoding %d", r.StoredSize, r.Encoding)}

@@ -21,7 +21,7 @@ func TestRealOldFormats(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := segment.Summary{End: 164, Size: int64(len(log)), FirstTimestamp: 1700000000015000, MaxTimestamp: 1700000000164000, Batches: 57, Old: true}
+	want := segment.Summary{End: 164, Size: int64(len(log)), FirstTimestamp: 1700000000015000, MaxTimestamp: 1700000000164000, Batches: 57}
 	if diff := cmp.Diff(want, sum); diff != "" {
 		t.Fatal(diff)
 	}
@@ -32,7 +32,7 @@ func TestRealOldFormats(t *testing.T) {
 func TestOldFormats(t *testing.T) {
 	log, index, next := segmenttest.KafkaOld(1000, 50, 5, 300)
 	sum, batches, err := walk(log, 1000, segment.Kafka)
-	if err != nil || sum.End != next-1 || !sum.Old || sum.MaxTimestamp != segmenttest.Time(next-1).UnixMicro() {
+	if err != nil || sum.End != next-1 || sum.MaxTimestamp != segmenttest.Time(next-1).UnixMicro() {
 		t.Fatalf("%+v, %v", sum, err)
 	}
 	agree(t, log, batches, segment.Kafka)

@@ -111,5 +111,4 @@ type Summary struct {
 	FirstTimestamp int64
 	MaxTimestamp   int64
 	Batches        int64 // 0 for Generic
-	Old            bool  // set if the segment contains legacy Kafka messages
 }

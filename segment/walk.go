@@ -39,7 +39,6 @@ func Walk(r io.Reader, size int64, start uint64, f Format, each func(Batch) erro
 		}
 		sum.Batches++
 		sum.End = b.Last
-		sum.Old = sum.Old || b.Old
 		sum.MaxTimestamp = max(sum.MaxTimestamp, b.MaxTimestamp)
 		if sum.FirstTimestamp == 0 {
 			sum.FirstTimestamp = b.FirstTimestamp

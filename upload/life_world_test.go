@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -215,7 +216,7 @@ func (m *life) start() {
 	m.must("open the cache", err)
 	log := slog.New(slog.NewTextHandler(&m.logs, nil))
 	m.v, err = segments.Open(m.t.Context(), segments.Options{
-		Root: m.root, Store: bucket.Plain(m.store), Cache: m.cache, Prefix: "p", DeleteGrace: lifeGrace, Log: log, Step: m.step, Layout: "kafka",
+		Root: m.root, Store: bucket.Plain(m.store), Cache: m.cache, Prefix: "p", DeleteGrace: lifeGrace, Log: bugtest.Fatal(log), Step: m.step, Layout: "kafka",
 	})
 	m.must("start", err)
 	m.b = New(Options{

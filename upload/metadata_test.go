@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
@@ -34,7 +33,7 @@ func TestMetadata(t *testing.T) {
 			if !strings.HasSuffix(key, storefmt.LogSuffix) {
 				continue
 			}
-			if got, err := remote.MarkerOf(bucket.Plain(nil), o.Metadata); err != nil || got != rec {
+			if got, err := remote.MarkerOf(o.Metadata); err != nil || got != rec {
 				t.Errorf("%+v, %v, want %+v", got, err, rec)
 			}
 			size := len(layout.LeaderEpochKey) + 1000 + len("crc64nvme") + 16

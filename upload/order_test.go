@@ -58,7 +58,7 @@ func TestOrderOfAnUpload(t *testing.T) {
 				}
 				want := slices.Concat(
 					[]string{"head ", "epoch:local:done", "put ", "head ", "sign:store:done", "put ", "epoch:store:done", "head ", "get ", "epoch:claimed:done"},
-					[]string{"upload:fsync:done", "mint:registry:done", "mint:partition:done", "volume:form:done", "upload:intent:done"},
+					[]string{"upload:fsync:done", "mint:registry:done", "mint:partition:done", "upload:intent:done"},
 					[]string{"put side"}, verified("side"), []string{"put log"}, verified("log"),
 					[]string{"upload:record:done", "upload:intent-gone:done"})
 				mu.Lock()

@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
@@ -64,7 +65,7 @@ func bubble(t *testing.T, test func(w *world)) {
 		time.Sleep(time.Until(segmenttest.Epoch.Add(time.Hour)))
 		w := &world{t: t, path: t.TempDir(), store: sim.New(sim.Options{})}
 		w.puts = &recorder{Store: w.store}
-		w.tier = segments.Options{Store: bucket.Plain(w.store), Prefix: "p", DeleteGrace: time.Hour}
+		w.tier = segments.Options{Store: bucket.Plain(w.store), Prefix: "p", DeleteGrace: time.Hour, Log: bugtest.Fatal(nil)}
 		w.opt = Options{
 			Store:             bucket.Plain(w.puts),
 			Features:          func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },

@@ -30,7 +30,7 @@ func TestKilledAttaching(t *testing.T) {
 	var v *volume
 	for range rounds() {
 		for _, at := range around(attachSteps) {
-			if at.step() == "volume:form" {
+			if at.step() == attachSteps[0] {
 				if v != nil {
 					v.must(v.daemon.Kill())
 				}

@@ -31,7 +31,6 @@ func TestKilled(t *testing.T) {
 		}
 		singly(t, "mint", firstMountSteps, count, duringFirstMount)
 		singly(t, "full", fullSteps, count, withoutSpace)
-		singly(t, "damaged", formatVersionSteps, count, damaging)
 	})
 	if !t.Failed() {
 		count.report(t)
@@ -62,27 +61,4 @@ func duringFirstMount(t *testing.T, p point) {
 	v.awaitIdle("after the first mount")
 	v.must(v.daemon.Stop())
 	v.forgotten()
-}
-
-// damaging kills a volume just before it uploads its first unverified segment, which raises the
-// volume's format version.
-func damaging(t *testing.T, at point) {
-	v := newVolume(t, "", crash, through)
-	v.must(v.restart())
-	process, from := v.daemon.Process(), v.daemon.Log().Len()
-	p := v.newPartition(uploaded.prefix())
-	p.damaged = true
-
-	// The daemon may die before fill has written the checkpoints, for which a damaged segment waits.
-	v.must(v.flushedTo(p.dir, 1<<40))
-	v.order(at.order(crash))
-	if err := p.fill(); !v.explainedByDeath(err) {
-		v.must(err)
-	}
-	v.must(v.died(process, from, at.name()))
-	v.must(v.restart())
-	v.awaitIdle("after the kill")
-	v.must(v.daemon.Stop())
-	v.forgotten()
-	v.checkLeft("after the kill")
 }

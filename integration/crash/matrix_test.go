@@ -329,9 +329,7 @@ func identity() []*scenario {
 // These steps need a separate volume for each kill.
 var (
 	// firstMountSteps are reached at the first mount only.
-	firstMountSteps = []string{"mint:volume", "reserve:take@4"}
+	firstMountSteps = []string{"mint:volume", "volume:form", "reserve:take@4"}
 	// fullSteps are reached on a full disk.
 	fullSteps = []string{"reserve:give"}
-	// formatVersionSteps are reached at the first upload that raises the volume's format version.
-	formatVersionSteps = []string{"volume:form"}
 )

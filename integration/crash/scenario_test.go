@@ -120,7 +120,7 @@ func (s *scenario) kills() []kill {
 
 // allPoints are the points of the whole matrix.
 func allPoints() []point {
-	out := around(slices.Concat(firstMountSteps, fullSteps, formatVersionSteps, sharingSteps, keepingSteps, expiringSteps, tailSteps, attachSteps))
+	out := around(slices.Concat(firstMountSteps, fullSteps, sharingSteps, keepingSteps, expiringSteps, tailSteps, attachSteps))
 	for _, g := range groups() {
 		out = append(out, g.points()...)
 	}

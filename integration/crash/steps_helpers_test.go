@@ -15,7 +15,7 @@ var tailSteps = []string{"tails:set", "tails:clear"}
 // attachSteps are reached while a mount prepares a plan and discards it again. A volume reaches the
 // first of them only once.
 var attachSteps = []string{
-	"volume:form", "plant:plan", "hold:registry", "hold:intents", "hold:adopt", "plant:copy-intent", "plant:copy", "plant:make",
+	"plant:plan", "hold:registry", "hold:intents", "hold:adopt", "plant:copy-intent", "plant:copy", "plant:make",
 	"plant:fresh", "plant:note", "plant:rename", "hold:intents-gone", "plant:uproot", "plant:plan-gone",
 }
 

@@ -178,7 +178,7 @@ func (c *Catalog) topicOf(ctx context.Context, u *upload) (string, error) {
 		}
 		u.topic = new(info.Metadata[layout.TopicIDKey])
 		u.copiedWith = remote.ShiftOf(info.Metadata)
-		if rec, err := remote.MarkerOf(c.opt.Store, info.Metadata); err == nil {
+		if rec, err := remote.MarkerOf(info.Metadata); err == nil {
 			u.newest = timeOf(rec.MaxTimestamp)
 		}
 	}

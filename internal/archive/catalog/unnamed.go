@@ -201,7 +201,7 @@ func (set *replicaSet) head(ctx context.Context, p *probe) (err error) {
 	} else if err != nil {
 		return err
 	}
-	p.rec, p.err = remote.MarkerOf(set.c.opt.Store, p.info.Metadata)
+	p.rec, p.err = remote.MarkerOf(p.info.Metadata)
 	if p.err != nil {
 		return nil
 	}

@@ -10,7 +10,7 @@
 //
 //	.tierfs/lock                      locked (flock) by the process that serves the volume
 //	.tierfs/volume                    JSON: [Identity]
-//	.tierfs/format                    JSON: a [FormatVersion] above [CloneFormat]
+//	.tierfs/format                    JSON: the format version
 //	.tierfs/attaches/{plan}           empty; see [AttachesDir]
 //	.tierfs/epoch                     JSON: [Epoch]
 //	.tierfs/root                      JSON: [RootAttr]

@@ -16,12 +16,11 @@ import (
 )
 
 // Incarnations scans the markers in a backing directory. It returns the incarnations that they
-// refer to, each with the path of one such marker, and the format version that the markers require.
+// refer to, each with the path of one such marker, and whether any marker is that of a shared object.
 // It does not depend on .tierfs.
-func Incarnations(ctx context.Context, root int) (map[marker.Incarnation]string, FormatVersion, error) {
-	named := map[marker.Incarnation]string{}
-	format := BaseFormat
-	err := walk(ctx, root, "", func(dir int, at string, entries []os.DirEntry) error {
+func Incarnations(ctx context.Context, root int) (named map[marker.Incarnation]string, shared bool, err error) {
+	named = map[marker.Incarnation]string{}
+	err = walk(ctx, root, "", func(dir int, at string, entries []os.DirEntry) error {
 		for _, e := range entries {
 			_, remote := VisibleOfRemote(e.Name())
 			_, uploaded := VisibleOfUploaded(e.Name())
@@ -33,14 +32,14 @@ func Incarnations(ctx context.Context, root int) (map[marker.Incarnation]string,
 			if err != nil {
 				continue
 			}
-			format = max(format, RequiredFormat(rec))
+			shared = shared || rec.Shared()
 			if named[rec.Incarnation] == "" {
 				named[rec.Incarnation] = path.Join(at, e.Name())
 			}
 		}
 		return nil
 	})
-	return named, format, err
+	return named, shared, err
 }
 
 // IdentityOf returns the identity of the volume in a backing directory. ok is true if the identity

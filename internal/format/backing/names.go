@@ -28,8 +28,8 @@ const (
 )
 
 // Hidden reports whether a name looks like a name of tierfs, that is, whether it begins with
-// .tierfs or has a marker's suffix. Nothing that is tiered may have such a name, because a version
-// that supports only [BaseFormat] hides all of them. Other programs may still use many of these
+// .tierfs or has a marker's suffix. Nothing that is tiered may have such a name, because it could
+// be taken for a marker. Other programs may still use many of these
 // names. [Reserved] decides which names the mount hides.
 func Hidden(name string) bool {
 	return strings.HasPrefix(name, hiddenPrefix) ||

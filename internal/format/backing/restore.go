@@ -272,7 +272,7 @@ func moveState(from, to int, step Steps) error {
 		}
 	}
 	err = step.Do("finish:drop", func() error {
-		for _, name := range []string{FormatFile, TailsFile} { // few volumes have these, so they have no steps
+		for _, name := range []string{FormatFile, TailsFile} { // these have no steps of their own
 			if err := durable.Rename(state, name, to, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}

@@ -16,7 +16,7 @@ import (
 // These are the files and directories in .tierfs.
 const (
 	VolumeFile = "volume" // [Identity]
-	FormatFile = "format" // a [FormatVersion] above [CloneFormat]
+	FormatFile = "format" // see [ReadFormat]
 	EpochFile  = "epoch"  // [Epoch]
 	RootFile   = "root"   // [RootAttr]
 	LockFile   = "lock"   // locked by the process that serves the volume

@@ -125,21 +125,8 @@ func inWipedDir(root int, do func(dir int) error) error {
 	return nil
 }
 
-// createWipeGuardIfNeeded creates the wipe guard if the broker needs it and the volume's format
-// version is raised. A volume in [BaseFormat] gets none, because it may be mounted next by a
-// version that cannot remove the file when the broker starts.
+// createWipeGuardIfNeeded creates the wipe guard if the broker needs it.
 func createWipeGuardIfNeeded(root int) error {
-	state, err := openDir(root, StateDir)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer unix.Close(state)
-	if refuses, err := FormatRaised(state); err != nil || !refuses {
-		return nil // other code reports an unreadable identity
-	}
 	if broker, err := BrokerOf(root, "", 0); err != nil || broker == nil || broker.WipedDir() == "" {
 		return err
 	}

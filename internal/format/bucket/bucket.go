@@ -21,10 +21,9 @@ type Bucket struct {
 	store
 	keys keyring.Keys
 
-	compression  *Compression
-	readAhead    *readahead.Budget
-	skipsCRC32C  bool
-	testEncoding TestEncoding
+	compression *Compression
+	readAhead   *readahead.Budget
+	skipsCRC32C bool
 }
 
 // New returns a bucket whose objects are encrypted as the keys decide.
@@ -84,25 +83,5 @@ func (b *Bucket) NewChecksums() *codec.Checksums {
 // WithoutCRC32C saves the time for [objstore.Body.CRC32C]. A store that needs that checksum then computes it itself.
 func (b Bucket) WithoutCRC32C() *Bucket {
 	b.skipsCRC32C = true
-	return &b
-}
-
-// A TestEncoding stands in for compression in tests. Its blocks can be much smaller than frames.
-type TestEncoding interface {
-	// Number returns the encoding's number, from the range that markers reserve for tests.
-	Number() uint32
-	// Use reports whether a new upload gets the encoding.
-	Use() bool
-	// Encode fails with [codec.ErrChanged] unless content has its checksum.
-	Encode(content objstore.Body) (objstore.Body, error)
-	Open(read codec.ReadFunc, storedSize int64) (codec.Decoder, error)
-}
-
-// TestEncoding returns nil outside of tests.
-func (b *Bucket) TestEncoding() TestEncoding { return b.testEncoding }
-
-// WithTestEncoding adds a further encoding.
-func (b Bucket) WithTestEncoding(e TestEncoding) *Bucket {
-	b.testEncoding = e
 	return &b
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/format/tail/tailtest"
+	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
@@ -113,6 +114,7 @@ func (b *broker) start() *broker {
 	if !b.private {
 		o.Share = membership.Sharing{Group: b.cluster, Prefix: b.prefix, Wait: 1}
 	}
+	o.Log = bugtest.Fatal(o.Log)
 	b.v, err = segments.Open(t.Context(), o)
 	must(t, err)
 	must(t, b.v.Owner.Check(t.Context()))

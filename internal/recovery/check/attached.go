@@ -40,18 +40,9 @@ func (c *checker) differs(ctx context.Context, rec marker.Marker, w walkResult) 
 	return w.err != nil && rec.Flags&marker.FlagBlockChecksums == 0, nil
 }
 
-// hasAttached reports whether the volume may have attached segments.
-func (r *repairer) hasAttached() bool {
-	format, err := backing.ReadFormat(r.state)
-	return err != nil || format >= backing.AttachFormat
-}
-
 // mayBeAttached reports whether an incarnation that was found in the directory at may have a shift.
 // A directory's own incarnation never has one.
 func (r *repairer) mayBeAttached(inc marker.Incarnation, at string) bool {
-	if !r.hasAttached() {
-		return false
-	}
 	var state backing.PartitionState
 	err := inDir(r.Root, path.Join(".", at), func(dir int) (err error) {
 		state, err = backing.ReadPartition(dir)
@@ -105,9 +96,6 @@ func (r *repairer) searchManifests(dir string, inc marker.Incarnation) (reg stor
 // object belongs to another topic. The volume may still reference the objects of a deleted topic
 // that was attached again under its old name.
 func (r *repairer) withoutOtherTopics(dir int, candidates []marker.Marker) (kept []marker.Marker, err error) {
-	if !r.hasAttached() {
-		return candidates, nil
-	}
 	about, _ := durable.ReadFile(dir, storefmt.TopicFile, maxMetadata) // without it, no topic matches
 	for _, rec := range candidates {
 		if reg := r.c.registry[rec.Incarnation]; reg.Shift == 0 {

@@ -85,7 +85,7 @@ func (r *repairer) verifyListed(at string, partition storefmt.Registration, key 
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return err
 	}
-	rec, err := remote.MarkerOf(r.Store, info.Metadata)
+	rec, err := remote.MarkerOf(info.Metadata)
 	rec.Flags |= marker.FlagShared
 	if err != nil || partition.Key(rec, storefmt.LogSuffix) != key {
 		return nil

@@ -197,9 +197,6 @@ func (r *repairer) switchCopy(dir int, name string, copies remote.Copies, rec ma
 	if err := sys.Stat(dir, name, &st); err != nil {
 		return "", err
 	}
-	if err := r.requireFormat(next); err != nil {
-		return "", err
-	}
 	switched := false
 	err = backing.Switch{
 		Intents: r.intents, Step: r.step, IntentStep: "switch:intent", RemoveStep: "switch:intent-gone",

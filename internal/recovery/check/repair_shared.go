@@ -152,7 +152,7 @@ func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Inc
 	if err != nil {
 		return rec, false, fmt.Errorf("look for %s: %w", key, err)
 	}
-	if rec, err = remote.MarkerOf(r.Store, info.Metadata); err != nil {
+	if rec, err = remote.MarkerOf(info.Metadata); err != nil {
 		return rec, false, nil
 	}
 	rec.Flags |= marker.FlagShared

@@ -101,7 +101,7 @@ func (r *repairer) rebuildPartitionFile(dir int, l *dirScan) (string, error) {
 		return "", nil
 	}
 	state := backing.PartitionState{Incarnation: l.markerFiles[0].Incarnation.String()}
-	if reg, err := r.c.registration(l.markerFiles[0].Incarnation); reg.Shift != 0 || (err != nil && r.hasAttached()) {
+	if reg, err := r.c.registration(l.markerFiles[0].Incarnation); reg.Shift != 0 || err != nil {
 		state.Incarnation = "" // new uploads need an incarnation without a shift, which a mount generates
 	}
 	return "rebuilt this damaged file from the partition's markers",
@@ -153,20 +153,8 @@ func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, erro
 	if len(found) != 1 || !fits(l, found[0]) {
 		return "", nil
 	}
-	if err := r.requireFormat(found[0]); err != nil {
-		return "", err
-	}
 	return "rebuilt this damaged marker from the metadata of its object",
 		r.step("marker", func() error { return overwrite(dir, name, found[0], &st) })
-}
-
-// requireFormat must precede the writing of a marker whose encoding comes from the store. It makes
-// the versions of tierfs that cannot read an encoded object refuse the volume.
-func (r *repairer) requireFormat(rec marker.Marker) error {
-	if rec.Encoding == remote.Plain {
-		return nil
-	}
-	return r.step("format", func() error { return backing.RaiseFormat(r.state, backing.RequiredFormat(rec)) })
 }
 
 // fits reports whether a segment ends before the next one in the directory begins.
@@ -204,7 +192,7 @@ func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []mark
 		if err != nil {
 			return nil, fmt.Errorf("look for %s: %w", key, err)
 		}
-		rec, err := remote.MarkerOf(r.Store, info.Metadata)
+		rec, err := remote.MarkerOf(info.Metadata)
 		matches := err == nil && partition.Key(rec, storefmt.LogSuffix) == key && rec.Incarnation == inc
 		if !matches || remote.StoredSize(rec) != info.Size {
 			continue

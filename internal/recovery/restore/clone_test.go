@@ -30,8 +30,8 @@ func TestClone(t *testing.T) {
 	if _, err := Run(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
-	if refused, err := backing.FormatRaised(open(t, filepath.Join(dir, ".tierfs"))); !refused || err != nil {
-		t.Errorf("the first release refuses it: %v, %v", refused, err)
+	if version, err := backing.ReadFormat(open(t, filepath.Join(dir, ".tierfs"))); version == 0 || err != nil {
+		t.Errorf("format version %d, %v", version, err)
 	}
 	v := whole(t, root, b, 2)
 	fd := open(t, filepath.Join(dir, "a-0"))

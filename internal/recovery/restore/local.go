@@ -28,7 +28,7 @@ func (r *run) scanLocal(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	r.named, r.formatVersion, err = backing.Incarnations(ctx, r.Root)
+	r.named, r.hasShared, err = backing.Incarnations(ctx, r.Root)
 	if err != nil {
 		return err
 	}

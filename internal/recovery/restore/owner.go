@@ -107,14 +107,14 @@ func (r *run) writeIdentity() error {
 	case err == nil && have.Name != id.Name:
 		return otherRestoreError(have.Name)
 	case err == nil:
-		return r.requireFormat(state, id)
+		return backing.RaiseFormat(state)
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
 	if err := backing.CreateJSON(state, backing.VolumeFile, id); err != nil {
 		return err
 	}
-	return r.requireFormat(state, id)
+	return backing.RaiseFormat(state)
 }
 
 func otherRestoreError(volume string) error {
@@ -136,32 +136,13 @@ func (r *run) identity() backing.Identity {
 	if r.volume.Clone() && id.CloneOf == "" {
 		id.CloneOf = "unknown" // a clone that did not record its original
 	}
-	id.Shares = id.CloneOf == "" && (r.formatVersion >= backing.SharedFormat || hasMarker(r.logs, marker.Marker.Shared))
+	id.Shares = id.CloneOf == "" && (r.hasShared || hasMarker(r.logs, marker.Marker.Shared))
 	if !id.Valid() {
 		var b [16]byte
 		_, _ = rand.Read(b[:]) // never fails
 		id.ID = hex.EncodeToString(b[:])
 	}
 	return id
-}
-
-// requireFormat raises the volume's format version to lock out the versions of tierfs that cannot
-// serve it. They do not know the format of its markers, cannot remove the wipe guard when the broker
-// starts, or would delete another volume's objects.
-func (r *run) requireFormat(state int, id backing.Identity) error {
-	version := r.formatVersion
-	if id.CloneOf != "" {
-		version = max(version, backing.CloneFormat)
-	} else if r.origin.Guarded || hasMarker(r.logs, func(rec marker.Marker) bool { return rec.Flags != 0 }) {
-		version = max(version, backing.FlagsFormat)
-	}
-	if hasMarker(r.logs, func(rec marker.Marker) bool { return rec.Encoding != 0 }) {
-		version = max(version, backing.EncodedFormat)
-	}
-	if version == backing.BaseFormat {
-		return nil
-	}
-	return backing.RaiseFormat(state, version)
 }
 
 func hasMarker(logs []*catalog.Reader, of func(marker.Marker) bool) bool {

@@ -56,9 +56,8 @@ func TestReleasedBucket(t *testing.T) {
 		if got := starts(t, mounted(t, o.Root, b), "t-0"); !slices.Equal(got, want) {
 			t.Errorf("%s: the segments begin at %v, want %v", volume, got, want)
 		}
-		version, err := backing.ReadFormat(openState(t, o.Root))
-		if id, _, _ := backing.IdentityOf(o.Root); err != nil || (id.CloneOf != "") != (volume == "drill") || (version == backing.CloneFormat) != (volume == "drill") {
-			t.Errorf("%s: the identity is %+v in form %d, %v", volume, id, version, err)
+		if id, _, err := backing.IdentityOf(o.Root); err != nil || (id.CloneOf != "") != (volume == "drill") {
+			t.Errorf("%s: the identity is %+v, %v", volume, id, err)
 		}
 	}
 }

@@ -104,9 +104,9 @@ type run struct {
 	// marker.
 	seeded, local map[string]uint64
 	named         map[marker.Incarnation]string
-	aside         map[string]string     // the partitions that are set aside; see [setAside]
-	formatVersion backing.FormatVersion // the format version that the directory's markers require
-	owner         backing.RootAttr      // of the directory, as the broker sees it
+	aside         map[string]string // the partitions that are set aside; see [setAside]
+	hasShared     bool              // the directory has the marker of a shared object
+	owner         backing.RootAttr  // of the directory, as the broker sees it
 	origin        backing.Origin
 	// hasMeta and hasQuorum are set if the directory has meta.properties and a metadata log.
 	hasMeta, hasQuorum bool

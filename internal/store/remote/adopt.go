@@ -40,7 +40,7 @@ func (s Segment) AdoptFound(ctx context.Context, group *share.Group, partition s
 		if theirs := info.Metadata[storefmt.PartitionNameKey]; theirs != "" && theirs != partition {
 			return "belongs to the partition " + theirs
 		}
-		if theirs, err := MarkerOf(group.Store, info.Metadata); err == nil && theirs.Encoding != Plain {
+		if theirs, err := MarkerOf(info.Metadata); err == nil && theirs.Encoding != Plain {
 			return s.mismatch(info, theirs.StoredSize, nil)
 		}
 		if local == nil {
@@ -51,7 +51,7 @@ func (s Segment) AdoptFound(ctx context.Context, group *share.Group, partition s
 	if err != nil {
 		return s.Marker, err
 	}
-	s.Marker, err = withUpload(group.Store, s.Marker, s.Marker.UploadID, adopted.Log.Metadata)
+	s.Marker, err = withUpload(s.Marker, s.Marker.UploadID, adopted.Log.Metadata)
 	if err != nil {
 		return s.Marker, fmt.Errorf("%w: %s: %w", share.ErrNotAdoptable, s.Key(), err)
 	}

@@ -153,7 +153,7 @@ func (c Copies) Others(ctx context.Context, rec marker.Marker, except ...marker.
 		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			return nil, fmt.Errorf("inspect %s: %w", key, err)
 		}
-		other, err := withUpload(c.Group.Store, rec, l.ID, info.Metadata)
+		other, err := withUpload(rec, l.ID, info.Metadata)
 		if err != nil || info.Archived || l.Log != StoredSize(other) {
 			continue
 		}

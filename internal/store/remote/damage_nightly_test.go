@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
 )
 
 // A flipped bit anywhere in an encoded upload never yields wrong bytes, and is not taken for a wrong
@@ -16,9 +15,6 @@ import (
 func TestFlippedBits(t *testing.T) {
 	forEncodings(t, encodings(), func(t *testing.T, encoding uint32) {
 		ctx, log := t.Context(), text(200)
-		if encoding == remotetest.Number {
-			log = text(remotetest.FrameSize + 50)
-		}
 		bare, store, s := upload(t, encoding, log, randomBytes(16))
 		ignored, step := 0, 1
 		if encoding == remote.Compressed|remote.Encrypted {

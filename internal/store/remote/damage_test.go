@@ -15,7 +15,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -123,10 +122,8 @@ func TestLocalTables(t *testing.T) {
 		if without, again := firstRead(s, log), firstRead(s, log); without == 1 || again != 1 {
 			t.Errorf("a read without the table took %d GETs, and the next one %d", without, again)
 		}
-		if encoding != remotetest.Number { // it has no labels
-			// Both uploads have the same id, so the local table is that of the first.
-			firstRead(put(t, store, "p/other", log[1:], log[:16]), log[1:])
-		}
+		// Both uploads have the same id, so the local table is that of the first.
+		firstRead(put(t, store, "p/other", log[1:], log[:16]), log[1:])
 	})
 }
 

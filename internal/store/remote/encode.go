@@ -86,10 +86,6 @@ func (e *Encoded) Close() {
 // marker has another encoding and stored size if the objects are compressed. Encode may fail with
 // ErrChanged.
 func Encode(ctx context.Context, store *bucket.Bucket, rec marker.Marker, c Content) (*Encoded, error) {
-	if test := store.TestEncoding(); test != nil && c.Key == nil && test.Use() {
-		rec.Encoding = test.Number()
-		return encoder{store: store, content: c, test: test}.encode(ctx, rec)
-	}
 	if compression := store.Compression(); compression != nil {
 		wanted, err := compression.Wants(ctx, c.Topic, c.Log)
 		if wanted && err == nil {
@@ -113,7 +109,6 @@ type encoder struct {
 	store       *bucket.Bucket
 	content     Content
 	compression *bucket.Compression // nil if the objects are not compressed
-	test        bucket.TestEncoding
 }
 
 func (e encoder) encode(ctx context.Context, rec marker.Marker) (_ *Encoded, err error) {
@@ -155,9 +150,6 @@ func (e encoder) encode(ctx context.Context, rec marker.Marker) (_ *Encoded, err
 // wrap applies the layers to the content of one of out's objects.
 func (e encoder) wrap(ctx context.Context, out *Encoded, suffix string, body objstore.Body) (_ Body, err error) {
 	label := labelOf(out.Marker, suffix)
-	if e.test != nil {
-		body, err = e.test.Encode(body)
-	}
 	if e.compression != nil {
 		var free func()
 		if body, free, err = e.compression.Compress(ctx, e.store.NewChecksums(), e.content.SpoolDir, body, label); err == nil {

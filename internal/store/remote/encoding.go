@@ -80,11 +80,6 @@ func layersOf(store *bucket.Bucket, encoding uint32) ([]layer, error) {
 	case Compressed | Encrypted:
 		return []layer{decrypt, decompress}, nil
 	}
-	if e := store.TestEncoding(); e != nil && e.Number() == encoding {
-		return []layer{func(_ context.Context, read codec.ReadFunc, storedSize, _ int64, _ codec.Label) (codec.Decoder, error) {
-			return e.Open(read, storedSize)
-		}}, nil
-	}
 	return nil, fmt.Errorf("%w: encoding %d", ErrNewerObject, encoding)
 }
 

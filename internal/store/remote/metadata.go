@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -70,9 +69,9 @@ func ShiftOf(metadata map[string]string) kafkalog.Shift {
 	return kafkalog.Shift(shift)
 }
 
-// MarkerOf returns the marker of a segment from the metadata of its object in store. It makes no
-// request, and fails with ErrNewerObject or ErrMetadata.
-func MarkerOf(store *bucket.Bucket, metadata map[string]string) (marker.Marker, error) {
+// MarkerOf returns the marker of a segment from the metadata of its object. It
+// fails with ErrNewerObject or ErrMetadata.
+func MarkerOf(metadata map[string]string) (marker.Marker, error) {
 	if v, err := strconv.Atoi(metadata["formatversion"]); err == nil && v > latestVersion {
 		return marker.Marker{}, fmt.Errorf("%w: version %d", ErrNewerObject, v)
 	}
@@ -84,10 +83,7 @@ func MarkerOf(store *bucket.Bucket, metadata map[string]string) (marker.Marker, 
 	}
 	if e := metadata["encoding"]; e != "" && e != "0" {
 		number, err := strconv.ParseUint(e, 10, 32)
-		if err == nil {
-			_, err = layersOf(store, uint32(number))
-		}
-		if err != nil {
+		if err != nil || uint32(number) > Compressed|Encrypted {
 			return marker.Marker{}, fmt.Errorf("%w: encoding %s", ErrNewerObject, e)
 		}
 		rec.Encoding, rec.StoredSize = uint32(number), m.signed("storedsize")
@@ -115,8 +111,8 @@ func MarkerOf(store *bucket.Bucket, metadata map[string]string) (marker.Marker, 
 
 // withUpload returns rec for another upload of the same segment, given that upload's metadata. The
 // encoding and the sidecar object, and so the size of the index, are those of the uploader.
-func withUpload(store *bucket.Bucket, rec marker.Marker, id marker.UploadID, metadata map[string]string) (marker.Marker, error) {
-	theirs, err := MarkerOf(store, metadata)
+func withUpload(rec marker.Marker, id marker.UploadID, metadata map[string]string) (marker.Marker, error) {
+	theirs, err := MarkerOf(metadata)
 	if err != nil {
 		return rec, err
 	}

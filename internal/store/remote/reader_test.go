@@ -15,7 +15,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -61,14 +60,11 @@ func encode(ctx context.Context, store *bucket.Bucket, spoolDir int, log, index 
 
 // encodings are all but Plain.
 func encodings() []uint32 {
-	return []uint32{remotetest.Number, remote.Compressed, remote.Encrypted, remote.Compressed | remote.Encrypted}
+	return []uint32{remote.Compressed, remote.Encrypted, remote.Compressed | remote.Encrypted}
 }
 
 // withEncoding returns a store whose uploads get an encoding.
 func withEncoding(t *testing.T, store *bucket.Bucket, encoding uint32) *bucket.Bucket {
-	if encoding == remotetest.Number {
-		return store.WithTestEncoding(remotetest.NewFrames(encoding))
-	}
 	if encoding&remote.Compressed != 0 {
 		always := func(string) bucket.Mode { return bucket.CompressAlways }
 		store = store.WithCompression(bucket.NewCompression(bucket.CompressionOptions{Mode: always}))
@@ -121,8 +117,6 @@ func TestUploadAndRead(t *testing.T) {
 		grows    int // the sign of the change in size
 	}{
 		"plain":                {remote.Plain, randomBytes(size), 0},
-		"larger":               {remotetest.Number, randomBytes(size), 1},
-		"smaller":              {remotetest.Number, append(make([]byte, size-3), "end"...), -1},
 		"zstd":                 {remote.Compressed, text(size), -1},
 		"age":                  {remote.Encrypted, text(size), 1},
 		"both":                 {remote.Compressed | remote.Encrypted, text(size), -1},
@@ -137,7 +131,7 @@ func TestUploadAndRead(t *testing.T) {
 			for _, o := range s.Objects() {
 				info, err := store.Head(ctx, o.Key)
 				must(t, err)
-				if rec, err := remote.MarkerOf(store, info.Metadata); !o.Fits(info.Size) || rec != s.Marker || err != nil {
+				if rec, err := remote.MarkerOf(info.Metadata); !o.Fits(info.Size) || rec != s.Marker || err != nil {
 					t.Errorf("%+v has %d bytes and the marker %+v, %v", o, info.Size, rec, err)
 				}
 			}
@@ -186,12 +180,13 @@ func TestPlainReadsAreDirect(t *testing.T) {
 	}
 }
 
-// A store without an upload's encoding returns no stored byte as if it were the segment's.
+// An upload in a later encoding returns no stored byte as if it were the segment's.
 func TestUnknownEncoding(t *testing.T) {
-	bare, _, s := upload(t, remotetest.Number, randomBytes(100), randomBytes(16))
+	bare, _, s := upload(t, remote.Compressed, randomBytes(100), randomBytes(16))
+	s.Marker.Encoding = 4
 	_, read := s.Reader(bucket.Plain(bare)).GetRange(t.Context(), 0, 10)
 	_, sidecar := s.ReadIndex(t.Context(), bucket.Plain(bare))
-	_, metadata := remote.MarkerOf(bucket.Plain(bare), remote.Metadata(s.Marker))
+	_, metadata := remote.MarkerOf(remote.Metadata(s.Marker))
 	for i, err := range []error{read, sidecar, s.CheckDecodable(t.Context(), bucket.Plain(bare), nil), metadata} {
 		if !errors.Is(err, remote.ErrNewerObject) {
 			t.Errorf("call %d: %v", i, err)

@@ -180,9 +180,6 @@ func TestRestoreKeepsTheShift(t *testing.T) {
 		lost.Close()
 		b := w.disk(lost.name, lost.cluster)
 		w.must(b.restore())
-		if got := b.format(); got != backing.AttachFormat {
-			w.Errorf("format version %d", got)
-		}
 		b.open()
 		b.serves(name, shift)
 		b.WriteManifests()
@@ -238,7 +235,7 @@ func TestLostStateKeepsTheShift(t *testing.T) {
 			}
 			if err := b.restore(); err != nil && !manifests {
 				return // nothing says where the objects are
-			} else if err != nil || b.format() != backing.AttachFormat {
+			} else if err != nil {
 				w.Fatal(err)
 			}
 			b.open()

@@ -13,8 +13,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
@@ -245,15 +243,6 @@ func (b *broker) serves(name string, s kafkalog.Shift) {
 			b.w.Fatalf("segment %d has the source's producer snapshot", i)
 		}
 	}
-}
-
-func (b *broker) format() backing.FormatVersion {
-	state, err := unix.Openat(b.Root, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	b.w.must(err)
-	defer unix.Close(state)
-	format, err := backing.ReadFormat(state)
-	b.w.must(err)
-	return format
 }
 
 // check runs a deep check, with or without repairs, and returns the remaining findings.

@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
@@ -127,16 +125,7 @@ func TestMixedReplicas(t *testing.T) {
 	})
 }
 
-func (b *broker) formatVersion() backing.FormatVersion {
-	state, err := unix.Openat(b.Root, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	b.must(err)
-	defer unix.Close(state)
-	version, err := backing.ReadFormat(state)
-	b.must(err)
-	return version
-}
-
-// Without the key, commands fail and change nothing. With it, they lock out earlier versions.
+// Without the key, commands fail and change nothing.
 func TestCommandsNeedTheKey(t *testing.T) {
 	eachMode(t, func(t *testing.T, w *world) {
 		w.replica("a", 1, w.newKey()).unmount()
@@ -149,21 +138,21 @@ func TestCommandsNeedTheKey(t *testing.T) {
 		}
 		w.ring = ring
 		b := w.disk("a")
-		if restored, err := b.restore(); !restored || err != nil || b.formatVersion() != backing.EncodedFormat {
-			t.Fatalf("restored %v with format version %d: %v", restored, b.formatVersion(), err)
+		if restored, err := b.restore(); !restored || err != nil {
+			t.Fatalf("restored %v: %v", restored, err)
 		}
 
 		file := filepath.Join(b.Dir, partition, backing.RemoteName(backing.SegmentName(10)))
 		intact, err := os.ReadFile(file)
-		w.must(errors.Join(err, os.WriteFile(file, []byte("damaged"), 0o644), os.Remove(filepath.Join(b.Dir, backing.StateDir, backing.FormatFile))))
+		w.must(errors.Join(err, os.WriteFile(file, []byte("damaged"), 0o644)))
 		rules, err := layout.Find(layout.Kafka, 0)
 		w.must(err)
 		_, err = check.Repair(t.Context(), check.RepairOptions{
 			Options: check.Options{Root: b.Root, Store: bucket.New(w.store, ring), Rules: rules, Progress: func(check.Progress) {}, Report: func(check.Finding) {}},
 			Prefix:  prefix, Repaired: func(string, string) {},
 		})
-		if got, _ := os.ReadFile(file); err != nil || len(got) != len(intact) || !bytes.Equal(got[:104], intact[:104]) || b.formatVersion() != backing.EncodedFormat {
-			t.Errorf("the repair leaves format version %d and the marker %x: %v", b.formatVersion(), got, err)
+		if got, _ := os.ReadFile(file); err != nil || len(got) != len(intact) || !bytes.Equal(got[:104], intact[:104]) {
+			t.Errorf("the repair leaves the marker %x: %v", got, err)
 		}
 	})
 }

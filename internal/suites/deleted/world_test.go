@@ -25,6 +25,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
+	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/testutil/clocktest"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/internal/volume/membership"
@@ -233,7 +234,7 @@ func (b *broker) mount() {
 		store = bucket.New(store, b.mountKeys)
 	}
 	o := segments.Options{Root: b.Root, Store: store, Prefix: prefix, Name: b.name, DeleteGrace: gracePeriod, KeepDeleted: b.keep, Step: b.step}
-	b.log = alert.Watch(slog.New(slog.DiscardHandler))
+	b.log = alert.Watch(bugtest.Fatal(nil))
 	o.Log = b.log
 	if b.machine != nil {
 		o.Clock = b.machine.NewClock()

@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
+	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/testutil/clocktest"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
@@ -95,8 +96,6 @@ func (b *broker) store() *bucket.Bucket {
 	store := bucket.Plain(client{b.w.bucket.store, b.w.bucket, b})
 	if b.w.settings != nil {
 		store = b.w.settings.attach(store, b.name)
-	} else if b.w.encoding != nil {
-		store = store.WithTestEncoding(b.w.encoding)
 	}
 	return store.WithKeys(scheduledKeys{store.Keys(), b.w.scheduler})
 }
@@ -142,6 +141,7 @@ func (b *broker) open() {
 	if b.shares {
 		options.Share = membership.Sharing{Group: membership.ByCluster, Prefix: b.prefix, Asked: true, Wait: shareWait}
 	}
+	options.Log = bugtest.Fatal(options.Log)
 	m.volume, err = segments.Open(w.t.Context(), options)
 	w.must(err)
 	_ = m.volume.Owner.Check(w.t.Context()) // a copied disk is not the owner

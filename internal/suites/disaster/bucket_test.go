@@ -12,7 +12,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
-	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -119,14 +118,7 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 	}
 	switch name := path.Base(key); {
 	case path.Ext(name) == ".log":
-		content := o.content
-		if c.user.w.encoding != nil && options.Metadata["encoding"] != "0" {
-			content, _ = remotetest.Decode(o.data)
-			if len(content) == 0 || len(content) == len(o.data) || bytes.HasPrefix(o.data, content) {
-				c.user.w.t.Errorf("%s is not an encoded segment", key)
-			}
-		}
-		o.batches, _ = k.parseLocked(content)
+		o.batches, _ = k.parseLocked(o.content)
 		if len(o.batches) > 0 {
 			o.deletedBelow = o.batches[len(o.batches)-1].everDeleted()
 		}

@@ -17,7 +17,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -130,7 +129,6 @@ type world struct {
 	mu        sync.Mutex // guards changes
 	changes   []string   // to the store
 
-	encoding *remotetest.Frames
 	settings *settings // nil if no volume compresses or encrypts
 	backup   bool      // all volumes have backup.enabled
 	inspects bool      // see inspect; it needs the backup

@@ -42,7 +42,7 @@ type broker struct {
 
 // newBroker returns a broker whose uploads get the encodings of cycle in turn.
 func newBroker(t *testing.T, raw *sim.Store, name string, cycle ...uint32) *broker {
-	return newBrokerOn(t, raw, name, bucket.Plain(raw).WithTestEncoding(remotetest.NewFrames(cycle...)))
+	return newBrokerOn(t, raw, name, bucket.Plain(raw).WithCompression(remotetest.Cycle(cycle...)))
 }
 
 // newBrokerOn returns a broker that uses bucket through store.
@@ -111,28 +111,6 @@ func (b *broker) tierOut() {
 	}
 }
 
-// count is like remotetest.Count. It also requires every encoded object to differ from its segment
-// in length and bytes, because the tests would otherwise not notice code that confuses the two.
-func count(t *testing.T, raw *sim.Store) (plain, encoded int) {
-	t.Helper()
-	for _, key := range raw.Keys() {
-		if !strings.HasSuffix(key, storefmt.LogSuffix) {
-			continue
-		}
-		if !remotetest.IsEncoded(t, raw, key) {
-			plain++
-			continue
-		}
-		encoded++
-		object, _ := raw.Bytes(key)
-		content, _ := remotetest.Decode(object) // IsEncoded reports the error
-		if n := min(len(object), len(content)); len(object) == len(content) || bytes.Equal(object[:n], content[:n]) {
-			t.Errorf("%s has the length or the bytes of its segment", key)
-		}
-	}
-	return plain, encoded
-}
-
 // read reads an evicted segment through the cache, and compares its bytes.
 func (b *broker) read(i int) error {
 	_, s := b.segment(i)
@@ -182,11 +160,11 @@ func (b *broker) key(raw *sim.Store, i int, suffix string) string {
 func TestMixedPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		raw := sim.New(sim.Options{})
-		b := newBroker(t, raw, "a", remotetest.Number, remote.Plain, remotetest.Number, remotetest.Number)
+		b := newBroker(t, raw, "a", remote.Compressed, remote.Plain, remote.Compressed, remote.Compressed)
 		b.logs[2][100] ^= 1 // so the segment is uploaded with block checksums
 		b.do(os.WriteFile(b.path(2), b.logs[2], 0o644))
 		b.tierOut()
-		if plain, encoded := count(t, raw); plain != 1 || encoded != 3 || b.marker(2).Flags&marker.FlagBlockChecksums == 0 {
+		if plain, encoded := remotetest.Count(t, raw); plain != 1 || encoded != 3 || b.marker(2).Flags&marker.FlagBlockChecksums == 0 {
 			t.Fatalf("%d plain and %d encoded segments; %+v", plain, encoded, b.marker(2))
 		}
 		b.open()
@@ -220,7 +198,7 @@ func TestDamagedObject(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				raw := sim.New(sim.Options{})
-				b := newBroker(t, raw, "a", remotetest.Number)
+				b := newBroker(t, raw, "a", remote.Compressed)
 				b.tierOut()
 				if found := b.deepCheck(); len(found) != 0 {
 					t.Fatalf("findings before the damage: %+v", found)
@@ -247,8 +225,8 @@ func TestDamagedObject(t *testing.T) {
 func TestReplicaAdoptsTheUploadersEncoding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		raw := sim.New(sim.Options{})
-		a := newBroker(t, raw, "a", remote.Plain, remotetest.Number)
-		b := newBroker(t, raw, "b", remote.Plain, remote.Plain, remotetest.Number, remotetest.Number)
+		a := newBroker(t, raw, "a", remote.Plain, remote.Compressed)
+		b := newBroker(t, raw, "b", remote.Plain, remote.Plain, remote.Compressed, remote.Compressed)
 		a.Upload()
 		for i := range sealed {
 			p, s := b.segment(i)
@@ -270,7 +248,7 @@ func TestReplicaAdoptsTheUploadersEncoding(t *testing.T) {
 		for i := range sealed {
 			b.do(b.read(i))
 		}
-		if plain, encoded := count(t, raw); plain != 2 || encoded != 2 {
+		if plain, encoded := remotetest.Count(t, raw); plain != 2 || encoded != 2 {
 			t.Errorf("%d plain and %d encoded segments", plain, encoded)
 		}
 	})
@@ -280,7 +258,7 @@ func TestReplicaAdoptsTheUploadersEncoding(t *testing.T) {
 func TestFallbackToAnotherEncoding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		raw := sim.New(sim.Options{})
-		a, b := newBroker(t, raw, "a", remotetest.Number), newBroker(t, raw, "b", remote.Plain)
+		a, b := newBroker(t, raw, "a", remote.Compressed), newBroker(t, raw, "b", remote.Plain)
 		a.tierOut()
 		raw.Corrupt(a.key(raw, 0, storefmt.LogSuffix), func(b []byte) []byte { b[0] ^= 1; return b })
 		if err := a.read(0); !errors.Is(err, chunkcache.ErrBadObject) {

@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
@@ -88,6 +89,7 @@ func (b *Broker) Open() {
 // OpenWith opens the volume with the caller's options, and does not claim it in the store.
 func (b *Broker) OpenWith(o segments.Options) {
 	b.t.Helper()
+	o.Log = bugtest.Fatal(o.Log)
 	v, err := segments.Open(b.t.Context(), o)
 	b.do(err)
 	b.Volume, b.Released = v, v

@@ -29,7 +29,6 @@ func (c *Contents) add(b segment.Batch) {
 	c.Batches++
 	c.End = b.Last
 	c.Size = b.Position + b.Size
-	c.Old = c.Old || b.Old
 	c.MaxTimestamp = max(c.MaxTimestamp, b.MaxTimestamp)
 	if c.FirstTimestamp == 0 {
 		c.FirstTimestamp = b.FirstTimestamp

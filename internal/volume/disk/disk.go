@@ -39,7 +39,6 @@ type Disk struct {
 	BlockSize                       int64 // the disk usage of a small file, in bytes
 
 	Reserve      *reserve.Reserve
-	Format       *Format
 	Housekeeping *Housekeeping
 
 	lock  int
@@ -73,7 +72,6 @@ func Open(opt Options) (*Disk, error) {
 	}
 	d.swaps.seed = maphash.MakeSeed()
 	d.Reserve = reserve.Open(reserve.Options{StateDir: d.State, Partitions: opt.Partitions, Log: opt.Log, Point: d.Point})
-	d.Format = &Format{stateDir: d.State, step: d.Step, log: opt.Log}
 	d.Housekeeping = &Housekeeping{stateDir: d.State, step: d.Step, log: opt.Log}
 	if err := d.loadBlockSize(); err != nil {
 		d.Close()
@@ -104,6 +102,18 @@ func (d *Disk) openState(inheritedLock int) (err error) {
 		if err = durable.RemoveTemp(fd); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// RaiseFormat gives the volume the current format. It fails if the volume has a later one. A failed
+// write only leaves the work to the next mount, so that a full disk can be mounted.
+func (d *Disk) RaiseFormat(log *slog.Logger) error {
+	if _, err := backing.ReadFormat(d.State); err != nil {
+		return err
+	}
+	if err := d.Step("volume:form", func() error { return backing.RaiseFormat(d.State) }); err != nil {
+		log.Info("cannot raise the volume's format version; the next mount tries again", "err", err)
 	}
 	return nil
 }

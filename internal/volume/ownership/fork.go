@@ -102,11 +102,6 @@ func (m *Manager) fork(ctx context.Context, from backing.Location, f force) erro
 		return err
 	}
 
-	// Lock out the versions that do not know clones, which would ignore an unfinished fork.
-	if err := m.opt.Volume.RequireFormat(backing.CloneFormat); err != nil {
-		return err
-	}
-
 	// The saved plan makes the fork final. The rest runs as it would after a crash.
 	savePlan := func() error { return backing.WriteJSON(m.opt.StateDir, backing.ForkFile, plan) }
 	if err := m.opt.Step("fork:decide", savePlan); err != nil {
@@ -207,7 +202,7 @@ func (m *Manager) resumeFork(ctx context.Context) error {
 // finishFork runs the steps of a fork. Each step can be repeated, and none writes to the store.
 func (m *Manager) finishFork(ctx context.Context, plan backing.Fork) error {
 	err := m.opt.Step("fork:identity", func() error {
-		return backing.ReplaceIdentity(m.opt.StateDir, plan.Identity, backing.CloneFormat)
+		return backing.ReplaceIdentity(m.opt.StateDir, plan.Identity)
 	})
 	if err != nil {
 		return err

@@ -75,8 +75,6 @@ type Volume interface {
 	// NoteUnconfirmed records durably that objects written in a period may be unknown to this backing
 	// directory.
 	NoteUnconfirmed(backing.Period) error
-	// RequireFormat durably raises the volume's format version to at least the given one.
-	RequireFormat(backing.FormatVersion) error
 	// Disinherit detaches a new clone from the original's objects. It must be repeatable.
 	Disinherit(ctx context.Context, fork backing.Fork) error
 }

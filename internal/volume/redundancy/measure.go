@@ -181,7 +181,7 @@ func withoutTwins(ctx context.Context, heads *lastHead, uploads []upload) (rest 
 		return nil, 0, err
 	}
 	ours := newest.within.Marker
-	rec, err := remote.MarkerOf(heads.store, info.Metadata)
+	rec, err := remote.MarkerOf(info.Metadata)
 	if err != nil || (!remote.IsEncrypted(rec) && !remote.IsEncrypted(ours)) ||
 		rec.End != ours.End || rec.MaxTimestamp != ours.MaxTimestamp {
 		return uploads, 0, nil
@@ -243,7 +243,7 @@ func sameLog(ctx context.Context, heads *lastHead, other, ours upload) (bool, er
 	if err != nil {
 		return false, err
 	}
-	rec, err := remote.MarkerOf(heads.store, info.Metadata)
+	rec, err := remote.MarkerOf(info.Metadata)
 	if err != nil { // a later version wrote the object, so its timestamps are unknown
 		return true, nil
 	}

@@ -50,17 +50,9 @@ func (s *Seeder) reference(ctx context.Context, markers []marker.Marker, paralle
 		if rec.Shared() {
 			r.Records[i].Hold = marker.NewRefID()
 		}
-		if rec.Encoding != remote.Plain {
-			if err := s.opt.Disk.Format.Require(backing.EncodedFormat); err != nil {
-				return nil, err
-			}
-		}
 	}
 	if len(r.shared()) == 0 {
 		return r, nil
-	}
-	if err := s.opt.Disk.Format.Require(backing.SharedFormat); err != nil {
-		return nil, err
 	}
 	writeIntents := func() error { return writeMarkers(&s.syncs, s.opt.Disk.Intents, r.shared()) }
 	if err := s.opt.Disk.Step("hold:intents", writeIntents); err != nil {
@@ -157,9 +149,6 @@ func (r *References) abandon(rec marker.Marker) error {
 
 // intend durably writes the intent of one more marker. It may be called in parallel.
 func (r *References) intend(rec marker.Marker) error {
-	if err := r.seeder.opt.Disk.Format.Require(backing.RequiredFormat(rec)); err != nil {
-		return err
-	}
 	r.mu.Lock()
 	r.copies = append(r.copies, rec)
 	r.mu.Unlock()
@@ -207,9 +196,6 @@ func writeMarkerUnsynced(dir int, name string, rec marker.Marker) error {
 
 // Register durably adds an incarnation to the registry.
 func (s *Seeder) Register(inc marker.Incarnation, reg storefmt.Registration) error {
-	if err := s.opt.Disk.Format.Require(backing.RegistrationFormat(reg)); err != nil {
-		return err
-	}
 	s.opt.Registry.Lock() // keeps Put from recreating an entry that is being removed
 	defer s.opt.Registry.Unlock()
 	return s.opt.Registry.Put("hold:registry", inc, reg)

@@ -164,9 +164,6 @@ func (s *seeding) incarnation(origin storefmt.Registration) (marker.Incarnation,
 
 	inc := marker.NewIncarnation()
 	reg := s.registration(inc, origin)
-	if err := s.opt.Disk.Format.Require(backing.RegistrationFormat(reg)); err != nil {
-		return inc, err
-	}
 
 	// Nothing can be removing a new entry, so partitions need not wait for the registry's lock.
 	if err := s.opt.Registry.Put("hold:registry", inc, reg); err != nil {

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-
-	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // A fork removes only what it has created, wherever a crash interrupts it. The released versions
@@ -34,9 +32,6 @@ func TestFork(t *testing.T) {
 					fork.reopen()
 				}
 				decided := i < 0 || i >= slices.Index(steps, "fork:decide:done")
-				if version, err := backing.ReadFormat(fork.v.Disk.State); decided && version != backing.CloneFormat {
-					t.Errorf("form %d, %v", version, err)
-				}
 				if err := fork.v.Owner.Check(t.Context()); (err == nil) != decided {
 					t.Fatalf("decided is %v, but the mount gets %v", decided, err)
 				}

@@ -4,6 +4,7 @@ package segments
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -214,18 +215,19 @@ func TestHandBackHalfWay(t *testing.T) {
 	}
 }
 
-// The copy in the guard predates a raise of the format version, and restoring it still restores
-// that version.
+// The copy in the guard predates a raise of the format version, and restoring it keeps the
+// identity file.
 func TestSavedStateOfEarlierFormat(t *testing.T) { bubble(t, testSavedStateOfEarlierFormat) }
 
 func testSavedStateOfEarlierFormat(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
 	instance := w.v.Owner.Identity().Instance
+	id := w.v.Owner.Identity()
 	w.closed()
+	w.write(".tierfs/volume", fmt.Appendf(nil, `{"id":%q,"name":%q}`, id.ID, id.Name))
 	w.do(backing.SaveState(w.root))
 	w.open()
-	w.do(w.v.Disk.Format.Require(backing.FlagsFormat))
 	w.closed()
 	w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))
 	w.shell("mv *RUN-tierfs*/state/.tierfs* .")
@@ -234,7 +236,7 @@ func testSavedStateOfEarlierFormat(t *testing.T) {
 	if w.v.Owner.Identity().Instance != instance {
 		t.Error("it is another instance")
 	}
-	w.wantRefusedByReleased()
+	w.wantCurrentFormat()
 }
 
 // On a full disk, packing .tierfs into a file uses the space of the reserve, which is removed.

@@ -17,7 +17,7 @@ import (
 )
 
 // Open opens a volume. It takes the volume's lock, generates an identity at the first mount, raises
-// the epoch, scans the names and markers into the segment table, and finishes or undoes the
+// the epoch and the format, scans the names and markers into the segment table, and finishes or undoes the
 // operations that a crash has interrupted. With Options.Behind, the scan may continue after Open
 // returns. Open never needs the store. It fails with [backing.ErrServed] if another process is
 // serving the volume.
@@ -61,7 +61,7 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 	v.createStoreParts()
 	v.connect()
 	v.Renewer.pending.Store(v.Disk.Housekeeping.Read().Renew)
-	if err := v.Disk.Format.Load(v.Owner.IsClone()); err != nil {
+	if err := v.Disk.RaiseFormat(v.log); err != nil {
 		return err
 	}
 	v.Deleted, err = v.openKeeper()

@@ -34,10 +34,6 @@ func (o *ownedVolume) ConfirmsStore(ctx context.Context) bool {
 	return found || (checked == 0 && o.scanner.Remaining() == 0)
 }
 
-func (o *ownedVolume) RequireFormat(need backing.FormatVersion) error {
-	return o.disk.Format.Require(need)
-}
-
 func (o *ownedVolume) NoteTakeover(at time.Time) error {
 	return o.requestRenewal(func(h *backing.Housekeeping) {
 		h.Taken = at

@@ -21,7 +21,6 @@ var notPinged = map[string]string{
 	"coldread.threads.sampling":          "reads /proc of threads that may be blocked on the mount",
 	"digest.Running.mu":                  "reads the backing file",
 	"digest.changeLog.mu":                "belongs to one file, as File.mu does",
-	"disk.Format.mu":                     "writes the format version",
 	"disk.Housekeeping.mu":               "reads and writes the housekeeping file",
 	"disk.swaps.listing":                 "lists a directory or renames a segment",
 	"keepdeleted.Keeper.flushing":        "writes a history manifest",

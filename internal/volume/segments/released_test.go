@@ -65,7 +65,7 @@ func unpackReleased(t *testing.T, dir string) {
 }
 
 // A volume of tierfs 0.1.0 is fully usable. Remote segments can be read, an uploaded segment can be
-// evicted, a deleted one is garbage-collected, and 0.1.0 can still mount the volume afterwards.
+// evicted, and a deleted one is garbage-collected.
 func TestReleasedVolumeOpens(t *testing.T) {
 	dir := t.TempDir()
 	unpackReleased(t, dir)
@@ -84,7 +84,7 @@ func TestReleasedVolumeOpens(t *testing.T) {
 	w.tune = func(o *Options) { o.Store, o.Cache, o.Prefix = bucket.Plain(objstore.Store(store)), cache, "tierfs" }
 	w.open()
 	defer w.close()
-	before, _, _ := w.identity()
+	w.wantCurrentFormat()
 	w.wantState("t-0", 40, Remote)
 	w.wantState("t-0", 80, Remote)
 	w.wantState("t-0", 120, Uploaded)
@@ -97,9 +97,6 @@ func TestReleasedVolumeOpens(t *testing.T) {
 			if b, err := coldBytes(t, f); err != nil || !bytes.Equal(b, want) {
 				t.Errorf("segment %d with %s: %d bytes, %v", start, with, len(b), err)
 			}
-			if stats := cache.Stats(); stats.Hits == 0 {
-				t.Errorf("nothing was read from the cache that it left: %+v", stats)
-			}
 			key, err := w.v.registry.Key(f.ReadLocation().rec, ".log")
 			w.do(err)
 			cache.Drop(key)
@@ -110,7 +107,7 @@ func TestReleasedVolumeOpens(t *testing.T) {
 		t.Errorf("%d tombstones", n)
 	}
 	w.collectAll()
-	if after, _, _ := w.identity(); after != before || len(w.v.Deletions.Pending()) != 0 {
-		t.Errorf("id %s, was %s; tombstones %v", after, before, w.v.Deletions.Pending())
+	if left := w.v.Deletions.Pending(); len(left) != 0 {
+		t.Errorf("tombstones %v", left)
 	}
 }

@@ -29,10 +29,9 @@ type dirScan struct {
 	published  bool          // set when the segments are visible to other code; guarded by Scanner.mu
 	identified bool          // noteStall has visited the directory; guarded by Scanner.mu
 
-	lastSegment     string                // the name of the segment with the highest base offset
-	hasSubdirs      bool                  // set if the directory has subdirectories
-	hasOutsideLinks bool                  // set if a remote file may have hard links in other directories
-	format          backing.FormatVersion // the format version that the markers require
+	lastSegment     string // the name of the segment with the highest base offset
+	hasSubdirs      bool   // set if the directory has subdirectories
+	hasOutsideLinks bool   // set if a remote file may have hard links in other directories
 	referenced      map[uploadKey]bool
 	incarnations    []marker.Incarnation // of the referenced uploads
 	// linkedFiles are the remote files with more than one hard link.

@@ -189,7 +189,6 @@ func (r *dirScan) publish() {
 	if compacted {
 		r.compaction.recordCompaction(p)
 	}
-	r.disk.Format.Restore(r.format)
 	r.table.publish(p, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()

@@ -137,8 +137,6 @@ func (s *dirScan) addReference(rec marker.Marker) {
 	if !slices.Contains(s.incarnations, rec.Incarnation) {
 		s.incarnations = append(s.incarnations, rec.Incarnation)
 	}
-	reg, _ := s.registry.Get(rec.Incarnation)
-	s.format = max(s.format, backing.RequiredFormat(rec), backing.RegistrationFormat(reg))
 }
 
 // isRegistered reports whether the registry can locate a marker's object. It does not check the

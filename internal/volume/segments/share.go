@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/share"
@@ -180,9 +179,6 @@ func (u *Upload) takeReference(ctx context.Context, verify func(context.Context,
 		u.transfers.repairer.suspect(u.file, own, own, true)
 	}
 	if err != nil {
-		return err
-	}
-	if err := u.transfers.disk.Format.Require(backing.RequiredFormat(own)); err != nil { // it has the uploader's encoding
 		return err
 	}
 	u.Record = own

@@ -254,21 +254,14 @@ func testUnfitObject(t *testing.T) {
 	}
 }
 
-// Before the first shared marker is written, the format version is raised and the registry records
-// where the shared objects are.
+// Before the first shared marker is written, the registry records where the shared objects are.
 func TestFirstSharedMarker(t *testing.T) { bubble(t, testFirstSharedMarker) }
 
 func testFirstSharedMarker(t *testing.T) {
 	w := replicas(t, 1, 3)[0]
 	w.do(w.uploadPrivately(w.starts[1]))
-	if version, err := backing.ReadFormat(w.v.Disk.State); err != nil || version != backing.FlagsFormat {
-		t.Fatalf("format %d, %v", version, err)
-	}
 	w.step = func(s string) {
 		if s == "upload:intent" {
-			if version, err := backing.ReadFormat(w.v.Disk.State); err != nil || version != backing.SharedFormat {
-				t.Errorf("format %d, %v", version, err)
-			}
 			var reg storefmt.Registration
 			inc := w.partition("t-0").state.Incarnation
 			if err := backing.ReadJSON(w.v.Disk.Partitions, inc, &reg); err != nil || reg.Shared != "p/_shared/c/t-0" {

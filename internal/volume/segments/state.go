@@ -2,9 +2,7 @@ package segments
 
 import (
 	"fmt"
-	"log/slog"
 	"runtime/debug"
-	"testing"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
 )
@@ -115,18 +113,7 @@ func (f *File) setState(to State, by stateCause) {
 		f.table.damage.forget(f)
 	}
 	if !legalTransitions[t] {
-		t.reportIllegal(f.table.log, testing.Testing())
+		f.table.log.Error("illegal transition of a segment's state; this is a bug in tierfs, please report it",
+			"transition", t.String(), "stack", string(debug.Stack()), alert.Event())
 	}
-}
-
-// reportIllegal logs an illegal transition, or crashes the process if fatal is set.
-func (t transition) reportIllegal(log *slog.Logger, fatal bool) {
-	stack := string(debug.Stack())
-	if fatal {
-		// The FUSE server would recover a panic of this goroutine, and only respond with EIO.
-		go panic(fmt.Sprintf("tier: illegal state transition: %s\n%s", t, stack))
-		select {}
-	}
-	log.Error("illegal transition of a segment's state; this is a bug in tierfs, please report it",
-		"transition", t.String(), "stack", stack, alert.Event())
 }

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 )
 
 func TestLegalTransitions(t *testing.T) {
@@ -55,20 +56,20 @@ func TestIllegalTransitionCrashesTests(t *testing.T) {
 	const child = "TIERFS_TEST_ILLEGAL_TRANSITION"
 	if os.Getenv(child) != "" {
 		defer func() { _ = recover() }()
-		newFile(&Table{}, handle.Handle{}).setState(Remote, byOperation)
+		newFile(&Table{log: bugtest.Fatal(nil)}, handle.Handle{}).setState(Remote, byOperation)
 		return
 	}
 	cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), child+"=1")
 	out, err := cmd.CombinedOutput()
-	if err == nil || !bytes.Contains(out, []byte("illegal state transition: local to remote by operation")) {
+	if err == nil || !bytes.Contains(out, []byte("transition=local to remote by operation")) {
 		t.Errorf("the child ended with %v: %s", err, out)
 	}
 }
 
 func TestIllegalTransitionIsLoggedInProduction(t *testing.T) {
 	var logged bytes.Buffer
-	transition{byOperation, Local, Remote}.reportIllegal(slog.New(slog.NewTextHandler(&logged, nil)), false)
+	newFile(&Table{log: slog.New(slog.NewTextHandler(&logged, nil))}, handle.Handle{}).setState(Remote, byOperation)
 	for _, want := range []string{"level=ERROR", "local to remote by operation", t.Name()} {
 		if !strings.Contains(logged.String(), want) {
 			t.Errorf("the log lacks %q: %s", want, &logged)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
@@ -55,9 +54,6 @@ func (r *Repairer) replaceUpload(ctx context.Context, f *File, rec marker.Marker
 // switchCopy takes a reference on the upload in next, and then makes next the marker of an evicted
 // segment.
 func (r *Repairer) switchCopy(ctx context.Context, copies remote.Copies, f *File, rec, next marker.Marker) error {
-	if err := r.disk.Format.Require(backing.RequiredFormat(next)); err != nil { // its encoding may differ
-		return err
-	}
 	steps := switchSteps{intent: "switch:intent", adopt: "switch:adopt", abort: "switch:abort", intentGone: "switch:intent-gone"}
 	return r.markers.switchMarker(steps, f, rec, next, func() error { return copies.Adopt(ctx, next) })
 }

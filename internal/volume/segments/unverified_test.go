@@ -4,8 +4,6 @@ package segments
 
 import (
 	"bytes"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -139,7 +137,7 @@ func testUnverifiedSegmentWaitsForTheCheckpoints(t *testing.T) {
 		}
 	}
 	w.wantRefused(w.upload("t-0", 0), layout.RecoveryPoint)
-	if fsyncs != 0 || len(w.store.Keys()) != 0 || w.v.Disk.Format.Version() > backing.BaseFormat {
+	if fsyncs != 0 || len(w.store.Keys()) != 0 {
 		t.Errorf("%d checks of it, objects %v", fsyncs, w.store.Keys())
 	}
 	w.write("recovery-point-offset-checkpoint", []byte("0\n1\nt 0 1000000\n"))
@@ -160,9 +158,6 @@ func testEmptySegment(t *testing.T) {
 	p := w.partition("t-0")
 	if s := w.segment("t-0", w.starts[1]); !s.Empty || !s.CountsAsUploaded() || len(p.NotUploaded()) != 1 || len(p.NotRemote()) != 1 {
 		t.Errorf("%+v, %d not uploaded, %d not remote", s, len(p.NotUploaded()), len(p.NotRemote()))
-	}
-	if w.v.Disk.Format.Version() > backing.BaseFormat {
-		t.Error("the released version could not serve the volume any more")
 	}
 	w.do(w.mutate(w.dir("t-0"), name(w.starts[1]), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[1]])))
 	if s := w.segment("t-0", w.starts[1]); s.Empty || s.CountsAsUploaded() || len(p.NotUploaded()) != 3 || len(p.NotRemote()) != 3 {
@@ -188,68 +183,9 @@ func testOldFormatSegment(t *testing.T) {
 	if b, err := coldBytes(t, s.File); err != nil || !bytes.Equal(b, w.logs[0]) {
 		t.Errorf("%v", err)
 	}
-	w.wantRefusedByReleased()
 }
 
-// identity reads .tierfs/volume as tierfs 0.1.0 does.
-func (w *world) identity() (id, name string, inode uint64) {
-	w.t.Helper()
-	path := filepath.Join(w.path, backing.StateDir, backing.VolumeFile)
-	b, err := os.ReadFile(path)
-	w.do(err)
-	var v struct{ ID, Name string }
-	w.do(json.Unmarshal(b, &v))
-	st, err := os.Stat(path)
-	w.do(err)
-	return v.ID, v.Name, inodeOf(st)
-}
-
-// wantRefusedByReleased checks that tierfs 0.1.0 would reject the identity as invalid.
-func (w *world) wantRefusedByReleased() {
-	w.t.Helper()
-	id, _, _ := w.identity()
-	if _, err := hex.DecodeString(id); err == nil && len(id) == 32 {
-		w.t.Errorf("the released version would serve a volume with the id %q", id)
-	}
-}
-
-// The format version is raised, in the same inode, before the first marker that tierfs 0.1.0 cannot
-// serve. A crash at any byte of that change preserves the identity.
-func TestRefuseOlder(t *testing.T) { bubble(t, testRefuseOlder) }
-
-func testRefuseOlder(t *testing.T) {
-	w := unverifiedWorld(t, damages["torn"])
-	w.withoutIndexes()
-	before, name, inode := w.identity()
-	w.do(w.upload("t-0", w.starts[1]))
-	if now, _, _ := w.identity(); now != before {
-		t.Fatalf("a volume that needs nothing new has the id %s, was %s", now, before)
-	}
-	w.step = func(s string) {
-		if s == "upload:intent" {
-			w.wantRefusedByReleased()
-		}
-	}
-	w.do(w.upload("t-0", 0))
-	after, sameName, sameInode := w.identity()
-	if sameName != name || sameInode != inode || after == before {
-		t.Fatalf("id %s, name %s, inode %d; was %s, %s, %d", after, sameName, sameInode, before, name, inode)
-	}
-	path := filepath.Join(w.path, backing.StateDir, backing.VolumeFile)
-	whole, err := os.ReadFile(path)
-	w.do(err)
-	for _, n := range []int{1, 16, 31} {
-		torn := strings.Replace(string(whole), after, after[:n]+before[n:], 1)
-		w.do(os.WriteFile(path, []byte(torn), 0o600))
-		w.reopen()
-		if id := w.v.Owner.Identity(); id.ID != before || id.Name != name {
-			t.Errorf("%d digits written: %+v", n, id)
-		}
-		w.wantRefusedByReleased()
-	}
-}
-
-// withoutIndexes removes the sidecar files, so that tierfs 0.1.0 can serve the resulting uploads.
+// withoutIndexes removes the sidecar files.
 func (w *world) withoutIndexes() {
 	w.t.Helper()
 	for _, start := range w.starts {
@@ -257,8 +193,7 @@ func (w *world) withoutIndexes() {
 	}
 }
 
-// A segment that tierfs 0.1.0 can serve gets the marker that 0.1.0 itself would write, and no
-// sidecar object.
+// A segment without sidecar files gets a marker of version 1, and no sidecar object.
 func TestPlainMarkers(t *testing.T) { bubble(t, testPlainMarkers) }
 
 func testPlainMarkers(t *testing.T) {

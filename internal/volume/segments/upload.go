@@ -52,23 +52,22 @@ type Upload struct {
 	// nil for a valid segment.
 	Odd *VerificationError
 
-	transfers        *Transfers
-	p                *Partition
-	broker           *layout.Broker
-	segment          Segment
-	file             *File
-	logLink          link
-	changes          int64
-	sidecars         []sidecarStat // as of the verification
-	anchored         bool          // set if the next segment has an anchor file
-	oldMessageFormat bool          // set if tierfs 0.1.0 cannot read the segment's message format
-	sparse           bool          // set if the log cleaner has removed records, or may have
-	content          remote.Content
-	reader           *verifyingReader // of content.Log; nil if the segment was verified in advance
-	encoded          *remote.Encoded  // nil until the objects are built
-	share            sharedUpload
-	goodCopy         goodCopySearch
-	fds              []int
+	transfers *Transfers
+	p         *Partition
+	broker    *layout.Broker
+	segment   Segment
+	file      *File
+	logLink   link
+	changes   int64
+	sidecars  []sidecarStat // as of the verification
+	anchored  bool          // set if the next segment has an anchor file
+	sparse    bool          // set if the log cleaner has removed records, or may have
+	content   remote.Content
+	reader    *verifyingReader // of content.Log; nil if the segment was verified in advance
+	encoded   *remote.Encoded  // nil until the objects are built
+	share     sharedUpload
+	goodCopy  goodCopySearch
+	fds       []int
 }
 
 // Prepare combines Verify, Encode and Begin. It verifies a sealed segment and writes the intent of
@@ -180,9 +179,6 @@ func (u *Upload) writeIntent() error {
 	} else if err := u.assignSharedIDs(); err != nil {
 		return err
 	}
-	if err := u.transfers.disk.Format.Require(formatForUpload(u.Record, u.oldMessageFormat)); err != nil {
-		return err
-	}
 	if err := u.assignKeys(); err != nil {
 		return err
 	}
@@ -230,13 +226,4 @@ func (u *Upload) Close() {
 		_ = unix.Close(fd)
 	}
 	u.fds = nil
-}
-
-// formatForUpload returns the format version that a volume needs before it may have the marker. old
-// is set if the segment has a message format that tierfs 0.1.0 cannot read.
-func formatForUpload(rec marker.Marker, old bool) backing.FormatVersion {
-	if old {
-		return max(backing.RequiredFormat(rec), backing.FlagsFormat)
-	}
-	return backing.RequiredFormat(rec)
 }

@@ -142,7 +142,7 @@ func (tr *Transfers) findGoodCopy(ctx context.Context, p *Partition, s Segment, 
 		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			return marker.Marker{}, false, fmt.Errorf("inspect %s: %w", c.Stem.Log(), err)
 		}
-		rec, err := remote.MarkerOf(tr.store, info.Metadata)
+		rec, err := remote.MarkerOf(info.Metadata)
 		_, isRejected := s.File.ensureRare().upload.rejected.Load(c.ID)
 		isUsable := err == nil && !isRejected && !info.Archived && remote.ShiftOf(info.Metadata) == 0
 		if isUsable && isGood(rec, info.Metadata) {

@@ -273,7 +273,6 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 
 // setRecord begins the marker of a segment whose batches are valid.
 func (u *Upload) setRecord(c digest.Contents, hash marker.Digest) {
-	u.oldMessageFormat = c.Old
 	u.sparse = c.Sparse
 	u.Record = marker.Marker{
 		Start: c.Start, End: c.End, Size: c.Size,

@@ -10,15 +10,12 @@ import (
 // restoreWipeGuard recreates the wipe guard, the file that keeps a broker from starting without
 // tierfs, in the directory that the broker wipes and recreates at startup. It is called for each
 // new file, and acts when the broker creates the file that shows that it is serving.
-//
-// A volume with the base format version gets no guard, because tierfs 0.1.0 can mount such a volume
-// and could not remove the directory for the broker.
 func (ns *Namespace) restoreWipeGuard(d Dir, name string) {
 	broker := ns.table.Broker()
 	if broker == nil || broker.WipedDir() == "" {
 		return
 	}
-	if name != path.Base(broker.ServingFile()) || ns.disk.Format.Version() == backing.BaseFormat {
+	if name != path.Base(broker.ServingFile()) {
 		return
 	}
 	if at, err := ns.disk.PathOf(d.FD); err != nil || at != broker.WipedDir() {

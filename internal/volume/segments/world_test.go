@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
@@ -116,6 +117,7 @@ func (w *world) tryOpen() (err error) {
 			opt.Share.ClaimFor = elapsed
 		}
 	}
+	opt.Log = bugtest.Fatal(opt.Log)
 	if w.tune != nil {
 		w.tune(&opt)
 	}
