@@ -213,3 +213,25 @@ func TestLeavingWithHole(t *testing.T) {
 		}
 	})
 }
+
+// An operator who has not asked to leave may still rename a deleted directory back after the unmount.
+func TestUnmountKeepsDeletedDirectory(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		a := w.keeping("a", 1)
+		a.unmount()
+		w.must(os.Mkdir(filepath.Join(a.Dir, "other-0"), 0o755))
+		w.must(os.WriteFile(filepath.Join(a.Dir, "other-0", backing.SegmentName(0)), nil, 0o644))
+		a.mount()
+		_, err := a.loops.Rehydrate(t.Context(), upload.RehydrateOptions{Off: true, Topics: func(topic string) bool { return topic == "other" }})
+		w.must(err)
+		a.rename(renamed)
+		a.stop()
+
+		done, err := a.volume.Decommission(t.Context())
+
+		_, errMarker := os.Stat(filepath.Join(a.Dir, renamed, backing.RemoteName(backing.SegmentName(10))))
+		if done || err != nil || errMarker != nil {
+			t.Errorf("decommissioned is %v, with the error %v; the marker: %v", done, err, errMarker)
+		}
+	})
+}

@@ -73,9 +73,9 @@ func (v *Volume) Decommission(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// PrepareDecommission reports whether [Volume.Decommission] can begin. If tiering is off, it first
-// removes the uploaded files that the broker has deleted. It fails if tiering is off for the whole
-// volume and the result is false. It sends no request, and the volume must no longer be served.
+// PrepareDecommission reports whether [Volume.Decommission] can begin. If tiering is off for the whole
+// volume, it first removes the uploaded files that the broker has deleted, and it fails if the result is
+// false. It sends no request, and the volume must no longer be served.
 func (v *Volume) PrepareDecommission(ctx context.Context) (bool, error) {
 	wholeVolume := v.Table.isTieringOffForVolume()
 	tiered := func(p *Partition) bool { return p.Reason() == "" }
@@ -100,8 +100,10 @@ func (v *Volume) checkUntiered(wholeVolume bool) error {
 	if !v.Table.isUntiered(wholeVolume) {
 		return fmt.Errorf("%w: a partition is tiered, or its %s is unreadable", ErrStoreNeeded, backing.PartitionFile)
 	}
-	if err := v.Namespace.unlinkDeleted(); err != nil {
-		return fmt.Errorf("remove the segments that the broker has deleted: %w", err)
+	if wholeVolume { // otherwise the operator has not asked to leave, and may undo a deletion
+		if err := v.Namespace.unlinkDeleted(); err != nil {
+			return fmt.Errorf("remove the segments that the broker has deleted: %w", err)
+		}
 	}
 
 	intents, err := sys.Names(v.Disk.Intents)
