@@ -33,11 +33,13 @@ func TestQueuedDirectReads(t *testing.T) {
 }
 
 // queueLength returns the kernel's limit on the background requests of a mount.
-func (m *tieredMount) queueLength() (length int) {
+func (m *tieredMount) queueLength() int { return m.queueLimit("max_background") }
+
+func (m *tieredMount) queueLimit(name string) (length int) {
 	dir, err := openConnection(m.server.Device())
 	check(m.t, err)
 	defer unix.Close(dir)
-	text, err := os.ReadFile(procPath(dir) + "/max_background")
+	text, err := os.ReadFile(procPath(dir) + "/" + name)
 	check(m.t, err)
 	_, err = fmt.Sscan(string(text), &length)
 	check(m.t, err)
@@ -74,6 +76,9 @@ func TestDirectReadsBeyondTheBacklog(t *testing.T) {
 	store := m.hang()
 	fio := m.queueReads(t, (maxBacklog+maxBackground)/64)
 	wait.Eventually(t, "the excess fails", func() bool { return m.server.ReadFailures().Reads > 0 })
+	wait.Eventually(t, "the kernel continues its periodic write-back", func() bool {
+		return m.queueLimit("congestion_threshold") > m.queueLength()
+	})
 	check(t, os.WriteFile(m.path("written"), make([]byte, 1<<20), 0o644))
 
 	if f := m.server.ReadFailures(); !errors.Is(f.Err, coldread.ErrBacklog) {

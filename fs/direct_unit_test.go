@@ -43,3 +43,14 @@ func TestManyDirectReads(t *testing.T) {
 		}
 	})
 }
+
+// Readers must not fill a queue that cannot be resized, even while the store delivers.
+func TestBacklogOfFixedQueue(t *testing.T) {
+	backlog := coldread.NewBacklog(func() bool { return true })
+	backlog.SetFixed()
+	for i := range coldread.BacklogShare + 1 {
+		if excess := backlog.Join().IsExcess(); excess != (i == coldread.BacklogShare) {
+			t.Fatalf("read %d: excess is %v", i, excess)
+		}
+	}
+}

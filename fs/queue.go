@@ -2,6 +2,7 @@ package fs
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 
@@ -41,12 +42,12 @@ func (s *Server) followBacklog() error {
 	if !s.device.buffers.lowMemory {
 		backlog.SetLimit(maxBacklog)
 	}
-	defer backlog.SetLimit(coldread.BacklogShare)
 
-	for length := 0; ; { // the previous daemon may have left any length
-		if next := maxBackground + backlog.Growth(); next != length {
-			length = next
-			if err := setQueueLength(dir, length); err != nil {
+	var current queueLimits // the previous daemon may have left any
+	for {
+		if next := limitsFor(backlog); next != current {
+			current = next
+			if err := current.set(dir); err != nil {
 				return err
 			}
 		}
@@ -63,7 +64,8 @@ func (s *Server) followBacklog() error {
 func (s *Server) resizeQueue() {
 	err := s.followBacklog()
 	if err != nil && !disconnected(s.device.fd) {
-		s.device.log.Info("cannot resize the kernel's request queue; more than 512 waiting reads may delay the broker", "err", err)
+		s.fs.volume.Cold.Backlog.SetFixed()
+		s.device.log.Info("cannot resize the kernel's request queue; more than 512 waiting reads of other programs fail", "err", err)
 	}
 }
 
@@ -102,16 +104,29 @@ func mountFusectl() (root int, err error) {
 	return unix.Fsmount(config, unix.FSMOUNT_CLOEXEC, 0)
 }
 
-// setQueueLength sets the limits of the connection whose directory is dir. The kernel skips read-ahead and
-// periodic write-back above the congestion threshold.
-func setQueueLength(dir, length int) error {
-	for _, name := range []string{"max_background", "congestion_threshold"} {
+// queueLimits has the kernel's limits on the background requests of a connection. From the congestion
+// threshold on, the kernel skips read-ahead and periodic write-back (fuse_writepages).
+type queueLimits struct{ length, congestion int }
+
+// limitsFor returns the limits under which the broker's write-back continues beside a backlog.
+func limitsFor(backlog *coldread.Backlog) queueLimits {
+	growth, full := backlog.Growth()
+	length := maxBackground + growth
+	if full { // readers may take the whole queue
+		return queueLimits{length, math.MaxUint16}
+	}
+	return queueLimits{length, length}
+}
+
+// set applies the limits to the connection whose directory is dir.
+func (l queueLimits) set(dir int) error {
+	for name, value := range map[string]int{"max_background": l.length, "congestion_threshold": l.congestion} {
 		fd, err := sys.Open(dir, name, unix.O_WRONLY, 0)
 		if err != nil {
 			return err
 		}
 
-		_, err = unix.Write(fd, []byte(strconv.Itoa(length)))
+		_, err = unix.Write(fd, []byte(strconv.Itoa(value)))
 		_ = unix.Close(fd)
 		if err != nil {
 			return fmt.Errorf("write %s: %w", name, err)

@@ -17,13 +17,15 @@ var ErrBacklog = fmt.Errorf("%w while the kernel's request queue is full of wait
 //
 // A backlog beyond its limit is no reason for an error while the store delivers. When the kernel's queue is
 // full, the readers wait in the kernel, and write-back gets each place that becomes free. While the store is
-// silent, no place becomes free, so the excess must fail.
+// silent, no place becomes free, so the excess must fail. It also fails if the queue cannot be resized, because
+// the kernel then skips its periodic write-back.
 type Backlog struct {
 	storeDelivers func() bool
 	changed       chan struct{}
 
 	mu     sync.Mutex // guards the following fields and all places; a leaf lock
 	limit  int
+	fixed  bool // the kernel's queue cannot be resized
 	all    int
 	needed int // the READs that are not read-ahead
 }
@@ -33,6 +35,7 @@ type Place struct {
 	backlog   *Backlog
 	readAhead bool
 	overflow  bool // the READ has found the limit reached by needed ones
+	fixed     bool // see [Backlog.SetFixed]
 	left      bool
 }
 
@@ -48,11 +51,20 @@ func (b *Backlog) SetLimit(limit int) {
 	b.limit = limit
 }
 
-// Growth returns by how many places the kernel's queue must be longer than usual.
-func (b *Backlog) Growth() int {
+// SetFixed tells the backlog that the kernel's queue cannot be resized.
+func (b *Backlog) SetFixed() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return max(min(b.all, b.limit)-BacklogShare, 0)
+	b.limit = BacklogShare
+	b.fixed = true
+}
+
+// Growth returns by how many places the kernel's queue must be longer than usual, and whether the backlog
+// has reached its limit.
+func (b *Backlog) Growth() (places int, full bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return max(min(b.all, b.limit)-BacklogShare, 0), b.all >= b.limit
 }
 
 // Changed returns a channel that receives a value when Growth may have changed. It is for one receiver.
@@ -67,7 +79,7 @@ func (b *Backlog) join(readAhead bool) *Place {
 	defer b.mu.Unlock()
 
 	b.add(1, readAhead)
-	return &Place{backlog: b, readAhead: readAhead, overflow: b.needed > b.limit}
+	return &Place{backlog: b, readAhead: readAhead, overflow: b.needed > b.limit, fixed: b.fixed}
 }
 
 // add changes the number of READs. The caller holds b.mu.
@@ -76,7 +88,7 @@ func (b *Backlog) add(n int, readAhead bool) {
 	if !readAhead {
 		b.needed += n
 	}
-	if b.all >= BacklogShare {
+	if b.all >= BacklogShare-1 {
 		select {
 		case b.changed <- struct{}{}:
 		default:
@@ -88,7 +100,8 @@ func (b *Backlog) add(n int, readAhead bool) {
 // delivers, because the kernel hides its error from the reader. The READs that have arrived last follow. The
 // READ leaves at once, so that only the excess fails.
 func (p *Place) IsExcess() bool {
-	mayFail := p.readAhead || (p.overflow && !p.backlog.storeDelivers())
+	cannotWait := p.overflow && (p.fixed || !p.backlog.storeDelivers())
+	mayFail := p.readAhead || cannotWait
 	if !mayFail {
 		return false
 	}
