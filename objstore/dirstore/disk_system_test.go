@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // A large object does not stay in the page cache after its Put, and a small one does.
@@ -30,4 +31,24 @@ func TestPutDropsLargeObjectsFromPageCache(t *testing.T) {
 			t.Errorf("an object of %d bytes has %d in the page cache, want %d; error: %v", size, cached, want, err)
 		}
 	}
+}
+
+// A full disk is a full store, whose objects can still be read and deleted.
+func TestFullDisk(t *testing.T) {
+	dir := disktest.Mount(t, disktest.Ext4, disktest.Smallest, "")
+	s := open(t, dir)
+	put(t, s, "old", strings.Repeat("x", 1<<20))
+	if err := disktest.Fill(filepath.Join(dir, "filler")); err != nil {
+		t.Fatal(err)
+	}
+
+	err := s.Put(t.Context(), "new", objstore.BytesBody(make([]byte, 64<<10)), objstore.PutOptions{})
+	if !errors.Is(err, objstore.ErrFull) {
+		t.Errorf("got %v", err)
+	}
+
+	if err := s.Delete(t.Context(), "old"); err != nil {
+		t.Fatal(err)
+	}
+	put(t, s, "new", "x")
 }

@@ -137,6 +137,8 @@ func (s *Store) failure(op, key string, err error) error {
 		err = errors.New("the store's directory was removed")
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM), errors.Is(err, unix.EROFS):
 		kind = objstore.ErrAuth
+	case op == "put" && (errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)):
+		kind = objstore.ErrFull
 	case errors.Is(err, unix.ENAMETOOLONG):
 		kind = objstore.ErrInvalid
 	case errors.Is(err, unix.EISDIR), errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP), errors.Is(err, unix.ENOTEMPTY):

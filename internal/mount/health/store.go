@@ -129,9 +129,9 @@ func uploadsFail(m mount) finding {
 	if full != "" {
 		return finding{
 			problem: "the store is full: nothing is uploaded, and the disk fills up", detail: full,
-			fix: "raise the bucket's quota, or free space: set backup.history to \"0 s\" and run " + m.command("reload") +
-				" on every broker, which ends the history, and lower the topics' retention; tierfs deletes the objects " +
-				"20 minutes after retention.delete_grace has passed, and then resumes",
+			fix: "raise the bucket's quota, or free space for good: set backup.history to \"0 s\", also in " +
+				"topic rules, run " + m.command("reload") + " on every broker, and lower the topics' retention; tierfs deletes " +
+				"the objects 20 minutes after retention.delete_grace has passed; then restore the settings",
 		}
 	}
 	// The circuit breaker suspends the uploads before an outage has lasted for unreachableAfter.
