@@ -3,12 +3,17 @@
 package main
 
 import (
+	"errors"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/testutil/fakekafka"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
@@ -87,4 +92,26 @@ func TestDoctorMakesMountsRequests(t *testing.T) {
 	first.wantDiagnosis(0, "works", "--store-volume", "kafka-1")
 	first.store = t.TempDir()
 	first.wantDiagnosis(1, "no objects of this volume")
+}
+
+// A mount can start while doctor waits for the store.
+func TestDoctorDoesNotBlockMount(t *testing.T) {
+	w := newWorld(t, 1)
+	locked := make(chan error, 1)
+	store := httptest.NewServer(http.HandlerFunc(func(response http.ResponseWriter, _ *http.Request) {
+		dir, err := os.Open(w.backingDir)
+		if err == nil {
+			err = errors.Join(unix.Flock(int(dir.Fd()), unix.LOCK_SH|unix.LOCK_NB), dir.Close())
+		}
+		select {
+		case locked <- err:
+		default:
+		}
+		response.WriteHeader(http.StatusForbidden)
+	}))
+	defer store.Close()
+
+	w.wantDiagnosis(1, "access denied", "--store", "s3://bucket", "--store-s3-endpoint", store.URL, "--store-s3-region", "us-east-1",
+		"--store-s3-access-key", "id", "--store-s3-secret-key", "secret")
+	must(t, <-locked)
 }

@@ -53,11 +53,12 @@ func Diagnose(ctx context.Context, c *config.Config, settingsErr error, runDir s
 		found = append(found, diagnoseMounted(ctx, c, runDir)...)
 	default:
 		dir, directory := diagnoseDirectory(ctx, c)
+		if dir != nil {
+			defer unix.Close(dir.FD)
+			_ = unix.Flock(dir.FD, unix.LOCK_UN) // a mount may start while the store and Kafka respond
+		}
 		found = slices.Concat(found, directory, diagnoseIdentityFile(c.Encryption.IdentityFile),
 			diagnoseStore(ctx, c, runDir, dir), diagnoseBackup(ctx, c, dir))
-		if dir != nil {
-			unix.Close(dir.FD)
-		}
 	}
 	readOnly := health.ReadOnlySys()
 	d := Diagnosis{Finding: readOnly.Problem, Fix: readOnly.Cure, Warning: true}
