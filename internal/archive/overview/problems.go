@@ -96,7 +96,7 @@ func (v *Volume) evaluate(now time.Time) {
 		v.Health = Unknown
 		v.add(admin.Problem{
 			Code: "no-summary", Severity: admin.SeverityWarning,
-			Problem: "not checked: the mount has published no status summary; it runs tierfs 0.3.0 or older, has just started, or cannot write its summary",
+			Problem: "not checked: the mount has published no status summary; it has just started, or cannot write its summary",
 			Cure:    "run `tierfs status` on the broker",
 		})
 	default:

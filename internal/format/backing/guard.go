@@ -98,23 +98,11 @@ func findGuard(root int) (string, error) {
 	return "", nil
 }
 
-// Guarded reports whether the backing directory has a guard. It has none if it was last mounted by
-// a version that does not create guards.
-func Guarded(root int) (bool, error) {
-	name, err := findGuard(root)
-	return name != "", err
-}
-
 // Unguard removes the guard and the [WipeGuard].
 func Unguard(root int) error {
 	if err := inWipedDir(root, RemoveWipeGuard); err != nil {
 		return err
 	}
-	return RemoveGuard(root)
-}
-
-// RemoveGuard removes only the guard.
-func RemoveGuard(root int) error {
 	name, err := findGuard(root)
 	if name == "" || err != nil {
 		return err

@@ -60,9 +60,6 @@ func abortAndDie(keeper *holder.Keeper, log *slog.Logger) {
 func countStart(keeper *holder.Keeper) (starts int64, first time.Time, err error) {
 	first = time.Now()
 	f, err := keptMemfd(keeper, keptStarts)
-	if errors.Is(err, holder.ErrFull) { // versions before 0.8.0 did not store the counter in advance
-		return 1, first, nil
-	}
 	if err != nil {
 		return 0, first, err
 	}

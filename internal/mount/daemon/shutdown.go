@@ -124,19 +124,12 @@ func (d *daemon) decommissionFix(ready bool, err error) string {
 }
 
 // releaseBackingDir closes the backing directory. If the directory is not mounted, it is first
-// handed back to the broker, provided that all segments are local. A failed startup on a directory
-// that a version without hand-back last used only removes the guard, so that this version can still
-// mount the directory. A restored directory looks the same, and must keep its wipe guard.
+// handed back to the broker, provided that all segments are local.
 func (d *daemon) releaseBackingDir() error {
-	var err error
-	switch {
-	case !d.unmounted():
-	case d.dir.Older && !d.ended:
-		err = backing.RemoveGuard(d.dir.FD)
-	default:
+	if d.unmounted() {
 		d.dir.handBack(d.ended, d.decommissioned)
 	}
-	return errors.Join(err, unix.Close(d.dir.FD))
+	return unix.Close(d.dir.FD)
 }
 
 // unmounted reports whether the mount is gone. After a failed takeover, the mount remains for the

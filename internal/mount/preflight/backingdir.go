@@ -25,7 +25,6 @@ import (
 type BackingDir struct {
 	FD    int  // the caller closes it, which releases the lock
 	Known bool // tierfs has mounted the directory before
-	Older bool // the last mount was by a version that does not hand the directory back at the unmount
 	// HandedBack is set if the last unmount has unlocked the directory for a broker without tierfs.
 	HandedBack bool
 }
@@ -127,11 +126,6 @@ func (s *BackingDir) lock(path string) (err error) {
 	if err != nil {
 		return fmt.Errorf("%s/.tierfs: %w", path, err)
 	}
-	guarded, err := backing.Guarded(s.FD)
-	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	s.Older = s.Known && !guarded
 	lock, err := sys.Open(s.FD, ".tierfs/lock", unix.O_RDWR, 0)
 	if errors.Is(err, unix.ENOENT) {
 		return nil

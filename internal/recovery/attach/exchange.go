@@ -199,7 +199,7 @@ func (x *exchange) failure() error {
 	}
 	var errs []error
 	if len(silent) > 0 {
-		errs = append(errs, fmt.Errorf("no response for %.0f s from %s; check that tierfs 0.4.0 or later is mounted there%s, is not paused, "+
+		errs = append(errs, fmt.Errorf("no response for %.0f s from %s; check that tierfs is mounted there%s, is not paused, "+
 			"has kafka.bootstrap_servers and kafka.accept_plans, and may use %s/ in %s; then repeat the command, or %s",
 			silenceTimeout.Seconds(), strings.Join(silent, ", "), samePath, storefmt.MailboxesDir, x.storeURLs(), threeSteps))
 	}

@@ -146,8 +146,8 @@ func (v *view) checkMounts(broker int32, seeds int) error {
 		}
 		switch timeout := one.Summary.AutoSeedSeconds; {
 		case seeds > 0 && timeout == 0:
-			return refuse("the mount of broker %d does not seed; it needs kafka.auto_seed, "+
-				"a working kafka.bootstrap_servers, and a tierfs after 0.4.0", broker)
+			return refuse("the mount of broker %d does not seed; it needs kafka.auto_seed "+
+				"and a working kafka.bootstrap_servers", broker)
 		case float64(seeds) > timeout*segmentsPerSecond:
 			return refuse("its %d segments need a kafka.auto_seed_timeout of %d s on broker %d; beyond 60 s, "+
 				"move the replica away, and seed it by hand", seeds, seeds/segmentsPerSecond+1, broker)
