@@ -82,7 +82,7 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 	if placeholder {
 		fmt.Fprintln(w, "In a command, replace HOST:PORT with a broker, because neither the store nor kafka.bootstrap_servers names one.")
 	}
-	if !points {
+	if !points && slices.ContainsFunc(topics, func(t inventory.Topic) bool { return !t.Gone }) {
 		fmt.Fprintln(w, "The store has no recovery points of these topics, so --at does not work, and their changes are unknown.\n"+
 			"Kafka's mounts write them with backup.enabled and kafka.bootstrap_servers.")
 	}

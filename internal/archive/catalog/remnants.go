@@ -212,30 +212,10 @@ func (s *remnantSearch) addFolder(ctx context.Context, name string) error {
 		f.partitions[name] = true
 	}
 
-	owners := map[*upload]*Volume{}
-	for _, root := range f.roots {
-		err := eachSharedPartition(ctx, listing.Below(s.opt.Store, root), func(uploads []*upload) error {
-			for _, u := range uploads {
-				owners[u] = nil
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
+	owners, err := s.listFolder(ctx, f)
+	if err != nil {
+		return err
 	}
-	for dir, v := range f.private {
-		dirs, err := listPrivate(ctx, listing.Below(s.opt.Store, dir), v.dir)
-		if err != nil {
-			return err
-		}
-		for _, d := range dirs {
-			for _, u := range d.uploads {
-				owners[u] = v
-			}
-		}
-	}
-
 	for u, owner := range owners {
 		if u.size == 0 || m.named[u.stem] {
 			continue
@@ -247,6 +227,34 @@ func (s *remnantSearch) addFolder(ctx context.Context, name string) error {
 		}
 	}
 	return nil
+}
+
+// listFolder returns the uploads of a folder, each with its volume, or with nil if it is shared.
+func (s *remnantSearch) listFolder(ctx context.Context, f *folder) (map[*upload]*Volume, error) {
+	owners := map[*upload]*Volume{}
+	for _, root := range f.roots {
+		err := eachSharedPartition(ctx, listing.Below(s.opt.Store, root), func(uploads []*upload) error {
+			for _, u := range uploads {
+				owners[u] = nil
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	for dir, v := range f.private {
+		dirs, err := listPrivate(ctx, listing.Below(s.opt.Store, dir), v.dir)
+		if err != nil {
+			return nil, err
+		}
+		for _, d := range dirs {
+			for _, u := range d.uploads {
+				owners[u] = v
+			}
+		}
+	}
+	return owners, nil
 }
 
 // manifestSearch has what the manifests of a folder's partitions say about its uploads.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -52,6 +53,32 @@ func (col *collector) storedUploads() (all []StoredUpload) {
 	return all
 }
 
+// UploadsOfOthers returns the uploads of the Kafka topics that have none of the given names, by topic. Those
+// are deleted topics whose objects are pending deletion. It omits the folders of long names, which topics share.
+func (c *Catalog) UploadsOfOthers(ctx context.Context, sortedNames []string) (map[string][]StoredUpload, error) {
+	s := &remnantSearch{Catalog: c, folders: map[string]*folder{}}
+	if err := s.findFolders(ctx); err != nil {
+		return nil, err
+	}
+
+	found := map[string][]StoredUpload{}
+	err := each(ctx, slices.Sorted(maps.Keys(s.folders)), func(ctx context.Context, name string) error {
+		topic := TopicOf(name)
+		if _, known := slices.BinarySearch(sortedNames, topic); known || storefmt.Truncated(name) {
+			return nil
+		}
+		uploads, err := s.listFolder(ctx, s.folders[name])
+
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for u := range uploads {
+			found[topic] = append(found[topic], StoredUpload{ID: u.id, Size: u.size})
+		}
+		return err
+	})
+	return found, err
+}
+
 // PackBytes returns the part of the backup's packs that each of the topics accounts for. A pack has records
 // of many topics, and outlives them, so a volume's packs are divided in proportion to the topics' pieces.
 func (c *Catalog) PackBytes(ctx context.Context, topics []Topic) ([]int64, error) {
@@ -78,6 +105,9 @@ const replacedWeight = 4
 // dividePacks adds the packs of one backup to the parts of its topics.
 func (c *Catalog) dividePacks(ctx context.Context, b *backup, parts map[topicKey]int64) (err error) {
 	x := b.view.Load().Index
+	if len(x.Partitions)+len(x.History) == 0 {
+		return nil
+	}
 	if !c.opt.Scope.keepsAll() { // the other topics have their parts too
 		x, err = b.ReadPartitions(ctx, c.opt.Store, 0, nil)
 	}

@@ -38,24 +38,40 @@ func (all claims) add(topic int32, uploads []catalog.StoredUpload) {
 	}
 }
 
-// addCosts sets the stored bytes and the costs of the report's topics, which correspond to stored.
+// addGone adds the deleted topics that only have objects which are pending deletion.
+func (r *Report) addGone(ctx context.Context, c *catalog.Catalog, uploads claims) error {
+	gone, err := c.UploadsOfOthers(ctx, r.Names)
+	for _, name := range slices.Sorted(maps.Keys(gone)) {
+		uploads.add(int32(len(r.Topics)), gone[name])
+		r.addGoneTopic(name)
+	}
+	return err
+}
+
+func (r *Report) addGoneTopic(name string) {
+	r.Topics = append(r.Topics, Topic{Name: name, Gone: true, Missing: []int32{}, Partitions: []Partition{}, Findings: []catalog.Finding{}})
+	r.Names = append(r.Names, name)
+}
+
+// addCosts sets the stored bytes and the costs of the report's topics, the first of which correspond to stored.
 func (r *Report) addCosts(ctx context.Context, c *catalog.Catalog, stored []catalog.Topic, uploads claims, o Options) error {
 	bytes, err := c.PackBytes(ctx, stored)
 	if err != nil {
 		return err
 	}
+	for i := range stored {
+		r.Topics[i].StoredBytes = bytes[i]
+	}
 	for _, u := range uploads {
-		bytes[u.topic] += u.size
+		r.Topics[u.topic].StoredBytes += u.size
 	}
 
 	var published map[string]Price
 	if o.Price.GiBMonth == 0 {
 		published, err = publishedPrices(ctx, o.Options)
 	}
-	for i := range stored {
+	for i := range r.Topics {
 		t := &r.Topics[i]
-		t.StoredBytes = bytes[i]
-
 		price := o.Price
 		if published != nil {
 			price = published[t.Cluster]
@@ -68,7 +84,7 @@ func (r *Report) addCosts(ctx context.Context, c *catalog.Catalog, stored []cata
 }
 
 // publishedPrices returns the prices in the settings of the mounts, by cluster id. If they differ, the last
-// volume by name decides.
+// volume by name decides. It also decides for the empty id.
 func publishedPrices(ctx context.Context, o catalog.Options) (map[string]Price, error) {
 	listed, err := summary.List(ctx, o.Store, o.Prefix)
 	if err != nil {
@@ -93,6 +109,7 @@ func publishedPrices(ctx context.Context, o catalog.Options) (map[string]Price, 
 	for _, s := range summaries {
 		if s != nil && s.Cost != nil && s.StoragePrice > 0 {
 			prices[s.Cluster] = Price{s.StoragePrice, s.Cost.Currency}
+			prices[""] = prices[s.Cluster]
 		}
 	}
 	return prices, err

@@ -63,6 +63,27 @@ func TestStoredBytes(t *testing.T) {
 	}
 }
 
+// The objects of a deleted topic cost money until they have left the store.
+func TestStoredBytesOfADeletedTopic(t *testing.T) {
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, 0)
+	r.Log("orders-0").Upload(0, 10)
+	r.PutManifests()
+	carts := r.Log("carts-0").Upload(0, 7)
+	for _, key := range b.Keys() {
+		if strings.Contains(key, "/carts-0/") && strings.Contains(key, ".ref") {
+			b.Delete(t.Context(), key)
+		}
+	}
+
+	_, report := list(t, b.Store, inventory.Options{})
+
+	last := report.Topics[len(report.Topics)-1]
+	if last.Name != "carts" || !last.Gone || last.StoredBytes != sizeOf(carts.Markers) {
+		t.Errorf("got %+v", report.Topics)
+	}
+}
+
 func sizeOf(uploads []marker.Marker) (size int64) {
 	for _, rec := range uploads {
 		size += rec.Size

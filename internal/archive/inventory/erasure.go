@@ -89,8 +89,7 @@ func (r *Report) findRemnants(ctx context.Context, c *catalog.Catalog, o Options
 	for _, name := range names {
 		if !listed[name] && o.Topics.Match(name) {
 			listed[name] = true
-			r.Topics = append(r.Topics, Topic{Name: name, Gone: true, Missing: []int32{}, Partitions: []Partition{}, Findings: []catalog.Finding{}})
-			r.Names = append(r.Names, name)
+			r.addGoneTopic(name)
 		}
 	}
 	return remnants, err

@@ -156,6 +156,11 @@ func List(ctx context.Context, o Options) (*Report, error) {
 	if err := r.readLogs(ctx, c, stored, uploads, o); err != nil {
 		return nil, err
 	}
+	if len(o.Topics) == 0 && o.Cluster == "" { // the rows add up to the store
+		if err := r.addGone(ctx, c, uploads); err != nil {
+			return nil, err
+		}
+	}
 	if err := r.addCosts(ctx, c, stored, uploads, o); err != nil {
 		return nil, err
 	}

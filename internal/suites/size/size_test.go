@@ -115,7 +115,8 @@ func TestAHundredVolumes(t *testing.T) {
 		if len(r.Topics) != 1 || len(r.Names) != size.Topics() || r.Topics[0].Partitions[0].End != catalogtest.LargeRecords {
 			t.Errorf("the report has %d names, and the topics %+v", len(r.Names), r.Topics)
 		}
-		within(t, m, cost{20 * volumes, whole.Keys.Load() * 12 / 10, whole.Bytes.Load() + 30*int64(len(state))})
+		// The stored bytes need a second read of the tail indexes of the topic's volumes.
+		within(t, m, cost{20 * volumes, whole.Keys.Load() * 12 / 10, whole.Bytes.Load()*12/10 + 30*int64(len(state))})
 	})
 	for name, open := range map[string]func() (any, error){
 		"one partition": func() (any, error) {
