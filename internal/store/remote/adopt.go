@@ -17,13 +17,24 @@ import (
 // Adopt takes the reference that a shared marker names, on the upload that the marker describes.
 // The marker must be durable first: see [share.Group.Adopt].
 func (s Segment) Adopt(ctx context.Context, group *share.Group) error {
-	adopted, err := group.AdoptShifted(ctx, sharekey.Stem(s.Stem), s.Marker.Hold, s.Shift, func(info objstore.Info) string {
-		return s.mismatch(info, StoredSize(s.Marker), nil)
-	})
+	adopted, err := s.adopt(ctx, group)
 	if err == nil && s.hasSidecar() && adopted.Sidecar < 0 && !adopted.Established {
 		return fmt.Errorf("%w: %s has neither a sidecar object nor another reference", share.ErrNotAdoptable, s.Key())
 	}
 	return err
+}
+
+// AdoptOwn is Adopt for an upload that has had the marker's reference from its beginning. No deletion can
+// have begun, so the upload may lack its sidecar object.
+func (s Segment) AdoptOwn(ctx context.Context, group *share.Group) error {
+	_, err := s.adopt(ctx, group)
+	return err
+}
+
+func (s Segment) adopt(ctx context.Context, group *share.Group) (share.Adopted, error) {
+	return group.AdoptShifted(ctx, sharekey.Stem(s.Stem), s.Marker.Hold, s.Shift, func(info objstore.Info) string {
+		return s.mismatch(info, StoredSize(s.Marker), nil)
+	})
 }
 
 // AdoptFound is Adopt for an upload of another volume, of which the marker has only the id. It

@@ -26,7 +26,7 @@ func must(t *testing.T, err error) {
 
 // Only the next disk of the same log directory can take a name that has a recent heartbeat.
 func TestNameOfReplacedDisk(t *testing.T) {
-	const formatted = "cluster.id=C node.id=3 directory.id=new"
+	const formatted = "cluster.id=C\nnode.id=3\ndirectory.id=new\n"
 	for name, tc := range map[string]struct {
 		meta, mountpoint string
 		oldRuns, taken   bool
@@ -34,9 +34,9 @@ func TestNameOfReplacedDisk(t *testing.T) {
 		"a new disk":            {formatted, "/data", false, true},
 		"the old mount runs":    {formatted, "/data", true, false},
 		"another log directory": {formatted, "/data2", false, false},
-		"another broker":        {"cluster.id=C node.id=4 directory.id=new", "/data", false, false},
-		"another cluster":       {"cluster.id=D node.id=3 directory.id=new", "/data", false, false},
-		"a copy":                {"cluster.id=C node.id=3 directory.id=old", "/data", false, false},
+		"another broker":        {"cluster.id=C\nnode.id=4\ndirectory.id=new\n", "/data", false, false},
+		"another cluster":       {"cluster.id=D\nnode.id=3\ndirectory.id=new\n", "/data", false, false},
+		"a copy":                {"cluster.id=C\nnode.id=3\ndirectory.id=old\n", "/data", false, false},
 		"not formatted":         {"", "/data", false, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {

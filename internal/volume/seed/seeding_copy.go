@@ -142,6 +142,6 @@ func (c *copying) upload(ctx context.Context) error {
 		if err := c.Copy(ctx, c.index, to); err != nil {
 			return err
 		}
-		return to.Adopt(ctx, c.opt.Member.Group) // gives the reference the content of an attached segment's
+		return to.AdoptOwn(ctx, c.opt.Member.Group) // gives the reference the content of an attached segment's
 	})
 }
