@@ -21,7 +21,7 @@ func (l *loader) tomlError(file, data string, err error) error {
 	where := fmt.Sprintf("%s:%d", file, p.Position.Line)
 	message := strings.TrimSuffix(p.Message, ".")
 	if strings.HasPrefix(message, "Key '") { // the message names a key, but no value
-		return &Error{Where: where, Problem: "not TOML: " + message, Remedy: "correct this line"}
+		return &Error{Where: where, Problem: "not TOML: " + message, Remedy: "keep one definition, and move the settings of one table together"}
 	}
 	a, known := l.assignmentOn(data, p.Position.Line)
 	if known {

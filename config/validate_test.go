@@ -103,7 +103,7 @@ func wrongSyntax() map[string]wrongSetting {
 		},
 		"the same key twice": {
 			file: "[cache]\nsize = \"1 GiB\"\nsize = \"2 GiB\"\n",
-			want: `FILE:3: not TOML: Key 'cache.size' has already been defined: correct this line`,
+			want: `FILE:3: not TOML: Key 'cache.size' has already been defined: keep one definition, and move the settings of one table together`,
 		},
 	}
 }

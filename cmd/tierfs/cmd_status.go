@@ -83,6 +83,10 @@ func (p *program) showStatus(ctx context.Context, c *admin.Client, o statusOptio
 	switch {
 	case o.json && o.check:
 		err = printJSON(p.stdout, s.Problems)
+	case o.json && s.Restricted: // a figure of zero would look like a fault
+		err = printJSON(p.stdout, map[string]any{
+			"restricted": true, "problems": s.Problems, "stale_seconds": s.StaleSeconds, "version": s.Version, "mountpoint": s.Mountpoint,
+		})
 	case o.json:
 		err = printJSON(p.stdout, s)
 	case o.check, s.Restricted:

@@ -94,6 +94,14 @@ func TestDoctorMakesMountsRequests(t *testing.T) {
 	first.wantDiagnosis(1, "no objects of this volume")
 }
 
+// An unmount packs .tierfs into a file if no segment is evicted.
+func TestDoctorAfterUnmount(t *testing.T) {
+	w := newWorld(t, 2)
+	w.mount()
+	w.stop()
+	w.wantDiagnosis(0, "can be mounted")
+}
+
 // A mount can start while doctor waits for the store.
 func TestDoctorDoesNotBlockMount(t *testing.T) {
 	w := newWorld(t, 1)
@@ -111,7 +119,8 @@ func TestDoctorDoesNotBlockMount(t *testing.T) {
 	}))
 	defer store.Close()
 
+	w.env = append(w.env, "TIERFS_STORE_S3_SECRET_KEY=secret")
 	w.wantDiagnosis(1, "access denied", "--store", "s3://bucket", "--store-s3-endpoint", store.URL, "--store-s3-region", "us-east-1",
-		"--store-s3-access-key", "id", "--store-s3-secret-key", "secret")
+		"--store-s3-access-key", "id")
 	must(t, <-locked)
 }

@@ -69,7 +69,7 @@ func TestStatusOfTheHistory(t *testing.T) {
 	}))
 	for _, want := range []string{
 		"3.0 GiB of removed records in the store", "(2.00 of it for the history)",
-		"a lost 9; the records cannot be recovered", "b lost 8; the records can be recovered until 1970-01-01T00:00Z", "tierfs attach --at",
+		"a lost 9; backup.history does not keep these records", "b lost 8; the records can be recovered until 1970-01-01T00:00Z", "tierfs attach --at",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is not in:\n%s", want, out.String())

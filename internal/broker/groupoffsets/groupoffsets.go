@@ -82,7 +82,7 @@ type change struct {
 // Open creates the directory if necessary, locks it, and reads the file if there is one.
 func Open(dir string) (*Store, error) {
 	if err := makeDir(filepath.Clean(dir)); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("create %s: %w", dir, err)
 	}
 	opened, err := os.Open(dir)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
@@ -28,6 +29,9 @@ func Check(c *config.Config, root int) []error {
 
 // tryCacheDir opens the cache directory, closes it, and removes the directories that it has created.
 func tryCacheDir(c *config.Config, root int) error {
+	if packed, _ := backing.IsPacked(root); packed && ownCachePath(c) != "" { // the mount unpacks .tierfs first
+		return nil
+	}
 	var missing []string
 	for dir := c.Cache.Path; errors.Is(unix.Access(dir, unix.F_OK), unix.ENOENT); dir = filepath.Dir(dir) {
 		missing = append(missing, dir)

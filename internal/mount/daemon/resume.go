@@ -60,6 +60,9 @@ func abortAndDie(keeper *holder.Keeper, log *slog.Logger) {
 func countStart(keeper *holder.Keeper) (starts int64, first time.Time, err error) {
 	first = time.Now()
 	f, err := keptMemfd(keeper, keptStarts)
+	if errors.Is(err, holder.ErrFull) { // the mount must not end for lack of a counter
+		return 1, first, nil
+	}
 	if err != nil {
 		return 0, first, err
 	}

@@ -47,7 +47,7 @@ func LostText(l admin.LostRecords) string {
 		return l.Description + "; tierfs has not found all of these records in the store"
 	}
 	if l.RecoverableUntil.IsZero() {
-		return l.Description + "; the records cannot be recovered, because they are not in backup.history"
+		return l.Description + "; backup.history does not keep these records"
 	}
 	return l.Description + "; the records can be recovered until " + human.Minute(l.RecoverableUntil)
 }
