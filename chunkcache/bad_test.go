@@ -129,7 +129,7 @@ func TestTimeoutReportsStoreError(t *testing.T) { bubble(t, testTimeoutReportsSt
 
 func testTimeoutReportsStoreError(t *testing.T) {
 	store := sim.New(sim.Options{})
-	if err := store.Put(t.Context(), "k", objstore.BytesBody(make([]byte, 1000)), objstore.PutOptions{}); err != nil {
+	if _, err := store.Put(t.Context(), "k", objstore.BytesBody(make([]byte, 1000)), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

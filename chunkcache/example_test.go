@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // The first read of an object goes to the store. Later reads of those bytes do not need the store.
@@ -17,7 +18,7 @@ func Example() {
 	ctx, store := context.Background(), sim.New(sim.Options{})
 	data := []byte("first second third")
 	object := chunkcache.Object{Key: "orders-0/segment", Size: int64(len(data))}
-	check(store.Put(ctx, object.Key, objstore.BytesBody(data), objstore.PutOptions{}))
+	check(storetest.ErrOf(store.Put(ctx, object.Key, objstore.BytesBody(data), objstore.PutOptions{})))
 
 	path, err := os.MkdirTemp("", "cache")
 	check(err)

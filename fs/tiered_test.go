@@ -99,7 +99,7 @@ func (m *tieredMount) upload(ctx context.Context, p *segments.Partition, s segme
 	}
 	defer u.Close()
 	for _, o := range u.Objects {
-		if err := m.store.Put(ctx, o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata}); err != nil {
+		if _, err := m.store.Put(ctx, o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata}); err != nil {
 			return u.Abort() // the bytes have changed meanwhile
 		}
 	}

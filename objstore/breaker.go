@@ -148,21 +148,21 @@ func (c *breakerStore) Head(ctx context.Context, key string) (info Info, err err
 
 // Put sends a Head first if the Put is the probe, because an upload is slow and other calls wait
 // for the probe's result.
-func (c *breakerStore) Put(ctx context.Context, key string, body Body, opts PutOptions) error {
+func (c *breakerStore) Put(ctx context.Context, key string, body Body, opts PutOptions) (PutResult, error) {
 	probe, err := c.b.enter(key)
 	if err != nil {
-		return err
+		return PutResult{}, err
 	}
 	if probe {
 		_, err := c.s.Head(ctx, key)
 		c.b.leave(ctx, key, err)
 		if !responded(err) {
-			return err
+			return PutResult{}, err
 		}
 	}
-	err = c.s.Put(ctx, key, body, opts)
+	result, err := c.s.Put(ctx, key, body, opts)
 	c.b.leave(ctx, key, err)
-	return err
+	return result, err
 }
 
 // GetRange counts as successful once the response begins. A truncated body is not an outage.

@@ -16,7 +16,7 @@ func Clock(ctx context.Context, s Store, prefix string) (time.Time, error) {
 	if prefix != "" {
 		key = prefix + "/" + key
 	}
-	if err := s.Put(ctx, key, BytesBody([]byte("clock")), PutOptions{}); err != nil {
+	if _, err := s.Put(ctx, key, BytesBody([]byte("clock")), PutOptions{}); err != nil {
 		return time.Time{}, err
 	}
 	info, err := s.Head(ctx, key)

@@ -58,14 +58,16 @@ func (b *bounded) do(ctx context.Context, op string, limit time.Duration, f func
 	return outcome(ctx, attemptCtx, limit, op, f(attemptCtx))
 }
 
-func (b *bounded) Put(ctx context.Context, key string, body Body, opts PutOptions) error {
-	return b.do(ctx, "put", b.o.Put, func(ctx context.Context) error {
+func (b *bounded) Put(ctx context.Context, key string, body Body, opts PutOptions) (result PutResult, err error) {
+	err = b.do(ctx, "put", b.o.Put, func(ctx context.Context) error {
 		body.R = stall.Source(ctx, body.R)
 		if body.Unlimited != nil {
 			body.Unlimited = stall.Source(ctx, body.Unlimited)
 		}
-		return b.s.Put(ctx, key, body, opts)
+		result, err = b.s.Put(ctx, key, body, opts)
+		return err
 	})
+	return result, err
 }
 
 func (b *bounded) Head(ctx context.Context, key string) (info Info, err error) {
@@ -87,9 +89,9 @@ func (b *bounded) Delete(ctx context.Context, keys ...string) error {
 	return WithRemainingKeys(err, left)
 }
 
-func (b *bounded) List(ctx context.Context, prefix, after string) (page Page, err error) {
+func (b *bounded) List(ctx context.Context, prefix, after string, opts ListOptions) (page Page, err error) {
 	err = b.do(ctx, "list", b.o.Request, func(ctx context.Context) error {
-		page, err = b.s.List(ctx, prefix, after)
+		page, err = b.s.List(ctx, prefix, after, opts)
 		return err
 	})
 	return page, err

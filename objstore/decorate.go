@@ -31,8 +31,12 @@ type around struct {
 	do func(ctx context.Context, f func() error) error
 }
 
-func (a around) Put(ctx context.Context, key string, body Body, opts PutOptions) error {
-	return a.do(ctx, func() error { return a.s.Put(ctx, key, body, opts) })
+func (a around) Put(ctx context.Context, key string, body Body, opts PutOptions) (result PutResult, err error) {
+	err = a.do(ctx, func() error {
+		result, err = a.s.Put(ctx, key, body, opts)
+		return err
+	})
+	return result, err
 }
 
 func (a around) Head(ctx context.Context, key string) (info Info, err error) {
@@ -47,9 +51,9 @@ func (a around) Delete(ctx context.Context, keys ...string) error {
 	return a.do(ctx, func() error { return a.s.Delete(ctx, keys...) })
 }
 
-func (a around) List(ctx context.Context, prefix, after string) (page Page, err error) {
+func (a around) List(ctx context.Context, prefix, after string, opts ListOptions) (page Page, err error) {
 	err = a.do(ctx, func() error {
-		page, err = a.s.List(ctx, prefix, after)
+		page, err = a.s.List(ctx, prefix, after, opts)
 		return err
 	})
 	return page, err

@@ -143,3 +143,28 @@ func TestClass(t *testing.T) {
 		})
 	}
 }
+
+// echoStore verifies every Put, and reports a delimited listing as incomplete.
+type echoStore struct{ objstore.Store }
+
+func (echoStore) Put(context.Context, string, objstore.Body, objstore.PutOptions) (objstore.PutResult, error) {
+	return objstore.PutResult{Verified: true}, nil
+}
+
+func (echoStore) List(_ context.Context, _, _ string, opts objstore.ListOptions) (objstore.Page, error) {
+	return objstore.Page{More: opts.Delimited}, nil
+}
+
+// A decorator that dropped a result or an option would stay correct, but would cost requests.
+func TestDecoratorsPassResultsAndOptions(t *testing.T) {
+	s := objstore.Decorate(echoStore{}, objstore.Options{Breaker: new(objstore.Breaker), Gate: new(objstore.Limiter)})
+
+	result, err := s.Put(t.Context(), "k", objstore.BytesBody(nil), objstore.PutOptions{})
+	if err != nil || !result.Verified {
+		t.Errorf("Put returned %+v, %v", result, err)
+	}
+	page, err := s.List(t.Context(), "", "", objstore.ListOptions{Delimited: true})
+	if err != nil || !page.More {
+		t.Errorf("List returned %+v, %v", page, err)
+	}
+}

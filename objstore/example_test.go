@@ -28,10 +28,10 @@ func Example() {
 
 	ctx, key := context.Background(), "orders-0/segment"
 	create := objstore.PutOptions{IfAbsent: true}
-	if err := store.Put(ctx, key, objstore.BytesBody([]byte("first second third")), create); err != nil {
+	if _, err := store.Put(ctx, key, objstore.BytesBody([]byte("first second third")), create); err != nil {
 		log.Fatal(err)
 	}
-	err = store.Put(ctx, key, objstore.BytesBody([]byte("other bytes")), create)
+	_, err = store.Put(ctx, key, objstore.BytesBody([]byte("other bytes")), create)
 	fmt.Println("overwrite refused:", errors.Is(err, objstore.ErrExists))
 
 	body, err := store.GetRange(ctx, key, 6, 6)

@@ -338,7 +338,7 @@ func TestLimiterBehindRetries(t *testing.T) {
 				ctx := objstore.WithPriority(t.Context(), byUrgency[i%len(byUrgency)])
 				all.Go(func() {
 					for j := range calls {
-						if err := s.Put(ctx, fmt.Sprint(i, "-", j), objstore.BytesBody([]byte("x")), objstore.PutOptions{}); err != nil {
+						if _, err := s.Put(ctx, fmt.Sprint(i, "-", j), objstore.BytesBody([]byte("x")), objstore.PutOptions{}); err != nil {
 							t.Error(err)
 						}
 					}

@@ -21,15 +21,15 @@ func (c *measured) count(op string, start time.Time, err error, bytes int64) {
 	c.m.Request(op, Class(err), time.Since(start).Seconds(), bytes)
 }
 
-func (c *measured) Put(ctx context.Context, key string, body Body, opts PutOptions) error {
+func (c *measured) Put(ctx context.Context, key string, body Body, opts PutOptions) (PutResult, error) {
 	start := time.Now()
-	err := c.s.Put(ctx, key, body, opts)
+	result, err := c.s.Put(ctx, key, body, opts)
 	sent := body.Size
 	if err != nil {
 		sent = 0
 	}
 	c.count("put", start, err, sent)
-	return err
+	return result, err
 }
 
 func (c *measured) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
@@ -56,9 +56,9 @@ func (c *measured) Delete(ctx context.Context, keys ...string) error {
 	return err
 }
 
-func (c *measured) List(ctx context.Context, prefix, after string) (Page, error) {
+func (c *measured) List(ctx context.Context, prefix, after string, opts ListOptions) (Page, error) {
 	start := time.Now()
-	page, err := c.s.List(ctx, prefix, after)
+	page, err := c.s.List(ctx, prefix, after, opts)
 	c.count("list", start, err, 0)
 	return page, err
 }

@@ -30,6 +30,8 @@ import (
 	"context"
 	"io"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/lifecycle"
 )
 
 // PageSize is the maximum number of objects that a List returns, and of keys in one delete request.
@@ -56,7 +58,7 @@ type Store interface {
 	// A body that ends early results in ErrInvalid, and an error of body.R is wrapped and returned.
 	// Bytes that do not match body.CRC64NVME result in ErrChecksum if the store enforces checksums
 	// (see Features).
-	Put(ctx context.Context, key string, body Body, opts PutOptions) error
+	Put(ctx context.Context, key string, body Body, opts PutOptions) (PutResult, error)
 
 	// GetRange reads n bytes from offset off. The reader returns exactly n bytes and then io.EOF,
 	// or an error. If the connection ends early, the error wraps ErrShort and io.ErrUnexpectedEOF.
@@ -75,7 +77,7 @@ type Store interface {
 
 	// List returns up to PageSize objects whose key starts with prefix and is
 	// greater than after, in ascending byte order of their keys.
-	List(ctx context.Context, prefix, after string) (Page, error)
+	List(ctx context.Context, prefix, after string, opts ListOptions) (Page, error)
 }
 
 // PutOptions controls how an object is stored.
@@ -93,6 +95,26 @@ type PutOptions struct {
 	LikeSegment bool
 }
 
+// PutResult is what the store's response says about a successful Put. The zero value is always correct.
+type PutResult struct {
+	// Verified is set if the stored object has the body's checksum, or if the service has verified a
+	// checksum against the received bytes.
+	Verified bool
+	// Expiration is the lifecycle rule that will delete the object, if the store announces one.
+	Expiration *lifecycle.Rule
+}
+
+// ListOptions controls a listing.
+type ListOptions struct {
+	// Delimited is for a caller that needs only the names directly below the prefix. A first page may
+	// then have a single entry in place of all keys of a directory. That entry's key is the
+	// directory's, with the final slash. Some stores also report directories that have no keys.
+	//
+	// A store may ignore the option. Services differ in how they order and continue such a listing, so
+	// a backend uses a delimiter only if after is empty and one response has all entries.
+	Delimited bool
+}
+
 // Info describes one object.
 type Info struct {
 	Key      string
@@ -107,6 +129,8 @@ type Info struct {
 	// Archived is set if the object is in a storage class from which it must be restored, even
 	// while a temporary restored copy exists; see [ErrArchived]. List does not set it.
 	Archived bool
+	// Expiration is as in [PutResult]. List does not set it.
+	Expiration *lifecycle.Rule
 }
 
 // Page is one page of a listing. While More is set, call List again with the key of the last object

@@ -13,8 +13,8 @@ var ErrListing = errors.New("the store's listing is inconsistent or stale")
 // NextPage is [Store.List] for callers that draw conclusions from missing keys. It fails with
 // [ErrListing] unless the page has the requested keys in ascending order, because a listing that
 // restarts or covers another prefix would misrepresent the store.
-func NextPage(ctx context.Context, s Store, prefix, after string) (Page, error) {
-	page, err := s.List(ctx, prefix, after)
+func NextPage(ctx context.Context, s Store, prefix, after string, opts ListOptions) (Page, error) {
+	page, err := s.List(ctx, prefix, after, opts)
 	if err != nil {
 		return Page{}, err
 	}
@@ -35,7 +35,7 @@ func NextPage(ctx context.Context, s Store, prefix, after string) (Page, error) 
 // error from [NextPage] or each, and returns that error.
 func EachPage(ctx context.Context, s Store, prefix string, each func([]Info) error) error {
 	for after := ""; ; {
-		page, err := NextPage(ctx, s, prefix, after)
+		page, err := NextPage(ctx, s, prefix, after, ListOptions{})
 		if err == nil && len(page.Objects) > 0 {
 			err = each(page.Objects)
 		}

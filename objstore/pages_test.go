@@ -56,7 +56,7 @@ type listed struct {
 	end error
 }
 
-func (l *listed) List(context.Context, string, string) (objstore.Page, error) {
+func (l *listed) List(context.Context, string, string, objstore.ListOptions) (objstore.Page, error) {
 	if len(l.pages) == 0 {
 		return objstore.Page{}, l.end
 	}

@@ -19,12 +19,6 @@ const (
 	PermissionDelete Permission = "delete"
 )
 
-// PermissionNamer is implemented by stores that have their own names for permissions, such as
-// s3:PutObject.
-type PermissionNamer interface {
-	RightName(r Permission) string
-}
-
 // denials collects the permissions that a probe found to be missing.
 type denials struct {
 	first       error // the error of the first denial
@@ -52,8 +46,8 @@ func (d *denials) err(s Store) error {
 	var names []string
 	for _, r := range d.permissions {
 		name := string(r)
-		if n, ok := s.(PermissionNamer); ok {
-			name = n.RightName(r)
+		if service, ok := s.(Service); ok {
+			name = service.PermissionName(r)
 		}
 		names = append(names, name)
 	}
@@ -96,7 +90,7 @@ func (p *probe) scratchExists(ctx context.Context) bool {
 	if p.undeletable == nil {
 		return false
 	}
-	page, err := p.s.List(ctx, p.key, "")
+	page, err := p.s.List(ctx, p.key, "", ListOptions{})
 	return err == nil && len(page.Objects) > 0 && page.Objects[0].Key == p.key
 }
 

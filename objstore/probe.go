@@ -45,12 +45,6 @@ type Step struct {
 	Took time.Duration
 }
 
-// Inspector is implemented by stores that can report settings which conflict with tierfs, such as a
-// lifecycle rule that expires objects. Inspect skips settings that it cannot read.
-type Inspector interface {
-	Inspect(ctx context.Context, prefix string) (warnings []string)
-}
-
 type probe struct {
 	s        probeClient
 	prefix   string
@@ -59,6 +53,9 @@ type probe struct {
 	report   Report
 	deleted  bool      // the scratch keys are deleted
 	uploaded time.Time // the scratch object's upload time on the store's clock
+
+	// announced has the lifecycle rules in the responses for the scratch object, and nil for none.
+	announced []*lifecycle.Rule
 
 	denied      denials
 	undeletable error // set if the credentials may not delete
@@ -75,8 +72,6 @@ func Probe(ctx context.Context, s Store, prefix string) (Report, error) {
 	rand.Read(p.body) // never fails
 	p.key = strings.TrimPrefix(p.prefix+"/probe-"+strings.ToLower(rand.Text()), "/")
 	defer p.clean(ctx)
-	var announced []lifecycle.Rule
-	ctx = lifecycle.Observe(ctx, func(r lifecycle.Rule) { announced = append(announced, r) })
 	steps := []struct {
 		name  string
 		run   func(context.Context) error
@@ -107,7 +102,7 @@ func Probe(ctx context.Context, s Store, prefix string) (Report, error) {
 		return p.report, err
 	}
 	_ = p.deleteAbandoned(ctx) // best effort: scratch keys
-	p.inspect(ctx, s, announced)
+	p.inspect(ctx, s)
 	return p.report, nil
 }
 
@@ -125,7 +120,8 @@ func (p *probe) put(ctx context.Context) error {
 	if err := p.tryDelete(ctx); err != nil {
 		return err
 	}
-	err := p.s.Put(ctx, p.key, BytesBody(p.body), PutOptions{Metadata: map[string]string{"probe": "1"}, LikeSegment: true})
+	result, err := p.s.Put(ctx, p.key, BytesBody(p.body), PutOptions{Metadata: map[string]string{"probe": "1"}, LikeSegment: true})
+	p.announced = append(p.announced, result.Expiration)
 	if errors.Is(err, ErrAuth) && p.scratchExists(ctx) {
 		return nil
 	}
@@ -140,6 +136,7 @@ func (p *probe) head(ctx context.Context) error {
 	if info.Size != int64(len(p.body)) {
 		return notAStore("an object of %d bytes was read back with %d", len(p.body), info.Size)
 	}
+	p.announced = append(p.announced, info.Expiration)
 	p.report.Features.Metadata = info.Metadata["probe"] == "1"
 	p.report.Features.ReturnsChecksum = info.HasCRC && info.CRC64NVME == BytesBody(p.body).CRC64NVME
 	return nil
@@ -159,13 +156,13 @@ func (p *probe) get(ctx context.Context) error {
 
 func (p *probe) list(ctx context.Context) error {
 	if p.denied.has(PermissionPut) {
-		page, err := p.s.List(ctx, p.prefix, "")
+		page, err := p.s.List(ctx, p.prefix, "", ListOptions{})
 		if err == nil {
 			p.readAny(ctx, page)
 		}
 		return err
 	}
-	page, err := p.s.List(ctx, p.key, "")
+	page, err := p.s.List(ctx, p.key, "", ListOptions{})
 	if err != nil {
 		return err
 	}
@@ -177,7 +174,7 @@ func (p *probe) list(ctx context.Context) error {
 }
 
 func (p *probe) conditional(ctx context.Context) error {
-	err := p.s.Put(ctx, p.key, BytesBody(p.body[1:]), PutOptions{IfAbsent: true})
+	_, err := p.s.Put(ctx, p.key, BytesBody(p.body[1:]), PutOptions{IfAbsent: true})
 	p.report.Features.ConditionalPut = errors.Is(err, ErrExists)
 	return unlessUnsupported(err)
 }
@@ -185,7 +182,7 @@ func (p *probe) conditional(ctx context.Context) error {
 func (p *probe) wrongChecksum(ctx context.Context) error {
 	body := BytesBody(p.body)
 	body.CRC64NVME ^= 1
-	err := p.s.Put(ctx, p.key+"-bad", body, PutOptions{})
+	_, err := p.s.Put(ctx, p.key+"-bad", body, PutOptions{})
 	p.report.Features.EnforcesChecksum = errors.Is(err, ErrChecksum)
 	return unlessUnsupported(err)
 }
@@ -239,7 +236,7 @@ var scratchKey = regexp.MustCompile(`^probe-[a-z2-7]{26}(-bad)?$`)
 // deleteAbandoned deletes the scratch objects that killed probes left.
 func (p *probe) deleteAbandoned(ctx context.Context) error {
 	dir := strings.TrimPrefix(p.prefix+"/", "/")
-	page, err := p.s.List(ctx, dir+"probe-", "")
+	page, err := p.s.List(ctx, dir+"probe-", "", ListOptions{})
 	if err != nil {
 		return err
 	}

@@ -36,8 +36,12 @@ func (probeClient) send(ctx context.Context, request func(context.Context) error
 	return err
 }
 
-func (c probeClient) Put(ctx context.Context, key string, body Body, opts PutOptions) error {
-	return c.send(ctx, func(ctx context.Context) error { return c.s.Put(ctx, key, body, opts) })
+func (c probeClient) Put(ctx context.Context, key string, body Body, opts PutOptions) (result PutResult, err error) {
+	err = c.send(ctx, func(ctx context.Context) error {
+		result, err = c.s.Put(ctx, key, body, opts)
+		return err
+	})
+	return result, err
 }
 
 func (c probeClient) Delete(ctx context.Context, keys ...string) error {
@@ -56,9 +60,9 @@ func (c probeClient) Head(ctx context.Context, key string) (info Info, err error
 	return info, err
 }
 
-func (c probeClient) List(ctx context.Context, prefix, after string) (page Page, err error) {
+func (c probeClient) List(ctx context.Context, prefix, after string, opts ListOptions) (page Page, err error) {
 	err = c.send(ctx, func(ctx context.Context) (err error) {
-		page, err = c.s.List(ctx, prefix, after)
+		page, err = c.s.List(ctx, prefix, after, opts)
 		return err
 	})
 	return page, err

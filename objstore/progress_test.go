@@ -29,14 +29,14 @@ func wait(ctx context.Context, d time.Duration) error {
 	}
 }
 
-func (s pacedStore) Put(ctx context.Context, _ string, body objstore.Body, _ objstore.PutOptions) error {
+func (s pacedStore) Put(ctx context.Context, _ string, body objstore.Body, _ objstore.PutOptions) (objstore.PutResult, error) {
 	r, buf := body.Reader(), make([]byte, s.perSecond)
 	for {
 		if _, err := r.Read(buf); err == io.EOF {
-			return wait(ctx, s.response)
+			return objstore.PutResult{}, wait(ctx, s.response)
 		}
 		if err := wait(ctx, time.Second); err != nil {
-			return err
+			return objstore.PutResult{}, err
 		}
 	}
 }
@@ -92,7 +92,7 @@ func TestOnlyStalledTransfersFail(t *testing.T) {
 				began := time.Now()
 				var err error
 				if c.op == "put" {
-					err = s.Put(t.Context(), "k", objstore.BytesBody(make([]byte, size)), objstore.PutOptions{})
+					_, err = s.Put(t.Context(), "k", objstore.BytesBody(make([]byte, size)), objstore.PutOptions{})
 				} else {
 					err = objstore.Verify(t.Context(), s, "k", objstore.BytesBody(make([]byte, size)), objstore.Features{}, true)
 				}

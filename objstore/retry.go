@@ -183,8 +183,12 @@ func (j *job) do(ctx context.Context, f func() error) error {
 	}
 }
 
-func (r *retrying) Put(ctx context.Context, key string, body Body, opts PutOptions) error {
-	return r.job(ctx, "put").do(ctx, func() error { return r.s.Put(ctx, key, body, opts) })
+func (r *retrying) Put(ctx context.Context, key string, body Body, opts PutOptions) (result PutResult, err error) {
+	err = r.job(ctx, "put").do(ctx, func() error {
+		result, err = r.s.Put(ctx, key, body, opts)
+		return err
+	})
+	return result, err
 }
 
 func (r *retrying) Head(ctx context.Context, key string) (info Info, err error) {
@@ -203,9 +207,9 @@ func (r *retrying) Delete(ctx context.Context, keys ...string) error {
 	})
 }
 
-func (r *retrying) List(ctx context.Context, prefix, after string) (page Page, err error) {
+func (r *retrying) List(ctx context.Context, prefix, after string, opts ListOptions) (page Page, err error) {
 	err = r.job(ctx, "list").do(ctx, func() error {
-		page, err = r.s.List(ctx, prefix, after)
+		page, err = r.s.List(ctx, prefix, after, opts)
 		return err
 	})
 	return page, err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"go.uber.org/goleak"
 )
 
@@ -30,7 +31,7 @@ func failing(op string, n int, err error) sim.Hook {
 
 func put(t *testing.T, s objstore.Store, key string, b []byte) {
 	t.Helper()
-	if err := s.Put(t.Context(), key, objstore.BytesBody(b), objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), key, objstore.BytesBody(b), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -60,12 +61,12 @@ func TestRetryUntilItWorks(t *testing.T) {
 func call(ctx context.Context, s objstore.Store, op string) error {
 	switch op {
 	case "put":
-		return s.Put(ctx, "k", objstore.BytesBody([]byte("0123456789")), objstore.PutOptions{})
+		return storetest.ErrOf(s.Put(ctx, "k", objstore.BytesBody([]byte("0123456789")), objstore.PutOptions{}))
 	case "head":
 		_, err := s.Head(ctx, "k")
 		return err
 	case "list":
-		_, err := s.List(ctx, "", "")
+		_, err := s.List(ctx, "", "", objstore.ListOptions{})
 		return err
 	case "get":
 		r, err := s.GetRange(ctx, "k", 0, 10)
@@ -254,13 +255,13 @@ func TestRetryLostResponse(t *testing.T) {
 		bare := sim.New(sim.Options{})
 		bare.SetAfter(failing("put", 1, objstore.ErrTransient))
 		s := objstore.WithRetry(bare, objstore.RetryOptions{})
-		if err := s.Put(t.Context(), "k", objstore.BytesBody([]byte("mine")), objstore.PutOptions{IfAbsent: true}); err != nil {
+		if _, err := s.Put(t.Context(), "k", objstore.BytesBody([]byte("mine")), objstore.PutOptions{IfAbsent: true}); err != nil {
 			t.Fatal(err)
 		}
 		if n := bare.Count("put"); n != 2 {
 			t.Fatalf("%d puts", n)
 		}
-		err := s.Put(t.Context(), "k", objstore.BytesBody([]byte("else")), objstore.PutOptions{IfAbsent: true})
+		_, err := s.Put(t.Context(), "k", objstore.BytesBody([]byte("else")), objstore.PutOptions{IfAbsent: true})
 		if !errors.Is(err, objstore.ErrExists) {
 			t.Fatal(err)
 		}

@@ -53,11 +53,11 @@ func TestRetryAfterOutlastsTimeout(t *testing.T) {
 		s := sim.New(sim.Options{})
 		retrying := objstore.WithRetry(s, objstore.RetryOptions{Patience: 10 * time.Second})
 		throttleEverySecondRequest(t, s, time.Minute)
-		if _, err := retrying.List(t.Context(), "", ""); err != nil {
+		if _, err := retrying.List(t.Context(), "", "", objstore.ListOptions{}); err != nil {
 			t.Error(err)
 		}
 		throttleEverySecondRequest(t, s, time.Hour)
-		_, err := retrying.List(t.Context(), "", "")
+		_, err := retrying.List(t.Context(), "", "", objstore.ListOptions{})
 		if !errors.Is(err, objstore.ErrThrottled) || !strings.Contains(err.Error(), "Retry-After is 1h") {
 			t.Errorf("a wait beyond the deadline: %v", err)
 		}

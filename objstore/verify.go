@@ -8,6 +8,20 @@ import (
 	"github.com/tierfs/tierfs/internal/base/stall"
 )
 
+// PutVerified runs a Put and then [Verify], to which it passes f and always. It skips Verify if the
+// Put's response is sufficient: the store enforces checksums, and has returned or verified the
+// body's checksum.
+func PutVerified(ctx context.Context, s Store, key string, body Body, opts PutOptions, f Features, always bool) error {
+	result, err := s.Put(ctx, key, body, opts)
+	if err != nil {
+		return err
+	}
+	if result.Verified && f.EnforcesChecksum && !always {
+		return nil
+	}
+	return Verify(ctx, s, key, body, f, always)
+}
+
 // Verify checks that the object under key equals body. If the store enforces checksums
 // (f.EnforcesChecksum, see Probe), it has verified the bytes on upload, and the size and checksum
 // from a Head are sufficient. Otherwise, or if the store has no checksum for this object, or if
@@ -49,10 +63,10 @@ func Same(ctx context.Context, s Store, key string, body Body) (bool, error) {
 	return sum == body.CRC64NVME, err
 }
 
-// PutResult returns the final result of a Put that ended with putErr. A Put with IfAbsent may have
+// ResolvePut returns the final result of a Put that ended with putErr. A Put with IfAbsent may have
 // stored body although its response was lost, or may have found the object that an earlier attempt
-// stored. In these cases PutResult checks the store. It returns any other putErr unchanged.
-func PutResult(ctx context.Context, s Store, key string, body Body, opts PutOptions, putErr error) error {
+// stored. In these cases ResolvePut checks the store. It returns any other putErr unchanged.
+func ResolvePut(ctx context.Context, s Store, key string, body Body, opts PutOptions, putErr error) error {
 	unclear := errors.Is(putErr, ErrExists) || Retryable(putErr)
 	if !unclear || !opts.IfAbsent || ctx.Err() != nil {
 		return putErr

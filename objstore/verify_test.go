@@ -43,7 +43,7 @@ func TestVerifyCorrupt(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			s := sim.New(c.opts)
-			if err := s.Put(t.Context(), "k", body, objstore.PutOptions{}); err != nil {
+			if _, err := s.Put(t.Context(), "k", body, objstore.PutOptions{}); err != nil {
 				t.Fatal(err)
 			}
 			if c.change != nil {
@@ -114,8 +114,8 @@ type agedStore struct {
 	aged map[string]bool
 }
 
-func (s agedStore) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	page, err := s.Store.List(ctx, prefix, after)
+func (s agedStore) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
+	page, err := s.Store.List(ctx, prefix, after, opts)
 	for i, o := range page.Objects {
 		if s.aged[o.Key] {
 			page.Objects[i].Modified = o.Modified.Add(-2 * time.Hour)
@@ -136,7 +136,7 @@ func TestProbeDeletesLeftovers(t *testing.T) {
 		s := agedStore{sim.New(sim.Options{}), map[string]bool{}}
 		for i, key := range slices.Concat(aged, others) {
 			s.aged[key] = i != len(aged)
-			if err := s.Put(t.Context(), key, objstore.BytesBody([]byte("x")), objstore.PutOptions{}); err != nil {
+			if _, err := s.Put(t.Context(), key, objstore.BytesBody([]byte("x")), objstore.PutOptions{}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -40,7 +40,7 @@ type observedStore struct {
 	a *activity
 }
 
-func (s observedStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (s observedStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	body.R = observedReader{body.R, s.a}
 	if body.Unlimited != nil {
 		body.Unlimited = observedReader{body.Unlimited, s.a}

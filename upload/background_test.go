@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // A pause lets the running upload finish, prevents new uploads until Resume, and makes EvictNow
@@ -77,7 +78,7 @@ func TestNotOwner(t *testing.T) {
 		owner := "p/" + w.v.Owner.Identity().Name + "/owner"
 		claim, _ := w.store.Bytes(owner)
 		other := strings.Replace(string(claim), `"epoch":1`, `"epoch":7`, 1)
-		w.do(w.store.Put(w.t.Context(), owner, objstore.BytesBody([]byte(other)), objstore.PutOptions{}))
+		w.do(storetest.ErrOf(w.store.Put(w.t.Context(), owner, objstore.BytesBody([]byte(other)), objstore.PutOptions{})))
 		w.after(2 * time.Hour)
 		w.seal("a-0", 20)
 		before := w.store.Count("put") + w.store.Count("delete")

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -89,7 +90,7 @@ func benchPuts(b *testing.B, s *dirstore.Store, logs []string) {
 		check(b, err)
 		body, err := objstore.NewBody(f, info.Size())
 		check(b, err)
-		check(b, s.Put(b.Context(), filepath.Base(path), body, objstore.PutOptions{IfAbsent: true}))
+		check(b, storetest.ErrOf(s.Put(b.Context(), filepath.Base(path), body, objstore.PutOptions{IfAbsent: true})))
 		check(b, f.Close())
 	}
 }
@@ -191,7 +192,7 @@ func BenchmarkRehydrate(b *testing.B) {
 func benchGets(b *testing.B, v *segments.Volume, s *dirstore.Store, dir string) {
 	var g errgroup.Group
 	g.SetLimit(rehydrateConcurrency)
-	page, err := s.List(b.Context(), "p/"+v.Owner.Identity().Name+"/a-0/", "")
+	page, err := s.List(b.Context(), "p/"+v.Owner.Identity().Name+"/a-0/", "", objstore.ListOptions{})
 	check(b, err)
 	for _, o := range page.Objects {
 		if !strings.HasSuffix(o.Key, ".log") {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // evictedAndLocal returns two replicas with two uploaded segments. Only the first has evicted them.
@@ -30,7 +31,7 @@ func evictedAndLocal(w *world) (evicted, local *world) {
 
 func (w *world) markBad(log string) {
 	w.t.Helper()
-	w.do(w.store.Put(w.t.Context(), strings.TrimSuffix(log, ".log")+".bad", objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
+	w.do(storetest.ErrOf(w.store.Put(w.t.Context(), strings.TrimSuffix(log, ".log")+".bad", objstore.BytesBody([]byte("{}")), objstore.PutOptions{})))
 }
 
 // An evicted segment whose only copy is marked as damaged counts as missing, and keeps that copy.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // copyTo returns a copy of a volume's disk with another prefix in its settings. It is not open.
@@ -57,7 +58,7 @@ func TestCopiedCluster(t *testing.T) {
 			// The original's sweep would delete this upload, to which nothing refers.
 			first := w.store.Keys()[slices.IndexFunc(w.store.Keys(), func(key string) bool { return strings.HasSuffix(key, ".log") })]
 			orphan := first[:len(first)-len("0123.log")] + "0123.log"
-			w.do(w.store.Put(t.Context(), orphan, objstore.BytesBody([]byte("late")), objstore.PutOptions{}))
+			w.do(storetest.ErrOf(w.store.Put(t.Context(), orphan, objstore.BytesBody([]byte("late")), objstore.PutOptions{})))
 			before := w.store.Keys()
 			var staging []*world
 			for _, p := range production {

@@ -85,10 +85,10 @@ type networkStore struct {
 	*network
 }
 
-func (s networkStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (s networkStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	if strings.HasSuffix(key, ".log") {
 		if err := s.send(ctx, body.R, body.Size); err != nil {
-			return err
+			return objstore.PutResult{}, err
 		}
 		body.R = body.Unlimited
 	}

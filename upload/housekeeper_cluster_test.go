@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // The partitions that a volume lacks are listed once per group and interval. An orphan among them is
@@ -28,7 +29,9 @@ func TestSweepOncePerGroup(t *testing.T) {
 		w.after(interval)
 
 		folder := sharekey.FolderOf("p/_shared/c/other-0", 0, marker.Digest{1})
-		put := func(key string) { w.do(w.store.Put(t.Context(), key, objstore.BytesBody(nil), objstore.PutOptions{})) }
+		put := func(key string) {
+			w.do(storetest.ErrOf(w.store.Put(t.Context(), key, objstore.BytesBody(nil), objstore.PutOptions{})))
+		}
 		for i := range pages*objstore.PageSize - 100 {
 			put(folder.Upload(marker.UploadID(i + 1)).Ref(1))
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // Each replica does housekeeping for the shared objects. An unreferenced upload is deleted when it
@@ -31,7 +32,7 @@ func TestHousekeepingShared(t *testing.T) {
 			t.Fatalf("%v, %v", logs, refs)
 		}
 		orphan := logs[0][:strings.LastIndexByte(logs[0], '/')+1] + marker.NewUploadID().String() + ".log"
-		w.do(w.store.Put(t.Context(), orphan, objstore.BytesBody([]byte("late")), objstore.PutOptions{}))
+		w.do(storetest.ErrOf(w.store.Put(t.Context(), orphan, objstore.BytesBody([]byte("late")), objstore.PutOptions{})))
 		w.do(w.store.Delete(t.Context(), refs[0], logs[2]))
 		w.after(day + 3*time.Hour)
 		now := w.shared(".log")

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 const day = 24 * time.Hour
@@ -35,7 +36,7 @@ func (w *world) orphan(dir string) string {
 	rec := w.partition(dir).Segments()[0].Record
 	reg := w.v.Sweeper.View().Registry()[rec.Incarnation]
 	key := reg.Key(marker.Marker{Start: 5, UploadID: marker.NewUploadID()}, ".log")
-	w.do(w.store.Put(w.t.Context(), key, objstore.BytesBody([]byte("late")), objstore.PutOptions{}))
+	w.do(storetest.ErrOf(w.store.Put(w.t.Context(), key, objstore.BytesBody([]byte("late")), objstore.PutOptions{})))
 	return key
 }
 

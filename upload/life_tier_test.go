@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/internal/volume/sweep"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // This file runs the background operations sequentially. That is sufficient because the loops
@@ -176,7 +177,7 @@ func (m *life) uploadStep(t *rapid.T) {
 	case u.sent < len(u.up.Objects):
 		m.background("put", func() error {
 			o := u.up.Objects[u.sent]
-			err := m.store.Put(ctx, o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata})
+			_, err := m.store.Put(ctx, o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata})
 			if err == nil {
 				u.sent++
 				return nil
@@ -301,7 +302,7 @@ func (m *life) delayedPut(t *rapid.T) {
 	m.storeFault = storeHealthy // the request was already in flight
 	defer func() { m.storeFault = fault }()
 	m.serial++
-	m.must("put late", m.store.Put(context.Background(), fmt.Sprintf("%s-%016x.log", key, m.serial), objstore.BytesBody([]byte(delayedContent)), objstore.PutOptions{}))
+	m.must("put late", storetest.ErrOf(m.store.Put(context.Background(), fmt.Sprintf("%s-%016x.log", key, m.serial), objstore.BytesBody([]byte(delayedContent)), objstore.PutOptions{})))
 }
 
 // sweep compares the whole store with the markers, and deletes even the youngest orphans.

@@ -131,10 +131,10 @@ const trickles = 60
 
 func trickle() { time.Sleep(10 * time.Minute / trickles) }
 
-func (s tricklingStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (s tricklingStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	for i := int64(0); i < trickles && strings.HasSuffix(key, ".log"); i++ {
 		if _, err := body.R.ReadAt(make([]byte, 1), i); err != nil {
-			return err
+			return objstore.PutResult{}, err
 		}
 		trickle()
 	}

@@ -44,15 +44,15 @@ type scheduledStore struct {
 }
 
 // Put begins again whenever the request was canceled for lack of a slot.
-func (st scheduledStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (st scheduledStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	s := st.sender
 	for {
 		requestCtx, cancel := context.WithCancelCause(objstore.WithLastError(ctx, &s.failure))
 		s.cancel = cancel
-		err := st.Store.Put(requestCtx, key, body, opts)
+		result, err := st.Store.Put(requestCtx, key, body, opts)
 		cancel(nil)
 		if err == nil {
-			return nil
+			return result, nil
 		}
 
 		s.endRequest()
@@ -62,10 +62,10 @@ func (st scheduledStore) Put(ctx context.Context, key string, body objstore.Body
 			failsByCuts = s.cuts >= maxCuts
 		}
 		if s.cutTwice != nil && failsByCuts {
-			return s.cutTwice
+			return result, s.cutTwice
 		}
 		if !lostSlot {
-			return err
+			return result, err
 		}
 
 		st.activity.pause()
@@ -74,7 +74,7 @@ func (st scheduledStore) Put(ctx context.Context, key string, body objstore.Body
 		resume()
 		st.activity.touch()
 		if err != nil {
-			return err
+			return result, err
 		}
 	}
 }

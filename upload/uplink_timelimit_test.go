@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // proxy cuts each PUT of a segment after the time that limit returns.
@@ -23,7 +24,7 @@ type proxy struct {
 	limit func() time.Duration
 }
 
-func (p proxy) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (p proxy) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	if !strings.HasSuffix(key, ".log") {
 		return p.Store.Put(ctx, key, body, opts)
 	}
@@ -49,7 +50,9 @@ func cutFirst(requests int32, after time.Duration) func() time.Duration {
 
 type sink struct{ objstore.Store }
 
-func (sink) Put(context.Context, string, objstore.Body, objstore.PutOptions) error { return nil }
+func (sink) Put(context.Context, string, objstore.Body, objstore.PutOptions) (objstore.PutResult, error) {
+	return objstore.PutResult{}, nil
+}
 
 // putAll stores segments of 1 GiB, and returns how long that took.
 func putAll(t *testing.T, store objstore.Store, segments int) time.Duration {
@@ -57,7 +60,7 @@ func putAll(t *testing.T, store objstore.Store, segments int) time.Duration {
 	put := func() error {
 		s := mustJoin(t.Context(), t, l)
 		defer s.leave()
-		return scheduledStore{store, s, &activity{}}.Put(t.Context(), "0.log", objstore.Body{R: s, Size: s.size}, objstore.PutOptions{})
+		return storetest.ErrOf(scheduledStore{store, s, &activity{}}.Put(t.Context(), "0.log", objstore.Body{R: s, Size: s.size}, objstore.PutOptions{}))
 	}
 
 	var all sync.WaitGroup
@@ -101,12 +104,12 @@ type backingOff struct {
 	backoff time.Duration
 }
 
-func (b backingOff) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
-	err := b.Store.Put(ctx, key, body, opts)
+func (b backingOff) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
+	result, err := b.Store.Put(ctx, key, body, opts)
 	if errors.Is(err, objstore.ErrTransient) {
 		time.Sleep(b.backoff)
 	}
-	return err
+	return result, err
 }
 
 // The link is idle between a cut and its retry, which must not look like a need for more slots.
@@ -168,10 +171,10 @@ type scripted struct {
 	errs []error
 }
 
-func (st *scripted) Put(_ context.Context, _ string, body objstore.Body, _ objstore.PutOptions) error {
+func (st *scripted) Put(_ context.Context, _ string, body objstore.Body, _ objstore.PutOptions) (objstore.PutResult, error) {
 	sendFor(body, 10*time.Second)
 	if len(st.errs) == 0 {
-		return nil
+		return objstore.PutResult{}, nil
 	}
 
 	err := st.errs[0]
@@ -179,14 +182,14 @@ func (st *scripted) Put(_ context.Context, _ string, body objstore.Body, _ objst
 	if errors.Is(err, errNoSlot) {
 		body.R.(*sender).cancel(err)
 	}
-	return fmt.Errorf("put: %w", err)
+	return objstore.PutResult{}, fmt.Errorf("put: %w", err)
 }
 
 func putScripted(t *testing.T, l *uplink, errs ...error) error {
 	s := mustJoin(t.Context(), t, l)
 	defer s.leave()
 	store := objstore.WithRetry(&scripted{errs: errs}, objstore.RetryOptions{Patience: time.Hour})
-	return scheduledStore{store, s, &activity{}}.Put(t.Context(), "0.log", objstore.Body{R: s, Size: s.size}, objstore.PutOptions{})
+	return storetest.ErrOf(scheduledStore{store, s, &activity{}}.Put(t.Context(), "0.log", objstore.Body{R: s, Size: s.size}, objstore.PutOptions{}))
 }
 
 func TestUnconfirmedTimeLimitExpires(t *testing.T) {

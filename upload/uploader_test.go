@@ -242,9 +242,9 @@ func TestBandwidth(t *testing.T) {
 // prereadingStore is a store that reads a body before it is sent.
 type prereadingStore struct{ objstore.Store }
 
-func (s prereadingStore) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
+func (s prereadingStore) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) (objstore.PutResult, error) {
 	if _, err := io.Copy(io.Discard, body.Ahead()); err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
 	return s.Store.Put(ctx, key, body, o)
 }

@@ -320,7 +320,7 @@ type recorder struct {
 	at   []time.Time
 }
 
-func (r *recorder) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (r *recorder) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	r.mu.Lock()
 	r.keys = append(r.keys, key)
 	r.at = append(r.at, time.Now())

@@ -115,7 +115,7 @@ func TestGCShared(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := s.Put(t.Context(), upload.Log(), objstore.BytesBody([]byte("segment")), objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), upload.Log(), objstore.BytesBody([]byte("segment")), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	out, err := runHere(t, nil, "gc", "--from", store, "kafka-1")
@@ -125,7 +125,7 @@ func TestGCShared(t *testing.T) {
 	if out, err = runHere(t, nil, "gc", "--from", store, "--yes", "kafka-1"); err != nil {
 		t.Errorf("%s, %v", out, err)
 	}
-	page, err := s.List(t.Context(), string(upload), "")
+	page, err := s.List(t.Context(), string(upload), "", objstore.ListOptions{})
 	if err != nil || len(page.Objects) != 2 || page.Objects[0].Key != upload.Ref(2) || page.Objects[1].Key != upload.Log() {
 		t.Errorf("%+v, %v", page, err)
 	}

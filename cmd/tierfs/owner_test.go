@@ -233,14 +233,14 @@ type faultyPutStore struct {
 	lose   int
 }
 
-func (p *faultyPutStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (p *faultyPutStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	if p.before != nil {
 		p.before(opts)
 	}
-	err := p.Store.Put(ctx, key, body, opts)
+	result, err := p.Store.Put(ctx, key, body, opts)
 	if err == nil && p.lose > 0 {
 		p.lose--
-		return objstore.ErrTransient
+		return result, objstore.ErrTransient
 	}
-	return err
+	return result, err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/testutil/realstores"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/s3"
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
@@ -84,7 +85,7 @@ func TestRealStores(t *testing.T) {
 }
 
 func openBucket(t testing.TB, server *realstores.Server, bucket string) *s3.Store {
-	store, err := s3.New(t.Context(), s3.Config{
+	store, err := s3.New(t.Context(), location.S3{
 		Bucket: bucket, Endpoint: server.Endpoint, Region: realstores.Region, AccessKey: realstores.AccessKey, SecretKey: realstores.SecretKey,
 	})
 	if err != nil {
@@ -109,7 +110,7 @@ func listsBehindDeletedKeys(t *testing.T, store objstore.Store) {
 	var keys []string
 	for i := range objstore.PageSize + 20 {
 		keys = append(keys, fmt.Sprintf("p/%04d", i))
-		must(t, store.Put(t.Context(), keys[i], objstore.BytesBody(nil), objstore.PutOptions{}))
+		must(t, storetest.ErrOf(store.Put(t.Context(), keys[i], objstore.BytesBody(nil), objstore.PutOptions{})))
 	}
 	must(t, store.Delete(t.Context(), keys[:objstore.PageSize+10]...))
 	if got := keysIn(t, store); !slices.Equal(got, keys[objstore.PageSize+10:]) {

@@ -60,8 +60,8 @@ func referenceAll(ctx context.Context, s objstore.Store, sidecars map[string]int
 		g.Go(func() error {
 			stem := strings.TrimSuffix(key, storefmt.SidecarSuffix)
 			reference := objstore.BytesBody([]byte(`{"volume":"floor"}`))
-			put := s.Put(ctx, stem+".0000000000000001.ref", reference, objstore.PutOptions{})
-			_, list := s.List(ctx, stem+".", "")
+			_, put := s.Put(ctx, stem+".0000000000000001.ref", reference, objstore.PutOptions{})
+			_, list := s.List(ctx, stem+".", "", objstore.ListOptions{})
 			_, head := s.Head(ctx, stem+storefmt.LogSuffix)
 			_, get := objread.All(ctx, s, key, size)
 			return errors.Join(put, list, head, get)

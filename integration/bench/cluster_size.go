@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/testutil/child"
+	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
@@ -70,7 +71,7 @@ func (b bench) atClusterSizes(ctx context.Context, size catalogtest.Large, all .
 func (b bench) atClusterSize(ctx context.Context, size catalogtest.Large, all []clusterMeasurement) (rows []row, err error) {
 	c := &largeCluster{bench: b, bucket: catalogtest.New(panicking{})}
 	c.volumes = c.bucket.Synthesize(size)
-	if _, err := c.bucket.List(ctx, "", ""); err != nil { // the first listing sorts the keys
+	if _, err := c.bucket.List(ctx, "", "", objstore.ListOptions{}); err != nil { // the first listing sorts the keys
 		return nil, err
 	}
 	runtime.GC()

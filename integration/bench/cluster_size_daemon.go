@@ -23,6 +23,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // newNode is the node id of a broker that joins a largeCluster.
@@ -183,7 +184,7 @@ func (c *largeCluster) seed(ctx context.Context, partitions int32) (took time.Du
 
 // forget deletes the keys of a volume, so that the cluster has its original size again.
 func (c *largeCluster) forget(ctx context.Context, volume string) error {
-	page, err := c.bucket.List(ctx, storefmt.JoinKey(catalogtest.Prefix, volume)+"/", "")
+	page, err := c.bucket.List(ctx, storefmt.JoinKey(catalogtest.Prefix, volume)+"/", "", objstore.ListOptions{})
 	for _, o := range page.Objects {
 		err = joined(err, c.bucket.Delete(ctx, o.Key))
 	}

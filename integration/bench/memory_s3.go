@@ -16,7 +16,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -81,11 +80,8 @@ func sendS3Error(w http.ResponseWriter, err error) {
 
 // list responds with the fields that Amazon S3 sends, because the client has to parse them.
 func (m *memoryS3) list(w http.ResponseWriter, r *http.Request) error {
-	ctx, q := r.Context(), r.URL.Query()
-	if q.Has("delimiter") {
-		ctx = delimiter.Allow(ctx)
-	}
-	page, err := m.store.List(ctx, q.Get("prefix"), q.Get("start-after"))
+	q := r.URL.Query()
+	page, err := m.store.List(r.Context(), q.Get("prefix"), q.Get("start-after"), objstore.ListOptions{Delimited: q.Has("delimiter")})
 	if err != nil {
 		return err
 	}
@@ -133,7 +129,8 @@ func (m *memoryS3) put(w http.ResponseWriter, r *http.Request, key string) error
 	}
 	w.Header().Set(checksumHeader, checksum)
 	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, body.CRC64NVME))
-	return m.store.Put(r.Context(), key, body, o)
+	_, err = m.store.Put(r.Context(), key, body, o)
+	return err
 }
 
 func (m *memoryS3) get(w http.ResponseWriter, r *http.Request, key string) error {

@@ -25,7 +25,7 @@ func TestSinkIsLikeAmazonS3(t *testing.T) {
 	for key, size := range map[string]int{"small.log": 100, "large.log": 5*sinkStep + 1} {
 		before := s.discarded.Load()
 		body := objstore.BytesBody(make([]byte, size))
-		if err := store.Put(ctx, key, body, objstore.PutOptions{IfAbsent: true}); err != nil {
+		if _, err := store.Put(ctx, key, body, objstore.PutOptions{IfAbsent: true}); err != nil {
 			t.Fatal(err)
 		}
 		if got := s.discarded.Load() - before; got != body.Size {
@@ -34,7 +34,7 @@ func TestSinkIsLikeAmazonS3(t *testing.T) {
 		if err := objstore.Verify(ctx, store, key, body, report.Features, false); err != nil {
 			t.Errorf("%s: %v", key, err)
 		}
-		if page, err := store.List(ctx, key, ""); err != nil || len(page.Objects) != 1 || page.Objects[0].Size != body.Size {
+		if page, err := store.List(ctx, key, "", objstore.ListOptions{}); err != nil || len(page.Objects) != 1 || page.Objects[0].Size != body.Size {
 			t.Errorf("%s is listed as %+v, %v", key, page, err)
 		}
 		if err := objstore.Verify(ctx, store, key, body, report.Features, true); err == nil || objstore.Retryable(err) {

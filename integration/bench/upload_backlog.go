@@ -163,7 +163,8 @@ func put(ctx context.Context, store objstore.Store, path string) error {
 	if err != nil {
 		return err
 	}
-	return store.Put(ctx, filepath.Base(path), body, objstore.PutOptions{IfAbsent: true})
+	_, err = store.Put(ctx, filepath.Base(path), body, objstore.PutOptions{IfAbsent: true})
+	return err
 }
 
 // forget removes tierfs' state from an unmounted backing directory whose segments are all local.

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
 	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 func TestMain(m *testing.M) {
@@ -72,9 +73,9 @@ func watchBucket(t *testing.T, url string) {
 	check(t, err)
 
 	const key = "kafka/tierfs-test-other/object"
-	check(t, store.Put(t.Context(), key, objstore.BytesBody([]byte("x")), objstore.PutOptions{}))
+	check(t, storetest.ErrOf(store.Put(t.Context(), key, objstore.BytesBody([]byte("x")), objstore.PutOptions{})))
 	t.Cleanup(func() {
-		page, err := store.List(context.Background(), "", "")
+		page, err := store.List(context.Background(), "", "", objstore.ListOptions{})
 		check(t, errors.Join(err, storeconn.Close(store)))
 		if len(page.Objects) != 1 || page.Objects[0].Key != key {
 			t.Errorf("the bucket has %v", page.Objects)

@@ -106,7 +106,7 @@ func (p *prefixed) key(key string) string {
 	return whole
 }
 
-func (p *prefixed) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (p *prefixed) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	p.puts.Add(1)
 	p.uploaded.Add(body.Size)
 	return p.store.Put(ctx, p.key(key), body, opts)
@@ -130,11 +130,11 @@ func (p *prefixed) Delete(ctx context.Context, keys ...string) error {
 	return p.store.Delete(ctx, whole...)
 }
 
-func (p *prefixed) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (p *prefixed) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	if after != "" {
 		after = p.prefix + after
 	}
-	page, err := p.store.List(ctx, p.prefix+prefix, after)
+	page, err := p.store.List(ctx, p.prefix+prefix, after, opts)
 	for i, o := range page.Objects {
 		page.Objects[i].Key = strings.TrimPrefix(o.Key, p.prefix)
 	}

@@ -113,7 +113,7 @@ func (s *scratch) deleteAll(ctx context.Context) (string, error) {
 
 // deletePage deletes the first page of the prefix's listing, and returns it.
 func (s *scratch) deletePage(ctx context.Context) ([]objstore.Info, error) {
-	page, err := objstore.NextPage(ctx, s.store, s.config.Store.Prefix+"/", "") // refuses keys outside the prefix
+	page, err := objstore.NextPage(ctx, s.store, s.config.Store.Prefix+"/", "", objstore.ListOptions{}) // refuses keys outside the prefix
 	if err != nil || len(page.Objects) == 0 {
 		return nil, err
 	}

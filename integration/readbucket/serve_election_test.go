@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // Java's producer gives up at once, and its consumer detects that an election has replaced records.
@@ -43,7 +44,7 @@ func testUncleanElection(t *testing.T, mode string) {
 		index, _ := r.Backup()
 		put := func(key string) {
 			content, _ := b.Bytes(key)
-			must(store.Put(t.Context(), key, objstore.BytesBody(content), objstore.PutOptions{}))
+			must(storetest.ErrOf(store.Put(t.Context(), key, objstore.BytesBody(content), objstore.PutOptions{})))
 		}
 		for _, key := range b.Keys() {
 			if key != index {

@@ -53,12 +53,9 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// Config identifies the container and says how to reach it.
-type Config = location.Azure
-
 // Store is an objstore.Store backed by a container. All methods are safe for concurrent use.
 type Store struct {
-	cfg         Config
+	cfg         location.Azure
 	endpointURL string            // URL of the account
 	put         *container.Client // Put, Delete, List: the response may take 60 s
 	get         *container.Client // GetRange: the response must begin within 5 s
@@ -76,12 +73,11 @@ type Store struct {
 	flat, hierarchical atomic.Bool
 }
 
-var _ objstore.Store = (*Store)(nil)
-var _ objstore.Inspector = (*Store)(nil)
+var _ objstore.Service = (*Store)(nil)
 
 // New returns the store for cfg. It validates the settings and sends no request. Close releases the
 // store's resources.
-func New(cfg Config) (*Store, error) {
+func New(cfg location.Azure) (*Store, error) {
 	if err := check(&cfg); err != nil {
 		return nil, err
 	}
@@ -126,7 +122,7 @@ var (
 )
 
 // check rejects settings that cannot work.
-func check(c *Config) error {
+func check(c *location.Azure) error {
 	switch {
 	case c.Account == "":
 		return fmt.Errorf("store.azure.account is not set")

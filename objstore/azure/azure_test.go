@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure"
 	"github.com/tierfs/tierfs/objstore/azure/azuretest"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
 	"github.com/tierfs/tierfs/objstore/storetest"
 	"go.uber.org/goleak"
@@ -17,11 +18,11 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func config(srv *azuretest.Server, container string) azure.Config {
-	return azure.Config{Account: azuretest.Account, Container: container, Endpoint: srv.Endpoint, AccountKey: azuretest.AccountKey}
+func config(srv *azuretest.Server, container string) location.Azure {
+	return location.Azure{Account: azuretest.Account, Container: container, Endpoint: srv.Endpoint, AccountKey: azuretest.AccountKey}
 }
 
-func open(t testing.TB, cfg azure.Config) *azure.Store {
+func open(t testing.TB, cfg location.Azure) *azure.Store {
 	t.Helper()
 	s, err := azure.New(cfg)
 	if err != nil {
@@ -32,7 +33,7 @@ func open(t testing.TB, cfg azure.Config) *azure.Store {
 }
 
 // through returns a store with its own container that reaches the server through p.
-func through(t testing.TB, p *proxytest.Proxy, srv *azuretest.Server, change ...func(*azure.Config)) *azure.Store {
+func through(t testing.TB, p *proxytest.Proxy, srv *azuretest.Server, change ...func(*location.Azure)) *azure.Store {
 	cfg := config(srv, srv.Container(t))
 	cfg.Endpoint = p.URL + "/" + azuretest.Account
 	for _, f := range change {
@@ -62,7 +63,7 @@ func body(seed byte, n int) objstore.Body { return objstore.BytesBody(bytes.Repe
 
 func mustPut(t *testing.T, s objstore.Store, key string, b objstore.Body) {
 	t.Helper()
-	if err := s.Put(t.Context(), key, b, objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), key, b, objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 }

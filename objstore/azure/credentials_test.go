@@ -17,6 +17,8 @@ import (
 
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure"
+	"github.com/tierfs/tierfs/objstore/location"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // identity simulates the token service of a managed identity, and a store that accepts only its
@@ -31,7 +33,7 @@ type identity struct {
 
 // start points the SDK's credential chain at the token service, and returns a client of the
 // simulated store. The store uses TLS with a certificate that the settings must name.
-func (i *identity) start(t *testing.T, change ...func(*azure.Config)) *azure.Store {
+func (i *identity) start(t *testing.T, change ...func(*location.Azure)) *azure.Store {
 	t.Helper()
 	tokens := httptest.NewServer(http.HandlerFunc(i.token))
 	t.Cleanup(tokens.Close)
@@ -50,7 +52,7 @@ func (i *identity) start(t *testing.T, change ...func(*azure.Config)) *azure.Sto
 	if err := os.WriteFile(ca, cert, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cfg := azure.Config{Account: "account", Container: "container", Endpoint: srv.URL, CAFile: ca}
+	cfg := location.Azure{Account: "account", Container: "container", Endpoint: srv.URL, CAFile: ca}
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -101,7 +103,7 @@ func TestIdentity(t *testing.T) {
 		t.Fatalf("refused: %d tokens, %d Puts", i.issued.Load(), i.puts.Load())
 	}
 	i.refuse.Store(2)
-	wantErr(t, s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}), objstore.ErrAuth)
+	wantErr(t, storetest.ErrOf(s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{})), objstore.ErrAuth)
 	if i.issued.Load() != 2 || i.puts.Load() != 6 {
 		t.Fatalf("refused within the minute: %d tokens, %d Puts", i.issued.Load(), i.puts.Load())
 	}
@@ -118,7 +120,7 @@ func TestIdentityTogether(t *testing.T) {
 	i.refuse.Store(1)
 	for range together {
 		all.Go(func() {
-			if err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
+			if _, err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -136,30 +138,30 @@ func TestIdentityFails(t *testing.T) {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			var i identity
 			i.status.Store(int64(status))
-			wantErr(t, i.start(t).Put(t.Context(), "k", body(1, 1), absent), want)
+			wantErr(t, storetest.ErrOf(i.start(t).Put(t.Context(), "k", body(1, 1), absent)), want)
 		})
 	}
 	t.Run("names_the_variable", func(t *testing.T) {
 		var i identity
 		s := i.start(t)
 		i.status.Store(401)
-		checkLine(t, s.Put(t.Context(), "k", body(1, 1), absent), "rejected the identity from AZURE_CLIENT_ID")
+		checkLine(t, storetest.ErrOf(s.Put(t.Context(), "k", body(1, 1), absent)), "rejected the identity from AZURE_CLIENT_ID")
 		i.status.Store(0)
 		i.refuse.Store(1000)
 		i.code = "AuthenticationFailed"
-		checkLine(t, s.Put(t.Context(), "k", body(1, 1), absent), "access denied: the identity from AZURE_CLIENT_ID")
+		checkLine(t, storetest.ErrOf(s.Put(t.Context(), "k", body(1, 1), absent)), "access denied: the identity from AZURE_CLIENT_ID")
 	})
 	t.Run("none", func(t *testing.T) {
 		var i identity
-		s := i.start(t, func(*azure.Config) { t.Setenv("AZURE_TOKEN_CREDENTIALS", "EnvironmentCredential") })
-		err := s.Put(t.Context(), "k", body(1, 1), absent)
+		s := i.start(t, func(*location.Azure) { t.Setenv("AZURE_TOKEN_CREDENTIALS", "EnvironmentCredential") })
+		_, err := s.Put(t.Context(), "k", body(1, 1), absent)
 		wantErr(t, err, objstore.ErrAuth)
 		checkLine(t, err, "store.azure.account_key")
 	})
 	t.Run("certificate", func(t *testing.T) {
 		var i identity
-		s := i.start(t, func(c *azure.Config) { c.CAFile = "" })
-		err := s.Put(t.Context(), "k", body(1, 1), absent)
+		s := i.start(t, func(c *location.Azure) { c.CAFile = "" })
+		_, err := s.Put(t.Context(), "k", body(1, 1), absent)
 		wantErr(t, err, objstore.ErrConfig)
 		checkLine(t, err, "store.ca_file")
 	})

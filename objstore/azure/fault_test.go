@@ -8,15 +8,21 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure/azuretest"
 	"github.com/tierfs/tierfs/objstore/proxytest"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // operations are one call of each kind.
 func operations() []func(context.Context, objstore.Store) error {
 	return []func(context.Context, objstore.Store) error{
-		func(ctx context.Context, s objstore.Store) error { return s.Put(ctx, "new", body(1, 1000), absent) },
+		func(ctx context.Context, s objstore.Store) error {
+			return storetest.ErrOf(s.Put(ctx, "new", body(1, 1000), absent))
+		},
 		func(ctx context.Context, s objstore.Store) error { _, err := s.Head(ctx, "k"); return err },
 		func(ctx context.Context, s objstore.Store) error { _, err := s.GetRange(ctx, "k", 10, 10); return err },
-		func(ctx context.Context, s objstore.Store) error { _, err := s.List(ctx, "", ""); return err },
+		func(ctx context.Context, s objstore.Store) error {
+			_, err := s.List(ctx, "", "", objstore.ListOptions{})
+			return err
+		},
 		func(ctx context.Context, s objstore.Store) error { return s.Delete(ctx, "gone") },
 	}
 }
@@ -60,7 +66,7 @@ func authOnce(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Origin)
 	s := through(t, p, srv)
 	p.SetFault(proxytest.Once("PUT", errorHandler(403, "AuthenticationFailed")))
-	wantErr(t, s.Put(t.Context(), "k", body(1, 10), absent), objstore.ErrAuth)
+	wantErr(t, storetest.ErrOf(s.Put(t.Context(), "k", body(1, 10), absent)), objstore.ErrAuth)
 	if n := p.Count("PUT"); n != 1 {
 		t.Errorf("%d PUTs", n)
 	}
@@ -71,7 +77,7 @@ func authOnce(t *testing.T, srv *azuretest.Server) {
 func tooLarge(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Origin)
 	s := through(t, p, srv)
-	err := s.Put(t.Context(), "k", objstore.Body{R: bytes.NewReader(nil), Size: 5000<<20 + 1}, objstore.PutOptions{})
+	_, err := s.Put(t.Context(), "k", objstore.Body{R: bytes.NewReader(nil), Size: 5000<<20 + 1}, objstore.PutOptions{})
 	wantErr(t, err, objstore.ErrTooLarge)
 	if n := p.Count("PUT"); n != 0 {
 		t.Errorf("%d PUTs", n)

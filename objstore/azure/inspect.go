@@ -12,16 +12,10 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Inspect implements objstore.Inspector with the warnings of [Store.InspectSettings].
-func (s *Store) Inspect(ctx context.Context, prefix string) []string {
-	warnings, _ := s.InspectSettings(ctx, prefix)
-	return warnings
-}
-
-// InspectSettings warns about replication between regions, a hierarchical namespace, immutability,
+// Inspect warns about replication between regions, a hierarchical namespace, immutability,
 // soft delete and versioning. unread names the billed settings that could not be read, each with the
 // reason. Lifecycle rules belong to another Azure service with separate permissions.
-func (s *Store) InspectSettings(ctx context.Context, _ string) (warnings, unread []string) {
+func (s *Store) Inspect(ctx context.Context, _ string) (warnings, unread []string) {
 	account, err := properties(ctx, s, s.head.GetAccountInfo)
 	if err != nil {
 		unread = append(unread, "the account's replication between regions (it is on by default, and bills each uploaded byte) "+
@@ -83,7 +77,7 @@ func properties[O, R any](ctx context.Context, s *Store, get func(context.Contex
 	return resp, err
 }
 
-// KeepsDeleted implements objstore.DeletedKeeper.
+// KeepsDeleted implements objstore.Service.
 func (s *Store) KeepsDeleted(ctx context.Context) (settings []objstore.KeepingSetting, err error) {
 	service, err := properties(ctx, s, s.account.GetProperties)
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
@@ -14,10 +13,10 @@ import (
 // List implements objstore.Store with List Blobs. It drops directories, keys up to after and keys
 // outside prefix from the response. It fails with ErrUnsupported if the keys ascend neither in byte
 // order nor in the order of a hierarchical namespace, because such a listing may be incomplete.
-func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (s *Store) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	var page objstore.Page
 	err := s.creds.Try(func() (err error) {
-		if delimiter.Allowed(ctx, after) {
+		if opts.Delimited && after == "" {
 			page, err = s.listDelimited(ctx, prefix)
 			return err
 		}
@@ -45,7 +44,7 @@ func (s *Store) listDelimited(ctx context.Context, prefix string) (objstore.Page
 		}
 		entries = append(entries, entry)
 	}
-	return objstore.Page{Objects: delimiter.Sorted(prefix, entries)}, nil
+	return wire.DelimitedPage(prefix, entries), nil
 }
 
 func (s *Store) list(ctx context.Context, prefix, after string) (objstore.Page, error) {

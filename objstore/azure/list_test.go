@@ -56,7 +56,7 @@ func listFaults(t *testing.T, srv *azuretest.Server) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p.SetFault(proxytest.Always("GET", c.fault))
-			page, err := s.List(t.Context(), "a/", "a/1")
+			page, err := s.List(t.Context(), "a/", "a/1", objstore.ListOptions{})
 			wantErr(t, err, c.want)
 			var keys []string
 			for _, o := range page.Objects {
@@ -96,7 +96,7 @@ func listFrom(t *testing.T, srv *azuretest.Server) {
 		{"a/", "b", "", ""},
 		{"", "a/1", "a/2", "|a/1|"},
 	} {
-		page, err := s.List(t.Context(), c.prefix, c.after)
+		page, err := s.List(t.Context(), c.prefix, c.after, objstore.ListOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}

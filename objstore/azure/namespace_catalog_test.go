@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/azure"
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // listedBy is a bucket whose listings come from another store, because the mock can only list.
@@ -20,8 +20,8 @@ type listedBy struct {
 	lister objstore.Store
 }
 
-func (s listedBy) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	page, err := s.lister.List(ctx, prefix, after)
+func (s listedBy) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
+	page, err := s.lister.List(ctx, prefix, after, opts)
 	if err != nil {
 		return page, err
 	}
@@ -54,7 +54,7 @@ func TestCatalogInHierarchicalNamespace(t *testing.T) {
 	for pageSize := 1; pageSize <= len(keys); pageSize++ {
 		server := httptest.NewServer(&hierarchy{keys: keys, pageSize: pageSize})
 		defer server.Close()
-		account := open(t, azure.Config{Account: "account", Container: "container", AccountKey: "a2V5", Endpoint: server.URL})
+		account := open(t, location.Azure{Account: "account", Container: "container", AccountKey: "a2V5", Endpoint: server.URL})
 
 		c, err := catalog.Open(t.Context(), catalog.Options{
 			Store: bucket.Plain(listedBy{raw, account}), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix,

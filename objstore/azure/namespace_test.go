@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/azure"
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // hierarchy answers List Blobs as the service's reference describes it for an account with a
@@ -75,11 +75,11 @@ func (h *hierarchy) check(t *testing.T, prefix, after string) {
 	t.Helper()
 	server := httptest.NewServer(h)
 	defer server.Close()
-	s := open(t, azure.Config{Account: "account", Container: "container", AccountKey: "a2V5", Endpoint: server.URL})
+	s := open(t, location.Azure{Account: "account", Container: "container", AccountKey: "a2V5", Endpoint: server.URL})
 
 	// The refusal of a store's very first listing is an error, because the namespace is unknown.
 	if slices.ContainsFunc(h.keys, func(key string) bool { return strings.HasPrefix(prefix, key+"/") }) {
-		if _, err := s.List(t.Context(), "", ""); err != nil {
+		if _, err := s.List(t.Context(), "", "", objstore.ListOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -89,7 +89,7 @@ func (h *hierarchy) check(t *testing.T, prefix, after string) {
 	})
 	var got []string
 	for from := after; ; from = got[len(got)-1] {
-		page, err := objstore.NextPage(t.Context(), s, prefix, from)
+		page, err := objstore.NextPage(t.Context(), s, prefix, from, objstore.ListOptions{})
 		if err != nil || len(page.Objects) > objstore.PageSize {
 			t.Fatalf("%d objects, %v", len(page.Objects), err)
 		}
@@ -179,7 +179,7 @@ func TestRefusedDirectory(t *testing.T) {
 	}))
 	defer server.Close()
 
-	s := open(t, azure.Config{Account: "account", Container: "container", AccountKey: "a2V5", Endpoint: server.URL})
-	_, err := s.List(t.Context(), "v/", "v/a-1")
+	s := open(t, location.Azure{Account: "account", Container: "container", AccountKey: "a2V5", Endpoint: server.URL})
+	_, err := s.List(t.Context(), "v/", "v/a-1", objstore.ListOptions{})
 	checkLine(t, err, "400 Unspecified")
 }

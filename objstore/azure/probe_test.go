@@ -14,7 +14,9 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure"
 	"github.com/tierfs/tierfs/objstore/azure/azuretest"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // probe checks that a wrong setting quickly causes a one-line error that names the setting.
@@ -28,18 +30,18 @@ func probe(t *testing.T, srv *azuretest.Server) {
 	defer empty.Close()
 	cases := []struct {
 		name   string
-		change func(*azure.Config)
+		change func(*location.Azure)
 		want   []string
 		kind   error
 	}{
-		{"container", func(c *azure.Config) { c.Container = "no-such-container" }, []string{"store.azure.container", `"no-such-container"`}, objstore.ErrConfig},
-		{"account_key", func(c *azure.Config) { c.AccountKey = wrongKey }, []string{"store.azure.account_key"}, objstore.ErrAuth},
-		{"endpoint_refused", func(c *azure.Config) { c.Endpoint = "http://" + proxytest.ClosedPort(t) }, []string{"store.azure.endpoint", "connection refused"}, objstore.ErrTransient},
-		{"endpoint_unknown_host", func(c *azure.Config) { c.Endpoint = "http://nowhere.onion.:9000" }, []string{"store.azure.endpoint"}, objstore.ErrTransient},
-		{"endpoint_without_tls", func(c *azure.Config) { c.Endpoint = strings.Replace(c.Endpoint, "http:", "https:", 1) }, []string{"store.azure.endpoint", "TLS"}, objstore.ErrConfig},
-		{"endpoint_is_a_web_site", func(c *azure.Config) { c.Endpoint = site.URL }, []string{"store.azure.endpoint"}, objstore.ErrConfig},
-		{"endpoint_knows_nothing", func(c *azure.Config) { c.Endpoint = empty.URL }, []string{"store.azure.endpoint"}, objstore.ErrTransient},
-		{"endpoint_is_silent", func(c *azure.Config) { c.Endpoint = "http://" + proxytest.SilentPort(t) }, []string{"store.azure.endpoint", "127.0.0.1"}, objstore.ErrTransient},
+		{"container", func(c *location.Azure) { c.Container = "no-such-container" }, []string{"store.azure.container", `"no-such-container"`}, objstore.ErrConfig},
+		{"account_key", func(c *location.Azure) { c.AccountKey = wrongKey }, []string{"store.azure.account_key"}, objstore.ErrAuth},
+		{"endpoint_refused", func(c *location.Azure) { c.Endpoint = "http://" + proxytest.ClosedPort(t) }, []string{"store.azure.endpoint", "connection refused"}, objstore.ErrTransient},
+		{"endpoint_unknown_host", func(c *location.Azure) { c.Endpoint = "http://nowhere.onion.:9000" }, []string{"store.azure.endpoint"}, objstore.ErrTransient},
+		{"endpoint_without_tls", func(c *location.Azure) { c.Endpoint = strings.Replace(c.Endpoint, "http:", "https:", 1) }, []string{"store.azure.endpoint", "TLS"}, objstore.ErrConfig},
+		{"endpoint_is_a_web_site", func(c *location.Azure) { c.Endpoint = site.URL }, []string{"store.azure.endpoint"}, objstore.ErrConfig},
+		{"endpoint_knows_nothing", func(c *location.Azure) { c.Endpoint = empty.URL }, []string{"store.azure.endpoint"}, objstore.ErrTransient},
+		{"endpoint_is_silent", func(c *location.Azure) { c.Endpoint = "http://" + proxytest.SilentPort(t) }, []string{"store.azure.endpoint", "127.0.0.1"}, objstore.ErrTransient},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -81,7 +83,7 @@ func probeUnenforced(t *testing.T, srv *azuretest.Server) {
 func aliasedKeys(t *testing.T, srv *azuretest.Server) {
 	s := open(t, config(srv, srv.Container(t)))
 	for _, key := range []string{`a\b`, "a.", "a./b", "a/b..", `\`} {
-		wantErr(t, s.Put(t.Context(), key, body(1, 1), objstore.PutOptions{}), objstore.ErrInvalid)
+		wantErr(t, storetest.ErrOf(s.Put(t.Context(), key, body(1, 1), objstore.PutOptions{})), objstore.ErrInvalid)
 		_, err := s.Head(t.Context(), key)
 		wantErr(t, err, objstore.ErrInvalid)
 		_, err = s.GetRange(t.Context(), key, 0, 1)
@@ -112,21 +114,22 @@ func TestInspect(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
-	s := open(t, azure.Config{Account: "account", Container: "container", Endpoint: srv.URL, AccountKey: wrongKey})
-	if err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
+	s := open(t, location.Azure{Account: "account", Container: "container", Endpoint: srv.URL, AccountKey: wrongKey})
+	if _, err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	got := strings.Join(s.Inspect(t.Context(), "tierfs"), "\n")
+	lines, _ := s.Inspect(t.Context(), "tierfs")
+	got := strings.Join(lines, "\n")
 	for _, want := range []string{"hierarchical namespace", "immutability policy", "version-level immutability", "7 days", "blob versioning"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("nothing of %q in:\n%s", want, got)
 		}
 	}
 	forbidden.Store(true)
-	if got := open(t, azure.Config{Account: "account", Container: "container", Endpoint: srv.URL, AccountKey: wrongKey}).Inspect(t.Context(), ""); len(got) > 0 {
+	if got, _ := open(t, location.Azure{Account: "account", Container: "container", Endpoint: srv.URL, AccountKey: wrongKey}).Inspect(t.Context(), ""); len(got) > 0 {
 		t.Errorf("%q", got)
 	}
-	_, unread := s.InspectSettings(t.Context(), "")
+	_, unread := s.Inspect(t.Context(), "")
 	checkLine(t, errors.New(strings.Join(unread, "; ")), "soft delete", "replication", "403",
 		"hierarchical namespace", "blobServices/getInfo/action", "blobServices/read")
 	if strings.Contains(fmt.Sprint(unread), "Contributor") {
@@ -134,31 +137,31 @@ func TestInspect(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if got := s.Inspect(ctx, ""); len(got) != 1 {
+	if got, _ := s.Inspect(ctx, ""); len(got) != 1 {
 		t.Errorf("without a response: %q", got)
 	}
 }
 
 // Settings that cannot work are refused before anything is sent.
 func TestConfig(t *testing.T) {
-	good := azure.Config{Account: "account", Container: "container", Endpoint: "http://127.0.0.1:1", AccountKey: wrongKey}
+	good := location.Azure{Account: "account", Container: "container", Endpoint: "http://127.0.0.1:1", AccountKey: wrongKey}
 	for name, c := range map[string]struct {
-		change func(*azure.Config)
+		change func(*location.Azure)
 		want   string
 	}{
-		"no_account":       {func(c *azure.Config) { c.Account = "" }, "store.azure.account"},
-		"account":          {func(c *azure.Config) { c.Account = "My_Account" }, "store.azure.account"},
-		"no_container":     {func(c *azure.Config) { c.Container = "" }, "store.azure.container"},
-		"container":        {func(c *azure.Config) { c.Container = "a--b" }, "store.azure.container"},
-		"container_path":   {func(c *azure.Config) { c.Container = "a/../b" }, "store.azure.container"},
-		"container_long":   {func(c *azure.Config) { c.Container = strings.Repeat("a", 64) }, "store.azure.container"},
-		"account_key":      {func(c *azure.Config) { c.AccountKey = "very-secret" }, "store.azure.account_key"},
-		"endpoint":         {func(c *azure.Config) { c.Endpoint = "127.0.0.1:9000" }, "store.azure.endpoint"},
-		"endpoint_secrets": {func(c *azure.Config) { c.Endpoint = "http://127.0.0.1:9000/?sig=very-secret" }, "store.azure.endpoint"},
-		"token_over_http":  {func(c *azure.Config) { c.AccountKey = "" }, "store.azure.endpoint"},
-		"ca_file":          {func(c *azure.Config) { c.CAFile = "/none.pem" }, "store.ca_file"},
-		"ca_file_empty":    {func(c *azure.Config) { c.CAFile = "/dev/null" }, "store.ca_file"},
-		"proxy":            {func(c *azure.Config) { c.Proxy = "me:very-secret@proxy" }, "store.proxy"},
+		"no_account":       {func(c *location.Azure) { c.Account = "" }, "store.azure.account"},
+		"account":          {func(c *location.Azure) { c.Account = "My_Account" }, "store.azure.account"},
+		"no_container":     {func(c *location.Azure) { c.Container = "" }, "store.azure.container"},
+		"container":        {func(c *location.Azure) { c.Container = "a--b" }, "store.azure.container"},
+		"container_path":   {func(c *location.Azure) { c.Container = "a/../b" }, "store.azure.container"},
+		"container_long":   {func(c *location.Azure) { c.Container = strings.Repeat("a", 64) }, "store.azure.container"},
+		"account_key":      {func(c *location.Azure) { c.AccountKey = "very-secret" }, "store.azure.account_key"},
+		"endpoint":         {func(c *location.Azure) { c.Endpoint = "127.0.0.1:9000" }, "store.azure.endpoint"},
+		"endpoint_secrets": {func(c *location.Azure) { c.Endpoint = "http://127.0.0.1:9000/?sig=very-secret" }, "store.azure.endpoint"},
+		"token_over_http":  {func(c *location.Azure) { c.AccountKey = "" }, "store.azure.endpoint"},
+		"ca_file":          {func(c *location.Azure) { c.CAFile = "/none.pem" }, "store.ca_file"},
+		"ca_file_empty":    {func(c *location.Azure) { c.CAFile = "/dev/null" }, "store.ca_file"},
+		"proxy":            {func(c *location.Azure) { c.Proxy = "me:very-secret@proxy" }, "store.proxy"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := good
@@ -170,7 +173,7 @@ func TestConfig(t *testing.T) {
 	if s := open(t, good); strings.Contains(s.String(), wrongKey) || !strings.Contains(s.String(), "container") {
 		t.Errorf("%q", s)
 	}
-	if _, err := azure.New(azure.Config{Account: "account", Container: "container", AccountKey: wrongKey}); err != nil {
+	if _, err := azure.New(location.Azure{Account: "account", Container: "container", AccountKey: wrongKey}); err != nil {
 		t.Error(errors.Unwrap(err))
 	}
 }
@@ -183,8 +186,8 @@ func TestGeoRedundancy(t *testing.T) {
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("x-ms-sku-name", sku) }))
 		defer srv.Close()
 
-		s := open(t, azure.Config{Account: "account", Container: "container", Endpoint: srv.URL, AccountKey: wrongKey})
-		warnings, unread := s.InspectSettings(t.Context(), "")
+		s := open(t, location.Azure{Account: "account", Container: "container", Endpoint: srv.URL, AccountKey: wrongKey})
+		warnings, unread := s.Inspect(t.Context(), "")
 		if strings.Contains(fmt.Sprint(warnings), "replication") != want || unread != nil {
 			t.Errorf("%s: warnings %q, unread %q", sku, warnings, unread)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure/form"
+	"github.com/tierfs/tierfs/objstore/wire"
 )
 
 // maxBlob is the size limit of a Put Blob.
@@ -21,39 +22,37 @@ const maxBlob = 5000 << 20
 // Put implements objstore.Store with one Put Blob. If a conditional Put has no clear result, a Head
 // decides: a rejection can appear as a broken connection, and after a lost response the retry fails
 // on the object that the first attempt stored.
-func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	if err := objstore.CheckPut(key, body, opts); err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
 	if err := checkKey(key); err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
 	if body.Size > maxBlob {
-		return fmt.Errorf("put %s: %w: %d bytes; Azure's limit is %d", key, objstore.ErrTooLarge, body.Size, maxBlob)
+		return objstore.PutResult{}, fmt.Errorf("put %s: %w: %d bytes; Azure's limit is %d", key, objstore.ErrTooLarge, body.Size, maxBlob)
 	}
-	err := s.creds.Try(func() error { return s.putOnce(ctx, key, body, opts) })
-	return objstore.PutResult(ctx, s, key, body, opts, err)
+	result, err := wire.Try(s.creds, func() (objstore.PutResult, error) { return s.putOnce(ctx, key, body, opts) })
+	return result, objstore.ResolvePut(ctx, s, key, body, opts, err)
 }
 
-func (s *Store) putOnce(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (s *Store) putOnce(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (result objstore.PutResult, _ error) {
 	r := body.Reader()
 	defer r.Close() // the transport may still be reading
 
 	resp, err := s.put.NewBlockBlobClient(key).Upload(ctx, r, uploadOptions(body, opts))
 	if err != nil {
 		if r.Err() != nil && ctx.Err() == nil { // the source failed, not the store
-			return fmt.Errorf("put %s: %w", key, r.Err())
+			return result, fmt.Errorf("put %s: %w", key, r.Err())
 		}
-		return s.failure(ctx, "put", key, err)
+		return result, s.failure(ctx, "put", key, err)
 	}
 
 	if resp.VersionID != nil {
 		s.versioned.Store(true)
 	}
-	if bytes.Equal(resp.ContentCRC64, binary.LittleEndian.AppendUint64(nil, body.CRC64NVME)) {
-		objstore.Confirm(ctx)
-	}
-	return nil
+	result.Verified = bytes.Equal(resp.ContentCRC64, binary.LittleEndian.AppendUint64(nil, body.CRC64NVME))
+	return result, nil
 }
 
 func uploadOptions(body objstore.Body, opts objstore.PutOptions) *blockblob.UploadOptions {

@@ -1,7 +1,6 @@
 package azure_test
 
 import (
-	"context"
 	"encoding/base64"
 	"fmt"
 	"io"
@@ -11,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure/azuretest"
 	"github.com/tierfs/tierfs/objstore/azure/form"
@@ -74,7 +72,8 @@ func softDelete(t *testing.T, srv *azuretest.Server) {
 			"<Days>7</Days></DeleteRetentionPolicy></StorageServiceProperties>", enabled)
 		putWithoutSDK(t, srv.Endpoint+"/?restype=service&comp=properties", settings, nil)
 
-		warnings := strings.Join(s.Inspect(t.Context(), ""), "\n")
+		lines, _ := s.Inspect(t.Context(), "")
+		warnings := strings.Join(lines, "\n")
 		if strings.Contains(warnings, "7 days") != enabled {
 			t.Errorf("enabled %v: %q", enabled, warnings)
 		}
@@ -86,9 +85,9 @@ func TestForeignListing(t *testing.T) {
 	for _, document := range []string{"", "<html>welcome</html>", "<Error><Code>InternalError</Code></Error>"} {
 		s := fake(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, document) })
 
-		_, err := s.List(t.Context(), "a/", "")
+		_, err := s.List(t.Context(), "a/", "", objstore.ListOptions{})
 		wantErr(t, err, objstore.ErrConfig)
-		_, err = s.List(delimiter.Allow(t.Context()), "a/", "")
+		_, err = s.List(t.Context(), "a/", "", objstore.ListOptions{Delimited: true})
 		wantErr(t, err, objstore.ErrConfig)
 	}
 }
@@ -100,7 +99,7 @@ func TestMalformedListing(t *testing.T) {
 			<Properties><Content-Length>seven</Content-Length></Properties></Blob></Blobs></EnumerationResults>`)
 	})
 
-	_, err := s.List(t.Context(), "", "")
+	_, err := s.List(t.Context(), "", "", objstore.ListOptions{})
 	wantErr(t, err, objstore.ErrConfig)
 	if !strings.Contains(fmt.Sprint(err), `"seven"`) {
 		t.Errorf("the cause is missing: %v", err)
@@ -114,8 +113,8 @@ func TestEmptyEncodedName(t *testing.T) {
 			<BlobPrefix><Name Encoded="true"/></BlobPrefix></Blobs></EnumerationResults>`)
 	})
 
-	for _, ctx := range []context.Context{t.Context(), delimiter.Allow(t.Context())} {
-		page, _ := s.List(ctx, "a/", "") // an error would be acceptable too
+	for _, delimited := range []bool{false, true} {
+		page, _ := s.List(t.Context(), "a/", "", objstore.ListOptions{Delimited: delimited}) // an error would be acceptable too
 		if len(page.Objects) > 0 {
 			t.Errorf("%+v", page)
 		}
@@ -132,7 +131,7 @@ func TestListingAsSent(t *testing.T) {
 			</Blobs><NextMarker /></EnumerationResults>`)
 	})
 
-	page, err := s.List(t.Context(), "", "")
+	page, err := s.List(t.Context(), "", "", objstore.ListOptions{})
 	if err != nil || page.More || len(page.Objects) != 2 {
 		t.Fatalf("%+v, %v", page, err)
 	}

@@ -12,6 +12,7 @@ import (
 	azlog "github.com/Azure/azure-sdk-for-go/sdk/azcore/log"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure"
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // The key, tokens and the credentials for tokens never appear in our errors, our log or the SDK's
@@ -27,7 +28,7 @@ func TestSecrets(t *testing.T) {
 	})
 	defer azlog.SetListener(nil)
 	var log bytes.Buffer
-	withLog := func(c *azure.Config) { c.Log = slog.New(slog.NewTextHandler(&log, nil)) }
+	withLog := func(c *location.Azure) { c.Log = slog.New(slog.NewTextHandler(&log, nil)) }
 	refuses := func(w http.ResponseWriter, r *http.Request) {
 		mu.Lock()
 		signatures = append(signatures, strings.TrimPrefix(r.Header.Get("Authorization"), "SharedKey account:"))

@@ -7,7 +7,8 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/azure"
+	"github.com/tierfs/tierfs/objstore/location"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // A server that lags behind Azure accepts the API version, and the error of one that is older still
@@ -24,8 +25,8 @@ func TestAPIVersion(t *testing.T) {
 				"<HeaderName>x-ms-version</HeaderName><HeaderValue>very-secret</HeaderValue></Error>")
 		}))
 		defer srv.Close()
-		s := open(t, azure.Config{Account: "account", Container: "container", Endpoint: srv.URL, AccountKey: wrongKey})
-		return s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{})
+		s := open(t, location.Azure{Account: "account", Container: "container", Endpoint: srv.URL, AccountKey: wrongKey})
+		return storetest.ErrOf(s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}))
 	}
 	if err := put("2023-11-03"); err != nil {
 		t.Error(err)

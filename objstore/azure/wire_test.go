@@ -15,16 +15,17 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure"
 	"github.com/tierfs/tierfs/objstore/azure/azuretest"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // fake returns a store whose service is simulated by a handler.
-func fake(t *testing.T, h http.HandlerFunc, change ...func(*azure.Config)) *azure.Store {
+func fake(t *testing.T, h http.HandlerFunc, change ...func(*location.Azure)) *azure.Store {
 	t.Helper()
 	srv := httptest.NewServer(h)
 	t.Cleanup(srv.Close)
-	cfg := azure.Config{Account: "account", Container: "container", Endpoint: srv.URL, AccountKey: wrongKey}
+	cfg := location.Azure{Account: "account", Container: "container", Endpoint: srv.URL, AccountKey: wrongKey}
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -49,7 +50,7 @@ func TestWire(t *testing.T) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			b := body(7, size)
 			opts := objstore.PutOptions{IfAbsent: true, Metadata: map[string]string{"start": "42", "9end": "x"}, StorageClass: "Cool"}
-			if err := s.Put(t.Context(), "d/k.log", b, opts); err != nil {
+			if _, err := s.Put(t.Context(), "d/k.log", b, opts); err != nil {
 				t.Fatal(err)
 			}
 			h := <-got
@@ -73,7 +74,7 @@ func TestWire(t *testing.T) {
 			}
 		})
 	}
-	if err := s.Put(t.Context(), "d/k.index", body(1, 1), objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), "d/k.index", body(1, 1), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if h := <-got; h.Get("X-Ms-Access-Tier") != "" || h.Get("If-None-Match") != "" {
@@ -105,7 +106,7 @@ func TestMemory(t *testing.T) {
 // reused only until the idle timeout.
 func connections(t *testing.T, srv *azuretest.Server) {
 	proxytest.CheckPools(t, srv.Origin, func(p *proxytest.Proxy, idle time.Duration) objstore.Store {
-		return through(t, p, srv, func(c *azure.Config) { c.IdleTimeout = idle })
+		return through(t, p, srv, func(c *location.Azure) { c.IdleTimeout = idle })
 	})
 }
 
@@ -127,7 +128,7 @@ func TestSkew(t *testing.T) {
 		fmt.Fprint(w, "<Error><Code>AuthenticationFailed</Code><Message>m</Message><AuthenticationErrorDetail>Request date header too old: 'x'</AuthenticationErrorDetail></Error>")
 	})
 	for range 2 {
-		if err := s.Put(t.Context(), "k", body(1, 100), objstore.PutOptions{}); err != nil {
+		if _, err := s.Put(t.Context(), "k", body(1, 100), objstore.PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -144,7 +145,7 @@ func TestProxy(t *testing.T) {
 		w.WriteHeader(http.StatusCreated)
 	}))
 	defer proxy.Close()
-	s := open(t, azure.Config{Account: "account", Container: "container", Endpoint: "http://store.invalid", AccountKey: wrongKey, Proxy: proxy.URL})
+	s := open(t, location.Azure{Account: "account", Container: "container", Endpoint: "http://store.invalid", AccountKey: wrongKey, Proxy: proxy.URL})
 	mustPut(t, s, "k", body(1, 1))
 	if host := <-hosts; host != "store.invalid" {
 		t.Errorf("a request for %s", host)

@@ -13,12 +13,13 @@ import (
 
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 func put(t *testing.T, s objstore.Store, key, body string) {
 	t.Helper()
 	opts := objstore.PutOptions{Metadata: map[string]string{"endoffset": "41"}}
-	if err := s.Put(t.Context(), key, objstore.BytesBody([]byte(body)), opts); err != nil {
+	if _, err := s.Put(t.Context(), key, objstore.BytesBody([]byte(body)), opts); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -84,7 +85,7 @@ func TestReopen(t *testing.T) {
 		return len(b), nil
 	})
 	body := objstore.Body{R: src, Size: 1000, CRC64NVME: objstore.BytesBody(make([]byte, 1000)).CRC64NVME}
-	go func() { done <- s.Put(t.Context(), "b/y", body, objstore.PutOptions{}) }()
+	go func() { done <- storetest.ErrOf(s.Put(t.Context(), "b/y", body, objstore.PutOptions{})) }()
 	<-half
 	again := open(t, dir)
 	if got := strings.Count(tree(t, dir), ".tierfs-tmp/"); got != 1 || strings.Contains(tree(t, dir), "LEFTOVER") {
@@ -117,7 +118,7 @@ func TestCopied(t *testing.T) {
 		t.Fatalf("%+v, %v", info, err)
 	}
 	body := objstore.BytesBody([]byte("bytes"))
-	if err := s.Put(t.Context(), "copied", body, objstore.PutOptions{IfAbsent: true}); err != nil {
+	if _, err := s.Put(t.Context(), "copied", body, objstore.PutOptions{IfAbsent: true}); err != nil {
 		t.Errorf("the same bytes: %v", err)
 	}
 	if err := unix.Setxattr(filepath.Join(dir, "copied"), "user.tierfs", []byte("{"), 0); err != nil {
@@ -144,7 +145,7 @@ func TestCovered(t *testing.T) {
 		t.Fatal(err)
 	}
 	put(t, s, "a/y", "more")
-	page, err := s.List(t.Context(), "", "")
+	page, err := s.List(t.Context(), "", "", objstore.ListOptions{})
 	if err != nil || len(page.Objects) != 2 {
 		t.Errorf("%+v, %v", page, err)
 	}
@@ -171,14 +172,14 @@ func TestLinks(t *testing.T) {
 			t.Errorf("head %s: %v", key, err)
 		}
 	}
-	if err := s.Put(t.Context(), "dir/x", objstore.BytesBody(nil), objstore.PutOptions{}); !errors.Is(err, objstore.ErrInvalid) {
+	if _, err := s.Put(t.Context(), "dir/x", objstore.BytesBody(nil), objstore.PutOptions{}); !errors.Is(err, objstore.ErrInvalid) {
 		t.Errorf("put through a link: %v", err)
 	}
 	if err := s.Delete(t.Context(), "dir/secret"); err != nil {
 		t.Error(err)
 	}
 	wantTree(t, outside, "secret")
-	if page, err := s.List(t.Context(), "", ""); err != nil || len(page.Objects) > 0 {
+	if page, err := s.List(t.Context(), "", "", objstore.ListOptions{}); err != nil || len(page.Objects) > 0 {
 		t.Errorf("%+v, %v", page, err)
 	}
 }
@@ -190,7 +191,7 @@ func TestConflicts(t *testing.T) {
 	put(t, s, "a/b", "bytes")
 	for _, opts := range []objstore.PutOptions{{}, {IfAbsent: true}} {
 		for _, key := range []string{"a", "a/b/c", ".tierfs-tmp/x", ".tierfs-tmp"} {
-			err := s.Put(t.Context(), key, objstore.BytesBody([]byte("x")), opts)
+			_, err := s.Put(t.Context(), key, objstore.BytesBody([]byte("x")), opts)
 			if !errors.Is(err, objstore.ErrInvalid) {
 				t.Errorf("put %s %+v: %v", key, opts, err)
 			}
@@ -234,10 +235,10 @@ func TestRemoved(t *testing.T) {
 	}
 	_, headErr := s.Head(t.Context(), "a/x")
 	_, getErr := s.GetRange(t.Context(), "a/x", 0, 1)
-	_, listErr := s.List(t.Context(), "", "")
+	_, listErr := s.List(t.Context(), "", "", objstore.ListOptions{})
 	for op, err := range map[string]error{
 		"head": headErr, "get": getErr, "list": listErr, "delete": s.Delete(t.Context(), "a/x"),
-		"put": s.Put(t.Context(), "a/y", objstore.BytesBody(nil), objstore.PutOptions{}),
+		"put": storetest.ErrOf(s.Put(t.Context(), "a/y", objstore.BytesBody(nil), objstore.PutOptions{})),
 	} {
 		if !errors.Is(err, objstore.ErrTransient) || errors.Is(err, objstore.ErrNotFound) {
 			t.Errorf("%s: %v", op, err)
@@ -262,7 +263,7 @@ func TestDescriptors(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Close()
-		s.List(t.Context(), "a", "")
+		s.List(t.Context(), "a", "", objstore.ListOptions{})
 		s.Delete(t.Context(), key, "a/none/x", "a")
 	}
 	if after := fds(t); after != before {

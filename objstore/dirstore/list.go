@@ -14,7 +14,7 @@ import (
 // List implements objstore.Store. It reads only the directories from the prefix's on that can
 // contain keys of the page, but reads each of them completely, so the time and memory for a page
 // depend on the largest of these directories.
-func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (s *Store) List(ctx context.Context, prefix, after string, _ objstore.ListOptions) (objstore.Page, error) {
 	l := &lister{ctx: ctx, prefix: prefix, after: after}
 	top := prefix[:strings.LastIndexByte(prefix, '/')+1] // all keys are below this directory
 	if checkKey(strings.TrimSuffix(top, "/")) != nil {

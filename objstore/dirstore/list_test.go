@@ -3,6 +3,8 @@ package dirstore_test
 import (
 	"fmt"
 	"testing"
+
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // A listing succeeds even if directories are removed concurrently.
@@ -27,7 +29,7 @@ func TestListDuringDelete(t *testing.T) {
 		}
 	}()
 	for range 3000 {
-		page, err := s.List(t.Context(), "", "")
+		page, err := s.List(t.Context(), "", "", objstore.ListOptions{})
 		if err != nil || len(page.Objects) == 0 || page.Objects[len(page.Objects)-1].Key != "z" {
 			t.Errorf("%+v, %v", page, err)
 			break

@@ -206,14 +206,14 @@ func (p *PathStore) Close() error {
 }
 
 // Put implements objstore.Store.
-func (p *PathStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (p *PathStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	v, err := p.enter(ctx)
 	if err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
 	defer p.leave(v)
 	if err := p.ready(v); err != nil {
-		return v.store.failure("put", key, err)
+		return objstore.PutResult{}, v.store.failure("put", key, err)
 	}
 	return v.store.Put(ctx, key, body, opts)
 }
@@ -264,11 +264,11 @@ func (p *PathStore) Delete(ctx context.Context, keys ...string) error {
 }
 
 // List implements objstore.Store.
-func (p *PathStore) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (p *PathStore) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	v, err := p.enter(ctx)
 	if err != nil {
 		return objstore.Page{}, err
 	}
 	defer p.leave(v)
-	return v.store.List(ctx, prefix, after)
+	return v.store.List(ctx, prefix, after, opts)
 }

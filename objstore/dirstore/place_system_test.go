@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // wantNotMounted checks that every call reports the store as not mounted, and leaves the directory
@@ -27,10 +28,10 @@ func wantNotMounted(t *testing.T, p *dirstore.PathStore, dir string) {
 	}
 	_, headErr := p.Head(t.Context(), "a/x")
 	_, getErr := p.GetRange(t.Context(), "a/x", 0, 1)
-	_, listErr := p.List(t.Context(), "", "")
+	_, listErr := p.List(t.Context(), "", "", objstore.ListOptions{})
 	for op, err := range map[string]error{
 		"head": headErr, "get": getErr, "list": listErr, "delete": p.Delete(t.Context(), "a/x"), "look": p.Check(t.Context()),
-		"put": p.Put(t.Context(), "a/y", objstore.BytesBody(nil), objstore.PutOptions{}),
+		"put": storetest.ErrOf(p.Put(t.Context(), "a/y", objstore.BytesBody(nil), objstore.PutOptions{})),
 	} {
 		if !errors.Is(err, dirstore.ErrNotMounted) || !errors.Is(err, objstore.ErrTransient) || errors.Is(err, objstore.ErrNotFound) {
 			t.Errorf("%s: %v", op, err)
@@ -98,7 +99,7 @@ func TestReadOnly(t *testing.T) {
 	if err := r.Close(); err != nil {
 		t.Error(err)
 	}
-	err = p.Put(t.Context(), "a/y", objstore.BytesBody(nil), objstore.PutOptions{})
+	_, err = p.Put(t.Context(), "a/y", objstore.BytesBody(nil), objstore.PutOptions{})
 	if !errors.Is(err, objstore.ErrAuth) || !strings.Contains(err.Error(), "read-only") {
 		t.Errorf("put: %v", err)
 	}

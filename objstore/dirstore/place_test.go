@@ -71,7 +71,7 @@ func TestSentinel(t *testing.T) {
 		t.Error("it has no sign")
 	}
 	wantTree(t, dir, ".tierfs-store .tierfs-tmp a a/x a/y")
-	page, err := p.List(t.Context(), "", "")
+	page, err := p.List(t.Context(), "", "", objstore.ListOptions{})
 	if err != nil || len(page.Objects) != 2 {
 		t.Errorf("%+v, %v", page, err)
 	}

@@ -31,23 +31,23 @@ type attribute struct {
 }
 
 // Put implements objstore.Store. The storage class is ignored.
-func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	if err := objstore.CheckPut(key, body, opts); err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
 	if err := checkKey(key); err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
 	tmp, err := s.createTemp()
 	if err != nil {
-		return s.failure("put", key, err)
+		return objstore.PutResult{}, s.failure("put", key, err)
 	}
 	defer tmp.remove()
 	if err := copyBody(ctx, tmp.fd, body); err != nil {
 		if errno, ok := errors.AsType[writeError](err); ok {
-			return s.failure("put", key, errno.error)
+			return objstore.PutResult{}, s.failure("put", key, errno.error)
 		}
-		return fmt.Errorf("put %s: %w", key, err)
+		return objstore.PutResult{}, fmt.Errorf("put %s: %w", key, err)
 	}
 
 	// On a network file system, the sync may send the whole object. It shows no progress, and cannot
@@ -56,9 +56,9 @@ func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts ob
 	err = tmp.finish(body, opts)
 	resume()
 	if err != nil {
-		return s.failure("put", key, err)
+		return objstore.PutResult{}, s.failure("put", key, err)
 	}
-	return s.publish(ctx, tmp, key, body, opts.IfAbsent)
+	return objstore.PutResult{}, s.publish(ctx, tmp, key, body, opts.IfAbsent)
 }
 
 // publish gives the finished temporary file its final name.

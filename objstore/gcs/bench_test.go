@@ -18,7 +18,8 @@ import (
 	"cloud.google.com/go/storage"
 	"github.com/minio/crc64nvme"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/gcs"
+	"github.com/tierfs/tierfs/objstore/location"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"google.golang.org/api/option"
 )
 
@@ -42,7 +43,7 @@ func BenchmarkPut(b *testing.B) {
 		}
 		sum := crc32c.Sum32()
 		body := objstore.Body{R: file, Size: benchSize, CRC64NVME: crc64.Sum64(), CRC32C: &sum}
-		return store.Put(ctx, "k", body, objstore.PutOptions{})
+		return storetest.ErrOf(store.Put(ctx, "k", body, objstore.PutOptions{}))
 	}, func(ctx context.Context) error {
 		w := raw.NewWriter(ctx)
 		w.ChunkSize, w.DisableAutoChecksum = 0, true
@@ -91,7 +92,7 @@ func clients(b *testing.B, h http.HandlerFunc) (objstore.Store, *storage.ObjectH
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { raw.Close() })
-	return objstore.Decorate(open(b, gcs.Config{Bucket: "b", Endpoint: srv.URL}), objstore.Options{}), raw.Bucket("b").Object("k")
+	return objstore.Decorate(open(b, location.GCS{Bucket: "b", Endpoint: srv.URL}), objstore.Options{}), raw.Bucket("b").Object("k")
 }
 
 // compare runs both in alternating rounds. The metric ratio is the median of ours over

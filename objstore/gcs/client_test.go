@@ -18,7 +18,8 @@ import (
 	"google.golang.org/api/storage/v1"
 
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/gcs"
+	"github.com/tierfs/tierfs/objstore/location"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // receivedUpload is an upload as a server parses it.
@@ -76,9 +77,9 @@ func TestUploadOfGoogleClient(t *testing.T) {
 		return err
 	}
 
-	s := open(t, gcs.Config{Bucket: "b", Endpoint: srv.URL})
+	s := open(t, location.GCS{Bucket: "b", Endpoint: srv.URL})
 	opts := objstore.PutOptions{IfAbsent: true, StorageClass: "NEARLINE", Metadata: map[string]string{"start": "42"}}
-	wantErr(t, s.Put(t.Context(), key, objstore.BytesBody([]byte(content)), opts), nil)
+	wantErr(t, storetest.ErrOf(s.Put(t.Context(), key, objstore.BytesBody([]byte(content)), opts)), nil)
 	want := <-received
 	want.HasLength = false
 
@@ -100,7 +101,7 @@ func TestMalformedObject(t *testing.T) {
 		srv := httptest.NewServer(okHandler(`{"kind":"storage#objects","items":[` + item + `]}`))
 		t.Cleanup(srv.Close)
 
-		_, err := open(t, gcs.Config{Bucket: "b", Endpoint: srv.URL}).List(t.Context(), "", "")
+		_, err := open(t, location.GCS{Bucket: "b", Endpoint: srv.URL}).List(t.Context(), "", "", objstore.ListOptions{})
 		wantErr(t, err, objstore.ErrConfig)
 	}
 }
@@ -108,7 +109,7 @@ func TestMalformedObject(t *testing.T) {
 // The endpoint stays a valid URL, without which Google's client would panic.
 func TestEndpointWithZone(t *testing.T) {
 	const endpoint = "http://[::1%25lo]:9000"
-	if s := open(t, gcs.Config{Bucket: "b", Endpoint: endpoint + "/"}); !strings.HasSuffix(s.String(), endpoint) {
+	if s := open(t, location.GCS{Bucket: "b", Endpoint: endpoint + "/"}); !strings.HasSuffix(s.String(), endpoint) {
 		t.Error(s)
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tierfs/tierfs/objstore/gcs"
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // cloud simulates a TLS store that requires tokens, and the server that issues them.
@@ -123,5 +124,5 @@ func (c *cloud) account(t *testing.T, name string) string {
 
 func (c *cloud) open(t *testing.T, file string) *gcs.Store {
 	t.Helper()
-	return open(t, gcs.Config{Bucket: c.store.Bucket(nil), Endpoint: c.URL, CAFile: c.ca, CredentialsFile: file})
+	return open(t, location.GCS{Bucket: c.store.Bucket(nil), Endpoint: c.URL, CAFile: c.ca, CredentialsFile: file})
 }

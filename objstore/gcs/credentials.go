@@ -23,6 +23,7 @@ import (
 	"cloud.google.com/go/compute/metadata"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/wire"
 	"golang.org/x/sync/singleflight"
 )
@@ -51,7 +52,7 @@ type credentials struct {
 // findCredentials sets up the search for credentials, which sends its requests through pool. A
 // configured credentials file must exist and be valid now. Any other search is deferred to the
 // first request, because it may use the network.
-func findCredentials(cfg Config, pool *http.Transport) (*credentials, error) {
+func findCredentials(cfg location.GCS, pool *http.Transport) (*credentials, error) {
 	if anonymous(&cfg) {
 		return &credentials{origin: originOf(cfg)}, nil
 	}
@@ -117,7 +118,7 @@ const (
 )
 
 // originOf names where the credentials come from, for errors.
-func originOf(cfg Config) string {
+func originOf(cfg location.GCS) string {
 	switch {
 	case cfg.CredentialsFile != "":
 		return fileSetting

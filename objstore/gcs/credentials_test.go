@@ -17,6 +17,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/gcs"
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
+	"github.com/tierfs/tierfs/objstore/location"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // Tokens expire and are renewed without a failed call.
@@ -24,7 +26,7 @@ func TestTokensUnderLoad(t *testing.T) {
 	c := startCloud(t)
 	c.life = 60
 	s := c.open(t, c.account(t, "a"))
-	if err := s.Put(t.Context(), "k", body(7, 1000), absent); err != nil {
+	if _, err := s.Put(t.Context(), "k", body(7, 1000), absent); err != nil {
 		t.Fatal(err)
 	}
 	issued := func() (n int) { c.set(func() { n = c.issued }); return n }
@@ -37,7 +39,7 @@ func TestTokensUnderLoad(t *testing.T) {
 				if _, err := read(t.Context(), s, "k", 0, 100); err != nil {
 					t.Error(err)
 				}
-				if err := s.Put(t.Context(), fmt.Sprint(w), body(1, 10), objstore.PutOptions{}); err != nil {
+				if _, err := s.Put(t.Context(), fmt.Sprint(w), body(1, 10), objstore.PutOptions{}); err != nil {
 					t.Error(err)
 				}
 			}
@@ -57,7 +59,7 @@ func TestRenewal(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := startCloud(t)
 			s := c.open(t, c.account(t, "a"))
-			if err := s.Put(t.Context(), "k", body(7, 1000), absent); err != nil {
+			if _, err := s.Put(t.Context(), "k", body(7, 1000), absent); err != nil {
 				t.Fatal(err)
 			}
 			c.account(t, "b") // rotated
@@ -83,7 +85,7 @@ func TestRenewal(t *testing.T) {
 func TestRenewalTogether(t *testing.T) {
 	c := startCloud(t)
 	s := c.open(t, c.account(t, "a"))
-	if err := s.Put(t.Context(), "k", body(7, 1000), absent); err != nil {
+	if _, err := s.Put(t.Context(), "k", body(7, 1000), absent); err != nil {
 		t.Fatal(err)
 	}
 	const together = 8
@@ -128,9 +130,9 @@ func TestSecretsLogged(t *testing.T) {
 	stdout, stderr := os.Stdout, os.Stderr
 	os.Stdout, os.Stderr = log, log
 	c := startCloud(t)
-	s, err := gcs.New(t.Context(), gcs.Config{Bucket: c.store.Bucket(nil), Endpoint: c.URL, CAFile: c.ca, CredentialsFile: c.account(t, "a")})
+	s, err := gcs.New(t.Context(), location.GCS{Bucket: c.store.Bucket(nil), Endpoint: c.URL, CAFile: c.ca, CredentialsFile: c.account(t, "a")})
 	if err == nil {
-		err = s.Put(t.Context(), "k", body(7, 1000), absent)
+		_, err = s.Put(t.Context(), "k", body(7, 1000), absent)
 		_, headErr := s.Head(t.Context(), "k") // unlike Put, it uses Google's client
 		err = errors.Join(err, headErr, s.Close())
 	}
@@ -195,7 +197,7 @@ func TestTokenNearby(t *testing.T) {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := open(t, gcs.Config{Bucket: "b", Endpoint: c.URL, CAFile: c.ca, CredentialsFile: file, Proxy: proxy.URL})
+	s := open(t, location.GCS{Bucket: "b", Endpoint: c.URL, CAFile: c.ca, CredentialsFile: file, Proxy: proxy.URL})
 	_, err := s.Head(t.Context(), "k") // requests to the store use the proxy
 	if c.issued != 1 || err == nil {
 		t.Errorf("%d tokens were issued; %v", c.issued, err)
@@ -228,13 +230,13 @@ func TestEnvironment(t *testing.T) {
 	t.Setenv("STORAGE_EMULATOR_HOST", trap.URL)
 	t.Run("file", func(t *testing.T) {
 		t.Setenv("GOOGLE_APPLICATION_CREDENTIALS", c.account(t, "a"))
-		if err := c.open(t, "").Put(t.Context(), "k", body(1, 1), absent); err != nil {
+		if _, err := c.open(t, "").Put(t.Context(), "k", body(1, 1), absent); err != nil {
 			t.Fatal(err)
 		}
 	})
 	t.Run("missing_file", func(t *testing.T) {
 		t.Setenv("GOOGLE_APPLICATION_CREDENTIALS", "/none/such.json")
-		err := c.open(t, "").Put(t.Context(), "k", body(1, 1), absent)
+		_, err := c.open(t, "").Put(t.Context(), "k", body(1, 1), absent)
 		wantErr(t, err, objstore.ErrAuth)
 		checkLine(t, err, "(GOOGLE_APPLICATION_CREDENTIALS)", "/none/such.json")
 	})
@@ -242,7 +244,7 @@ func TestEnvironment(t *testing.T) {
 		t.Setenv("GOOGLE_APPLICATION_CREDENTIALS", c.account(t, "a"))
 		c.deny = func(int) (int, string) { return 401, "authError" }
 		defer func() { c.deny = nil }()
-		checkLine(t, c.open(t, "").Put(t.Context(), "k", body(1, 1), absent), "GOOGLE_APPLICATION_CREDENTIALS: the credentials are not valid")
+		checkLine(t, storetest.ErrOf(c.open(t, "").Put(t.Context(), "k", body(1, 1), absent)), "GOOGLE_APPLICATION_CREDENTIALS: the credentials are not valid")
 	})
 	t.Run("metadata_server", func(t *testing.T) {
 		t.Setenv("GOOGLE_APPLICATION_CREDENTIALS", "")
@@ -255,7 +257,7 @@ func TestEnvironment(t *testing.T) {
 		}))
 		defer imds.Close()
 		t.Setenv("GCE_METADATA_HOST", strings.TrimPrefix(imds.URL, "http://"))
-		if err := c.open(t, "").Put(t.Context(), "k", body(1, 1), absent); err != nil {
+		if _, err := c.open(t, "").Put(t.Context(), "k", body(1, 1), absent); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -263,8 +265,8 @@ func TestEnvironment(t *testing.T) {
 		t.Setenv("GOOGLE_APPLICATION_CREDENTIALS", c.account(t, "a"))
 		srv := gcstest.Start(t)
 		srv.Accept(func(auth string) bool { return auth == "" })
-		s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
-		if err := s.Put(t.Context(), "k", body(1, 1), absent); err != nil {
+		s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
+		if _, err := s.Put(t.Context(), "k", body(1, 1), absent); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -276,7 +278,7 @@ func TestFailingRenewal(t *testing.T) {
 	c.life = 200
 	s := c.open(t, c.account(t, "a"))
 	put := func() {
-		if err := s.Put(t.Context(), "k", body(7, 10), objstore.PutOptions{}); err != nil {
+		if _, err := s.Put(t.Context(), "k", body(7, 10), objstore.PutOptions{}); err != nil {
 			t.Error(err)
 		}
 	}

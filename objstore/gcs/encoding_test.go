@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/testutil/texttest"
-	"github.com/tierfs/tierfs/objstore/gcs"
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 func TestCredentialsFileAsSaved(t *testing.T) {
@@ -19,8 +19,8 @@ func TestCredentialsFileAsSaved(t *testing.T) {
 		if err := os.WriteFile(file, content, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s := open(t, gcs.Config{Bucket: c.store.Bucket(nil), Endpoint: c.URL, CAFile: c.ca, CredentialsFile: file})
-		if err := s.Put(t.Context(), "k", body(7, 1000), absent); err != nil {
+		s := open(t, location.GCS{Bucket: c.store.Bucket(nil), Endpoint: c.URL, CAFile: c.ca, CredentialsFile: file})
+		if _, err := s.Put(t.Context(), "k", body(7, 1000), absent); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

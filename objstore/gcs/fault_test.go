@@ -11,9 +11,10 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/gcs"
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 var absent = objstore.PutOptions{IfAbsent: true}
@@ -58,7 +59,7 @@ var operations = []struct {
 	run          func(context.Context, objstore.Store) error
 }{
 	{"put", "POST", func(ctx context.Context, s objstore.Store) error {
-		return s.Put(ctx, "k", body(7, 1000), objstore.PutOptions{})
+		return storetest.ErrOf(s.Put(ctx, "k", body(7, 1000), objstore.PutOptions{}))
 	}},
 	{"get", "GET", func(ctx context.Context, s objstore.Store) error {
 		got, err := read(ctx, s, "k", 10, 100)
@@ -75,7 +76,7 @@ var operations = []struct {
 		return err
 	}},
 	{"list", "GET", func(ctx context.Context, s objstore.Store) error {
-		page, err := s.List(ctx, "", "")
+		page, err := s.List(ctx, "", "", objstore.ListOptions{})
 		if err == nil && (len(page.Objects) != 1 || page.Objects[0].Key != "k") {
 			return errors.New("another listing")
 		}
@@ -94,7 +95,7 @@ func TestFaults(t *testing.T) {
 			return errorHandler(status, reason, "said by the test")
 		},
 		Open: func(t testing.TB, origin string) objstore.Store {
-			return open(t, gcs.Config{Bucket: bucket, Endpoint: origin})
+			return open(t, location.GCS{Bucket: bucket, Endpoint: origin})
 		},
 	}
 	reason := func(status int, reason string, want error, class string) proxytest.Row {
@@ -135,34 +136,34 @@ func TestUnexpectedResponses(t *testing.T) {
 		"another_key":    {okHandler(`{"kind":"storage#object","name":"other","size":"1000"}`), objstore.ErrTransient, objstore.ErrTransient},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: p.URL})
+			s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: p.URL})
 			p.SetFault(proxytest.Always("POST", f.answer))
-			wantErr(t, s.Put(t.Context(), "k", body(7, 1000), objstore.PutOptions{}), f.put)
+			wantErr(t, storetest.ErrOf(s.Put(t.Context(), "k", body(7, 1000), objstore.PutOptions{})), f.put)
 			p.SetFault(proxytest.Always("GET", f.answer))
 			_, err := s.Head(t.Context(), "k")
 			wantErr(t, err, f.others)
 			if name == "another_key" {
 				return
 			}
-			_, err = s.List(t.Context(), "", "")
+			_, err = s.List(t.Context(), "", "", objstore.ListOptions{})
 			wantErr(t, err, f.others)
 			_, err = read(t.Context(), s, "k", 0, 10)
 			wantErr(t, err, objstore.ErrUnsupported)
 		})
 	}
 	t.Run("another_size", func(t *testing.T) {
-		s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: p.URL})
+		s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: p.URL})
 		p.SetFault(proxytest.Once("POST", okHandler(`{"kind":"storage#object","name":"k","size":"999"}`)))
-		wantErr(t, s.Put(t.Context(), "k", body(7, 1000), objstore.PutOptions{}), objstore.ErrTransient)
+		wantErr(t, storetest.ErrOf(s.Put(t.Context(), "k", body(7, 1000), objstore.PutOptions{})), objstore.ErrTransient)
 	})
 	t.Run("too_early", func(t *testing.T) {
-		s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: p.URL})
+		s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: p.URL})
 		p.SetFault(proxytest.Once("POST", func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprint(w, `{"kind":"storage#object","name":"k","size":"33554432"}`)
 			http.NewResponseController(w).Flush()
 			<-p.Closed
 		}))
-		wantErr(t, s.Put(t.Context(), "k", body(7, 32<<20), objstore.PutOptions{}), objstore.ErrTransient)
+		wantErr(t, storetest.ErrOf(s.Put(t.Context(), "k", body(7, 32<<20), objstore.PutOptions{})), objstore.ErrTransient)
 	})
 }
 
@@ -170,7 +171,7 @@ func TestUnexpectedResponses(t *testing.T) {
 func TestRetryAfterHeader(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
-	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: p.URL})
+	s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: p.URL})
 	for _, op := range operations {
 		p.SetFault(proxytest.Once(op.method, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Retry-After", "17")

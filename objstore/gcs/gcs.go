@@ -43,14 +43,11 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// Config identifies the bucket and says how to reach it.
-type Config = location.GCS
-
 const defaultEndpoint = "https://storage.googleapis.com"
 
 // Store is an objstore.Store backed by a bucket. All methods are safe for concurrent use.
 type Store struct {
-	cfg   Config
+	cfg   location.GCS
 	where string           // endpoint for messages
 	put   *http.Client     // Put: the response may take 60 s
 	list  *storage.Service // List, Delete: shares the connections of put
@@ -60,12 +57,11 @@ type Store struct {
 	stall time.Duration // a body fails after this long without a byte
 }
 
-var _ objstore.Store = (*Store)(nil)
-var _ objstore.Inspector = (*Store)(nil)
+var _ objstore.Service = (*Store)(nil)
 
 // New returns the store for cfg. It validates the settings, reads the credentials file if one is
 // configured, and sends no request. Close releases idle connections.
-func New(ctx context.Context, cfg Config) (*Store, error) {
+func New(ctx context.Context, cfg location.GCS) (*Store, error) {
 	if cfg.Endpoint == "" {
 		cfg.Endpoint = defaultEndpoint
 	}
@@ -104,7 +100,7 @@ func New(ctx context.Context, cfg Config) (*Store, error) {
 }
 
 // check rejects settings that cannot work.
-func check(c *Config) error {
+func check(c *location.GCS) error {
 	if c.Bucket == "" {
 		return errors.New("store.gcs.bucket is not set")
 	}
@@ -122,7 +118,7 @@ func check(c *Config) error {
 }
 
 // anonymous reports whether no credentials are sent.
-func anonymous(c *Config) bool { return strings.HasPrefix(c.Endpoint, "http://") }
+func anonymous(c *location.GCS) bool { return strings.HasPrefix(c.Endpoint, "http://") }
 
 // String describes the store for users, without secrets.
 func (s *Store) String() string { return fmt.Sprintf("gcs: bucket %s at %s", s.cfg.Bucket, s.where) }

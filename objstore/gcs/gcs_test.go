@@ -6,6 +6,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/gcs"
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/storetest"
 	"go.uber.org/goleak"
 )
@@ -19,7 +20,7 @@ func TestMain(m *testing.M) {
 	)
 }
 
-func open(t testing.TB, cfg gcs.Config) *gcs.Store {
+func open(t testing.TB, cfg location.GCS) *gcs.Store {
 	t.Helper()
 	s, err := gcs.New(t.Context(), cfg)
 	if err != nil {
@@ -33,6 +34,6 @@ func open(t testing.TB, cfg gcs.Config) *gcs.Store {
 func TestStore(t *testing.T) {
 	srv := gcstest.Start(t)
 	storetest.Run(t, "gcs", func(t testing.TB) objstore.Store {
-		return open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
+		return open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
 	})
 }

@@ -11,9 +11,10 @@ import (
 
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/gcs"
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // transcoded responds as the store does for an object with decompressive transcoding.
@@ -27,7 +28,7 @@ func transcoded(w http.ResponseWriter, _ *http.Request) {
 func TestEmptyObject(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
-	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: p.URL})
+	s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: p.URL})
 	p.SetFault(proxytest.Once("GET", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("X-Goog-Stored-Content-Length", "0")
 		w.Header().Set("Content-Length", "0")
@@ -41,8 +42,8 @@ func TestMissing(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
 	bucket := srv.Bucket(nil)
-	s := open(t, gcs.Config{Bucket: bucket, Endpoint: p.URL})
-	if err := s.Put(t.Context(), "k", body(1, 10), objstore.PutOptions{}); err != nil {
+	s := open(t, location.GCS{Bucket: bucket, Endpoint: p.URL})
+	if _, err := s.Put(t.Context(), "k", body(1, 10), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	bare, plain := errorHandler(404, "notFound", "Not Found"), proxytest.Respond(404, "", 9, []byte("not found"))
@@ -96,23 +97,23 @@ func TestMissing(t *testing.T) {
 func TestCorrupt(t *testing.T) {
 	srv := gcstest.Start(t)
 	bucket := srv.Bucket(nil)
-	s := open(t, gcs.Config{Bucket: bucket, Endpoint: srv.Endpoint})
+	s := open(t, location.GCS{Bucket: bucket, Endpoint: srv.Endpoint})
 	b := body(1, 1000)
-	if err := s.Put(t.Context(), "k", b, absent); err != nil {
+	if _, err := s.Put(t.Context(), "k", b, absent); err != nil {
 		t.Fatal(err)
 	}
 	srv.Corrupt(bucket, "k", func(data []byte) []byte { data[500] ^= 1; return data })
 	_, err := s.Head(t.Context(), "k")
 	wantErr(t, err, objstore.ErrChecksum)
 	wantErr(t, objstore.Verify(t.Context(), s, "k", b, objstore.Features{EnforcesChecksum: true}, false), objstore.ErrChecksum)
-	wantErr(t, s.Put(t.Context(), "k", b, absent), objstore.ErrChecksum)
+	wantErr(t, storetest.ErrOf(s.Put(t.Context(), "k", b, absent)), objstore.ErrChecksum)
 }
 
 // Keys that the store should not have returned are dropped.
 func TestListFaults(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
-	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: p.URL})
+	s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: p.URL})
 	listing := func(more string, keys ...string) http.HandlerFunc {
 		items := ""
 		for _, k := range keys {
@@ -121,15 +122,15 @@ func TestListFaults(t *testing.T) {
 		return okHandler(fmt.Sprintf(`{"kind":"storage#objects","nextPageToken":%q,"items":[%s]}`, more, items[min(1, len(items)):]))
 	}
 	p.SetFault(proxytest.Always("GET", listing("", "a/1", "a/2", "a/3", "b/1")))
-	page, err := s.List(t.Context(), "a/", "a/1")
+	page, err := s.List(t.Context(), "a/", "a/1", objstore.ListOptions{})
 	if err != nil || len(page.Objects) != 2 || page.Objects[0].Key != "a/2" || page.More {
 		t.Errorf("%+v, %v", page, err)
 	}
 	p.SetFault(proxytest.Always("GET", listing("", "a/2", "a/1")))
-	_, err = s.List(t.Context(), "", "")
+	_, err = s.List(t.Context(), "", "", objstore.ListOptions{})
 	wantErr(t, err, objstore.ErrUnsupported)
 	p.SetFault(proxytest.Once("GET", listing("on", "a/1"))) // a page that contains only the start key
-	page, err = s.List(t.Context(), "a/", "a/1")
+	page, err = s.List(t.Context(), "a/", "a/1", objstore.ListOptions{})
 	if err != nil || len(page.Objects) != 0 || page.More || p.Count("GET") != 2 {
 		t.Errorf("%+v, %v after %d requests", page, err, p.Count("GET"))
 	}
@@ -139,7 +140,7 @@ func TestListFaults(t *testing.T) {
 func TestDeleteTogether(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
-	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: p.URL})
+	s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: p.URL})
 	inside, together := make(chan struct{}, 4), make(chan struct{})
 	p.SetFault(func(w http.ResponseWriter, _ *http.Request) bool {
 		inside <- struct{}{}
@@ -166,7 +167,7 @@ func TestDeleteTogether(t *testing.T) {
 func TestDeleteRefused(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
-	bare := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: p.URL})
+	bare := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: p.URL})
 	s := objstore.Decorate(bare, objstore.Options{Retry: objstore.RetryOptions{Throttle: time.Millisecond}})
 	var keys []string
 	for i := range 40 {

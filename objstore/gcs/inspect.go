@@ -15,16 +15,10 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Inspect implements objstore.Inspector with the warnings of [Store.InspectSettings].
-func (s *Store) Inspect(ctx context.Context, prefix string) []string {
-	warnings, _ := s.InspectSettings(ctx, prefix)
-	return warnings
-}
-
-// InspectSettings warns about versioning, retention, soft delete, replication between regions, a
+// Inspect warns about versioning, retention, soft delete, replication between regions, a
 // hierarchical namespace and lifecycle rules. unread names the billed settings that could not be
 // read, with the reason.
-func (s *Store) InspectSettings(ctx context.Context, prefix string) (warnings, unread []string) {
+func (s *Store) Inspect(ctx context.Context, prefix string) (warnings, unread []string) {
 	b, err := s.bucket(ctx)
 	if err != nil {
 		return nil, []string{"the bucket's versioning, soft delete and replication between regions " +
@@ -142,7 +136,7 @@ func deletesVersions(rule lifecycleRule, prefix string) bool {
 		!conditional(rule) && slices.ContainsFunc(prefixesOf(rule), covers)
 }
 
-// KeepsDeleted implements objstore.DeletedKeeper.
+// KeepsDeleted implements objstore.Service.
 func (s *Store) KeepsDeleted(ctx context.Context) (settings []objstore.KeepingSetting, err error) {
 	b, err := s.bucket(ctx)
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/api/storage/v1"
 
-	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
@@ -16,10 +15,10 @@ import (
 // List implements objstore.Store. It drops after itself, which the service includes, and any other
 // keys that were not requested. It fails with ErrUnsupported if the keys do not ascend, because
 // such a listing may be incomplete.
-func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (s *Store) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	var page objstore.Page
 	err := s.creds.renewable.Try(func() (err error) {
-		if delimiter.Allowed(ctx, after) {
+		if opts.Delimited && after == "" {
 			page, err = s.listDelimited(ctx, prefix)
 			return err
 		}
@@ -40,7 +39,7 @@ func (s *Store) listDelimited(ctx context.Context, prefix string) (objstore.Page
 	if next != "" {
 		return s.listOnce(ctx, prefix, "", objstore.PageSize)
 	}
-	return objstore.Page{Objects: delimiter.Sorted(prefix, entries)}, nil
+	return wire.DelimitedPage(prefix, entries), nil
 }
 
 // listOnce makes one request, and further requests only while the pages are empty.

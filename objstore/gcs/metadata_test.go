@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // useMetadataServer leaves a server with the given handler as the only source of credentials.
@@ -31,7 +32,7 @@ func TestMetadataServerIsFoundLate(t *testing.T) {
 		return searches == 2
 	})
 
-	err := s.Put(t.Context(), "k", body(1, 1), absent)
+	_, err := s.Put(t.Context(), "k", body(1, 1), absent)
 	if err != nil { // the immediate retry after a renewal has the second search
 		t.Fatal(err)
 	}
@@ -61,7 +62,7 @@ func TestFileOfGcloud(t *testing.T) {
 	wantErr(t, os.MkdirAll(dir, 0o700), nil)
 	wantErr(t, os.Rename(c.account(t, "a"), filepath.Join(dir, "application_default_credentials.json")), nil)
 
-	wantErr(t, c.open(t, "").Put(t.Context(), "k", body(1, 1), absent), nil)
+	wantErr(t, storetest.ErrOf(c.open(t, "").Put(t.Context(), "k", body(1, 1), absent)), nil)
 }
 
 // An overloaded metadata server does not mean that there are no credentials.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/objstore/gcs"
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
 )
 
@@ -15,7 +15,7 @@ import (
 func TestPermissions(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
-	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: p.URL})
+	s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: p.URL})
 	need := func(r *http.Request) string {
 		switch {
 		case r.Method == http.MethodPost:

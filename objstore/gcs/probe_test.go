@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/gcs"
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
@@ -30,17 +31,17 @@ func checkLine(t *testing.T, err error, want ...string) {
 func TestProbeSlowly(t *testing.T) {
 	srv := gcstest.Start(t)
 	srv.LimitChanges()
-	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
+	s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
 	r, err := objstore.Probe(t.Context(), s, "p")
 	if err != nil || !r.Features.EnforcesChecksum || !r.Features.ConditionalPut {
 		t.Errorf("%+v, %v", r.Features, err)
 	}
-	if page, err := s.List(t.Context(), "", ""); err != nil || len(page.Objects) > 0 {
+	if page, err := s.List(t.Context(), "", "", objstore.ListOptions{}); err != nil || len(page.Objects) > 0 {
 		t.Errorf("left: %+v, %v", page, err)
 	}
 	for i := 0; ; i++ { // until two changes come within a second
 		key, began := fmt.Sprint("k", i), time.Now()
-		if err := s.Put(t.Context(), key, body(1, 1), objstore.PutOptions{}); err != nil {
+		if _, err := s.Put(t.Context(), key, body(1, 1), objstore.PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		if err := s.Delete(t.Context(), key); err != nil || time.Since(began) < time.Second {
@@ -83,7 +84,7 @@ func TestInspect(t *testing.T) {
 		"several_together": {m{"versioning": m{"enabled": true}, "defaultEventBasedHold": true}, []string{"versioned", "hold"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := open(t, gcs.Config{Bucket: srv.Bucket(c.settings), Endpoint: srv.Endpoint})
+			s := open(t, location.GCS{Bucket: srv.Bucket(c.settings), Endpoint: srv.Endpoint})
 			r, err := objstore.Probe(t.Context(), s, "tierfs")
 			if err != nil {
 				t.Fatal(err)
@@ -95,12 +96,12 @@ func TestInspect(t *testing.T) {
 	}
 	t.Run("may_not", func(t *testing.T) {
 		p := proxytest.Start(t, srv.Endpoint)
-		s := open(t, gcs.Config{Bucket: srv.Bucket(m{"defaultEventBasedHold": true}), Endpoint: p.URL})
+		s := open(t, location.GCS{Bucket: srv.Bucket(m{"defaultEventBasedHold": true}), Endpoint: p.URL})
 		p.SetFault(proxytest.Always("GET", errorHandler(403, "forbidden", "may not")))
-		if w := s.Inspect(t.Context(), "p"); len(w) > 0 {
+		if w, _ := s.Inspect(t.Context(), "p"); len(w) > 0 {
 			t.Errorf("%q", w)
 		}
-		_, unread := s.InspectSettings(t.Context(), "p")
+		_, unread := s.Inspect(t.Context(), "p")
 		checkLine(t, errors.New(strings.Join(unread, "; ")), "soft delete", "replication", "lack storage.buckets.get")
 	})
 }
@@ -112,28 +113,28 @@ func TestConfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
-		change func(*gcs.Config)
+		change func(*location.GCS)
 		want   string
 	}{
-		"no_bucket":             {func(c *gcs.Config) { c.Bucket = "" }, "store.gcs.bucket"},
-		"endpoint":              {func(c *gcs.Config) { c.Endpoint = "127.0.0.1:9000" }, "store.gcs.endpoint"},
-		"endpoint_secrets":      {func(c *gcs.Config) { c.Endpoint = "http://me:very-secret@127.0.0.1:9000" }, "store.gcs.endpoint"},
-		"endpoint_path":         {func(c *gcs.Config) { c.Endpoint = "https://127.0.0.1/storage/v1" }, "store.gcs.endpoint"},
-		"credentials_over_http": {func(c *gcs.Config) { c.CredentialsFile = bad }, "store.gcs.credentials_file"},
-		"no_file":               {func(c *gcs.Config) { c.Endpoint, c.CredentialsFile = "", "/none.json" }, "store.gcs.credentials_file"},
-		"bad_file":              {func(c *gcs.Config) { c.Endpoint, c.CredentialsFile = "", bad }, "store.gcs.credentials_file"},
-		"ca_file":               {func(c *gcs.Config) { c.CAFile = "/none.pem" }, "store.ca_file"},
-		"ca_file_empty":         {func(c *gcs.Config) { c.CAFile = "/dev/null" }, "store.ca_file"},
-		"proxy":                 {func(c *gcs.Config) { c.Proxy = "me:very-secret@proxy" }, "store.proxy"},
+		"no_bucket":             {func(c *location.GCS) { c.Bucket = "" }, "store.gcs.bucket"},
+		"endpoint":              {func(c *location.GCS) { c.Endpoint = "127.0.0.1:9000" }, "store.gcs.endpoint"},
+		"endpoint_secrets":      {func(c *location.GCS) { c.Endpoint = "http://me:very-secret@127.0.0.1:9000" }, "store.gcs.endpoint"},
+		"endpoint_path":         {func(c *location.GCS) { c.Endpoint = "https://127.0.0.1/storage/v1" }, "store.gcs.endpoint"},
+		"credentials_over_http": {func(c *location.GCS) { c.CredentialsFile = bad }, "store.gcs.credentials_file"},
+		"no_file":               {func(c *location.GCS) { c.Endpoint, c.CredentialsFile = "", "/none.json" }, "store.gcs.credentials_file"},
+		"bad_file":              {func(c *location.GCS) { c.Endpoint, c.CredentialsFile = "", bad }, "store.gcs.credentials_file"},
+		"ca_file":               {func(c *location.GCS) { c.CAFile = "/none.pem" }, "store.ca_file"},
+		"ca_file_empty":         {func(c *location.GCS) { c.CAFile = "/dev/null" }, "store.ca_file"},
+		"proxy":                 {func(c *location.GCS) { c.Proxy = "me:very-secret@proxy" }, "store.proxy"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg := gcs.Config{Bucket: "b", Endpoint: "http://127.0.0.1:1"}
+			cfg := location.GCS{Bucket: "b", Endpoint: "http://127.0.0.1:1"}
 			c.change(&cfg)
 			_, err := gcs.New(t.Context(), cfg)
 			checkLine(t, err, c.want)
 		})
 	}
-	s := open(t, gcs.Config{Bucket: "b", Endpoint: "http://127.0.0.1:1/"})
+	s := open(t, location.GCS{Bucket: "b", Endpoint: "http://127.0.0.1:1/"})
 	if got, want := fmt.Sprint(s), "gcs: bucket b at http://127.0.0.1:1"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
@@ -142,6 +143,6 @@ func TestConfig(t *testing.T) {
 // Calls fail while the server is down, and succeed after it restarts.
 func TestOutage(t *testing.T) {
 	srv := gcstest.Start(t)
-	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
+	s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
 	storetest.Outage(t, s, srv.Stop, srv.Restart)
 }

@@ -19,16 +19,16 @@ import (
 // Put implements objstore.Store with one upload request. If a conditional Put has no clear result,
 // a Head decides, because after a lost response the retry fails on the object that the first
 // attempt stored.
-func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	if err := objstore.CheckPut(key, body, opts); err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
 	p := &upload{key: key, body: body, opts: opts}
 	if err := p.computeChecksums(ctx); err != nil {
-		return fmt.Errorf("put %s: %w", key, err)
+		return objstore.PutResult{}, fmt.Errorf("put %s: %w", key, err)
 	}
-	err := s.creds.renewable.Try(func() error { return s.putOnce(ctx, p) })
-	return objstore.PutResult(ctx, s, key, body, opts, err)
+	result, err := wire.Try(&s.creds.renewable, func() (objstore.PutResult, error) { return s.putOnce(ctx, p) })
+	return result, objstore.ResolvePut(ctx, s, key, body, opts, err)
 }
 
 // upload is the state of a Put across its attempts.
@@ -58,22 +58,20 @@ func (p *upload) computeChecksums(ctx context.Context) error {
 	return err
 }
 
-func (s *Store) putOnce(ctx context.Context, p *upload) error {
+func (s *Store) putOnce(ctx context.Context, p *upload) (result objstore.PutResult, _ error) {
 	r := p.body.Reader()
 	defer r.Close() // the transport may still be reading
 	o, err := s.send(ctx, p, r)
 	switch {
 	case err != nil && r.Err() != nil && ctx.Err() == nil:
-		return fmt.Errorf("put %s: %w", p.key, r.Err())
+		return result, fmt.Errorf("put %s: %w", p.key, r.Err())
 	case err != nil:
-		return s.failure(ctx, "put", p.key, err)
+		return result, s.failure(ctx, "put", p.key, err)
 	case o.Name != p.key || o.Size != p.body.Size:
-		return fmt.Errorf("put %s: %w: the response describes %q with %d bytes", p.key, objstore.ErrTransient, o.Name, o.Size)
+		return result, fmt.Errorf("put %s: %w: the response describes %q with %d bytes", p.key, objstore.ErrTransient, o.Name, o.Size)
 	}
-	if o.CRC32C == form.EncodeCRC32C(p.sums.CRC32C) {
-		objstore.Confirm(ctx)
-	}
-	return nil
+	result.Verified = o.CRC32C == form.EncodeCRC32C(p.sums.CRC32C)
+	return result, nil
 }
 
 // send uploads the bytes of r, and returns the service's description of the new object.

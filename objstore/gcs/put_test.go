@@ -13,15 +13,16 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/gcs"
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // TestPutNowhere uploads to a bucket that does not exist.
 func TestPutNowhere(t *testing.T) {
-	s := open(t, gcs.Config{Bucket: "none", Endpoint: gcstest.Start(t).Endpoint})
-	wantErr(t, s.Put(t.Context(), "k", body(1, 10), absent), objstore.ErrConfig)
+	s := open(t, location.GCS{Bucket: "none", Endpoint: gcstest.Start(t).Endpoint})
+	wantErr(t, storetest.ErrOf(s.Put(t.Context(), "k", body(1, 10), absent)), objstore.ErrConfig)
 }
 
 // changing is a source that returns the declared bytes on the first pass, and the result of later
@@ -52,13 +53,13 @@ func (c *changing) ReadAt(p []byte, off int64) (int, error) {
 // sending.
 func TestPutLimited(t *testing.T) {
 	srv := gcstest.Start(t)
-	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
+	s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
 	b := body(3, 1_000_000)
 	sent := &changing{data: bytes.Repeat([]byte{3}, 1_000_000), later: func([]byte, int64) (int, error) {
 		return 0, errors.New("read for the second time")
 	}}
 	b.R, b.Unlimited = sent, b.R
-	if err := s.Put(t.Context(), "k", b, absent); err != nil {
+	if _, err := s.Put(t.Context(), "k", b, absent); err != nil {
 		t.Error(err)
 	}
 }
@@ -130,16 +131,16 @@ func putStream(t *testing.T, srv *gcstest.Server, enforced bool) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
-			s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
-			if err := s.Put(t.Context(), "old", body(9, 10), objstore.PutOptions{}); err != nil {
+			s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
+			if _, err := s.Put(t.Context(), "old", body(9, 10), objstore.PutOptions{}); err != nil {
 				t.Fatal(err)
 			}
 			for key, opts := range map[string]objstore.PutOptions{"old": {}, "new": {}, "absent": absent} {
 				ctx, cancel := context.WithCancel(t.Context())
-				wantErr(t, s.Put(ctx, key, sending(c.later(cancel)), opts), c.want)
+				wantErr(t, storetest.ErrOf(s.Put(ctx, key, sending(c.later(cancel)), opts)), c.want)
 				cancel()
 			}
-			page, err := s.List(t.Context(), "", "")
+			page, err := s.List(t.Context(), "", "", objstore.ListOptions{})
 			if err != nil || len(page.Objects) != 1 || page.Objects[0].Size != 10 {
 				t.Errorf("the store contains %+v, %v", page.Objects, err)
 			}
@@ -150,7 +151,7 @@ func putStream(t *testing.T, srv *gcstest.Server, enforced bool) {
 // A half-sent object is not visible.
 func TestPutHidden(t *testing.T) {
 	srv := gcstest.Start(t)
-	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
+	s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
 	half, finish := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	b := sending(func(data, p []byte, off int64) (int, error) {
@@ -160,7 +161,7 @@ func TestPutHidden(t *testing.T) {
 		return copy(p, data[off:]), nil
 	})
 	done := make(chan error, 1)
-	go func() { done <- s.Put(t.Context(), "k", b, objstore.PutOptions{}) }()
+	go func() { done <- storetest.ErrOf(s.Put(t.Context(), "k", b, objstore.PutOptions{})) }()
 	<-half
 	_, err := s.Head(t.Context(), "k")
 	close(finish)
@@ -177,7 +178,7 @@ func TestPutHidden(t *testing.T) {
 func TestIgnoredChecksums(t *testing.T) {
 	srv := gcstest.Start(t)
 	srv.IgnoreChecksums()
-	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
+	s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
 	r, err := objstore.Probe(t.Context(), s, "p")
 	if err != nil || r.Features != (objstore.Features{ReturnsChecksum: true, ConditionalPut: true, Metadata: true}) {
 		t.Fatalf("%+v, %v", r.Features, err)
@@ -187,7 +188,7 @@ func TestIgnoredChecksums(t *testing.T) {
 		p[0] ^= 1
 		return n, nil
 	})
-	if err := s.Put(t.Context(), "k", b, objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), "k", b, objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	wantErr(t, objstore.Verify(t.Context(), s, "k", b, r.Features, false), objstore.ErrChecksum)
@@ -197,7 +198,7 @@ func TestIgnoredChecksums(t *testing.T) {
 func TestPutCanceledWhileBlocked(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
-	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: p.URL})
+	s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: p.URL})
 	begun, release := make(chan struct{}), make(chan struct{})
 	p.SetFault(proxytest.Once("POST", func(_ http.ResponseWriter, r *http.Request) {
 		io.ReadFull(r.Body, make([]byte, 1000))
@@ -207,7 +208,7 @@ func TestPutCanceledWhileBlocked(t *testing.T) {
 	defer close(release)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- s.Put(ctx, "k", body(1, 64<<20), objstore.PutOptions{}) }()
+	go func() { done <- storetest.ErrOf(s.Put(ctx, "k", body(1, 64<<20), objstore.PutOptions{})) }()
 	<-begun
 	cancel()
 	select {
@@ -221,17 +222,17 @@ func TestPutCanceledWhileBlocked(t *testing.T) {
 // A body whose CRC-32C is known is read only to be sent, and what has changed since is refused.
 func TestPutKnownSum(t *testing.T) {
 	srv := gcstest.Start(t)
-	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
+	s := open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
 	content := bytes.Repeat([]byte("segment"), 100_000)
 	sum := crc32.Checksum(content, crc32.MakeTable(crc32.Castagnoli))
 	read := &countingReader{r: bytes.NewReader(content)}
 	b := objstore.BytesBody(content)
 	b.R, b.CRC32C = read, &sum
-	if err := s.Put(t.Context(), "k.log", b, objstore.PutOptions{}); err != nil || read.bytes.Load() != b.Size {
+	if _, err := s.Put(t.Context(), "k.log", b, objstore.PutOptions{}); err != nil || read.bytes.Load() != b.Size {
 		t.Errorf("%v, %d bytes were read of %d", err, read.bytes.Load(), b.Size)
 	}
 	content[0]++
-	if err := s.Put(t.Context(), "k.log", b, objstore.PutOptions{}); !errors.Is(err, objstore.ErrChecksum) {
+	if _, err := s.Put(t.Context(), "k.log", b, objstore.PutOptions{}); !errors.Is(err, objstore.ErrChecksum) {
 		t.Errorf("other bytes than those of the checksum: %v", err)
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fsouza/fake-gcs-server/fakestorage"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/gcs"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
@@ -28,6 +28,6 @@ func TestEmulator(t *testing.T) {
 		buckets++
 		name := fmt.Sprintf("bucket-%d", buckets)
 		fake.CreateBucketWithOpts(fakestorage.CreateBucketOpts{Name: name})
-		return open(t, gcs.Config{Bucket: name, Endpoint: srv.URL})
+		return open(t, location.GCS{Bucket: name, Endpoint: srv.URL})
 	})
 }

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/gcs"
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
@@ -26,7 +26,7 @@ func TestWire(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
 	bucket := srv.Bucket(nil)
-	s := open(t, gcs.Config{Bucket: bucket, Endpoint: p.URL})
+	s := open(t, location.GCS{Bucket: bucket, Endpoint: p.URL})
 	seen := make(chan *http.Request, 1)
 	resource := make(chan map[string]any, 1)
 	p.SetFault(func(w http.ResponseWriter, r *http.Request) bool {
@@ -52,7 +52,7 @@ func TestWire(t *testing.T) {
 		{IfAbsent: true, Metadata: map[string]string{"start": "42"}, StorageClass: "NEARLINE"}, {},
 	} {
 		b := body(7, 3<<20)
-		_ = s.Put(t.Context(), "d/k.log", b, opts) // only the request matters
+		_, _ = s.Put(t.Context(), "d/k.log", b, opts) // only the request matters
 		r, sent := <-seen, <-resource
 		if r.Method != "POST" || r.URL.Path != "/upload/storage/v1/b/"+bucket+"/o" || r.URL.Query().Get("uploadType") != "multipart" || r.URL.Query().Get("name") != "d/k.log" {
 			t.Errorf("%s %s", r.Method, r.URL)
@@ -103,7 +103,7 @@ func TestMemory(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
-	s := objstore.Decorate(open(t, gcs.Config{Bucket: "b", Endpoint: srv.URL}), objstore.Options{})
+	s := objstore.Decorate(open(t, location.GCS{Bucket: "b", Endpoint: srv.URL}), objstore.Options{})
 	storetest.Memory(t, s, size, 4<<20)
 }
 
@@ -112,6 +112,6 @@ func TestMemory(t *testing.T) {
 func TestConnections(t *testing.T) {
 	srv := gcstest.Start(t)
 	proxytest.CheckPools(t, srv.Endpoint, func(p *proxytest.Proxy, idle time.Duration) objstore.Store {
-		return open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: p.URL, IdleTimeout: idle})
+		return open(t, location.GCS{Bucket: srv.Bucket(nil), Endpoint: p.URL, IdleTimeout: idle})
 	})
 }

@@ -51,11 +51,11 @@ func (p *Proxy) checkExpiry(t *testing.T, s objstore.Store) {
 
 func useBothPools(t *testing.T, s objstore.Store) {
 	t.Helper()
-	if err := s.Put(t.Context(), "k", objstore.BytesBody([]byte("0123456789")), objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), "k", objstore.BytesBody([]byte("0123456789")), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	getOnce(t, s)
-	if _, err := s.List(t.Context(), "", ""); err != nil {
+	if _, err := s.List(t.Context(), "", "", objstore.ListOptions{}); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // Subject describes a backend and its server for tests with network faults.
@@ -70,10 +71,10 @@ type call struct {
 
 var calls = []call{
 	{"put", func(ctx context.Context, s objstore.Store, key string) error {
-		return s.Put(ctx, key, objstore.BytesBody(content), objstore.PutOptions{})
+		return storetest.ErrOf(s.Put(ctx, key, objstore.BytesBody(content), objstore.PutOptions{}))
 	}},
 	{"put_if_absent", func(ctx context.Context, s objstore.Store, key string) error {
-		return s.Put(ctx, key, objstore.BytesBody(content), objstore.PutOptions{IfAbsent: true})
+		return storetest.ErrOf(s.Put(ctx, key, objstore.BytesBody(content), objstore.PutOptions{IfAbsent: true}))
 	}},
 	{"get", func(ctx context.Context, s objstore.Store, _ string) error {
 		r, err := s.GetRange(ctx, intactKey, 10, 1000)
@@ -95,7 +96,7 @@ var calls = []call{
 		return err
 	}},
 	{"list", func(ctx context.Context, s objstore.Store, _ string) error {
-		page, err := s.List(ctx, "sound/", "")
+		page, err := s.List(ctx, "sound/", "", objstore.ListOptions{})
 		if err == nil && (len(page.Objects) != 1 || page.Objects[0].Key != intactKey || page.More) {
 			return errors.New("another listing")
 		}
@@ -127,7 +128,7 @@ func (s Subject) CheckFaults(t *testing.T, more ...Row) {
 		}
 	})
 	direct := s.Open(t, s.Server)
-	if err := direct.Put(t.Context(), intactKey, objstore.BytesBody(content), objstore.PutOptions{}); err != nil {
+	if _, err := direct.Put(t.Context(), intactKey, objstore.BytesBody(content), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	closed := s.Open(t, "http://"+ClosedPort(t))
@@ -168,7 +169,7 @@ type faultCase struct {
 func (m *faultCase) begin(key string) objstore.Store {
 	m.t.Helper()
 	if m.call.name == "delete" {
-		if err := m.direct.Put(m.t.Context(), key, objstore.BytesBody(nil), objstore.PutOptions{}); err != nil {
+		if _, err := m.direct.Put(m.t.Context(), key, objstore.BytesBody(nil), objstore.PutOptions{}); err != nil {
 			m.t.Fatal(err)
 		}
 	}
@@ -300,11 +301,11 @@ func (s Subject) CheckConditionalPut(t *testing.T, taken http.HandlerFunc) {
 	absent := objstore.PutOptions{IfAbsent: true}
 	t.Run("lost_response_on_an_existing_key", func(t *testing.T) {
 		st := s.Open(t, p.URL)
-		if err := st.Put(t.Context(), "taken", objstore.BytesBody([]byte("1")), absent); err != nil {
+		if _, err := st.Put(t.Context(), "taken", objstore.BytesBody([]byte("1")), absent); err != nil {
 			t.Fatal(err)
 		}
 		p.SetFault(Once(s.Put, p.LoseResponse))
-		err := st.Put(t.Context(), "taken", objstore.BytesBody([]byte("2")), absent)
+		_, err := st.Put(t.Context(), "taken", objstore.BytesBody([]byte("2")), absent)
 		if !errors.Is(err, objstore.ErrExists) {
 			t.Errorf("%v", err)
 		}
@@ -314,14 +315,14 @@ func (s Subject) CheckConditionalPut(t *testing.T, taken http.HandlerFunc) {
 		unknown := Once(s.Head, func(w http.ResponseWriter, _ *http.Request) { Reset(w) })
 		p.SetFault(func(w http.ResponseWriter, r *http.Request) bool { return lost(w, r) || unknown(w, r) })
 		retrying := objstore.WithRetry(s.Open(t, p.URL), objstore.RetryOptions{Base: time.Millisecond})
-		err := retrying.Put(t.Context(), "own", objstore.BytesBody([]byte("1")), absent)
+		_, err := retrying.Put(t.Context(), "own", objstore.BytesBody([]byte("1")), absent)
 		if err != nil || p.Count(s.Put) != 2 {
 			t.Errorf("%v after %d requests", err, p.Count(s.Put))
 		}
 	})
 	t.Run("taken_and_gone", func(t *testing.T) {
 		p.SetFault(Once(s.Put, taken))
-		err := s.Open(t, p.URL).Put(t.Context(), "gone", objstore.BytesBody([]byte("1")), absent)
+		_, err := s.Open(t, p.URL).Put(t.Context(), "gone", objstore.BytesBody([]byte("1")), absent)
 		if !errors.Is(err, objstore.ErrTransient) {
 			t.Errorf("%v", err)
 		}

@@ -3,7 +3,7 @@ package s3_test
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/objstore/s3"
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // The SDK reads AWS_CA_BUNDLE too when it searches for credentials, which it does only on demand.
@@ -11,5 +11,5 @@ func TestCABundleInAnyFormat(t *testing.T) {
 	t.Setenv("AWS_CA_BUNDLE", "../../internal/base/truststore/testdata/all.jks")
 	t.Setenv("AWS_ACCESS_KEY_ID", "id")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
-	open(t, s3.Config{Bucket: "b", Region: "r", Endpoint: "https://127.0.0.1:1"})
+	open(t, location.S3{Bucket: "b", Region: "r", Endpoint: "https://127.0.0.1:1"})
 }

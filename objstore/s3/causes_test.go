@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/s3"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
@@ -23,7 +24,7 @@ func errorDocument(code, message string) string {
 func serve(t *testing.T, class string, h http.HandlerFunc) *s3.Store {
 	srv := httptest.NewServer(h)
 	t.Cleanup(srv.Close)
-	return open(t, s3.Config{
+	return open(t, location.S3{
 		Bucket: s3test.Bucket, Endpoint: srv.URL, AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey, StorageClass: class,
 	})
 }
@@ -53,7 +54,7 @@ func TestLimits(t *testing.T) {
 		if !errors.Is(err, c.want) || objstore.Retryable(err) || objstore.Lacking(err) || puts.Load() != 1 {
 			t.Errorf("%s: %d PUTs, %v", c.code, puts.Load(), err)
 		}
-		if _, err := s.List(t.Context(), "", ""); errors.Is(err, objstore.ErrFull) {
+		if _, err := s.List(t.Context(), "", "", objstore.ListOptions{}); errors.Is(err, objstore.ErrFull) {
 			t.Errorf("%s: only a PUT needs space: %v", c.code, err)
 		}
 	}
@@ -134,7 +135,8 @@ func TestIntelligentTiering(t *testing.T) {
 			case last.Touches("tierfs") && strings.HasSuffix(last.String(), "archive class after 90 days"):
 				got = map[bool]string{false: "archives", true: "may archive"}[last.Conditional]
 			}
-			warned := strings.Contains(strings.Join(s.Inspect(t.Context(), "tierfs"), ""), "Intelligent-Tiering")
+			lines, _ := s.Inspect(t.Context(), "tierfs")
+			warned := strings.Contains(strings.Join(lines, ""), "Intelligent-Tiering")
 			if got != c.want || warned != strings.Contains(c.want, "archive") {
 				t.Errorf("got %q from %v, want %q; warned: %v", got, found, c.want, warned)
 			}

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/s3"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
@@ -55,7 +55,7 @@ func TestConfirm(t *testing.T) {
 				}
 			}))
 			defer srv.Close()
-			s := open(t, s3.Config{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"})
+			s := open(t, location.S3{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"})
 			if err := objstore.PutVerified(t.Context(), s, "k", b, objstore.PutOptions{}, c.features, c.always); err != nil {
 				t.Fatal(err)
 			}

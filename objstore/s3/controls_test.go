@@ -7,7 +7,7 @@ import (
 	"testing"
 	"unicode"
 
-	"github.com/tierfs/tierfs/objstore/s3"
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // XML allows the C1 control characters, such as U+009B, with which a terminal's commands begin.
@@ -23,7 +23,7 @@ func TestErrorsHaveNoControlCharacters(t *testing.T) {
 		_, _ = w.Write([]byte("<Error>" + fault + "</Error>"))
 	}))
 	defer server.Close()
-	s := open(t, s3.Config{Bucket: "bucket", Region: "r", Endpoint: server.URL, AccessKey: "a", SecretKey: "s"})
+	s := open(t, location.S3{Bucket: "bucket", Region: "r", Endpoint: server.URL, AccessKey: "a", SecretKey: "s"})
 
 	_, errGet := s.GetRange(t.Context(), "k", 0, 1)
 	for _, err := range []error{errGet, s.Delete(t.Context(), "a", "b")} {

@@ -21,6 +21,7 @@ import (
 	"github.com/aws/smithy-go"
 	"github.com/tierfs/tierfs/internal/base/truststore"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
@@ -37,7 +38,7 @@ func regionOfEndpoint() string {
 }
 
 // awsConfig resolves the credentials and the region, which is "" if the SDK finds none either.
-func awsConfig(ctx context.Context, cfg Config, pool *http.Transport) (aws.Config, *wire.Renewable, error) {
+func awsConfig(ctx context.Context, cfg location.S3, pool *http.Transport) (aws.Config, *wire.Renewable, error) {
 	if selfContained(cfg) && cfg.RoleARN == "" {
 		keys := credentials.NewStaticCredentialsProvider(cfg.AccessKey, cfg.SecretKey, "")
 		return aws.Config{Region: cfg.Region, Credentials: keys}, &wire.Renewable{}, nil

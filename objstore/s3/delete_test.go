@@ -24,7 +24,7 @@ func TestDeleteOneByOne(t *testing.T) {
 	s := through(t, p, srv)
 	keys := []string{"a", "b", "missing", "c"}
 	for _, k := range []string{"a", "b", "c", "d"} {
-		if err := s.Put(t.Context(), k, body(1, 1), objstore.PutOptions{}); err != nil {
+		if _, err := s.Put(t.Context(), k, body(1, 1), objstore.PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -34,7 +34,7 @@ func TestDeleteOneByOne(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	page, err := s.List(t.Context(), "", "")
+	page, err := s.List(t.Context(), "", "", objstore.ListOptions{})
 	if err != nil || len(page.Objects) != 1 || page.Objects[0].Key != "d" {
 		t.Fatalf("%+v, %v", page, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/s3"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/objstore/wire"
@@ -27,7 +28,7 @@ func refusing(t *testing.T, sse string, status int, code string, matches func(*h
 		fmt.Fprintf(w, "<Error><Code>%s</Code><Message>no</Message></Error>", code)
 	}))
 	t.Cleanup(srv.Close)
-	return open(t, s3.Config{Bucket: s3test.Bucket, Endpoint: srv.URL, AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey, SSE: sse})
+	return open(t, location.S3{Bucket: s3test.Bucket, Endpoint: srv.URL, AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey, SSE: sse})
 }
 
 func TestPolicyRequiresEncryption(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 const (
@@ -19,12 +21,12 @@ var onlyVirtual = regexp.MustCompile(`(?i)^https?://s3-(fips|accelerate)[.-]([a-
 
 // selfContained reports whether the settings have keys and a region. The endpoint then never comes
 // from the SDK's variables or files, because that could move an existing volume to another store.
-func selfContained(cfg Config) bool { return cfg.AccessKey != "" && cfg.Region != "" }
+func selfContained(cfg location.S3) bool { return cfg.AccessKey != "" && cfg.Region != "" }
 
 func isTrue(variable string) bool { return strings.EqualFold(os.Getenv(variable), "true") }
 
 // setEndpoint selects the endpoint and the URL style.
-func setEndpoint(o *s3.Options, cfg Config) {
+func setEndpoint(o *s3.Options, cfg location.S3) {
 	if cfg.Endpoint != "" {
 		o.BaseEndpoint = aws.String(cfg.Endpoint)
 	} else if selfContained(cfg) {
@@ -57,7 +59,7 @@ func setEndpoint(o *s3.Options, cfg Config) {
 
 // ignoredVariables returns a warning for each variable of the SDK that should select the endpoint,
 // and has no effect. endpoint is the one in use, or "" for that of the region.
-func ignoredVariables(cfg Config, endpoint string) (warnings []string) {
+func ignoredVariables(cfg location.S3, endpoint string) (warnings []string) {
 	name := firstSet("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
 	expected := name != "" && !isTrue("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")
 	if expected && endpoint == "" && selfContained(cfg) {

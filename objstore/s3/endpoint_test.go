@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/s3"
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 const (
@@ -54,7 +54,7 @@ func TestEndpointVariables(t *testing.T) {
 				w.WriteHeader(http.StatusBadGateway)
 			}))
 			defer proxy.Close()
-			cfg := s3.Config{Bucket: "bucket", Region: "us-east-2", Endpoint: c.endpoint, Proxy: proxy.URL}
+			cfg := location.S3{Bucket: "bucket", Region: "us-east-2", Endpoint: c.endpoint, Proxy: proxy.URL}
 			if !strings.HasPrefix(c.variables, keys) {
 				cfg.AccessKey, cfg.SecretKey = "a", "s"
 			}
@@ -66,7 +66,8 @@ func TestEndpointVariables(t *testing.T) {
 			}
 
 			// A probe that fails has no warnings, so its error must have the advice too.
-			warnings := strings.Join(s.Inspect(t.Context(), ""), "\n")
+			lines, _ := s.Inspect(t.Context(), "")
+			warnings := strings.Join(lines, "\n")
 			for _, text := range []string{warnings, err.Error()} {
 				if !strings.Contains(text, c.warning) || strings.Contains(text, "ignored") != (c.warning != "") {
 					t.Errorf("got %q, want the warning %q", text, c.warning)

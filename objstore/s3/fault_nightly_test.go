@@ -15,7 +15,7 @@ func TestFaults(t *testing.T) {
 	srv := s3test.Start(t)
 	cfg := config(srv, srv.Bucket(t))
 	probed := open(t, cfg) // after a successful upload, errors are not attributed to missing features
-	if err := probed.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
+	if _, err := probed.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	subject := proxytest.Subject{Server: srv.Endpoint, Put: "PUT", Head: "HEAD", Head503: objstore.ErrThrottled, Says: errorHandler, Open: func(t testing.TB, origin string) objstore.Store {

@@ -28,10 +28,10 @@ func TestHeadFaults(t *testing.T) {
 	srv := s3test.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
 	s := through(t, p, srv)
-	if err := s.Put(t.Context(), "k", body(1, 10), objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), "k", body(1, 10), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Put(t.Context(), "empty", body(1, 0), objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), "empty", body(1, 0), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	head := func(status int) func(http.ResponseWriter, *http.Request) {
@@ -84,7 +84,7 @@ func TestRetryAfterHeader(t *testing.T) {
 		errorHandler(503, "SlowDown")(w, r)
 		return true
 	})
-	_, err := s.List(t.Context(), "", "")
+	_, err := s.List(t.Context(), "", "", objstore.ListOptions{})
 	if !errors.Is(err, objstore.ErrThrottled) || objstore.RetryAfter(err) != 17*time.Second {
 		t.Fatalf("%v, come back after %v", err, objstore.RetryAfter(err))
 	}
@@ -105,17 +105,17 @@ func TestListFaults(t *testing.T) {
 		}
 	}
 	p.SetFault(proxytest.Always("GET", listing("a/1", "a/2", "a/3", "b/1")))
-	page, err := s.List(t.Context(), "a/", "a/1")
+	page, err := s.List(t.Context(), "a/", "a/1", objstore.ListOptions{})
 	if err != nil || len(page.Objects) != 2 || page.Objects[0].Key != "a/2" {
 		t.Errorf("%+v, %v", page, err)
 	}
 	p.SetFault(proxytest.Always("GET", listing("a/2", "a/1")))
-	_, err = s.List(t.Context(), "", "")
+	_, err = s.List(t.Context(), "", "", objstore.ListOptions{})
 	wantErr(t, err, objstore.ErrUnsupported)
 	p.SetFault(proxytest.Always("GET", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>")
 	}))
-	_, err = s.List(t.Context(), "", "")
+	_, err = s.List(t.Context(), "", "", objstore.ListOptions{})
 	wantErr(t, err, objstore.ErrTransient)
 }
 

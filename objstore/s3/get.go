@@ -103,7 +103,7 @@ func (s *Store) headOnce(ctx context.Context, d *dialect, key string) (objstore.
 	info.CRC64NVME, info.HasCRC = wire.ParseCRC64(aws.ToString(out.ChecksumCRC64NVME))
 	takeCRC(&info)
 	info.Archived = archived(out)
-	announce(ctx, out.Expiration, info.Modified)
+	info.Expiration = expiration(out.Expiration, info.Modified)
 	return info, nil
 }
 

@@ -13,15 +13,9 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Inspect implements objstore.Inspector with the warnings of [Store.InspectSettings].
-func (s *Store) Inspect(ctx context.Context, prefix string) []string {
-	warnings, _ := s.InspectSettings(ctx, prefix)
-	return warnings
-}
-
-// InspectSettings warns about ignored variables of the SDK, versioning, replication, object lock and
+// Inspect warns about ignored variables of the SDK, versioning, replication, object lock and
 // lifecycle rules. unread names the billed settings that could not be read, each with the reason.
-func (s *Store) InspectSettings(ctx context.Context, prefix string) (warnings, unread []string) {
+func (s *Store) Inspect(ctx context.Context, prefix string) (warnings, unread []string) {
 	warnings = slices.Clone(s.ignored)
 	rules, rulesErr := s.enabledRules(ctx)
 	v, err := bucketSetting(ctx, s, s.get.GetBucketVersioning, &s3.GetBucketVersioningInput{Bucket: &s.cfg.Bucket})
@@ -120,7 +114,7 @@ func bucketSetting[In, Out any](ctx context.Context, s *Store, get func(context.
 // isArchive reports whether objects in a class must be restored before they can be read.
 func isArchive[Class ~string](c Class) bool { return c == "GLACIER" || c == "DEEP_ARCHIVE" }
 
-// KeepsDeleted implements objstore.DeletedKeeper.
+// KeepsDeleted implements objstore.Service.
 func (s *Store) KeepsDeleted(ctx context.Context) ([]objstore.KeepingSetting, error) {
 	v, err := bucketSetting(ctx, s, s.get.GetBucketVersioning, &s3.GetBucketVersioningInput{Bucket: &s.cfg.Bucket})
 	switch {

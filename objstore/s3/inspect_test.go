@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/objstore/s3"
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // settings is a bucket that only has settings, by the parameter that asks for each.
@@ -84,8 +84,8 @@ func TestInspect(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			srv := httptest.NewServer(c.settings)
 			defer srv.Close()
-			s := open(t, s3.Config{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"})
-			if got := s.Inspect(t.Context(), "tierfs"); !slices.EqualFunc(got, c.want, strings.Contains) {
+			s := open(t, location.S3{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"})
+			if got, _ := s.Inspect(t.Context(), "tierfs"); !slices.EqualFunc(got, c.want, strings.Contains) {
 				t.Errorf("%q, want %q", got, c.want)
 			}
 		})
@@ -96,7 +96,7 @@ func TestKeepsDeleted(t *testing.T) {
 	for status, want := range map[string]struct{ keeps, unchecked bool }{"": {}, "Enabled": {keeps: true}, "Suspended": {unchecked: true}} {
 		srv := httptest.NewServer(settings{"versioning": "<VersioningConfiguration><Status>" + status + "</Status></VersioningConfiguration>"})
 		defer srv.Close()
-		got, err := open(t, s3.Config{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"}).KeepsDeleted(t.Context())
+		got, err := open(t, location.S3{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"}).KeepsDeleted(t.Context())
 		if (len(got) > 0) != want.keeps || (err != nil) != want.unchecked {
 			t.Errorf("%q: got %v, %v", status, got, err)
 		}

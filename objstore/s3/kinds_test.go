@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/s3"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
@@ -26,9 +27,9 @@ var kinds = map[string]s3test.Kind{
 }
 
 // memory opens the bucket of a new store of a kind.
-func memory(t testing.TB, kind s3test.Kind, change ...func(*s3.Config)) (*s3.Store, *s3test.Memory) {
+func memory(t testing.TB, kind s3test.Kind, change ...func(*location.S3)) (*s3.Store, *s3test.Memory) {
 	m := s3test.StartMemory(t, kind)
-	cfg := s3.Config{Bucket: s3test.Bucket, Endpoint: m.URL, AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey}
+	cfg := location.S3{Bucket: s3test.Bucket, Endpoint: m.URL, AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey}
 	if kind.OnlyVirtual.Status != 0 { // the proxy reaches the virtual host, which has no DNS entry
 		cfg.Endpoint, cfg.Proxy = "http://oss.test", m.URL
 	}
@@ -91,10 +92,10 @@ func TestProbeOfKinds(t *testing.T) {
 // too.
 func TestHeadDetectsDialect(t *testing.T) {
 	s, m := memory(t, kinds["backblaze"])
-	if err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	s = open(t, s3.Config{Bucket: s3test.Bucket, Endpoint: m.URL, AccessKey: "a", SecretKey: "s"})
+	s = open(t, location.S3{Bucket: s3test.Bucket, Endpoint: m.URL, AccessKey: "a", SecretKey: "s"})
 	for range 2 {
 		if info, err := s.Head(t.Context(), "k"); err != nil || info.Size != 1 {
 			t.Fatalf("%+v, %v", info, err)
@@ -116,10 +117,10 @@ func TestDeleteObjects(t *testing.T) {
 // An error that is unrelated to checksums does not disable them.
 func TestUnclearRefusal(t *testing.T) {
 	s, m := memory(t, s3test.Kind{RefusesConditions: true})
-	if err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{IfAbsent: true}); !errors.Is(err, objstore.ErrUnsupported) {
+	if _, err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{IfAbsent: true}); !errors.Is(err, objstore.ErrUnsupported) {
 		t.Fatal(err)
 	}
-	if err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if info, err := s.Head(t.Context(), "k"); err != nil || !info.HasCRC {
@@ -134,7 +135,7 @@ func TestProxyLimit(t *testing.T) {
 	if _, err := objstore.Probe(t.Context(), s, ""); err != nil {
 		t.Fatal(err)
 	}
-	err := s.Put(t.Context(), "k", body(1, 3<<20), objstore.PutOptions{})
+	_, err := s.Put(t.Context(), "k", body(1, 3<<20), objstore.PutOptions{})
 	wantErr(t, err, objstore.ErrTooLarge)
 	checkLine(t, err, "client_max_body_size", "413")
 }
@@ -152,7 +153,7 @@ func TestRegion(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("AWS_REGION", c.env)
 			t.Setenv("AWS_DEFAULT_REGION", "")
-			s, m := memory(t, s3test.Kind{Region: c.wants}, func(cfg *s3.Config) { cfg.Region = c.set })
+			s, m := memory(t, s3test.Kind{Region: c.wants}, func(cfg *location.S3) { cfg.Region = c.set })
 			_, err := s.Head(t.Context(), "k") // the response does not name the region
 			if c.problem != "" {
 				checkLine(t, err, c.problem)
@@ -163,7 +164,7 @@ func TestRegion(t *testing.T) {
 				t.Errorf("%d requests were refused", m.Refused())
 			}
 			before := m.Refused()
-			if _, err := s.List(t.Context(), "", ""); err != nil || m.Refused() != before {
+			if _, err := s.List(t.Context(), "", "", objstore.ListOptions{}); err != nil || m.Refused() != before {
 				t.Errorf("%v; what was found out is tried again", err)
 			}
 		})
@@ -174,7 +175,7 @@ func TestRegion(t *testing.T) {
 // settings say otherwise.
 func TestVirtualOnly(t *testing.T) {
 	via := func(style string) *s3.Store {
-		s, _ := memory(t, kinds["alibaba"], func(cfg *s3.Config) { cfg.URLStyle = style })
+		s, _ := memory(t, kinds["alibaba"], func(cfg *location.S3) { cfg.URLStyle = style })
 		return s
 	}
 	for _, style := range []string{"", "auto", "virtual"} {
@@ -188,7 +189,7 @@ func TestVirtualOnly(t *testing.T) {
 
 // Directory buckets can never work, and are rejected with a one-line error.
 func TestDirectoryBucket(t *testing.T) {
-	_, err := s3.New(t.Context(), s3.Config{Bucket: "logs--usw2-az1--x-s3", Region: "us-west-2", AccessKey: "a", SecretKey: "s"})
+	_, err := s3.New(t.Context(), location.S3{Bucket: "logs--usw2-az1--x-s3", Region: "us-west-2", AccessKey: "a", SecretKey: "s"})
 	checkLine(t, err, "store.s3.bucket", "directory bucket")
 }
 
@@ -206,8 +207,8 @@ func TestSilentCredentials(t *testing.T) {
 	defer silent.Close()
 	defer close(release)
 	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", silent.URL+"/keys")
-	s := open(t, s3.Config{Bucket: "b", Endpoint: "http://127.0.0.1:1"})
-	err := s.Put(ctx, "k", body(1, 1), objstore.PutOptions{})
+	s := open(t, location.S3{Bucket: "b", Endpoint: "http://127.0.0.1:1"})
+	_, err := s.Put(ctx, "k", body(1, 1), objstore.PutOptions{})
 	wantErr(t, err, context.DeadlineExceeded)
 	checkLine(t, err, "credentials", "container service")
 	if strings.Contains(err.Error(), "endpoint") {

@@ -110,26 +110,27 @@ var (
 	expiryRule = regexp.MustCompile(`rule-id="([^"]*)"`)
 )
 
-// announcePut reports the rule in the response to a PUT that took the given time. The response does
-// not say when the object was stored, so it is ignored if the upload may have spanned midnight.
-func announcePut(ctx context.Context, out *s3.PutObjectOutput, took time.Duration) {
+// expirationOfPut returns the rule in the response to a PUT that took the given time. The response
+// does not say when the object was stored, so it is ignored if the upload may have spanned midnight.
+func expirationOfPut(out *s3.PutObjectOutput, took time.Duration) *lifecycle.Rule {
 	responded, _ := awsmiddleware.GetServerTime(out.ResultMetadata)
 	sinceMidnight := responded.Sub(responded.Truncate(lifecycle.Day))
-	if sinceMidnight > took+time.Second {
-		announce(ctx, out.Expiration, responded)
+	if sinceMidnight <= took+time.Second {
+		return nil
 	}
+	return expiration(out.Expiration, responded)
 }
 
-// announce reports the rule in the header x-amz-expiration of an object that was stored at the given
-// time. The store rounds the expiry up to the next midnight.
-func announce(ctx context.Context, header *string, stored time.Time) {
+// expiration returns the rule in the header x-amz-expiration of an object that was stored at the given
+// time, or nil. The store rounds the expiry up to the next midnight.
+func expiration(header *string, stored time.Time) *lifecycle.Rule {
 	date := expiryDate.FindStringSubmatch(aws.ToString(header))
 	if date == nil {
-		return
+		return nil
 	}
 	expiry, err := http.ParseTime(date[1])
 	if err != nil || stored.IsZero() {
-		return
+		return nil
 	}
 	rule := lifecycle.Rule{After: max(expiry.Sub(stored)-time.Second, 0).Truncate(lifecycle.Day)}
 	if id := expiryRule.FindStringSubmatch(*header); id != nil {
@@ -139,5 +140,5 @@ func announce(ctx context.Context, header *string, stored time.Time) {
 		}
 		rule.Name = ruleName(name)
 	}
-	lifecycle.Announce(ctx, rule)
+	return &rule
 }

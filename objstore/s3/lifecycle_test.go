@@ -8,7 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/lifecycle"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/s3"
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // The responses to PUT and HEAD yield the days of the rule, although the store rounds the expiry up.
@@ -19,8 +19,8 @@ func TestAnnouncedExpiry(t *testing.T) {
 	)
 	for _, c := range []struct{ stored, header, want string }{
 		{"Thu, 01 Jan 2026 12:00:00 GMT", header, "[" + rule + " " + rule + "]"},
-		{"Thu, 01 Jan 2026 00:00:00 GMT", header, "[" + rule + "]"}, // the PUT may have begun on the day before
-		{"Thu, 01 Jan 2026 12:00:00 GMT", "NotImplemented", "[]"},
+		{"Thu, 01 Jan 2026 00:00:00 GMT", header, "[<nil> " + rule + "]"}, // the PUT may have begun on the day before
+		{"Thu, 01 Jan 2026 12:00:00 GMT", "NotImplemented", "[<nil> <nil>]"},
 	} {
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			for name, value := range map[string]string{"ETag": `"1"`, "Date": c.stored, "Last-Modified": c.stored, "X-Amz-Expiration": c.header} {
@@ -28,11 +28,10 @@ func TestAnnouncedExpiry(t *testing.T) {
 			}
 		}))
 		t.Cleanup(srv.Close)
-		s := open(t, s3.Config{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"})
-		var got []lifecycle.Rule
-		ctx := lifecycle.Observe(t.Context(), func(r lifecycle.Rule) { got = append(got, r) })
-		putErr := s.Put(ctx, "k", objstore.BytesBody(nil), objstore.PutOptions{})
-		_, headErr := s.Head(ctx, "k")
+		s := open(t, location.S3{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"})
+		result, putErr := s.Put(t.Context(), "k", objstore.BytesBody(nil), objstore.PutOptions{})
+		info, headErr := s.Head(t.Context(), "k")
+		got := []*lifecycle.Rule{result.Expiration, info.Expiration}
 		if putErr != nil || headErr != nil || fmt.Sprint(got) != c.want {
 			t.Errorf("%+v: got %v, %v, %v", c, got, putErr, headErr)
 		}

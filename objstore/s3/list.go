@@ -13,7 +13,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 	"github.com/dustin/go-humanize/english"
-	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/wire"
@@ -22,10 +21,10 @@ import (
 // List implements objstore.Store with ListObjectsV2. It drops keys up to after and keys outside
 // prefix from the response. It fails with ErrUnsupported if the keys do not ascend, because such a
 // listing may be incomplete. SeaweedFS and rclone are listed one directory at a time.
-func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (s *Store) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	return withDialect(ctx, s, func(d *dialect) (objstore.Page, error) {
 		return wire.Try(s.creds, func() (objstore.Page, error) {
-			if delimiter.Allowed(ctx, after) {
+			if opts.Delimited && after == "" {
 				return s.listDelimited(ctx, d, prefix)
 			}
 			return s.listOnce(ctx, d, prefix, after, objstore.PageSize)
@@ -55,8 +54,7 @@ func (s *Store) listDelimited(ctx context.Context, d *dialect, prefix string) (p
 	for _, e := range entries {
 		page.Objects = append(page.Objects, e.Info)
 	}
-	page.Objects = delimiter.Sorted(prefix, page.Objects)
-	return page, nil
+	return wire.DelimitedPage(prefix, page.Objects), nil
 }
 
 // listOnce returns a page of up to size keys. It makes one request, and further requests only while

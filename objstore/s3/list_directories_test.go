@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/s3"
 )
 
@@ -90,7 +91,7 @@ func (s *seaweed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *seaweed) open(t *testing.T) *s3.Store {
 	srv := httptest.NewServer(s)
 	t.Cleanup(srv.Close)
-	return open(t, s3.Config{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"})
+	return open(t, location.S3{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"})
 }
 
 // expectListing pages through a listing, and compares it with the keys in byte order.
@@ -101,7 +102,7 @@ func (s *seaweed) expectListing(t *testing.T, store objstore.Store, prefix, afte
 	})
 	var got []string
 	for last, more := after, true; more; {
-		page, err := objstore.NextPage(t.Context(), store, prefix, last)
+		page, err := objstore.NextPage(t.Context(), store, prefix, last, objstore.ListOptions{})
 		if err != nil || len(page.Objects) > objstore.PageSize {
 			t.Fatalf("prefix %q after %q: %d objects, %v", prefix, last, len(page.Objects), err)
 		}
@@ -162,7 +163,7 @@ func TestListSeaweedFSReadsOnePage(t *testing.T) {
 	for _, dir := range numbered("v/t-%02d/", 40) {
 		s.keys = append(s.keys, numbered(dir+"%03d", 200)...)
 	}
-	page, err := s.open(t).List(t.Context(), "v/", "v/t-10/100")
+	page, err := s.open(t).List(t.Context(), "v/", "v/t-10/100", objstore.ListOptions{})
 	if err != nil || len(page.Objects) != objstore.PageSize || !page.More || s.sent.Load() > 3*objstore.PageSize {
 		t.Errorf("%d objects of %d sent, more %v, %v", len(page.Objects), s.sent.Load(), page.More, err)
 	}
@@ -180,13 +181,13 @@ type overdueLister struct {
 	pages    int
 }
 
-func (h *overdueLister) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (h *overdueLister) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	h.pages++
 	ctx = context.WithoutCancel(ctx)
 	if h.deadline {
 		ctx = overdue{ctx}
 	}
-	return h.Store.List(ctx, prefix, after)
+	return h.Store.List(ctx, prefix, after, opts)
 }
 
 // A slow store yields short pages instead of a timeout, by the caller's deadline or WithDeadline's.
@@ -214,7 +215,7 @@ func TestRclone(t *testing.T) {
 		fmt.Fprint(w, "234")
 	}))
 	t.Cleanup(srv.Close)
-	store := open(t, s3.Config{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"})
+	store := open(t, location.S3{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"})
 	(&seaweed{keys: []string{"old", "new"}}).expectListing(t, store, "", "")
 	body, err := store.GetRange(t.Context(), "old", 2, 3)
 	if err != nil {
@@ -228,7 +229,7 @@ func TestRclone(t *testing.T) {
 
 func TestListSeaweedFSFailsWithOneDirectory(t *testing.T) {
 	s := &seaweed{server: seaweedServer, keys: misordered, failing: "v/txn-1-0/i/"}
-	page, err := s.open(t).List(t.Context(), "v/", "")
+	page, err := s.open(t).List(t.Context(), "v/", "", objstore.ListOptions{})
 	if !errors.Is(err, objstore.ErrTransient) || len(page.Objects) > 0 {
 		t.Errorf("%d objects, %v", len(page.Objects), err)
 	}
@@ -238,7 +239,7 @@ func TestListSeaweedFSFailsWithOneDirectory(t *testing.T) {
 func TestListRefusesAnotherOrder(t *testing.T) {
 	store := (&seaweed{server: "nginx", keys: misordered}).open(t)
 	for _, after := range []string{"", "v/txn-1/i/0.log"} {
-		_, err := store.List(t.Context(), "v/", after)
+		_, err := store.List(t.Context(), "v/", after, objstore.ListOptions{})
 		if !errors.Is(err, objstore.ErrUnsupported) || !strings.Contains(err.Error(), "header Server") {
 			t.Errorf("after %q: %v", after, err)
 		}

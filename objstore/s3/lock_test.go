@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/s3"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
@@ -42,7 +42,7 @@ func TestObjectLock(t *testing.T) {
 				}
 			}))
 			defer srv.Close()
-			cfg := s3.Config{Bucket: s3test.Bucket, Endpoint: srv.URL, AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey}
+			cfg := location.S3{Bucket: s3test.Bucket, Endpoint: srv.URL, AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey}
 			s := open(t, cfg)
 
 			_, probeErr := objstore.Probe(t.Context(), s, "p")

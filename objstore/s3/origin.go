@@ -5,11 +5,13 @@ import (
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // origins returns a replacer for error hints. It replaces the name of each setting that is not set
 // with the origin of the value that the AWS SDK found instead. cfg is as the user gave it.
-func origins(cfg Config, base aws.Config, endpoint string) *strings.Replacer {
+func origins(cfg location.S3, base aws.Config, endpoint string) *strings.Replacer {
 	var pairs []string
 	if c, ok := base.Credentials.(*chain); ok && (cfg.AccessKey == "" || c.role != nil) {
 		source := sourceOf(c.provider)

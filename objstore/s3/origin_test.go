@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/s3"
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // An error names the variable or the profile that gave the wrong value, not a setting that is unset.
@@ -39,11 +39,11 @@ func TestErrorNamesTheOrigin(t *testing.T) {
 				t.Setenv("AWS_ACCESS_KEY_ID", "a")
 				t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong-secret")
 			}
-			s := open(t, s3.Config{Bucket: "b"})
+			s := open(t, location.S3{Bucket: "b"})
 			if !strings.Contains(s.String(), srv.URL) { // no request may leave this machine
 				t.Fatalf("the store is %s", s)
 			}
-			err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{})
+			_, err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{})
 			checkLine(t, err, c.want)
 			if strings.Contains(err.Error(), "store.s3.") {
 				t.Errorf("a setting that is not set is blamed: %v", err)

@@ -36,7 +36,7 @@ func TestPermissions(t *testing.T) {
 		t.Fatalf("with %q: %v", all, err)
 	}
 	// so that there is something to read
-	if err := s.Put(t.Context(), "p/k", body(1, 1), objstore.PutOptions{IfAbsent: true}); err != nil {
+	if _, err := s.Put(t.Context(), "p/k", body(1, 1), objstore.PutOptions{IfAbsent: true}); err != nil {
 		t.Error(err)
 	}
 	if _, err := s.Head(t.Context(), "p/missing"); !errors.Is(err, objstore.ErrNotFound) {

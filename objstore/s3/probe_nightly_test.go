@@ -15,8 +15,8 @@ import (
 
 	"github.com/tierfs/tierfs/internal/testutil/testserver"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
-	"github.com/tierfs/tierfs/objstore/s3"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
@@ -32,20 +32,20 @@ func TestProbe(t *testing.T) {
 	defer empty.Close()
 	cases := []struct {
 		name   string
-		change func(*s3.Config)
+		change func(*location.S3)
 		want   []string
 		kind   error
 	}{
-		{"bucket", func(c *s3.Config) { c.Bucket = "no-such-bucket" }, []string{"store.s3.bucket", `"no-such-bucket"`}, objstore.ErrConfig},
-		{"access_key", func(c *s3.Config) { c.AccessKey = "somebody" }, []string{"store.s3.access_key"}, objstore.ErrAuth},
-		{"secret_key", func(c *s3.Config) { c.SecretKey = "wrong-secret" }, []string{"store.s3.secret_key"}, objstore.ErrAuth},
-		{"region", func(c *s3.Config) { c.Region = "eu-nowhere-1" }, []string{"store.s3.region"}, objstore.ErrConfig},
-		{"endpoint_refused", func(c *s3.Config) { c.Endpoint = "http://" + proxytest.ClosedPort(t) }, []string{"store.s3.endpoint", "connection refused"}, objstore.ErrTransient},
-		{"endpoint_unknown_host", func(c *s3.Config) { c.Endpoint = "http://nowhere.onion.:9000" }, []string{"store.s3.endpoint"}, objstore.ErrTransient},
-		{"endpoint_without_tls", func(c *s3.Config) { c.Endpoint = strings.Replace(c.Endpoint, "http:", "https:", 1) }, []string{"store.s3.endpoint", "TLS"}, objstore.ErrConfig},
-		{"endpoint_is_a_web_site", func(c *s3.Config) { c.Endpoint = site.URL }, []string{"endpoint"}, objstore.ErrConfig},
-		{"endpoint_knows_nothing", func(c *s3.Config) { c.Endpoint = empty.URL }, []string{"store.s3.endpoint"}, nil},
-		{"endpoint_is_silent", func(c *s3.Config) { c.Endpoint = "http://" + proxytest.SilentPort(t) }, []string{strings.TrimPrefix("http://127.0.0.1", "http://")}, objstore.ErrTransient},
+		{"bucket", func(c *location.S3) { c.Bucket = "no-such-bucket" }, []string{"store.s3.bucket", `"no-such-bucket"`}, objstore.ErrConfig},
+		{"access_key", func(c *location.S3) { c.AccessKey = "somebody" }, []string{"store.s3.access_key"}, objstore.ErrAuth},
+		{"secret_key", func(c *location.S3) { c.SecretKey = "wrong-secret" }, []string{"store.s3.secret_key"}, objstore.ErrAuth},
+		{"region", func(c *location.S3) { c.Region = "eu-nowhere-1" }, []string{"store.s3.region"}, objstore.ErrConfig},
+		{"endpoint_refused", func(c *location.S3) { c.Endpoint = "http://" + proxytest.ClosedPort(t) }, []string{"store.s3.endpoint", "connection refused"}, objstore.ErrTransient},
+		{"endpoint_unknown_host", func(c *location.S3) { c.Endpoint = "http://nowhere.onion.:9000" }, []string{"store.s3.endpoint"}, objstore.ErrTransient},
+		{"endpoint_without_tls", func(c *location.S3) { c.Endpoint = strings.Replace(c.Endpoint, "http:", "https:", 1) }, []string{"store.s3.endpoint", "TLS"}, objstore.ErrConfig},
+		{"endpoint_is_a_web_site", func(c *location.S3) { c.Endpoint = site.URL }, []string{"endpoint"}, objstore.ErrConfig},
+		{"endpoint_knows_nothing", func(c *location.S3) { c.Endpoint = empty.URL }, []string{"store.s3.endpoint"}, nil},
+		{"endpoint_is_silent", func(c *location.S3) { c.Endpoint = "http://" + proxytest.SilentPort(t) }, []string{strings.TrimPrefix("http://127.0.0.1", "http://")}, objstore.ErrTransient},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestRegionOfARealServer(t *testing.T) {
 		}
 	})
 
-	store := open(t, s3.Config{Bucket: "bucket", Endpoint: endpoint, AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey})
+	store := open(t, location.S3{Bucket: "bucket", Endpoint: endpoint, AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey})
 	if _, err := objstore.Probe(t.Context(), store, "tierfs"); err != nil {
 		t.Error(err)
 	}

@@ -17,20 +17,20 @@ import (
 // Put implements objstore.Store with one PutObject. If a conditional Put has no clear result, a
 // Head decides: stores often reset the connection instead of returning 412, and after a lost
 // response the retry fails on the object that the first attempt stored.
-func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	if err := objstore.CheckPut(key, body, opts); err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
-	_, err := withDialect(ctx, s, func(d *dialect) (struct{}, error) {
-		return struct{}{}, s.creds.Try(func() error { return s.putOnce(ctx, d, key, body, opts) })
+	result, err := withDialect(ctx, s, func(d *dialect) (objstore.PutResult, error) {
+		return wire.Try(s.creds, func() (objstore.PutResult, error) { return s.putOnce(ctx, d, key, body, opts) })
 	})
-	return objstore.PutResult(ctx, s, key, body, opts, err)
+	return result, objstore.ResolvePut(ctx, s, key, body, opts, err)
 }
 
-func (s *Store) putOnce(ctx context.Context, d *dialect, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (s *Store) putOnce(ctx context.Context, d *dialect, key string, body objstore.Body, opts objstore.PutOptions) (result objstore.PutResult, _ error) {
 	md5, wrongMD5, err := d.contentMD5(ctx, body)
 	if err != nil {
-		return fmt.Errorf("put %s: %w", key, err)
+		return result, fmt.Errorf("put %s: %w", key, err)
 	}
 
 	began := time.Now()
@@ -39,15 +39,13 @@ func (s *Store) putOnce(ctx context.Context, d *dialect, key string, body objsto
 		s.learn(func(d *dialect) { d.md5 = md5Enforced })
 	}
 	if err != nil {
-		return err
+		return result, err
 	}
 
 	s.learnFromSuccess(out, wrongMD5)
-	announcePut(ctx, out, time.Since(began))
-	if d.confirms(out, body) {
-		objstore.Confirm(ctx)
-	}
-	return nil
+	result.Verified = d.confirms(out, body)
+	result.Expiration = expirationOfPut(out, time.Since(began))
+	return result, nil
 }
 
 // confirms reports whether the response to a successful Put shows that the store has the body's bytes.

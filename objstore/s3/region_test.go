@@ -5,17 +5,17 @@ import (
 
 	"github.com/tierfs/tierfs/internal/testutil/fakeamazon"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/s3"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
 // withoutRegion returns a bucket in eu-west-1, and settings and an environment that do not say so.
-func withoutRegion(t *testing.T) (*fakeamazon.Server, s3.Config) {
+func withoutRegion(t *testing.T) (*fakeamazon.Server, location.S3) {
 	bareEnvironment(t)
 	t.Setenv("AWS_REGION", "")
 	t.Setenv("AWS_DEFAULT_REGION", "")
 	amazon := fakeamazon.Start(t, "eu-west-1")
-	return amazon, s3.Config{Bucket: s3test.Bucket, Proxy: amazon.Proxy, CAFile: amazon.CAFile, AccessKey: "a", SecretKey: "s"}
+	return amazon, location.S3{Bucket: s3test.Bucket, Proxy: amazon.Proxy, CAFile: amazon.CAFile, AccessKey: "a", SecretKey: "s"}
 }
 
 func TestRegionLookup(t *testing.T) {

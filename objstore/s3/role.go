@@ -8,6 +8,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
+
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // roleSetting is the source of a role's credentials in messages.
@@ -18,7 +20,7 @@ const roleDuration = time.Hour
 
 // assumeRole returns the credentials of the role in cfg. base has the credentials that assume it,
 // and selects the endpoint of STS.
-func assumeRole(cfg Config, base aws.Config) aws.CredentialsProvider {
+func assumeRole(cfg location.S3, base aws.Config) aws.CredentialsProvider {
 	// If the store ignores AWS_ENDPOINT_URL, so does STS. AWS_ENDPOINT_URL_STS still applies.
 	if selfContained(cfg) && cfg.Endpoint == "" {
 		base.BaseEndpoint = nil

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
 	"github.com/tierfs/tierfs/objstore/s3"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 const roleARN = "arn:aws:iam::123456789012:role/backup"
@@ -27,7 +29,7 @@ func stsError(status int, code string) http.HandlerFunc {
 
 // startRole starts a store that accepts only the keys of a role, and an STS that issues them to the
 // access key OWN. It returns settings without credentials of their own.
-func startRole(t *testing.T) (*vault, s3.Config) {
+func startRole(t *testing.T) (*vault, location.S3) {
 	bareEnvironment(t)
 	v := &vault{refusal: errorHandler(400, "ExpiredToken"), objects: map[string][]byte{}}
 	store := httptest.NewServer(v)
@@ -50,11 +52,11 @@ func startRole(t *testing.T) (*vault, s3.Config) {
 	t.Setenv("AWS_ENDPOINT_URL_STS", sts.URL)
 	t.Setenv("AWS_MAX_ATTEMPTS", "1")
 
-	return v, s3.Config{Bucket: "b", Endpoint: store.URL, RoleARN: roleARN, ExternalID: "tenant"}
+	return v, location.S3{Bucket: "b", Endpoint: store.URL, RoleARN: roleARN, ExternalID: "tenant"}
 }
 
 func putOne(t *testing.T, s *s3.Store) error {
-	return s.Put(t.Context(), "k", body(1, 10), objstore.PutOptions{})
+	return storetest.ErrOf(s.Put(t.Context(), "k", body(1, 10), objstore.PutOptions{}))
 }
 
 // The role is assumed once with each kind of credentials, and again when the store rejects its keys.
@@ -150,7 +152,7 @@ func TestRoleWithEndpointOfSTS(t *testing.T) {
 }
 
 func TestRoleSettings(t *testing.T) {
-	for want, cfg := range map[string]s3.Config{
+	for want, cfg := range map[string]location.S3{
 		"store.s3.role_arn is not an ARN":    {RoleARN: "backup"},
 		"store.s3.external_id has no effect": {ExternalID: "tenant"},
 	} {

@@ -17,8 +17,9 @@ import (
 
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
-	"github.com/tierfs/tierfs/objstore/s3"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // vault simulates a credential service that issues access keys, and a store that accepts the newest
@@ -245,9 +246,9 @@ func TestNoKeys(t *testing.T) {
 			rotate := v.webIdentity(t)
 			srv := httptest.NewServer(v)
 			defer srv.Close()
-			s := open(t, s3.Config{Bucket: "b", Endpoint: srv.URL})
+			s := open(t, location.S3{Bucket: "b", Endpoint: srv.URL})
 			s.SetRenewPause(time.Nanosecond)
-			put := func() error { return s.Put(t.Context(), "k", body(1, 10), objstore.PutOptions{}) }
+			put := func() error { return storetest.ErrOf(s.Put(t.Context(), "k", body(1, 10), objstore.PutOptions{})) }
 			wantErr(t, put(), nil)
 			rotate()
 			v.override.Store(&c.unavailable)
@@ -274,14 +275,14 @@ func TestKeysHang(t *testing.T) {
 	v.override.Store(&hangs)
 	srv := httptest.NewServer(v)
 	defer srv.Close()
-	cfg := s3.Config{Bucket: "b", Endpoint: srv.URL, CredentialsTimeout: time.Second}
+	cfg := location.S3{Bucket: "b", Endpoint: srv.URL, CredentialsTimeout: time.Second}
 	s := open(t, cfg)
 	// CredentialsTimeout must end the hanging request.
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	err := s.Put(ctx, "k", body(1, 10), objstore.PutOptions{})
+	_, err := s.Put(ctx, "k", body(1, 10), objstore.PutOptions{})
 	for err != nil && ctx.Err() == nil { // the SDK may have given up
-		err = s.Put(ctx, "k", body(1, 10), objstore.PutOptions{})
+		_, err = s.Put(ctx, "k", body(1, 10), objstore.PutOptions{})
 	}
 	wantErr(t, err, nil)
 }
@@ -300,14 +301,16 @@ func startLoad(t *testing.T, v *vault) *load {
 	t.Helper()
 	srv := httptest.NewServer(v)
 	t.Cleanup(srv.Close)
-	s := open(t, s3.Config{Bucket: "b", Endpoint: srv.URL})
+	s := open(t, location.S3{Bucket: "b", Endpoint: srv.URL})
 	s.SetRenewPause(time.Millisecond)
-	if err := s.Put(t.Context(), "read", body(7, 10_000), objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), "read", body(7, 10_000), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	l := &load{done: make(chan int), quit: make(chan struct{})}
 	for w := range workers {
-		call := func() error { return s.Put(t.Context(), fmt.Sprint(w), body(1, 10_000), objstore.PutOptions{}) }
+		call := func() error {
+			return storetest.ErrOf(s.Put(t.Context(), fmt.Sprint(w), body(1, 10_000), objstore.PutOptions{}))
+		}
 		if w%2 == 0 {
 			call = func() error {
 				got, err := read(t, s, "read", 100, 5000)

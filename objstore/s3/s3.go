@@ -38,12 +38,9 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// Config identifies the bucket and says how to reach it.
-type Config = location.S3
-
 // Store is an objstore.Store backed by a bucket. All methods are safe for concurrent use.
 type Store struct {
-	cfg   Config
+	cfg   location.S3
 	where string     // endpoint for messages
 	put   *s3.Client // Put, Delete, List: the response may take 60 s
 	get   *s3.Client // GetRange, Head: the response must begin within 5 s
@@ -60,13 +57,12 @@ type Store struct {
 	unordered     atomic.Bool             // listings need a directoryWalk
 }
 
-var _ objstore.Store = (*Store)(nil)
-var _ objstore.Inspector = (*Store)(nil)
+var _ objstore.Service = (*Store)(nil)
 
 // New returns the store for cfg. It validates the settings and sends no request; with
 // credentials_source auto or a role, it reads the SDK's files and environment. Close releases idle
 // connections.
-func New(ctx context.Context, cfg Config) (*Store, error) {
+func New(ctx context.Context, cfg location.S3) (*Store, error) {
 	if err := check(&cfg); err != nil {
 		return nil, err
 	}
@@ -113,7 +109,7 @@ func New(ctx context.Context, cfg Config) (*Store, error) {
 }
 
 // check rejects settings that cannot work.
-func check(c *Config) error {
+func check(c *location.S3) error {
 	if c.Bucket == "" {
 		return errors.New("store.s3.bucket is not set")
 	}
@@ -124,7 +120,7 @@ func check(c *Config) error {
 }
 
 // connections returns the connection options. AWS_CA_BUNDLE applies if no setting names a CA file.
-func connections(c *Config) wire.Options {
+func connections(c *location.S3) wire.Options {
 	o := wire.Options{IdleTimeout: c.IdleTimeout, CAFile: c.CAFile, Proxy: c.Proxy}
 	if o.CAFile == "" {
 		o.CAFile = os.Getenv("AWS_CA_BUNDLE")

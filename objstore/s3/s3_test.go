@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
 	"github.com/tierfs/tierfs/objstore/s3"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
@@ -18,14 +19,14 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-func config(srv *s3test.Server, bucket string) s3.Config {
-	return s3.Config{
+func config(srv *s3test.Server, bucket string) location.S3 {
+	return location.S3{
 		Bucket: bucket, Region: s3test.Region, Endpoint: srv.Endpoint,
 		AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey,
 	}
 }
 
-func open(t testing.TB, cfg s3.Config) *s3.Store {
+func open(t testing.TB, cfg location.S3) *s3.Store {
 	t.Helper()
 	s, err := s3.New(t.Context(), cfg)
 	if err != nil {
@@ -45,7 +46,7 @@ func errorHandler(status int, code string) http.HandlerFunc {
 }
 
 // through returns a store that reaches the server through p.
-func through(t testing.TB, p *proxytest.Proxy, srv *s3test.Server, change ...func(*s3.Config)) *s3.Store {
+func through(t testing.TB, p *proxytest.Proxy, srv *s3test.Server, change ...func(*location.S3)) *s3.Store {
 	cfg := config(srv, srv.Bucket(t))
 	cfg.Endpoint = p.URL
 	for _, f := range change {

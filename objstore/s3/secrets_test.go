@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/s3"
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // Errors of external credential sources do not repeat the source's response.
@@ -37,7 +37,7 @@ func TestSecrets(t *testing.T) {
 			}
 			t.Setenv("AWS_CONFIG_FILE", file)
 			t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", c.url)
-			s := open(t, s3.Config{Bucket: "b", Endpoint: "http://127.0.0.1:1"})
+			s := open(t, location.S3{Bucket: "b", Endpoint: "http://127.0.0.1:1"})
 			_, err := s.Head(t.Context(), "k")
 			wantErr(t, err, objstore.ErrAuth)
 			checkLine(t, err, c.says...)

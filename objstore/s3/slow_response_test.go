@@ -11,12 +11,13 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // On a thin link, the response to a PUT comes long after the socket has accepted the last byte.
 func TestPutWaitsForItsSocketToDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, err := New(t.Context(), Config{Bucket: "b", Endpoint: "http://127.0.0.1:1", AccessKey: "a", SecretKey: "s"})
+		s, err := New(t.Context(), location.S3{Bucket: "b", Endpoint: "http://127.0.0.1:1", AccessKey: "a", SecretKey: "s"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -28,7 +29,7 @@ func TestPutWaitsForItsSocketToDrain(t *testing.T) {
 		}
 
 		store := objstore.WithDeadline(s, objstore.DeadlineOptions{})
-		if err := store.Put(t.Context(), "key", objstore.BytesBody(make([]byte, 512<<10)), objstore.PutOptions{}); err != nil {
+		if _, err := store.Put(t.Context(), "key", objstore.BytesBody(make([]byte, 512<<10)), objstore.PutOptions{}); err != nil {
 			t.Error(err)
 		}
 	})

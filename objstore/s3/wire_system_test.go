@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/proxytest"
-	"github.com/tierfs/tierfs/objstore/s3"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
@@ -17,6 +17,6 @@ import (
 func TestConnections(t *testing.T) {
 	srv := s3test.Start(t)
 	proxytest.CheckPools(t, srv.Endpoint, func(p *proxytest.Proxy, idle time.Duration) objstore.Store {
-		return through(t, p, srv, func(c *s3.Config) { c.IdleTimeout = idle })
+		return through(t, p, srv, func(c *location.S3) { c.IdleTimeout = idle })
 	})
 }

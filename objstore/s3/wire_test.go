@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/s3"
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
@@ -33,13 +34,13 @@ func TestWire(t *testing.T) {
 		w.Header().Set("ETag", `"1"`)
 	}))
 	defer srv.Close()
-	cfg := s3.Config{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s", SSE: "aws:kms", SSEKMSKey: "key-id"}
+	cfg := location.S3{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s", SSE: "aws:kms", SSEKMSKey: "key-id"}
 	s := open(t, cfg)
 	for _, size := range []int{0, 1, 3 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			b := body(7, size)
 			opts := objstore.PutOptions{IfAbsent: true, Metadata: map[string]string{"start": "42"}, StorageClass: "GLACIER_IR"}
-			if err := s.Put(t.Context(), "d/k.log", b, opts); err != nil {
+			if _, err := s.Put(t.Context(), "d/k.log", b, opts); err != nil {
 				t.Fatal(err)
 			}
 			h := <-got
@@ -67,7 +68,7 @@ func TestWire(t *testing.T) {
 			}
 		})
 	}
-	if err := s.Put(t.Context(), "d/k.index", body(1, 1), objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), "d/k.index", body(1, 1), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if h := <-got; h.Get("X-Amz-Storage-Class") != "" || h.Get("If-None-Match") != "" {
@@ -93,7 +94,7 @@ func TestMemory(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
-	s := objstore.Decorate(open(t, s3.Config{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"}), objstore.Options{})
+	s := objstore.Decorate(open(t, location.S3{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"}), objstore.Options{})
 	storetest.Memory(t, s, size, 8<<20)
 }
 
@@ -116,9 +117,9 @@ func TestSkew(t *testing.T) {
 		w.Header().Set("ETag", `"1"`)
 	}))
 	defer srv.Close()
-	s := open(t, s3.Config{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"})
+	s := open(t, location.S3{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"})
 	for range 2 {
-		if err := s.Put(t.Context(), "k", body(1, 100), objstore.PutOptions{}); err != nil {
+		if _, err := s.Put(t.Context(), "k", body(1, 100), objstore.PutOptions{}); err != nil {
 			t.Fatalf("%v (%q)", err, dates)
 		}
 	}
@@ -147,7 +148,7 @@ func TestCredentials(t *testing.T) {
 	t.Run("none", func(t *testing.T) {
 		t.Setenv("AWS_ACCESS_KEY_ID", "")
 		t.Setenv("AWS_SECRET_ACCESS_KEY", "")
-		s := open(t, s3.Config{Bucket: "b", Endpoint: srv.URL})
+		s := open(t, location.S3{Bucket: "b", Endpoint: srv.URL})
 		_, err := objstore.Probe(t.Context(), s, "")
 		checkLine(t, err, "no credentials", "store.s3.access_key")
 		if !errors.Is(err, objstore.ErrAuth) {
@@ -157,13 +158,13 @@ func TestCredentials(t *testing.T) {
 	t.Run("renewed", func(t *testing.T) {
 		t.Setenv("AWS_ACCESS_KEY_ID", "a")
 		t.Setenv("AWS_SECRET_ACCESS_KEY", "s")
-		s := open(t, s3.Config{Bucket: "b", Endpoint: srv.URL})
+		s := open(t, location.S3{Bucket: "b", Endpoint: srv.URL})
 		requests, refuse = 0, 1
-		if err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil || requests != 2 {
+		if _, err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil || requests != 2 {
 			t.Fatalf("%d requests, %v", requests, err)
 		}
 		requests, refuse = 0, 1
-		err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{})
+		_, err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{})
 		if !errors.Is(err, objstore.ErrAuth) || requests != 1 {
 			t.Fatalf("again within the minute: %d requests, %v", requests, err)
 		}
@@ -172,22 +173,22 @@ func TestCredentials(t *testing.T) {
 
 // Settings that cannot work are refused before anything is sent.
 func TestConfig(t *testing.T) {
-	good := s3.Config{Bucket: "b", Endpoint: "http://127.0.0.1:1", AccessKey: "a", SecretKey: "very-secret"}
+	good := location.S3{Bucket: "b", Endpoint: "http://127.0.0.1:1", AccessKey: "a", SecretKey: "very-secret"}
 	for name, c := range map[string]struct {
-		change func(*s3.Config)
+		change func(*location.S3)
 		want   string
 	}{
-		"no_bucket":        {func(c *s3.Config) { c.Bucket = "" }, "store.s3.bucket"},
-		"one_key":          {func(c *s3.Config) { c.AccessKey = "" }, "store.s3.access_key"},
-		"static_no_keys":   {func(c *s3.Config) { c.AccessKey, c.SecretKey, c.CredentialsSource = "", "", "static" }, "store.s3.credentials_source"},
-		"source":           {func(c *s3.Config) { c.CredentialsSource = "magic" }, "store.s3.credentials_source"},
-		"url_style":        {func(c *s3.Config) { c.URLStyle = "vhost" }, "store.s3.url_style"},
-		"sse":              {func(c *s3.Config) { c.SSE = "rot13" }, "store.s3.sse"},
-		"endpoint":         {func(c *s3.Config) { c.Endpoint = "127.0.0.1:9000" }, "store.s3.endpoint"},
-		"endpoint_secrets": {func(c *s3.Config) { c.Endpoint = "http://me:very-secret@127.0.0.1:9000" }, "store.s3.endpoint"},
-		"ca_file":          {func(c *s3.Config) { c.CAFile = "/none.pem" }, "store.ca_file"},
-		"ca_file_empty":    {func(c *s3.Config) { c.CAFile = "/dev/null" }, "store.ca_file"},
-		"proxy":            {func(c *s3.Config) { c.Proxy = "me:very-secret@proxy" }, "store.proxy"},
+		"no_bucket":        {func(c *location.S3) { c.Bucket = "" }, "store.s3.bucket"},
+		"one_key":          {func(c *location.S3) { c.AccessKey = "" }, "store.s3.access_key"},
+		"static_no_keys":   {func(c *location.S3) { c.AccessKey, c.SecretKey, c.CredentialsSource = "", "", "static" }, "store.s3.credentials_source"},
+		"source":           {func(c *location.S3) { c.CredentialsSource = "magic" }, "store.s3.credentials_source"},
+		"url_style":        {func(c *location.S3) { c.URLStyle = "vhost" }, "store.s3.url_style"},
+		"sse":              {func(c *location.S3) { c.SSE = "rot13" }, "store.s3.sse"},
+		"endpoint":         {func(c *location.S3) { c.Endpoint = "127.0.0.1:9000" }, "store.s3.endpoint"},
+		"endpoint_secrets": {func(c *location.S3) { c.Endpoint = "http://me:very-secret@127.0.0.1:9000" }, "store.s3.endpoint"},
+		"ca_file":          {func(c *location.S3) { c.CAFile = "/none.pem" }, "store.ca_file"},
+		"ca_file_empty":    {func(c *location.S3) { c.CAFile = "/dev/null" }, "store.ca_file"},
+		"proxy":            {func(c *location.S3) { c.Proxy = "me:very-secret@proxy" }, "store.proxy"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := good

@@ -110,18 +110,19 @@ func (e *faulty) changed(key string, info *objstore.Info) {
 }
 
 // Put implements objstore.Store.
-func (e *faulty) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (e *faulty) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	if err := e.enter(ctx, "put "+key); err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
 	if err := e.transfer(ctx, body.Size); err != nil {
-		return fmt.Errorf("put %s: %w", key, err)
+		return objstore.PutResult{}, fmt.Errorf("put %s: %w", key, err)
 	}
-	if err := e.s.Put(ctx, key, body, opts); err != nil {
-		return err
+	result, err := e.s.Put(ctx, key, body, opts)
+	if err != nil {
+		return result, err
 	}
 	e.changed(key, &objstore.Info{Key: key, Size: body.Size, Modified: time.Now()})
-	return e.respond("put " + key)
+	return result, e.respond("put " + key)
 }
 
 // Head implements objstore.Store.
@@ -149,14 +150,14 @@ func (e *faulty) Delete(ctx context.Context, keys ...string) error {
 }
 
 // List implements objstore.Store.
-func (e *faulty) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (e *faulty) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	if err := e.enter(ctx, "list "+prefix); err != nil {
 		return objstore.Page{}, err
 	}
 	if e.w.Stale > 0 {
 		return e.listAt(prefix, after, time.Now().Add(-e.w.Stale)), nil
 	}
-	page, err := e.s.List(ctx, prefix, after)
+	page, err := e.s.List(ctx, prefix, after, opts)
 	for i := range page.Objects {
 		page.Objects[i].Modified = page.Objects[i].Modified.Add(e.w.Skew)
 	}

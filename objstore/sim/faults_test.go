@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 var content = bytes.Repeat([]byte("weather "), 32<<10)
@@ -23,7 +24,7 @@ func out(t *testing.T, w sim.Faults, test func(t *testing.T, s objstore.Store)) 
 }
 
 func put(t *testing.T, s objstore.Store, key string) error {
-	return s.Put(t.Context(), key, objstore.BytesBody(content), objstore.PutOptions{IfAbsent: true})
+	return storetest.ErrOf(s.Put(t.Context(), key, objstore.BytesBody(content), objstore.PutOptions{IfAbsent: true}))
 }
 
 func read(t *testing.T, s objstore.Store, key string) ([]byte, error) {
@@ -36,7 +37,7 @@ func read(t *testing.T, s objstore.Store, key string) ([]byte, error) {
 }
 
 func names(t *testing.T, s objstore.Store) (keys []string) {
-	page, err := s.List(t.Context(), "", "")
+	page, err := s.List(t.Context(), "", "", objstore.ListOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -165,25 +164,25 @@ func (s *Store) leave(ctx context.Context, op, key string) error {
 }
 
 // Put implements objstore.Store.
-func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	if err := objstore.CheckPut(key, body, opts); err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
 	if err := s.enter(ctx, "put", key); err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
 	if opts.IfAbsent && s.opts.NoConditional {
-		return fmt.Errorf("put %s: %w: if-absent", key, objstore.ErrUnsupported)
+		return objstore.PutResult{}, fmt.Errorf("put %s: %w: if-absent", key, objstore.ErrUnsupported)
 	}
 	o, err := s.receive(ctx, key, body)
 	if err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
 	o.metadata = maps.Clone(opts.Metadata)
 	if err := s.store(key, o, opts.IfAbsent); err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
-	return s.leave(ctx, "put", key)
+	return objstore.PutResult{}, s.leave(ctx, "put", key)
 }
 
 // receive reads the body in pieces, so that ctx can interrupt it.
@@ -336,7 +335,7 @@ func (s *Store) Delete(ctx context.Context, keys ...string) error {
 }
 
 // List implements objstore.Store.
-func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (s *Store) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	if err := s.enter(ctx, "list", prefix); err != nil {
 		return objstore.Page{}, err
 	}
@@ -345,7 +344,7 @@ func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, 
 	if s.sorted == nil {
 		s.sorted = slices.Sorted(maps.Keys(s.objects))
 	}
-	if delimiter.Allowed(ctx, after) {
+	if opts.Delimited && after == "" {
 		if page := s.delimited(prefix); !page.More {
 			return page, nil
 		}

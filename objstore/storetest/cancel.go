@@ -35,7 +35,7 @@ var cancelCases = []testCase{
 		mustPut(t, s, "d/k", data(9, 500))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		err := s.Put(ctx, "d/k", cancelingBody(t, cancelSize/2, cancel), objstore.PutOptions{})
+		_, err := s.Put(ctx, "d/k", cancelingBody(t, cancelSize/2, cancel), objstore.PutOptions{})
 		wantCanceled(t, err)
 		wantRange(t, s, "d/k", 0, data(9, 500))
 	}},
@@ -101,7 +101,7 @@ var cancelCases = []testCase{
 			}
 			return pattern(1).ReadAt(b, off)
 		})
-		err := s.Put(ctx, "d/k", source(t, cancelSize, src), objstore.PutOptions{})
+		_, err := s.Put(ctx, "d/k", source(t, cancelSize, src), objstore.PutOptions{})
 		wantErr(t, "put", err, context.DeadlineExceeded)
 		if c := objstore.Class(err); c != "retry" {
 			t.Fatalf("class %q", c)
@@ -147,10 +147,10 @@ const soon = 20 * time.Second
 func everyCall(ctx context.Context, s objstore.Store, key, other string) map[string]error {
 	_, getErr := s.GetRange(ctx, key, 0, 1)
 	_, headErr := s.Head(ctx, key)
-	_, listErr := s.List(ctx, "", "")
+	_, listErr := s.List(ctx, "", "", objstore.ListOptions{})
 	return map[string]error{
-		"put":           s.Put(ctx, other, objstore.BytesBody(nil), objstore.PutOptions{}),
-		"put if absent": s.Put(ctx, other, objstore.BytesBody(nil), absent),
+		"put":           ErrOf(s.Put(ctx, other, objstore.BytesBody(nil), objstore.PutOptions{})),
+		"put if absent": ErrOf(s.Put(ctx, other, objstore.BytesBody(nil), absent)),
 		"get":           getErr, "head": headErr, "list": listErr,
 		"delete": s.Delete(ctx, key), "delete two": s.Delete(ctx, key, other),
 	}
@@ -183,7 +183,7 @@ func cancelPut(t *testing.T, s objstore.Store, at int64) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var once sync.Once
 		var canceled time.Time
-		err := s.Put(ctx, "d/k", cancelingBody(t, at, func() {
+		_, err := s.Put(ctx, "d/k", cancelingBody(t, at, func() {
 			once.Do(func() { canceled = time.Now() })
 			cancel()
 		}), opts)
@@ -207,7 +207,7 @@ func cancelPutSourceContinues(t *testing.T, s objstore.Store, at int64) {
 		}
 		return pattern(1).ReadAt(b, off)
 	})
-	err := s.Put(ctx, "d/k", source(t, cancelSize, src), objstore.PutOptions{})
+	_, err := s.Put(ctx, "d/k", source(t, cancelSize, src), objstore.PutOptions{})
 	if err != nil && !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
@@ -235,7 +235,7 @@ func canceledPutWaits(t *testing.T, s objstore.Store) {
 	})
 	body := source(t, cancelSize, src)
 	done := make(chan error, 1)
-	go func() { done <- s.Put(ctx, "d/k", body, objstore.PutOptions{}) }()
+	go func() { done <- ErrOf(s.Put(ctx, "d/k", body, objstore.PutOptions{})) }()
 	<-reading
 	cancel()
 	select {

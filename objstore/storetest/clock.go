@@ -26,7 +26,7 @@ func Deadlines(t *testing.T, open Open) {
 				})
 
 				limited := objstore.WithDeadline(s, objstore.DeadlineOptions{})
-				if err := limited.Put(t.Context(), "d/k", source(t, size, slow), opts); err != nil {
+				if _, err := limited.Put(t.Context(), "d/k", source(t, size, slow), opts); err != nil {
 					t.Fatal(err)
 				}
 				wantRange(t, s, "d/k", 0, data(1, size))

@@ -13,25 +13,25 @@ var absent = objstore.PutOptions{IfAbsent: true}
 
 var conditionalCases = []testCase{
 	{"if_absent_new", func(t *testing.T, s objstore.Store) {
-		if err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(1, 1000)), absent); err != nil {
+		if _, err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(1, 1000)), absent); err != nil {
 			t.Fatal(err)
 		}
 		wantRange(t, s, "d/k", 0, data(1, 1000))
 	}},
 	{"if_absent_same", func(t *testing.T, s objstore.Store) {
 		mustPut(t, s, "d/k", data(1, 3<<20))
-		if err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(1, 3<<20)), absent); err != nil {
+		if _, err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(1, 3<<20)), absent); err != nil {
 			t.Fatal(err)
 		}
 		wantRange(t, s, "d/k", 0, data(1, 3<<20))
 	}},
 	{"if_absent_empty", func(t *testing.T, s objstore.Store) {
 		for range 2 {
-			if err := s.Put(t.Context(), "d/k", objstore.BytesBody(nil), absent); err != nil {
+			if _, err := s.Put(t.Context(), "d/k", objstore.BytesBody(nil), absent); err != nil {
 				t.Fatal(err)
 			}
 		}
-		wantErr(t, "a byte", s.Put(t.Context(), "d/k", objstore.BytesBody([]byte("1")), absent), objstore.ErrExists)
+		wantErr(t, "a byte", ErrOf(s.Put(t.Context(), "d/k", objstore.BytesBody([]byte("1")), absent)), objstore.ErrExists)
 		if info, err := s.Head(t.Context(), "d/k"); err != nil || info.Size != 0 {
 			t.Fatalf("head: %+v, %v", info, err)
 		}
@@ -39,7 +39,7 @@ var conditionalCases = []testCase{
 	{"if_absent_keeps_metadata", func(t *testing.T, s objstore.Store) {
 		for _, v := range []string{"1", "2"} {
 			opts := objstore.PutOptions{IfAbsent: true, Metadata: map[string]string{"from": v}}
-			if err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(1, 1000)), opts); err != nil {
+			if _, err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(1, 1000)), opts); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -49,18 +49,18 @@ var conditionalCases = []testCase{
 	}},
 	{"if_absent_other", func(t *testing.T, s objstore.Store) {
 		mustPut(t, s, "d/k", data(1, 1000))
-		err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(2, 1000)), absent)
+		_, err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(2, 1000)), absent)
 		wantErr(t, "same size", err, objstore.ErrExists)
-		err = s.Put(t.Context(), "d/k", objstore.BytesBody(data(1, 999)), absent)
+		_, err = s.Put(t.Context(), "d/k", objstore.BytesBody(data(1, 999)), absent)
 		wantErr(t, "other size", err, objstore.ErrExists)
-		err = s.Put(t.Context(), "d/k", objstore.BytesBody(nil), absent)
+		_, err = s.Put(t.Context(), "d/k", objstore.BytesBody(nil), absent)
 		wantErr(t, "empty", err, objstore.ErrExists)
 		wantRange(t, s, "d/k", 0, data(1, 1000))
 	}},
 	{"if_absent_other_large", func(t *testing.T, s objstore.Store) {
 		mustPut(t, s, "d/k", data(2, 1000))
 		for range 3 {
-			err := s.Put(t.Context(), "d/k", source(t, 8<<20, pattern(1).ReadAt), absent)
+			_, err := s.Put(t.Context(), "d/k", source(t, 8<<20, pattern(1).ReadAt), absent)
 			wantErr(t, "put", err, objstore.ErrExists)
 		}
 		wantRange(t, s, "d/k", 0, data(2, 1000))
@@ -70,7 +70,7 @@ var conditionalCases = []testCase{
 		if err := s.Delete(t.Context(), "d/k"); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(2, 10)), absent); err != nil {
+		if _, err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(2, 10)), absent); err != nil {
 			t.Fatal(err)
 		}
 		wantRange(t, s, "d/k", 0, data(2, 10))
@@ -81,7 +81,7 @@ var conditionalCases = []testCase{
 		var wg sync.WaitGroup
 		for i := range 16 {
 			wg.Go(func() {
-				err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(i, 200_000)), absent)
+				_, err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(i, 200_000)), absent)
 				switch {
 				case err == nil:
 					won.Add(1)
@@ -101,7 +101,7 @@ var conditionalCases = []testCase{
 		var wg sync.WaitGroup
 		for range 16 {
 			wg.Go(func() {
-				if err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(1, 200_000)), absent); err != nil {
+				if _, err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(1, 200_000)), absent); err != nil {
 					t.Error(err)
 				}
 			})

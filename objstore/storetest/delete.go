@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -97,7 +96,7 @@ func manyKeys(t *testing.T, s objstore.Store) {
 	for w := range 8 {
 		wg.Go(func() {
 			for i := w; i < len(keys); i += 8 {
-				if err := s.Put(t.Context(), keys[i], objstore.BytesBody(nil), absent); err != nil {
+				if _, err := s.Put(t.Context(), keys[i], objstore.BytesBody(nil), absent); err != nil {
 					t.Error(err)
 				}
 			}
@@ -105,7 +104,7 @@ func manyKeys(t *testing.T, s objstore.Store) {
 	}
 	wg.Wait()
 	t.Run("list_first_page", func(t *testing.T) {
-		page, err := s.List(t.Context(), "p/", "")
+		page, err := s.List(t.Context(), "p/", "", objstore.ListOptions{})
 		if err != nil || len(page.Objects) != objstore.PageSize || !page.More {
 			t.Fatalf("%d objects, more %v, %v", len(page.Objects), page.More, err)
 		}
@@ -117,7 +116,7 @@ func manyKeys(t *testing.T, s objstore.Store) {
 	})
 	t.Run("list_from_the_middle", func(t *testing.T) {
 		for _, from := range []int{10, 999, 1000, 1009, 1010} {
-			page, err := s.List(t.Context(), "p/", keys[from-1])
+			page, err := s.List(t.Context(), "p/", keys[from-1], objstore.ListOptions{})
 			endsEarly := len(page.Objects) == 0 && from < len(keys)
 			if err != nil || endsEarly || page.More != (from+len(page.Objects) < len(keys)) {
 				t.Errorf("after %d keys: %d objects, more %v, %v", from, len(page.Objects), page.More, err)
@@ -156,7 +155,7 @@ func deleteDuringPuts(t *testing.T, s objstore.Store) {
 		wg.Go(func() {
 			key := fmt.Sprintf("a/b/c/k%d", w)
 			for i := range 15 {
-				err := s.Put(t.Context(), key, objstore.BytesBody(data(i, 10)), objstore.PutOptions{IfAbsent: i%2 == 0})
+				_, err := s.Put(t.Context(), key, objstore.BytesBody(data(i, 10)), objstore.PutOptions{IfAbsent: i%2 == 0})
 				if err != nil {
 					t.Errorf("put: %v", err)
 					return
@@ -179,7 +178,7 @@ func deleteDuringPuts(t *testing.T, s objstore.Store) {
 var listCases = []testCase{
 	{"list_nothing", func(t *testing.T, s objstore.Store) {
 		for _, prefix := range []string{"", "a", "a/", "a/b/c"} {
-			page, err := s.List(t.Context(), prefix, "")
+			page, err := s.List(t.Context(), prefix, "", objstore.ListOptions{})
 			if err != nil || len(page.Objects) != 0 || page.More {
 				t.Fatalf("list %q: %+v, %v", prefix, page, err)
 			}
@@ -187,7 +186,7 @@ var listCases = []testCase{
 	}},
 	{"list_fields", func(t *testing.T, s objstore.Store) {
 		mustPut(t, s, "d/k", data(1, 777))
-		page, err := s.List(t.Context(), "", "")
+		page, err := s.List(t.Context(), "", "", objstore.ListOptions{})
 		if err != nil || len(page.Objects) != 1 || page.More {
 			t.Fatalf("%+v, %v", page, err)
 		}
@@ -207,12 +206,12 @@ var listCases = []testCase{
 	}},
 	{"list_with_a_delimiter", func(t *testing.T, s objstore.Store) {
 		for _, key := range []string{"p/a-1/x", "p/a/x/y", "p/a/z", "p/a0", "p/b/x", "q/c/x"} {
-			if err := s.Put(t.Context(), key, objstore.BytesBody([]byte("x")), objstore.PutOptions{}); err != nil {
+			if _, err := s.Put(t.Context(), key, objstore.BytesBody([]byte("x")), objstore.PutOptions{}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for prefix, want := range map[string][]string{"p/": {"a-1/", "a/", "a0", "b/"}, "": {"p/", "q/"}, "none/": nil} {
-			page, err := objstore.NextPage(delimiter.Allow(t.Context()), s, prefix, "")
+			page, err := objstore.NextPage(t.Context(), s, prefix, "", objstore.ListOptions{Delimited: true})
 			var names []string
 			for _, o := range page.Objects {
 				names = append(names, strings.SplitAfter(o.Key[len(prefix):], "/")[0])
@@ -274,7 +273,7 @@ func checkList(t *testing.T, s objstore.Store, keys []string, prefix, after stri
 			want = append(want, key)
 		}
 	}
-	page, err := s.List(t.Context(), prefix, after)
+	page, err := s.List(t.Context(), prefix, after, objstore.ListOptions{})
 	if err != nil {
 		t.Fatalf("list %q after %q: %v", prefix, after, err)
 	}
@@ -300,7 +299,7 @@ func listHidesUnfinished(t *testing.T, s objstore.Store) {
 	})
 	body := source(t, size, src)
 	done := make(chan error, 1)
-	go func() { done <- s.Put(t.Context(), "d/k", body, objstore.PutOptions{}) }()
+	go func() { done <- ErrOf(s.Put(t.Context(), "d/k", body, objstore.PutOptions{})) }()
 	select {
 	case <-half:
 	case err := <-done:

@@ -143,7 +143,7 @@ var getCases = []testCase{
 				case <-stop:
 					return
 				default:
-					err := s.Put(t.Context(), "k", objstore.BytesBody(data(1+i%2, 100_000)), objstore.PutOptions{})
+					_, err := s.Put(t.Context(), "k", objstore.BytesBody(data(1+i%2, 100_000)), objstore.PutOptions{})
 					if err != nil {
 						t.Error(err)
 						return
@@ -168,7 +168,7 @@ var headCases = []testCase{
 	{"head", func(t *testing.T, s objstore.Store) {
 		before := time.Now().Add(-2 * time.Second)
 		body := objstore.BytesBody(data(1, 12345))
-		if err := s.Put(t.Context(), "d/k", body, objstore.PutOptions{}); err != nil {
+		if _, err := s.Put(t.Context(), "d/k", body, objstore.PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		info, err := s.Head(t.Context(), "d/k")

@@ -53,7 +53,7 @@ func Memory(t *testing.T, s objstore.Store, size int64, most uint64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Put(t.Context(), "k", b, objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), "k", b, objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	r, err := s.GetRange(t.Context(), "k", 0, size)
@@ -77,7 +77,7 @@ func Memory(t *testing.T, s objstore.Store, size int64, most uint64) {
 func Outage(t *testing.T, s objstore.Store, stop, restart func() error) {
 	t.Helper()
 	body := objstore.BytesBody([]byte("0123456789"))
-	if err := s.Put(t.Context(), "k", body, objstore.PutOptions{IfAbsent: true}); err != nil {
+	if _, err := s.Put(t.Context(), "k", body, objstore.PutOptions{IfAbsent: true}); err != nil {
 		t.Fatal(err)
 	}
 	if err := stop(); err != nil {
@@ -86,7 +86,7 @@ func Outage(t *testing.T, s objstore.Store, stop, restart func() error) {
 	if _, err := s.Head(t.Context(), "k"); !errors.Is(err, objstore.ErrTransient) {
 		t.Fatalf("head: %v", err)
 	}
-	err := s.Put(t.Context(), "l", body, objstore.PutOptions{IfAbsent: true})
+	_, err := s.Put(t.Context(), "l", body, objstore.PutOptions{IfAbsent: true})
 	if !errors.Is(err, objstore.ErrTransient) {
 		t.Fatalf("put: %v", err)
 	}

@@ -29,7 +29,7 @@ var putCases = []testCase{
 	{"put_streamed", func(t *testing.T, s objstore.Store) {
 		const size = 5<<20 + 12345
 		body := source(t, size, pattern(1).ReadAt)
-		if err := s.Put(t.Context(), "a/b/c.log", body, objstore.PutOptions{}); err != nil {
+		if _, err := s.Put(t.Context(), "a/b/c.log", body, objstore.PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		wantRange(t, s, "a/b/c.log", 0, data(1, size))
@@ -37,7 +37,7 @@ var putCases = []testCase{
 	// By default, SDKs split bodies larger than 5, 8 or 16 MiB into parts.
 	{"put_17_mib_streamed", func(t *testing.T, s objstore.Store) {
 		body := source(t, 17<<20, pattern(1).ReadAt)
-		if err := s.Put(t.Context(), "a/b/c.log", body, absent); err != nil {
+		if _, err := s.Put(t.Context(), "a/b/c.log", body, absent); err != nil {
 			t.Fatal(err)
 		}
 		if err := objstore.Verify(t.Context(), s, "a/b/c.log", body, objstore.Features{}, true); err != nil {
@@ -65,7 +65,7 @@ var putCases = []testCase{
 	{"put_source_shorter", func(t *testing.T, s objstore.Store) {
 		body := objstore.BytesBody(data(1, 200_000)) // the next line simulates a file that shrank
 		body.R = bytes.NewReader(data(1, 100_000))
-		err := s.Put(t.Context(), "k", body, objstore.PutOptions{})
+		_, err := s.Put(t.Context(), "k", body, objstore.PutOptions{})
 		wantErr(t, "put", err, objstore.ErrInvalid)
 		wantErr(t, "put", err, io.ErrUnexpectedEOF)
 		wantMissing(t, s, "k")
@@ -75,7 +75,7 @@ var putCases = []testCase{
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Put(t.Context(), "k", body, objstore.PutOptions{}); err != nil {
+		if _, err := s.Put(t.Context(), "k", body, objstore.PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		info, err := s.Head(t.Context(), "k")
@@ -88,21 +88,21 @@ var putCases = []testCase{
 		mustPut(t, s, "k", data(7, 300))
 		errDisk := errors.New("disk failed")
 		src := readerAt(func([]byte, int64) (int, error) { return 0, errDisk })
-		err := s.Put(t.Context(), "k", objstore.Body{R: src, Size: 1000}, objstore.PutOptions{})
+		_, err := s.Put(t.Context(), "k", objstore.Body{R: src, Size: 1000}, objstore.PutOptions{})
 		wantErr(t, "put", err, errDisk)
 		wantRange(t, s, "k", 0, data(7, 300))
 	}},
 	{"put_wrong_checksum", func(t *testing.T, s objstore.Store) {
 		body := objstore.BytesBody(data(1, 100_000))
 		body.CRC64NVME++
-		err := s.Put(t.Context(), "k", body, objstore.PutOptions{})
+		_, err := s.Put(t.Context(), "k", body, objstore.PutOptions{})
 		wantErr(t, "put", err, objstore.ErrChecksum)
 		wantMissing(t, s, "k")
 	}},
 	{"put_bad_keys", func(t *testing.T, s objstore.Store) {
 		long := strings.Repeat("x", 256)
 		for _, key := range []string{"", "/a", "a/", "a//b", ".", "..", "../a", "a/../b", "a/./b", "a\x00b", "a\nb", "\xff", long, strings.Repeat("x/", 600) + "x"} {
-			err := s.Put(t.Context(), key, objstore.BytesBody(nil), objstore.PutOptions{})
+			_, err := s.Put(t.Context(), key, objstore.BytesBody(nil), objstore.PutOptions{})
 			wantErr(t, "put "+key, err, objstore.ErrInvalid)
 		}
 	}},
@@ -114,7 +114,7 @@ var putCases = []testCase{
 	{"put_metadata", func(t *testing.T, s objstore.Store) {
 		want := map[string]string{"start": "42", "endoffset": "99", "x": `a "b" <c> & d=e; f`, "long": strings.Repeat("v", 1000)}
 		body := objstore.BytesBody([]byte("1"))
-		if err := s.Put(t.Context(), "k", body, objstore.PutOptions{Metadata: want}); err != nil {
+		if _, err := s.Put(t.Context(), "k", body, objstore.PutOptions{Metadata: want}); err != nil {
 			t.Fatal(err)
 		}
 		info, err := s.Head(t.Context(), "k")
@@ -128,7 +128,7 @@ var putCases = []testCase{
 	}},
 	{"put_metadata_at_the_limit", func(t *testing.T, s objstore.Store) {
 		want := map[string]string{"a": strings.Repeat("v", 1023), "b": strings.Repeat("w", 1023)}
-		if err := s.Put(t.Context(), "k", objstore.BytesBody(nil), objstore.PutOptions{Metadata: want}); err != nil {
+		if _, err := s.Put(t.Context(), "k", objstore.BytesBody(nil), objstore.PutOptions{Metadata: want}); err != nil {
 			t.Fatal(err)
 		}
 		if info, err := s.Head(t.Context(), "k"); err != nil || !maps.Equal(info.Metadata, want) {
@@ -136,13 +136,13 @@ var putCases = []testCase{
 		}
 		want["c"] = ""
 		tooLarge := objstore.PutOptions{Metadata: want}
-		wantErr(t, "a byte more", s.Put(t.Context(), "l", objstore.BytesBody(nil), tooLarge), objstore.ErrInvalid)
+		wantErr(t, "a byte more", ErrOf(s.Put(t.Context(), "l", objstore.BytesBody(nil), tooLarge)), objstore.ErrInvalid)
 		wantMissing(t, s, "l")
 	}},
 	{"put_bad_metadata", func(t *testing.T, s objstore.Store) {
 		for k, v := range map[string]string{"Upper": "v", "under_score": "v", "da-sh": "v", "": "v", "k": "line\nbreak", "l": " space", "m": "é", "n": strings.Repeat("v", 2048)} {
 			opts := objstore.PutOptions{Metadata: map[string]string{k: v}}
-			wantErr(t, "metadata "+k, s.Put(t.Context(), "k", objstore.BytesBody(nil), opts), objstore.ErrInvalid)
+			wantErr(t, "metadata "+k, ErrOf(s.Put(t.Context(), "k", objstore.BytesBody(nil), opts)), objstore.ErrInvalid)
 		}
 		wantMissing(t, s, "k")
 	}},
@@ -154,7 +154,7 @@ func putAtOnce(t *testing.T, s objstore.Store) {
 	for i := range 16 {
 		wg.Go(func() {
 			key := fmt.Sprintf("d/%d/k", i)
-			if err := s.Put(t.Context(), key, objstore.BytesBody(data(i, 100_000+i)), absent); err != nil {
+			if _, err := s.Put(t.Context(), key, objstore.BytesBody(data(i, 100_000+i)), absent); err != nil {
 				t.Errorf("put %s: %v", key, err)
 			}
 		})
@@ -169,7 +169,7 @@ func putReplacesConcurrently(t *testing.T, s objstore.Store) {
 	var wg sync.WaitGroup
 	for i := range 8 {
 		wg.Go(func() {
-			err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(i, 300_000+i)), objstore.PutOptions{})
+			_, err := s.Put(t.Context(), "d/k", objstore.BytesBody(data(i, 300_000+i)), objstore.PutOptions{})
 			if err != nil {
 				t.Error(err)
 			}
@@ -199,7 +199,7 @@ func putSourceFails(t *testing.T, s objstore.Store) {
 		}
 		return pattern(1).ReadAt(b, off)
 	})
-	err := s.Put(t.Context(), "d/k", objstore.Body{R: src, Size: size}, objstore.PutOptions{})
+	_, err := s.Put(t.Context(), "d/k", objstore.Body{R: src, Size: size}, objstore.PutOptions{})
 	wantErr(t, "put", err, errDisk)
 	if c := objstore.Class(err); c != "fail" {
 		t.Fatalf("class %q", c)
@@ -239,7 +239,7 @@ func refused(t *testing.T, s objstore.Store, key string) bool {
 	if !strings.Contains(key, `\`) && !strings.Contains(key+"/", "./") {
 		return false
 	}
-	err := s.Put(t.Context(), key, objstore.BytesBody(nil), absent)
+	_, err := s.Put(t.Context(), key, objstore.BytesBody(nil), absent)
 	if err != nil {
 		wantErr(t, "put "+key, err, objstore.ErrInvalid)
 		return true

@@ -101,7 +101,7 @@ func (f readerAt) ReadAt(b []byte, off int64) (int, error) { return f(b, off) }
 
 func mustPut(t *testing.T, s objstore.Store, key string, b []byte) {
 	t.Helper()
-	if err := s.Put(t.Context(), key, objstore.BytesBody(b), objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), key, objstore.BytesBody(b), objstore.PutOptions{}); err != nil {
 		t.Fatalf("put %s: %v", key, err)
 	}
 }
@@ -152,7 +152,7 @@ func list(t *testing.T, s objstore.Store, prefix string) []string {
 	t.Helper()
 	var keys []string
 	for after := ""; ; after = keys[len(keys)-1] {
-		page, err := s.List(t.Context(), prefix, after)
+		page, err := s.List(t.Context(), prefix, after, objstore.ListOptions{})
 		if err != nil {
 			t.Fatalf("list %q after %q: %v", prefix, after, err)
 		}
@@ -183,3 +183,6 @@ func checkPage(p objstore.Page, after string) error {
 	}
 	return nil
 }
+
+// ErrOf returns the error of a Put, for use in an expression.
+func ErrOf(_ objstore.PutResult, err error) error { return err }

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/testutil/shifttest"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -144,7 +145,7 @@ func TestCompressedAndEncryptedSegment(t *testing.T) {
 		t.Fatalf("the encoding is %d", e.Marker.Encoding)
 	}
 	for _, body := range e.Bodies {
-		must(t, b.Put(t.Context(), l.Key(e.Marker, body.Suffix), body.Body, objstore.PutOptions{Metadata: remote.Metadata(e.Marker)}))
+		must(t, storetest.ErrOf(b.Put(t.Context(), l.Key(e.Marker, body.Suffix), body.Body, objstore.PutOptions{Metadata: remote.Metadata(e.Marker)})))
 	}
 	r.PutManifests()
 	v := newView(t, store, Options{}).polled()

@@ -124,7 +124,7 @@ func (c *Catalog) readVolumes(ctx context.Context, limit int, read func(context.
 		err := read(ctx, v)
 		if err == nil && v.Seen.IsZero() && v.Owner.Volume == "" && !v.elsewhere {
 			var page objstore.Page
-			page, err = c.opt.Store.List(ctx, v.dir+"/", "")
+			page, err = c.opt.Store.List(ctx, v.dir+"/", "", objstore.ListOptions{})
 			v.keyless = len(page.Objects) == 0
 		}
 		if err != nil {

@@ -18,7 +18,7 @@ import (
 
 func put(t testing.TB, s objstore.Store, key string, content []byte, metadata map[string]string) {
 	t.Helper()
-	err := s.Put(context.Background(), key, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata})
+	_, err := s.Put(context.Background(), key, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ type stalled struct {
 	requests atomic.Int64
 }
 
-func (s *stalled) List(context.Context, string, string) (objstore.Page, error) {
+func (s *stalled) List(context.Context, string, string, objstore.ListOptions) (objstore.Page, error) {
 	if s.requests.Add(1) > 100 {
 		return objstore.Page{}, errors.New("the listing does not end")
 	}

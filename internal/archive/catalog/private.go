@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -132,7 +131,7 @@ func (k *keyDirs) excludes(name string) bool {
 func (k *keyDirs) covers(dir string) bool { return k.ended.Load() || dir+"/" < k.after }
 
 func (k *keyDirs) readPage(ctx context.Context) error {
-	page, err := objstore.NextPage(delimiter.Allow(ctx), k.store, k.prefix, k.after)
+	page, err := objstore.NextPage(ctx, k.store, k.prefix, k.after, objstore.ListOptions{Delimited: true})
 	if err != nil {
 		return err
 	}

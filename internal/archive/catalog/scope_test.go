@@ -130,11 +130,11 @@ func TestLargeManifestsAreReadOneAtATime(t *testing.T) {
 // emptyDirectory lists a directory without keys, as a store on a file system can.
 type emptyDirectory struct{ objstore.Store }
 
-func (s emptyDirectory) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (s emptyDirectory) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	if prefix == catalogtest.Prefix+"/" {
 		return objstore.Page{Objects: []objstore.Info{{Key: prefix + "gone/"}}}, nil
 	}
-	return s.Store.List(ctx, prefix, after)
+	return s.Store.List(ctx, prefix, after, opts)
 }
 
 func TestEmptyDirectoryIsNoVolume(t *testing.T) {

@@ -293,7 +293,7 @@ func (c *Catalog) readOwner(ctx context.Context, v *Volume, state map[string]obj
 
 // hasUploads reports whether the first page of the volume's keys has a private upload.
 func (c *Catalog) hasUploads(ctx context.Context, v *Volume) (bool, error) {
-	page, err := c.opt.Store.List(ctx, v.dir+"/", "")
+	page, err := c.opt.Store.List(ctx, v.dir+"/", "", objstore.ListOptions{})
 	return slices.ContainsFunc(page.Objects, func(o objstore.Info) bool {
 		_, ok := storefmt.ParseKey(v.dir, o.Key)
 		return ok

@@ -75,7 +75,7 @@ func newRecorder(s objstore.Store) *recorder {
 }
 
 // List implements [objstore.Store]. It replays a page only once.
-func (r *recorder) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (r *recorder) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	key := [2]string{prefix, after}
 	r.mu.Lock()
 	page, recorded := r.pages[key]
@@ -85,7 +85,7 @@ func (r *recorder) List(ctx context.Context, prefix, after string) (objstore.Pag
 		return page, nil
 	}
 
-	page, err := r.Store.List(ctx, prefix, after)
+	page, err := r.Store.List(ctx, prefix, after, opts)
 
 	r.mu.Lock()
 	defer r.mu.Unlock()

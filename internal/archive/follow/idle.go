@@ -3,7 +3,6 @@ package follow
 import (
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/internal/store/listing"
 )
 
@@ -46,7 +45,9 @@ func (b *Bucket) probe(idle *idleState) {
 	idle.probed = time.Now()
 
 	o := b.opt.Catalog
-	_, _, err := listing.Below(o.Store, o.Prefix).Peek(delimiter.Allow(b.ctx))
+	pager := listing.Below(o.Store, o.Prefix)
+	pager.Options.Delimited = true
+	_, _, err := pager.Peek(b.ctx)
 	if err != nil {
 		b.reportFailedPoll(err)
 	}

@@ -294,8 +294,8 @@ type countingStore struct {
 	listed, fetched atomic.Int64
 }
 
-func (s *countingStore) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	page, err := s.Store.List(ctx, prefix, after)
+func (s *countingStore) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
+	page, err := s.Store.List(ctx, prefix, after, opts)
 	if strings.Contains(prefix, "t-0") {
 		s.listed.Add(int64(len(page.Objects)))
 	}

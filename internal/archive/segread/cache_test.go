@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 func must(t *testing.T, err error) {
@@ -51,7 +52,7 @@ func TestChunksOfADeletedObjectAreErased(t *testing.T) {
 
 		for key, cacheKey := range map[string]string{"kept.log": "kept.log#shift-2", "erased.log": "erased.log"} {
 			content := []byte("records of " + key)
-			must(t, store.Put(t.Context(), key, objstore.BytesBody(content), objstore.PutOptions{}))
+			must(t, storetest.ErrOf(store.Put(t.Context(), key, objstore.BytesBody(content), objstore.PutOptions{})))
 			get := func(ctx context.Context, via objstore.Store, off, n int64) (io.ReadCloser, error) {
 				return via.GetRange(ctx, key, off, n)
 			}

@@ -23,7 +23,7 @@ func putVolume(t *testing.T, s objstore.Store, name string, heartbeat *storefmt.
 	for key, content := range objects {
 		body, err := json.Marshal(content)
 		if err == nil {
-			err = s.Put(t.Context(), key, objstore.BytesBody(body), objstore.PutOptions{})
+			_, err = s.Put(t.Context(), key, objstore.BytesBody(body), objstore.PutOptions{})
 		}
 		if err != nil {
 			t.Fatal(err)

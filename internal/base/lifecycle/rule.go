@@ -2,7 +2,7 @@
 // archives objects. Package lifecyclewatch monitors those rules.
 //
 // There are two sources. A [Reader] reads the bucket's rules, which needs a permission of its own.
-// A store may also announce a rule in its responses for an object; see [Observe].
+// A store may also announce a rule in its response to a PUT or a HEAD of an object.
 package lifecycle
 
 import (
@@ -75,19 +75,3 @@ func (r Rule) Warning() string { return r.String() + advice }
 
 // RuleOf returns the [Rule.String] in a [Rule.Warning], and false for any other warning.
 func RuleOf(warning string) (string, bool) { return strings.CutSuffix(warning, advice) }
-
-type observerKey struct{}
-
-// Observe returns a context for requests to a store. If a response announces that a rule will
-// delete the object, the store calls observe before the request returns.
-func Observe(ctx context.Context, observe func(Rule)) context.Context {
-	return context.WithValue(ctx, observerKey{}, observe)
-}
-
-// Announce is called by a backend with the context of the request; see [Observe].
-func Announce(ctx context.Context, r Rule) {
-	observe, ok := ctx.Value(observerKey{}).(func(Rule))
-	if ok {
-		observe(r)
-	}
-}

@@ -157,7 +157,7 @@ func TestCancelledProbeIsCleanedUp(t *testing.T) {
 	}
 	r := &run{Plan: &Plan{settings: load(t, production)}, store: struct{ objstore.Store }{store}}
 	ctx, cancel := context.WithCancel(t.Context())
-	err = store.Put(ctx, "kafka/probe-x", objstore.BytesBody([]byte("x")), objstore.PutOptions{})
+	_, err = store.Put(ctx, "kafka/probe-x", objstore.BytesBody([]byte("x")), objstore.PutOptions{})
 	cancel()
 	if err := errors.Join(err, r.cleanUp(ctx)); err != nil {
 		t.Fatal(err)

@@ -103,7 +103,7 @@ func deletePrefix(ctx context.Context, bare objstore.Store, prefix string) error
 	defer cancel()
 	store := objstore.Decorate(bare, objstore.Options{Retry: objstore.RetryOptions{Patience: retryTimeout}})
 	return poll(ctx, func() (bool, error) {
-		page, err := objstore.NextPage(ctx, store, prefix+"/", "")
+		page, err := objstore.NextPage(ctx, store, prefix+"/", "", objstore.ListOptions{})
 		if err != nil || len(page.Objects) == 0 {
 			return true, err
 		}

@@ -61,7 +61,7 @@ func (m Mailbox) Post(ctx context.Context, r *Request) error {
 	}
 	if err == nil {
 		metadata := map[string]string{idEntry: r.ID, revisionEntry: strconv.FormatInt(r.Written.UnixMilli(), 10)}
-		err = m.Store.Put(ctx, m.requestKey(), objstore.BytesBody(b), objstore.PutOptions{Metadata: metadata})
+		_, err = m.Store.Put(ctx, m.requestKey(), objstore.BytesBody(b), objstore.PutOptions{Metadata: metadata})
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", m.requestKey(), err)

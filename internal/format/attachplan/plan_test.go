@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 func sample() *Plan {
@@ -97,7 +98,7 @@ func TestConfirmation(t *testing.T) {
 	damaged := must(format.Encode(Version, want))
 	damaged[len(damaged)-6] ^= 1 // in the checksum
 	for want, content := range map[error][]byte{ErrNewer: later.Bytes(), ErrInvalid: damaged} {
-		must(0, s.Put(ctx, storefmt.ConfirmationKey("p", "v", id), objstore.BytesBody(content), objstore.PutOptions{}))
+		must(0, storetest.ErrOf(s.Put(ctx, storefmt.ConfirmationKey("p", "v", id), objstore.BytesBody(content), objstore.PutOptions{})))
 		if _, err := Read(ctx, bucket.Plain(s), "p", "v", id); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}

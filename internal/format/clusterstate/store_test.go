@@ -128,7 +128,7 @@ func TestUnusableObjects(t *testing.T) {
 	} {
 		store := sim.New(sim.Options{})
 		for volume, b := range map[string][]byte{"bad": c.object, "good": good} {
-			if err := store.Put(t.Context(), storefmt.ClusterStateKey("", volume), objstore.BytesBody(b), objstore.PutOptions{}); err != nil {
+			if _, err := store.Put(t.Context(), storefmt.ClusterStateKey("", volume), objstore.BytesBody(b), objstore.PutOptions{}); err != nil {
 				t.Fatal(err)
 			}
 		}

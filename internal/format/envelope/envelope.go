@@ -122,7 +122,8 @@ func put(ctx context.Context, s *bucket.Bucket, key string, encoded []byte, meta
 	if err != nil {
 		return err
 	}
-	return s.Put(ctx, key, objstore.BytesBody(b), objstore.PutOptions{Metadata: metadata})
+	_, err = s.Put(ctx, key, objstore.BytesBody(b), objstore.PutOptions{Metadata: metadata})
+	return err
 }
 
 // maxReads limits the GETs for an object whose size keeps changing.

@@ -62,7 +62,7 @@ func TestGet(t *testing.T) {
 		"newer":              {object: compressed(`{"version":3,"content":7}`), gets: 1, want: format.Newer},
 	} {
 		store, gets := sim.New(sim.Options{}), 0
-		if err := store.Put(t.Context(), "key", objstore.BytesBody(c.object), objstore.PutOptions{}); err != nil {
+		if _, err := store.Put(t.Context(), "key", objstore.BytesBody(c.object), objstore.PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		store.SetHook(func(_ context.Context, op, _ string) error {

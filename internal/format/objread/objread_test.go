@@ -21,7 +21,7 @@ func (c truncatingStore) GetRange(ctx context.Context, key string, off, _ int64)
 // A read gives all bytes that were asked for, or none and an error that names the key.
 func TestRange(t *testing.T) {
 	store := sim.New(sim.Options{})
-	if err := store.Put(t.Context(), "there", objstore.BytesBody([]byte("0123456789")), objstore.PutOptions{}); err != nil {
+	if _, err := store.Put(t.Context(), "there", objstore.BytesBody([]byte("0123456789")), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
@@ -48,7 +48,7 @@ func TestRange(t *testing.T) {
 func TestSmall(t *testing.T) {
 	for content, want := range map[string]string{"": "", "1234": "1234", "12345": ""} {
 		store := sim.New(sim.Options{})
-		if err := store.Put(t.Context(), "key", objstore.BytesBody([]byte(content)), objstore.PutOptions{}); err != nil {
+		if _, err := store.Put(t.Context(), "key", objstore.BytesBody([]byte(content)), objstore.PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		info, got, err := Small(t.Context(), store, "key", 4)

@@ -39,7 +39,7 @@ func TestReadExcerpt(t *testing.T) {
 		s := sim.New(sim.Options{})
 		b, err := manifestFormat.Encode(version, m)
 		if err == nil {
-			err = s.Put(t.Context(), "k", objstore.BytesBody(b[:len(b)-truncated]), objstore.PutOptions{})
+			_, err = s.Put(t.Context(), "k", objstore.BytesBody(b[:len(b)-truncated]), objstore.PutOptions{})
 		}
 		if err != nil {
 			t.Fatal(err)

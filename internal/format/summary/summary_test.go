@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // sample is a summary in format version 1. Later versions must still read it.
@@ -43,7 +44,7 @@ func TestStoredFormat(t *testing.T) {
 	store := sim.New(sim.Options{})
 	err := Write(t.Context(), bucket.Plain(store), "p", "owner", want)
 	for _, foreign := range []string{"README", "a.summary.bak", "old/a.summary", ".summary"} {
-		err = errors.Join(err, store.Put(t.Context(), "p/_status/"+foreign, objstore.BytesBody([]byte("x")), objstore.PutOptions{}))
+		err = errors.Join(err, storetest.ErrOf(store.Put(t.Context(), "p/_status/"+foreign, objstore.BytesBody([]byte("x")), objstore.PutOptions{})))
 	}
 	listed, listErr := List(t.Context(), store, "p")
 	if err != nil || listErr != nil || len(listed) != 1 || listed["owner"].Key != "p/_status/owner.summary" || backing.ValidName(Dir) {

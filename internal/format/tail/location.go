@@ -219,7 +219,7 @@ func put(ctx context.Context, s *bucket.Bucket, active *keyring.Key, key string,
 		body, err = codec.Encrypt(ctx, s.NewChecksums(), active, body, codec.LabelOf(key))
 	}
 	if err == nil {
-		err = s.Put(ctx, key, body, o)
+		_, err = s.Put(ctx, key, body, o)
 	}
 	if err != nil {
 		return objstore.Body{}, fmt.Errorf("write %s: %w", key, err)

@@ -19,7 +19,7 @@ func TestReadPartitions(t *testing.T) {
 	for seed := range uint64(40) {
 		want := randomIndex(seed, int(seed))
 		body := objstore.BytesBody(encode(t, want))
-		if err := store.Put(t.Context(), at.IndexKey(), body, objstore.PutOptions{}); err != nil {
+		if _, err := store.Put(t.Context(), at.IndexKey(), body, objstore.PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		wanted := func(name string) bool { return xxh3.HashStringSeed(name, seed)%2 == 0 }

@@ -82,7 +82,8 @@ func (a *attachCommands) putCopy(ctx context.Context, key string, body objstore.
 	}
 
 	// The store for uploads gives up soon, because the uploader and the backup have their own retries.
-	return objstore.WithRetry(a.uploads, objstore.RetryOptions{}).Put(ctx, key, body, o)
+	_, err := objstore.WithRetry(a.uploads, objstore.RetryOptions{}).Put(ctx, key, body, o)
+	return err
 }
 
 // openSource returns the mount's own connection if a URL names its bucket. Otherwise it opens
@@ -156,8 +157,8 @@ type readOnly struct{ objstore.Store }
 
 var errReadOnly = errors.New("the source of an attach is only read")
 
-func (readOnly) Put(context.Context, string, objstore.Body, objstore.PutOptions) error {
-	return errReadOnly
+func (readOnly) Put(context.Context, string, objstore.Body, objstore.PutOptions) (objstore.PutResult, error) {
+	return objstore.PutResult{}, errReadOnly
 }
 
 func (readOnly) Delete(context.Context, ...string) error { return errReadOnly }

@@ -60,19 +60,19 @@ func NewTracker(bare objstore.Store, backend func() objstore.Store) *Tracker {
 // Noticed receives a value when a response to any request has announced a new or shorter rule.
 func (t *Tracker) Noticed() <-chan struct{} { return t.noticed }
 
-// Observe returns the context for a PUT or HEAD of key.
-func (t *Tracker) Observe(ctx context.Context, key string) context.Context {
-	return lifecycle.Observe(ctx, func(r lifecycle.Rule) { t.notice(key, r) })
-}
+// Observe records the rule that a response for key has announced. r is nil if there was none.
+func (t *Tracker) Observe(key string, r *lifecycle.Rule) {
+	if r == nil {
+		return
+	}
 
-func (t *Tracker) notice(key string, r lifecycle.Rule) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	kind := ruleID{r.Name, r.Done}
 	if w, known := t.ruleSamples[kind]; known && w.rule.After <= r.After {
 		return
 	}
-	t.ruleSamples[kind] = ruleSample{key, r}
+	t.ruleSamples[kind] = ruleSample{key, *r}
 	select {
 	case t.noticed <- struct{}{}:
 	default:
@@ -111,8 +111,10 @@ func (t *Tracker) Refresh(ctx context.Context, sample []string) {
 
 // head returns the rules that the response for an object shows.
 func (t *Tracker) head(ctx context.Context, key string) (rules []lifecycle.Rule, err error) {
-	ctx = lifecycle.Observe(ctx, func(r lifecycle.Rule) { rules = append(rules, r) })
 	info, err := objstore.WithDeadline(t.bare, objstore.DeadlineOptions{}).Head(ctx, key)
+	if info.Expiration != nil {
+		rules = append(rules, *info.Expiration)
+	}
 	if info.Archived {
 		rules = append(rules, lifecycle.Rule{Archive: true, Done: true})
 	}
@@ -166,7 +168,7 @@ func (t *Tracker) Evidence(dirs []string) Evidence {
 // Restore adopts the evidence of an earlier daemon. It must precede the first Refresh.
 func (t *Tracker) Restore(e Evidence) {
 	for _, w := range e.Observed {
-		t.notice(w.Key, w.Rule)
+		t.Observe(w.Key, &w.Rule)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

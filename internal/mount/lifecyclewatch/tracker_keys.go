@@ -14,7 +14,7 @@ const keySample = 3
 // RefreshKeys sends a HEAD for the oldest objects in dir, the directory of the encryption keys. A
 // failed request ends no rule.
 func (t *Tracker) RefreshKeys(ctx context.Context, dir string) {
-	page, err := objstore.WithDeadline(t.bare, objstore.DeadlineOptions{}).List(ctx, dir+"/", "")
+	page, err := objstore.WithDeadline(t.bare, objstore.DeadlineOptions{}).List(ctx, dir+"/", "", objstore.ListOptions{})
 	if err != nil {
 		return
 	}

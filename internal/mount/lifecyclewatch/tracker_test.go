@@ -14,7 +14,7 @@ import (
 type ruledStore struct {
 	objstore.Store
 	rules     []lifecycle.Rule
-	announced []lifecycle.Rule
+	announced *lifecycle.Rule
 	archived  bool
 	err       error
 }
@@ -26,14 +26,11 @@ func (s *ruledStore) LifecycleRules(context.Context) ([]lifecycle.Rule, error) {
 	return s.rules, nil
 }
 
-func (s *ruledStore) Head(ctx context.Context, _ string) (objstore.Info, error) {
+func (s *ruledStore) Head(context.Context, string) (objstore.Info, error) {
 	if s.err != nil {
 		return objstore.Info{}, s.err
 	}
-	for _, r := range s.announced {
-		lifecycle.Announce(ctx, r)
-	}
-	return objstore.Info{Archived: s.archived}, nil
+	return objstore.Info{Archived: s.archived, Expiration: s.announced}, nil
 }
 
 func trackerOf(s objstore.Store) *Tracker {
@@ -65,7 +62,7 @@ func TestIncompleteRules(t *testing.T) {
 func TestLifecycleRefresh(t *testing.T) {
 	store := &ruledStore{
 		rules:     []lifecycle.Rule{{Name: "read", Prefix: "p/", After: lifecycle.Day}, {Name: "elsewhere", Prefix: "logs/"}},
-		announced: []lifecycle.Rule{{Name: "announced", After: 2 * lifecycle.Day}},
+		announced: &lifecycle.Rule{Name: "announced", After: 2 * lifecycle.Day},
 		archived:  true,
 	}
 	l := trackerOf(store)
@@ -89,14 +86,14 @@ func TestLifecycleRefresh(t *testing.T) {
 	expect("[]", nil)
 }
 
-func (s *ruledStore) List(_ context.Context, prefix, _ string) (objstore.Page, error) {
+func (s *ruledStore) List(_ context.Context, prefix, _ string, _ objstore.ListOptions) (objstore.Page, error) {
 	return objstore.Page{Objects: []objstore.Info{{Key: prefix + "key"}}}, s.err
 }
 
 // Restored rules outlast refused requests, until the operator has the unreadable ones forgotten.
 func TestLifecycleRestore(t *testing.T) {
 	dirs := []string{"p/volume"}
-	store := &ruledStore{rules: []lifecycle.Rule{{Name: "read"}}, announced: []lifecycle.Rule{{Name: "announced"}}}
+	store := &ruledStore{rules: []lifecycle.Rule{{Name: "read"}}, announced: &lifecycle.Rule{Name: "announced"}}
 	before, l := trackerOf(store), trackerOf(store)
 	before.Refresh(t.Context(), []string{"p/volume/segment"})
 	l.Restore(before.Evidence(dirs))
@@ -115,7 +112,7 @@ func TestLifecycleRestore(t *testing.T) {
 
 // Only the rules for the key objects themselves count for the keys.
 func TestLifecycleKeyRules(t *testing.T) {
-	store := &ruledStore{rules: []lifecycle.Rule{{Prefix: "p/volume/"}}, announced: []lifecycle.Rule{{Name: "announced"}}}
+	store := &ruledStore{rules: []lifecycle.Rule{{Prefix: "p/volume/"}}, announced: &lifecycle.Rule{Name: "announced"}}
 	l := trackerOf(store)
 	expect := func(want int) {
 		t.Helper()

@@ -77,14 +77,14 @@ func probe(ctx context.Context, c *config.Config) (_ ProbeResult, err error) {
 	return r, nil
 }
 
-// KeepsDeleted is [objstore.DeletedKeeper.KeepsDeleted] for the store of the settings.
+// KeepsDeleted is [objstore.Service.KeepsDeleted] for the store of the settings.
 func KeepsDeleted(ctx context.Context, c *config.Config) (_ []objstore.KeepingSetting, err error) {
 	bare, _, err := Open(ctx, c, ReadOnly, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, Close(bare)) }()
-	if k, ok := backendOf(bare).(objstore.DeletedKeeper); ok {
+	if k, ok := backendOf(bare).(objstore.Service); ok {
 		return k.KeepsDeleted(ctx)
 	}
 	return nil, nil

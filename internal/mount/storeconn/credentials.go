@@ -61,7 +61,7 @@ func checkRead(ctx context.Context, s objstore.Store, prefix string) error {
 	ctx, cancel := context.WithTimeout(ctx, credentialsReadTimeout)
 	defer cancel()
 	s = objstore.WithRetry(s, objstore.RetryOptions{Patience: time.Second})
-	page, err := s.List(ctx, strings.TrimPrefix(strings.TrimSuffix(prefix, "/")+"/", "/"), "")
+	page, err := s.List(ctx, strings.TrimPrefix(strings.TrimSuffix(prefix, "/")+"/", "/"), "", objstore.ListOptions{})
 	if err == nil && len(page.Objects) > 0 {
 		_, err = s.Head(ctx, page.Objects[0].Key)
 	}

@@ -48,7 +48,7 @@ func TestVerifyCredentials(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				current := sim.New(sim.Options{})
-				if err := current.Put(t.Context(), "p/v/owner", objstore.BytesBody([]byte("x")), objstore.PutOptions{}); err != nil {
+				if _, err := current.Put(t.Context(), "p/v/owner", objstore.BytesBody([]byte("x")), objstore.PutOptions{}); err != nil {
 					t.Fatal(err)
 				}
 				next := current.Clone()

@@ -113,11 +113,11 @@ type mountedStore struct {
 	bare objstore.Store
 }
 
-func (p *mountedStore) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (p *mountedStore) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	if err := CheckMounted(ctx, p.bare); err != nil {
 		return objstore.Page{}, err
 	}
-	return p.Store.List(ctx, prefix, after)
+	return p.Store.List(ctx, prefix, after, opts)
 }
 
 // CheckMounted returns an error if the store is a directory whose file system is not mounted.

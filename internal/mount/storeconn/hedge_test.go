@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // The first GET never gets a response. Unlike a retry, a hedged request arrives while it still
@@ -39,7 +40,7 @@ func TestReadOnlyCommandsHedge(t *testing.T) {
 	c.Store.Backend, c.Store.S3.Bucket, c.Store.S3.Endpoint = "s3", s3test.Bucket, server.URL
 	c.Store.S3.Region, c.Store.S3.AccessKey, c.Store.S3.SecretKey = "r", "key", "secret"
 	must(t, With(t.Context(), c, NoVolume, func(s *bucket.Bucket, _ string) error {
-		return s.Put(t.Context(), "late", objstore.BytesBody([]byte("x")), objstore.PutOptions{})
+		return storetest.ErrOf(s.Put(t.Context(), "late", objstore.BytesBody([]byte("x")), objstore.PutOptions{}))
 	}))
 	must(t, With(t.Context(), c, ReadOnly, func(s *bucket.Bucket, _ string) error {
 		_, err := objread.All(t.Context(), s, "late", 1)

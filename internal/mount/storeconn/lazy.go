@@ -123,10 +123,10 @@ func (l *lazyStore) Close() error {
 	return Close(l.store)
 }
 
-func (l *lazyStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (l *lazyStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	s, err := l.get(ctx)
 	if err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
 	return s.Put(ctx, key, body, opts)
 }
@@ -155,10 +155,10 @@ func (l *lazyStore) Delete(ctx context.Context, keys ...string) error {
 	return s.Delete(ctx, keys...)
 }
 
-func (l *lazyStore) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (l *lazyStore) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	s, err := l.get(ctx)
 	if err != nil {
 		return objstore.Page{}, err
 	}
-	return s.List(ctx, prefix, after)
+	return s.List(ctx, prefix, after, opts)
 }

@@ -25,7 +25,7 @@ func TestLateStoreThatHangs(t *testing.T) {
 		request := func(limit time.Duration) error {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			defer cancel()
-			_, err := l.List(ctx, "", "")
+			_, err := l.List(ctx, "", "", objstore.ListOptions{})
 			return err
 		}
 		began := time.Now()

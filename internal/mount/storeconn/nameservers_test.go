@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // TestMain keeps requests for test names away from a proxy. net/http reads the variable only once.
@@ -44,7 +45,7 @@ func TestSilentNameServers(t *testing.T) {
 
 	names.Drop(math.MaxInt)
 	const content = "a segment"
-	must(t, a.Uploads.Put(t.Context(), "k", objstore.BytesBody([]byte(content)), objstore.PutOptions{}))
+	must(t, storetest.ErrOf(a.Uploads.Put(t.Context(), "k", objstore.BytesBody([]byte(content)), objstore.PutOptions{})))
 	body, err := a.Store.GetRange(t.Context(), "k", 0, int64(len(content)))
 	must(t, err)
 	defer body.Close()

@@ -18,14 +18,15 @@ type observed struct {
 	puts      *flow.Requests
 }
 
-func (o *observed) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (o *observed) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	began := time.Now()
-	err := o.Store.Put(o.lifecycle.Observe(ctx, key), key, body, opts)
+	result, err := o.Store.Put(ctx, key, body, opts)
 	if err == nil {
 		o.puts.Observe(body.Size, time.Since(began))
 	}
+	o.lifecycle.Observe(key, result.Expiration)
 	o.report(err)
-	return err
+	return result, err
 }
 
 func (o *observed) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
@@ -35,7 +36,8 @@ func (o *observed) GetRange(ctx context.Context, key string, off, n int64) (io.R
 }
 
 func (o *observed) Head(ctx context.Context, key string) (objstore.Info, error) {
-	info, err := o.Store.Head(o.lifecycle.Observe(ctx, key), key)
+	info, err := o.Store.Head(ctx, key)
+	o.lifecycle.Observe(key, info.Expiration)
 	o.report(err)
 	return info, err
 }
@@ -46,8 +48,8 @@ func (o *observed) Delete(ctx context.Context, keys ...string) error {
 	return err
 }
 
-func (o *observed) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	page, err := o.Store.List(ctx, prefix, after)
+func (o *observed) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
+	page, err := o.Store.List(ctx, prefix, after, opts)
 	o.report(err)
 	return page, err
 }

@@ -64,7 +64,7 @@ func putAlways(ctx context.Context, uploads *sync.WaitGroup, s objstore.Store) (
 	for i := range put {
 		uploads.Go(func() {
 			for ctx.Err() == nil {
-				if err := s.Put(ctx, fmt.Sprint(i, "/", put[i]), objstore.BytesBody(make([]byte, 1000)), objstore.PutOptions{}); err == nil {
+				if _, err := s.Put(ctx, fmt.Sprint(i, "/", put[i]), objstore.BytesBody(make([]byte, 1000)), objstore.PutOptions{}); err == nil {
 					put[i]++
 				}
 			}
@@ -84,7 +84,7 @@ func TestReadsGoFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &throttlingStore{Store: sim.New(sim.Options{}), capacity: 3}
 		data := bytes.Repeat([]byte("0123456789abcdef"), 1<<20)
-		if err := store.Put(t.Context(), "cold", objstore.BytesBody(data), objstore.PutOptions{}); err != nil {
+		if _, err := store.Put(t.Context(), "cold", objstore.BytesBody(data), objstore.PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		store.SetHook(store.hook)

@@ -31,7 +31,7 @@ func newReplaceable(s objstore.Store) *replaceable {
 
 func (r *replaceable) store() objstore.Store { return *r.current.Load() }
 
-func (r *replaceable) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (r *replaceable) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	return r.store().Put(ctx, key, body, opts)
 }
 
@@ -47,16 +47,16 @@ func (r *replaceable) Delete(ctx context.Context, keys ...string) error {
 	return r.store().Delete(ctx, keys...)
 }
 
-func (r *replaceable) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	return r.store().List(ctx, prefix, after)
+func (r *replaceable) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
+	return r.store().List(ctx, prefix, after, opts)
 }
 
 // Inspect implements objstore.Inspector.
-func (r *replaceable) Inspect(ctx context.Context, prefix string) []string {
+func (r *replaceable) Inspect(ctx context.Context, prefix string) (warnings, unread []string) {
 	if i, ok := backendOf(r).(objstore.Inspector); ok {
 		return i.Inspect(ctx, prefix)
 	}
-	return nil
+	return nil, nil
 }
 
 // Close implements io.Closer.

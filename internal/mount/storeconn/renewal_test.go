@@ -26,6 +26,7 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // TestRenewedCertificate checks that the store becomes reachable again when the CA file changes,
@@ -169,7 +170,7 @@ func TestRenewedRole(t *testing.T) {
 			t.Errorf("role %q: got %v, want %v", step.arn, err, step.err)
 		}
 
-		must(t, a.Uploads.Put(t.Context(), "k", objstore.BytesBody(nil), objstore.PutOptions{}))
+		must(t, storetest.ErrOf(a.Uploads.Put(t.Context(), "k", objstore.BytesBody(nil), objstore.PutOptions{})))
 		if got := authorization.Load().(string); !strings.Contains(got, "Credential="+step.key+"/") {
 			t.Errorf("role %q: the upload has the authorization %q", step.arn, got)
 		}

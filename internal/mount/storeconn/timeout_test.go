@@ -47,7 +47,7 @@ func TestReadRetriesSoonAfterOutage(t *testing.T) {
 			}
 			last = time.Now()
 		}), config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler)).Store
-		if _, err := s.List(t.Context(), "", ""); err != nil {
+		if _, err := s.List(t.Context(), "", "", objstore.ListOptions{}); err != nil {
 			t.Error(err)
 		}
 		if waited := time.Since(last); waited > 0 {

@@ -7,6 +7,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // addStaging adds a cluster with the same id and a topic orders, which has written points some minutes ago.
@@ -61,7 +62,7 @@ func TestTwoClustersWithOneID(t *testing.T) {
 			s.putPoints(s.point(30, 6, 5), s.point(20, 12, 10), s.point(19, 12, 10))
 			s.addStaging(t, test.staging...)
 			if test.removed {
-				for _, o := range must(s.List(t.Context(), catalogtest.Prefix+"/staging/", "")).Objects {
+				for _, o := range must(s.List(t.Context(), catalogtest.Prefix+"/staging/", "", objstore.ListOptions{})).Objects {
 					must(0, s.Delete(t.Context(), o.Key))
 				}
 			}

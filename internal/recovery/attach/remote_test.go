@@ -325,9 +325,9 @@ type mortalStore struct {
 	life context.Context
 }
 
-func (s mortalStore) Put(_ context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
+func (s mortalStore) Put(_ context.Context, key string, body objstore.Body, o objstore.PutOptions) (objstore.PutResult, error) {
 	if err := s.life.Err(); err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
 	return s.Store.Put(s.life, key, body, o)
 }

@@ -31,6 +31,7 @@ import (
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -245,7 +246,7 @@ func (b *broker) writeTail(name string, h modelLog, from int, start uint64) {
 func (b *broker) publish() {
 	b.t.Helper()
 	put := func(key string, content []byte, err error) {
-		must(b.t, errors.Join(err, b.store.Put(b.t.Context(), key, objstore.BytesBody(content), objstore.PutOptions{})))
+		must(b.t, errors.Join(err, storetest.ErrOf(b.store.Put(b.t.Context(), key, objstore.BytesBody(content), objstore.PutOptions{}))))
 	}
 	for _, p := range b.v.Table.Partitions() {
 		for _, s := range p.Segments() {
@@ -289,7 +290,7 @@ func (b *broker) upload(p *segments.Partition, s segments.Segment) error {
 	}
 	err = u.Reference(ctx, nil)
 	for _, o := range u.Objects {
-		err = errors.Join(err, b.store.Put(ctx, o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata}))
+		err = errors.Join(err, storetest.ErrOf(b.store.Put(ctx, o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata})))
 	}
 	return errors.Join(err, u.Commit())
 }

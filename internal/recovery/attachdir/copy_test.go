@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // An object of several chunks is downloaded once. Its end is withheld if the digest is wrong, even
@@ -22,7 +23,7 @@ import (
 func TestObjectReader(t *testing.T) {
 	content, store := make([]byte, 2*copyChunk+100), sim.New(sim.Options{})
 	_, _ = rand.NewChaCha8([32]byte{}).Read(content)
-	must(t, store.Put(t.Context(), "key", objstore.BytesBody(content), objstore.PutOptions{}))
+	must(t, storetest.ErrOf(store.Put(t.Context(), "key", objstore.BytesBody(content), objstore.PutOptions{})))
 	size, digest := int64(len(content)), xxh3.Hash128(content).Bytes()
 	open := func() *objectReader {
 		return &objectReader{ctx: t.Context(), store: bucket.Plain(store), key: "key", size: size, hash: xxh3.New(), digest: &digest}
@@ -45,7 +46,7 @@ func TestCopyWithinAThrottledStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bare := sim.New(sim.Options{})
 		body := objstore.BytesBody(make([]byte, 3*copyChunk))
-		must(t, bare.Put(t.Context(), "key", body, objstore.PutOptions{}))
+		must(t, storetest.ErrOf(bare.Put(t.Context(), "key", body, objstore.PutOptions{})))
 		store := objstore.WithLimiter(bare, &objstore.Limiter{}, objstore.Ordinary)
 		throttle := func() {
 			bare.SetHook(func(context.Context, string, string) error { return objstore.ErrThrottled })
@@ -58,7 +59,7 @@ func TestCopyWithinAThrottledStore(t *testing.T) {
 		_, err := r.ReadAt(make([]byte, 1), 0) // by a PUT that has then failed
 		must(t, err)
 		body.R = r
-		must(t, store.Put(t.Context(), "copy", body, objstore.PutOptions{}))
+		must(t, storetest.ErrOf(store.Put(t.Context(), "copy", body, objstore.PutOptions{})))
 	})
 }
 
@@ -67,7 +68,7 @@ func TestSlowCopyOutlastsItsGET(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 4 * copyChunk
 		bare := sim.New(sim.Options{})
-		must(t, bare.Put(t.Context(), "key", objstore.BytesBody(make([]byte, size)), objstore.PutOptions{}))
+		must(t, storetest.ErrOf(bare.Put(t.Context(), "key", objstore.BytesBody(make([]byte, size)), objstore.PutOptions{})))
 		var lastRequest time.Time
 		bare.SetHook(func(_ context.Context, op, _ string) error {
 			if op == "read" && time.Since(lastRequest) > idleTimeout/4 {

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // listen has the mount serve requests until the test ends. It refuses the source prefix "other".
@@ -143,7 +144,7 @@ func TestListenRefuses(t *testing.T) {
 			}
 		}
 		id := attachplan.NewID()
-		must(t, b.store.Put(t.Context(), box.Dir()+"/request", objstore.BytesBody([]byte("x")), objstore.PutOptions{Metadata: map[string]string{"request": id}}))
+		must(t, storetest.ErrOf(b.store.Put(t.Context(), box.Dir()+"/request", objstore.BytesBody([]byte("x")), objstore.PutOptions{Metadata: map[string]string{"request": id}})))
 		nextPoll()
 		if r := responseTo(t, box, id); r == nil || !strings.Contains(r.Error, "not a valid") {
 			t.Errorf("a damaged request: %+v", r)

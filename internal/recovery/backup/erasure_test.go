@@ -72,7 +72,7 @@ type packCounter struct {
 	written *int64
 }
 
-func (m packCounter) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
+func (m packCounter) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) (objstore.PutResult, error) {
 	if _, _, isPack := tail.ParsePackKey(key); isPack {
 		atomic.AddInt64(m.written, body.Size)
 	}

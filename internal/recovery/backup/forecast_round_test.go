@@ -25,7 +25,7 @@ type packMeter struct {
 	packs, indexes atomic.Int64
 }
 
-func (m *packMeter) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
+func (m *packMeter) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) (objstore.PutResult, error) {
 	if _, isIndex := tail.ParseIndexKey(key); isIndex {
 		m.indexes.Add(body.Size)
 	} else {

@@ -134,7 +134,7 @@ func (r *round) discover(ctx context.Context) error {
 		if dir == s.at.Dir || active[dir] || !backing.ValidName(name) {
 			continue
 		}
-		page, err := objstore.NextPage(ctx, r.opt.Store, tail.IndexPrefix(dir), "")
+		page, err := objstore.NextPage(ctx, r.opt.Store, tail.IndexPrefix(dir), "", objstore.ListOptions{})
 		if err != nil {
 			return err
 		}

@@ -194,7 +194,7 @@ type UploadStore struct {
 }
 
 // Put stores a body within the bandwidth limit, and verifies the object.
-func (s UploadStore) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
+func (s UploadStore) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) (objstore.PutResult, error) {
 	body.R, body.Unlimited = s.Throttle(ctx, body.R), body.R
-	return objstore.PutVerified(ctx, s.Store, key, body, o, s.Features(), s.VerifyAlways)
+	return objstore.PutResult{}, objstore.PutVerified(ctx, s.Store, key, body, o, s.Features(), s.VerifyAlways)
 }

@@ -90,7 +90,7 @@ func (c *checker) checkBackup(ctx context.Context, at tail.Location) error {
 
 // checkUnindexed reports the packs of a backup that has lost its index.
 func (c *checker) checkUnindexed(ctx context.Context, d *directory, at tail.Location) error {
-	page, err := objstore.NextPage(ctx, c.Store, at.PackPrefix(), "")
+	page, err := objstore.NextPage(ctx, c.Store, at.PackPrefix(), "", objstore.ListOptions{})
 	if err != nil {
 		return fmt.Errorf("list %s: %w", at.PackPrefix(), err)
 	}

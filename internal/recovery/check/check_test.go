@@ -103,7 +103,7 @@ func (c *checked) key(rec marker.Marker) string {
 
 func (c *checked) put(key string, size int) {
 	c.t.Helper()
-	if err := c.store.Put(c.t.Context(), key, objstore.BytesBody(make([]byte, size)), objstore.PutOptions{}); err != nil {
+	if _, err := c.store.Put(c.t.Context(), key, objstore.BytesBody(make([]byte, size)), objstore.PutOptions{}); err != nil {
 		c.t.Fatal(err)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -84,7 +85,7 @@ func (d *deepChecked) rules() *layout.Broker {
 
 func (d *deepChecked) putBytes(key string, b []byte) {
 	d.t.Helper()
-	d.do(d.store.Put(d.t.Context(), key, objstore.BytesBody(b), objstore.PutOptions{}))
+	d.do(storetest.ErrOf(d.store.Put(d.t.Context(), key, objstore.BytesBody(b), objstore.PutOptions{})))
 }
 
 func (d *deepChecked) check() ([]string, error) {

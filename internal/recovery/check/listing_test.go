@@ -17,7 +17,7 @@ type stalled struct {
 	listed bool
 }
 
-func (s *stalled) List(context.Context, string, string) (objstore.Page, error) {
+func (s *stalled) List(context.Context, string, string, objstore.ListOptions) (objstore.Page, error) {
 	if s.listed {
 		return objstore.Page{}, errors.New("the request was repeated")
 	}

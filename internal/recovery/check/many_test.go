@@ -43,7 +43,7 @@ func (l *listed) search(objects []objstore.Info, key string) (int, bool) {
 	return slices.BinarySearchFunc(objects, key, func(o objstore.Info, key string) int { return strings.Compare(o.Key, key) })
 }
 
-func (l *listed) List(_ context.Context, prefix, after string) (objstore.Page, error) {
+func (l *listed) List(_ context.Context, prefix, after string, _ objstore.ListOptions) (objstore.Page, error) {
 	l.count(&l.lists)
 	objects := l.objects[:len(l.objects)-l.behind]
 	i, found := l.search(objects, max(prefix, after))

@@ -16,8 +16,8 @@ import (
 // inflated lists every sidecar object with a size above the limit.
 type inflated struct{ objstore.Store }
 
-func (s inflated) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	page, err := s.Store.List(ctx, prefix, after)
+func (s inflated) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
+	page, err := s.Store.List(ctx, prefix, after, opts)
 	for i, o := range page.Objects {
 		if strings.HasSuffix(o.Key, storefmt.SidecarSuffix) {
 			page.Objects[i].Size = remote.MaxSidecarSize + 1

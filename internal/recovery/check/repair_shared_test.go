@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -42,11 +43,11 @@ func newSharedIn(t *testing.T, name string) (d *deepChecked, reg storefmt.Regist
 		d.markers[i] = rec
 		d.writeMarker(segment.FormatBaseOffset(rec.Start)+suffix, rec)
 		d.putBytes(reg.Key(rec, ".index"), d.indexes[i])
-		d.do(d.store.Put(t.Context(), reg.Key(rec, ".log"), objstore.BytesBody(d.logs[i]), objstore.PutOptions{Metadata: map[string]string{
+		d.do(storetest.ErrOf(d.store.Put(t.Context(), reg.Key(rec, ".log"), objstore.BytesBody(d.logs[i]), objstore.PutOptions{Metadata: map[string]string{
 			"formatversion": "1", "startoffset": fmt.Sprint(rec.Start), "endoffset": fmt.Sprint(rec.End), "starttimestamp": "0", "maxtimestamp": "0",
 			"size": fmt.Sprint(rec.Size), "indexsize": fmt.Sprint(rec.IndexSize), "incarnation": marker.NewIncarnation().String(), "uploadid": rec.UploadID.String(),
 			"loghash": fmt.Sprintf("%x", rec.LogHash),
-		}}))
+		}})))
 		stem := sharekey.Stem(reg.Stem(rec))
 		d.putBytes(stem.Ref(rec.Hold), []byte(`{"volume":"p/v"}`))
 		d.putBytes(stem.Ref(marker.NewRefID()), []byte(`{"volume":"p/other"}`))
@@ -112,7 +113,7 @@ func TestRepairSwitchesCopyUnlessDeleted(t *testing.T) {
 			other := d.markers[0]
 			other.UploadID = marker.NewUploadID()
 			info.Metadata["uploadid"] = other.UploadID.String()
-			d.do(d.store.Put(t.Context(), reg.Key(other, ".log"), objstore.BytesBody(d.logs[0]), objstore.PutOptions{Metadata: info.Metadata}))
+			d.do(storetest.ErrOf(d.store.Put(t.Context(), reg.Key(other, ".log"), objstore.BytesBody(d.logs[0]), objstore.PutOptions{Metadata: info.Metadata})))
 			d.putBytes(reg.Key(other, ".index"), d.indexes[0])
 			d.putBytes(sharekey.Stem(reg.Stem(other)).Ref(marker.NewRefID()), []byte(`{"volume":"p/other"}`))
 			d.delete(lost)
@@ -191,7 +192,7 @@ func TestRepairWithTruncatedName(t *testing.T) {
 			info, err := d.store.Head(t.Context(), key)
 			d.do(err)
 			info.Metadata[storefmt.PartitionNameKey] = map[string]string{"other partition": "orders-1", "metadata": "orders-0"}[evidence]
-			d.do(d.store.Put(t.Context(), key, objstore.BytesBody(d.logs[0]), objstore.PutOptions{Metadata: info.Metadata}))
+			d.do(storetest.ErrOf(d.store.Put(t.Context(), key, objstore.BytesBody(d.logs[0]), objstore.PutOptions{Metadata: info.Metadata})))
 			if evidence == "manifest" {
 				manifest, err := storefmt.EncodeManifest(storefmt.Manifest{Path: "orders-0", Records: d.markers})
 				d.do(err)

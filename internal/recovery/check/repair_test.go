@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -35,11 +36,11 @@ func newRepaired(t *testing.T) *deepChecked {
 // upload puts a segment with the metadata that tierfs gives it.
 func (d *deepChecked) upload(rec marker.Marker, log []byte) {
 	d.t.Helper()
-	d.do(d.store.Put(d.t.Context(), d.key(rec)+".log", objstore.BytesBody(log), objstore.PutOptions{Metadata: map[string]string{
+	d.do(storetest.ErrOf(d.store.Put(d.t.Context(), d.key(rec)+".log", objstore.BytesBody(log), objstore.PutOptions{Metadata: map[string]string{
 		"formatversion": "1", "startoffset": fmt.Sprint(rec.Start), "endoffset": fmt.Sprint(rec.End), "starttimestamp": "0", "maxtimestamp": "0",
 		"size": fmt.Sprint(rec.Size), "indexsize": fmt.Sprint(rec.IndexSize), "incarnation": rec.Incarnation.String(), "uploadid": rec.UploadID.String(),
 		"loghash": fmt.Sprintf("%x", rec.LogHash),
-	}}))
+	}})))
 }
 
 func (d *deepChecked) repair(step func(string) error) (result Result, found, repaired []string, err error) {

@@ -26,7 +26,7 @@ func TestStoreClockAhead(t *testing.T) {
 // clockAhead is a store whose new objects, of which gc writes only probes, are dated a month ahead.
 type clockAhead struct{ *sim.Store }
 
-func (s *clockAhead) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
+func (s *clockAhead) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) (objstore.PutResult, error) {
 	defer s.Touch(key, time.Now().Add(30*24*time.Hour))
 	return s.Store.Put(ctx, key, body, o)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // privateStem returns the stem of a private upload of the volume at dir.
@@ -64,8 +65,8 @@ func TestForeignObjects(t *testing.T) {
 // write such keys.
 type folderMarkers struct{ objstore.Store }
 
-func (s folderMarkers) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	page, err := s.Store.List(ctx, prefix, after)
+func (s folderMarkers) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
+	page, err := s.Store.List(ctx, prefix, after, opts)
 	for _, o := range page.Objects {
 		for dir := path.Dir(o.Key); dir != "." && strings.HasPrefix(dir+"/", prefix) && dir+"/" > after; dir = path.Dir(dir) {
 			page.Objects = append(page.Objects, objstore.Info{Key: dir + "/", Modified: time.Now()})
@@ -117,7 +118,7 @@ func TestNewerVersion(t *testing.T) {
 		"segment": func(w *world) {
 			metadata := map[string]string{"formatversion": "4"}
 			key := sharekey.FolderOf("p/_shared/c/t-0", 40, marker.Digest{1}).Upload(7).Log()
-			w.do(w.Put(w.t.Context(), key, objstore.BytesBody([]byte("x")), objstore.PutOptions{Metadata: metadata}))
+			w.do(storetest.ErrOf(w.Put(w.t.Context(), key, objstore.BytesBody([]byte("x")), objstore.PutOptions{Metadata: metadata})))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

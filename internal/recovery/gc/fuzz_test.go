@@ -15,7 +15,7 @@ type oneObject struct {
 	info objstore.Info
 }
 
-func (s oneObject) List(context.Context, string, string) (objstore.Page, error) {
+func (s oneObject) List(context.Context, string, string, objstore.ListOptions) (objstore.Page, error) {
 	return objstore.Page{Objects: []objstore.Info{s.info}}, nil
 }
 

@@ -44,11 +44,11 @@ func (g *guard) Delete(ctx context.Context, keys ...string) error {
 	return g.Store.Delete(ctx, keys...)
 }
 
-func (g *guard) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (g *guard) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	if err := g.check(ctx, prefix); err != nil {
 		return objstore.Page{}, err
 	}
-	return g.Store.List(ctx, prefix, after)
+	return g.Store.List(ctx, prefix, after, opts)
 }
 
 // check checks the volumes that a request about some keys concerns.

@@ -65,7 +65,7 @@ func (p *Plan) announce(ctx context.Context) error {
 		return nil
 	}
 
-	err := p.opt.Store.Put(ctx, p.notice, objstore.BytesBody([]byte("{}")), objstore.PutOptions{})
+	_, err := p.opt.Store.Put(ctx, p.notice, objstore.BytesBody([]byte("{}")), objstore.PutOptions{})
 	if errors.Is(err, objstore.ErrAuth) {
 		p.guard.foreign[p.notice] = true // its deletion would be denied too
 		return nil

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // world is a store and a clock that only moves when all goroutines wait.
@@ -61,7 +62,7 @@ func (w *world) lost(name string, segments int) *replicatest.Broker {
 
 func (w *world) put(key, content string) {
 	w.t.Helper()
-	w.do(w.Put(w.t.Context(), key, objstore.BytesBody([]byte(content)), objstore.PutOptions{}))
+	w.do(storetest.ErrOf(w.Put(w.t.Context(), key, objstore.BytesBody([]byte(content)), objstore.PutOptions{})))
 }
 
 func (w *world) putJSON(key string, content any) {
@@ -109,7 +110,7 @@ func (w *world) copyTo(prefix string) {
 		w.do(err)
 		b, _ := w.Bytes(key)
 		to := prefix + strings.TrimPrefix(key, replicatest.Prefix)
-		w.do(w.Put(w.t.Context(), to, objstore.BytesBody(b), objstore.PutOptions{Metadata: info.Metadata}))
+		w.do(storetest.ErrOf(w.Put(w.t.Context(), to, objstore.BytesBody(b), objstore.PutOptions{Metadata: info.Metadata})))
 	}
 }
 

@@ -233,9 +233,9 @@ func (w *world) assign(ctx context.Context, seen *partition, replicas []int32) e
 }
 
 // Put and Delete are those of the command.
-func (w *world) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
+func (w *world) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) (objstore.PutResult, error) {
 	if err := w.serve(ctx, anyBroker, func() {}); err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
 	return w.Store.Put(ctx, key, body, o)
 }

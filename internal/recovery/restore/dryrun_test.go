@@ -30,7 +30,7 @@ func (s *recordingStore) record(keys ...string) {
 	s.writes = append(s.writes, keys...)
 }
 
-func (s *recordingStore) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
+func (s *recordingStore) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) (objstore.PutResult, error) {
 	s.record(key)
 	return s.Store.Put(ctx, key, body, o)
 }

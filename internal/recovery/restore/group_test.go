@@ -95,8 +95,8 @@ type oversized struct {
 	key string
 }
 
-func (s oversized) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	page, err := s.Store.List(ctx, prefix, after)
+func (s oversized) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
+	page, err := s.Store.List(ctx, prefix, after, opts)
 	for i, o := range page.Objects {
 		if o.Key == s.key {
 			page.Objects[i].Size = remote.MaxSidecarSize + 1

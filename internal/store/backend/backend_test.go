@@ -61,7 +61,7 @@ func TestReadUsesTheAddressOfAnUpload(t *testing.T) {
 			}
 			defer s.(io.Closer).Close()
 
-			putErr := s.Put(t.Context(), "k", objstore.BytesBody(nil), objstore.PutOptions{})
+			_, putErr := s.Put(t.Context(), "k", objstore.BytesBody(nil), objstore.PutOptions{})
 			names.Fail(dnsmessage.RCodeServerFailure)
 			_, getErr := s.GetRange(t.Context(), "k", 0, 1)
 			for _, err := range []error{putErr, getErr} {

@@ -41,7 +41,7 @@ func TestInspectRetriesThrottledRequests(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := s.(objstore.Inspector).Inspect(t.Context(), "p"); !strings.Contains(strings.Join(got, "\n"), c.warning) {
+			if got, _ := s.(objstore.Inspector).Inspect(t.Context(), "p"); !strings.Contains(strings.Join(got, "\n"), c.warning) {
 				t.Errorf("the warnings are %q", got)
 			}
 		})

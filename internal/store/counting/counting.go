@@ -33,9 +33,9 @@ func (s *Store) admit(n int64) bool {
 }
 
 // Put implements [objstore.Store].
-func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	if !s.admit(0) {
-		return s.Exceeded
+		return objstore.PutResult{}, s.Exceeded
 	}
 	return s.Store.Put(ctx, key, body, opts)
 }
@@ -65,12 +65,12 @@ func (s *Store) Delete(ctx context.Context, keys ...string) error {
 }
 
 // List implements [objstore.Store].
-func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (s *Store) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	if !s.admit(0) {
 		return objstore.Page{}, s.Exceeded
 	}
 
-	page, err := s.Store.List(ctx, prefix, after)
+	page, err := s.Store.List(ctx, prefix, after, opts)
 	for _, o := range page.Objects {
 		s.bytes.Add(int64(len(o.Key)))
 	}

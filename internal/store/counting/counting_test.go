@@ -23,8 +23,8 @@ func TestLimits(t *testing.T) {
 			ctx := t.Context()
 			s := &Store{Store: sim.New(sim.Options{}), MaxRequests: tc.requests, MaxBytes: tc.bytes, Exceeded: exceeded}
 
-			putErr := s.Put(ctx, "d/k", objstore.BytesBody([]byte("data")), objstore.PutOptions{})
-			_, listErr := s.List(ctx, "d/", "")
+			_, putErr := s.Put(ctx, "d/k", objstore.BytesBody([]byte("data")), objstore.PutOptions{})
+			_, listErr := s.List(ctx, "d/", "", objstore.ListOptions{})
 			body, getErr := s.GetRange(ctx, "d/k", 0, 4)
 			if getErr == nil {
 				body.Close()

@@ -65,16 +65,16 @@ func (l *link) GetRange(_ context.Context, _ string, _, n int64) (io.ReadCloser,
 	return l.connect(n), nil
 }
 
-func (l *link) Put(_ context.Context, _ string, body objstore.Body, _ objstore.PutOptions) error {
+func (l *link) Put(_ context.Context, _ string, body objstore.Body, _ objstore.PutOptions) (objstore.PutResult, error) {
 	c := l.connect(body.Size)
 	defer c.Close()
 	for buf := make([]byte, 256<<10); c.rest > 0; {
 		if _, err := body.R.ReadAt(buf, body.Size-c.rest); err != nil {
-			return err
+			return objstore.PutResult{}, err
 		}
 		_, _ = c.Read(buf)
 	}
-	return nil
+	return objstore.PutResult{}, nil
 }
 
 // slowSource takes its time for each read.
@@ -109,7 +109,7 @@ func download(t *testing.T, s objstore.Store, ranges, parallel int) time.Duratio
 
 func upload(t *testing.T, s objstore.Store, from slowSource, size int64) time.Duration {
 	began := time.Now()
-	if err := s.Put(t.Context(), "key", objstore.Body{R: from, Size: size}, objstore.PutOptions{}); err != nil {
+	if _, err := s.Put(t.Context(), "key", objstore.Body{R: from, Size: size}, objstore.PutOptions{}); err != nil {
 		t.Error(err)
 	}
 	return time.Since(began)

@@ -22,7 +22,7 @@ type putStore struct {
 }
 
 // Put implements [objstore.Store].
-func (s *putStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (s *putStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	if body.Unlimited == nil { // a pass for a checksum is no transfer
 		body.Unlimited = body.R
 	}
@@ -32,12 +32,12 @@ func (s *putStore) Put(ctx context.Context, key string, body objstore.Body, opts
 	for {
 		requestCtx, cancel := context.WithCancel(ctx)
 		r.cancel, r.crawled = cancel, false
-		err := s.Store.Put(requestCtx, key, body, opts)
+		result, err := s.Store.Put(requestCtx, key, body, opts)
 		cancel()
 
 		if err == nil || !r.crawled {
 			r.transfer.end(err == nil)
-			return err
+			return result, err
 		}
 	}
 }

@@ -176,9 +176,9 @@ func (b *keyObjects) put(ctx context.Context, dir, name string, object []byte, r
 	key := dir + name
 	body := objstore.BytesBody(object)
 	delete(b.cache, key)
-	err := b.store.Put(ctx, key, body, objstore.PutOptions{IfAbsent: !replace})
+	_, err := b.store.Put(ctx, key, body, objstore.PutOptions{IfAbsent: !replace})
 	if errors.Is(err, objstore.ErrUnsupported) {
-		err = b.store.Put(ctx, key, body, objstore.PutOptions{})
+		_, err = b.store.Put(ctx, key, body, objstore.PutOptions{})
 	}
 	if err != nil && !errors.Is(err, objstore.ErrExists) {
 		return nil, fmt.Errorf("write %s: %w", key, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 func must(t testing.TB, err error) {
@@ -107,7 +108,7 @@ func (f fixture) opens(s Settings, key *keyring.Key) bool {
 func (f fixture) objectKey(key *keyring.Key) string { return f.prefix + "/_keys/" + key.Name() }
 
 func (f fixture) put(key string, b []byte) {
-	must(f.t, f.store.Put(f.t.Context(), key, objstore.BytesBody(b), objstore.PutOptions{}))
+	must(f.t, storetest.ErrOf(f.store.Put(f.t.Context(), key, objstore.BytesBody(b), objstore.PutOptions{})))
 }
 
 func failsWith(t *testing.T, err error, text string) {

@@ -27,7 +27,7 @@ type guard struct {
 	ring *Ring
 }
 
-func (g *guard) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (g *guard) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	if g.ring.MustEncrypt() && (!plainKey.MatchString(key) || uploadKey.MatchString(key)) {
 		content := body.R
 		if body.Unlimited != nil {
@@ -35,10 +35,10 @@ func (g *guard) Put(ctx context.Context, key string, body objstore.Body, opts ob
 		}
 		magic := make([]byte, min(int64(len(ageMagic)), body.Size))
 		if n, err := content.ReadAt(magic, 0); n < len(magic) {
-			return fmt.Errorf("put %s: read the body: %w", key, err)
+			return objstore.PutResult{}, fmt.Errorf("put %s: read the body: %w", key, err)
 		}
 		if string(magic) != ageMagic {
-			return fmt.Errorf("put %s: %w: encryption is on, but the object is not encrypted", key, objstore.ErrInvalid)
+			return objstore.PutResult{}, fmt.Errorf("put %s: %w: encryption is on, but the object is not encrypted", key, objstore.ErrInvalid)
 		}
 	}
 	return g.Store.Put(ctx, key, body, opts)

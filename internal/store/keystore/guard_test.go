@@ -6,6 +6,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 func TestGuard(t *testing.T) {
@@ -14,7 +15,7 @@ func TestGuard(t *testing.T) {
 	f, s := newFixture(t), using(t, newIdentity(t))
 	r := f.command(s)
 	put := func(key, body string) error {
-		return r.Guard(f.store).Put(t.Context(), key, objstore.BytesBody([]byte(body)), objstore.PutOptions{})
+		return storetest.ErrOf(r.Guard(f.store).Put(t.Context(), key, objstore.BytesBody([]byte(body)), objstore.PutOptions{}))
 	}
 	for _, key := range []string{
 		storefmt.OwnerKey("p", "v"), storefmt.HeartbeatKey("p", "v", 1), "probe-abc2", "p/probe-abc2-bad", "p/_shared/g/members/p/v",

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // putVolume stores the owner object and the manifest of a volume, whose name is also its id.
@@ -18,13 +19,13 @@ func (f fixture) putVolume(keys keyring.Keys, name, cluster string) {
 	ctx, meta := f.t.Context(), "cluster.id="+cluster
 	owner, err := json.Marshal(storefmt.Owner{Volume: name, Broker: meta})
 	must(f.t, err)
-	must(f.t, f.store.Put(ctx, storefmt.OwnerKey(f.prefix, name), objstore.BytesBody(owner), objstore.PutOptions{}))
+	must(f.t, storetest.ErrOf(f.store.Put(ctx, storefmt.OwnerKey(f.prefix, name), objstore.BytesBody(owner), objstore.PutOptions{})))
 	encoded, err := storefmt.EncodeManifest(storefmt.VolumeManifest{Volume: name, Files: map[string][]byte{storefmt.MetaFile: []byte(meta)}})
 	must(f.t, err)
 	key := storefmt.VolumeManifestKey(f.prefix, name)
 	sealed, err := codec.Seal(ctx, keys, key, encoded)
 	must(f.t, err)
-	must(f.t, f.store.Put(ctx, key, objstore.BytesBody(sealed), objstore.PutOptions{}))
+	must(f.t, storetest.ErrOf(f.store.Put(ctx, key, objstore.BytesBody(sealed), objstore.PutOptions{})))
 }
 
 // deniedStore refuses all reads while denied is set, as with credentials that are not in effect yet.
@@ -33,11 +34,11 @@ type deniedStore struct {
 	denied atomic.Bool
 }
 
-func (s *deniedStore) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (s *deniedStore) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	if s.denied.Load() {
 		return objstore.Page{}, objstore.ErrAuth
 	}
-	return s.Store.List(ctx, prefix, after)
+	return s.Store.List(ctx, prefix, after, opts)
 }
 
 func (s *deniedStore) Head(ctx context.Context, key string) (objstore.Info, error) {

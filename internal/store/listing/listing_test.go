@@ -26,7 +26,7 @@ func newPages(size int, keys ...string) *pages {
 	return &pages{keys: slices.Sorted(slices.Values(keys)), size: size}
 }
 
-func (s *pages) List(_ context.Context, prefix, after string) (page objstore.Page, err error) {
+func (s *pages) List(_ context.Context, prefix, after string, _ objstore.ListOptions) (page objstore.Page, err error) {
 	s.requests++
 	for _, key := range s.keys {
 		switch {

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -25,6 +24,8 @@ type Pager struct {
 	Before string
 	// Skip, if set, is called for each key. It returns a key up to which objects are left out, or "".
 	Skip func(key string) string
+	// Options are those of each request.
+	Options objstore.ListOptions
 	// BeforeRequest, if set, can end the listing with an error.
 	BeforeRequest func() error
 
@@ -70,7 +71,7 @@ func (p *Pager) request(ctx context.Context) error {
 			return err
 		}
 	}
-	page, err := objstore.NextPage(ctx, p.Store, p.Prefix, p.After)
+	page, err := objstore.NextPage(ctx, p.Store, p.Prefix, p.After, p.Options)
 	p.page = page.Objects
 	p.ended = err == nil && !page.More
 	return err
@@ -126,7 +127,8 @@ func (p *Pager) SkipDirectory(dir string) { p.After = max(p.After, dir+"0") } //
 // does not page through the keys below a name. With an error, it returns the names found so far.
 // Some stores also report a directory whose keys are all deleted.
 func (p *Pager) Directories(ctx context.Context) (names []string, err error) {
-	err = p.Each(delimiter.Allow(ctx), func(o objstore.Info) {
+	p.Options.Delimited = true
+	err = p.Each(ctx, func(o objstore.Info) {
 		if name, _, nested := strings.Cut(o.Key[len(p.Prefix):], "/"); nested {
 			names = append(names, name)
 			p.SkipDirectory(p.Prefix + name)

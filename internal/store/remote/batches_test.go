@@ -22,7 +22,7 @@ func TestCompleteIndex(t *testing.T) {
 	log, _, next := segmenttest.Kafka(0, 100, 10, 10_000)
 	s := Segment{Stem: "s", Marker: marker.Marker{End: next - 1, Size: int64(len(log))}}
 	store := sim.New(sim.Options{})
-	if err := store.Put(t.Context(), s.Key(), objstore.BytesBody(bytes.Clone(log)), objstore.PutOptions{}); err != nil {
+	if _, err := store.Put(t.Context(), s.Key(), objstore.BytesBody(bytes.Clone(log)), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	dir, err := os.Open(t.TempDir())

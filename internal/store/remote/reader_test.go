@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 func must(t *testing.T, err error) {
@@ -102,7 +103,7 @@ func put(t *testing.T, store *bucket.Bucket, stem string, log, index []byte) rem
 	must(t, err)
 	defer e.Close()
 	for _, b := range e.Bodies {
-		must(t, store.Put(t.Context(), stem+b.Suffix, b.Body, objstore.PutOptions{Metadata: remote.Metadata(e.Marker)}))
+		must(t, storetest.ErrOf(store.Put(t.Context(), stem+b.Suffix, b.Body, objstore.PutOptions{Metadata: remote.Metadata(e.Marker)})))
 	}
 	return remote.Segment{Stem: stem, Marker: e.Marker}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -36,12 +37,12 @@ func newAttachedObject(t *testing.T, log, index []byte, withSums bool) *attached
 	t.Helper()
 	a := &attachedObject{t: t, store: sim.New(sim.Options{}), index: index}
 	a.rec = marker.Marker{End: 1 << 20, Size: int64(len(log)), LogHash: xxh3.Hash128(log).Bytes()}
-	err := a.store.Put(t.Context(), "s.log", objstore.BytesBody(log), objstore.PutOptions{})
+	_, err := a.store.Put(t.Context(), "s.log", objstore.BytesBody(log), objstore.PutOptions{})
 	if withSums {
 		var sums segment.BlockChecksumsWriter
 		_, _ = sums.Write(log)
 		a.rec.Flags = marker.FlagBlockChecksums
-		err = errors.Join(err, a.store.Put(t.Context(), "s.sums", objstore.BytesBody(sums.Marshal(a.rec.LogHash)), objstore.PutOptions{}))
+		err = errors.Join(err, storetest.ErrOf(a.store.Put(t.Context(), "s.sums", objstore.BytesBody(sums.Marshal(a.rec.LogHash)), objstore.PutOptions{})))
 	}
 	dir, errDir := os.Open(t.TempDir())
 	if err = errors.Join(err, errDir); err != nil {

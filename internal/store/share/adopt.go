@@ -39,7 +39,8 @@ func (g *Group) putRef(ctx context.Context, s sharekey.Stem, refID marker.RefID,
 		return g.put(ctx, s.Ref(refID))
 	}
 	body, _ := json.Marshal(controlBody{AttachedBy: g.Volume, ID: g.ID, Shift: shift}) // cannot fail
-	return g.Store.Put(ctx, s.Ref(refID), objstore.BytesBody(body), objstore.PutOptions{})
+	_, err := g.Store.Put(ctx, s.Ref(refID), objstore.BytesBody(body), objstore.PutOptions{})
+	return err
 }
 
 // Adopt adds this volume's reference to an existing upload. The intent that contains refID must

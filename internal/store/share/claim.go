@@ -83,7 +83,7 @@ func (g *Group) claim(ctx context.Context, f sharekey.Folder, last claim) (bool,
 		}
 	}
 	n := last.number + 1
-	err := g.Store.Put(ctx, claimKey(f, n), g.body(nonce()), objstore.PutOptions{IfAbsent: true})
+	_, err := g.Store.Put(ctx, claimKey(f, n), g.body(nonce()), objstore.PutOptions{IfAbsent: true})
 	switch {
 	case errors.Is(err, objstore.ErrExists):
 		return false, &ClaimedError{Until: g.time().Add(g.claimTTL())}

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // explorer runs the real steps of several volumes through every interleaving of their store calls,
@@ -105,11 +106,11 @@ func (t *turn) call(name, key string, do func() response) response {
 	return a
 }
 
-func (t *turn) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (t *turn) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) (objstore.PutResult, error) {
 	if t.full && strings.HasSuffix(key, sharekey.NoticeSuffix) {
-		return objstore.ErrFull
+		return objstore.PutResult{}, objstore.ErrFull
 	}
-	return t.call("put", key, func() response { return response{err: t.store.Put(ctx, key, body, opts)} }).err
+	return objstore.PutResult{}, t.call("put", key, func() response { return response{err: storetest.ErrOf(t.store.Put(ctx, key, body, opts))} }).err
 }
 
 func (t *turn) Delete(ctx context.Context, keys ...string) error {
@@ -124,9 +125,9 @@ func (t *turn) Head(ctx context.Context, key string) (objstore.Info, error) {
 	return a.info, a.err
 }
 
-func (t *turn) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (t *turn) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	a := t.call("list", prefix, func() response {
-		page, err := t.store.List(ctx, prefix, after)
+		page, err := t.store.List(ctx, prefix, after, opts)
 		return response{page: page, err: err}
 	})
 	return a.page, a.err

@@ -95,7 +95,8 @@ type controlBody struct {
 
 // put writes a small object that names this volume as its author.
 func (g *Group) put(ctx context.Context, key string) error {
-	return g.Store.Put(ctx, key, g.body(""), objstore.PutOptions{})
+	_, err := g.Store.Put(ctx, key, g.body(""), objstore.PutOptions{})
+	return err
 }
 
 func (g *Group) body(nonce string) objstore.Body {

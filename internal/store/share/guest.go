@@ -32,7 +32,7 @@ func (m *Guest) Join(ctx context.Context, g *Group, dir string) error {
 		return nil
 	}
 	body, _ := json.Marshal(announcement{Volume: g.Volume, Partitions: []string{}}) // cannot fail
-	if err := g.Store.Put(ctx, MemberKey(dir, g.Volume), objstore.BytesBody(body), objstore.PutOptions{}); err != nil {
+	if _, err := g.Store.Put(ctx, MemberKey(dir, g.Volume), objstore.BytesBody(body), objstore.PutOptions{}); err != nil {
 		return err
 	}
 	m.mu.Lock()

@@ -48,7 +48,7 @@ func (g *Group) Announce(ctx context.Context, dir string, partitions ...string) 
 	if err != nil {
 		return err
 	}
-	if err := g.Store.Put(ctx, own, objstore.BytesBody(body), objstore.PutOptions{}); err != nil {
+	if _, err := g.Store.Put(ctx, own, objstore.BytesBody(body), objstore.PutOptions{}); err != nil {
 		return err
 	}
 	keyPrefix := dir + "/" + membersDir + "/"

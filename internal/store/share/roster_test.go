@@ -79,7 +79,7 @@ func TestMembersWithUnknownPartitions(t *testing.T) {
 	for name, body := range map[string]string{"older version": `{"volume":"p/x"}`, "damaged": `{"partitions":["t`, "empty": ""} {
 		t.Run(name, func(t *testing.T) {
 			s := sim.New(sim.Options{})
-			if err := s.Put(t.Context(), MemberKey(groupDir, "p/x"), objstore.BytesBody([]byte(body)), objstore.PutOptions{}); err != nil {
+			if _, err := s.Put(t.Context(), MemberKey(groupDir, "p/x"), objstore.BytesBody([]byte(body)), objstore.PutOptions{}); err != nil {
 				t.Fatal(err)
 			}
 			a := newBroker(bucket.Plain(s), "a", "t-0")

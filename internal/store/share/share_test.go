@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // All volumes in these tests have this segment.
@@ -73,11 +74,11 @@ func (v *volume) uploadAs(ctx context.Context, s sharekey.Stem, refID marker.Ref
 		return err
 	}
 	if sidecar {
-		if err := v.Store.Put(ctx, s.Sidecar(), objstore.BytesBody([]byte("side")), objstore.PutOptions{}); err != nil {
+		if _, err := v.Store.Put(ctx, s.Sidecar(), objstore.BytesBody([]byte("side")), objstore.PutOptions{}); err != nil {
 			return err
 		}
 	}
-	return v.Store.Put(ctx, s.Log(), objstore.BytesBody(content), objstore.PutOptions{})
+	return storetest.ErrOf(v.Store.Put(ctx, s.Log(), objstore.BytesBody(content), objstore.PutOptions{}))
 }
 
 // release drops the marker, and waits until the release has finished.

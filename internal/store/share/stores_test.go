@@ -214,5 +214,5 @@ func TestNotAdoptable(t *testing.T) {
 }
 
 func put(s *sim.Store, key string) {
-	_ = s.Put(context.Background(), key, objstore.BytesBody(nil), objstore.PutOptions{})
+	_, _ = s.Put(context.Background(), key, objstore.BytesBody(nil), objstore.PutOptions{})
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // eachTarget runs a test on a volume that has attached the topic: in another cluster under another
@@ -306,7 +307,7 @@ func TestPrivateCopiesKeepTheShift(t *testing.T) {
 		metadata[layout.TopicIDKey], m.Records = oldID, append(m.Records, rec)
 		for _, suffix := range []string{storefmt.SidecarSuffix, storefmt.LogSuffix} {
 			content, _ := w.store.Bytes(from.Stem + suffix)
-			w.must(w.store.Put(t.Context(), to.Stem+suffix, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata}))
+			w.must(storetest.ErrOf(w.store.Put(t.Context(), to.Stem+suffix, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata})))
 		}
 	}
 	w.must(seed.Partition(t.Context(), m, seed.Options{Parent: b.Root, UID: os.Getuid(), GID: os.Getgid(), Sidecars: w.servedSidecars}))

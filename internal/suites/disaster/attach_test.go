@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -129,7 +130,7 @@ func (w *world) prepareAttach(b *broker, plan *attachplan.Plan) attachdir.Result
 	mount := attachdir.New(attachdir.Options{
 		Volume: b.volume, Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, LogDir: "/mnt", Log: w.logger(b.name),
 		Put: func(ctx context.Context, key string, body objstore.Body, metadata map[string]string) error {
-			return b.store().Put(ctx, key, body, objstore.PutOptions{Metadata: metadata})
+			return storetest.ErrOf(b.store().Put(ctx, key, body, objstore.PutOptions{Metadata: metadata}))
 		},
 		OpenSource: func(context.Context, string) (attachdir.Source, error) {
 			return attachdir.Source{Store: b.store(), Own: true}, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // testBucket is the store, and a ledger of who wrote each object in which state.
@@ -92,13 +93,14 @@ type client struct {
 	user   *broker
 }
 
-func (c client) Put(ctx context.Context, key string, body objstore.Body, options objstore.PutOptions) error {
+func (c client) Put(ctx context.Context, key string, body objstore.Body, options objstore.PutOptions) (objstore.PutResult, error) {
 	sent := c.user.state.Load()
 	if err := c.admitPut(ctx, key, body); err != nil {
-		return err
+		return objstore.PutResult{}, err
 	}
-	if err := c.Store.Put(ctx, key, body, options); err != nil {
-		return err
+	result, err := c.Store.Put(ctx, key, body, options)
+	if err != nil {
+		return result, err
 	}
 	c.noteChange("put", key)
 	k := c.bucket
@@ -131,7 +133,7 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 		if err == nil {
 			o.indexed = o.indexedStates()
 		}
-		return err
+		return result, err
 	case strings.HasPrefix(name, "deleted-"):
 		m, err := storefmt.DecodeManifest[storefmt.FinalManifest](o.content)
 		_, topicID, _ := strings.Cut(string(m.Manifest.Files[topicFile]), "topic_id: ")
@@ -142,21 +144,21 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 		} else if o.state != nil {
 			o.removed = o.state.removed[*o.final]
 		}
-		return err
+		return result, err
 	case strings.HasPrefix(name, "history-"):
 		m, err := storefmt.DecodeManifest[storefmt.FinalManifest](o.content)
 		o.kept = &m
-		return err
+		return result, err
 	case name == "manifest":
 		m, err := storefmt.DecodeManifest[storefmt.VolumeManifest](o.content)
 		o.volume = &m
-		return err
+		return result, err
 	case strings.HasPrefix(name, "manifest-"):
 		m, err := storefmt.DecodeManifest[storefmt.Manifest](o.content)
 		o.manifest = &m
-		return err
+		return result, err
 	}
-	return nil
+	return result, nil
 }
 
 func (c client) Delete(ctx context.Context, keys ...string) error {
@@ -295,7 +297,7 @@ func (k *testBucket) damageObject(ctx context.Context, key string, how damage, p
 		k.objects[key], o.deletedBy = o, nil
 		defer k.store.Touch(key, o.time)
 		o.damage = stale
-		return k.store.Put(ctx, key, objstore.BytesBody(o.data), objstore.PutOptions{})
+		return storetest.ErrOf(k.store.Put(ctx, key, objstore.BytesBody(o.data), objstore.PutOptions{}))
 	}
 	o.damage = how
 	return nil
@@ -333,7 +335,7 @@ func (k *testBucket) move(ctx context.Context, from, to string) error {
 			continue // it is deleted or lost
 		}
 		data, _ := k.store.Bytes(key)
-		if err := k.store.Put(ctx, o.key, objstore.BytesBody(data), objstore.PutOptions{Metadata: info.Metadata}); err != nil {
+		if _, err := k.store.Put(ctx, o.key, objstore.BytesBody(data), objstore.PutOptions{Metadata: info.Metadata}); err != nil {
 			return err
 		}
 		k.store.Archive(o.key, info.Archived)

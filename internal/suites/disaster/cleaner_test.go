@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -218,7 +219,7 @@ func (t *table) withoutProgress() *sim.Store {
 		m.Cleaner = nil
 		data, err = storefmt.EncodeManifest(m)
 		t.must(err)
-		t.must(store.Put(t.t.Context(), key, objstore.BytesBody(data), objstore.PutOptions{}))
+		t.must(storetest.ErrOf(store.Put(t.t.Context(), key, objstore.BytesBody(data), objstore.PutOptions{})))
 	}
 	return store
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // maxLag is the longest time that a change takes to reach the copy of the bucket.
@@ -145,7 +146,7 @@ func (r *replication) lateCopy(variant int) *testBucket {
 			continue
 		}
 		copied.objects[key] = new(*o)
-		r.must(copied.store.Put(r.t.Context(), key, objstore.BytesBody(o.data), objstore.PutOptions{Metadata: o.metadata}))
+		r.must(storetest.ErrOf(copied.store.Put(r.t.Context(), key, objstore.BytesBody(o.data), objstore.PutOptions{Metadata: o.metadata})))
 		if variant%2 == 0 { // some services keep the time of the original, and others do not
 			lag = 0
 		}

@@ -155,7 +155,7 @@ func (c client) GetRange(ctx context.Context, key string, off, n int64) (io.Read
 	return c.Store.GetRange(ctx, key, off, n)
 }
 
-func (c client) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (c client) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	c.user.w.scheduler.admit(ctx, "list", prefix)
-	return c.Store.List(ctx, prefix, after)
+	return c.Store.List(ctx, prefix, after, opts)
 }

@@ -139,14 +139,14 @@ type wiretap struct {
 	sent [][]byte
 }
 
-func (w *wiretap) Put(ctx context.Context, key string, body objstore.Body, options objstore.PutOptions) error {
+func (w *wiretap) Put(ctx context.Context, key string, body objstore.Body, options objstore.PutOptions) (objstore.PutResult, error) {
 	if strings.HasSuffix(key, storefmt.LogSuffix) && options.Metadata["startoffset"] == "0" {
 		data, _ := io.ReadAll(body.Reader()) // the bytes before an error would have been sent too
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.sent = append(w.sent, data)
 		if w.down {
-			return objstore.ErrTransient
+			return objstore.PutResult{}, objstore.ErrTransient
 		}
 	}
 	return w.Store.Put(ctx, key, body, options)

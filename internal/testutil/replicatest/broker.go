@@ -172,7 +172,7 @@ func (b *Broker) upload(p *segments.Partition, s segments.Segment) error {
 		return errors.Join(err, u.Abort())
 	}
 	for _, o := range u.Objects {
-		if err := b.store.Put(ctx, o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata}); err != nil {
+		if _, err := b.store.Put(ctx, o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata}); err != nil {
 			return errors.Join(err, u.Abort())
 		}
 	}
@@ -226,5 +226,6 @@ func (b *Broker) Compact(age time.Duration, cleaned uint64) {
 
 func (b *Broker) put(key string, content []byte) {
 	b.t.Helper()
-	b.do(b.store.Put(b.t.Context(), key, objstore.BytesBody(content), objstore.PutOptions{}))
+	_, err := b.store.Put(b.t.Context(), key, objstore.BytesBody(content), objstore.PutOptions{})
+	b.do(err)
 }

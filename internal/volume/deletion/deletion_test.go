@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 const gracePeriod = time.Hour
@@ -74,7 +75,7 @@ func newFixture(t *testing.T) *fixture {
 			Sharing:   func() bool { return false },
 		},
 	})
-	f.must(f.store.Put(t.Context(), f.key(), objstore.BytesBody([]byte("segment")), objstore.PutOptions{}))
+	f.must(storetest.ErrOf(f.store.Put(t.Context(), f.key(), objstore.BytesBody([]byte("segment")), objstore.PutOptions{})))
 	f.must(f.queue.AddOrphan(f.rec))
 	time.Sleep(gracePeriod)
 	return f

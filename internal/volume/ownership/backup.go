@@ -24,7 +24,7 @@ func (m *Manager) protectBackup(ctx context.Context, previous storefmt.Owner) er
 	// A backup is recognized by its tail index. The name has one for each pair of a volume and a
 	// cluster that has left a backup there, so one page lists them all.
 	prefix := tail.IndexPrefix(storefmt.JoinKey(m.opt.Location.Prefix, m.name))
-	indexes, err := objstore.NextPage(ctx, m.opt.Store, prefix, "")
+	indexes, err := objstore.NextPage(ctx, m.opt.Store, prefix, "", objstore.ListOptions{})
 	if err != nil {
 		return err
 	}

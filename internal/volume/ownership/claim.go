@@ -60,7 +60,7 @@ func (m *Manager) claim(ctx context.Context, first bool) error {
 
 // putOwner writes the owner object. It ignores ifAbsent if the store lacks conditional writes.
 func (m *Manager) putOwner(ctx context.Context, body []byte, ifAbsent bool) error {
-	err := m.opt.Store.Put(ctx, m.OwnerKey(), objstore.BytesBody(body), objstore.PutOptions{IfAbsent: ifAbsent})
+	_, err := m.opt.Store.Put(ctx, m.OwnerKey(), objstore.BytesBody(body), objstore.PutOptions{IfAbsent: ifAbsent})
 	if ifAbsent && objstore.Lacking(err) {
 		return m.putOwner(ctx, body, false)
 	}

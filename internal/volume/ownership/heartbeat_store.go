@@ -62,7 +62,8 @@ func (h *heartbeats) write(ctx context.Context, unmounted bool) ([]byte, error) 
 	if err != nil {
 		return nil, err
 	}
-	return body, h.store.Put(ctx, h.key(s.Epoch), objstore.BytesBody(body), objstore.PutOptions{})
+	_, err = h.store.Put(ctx, h.key(s.Epoch), objstore.BytesBody(body), objstore.PutOptions{})
+	return body, err
 }
 
 // compareClocks tells the mount's clock the store's time of a heartbeat whose PUT began at a time.
@@ -79,7 +80,7 @@ func (h *heartbeats) compareClocks(ctx context.Context, key string, began time.T
 // copy writes a heartbeat to its keys under the volume's former prefixes.
 func (h *heartbeats) copy(ctx context.Context, keys []string, body []byte) {
 	for _, key := range keys {
-		if err := h.store.Put(ctx, key, objstore.BytesBody(body), objstore.PutOptions{}); err != nil {
+		if _, err := h.store.Put(ctx, key, objstore.BytesBody(body), objstore.PutOptions{}); err != nil {
 			h.log.Warn("cannot write the heartbeat under a former prefix; `tierfs gc` could treat the volume as abandoned there", "object", key, "err", err)
 		}
 	}
@@ -141,7 +142,8 @@ func (h *heartbeats) markUnmounted(ctx context.Context, epoch uint64) error {
 	if err != nil {
 		return err
 	}
-	return h.store.Put(ctx, h.key(epoch), objstore.BytesBody(body), objstore.PutOptions{})
+	_, err = h.store.Put(ctx, h.key(epoch), objstore.BytesBody(body), objstore.PutOptions{})
+	return err
 }
 
 // age returns the age of an epoch's heartbeat by the store's clock, or none if there is no

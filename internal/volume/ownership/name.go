@@ -124,7 +124,7 @@ func (m *Manager) takeName(ctx context.Context, owner storefmt.Owner, f force, r
 // one page, once per mount.
 func (m *Manager) countObjects(ctx context.Context) (string, error) {
 	if m.objectCount == "" {
-		page, err := m.opt.Store.List(ctx, m.keyPrefix(), "")
+		page, err := m.opt.Store.List(ctx, m.keyPrefix(), "", objstore.ListOptions{})
 		if err != nil {
 			return "", err
 		}

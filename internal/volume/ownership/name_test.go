@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 func must(t *testing.T, err error) {
@@ -56,7 +57,7 @@ func TestNameOfReplacedDisk(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 			if tc.oldRuns {
-				must(t, store.Put(ctx, storefmt.VolumeManifestKey("p", old.name), objstore.BytesBody(nil), objstore.PutOptions{}))
+				must(t, storetest.ErrOf(store.Put(ctx, storefmt.VolumeManifestKey("p", old.name), objstore.BytesBody(nil), objstore.PutOptions{})))
 			}
 			recognized := errors.Is(m.Check(ctx), backing.ErrDiskReplaced)
 			taken := m.Take(ctx, false) == nil

@@ -80,7 +80,7 @@ func TestSeedListsOnePartition(t *testing.T) {
 	for i := range 5000 {
 		inc := marker.Incarnation{1, byte(i % 7)}
 		key := storefmt.Registration{Prefix: storefmt.PartitionKey(replicatest.Prefix, "a", "other-0", inc)}.Key(marker.Marker{Start: uint64(i), UploadID: 1}, ".log")
-		if err := s.Put(t.Context(), key, objstore.BytesBody(nil), objstore.PutOptions{}); err != nil {
+		if _, err := s.Put(t.Context(), key, objstore.BytesBody(nil), objstore.PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -104,7 +104,7 @@ func TestFindMatching(t *testing.T) {
 	a.WriteManifests()
 	gone := storefmt.SharedKey(replicatest.Prefix, replicatest.Group, "gone-0")
 	for i := range 5000 {
-		if err := s.Put(t.Context(), fmt.Sprintf("%s/%020d-%032x/%016x.log", gone, i, 1, 1), objstore.BytesBody(nil), objstore.PutOptions{}); err != nil {
+		if _, err := s.Put(t.Context(), fmt.Sprintf("%s/%020d-%032x/%016x.log", gone, i, 1, 1), objstore.BytesBody(nil), objstore.PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}

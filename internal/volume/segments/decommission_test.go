@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 func decommission(w *world) error {
@@ -45,7 +46,7 @@ func testDecommission(t *testing.T) {
 	w.open()
 	w.do(os.Chmod(w.path, 0o750))
 	tieringEnded(w)
-	w.do(w.store.Put(t.Context(), storefmt.ClusterStateKey(w.v.opt.Prefix, "readable"), objstore.BytesBody([]byte("x")), objstore.PutOptions{}))
+	w.do(storetest.ErrOf(w.store.Put(t.Context(), storefmt.ClusterStateKey(w.v.opt.Prefix, "readable"), objstore.BytesBody([]byte("x")), objstore.PutOptions{})))
 	w.do(decommission(w))
 	if keys := w.store.Keys(); len(keys) != 0 {
 		t.Errorf("objects stay: %v", keys)
@@ -100,7 +101,7 @@ func TestDecommissionDeletesAllHeartbeats(t *testing.T) {
 func testDecommissionDeletesAllHeartbeats(t *testing.T) {
 	w := newWorld(t, 3)
 	tieringEnded(w)
-	w.do(w.store.Put(t.Context(), w.v.Owner.HeartbeatKey(77), objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
+	w.do(storetest.ErrOf(w.store.Put(t.Context(), w.v.Owner.HeartbeatKey(77), objstore.BytesBody([]byte("{}")), objstore.PutOptions{})))
 	w.do(decommission(w))
 	if keys := w.store.Keys(); len(keys) != 0 {
 		t.Errorf("objects stay: %v", keys)
@@ -144,7 +145,7 @@ func testDecommissionAfterTakeover(t *testing.T) {
 	sharing(w)
 	claimed(w)
 	member := share.MemberKey(sharekey.GroupDir(w.v.Member.Sharing.Prefix, "c"), "p/other")
-	w.do(w.store.Put(t.Context(), member, objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
+	w.do(storetest.ErrOf(w.store.Put(t.Context(), member, objstore.BytesBody([]byte("{}")), objstore.PutOptions{})))
 	w.editOwner(func(rec *storefmt.Owner) { rec.Nonce = "another" })
 	w.do(w.v.Owner.Take(t.Context(), false))
 	w.do(endTiering(w))

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // An eviction checks the store before it compares a file that the scan found with its marker. It
@@ -202,7 +203,7 @@ func testEvictionChecksDuringUploads(t *testing.T) {
 	})
 	done := make(chan error)
 	go func() {
-		done <- w.v.opt.Store.Put(t.Context(), "long", objstore.BytesBody(nil), objstore.PutOptions{})
+		done <- storetest.ErrOf(w.v.opt.Store.Put(t.Context(), "long", objstore.BytesBody(nil), objstore.PutOptions{}))
 	}()
 	<-putting
 	if _, err := w.v.opt.Store.Head(t.Context(), "refused"); !errors.Is(err, objstore.ErrThrottled) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -65,7 +66,7 @@ func testUploadEndsDuringGarbageCollection(t *testing.T) {
 	w.do(err)
 	defer moved.Close()
 	for _, o := range moved.Objects {
-		w.do(w.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{IfAbsent: true, Metadata: o.Metadata}))
+		w.do(storetest.ErrOf(w.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{IfAbsent: true, Metadata: o.Metadata})))
 	}
 	w.step = func(s string) {
 		if s == "retire:delete" {

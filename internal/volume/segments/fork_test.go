@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // keysWithPrefix lists the store's keys under a prefix.
@@ -28,7 +29,7 @@ func staging(t *testing.T, group string) (original, copied *world) {
 	original.do(err)
 	defer u.Close()
 	for _, o := range u.Objects {
-		original.do(original.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata}))
+		original.do(storetest.ErrOf(original.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata})))
 	}
 	copied = original.copyDisk()
 	original.do(u.Commit())

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // An unlinked remote segment stays readable through an open descriptor. Its object is deleted after
@@ -112,7 +113,7 @@ func testTopicDeletedDuringAnUpload(t *testing.T) {
 	w.do(w.v.Namespace.Rmdir(w.dir("."), "t-0"))
 	w.collectAll()
 	for _, o := range u.Objects {
-		w.do(w.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{IfAbsent: true}))
+		w.do(storetest.ErrOf(w.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{IfAbsent: true})))
 	}
 	w.wantRefused(u.Commit(), ReasonGone)
 	w.collectAll()

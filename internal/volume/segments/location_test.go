@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // mountAt opens the volume again with a prefix for all keys, in a store whose URL is base.
@@ -81,7 +82,7 @@ func (w *world) claimAsReleased(prefix string) {
 	} {
 		b, err := json.Marshal(content)
 		w.do(err)
-		w.do(w.store.Put(w.t.Context(), key, objstore.BytesBody(b), objstore.PutOptions{}))
+		w.do(storetest.ErrOf(w.store.Put(w.t.Context(), key, objstore.BytesBody(b), objstore.PutOptions{})))
 	}
 	epoch := backing.Epoch{Epoch: id.Epoch, Nonce: id.Nonce, Claimed: true, Ours: []string{id.Nonce}, HeartbeatEpochs: []uint64{id.Epoch}}
 	w.do(backing.WriteJSON(w.v.Disk.State, backing.EpochFile, epoch))
@@ -257,7 +258,7 @@ func testObjectsCopiedToAnotherPrefix(t *testing.T) {
 	old := w.store.Keys()
 	for _, key := range old {
 		b, _ := w.store.Bytes(key)
-		w.do(w.store.Put(t.Context(), "q"+key[1:], objstore.BytesBody(b), objstore.PutOptions{}))
+		w.do(storetest.ErrOf(w.store.Put(t.Context(), "q"+key[1:], objstore.BytesBody(b), objstore.PutOptions{})))
 	}
 	w.forgetLocation()
 	w.mountAt("s3://b", "q")

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // orphan puts an unreferenced upload into the store, and returns its entry in a listing.
@@ -23,7 +24,7 @@ func (w *world) orphan(prefix string, inc marker.Incarnation, suffixes ...string
 	rec := marker.Marker{Incarnation: inc, Start: 77, UploadID: marker.NewUploadID()}
 	u := storefmt.Upload{Prefix: prefix, Record: rec, Newest: time.Now(), Suffixes: suffixes, Sizes: make([]int64, len(suffixes))}
 	for _, suffix := range suffixes {
-		w.do(w.store.Put(w.t.Context(), storefmt.Registration{Prefix: prefix}.Key(rec, suffix), objstore.BytesBody([]byte("x")), objstore.PutOptions{}))
+		w.do(storetest.ErrOf(w.store.Put(w.t.Context(), storefmt.Registration{Prefix: prefix}.Key(rec, suffix), objstore.BytesBody([]byte("x")), objstore.PutOptions{})))
 	}
 	return u
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // A backing directory owns its volume across restarts, but not after a rollback. A copy becomes the
@@ -231,7 +232,7 @@ func (w *world) editOwner(edit func(*storefmt.Owner)) {
 	edit(&rec)
 	b, err = json.Marshal(rec)
 	w.do(err)
-	w.do(w.store.Put(w.t.Context(), w.v.Owner.OwnerKey(), objstore.BytesBody(b), objstore.PutOptions{}))
+	w.do(storetest.ErrOf(w.store.Put(w.t.Context(), w.v.Owner.OwnerKey(), objstore.BytesBody(b), objstore.PutOptions{})))
 }
 
 // Each mount leaves one heartbeat, and removes that of the previous mount.

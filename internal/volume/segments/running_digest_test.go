@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -169,7 +170,7 @@ func testCommitNeedsTheVerification(t *testing.T) {
 	defer u.Close()
 
 	log := u.Objects[len(u.Objects)-1]
-	w.do(w.store.Put(t.Context(), log.Key, objstore.BytesBody(w.logs[writtenStart]), objstore.PutOptions{}))
+	w.do(storetest.ErrOf(w.store.Put(t.Context(), log.Key, objstore.BytesBody(w.logs[writtenStart]), objstore.PutOptions{})))
 	w.wantRefused(u.Commit(), ReasonChanged)
 	w.wantState("t-0", writtenStart, Local)
 }

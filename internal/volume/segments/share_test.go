@@ -22,6 +22,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -242,7 +243,7 @@ func testUnfitObject(t *testing.T) {
 		t.Fatalf("%d objects are to be put", len(u.Objects))
 	}
 	for _, o := range u.Objects {
-		w.do(w.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata}))
+		w.do(storetest.ErrOf(w.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata})))
 	}
 	w.do(u.Commit())
 	if n := len(w.v.Deletions.Pending()); n != 1 {

@@ -156,7 +156,7 @@ func (s *stress) upload(r *rand.Rand) error {
 	}
 	defer u.Close()
 	for _, o := range u.Objects {
-		if err := s.w.store.Put(context.Background(), o.Key, o.Body, objstore.PutOptions{IfAbsent: true}); err != nil {
+		if _, err := s.w.store.Put(context.Background(), o.Key, o.Body, objstore.PutOptions{IfAbsent: true}); err != nil {
 			return s.count("upload", errors.Join(err, u.Abort()))
 		}
 	}

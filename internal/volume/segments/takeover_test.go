@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/storetest"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -363,7 +364,7 @@ func testTakeoverOfAnUpload(t *testing.T) {
 	u, err := w.v.Transfers.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
 	w.do(err)
 	for _, o := range u.Objects {
-		w.do(w.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{IfAbsent: true}))
+		w.do(storetest.ErrOf(w.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{IfAbsent: true})))
 	}
 	u.Close()
 	w.takeOver(nil)

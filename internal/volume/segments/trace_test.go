@@ -140,7 +140,7 @@ func verifiedUpload(start int, between ...func(*world) error) func(*world) error
 		}
 		defer u.Close()
 		for _, o := range u.Objects {
-			if err := w.store.Put(w.t.Context(), o.Key, o.Body, objstore.PutOptions{}); err != nil {
+			if _, err := w.store.Put(w.t.Context(), o.Key, o.Body, objstore.PutOptions{}); err != nil {
 				return err
 			}
 			if err := objstore.Verify(w.t.Context(), w.store, o.Key, o.Body, objstore.Features{EnforcesChecksum: true}, false); err != nil {

@@ -186,7 +186,7 @@ func (w *world) uploadSegment(p *Partition, s Segment) error {
 	}
 	defer u.Close()
 	for _, o := range u.Objects {
-		if err := w.store.Put(w.t.Context(), o.Key, o.Body, objstore.PutOptions{IfAbsent: true, Metadata: o.Metadata}); err != nil {
+		if _, err := w.store.Put(w.t.Context(), o.Key, o.Body, objstore.PutOptions{IfAbsent: true, Metadata: o.Metadata}); err != nil {
 			return errors.Join(err, u.Abort())
 		}
 	}

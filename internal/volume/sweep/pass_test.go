@@ -85,7 +85,7 @@ func (w *world) key(rec marker.Marker) string { return w.registry[rec.Incarnatio
 
 func (w *world) put(key string, b []byte) {
 	w.t.Helper()
-	if err := w.store.Put(context.Background(), key, objstore.BytesBody(b), objstore.PutOptions{}); err != nil {
+	if _, err := w.store.Put(context.Background(), key, objstore.BytesBody(b), objstore.PutOptions{}); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -192,8 +192,8 @@ type broken struct {
 	n    int
 }
 
-func (b *broken) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	p, err := b.Store.List(ctx, prefix, after)
+func (b *broken) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
+	p, err := b.Store.List(ctx, prefix, after, opts)
 	if err != nil {
 		return p, err
 	}

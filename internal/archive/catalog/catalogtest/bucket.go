@@ -60,7 +60,7 @@ func New(t testing.TB) *Bucket {
 // Object stores an object.
 func (b *Bucket) Object(key string, content []byte, metadata map[string]string) {
 	b.t.Helper()
-	err := b.Put(context.Background(), key, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata})
+	_, err := b.Put(context.Background(), key, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata})
 	if err != nil {
 		b.t.Fatal(err)
 	}

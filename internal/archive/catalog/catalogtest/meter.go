@@ -28,8 +28,8 @@ func (m *Meter) Head(ctx context.Context, key string) (objstore.Info, error) {
 }
 
 // List implements objstore.Store.
-func (m *Meter) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	page, err := m.Store.List(ctx, prefix, after)
+func (m *Meter) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
+	page, err := m.Store.List(ctx, prefix, after, opts)
 	m.Requests.Add(1)
 	m.Keys.Add(int64(len(page.Objects)))
 	return page, err

@@ -119,11 +119,11 @@ type onePeer struct {
 	peer tail.Location
 }
 
-func (s onePeer) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (s onePeer) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	if !strings.HasPrefix(s.peer.IndexKey(), prefix) {
 		return objstore.Page{}, nil
 	}
-	return s.Store.List(ctx, s.peer.IndexKey(), after)
+	return s.Store.List(ctx, s.peer.IndexKey(), after, opts)
 }
 
 // The simulated store has no wire format, so these sizes in bytes are assumed.
@@ -154,8 +154,8 @@ func (m *downloadMeter) Head(ctx context.Context, key string) (objstore.Info, er
 	return info, err
 }
 
-func (m *downloadMeter) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	page, err := m.Store.List(ctx, prefix, after)
+func (m *downloadMeter) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
+	page, err := m.Store.List(ctx, prefix, after, opts)
 	m.received.Add(responseHeaders)
 	for _, o := range page.Objects {
 		m.received.Add(int64(listedEntry + len(o.Key)))

@@ -151,7 +151,7 @@ type meter struct {
 	indexes                 map[string]*tail.Index
 }
 
-func (m *meter) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
+func (m *meter) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) (objstore.PutResult, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.puts++
@@ -165,7 +165,7 @@ func (m *meter) Put(ctx context.Context, key string, body objstore.Body, o objst
 			m.indexes[key], err = tail.Decode(b)
 		}
 		if err != nil {
-			return err
+			return objstore.PutResult{}, err
 		}
 		m.indexed += body.Size
 		m.merging = true
