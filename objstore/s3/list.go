@@ -89,6 +89,10 @@ func (s *Store) listOnce(ctx context.Context, d *dialect, prefix, after string, 
 	return walk.page(ctx, prefix)
 }
 
+func (s *Store) listObjects(ctx context.Context, d *dialect, in *s3.ListObjectsV2Input) (*s3.ListObjectsV2Output, error) {
+	return s.put.ListObjectsV2(ctx, in, d.options, expectRoot("ListBucketResult"))
+}
+
 // pageOf converts a response. The order is also checked for the keys up to after: a store that
 // returns one of them late has left it out of an earlier page.
 func pageOf(out *s3.ListObjectsV2Output, prefix, after string) (objstore.Page, error) {
