@@ -3,6 +3,8 @@ package holder
 import (
 	"syscall"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/sleep"
 )
 
 const (
@@ -220,7 +222,7 @@ func (p policy) afterFailure(now time.Time, status int) (policy, decision) {
 	if p.failures >= maxFailures {
 		return p, decision{action: doGiveUp, status: max(status, 1)}
 	}
-	backoff := min(firstDelay<<(p.failures-1), maxDelay)
+	backoff := sleep.Backoff(firstDelay, maxDelay, p.failures-1)
 	p.startAt = now.Add(backoff)
 	return p, decision{action: doBackOff, duration: backoff}
 }

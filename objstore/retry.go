@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/base/stall"
 	"github.com/tierfs/tierfs/metrics"
 )
@@ -112,15 +113,11 @@ func (j *job) sleep(ctx context.Context, err error) error {
 		return err
 	}
 	j.retries++
-	t := time.NewTimer(wait)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		j.o.Metrics.Retry(j.op)
-		return nil
-	case <-ctx.Done():
+	if !sleep.For(ctx, wait) {
 		return fmt.Errorf("%w, after: %w", context.Cause(ctx), err)
 	}
+	j.o.Metrics.Retry(j.op)
+	return nil
 }
 
 // end returns the time at which the job, which has just failed, has to give up. requested is the
@@ -167,7 +164,7 @@ func (j *job) backoff(throttled bool) time.Duration {
 	if throttled {
 		base = j.o.Throttle
 	}
-	limit := min(base<<min(j.retries, 16), j.o.Max)
+	limit := sleep.Backoff(base, j.o.Max, j.retries)
 	return rand.N(limit + 1)
 }
 

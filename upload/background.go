@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/silent"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/redundancy"
@@ -238,7 +239,7 @@ func (b *Background) keepOwnership(ctx context.Context) {
 			delay = ownership.HeartbeatInterval
 		case errors.Is(err, ownership.ErrNotOwner):
 			b.notTheOwner(err)
-			delay = min(disownedMin<<min(n, 10), disownedMax)
+			delay = sleep.Backoff(disownedMin, disownedMax, n)
 		case b.volume.Owner.Err() != nil:
 			b.ownerUnknown(err)
 		}
@@ -330,7 +331,7 @@ const StoreRetryTimeout = 10 * time.Second
 
 // backoff returns the delay after the n-th consecutive failure, counted from 0.
 func backoff(n int, limit time.Duration) time.Duration {
-	return min(100*time.Millisecond<<min(n, 30), limit)
+	return sleep.Backoff(100*time.Millisecond, limit, n)
 }
 
 // waitForOwner waits until the ownership check has produced a result or has failed.

@@ -34,13 +34,13 @@ func (b *Background) keepBrokerReadsLocal(ctx context.Context) {
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	var rehydrationErr error
 	var nextRehydration time.Time
-	for backoff := brokerReadsInterval; ; {
+	for failures := 0; ; {
 		err := b.updateStartFiles(ctx)
 		if !b.Paused() && !time.Now().Before(nextRehydration) {
 			rehydrationErr = b.rehydrateInternalTopics(ctx)
 			if rehydrationErr != nil {
-				nextRehydration = time.Now().Add(backoff)
-				backoff = min(2*backoff, rehydrationBackoffMax)
+				nextRehydration = time.Now().Add(sleep.Backoff(brokerReadsInterval, rehydrationBackoffMax, failures))
+				failures++
 			}
 		}
 		if ctx.Err() != nil {

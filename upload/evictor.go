@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
@@ -175,7 +176,7 @@ func (e *evictor) evict(ctx context.Context, state *evictionState, p *segments.P
 	case ctx.Err() != nil:
 		return false
 	}
-	state.notBefore = time.Now().Add(min(evictTick<<min(state.failures, 10), evictBackoffMax))
+	state.notBefore = time.Now().Add(sleep.Backoff(evictTick, evictBackoffMax, state.failures))
 	state.failures++
 	var lasting slog.Attr
 	if state.failures >= evictAlertFailures {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
@@ -58,7 +59,7 @@ type rejection struct {
 
 	// The following fields are for a segment that is left to another volume.
 	until    time.Time          // when to try again; zero for other rejections
-	backoff  time.Duration      // the current backoff
+	waits    int                // how often the queue has waited for that volume
 	verified *segments.Verified // kept for an adoption, without open descriptors; may be nil
 }
 
@@ -230,12 +231,12 @@ const claimBackoff = 15 * time.Second
 // deferToClaim moves a segment to the end of the queue while another volume uploads it. until is
 // the expiry of that volume's claim.
 func (q *partitionQueue) deferToClaim(a *attempt, until, now time.Time) {
-	delay := max(claimBackoff, 2*q.rejected[a.s.Start].backoff)
+	waits := q.rejected[a.s.Start].waits
 	q.reject(a.s, a.changes, ReasonElsewhere, true)
 	r := q.rejected[a.s.Start]
-	r.backoff = delay
+	r.waits = waits + 1
 	r.verified = a.verified
-	r.until = now.Add(max(time.Second, min(delay, until.Sub(now))))
+	r.until = now.Add(max(time.Second, sleep.Backoff(claimBackoff, until.Sub(now), waits)))
 	q.rejected[a.s.Start] = r
 }
 

@@ -23,7 +23,7 @@ const announceChanges = 5 * time.Minute
 
 // announce publishes the volume's partitions to its group, for as long as this mount is the owner.
 func (b *Background) announce(ctx context.Context) {
-	next := announceFirst
+	announcements := 0
 	var announced []string
 	for {
 		changed := b.changed.wait()
@@ -43,8 +43,8 @@ func (b *Background) announce(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			b.opt.Log.Debug("cannot list the other volumes of the sharing group; retrying", "err", err)
 		} else if shares {
-			wait = next
-			next = min(2*next, membership.AnnounceInterval)
+			wait = sleep.Backoff(announceFirst, membership.AnnounceInterval, announcements)
+			announcements++
 			if len(b.volume.Member.Others()) == 0 {
 				wait = min(wait, share.AloneInterval)
 			}

@@ -1,4 +1,4 @@
-// Package sleep has a wait that a context can interrupt.
+// Package sleep has a wait that a context can interrupt, and the exponential backoff between retries.
 package sleep
 
 import (
@@ -13,4 +13,12 @@ func For(ctx context.Context, d time.Duration) bool {
 	case <-time.After(d):
 	}
 	return ctx.Err() == nil
+}
+
+// Backoff returns first, doubled n times, but at most limit. It never overflows.
+func Backoff(first, limit time.Duration, n int) time.Duration {
+	if first > limit>>n {
+		return limit
+	}
+	return first << n
 }

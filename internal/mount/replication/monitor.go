@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
@@ -51,7 +52,7 @@ func (m *Monitor) Run(ctx context.Context) {
 	refresh := time.NewTicker(refreshInterval)
 	defer refresh.Stop()
 
-	backoff := minBackoff
+	retries := 0
 	retry := time.After(0)
 	for {
 		all := false
@@ -62,7 +63,7 @@ func (m *Monitor) Run(ctx context.Context) {
 			if !slices.ContainsFunc(watch.Take(), m.hasComeOrGone) {
 				continue
 			}
-			backoff = minBackoff
+			retries = 0
 		case <-retry:
 		case <-refresh.C:
 			all = true
@@ -72,9 +73,10 @@ func (m *Monitor) Run(ctx context.Context) {
 		settled := m.update(ctx, all)
 
 		retry = nil
+		backoff := sleep.Backoff(minBackoff, refreshInterval, retries)
 		if !settled && backoff < refreshInterval {
 			retry = time.After(backoff)
-			backoff *= 2
+			retries++
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/base/lifecycle"
 	"github.com/tierfs/tierfs/internal/base/readahead"
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
@@ -177,18 +178,16 @@ const (
 // ProbeUntilReachable probes the store until it responds or ctx ends. Until then the store's
 // features are unknown, and every upload is read back.
 func (a *Conn) ProbeUntilReachable(ctx context.Context) {
-	for backoff := minProbeBackoff; ; backoff = min(2*backoff, maxProbeBackoff) {
+	for n := 0; ; n++ {
 		err := a.probe(ctx)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		if backoff == minProbeBackoff {
+		if n == 0 {
 			a.log.Error(unavailableMessage(err), "store", a.Location, "err", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, sleep.Backoff(minProbeBackoff, maxProbeBackoff, n)) {
 			return
-		case <-time.After(backoff):
 		}
 	}
 }

@@ -82,7 +82,7 @@ func (b *Backup) await(ctx context.Context, due, previous time.Time, regular boo
 func (b *Backup) awaitPoint(ctx context.Context, begins time.Time) {
 	ctx, cancel := context.WithDeadline(ctx, begins.Add(b.maxPointWait()))
 	defer cancel()
-	for delay := firstPoll; sleep.For(ctx, min(delay, b.opt.Interval/20)); delay *= 2 {
+	for n := 0; sleep.For(ctx, sleep.Backoff(firstPoll, b.opt.Interval/20, n)); n++ {
 		// The writer's timer may have fired early by its wall clock.
 		if b.opt.Points.Newest(ctx).After(begins.Add(-b.opt.Interval / 100)) {
 			break

@@ -25,6 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tierfs/tierfs/internal/base/clock"
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/summary"
@@ -138,20 +139,18 @@ const (
 
 // Run captures and saves the state in every interval, until ctx ends.
 func (w *Watcher) Run(ctx context.Context) {
-	backoff := minBackoff
+	failures := 0
 	for {
 		delay := w.opt.Interval
 		if w.round(ctx) {
-			backoff = minBackoff
+			failures = 0
 			delay = w.untilNextRound()
 		} else {
-			delay = min(delay, backoff)
-			backoff = min(2*backoff, maxBackoff)
+			delay = min(delay, sleep.Backoff(minBackoff, maxBackoff, failures))
+			failures++
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, delay) {
 			return
-		case <-time.After(delay):
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 )
@@ -175,7 +176,7 @@ func (r *Ring) Run(ctx context.Context) {
 			interval = min(interval, failingInterval)
 		}
 		timer.Reset(interval)
-		interval = min(2*interval, maxInterval)
+		interval = sleep.Backoff(interval, maxInterval, 1)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/store/listing"
@@ -99,7 +100,7 @@ func (g *Group) isEstablished(u listing.Upload, own string, uploaded time.Time) 
 // has written.
 func (g *Group) listWith(ctx context.Context, s sharekey.Stem, ref string) (listing.Upload, error) {
 	begun := g.time()
-	for backoff := time.Second; ; backoff = min(2*backoff, 30*time.Second) {
+	for n := 0; ; n++ {
 		c, err := g.list(ctx, string(s)+".")
 		if err != nil {
 			return listing.Upload{}, err
@@ -110,12 +111,8 @@ func (g *Group) listWith(ctx context.Context, s sharekey.Stem, ref string) (list
 		if g.time().Sub(begun) >= g.wait() {
 			return listing.Upload{}, fmt.Errorf("%w: it does not include %s, which was written %v ago", objstore.ErrListing, ref, g.time().Sub(begun).Round(time.Second))
 		}
-		timer := time.NewTimer(backoff)
-		select {
-		case <-ctx.Done():
-			timer.Stop()
+		if !sleep.For(ctx, sleep.Backoff(time.Second, 30*time.Second, n)) {
 			return listing.Upload{}, context.Cause(ctx)
-		case <-timer.C:
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/base/sleep"
 )
 
 // checkPeriod is the longest time between two checks of a waiting read.
@@ -164,7 +165,7 @@ func (r *coldRead) mustYield(now time.Time) error {
 // fetch calls get until it succeeds, fails for good, or ctx is done. It repeats the call after a store
 // error, because late data is better for a consumer than an early error.
 func (r *coldRead) fetch(ctx context.Context) error {
-	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
+	for n := 0; ; n++ {
 		err := r.get(ctx)
 		if err == nil || IsFinal(err) {
 			return err
@@ -179,10 +180,8 @@ func (r *coldRead) fetch(ctx context.Context) error {
 		}
 
 		r.noteFailure(err)
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, sleep.Backoff(50*time.Millisecond, time.Second, n)) {
 			return err
-		case <-time.After(backoff):
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -54,16 +55,14 @@ func (c *copying) run(ctx context.Context) error {
 	}
 	c.rec.Flags |= marker.FlagShared
 	var rejected []marker.UploadID
-	for backoff := firstCopyBackoff; ; backoff = min(2*backoff, maxCopyBackoff) {
+	for n := 0; ; n++ {
 		// The slot comes first, because a claim would expire while this volume waits for one.
 		err := c.withSlot(ctx, func() error { return c.adoptOrUpload(ctx, &rejected) })
 		if !errors.Is(err, share.ErrClaimed) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, sleep.Backoff(firstCopyBackoff, maxCopyBackoff, n)) {
 			return context.Cause(ctx)
-		case <-time.After(backoff):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
@@ -72,7 +73,7 @@ func (sc *StoreCheck) recordResult(err error) {
 		sc.failures = 0
 		return
 	}
-	sc.until = time.Now().Add(min(storeCheckBackoffMin<<min(sc.failures, 10), storeCheckBackoffMax))
+	sc.until = time.Now().Add(sleep.Backoff(storeCheckBackoffMin, storeCheckBackoffMax, sc.failures))
 	sc.failures++
 }
 

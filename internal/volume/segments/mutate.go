@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
@@ -219,7 +220,7 @@ func (tr *Transfers) rehydrateForWrite(ctx context.Context, f *File) error {
 	}
 	f.mu.RUnlock()
 	tr.log.Warn("rehydrating a remote segment because of a write to it", "segment", name)
-	for backoff := 100 * time.Millisecond; ; backoff = min(2*backoff, 10*time.Second) {
+	for n := 0; ; n++ {
 		err := tr.Rehydrate(ctx, f)
 		if err == nil {
 			tr.metrics.Rehydrated()
@@ -229,10 +230,8 @@ func (tr *Transfers) rehydrateForWrite(ctx context.Context, f *File) error {
 			return err
 		}
 		tr.log.Warn("a write to a remote segment is waiting for the store", "segment", name, "err", err)
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, sleep.Backoff(100*time.Millisecond, 10*time.Second, n)) {
 			return ctx.Err()
-		case <-time.After(backoff):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -208,7 +209,7 @@ func (p *flushBackoff) failed(now time.Time) time.Duration {
 		last := p.last.Load()
 		next := &flushFailure{backoff: flushBackoffMin}
 		if last != nil {
-			next.backoff = min(2*last.backoff, flushBackoffMax)
+			next.backoff = sleep.Backoff(last.backoff, flushBackoffMax, 1)
 		}
 		next.until = now.Add(next.backoff)
 		if p.last.CompareAndSwap(last, next) {
