@@ -44,10 +44,7 @@ func (s *supervisor) receive(limit int) {
 
 // logBadMessage logs a message that cannot be parsed, at most once a second.
 func (s *supervisor) logBadMessage(err error) {
-	if now := time.Now(); now.Sub(s.badLoggedAt) >= time.Second {
-		s.log.Warn("the daemon sent an invalid message", "err", err)
-		s.badLoggedAt = now
-	}
+	s.badMessageLog.Do(func() { s.log.Warn("the daemon sent an invalid message", "err", err) })
 }
 
 // disconnected closes the socket after the daemon has closed its end, usually because it is

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+	"golang.org/x/time/rate"
 )
 
 // messageBatch is how many messages the supervisor handles before it checks for other events.
@@ -118,9 +119,9 @@ type supervisor struct {
 	policy         policy // changed only by observe
 	previousBinary int    // the binary of the last ready daemon if it has been replaced; otherwise -1
 
-	badLoggedAt      time.Time // when the last bad message was logged
-	ioFlusherRefused bool      // the kernel rejects PR_SET_IO_FLUSHER, and that was logged
-	delayedWarnings  []func()  // logged when the first daemon is ready
+	badMessageLog    rate.Sometimes
+	ioFlusherRefused bool     // the kernel rejects PR_SET_IO_FLUSHER, and that was logged
+	delayedWarnings  []func() // logged when the first daemon is ready
 
 	signals         chan syscall.Signal
 	wake            int              // eventfd, for signals
@@ -135,6 +136,7 @@ func unstartedSupervisor(opt Options) *supervisor {
 	return &supervisor{
 		opt: opt, log: opt.Log, kept: map[string]int{}, buf: make([]byte, maxMessage+1), policy: policy{hang: opt.Hang},
 		pidfd: -1, sock: -1, previousBinary: -1, wake: -1, signals: make(chan syscall.Signal, 16),
+		badMessageLog: rate.Sometimes{Interval: time.Second},
 	}
 }
 

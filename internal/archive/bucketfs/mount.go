@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/segread"
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
+	"github.com/tierfs/tierfs/internal/base/lograte"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/mountinfo"
 )
@@ -104,7 +105,8 @@ func openCache(o Options) (_ *chunkcache.Cache, remove func() error, err error) 
 }
 
 func newFileSystem(o Options, chunks *chunkcache.Cache) *fileSystem {
-	return &fileSystem{Options: o, chunks: chunks, started: time.Now(), problems: &problems{log: o.Log, logged: map[string]time.Time{}}}
+	found := &problems{log: o.Log, limit: lograte.NewPerKey[string](logInterval)}
+	return &fileSystem{Options: o, chunks: chunks, started: time.Now(), problems: found}
 }
 
 // checkMountPoint returns the canonical path of a directory on which this user can mount.
@@ -160,7 +162,6 @@ func (b *fileSystem) follow(ctx context.Context) (stale error) {
 			return stale
 		case <-time.After(b.Interval):
 		}
-		b.problems.forgetOld()
 		switch err := b.refresh(ctx); {
 		case err == nil:
 			stale = nil

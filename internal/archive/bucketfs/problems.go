@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
 	"sync"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/lograte"
 )
 
 // logInterval is the minimum time between two log lines about the same problem.
@@ -16,11 +16,11 @@ const logInterval = time.Minute
 
 // problems logs errors and findings, and remembers the errors for the exit status.
 type problems struct {
-	log *slog.Logger
+	log   *slog.Logger
+	limit *lograte.PerKey[string] // by the key of a problem
 
-	mu     sync.Mutex
-	logged map[string]time.Time // by the key of a problem
-	first  error
+	mu    sync.Mutex
+	first error
 }
 
 // fail records an error. Errors with the same key count as one problem.
@@ -30,7 +30,7 @@ func (p *problems) fail(key string, err error) {
 		p.first = err
 	}
 	p.mu.Unlock()
-	if p.isDue(key) {
+	if p.limit.Allow(key) {
 		p.log.Error("cannot read from the store", "err", err)
 	}
 }
@@ -42,26 +42,9 @@ func (p *problems) note(f catalog.Finding) {
 		f.Kind != catalog.LeftOut && f.Kind != catalog.RemoteStorage {
 		level = slog.LevelInfo
 	}
-	if p.isDue(f.String()) {
+	if p.limit.Allow(f.String()) {
 		p.log.Log(context.Background(), level, f.String(), "finding", f.Kind)
 	}
-}
-
-func (p *problems) isDue(key string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	due := time.Since(p.logged[key]) >= logInterval
-	if due {
-		p.logged[key] = time.Now()
-	}
-	return due
-}
-
-// forgetOld frees the keys that no longer suppress a log line.
-func (p *problems) forgetOld() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	maps.DeleteFunc(p.logged, func(_ string, at time.Time) bool { return time.Since(at) >= logInterval })
 }
 
 // err returns nil if nothing has failed.

@@ -5,11 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
-	"sync"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/lograte"
 )
 
 // logInterval is the least time between two log lines about the same problem.
@@ -17,20 +16,17 @@ const logInterval = 10 * time.Minute
 
 // problems logs what recurs at every poll or request, without flooding the log.
 type problems struct {
-	log *slog.Logger
-
-	mu     sync.Mutex
-	logged map[[2]string]time.Time // by message and subject
-	pruned time.Time
+	log   *slog.Logger
+	limit *lograte.PerKey[[2]string] // by message and subject
 }
 
 func newProblems(log *slog.Logger) *problems {
-	return &problems{log: log, logged: map[[2]string]time.Time{}}
+	return &problems{log: log, limit: lograte.NewPerKey[[2]string](logInterval)}
 }
 
 // report logs a problem of a topic or a partition, or of the store if the subject is empty.
 func (p *problems) report(level slog.Level, message, subject string, err error) {
-	if !p.isDue([2]string{message, subject}) {
+	if !p.limit.Allow([2]string{message, subject}) {
 		return
 	}
 	if subject != "" {
@@ -46,19 +42,4 @@ func (p *problems) note(findings []catalog.Finding) {
 			p.report(slog.LevelWarn, "the store has a finding of the kind "+string(f.Kind), f.Partition, errors.New(f.Text))
 		}
 	}
-}
-
-func (p *problems) isDue(key [2]string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if time.Since(p.pruned) >= logInterval {
-		maps.DeleteFunc(p.logged, func(_ [2]string, at time.Time) bool { return time.Since(at) >= logInterval })
-		p.pruned = time.Now()
-	}
-
-	if time.Since(p.logged[key]) < logInterval {
-		return false
-	}
-	p.logged[key] = time.Now()
-	return true
 }

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/bucket"
@@ -24,6 +26,7 @@ type compressor struct {
 	metrics  *metrics.Upload
 	log      *slog.Logger
 	skipped  skippedCompression
+	skipLog  rate.Sometimes
 }
 
 // decorate returns a store whose uploads are compressed according to the current settings.
@@ -54,9 +57,10 @@ func headroomOf(space sys.Space, percent int) int64 {
 
 func (c *compressor) recordSkipped(topic string, why error) {
 	c.metrics.CompressionSkipped()
-	if total, log := c.skipped.add(time.Now(), why); log {
+	total := c.skipped.add(time.Now(), why)
+	c.skipLog.Do(func() {
 		c.log.Warn("uploading a segment without compression", "topic", topic, "err", why, "since_startup", total)
-	}
+	})
 }
 
 func (c *compressor) status() admin.Compression {
@@ -71,17 +75,13 @@ func (c *compressor) status() admin.Compression {
 type skippedCompression struct {
 	mu     sync.Mutex
 	status admin.Compression
-	logged time.Time
 }
 
-// add counts an attempt. It returns the number of attempts, and whether this one is to be logged.
-func (s *skippedCompression) add(now time.Time, why error) (total int64, log bool) {
+// add counts an attempt. It returns the number of attempts.
+func (s *skippedCompression) add(now time.Time, why error) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.status.Skipped++
 	s.status.SkippedLast, s.status.SkippedWhy = now, why.Error()
-	if log = now.Sub(s.logged) >= skipLogInterval; log {
-		s.logged = now
-	}
-	return s.status.Skipped, log
+	return s.status.Skipped
 }

@@ -3,6 +3,8 @@ package daemon
 import (
 	"log/slog"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 const (
@@ -16,7 +18,7 @@ type stopRequest struct {
 	unmount  func() error
 	log      *slog.Logger
 	lastErr  string // the last error that was logged
-	loggedAt time.Time
+	logLimit rate.Sometimes
 }
 
 // try attempts to unmount. If that fails, it logs the reason, such as the process that uses the
@@ -26,10 +28,12 @@ func (s *stopRequest) try() (again <-chan time.Time) {
 	if err == nil {
 		return nil
 	}
-	if now := time.Now(); err.Error() != s.lastErr || now.Sub(s.loggedAt) >= unmountLogInterval {
+	if err.Error() != s.lastErr { // another reason is logged at once
 		s.lastErr = err.Error()
-		s.loggedAt = now
-		s.log.Warn("received a stop request, but not unmounted yet; serving until no process uses the mount", "err", err)
+		s.logLimit = rate.Sometimes{Interval: unmountLogInterval}
 	}
+	s.logLimit.Do(func() {
+		s.log.Warn("received a stop request, but not unmounted yet; serving until no process uses the mount", "err", err)
+	})
 	return time.After(unmountBackoff)
 }

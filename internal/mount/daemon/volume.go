@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+	"golang.org/x/time/rate"
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/config"
@@ -35,6 +36,7 @@ func (d *daemon) openCache(dir int) (*chunkcache.Cache, error) {
 func (d *daemon) openVolumeDir(ctx context.Context) (*segments.Volume, error) {
 	c := d.cfg
 	d.compressor = &compressor{
+		skipLog:  rate.Sometimes{Interval: skipLogInterval},
 		settings: d.settings, cores: d.cores, root: d.dir.FD, metrics: d.metrics.Upload, log: d.log,
 		diskFull: func() bool { return d.volume.Disk.Reserve.Full() }, // the volume is not open yet
 	}

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/time/rate"
+
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -48,7 +50,10 @@ type Reader struct {
 
 // New returns the Reader of a volume.
 func New(opt Options) *Reader {
-	return &Reader{opt: opt, StartFiles: &StartFiles{disk: opt.Disk, broker: opt.Broker, log: opt.Log}}
+	startFiles := &StartFiles{
+		disk: opt.Disk, broker: opt.Broker, log: opt.Log, noIndexLog: rate.Sometimes{Interval: noIndexInterval},
+	}
+	return &Reader{opt: opt, StartFiles: startFiles}
 }
 
 // File is the inode of a remote segment, as far as a Reader needs it. The Reader calls it with no

@@ -6,10 +6,10 @@ import (
 	"io"
 	"log/slog"
 	"slices"
-	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
+	"golang.org/x/time/rate"
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/alert"
@@ -33,12 +33,8 @@ type StartFiles struct {
 	broker func() *layout.Broker
 	log    *slog.Logger
 
-	mu     sync.Mutex // guards warned; a leaf lock
-	warned time.Time  // when WarnNoIndex last logged
+	noIndexLog rate.Sometimes
 }
-
-// Ping acquires and releases the lock of the in-memory state, for the liveness probe.
-func (s *StartFiles) Ping() { sys.PingLocks(&s.mu) }
 
 // Build returns the content of a segment's start file. offsets are those that Kafka looks up
 // in the segment.
@@ -134,17 +130,10 @@ const noIndexInterval = time.Hour
 
 // WarnNoIndex logs that a segment stays local because its index is unusable.
 func (s *StartFiles) WarnNoIndex(path string, err error) {
-	now := time.Now()
-	s.mu.Lock()
-	due := now.Sub(s.warned) >= noIndexInterval
-	if due {
-		s.warned = now
-	}
-	s.mu.Unlock()
-	if due {
+	s.noIndexLog.Do(func() {
 		s.log.Warn("segments without a usable index stay local, because the broker's startup would need the store; `tierfs check --deep` says how to repair them",
 			"first", path, "err", err, alert.Event())
-	}
+	})
 }
 
 // Remove deletes the start file of a segment that is no longer remote. If that fails, the next scan

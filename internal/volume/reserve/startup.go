@@ -29,7 +29,7 @@ const (
 // freed or ctx ends; do must hold no lock between attempts. For any other caller, do runs once.
 // starting is called only after do has failed for lack of space.
 func (r *Reserve) WithSpace(ctx context.Context, starting func() bool, do func() error) error {
-	w := waiter{r: r, message: "the disk is full; broker startup is waiting for free space, because the broker would treat a write error as log corruption"}
+	w := r.newWaiter("the disk is full; broker startup is waiting for free space, because the broker would treat a write error as log corruption")
 	for starts := false; ; {
 		seen := r.releases.Load()
 		err := do()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+	"golang.org/x/time/rate"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/sys"
@@ -29,7 +30,7 @@ const (
 // Writeback also marks the volume as full when a write leaves little free space, because the broker
 // keeps writing until it sees an error. This check costs a statfs(2).
 func (r *Reserve) Writeback(ctx context.Context, do func() error) error {
-	w := waiter{r: r, message: "the disk is full and the reserve cannot help; write-back of dirty pages is waiting for free space"}
+	w := r.newWaiter("the disk is full and the reserve cannot help; write-back of dirty pages is waiting for free space")
 	for {
 		seen := r.releases.Load()
 		err := do()
@@ -131,18 +132,19 @@ func (r *Reserve) reportLost(err error) {
 
 // waiter is a write that waits for space, and logs that once a minute.
 type waiter struct {
-	r       *Reserve
-	message string // the log message
-	logged  time.Time
+	r        *Reserve
+	message  string // the log message
+	logLimit rate.Sometimes
+}
+
+func (r *Reserve) newWaiter(message string) *waiter {
+	return &waiter{r: r, message: message, logLimit: rate.Sometimes{Interval: logEvery}}
 }
 
 // wait returns nil when the write that failed with err should be retried, or an error when ctx
 // ends.
 func (w *waiter) wait(ctx context.Context, err error) error {
-	if now := time.Now(); now.Sub(w.logged) >= logEvery {
-		w.logged = now
-		w.r.log.Log(ctx, slog.LevelError, w.message, "err", err)
-	}
+	w.logLimit.Do(func() { w.r.log.Log(ctx, slog.LevelError, w.message, "err", err) })
 	again := time.NewTimer(retryEvery)
 	defer again.Stop()
 	select {

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"sync/atomic"
 
+	"golang.org/x/time/rate"
+
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/ptrset"
@@ -97,6 +99,7 @@ func (v *Volume) connectLocalParts() {
 	v.Table.delegates = delegates{
 		transfers: v.Transfers, storeCheck: v.StoreCheck, startups: v.Startups, repairer: v.Repairer,
 		reader: v.reader, manifests: v.manifests, cold: v.Cold, stamps: v.Stamps, damage: v.Damage,
+		moveThrottle: moveThrottle{logLimit: rate.Sometimes{Interval: moveLogInterval}},
 	}
 	v.Scanner.scanParts = scanParts{
 		table: v.Table, markers: v.markers, references: v.references, compaction: v.compaction, disk: v.Disk,
@@ -139,7 +142,7 @@ func (v *Volume) connectStoreParts() {
 	}
 	*v.StoreCheck = StoreCheck{
 		reader: v.reader, group: v.Member.Group, owner: v.Owner, registry: v.registry, tables: v.tables,
-		store: v.opt.Store, log: v.log,
+		store: v.opt.Store, log: v.log, archivedLog: rate.Sometimes{Interval: archivedBackoff},
 	}
 	*v.Repairer = Repairer{
 		transfers: v.Transfers, markers: v.markers, disk: v.Disk, reader: v.reader,

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
@@ -44,14 +46,14 @@ type StoreCheck struct {
 	store    *bucket.Bucket
 	log      *slog.Logger
 
-	mu             sync.Mutex
-	lastErr        error // nil if the last request got a response
-	until          time.Time
-	failures       int
-	archivedLogged time.Time // when archived objects were last logged
+	mu       sync.Mutex
+	lastErr  error // nil if the last request got a response
+	until    time.Time
+	failures int
 
-	generation atomic.Int64 // the number of calls of EndBackoff
-	readBack   atomic.Pointer[ReadBack]
+	archivedLog rate.Sometimes
+	generation  atomic.Int64 // the number of calls of EndBackoff
+	readBack    atomic.Pointer[ReadBack]
 }
 
 // backoffErr returns the last error while the backoff lasts, and otherwise nil.
@@ -251,18 +253,11 @@ func (f *File) Archived() bool {
 func (sc *StoreCheck) noteArchived(f *File, rec marker.Marker) {
 	now := time.Now()
 	f.ensureRare().archived.Store(&archivedObject{rec, sc.generation.Load(), now.Add(archivedBackoff)})
-	sc.mu.Lock()
-	shouldLog := now.Sub(sc.archivedLogged) >= archivedBackoff
-	if shouldLog {
-		sc.archivedLogged = now
-	}
-	sc.mu.Unlock()
-	if !shouldLog {
-		return
-	}
-	key, err := sc.registry.Key(rec, storefmt.LogSuffix)
-	sc.log.Warn("objects are in an archive storage class and cannot be read, so their segments stay local; "+
-		"exclude the tierfs prefix from the lifecycle rule that archives them, and restore them permanently", "first", key, "err", err)
+	sc.archivedLog.Do(func() {
+		key, err := sc.registry.Key(rec, storefmt.LogSuffix)
+		sc.log.Warn("objects are in an archive storage class and cannot be read, so their segments stay local; "+
+			"exclude the tierfs prefix from the lifecycle rule that archives them, and restore them permanently", "first", key, "err", err)
+	})
 }
 
 // canDecode interprets the result of [remote.Segment.CheckDecodable].

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // A broker moves a partition to another log directory by copying all its records as fast as the
@@ -37,7 +39,7 @@ type moveThrottle struct {
 	measured    time.Time
 	local, free int64     // disk usage of the copies and free space at that time, in bytes
 	next        time.Time // when the last admitted write may proceed
-	logged      time.Time // when throttling was last logged
+	logLimit    rate.Sometimes
 }
 
 // Paced reports whether [File.Pace] may delay a write to f.
@@ -73,9 +75,10 @@ func (m *moveThrottle) admit(free int64, measure func() int64, log *slog.Logger)
 	}
 	local := m.local + max(m.free-free, 0)
 	delay := m.delay(now, local, free)
-	if delay > 0 && now.Sub(m.logged) >= moveLogInterval {
-		m.logged = now
-		log.Info("a partition is moving here faster than it can be uploaded and evicted; throttling the copy", "local", local, "free", free)
+	if delay > 0 {
+		m.logLimit.Do(func() {
+			log.Info("a partition is moving here faster than it can be uploaded and evicted; throttling the copy", "local", local, "free", free)
+		})
 	}
 	return delay
 }

@@ -99,7 +99,6 @@ func (v *Volume) Ping() {
 	sys.PingLocks(v.Table.mu.RLocker(), &v.Table.watches.mu)
 	sys.PingLocks(&v.StoreCheck.mu, &v.Repairer.mu, &v.Renewer.mu, &v.Scanner.mu, &v.unlinked.mu, &v.Removals.mu, &v.Damage.mu,
 		&v.Damage.missing.mu)
-	v.reader.StartFiles.Ping()
 	v.registry.Ping()
 	v.Owner.Ping()
 	v.Pacer.Ping()
