@@ -151,7 +151,7 @@ func (s *Store) String() string {
 // in flight continue.
 func (s *Store) Close() error {
 	if s.tokens != nil {
-		s.tokens.close()
+		s.tokens.cache.Close()
 	}
 	for _, p := range s.pools {
 		p.CloseIdleConnections()

@@ -14,6 +14,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
 
+	"github.com/tierfs/tierfs/internal/base/tokencache"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure/form"
 	"github.com/tierfs/tierfs/objstore/wire"
@@ -175,7 +176,7 @@ func identity() string {
 // noToken classifies a failure to get a token as transient or permanent. The message omits the
 // token service's response.
 func noToken(err error) error {
-	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || errors.Is(err, errClosed) {
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || errors.Is(err, tokencache.ErrClosed) {
 		return fmt.Errorf("%w: no token: %w", objstore.ErrTransient, err)
 	}
 	status := 0

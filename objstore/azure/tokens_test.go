@@ -13,6 +13,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+	"github.com/tierfs/tierfs/internal/base/tokencache"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -55,7 +56,7 @@ func withTokens(t *testing.T, run func(t *testing.T, i *issuer, tk *tokens)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer tk.close()
+		defer tk.cache.Close()
 		run(t, i, tk)
 	})
 }
@@ -138,8 +139,8 @@ func TestTokensForgotten(t *testing.T) {
 		close(late)
 		synctest.Wait()
 		wantToken(t, tk, "b")
-		tk.close()
-		if _, err := tk.get(t.Context()); !errors.Is(err, errClosed) || i.made.Load() != 2 || i.claimed.Load() != 1 {
+		tk.cache.Close()
+		if _, err := tk.get(t.Context()); !errors.Is(err, tokencache.ErrClosed) || i.made.Load() != 2 || i.claimed.Load() != 1 {
 			t.Fatalf("after the end: %v, %d chains, %d claims", err, i.made.Load(), i.claimed.Load())
 		}
 	})

@@ -246,5 +246,5 @@ func (c *chain) forget() {
 	if c.role != nil {
 		c.role.Invalidate()
 	}
-	c.renewal.forget()
+	c.renewal.Forget()
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
+
+	"github.com/tierfs/tierfs/internal/base/sleep"
 )
 
 // instanceKeys issues keys for ten minutes, and adjusts their expiry as the SDK's provider does.
@@ -24,10 +26,27 @@ func (instanceKeys) AdjustExpiresBy(keys aws.Credentials, d time.Duration) (aws.
 	return new(ec2rolecreds.Provider).AdjustExpiresBy(keys, d)
 }
 
+// A store that is replaced by a reload is closed while its calls are in flight.
+func TestCloseFailsNoWaitingCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRenewal()
+		slow := func(ctx context.Context) (aws.Credentials, error) {
+			sleep.For(ctx, time.Minute)
+			return aws.Credentials{AccessKeyID: "KEY"}, ctx.Err()
+		}
+		time.AfterFunc(time.Second, r.Close)
+
+		keys, err := r.get(t.Context(), slow)
+		if err != nil || keys.AccessKeyID != "KEY" {
+			t.Errorf("got %q, %v", keys.AccessKeyID, err)
+		}
+	})
+}
+
 func TestExpiredInstanceKeysAreNotUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRenewal()
-		defer r.close()
+		defer r.Close()
 		cache := aws.NewCredentialsCache(instanceKeys{}, r.configure)
 
 		for range 2 {

@@ -176,7 +176,7 @@ func (s *Store) String() string { return fmt.Sprintf("s3: bucket %s at %s", s.cf
 // Close closes idle connections. Calls in flight continue.
 func (s *Store) Close() error {
 	if c, ok := s.get.Options().Credentials.(*chain); ok {
-		c.renewal.close()
+		c.renewal.Close()
 	}
 	for _, p := range s.pools {
 		p.CloseIdleConnections()
