@@ -75,7 +75,7 @@ func receivers(namespaces []namespace, group string) map[string]bool {
 // inside converts the path of a directory in the mount to a path from the root of the mounted file
 // system.
 func (m Mount) inside(dir string) string {
-	return strings.TrimSuffix(m.root, "/") + "/" + strings.TrimPrefix(strings.TrimPrefix(dir, m.Point), "/")
+	return strings.TrimSuffix(m.Root, "/") + "/" + strings.TrimPrefix(strings.TrimPrefix(dir, m.Point), "/")
 }
 
 // A namespace lists the mounts of one mount namespace.
@@ -85,7 +85,7 @@ type namespace struct {
 }
 
 // find returns the mount with the given id.
-func (n namespace) find(id string) (Mount, bool) {
+func (n namespace) find(id int) (Mount, bool) {
 	i := slices.IndexFunc(n.mounts, func(m Mount) bool { return m.id == id })
 	if i < 0 {
 		return Mount{}, false

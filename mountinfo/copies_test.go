@@ -29,7 +29,7 @@ func TestRemainingCopy(t *testing.T) {
 	} {
 		var all []namespace
 		for i, text := range append([]string{own}, tc.others...) {
-			mounts, err := parse(strings.NewReader(text))
+			mounts, err := Parse(strings.NewReader(text))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,10 +1,12 @@
 package mountinfo
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"strconv"
 	"strings"
 )
 
@@ -34,7 +36,8 @@ func Awaited(fstab, path string) (string, error) {
 		if len(fields) < 2 || strings.HasPrefix(fields[0], "#") || !strings.HasPrefix(fields[1], "/") {
 			continue
 		}
-		point := ResolveLocal(mounts, unescape(fields[1]))
+		unescaped, _ := strconv.Unquote(`"` + fields[1] + `"`) // fstab has octal escapes, such as \040
+		point := ResolveLocal(mounts, cmp.Or(unescaped, fields[1]))
 		if (point == at || strings.HasPrefix(at, point+"/")) && len(point) > len(nearest) {
 			nearest = point
 		}

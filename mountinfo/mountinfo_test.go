@@ -12,23 +12,22 @@ const table = `22 1 254:0 / / rw,relatime shared:1 - ext4 /dev/root rw
 40 22 0:50 / /var/lib/kafka rw,nosuid,nodev shared:7 master:2 - fuse.tierfs 11 rw,user_id=0
 41 40 0:51 / /var/lib/kafka rw,nosuid - fuse.tierfs 22 rw
 42 22 0:52 / /mnt/with\040blank\134and\011tab rw - fuse.tierfs vol\040ume rw
-broken line
-43 22 0:53 / /plain rw - tmpfs none rw
+43 22 0:53 / /plain rw - tmpfs  rw
 `
 
 // Lines of mountinfo are read with their escapes, and mounts at the same point keep their
 // order.
 func TestParse(t *testing.T) {
-	mounts, err := parse(strings.NewReader(table))
+	mounts, err := Parse(strings.NewReader(table))
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := []Mount{
-		{"254:0", "/", "ext4", "/dev/root", "22", "1", "/", "1", ""},
-		{"0:50", "/var/lib/kafka", "fuse.tierfs", "11", "40", "22", "/", "7", "2"},
-		{"0:51", "/var/lib/kafka", "fuse.tierfs", "22", "41", "40", "/", "", ""},
-		{"0:52", "/mnt/with blank\\and\ttab", "fuse.tierfs", "vol ume", "42", "22", "/", "", ""},
-		{"0:53", "/plain", "tmpfs", "none", "43", "22", "/", "", ""},
+		{"254:0", "/", "ext4", "/dev/root", "/", "rw", 22, 1, "1", ""},
+		{"0:50", "/var/lib/kafka", "fuse.tierfs", "11", "/", "rw,user_id=0", 40, 22, "7", "2"},
+		{"0:51", "/var/lib/kafka", "fuse.tierfs", "22", "/", "rw", 41, 40, "", ""},
+		{"0:52", "/mnt/with blank\\and\ttab", "fuse.tierfs", "vol ume", "/", "rw", 42, 22, "", ""},
+		{"0:53", "/plain", "tmpfs", "", "/", "rw", 43, 22, "", ""},
 	}
 	if !slices.Equal(mounts, want) {
 		t.Errorf("got  %+v\nwant %+v", mounts, want)
@@ -85,7 +84,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(table)
 	f.Add(`1 2 3:4 / /a\04 rw - x y`)
 	f.Fuzz(func(t *testing.T, s string) {
-		mounts, err := parse(strings.NewReader(s))
+		mounts, err := Parse(strings.NewReader(s))
 		if err == nil && len(mounts) > strings.Count(s, "\n")+1 {
 			t.Errorf("%d mounts of %d lines", len(mounts), strings.Count(s, "\n")+1)
 		}

@@ -37,7 +37,7 @@ func eachNamespace(visit func(namespace) bool) error {
 		if err != nil || seen[name] {
 			continue // a kernel thread, an exited process, or a namespace that was already visited
 		}
-		mounts, err := mountsOf(e.Name())
+		mounts, err := ReadFile("/proc/" + e.Name() + "/mountinfo")
 		if processExited(err) {
 			continue
 		}

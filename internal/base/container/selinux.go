@@ -1,8 +1,6 @@
 package container
 
 import (
-	"os"
-	"slices"
 	"strings"
 
 	"github.com/tierfs/tierfs/mountinfo"
@@ -18,36 +16,28 @@ func Relabels(tablePath, dir string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	table, err := os.ReadFile(tablePath)
+	table, err := mountinfo.ReadFile(tablePath)
 	if err != nil {
 		return false, err
 	}
-	return relabels(string(table), volumeOf(mounts, dir).Device), nil
+	return relabels(table, volumeOf(mounts, dir).Device), nil
 }
 
-// relabels is [Relabels] for the text of a mount table, and the device of the volume.
-func relabels(table, device string) bool {
+// relabels is [Relabels] for a mount table, and the device of the volume.
+func relabels(table []mountinfo.Mount, device string) bool {
 	var containerd, selinux, labeledFiles bool
-	for line := range strings.Lines(table) {
-		fields := strings.Fields(line)
-		if len(fields) < 10 {
-			continue
-		}
-		root, point := fields[3], fields[4]
-		options := strings.Split(fields[len(fields)-1], ",")
-		oneLabel := slices.ContainsFunc(options, func(o string) bool { return strings.HasPrefix(o, "context=") })
-
+	for _, m := range table {
 		// containerd mounts files such as /etc/resolv.conf from the directory of its CRI plugin.
-		if strings.Contains(root, "/io.containerd.grpc.v1.cri/") {
+		if strings.Contains(m.Root, "/io.containerd.grpc.v1.cri/") {
 			containerd = true
 		}
 		// The root has a context only if the runtime uses SELinux, even in a privileged container.
 		// SELinux in the kernel alone causes no relabeling.
-		if point == "/" {
-			selinux = oneLabel
+		if m.Point == "/" {
+			selinux = m.HasOption("context")
 		}
-		if fields[2] == device {
-			labeledFiles = slices.Contains(options, "seclabel") && !oneLabel
+		if m.Device == device {
+			labeledFiles = m.HasOption("seclabel") && !m.HasOption("context")
 		}
 	}
 	return containerd && selinux && labeledFiles

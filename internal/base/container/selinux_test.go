@@ -2,7 +2,10 @@ package container
 
 import (
 	"fmt"
+	"strings"
 	"testing"
+
+	"github.com/tierfs/tierfs/mountinfo"
 )
 
 // The tables follow the sources of the kernel and the runtimes. None is from a node with SELinux.
@@ -28,7 +31,11 @@ func TestRelabels(t *testing.T) {
 		"no SELinux":                 {"xino=off", containerd, "noquota", false},
 		"CRI-O":                      {context, crio, "seclabel", false},
 	} {
-		if got := relabels(fmt.Sprintf(table, c.root, c.runtime, c.volume), "259:5"); got != c.want {
+		mounts, err := mountinfo.Parse(strings.NewReader(fmt.Sprintf(table, c.root, c.runtime, c.volume)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := relabels(mounts, "259:5"); got != c.want {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}

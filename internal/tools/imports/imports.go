@@ -35,6 +35,7 @@ var onlyFor = map[string][]string{
 	"github.com/prometheus/client_golang": {"metrics", "admin", "internal/mount/daemon", "internal/mount/readreplica", "cmd/tierfs"},
 	"github.com/BurntSushi/toml":          {"config"},
 	"github.com/twmb/franz-go":            {"internal/broker/kafkaconn", "internal/recovery/clusterwatch", "internal/recovery/attach", "internal/recovery/realign", "internal/volume/autoseed", "internal/archive/records", "internal/archive/schemas", "internal/archive/kafkaserver", "internal/broker/kafkawire", "internal/broker/kafkagroup", "internal/testutil/fakekafka", "integration/bench", "integration/demo", "integration/kubernetes", "integration/internal/clients", "integration/internal/fixture", "integration/internal/ledger"},
+	"github.com/moby/sys/mountinfo":       {"mountinfo"},
 	"github.com/jcmturner/":               {"internal/broker/kafkaconn"},
 	"github.com/twmb/avro":                {"internal/archive/schemas"},
 	"github.com/bufbuild/protocompile":    {"internal/archive/schemas"},

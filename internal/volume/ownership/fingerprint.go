@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/mountinfo"
 )
 
 // instance has the parts of [Identity.Instance].
@@ -184,14 +185,13 @@ func mountedExt4(device string) bool {
 // mountedWithNoUUID reports whether a device's XFS may have been mounted with the option nouuid.
 // Without that option, the kernel refuses to mount a second file system with the same UUID.
 func mountedWithNoUUID(device string) bool {
-	table, err := os.ReadFile("/proc/self/mountinfo")
+	mounts, err := mountinfo.Mounts()
 	if err != nil {
 		return true
 	}
-	for line := range strings.Lines(string(table)) {
-		fields := strings.Fields(line)
-		if len(fields) > 6 && fields[2] == device {
-			return strings.Contains(","+fields[len(fields)-1]+",", ",nouuid,")
+	for _, m := range mounts {
+		if m.Device == device {
+			return m.HasOption("nouuid")
 		}
 	}
 	return false
