@@ -35,7 +35,8 @@ func isPKCS12(file []byte) bool {
 }
 
 // splitPKCS12 returns all certificates of a PKCS12 file. The library verifies the password, but
-// refuses a whole file for one unusable certificate or a second key. certificateBags reads such a file.
+// refuses a whole file for one unusable certificate, for a second key, or for certificates without both a key
+// and Java's trust attribute, as OpenSSL writes them. certificateBags reads such a file.
 func splitPKCS12(file []byte, password string) ([][]byte, error) {
 	certificates, err := pkcs12.DecodeTrustStore(file, password)
 	if err == nil {
@@ -136,7 +137,8 @@ type encryptedData struct {
 }
 
 // decrypt decrypts data with PBKDF2, HMAC-SHA256 and AES-256-CBC, and keeps the padding. For another
-// scheme or a wrong password, the result is not valid ASN.1.
+// scheme or a wrong password, the result is not valid ASN.1. The libraries offer PBES2 only for
+// content that they also parse.
 func decrypt(der []byte, password string) []byte {
 	var data encryptedData
 	if !unmarshal(der, &data) {

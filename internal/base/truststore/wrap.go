@@ -7,9 +7,9 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
-	"encoding/binary"
 	"slices"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
 )
 
 // The PKCS12 libraries implement many ciphers, but decrypt only whole files. The functions here wrap
@@ -57,6 +57,6 @@ func marshal(v any) []byte {
 }
 
 func utf16BE(s string) []byte {
-	wide, _ := binary.Append(nil, binary.BigEndian, utf16.Encode([]rune(s))) // cannot fail for a slice of integers
+	wide, _ := unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewEncoder().Bytes([]byte(s)) // accepts any text
 	return wide
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"crypto"
-	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -13,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
+	"golang.org/x/text/encoding/charmap"
 	"software.sslmate.com/src/go-pkcs12"
 
 	"github.com/tierfs/tierfs/internal/base/text"
@@ -131,15 +131,12 @@ func decodePKCS12(raw []byte, pass passwords) (c contents, err error) {
 }
 
 func decodeJKS(raw []byte, pass passwords) (c contents, err error) {
-	if end := len(raw) - sha1.Size; pass.store == "" && end > 0 {
-		// Without a password, Java skips the integrity check. The library always makes it, so it
-		// gets the digest for an empty password.
-		digest := sha1.Sum(append([]byte("Mighty Aphrodite"), raw[:end]...))
-		raw = slices.Concat(raw[:end], digest[:])
+	store, err := truststore.LoadJKS(raw, pass.store)
+	if errors.Is(err, truststore.ErrPassword) {
+		return c, fmt.Errorf("cannot be opened: %s is wrong, or the file is damaged", keyStorePassword)
 	}
-	store := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
-	if err := store.Load(bytes.NewReader(raw), latin1(pass.store)); err != nil {
-		return c, fmt.Errorf("cannot be opened: %s is wrong, or the file is damaged: %w", keyStorePassword, err)
+	if err != nil {
+		return c, errors.New("is a damaged JKS file")
 	}
 	for _, alias := range store.Aliases() {
 		chain, _ := store.GetPrivateKeyEntryCertificateChain(alias) // empty for a trusted certificate
@@ -156,7 +153,9 @@ func decodeJKS(raw []byte, pass passwords) (c contents, err error) {
 }
 
 func (c *contents) addJKSKey(store keystore.KeyStore, alias, password string) error {
-	entry, err := store.GetPrivateKeyEntry(alias, latin1(password))
+	// The library takes each byte for one character. A password outside ISO-8859-1 counts as wrong.
+	encoded, _ := charmap.ISO8859_1.NewEncoder().Bytes([]byte(password))
+	entry, err := store.GetPrivateKeyEntry(alias, encoded)
 	if err != nil {
 		return fmt.Errorf("has a private key that cannot be decrypted: %s is wrong or missing", keyKeyPassword)
 	}
@@ -180,14 +179,6 @@ func (c *contents) addCertificate(der []byte) {
 		return
 	}
 	c.certificates = append(c.certificates, certificate)
-}
-
-// latin1 encodes a password for the JKS library, which takes each byte for one character.
-func latin1(password string) (b []byte) {
-	for _, r := range password {
-		b = append(b, byte(r))
-	}
-	return b
 }
 
 // chainOf returns the certificate of a key, followed by its issuers. It returns nil if the key has
