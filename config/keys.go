@@ -190,7 +190,7 @@ func parseBool(s string) (bool, error) {
 }
 
 func parseInt(s string) (int, error) {
-	n, err := strconv.ParseInt(withoutUnderscores(strings.TrimSpace(s)), 10, 64)
+	n, err := strconv.ParseInt(strings.TrimSpace(s), 10, 64)
 	if err != nil || n > math.MaxInt32 || n < math.MinInt32 {
 		return 0, errNoWholeNumber
 	}

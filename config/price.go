@@ -24,11 +24,7 @@ var errNoPrice = errors.New("is not a price")
 
 // ParsePrice parses a Price.
 func ParsePrice(s string) (Price, error) {
-	text, err := plainNumbers(strings.TrimSpace(s))
-	if err != nil {
-		return 0, err
-	}
-	n, err := strconv.ParseFloat(text, 64)
+	n, err := strconv.ParseFloat(strings.TrimSpace(s), 64)
 	if err != nil || n < 0 || math.IsInf(n, 0) || math.IsNaN(n) {
 		return 0, errNoPrice
 	}

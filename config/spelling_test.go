@@ -13,16 +13,17 @@ import (
 // TestSpellings checks that common spellings of values are parsed as intended.
 func TestSpellings(t *testing.T) {
 	for text, want := range map[string]time.Duration{
-		"6 hours": 6 * time.Hour, "1 day": 24 * time.Hour, "1 week": 7 * 24 * time.Hour, "30 min": 30 * time.Minute, "6H": 6 * time.Hour,
-		"PT6H": 6 * time.Hour, "P1DT12H": 36 * time.Hour, "P2W": 14 * 24 * time.Hour, "pt1.5s": 1500 * time.Millisecond,
-		"Unlimited": math.MaxInt64, "-1": math.MaxInt64, "1 Hour 30 Minutes": 90 * time.Minute, "1_000 ms": time.Second, "7 μs": 7 * time.Microsecond,
+		"1 day": 24 * time.Hour, "7 days": 7 * 24 * time.Hour, "30 min": 30 * time.Minute, "1 h 30 min": 90 * time.Minute,
+		"PT6H": 6 * time.Hour, "P1DT12H": 36 * time.Hour, "PT30M": 30 * time.Minute, "PT1.5S": 1500 * time.Millisecond,
+		"Unlimited": math.MaxInt64, "-1": math.MaxInt64, "7 μs": 7 * time.Microsecond,
+		"1 d 2 h 3 m 4 s 5 ms 6 µs 7 ns": 26*time.Hour + 3*time.Minute + 4005006007,
 	} {
 		if d, err := ParseDuration(text); err != nil || d.Std() != want {
 			t.Errorf("%q is %v, %v; want %v", text, d, err, want)
 		}
 	}
 	for text, want := range map[string]Bytes{
-		"50G": 50e9, "50 gib": 50 * GiB, "50Gi": 50 * GiB, "50 GiB": 50 * GiB, "512m": 512e6, "1_000_000": 1e6, "Unlimited": UnlimitedBytes, "-1": UnlimitedBytes,
+		"50G": 50e9, "50 gib": 50 * GiB, "50Gi": 50 * GiB, "50 GiB": 50 * GiB, "512m": 512e6, "Unlimited": UnlimitedBytes, "-1": UnlimitedBytes,
 	} {
 		if b, err := ParseBytes(text); err != nil || b != want {
 			t.Errorf("%q is %v, %v; want %v", text, b, err, want)
@@ -38,7 +39,7 @@ default_local_retention_size = -1
 default_local_retention_age = -1
 [cache]
 size_percent = "15"
-max_objects = "1_000_000"
+max_objects = 1_000_000
 [fetch]
 deny = "updatedb, locate"
 [store.s3]
@@ -99,8 +100,8 @@ func TestMisspelt(t *testing.T) {
 		"[cache]\nsize = “4 GiB”\n":                                `FILE:2: cache.size = “4 GiB” is not in quotes: write size = "4 GiB"`,
 		"[upload]\nconcurrency = 04\n":                             `FILE:2: upload.concurrency = 04 is not valid TOML: write concurrency = 4`,
 		"[retention]\ntiered_storage = True\n":                     `FILE:2: retention.tiered_storage = True is not valid TOML: write tiered_storage = true`,
-		"[retention]\ndefault_local_retention_age = \"1,5 d\"\n":   `FILE:2: retention.default_local_retention_age = 1,5 d has a comma: write "1.5 d"`,
-		"[cache]\nsize = \"1,500 MiB\"\n":                          `FILE:2: cache.size = 1,500 MiB has a comma, which could be a thousands separator or a decimal point: write "1500 MiB" or "1.5 MiB"`,
+		"[retention]\ndefault_local_retention_age = \"1,5 d\"\n":   `FILE:2: retention.default_local_retention_age = 1,5 d is not a number with one of the units d, h, min, s or ms: write it like "300 ms", "5 s", "10 m" or "1 d"`,
+		"[cache]\nsize = \"1,500 MiB\"\n":                          `FILE:2: cache.size = 1,500 MiB has a comma: write a decimal point, and no thousands separator`,
 		"[upload]\nbandwidth = \"100 Mb/s\"\n":                     `FILE:2: upload.bandwidth = 100 Mb/s has the unit "Mb", which may be bits: write "MB" for bytes`,
 		"[store.s3]\nbucket = \"s3://my-bucket\"\n":                `FILE:2: store.s3.bucket = "s3://my-bucket" is a URL: use only the name, "my-bucket"`,
 		"[store.gcs]\nbucket = \"gs://my-bucket/p\"\n":             `FILE:2: store.gcs.bucket = "gs://my-bucket/p" is a URL: use only the name, "my-bucket", and put the rest in store.prefix`,

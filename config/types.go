@@ -7,13 +7,11 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/dustin/go-humanize"
 )
 
-// Duration is a length of time, written as one or more numbers with units, from the largest unit to
-// the smallest: "300 ms", "1 d", "1 h 30 min", "6 hours". ISO 8601 is accepted too: "PT6H". Some
-// settings allow the keywords "unlimited", "auto" and "block".
+// Duration is a length of time, written as one or more numbers with units: "300 ms", "1 day",
+// "1 h 30 min". ISO 8601 is accepted too: "PT6H". Some settings allow the keywords "unlimited",
+// "auto" and "block".
 type Duration time.Duration
 
 // The keywords. All except Unlimited are negative, which no parsed number can be.
@@ -47,69 +45,9 @@ func ParseDuration(s string) (Duration, error) {
 		return Unlimited, nil
 	case text == "":
 		return 0, errors.New("is empty")
-	case text[0] == 'P' || text[0] == 'p':
-		var err error
-		if text, err = fromISO(text); err != nil {
-			return 0, err
-		}
 	}
-	text, err := plainNumbers(text)
-	if err != nil {
-		return 0, err
-	}
-	return sumOfParts(text)
-}
-
-// sumOfParts adds numbers with units, from the largest unit to the smallest.
-func sumOfParts(rest string) (Duration, error) {
-	var sum time.Duration
-	last := time.Duration(math.MaxInt64)
-	for rest != "" {
-		number := rest[:len(rest)-len(strings.TrimLeft(rest, "0123456789."))]
-		rest = strings.TrimLeft(rest[len(number):], " ")
-		unit := rest[:len(rest)-len(strings.TrimLeftFunc(rest, isLetter))]
-		rest = strings.TrimLeft(rest[len(unit):], " ")
-		if number == "" {
-			return 0, errNoNumber
-		}
-		length, err := unitLength(unit)
-		if err != nil {
-			return 0, err
-		}
-		if length >= last {
-			return 0, errors.New("has its units out of order")
-		}
-		last = length
-		part, err := multiply(number, length)
-		if err != nil {
-			return 0, err
-		}
-		sum += part
-		if sum < 0 || sum == math.MaxInt64 {
-			return 0, errors.New("is too long")
-		}
-	}
-	return Duration(sum), nil
-}
-
-// multiply returns number × unit, exactly for a whole number and rounded to nanoseconds for a
-// fraction.
-func multiply(number string, unit time.Duration) (time.Duration, error) {
-	if n, err := strconv.ParseInt(number, 10, 64); err == nil {
-		if n >= math.MaxInt64/int64(unit) {
-			return 0, errors.New("is too long")
-		}
-		return time.Duration(n) * unit, nil
-	}
-	f, err := strconv.ParseFloat(number, 64)
-	if err != nil {
-		return 0, errNoNumber
-	}
-	f *= float64(unit)
-	if f >= math.MaxInt64 {
-		return 0, errors.New("is too long")
-	}
-	return time.Duration(math.Round(f)), nil
+	d, err := parseLength(text)
+	return Duration(d), err
 }
 
 // String formats d so that ParseDuration returns the same value.
@@ -154,21 +92,9 @@ func ParseBytes(s string) (Bytes, error) {
 	if strings.EqualFold(text, "unlimited") || text == unlimitedNumber {
 		return UnlimitedBytes, nil
 	}
-	text, err := plainNumbers(text)
+	n, err := parseSize(text)
 	if err != nil {
 		return 0, err
-	}
-	number := text[:len(text)-len(strings.TrimLeft(text, "0123456789."))]
-	if number == "" {
-		return 0, errNoNumber
-	}
-	unit, err := sizeUnit(strings.TrimSpace(text[len(number):]))
-	if err != nil {
-		return 0, err
-	}
-	n, err := humanize.ParseBytes(number + unit)
-	if err != nil {
-		return 0, errNoNumber
 	}
 	if n >= math.MaxInt64 {
 		return 0, errors.New("is too large")
@@ -256,7 +182,7 @@ func ParseCount(s string) (Count, error) {
 	if strings.EqualFold(s, "auto") {
 		return CountAuto, nil
 	}
-	n, err := strconv.ParseUint(withoutUnderscores(s), 10, 31)
+	n, err := strconv.ParseUint(s, 10, 31)
 	if err != nil {
 		return 0, errNoWholeNumber
 	}

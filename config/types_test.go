@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// Durations are read with units and special words, and each malformed one gets its own
-// explanation.
+// Durations are read with units and special words, and any other spelling is an error.
 func TestParseDuration(t *testing.T) {
 	good := map[string]time.Duration{
 		"300 ms":     300 * time.Millisecond,
@@ -36,33 +35,13 @@ func TestParseDuration(t *testing.T) {
 			}
 		})
 	}
-	bad := map[string]string{
-		"":                      "is empty",
-		"5":                     "has no unit",
-		"5 fortnights":          `has the unknown unit "fortnights"`,
-		"5M":                    "has the unit \"M\", which may be minutes or months: write \"min\" or days",
-		"P1M":                   "is not a number and a unit",
-		"P":                     "is not a number and a unit",
-		"-5 s":                  "is not a number and a unit",
-		"s":                     "is not a number and a unit",
-		"1.2.3 s":               "is not a number and a unit",
-		"5 s 1 h":               "has its units out of order",
-		"5 s 5 s":               "has its units out of order",
-		"107000 d":              "is too long",
-		"99999999999999999999s": "is too long",
-		"never":                 "is not a number and a unit",
-		"5 s.":                  "is not a number and a unit",
-	}
-	for s, want := range bad {
-		t.Run("bad "+s, func(t *testing.T) {
-			d, err := ParseDuration(s)
-			if err == nil {
-				t.Fatalf("got %v, want an error", d)
-			}
-			if s != "5 s." && err.Error() != want {
-				t.Errorf("got %q, want %q", err, want)
-			}
-		})
+	for _, s := range []string{
+		"", "5", "5 fortnights", "5M", "P1M", "P1W", "P", "PT", "-5 s", "s", "1.2.3 s", ". d", "never", "5 s.", "1 h 1 d",
+		"107000 d", "106751 d 24 h", "99999999999999999999s", "5 mins", "1 5 s", "1 m s", "6 hours", "1_000 ms", "1,5 d",
+	} {
+		if d, err := ParseDuration(s); err == nil {
+			t.Errorf("%q: got %v, want an error", s, d)
+		}
 	}
 }
 
@@ -106,7 +85,8 @@ func TestParseBytes(t *testing.T) {
 		})
 	}
 	for _, s := range []string{
-		"", "GiB", "4 Gb", "4 Gib/s", "-1 MiB", "4 XiB", "8192 PiB", "1e3 MiB", "1,000 B", "4 GiB 2 MiB", "lots", "auto",
+		"", "GiB", "4 Gb", "4 Gib/s", "-1 MiB", "4 XiB", "8192 PiB", "1e3 MiB", "1,000 B",
+		"1,5 GB", "1_000", "4 GiB 2 MiB", "lots", "auto",
 	} {
 		t.Run("bad "+s, func(t *testing.T) {
 			if b, err := ParseBytes(s); err == nil {

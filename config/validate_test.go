@@ -51,15 +51,15 @@ func wrongSyntax() map[string]wrongSetting {
 	return map[string]wrongSetting{
 		"unit": {
 			file: "[fetch]\n\nbusy_timeout = \"300 ticks\"\n",
-			want: `FILE:3: fetch.busy_timeout = 300 ticks has the unknown unit "ticks": write it like "300 ms", "5 s", "10 m" or "1 d"`,
+			want: `FILE:3: fetch.busy_timeout = 300 ticks is not a number with one of the units d, h, min, s or ms: write it like "300 ms", "5 s", "10 m" or "1 d"`,
 		},
 		"no unit": {
 			file: "[fetch]\nbusy_timeout = 300\n",
-			want: `FILE:2: fetch.busy_timeout = 300 has no unit: write it like "300 ms", "5 s", "10 m" or "1 d"`,
+			want: `FILE:2: fetch.busy_timeout = 300 is not a number with one of the units d, h, min, s or ms: write it like "300 ms", "5 s", "10 m" or "1 d"`,
 		},
 		"size": {
 			file: "[cache]\nsize = \"4 gigs\"\n",
-			want: `FILE:2: cache.size = 4 gigs has the unknown unit "gigs": write it like "64 KiB", "8 MiB" or "4 GiB"`,
+			want: `FILE:2: cache.size = 4 gigs is not a number with a unit such as kB, MiB or GiB: write it like "64 KiB", "8 MiB" or "4 GiB"`,
 		},
 		"word for a number": {
 			file: "[upload]\nconcurrency = \"four\"\n",
@@ -151,11 +151,11 @@ func wrongVariablesAndFlags() map[string]wrongSetting {
 	return map[string]wrongSetting{
 		"variable": {
 			env:  "TIERFS_CACHE_SIZE=big",
-			want: `TIERFS_CACHE_SIZE: cache.size = big is not a number and a unit: write it like "64 KiB", "8 MiB" or "4 GiB"`,
+			want: `TIERFS_CACHE_SIZE: cache.size = big is not a number with a unit such as kB, MiB or GiB: write it like "64 KiB", "8 MiB" or "4 GiB"`,
 		},
 		"empty variable": {
 			env:  "TIERFS_CACHE_SIZE=",
-			want: `TIERFS_CACHE_SIZE: cache.size = "" is not a number and a unit: write it like "64 KiB", "8 MiB" or "4 GiB"`,
+			want: `TIERFS_CACHE_SIZE: cache.size = "" is not a number with a unit such as kB, MiB or GiB: write it like "64 KiB", "8 MiB" or "4 GiB"`,
 		},
 		"unknown variable": {
 			env:  "TIERFS_CACHE_SIZ=1 GiB",

@@ -1,6 +1,6 @@
-// Package timeflag parses the values of flags that take a time. It accepts what tierfs, date(1) and
-// Kafka's tools print, and what people type. It never guesses: a text with several meanings is an
-// error that lists them.
+// Package timeflag parses the values of flags that take a time, in the forms that
+// docs/reference/commands.md shows. It never guesses: a text with several meanings is an error that
+// lists them.
 package timeflag
 
 import (
@@ -21,7 +21,7 @@ var ErrAmbiguous = errors.New("is ambiguous")
 // Parse returns the time that text denotes. The location of now is the machine's time zone. A date
 // without a time of day means midnight in dateZone.
 func Parse(text string, now time.Time, dateZone *time.Location) (time.Time, error) {
-	plain := strings.Trim(strings.Join(strings.Fields(text), " "), `[]()"`)
+	plain := strings.Join(strings.Fields(text), " ")
 	if t, ok := sinceEpoch(plain); ok {
 		return t.UTC(), nil
 	}
@@ -71,36 +71,21 @@ func refuseBareNumber(text string) error {
 		ErrAmbiguous, n, timestamp)
 }
 
-var (
-	agoSuffix     = regexp.MustCompile(`(?i) ago$`)
-	article       = regexp.MustCompile(`(?i)^an? `)
-	monthsOrYears = regexp.MustCompile(`(?i)^(\d{1,3}) ?(month|year)s?$`)
-)
-
-// relative parses "now", and a duration before now such as "6h", "PT6H" or "an hour ago".
+// relative parses "now", and a duration before now such as "6h", "PT6H" or "10m ago".
 func relative(text string, now time.Time) (time.Time, bool) {
 	if strings.EqualFold(text, "now") {
 		return now, true
 	}
-	text = agoSuffix.ReplaceAllString(text, "")
-	text = article.ReplaceAllString(text, "1 ")
-	if m := monthsOrYears.FindStringSubmatch(text); m != nil {
-		months, _ := strconv.Atoi(m[1])
-		if strings.EqualFold(m[2], "year") {
-			months *= 12
-		}
-		return now.UTC().AddDate(0, -months, 0), true
-	}
-	d, err := config.ParseDuration(text)
+	d, err := config.ParseDuration(strings.TrimSuffix(text, " ago"))
 	if err != nil || d < 0 || d == config.Unlimited {
 		return time.Time{}, false
 	}
 	return now.Add(-d.Std()), true
 }
 
-// epochNumber matches seconds, milliseconds, microseconds or nanoseconds since 1970, with the
-// prefixes of date(1) and of Kafka's console consumer. The number of digits shows the unit.
-var epochNumber = regexp.MustCompile(`(?i)^(@|CreateTime: ?|LogAppendTime: ?)?(\d{10})((?:\d{3}){0,3}|\.\d{1,9})$`)
+// epochNumber matches seconds, milliseconds, microseconds or nanoseconds since 1970. The number of
+// digits shows the unit.
+var epochNumber = regexp.MustCompile(`^@?(\d{10})((?:\d{3}){0,3})$`)
 
 func sinceEpoch(text string) (time.Time, bool) {
 	m := epochNumber.FindStringSubmatch(text)
@@ -110,8 +95,8 @@ func sinceEpoch(text string) (time.Time, bool) {
 	if _, err := time.Parse("2006010215", text); err == nil && text[0] == '2' {
 		return time.Time{}, false // 2026030108 is rather an hour of 2026 than a second of 2034
 	}
-	seconds, _ := strconv.ParseInt(m[2], 10, 64)
-	fraction := strings.TrimPrefix(m[3], ".") + "000000000"
+	seconds, _ := strconv.ParseInt(m[1], 10, 64)
+	fraction := m[2] + "000000000"
 	nanoseconds, _ := strconv.ParseInt(fraction[:9], 10, 64)
 	return time.Unix(seconds, nanoseconds), true
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestOutputOfDate(t *testing.T) {
-	formats := []string{"", "-u", "-R", "-Ihours", "-Iminutes", "-Iseconds", "-Ins", "--rfc-3339=ns", "+%s", "+%s%3N"}
+	formats := []string{"", "-u", "-R", "-Iminutes", "-Iseconds", "-Ins", "--rfc-3339=ns", "+%s", "+%s%3N"}
 	for _, zone := range []string{"UTC0", "CET-1", "EST5", "<-03>3"} {
 		for _, format := range formats {
 			date := exec.Command("date", strings.Fields("-d @1772366400 "+format)...)

@@ -24,20 +24,18 @@ func TestSpellings(t *testing.T) {
 	at := time.Date(2026, 3, 1, 13, 0, 0, 0, now.Location())
 	for want, spellings := range map[string][]string{
 		"2026-03-01T12:00:00Z": {
-			human.Time(at), human.Minute(at), at.String(), "(2026-03-01T12:00:00Z)", "2026-03-01 12:00 UTC",
+			human.Time(at), human.Minute(at), "2026-03-01 12:00 UTC", "2026-03-01 13:00+01:00",
 			"2026-03-01t12:00z", "2026-03-01T14:00+02:00", "2026-03-01T13:00:00.000+01", "2026-03-01 08:30-0330",
-			"2026-03-01 11:30-00:30", "2026-03-01 13:00 UTC+1", "2026/03/01 07:00 America/New_York",
+			"2026-03-01 11:30-00:30", "2026-03-01 07:00 America/New_York", "Sun Mar 1 13:00:00 CET 2026",
 			"Sun Mar  1 01:00:00 PM CET 2026", "Sun 01 Mar 2026 07:00:00 AM EST", "Sun  1 Mar 12:00:00 GMT 2026",
-			"March 1, 2026 at 1\u202fpm CET", "1.3.2026 13:00 cet", "Yesterday 12:00 UTC", "1pm CET yesterday",
-			"1772366400", "@1772366400", " 1772366400000\r\n", "23h", "23 hours ago", "PT23H",
+			"Yesterday 12:00 UTC", "yesterday 1pm Europe/Paris",
+			"1772366400", "@1772366400", " 1772366400000\r\n", "23h", "23 h ago", "PT23H",
 		},
 		"2026-03-01T12:00:00.123Z": {
-			"2026-03-01T12:00:00.123Z", "[2026-03-01 13:00:00,123 CET]", "CreateTime:1772366400123",
-			"1772366400123000", "@1772366400.123",
+			"2026-03-01T12:00:00.123Z", "2026-03-01 13:00:00,123 CET", "1772366400123000", "1772366400123000000",
 		},
 		"2026-03-02T11:00:00Z": {"now", "0s", "0 ago"},
-		"2026-03-02T10:00:00Z": {"60m ago", "an hour ago", "1 H AGO", "10:00Z", "today 11:00 CET"},
-		"2025-03-02T11:00:00Z": {"1 year ago", "12 months ago"},
+		"2026-03-02T10:00:00Z": {"60m ago", "today 11:00 CET"},
 		"2025-12-31T00:00:00Z": {"2025-12-31", "31/12/2025", "12/31/2025", "31 December 2025"},
 	} {
 		for _, text := range spellings {
@@ -72,9 +70,7 @@ func TestAmbiguous(t *testing.T) {
 		"2026-03-01 13:00 PST":           "2026-03-01T13:00:00+08:00 or 2026-03-01T13:00:00-08:00",
 		"2025-10-26 02:30 Europe/Berlin": "2025-10-26T02:30:00+02:00 or 2025-10-26T02:30:00+01:00",
 		"2025-03-30 02:30 Europe/Berlin": "2025-03-30T01:30:00+01:00 or 2025-03-30T03:30:00+02:00",
-		"yesterday":                      "2026-03-01T00:00:00+01:00 or 2026-03-01T12:00:00+01:00",
 		"0":                              "now or 1970-01-01T00:00:00Z",
-		"23:50 UTC":                      "2026-03-01T23:50:00Z or 2026-03-02T23:50:00Z",
 	} {
 		_, err := Parse(text, noonInBerlin(t), time.UTC)
 		if !errors.Is(err, ErrAmbiguous) || !strings.HasSuffix(err.Error(), "write "+want) {
@@ -102,6 +98,7 @@ func TestInvalid(t *testing.T) {
 	for _, text := range []string{
 		"", "-2", "-6h", "-1", "auto", "unlimited", "ago", "1M ago", "2026-13-01", "2026-02-30", "20260301", "2026030108",
 		"2026-03-01 25:00Z", "2026-03-01 12:00 XYZ", "2026-03-01 12:00+99", "2026-03-01 12:00Z 13:00Z", "Mon 1 Mar 2026",
+		"yesterday", "23:50 UTC", "2026-03-01 13:00 UTC+1", "1.3.2026", "an hour ago", "1 year ago", "@1772366400.123",
 	} {
 		if got, err := Parse(text, noonInBerlin(t), time.UTC); err == nil || errors.Is(err, ErrAmbiguous) {
 			t.Errorf("%q: got %v, %v", text, got, err)

@@ -2,8 +2,6 @@ package timeflag
 
 import (
 	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -17,8 +15,6 @@ var abbreviations = map[string][]float64{
 	"CDT": {-5, -4}, "CST": {-6, -5, 8}, "MDT": {-6}, "MST": {-7}, "PDT": {-7}, "PST": {-8, 8},
 }
 
-var numericZone = regexp.MustCompile(`^(?:UTC|GMT)?([+-])([01]?\d|2[0-4])(?::?([0-5]\d))?$`)
-
 // zonesNamed returns the time zones that a name can denote. Without a name, Kafka's tools mean UTC,
 // whereas its logs and date(1) mean the machine's zone.
 func zonesNamed(name string, now time.Time) (zones []*time.Location, err error) {
@@ -26,10 +22,10 @@ func zonesNamed(name string, now time.Time) (zones []*time.Location, err error) 
 		return []*time.Location{now.Location(), time.UTC}, nil
 	}
 	upper := strings.ToUpper(name)
-	if m := numericZone.FindStringSubmatch(upper); m != nil {
-		hours, _ := strconv.Atoi(m[1] + m[2])
-		minutes, _ := strconv.Atoi(m[1] + "0" + m[3])
-		return []*time.Location{time.FixedZone(name, hours*3600+minutes*60)}, nil
+	for _, layout := range []string{"-07:00", "-0700", "-07"} {
+		if t, err := time.Parse(layout, name); err == nil {
+			return []*time.Location{time.FixedZone(name, int(offsetOf(t).Seconds()))}, nil
+		}
 	}
 	for quarter := range 4 { // the machine's zone can have another name in summer
 		if local, offset := now.AddDate(0, -3*quarter, 0).Zone(); local == upper {
