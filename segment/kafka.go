@@ -6,26 +6,17 @@ import (
 	"hash/crc32"
 	"math"
 
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/internal/base/kafkaindex"
-)
-
-const (
-	kafkaHeaderSize = 61
-	kafkaPrefixSize = 12 // base offset and length; the length excludes this prefix
-	kafkaCRCFrom    = 21 // the checksum covers the batch from this byte on
-	kafkaMagic      = 2
-
-	kafkaLogAppendTime = 1 << 3 // attribute: every record has the max timestamp
-	kafkaDeleteHorizon = 1 << 6 // attribute: the base timestamp is the delete horizon of tombstones
 )
 
 // kafka is the format of Kafka's segments.
 var kafka = codec{
 	name:        "kafka",
-	headerSize:  kafkaHeaderSize,
+	headerSize:  kafkaheader.Size,
 	parse:       parseKafka,
 	mayBegin:    mayBeginKafka,
-	unchecked:   messageMagicAt,
+	unchecked:   kafkaheader.MagicAt,
 	newVerifier: func() verifier { return verifyKafka },
 	index:       indexCodec{entrySize: kafkaindex.OffsetEntrySize, entry: kafkaEntry, entries: kafkaEntries},
 }
@@ -35,35 +26,36 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // mayBeginKafka requires an offset below 2^48, and no unknown attributes. Many runs of zeros look like
 // the header of a legacy message, so only one that fits into a window counts.
 func mayBeginKafka(h []byte) bool {
-	if len(h) < messageMinSize0 || h[0] != 0 || h[1] != 0 {
+	if len(h) < kafkaheader.MinMessageSize || h[0] != 0 || h[1] != 0 {
 		return false
 	}
-	size := kafkaPrefixSize + int64(binary.BigEndian.Uint32(h[8:]))
-	if isMessage(h) {
-		return messageMinSize0 <= size && size <= windowSize
+	size := kafkaheader.TotalSize(h)
+	if kafkaheader.IsMessage(h) {
+		return kafkaheader.MinMessageSize <= size && size <= windowSize
 	}
-	return h[messageMagicAt] == kafkaMagic && h[kafkaCRCFrom] == 0
+	return h[kafkaheader.MagicAt] == kafkaheader.BatchMagic && h[kafkaheader.AttributesAt] == 0
 }
 
 // parseKafka decodes the header of a record batch or a legacy message.
 func parseKafka(h []byte) (Batch, error) {
 	switch {
-	case len(h) <= messageMagicAt:
+	case len(h) <= kafkaheader.MagicAt:
 		return Batch{}, fmt.Errorf("%w: %d bytes of a header", ErrTorn, len(h))
-	case isMessage(h):
+	case kafkaheader.IsMessage(h):
 		return parseMessage(h)
-	case len(h) < kafkaHeaderSize && h[messageMagicAt] == kafkaMagic:
+	case len(h) < kafkaheader.Size && h[kafkaheader.MagicAt] == kafkaheader.BatchMagic:
 		return Batch{}, fmt.Errorf("%w: %d bytes of a header", ErrTorn, len(h))
-	case h[messageMagicAt] != kafkaMagic:
-		return Batch{}, fmt.Errorf("%w: magic is %d", ErrNotBatch, h[messageMagicAt])
+	case h[kafkaheader.MagicAt] != kafkaheader.BatchMagic:
+		return Batch{}, fmt.Errorf("%w: magic is %d", ErrNotBatch, h[kafkaheader.MagicAt])
 	}
 	be := binary.BigEndian
 	base := int64(be.Uint64(h))
-	length := int32(be.Uint32(h[8:]))
-	delta := int32(be.Uint32(h[23:]))
-	records := int32(be.Uint32(h[57:]))
+	length := int32(be.Uint32(h[kafkaheader.LengthAt:]))
+	delta := int32(be.Uint32(h[kafkaheader.LastDeltaAt:]))
+	records := int32(be.Uint32(h[kafkaheader.RecordCountAt:]))
+	attributes := be.Uint16(h[kafkaheader.AttributesAt:])
 	switch {
-	case length < kafkaHeaderSize-kafkaPrefixSize:
+	case length < kafkaheader.Size-kafkaheader.PrefixSize:
 		return Batch{}, fmt.Errorf("%w: length %d", ErrNotBatch, length)
 	case base < 0 || delta < 0 || base > math.MaxInt64-int64(delta):
 		return Batch{}, fmt.Errorf("%w: base offset %d, last offset delta %d", ErrNotBatch, base, delta)
@@ -71,17 +63,17 @@ func parseKafka(h []byte) (Batch, error) {
 		return Batch{}, fmt.Errorf("%w: %d records", ErrNotBatch, records)
 	}
 	b := Batch{
-		Size:           kafkaPrefixSize + int64(length),
+		Size:           kafkaheader.PrefixSize + int64(length),
 		Base:           uint64(base),
 		Last:           uint64(base + int64(delta)),
-		FirstTimestamp: microseconds(int64(be.Uint64(h[27:]))),
-		MaxTimestamp:   microseconds(int64(be.Uint64(h[35:]))),
-		Cleaned:        records <= delta || be.Uint16(h[21:])&kafkaDeleteHorizon != 0,
+		FirstTimestamp: microseconds(int64(be.Uint64(h[kafkaheader.BaseTimestampAt:]))),
+		MaxTimestamp:   microseconds(int64(be.Uint64(h[kafkaheader.MaxTimestampAt:]))),
+		Cleaned:        records <= delta || attributes&kafkaheader.DeleteHorizon != 0,
 	}
-	switch attributes := be.Uint16(h[21:]); {
-	case attributes&kafkaDeleteHorizon != 0:
+	switch {
+	case attributes&kafkaheader.DeleteHorizon != 0:
 		b.FirstTimestamp = 0
-	case attributes&kafkaLogAppendTime != 0:
+	case attributes&kafkaheader.LogAppendTime != 0:
 		b.FirstTimestamp = b.MaxTimestamp
 	}
 	return b, nil
@@ -104,11 +96,11 @@ func verifyKafka(w *window, b Batch) error {
 	if b.Old {
 		return verifyMessage(w, b)
 	}
-	h, err := w.peek(kafkaHeaderSize)
+	h, err := w.peek(kafkaheader.Size)
 	if err != nil {
 		return err
 	}
-	return verifyCRC(w, b.Size, kafkaCRCFrom, binary.BigEndian.Uint32(h[17:]), castagnoli)
+	return verifyCRC(w, b.Size, kafkaheader.AttributesAt, kafkaheader.CRC(h), castagnoli)
 }
 
 // verifyCRC consumes a batch of size bytes and verifies its checksum, which covers the bytes

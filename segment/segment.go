@@ -12,23 +12,9 @@
 //
 // A segment is a sequence of record batches of version 2 (see "Record Batch" in Kafka's
 // documentation) and legacy messages of versions 0 and 1, in any order. Brokers before 0.11 wrote
-// the legacy messages, and later brokers leave them unchanged. A record batch has this header:
-//
-//	 0 i64 base offset             23 i32 last offset delta
-//	 8 i32 length of what follows  27 i64 base timestamp, ms
-//	12 i32 partition leader epoch  35 i64 max timestamp, ms
-//	16 i8  magic, 2                43 i64 producer id
-//	17 u32 CRC-32C of bytes 21 on  51 i16 producer epoch
-//	21 i16 attributes              53 i32 base sequence
-//	                               57 i32 record count, then the records
-//
-// A legacy message may be a compressed set of messages. This package treats each top-level message
-// as a Batch:
-//
-//	 0 i64 offset; for a set, the offset of its last message
-//	 8 i32 length of what follows  17 i8  attributes
-//	12 u32 CRC-32 of bytes 16 on   18 i64 timestamp, ms, in version 1 only
-//	16 i8  magic, 0 or 1           then key and value, each after an i32 length
+// the legacy messages, and later brokers leave them unchanged. Package kafkaheader has the layout of
+// both headers. A legacy message may be a compressed set of messages, and then has the offset of the
+// last one. This package treats each top-level message as a Batch.
 //
 // The offset index has entries of 8 bytes: offset relative to the base offset i32, position i32.
 // The index of an active segment is preallocated with zeros and trimmed when the segment is rolled.

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -41,7 +41,7 @@ func putSegment(l *catalogtest.Log, base uint64, pairs ...string) {
 		b.Records = append(binary.AppendVarint(b.Records, int64(len(body))), body...)
 	}
 	batch := b.AppendTo(nil)
-	kafkabatch.Seal(batch)
+	kafkaheader.Seal(batch)
 	l.Store(base, base+uint64(count-1), batch, nil)
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
 )
 
@@ -36,4 +37,4 @@ func KafkaBatch(base uint64, first time.Time, values [][]byte) []byte {
 }
 
 // KafkaSeal sets the length and the checksum of a record batch from its contents.
-func KafkaSeal(b []byte) { kafkabatch.Seal(b) }
+func KafkaSeal(b []byte) { kafkaheader.Seal(b) }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -29,21 +30,18 @@ type header struct {
 	epoch int32 // -1: the batch is older than epochs
 }
 
-const (
-	headerBytes = 17
-	magicAt     = 16
-	epochAt     = 12
-	firstMagic  = 2 // the first version of batches that has an epoch
-)
+// headerBytes includes all fields of a [header], and the magic.
+const headerBytes = kafkaheader.MagicAt + 1
 
 func (s logObject) header(at int64) (header, error) {
 	var b [headerBytes]byte
 	if _, err := s.log.ReadAt(b[:], at); err != nil {
 		return header{}, fmt.Errorf("batch at %d: %w", at, err)
 	}
-	h := header{base: binary.BigEndian.Uint64(b[:]), size: 12 + int64(int32(binary.BigEndian.Uint32(b[8:]))), epoch: -1}
-	if b[magicAt] >= firstMagic {
-		h.epoch = int32(binary.BigEndian.Uint32(b[epochAt:]))
+	h := header{
+		base:  binary.BigEndian.Uint64(b[:]),
+		size:  kafkaheader.TotalSize(b[:]),
+		epoch: kafkaheader.LeaderEpoch(b[:]),
 	}
 	if h.size < headerBytes {
 		return header{}, fmt.Errorf("batch at %d: %w: the length field is invalid", at, segment.ErrNotBatch)

@@ -5,14 +5,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 )
 
-const (
-	// maxPeeked is the size of the largest piece that [Reader.Times] downloads, in bytes.
-	maxPeeked = 4 << 20
-	// baseTimestampAt is the position of the first record's timestamp in a batch.
-	baseTimestampAt = 27
-)
+// maxPeeked is the size of the largest piece that [Reader.Times] downloads, in bytes.
+const maxPeeked = 4 << 20
 
 // Times returns the timestamp of the first record in the log's first segment, and the highest
 // timestamp in the log. Either is zero if it is unknown. For a log that has only a tail, Times reads
@@ -45,8 +43,8 @@ var errEnough = errors.New("the first batch was read")
 type firstBatch struct{ millis int64 }
 
 func (f *firstBatch) Write(batch []byte) (int, error) {
-	if len(batch) >= baseTimestampAt+8 {
-		f.millis = int64(binary.BigEndian.Uint64(batch[baseTimestampAt:]))
+	if len(batch) >= kafkaheader.BaseTimestampAt+8 {
+		f.millis = int64(binary.BigEndian.Uint64(batch[kafkaheader.BaseTimestampAt:]))
 	}
 	return 0, errEnough
 }

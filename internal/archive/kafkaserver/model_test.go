@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment"
@@ -74,7 +74,7 @@ func (w *writer) send(producer int64, compress bool, size int, timestamps ...int
 	}
 
 	batch := b.AppendTo(nil)
-	kafkabatch.Seal(batch)
+	kafkaheader.Seal(batch)
 	w.active = append(w.active, batch...)
 }
 

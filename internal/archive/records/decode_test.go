@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -68,7 +68,7 @@ func TestRealSegments(t *testing.T) {
 func TestLegacyMessageSets(t *testing.T) {
 	f, values := must(newInflater(DefaultMaxBatchSize)), [][]byte{[]byte("a"), []byte("b")}
 	stamped := segmenttest.KafkaMessageSet(7, 1, segmenttest.Epoch, values)
-	stamped[magicAt+1] |= logAppendTime
+	stamped[kafkaheader.MagicAt+1] |= kafkaheader.LogAppendTime
 	if got, err := decodeAll(f, stamped); err != nil || got[0].offset != 7 || got[0].timestamp != got[1].timestamp {
 		t.Errorf("a set with the broker's timestamp: %+v, %v", got, err)
 	}
@@ -76,7 +76,7 @@ func TestLegacyMessageSets(t *testing.T) {
 	inner := segmenttest.KafkaMessages(7, 0, segmenttest.Epoch, values)
 	frame := slices.Concat([]byte("\x04\x22\x4d\x18\x60\x40\x1a"), []byte{byte(len(inner)), 0, 0, 0x80}, inner, make([]byte, 4))
 	lz4 := segmenttest.KafkaMessage(8, 0, segmenttest.Epoch, nil, frame)
-	lz4[magicAt+1] = byte(kgo.CodecLz4)
+	lz4[kafkaheader.MagicAt+1] = byte(kgo.CodecLz4)
 	if got, err := decodeAll(f, lz4); err != nil || len(got) != 2 || got[0].offset != 7 {
 		t.Errorf("an LZ4 set of version 0: %+v, %v", got, err)
 	}
@@ -91,7 +91,7 @@ func TestUnusualBatches(t *testing.T) {
 	}
 	for _, count := range []byte{1, 3} {
 		batch[60] = count
-		kafkabatch.Seal(batch)
+		kafkaheader.Seal(batch)
 		if _, err := decodeAll(f, batch); !errors.Is(err, errMalformed) {
 			t.Errorf("2 records with the count %d: %v", count, err)
 		}

@@ -18,7 +18,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/marker"
@@ -159,9 +159,9 @@ func encode(base, last uint64, attributes int16, producer int64, records []writt
 		body := one.AppendTo(nil)[1:] // without its length of zero
 		b.Records, b.MaxTimestamp = append(binary.AppendVarint(b.Records, int64(len(body))), body...), max(b.MaxTimestamp, r.timestamp)
 	}
-	b.Records = compress(int(attributes&codecMask), b.Records)
+	b.Records = compress(int(attributes&kafkaheader.CodecMask), b.Records)
 	batch := b.AppendTo(nil)
-	kafkabatch.Seal(batch)
+	kafkaheader.Seal(batch)
 	return batch
 }
 
@@ -187,7 +187,7 @@ func (m *model) batch() []byte {
 	if outcome := m.open[producer]; outcome != nil && m.IntN(3) == 0 && (producer > 0 || m.IntN(15) == 0) {
 		kind := m.IntN(2)
 		*outcome, m.open[producer], m.next = []kafkalog.Role{kafkalog.Abort, kafkalog.Commit}[kind], nil, base+1
-		return encode(base, base, transactional|controlBatch, producer, []writtenRecord{{offset: base, timestamp: m.timestamp(), key: []byte{0, 0, 0, byte(kind)}, value: make([]byte, 6)}})
+		return encode(base, base, transactional|kafkaheader.Control, producer, []writtenRecord{{offset: base, timestamp: m.timestamp(), key: []byte{0, 0, 0, byte(kind)}, value: make([]byte, 6)}})
 	}
 	if producer >= 0 {
 		attributes = transactional

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
@@ -169,7 +170,7 @@ func TestEndOffset(t *testing.T) {
 	b = bucketWith(t,
 		encode(0, 1, transactional, 1, []writtenRecord{{offset: 0}, {offset: 1}}),
 		encode(2, 2, transactional, 2, []writtenRecord{{offset: 2}}),
-		encode(3, 3, transactional|controlBatch, 1, []writtenRecord{{offset: 3, key: []byte{0, 0, 0, 1}, value: make([]byte, 6)}}))
+		encode(3, 3, transactional|kafkaheader.Control, 1, []writtenRecord{{offset: 3, key: []byte{0, 0, 0, 1}, value: make([]byte, 6)}}))
 	for end, want := range map[uint64]int{1: 1, 2: 2, 3: 2} {
 		if lines, r := cat(t, b, Options{EndOffset: end}); len(lines) != want || (r.Partitions[0].Open != nil) != (end == 3) || !r.Complete() {
 			t.Errorf("up to %d: got %d records and %+v", end, len(lines), r)

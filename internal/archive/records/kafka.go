@@ -3,7 +3,6 @@ package records
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -15,22 +14,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 )
 
 // This file uses franz-go's codecs and wire types, but not kgo.ProcessFetchPartition. That function
 // drops the records after a malformed one without an error, overflows timestamps after the year
 // 2262, and allocates up to 25 times the size of a batch.
 
-// These are positions in a batch or a legacy message, and the bits of their attributes.
-const (
-	magicAt = 16
-
-	codecMask     = 7
-	logAppendTime = 1 << 3
-	controlBatch  = 1 << 5
-
-	noTimestamp = -1
-)
+const noTimestamp = -1
 
 // errMalformed reports a batch that has the right checksum, but invalid content.
 var errMalformed = errors.New("the batch is malformed")
@@ -105,17 +96,17 @@ func (f *inflater) decodeKafka(data []byte, take func(*record) error) error {
 	if len(data) > f.limit {
 		return tooLargeError{f.limit}
 	}
-	if data[magicAt] < 2 {
+	if kafkaheader.IsMessage(data) {
 		return f.decodeMessage(data, take)
 	}
 	var b kmsg.RecordBatch
 	if err := b.ReadFrom(data); err != nil {
 		return fmt.Errorf("%w: %v", errMalformed, err)
 	}
-	if b.Attributes&controlBatch != 0 || b.NumRecords == 0 {
+	if b.Attributes&kafkaheader.Control != 0 || b.NumRecords == 0 {
 		return nil
 	}
-	return f.inflate(b.Records, int(b.Attributes&codecMask), func(plain []byte) error {
+	return f.inflate(b.Records, int(b.Attributes&kafkaheader.CodecMask), func(plain []byte) error {
 		return decodeRecords(&b, plain, take)
 	})
 }
@@ -140,7 +131,7 @@ func decodeRecords(b *kmsg.RecordBatch, plain []byte, take func(*record) error) 
 		}
 		rec.offset = uint64(b.FirstOffset + int64(delta))
 		previous = delta
-		if b.Attributes&logAppendTime != 0 {
+		if b.Attributes&kafkaheader.LogAppendTime != 0 {
 			rec.timestamp = b.MaxTimestamp
 		}
 		if err := take(&rec); err != nil {
@@ -156,19 +147,19 @@ func decodeRecords(b *kmsg.RecordBatch, plain []byte, take func(*record) error) 
 // nextMessage decodes the first legacy message of a set, and returns the bytes after it. A message
 // of version 0 is converted.
 func nextMessage(set []byte) (m kmsg.MessageV1, rest []byte, err error) {
-	if len(set) <= magicAt {
+	if len(set) <= kafkaheader.MagicAt {
 		return m, nil, fmt.Errorf("%w: it ends inside a message", errMalformed)
 	}
-	size := 12 + int64(binary.BigEndian.Uint32(set[8:]))
+	size := kafkaheader.TotalSize(set)
 	switch {
-	case size > int64(len(set)) || set[magicAt] > 1:
+	case size < 0 || size > int64(len(set)) || !kafkaheader.IsMessage(set):
 		err = errors.New("invalid header")
-	case set[magicAt] == 1:
+	case set[kafkaheader.MagicAt] == 1:
 		err = m.ReadFrom(set[:size])
 	default:
 		var old kmsg.MessageV0
 		err = old.ReadFrom(set[:size])
-		m = kmsg.MessageV1{Offset: old.Offset, Attributes: old.Attributes & codecMask, Timestamp: noTimestamp, Key: old.Key, Value: old.Value}
+		m = kmsg.MessageV1{Offset: old.Offset, Attributes: old.Attributes & kafkaheader.CodecMask, Timestamp: noTimestamp, Key: old.Key, Value: old.Value}
 	}
 	if err != nil {
 		return m, nil, fmt.Errorf("%w: a legacy message: %v", errMalformed, err)
@@ -178,7 +169,7 @@ func nextMessage(set []byte) (m kmsg.MessageV1, rest []byte, err error) {
 
 func (f *inflater) decodeMessage(data []byte, take func(*record) error) error {
 	outer, _, err := nextMessage(data)
-	codec := int(outer.Attributes & codecMask)
+	codec := int(outer.Attributes & kafkaheader.CodecMask)
 	switch {
 	case err != nil:
 		return err
@@ -210,7 +201,7 @@ func decodeMessageSet(outer kmsg.MessageV1, set []byte, take func(*record) error
 		if err != nil {
 			return err
 		}
-		if m.Attributes&codecMask != 0 || m.Offset <= last || m.Offset > outer.Offset {
+		if m.Attributes&kafkaheader.CodecMask != 0 || m.Offset <= last || m.Offset > outer.Offset {
 			return fmt.Errorf("%w: a nested message set, or offsets out of order", errMalformed)
 		}
 		last = m.Offset
@@ -220,7 +211,7 @@ func decodeMessageSet(outer kmsg.MessageV1, set []byte, take func(*record) error
 		m, rest, _ := nextMessage(set) // it has been decoded before
 		rec := record{offset: uint64(m.Offset + outer.Offset - last), timestamp: m.Timestamp, key: m.Key, value: m.Value}
 		set = rest
-		if outer.Attributes&logAppendTime != 0 {
+		if outer.Attributes&kafkaheader.LogAppendTime != 0 {
 			rec.timestamp = outer.Timestamp
 		}
 		if err := take(&rec); err != nil {

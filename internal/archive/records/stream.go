@@ -3,13 +3,13 @@ package records
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -265,10 +265,10 @@ func (c *chunk) index(size int64, format segment.Format) error {
 // declaredSize returns the size of the Kafka batch with which data begins, or 0 if it is unknown.
 // Iggy's format limits the size of its batches.
 func (s *stream) declaredSize(data []byte) int64 {
-	if s.log.Format() != segment.Kafka || len(data) < 12 {
+	if s.log.Format() != segment.Kafka || len(data) < kafkaheader.PrefixSize {
 		return 0
 	}
-	return 12 + int64(binary.BigEndian.Uint32(data[8:]))
+	return kafkaheader.TotalSize(data)
 }
 
 func (s *stream) readTail(ctx context.Context) error {

@@ -3,8 +3,9 @@ package kafkabatch
 
 import (
 	"encoding/binary"
-	"hash/crc32"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 )
 
 // Encode returns an uncompressed record batch of version 2 with one record per value. The records
@@ -28,14 +29,8 @@ func Encode(base uint64, first time.Time, values [][]byte) []byte {
 	for i, v := range values {
 		b = appendRecord(b, int64(i), v)
 	}
-	Seal(b)
+	kafkaheader.Seal(b)
 	return b
-}
-
-// Seal sets the length and the checksum of a record batch from its contents.
-func Seal(b []byte) {
-	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
-	binary.BigEndian.PutUint32(b[17:], crc32.Checksum(b[21:], crc32.MakeTable(crc32.Castagnoli)))
 }
 
 // appendRecord appends the record with the given deltas of offset and timestamp.

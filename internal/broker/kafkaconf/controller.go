@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -88,15 +89,13 @@ func isDynamicVoter(dir fs.FS, about map[string]string) (bool, error) {
 // controlBatches returns the control batches at the beginning of a snapshot. The batches after them
 // have directory ids too, those of partitions and brokers.
 func controlBatches(snapshot []byte) []byte {
-	const (
-		lengthAt     = 8  // of the rest of the batch, as 4 bytes
-		attributesAt = 22 // the low byte
-		controlFlag  = 0x20
-	)
-
 	end := 0
-	for end+attributesAt < len(snapshot) && snapshot[end+attributesAt]&controlFlag != 0 {
-		end += lengthAt + 4 + int(binary.BigEndian.Uint32(snapshot[end+lengthAt:]))
+	for end+kafkaheader.Size <= len(snapshot) {
+		header := snapshot[end:]
+		if binary.BigEndian.Uint16(header[kafkaheader.AttributesAt:])&kafkaheader.Control == 0 {
+			break
+		}
+		end += int(max(kafkaheader.TotalSize(header), kafkaheader.Size)) // a corrupt length must advance too
 	}
 	return snapshot[:min(end, len(snapshot))]
 }

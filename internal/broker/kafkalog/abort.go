@@ -7,6 +7,8 @@ import (
 	"hash/crc32"
 	"io"
 	"slices"
+
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 )
 
 // AbortBatch returns the control batch that aborts a transaction, with leader epoch 0. timestamp is
@@ -29,33 +31,31 @@ func markerBatch(kind uint16, t Transaction, offset uint64, timestamp int64) []b
 	record = be.AppendUint32(be.AppendUint16(record, 0), uint32(max(t.CoordinatorEpoch, 0)))
 	record = append(record, 0) // no headers
 
-	b := make([]byte, headerSize)
+	b := make([]byte, kafkaheader.Size)
 	b = append(binary.AppendVarint(b, int64(len(record))), record...)
 	be.PutUint64(b, offset)
-	be.PutUint32(b[lengthAt:], uint32(len(b)-prefixSize))
-	b[magicAt] = 2
-	be.PutUint16(b[attributesAt:], transactionalFlag|controlFlag)
-	be.PutUint64(b[maxTimestampAt-8:], uint64(timestamp)) // the base timestamp
-	be.PutUint64(b[maxTimestampAt:], uint64(timestamp))
-	be.PutUint64(b[producerIDAt:], uint64(t.ProducerID))
-	be.PutUint16(b[producerEpochAt:], uint16(t.ProducerEpoch))
-	be.PutUint32(b[recordCountAt-4:], ^uint32(0)) // a marker has no sequence number
-	be.PutUint32(b[recordCountAt:], 1)
-	be.PutUint32(b[crcAt:], crc32.Checksum(b[attributesAt:], castagnoli))
+	b[kafkaheader.MagicAt] = kafkaheader.BatchMagic
+	be.PutUint16(b[kafkaheader.AttributesAt:], kafkaheader.Transactional|kafkaheader.Control)
+	be.PutUint64(b[kafkaheader.BaseTimestampAt:], uint64(timestamp))
+	be.PutUint64(b[kafkaheader.MaxTimestampAt:], uint64(timestamp))
+	be.PutUint64(b[kafkaheader.ProducerIDAt:], uint64(t.ProducerID))
+	be.PutUint16(b[kafkaheader.ProducerEpochAt:], uint16(t.ProducerEpoch))
+	be.PutUint32(b[kafkaheader.BaseSequenceAt:], ^uint32(0)) // a marker has no sequence number
+	be.PutUint32(b[kafkaheader.RecordCountAt:], 1)
+	kafkaheader.Seal(b)
 	return b
 }
 
 // EmptyBatch returns a batch without records and without a leader epoch, as the log cleaner may
 // leave one. A consumer continues after its last offset, which is at most MaxInt32 above the first.
 func EmptyBatch(first, last uint64) []byte {
-	b := bytes.Repeat([]byte{0xff}, headerSize) // the epoch, the timestamps and the producer are -1
+	b := bytes.Repeat([]byte{0xff}, kafkaheader.Size) // the epoch, the timestamps and the producer are -1
 	be.PutUint64(b, first)
-	be.PutUint32(b[lengthAt:], headerSize-prefixSize)
-	b[magicAt] = 2
-	be.PutUint16(b[attributesAt:], 0)
-	be.PutUint32(b[lastDeltaAt:], uint32(last-first))
-	be.PutUint32(b[recordCountAt:], 0)
-	be.PutUint32(b[crcAt:], crc32.Checksum(b[attributesAt:], castagnoli))
+	b[kafkaheader.MagicAt] = kafkaheader.BatchMagic
+	be.PutUint16(b[kafkaheader.AttributesAt:], 0)
+	be.PutUint32(b[kafkaheader.LastDeltaAt:], uint32(last-first))
+	be.PutUint32(b[kafkaheader.RecordCountAt:], 0)
+	kafkaheader.Seal(b)
 	return b
 }
 

@@ -7,30 +7,11 @@ import (
 	"hash/crc32"
 	"io"
 	"math"
+
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 )
 
-// Positions in a record batch (magic 2). A message (magic 0 or 1) has the same first two fields
-// and the same position for its magic.
 const (
-	lengthAt        = 8
-	prefixSize      = 12 // the length counts the bytes after these
-	magicAt         = 16
-	crcAt           = 17
-	attributesAt    = 21 // the checksum covers the batch from here on
-	lastDeltaAt     = 23
-	maxTimestampAt  = 35
-	producerIDAt    = 43
-	producerEpochAt = 51
-	recordCountAt   = 57
-	headerSize      = 61
-
-	messageCRCAt       = 12
-	messageTimestampAt = 18
-	minMessageSize     = 26
-
-	transactionalFlag = 1 << 4
-	controlFlag       = 1 << 5
-
 	// peekSize covers a header and the record of a transaction marker.
 	peekSize   = 128
 	bufferSize = 64 << 10
@@ -103,45 +84,45 @@ func readBatch(r *bufio.Reader) (batch, error) {
 
 // parseBatch decodes the first bytes of a batch, which may be followed by later batches.
 func parseBatch(h []byte) (batch, error) {
-	if len(h) < minMessageSize {
+	if len(h) < kafkaheader.MinMessageSize {
 		return batch{}, fmt.Errorf("%w: the segment ends inside a header", ErrCorrupt)
 	}
 	offset := int64(be.Uint64(h))
-	size := prefixSize + int64(int32(be.Uint32(h[lengthAt:])))
-	if offset < 0 || size < minMessageSize {
+	size := kafkaheader.TotalSize(h)
+	if offset < 0 || size < kafkaheader.MinMessageSize {
 		return batch{}, fmt.Errorf("%w: offset %d, size %d", ErrCorrupt, offset, size)
 	}
 	h = h[:min(int64(len(h)), size)]
 	b := batch{size: size, first: uint64(offset), last: uint64(offset), maxTimestamp: noTimestamp}
-	switch magic := h[magicAt]; {
+	switch magic := h[kafkaheader.MagicAt]; {
 	case magic < 2:
-		b.crc = be.Uint32(h[messageCRCAt:])
-		b.crcFrom = magicAt
+		b.crc = kafkaheader.CRC(h)
+		b.crcFrom = kafkaheader.MagicAt
 		b.crcTable = crc32.IEEETable
 		if magic == 1 {
-			b.maxTimestamp = int64(be.Uint64(h[messageTimestampAt:]))
+			b.maxTimestamp = int64(be.Uint64(h[kafkaheader.MessageTimestampAt:]))
 		}
 		return b, nil
-	case magic > 2 || len(h) < headerSize:
+	case magic > 2 || len(h) < kafkaheader.Size:
 		return batch{}, fmt.Errorf("%w: magic %d, header of %d bytes", ErrCorrupt, magic, len(h))
 	}
-	delta := be.Uint32(h[lastDeltaAt:])
+	delta := be.Uint32(h[kafkaheader.LastDeltaAt:])
 	if delta > math.MaxInt32 {
 		return batch{}, fmt.Errorf("%w: negative last offset delta", ErrCorrupt)
 	}
 	b.last += uint64(delta)
-	b.crc = be.Uint32(h[crcAt:])
-	b.crcFrom = attributesAt
+	b.crc = kafkaheader.CRC(h)
+	b.crcFrom = kafkaheader.AttributesAt
 	b.crcTable = castagnoli
-	b.maxTimestamp = int64(be.Uint64(h[maxTimestampAt:]))
-	b.producerID = int64(be.Uint64(h[producerIDAt:]))
-	b.producerEpoch = int16(be.Uint16(h[producerEpochAt:]))
-	switch attributes := be.Uint16(h[attributesAt:]); {
+	b.maxTimestamp = int64(be.Uint64(h[kafkaheader.MaxTimestampAt:]))
+	b.producerID = int64(be.Uint64(h[kafkaheader.ProducerIDAt:]))
+	b.producerEpoch = int16(be.Uint16(h[kafkaheader.ProducerEpochAt:]))
+	switch attributes := be.Uint16(h[kafkaheader.AttributesAt:]); {
 	case b.producerID < 0:
-	case attributes&controlFlag == 0:
-		b.transactional = attributes&transactionalFlag != 0
-	case be.Uint32(h[recordCountAt:]) != 0: // compaction may leave a control batch empty
-		if !b.parseControl(h[headerSize:]) {
+	case attributes&kafkaheader.Control == 0:
+		b.transactional = attributes&kafkaheader.Transactional != 0
+	case be.Uint32(h[kafkaheader.RecordCountAt:]) != 0: // compaction may leave a control batch empty
+		if !b.parseControl(h[kafkaheader.Size:]) {
 			return batch{}, fmt.Errorf("%w: malformed control record", ErrCorrupt)
 		}
 	}

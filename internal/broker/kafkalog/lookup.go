@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/internal/base/kafkaindex"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -39,7 +40,7 @@ func (s Segment) LookupRanges(offsets []uint64) ([]Range, error) {
 		// Kafka scans headers from the index entry on, and may read one beyond the batch it wants.
 		err := segment.Headers(s.Log, s.indexed(offset), s.Size, segment.Kafka, func(b segment.Batch) error {
 			from := b.Position &^ (pageSize - 1)
-			to := (b.Position + headerSize + pageSize - 1) &^ (pageSize - 1)
+			to := (b.Position + kafkaheader.Size + pageSize - 1) &^ (pageSize - 1)
 			headers = append(headers, Range{from, to - from})
 			if b.Base > offset {
 				return done

@@ -1,6 +1,10 @@
 package kafkalog
 
-import "bufio"
+import (
+	"bufio"
+
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
+)
 
 // PeekSize is the number of bytes from which a [Header] is decoded.
 const PeekSize = peekSize
@@ -47,13 +51,14 @@ func ParseHeader(head []byte) (Header, error) {
 
 // header describes the batch that was parsed from head.
 func (b batch) header(head []byte) Header {
-	h := Header{First: b.first, Last: b.last, Size: b.size, Legacy: head[magicAt] < 2, Epoch: -1, MaxTimestamp: b.maxTimestamp}
+	h := Header{First: b.first, Last: b.last, Size: b.size, MaxTimestamp: b.maxTimestamp}
+	h.Legacy = kafkaheader.IsMessage(head)
+	h.Epoch = kafkaheader.LeaderEpoch(head)
 	h.Role = b.role(head)
 	h.ProducerID = b.producerID
 	h.ProducerEpoch = b.producerEpoch
 	if !h.Legacy {
-		h.Epoch = int32(be.Uint32(head[prefixSize:]))
-		h.Sparse = uint64(be.Uint32(head[recordCountAt:])) <= h.Last-h.First
+		h.Sparse = uint64(be.Uint32(head[kafkaheader.RecordCountAt:])) <= h.Last-h.First
 	}
 	return h
 }

@@ -1,5 +1,7 @@
 package kafkalog
 
+import "github.com/tierfs/tierfs/internal/base/kafkaheader"
+
 // Role is the part that a batch has in its producer's transaction.
 type Role int
 
@@ -25,7 +27,7 @@ func (b batch) role(head []byte) Role {
 		return Abort
 	case b.ends:
 		return Commit
-	case b.transactional && be.Uint32(head[recordCountAt:]) != 0: // compaction may leave a batch empty
+	case b.transactional && be.Uint32(head[kafkaheader.RecordCountAt:]) != 0: // compaction may leave a batch empty
 		return Member
 	}
 	return Outside

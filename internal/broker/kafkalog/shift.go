@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 )
 
 // A Shift says how the batches of an attached segment are served: with leader epoch 0, with the
@@ -19,7 +21,6 @@ type Shift uint16
 const MaxShift Shift = 1<<15 - 1
 
 const (
-	epochAt   = 12 // of the leader epoch in a batch
 	shiftBits = 48 // the lowest bit of a producer id that a Shift changes
 
 	abortedSize       = 34 // of an entry in a .txnindex
@@ -82,37 +83,34 @@ func (s Shift) TxnIndex(index []byte) ([]byte, error) {
 	return out, nil
 }
 
-// HeaderSize is the number of bytes that [BatchSize] needs at most.
-const HeaderSize = headerSize
-
 // BatchSize returns the size of the batch or message with which p begins. ok is false if p does not
 // begin with a complete and plausible header.
 func BatchSize(p []byte) (size int64, ok bool) {
-	if len(p) < minMessageSize {
+	if len(p) < kafkaheader.MinMessageSize {
 		return 0, false
 	}
-	size = prefixSize + int64(int32(be.Uint32(p[lengthAt:])))
-	if magic := p[magicAt]; magic >= 2 {
-		return size, magic == 2 && size >= headerSize && len(p) >= headerSize
+	size = kafkaheader.TotalSize(p)
+	if kafkaheader.IsMessage(p) {
+		return size, size >= kafkaheader.MinMessageSize
 	}
-	return size, size >= minMessageSize
+	return size, p[kafkaheader.MagicAt] == kafkaheader.BatchMagic && min(size, int64(len(p))) >= kafkaheader.Size
 }
 
 // rewriteHeader rewrites a header for which BatchSize has returned size. It needs none of the
 // records, because a CRC is linear: the change of the CRC depends only on the changed bits and on
 // the number of bytes that follow them.
 func (s Shift) rewriteHeader(h []byte, size int64) {
-	if h[magicAt] != 2 {
+	if h[kafkaheader.MagicAt] != kafkaheader.BatchMagic {
 		return
 	}
-	be.PutUint32(h[epochAt:], 0)
-	old := be.Uint64(h[producerIDAt:])
+	be.PutUint32(h[kafkaheader.LeaderEpochAt:], 0)
+	old := be.Uint64(h[kafkaheader.ProducerIDAt:])
 	shifted := uint64(s.ProducerID(int64(old)))
 	if shifted == old {
 		return
 	}
-	be.PutUint64(h[producerIDAt:], shifted)
+	be.PutUint64(h[kafkaheader.ProducerIDAt:], shifted)
 	changed := old ^ shifted // in the id's first two bytes, which a CRC register has in reverse order
 	register := uint32(changed>>56) | uint32(changed>>shiftBits&0xff)<<8
-	be.PutUint32(h[crcAt:], be.Uint32(h[crcAt:])^afterZeros(register, size-producerIDAt))
+	be.PutUint32(h[kafkaheader.CRCAt:], be.Uint32(h[kafkaheader.CRCAt:])^afterZeros(register, size-kafkaheader.ProducerIDAt))
 }

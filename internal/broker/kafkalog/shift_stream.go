@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"io"
 	"math"
+
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 )
 
 // ShiftReader rewrites a stream of batches. Its memory does not depend on their size.
@@ -39,7 +41,7 @@ func (r *ShiftReader) Read(p []byte) (n int, err error) {
 	}
 	for n < len(p) {
 		if r.left == 0 && !r.lost {
-			if n > 0 && r.in.Buffered() < headerSize {
+			if n > 0 && r.in.Buffered() < kafkaheader.Size {
 				break
 			}
 			if err := r.nextBatch(); err != nil {
@@ -72,7 +74,7 @@ func (r *ShiftReader) Read(p []byte) (n int, err error) {
 // nextBatch rewrites the next header in the buffer.
 func (r *ShiftReader) nextBatch() error {
 	if r.err == nil {
-		_, r.err = r.in.Peek(headerSize)
+		_, r.err = r.in.Peek(kafkaheader.Size)
 	}
 	h, _ := r.in.Peek(r.in.Buffered())
 	// Only a bare io.EOF is the end. After any other error, h may be a part of a header.
@@ -114,7 +116,7 @@ func (w *ShiftWriter) Write(p []byte) (int, error) {
 		return w.out.Write(p)
 	}
 	w.head = append(w.head, p...)
-	if err := w.pass(headerSize); err != nil {
+	if err := w.pass(kafkaheader.Size); err != nil {
 		return 0, err
 	}
 	return len(p), nil

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
 )
 
@@ -76,7 +77,7 @@ func (b batch) encode(leaderEpoch uint32) []byte {
 	be.PutUint16(out[21:], attributes)
 	be.PutUint64(out[43:], uint64(b.producer))
 	be.PutUint16(out[51:], uint16(b.producerEpoch))
-	kafkabatch.Seal(out)
+	kafkaheader.Seal(out)
 	return out
 }
 

@@ -3,14 +3,13 @@ package backup
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -21,8 +20,6 @@ const (
 	// maxBatch bounds the memory that a corrupt length field can cost. By default a broker refuses
 	// requests of more than 100 MiB.
 	maxBatch = 256 << 20
-
-	prefixSize = 12 // of a batch: its base offset and the length of the rest
 )
 
 // batch is a verified record batch.
@@ -31,19 +28,9 @@ type batch struct {
 	data []byte // valid until the next read
 }
 
-func (b batch) epoch() int32 {
-	if b.Old {
-		return tail.NoEpoch
-	}
-	return int32(binary.BigEndian.Uint32(b.data[12:]))
-}
+func (b batch) epoch() int32 { return kafkaheader.LeaderEpoch(b.data) }
 
-func (b batch) crc() uint32 {
-	if b.Old {
-		return binary.BigEndian.Uint32(b.data[12:])
-	}
-	return binary.BigEndian.Uint32(b.data[17:])
-}
+func (b batch) crc() uint32 { return kafkaheader.CRC(b.data) }
 
 func (b batch) isOutsideTransactions() bool {
 	role, _, err := kafkalog.RoleOf(b.data)
@@ -98,11 +85,11 @@ func (r *batchReader) skip(b batch) {
 }
 
 func (r *batchReader) verify() (b batch, err error) {
-	if err := r.fill(prefixSize); err != nil {
+	if err := r.fill(kafkaheader.PrefixSize); err != nil {
 		return b, err
 	}
-	size := prefixSize + int64(binary.BigEndian.Uint32(r.window[8:]))
-	if size > maxBatch {
+	size := kafkaheader.TotalSize(r.window)
+	if size < kafkaheader.PrefixSize || size > maxBatch {
 		return b, fmt.Errorf("%w: a length of %d bytes", segment.ErrNotBatch, size)
 	}
 	if err := r.fill(size); err != nil {

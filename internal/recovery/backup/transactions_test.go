@@ -3,7 +3,7 @@ package backup_test
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 )
 
 func TestPiecesWithoutTransactionsAreMarked(t *testing.T) {
@@ -15,7 +15,7 @@ func TestPiecesWithoutTransactionsAreMarked(t *testing.T) {
 			const attributesAt, producerAt, transactionalBit = 22, 43, 1 << 4
 			first[attributesAt] |= transactionalBit
 			clear(first[producerAt : producerAt+8])
-			kafkabatch.Seal(first)
+			kafkaheader.Seal(first)
 		}
 		w.log = append(w.log, first)
 		n.part().Append(first)

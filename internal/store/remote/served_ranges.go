@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -48,11 +49,11 @@ func (r *servedRanges) get(ctx context.Context, store objstore.Store, batch, off
 		}
 	}
 	from, skip := start, int64(0)
-	if off-start >= kafkalog.HeaderSize {
+	if off-start >= kafkaheader.Size {
 		from, skip = off, start+size-off
 	}
 	// The range may end inside a header, which is rewritten only as a whole.
-	body, err := r.content(ctx, store, from, min(off+n+kafkalog.HeaderSize, r.Marker.Size)-from)
+	body, err := r.content(ctx, store, from, min(off+n+kafkaheader.Size, r.Marker.Size)-from)
 	if err != nil {
 		return nil, err
 	}
@@ -70,8 +71,8 @@ func (r *servedRanges) find(ctx context.Context, store objstore.Store, batch, of
 	start = max(batch, r.knownStart(off))
 	var window []byte // the content from start on
 	for next := int64(minWindow); ; {
-		if int64(len(window)) < min(kafkalog.HeaderSize, r.Marker.Size-start) {
-			window, err = r.read(ctx, store, start, min(next, off+kafkalog.HeaderSize-start, r.Marker.Size-start))
+		if int64(len(window)) < min(kafkaheader.Size, r.Marker.Size-start) {
+			window, err = r.read(ctx, store, start, min(next, off+kafkaheader.Size-start, r.Marker.Size-start))
 			if err != nil {
 				return 0, 0, err
 			}
