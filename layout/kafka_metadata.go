@@ -2,9 +2,8 @@ package layout
 
 import (
 	"fmt"
-	"strconv"
-	"strings"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -30,44 +29,18 @@ const (
 func kafkaSegmentMetadata(read ReadFile, start, end uint64) map[string]string {
 	metadata := map[string]string{}
 	if b, err := read(partitionMetadataFile); err == nil {
-		for line := range strings.Lines(string(b)) {
-			if id, ok := strings.CutPrefix(strings.TrimSpace(line), "topic_id: "); ok && topicName(id) {
-				metadata[TopicIDKey] = id
-			}
+		if id := kafkafile.TopicID(b); topicName(id) {
+			metadata[TopicIDKey] = id
 		}
 	}
 	if b, err := read(leaderEpochFile); err == nil {
-		if epochs := kafkaEpochs(string(b), start, end); epochs != "" && len(epochs) <= maxEpochs {
-			metadata[LeaderEpochKey] = epochs
+		epochs, _ := kafkafile.ParseEpochs(b) // a damaged file has none
+		list := kafkafile.FormatEpochList(epochs.Between(start, end))
+		if list != "" && len(list) <= maxEpochs {
+			metadata[LeaderEpochKey] = list
 		}
 	}
 	return metadata
-}
-
-// kafkaEpochs returns the leader epochs that have records in a segment. file is the content of the
-// leader epoch checkpoint: a line with the version (0), a line with the number of entries, and a
-// line "EPOCH FIRST_OFFSET" for each entry, in ascending order. The result is "" for any other
-// content.
-func kafkaEpochs(file string, start, end uint64) string {
-	lines := strings.Split(strings.TrimSpace(file), "\n")
-	if len(lines) < 3 || lines[0] != "0" || lines[1] != strconv.Itoa(len(lines)-2) {
-		return ""
-	}
-	var out []string
-	for _, line := range lines[2:] {
-		epoch, first, _ := strings.Cut(line, " ")
-		offset, err := strconv.ParseUint(first, 10, 64)
-		if err != nil || !decimal(epoch) {
-			return ""
-		}
-		if offset <= start {
-			out = nil // the earlier epochs end before the segment
-		}
-		if offset <= end {
-			out = append(out, epoch+":"+first)
-		}
-	}
-	return strings.Join(out, ",")
 }
 
 func kafkaPartitionFiles(next uint64) []string {

@@ -5,11 +5,11 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
@@ -34,7 +34,7 @@ func (col *collector) noteAttached(s *Segment, reg *storefmt.Registration) {
 	if s.shift == 0 {
 		s.shift = reg.Shift
 		s.epoch = 0
-		col.epochs.add(tail.Epochs{{Epoch: 0, Start: s.Start}})
+		col.epochs.add(kafkafile.Epochs{{Epoch: 0, Start: s.Start}})
 	}
 }
 

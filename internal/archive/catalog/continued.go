@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -47,7 +47,7 @@ func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.Fina
 				continue
 			}
 			rebuilt := final.Manual && other == v
-			later := epoch != tail.NoEpoch && d.state.epochs.Last().Epoch > epoch
+			later := epoch != kafkafile.NoEpoch && d.state.epochs.Last().Epoch > epoch
 			otherLogDir := other.sameNode(v) && !other.sameLogDir(v)
 			moved = moved || later || otherLogDir || rebuilt
 			m, _, err := readManifest[storefmt.Manifest](ctx, c.opt.Store, other.manifests[d.inc])

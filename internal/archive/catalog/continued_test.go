@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
 // The replica with the offsets 0 to 29 has moved from v to w, where retention has removed 0 to 19.
@@ -27,7 +27,7 @@ func TestContinuedAfterRetention(t *testing.T) {
 			old := b.Replica("v", 1, running).Log("t-0").Upload(0, 10, 20, 30)
 			files := map[string][]byte{
 				storefmt.TopicFile:       []byte("topic_id: " + catalogtest.TopicID),
-				storefmt.LeaderEpochFile: FormatEpochs(tail.Epochs{{Epoch: 0, Start: 0}}),
+				storefmt.LeaderEpochFile: kafkafile.FormatEpochs(kafkafile.Epochs{{Epoch: 0, Start: 0}}),
 			}
 			final := &storefmt.FinalManifest{
 				Removed:  time.Now().Add(-time.Hour),

@@ -3,7 +3,7 @@ package catalog
 import (
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 )
 
 // A new replica of a compacted log copies only the batches that the leader's log cleaner has left,
@@ -14,16 +14,16 @@ import (
 // divergence returns the first offset at which the logs of two replicas differ, or [Unbounded]. In a
 // compacted log it disregards the epochs before the last one that both have: all of an epoch's records
 // come from one leader, so the replicas had the same log up to there.
-func divergence(a, b tail.Epochs, compacted bool) uint64 {
+func divergence(a, b kafkafile.Epochs, compacted bool) uint64 {
 	if compacted {
 		a, b = sinceCommonEpoch(a, b)
 	}
 	return min(a.DivergesAt(b), Unbounded)
 }
 
-func sinceCommonEpoch(a, b tail.Epochs) (tail.Epochs, tail.Epochs) {
+func sinceCommonEpoch(a, b kafkafile.Epochs) (kafkafile.Epochs, kafkafile.Epochs) {
 	for i, e := range slices.Backward(a) {
-		j := slices.IndexFunc(b, func(other tail.Epoch) bool { return other.Epoch == e.Epoch })
+		j := slices.IndexFunc(b, func(other kafkafile.Epoch) bool { return other.Epoch == e.Epoch })
 		if j >= 0 {
 			return a[i:], b[j:]
 		}

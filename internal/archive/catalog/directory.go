@@ -3,11 +3,10 @@ package catalog
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -193,16 +192,10 @@ func checkpoint(content []byte) map[string]uint64 {
 }
 
 // topicIn returns the topic id among a partition's small files, or "".
-func topicIn(files map[string][]byte) string { return TopicID(files[storefmt.TopicFile]) }
-
-// TopicID returns the id in the content of a partition.metadata file, or "".
-func TopicID(metadata []byte) string {
-	_, id, _ := strings.Cut(string(metadata), "topic_id:")
-	return strings.TrimSpace(id)
-}
+func topicIn(files map[string][]byte) string { return kafkafile.TopicID(files[storefmt.TopicFile]) }
 
 // epochsIn returns the leader epochs among a partition's small files, or nil.
-func epochsIn(files map[string][]byte) tail.Epochs {
-	epochs, _ := ParseEpochs(files[storefmt.LeaderEpochFile]) // the batches have the same epochs
+func epochsIn(files map[string][]byte) kafkafile.Epochs {
+	epochs, _ := kafkafile.ParseEpochs(files[storefmt.LeaderEpochFile]) // the batches have the same epochs
 	return epochs
 }

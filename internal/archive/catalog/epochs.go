@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
@@ -16,17 +17,17 @@ import (
 
 // segmentEpochs has the leader epochs that come from the segments and pieces themselves.
 type segmentEpochs struct {
-	lists []tail.Epochs // each is a part of one replica's lineage
+	lists []kafkafile.Epochs // each is a part of one replica's lineage
 	// skippedEnd is the offset after the last upload whose epochs were not read, because it is below a
 	// replica's start.
 	skippedEnd uint64
 }
 
-func (se *segmentEpochs) add(list tail.Epochs) { se.lists = append(se.lists, list) }
+func (se *segmentEpochs) add(list kafkafile.Epochs) { se.lists = append(se.lists, list) }
 
 // note records the leader epochs in the metadata of a segment's upload.
 func (se *segmentEpochs) note(s *Segment, metadata map[string]string) {
-	epochs := parseEpochList(metadata[layout.LeaderEpochKey])
+	epochs := kafkafile.ParseEpochList(metadata[layout.LeaderEpochKey])
 	if len(epochs) == 0 {
 		return
 	}
@@ -76,7 +77,7 @@ func (sc epochScanner) scanEpochs(ctx context.Context, segments segmentSet) erro
 // selectForScan reports whether a segment's epochs must be read from its batches. It skips a segment
 // below floor, and notes that, so that the query is repeated if the log turns out to begin there.
 func (sc epochScanner) selectForScan(s *Segment, floor uint64) bool {
-	incomplete := s.epoch == tail.NoEpoch || s.trimmedEpochs != nil
+	incomplete := s.epoch == kafkafile.NoEpoch || s.trimmedEpochs != nil
 	readable := len(s.Copies) > 0 && s.Copies[0].verified()
 	if !incomplete || !readable {
 		return false

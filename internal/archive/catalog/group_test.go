@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -349,9 +349,9 @@ func TestMergeEpochs(t *testing.T) {
 		"[{3 0}]":                   {"3:0", "1:0,2:10"},
 		"[{0 0} {2 1000} {3 2000}]": {"0:0,2:1000,3:2000", "3:2500"},
 	} {
-		var parts []tail.Epochs
+		var parts []kafkafile.Epochs
 		for _, list := range lists {
-			parts = append(parts, parseEpochList(list))
+			parts = append(parts, kafkafile.ParseEpochList(list))
 		}
 		if got := fmt.Sprint(mergeEpochs(parts)); got != want {
 			t.Errorf("%v: got %s, want %s", parts, got, want)
@@ -367,7 +367,7 @@ func TestEmptyEpochsAfterUncleanElection(t *testing.T) {
 	} {
 		var lin lineage
 		for list := range strings.FieldsSeq("0:0,1:20 " + trimmed) {
-			lin.lists = append(lin.lists, parseEpochList(list))
+			lin.lists = append(lin.lists, kafkafile.ParseEpochList(list))
 		}
 		lin.Epochs = mergeEpochs(lin.lists)
 
@@ -383,14 +383,14 @@ func FuzzParseEpochs(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		epochs, err := ParseEpochs(b)
+		epochs, err := kafkafile.ParseEpochs(b)
 		if err != nil {
 			return
 		}
-		if again, err := ParseEpochs(FormatEpochs(epochs)); err != nil || !slices.Equal(again, epochs) {
+		if again, err := kafkafile.ParseEpochs(kafkafile.FormatEpochs(epochs)); err != nil || !slices.Equal(again, epochs) {
 			t.Errorf("%v became %v, %v", epochs, again, err)
 		}
-		if got := mergeEpochs([]tail.Epochs{epochs}).Last(); got != epochs.Last() {
+		if got := mergeEpochs([]kafkafile.Epochs{epochs}).Last(); got != epochs.Last() {
 			t.Errorf("%v ends in %v", epochs, got)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/objstore"
@@ -23,11 +24,11 @@ type sources struct {
 // history has what backup.history says about a partition.
 type history struct {
 	histories     []*historyManifest
-	atRemovals    []*report       // the state of a replica at each removal
-	removedTails  []*tailReplica  // they have only pieces
-	keptPieces    map[uint64]bool // the first offsets of the wanted pieces whose period is not over
-	historyEpochs []tail.Epochs   // those that Kafka has trimmed, or lost
-	historyHint   string          // see [KafkaLog.HistoryHint]
+	atRemovals    []*report          // the state of a replica at each removal
+	removedTails  []*tailReplica     // they have only pieces
+	keptPieces    map[uint64]bool    // the first offsets of the wanted pieces whose period is not over
+	historyEpochs []kafkafile.Epochs // those that Kafka has trimmed, or lost
+	historyHint   string             // see [KafkaLog.HistoryHint]
 
 	removedSegments []uint64 // the base offsets of the segments that an operator has removed
 	retainedFrom    uint64   // the highest log start offset that the history ascribes to a broker
@@ -96,7 +97,7 @@ func (src *sources) findHistory(ctx context.Context) error {
 		}
 		if src.q.floor() != Unbounded {
 			for _, list := range h.History.TrimmedEpochs {
-				src.historyEpochs = append(src.historyEpochs, parseEpochList(list))
+				src.historyEpochs = append(src.historyEpochs, kafkafile.ParseEpochList(list))
 			}
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"path"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -188,7 +188,7 @@ func (col *collector) addNamed(ctx context.Context, r *replica) error {
 	for _, rec := range r.manifest.Records {
 		s := col.segment(rec)
 		s.named = true
-		if s.epoch == tail.NoEpoch {
+		if s.epoch == kafkafile.NoEpoch {
 			s.epoch = epochs.At(rec.End)
 		}
 		for i, reg := range locations[rec.Incarnation] {
@@ -230,7 +230,7 @@ func (col *collector) addNamed(ctx context.Context, r *replica) error {
 func (col *collector) segment(rec marker.Marker) *Segment {
 	key := segmentKey{rec.Start, rec.LogHash}
 	if col.segments[key] == nil {
-		col.segments[key] = &Segment{Start: rec.Start, End: rec.End, Size: rec.Size, first: rec.FirstTimestamp, last: rec.MaxTimestamp, epoch: tail.NoEpoch}
+		col.segments[key] = &Segment{Start: rec.Start, End: rec.End, Size: rec.Size, first: rec.FirstTimestamp, last: rec.MaxTimestamp, epoch: kafkafile.NoEpoch}
 	}
 	return col.segments[key]
 }

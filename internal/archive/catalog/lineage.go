@@ -4,17 +4,17 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 )
 
 // mergeEpochs returns the lineage that ends in the highest epoch. Each part comes from one
 // replica's lineage; those of diverged replicas drop out because no later epoch builds on theirs.
 // For example, [1:0 2:20] and [1:0 3:15] merge to [1:0 3:15].
-func mergeEpochs(parts []tail.Epochs) tail.Epochs {
+func mergeEpochs(parts []kafkafile.Epochs) kafkafile.Epochs {
 	// A replica raises the start of its first entry when it deletes records, so the lowest counts.
 	starts := map[int32]uint64{}
 	before := map[int32]int32{}
-	top := int32(tail.NoEpoch)
+	top := int32(kafkafile.NoEpoch)
 	for _, w := range parts {
 		for i, e := range w {
 			if start, ok := starts[e.Epoch]; !ok || e.Start < start {
@@ -27,12 +27,12 @@ func mergeEpochs(parts []tail.Epochs) tail.Epochs {
 			top = max(top, e.Epoch)
 		}
 	}
-	var h tail.Epochs
-	for epoch := top; epoch != tail.NoEpoch; {
-		h = append(h, tail.Epoch{Epoch: epoch, Start: starts[epoch]})
+	var h kafkafile.Epochs
+	for epoch := top; epoch != kafkafile.NoEpoch; {
+		h = append(h, kafkafile.Epoch{Epoch: epoch, Start: starts[epoch]})
 		previous, witnessed := before[epoch]
 		if !witnessed || starts[previous] >= starts[epoch] {
-			previous = tail.NoEpoch
+			previous = kafkafile.NoEpoch
 			for e, start := range starts {
 				if e < epoch && start < starts[epoch] {
 					previous = max(previous, e)
@@ -47,10 +47,10 @@ func mergeEpochs(parts []tail.Epochs) tail.Epochs {
 
 // lineage is the sequence of leader epochs that a log has.
 type lineage struct {
-	tail.Epochs
-	lists       []tail.Epochs     // what it was merged from
-	overwritten bool              // see [KafkaLog.Overwritten]
-	suspects    map[*replica]bool // they are in a conflict, so their log start may be a clone's
+	kafkafile.Epochs
+	lists       []kafkafile.Epochs // what it was merged from
+	overwritten bool               // see [KafkaLog.Overwritten]
+	suspects    map[*replica]bool  // they are in a conflict, so their log start may be a clone's
 }
 
 // decideLineage is the stage that merges all epochs. It reports the replicas between which the epochs
@@ -82,13 +82,13 @@ func decideLineage(src *sources, inv *inventory) lineage {
 // No checksum covers the epoch of a batch, and log recovery adopts a damaged one.
 //
 // A follower that is catching up has a lower epoch too, but one of the lineage.
-func (set *replicaSet) reportFalseEpoch(epochs tail.Epochs) {
+func (set *replicaSet) reportFalseEpoch(epochs kafkafile.Epochs) {
 	top := epochs.Last().Epoch
 	for _, r := range set.replicas {
 		last := r.lastEpoch()
-		onLineage := slices.ContainsFunc(epochs, func(e tail.Epoch) bool { return e.Epoch == last.Epoch })
+		onLineage := slices.ContainsFunc(epochs, func(e kafkafile.Epoch) bool { return e.Epoch == last.Epoch })
 		afterPoint := set.q.Point.End > 0 && last.Epoch > set.q.Point.Epoch // --at wants none of its records
-		if !r.serves() || last.Epoch == tail.NoEpoch || onLineage || afterPoint {
+		if !r.serves() || last.Epoch == kafkafile.NoEpoch || onLineage || afterPoint {
 			continue
 		}
 
@@ -102,12 +102,12 @@ func (set *replicaSet) reportFalseEpoch(epochs tail.Epochs) {
 	}
 }
 
-// lastEpoch returns the last entry of the replica's latest report, or one with [tail.NoEpoch].
-func (r *replica) lastEpoch() tail.Epoch {
+// lastEpoch returns the last entry of the replica's latest report, or one with [kafkafile.NoEpoch].
+func (r *replica) lastEpoch() kafkafile.Epoch {
 	if newest := r.newest(); newest != nil {
 		return newest.epochs.Last()
 	}
-	return tail.Epoch{Epoch: tail.NoEpoch}
+	return kafkafile.Epoch{Epoch: kafkafile.NoEpoch}
 }
 
 // newest returns the replica's latest report, or nil.
@@ -150,7 +150,7 @@ func (set *replicaSet) reportConflict(a, b *replica, compacted bool) (found bool
 	replaced := a.volume.succeeds(b.volume) || b.volume.succeeds(a.volume)
 	hasDivergedRecords := parted && a.manifest != nil && a.manifest.Next > from
 	lowerIsNewer := x.at.compare(y.at) > 0 && a.volume.Seen.After(b.volume.Seen)
-	beginsElsewhere := func(e tail.Epoch) bool { return e.Epoch == lower.Last().Epoch && e.Start != lower.Last().Start }
+	beginsElsewhere := func(e kafkafile.Epoch) bool { return e.Epoch == lower.Last().Epoch && e.Start != lower.Last().Start }
 	switch {
 	case twins && a.volume.Running && b.volume.Running && !moved && !replaced:
 		conflict("both are running as node " + a.volume.Node)
@@ -170,7 +170,7 @@ func (v *Volume) succeeds(old *Volume) bool {
 	return formatted && v.claimed.After(old.claimed) && !old.Seen.After(v.claimed)
 }
 
-func whyUnlinked(e tail.Epoch) string {
+func whyUnlinked(e kafkafile.Epoch) string {
 	return fmt.Sprintf("the store does not show whether leader epoch %d began at offset %d or earlier", e.Epoch, e.Start)
 }
 
@@ -180,22 +180,22 @@ func whyUnlinked(e tail.Epoch) string {
 // [0:0 1:20], but no replica has recorded these two entries together, so the result is 1:20. v may
 // have won an unclean election at 12 and then deleted its records below 20, in which case w's 12-19
 // are truncated records. A manifest with [0:0 1:20] rules that out, and the result is then zero.
-func (lin *lineage) unlinkedEpoch() tail.Epoch {
+func (lin *lineage) unlinkedEpoch() kafkafile.Epoch {
 	for i, e := range slices.Backward(lin.Epochs) {
 		if i > 0 && !lin.isLinked(e) {
 			return e
 		}
 	}
-	return tail.Epoch{}
+	return kafkafile.Epoch{}
 }
 
 // isLinked reports whether a replica has recorded an epoch together with the previous one. In a log
 // that retention has emptied, epochs without records may be in between: [0:20 1:20] and [1:20 2:20]
 // link 2:20 to the epoch 0. They must lead to the lineage's previous epoch, because [mergeEpochs] has
 // only guessed that one.
-func (lin *lineage) isLinked(e tail.Epoch) bool {
-	visited := map[tail.Epoch]bool{e: true}
-	for open := []tail.Epoch{e}; len(open) > 0; open = open[1:] {
+func (lin *lineage) isLinked(e kafkafile.Epoch) bool {
+	visited := map[kafkafile.Epoch]bool{e: true}
+	for open := []kafkafile.Epoch{e}; len(open) > 0; open = open[1:] {
 		for _, part := range lin.lists {
 			i := slices.Index(part, open[0])
 			if i <= 0 {

@@ -1,19 +1,18 @@
 package catalog
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/segment"
 )
 
 // KafkaLog has what only a log of Kafka has. Its fields are zero for other layouts.
 type KafkaLog struct {
 	// Epochs is the log's lineage, including the epochs that begin at or after its end.
-	Epochs tail.Epochs
+	Epochs kafkafile.Epochs
 	// Overwritten is set if only a query with this [Query.Point] returns these records.
 	Overwritten bool
 	// RemovedBelow is Kafka's last known log start offset. It differs from Start for a query with a seek,
@@ -54,16 +53,16 @@ func (k KafkaLog) Files() map[string][]byte {
 	if k.start.remote != nil {
 		from = k.start.remote.epochsFrom
 	}
-	var epochs tail.Epochs
+	var epochs kafkafile.Epochs
 	for i, e := range k.Epochs {
 		ended := i+1 < len(k.Epochs) && k.Epochs[i+1].Start <= from
 		if !ended && e.Start < k.log.End() && from < k.log.End() {
-			epochs = append(epochs, tail.Epoch{Epoch: e.Epoch, Start: max(e.Start, from)})
+			epochs = append(epochs, kafkafile.Epoch{Epoch: e.Epoch, Start: max(e.Start, from)})
 		}
 	}
 	files := map[string][]byte{
-		storefmt.TopicFile:       fmt.Appendf(nil, "version: 0\ntopic_id: %s", k.log.TopicID),
-		storefmt.LeaderEpochFile: FormatEpochs(epochs),
+		storefmt.TopicFile:       kafkafile.FormatTopicFile(k.log.TopicID),
+		storefmt.LeaderEpochFile: kafkafile.FormatEpochs(epochs),
 	}
 	if k.HasSnapshot() {
 		files[segment.FormatBaseOffset(k.log.Next)+snapshotSuffix] = k.snapshots.at[k.log.Next]
@@ -81,7 +80,7 @@ func (k KafkaLog) HasSnapshot() bool {
 // first offset at which they differ, or Unbounded, and whether the replica has seen the later
 // epoch.
 func (k KafkaLog) DivergesAt(checkpoint []byte) (offset uint64, newer bool) {
-	other, _ := ParseEpochs(checkpoint) // without epochs nothing differs
+	other, _ := kafkafile.ParseEpochs(checkpoint) // without epochs nothing differs
 	offset = divergence(k.Epochs, other, k.log.Compacted)
 	return offset, other.Last().Epoch > k.Epochs.Last().Epoch
 }

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
 const searchedPoints = 600
@@ -26,7 +26,7 @@ func newSearchStore(t *testing.T, change func(n int, p *clusterstate.Point)) sea
 	for n := range searchedPoints {
 		p := &clusterstate.Point{
 			State: &clusterstate.State{Cluster: "c", OffsetsTopic: "o", Topics: []clusterstate.Topic{{ID: "id"}}},
-			Ended: pointTime(n), Logs: map[string][]clusterstate.Log{"id": {{End: int64(n) + 1, Epoch: tail.NoEpoch}}},
+			Ended: pointTime(n), Logs: map[string][]clusterstate.Log{"id": {{End: int64(n) + 1, Epoch: kafkafile.NoEpoch}}},
 		}
 		change(n, p)
 		if err := clusterstate.WritePoint(t.Context(), bucket.Plain(b.Store), "", "a", p); err != nil {

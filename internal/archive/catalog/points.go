@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -19,7 +19,7 @@ type Extent struct {
 	End       uint64    // the offset after the last recovered record
 	Deleted   time.Time // see [Topic.Deleted]
 
-	lineage  tail.Epochs // the leader epochs of the log
+	lineage  kafkafile.Epochs // the leader epochs of the log
 	gaps     []Finding
 	unlinked []uint64 // as in [KafkaLog]
 }
@@ -142,7 +142,7 @@ func (e Extent) lacks(p *clusterstate.Point, existed bool) string {
 // below the start of its epoch, so the record at the end has at least that epoch. Without such a
 // record, a lower epoch proves nothing: the partition may have been idle since a clean election.
 func (e Extent) diverges(l clusterstate.Log) bool {
-	if l.Epoch == tail.NoEpoch {
+	if l.Epoch == kafkafile.NoEpoch {
 		return false
 	}
 	end := uint64(l.End)
@@ -151,7 +151,7 @@ func (e Extent) diverges(l clusterstate.Log) bool {
 		return true
 	}
 	laterEpochBefore := e.lineage.At(end-1) > l.Epoch
-	earlierEpochAfter := e.End > end && next != tail.NoEpoch && next < l.Epoch
+	earlierEpochAfter := e.End > end && next != kafkafile.NoEpoch && next < l.Epoch
 	return laterEpochBefore || earlierEpochAfter
 }
 
@@ -167,7 +167,7 @@ func (e Extent) Replaced(p *clusterstate.Point) (from uint64, ok bool) {
 		return 0, false
 	}
 	// Only the point's own epoch shows which records both logs have.
-	i := slices.IndexFunc(e.lineage, func(one tail.Epoch) bool { return one.Epoch == l.Epoch })
+	i := slices.IndexFunc(e.lineage, func(one kafkafile.Epoch) bool { return one.Epoch == l.Epoch })
 	if i < 0 || i+1 == len(e.lineage) || e.lineage[i+1].Start >= uint64(l.End) {
 		return 0, true
 	}

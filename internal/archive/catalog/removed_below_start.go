@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -40,7 +40,7 @@ func (f *ownFinder) findBelowStart() {
 	})
 	// The epochs show on which lineage these records were deleted, so they must include the last one.
 	last := m.Records[len(m.Records)-1]
-	epochs := FormatEpochs(tail.Epochs{{Epoch: f.segments.of(last).epoch, Start: last.End}})
+	epochs := kafkafile.FormatEpochs(kafkafile.Epochs{{Epoch: f.segments.of(last).epoch, Start: last.End}})
 	if slices.Contains(named, last) {
 		epochs = own.manifest.Files[storefmt.LeaderEpochFile]
 	}
@@ -78,7 +78,7 @@ func (f *ownFinder) unnamedPrivate(named []marker.Marker) (markers []marker.Mark
 	for _, s := range f.segments {
 		for _, c := range s.Copies {
 			unnamed := !isNamed[c.id] && !f.ownKept[c.id]
-			if c.own && !c.Marker.Shared() && unnamed && s.epoch != tail.NoEpoch {
+			if c.own && !c.Marker.Shared() && unnamed && s.epoch != kafkafile.NoEpoch {
 				markers = append(markers, c.Marker)
 			}
 		}

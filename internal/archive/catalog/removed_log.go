@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
@@ -94,9 +95,9 @@ func (cb *chainBuilder) reportUnlinked() {
 }
 
 // hasReplacedRecords reports whether the store has a record of an earlier epoch among an epoch's offsets.
-func (cb *chainBuilder) hasReplacedRecords(e tail.Epoch) bool {
+func (cb *chainBuilder) hasReplacedRecords(e kafkafile.Epoch) bool {
 	replaced := func(epoch int32, last uint64) bool {
-		return epoch != tail.NoEpoch && epoch < e.Epoch && last >= e.Start
+		return epoch != kafkafile.NoEpoch && epoch < e.Epoch && last >= e.Start
 	}
 	for _, s := range cb.segments {
 		if replaced(s.epoch, s.End) {

@@ -3,8 +3,8 @@ package catalog
 import (
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
 // A replica that an operator has removed differs from one that the broker has removed, because the
@@ -36,7 +36,7 @@ func (v *Volume) addRemovedManually() {
 //     because that replica's start follows the leader's.
 //
 // A restore of a volume gets no such correction, because it does not read the removed segments.
-func (set *replicaSet) brokersStart(v *Volume, first uint64, epochs tail.Epochs) uint64 {
+func (set *replicaSet) brokersStart(v *Volume, first uint64, epochs kafkafile.Epochs) uint64 {
 	if !set.removedManually || set.q.Volume != nil || set.q.TopicID == "" || len(epochs) == 0 {
 		return first
 	}
@@ -60,20 +60,22 @@ func (set *replicaSet) brokersStart(v *Volume, first uint64, epochs tail.Epochs)
 // For example, the point ends at 6000 in epoch 0. The directory is removed, and the broker creates
 // it again with [2:0]. Epoch 2 is then left out, and the lineage is [0:0].
 func (lin *lineage) undoOverwrite(point clusterstate.Log) {
-	known := point.End > 0 && point.Epoch != tail.NoEpoch
+	known := point.End > 0 && point.Epoch != kafkafile.NoEpoch
 	if !known || lin.At(uint64(point.End)-1) <= point.Epoch {
 		return
 	}
 
 	start := lin.originalStart(point.Epoch, uint64(point.End))
-	later := func(e tail.Epoch) bool { return e.Epoch > point.Epoch || (e.Epoch == point.Epoch && e.Start < start) }
-	var parts []tail.Epochs
+	later := func(e kafkafile.Epoch) bool {
+		return e.Epoch > point.Epoch || (e.Epoch == point.Epoch && e.Start < start)
+	}
+	var parts []kafkafile.Epochs
 	for _, part := range lin.lists {
 		parts = append(parts, slices.DeleteFunc(slices.Clone(part), later))
 	}
 
 	// A lineage that does not reach back to the point would allow the later records too.
-	if earlier := mergeEpochs(parts); earlier.At(uint64(point.End)-1) != tail.NoEpoch {
+	if earlier := mergeEpochs(parts); earlier.At(uint64(point.End)-1) != kafkafile.NoEpoch {
 		lin.Epochs = earlier
 		lin.overwritten = true
 	}

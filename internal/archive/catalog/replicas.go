@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -61,9 +61,9 @@ type replica struct {
 // report is what one manifest says about a replica's log.
 type report struct {
 	at        stamp
-	start     uint64      // base offset of the first segment
-	startSeen time.Time   // see [storefmt.LogState.StartSeen]
-	epochs    tail.Epochs // empty if unknown
+	start     uint64           // base offset of the first segment
+	startSeen time.Time        // see [storefmt.LogState.StartSeen]
+	epochs    kafkafile.Epochs // empty if unknown
 	compacted bool
 	atRemoval bool // the epochs were read while Kafka removed a segment, when their file may lag
 }

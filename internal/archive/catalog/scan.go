@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -53,17 +53,17 @@ func (s logObject) header(at int64) (header, error) {
 }
 
 // epochScan collects the first offset of each epoch.
-type epochScan struct{ found tail.Epochs }
+type epochScan struct{ found kafkafile.Epochs }
 
 func (e *epochScan) see(h header) {
 	if h.epoch >= 0 && (len(e.found) == 0 || h.epoch > e.found[len(e.found)-1].Epoch) {
-		e.found = append(e.found, tail.Epoch{Epoch: h.epoch, Start: h.base})
+		e.found = append(e.found, kafkafile.Epoch{Epoch: h.epoch, Start: h.base})
 	}
 }
 
 // epochsOf returns the epochs of consecutive segments. Only a few headers have to be read, because
 // epochs never decrease: all batches between two batches with the same epoch have that epoch too.
-func epochsOf(segments []logObject) (tail.Epochs, error) {
+func epochsOf(segments []logObject) (kafkafile.Epochs, error) {
 	e := &epochScan{}
 	if len(segments) == 0 {
 		return nil, nil

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -99,7 +100,7 @@ func (v *Volume) noteOmitted(omitted map[string]storefmt.Omitted) {
 	v.omitted = slices.Grow(v.omitted, len(omitted))
 	for name, o := range omitted {
 		inc, _ := marker.ParseIncarnation(o.Incarnation) // a damaged id names no manifest
-		v.omitted = append(v.omitted, omission{name, TopicID(o.TopicFile), inc})
+		v.omitted = append(v.omitted, omission{name, kafkafile.TopicID(o.TopicFile), inc})
 	}
 }
 

@@ -3,9 +3,9 @@ package catalog
 import (
 	"sync/atomic"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -23,10 +23,10 @@ type Segment struct {
 
 	// trimmedEpochs are the epochs in an upload's metadata, if they begin inside the segment. Kafka
 	// trims them at the log start offset, so only the batches have the earlier ones.
-	trimmedEpochs tail.Epochs
+	trimmedEpochs kafkafile.Epochs
 	firstBatch    uint64 // the offset at which the epochs of its batches begin; 0 if they were not read
 
-	epoch    int32  // of its last batch; tail.NoEpoch if it has none or it is unknown
+	epoch    int32  // of its last batch; kafkafile.NoEpoch if it has none or it is unknown
 	named    bool   // by a manifest
 	lost     string // why an upload of it is unusable
 	complete bool   // it is known to have all its records; only a compacted log uses this

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 )
 
 // When Kafka raises the log start offset, it trims the leader epochs there. With entries written as
@@ -161,7 +161,7 @@ func (sf *startFinder) hintedStart() (start uint64) {
 }
 
 // hints returns the epochs that hintedStart considers. None of them is empty.
-func (sf *startFinder) hints() (all []tail.Epochs) {
+func (sf *startFinder) hints() (all []kafkafile.Epochs) {
 	for _, s := range sf.segments {
 		if s.trimmedEpochs != nil {
 			all = append(all, s.trimmedEpochs)
@@ -176,7 +176,7 @@ func (sf *startFinder) hints() (all []tail.Epochs) {
 }
 
 // hint returns the epochs of the replica's manifest, unless its volume manifest is as recent.
-func (r *replica) hint() tail.Epochs {
+func (r *replica) hint() kafkafile.Epochs {
 	if r.manifest == nil {
 		return nil
 	}
@@ -201,7 +201,7 @@ func (sf *startFinder) unlistedVolume() *Volume {
 }
 
 // raiseStart raises the log start to a replica's, and reports whether that was on the lineage.
-func (sf *startFinder) raiseStart(start uint64, epochs tail.Epochs) bool {
+func (sf *startFinder) raiseStart(start uint64, epochs kafkafile.Epochs) bool {
 	if !sf.startsOnLineage(start, epochs) {
 		return false
 	}
@@ -210,14 +210,14 @@ func (sf *startFinder) raiseStart(start uint64, epochs tail.Epochs) bool {
 }
 
 // startsOnLineage reports whether the records that a replica has deleted may be those of the lineage.
-func (sf *startFinder) startsOnLineage(start uint64, epochs tail.Epochs) bool {
+func (sf *startFinder) startsOnLineage(start uint64, epochs kafkafile.Epochs) bool {
 	if start == 0 {
 		return true
 	}
 	if len(epochs) == 0 {
 		return !sf.rewoundBelow(start)
 	}
-	if before := epochs.At(start - 1); before != tail.NoEpoch {
+	if before := epochs.At(start - 1); before != kafkafile.NoEpoch {
 		return sf.lineage.MayHave(before, start-1)
 	}
 	// The replica has dropped the entry of the last deleted record, and kept only the next.
@@ -242,11 +242,11 @@ func (sf *startFinder) mayEndAt(epoch int32, offset uint64) bool {
 	if !sf.lineage.OmitsAt(epoch, offset) {
 		return false
 	}
-	omits := func(w tail.Epochs) bool {
-		i := slices.IndexFunc(w, func(e tail.Epoch) bool { return e.Epoch == following })
+	omits := func(w kafkafile.Epochs) bool {
+		i := slices.IndexFunc(w, func(e kafkafile.Epoch) bool { return e.Epoch == following })
 		return i > 0 && w[i-1].Epoch != epoch
 	}
-	trimmed := func(h tail.Epochs) bool {
+	trimmed := func(h kafkafile.Epochs) bool {
 		return h.FirstOffset() >= offset && sf.lineage.At(h.FirstOffset()) == h[0].Epoch
 	}
 	return !slices.ContainsFunc(sf.lineage.lists, omits) || slices.ContainsFunc(sf.hints(), trimmed)
@@ -272,7 +272,7 @@ func (sf *startFinder) rewoundBelow(start uint64) (rewound bool) {
 		}
 	}
 	epoch := sf.lineage.At(start - 1)
-	if since.IsZero() || epoch == tail.NoEpoch {
+	if since.IsZero() || epoch == kafkafile.NoEpoch {
 		return false
 	}
 	for _, one := range reports {

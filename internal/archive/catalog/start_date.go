@@ -3,7 +3,7 @@ package catalog
 import (
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 )
 
 // dateStart sets date and replicaReports.
@@ -32,7 +32,7 @@ func (sf *startFinder) mayPrecedeRewind(one *report) bool {
 
 	epoch := sf.lineage.At(one.start - 1)
 	hasEpoch := func(other *report) bool { return other.epochs.Last().Epoch >= epoch }
-	if epoch == tail.NoEpoch || slices.ContainsFunc(sf.reports(), hasEpoch) {
+	if epoch == kafkafile.NoEpoch || slices.ContainsFunc(sf.reports(), hasEpoch) {
 		return false
 	}
 

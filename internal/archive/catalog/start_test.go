@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -109,14 +109,14 @@ func TestPrivateCopyOfNewPartition(t *testing.T) {
 
 // A replica's epochs begin at its log start offset, but its pieces may begin earlier.
 func TestDivergenceAmongDeletedRecords(t *testing.T) {
-	trimmed := tail.Epochs{{Epoch: 1, Start: 7}}
+	trimmed := kafkafile.Epochs{{Epoch: 1, Start: 7}}
 	for _, tc := range []struct {
-		other tail.Epochs
+		other kafkafile.Epochs
 		want  uint64
 	}{
-		{tail.Epochs{{Epoch: 0, Start: 0}, {Epoch: 2, Start: 3}}, 3},
-		{tail.Epochs{{Epoch: 0, Start: 0}, {Epoch: 2, Start: 7}}, 7},
-		{tail.Epochs{{Epoch: 0, Start: 0}, {Epoch: 1, Start: 3}}, math.MaxUint64},
+		{kafkafile.Epochs{{Epoch: 0, Start: 0}, {Epoch: 2, Start: 3}}, 3},
+		{kafkafile.Epochs{{Epoch: 0, Start: 0}, {Epoch: 2, Start: 7}}, 7},
+		{kafkafile.Epochs{{Epoch: 0, Start: 0}, {Epoch: 1, Start: 3}}, math.MaxUint64},
 	} {
 		forward := trimmed.DivergesAt(tc.other)
 		backward := tc.other.DivergesAt(trimmed)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
@@ -101,7 +102,7 @@ func (cb *chainBuilder) findParts(from uint64) []*part {
 }
 
 // pieceParts returns the pieces that are on a lineage and have records from an offset on.
-func (src *sources) pieceParts(from uint64, epochs tail.Epochs, compacted bool) (parts []*part) {
+func (src *sources) pieceParts(from uint64, epochs kafkafile.Epochs, compacted bool) (parts []*part) {
 	for _, t := range slices.Concat(src.tails, src.removedTails) {
 		diverges := divergence(epochs, t.epochs, compacted)
 		for _, piece := range t.Pieces {

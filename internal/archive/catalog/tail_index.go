@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/tail"
@@ -192,7 +193,7 @@ type tailReplica struct {
 	*tail.Partition
 	backup *backup
 	view   *backupView
-	epochs tail.Epochs
+	epochs kafkafile.Epochs
 
 	replaced bool // the pieces are those of [tail.Partition.Replaced]
 }

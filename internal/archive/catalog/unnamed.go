@@ -10,8 +10,8 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -95,7 +95,7 @@ func (col *collector) addReleasedEpochs(ctx context.Context, p *probe) error {
 		return nil
 	}
 	c := &Copy{Marker: p.rec, Registration: col.registrationOf(p), upload: p.upload}
-	s := &Segment{Start: p.start, End: p.rec.End, Size: p.rec.Size, Copies: []*Copy{c}, epoch: tail.NoEpoch}
+	s := &Segment{Start: p.start, End: p.rec.End, Size: p.rec.Size, Copies: []*Copy{c}, epoch: kafkafile.NoEpoch}
 	col.epochs.note(s, p.info.Metadata)
 	if !col.scanner.selectForScan(s, col.scanner.scanFloor()) {
 		return nil

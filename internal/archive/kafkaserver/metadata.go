@@ -3,7 +3,6 @@ package kafkaserver
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"maps"
 	"slices"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/internal/archive/follow"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 )
 
 const (
@@ -21,11 +21,8 @@ const (
 )
 
 // topicID converts a topic id from Kafka's notation. The result is zero if it is invalid.
-func topicID(text string) (id [16]byte) {
-	raw, err := base64.RawURLEncoding.DecodeString(text)
-	if err == nil && len(raw) == len(id) {
-		id = [16]byte(raw)
-	}
+func topicID(text string) [16]byte {
+	id, _ := kafkafile.ParseID(text)
 	return id
 }
 

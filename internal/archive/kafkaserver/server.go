@@ -2,7 +2,6 @@ package kafkaserver
 
 import (
 	"context"
-	"encoding/base64"
 	"fmt"
 	"log/slog"
 	"net"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/tierfs/tierfs/internal/archive/follow"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkawire"
 )
 
@@ -221,7 +221,7 @@ func (s *session) requestedTopic(topics *follow.Topics, name string, id [16]byte
 	unknown := kerr.UnknownTopicOrPartition
 	if id != [16]byte{} {
 		name, unknown = "", kerr.UnknownTopicID
-		if t := topics.WithID(base64.RawURLEncoding.EncodeToString(id[:])); t != nil {
+		if t := topics.WithID(kafkafile.FormatID(id)); t != nil {
 			name = t.Name
 		}
 	}

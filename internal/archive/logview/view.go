@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 )
 
 var (
@@ -78,7 +78,7 @@ type Position struct {
 	// End is the offset after the last record, which clients know as the high watermark.
 	End uint64
 
-	epochs tail.Epochs
+	epochs kafkafile.Epochs
 	stable *atomic.Uint64 // the highest last stable offset that was reported
 }
 
@@ -161,9 +161,9 @@ func (v *View) continueFrom(before Position) {
 //
 // They agree up to their last common epoch, even if it seems to begin at different offsets. Kafka
 // raises that offset when it deletes records, so [0:0 2:10] may be followed by [0:0 2:12].
-func divergence(a, b tail.Epochs) uint64 {
+func divergence(a, b kafkafile.Epochs) uint64 {
 	for i, e := range slices.Backward(a) {
-		j := slices.IndexFunc(b, func(other tail.Epoch) bool { return other.Epoch == e.Epoch })
+		j := slices.IndexFunc(b, func(other kafkafile.Epoch) bool { return other.Epoch == e.Epoch })
 		if j >= 0 {
 			return a[i:].DivergesAt(b[j:])
 		}

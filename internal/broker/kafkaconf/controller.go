@@ -2,7 +2,6 @@ package kafkaconf
 
 import (
 	"bytes"
-	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -11,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -65,12 +65,12 @@ func IsController(dir fs.FS) (bool, error) {
 // isDynamicVoter reports whether the newest metadata snapshot lists the node as a voter. An entry of
 // that list begins with the node id, as 4 bytes, and the 16 bytes of the directory id.
 func isDynamicVoter(dir fs.FS, about map[string]string) (bool, error) {
-	node, nodeErr := strconv.ParseUint(NodeOf(about), 10, 32)
-	id, idErr := base64.RawURLEncoding.DecodeString(about["directory.id"])
-	if errors.Join(nodeErr, idErr) != nil || len(id) != 16 {
+	node, err := strconv.ParseUint(NodeOf(about), 10, 32)
+	id, ok := kafkafile.ParseID(about["directory.id"])
+	if err != nil || !ok {
 		return false, nil // a dynamic quorum requires both ids
 	}
-	entry := append(binary.BigEndian.AppendUint32(nil, uint32(node)), id...)
+	entry := append(binary.BigEndian.AppendUint32(nil, uint32(node)), id[:]...)
 
 	snapshots, _ := fs.Glob(dir, metadataLog+"/*.checkpoint") // the pattern is valid
 	if len(snapshots) == 0 {

@@ -1,11 +1,11 @@
 package kafkaconf
 
 import (
-	"encoding/base64"
 	"fmt"
 	"regexp"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/base/text"
 )
 
@@ -45,7 +45,7 @@ func NamedTopics(values []string) (topics []string) {
 type topicList struct{ ids, onlyInSync map[string]string }
 
 func (t topicList) addID(topic, id string) error {
-	if raw, err := base64.RawURLEncoding.DecodeString(id); topic == "" || err != nil || len(raw) != 16 {
+	if _, ok := kafkafile.ParseID(id); topic == "" || !ok {
 		return fmt.Errorf("topic %q has the id %q: use TOPIC=ID, with the id as kafka-topics.sh --describe prints it", topic, id)
 	}
 	if other, ok := t.ids[topic]; ok && other != id {

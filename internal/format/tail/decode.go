@@ -12,6 +12,7 @@ import (
 	"github.com/klauspost/compress/flate" // decompresses faster than the standard library
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/codec"
 )
 
@@ -149,9 +150,9 @@ func (d *decoder) partition(p *Partition, written int64) {
 	p.TopicID = d.string(colNames)
 	p.Removed = d.time(colEpochs)
 	p.Epochs = p.Epochs[:0]
-	var e Epoch
+	var e kafkafile.Epoch
 	for n := d.uint(colEpochs); n > 0 && d.err == nil; n-- {
-		e = Epoch{e.Epoch + int32(d.int(colEpochs)), d.delta(colEpochs, e.Start)}
+		e = kafkafile.Epoch{Epoch: e.Epoch + int32(d.int(colEpochs)), Start: d.delta(colEpochs, e.Start)}
 		p.Epochs = append(p.Epochs, e)
 	}
 	p.Start = d.uint(colOffsets)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 )
 
 const (
@@ -168,7 +170,7 @@ func (e *encoder) partition(p *Partition, written int64) {
 	e.string(colNames, p.TopicID)
 	e.time(colEpochs, p.Removed)
 	e.uint(colEpochs, uint64(len(p.Epochs)))
-	var before Epoch
+	var before kafkafile.Epoch
 	for _, one := range p.Epochs {
 		e.int(colEpochs, int64(one.Epoch)-int64(before.Epoch))
 		e.delta(colEpochs, one.Start, before.Start)

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 )
 
 // Removal has pieces whose records Kafka has removed from a replica.
@@ -21,7 +23,7 @@ type Removal struct {
 	Start uint64
 	// LostEpochs is nil unless an election or a damaged disk has lost the records, and the broker has used
 	// their offsets again. It is then the leader epochs that the log had before.
-	LostEpochs Epochs
+	LostEpochs kafkafile.Epochs
 }
 
 // A removal is encoded as a removed replica whose topic id has the form ID:KIND:UNTIL, which no topic

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/objread"
 )
@@ -107,8 +108,8 @@ const (
 type Partition struct {
 	Name    string // of the directory, such as "orders-0"
 	TopicID string
-	Epochs  Epochs // the leader epochs, with which all pieces agree
-	Start   uint64 // the log start offset; the first piece may begin before it
+	Epochs  kafkafile.Epochs // the leader epochs, with which all pieces agree
+	Start   uint64           // the log start offset; the first piece may begin before it
 	// Uploaded is the offset up to which the volume's segments are uploaded without a gap. It may be
 	// lower for a compacted log, to make the other replicas store their records.
 	Uploaded uint64
@@ -142,7 +143,7 @@ type Piece struct {
 	// The piece has all batches that the replica had from the offset From to before the offset Next.
 	// In a compacted log the first batch may begin after From, and the last may end before Next-1.
 	From, Next   uint64
-	Epoch        int32 // leader epoch of the last batch, or [NoEpoch]
+	Epoch        int32 // leader epoch of the last batch, or [kafkafile.NoEpoch]
 	MaxTimestamp int64 // in microseconds, a multiple of 1,000; 0 if no batch has a timestamp
 	Level        uint8 // how many merges have rewritten its oldest bytes
 	// NoTransactions is set if the piece is known to have neither transactional records nor markers.

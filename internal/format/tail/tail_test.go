@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/tail"
@@ -41,7 +42,7 @@ func randomIndex(seed uint64, partitions int) *tail.Index {
 		for j := range r.IntN(5) {
 			from := next + r.Uint64N(2)
 			next = from + 1 + r.Uint64N(1000)
-			p.Epochs = append(p.Epochs, tail.Epoch{Epoch: int32(3 * j), Start: from})
+			p.Epochs = append(p.Epochs, kafkafile.Epoch{Epoch: int32(3 * j), Start: from})
 			p.Pieces = append(p.Pieces, tail.Piece{
 				Pack: packs[r.IntN(3)], Position: r.Int64N(1 << 30), Size: 1 + r.Int64N(1<<30), From: from, Next: next,
 				Epoch: r.Int32N(9) - 1, MaxTimestamp: r.Int64() / 1000 * 1000, Level: uint8(r.IntN(256)), NoTransactions: from%2 == 0,

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 )
@@ -104,7 +105,7 @@ func (c *Client) Describe(ctx context.Context, topics []string) (*Cluster, error
 			partitions[i] = Replicas{p.Leader, p.Replicas, p.ISR}
 		}
 		cluster.Topics[kafkaconn.String(t.Topic)] = partitions
-		cluster.TopicIDs[kafkaconn.String(t.Topic)] = kafkaconn.TopicID(t.TopicID)
+		cluster.TopicIDs[kafkaconn.String(t.Topic)] = kafkafile.FormatID(t.TopicID)
 	}
 	return cluster, nil
 }

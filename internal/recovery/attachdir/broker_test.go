@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/bucket"
@@ -235,7 +236,7 @@ func (b *broker) writeLog(name string, h modelLog, sealed int, start uint64) {
 // writeTail stores batches as the volume's tail of a partition.
 func (b *broker) writeTail(name string, h modelLog, from int, start uint64) {
 	b.t.Helper()
-	p := tailtest.Partition{Partition: tail.Partition{Name: name, TopicID: oldTopicID, Epochs: tail.Epochs{{Epoch: sourceEpoch, Start: start}}, Start: start}}
+	p := tailtest.Partition{Partition: tail.Partition{Name: name, TopicID: oldTopicID, Epochs: kafkafile.Epochs{{Epoch: sourceEpoch, Start: start}}, Start: start}}
 	if from < len(h) {
 		p.Data = [][]byte{h[from:].encode(sourceEpoch)}
 	}

@@ -10,13 +10,13 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/layout"
@@ -138,7 +138,7 @@ func (d *directory) adjust(ctx context.Context, _ *catalog.Reader, r *seed.Reque
 		return start <= d.start || start >= d.end
 	})
 	m.Files = map[string][]byte{
-		storefmt.LeaderEpochFile:                          catalog.FormatEpochs(tail.Epochs{{Epoch: 0, Start: d.start}}),
+		storefmt.LeaderEpochFile:                          kafkafile.FormatEpochs(kafkafile.Epochs{{Epoch: 0, Start: d.start}}),
 		segment.FormatBaseOffset(m.Next) + snapshotSuffix: kafkalog.EmptySnapshot(),
 	}
 	records := make(storefmt.Markers, len(d.whole))

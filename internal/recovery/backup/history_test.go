@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/backup/backuptest"
 )
@@ -92,7 +92,7 @@ func (k *keeper) retention() {
 
 // expireAtRestart leaves only a new leader epoch, and none of the files that retention removes.
 func (k *keeper) expireAtRestart() {
-	k.part().Epochs = tail.Epochs{{Epoch: 2, Start: k.part().End}}
+	k.part().Epochs = kafkafile.Epochs{{Epoch: 2, Start: k.part().End}}
 	k.unlinked = true
 }
 

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
@@ -46,11 +46,11 @@ func TestCostOfLeaderEpochs(t *testing.T) {
 		for i := range replicas {
 			p := tail.Partition{Name: fmt.Sprint("events-", i), TopicID: "t"}
 			for epoch := range int32(epochs) { // 156 of them have about 50 GiB of records of 1 KiB
-				p.Epochs = append(p.Epochs, tail.Epoch{Epoch: epoch, Start: p.Watermark})
+				p.Epochs = append(p.Epochs, kafkafile.Epoch{Epoch: epoch, Start: p.Watermark})
 				p.Watermark += random.Uint64N(700_000)
 			}
 			index.Partitions = append(index.Partitions, p)
-			manifest.Logs[p.Name] = storefmt.LogState{Files: map[string][]byte{storefmt.LeaderEpochFile: catalog.FormatEpochs(p.Epochs)}}
+			manifest.Logs[p.Name] = storefmt.LogState{Files: map[string][]byte{storefmt.LeaderEpochFile: kafkafile.FormatEpochs(p.Epochs)}}
 		}
 
 		ofManifest, err := storefmt.EncodeManifest(manifest)

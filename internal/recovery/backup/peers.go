@@ -9,6 +9,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -65,7 +66,7 @@ type excerpt struct {
 
 // peerReplica is a current replica of a peer.
 type peerReplica struct {
-	epochs                     tail.Epochs
+	epochs                     kafkafile.Epochs
 	start, uploaded, watermark uint64
 	pieces                     spans
 	removed, cleaned           spans // the pieces in its history
@@ -77,7 +78,7 @@ func (p peerReplica) reached(r *replica, watermark uint64) bool {
 		return watermark == 0
 	}
 	own, other := r.Epochs.At(watermark-1), p.epochs.At(watermark-1)
-	return own == other || own == tail.NoEpoch || other == tail.NoEpoch
+	return own == other || own == kafkafile.NoEpoch || other == kafkafile.NoEpoch
 }
 
 // refreshPeers reads the indexes that have changed. After an error a peer keeps its last known

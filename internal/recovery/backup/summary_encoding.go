@@ -6,6 +6,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
@@ -83,9 +84,9 @@ func (p peerReplica) appendTo(b []byte) []byte {
 	return b
 }
 
-func appendEpochs(b []byte, epochs tail.Epochs) []byte {
+func appendEpochs(b []byte, epochs kafkafile.Epochs) []byte {
 	b = tail.AppendVarints(b, uint64(len(epochs)))
-	var previous tail.Epoch
+	var previous kafkafile.Epoch
 	for _, e := range epochs {
 		b = tail.AppendVarints(b, uint64(e.Epoch-previous.Epoch), e.Start-previous.Start)
 		previous = e
@@ -93,11 +94,11 @@ func appendEpochs(b []byte, epochs tail.Epochs) []byte {
 	return b
 }
 
-func hashEpochs(epochs tail.Epochs) uint64 { return xxh3.Hash(appendEpochs(nil, epochs))>>8 | 1 }
+func hashEpochs(epochs kafkafile.Epochs) uint64 { return xxh3.Hash(appendEpochs(nil, epochs))>>8 | 1 }
 
 // decodeReplica is the inverse of appendTo. omitted is the hash of the epochs that p lacks, or 0.
 func decodeReplica(in *tail.Varints) (p peerReplica, omitted uint64) {
-	var e tail.Epoch
+	var e kafkafile.Epoch
 	for range in.Count() {
 		e.Epoch += int32(in.Next())
 		e.Start += in.Next()
@@ -117,11 +118,11 @@ func decodeReplica(in *tail.Varints) (p peerReplica, omitted uint64) {
 }
 
 // restoreEpochs inserts the omitted epochs from one of the known lists, and reports whether it could.
-func (p *peerReplica) restoreEpochs(omitted uint64, known ...tail.Epochs) bool {
+func (p *peerReplica) restoreEpochs(omitted uint64, known ...kafkafile.Epochs) bool {
 	if omitted == 0 || len(p.epochs) < 2 {
 		return omitted == 0
 	}
-	outside := func(e tail.Epoch) bool { return e.Epoch <= p.epochs[0].Epoch || e.Epoch >= p.epochs[1].Epoch }
+	outside := func(e kafkafile.Epoch) bool { return e.Epoch <= p.epochs[0].Epoch || e.Epoch >= p.epochs[1].Epoch }
 	for _, candidate := range known {
 		between := slices.DeleteFunc(slices.Clone(candidate), outside)
 		if hashEpochs(between) == omitted {

@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
 func FuzzSection(f *testing.F) {
 	p := tail.Partition{Name: "a-0", TopicID: "t", Start: 9, Uploaded: 5, Watermark: 20, Pieces: []tail.Piece{{From: 5, Next: 8}, {From: 12, Next: 30}}}
 	for i := range 6 {
-		p.Epochs = append(p.Epochs, tail.Epoch{Epoch: int32(2 * i), Start: uint64(9 + i)})
+		p.Epochs = append(p.Epochs, kafkafile.Epoch{Epoch: int32(2 * i), Start: uint64(9 + i)})
 	}
 	x := &tail.Index{Volume: "v", Partitions: []tail.Partition{p}, History: []tail.Removal{
 		{Name: "a-0", TopicID: "t", Pieces: []tail.Piece{{From: 0, Next: 2}}},

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -251,11 +251,11 @@ func (t *Tiered) Lineage(name string) (h Lineage, err error) {
 	}
 	defer unix.Close(dir)
 	files, err := t.Volume.Table.LogFiles(dir)
-	h.TopicID = catalog.TopicID(files[storefmt.TopicFile])
+	h.TopicID = kafkafile.TopicID(files[storefmt.TopicFile])
 	if err != nil || len(files[storefmt.LeaderEpochFile]) == 0 {
 		return h, err
 	}
-	h.Epochs, err = catalog.ParseEpochs(files[storefmt.LeaderEpochFile])
+	h.Epochs, err = kafkafile.ParseEpochs(files[storefmt.LeaderEpochFile])
 	if err != nil {
 		return h, fmt.Errorf("%s: %w", storefmt.LeaderEpochFile, err)
 	}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 )
 
 var (
@@ -49,7 +49,7 @@ type Identity struct {
 // Lineage identifies the records of a log.
 type Lineage struct {
 	TopicID string // empty if the broker has not written it
-	Epochs  tail.Epochs
+	Epochs  kafkafile.Epochs
 }
 
 // Log is a snapshot of one replica.

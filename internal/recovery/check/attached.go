@@ -7,7 +7,7 @@ import (
 	"path"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -103,7 +103,7 @@ func (r *repairer) withoutOtherTopics(dir int, candidates []marker.Marker) (kept
 			if err != nil {
 				return nil, fmt.Errorf("look for %s: %w", reg.Key(rec, storefmt.LogSuffix), err)
 			}
-			if topic := info.Metadata[layout.TopicIDKey]; topic != "" && topic != catalog.TopicID(about) {
+			if topic := info.Metadata[layout.TopicIDKey]; topic != "" && topic != kafkafile.TopicID(about) {
 				continue
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/summary"
@@ -140,7 +141,7 @@ func (c *capture) listTopics(ctx context.Context, names []string) (listing, erro
 	for _, t := range resp.Topics {
 		switch name, err := kafkaconn.String(t.Topic), kerr.ErrorForCode(t.ErrorCode); {
 		case name == "__consumer_offsets" && t.TopicID != [16]byte{}:
-			l.offsetsTopic = kafkaconn.TopicID(t.TopicID)
+			l.offsetsTopic = kafkafile.FormatID(t.TopicID)
 		case t.IsInternal, errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.InvalidTopicException):
 		case err != nil:
 			l.errors[name] = err
@@ -154,7 +155,7 @@ func (c *capture) listTopics(ctx context.Context, names []string) (listing, erro
 }
 
 func (l listing) add(t kmsg.MetadataResponseTopic, untiered bool) {
-	name, id := kafkaconn.String(t.Topic), kafkaconn.TopicID(t.TopicID)
+	name, id := kafkaconn.String(t.Topic), kafkafile.FormatID(t.TopicID)
 	var assignments []assignment
 	for _, p := range t.Partitions {
 		assignments = append(assignments, assignment{p.Partition, p.Replicas})
@@ -295,7 +296,7 @@ func offsetsOf(g kmsg.OffsetFetchResponseGroup, l listing) (offsets []clustersta
 	for _, t := range g.Topics {
 		name := t.Topic
 		if t.TopicID != [16]byte{} {
-			name = l.names[kafkaconn.TopicID(t.TopicID)]
+			name = l.names[kafkafile.FormatID(t.TopicID)]
 		}
 		topic, listed := l.topics[name]
 		if !listed {

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/realignment"
 )
@@ -37,7 +37,7 @@ func TestReplicationFactor(t *testing.T) {
 
 				journal := realignment.Journal{Store: bucket.Plain(w.store), Cluster: "c"}
 				in := realignment.Intent{
-					Topic: "orders", TopicID: kafkaconn.TopicID(w.kafka.TopicInfo("orders").TopicID),
+					Topic: "orders", TopicID: kafkafile.FormatID(w.kafka.TopicInfo("orders").TopicID),
 					Replicas: []int32{0, 1}, Replace: []int32{1}, Spare: new(int32(2)),
 				}
 				if c.intent == "damaged" {

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -64,7 +64,7 @@ func startOffsetsOf(g kmsg.DescribeShareGroupOffsetsResponseGroup, previous []cl
 
 	for _, t := range g.Topics {
 		for _, p := range t.Partitions {
-			o := clusterstate.Offset{TopicID: kafkaconn.TopicID(t.TopicID), Partition: p.Partition, Offset: p.StartOffset}
+			o := clusterstate.Offset{TopicID: kafkafile.FormatID(t.TopicID), Partition: p.Partition, Offset: p.StartOffset}
 			if p.ErrorCode != 0 || p.StartOffset < 0 {
 				o.Offset = -1
 				if i, found := slices.BinarySearchFunc(previous, o, clusterstate.CompareOffsets); found {

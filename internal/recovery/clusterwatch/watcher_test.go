@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/keyring"
@@ -29,7 +29,7 @@ func TestSavesChangesAndRefreshes(t *testing.T) {
 		var published *clusterstate.State
 		w.Subscribe(func(s *clusterstate.State) { published = s })
 		first := w.next()
-		w.checkOrders(first, kafkaconn.TopicID(w.kafka.TopicInfo("orders").TopicID), false)
+		w.checkOrders(first, kafkafile.FormatID(w.kafka.TopicInfo("orders").TopicID), false)
 		if s := w.Status(); len(first.Topics) != 1 || first.Failures != nil || published != w.Latest() || s.Err != nil || s.Groups != 1 || s.Saved.IsZero() {
 			w.t.Errorf("state %+v, status %+v", first, s)
 		}
@@ -255,7 +255,7 @@ func TestNewDirectoryInTheSameCluster(t *testing.T) {
 // franz-go leaves a topic's name empty, and sets an error, if it cannot resolve the topic's id.
 func TestUnresolvedTopicID(t *testing.T) {
 	listed := [16]byte{1}
-	l := listing{topics: map[string]clusterstate.Topic{"orders": {ID: kafkaconn.TopicID(listed)}}, names: map[string]string{kafkaconn.TopicID(listed): "orders"}}
+	l := listing{topics: map[string]clusterstate.Topic{"orders": {ID: kafkafile.FormatID(listed)}}, names: map[string]string{kafkafile.FormatID(listed): "orders"}}
 	for _, id := range [][16]byte{listed, {2}} {
 		_, err := offsetsOf(kmsg.OffsetFetchResponseGroup{Topics: []kmsg.OffsetFetchResponseGroupTopic{{
 			TopicID: id, Partitions: []kmsg.OffsetFetchResponseGroupTopicPartition{{Offset: 7, ErrorCode: kerr.UnknownTopicID.Code}},
@@ -348,7 +348,7 @@ func TestRandomScenarios(t *testing.T) {
 	for seed := range uint64(5) {
 		inWorld(t, func(w *world) {
 			random := rand.New(rand.NewPCG(seed, 0))
-			current := func() string { return kafkaconn.TopicID(w.kafka.TopicInfo("orders").TopicID) }
+			current := func() string { return kafkafile.FormatID(w.kafka.TopicInfo("orders").TopicID) }
 			committed, want := int64(7), map[string]int64{}
 			for step := range int64(25) {
 				switch random.IntN(4) {

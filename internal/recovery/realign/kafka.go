@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 )
 
@@ -112,7 +113,7 @@ func (c *Client) describe(ctx context.Context, broker int32, topic string) (*met
 		racks[b.NodeID] = kafkaconn.String(b.Rack)
 	}
 	for _, t := range resp.Topics {
-		name, id := kafkaconn.String(t.Topic), kafkaconn.TopicID(t.TopicID)
+		name, id := kafkaconn.String(t.Topic), kafkafile.FormatID(t.TopicID)
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return nil, fmt.Errorf("describe the topic %s: %w", name, err)
 		}

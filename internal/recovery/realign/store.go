@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/overview"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/replica"
@@ -61,7 +62,7 @@ func (v *view) manifest(ctx context.Context, broker int32, p *partition) (newest
 		case errors.Is(err, objstore.ErrNotFound):
 		case err != nil:
 			return nil, fmt.Errorf("read %s: %w", key, err)
-		case len(m.Records) == 0, catalog.TopicID(m.Files[storefmt.TopicFile]) != p.topicID:
+		case len(m.Records) == 0, kafkafile.TopicID(m.Files[storefmt.TopicFile]) != p.topicID:
 		case newest == nil || m.Written.After(newest.Written):
 			newest = &m
 		}
@@ -80,7 +81,7 @@ func (v *view) sealedEnd(ctx context.Context, partition, topicID string, brokers
 				return 0, fmt.Errorf("read %s: %w", key, err)
 			}
 
-			if log := m.Logs[partition]; catalog.TopicID(log.Files[storefmt.TopicFile]) == topicID {
+			if log := m.Logs[partition]; kafkafile.TopicID(log.Files[storefmt.TopicFile]) == topicID {
 				end = max(end, log.Active)
 			}
 		}

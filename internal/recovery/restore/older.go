@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -63,7 +64,7 @@ func (r kafka) compareLocal(l *catalog.Reader) (*localLog, error) {
 		return nil, err
 	}
 	local := &localLog{
-		topicID: catalog.TopicID(metadata), first: slices.Min(append(starts, active)),
+		topicID: kafkafile.TopicID(metadata), first: slices.Min(append(starts, active)),
 		end: active, unknownTopicID: l.TopicID == "",
 	}
 	if local.otherTopic(l.Log) {
@@ -118,7 +119,7 @@ func findLostFiles(dir int, l *catalog.Log, epochFile []byte) (lost bool, remove
 	}
 
 	// Retention also trims the leader epochs. Only a mount records a removal in the state.
-	epochs, _ := catalog.ParseEpochs(epochFile)
+	epochs, _ := kafkafile.ParseEpochs(epochFile)
 	lacksFirst := len(epochs) > 0 && max(l.Start, epochs[0].Start) < first
 	state, _ := backing.ReadPartition(dir)
 	isUnexplained := state.RemovedManually && len(removed) == 0

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/volume/disk"
@@ -229,7 +230,7 @@ func viewOf(resp *kmsg.MetadataResponse, node int32, zooKeeper bool) *view {
 			v.errors[topic] = fmt.Errorf("topic %s: %w", topic, err)
 			continue
 		}
-		id := kafkaconn.TopicID(t.TopicID)
+		id := kafkafile.FormatID(t.TopicID)
 		for _, p := range t.Partitions {
 			inSync := p.Leader == node || slices.Contains(p.ISR, node)
 			a := assignment{

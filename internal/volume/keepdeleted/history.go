@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -37,7 +38,7 @@ type historyKey struct {
 }
 
 func keyOf(m *storefmt.FinalManifest) historyKey {
-	topicID := catalog.TopicID(m.Manifest.Files[storefmt.TopicFile])
+	topicID := kafkafile.TopicID(m.Manifest.Files[storefmt.TopicFile])
 	return historyKey{storefmt.HashPartition(topicID, m.Manifest.Path), m.History.Cleaned}
 }
 
@@ -145,7 +146,7 @@ func (k *Keeper) addToHistory(cluster string, all storefmt.Manifest, uploads sto
 	}
 	removed := storefmt.Manifest{Path: all.Path, Layout: all.Layout, Files: all.Files, Registry: all.Registry, Records: uploads}
 	k.Note(Removal{Cluster: cluster, Manifest: removed, Next: next})
-	k.Persist(storefmt.HashPartition(catalog.TopicID(all.Files[storefmt.TopicFile]), all.Path))
+	k.Persist(storefmt.HashPartition(kafkafile.TopicID(all.Files[storefmt.TopicFile]), all.Path))
 }
 
 // Persist durably saves the noted removals of a partition. The caller does so before a removed

@@ -3,8 +3,7 @@ package keepdeleted
 import (
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 )
 
 // maxTrimmedEpochs is the number of lists that a history manifest keeps, so it bounds the leader
@@ -20,8 +19,8 @@ const maxTrimmedEpochs = 100
 //     "0:20,1:20".
 func TrimmedEpochs(older, newer []byte) string {
 	// A damaged version counts as empty.
-	before, _ := catalog.ParseEpochs(older)
-	after, _ := catalog.ParseEpochs(newer)
+	before, _ := kafkafile.ParseEpochs(older)
+	after, _ := kafkafile.ParseEpochs(newer)
 	if len(before) == 0 {
 		return ""
 	}
@@ -29,7 +28,7 @@ func TrimmedEpochs(older, newer []byte) string {
 	trimmed := before
 	if len(after) > 0 {
 		first := after[0]
-		trimmed = slices.DeleteFunc(slices.Clone(before), func(e tail.Epoch) bool { return e.Epoch > first.Epoch })
+		trimmed = slices.DeleteFunc(slices.Clone(before), func(e kafkafile.Epoch) bool { return e.Epoch > first.Epoch })
 		succeedsEmptyEpoch := first.Epoch > before.Last().Epoch && first.Start == before.Last().Start
 		if succeedsEmptyEpoch && first.Start > 0 {
 			trimmed = append(trimmed, first)
@@ -39,5 +38,5 @@ func TrimmedEpochs(older, newer []byte) string {
 	if len(trimmed) < 2 {
 		return ""
 	}
-	return catalog.FormatEpochList(trimmed)
+	return kafkafile.FormatEpochList(trimmed)
 }

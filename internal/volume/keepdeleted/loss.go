@@ -3,7 +3,7 @@ package keepdeleted
 import (
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -44,7 +44,7 @@ func (k *Keeper) Keep(l Loss, remove func() error) error {
 	if remove == nil {
 		remove = func() error { return nil }
 	}
-	if catalog.TopicID(l.Manifest.Files[storefmt.TopicFile]) == "" {
+	if kafkafile.TopicID(l.Manifest.Files[storefmt.TopicFile]) == "" {
 		return remove()
 	}
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/layout"
@@ -65,7 +66,7 @@ func (l *LogFiles) Unpin() { l.topic.unpin() }
 
 // InheritTopicID offers a topic id from before this process, in case the disk has lost it.
 func (l *LogFiles) InheritTopicID(id string) {
-	l.topic.inherit(storefmt.TopicFile, []byte(topicFileHeader+id), false)
+	l.topic.inherit(storefmt.TopicFile, kafkafile.FormatTopicFile(id), false)
 }
 
 // Inherit offers the files of a stored manifest, in case the disk has lost them. If they are known to be

@@ -7,10 +7,9 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
-	"strings"
 	"sync/atomic"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/disk"
@@ -99,12 +98,12 @@ func parseVersion(name string, content []byte) *version {
 	v := &version{}
 	switch name {
 	case storefmt.TopicFile:
-		v.content = intactTopicFile(content)
-		v.id = catalog.TopicID(v.content)
+		v.content = kafkafile.IntactTopicFile(content)
+		v.id = kafkafile.TopicID(v.content)
 	case storefmt.LeaderEpochFile:
-		epochs, err := catalog.ParseEpochs(content)
+		epochs, err := kafkafile.ParseEpochs(content)
 		if err == nil && bytes.HasSuffix(content, []byte("\n")) {
-			v.content = catalog.FormatEpochs(epochs)
+			v.content = kafkafile.FormatEpochs(epochs)
 		}
 	case storefmt.MetaFile:
 		v.content, v.id = intactMeta(content)
@@ -115,28 +114,6 @@ func parseVersion(name string, content []byte) *version {
 	}
 	v.pinned = v.id != ""
 	return v
-}
-
-const (
-	topicFileHeader = "version: 0\ntopic_id: "
-	topicIDLength   = 22 // 16 bytes in base64
-	base64URL       = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
-)
-
-// intactTopicFile returns a partition.metadata without what was appended to it, or nil. Kafka writes no
-// newline after the id, so only its length shows where it ends.
-func intactTopicFile(content []byte) []byte {
-	id, hasHeader := strings.CutPrefix(strings.TrimSpace(string(content)), topicFileHeader)
-	appended := len(id) > topicIDLength
-	id = id[:min(len(id), topicIDLength)]
-
-	switch {
-	case !hasHeader || strings.Trim(id, base64URL) != "":
-		return nil
-	case appended:
-		return []byte(topicFileHeader + id)
-	}
-	return content
 }
 
 // intactMeta returns the lines of a meta.properties up to the first one that is binary or has a key without

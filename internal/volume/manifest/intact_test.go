@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
 // FuzzParseVersion checks that the intact part of any content is itself intact, because it is stored in
 // manifests and parsed again by the next mount.
 func FuzzParseVersion(f *testing.F) {
-	f.Add([]byte(topicFileHeader + "AAAAAAAAAAAAAAAAAAAAAQappended"))
+	f.Add(kafkafile.FormatTopicFile("AAAAAAAAAAAAAAAAAAAAAQappended"))
 	f.Add([]byte("0\n2\n0 0\n3 100\n"))
 	f.Add([]byte("#\n#comment\ncluster.id=c\nnode.id=1\n\x00\x00"))
 

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
@@ -128,7 +128,7 @@ func (dt *deletedTopics) addDirectory(l *keepdeleted.Loss, p *Partition) error {
 	// After a DeleteRecords call, Kafka takes up to a minute to write the new log start offset to its
 	// checkpoint, but at once moves the first leader epoch there. The first epoch also begins too late
 	// if an operator once deleted the epoch file, so it counts only while it is newer than the checkpoint.
-	epochs, _ := catalog.ParseEpochs(m.Files[storefmt.LeaderEpochFile])
+	epochs, _ := kafkafile.ParseEpochs(m.Files[storefmt.LeaderEpochFile])
 	if len(epochs) > 0 && !sys.ModTime(dir, storefmt.LeaderEpochFile).Before(sys.ModTime(dt.disk.Root, storefmt.LogStartFile)) {
 		l.Start = max(l.Start, epochs[0].Start)
 	}

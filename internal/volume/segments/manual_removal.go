@@ -3,8 +3,8 @@ package segments
 import (
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
@@ -96,7 +96,7 @@ func (dt *deletedTopics) keepManual(p *Partition) {
 func (dt *deletedTopics) keep(loss keepdeleted.Loss, remains *Partition) {
 	_ = dt.deleted.Keep(loss, nil) // returns only the function's error
 	if remains != nil {
-		dt.markRemoved(remains, catalog.TopicID(loss.Manifest.Files[storefmt.TopicFile]), true)
+		dt.markRemoved(remains, kafkafile.TopicID(loss.Manifest.Files[storefmt.TopicFile]), true)
 	}
 }
 

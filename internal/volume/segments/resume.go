@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
@@ -105,7 +105,7 @@ func (s *dirScan) noteFound(d Dir, path string, starts []uint64) {
 
 // foundOf returns the sorted base offsets that the disk has of a stored log.
 func (s *Scanner) foundOf(name layout.Partition, log storefmt.LogState) []uint64 {
-	renamed := foundLog{name, catalog.TopicID(log.Files[storefmt.TopicFile])}
+	renamed := foundLog{name, kafkafile.TopicID(log.Files[storefmt.TopicFile])}
 	starts := slices.Concat(s.found[foundLog{name: name}], s.found[renamed])
 	slices.Sort(starts)
 	return slices.Compact(starts)
@@ -194,7 +194,7 @@ func hasAll(found []uint64, log storefmt.LogState) bool {
 
 // isOtherTopic reports whether a partition, which may be nil, has another topic id than a stored log.
 func isOtherTopic(p *Partition, log storefmt.LogState) bool {
-	return p != nil && p.TopicID() != "" && p.TopicID() != catalog.TopicID(log.Files[storefmt.TopicFile])
+	return p != nil && p.TopicID() != "" && p.TopicID() != kafkafile.TopicID(log.Files[storefmt.TopicFile])
 }
 
 // skipIfRefused calls read. It reports and drops the error for an object that a working store refuses,
@@ -237,7 +237,7 @@ func (dt *deletedTopics) compareLog(ctx context.Context, stored *storefmt.Volume
 	otherTopic := isOtherTopic(p, log)
 	lostTail := len(m.Records) == 0 && (len(found) == 0 || otherTopic)
 	onlyCleaned := len(lost) == 0 && !lostTail && m.Compacted && dt.table.scanner.rewritten[path]
-	if catalog.TopicID(log.Files[storefmt.TopicFile]) == "" || (len(lost) == 0 && !lostTail && !onlyCleaned) {
+	if kafkafile.TopicID(log.Files[storefmt.TopicFile]) == "" || (len(lost) == 0 && !lostTail && !onlyCleaned) {
 		return nil
 	}
 
@@ -290,7 +290,7 @@ func (dt *deletedTopics) isUnassigned(name layout.Partition) bool {
 // brokerRemoved reports whether retention or the log cleaner has passed a segment of m since.
 func (dt *deletedTopics) brokerRemoved(p *Partition, m *storefmt.Manifest, rec marker.Marker) bool {
 	files, _ := p.logFiles() // as in isUnassigned
-	epochs, _ := catalog.ParseEpochs(files[storefmt.LeaderEpochFile])
+	epochs, _ := kafkafile.ParseEpochs(files[storefmt.LeaderEpochFile])
 	trimmed := len(epochs) > 0 && epochs[0].Start > rec.End
 
 	cleaned := p.manifestSnapshot().Cleaner.Offset

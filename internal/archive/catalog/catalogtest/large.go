@@ -12,6 +12,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -110,7 +111,7 @@ func (v *largeVolume) add(a assignment, readable bool) {
 		v.fillPlaceholder(l, &p, a.first)
 	}
 	for _, e := range l.Epochs {
-		p.Epochs = append(p.Epochs, tail.Epoch{Epoch: int32(e[0]), Start: e[1]})
+		p.Epochs = append(p.Epochs, kafkafile.Epoch{Epoch: int32(e[0]), Start: e[1]})
 	}
 	v.index.Partitions = append(v.index.Partitions, p)
 	v.watermarks = fmt.Appendf(v.watermarks, "%s %d %d\n", topic, a.number, p.Watermark)

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
@@ -35,7 +36,7 @@ func (r *Replica) Backup() (index string, packs []string) {
 		l := r.Logs[path]
 		p := tail.Partition{Name: path, TopicID: l.topic, Start: l.Start}
 		for _, e := range l.Epochs {
-			p.Epochs = append(p.Epochs, tail.Epoch{Epoch: int32(e[0]), Start: e[1]})
+			p.Epochs = append(p.Epochs, kafkafile.Epoch{Epoch: int32(e[0]), Start: e[1]})
 		}
 		partitions = append(partitions, tailtest.Partition{Partition: p, Data: l.Pieces, From: l.TailFrom})
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/tail"
@@ -61,7 +62,7 @@ func Write(t testing.TB, s *bucket.Bucket, dir string, x tail.Index, partitions 
 
 func describe(t testing.TB, data []byte) tail.Piece {
 	t.Helper()
-	piece := tail.Piece{Size: int64(len(data)), Epoch: tail.NoEpoch, NoTransactions: true}
+	piece := tail.Piece{Size: int64(len(data)), Epoch: kafkafile.NoEpoch, NoTransactions: true}
 	err := segment.Headers(bytes.NewReader(data), 0, piece.Size, segment.Kafka, func(b segment.Batch) error {
 		if b.Position == 0 {
 			piece.From = b.Base

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
@@ -84,11 +85,11 @@ func (s *spreadCluster) addPartitions(count, epochs int) {
 			topicID = randomTopicID(s.random)
 		}
 		name := partitionName(s.partitions)
-		var leaderEpochs tail.Epochs
+		var leaderEpochs kafkafile.Epochs
 		start := s.random.Uint64N(1 << 30)
 		end := start
 		for epoch := range int32(epochs) {
-			leaderEpochs = append(leaderEpochs, tail.Epoch{Epoch: epoch, Start: end})
+			leaderEpochs = append(leaderEpochs, kafkafile.Epoch{Epoch: epoch, Start: end})
 			end += 1 + s.random.Uint64N(1<<24)
 		}
 		brokers := s.random.Perm(len(s.volumes))

@@ -12,6 +12,7 @@ import (
 	"sort"
 	"sync"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 )
@@ -93,7 +94,7 @@ func (p *Partition) Append(batch []byte) {
 	base := be.Uint64(batch)
 	epoch := int32(be.Uint32(batch[12:]))
 	if epoch > p.Epochs.At(base) {
-		p.Epochs = append(slices.Clone(p.Epochs), tail.Epoch{Epoch: epoch, Start: base})
+		p.Epochs = append(slices.Clone(p.Epochs), kafkafile.Epoch{Epoch: epoch, Start: base})
 	}
 	s.batches = append(s.batches, indexEntry{base, len(s.Data)})
 	s.Data = append(s.Data, batch...)
@@ -124,7 +125,7 @@ func (p *Partition) Truncate(offset uint64) {
 	p.End = min(p.End, offset)
 	p.Watermark = min(p.Watermark, offset)
 	p.Uploaded = min(p.Uploaded, s.Base)
-	p.Epochs = slices.DeleteFunc(slices.Clone(p.Epochs), func(e tail.Epoch) bool { return e.Start >= offset })
+	p.Epochs = slices.DeleteFunc(slices.Clone(p.Epochs), func(e kafkafile.Epoch) bool { return e.Start >= offset })
 }
 
 // Identity implements backup.Volume.

@@ -1,4 +1,4 @@
-package tail
+package kafkafile
 
 import (
 	"math"
@@ -28,6 +28,13 @@ func (es Epochs) At(offset uint64) int32 {
 		return NoEpoch
 	}
 	return es[i-1].Epoch
+}
+
+// Between returns the entries that apply to the offsets from first to last, inclusive.
+func (es Epochs) Between(first, last uint64) Epochs {
+	from := sort.Search(len(es), func(i int) bool { return es[i].Start > first })
+	to := sort.Search(len(es), func(i int) bool { return es[i].Start > last })
+	return es[min(max(from-1, 0), to):to]
 }
 
 // MayHave reports whether a record of that epoch and offset may be in the log. An unknown epoch on
