@@ -228,7 +228,7 @@ func (p *program) cat(ctx context.Context, r *catRequest, location string) error
 	defer signal.Stop(brokenPipes)
 	complete, err := p.catTopics(ctx, r)
 	switch {
-	case errors.Is(err, records.ErrNoVolumes):
+	case errors.Is(err, catalog.ErrNoVolumes):
 		return catalog.NoVolumesError(location, r.Prefix)
 	case errors.Is(err, records.ErrSchemasUnavailable):
 		return err

@@ -89,7 +89,7 @@ func (r *offsetsRequest) parse(f *pflag.FlagSet) (err error) {
 
 func (p *program) listOffsets(ctx context.Context, in catalog.Options, location string, r offsetsRequest) error {
 	saved, err := inventory.SavedOffsets(ctx, in, r.OffsetQuery)
-	if errors.Is(err, inventory.ErrNoVolumes) {
+	if errors.Is(err, catalog.ErrNoVolumes) {
 		return catalog.NoVolumesError(location, in.Prefix)
 	} else if err != nil {
 		return fmt.Errorf("%s: %w", location, err)

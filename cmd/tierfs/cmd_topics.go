@@ -116,7 +116,7 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	}
 	err = errors.Join(err, bar.Clear())
 	switch {
-	case errors.Is(err, inventory.ErrNoVolumes):
+	case errors.Is(err, catalog.ErrNoVolumes):
 		return catalog.NoVolumesError(location, in.Prefix)
 	case errors.Is(err, inventory.ErrGeneric):
 		return fmt.Errorf("%s: %w; `tierfs restore --from STORE` lists the volumes", location, err)

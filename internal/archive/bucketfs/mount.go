@@ -63,7 +63,7 @@ type Options struct {
 }
 
 // Serve mounts a store on an empty directory, and serves it until ctx ends or the directory is
-// unmounted. It fails with [ErrNoVolumes] for an empty store. After the unmount, it returns an
+// unmounted. It fails with [catalog.ErrNoVolumes] for an empty store. After the unmount, it returns an
 // error if any data could not be read.
 func Serve(ctx context.Context, point string, o Options) (err error) {
 	if point, err = checkMountPoint(point); err != nil {

@@ -18,9 +18,6 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 )
 
-// ErrNoVolumes means that the store has no volume under the prefix.
-var ErrNoVolumes = errors.New("the store has no volume")
-
 // deletedDir contains a directory for each deleted topic, named by the topic id.
 const deletedDir = "deleted"
 
@@ -124,7 +121,7 @@ func (b *fileSystem) refresh(ctx context.Context) error {
 		return err
 	}
 	if len(c.Volumes()) == 0 {
-		return ErrNoVolumes
+		return catalog.ErrNoVolumes
 	}
 	topics, findings, err := c.Topics(ctx)
 	if err != nil {

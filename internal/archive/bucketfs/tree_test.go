@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -37,7 +38,7 @@ func manifestOf(t *testing.T, b *catalogtest.Bucket, volume string) (string, sto
 
 func TestTwoClustersWithOneTopicName(t *testing.T) {
 	b := catalogtest.New(t)
-	wantErrorText(t, newView(t, bucket.Plain(b), Options{}).refresh(t.Context()), ErrNoVolumes.Error())
+	wantErrorText(t, newView(t, bucket.Plain(b), Options{}).refresh(t.Context()), catalog.ErrNoVolumes.Error())
 	r := b.Replica("a", 1, 0)
 	r.Log("orders-0").Upload(0, 5)
 	r.Log("carts-0").Upload(0, 5)

@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,6 +21,9 @@ import (
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/objstore"
 )
+
+// ErrNoVolumes means that the store has no volume under the prefix. Readers that need one return it.
+var ErrNoVolumes = errors.New("the store has no volume")
 
 // Options select the part of a store to read.
 type Options struct {

@@ -2,7 +2,6 @@ package follow
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -28,9 +27,6 @@ const (
 	freshFor     = 500 * time.Millisecond
 	refreshBurst = 4
 )
-
-// ErrNoVolumes means that the store has no volume under the prefix.
-var ErrNoVolumes = errors.New("the store has no volume")
 
 // Options select the topics to follow.
 type Options struct {
@@ -339,7 +335,7 @@ func (b *Bucket) load(ctx context.Context, o catalog.Options, listed digests, be
 		return nil, err
 	}
 	if len(c.Volumes()) == 0 {
-		return nil, ErrNoVolumes
+		return nil, catalog.ErrNoVolumes
 	}
 
 	s := &snapshot{serial: 1, catalog: c, digests: listed, loaded: time.Now()}

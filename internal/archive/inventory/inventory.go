@@ -20,13 +20,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// These errors report a store that has nothing to list.
-var (
-	// ErrNoVolumes means that the store has no volume under the prefix.
-	ErrNoVolumes = errors.New("the store has no volume")
-	// ErrGeneric means that no volume belongs to Kafka or Iggy.
-	ErrGeneric = errors.New("its volumes have the generic layout, which has no topics")
-)
+// ErrGeneric means that no volume belongs to Kafka or Iggy.
+var ErrGeneric = errors.New("its volumes have the generic layout, which has no topics")
 
 // readers is the number of partitions that are read concurrently.
 const readers = 16
@@ -140,7 +135,7 @@ func List(ctx context.Context, o Options) (*Report, error) {
 	}
 	switch volumes := c.Volumes(); {
 	case len(volumes) == 0:
-		return nil, ErrNoVolumes
+		return nil, catalog.ErrNoVolumes
 	case !slices.ContainsFunc(volumes, func(v *catalog.Volume) bool { return v.Layout != layout.Generic }):
 		return nil, ErrGeneric
 	}

@@ -108,7 +108,7 @@ func TestCloneIsListedApart(t *testing.T) {
 }
 
 func TestEmptyStore(t *testing.T) {
-	if _, err := inventory.List(t.Context(), inventory.Options{Options: catalog.Options{Store: bucket.Plain(sim.New(sim.Options{}))}}); !errors.Is(err, inventory.ErrNoVolumes) {
+	if _, err := inventory.List(t.Context(), inventory.Options{Options: catalog.Options{Store: bucket.Plain(sim.New(sim.Options{}))}}); !errors.Is(err, catalog.ErrNoVolumes) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -59,7 +59,7 @@ func SavedOffsets(ctx context.Context, o catalog.Options, q OffsetQuery) (*Offse
 		return nil, err
 	}
 	if len(c.Volumes()) == 0 {
-		return nil, ErrNoVolumes
+		return nil, catalog.ErrNoVolumes
 	}
 	if q.Cluster == "" {
 		q.Cluster, err = onlyCluster(clusterIDs(c))

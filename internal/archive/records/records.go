@@ -39,8 +39,6 @@ const (
 )
 
 var (
-	// ErrNoVolumes means that the store has no volume under the prefix.
-	ErrNoVolumes = errors.New("the store has no volume")
 	// ErrNoTopic matches the error of [Select] if the store has no Kafka topic of that name, or none
 	// in [Options.Cluster].
 	ErrNoTopic = errors.New("the store has no such topic")

@@ -38,7 +38,7 @@ func (e noTopicError) Unwrap() []error { return []error{e.error, ErrNoTopic} }
 
 func (j *job) findTopic(ctx context.Context, r *Report, known *topicList) (topic, error) {
 	if len(j.catalog.Volumes()) == 0 {
-		return topic{}, ErrNoVolumes
+		return topic{}, catalog.ErrNoVolumes
 	}
 	if strings.Contains(j.Topic, "/") { // which no Kafka topic has
 		if j.Cluster != "" || j.TopicID != "" {

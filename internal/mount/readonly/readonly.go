@@ -65,7 +65,7 @@ func Serve(ctx context.Context, c *config.Config, point string, o bucketfs.Optio
 		o.Cache.Store = s
 		settings.LimitCacheMemory(&o.Cache, s.ReadAhead(), c, limits, o.Log)
 		err := bucketfs.Serve(ctx, point, o)
-		if errors.Is(err, bucketfs.ErrNoVolumes) {
+		if errors.Is(err, catalog.ErrNoVolumes) {
 			return catalog.NoVolumesError(location, c.Store.Prefix)
 		}
 		return err

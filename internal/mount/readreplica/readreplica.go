@@ -143,7 +143,7 @@ func (r *replica) serveStore(ctx context.Context, s *bucket.Bucket) (err error) 
 	o.Catalog = catalog.Options{Store: s, Prefix: r.config.Store.Prefix, SharePrefix: settings.SharePrefix(r.config)}
 	o.Views, o.Log = views, r.log
 	bucket, err := follow.Open(ctx, o)
-	if errors.Is(err, follow.ErrNoVolumes) {
+	if errors.Is(err, catalog.ErrNoVolumes) {
 		return catalog.NoVolumesError(r.location, r.config.Store.Prefix)
 	}
 	if err != nil {
