@@ -19,7 +19,7 @@ program() { # program ARCH: links tierfs into $work/tierfs-ARCH
 go build -C packaging/packager -o "$work/packager" .
 host=$(go env GOHOSTARCH)
 program "$host"
-"$work/tierfs-$host" texts "$work/texts"
+SOURCE_DATE_EPOCH=$epoch "$work/tierfs-$host" texts "$work/texts"
 mkdir -p "$out"
 for arch in "$@"; do
   program "$arch"

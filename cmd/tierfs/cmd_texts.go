@@ -51,8 +51,5 @@ func texts(root *cobra.Command) (map[string][]byte, error) {
 		}
 		files[name] = b.Bytes()
 	}
-	for _, page := range manual(root) {
-		files[page.Path()] = []byte(page.String())
-	}
-	return files, nil
+	return files, addManual(files)
 }

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/tierfs/tierfs/internal/cli/manpage"
 )
 
 // Every visible command has a group, a description and examples, in its help and its man page.
@@ -29,12 +27,22 @@ func TestEveryCommandHasHelp(t *testing.T) {
 		if err != nil || !strings.Contains(help, c.Example) || strings.Contains(help, "[=") {
 			t.Errorf("%s: %v; the help lacks the examples, or shows a switch with a value:\n%s", name, err, help)
 		}
+		for line := range strings.Lines(c.Long) {
+			if !strings.Contains(withoutEscapes(files["man/man8/"+pageName(c)+".8"]), strings.TrimSpace(line)) {
+				t.Errorf("the man page of %s lacks the line %q", name, line)
+			}
+		}
 		for example := range strings.SplitSeq(c.Example, "\n\n") {
-			if !strings.Contains(string(files["man/man8/"+pageName(c)+".8"]), manpage.Escape(example)) {
+			if !strings.Contains(withoutEscapes(files["man/man8/"+pageName(c)+".8"]), example) {
 				t.Errorf("the man page of %s lacks the example\n%s", name, example)
 			}
 		}
 	}
+}
+
+// withoutEscapes returns a man page without the escapes that protect its text.
+func withoutEscapes(page []byte) string {
+	return strings.NewReplacer(`\\`, `\`, `\&`, "", `\-`, "-").Replace(string(page))
 }
 
 // The tierfs command lines of all examples are valid.
