@@ -19,5 +19,6 @@ func DecodeLatin1(file []byte) string { return decode(file, charmap.ISO8859_1.Ne
 
 func decode(file []byte, decoder transform.Transformer) string {
 	decoded, _, _ := transform.Bytes(unicode.BOMOverride(decoder), file) // these decoders accept all bytes
-	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(decoded))
+	// Concatenated files have further byte-order marks, which would become part of a key or a name.
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(string(decoded))
 }

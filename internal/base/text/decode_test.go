@@ -15,6 +15,7 @@ func TestDecode(t *testing.T) {
 	}
 	for file, want := range map[string]string{
 		"":                           "",
+		"\ufeffa\r\n\ufeffb\r\n":     "a\nb\n", // two files that were concatenated
 		"m\xfcller":                  "m\xfcller",
 		"\x00\x00\x00\x01 is binary": "\x00\x00\x00\x01 is binary",
 	} {

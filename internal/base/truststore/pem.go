@@ -34,7 +34,7 @@ func splitPEM(content string) (encoded [][]byte) {
 // block must begin its line, although it may be indented or follow another block. A bundle in one
 // line, as in a Kafka property, may have any text between its blocks.
 func isDisabled(before string, oneLine bool) bool {
-	line := strings.Trim(before[strings.LastIndexAny(before, "\r\n")+1:], " \t\ufeff")
+	line := strings.Trim(before[strings.LastIndexAny(before, "\r\n")+1:], " \t")
 	if strings.HasSuffix(line, "#") {
 		return true
 	}

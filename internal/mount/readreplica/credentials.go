@@ -27,22 +27,22 @@ type certificate struct {
 }
 
 func (n Network) readCertificate() (*certificate, error) {
-	chain, err := text.ReadBytes(n.Certificate, text.MaxSettings)
+	chain, err := text.ReadFile(n.Certificate, text.MaxSettings)
 	if err != nil {
 		return nil, fmt.Errorf("--tls-cert: %w", err)
 	}
-	key, err := text.ReadBytes(n.Key, text.MaxSettings)
+	key, err := text.ReadFile(n.Key, text.MaxSettings)
 	if err != nil {
 		return nil, fmt.Errorf("--tls-key: %w", err)
 	}
-	pair, err := tls.X509KeyPair(chain, key)
+	pair, err := tls.X509KeyPair([]byte(chain), []byte(key))
 	if err != nil {
 		return nil, fmt.Errorf("--tls-cert %s with --tls-key %s: %w", n.Certificate, n.Key, err)
 	}
 
 	c := &certificate{Certificate: pair}
 	switch expiry := pair.Leaf.NotAfter; {
-	case isTruncatedPEM(chain):
+	case isTruncatedPEM([]byte(chain)):
 		c.defect = fmt.Errorf("--tls-cert %s: the last PEM block is incomplete; copy the file again", n.Certificate)
 	case time.Now().After(expiry):
 		c.defect = fmt.Errorf("--tls-cert %s: the certificate expired on %s; renew it", n.Certificate, expiry.Format(time.DateOnly))
