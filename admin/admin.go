@@ -19,16 +19,7 @@
 // The control socket is /run/tierfs/<volume id>.sock, or <volume id>-2.sock and so on, and is
 // removed at a clean shutdown. The status socket has the same name in /run/tierfs-status.
 //
-// The control socket speaks HTTP with JSON bodies:
-//   - GET /status (with topics=true for the list of topics), /partitions and
-//     /segments?partition=PATH.
-//   - POST /pause, /resume, /reload and /unmount. POST /own takes ownership of the volume, POST
-//     /cache/drop empties the chunk cache, and POST /evict/dry-run predicts an eviction.
-//   - POST /evict, /check, /rehydrate, /plant and /cache/warm, which respond with one JSON [Line]
-//     per line.
-//   - POST /keys/rescue, which lets a new identity open the store keys.
-//   - POST /upgrade, which responds before the daemon's binary is replaced, or with an error if the
-//     binary cannot be replaced.
+// The control socket speaks HTTP with JSON bodies. routes.go declares its routes.
 //
 // The field "topic" of a request to /evict, /evict/dry-run, /rehydrate or /plant can have several
 // patterns, separated by the character NUL.
@@ -37,7 +28,6 @@
 package admin
 
 import (
-	"context"
 	"errors"
 	"time"
 )
@@ -48,32 +38,9 @@ var ErrNotFound = errors.New("not found")
 // ErrBusy reports that a process is using the mount. Daemons wrap it.
 var ErrBusy = errors.New("in use")
 
-// Daemon handles the requests to a running mount. All methods must be safe for concurrent use.
-type Daemon interface {
-	// Status describes the mount, and includes the list of topics if topics is set. It never waits
-	// for the store, and only briefly for the disk; see [Status.StaleSeconds].
-	Status(topics bool) Status
-	// Segments lists the segments of a partition, given its path below the mount point.
-	Segments(partition string) ([]Segment, error)
-	// Evict uploads and evicts the segments that are due, and returns when it has finished or ctx
-	// ends. It calls progress for each step, from one goroutine at a time.
-	Evict(ctx context.Context, what EvictRequest, progress func(EvictStep)) (EvictResult, error)
-	// Check verifies the markers and their objects. It calls report and progress from one goroutine
-	// at a time.
-	Check(ctx context.Context, what CheckRequest, report func(Finding), progress func(Progress)) (CheckResult, error)
-	// Pause pauses or resumes uploads, evictions and deletions.
-	Pause(paused bool)
-	// Unmount unmounts the file system. If processes are using it, the error wraps ErrBusy and
-	// names them.
-	Unmount() error
-	// Upgrade verifies that a binary can take over the mount. The server calls commit after it has
-	// sent the response; commit hands over the mount, and returns only if that fails.
-	Upgrade(ctx context.Context, what UpgradeRequest) (commit func() error, err error)
-}
-
 // Status is the output of `tierfs status --json`.
 type Status struct {
-	// Problems lists the current problems, most severe first. It is null from older daemons.
+	// Problems lists the current problems, most severe first.
 	Problems []Problem `json:"problems"`
 	Alerts   []Alert   `json:"alerts,omitempty"`
 	// Restricted is set for a user who cannot list the log directory. The problems then have no texts,
@@ -119,7 +86,7 @@ type Status struct {
 	// Started is when this daemon began to serve. Its counters start at that time.
 	Started time.Time `json:"started,omitzero"`
 	Disk    Disk      `json:"disk"`
-	// RecoveryTest is nil from older daemons.
+
 	RecoveryTest *RecoveryTest `json:"recovery_test,omitempty"`
 	// Risks lists the current reasons not to rely on the store's copy of the data.
 	Risks []Risk `json:"risks,omitempty"`

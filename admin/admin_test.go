@@ -22,6 +22,8 @@ const volume = "0123456789abcdef0123456789abcdef"
 
 // fake is a Daemon that records its calls.
 type fake struct {
+	Daemon // nil; for the methods that a test does not call
+
 	mu      sync.Mutex
 	calls   []string
 	status  Status
@@ -64,10 +66,14 @@ func (f *fake) Check(_ context.Context, request CheckRequest, report func(Findin
 
 func (f *fake) Pause(paused bool) { f.note("pause %v", paused) }
 
-func (f *fake) Unmount() error {
+func (f *fake) Unmount() (UnmountResult, error) {
 	f.note("unmount")
-	return f.unmount
+	return UnmountResult{}, f.unmount
 }
+
+func (f *fake) Partitions(string) []Partition { return nil }
+func (f *fake) History() History              { return History{} }
+func (f *fake) ClusterView() any              { return nil }
 
 func (f *fake) Upgrade(_ context.Context, request UpgradeRequest) (func() error, error) {
 	f.note("upgrade %s", request.Binary)

@@ -1,5 +1,7 @@
 package admin
 
+import "context"
+
 // CheckRequest sets the scope of a check.
 type CheckRequest struct {
 	Deep bool `json:"deep"` // also read every byte, locally and in the store
@@ -13,7 +15,7 @@ type Finding struct {
 	Path    string `json:"path"`    // below the backing directory
 	Problem string `json:"problem"` // a description of the problem
 	Remedy  string `json:"remedy"`  // how to fix the problem
-	// Kind is equal for findings with a common cause. It is "" from older daemons.
+	// Kind is equal for findings with a common cause.
 	Kind string `json:"kind,omitempty"`
 }
 
@@ -29,17 +31,8 @@ type CheckResult struct {
 	Records    int64 `json:"records"` // markers that were read
 	Objects    int64 `json:"objects"` // objects that were looked up in the store
 	Findings   int64 `json:"findings"`
-	// Groups summarizes the findings by kind, and is nil from daemons that report every finding. It
-	// is a pointer so that CheckResult stays comparable.
-	Groups *[]FindingGroup `json:"groups,omitempty"`
-}
-
-// ByKind returns Groups.
-func (r CheckResult) ByKind() []FindingGroup {
-	if r.Groups == nil {
-		return nil
-	}
-	return *r.Groups
+	// Groups summarizes the findings by kind.
+	Groups []FindingGroup `json:"groups,omitzero"`
 }
 
 // FindingGroup summarizes the findings of one kind.
@@ -50,4 +43,16 @@ type FindingGroup struct {
 	Partitions int64  `json:"partitions"` // directories of these files
 	Problem    string `json:"problem"`    // the common problem
 	Cause      string `json:"cause"`      // the probable cause and the fix
+}
+
+// Check requests a check of markers and objects.
+func (c *Client) Check(ctx context.Context, request CheckRequest, report func(Finding), progress func(Progress)) (CheckResult, error) {
+	return checkRoute.call(ctx, c, request, func(l Line) {
+		if l.Finding != nil {
+			report(*l.Finding)
+		}
+		if l.Progress != nil {
+			progress(*l.Progress)
+		}
+	})
 }

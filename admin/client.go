@@ -9,7 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/url"
+	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -112,31 +112,27 @@ func (c *Client) Status(ctx context.Context, topics bool) (Status, error) {
 
 // LastStatus is like [Client.Status], but does not wait, so its result may be stale or restricted.
 func (c *Client) LastStatus(ctx context.Context, topics bool) (Status, error) {
-	var s Status
-	query := ""
-	if topics {
-		query = "?topics=true"
-	}
-	err := c.do(ctx, http.MethodGet, "/status"+query, nil, &s)
+	argument := strconv.FormatBool(topics)
+	s, err := statusRoute.call(ctx, c, argument)
 	if errors.Is(err, errNotRoot) {
-		err = c.getUnprivileged(ctx, "/status"+query, &s)
+		return c.unprivilegedStatus(ctx, argument)
 	}
 	return s, err
 }
 
 // Segments lists the segments of a partition, given its path below the mount point.
 func (c *Client) Segments(ctx context.Context, partition string) ([]Segment, error) {
-	var list []Segment
-	err := c.do(ctx, http.MethodGet, "/segments?partition="+url.QueryEscape(partition), nil, &list)
-	return list, err
+	return segmentsRoute.call(ctx, c, partition)
 }
 
 // Pause pauses or resumes uploads, evictions and deletions.
 func (c *Client) Pause(ctx context.Context, paused bool) error {
+	route := resumeRoute
 	if paused {
-		return c.do(ctx, http.MethodPost, "/pause", nil, nil)
+		route = pauseRoute
 	}
-	return c.do(ctx, http.MethodPost, "/resume", nil, nil)
+	_, err := route.call(ctx, c, none{})
+	return err
 }
 
 // UnmountResult says what has become of the volume after an unmount.
@@ -167,7 +163,8 @@ func (c *Client) Unmount(ctx context.Context) (result UnmountResult, err error) 
 		defer unix.Close(pidfd)
 		ends = append(ends, pidfd)
 	}
-	if err := c.do(ctx, http.MethodPost, "/unmount", nil, &result); err != nil {
+	result, err = unmountRoute.call(ctx, c, none{})
+	if err != nil {
 		return result, err
 	}
 	ctx, cancel := c.bounded(ctx, "the mount is gone, but its daemon has not exited")
@@ -183,21 +180,7 @@ func (c *Client) Unmount(ctx context.Context) (result UnmountResult, err error) 
 // Upgrade asks the daemon to hand over the mount to another binary, and returns just before the
 // handover. The status shows when the new binary is serving.
 func (c *Client) Upgrade(ctx context.Context, request UpgradeRequest) error {
-	resp, err := c.post(ctx, "/upgrade", request)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	lines := json.NewDecoder(resp.Body)
-	for {
-		var l Line
-		switch err := lines.Decode(&l); {
-		case err != nil: // the new binary is already running
-			return nil
-		case l.Error != "":
-			return errors.New(l.Error)
-		}
-	}
+	return upgradeRoute.call(ctx, c, request)
 }
 
 // waitExit waits until the process of a pidfd has exited.
@@ -232,36 +215,6 @@ func waitExit(ctx context.Context, pidfd int) error {
 	}
 }
 
-// Evict requests an eviction and calls progress for each step. After an error, the result describes
-// the completed work, if the daemon has reported it.
-func (c *Client) Evict(ctx context.Context, request EvictRequest, progress func(EvictStep)) (EvictResult, error) {
-	last, err := c.stream(ctx, "/evict", request, func(l Line) {
-		if l.Step != nil {
-			progress(*l.Step)
-		}
-	})
-	if last.Evicted == nil {
-		return EvictResult{}, err
-	}
-	return *last.Evicted, err
-}
-
-// Check requests a check of markers and objects.
-func (c *Client) Check(ctx context.Context, request CheckRequest, report func(Finding), progress func(Progress)) (CheckResult, error) {
-	last, err := c.stream(ctx, "/check", request, func(l Line) {
-		if l.Finding != nil {
-			report(*l.Finding)
-		}
-		if l.Progress != nil {
-			progress(*l.Progress)
-		}
-	})
-	if err != nil {
-		return CheckResult{}, err
-	}
-	return *last.Checked, nil
-}
-
 // onProgress returns a line handler that calls progress for each progress report.
 func onProgress(progress func(Progress)) func(Line) {
 	return func(l Line) {
@@ -271,74 +224,33 @@ func onProgress(progress func(Progress)) func(Line) {
 	}
 }
 
-// stream sends a request and returns the last line of the response. It calls each for every other
-// line.
-func (c *Client) stream(ctx context.Context, path string, what any, each func(Line)) (Line, error) {
-	resp, err := c.post(ctx, path, what)
-	if err != nil {
-		return Line{}, err
-	}
-	defer resp.Body.Close()
-	lines := json.NewDecoder(resp.Body)
-	for {
-		var l Line
-		switch err := lines.Decode(&l); {
-		case err != nil && ctx.Err() != nil:
-			return Line{}, fmt.Errorf("interrupted: %w", context.Cause(ctx))
-		case err != nil:
-			return Line{}, fmt.Errorf("%s: %w: %w", c.socket, ErrConnectionLost, err)
-		case l.Error != "":
-			return l, errors.New(l.Error)
-		case l.Evicted != nil || l.Checked != nil || l.Rehydrated != nil ||
-			l.Planted != nil || l.Warmed != nil || l.Attached != nil:
-			return l, nil
-		}
-		each(l)
-	}
-}
-
-// do sends a request and decodes the response into result, unless result is nil.
-func (c *Client) do(ctx context.Context, method, path string, body io.Reader, result any) error {
+// do sends a request and decodes the response into result.
+func (c *Client) do(ctx context.Context, method, path string, request, result any) error {
 	ctx, cancel := c.bounded(ctx, "the daemon has not responded")
 	defer cancel()
-	resp, err := c.send(ctx, method, path, body)
+	resp, err := c.send(ctx, method, path, request)
 	if method == http.MethodGet && errors.Is(err, ErrConnectionLost) { // the next daemon responds
-		resp, err = c.send(ctx, method, path, body)
+		resp, err = c.send(ctx, method, path, request)
 	}
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
-	if result == nil {
-		return nil
-	}
 	if err := json.NewDecoder(resp.Body).Decode(result); err != nil {
 		return fmt.Errorf("%s: decode the daemon's response: %w", c.socket, err)
 	}
 	return nil
 }
 
-// post sends a request with a JSON body.
-func (c *Client) post(ctx context.Context, path string, what any) (*http.Response, error) {
-	body, err := json.Marshal(what)
-	if err != nil {
-		return nil, err
-	}
-	return c.send(ctx, http.MethodPost, path, bytes.NewReader(body))
-}
-
-// call sends a request with a JSON body and decodes the response.
-func call[Result any](ctx context.Context, c *Client, path string, what any) (result Result, _ error) {
-	body, err := json.Marshal(what)
-	if err == nil {
-		err = c.do(ctx, http.MethodPost, path, bytes.NewReader(body), &result)
-	}
-	return result, err
-}
-
 // send sends a request and returns the response, or the daemon's error.
-func (c *Client) send(ctx context.Context, method, path string, body io.Reader) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, method, "http://tierfs"+path, body)
+func (c *Client) send(ctx context.Context, method, path string, request any) (*http.Response, error) {
+	var body bytes.Buffer
+	if hasBody(request) {
+		if err := json.NewEncoder(&body).Encode(request); err != nil {
+			return nil, err
+		}
+	}
+	req, err := http.NewRequestWithContext(ctx, method, "http://tierfs"+path, &body)
 	if err != nil {
 		return nil, err
 	}
@@ -366,7 +278,7 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 	switch err := json.NewDecoder(resp.Body).Decode(&e); {
 	case err == nil && e.Error != "":
 		return nil, statusError(resp.StatusCode, e.Error)
-	case resp.StatusCode == http.StatusNotFound: // the daemon has no such route
+	case resp.StatusCode == http.StatusNotFound: // a daemon of 0.9.0 has no such route
 		return nil, fmt.Errorf("%s: %w", c.socket, errOlderDaemon)
 	}
 	return nil, fmt.Errorf("%s: the daemon responded with %s", c.socket, resp.Status)

@@ -3,7 +3,7 @@ package admin
 import "time"
 
 // Stored compares the uploaded and remote segments with their objects. It leaves out sidecar
-// objects, and counts a shared object in full. It is empty from older daemons.
+// objects, and counts a shared object in full.
 type Stored struct {
 	SegmentBytes int64 `json:"segment_bytes"` // as the broker sees them
 	Bytes        int64 `json:"bytes"`         // after compression and encryption
@@ -16,7 +16,7 @@ type Stored struct {
 	RemovedBytes int64 `json:"removed_bytes"`
 }
 
-// Compression describes the compression of uploads. It is empty from older daemons.
+// Compression describes the compression of uploads.
 type Compression struct {
 	Mode string `json:"mode"` // the setting store.compression; topic rules can override it
 	// Skipped counts the upload attempts without the configured compression since the daemon

@@ -15,7 +15,7 @@ type Encryption struct {
 	Warning string `json:"warning,omitempty"`
 	// NoRecoveryKey is set if only one identity opens Key.
 	NoRecoveryKey bool `json:"no_recovery_key,omitempty"`
-	// Data is nil from older daemons.
+
 	Data *EncryptedData `json:"data,omitempty"`
 }
 

@@ -1,5 +1,7 @@
 package admin
 
+import "context"
+
 // EvictRequest selects the segments to evict.
 type EvictRequest struct {
 	Topic string `json:"topic"` // patterns, separated by NUL; "" = every topic
@@ -40,4 +42,19 @@ type EvictResult struct {
 	// ManifestsPending is set if the manifests could not be written after the eviction. Until the
 	// daemon's retry succeeds, the commands that read the store may not find a new partition.
 	ManifestsPending bool `json:"manifests_pending,omitempty"`
+}
+
+// Evict requests an eviction and calls progress for each step. After an error, the result describes
+// the completed work, if the daemon has reported it.
+func (c *Client) Evict(ctx context.Context, request EvictRequest, progress func(EvictStep)) (EvictResult, error) {
+	return evictRoute.call(ctx, c, request, func(l Line) {
+		if l.Step != nil {
+			progress(*l.Step)
+		}
+	})
+}
+
+// PlanEviction returns the expected result of Evict, and changes nothing.
+func (c *Client) PlanEviction(ctx context.Context, request EvictRequest) (EvictResult, error) {
+	return dryRunRoute.call(ctx, c, request)
 }

@@ -79,7 +79,7 @@ func recentStatus(d Daemon, maySeeAll func(*http.Request) bool) http.Handler {
 	var computing sync.Mutex
 	recent := map[bool]result{} // with and without topics
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		topics := r.URL.Query().Get("topics") == "true"
+		topics := r.URL.Query().Get(statusRoute.parameter) == "true"
 		computing.Lock()
 		if !time.Now().Before(recent[topics].expires) {
 			recent[topics] = result{d.Status(topics), time.Now().Add(statusMaxAge)}

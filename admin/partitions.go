@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"net/http"
 )
 
 // TopicPartition is a partition with the name of its topic: one line of `tierfs ls` on a mount.
@@ -21,16 +20,5 @@ type PartitionList struct {
 
 // Partitions lists all partitions of the mount.
 func (c *Client) Partitions(ctx context.Context) (PartitionList, error) {
-	var list PartitionList
-	err := c.do(ctx, http.MethodGet, "/partitions", nil, &list)
-	return list, err
-}
-
-func (s *Server) partitions(w http.ResponseWriter, r *http.Request) {
-	lister, ok := s.o.Daemon.(interface{ PartitionList() PartitionList })
-	if !ok {
-		http.NotFound(w, r)
-		return
-	}
-	writeJSON(w, lister.PartitionList())
+	return partitionsRoute.call(ctx, c, "")
 }

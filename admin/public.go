@@ -27,7 +27,6 @@ func public(o Options) http.Handler {
 	page.Handle("GET /api/status", recentStatus(o.Daemon, func(*http.Request) bool { return true }))
 	servePage(page)
 	serveView(page, o.Daemon)
-	serveCluster(page, o.Daemon)
 	mux.Handle("GET /", rateLimited(statusPerSecond, page))
 	return mux
 }

@@ -2,17 +2,8 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 )
-
-// Reloader is a [Daemon] that can read its settings again.
-type Reloader interface {
-	// Reload reads the settings again and applies those that can change while mounted. After an
-	// error no setting has changed.
-	Reload(ctx context.Context) (Reloaded, error)
-}
 
 // Reloaded lists the settings that have changed since the previous load.
 type Reloaded struct {
@@ -38,19 +29,7 @@ func (s ChangedSetting) String() string {
 	return fmt.Sprintf("%s = %s (was %s)", s.Key, s.Value, s.Before)
 }
 
-func (s *Server) reload(w http.ResponseWriter, r *http.Request) {
-	d, ok := s.o.Daemon.(Reloader)
-	if !ok {
-		writeError(w, errors.New("this daemon does not support reloading its settings"))
-		return
-	}
-	result, err := d.Reload(r.Context())
-	respond(w, result, err)
-}
-
-// Reload asks the daemon to read its settings again; see [Reloader].
+// Reload asks the daemon to read its settings again; see [Daemon.Reload].
 func (c *Client) Reload(ctx context.Context) (Reloaded, error) {
-	var result Reloaded
-	err := c.do(ctx, http.MethodPost, "/reload", nil, &result)
-	return result, err
+	return reloadRoute.call(ctx, c, none{})
 }

@@ -2,18 +2,9 @@ package admin
 
 import (
 	"context"
-	"errors"
-	"net/http"
 )
 
-// KeyRescuer is a [Daemon] that can save the store keys after the loss of their identity.
-type KeyRescuer interface {
-	// RescueKeys lets the identity that the settings name now open the store keys that the daemon
-	// has in memory.
-	RescueKeys(ctx context.Context) (RescuedKeys, error)
-}
-
-// RescuedKeys is the result of [KeyRescuer].
+// RescuedKeys is the result of [Daemon.RescueKeys].
 type RescuedKeys struct {
 	Keys       int    `json:"keys"`       // how many key objects were rewritten
 	Recipients string `json:"recipients"` // of the identities now in use, separated by commas
@@ -25,19 +16,7 @@ type RescuedKeys struct {
 	FormerWriters []string `json:"former_writers,omitempty"`
 }
 
-func (s *Server) rescueKeys(w http.ResponseWriter, r *http.Request) {
-	d, ok := s.o.Daemon.(KeyRescuer)
-	if !ok {
-		writeError(w, errors.New("this daemon does not support rescuing its keys"))
-		return
-	}
-	result, err := d.RescueKeys(r.Context())
-	respond(w, result, err)
-}
-
-// RescueKeys asks the daemon to save the store keys; see [KeyRescuer].
+// RescueKeys asks the daemon to save the store keys; see [Daemon.RescueKeys].
 func (c *Client) RescueKeys(ctx context.Context) (RescuedKeys, error) {
-	var result RescuedKeys
-	err := c.do(ctx, http.MethodPost, "/keys/rescue", nil, &result)
-	return result, err
+	return rescueRoute.call(ctx, c, none{})
 }

@@ -2,15 +2,7 @@ package admin
 
 import (
 	"context"
-	"net/http"
 )
-
-// Seeder is a [Daemon] that can seed replicas from the partitions of other brokers.
-type Seeder interface {
-	// Plant returns when it has finished or ctx ends. It calls progress with segment counts, from
-	// one goroutine at a time.
-	Plant(ctx context.Context, what SeedRequest, progress func(Progress)) (SeedResult, error)
-}
 
 // SeedRequest selects the partitions that a broker is about to receive.
 type SeedRequest struct {
@@ -46,23 +38,7 @@ type SeededPartition struct {
 	Notes     string `json:"notes,omitempty"`   // missing or repaired data, one line each
 }
 
-// seed responds with lines for the progress, and a line for the result.
-func (s *Server) seed(w http.ResponseWriter, r *http.Request) {
-	var what SeedRequest
-	d, ok := daemonFor[Seeder](s, w, r, &what, "seeding replicas")
-	if !ok {
-		return
-	}
-	line := stream(w)
-	result, err := d.Plant(r.Context(), what, func(p Progress) { line(Line{Progress: &p}) })
-	end(line, Line{Planted: &result}, err)
-}
-
 // Seed asks the daemon to seed replicas, and calls progress with the number of seeded segments.
 func (c *Client) Seed(ctx context.Context, request SeedRequest, progress func(Progress)) (SeedResult, error) {
-	last, err := c.stream(ctx, "/plant", request, onProgress(progress))
-	if err != nil {
-		return SeedResult{}, err
-	}
-	return *last.Planted, nil
+	return seedRoute.call(ctx, c, request, onProgress(progress))
 }

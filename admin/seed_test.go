@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 )
@@ -29,7 +30,7 @@ func TestLargePlan(t *testing.T) {
 // The client shows why the daemon has rejected a request, and not only the HTTP status.
 func TestRejectedRequestSaysWhy(t *testing.T) {
 	_, c := start(t, new(fake), nil)
-	_, err := c.stream(t.Context(), "/plant", map[string]int{"partitions": 1}, nil)
+	_, err := c.send(t.Context(), http.MethodPost, "/plant", map[string]int{"partitions": 1})
 	if err == nil || !strings.Contains(err.Error(), "cannot unmarshal number") {
 		t.Errorf("got %v", err)
 	}

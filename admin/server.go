@@ -132,7 +132,7 @@ func lend(c syscall.Conn, use func(fd int) error) error {
 // of the Daemon is usable.
 func (s *Server) Serve() {
 	s.base, s.cancel = context.WithCancel(context.Background())
-	s.commands = s.newHTTPServer(s.routes())
+	s.commands = s.newHTTPServer(routes(s.o.Daemon))
 	s.accept(s.commands, s.control)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -212,119 +212,6 @@ func (s *Server) closeSockets() error {
 	return err
 }
 
-// routes returns the handler of the control socket.
-func (s *Server) routes() http.Handler {
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) {
-		writeJSON(w, s.o.Daemon.Status(r.URL.Query().Get("topics") == "true"))
-	})
-	mux.HandleFunc("GET /segments", func(w http.ResponseWriter, r *http.Request) {
-		list, err := s.o.Daemon.Segments(r.URL.Query().Get("partition"))
-		respond(w, list, err)
-	})
-	mux.HandleFunc("GET /partitions", s.partitions)
-	mux.HandleFunc("POST /pause", func(w http.ResponseWriter, _ *http.Request) {
-		s.o.Daemon.Pause(true)
-		writeJSON(w, struct{}{})
-	})
-	mux.HandleFunc("POST /resume", func(w http.ResponseWriter, _ *http.Request) {
-		s.o.Daemon.Pause(false)
-		writeJSON(w, struct{}{})
-	})
-	mux.HandleFunc("POST /unmount", func(w http.ResponseWriter, _ *http.Request) {
-		if err := s.o.Daemon.Unmount(); err != nil {
-			writeError(w, err)
-			return
-		}
-		var result UnmountResult
-		if d, ok := s.o.Daemon.(interface{ AwaitUnmounted() UnmountResult }); ok {
-			result = d.AwaitUnmounted()
-		}
-		writeJSON(w, result)
-	})
-	mux.HandleFunc("POST /upgrade", s.upgrade)
-	mux.HandleFunc("POST /own", s.takeOwnership)
-	mux.HandleFunc("POST /reload", s.reload)
-	mux.HandleFunc("POST /keys/rescue", s.rescueKeys)
-	mux.HandleFunc("POST /evict", s.evict)
-	mux.HandleFunc("POST /evict/dry-run", s.planEviction)
-	mux.HandleFunc("POST /check", s.check)
-	mux.HandleFunc("POST /rehydrate", s.rehydrate)
-	mux.HandleFunc("POST /plant", s.seed)
-	mux.HandleFunc("POST /attach/prepare", s.attach(false))
-	mux.HandleFunc("POST /attach/discard", s.attach(true))
-	mux.HandleFunc("POST /cache/drop", s.dropCache)
-	mux.HandleFunc("POST /cache/warm", s.warmCache)
-	mux.HandleFunc("POST /cache/warm/topics", s.warmCache)
-	return mux
-}
-
-// upgrade responds before the new binary starts, because the exec closes the connection.
-func (s *Server) upgrade(w http.ResponseWriter, r *http.Request) {
-	var what UpgradeRequest
-	if !decode(w, r, &what) {
-		return
-	}
-	commit, err := s.o.Daemon.Upgrade(r.Context(), what)
-	if err != nil {
-		writeError(w, err)
-		return
-	}
-	line := stream(w)
-	line(Line{})
-	if err := commit(); err != nil {
-		line(Line{Error: err.Error()})
-	}
-}
-
-// evict responds with a line for each step, and a line for the result.
-func (s *Server) evict(w http.ResponseWriter, r *http.Request) {
-	var what EvictRequest
-	if !decode(w, r, &what) {
-		return
-	}
-	line := stream(w)
-	result, err := s.o.Daemon.Evict(r.Context(), what, func(step EvictStep) { line(Line{Step: &step}) })
-	endPartial(line, Line{Evicted: &result}, err)
-}
-
-// check responds with a line for each finding, and a line for the result.
-func (s *Server) check(w http.ResponseWriter, r *http.Request) {
-	var what CheckRequest
-	if !decode(w, r, &what) {
-		return
-	}
-	line := stream(w)
-	result, err := s.o.Daemon.Check(r.Context(), what,
-		func(f Finding) { line(Line{Finding: &f}) }, func(p Progress) { line(Line{Progress: &p}) })
-	end(line, Line{Checked: &result}, err)
-}
-
-// maxRequestBytes limits the body of a request. The largest request is a SeedRequest, and the
-// limit fits 100,000 partitions and their topic ids with names of Kafka's maximum length.
-const maxRequestBytes = 64 << 20
-
-// decode decodes the body of a request. On failure it sends an error response and returns false.
-func decode(w http.ResponseWriter, r *http.Request, request any) bool {
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(request)
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
-	}
-	return err == nil
-}
-
-// daemonFor decodes a request for which the daemon must implement D. If the request cannot be
-// served, daemonFor responds and returns false.
-func daemonFor[D any](s *Server, w http.ResponseWriter, r *http.Request, request any, feature string) (d D, ok bool) {
-	if !decode(w, r, request) {
-		return d, false
-	}
-	if d, ok = s.o.Daemon.(D); !ok {
-		writeError(w, errors.New("this daemon does not support "+feature))
-	}
-	return d, ok
-}
-
 // stream returns a function that sends and flushes one line. The function ignores errors, because
 // the request's context ends if the client is gone.
 func stream(w http.ResponseWriter) func(Line) {
@@ -335,22 +222,6 @@ func stream(w http.ResponseWriter) func(Line) {
 		_ = out.Encode(l)
 		_ = flush.Flush()
 	}
-}
-
-// end sends the last line: the result, or the error.
-func end(line func(Line), result Line, err error) {
-	if err != nil {
-		result = Line{Error: err.Error()}
-	}
-	line(result)
-}
-
-// endPartial sends the last line with the partial result and any error.
-func endPartial(line func(Line), result Line, err error) {
-	if err != nil {
-		result.Error = err.Error()
-	}
-	line(result)
 }
 
 // respond sends the result, or the error.

@@ -80,7 +80,7 @@ func listenStatus(path string) (net.Listener, error) {
 // statusRoutes returns the handler of the status socket.
 func (s *Server) statusRoutes() http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /status", rateLimited(statusPerSecond, recentStatus(s.o.Daemon, s.maySeeAll)))
+	mux.Handle("GET "+statusRoute.path, rateLimited(statusPerSecond, recentStatus(s.o.Daemon, s.maySeeAll)))
 	return mux
 }
 
@@ -136,12 +136,12 @@ func (s Status) verdict() Status {
 // statusTimeout is how long a client waits for a response on the status socket.
 const statusTimeout = time.Minute
 
-// getUnprivileged sends a GET request to the status socket.
-func (c *Client) getUnprivileged(ctx context.Context, path string, result any) error {
+// unprivilegedStatus requests the status from the status socket.
+func (c *Client) unprivilegedStatus(ctx context.Context, topics string) (Status, error) {
 	socket := filepath.Join(statusDir(filepath.Dir(c.socket)), filepath.Base(c.socket))
-	err := newClient(socket, statusTimeout, isUnserved).do(ctx, http.MethodGet, path, nil, result)
+	s, err := statusRoute.call(ctx, newClient(socket, statusTimeout, isUnserved), topics)
 	if errors.Is(err, errNoDaemon) {
-		return fmt.Errorf("%s: no status socket: the daemon is not running, is an older version, or could not create it; run this as root", socket)
+		err = fmt.Errorf("%s: no status socket: the daemon is not running, or could not create it; run this as root", socket)
 	}
-	return err
+	return s, err
 }

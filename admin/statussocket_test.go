@@ -67,8 +67,8 @@ func TestStatusDirectory(t *testing.T) {
 
 func TestNoStatusSocket(t *testing.T) {
 	t.Parallel()
-	err := NewClient(filepath.Join(tempDir(t), "run"), volume).getUnprivileged(t.Context(), "/status", nil)
-	if err == nil || !strings.Contains(err.Error(), "older version") {
+	_, err := NewClient(filepath.Join(tempDir(t), "run"), volume).unprivilegedStatus(t.Context(), "")
+	if err == nil || !strings.Contains(err.Error(), "no status socket") {
 		t.Errorf("got %v", err)
 	}
 }

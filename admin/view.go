@@ -1,19 +1,9 @@
 package admin
 
 import (
-	"errors"
 	"net/http"
 	"time"
 )
-
-// Viewer is a [Daemon] that provides the web page with data beyond its status. Its methods must be
-// safe for concurrent use, and never wait for the store.
-type Viewer interface {
-	// Partitions lists the partitions of a topic.
-	Partitions(topic string) []Partition
-	// History returns the mount's activity during the last hour.
-	History() History
-}
 
 // Partition describes where a partition's data is stored.
 type Partition struct {
@@ -57,32 +47,16 @@ type History struct {
 	Samples []Sample `json:"samples"`
 }
 
-var errNoView = errors.New("this daemon provides only its status")
-
 // serveView adds the routes that the web page uses.
 func serveView(mux *http.ServeMux, d Daemon) {
-	viewer, _ := d.(Viewer)
 	mayBlock := limited(viewRequests)
 	mux.HandleFunc("GET /api/partitions", mayBlock(func(w http.ResponseWriter, r *http.Request) {
-		if viewer == nil {
-			writeError(w, errNoView)
-			return
-		}
-		writeJSON(w, viewer.Partitions(r.URL.Query().Get("topic")))
+		writeJSON(w, d.Partitions(r.URL.Query().Get("topic")))
 	}))
-	mux.HandleFunc("GET /api/history", func(w http.ResponseWriter, _ *http.Request) {
-		if viewer == nil {
-			writeError(w, errNoView)
-			return
-		}
-		writeJSON(w, viewer.History())
-	})
 	mux.HandleFunc("GET /api/segments", mayBlock(func(w http.ResponseWriter, r *http.Request) {
 		list, err := d.Segments(r.URL.Query().Get("partition"))
-		if err != nil {
-			writeError(w, err)
-			return
-		}
-		writeJSON(w, list)
+		respond(w, list, err)
 	}))
+	mux.HandleFunc("GET /api/history", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, d.History()) })
+	mux.HandleFunc("GET /api/cluster", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, d.ClusterView()) })
 }

@@ -198,7 +198,7 @@ func printLine(w io.Writer, l admin.Line) {
 // are always the last line. With --all, it prints only the totals.
 func printChecked(w io.Writer, r admin.CheckResult, show checkOptions) {
 	repairable := false
-	for _, g := range r.ByKind() {
+	for _, g := range r.Groups {
 		if !show.all && g.Findings > findingsPerKind {
 			fmt.Fprintf(w, "%s (--all lists them)\n", groupSummary(g))
 		}

@@ -10,7 +10,7 @@ import (
 // TestPrintChecked checks that a frequent kind of finding is summarized in one line with its cause.
 // Kinds that were printed in full, and findings of a daemon that reports no groups, get no summary.
 func TestPrintChecked(t *testing.T) {
-	r := admin.CheckResult{Partitions: 3, Records: 50, Objects: 100, Findings: 30, Groups: &[]admin.FindingGroup{
+	r := admin.CheckResult{Partitions: 3, Records: 50, Objects: 100, Findings: 30, Groups: []admin.FindingGroup{
 		{Kind: "hole", Findings: 2, Files: 2, Partitions: 1, Problem: "are holes", Cause: "why"},
 		{Kind: "object-missing", Findings: 24, Files: 12, Partitions: 3, Problem: "have no objects", Cause: "is this the right bucket?"},
 		{Kind: "gap", Findings: 4, Files: 1, Partitions: 1, Problem: "have gaps", Cause: "restore them"},

@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/cli/mountctl"
 )
 
 // watchInterval is the refresh interval of --watch.
@@ -76,7 +75,7 @@ type statusOptions struct {
 // showStatus prints the status once. It returns errFound only with --check. Without that flag, the
 // exit status only shows whether the daemon responded.
 func (p *program) showStatus(ctx context.Context, c *admin.Client, o statusOptions) error {
-	s, err := mountctl.Status(ctx, c, o.topics)
+	s, err := c.LastStatus(ctx, o.topics)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/human"
 )
 
-// recoveryTest prints the result of the last recovery test. Older daemons have none.
+// recoveryTest prints the result of the last recovery test.
 func (t statusTable) recoveryTest(r *admin.RecoveryTest) {
 	switch {
 	case r == nil:

@@ -25,7 +25,7 @@ func diagnoseMountedLimits(s *admin.Status) []Diagnosis {
 	case s.Layout != string(layout.Kafka):
 		return nil
 	case s.BrokerLimits == nil:
-		return []Diagnosis{{Finding: brokerLimitsCheck + "the daemon has just started, or has an older version", NotChecked: true}}
+		return []Diagnosis{{Finding: brokerLimitsCheck + "the daemon has just started", NotChecked: true}}
 	case s.BrokerLimits.Segments == 0:
 		return []Diagnosis{{Finding: brokerLimitsCheck + "the daemon has counted no segment yet", NotChecked: true}}
 	case s.Kafka != nil && s.Kafka.Captured.IsZero():

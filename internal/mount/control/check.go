@@ -34,6 +34,6 @@ func checkResult(result check.Result, err error) (admin.CheckResult, error) {
 			Kind: string(g.Kind), Findings: g.Findings, Files: g.Files, Partitions: g.Partitions, Problem: g.Problem, Cause: g.Cause,
 		})
 	}
-	out.Groups = &groups
+	out.Groups = groups
 	return out, err
 }

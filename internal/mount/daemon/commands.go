@@ -66,7 +66,7 @@ func (c *volumeCommands) Segments(partition string) ([]admin.Segment, error) {
 	return list, nil
 }
 
-// Partitions implements admin.Viewer.
+// Partitions implements admin.Daemon.
 func (c *volumeCommands) Partitions(topic string) []admin.Partition {
 	list := []admin.Partition{}
 	for _, p := range c.background.Partitions(topic) {
@@ -194,7 +194,7 @@ func (c *volumeCommands) Check(ctx context.Context, what admin.CheckRequest, rep
 	}, report, progress)
 }
 
-// TakeOwnership implements admin.Claimer.
+// TakeOwnership implements admin.Daemon.
 func (c *volumeCommands) TakeOwnership(ctx context.Context, what admin.OwnRequest) error {
 	switch name := c.volume.Owner.Identity().Name; {
 	case what.Volume == "":

@@ -1,10 +1,8 @@
 package daemon
 
 import (
-	"context"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/flusher"
 	"github.com/tierfs/tierfs/internal/base/lastknown"
 )
@@ -23,26 +21,6 @@ type controlAPI struct {
 	*upgrader       // upgrade
 	*unmounter      // unmount
 }
-
-// Package admin detects the optional requests at run time, so a missing or ambiguous method would
-// otherwise compile.
-var _ interface {
-	admin.Daemon
-	admin.Viewer
-	admin.Claimer
-	admin.Rehydrater
-	admin.Reloader
-	admin.KeyRescuer
-	admin.Seeder
-	PartitionList() admin.PartitionList
-	ClusterView() any
-	AwaitUnmounted() admin.UnmountResult
-	PlanEviction(context.Context, admin.EvictRequest) (admin.EvictResult, error)
-	DropCache(context.Context, admin.CacheRequest) (admin.DropResult, error)
-	WarmCache(context.Context, admin.CacheRequest, func(admin.Progress)) (admin.WarmResult, error)
-	PrepareAttach(context.Context, admin.AttachRequest, func(admin.Progress)) (admin.AttachResult, error)
-	DiscardAttach(context.Context, admin.AttachRequest) (admin.AttachResult, error)
-} = (*controlAPI)(nil)
 
 // connectAPI creates the parts of d.api, and the monitors that need the background loops. It starts
 // nothing. Each paragraph uses only what the earlier ones have created.

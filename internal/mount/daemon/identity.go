@@ -89,7 +89,7 @@ func (m *keyMonitor) missingKey(ctx context.Context) error {
 	return m.ring.Keyless(ctx)
 }
 
-// RescueKeys implements admin.KeyRescuer.
+// RescueKeys implements admin.Daemon.
 func (m *keyMonitor) RescueKeys(ctx context.Context) (admin.RescuedKeys, error) {
 	m.settings.reloading.Lock()
 	defer m.settings.reloading.Unlock()

@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/upload"
 )
 
-// Rehydrate implements admin.Rehydrater.
+// Rehydrate implements admin.Daemon.
 func (c *volumeCommands) Rehydrate(ctx context.Context, what admin.RehydrateRequest, progress func(admin.Progress)) (admin.RehydrateResult, error) {
 	o := upload.RehydrateOptions{
 		Off: what.Off, Bandwidth: what.Bandwidth, Resumed: what.Resumed,

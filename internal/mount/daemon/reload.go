@@ -41,7 +41,7 @@ type reloader struct {
 	unapplied atomic.Pointer[unapplied] // nil unless a sidecar has reloaded
 }
 
-// Reload implements admin.Reloader.
+// Reload implements admin.Daemon.
 func (r *reloader) Reload(ctx context.Context) (result admin.Reloaded, err error) {
 	r.settings.reloading.Lock()
 	defer r.settings.reloading.Unlock()

@@ -56,5 +56,5 @@ func (h *sampler) run(ctx context.Context) {
 	}
 }
 
-// History implements admin.Viewer.
+// History implements admin.Daemon.
 func (h *sampler) History() admin.History { return h.samples.Samples() }

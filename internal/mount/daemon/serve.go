@@ -111,7 +111,7 @@ func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) er
 		lost = none
 	}
 	var again, unmount <-chan time.Time
-	stop := stopRequest{unmount: d.api.Unmount, log: d.log}
+	stop := stopRequest{unmount: d.api.unmounter.detach, log: d.log}
 	stopWatching := d.watch()
 	for {
 		select {

@@ -28,14 +28,17 @@ func (u *unmounter) finish(result admin.UnmountResult) {
 	close(u.finished)
 }
 
-// AwaitUnmounted waits until the daemon has finished its work in the store.
-func (u *unmounter) AwaitUnmounted() admin.UnmountResult {
+// Unmount implements admin.Daemon.
+func (u *unmounter) Unmount() (admin.UnmountResult, error) {
+	if err := u.detach(); err != nil {
+		return admin.UnmountResult{}, err
+	}
 	<-u.finished
-	return u.result
+	return u.result, nil
 }
 
-// Unmount implements admin.Daemon.
-func (u *unmounter) Unmount() error {
+// detach unmounts the file system, and does not wait for the daemon's shutdown.
+func (u *unmounter) detach() error {
 	for _, f := range u.flushers {
 		f.Pause()
 		defer f.Resume()

@@ -39,21 +39,20 @@ const namedFenced = 3
 // partitionFenced finds the partitions that Iggy has fenced because it could not read them
 // completely.
 func partitionFenced(m mount) finding {
+	if len(m.Fenced) == 0 {
+		return finding{}
+	}
+
 	var dirs []string
 	for _, dir := range m.Fenced[:min(len(m.Fenced), namedFenced)] {
 		dirs = append(dirs, path.Join(m.Mountpoint, dir))
 	}
 	where := strings.Join(dirs, ", ")
-	switch _, kept := m.NotEvictableBytes[string(layout.Fenced)]; {
-	case len(m.Fenced) > namedFenced:
+	if len(m.Fenced) > namedFenced {
 		where += fmt.Sprintf(" and %d more", len(m.Fenced)-namedFenced)
-	case where == "" && kept: // an older daemon names no directories
-		where = "a directory that ends in .fenced.N"
-	case where == "":
-		return finding{}
 	}
 	return finding{
-		problem: fmt.Sprintf("the broker has fenced %s (%s) and started an empty log in place of each: the old messages are not served", count(int64(max(len(m.Fenced), 1)), "partition", "partitions"), where),
+		problem: fmt.Sprintf("the broker has fenced %s (%s) and started an empty log in place of each: the old messages are not served", count(int64(len(m.Fenced)), "partition", "partitions"), where),
 		fix:     m.command("check") + " prints the commands that move the segments back",
 	}
 }
