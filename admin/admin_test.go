@@ -14,6 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -26,7 +28,7 @@ type fake struct {
 
 	mu      sync.Mutex
 	calls   []string
-	status  Status
+	status  status.Status
 	evict   func(ctx context.Context, progress func(EvictStep)) (EvictResult, error)
 	unmount error
 	upgrade error // the error that commit returns
@@ -38,7 +40,7 @@ func (f *fake) note(format string, args ...any) {
 	f.calls = append(f.calls, fmt.Sprintf(format, args...))
 }
 
-func (f *fake) Status(topics bool) Status {
+func (f *fake) Status(topics bool) status.Status {
 	f.note("status %v", topics)
 	return f.status
 }
@@ -108,7 +110,7 @@ func start(t *testing.T, f *fake, change func(*Options)) (*Server, *Client) {
 // The client's calls reach the daemon with their arguments, and results and ErrNotFound
 // come back.
 func TestCommands(t *testing.T) {
-	f := &fake{status: Status{PID: 7, Writes: "through", Holder: Supervisor{Kind: "none"}, Segments: map[string]int64{"remote": 3}}}
+	f := &fake{status: status.Status{PID: 7, Writes: "through", Holder: status.Supervisor{Kind: "none"}, Segments: map[string]int64{"remote": 3}}}
 	_, c := start(t, f, nil)
 	ctx := t.Context()
 	t.Run("status", func(t *testing.T) {
@@ -178,8 +180,8 @@ func TestUpgrade(t *testing.T) {
 
 // The JSON of /api/status keeps the field names that scripts use.
 func TestStatusFields(t *testing.T) {
-	f := &fake{status: Status{
-		PID: 7, Holder: Supervisor{Kind: "none"}, Writes: "through", Volume: volume, Owner: true, Store: Store{Backend: "fs", Reachable: true},
+	f := &fake{status: status.Status{
+		PID: 7, Holder: status.Supervisor{Kind: "none"}, Writes: "through", Volume: volume, Owner: true, Store: status.Store{Backend: "fs", Reachable: true},
 		Segments: map[string]int64{"active": 1}, Bytes: map[string]int64{"local": 2}, UploadLagBytes: 3,
 	}}
 	s, _ := start(t, f, func(o *Options) { o.Listen = "127.0.0.1:0" })
@@ -289,7 +291,7 @@ func TestCloseEndsEvictions(t *testing.T) {
 // The refusal to unmount reaches the client as ErrBusy, with the process that is in the
 // way.
 func TestUnmountRefused(t *testing.T) {
-	f := &fake{unmount: fmt.Errorf("process 12 (java): %w", ErrBusy), status: Status{PID: os.Getpid()}}
+	f := &fake{unmount: fmt.Errorf("process 12 (java): %w", ErrBusy), status: status.Status{PID: os.Getpid()}}
 	_, c := start(t, f, nil)
 	if _, err := c.Unmount(t.Context()); !errors.Is(err, ErrBusy) || !strings.Contains(err.Error(), "process 12 (java)") {
 		t.Errorf("got %v", err)

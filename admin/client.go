@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/sleep"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -91,7 +92,7 @@ const stalePoll = 200 * time.Millisecond
 
 // Status returns a status that is no older than the call, and so may wait for the daemon's disk.
 // Unlike most other methods, it does not need root, but it fails if the status is restricted.
-func (c *Client) Status(ctx context.Context, topics bool) (Status, error) {
+func (c *Client) Status(ctx context.Context, topics bool) (status.Status, error) {
 	called := time.Now()
 	waiting, cancel := c.bounded(ctx, "the daemon waits for I/O, and has not updated its status")
 	defer cancel()
@@ -99,19 +100,19 @@ func (c *Client) Status(ctx context.Context, topics bool) (Status, error) {
 	for {
 		s, err := c.LastStatus(ctx, topics)
 		if s.Restricted {
-			return Status{}, errNotRoot
+			return status.Status{}, errNotRoot
 		}
 		if err != nil || s.StaleSeconds <= time.Since(called).Seconds() {
 			return s, err
 		}
 		if !sleep.For(waiting, stalePoll) {
-			return Status{}, context.Cause(waiting)
+			return status.Status{}, context.Cause(waiting)
 		}
 	}
 }
 
 // LastStatus is like [Client.Status], but does not wait, so its result may be stale or restricted.
-func (c *Client) LastStatus(ctx context.Context, topics bool) (Status, error) {
+func (c *Client) LastStatus(ctx context.Context, topics bool) (status.Status, error) {
 	argument := strconv.FormatBool(topics)
 	s, err := statusRoute.call(ctx, c, argument)
 	if errors.Is(err, errNotRoot) {

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A command ends with a message if the daemon accepts the connection and never responds.
@@ -37,7 +39,7 @@ func TestStatusDuringTakeover(t *testing.T) {
 		if !replaced.Swap(true) {
 			panic(http.ErrAbortHandler)
 		}
-		writeJSON(w, Status{PID: 7})
+		writeJSON(w, status.Status{PID: 7})
 	}))
 	_ = server.Listener.Close()
 	server.Listener = l
@@ -66,6 +68,6 @@ type staleTwice struct {
 	requests atomic.Int64
 }
 
-func (d *staleTwice) Status(bool) Status {
-	return Status{StaleSeconds: 3600 * float64(max(3-d.requests.Add(1), 0))}
+func (d *staleTwice) Status(bool) status.Status {
+	return status.Status{StaleSeconds: 3600 * float64(max(3-d.requests.Add(1), 0))}
 }

@@ -1,13 +1,17 @@
 package admin
 
-import "context"
+import (
+	"context"
+
+	"github.com/tierfs/tierfs/metrics/status"
+)
 
 // Daemon handles the requests to a running mount. All methods must be safe for concurrent use. A method with a
 // context returns when it has finished or the context ends, and calls its callbacks from one goroutine at a time.
 type Daemon interface {
 	// Status describes the mount, and includes the list of topics if topics is set. It never waits
-	// for the store, and only briefly for the disk; see [Status.StaleSeconds].
-	Status(topics bool) Status
+	// for the store, and only briefly for the disk; see [status.Status.StaleSeconds].
+	Status(topics bool) status.Status
 	// Segments lists the segments of a partition, given its path below the mount point.
 	Segments(partition string) ([]Segment, error)
 	// PartitionList lists all partitions of the mount.

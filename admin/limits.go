@@ -9,6 +9,8 @@ import (
 
 	"golang.org/x/net/netutil"
 	"golang.org/x/time/rate"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // These limits keep the unauthenticated clients of the status socket and of the HTTP listener from
@@ -73,7 +75,7 @@ func limited(n int) func(http.HandlerFunc) http.HandlerFunc {
 // computing the status of a large volume is expensive. A client that maySeeAll refuses gets only the verdict.
 func recentStatus(d Daemon, maySeeAll func(*http.Request) bool) http.Handler {
 	type result struct {
-		status  Status
+		status  status.Status
 		expires time.Time
 	}
 	var computing sync.Mutex
@@ -84,11 +86,11 @@ func recentStatus(d Daemon, maySeeAll func(*http.Request) bool) http.Handler {
 		if !time.Now().Before(recent[topics].expires) {
 			recent[topics] = result{d.Status(topics), time.Now().Add(statusMaxAge)}
 		}
-		status := recent[topics].status
+		s := recent[topics].status
 		computing.Unlock()
 		if !maySeeAll(r) {
-			status = status.verdict()
+			s = verdict(s)
 		}
-		writeJSON(w, status)
+		writeJSON(w, s)
 	})
 }

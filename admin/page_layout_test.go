@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -36,19 +38,19 @@ const (
 // At any width, the tiles fill their rows and no address is broken.
 func TestPageLayout(t *testing.T) {
 	addresses := []string{"kafka-1.eu-west.example:9092", "kafka-2.eu-west.example:9092", "10.200.100.103:9092", "s3://kafka-archive/eu-west"}
-	status := Status{
-		Mountpoint: "/var/lib/kafka", Layout: "kafka", Store: Store{Location: addresses[3]},
-		Problems: []Problem{{Code: "kafka-connection", Problem: "tierfs cannot read from " + addresses[0], Cure: "run `tierfs probe " + addresses[3] + "`"}},
-		Cache:    Cache{Hits: 999, Misses: 1, ReadBytes: 100 << 20, HitBytes: 25 << 20},
-		Kafka:    &KafkaConnection{Captured: time.Now(), BootstrapServers: strings.Join(addresses[:3], ",")},
+	plain := status.Status{
+		Mountpoint: "/var/lib/kafka", Layout: "kafka", Store: status.Store{Location: addresses[3]},
+		Problems: []status.Problem{{Code: "kafka-connection", Problem: "tierfs cannot read from " + addresses[0], Cure: "run `tierfs probe " + addresses[3] + "`"}},
+		Cache:    status.Cache{Hits: 999, Misses: 1, ReadBytes: 100 << 20, HitBytes: 25 << 20},
+		Kafka:    &status.KafkaConnection{Captured: time.Now(), BootstrapServers: strings.Join(addresses[:3], ",")},
 	}
-	withBackup := status
-	withBackup.Backup = &Backup{State: "on", LastRound: time.Now()}
-	withBackup.Cost = &Cost{}
+	withBackup := plain
+	withBackup.Backup = &status.Backup{State: "on", LastRound: time.Now()}
+	withBackup.Cost = &status.Cost{}
 	b := startBrowser(t, "about:blank")
-	for backup, status := range map[string]Status{"off": status, "up to date": withBackup} {
+	for backup, shownStatus := range map[string]status.Status{"off": plain, "up to date": withBackup} {
 		d := &shown{}
-		d.status = status
+		d.status = shownStatus
 		s, _ := start(t, &d.fake, func(o *Options) {
 			o.Daemon, o.Listen, o.Metrics = d, "127.0.0.1:0", prometheus.NewRegistry()
 		})

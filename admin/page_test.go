@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Topic names are chosen by the broker's clients. The browser shows them literally, in every view
@@ -56,7 +57,7 @@ func TestPageShowsColdReads(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	cache := metrics.New(registry).Cache
 	d := &shown{}
-	d.status = Status{Unread: 1, ColdReadsWaiting: 2, Cache: Cache{Hits: 900, Misses: 100}}
+	d.status = status.Status{Unread: 1, ColdReadsWaiting: 2, Cache: status.Cache{Hits: 900, Misses: 100}}
 	s, _ := start(t, &d.fake, func(o *Options) {
 		o.Daemon, o.Listen, o.Metrics = d, "127.0.0.1:0", registry
 	})
@@ -143,7 +144,7 @@ func TestPageBehindProxy(t *testing.T) {
 // The log size leaves out preallocated blocks.
 func TestPageShowsLogSize(t *testing.T) {
 	d := &shown{}
-	d.status = Status{Disk: Disk{Size: 100 << 30, Used: 50 << 30}, Topics: []Topic{
+	d.status = status.Status{Disk: status.Disk{Size: 100 << 30, Used: 50 << 30}, Topics: []status.Topic{
 		{Name: "new", LocalBytes: 24 << 30, UploadedBytes: 15 << 30, LocalLogBytes: 19 << 30, UploadedLogBytes: 12 << 30},
 		{Name: "empty", LocalBytes: 1 << 30},
 		{Name: "sealed", LocalBytes: 10 << 30, UploadedBytes: 1 << 30, LocalLogBytes: 10 << 30, UploadedLogBytes: 1 << 30},
@@ -164,9 +165,9 @@ func TestPageShowsLogSize(t *testing.T) {
 
 func TestPageShowsWaitForDisk(t *testing.T) {
 	d := &shown{}
-	d.status = Status{
-		Disk: Disk{Size: 100 << 30}, Topics: []Topic{{Name: "orders"}},
-		UploadLagBytes: 6000 << 20, UploadThroughput: &Throughput{Ingest: 10 << 20, Upload: 20 << 20, Limit: "disk"},
+	d.status = status.Status{
+		Disk: status.Disk{Size: 100 << 30}, Topics: []status.Topic{{Name: "orders"}},
+		UploadLagBytes: 6000 << 20, UploadThroughput: &status.Throughput{Ingest: 10 << 20, Upload: 20 << 20, Limit: "disk"},
 	}
 	s, _ := start(t, &d.fake, func(o *Options) {
 		o.Daemon, o.Listen, o.Metrics = d, "127.0.0.1:0", prometheus.NewRegistry()
@@ -182,8 +183,8 @@ func TestPageShowsWaitForDisk(t *testing.T) {
 
 func TestPageShowsStaleStatus(t *testing.T) {
 	d := &shown{}
-	d.status = Status{
-		StaleSeconds: 12, Disk: Disk{Size: 100 << 30}, Topics: []Topic{{Name: "orders"}}, Backup: &Backup{State: "on", AgeSeconds: 12},
+	d.status = status.Status{
+		StaleSeconds: 12, Disk: status.Disk{Size: 100 << 30}, Topics: []status.Topic{{Name: "orders"}}, Backup: &status.Backup{State: "on", AgeSeconds: 12},
 	}
 	s, _ := start(t, &d.fake, func(o *Options) {
 		o.Daemon, o.Listen, o.Metrics = d, "127.0.0.1:0", prometheus.NewRegistry()

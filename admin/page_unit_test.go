@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // markup is a name that would run a script if a page took it for markup.
@@ -35,20 +37,20 @@ func (s *shown) Segments(partition string) ([]Segment, error) {
 func startPage(t *testing.T) *Server {
 	t.Helper()
 	d := &shown{}
-	d.status = Status{
-		Mountpoint: "/" + markup, VolumeName: markup, Layout: markup, Version: markup, Store: Store{Location: markup},
+	d.status = status.Status{
+		Mountpoint: "/" + markup, VolumeName: markup, Layout: markup, Version: markup, Store: status.Store{Location: markup},
 		Hostname: "kafka-3.example", BrokerID: "3",
-		Problems: []Problem{
-			{Code: "paused", Severity: SeverityWarning, Problem: markup + " `" + markup + "`", Cure: markup, Detail: markup},
-			{Code: "quarantined", Severity: SeverityError, Problem: "a segment is missing", Cure: "`tierfs check` lists the segments"},
-			{Code: "disk-high", Severity: SeverityWarning, Problem: "tierfs cannot evict", Cure: "cache.size is too large"},
+		Problems: []status.Problem{
+			{Code: "paused", Severity: status.SeverityWarning, Problem: markup + " `" + markup + "`", Cure: markup, Detail: markup},
+			{Code: "quarantined", Severity: status.SeverityError, Problem: "a segment is missing", Cure: "`tierfs check` lists the segments"},
+			{Code: "disk-high", Severity: status.SeverityWarning, Problem: "tierfs cannot evict", Cure: "cache.size is too large"},
 		},
-		Topics: []Topic{{Name: markup, Partitions: 1, LocalBytes: 1 << 20, LocalLogBytes: 1 << 20, RemoteBytes: 1 << 30, Why: markup, Rule: markup}},
-		Cost:   &Cost{Currency: markup, StorageMonth: 123456.78},
-		Backup: &Backup{State: "on", AgeSeconds: 180, Oldest: markup},
-		Kafka:  &KafkaConnection{Captured: time.Now(), Topics: 1, Groups: 2, Error: markup, Cause: "connection"},
-		Seeding: &Seeding{
-			Seeded: 5, Copied: map[string]int64{"timeout": 1, "not_stored": 2}, Copies: []CopiedReplica{{Partition: "orders-0", Detail: markup}},
+		Topics: []status.Topic{{Name: markup, Partitions: 1, LocalBytes: 1 << 20, LocalLogBytes: 1 << 20, RemoteBytes: 1 << 30, Why: markup, Rule: markup}},
+		Cost:   &status.Cost{Currency: markup, StorageMonth: 123456.78},
+		Backup: &status.Backup{State: "on", AgeSeconds: 180, Oldest: markup},
+		Kafka:  &status.KafkaConnection{Captured: time.Now(), Topics: 1, Groups: 2, Error: markup, Cause: "connection"},
+		Seeding: &status.Seeding{
+			Seeded: 5, Copied: map[string]int64{"timeout": 1, "not_stored": 2}, Copies: []status.CopiedReplica{{Partition: "orders-0", Detail: markup}},
 		},
 	}
 	s, _ := start(t, &d.fake, func(o *Options) {

@@ -6,13 +6,15 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // TestRemovedSocket checks that a daemon becomes reachable again after its socket was removed from
 // /run.
 func TestRemovedSocket(t *testing.T) {
 	var dir string
-	s, c := start(t, &fake{status: Status{PID: 7}}, func(o *Options) { dir = o.RunDir })
+	s, c := start(t, &fake{status: status.Status{PID: 7}}, func(o *Options) { dir = o.RunDir })
 	ctx, cancel := context.WithCancel(t.Context())
 	kept := 0
 	var keeping sync.WaitGroup

@@ -3,11 +3,13 @@ package admin
 import (
 	"context"
 	"net/http"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // The routes of the control socket. The commands and the daemons of 0.9.0 use the same paths and bodies.
 var (
-	statusRoute = getRoute[Status]{"/status", "topics", func(d Daemon, topics string) (Status, error) {
+	statusRoute = getRoute[status.Status]{"/status", "topics", func(d Daemon, topics string) (status.Status, error) {
 		return d.Status(topics == "true"), nil
 	}}
 	segmentsRoute   = getRoute[[]Segment]{"/segments", "partition", Daemon.Segments}

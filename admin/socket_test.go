@@ -12,6 +12,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Only its owner can use the control socket. A stale socket is replaced. If the socket is in use,
@@ -31,8 +33,8 @@ func TestSocket(t *testing.T) {
 	})
 	t.Run("a socket in use stays, and another backing directory of the volume gets its own", func(t *testing.T) {
 		var dir string
-		s, c := start(t, &fake{status: Status{PID: 1}}, func(o *Options) { dir = o.RunDir })
-		copied, _ := start(t, &fake{status: Status{PID: 2}}, func(o *Options) { o.RunDir = dir })
+		s, c := start(t, &fake{status: status.Status{PID: 1}}, func(o *Options) { dir = o.RunDir })
+		copied, _ := start(t, &fake{status: status.Status{PID: 2}}, func(o *Options) { o.RunDir = dir })
 		if s.Name() != volume || copied.Name() != volume+"-2" {
 			t.Errorf("called %s and %s", s.Name(), copied.Name())
 		}
@@ -73,7 +75,7 @@ func TestSocket(t *testing.T) {
 func TestInheritedSocket(t *testing.T) {
 	dir := tempDir(t)
 	o := Options{
-		Daemon: &fake{status: Status{PID: 2}}, RunDir: dir, Volume: volume, Listen: "127.0.0.1:0", Metrics: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler),
+		Daemon: &fake{status: status.Status{PID: 2}}, RunDir: dir, Volume: volume, Listen: "127.0.0.1:0", Metrics: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler),
 	}
 	first, err := Listen(o)
 	if err != nil {
@@ -96,7 +98,7 @@ func TestInheritedSocket(t *testing.T) {
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}
-	var got Status
+	var got status.Status
 	asked := make(chan error, 1)
 	go func() {
 		var err error

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // The status socket serves only GET /status, to users other than root. It has its own directory,
@@ -120,13 +121,13 @@ func (s *Server) maySeeAll(r *http.Request) bool {
 }
 
 // verdict returns the part of a status that every user may see.
-func (s Status) verdict() Status {
-	v := Status{
-		Restricted: true, Problems: []Problem{}, StaleSeconds: s.StaleSeconds, Unread: s.Unread,
+func verdict(s status.Status) status.Status {
+	v := status.Status{
+		Restricted: true, Problems: []status.Problem{}, StaleSeconds: s.StaleSeconds, Unread: s.Unread,
 		Version: s.Version, Mountpoint: s.Mountpoint,
 	}
 	for _, p := range s.Problems {
-		v.Problems = append(v.Problems, Problem{
+		v.Problems = append(v.Problems, status.Problem{
 			Code: p.Code, Severity: p.Severity, Since: p.Since, Problem: p.Code, Cure: "run `tierfs status` as root for the details",
 		})
 	}
@@ -137,7 +138,7 @@ func (s Status) verdict() Status {
 const statusTimeout = time.Minute
 
 // unprivilegedStatus requests the status from the status socket.
-func (c *Client) unprivilegedStatus(ctx context.Context, topics string) (Status, error) {
+func (c *Client) unprivilegedStatus(ctx context.Context, topics string) (status.Status, error) {
 	socket := filepath.Join(statusDir(filepath.Dir(c.socket)), filepath.Base(c.socket))
 	s, err := statusRoute.call(ctx, newClient(socket, statusTimeout, isUnserved), topics)
 	if errors.Is(err, errNoDaemon) {

@@ -11,11 +11,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // TestStatusSocket checks that the socket for all users serves the status and nothing else.
 func TestStatusSocket(t *testing.T) {
-	f := &fake{status: Status{PID: 7}}
+	f := &fake{status: status.Status{PID: 7}}
 	s, control := start(t, f, nil)
 	c := NewClient(statusDir(s.o.RunDir), volume)
 	_, segments := c.Segments(t.Context(), "orders-0")
@@ -97,9 +99,9 @@ func TestStatusSocketReusesTheStatus(t *testing.T) {
 // A client whose credentials are unknown gets no text of the daemon.
 func TestVerdict(t *testing.T) {
 	const secret = "payroll"
-	f := &fake{status: Status{
-		Problems: []Problem{{Code: "store-away", Severity: SeverityError, Problem: secret, Cure: secret, Detail: secret}},
-		Alerts:   []Alert{{Message: secret}}, Store: Store{Location: secret}, Topics: []Topic{{Name: secret}},
+	f := &fake{status: status.Status{
+		Problems: []status.Problem{{Code: "store-away", Severity: status.SeverityError, Problem: secret, Cure: secret, Detail: secret}},
+		Alerts:   []status.Alert{{Message: secret}}, Store: status.Store{Location: secret}, Topics: []status.Topic{{Name: secret}},
 	}}
 	w := httptest.NewRecorder()
 	(&Server{o: Options{Daemon: f}}).statusRoutes().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/status?topics=true", nil))

@@ -13,21 +13,9 @@ type Partition struct {
 	UploadedBytes int64  `json:"uploaded_bytes"` // the part of LocalBytes that is also in the store
 	RemoteBytes   int64  `json:"remote_bytes"`   // only in the store
 	LagBytes      int64  `json:"upload_lag_bytes"`
-	// LocalLogBytes and UploadedLogBytes are as in [Topic].
+	// LocalLogBytes and UploadedLogBytes are as in [status.Topic].
 	LocalLogBytes    int64 `json:"local_log_bytes"`
 	UploadedLogBytes int64 `json:"uploaded_log_bytes"`
-}
-
-// Requests counts the requests to the store and their body bytes.
-type Requests struct {
-	Since    time.Time `json:"since,omitzero"`
-	Put      int64     `json:"put"`
-	Get      int64     `json:"get"`
-	Head     int64     `json:"head"`
-	Delete   int64     `json:"delete"`
-	List     int64     `json:"list"`
-	Sent     int64     `json:"sent_bytes"`
-	Received int64     `json:"received_bytes"`
 }
 
 // Sample is a snapshot of the totals since the daemon started.

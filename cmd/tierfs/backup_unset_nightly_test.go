@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A restart without the line backup.enabled keeps the backup of a compacted topic, and the status says
@@ -30,7 +30,7 @@ func TestRestartWithoutBackupLine(t *testing.T) {
 		must(t, os.WriteFile(settings, []byte("[backup]\ninterval = \"2 s\"\n"+line), 0o600))
 	}
 	warns := func() bool {
-		return slices.ContainsFunc(w.status().Alerts, func(a admin.Alert) bool { return strings.Contains(a.Message, "lack backup.enabled") })
+		return slices.ContainsFunc(w.status().Alerts, func(a status.Alert) bool { return strings.Contains(a.Message, "lack backup.enabled") })
 	}
 
 	configure("enabled = true\n")

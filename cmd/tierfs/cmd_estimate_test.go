@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/cli/estimate"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -63,7 +63,7 @@ func (w *world) compareEstimate(settings string, want map[string]int64) map[stri
 	})
 	w.run("evict", w.backingDir) // the counts below tell whether it worked
 	w.fails(1, []string{"already managed", "tierfs status " + w.backingDir}, "estimate", w.backingDir)
-	var status admin.Status
+	var status status.Status
 	if err := json.Unmarshal([]byte(w.must("status", "--json", "--topics", w.backingDir)), &status); err != nil {
 		t.Fatal(err)
 	}

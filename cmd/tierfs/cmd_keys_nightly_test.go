@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // TestKeys follows a mount through a rotation, a takeover, and a wrong and a missing identity.
@@ -46,7 +46,7 @@ func TestKeys(t *testing.T) {
 	w.readBack()
 
 	stopped := func() bool {
-		return slices.ContainsFunc(w.status().Problems, func(p admin.Problem) bool { return p.Code == "encryption-key" })
+		return slices.ContainsFunc(w.status().Problems, func(p status.Problem) bool { return p.Code == "encryption-key" })
 	}
 	for _, identity := range []string{other, ""} {
 		use(identity)

@@ -9,12 +9,12 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/overview"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // clusterWatchInterval is the refresh interval of --watch with --from.
@@ -94,7 +94,7 @@ func (p *program) showClusters(r *overview.Report, location string, o statusOpti
 	default:
 		err = printClusters(p.stdout, r, location, o.check)
 	}
-	isError := func(p overview.Problem) bool { return p.Severity == admin.SeverityError }
+	isError := func(p overview.Problem) bool { return p.Severity == status.SeverityError }
 	if o.check && err == nil && slices.ContainsFunc(problems, isError) {
 		return errFound
 	}

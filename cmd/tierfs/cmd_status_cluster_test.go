@@ -7,11 +7,11 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/archive/overview"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // storeWithSummary returns the flags of a store whose volume a has published s. The volume b of
@@ -30,8 +30,8 @@ func TestClusterStatus(t *testing.T) {
 	store := storeWithSummary(t, summary.Summary{
 		Cluster: "D", Host: "kafka-1", Version: "0.4.0", Backup: "on", BackupAgeSeconds: 12, SharingRatio: 1.02,
 		Sizes:    summary.Sizes{DiskSize: 100 << 30, DiskUsed: 40 << 30, Local: 30 << 30, Remote: 90 << 30, Stored: 35 << 30, Saved: 70 << 30},
-		Cost:     &admin.Cost{Currency: "USD", StorageMonth: 0.8},
-		Problems: []admin.Problem{{Code: "disk-full", Severity: admin.SeverityError, Problem: "the disk is full", Cure: "free some space"}},
+		Cost:     &status.Cost{Currency: "USD", StorageMonth: 0.8},
+		Problems: []status.Problem{{Code: "disk-full", Severity: status.SeverityError, Problem: "the disk is full", Cure: "free some space"}},
 		Brokers:  []summary.Broker{{Node: "1"}, {Node: "3", Host: "kafka-3"}},
 	})
 	for args, want := range map[string]struct {
@@ -101,8 +101,8 @@ func TestStatusOfALostCluster(t *testing.T) {
 func TestClusterStatusEscapesControlCharacters(t *testing.T) {
 	const text = "x\x1b[2J\u009b\r\nOK\t"
 	store := storeWithSummary(t, summary.Summary{
-		Cluster: text, Node: text, Host: text, Version: text, Backup: text, Cost: &admin.Cost{Currency: text},
-		Problems: []admin.Problem{{Code: text, Severity: text, Problem: text, Cure: text, Detail: text}},
+		Cluster: text, Node: text, Host: text, Version: text, Backup: text, Cost: &status.Cost{Currency: text},
+		Problems: []status.Problem{{Code: text, Severity: text, Problem: text, Cure: text, Detail: text}},
 		Brokers:  []summary.Broker{{Node: text + "1", Host: text}, {Node: text + "2"}},
 	})
 	out, err := runHere(t, nil, append([]string{"status"}, store...)...)

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -27,7 +28,7 @@ func TestStatusOfLastSegments(t *testing.T) {
 		"generic": "is never evicted)",
 	} {
 		var out strings.Builder
-		err := printStatus(&out, &admin.Status{Layout: kind, NotEvictableBytes: map[string]int64{string(segments.ReasonActive): 1 << 30}})
+		err := printStatus(&out, &status.Status{Layout: kind, NotEvictableBytes: map[string]int64{string(segments.ReasonActive): 1 << 30}})
 		if err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("%s: %v, %q is not in\n%s", kind, err, want, &out)
 		}
@@ -35,9 +36,9 @@ func TestStatusOfLastSegments(t *testing.T) {
 }
 
 // topic returns a topic's entry in `status --topics`.
-func (w *world) topic(name string) admin.Topic {
+func (w *world) topic(name string) status.Topic {
 	w.t.Helper()
-	var s admin.Status
+	var s status.Status
 	if err := json.Unmarshal([]byte(w.must("status", "--topics", "--json", w.backingDir)), &s); err != nil {
 		w.t.Fatal(err)
 	}
@@ -47,7 +48,7 @@ func (w *world) topic(name string) admin.Topic {
 		}
 	}
 	w.t.Fatalf("%s is not among %+v", name, s.Topics)
-	return admin.Topic{}
+	return status.Topic{}
 }
 
 // TestStatusOfTopics checks that cached bytes count for the topic that was read, whether its
@@ -97,7 +98,7 @@ func TestStatusWatch(t *testing.T) {
 		p := program{stdout: stdout, stderr: io.Discard, runDir: admin.RunDir}
 		stdout.CloseWithError(p.run(ctx, []string{"status", "--watch", "--json", w.backingDir}))
 	}()
-	var s admin.Status
+	var s status.Status
 	statuses := json.NewDecoder(shown)
 	if err := statuses.Decode(&s); err != nil || s.Paused {
 		t.Fatalf("the first status: %+v, %v", s, err)

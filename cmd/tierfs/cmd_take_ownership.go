@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/cli/mountctl"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func takeOwnershipCommand(p *program) *cobra.Command {
@@ -39,7 +40,7 @@ To confirm, type the volume's name or pass it with --volume.`
 }
 
 func (p *program) takeOwnership(ctx context.Context, c *admin.Client, what admin.OwnRequest) error {
-	confirm := func(s admin.Status, mayFork bool) (string, error) {
+	confirm := func(s status.Status, mayFork bool) (string, error) {
 		return confirmOwnership(os.Stdin, p.stderr, s, mayFork)
 	}
 	result, err := mountctl.TakeOwnership(ctx, c, what, confirm)
@@ -56,7 +57,7 @@ func (p *program) takeOwnership(ctx context.Context, c *admin.Client, what admin
 }
 
 // confirmOwnership explains the conflict, and returns the name that the operator types.
-func confirmOwnership(in io.Reader, out io.Writer, s admin.Status, mayFork bool) (string, error) {
+func confirmOwnership(in io.Reader, out io.Writer, s status.Status, mayFork bool) (string, error) {
 	fmt.Fprintf(out, "%s: %s\n", s.Mountpoint, s.OwnerWhy)
 	if mayFork {
 		fmt.Fprintf(out, "With another prefix, or a store that has no copy of the volume, this command forks the volume, "+

@@ -4,12 +4,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // hasProblem reports whether the mount's status has a problem.
 func (w *world) hasProblem(code string) bool {
-	return slices.ContainsFunc(w.status().Problems, func(p admin.Problem) bool { return p.Code == code })
+	return slices.ContainsFunc(w.status().Problems, func(p status.Problem) bool { return p.Code == code })
 }
 
 // wantOutput runs a command, and checks its exit status and its output on both streams.

@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/drill"
 	"github.com/tierfs/tierfs/internal/recovery/realign"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // TestJSONReports compares the fields of the JSON reports with a golden file. Scripts rely on them, so a
@@ -30,7 +31,7 @@ func TestJSONReports(t *testing.T) {
 	for name, report := range map[string]any{
 		"attach": attach.Report{}, "attach-generate": attach.Proposal{}, "bench": bench.Report{}, "drill": drill.Report{},
 		"estimate": estimate.Result{}, "evict": evictReport{}, "ls": []admin.Segment{}, "offsets": inventory.Offsets{},
-		"realign": realign.Report{}, "restore": restoreReport{}, "status": admin.Status{}, "status-cluster": overview.Report{},
+		"realign": realign.Report{}, "restore": restoreReport{}, "status": status.Status{}, "status-cluster": overview.Report{},
 		"stream": admin.Line{}, "topics": inventory.Report{},
 	} {
 		lines = append(lines, jsonFields(name, reflect.TypeOf(report), false)...)

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // runHere runs a command in this process.
@@ -92,15 +92,15 @@ func TestProbeCommand(t *testing.T) {
 
 // The printed status gives the reasons for problems, and formats sizes and counts for people.
 func TestPrintStatus(t *testing.T) {
-	s := admin.Status{
+	s := status.Status{
 		PID: 7, Mountpoint: "/m", Source: "/s", Writes: "through", Volume: "id", VolumeName: "kafka-1", OwnerWhy: "it is a copy",
-		Store:    admin.Store{Backend: "fs", Location: "fs:/d", Error: "away"},
+		Store:    status.Store{Backend: "fs", Location: "fs:/d", Error: "away"},
 		Segments: map[string]int64{"remote": 12345}, Bytes: map[string]int64{"local": 3 << 30, "remote": 5 << 40}, LocalLogBytes: 3 << 30,
 		NotEvictableBytes: map[string]int64{"high watermark": 1 << 20}, UploadStalled: true, UploadStalledWhy: "no answer",
 		UploadLagBytes: 7 << 20, UploadOldestSeconds: 90, Quarantined: 2, Paused: true,
-		Cache:        admin.Cache{RefetchedBytes: 12 << 30, WantedBytes: 6 << 30},
-		BrokerStarts: []admin.BrokerStart{{PID: 9, Since: time.Now(), SegmentsOpened: 1234, EvictedBytesRead: 2 << 30}},
-		Topics:       []admin.Topic{{Name: "orders", Partitions: 3, Segments: map[string]int64{"active": 3, "remote": 4}, RemoteBytes: 1 << 30, Why: "compaction"}},
+		Cache:        status.Cache{RefetchedBytes: 12 << 30, WantedBytes: 6 << 30},
+		BrokerStarts: []status.BrokerStart{{PID: 9, Since: time.Now(), SegmentsOpened: 1234, EvictedBytesRead: 2 << 30}},
+		Topics:       []status.Topic{{Name: "orders", Partitions: 3, Segments: map[string]int64{"active": 3, "remote": 4}, RemoteBytes: 1 << 30, Why: "compaction"}},
 	}
 	var out bytes.Buffer
 	if err := printStatus(&out, &s); err != nil {

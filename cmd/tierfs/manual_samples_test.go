@@ -7,10 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // wantSample checks that a page shows an output.
@@ -26,7 +26,7 @@ func sampleTime() time.Time { return time.Date(2026, 3, 1, 8, 0, 0, 0, time.UTC)
 
 func TestSampleOfAStatus(t *testing.T) {
 	now := sampleTime().Add(40 * time.Second)
-	s := &admin.Status{Source: "/var/lib/kafka", Disk: admin.Disk{StalledSince: sampleTime()}}
+	s := &status.Status{Source: "/var/lib/kafka", Disk: status.Disk{StalledSince: sampleTime()}}
 	s.Problems = health.Problems(s, now)[:1] // the others are those of an empty status
 
 	var out strings.Builder

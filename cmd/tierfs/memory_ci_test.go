@@ -5,7 +5,7 @@ package main
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // The warning about a lowered limit ends when the limit is raised again, and after a takeover.
@@ -16,7 +16,7 @@ func TestMemoryLimitWarningEnds(t *testing.T) {
 	for i, step := range []struct {
 		limit int
 		needs string
-	}{{200 << 20, admin.NeedsTakeover}, {600 << 20, ""}, {300 << 20, admin.NeedsTakeover}} {
+	}{{200 << 20, status.NeedsTakeover}, {600 << 20, ""}, {300 << 20, status.NeedsTakeover}} {
 		group.set(group.limit, step.limit)
 		w.daemon.await(t, "the memory limit has changed", i+1)
 		if h := w.status().Host; h.MemoryLimit != int64(step.limit) || h.MemoryNeeds != step.needs {

@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // backup prints the row about the continuous backup, or about what is at risk without it.
-func (t statusTable) backup(s *admin.Status) {
+func (t statusTable) backup(s *status.Status) {
 	switch {
 	case s.Backup != nil:
 		t.row("backup", "%s", backupText(s))
@@ -30,7 +30,7 @@ func (t statusTable) backup(s *admin.Status) {
 	}
 }
 
-func backupText(s *admin.Status) string {
+func backupText(s *status.Status) string {
 	b := s.Backup
 	blocked := s.StaleSeconds > 0 || !s.Disk.StalledSince.IsZero()
 	listIsUnreadable := b.AgeSeconds > 0 && b.Oldest == ""

@@ -9,11 +9,11 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/overview"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // printClusters prints the problems of each cluster, and then its volumes and totals unless
@@ -46,7 +46,7 @@ func printClusterProblems(w io.Writer, c *overview.Cluster, now time.Time) {
 	}
 	for _, p := range c.Problems {
 		colour := yellow
-		if p.Severity == admin.SeverityError {
+		if p.Severity == status.SeverityError {
 			colour = red
 		}
 		out.line(colour, strings.ToUpper(string(p.Severity)),

@@ -7,14 +7,14 @@ import (
 	"slices"
 	"text/tabwriter"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/cli/estimate"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // compression prints the rows about compression, if it is or was in use.
-func (t statusTable) compression(s *admin.Status) {
+func (t statusTable) compression(s *status.Status) {
 	c := s.Compression
 	segments := s.Stored.SegmentBytes
 	stored := s.Stored.Bytes

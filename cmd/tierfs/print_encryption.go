@@ -3,13 +3,13 @@ package main
 import (
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // encryption prints the rows about encryption, if the volume or its store uses it.
-func (t statusTable) encryption(s *admin.Status) {
+func (t statusTable) encryption(s *status.Status) {
 	e := s.Encryption
 	if e == nil {
 		return

@@ -10,14 +10,14 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/inventory"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // history prints the rows about the backup's history, and the losses that it can undo.
-func (t statusTable) history(s *admin.Status) {
+func (t statusTable) history(s *status.Status) {
 	if b := s.Backup; b != nil && b.State == "on" {
 		t.row("history", "%s of removed records in the store", human.Size(b.HistoryBytes))
 	}

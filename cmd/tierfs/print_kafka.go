@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // kafka prints the rows about the connection to Kafka, if the mount has one.
-func (t statusTable) kafka(k *admin.KafkaConnection) {
+func (t statusTable) kafka(k *status.KafkaConnection) {
 	if k == nil {
 		return
 	}

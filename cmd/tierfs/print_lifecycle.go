@@ -1,9 +1,11 @@
 package main
 
-import "github.com/tierfs/tierfs/admin"
+import (
+	"github.com/tierfs/tierfs/metrics/status"
+)
 
 // lifecycle prints the rows about the store's lifecycle rules.
-func (t statusTable) lifecycle(l *admin.Lifecycle) {
+func (t statusTable) lifecycle(l *status.Lifecycle) {
 	if l == nil {
 		return
 	}

@@ -12,20 +12,20 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"golang.org/x/term"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // hasErrors reports whether any problem is an error rather than a warning.
-func hasErrors(problems []admin.Problem) bool {
-	return slices.ContainsFunc(problems, func(p admin.Problem) bool { return p.Severity == admin.SeverityError })
+func hasErrors(problems []status.Problem) bool {
+	return slices.ContainsFunc(problems, func(p status.Problem) bool { return p.Severity == status.SeverityError })
 }
 
 // printProblems prints each problem with its fix, or that there are no problems. Long lines are
 // wrapped only on a terminal.
-func printProblems(w io.Writer, s *admin.Status, now time.Time) {
+func printProblems(w io.Writer, s *status.Status, now time.Time) {
 	out := newTextBlock(w)
 	switch {
 	case s.StaleSeconds > 0:
@@ -38,7 +38,7 @@ func printProblems(w io.Writer, s *admin.Status, now time.Time) {
 	}
 	for _, p := range s.Problems {
 		colour := yellow
-		if p.Severity == admin.SeverityError {
+		if p.Severity == status.SeverityError {
 			colour = red
 		}
 		out.line(colour, strings.ToUpper(string(p.Severity)), p.Problem+since(p.Since, now))
@@ -137,7 +137,7 @@ func wrapText(text string, width int) []string {
 }
 
 // diskUse describes the disk usage and the thresholds for eviction.
-func diskUse(d admin.Disk) string {
+func diskUse(d status.Disk) string {
 	if d.Size == 0 {
 		return "unknown"
 	}
@@ -149,7 +149,7 @@ func diskUse(d admin.Disk) string {
 }
 
 // requestsToday describes the store requests since midnight.
-func requestsToday(r admin.Requests) string {
+func requestsToday(r status.Requests) string {
 	if r.Since.IsZero() {
 		return "unknown"
 	}

@@ -3,12 +3,12 @@ package main
 import (
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // recoveryTest prints the result of the last recovery test.
-func (t statusTable) recoveryTest(r *admin.RecoveryTest) {
+func (t statusTable) recoveryTest(r *status.RecoveryTest) {
 	switch {
 	case r == nil:
 	case r.State == "passed":

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // shownCopies is how many copied replicas the status names. The JSON status and the log have more.
 const shownCopies = 5
 
 // seeding prints the rows about new replicas, if there were any.
-func (t statusTable) seeding(s *admin.Seeding) {
+func (t statusTable) seeding(s *status.Seeding) {
 	if s == nil || (s.Seeded == 0 && len(s.Copied) == 0) {
 		return
 	}

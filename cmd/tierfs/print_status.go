@@ -11,12 +11,12 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // statusTable prints a status as rows of a name and a value.
@@ -27,11 +27,11 @@ func (t statusTable) row(name, format string, args ...any) {
 }
 
 // printStatus prints the figures of a status, and its topics if it has any.
-func printStatus(w io.Writer, s *admin.Status) error {
+func printStatus(w io.Writer, s *status.Status) error {
 	const nameWidth = 15 // aligns the sections with each other
 	table := tabwriter.NewWriter(w, nameWidth, 8, 2, ' ', 0)
 	t := statusTable{table}
-	for i, section := range []func(*admin.Status){t.data, t.traffic, t.daemon} {
+	for i, section := range []func(*status.Status){t.data, t.traffic, t.daemon} {
 		if i > 0 {
 			fmt.Fprintln(table)
 		}
@@ -44,7 +44,7 @@ func printStatus(w io.Writer, s *admin.Status) error {
 }
 
 // data prints the rows about local and remote data.
-func (t statusTable) data(s *admin.Status) {
+func (t statusTable) data(s *status.Status) {
 	t.row("mount", "%s%s, layout %s", s.Mountpoint, when(s.Source != s.Mountpoint, ", backing directory "+s.Source),
 		orElse(s.Layout, "not detected yet"))
 	t.row("store", "%s, %s", s.Store.Location, because(reachable(s.Store.Reachable), s.Store.Error))
@@ -76,7 +76,7 @@ func (t statusTable) data(s *admin.Status) {
 }
 
 // traffic prints the rows about uploads, reads and other store requests.
-func (t statusTable) traffic(s *admin.Status) {
+func (t statusTable) traffic(s *status.Status) {
 	t.row("uploads", "%s%d running, %d queued, lag %s%s", uploadState(s), s.UploadsRunning, s.UploadsQueued, human.Size(s.UploadLagBytes),
 		when(s.UploadOldestSeconds > 0, ", oldest "+secondsAsDuration(s.UploadOldestSeconds).String()))
 	if wait := health.DiskWait(s); wait != "" {
@@ -108,7 +108,7 @@ func (t statusTable) traffic(s *admin.Status) {
 }
 
 // daemon prints the rows about the volume and the processes that serve it.
-func (t statusTable) daemon(s *admin.Status) {
+func (t statusTable) daemon(s *status.Status) {
 	owner := "owned by this mount"
 	if !s.Owner {
 		owner = because("not owned by this mount", s.OwnerWhy)
@@ -147,7 +147,7 @@ func storedText(segments, tails, removed int64) string {
 }
 
 // coldReads describes how many reads of evicted data are waiting, and how many have waited.
-func coldReads(s *admin.Status) string {
+func coldReads(s *status.Status) string {
 	text := fmt.Sprintf("%d waiting for the store", s.ColdReadsWaiting)
 	if reads := s.Cache.Hits + s.Cache.Misses; reads > 0 {
 		text += fmt.Sprintf("; %s of %s had to wait",
@@ -156,7 +156,7 @@ func coldReads(s *admin.Status) string {
 	return text
 }
 
-func cacheUse(c admin.Cache) string {
+func cacheUse(c status.Cache) string {
 	text := fmt.Sprintf("%s of %s used", human.Size(c.Bytes), human.Size(c.Budget))
 	if c.ReadBytes > 0 {
 		text += fmt.Sprintf(", hit rate %s of %s read", human.Percent(float64(c.HitBytes), float64(c.ReadBytes)), human.Size(c.ReadBytes))
@@ -165,7 +165,7 @@ func cacheUse(c admin.Cache) string {
 }
 
 // uploadState returns the beginning of the uploads row if uploads are stalled or paused.
-func uploadState(s *admin.Status) string {
+func uploadState(s *status.Status) string {
 	switch {
 	case s.UploadStalled:
 		return because("stalled", s.UploadStalledWhy) + "; "
@@ -182,7 +182,7 @@ func uploadState(s *admin.Status) string {
 const rollAdviceAge = 24 * time.Hour
 
 // oldestNotUploaded describes the oldest segment that is not uploaded.
-func oldestNotUploaded(s *admin.Status) string {
+func oldestNotUploaded(s *status.Status) string {
 	age := secondsAsDuration(s.UnstoredOldestSeconds)
 	text := fmt.Sprintf("including active segments, the oldest data is %s old, in %s", age, s.UnstoredOldest)
 	if s.UnstoredOldestActive && age >= rollAdviceAge && s.UnstoredOldestCure != "" {
@@ -221,7 +221,7 @@ UPLOAD LAG: sealed segments that are not uploaded yet.
 `
 
 // printTopics prints a line for each topic. It has the size of the objects if any are compressed.
-func printTopics(w io.Writer, topics []admin.Topic, compressed bool) error {
+func printTopics(w io.Writer, topics []status.Topic, compressed bool) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "\nTOPIC\tPARTITIONS\tSEGMENTS\tLOCAL\tREMOTE\t"+when(compressed, "STORED\t")+"UPLOAD LAG\tCACHED\tOLDEST LOCAL RECORD\tLOCAL RETENTION\tNOT TIERED BECAUSE")
 	for _, t := range topics {
@@ -242,7 +242,7 @@ func printTopics(w io.Writer, topics []admin.Topic, compressed bool) error {
 const maxNamedVolumes = 8
 
 // sharedWith describes what a volume shares.
-func sharedWith(s *admin.Shared) string {
+func sharedWith(s *status.Shared) string {
 	text := fmt.Sprintf("%s, %s", human.Quantity(s.Segments, "segment"), human.Size(s.Bytes))
 	if s.SavedBytes > 0 {
 		text += fmt.Sprintf(", which saves about %s in the store", human.Size(s.SavedBytes))
@@ -262,14 +262,14 @@ func sharedWith(s *admin.Shared) string {
 }
 
 // costText describes what the store costs.
-func costText(c *admin.Cost) string {
+func costText(c *status.Cost) string {
 	money := func(amount float64) string { return strings.TrimSpace(fmt.Sprintf("%.2f %s", amount, c.Currency)) }
 	return fmt.Sprintf("%s a month for storage%s, %s for today's requests; evicted data would cost %s a month on disk",
 		money(c.StorageMonth), when(c.HistoryMonth > 0, " ("+money(c.HistoryMonth)+" of it for the history)"), money(c.RequestsToday), money(c.DiskMonth))
 }
 
 // silentText describes a silent volume in one line.
-func silentText(v admin.SilentVolume, advice text.Advice, now time.Time) string {
+func silentText(v status.SilentVolume, advice text.Advice, now time.Time) string {
 	gc := "tierfs gc " + advice.From() + " " + v.Name
 	state := "no heartbeat"
 	pins := "pinned bytes not counted"

@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // The status names the volumes that a volume shares with, however many there are.
 func TestSharedWith(t *testing.T) {
 	many := []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j"}
-	for want, s := range map[string]admin.Shared{
+	for want, s := range map[string]status.Shared{
 		"0 segments, 0 B; group c, with no other volume yet":                            {Group: "c"},
 		"2 segments, 1.0 KiB, which saves about 512 B in the store; group c, with a, b": {Group: "c", Segments: 2, Bytes: 1024, SavedBytes: 512, Others: many[:2]},
 		"2 segments, 1.0 KiB; group c, with a, b, c, d, e, f, g, h and 2 other volumes": {Group: "c", Segments: 2, Bytes: 1024, Others: many},
@@ -25,7 +25,7 @@ func TestSharedWith(t *testing.T) {
 
 func TestCostText(t *testing.T) {
 	const want = "20.00 USD a month for storage, 0.91 USD for today's requests; evicted data would cost 80.00 USD a month on disk"
-	if got := costText(&admin.Cost{Currency: "USD", StorageMonth: 20, RequestsToday: 0.912, DiskMonth: 80}); got != want {
+	if got := costText(&status.Cost{Currency: "USD", StorageMonth: 20, RequestsToday: 0.912, DiskMonth: 80}); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
@@ -33,7 +33,7 @@ func TestCostText(t *testing.T) {
 // The status has one line for each silent volume, and does not show an unknown size as 0.
 func TestStatusPrintsSilentVolumes(t *testing.T) {
 	since := time.Now().Add(-75 * time.Hour)
-	s := admin.Status{Store: admin.Store{Location: "s3://logs/kafka"}, SilentVolumes: []admin.SilentVolume{
+	s := status.Status{Store: status.Store{Location: "s3://logs/kafka"}, SilentVolumes: []status.SilentVolume{
 		{Name: "kafka-3", Node: "3", Since: since, PinnedBytes: 5 << 30, Counted: since},
 		{Name: "clone", Since: since, Unmounted: true, Clone: true},
 	}}
@@ -52,9 +52,9 @@ func TestStatusPrintsSilentVolumes(t *testing.T) {
 }
 
 func TestStatusOfABackupWithoutConnection(t *testing.T) {
-	for _, kafka := range []*admin.KafkaConnection{nil, {}} {
+	for _, kafka := range []*status.KafkaConnection{nil, {}} {
 		var out strings.Builder
-		must(t, printStatus(&out, &admin.Status{Backup: &admin.Backup{}, Kafka: kafka}))
+		must(t, printStatus(&out, &status.Status{Backup: &status.Backup{}, Kafka: kafka}))
 		if strings.Contains(out.String(), "set kafka.bootstrap_servers") != (kafka == nil) {
 			t.Errorf("with the connection %v:\n%s", kafka, out.String())
 		}
@@ -63,9 +63,9 @@ func TestStatusOfABackupWithoutConnection(t *testing.T) {
 
 func TestStatusOfTheHistory(t *testing.T) {
 	var out strings.Builder
-	must(t, printStatus(&out, &admin.Status{
-		Backup: &admin.Backup{State: "on", HistoryBytes: 3 << 30}, Cost: &admin.Cost{StorageMonth: 5, HistoryMonth: 2},
-		LostRecords: []admin.LostRecords{{Description: "a lost 9"}, {Description: "b lost 8", RecoverableUntil: time.Unix(0, 0), Command: "tierfs attach --at"}},
+	must(t, printStatus(&out, &status.Status{
+		Backup: &status.Backup{State: "on", HistoryBytes: 3 << 30}, Cost: &status.Cost{StorageMonth: 5, HistoryMonth: 2},
+		LostRecords: []status.LostRecords{{Description: "a lost 9"}, {Description: "b lost 8", RecoverableUntil: time.Unix(0, 0), Command: "tierfs attach --at"}},
 	}))
 	for _, want := range []string{
 		"3.0 GiB of removed records in the store", "(2.00 of it for the history)",
@@ -81,7 +81,7 @@ func TestStatusOfTheHistory(t *testing.T) {
 func TestProblemsHaveNoControlCharacters(t *testing.T) {
 	const text = "a\x1b[2J\rb"
 	var out strings.Builder
-	printProblems(&out, &admin.Status{Problems: []admin.Problem{{Problem: text, Cure: text, Detail: text}}}, time.Now())
+	printProblems(&out, &status.Status{Problems: []status.Problem{{Problem: text, Cure: text, Detail: text}}}, time.Now())
 	if strings.ContainsAny(out.String(), "\x1b\r") {
 		t.Errorf("got %q", out.String())
 	}
@@ -90,7 +90,7 @@ func TestProblemsHaveNoControlCharacters(t *testing.T) {
 // TestDescribeUnstored checks that the status names the broker's setting if changing it would help.
 func TestDescribeUnstored(t *testing.T) {
 	const day = 24 * 60 * 60
-	for want, s := range map[string]admin.Status{
+	for want, s := range map[string]status.Status{
 		"including active segments, the oldest data is 1h0m0s old, in quiet-0":  {UnstoredOldestSeconds: day / 24, UnstoredOldest: "quiet-0", UnstoredOldestActive: true, UnstoredOldestCure: "segment.ms"},
 		"including active segments, the oldest data is 48h0m0s old, in quiet-0": {UnstoredOldestSeconds: 2 * day, UnstoredOldest: "quiet-0"},
 		"including active segments, the oldest data is 72h0m0s old, in quiet-0; lower the topic's segment.ms to roll its active segment sooner": {
@@ -105,9 +105,9 @@ func TestDescribeUnstored(t *testing.T) {
 
 // A cold scan that the read-ahead has kept from waiting has no hits, and only all is 100 %.
 func TestStatusRates(t *testing.T) {
-	s := admin.Status{
+	s := status.Status{
 		Bytes: map[string]int64{"local": 1 << 10, "remote": 96 << 20}, LocalLogBytes: 1 << 10,
-		Cache: admin.Cache{Hits: 1499, Misses: 1, ReadBytes: 96 << 20},
+		Cache: status.Cache{Hits: 1499, Misses: 1, ReadBytes: 96 << 20},
 	}
 	var out strings.Builder
 	if err := printStatus(&out, &s); err != nil {

@@ -11,16 +11,16 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // awaitCode waits until the status has the problem, or no longer has it. It returns the problem.
-func (w *world) awaitCode(code string, want bool) (problem admin.Problem) {
+func (w *world) awaitCode(code string, want bool) (problem status.Problem) {
 	w.t.Helper()
 	wait.Eventually(w.t, "a change of the problem "+code, func() bool {
 		problems := w.status().Problems
-		i := slices.IndexFunc(problems, func(p admin.Problem) bool { return p.Code == code })
+		i := slices.IndexFunc(problems, func(p status.Problem) bool { return p.Code == code })
 		if i >= 0 {
 			problem = problems[i]
 		}
@@ -84,7 +84,7 @@ func TestLoggedErrorIsInTheStatus(t *testing.T) {
 func TestStatusSaysThatTheBackupIsOff(t *testing.T) {
 	for layout, want := range map[string]string{"kafka": "group offsets", "iggy": "not uploaded"} {
 		var out strings.Builder
-		must(t, printStatus(&out, &admin.Status{Layout: layout}))
+		must(t, printStatus(&out, &status.Status{Layout: layout}))
 		_, row, _ := strings.Cut(out.String(), "\nbackup ")
 		row, _, _ = strings.Cut(row, "\n")
 		if !strings.Contains(row, "off") || !strings.Contains(row, want) || strings.Contains(row, "backup.enabled") != (layout == "kafka") {

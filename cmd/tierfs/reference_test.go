@@ -13,11 +13,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/mount/readreplica"
 	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 var writeReference = flag.Bool("write-reference", false, "regenerate the pages in docs/reference, and the list of JSON fields")
@@ -179,12 +179,12 @@ func metricRow(t *testing.T, c prometheus.Collector, d *prometheus.Desc) string 
 
 // problemsReference lists the codes by severity. Each links to its section of the page.
 func problemsReference() string {
-	links := map[admin.Severity][]string{}
+	links := map[status.Severity][]string{}
 	for _, kind := range health.Kinds() {
 		links[kind.Severity] = append(links[kind.Severity], fmt.Sprintf("[%s](#%[1]s)", kind.Code))
 	}
 	table := "| Severity | Codes |\n|---|---|\n"
-	for _, severity := range []admin.Severity{admin.SeverityError, admin.SeverityWarning} {
+	for _, severity := range []status.Severity{status.SeverityError, status.SeverityWarning} {
 		slices.Sort(links[severity])
 		table += fmt.Sprintf("| %s | %s |\n", severity, strings.Join(links[severity], ", "))
 	}

@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -45,6 +45,6 @@ func (w *world) checkReloads(file string) {
 	replaceFile(w.t, file, []byte("retention.disk_high_percent = 99\n"))
 	wait.Eventually(w.t, "the new setting applies, and the problem is gone", func() bool {
 		s := w.status()
-		return s.Disk.HighPercent == 99 && !slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == "settings-not-applied" })
+		return s.Disk.HighPercent == 99 && !slices.ContainsFunc(s.Problems, func(p status.Problem) bool { return p.Code == "settings-not-applied" })
 	})
 }

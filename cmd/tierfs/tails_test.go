@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
@@ -41,7 +41,7 @@ func (w *world) storedTail() (log []byte) {
 
 // A stale status claims neither that nothing is wrong, nor that the backup is complete.
 func TestStaleStatusClaimsNothing(t *testing.T) {
-	s := admin.Status{StaleSeconds: 12, Backup: &admin.Backup{State: "on", AgeSeconds: 12, LastRound: time.Now()}}
+	s := status.Status{StaleSeconds: 12, Backup: &status.Backup{State: "on", AgeSeconds: 12, LastRound: time.Now()}}
 	var out strings.Builder
 	printProblems(&out, &s, time.Now())
 	statusTable{&out}.backup(&s)
@@ -53,13 +53,13 @@ func TestStaleStatusClaimsNothing(t *testing.T) {
 }
 
 func TestBackupText(t *testing.T) {
-	for want, b := range map[string]admin.Backup{
+	for want, b := range map[string]status.Backup{
 		"the oldest committed record that is in no store is 1m30s old, in a-0; refused": {State: "on", AgeSeconds: 90, Oldest: "a-0", Error: "refused"},
 		"no round is complete yet":                           {State: "on"},
 		"unknown: records of the last 5s may be in no store": {State: "on", AgeSeconds: 5},
 		"only Kafka": {State: "unsupported", Error: "only Kafka"},
 	} {
-		if got := backupText(&admin.Status{Backup: &b}); got != want {
+		if got := backupText(&status.Status{Backup: &b}); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -289,9 +290,9 @@ func (w *world) fails(code int, words []string, args ...string) {
 	}
 }
 
-func (w *world) status() admin.Status {
+func (w *world) status() status.Status {
 	w.t.Helper()
-	var s admin.Status
+	var s status.Status
 	if err := json.Unmarshal([]byte(w.must("status", "--json", w.backingDir)), &s); err != nil {
 		w.t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/kafkasim"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // node is a log directory with its mount and its broker.
@@ -32,9 +33,9 @@ type node struct {
 	broker *kafkasim.Broker // nil while the broker is down
 	probe  *partition       // see [world.settle]
 
-	struck    bool                     // the accident has happened here
-	restarted bool                     // the broker has started since then
-	problems  map[string]admin.Problem // all that any status has shown, by code
+	struck    bool                      // the accident has happened here
+	restarted bool                      // the broker has started since then
+	problems  map[string]status.Problem // all that any status has shown, by code
 	// lowestActive has the lowest base offset of each log's active segment since the accident.
 	lowestActive map[string]uint64
 }
@@ -56,7 +57,7 @@ func (w *world) addNode(id int) *node {
 
 // addVolume adds an empty directory that is not mounted yet.
 func (w *world) addVolume(name string) *node {
-	n := &node{w: w, name: name, dir: w.mkdir(name + "/log"), problems: map[string]admin.Problem{}, lowestActive: map[string]uint64{}}
+	n := &node{w: w, name: name, dir: w.mkdir(name + "/log"), problems: map[string]status.Problem{}, lowestActive: map[string]uint64{}}
 
 	var err error
 	n.daemon, err = daemon.New(daemon.Options{
@@ -143,7 +144,7 @@ func (n *node) tierfs(args ...string) daemon.Result {
 	return r
 }
 
-func (n *node) status() admin.Status {
+func (n *node) status() status.Status {
 	s, err := n.client.Status(n.w.ctx, false)
 	n.w.must(err)
 	for _, p := range s.Problems {
@@ -157,7 +158,7 @@ func (n *node) status() admin.Status {
 
 // reports says whether the status has a problem now.
 func (n *node) reports(code string) bool {
-	return slices.ContainsFunc(n.status().Problems, func(p admin.Problem) bool { return p.Code == code })
+	return slices.ContainsFunc(n.status().Problems, func(p status.Problem) bool { return p.Code == code })
 }
 
 // segments returns what `tierfs ls` shows of a partition, or nil if the mount does not tier it.

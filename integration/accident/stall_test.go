@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/internal/loopdisk"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // mountDisk mounts a new file system on a directory of the world.
@@ -22,12 +22,12 @@ func (w *world) mountDisk(name string) {
 // meanwhile, and have no problem afterwards.
 func stalledDisk(w *world, _ *stored) obsolete {
 	n := w.nodes[0]
-	var last admin.Status
+	var last status.Status
 	isStalled := func() bool {
 		var err error
 		last, err = n.client.LastStatus(w.ctx, false)
 		w.must(err)
-		return slices.ContainsFunc(last.Problems, func(p admin.Problem) bool { return p.Code == "disk-stalled" })
+		return slices.ContainsFunc(last.Problems, func(p status.Problem) bool { return p.Code == "disk-stalled" })
 	}
 
 	thaw := loopdisk.Freeze(w.t, w.disk)

@@ -19,10 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -42,7 +42,7 @@ func (c *largeCluster) join(ctx context.Context, settings string) (*volume, erro
 	v := &volume{backingDir: dir}
 	err = v.mount(ctx, c.bench, c.store, `layout = "kafka"`, settings)
 	if err == nil {
-		err = awaitPage(ctx, v.d, "/api/status", func(s admin.Status) bool { return s.Shared.Group != "" })
+		err = awaitPage(ctx, v.d, "/api/status", func(s status.Status) bool { return s.Shared.Group != "" })
 	}
 	if err != nil {
 		return nil, joined(err, v.unmount())
@@ -94,8 +94,8 @@ func (c *largeCluster) idleDaemonRows(ctx context.Context) (_ []row, err error) 
 		return nil, err
 	}
 	defer func() { err = joined(err, v.unmount()) }()
-	err = awaitPage(ctx, v.d, "/api/status", func(s admin.Status) bool {
-		return slices.ContainsFunc(s.SilentVolumes, func(v admin.SilentVolume) bool { return v.Name == gone.Name })
+	err = awaitPage(ctx, v.d, "/api/status", func(s status.Status) bool {
+		return slices.ContainsFunc(s.SilentVolumes, func(v status.SilentVolume) bool { return v.Name == gone.Name })
 	})
 	if err != nil {
 		return nil, err

@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // TestEmptyDisk kills the machine of each broker in turn, and brings it back with an empty disk while
@@ -45,7 +45,7 @@ func TestEmptyDisk(t *testing.T) {
 	s.awaitClusterStatus("broker 1: no broker has the log directory open", "also on broker 2")
 }
 
-func wholeStatus(f *fixture.Node) (s admin.Status) {
+func wholeStatus(f *fixture.Node) (s status.Status) {
 	f.Must(json.Unmarshal([]byte(f.Tierfs("status", "--json", f.View())), &s))
 	return s
 }

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A cleanup job truncates the oldest segments of one partition, and removes a later one.
@@ -19,7 +19,7 @@ const (
 	removedSegment   = damagedSegments + 1
 )
 
-func isDamage(p admin.Problem) bool { return p.Code == "segments-damaged" }
+func isDamage(p status.Problem) bool { return p.Code == "segments-damaged" }
 
 func (s *story) truncate(ctx context.Context) error {
 	s.chapter("A cleanup job takes evicted segments for old log files, truncates some and removes one. The status names the damage.")
@@ -44,7 +44,7 @@ func (s *story) truncate(ctx context.Context) error {
 
 	err = wait.Until(ctx, func() (bool, error) {
 		problems, err := s.rig.Daemon.Problems(ctx)
-		namesAll := func(p admin.Problem) bool {
+		namesAll := func(p status.Problem) bool {
 			return isDamage(p) && strings.Contains(p.Problem, fmt.Sprint(damagedSegments+1, " segments"))
 		}
 		return slices.ContainsFunc(problems, namesAll), err

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -100,7 +100,7 @@ func (m *mounted) cat() string {
 
 func (m *mounted) wantNoProblem(step string) {
 	m.t.Helper()
-	var s admin.Status
+	var s status.Status
 	m.must(json.Unmarshal([]byte(m.tierfs("status", "--json", m.point)), &s))
 	if len(s.Problems) > 0 {
 		m.t.Errorf("%s, the status has %+v", step, s.Problems)

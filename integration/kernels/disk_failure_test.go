@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // onEachDisk runs a test on a mount of each file system, in each write mode.
@@ -99,7 +99,7 @@ func TestFullDiskHasNotFailed(t *testing.T) {
 			if s.Disk.Failure != "" {
 				t.Fatalf("a full disk has failed: %s", s.Disk.Failure)
 			}
-			return slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == "disk-full" })
+			return slices.ContainsFunc(s.Problems, func(p status.Problem) bool { return p.Code == "disk-full" })
 		})
 		check(t, other.Truncate(0))
 	})

@@ -13,10 +13,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A loopDisk is a file system on a loop device whose size can change.
@@ -77,7 +77,7 @@ func mountOn(t *testing.T, dir, writes string) *mount {
 	return &mount{t: t, ctx: t.Context(), backingDir: dir, daemon: d}
 }
 
-func (m *mount) status() (s admin.Status) {
+func (m *mount) status() (s status.Status) {
 	m.t.Helper()
 	check(m.t, json.Unmarshal([]byte(m.tierfs("status", "--json", m.backingDir)), &s))
 	return s

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -38,7 +38,7 @@ spec: {securityContext: {runAsUser: %d, runAsGroup: %[3]d, fsGroup: %[3]d},
 
 func (n *namespace) ip(pod string) string { return n.field(pod, "{.status.podIP}") }
 
-func (n *namespace) status(pod string) (s admin.Status) {
+func (n *namespace) status(pod string) (s status.Status) {
 	n.t.Helper()
 	check(n.t, json.Unmarshal([]byte(n.tierfs(pod, "", "status", "--json")), &s))
 	return s

@@ -12,12 +12,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // fullStatus returns all that `tierfs status --json` prints.
-func fullStatus(p *fixture.Plain) (s admin.Status) {
+func fullStatus(p *fixture.Plain) (s status.Status) {
 	p.T.Helper()
 	r, err := p.Daemon.Run(p.Ctx, "status", "--json", p.BackingDir)
 	p.Must(err)
@@ -26,16 +26,16 @@ func fullStatus(p *fixture.Plain) (s admin.Status) {
 }
 
 // awaitDamage waits until the status has an error that names the partitions, and no other damage.
-func awaitDamage(p *fixture.Plain, partitions ...string) admin.Problem {
+func awaitDamage(p *fixture.Plain, partitions ...string) status.Problem {
 	p.T.Helper()
-	var s admin.Status
+	var s status.Status
 	p.Eventually("the status reports the damage", func() bool {
 		s = fullStatus(p)
-		return slices.EqualFunc(s.Damaged, partitions, func(d admin.Damaged, name string) bool { return d.Partition == name })
+		return slices.EqualFunc(s.Damaged, partitions, func(d status.Damaged, name string) bool { return d.Partition == name })
 	})
 
-	i := slices.IndexFunc(s.Problems, func(problem admin.Problem) bool { return problem.Code == "segments-damaged" })
-	if i < 0 || s.Problems[i].Severity != admin.SeverityError {
+	i := slices.IndexFunc(s.Problems, func(problem status.Problem) bool { return problem.Code == "segments-damaged" })
+	if i < 0 || s.Problems[i].Severity != status.SeverityError {
 		p.T.Fatalf("the status has no error about the damage: %+v", s.Problems)
 	}
 	return s.Problems[i]
@@ -45,7 +45,7 @@ func awaitDamage(p *fixture.Plain, partitions ...string) admin.Problem {
 func wantNoDamage(p *fixture.Plain, codes ...string) {
 	p.T.Helper()
 	s := fullStatus(p)
-	hasCode := func(problem admin.Problem, code string) bool { return problem.Code == code }
+	hasCode := func(problem status.Problem, code string) bool { return problem.Code == code }
 	if len(s.Damaged) > 0 || !slices.EqualFunc(s.Problems, codes, hasCode) {
 		p.T.Errorf("the status has %+v and %+v", s.Damaged, s.Problems)
 	}

@@ -13,13 +13,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/loopdisk"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // The test process keeps nothing open on these mounts, because its forked children would block too.
@@ -245,7 +245,7 @@ func TestStallDoesNotBlameTheLink(t *testing.T) {
 	p.Eventually("the backlog is gone", func() bool {
 		text, err := p.Daemon.Get(p.Ctx, "/api/status")
 		p.Must(err)
-		var s admin.Status
+		var s status.Status
 		p.Must(json.Unmarshal([]byte(text), &s))
 		if rates := s.UploadThroughput; rates != nil && rates.Limit == "link" {
 			t.Fatalf("the status blames the link: %+v, %+v", rates, s.Problems)

@@ -23,10 +23,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/kafka"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -111,12 +111,12 @@ func TestOAuthAndKerberos(t *testing.T) {
 		t.Errorf("the mount has requested %d tokens", issued)
 	}
 	n.Must(os.Rename(n.kafkaOAuth("wrong-hunter2"), file))
-	awaitConnection(n.Node, "the wrong secret", func(k *admin.KafkaConnection) bool {
+	awaitConnection(n.Node, "the wrong secret", func(k *status.KafkaConnection) bool {
 		return strings.Contains(k.Error, "HTTP status 401 (invalid_client)")
 	})
 	output := n.Tierfs("status", n.View())
 	n.Must(os.Rename(n.kerberos("mount", "aes256-sha2"), file))
-	awaitConnection(n.Node, "the connection with Kerberos", func(k *admin.KafkaConnection) bool { return k.Error == "" })
+	awaitConnection(n.Node, "the connection with Kerberos", func(k *status.KafkaConnection) bool { return k.Error == "" })
 
 	output += s.Tierfs("attach", "--from", store.URL(), "--bootstrap-server", n.Broker.SecureBootstrap(),
 		"--command-config", n.kerberos("operator", "aes256-sha1"), "--rename", "orders=copy", s.View())

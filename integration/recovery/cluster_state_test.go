@@ -15,13 +15,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/kafka"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
@@ -48,7 +48,7 @@ func TestClusterStateOverSASL(t *testing.T) {
 
 	adm := adminOverSASL(f)
 	populateCluster(f, adm, password)
-	awaitConnection(f, "the missing permissions", func(k *admin.KafkaConnection) bool {
+	awaitConnection(f, "the missing permissions", func(k *status.KafkaConnection) bool {
 		return k.Cause == "incomplete" && strings.Contains(k.Error, `topic "orders": TOPIC_AUTHORIZATION_FAILED`)
 	})
 	checkDoctor(f, `topic "orders": TOPIC_AUTHORIZATION_FAILED`)
@@ -60,7 +60,7 @@ func TestClusterStateOverSASL(t *testing.T) {
 
 	f.Must(os.WriteFile(file, bad, 0o600))
 	f.Tierfs("upgrade", f.View())
-	awaitConnection(f, "the bad file", func(k *admin.KafkaConnection) bool { return k.Cause == "settings" })
+	awaitConnection(f, "the bad file", func(k *status.KafkaConnection) bool { return k.Cause == "settings" })
 	status, err := f.Daemon.Run(f.Ctx, "status", f.View())
 	if err != nil || !strings.Contains(status.Stdout, "cluster state") || !strings.Contains(status.Stdout, "kafka.command_config") {
 		t.Errorf("status: %+v, %v", status, err)
@@ -144,14 +144,14 @@ func checkState(f *fixture.Node, s *clusterstate.State, topic *clusterstate.Topi
 	return topic.ID
 }
 
-func awaitConnection(f *fixture.Node, what string, done func(*admin.KafkaConnection) bool) {
+func awaitConnection(f *fixture.Node, what string, done func(*status.KafkaConnection) bool) {
 	f.T.Helper()
 	f.Eventually(what, func() (bool, error) {
 		r, err := f.Daemon.Run(f.Ctx, "status", "--json", f.View())
 		if err != nil {
 			return false, err
 		}
-		var s admin.Status
+		var s status.Status
 		err = json.Unmarshal([]byte(r.Stdout), &s)
 		return err == nil && done(s.Kafka), err
 	})

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // TestAttachDeletedTopic brings a deleted topic back in its own cluster, and then the result once
@@ -69,7 +69,7 @@ func TestAttachDeletedTopic(t *testing.T) {
 	s.Tierfs(s.AttachArgs(store, "own", "--topic", "payments", "--topic-id", "payments="+topicIDOf(s.Node, "payments-0"),
 		"--rename", "payments=copy", "--skip-groups", "--accept-loss", s.View())...)
 	s.Eventually("the status counts each object once", func() (bool, error) {
-		var status admin.Status
+		var status status.Status
 		err := json.Unmarshal([]byte(s.Tierfs("status", "--json", s.View())), &status)
 		var listed int64
 		for key, size := range s.Objects("/_shared/") {

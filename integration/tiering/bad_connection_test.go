@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -132,7 +132,7 @@ func TestSizesAfterInterruptedUploads(t *testing.T) {
 	p.Evict()
 
 	p.Eventually("the status agrees with a listing", func() bool {
-		var s admin.Status
+		var s status.Status
 		r, err := p.Daemon.Run(p.Ctx, "status", "--json", p.BackingDir)
 		p.Must(err)
 		p.Must(json.Unmarshal([]byte(r.Stdout), &s))

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // The broker writes about 400 KiB/s, which neither the uploads nor the backup may send.
@@ -23,17 +23,17 @@ func TestStatusWhenUploadsCannotKeepUp(t *testing.T) {
 	p.Write("t-0/partition.metadata", []byte("version: 0\ntopic_id: "+fixture.SourceTopicID))
 	p.Write("t-0/leader-epoch-checkpoint", []byte("0\n1\n0 0\n"))
 	p.Mount()
-	status := func(args ...string) string {
+	current := func(args ...string) string {
 		r, err := p.Daemon.Run(p.Ctx, append(append([]string{"status"}, args...), p.BackingDir)...)
 		p.Must(err)
 		return r.Stdout
 	}
-	rates := func() (uploads, backup *admin.Throughput) {
-		var s admin.Status
-		p.Must(json.Unmarshal([]byte(status("--json")), &s))
+	rates := func() (uploads, backup *status.Throughput) {
+		var s status.Status
+		p.Must(json.Unmarshal([]byte(current("--json")), &s))
 		return s.UploadThroughput, s.Backup.Throughput
 	}
-	behind := func(r *admin.Throughput) bool {
+	behind := func(r *status.Throughput) bool {
 		return r != nil && r.FallingBehind && r.Upload > 0 && r.Limit == "upload.bandwidth"
 	}
 	began := time.Now()
@@ -48,7 +48,7 @@ func TestStatusWhenUploadsCannotKeepUp(t *testing.T) {
 		uploads, backup := rates()
 		return behind(uploads) && behind(backup)
 	})
-	text := status()
+	text := current()
 	t.Log(text)
 	if strings.Contains(text, "cannot inspect") {
 		t.Error("the backup's reads of evicted segments count as the broker's")
@@ -65,8 +65,8 @@ func TestStatusWhenUploadsCannotKeepUp(t *testing.T) {
 	_, err = p.Daemon.Do(p.Ctx, "reload", p.BackingDir)
 	p.Must(err)
 	p.Eventually("both have caught up", func() bool {
-		var s admin.Status
-		p.Must(json.Unmarshal([]byte(status("--json")), &s))
+		var s status.Status
+		p.Must(json.Unmarshal([]byte(current("--json")), &s))
 		caughtUp := s.UploadLagBytes == 0 && s.Backup.AgeSeconds <= 2*s.Backup.IntervalSeconds
 		return caughtUp && s.UploadThroughput == nil && s.Backup.Throughput == nil
 	})

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Status is the part of `tierfs status --json` that scripts may rely on.
@@ -86,12 +86,12 @@ func (d *Daemon) lastStatus(ctx context.Context) (Status, error) {
 
 // Problems returns the problems on the status page, which may be a moment old. It starts no
 // process, so it suits polling.
-func (d *Daemon) Problems(ctx context.Context) ([]admin.Problem, error) {
+func (d *Daemon) Problems(ctx context.Context) ([]status.Problem, error) {
 	page, err := d.Get(ctx, "/api/status")
 	if err != nil {
 		return nil, err
 	}
-	var s admin.Status
+	var s status.Status
 	err = json.Unmarshal([]byte(page), &s)
 	return s.Problems, err
 }

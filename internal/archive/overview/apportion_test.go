@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // uploadsOf returns the uploads with a range of numbers that a node has, or all of them for node -1.
@@ -38,7 +38,7 @@ func TestSizeOfALargeStore(t *testing.T) {
 			}
 			w.mount(node, func(s *summary.Summary) {
 				s.Sizes = summary.Sizes{Local: 1, Tails: 1 << 40}
-				s.Cost, s.StoragePrice = &admin.Cost{RequestsToday: 1}, 1<<10
+				s.Cost, s.StoragePrice = &status.Cost{RequestsToday: 1}, 1<<10
 				s.Uploads = &summary.Uploads{
 					Current: summary.SampleOf(uploadsOf(node, current, end)), Removed: summary.SampleOf(uploadsOf(node, removed, current)),
 				}

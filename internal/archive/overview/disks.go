@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // compareDisks finds the volumes that stand for the same log directory of one broker. Either one has
@@ -22,8 +22,8 @@ func (c *Cluster) compareDisks() {
 	for _, v := range active {
 		isTwin := func(other *Volume) bool { return v.sameLogDir(other) && !v.follows(other) && !other.follows(v) }
 		if j := slices.IndexFunc(active, isTwin); j >= 0 {
-			v.add(admin.Problem{
-				Code: "twin", Severity: admin.SeverityWarning,
+			v.add(status.Problem{
+				Code: "twin", Severity: status.SeverityWarning,
 				Problem: "volumes " + v.Name + " and " + active[j].Name + " both have a recent heartbeat for the same log directory, which can stop attach and seeding",
 				Cure:    "unmount the one that the broker does not use; if its mount has died, this ends 15 minutes after its last heartbeat",
 			})
@@ -45,13 +45,13 @@ func (c *Cluster) findOfflineDirs(now time.Time) {
 			// A mount cannot see its broker on a failed disk.
 			return sibling && !other.Summary.BrokerStopped && !other.has("disk-failed")
 		}
-		down := slices.IndexFunc(v.problems, func(p admin.Problem) bool { return p.Code == "broker-down" })
+		down := slices.IndexFunc(v.problems, func(p status.Problem) bool { return p.Code == "broker-down" })
 		if down < 0 || !slices.ContainsFunc(running, brokerUses) {
 			continue
 		}
 
-		v.problems[down] = admin.Problem{
-			Code: "log-dir-offline", Severity: admin.SeverityWarning,
+		v.problems[down] = status.Problem{
+			Code: "log-dir-offline", Severity: status.SeverityWarning,
 			Problem: "the broker is running, but does not use the log directory of volume " + v.Name,
 			Cure:    "find the cause in the broker's log, fix it, and restart the broker",
 		}
@@ -99,8 +99,8 @@ func (v *Volume) markReplaced(successor *Volume) {
 	if successor.Summary.WantsName != "" { // the successor's problem has the next step
 		return
 	}
-	v.add(admin.Problem{
-		Code: "replaced", Severity: admin.SeverityWarning,
+	v.add(status.Problem{
+		Code: "replaced", Severity: status.SeverityWarning,
 		Problem: "the broker has a new disk, and volume " + v.Name + " of its previous disk still keeps objects in the store",
 		Cure: "if that disk had the only replica of a partition, restore it (docs/recover.md#a-lost-disk); otherwise, " +
 			"once the broker is in sync and the previous mount has been gone for 15 minutes, run " + v.gcCommand() +

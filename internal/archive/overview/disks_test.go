@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // disk adds a volume of node 3 a minute from now. A later call with that name mounts it again.
@@ -83,7 +83,7 @@ func TestMountWithoutItsName(t *testing.T) {
 			w.disk("a", "A", "/data")
 			w.do(summary.Write(t.Context(), w.store, prefix, "ff", &summary.Summary{
 				VolumeID: "ff", WantsName: "a", Replaces: replaces, Cluster: catalogtest.Cluster, Node: "3", Mountpoint: "/data", Version: "0.4.0",
-				Problems: []admin.Problem{{Code: "not-owner", Severity: admin.SeverityError}},
+				Problems: []status.Problem{{Code: "not-owner", Severity: status.SeverityError}},
 			}))
 			w.expect(want)
 			time.Sleep(time.Hour)
@@ -105,8 +105,8 @@ func TestAllBrokersAreDown(t *testing.T) {
 
 // A broker that serves one of its log directories is not down.
 func TestOfflineLogDir(t *testing.T) {
-	failed := []admin.Problem{{Code: "disk-failed", Severity: admin.SeverityError}}
-	down := []admin.Problem{{Code: "broker-down", Severity: admin.SeverityWarning}}
+	failed := []status.Problem{{Code: "disk-failed", Severity: status.SeverityError}}
+	down := []status.Problem{{Code: "broker-down", Severity: status.SeverityWarning}}
 	for _, c := range []struct {
 		disks [2]summary.Summary
 		want  string

@@ -10,12 +10,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -93,41 +93,41 @@ func TestHealthOfAVolume(t *testing.T) {
 	for name, tc := range map[string]struct {
 		setUp    func(*world)
 		want     string
-		severity admin.Severity
+		severity status.Severity
 	}{
 		"healthy":  {with(nil), "1 ok", ""},
 		"starting": {with(func(s *summary.Summary) { s.Starting = true }), "1 starting", ""},
 		"with problems": {with(func(s *summary.Summary) {
-			s.Problems = []admin.Problem{{Code: "disk-full", Severity: admin.SeverityError}, {Code: "paused", Severity: admin.SeverityWarning}}
-		}), "1 error disk-full paused", admin.SeverityError},
+			s.Problems = []status.Problem{{Code: "disk-full", Severity: status.SeverityError}, {Code: "paused", Severity: status.SeverityWarning}}
+		}), "1 error disk-full paused", status.SeverityError},
 		"just before the timeout": {then(func(*world, *catalogtest.Replica) { time.Sleep(storefmt.HeartbeatTimeout) }), "1 ok", ""},
-		"dead":                    {then(func(*world, *catalogtest.Replica) { time.Sleep(overdue) }), "1 silent silent", admin.SeverityError},
-		"unmounted":               {then((*world).unmount), "1 unmounted unmounted", admin.SeverityWarning},
-		"unmounted for long":      {then(func(w *world, r *catalogtest.Replica) { w.unmount(r); time.Sleep(overdue) }), "1 silent silent", admin.SeverityError},
-		"older version":           {func(w *world) { w.Replica("a", 1, 0) }, "1 unknown no-summary", admin.SeverityWarning},
-		"dead older version":      {func(w *world) { w.Replica("a", 1, overdue) }, "1 silent silent", admin.SeverityError},
+		"dead":                    {then(func(*world, *catalogtest.Replica) { time.Sleep(overdue) }), "1 silent silent", status.SeverityError},
+		"unmounted":               {then((*world).unmount), "1 unmounted unmounted", status.SeverityWarning},
+		"unmounted for long":      {then(func(w *world, r *catalogtest.Replica) { w.unmount(r); time.Sleep(overdue) }), "1 silent silent", status.SeverityError},
+		"older version":           {func(w *world) { w.Replica("a", 1, 0) }, "1 unknown no-summary", status.SeverityWarning},
+		"dead older version":      {func(w *world) { w.Replica("a", 1, overdue) }, "1 silent silent", status.SeverityError},
 		"version without heartbeats": {func(w *world) {
 			w.Claim(-1)
 			time.Sleep(overdue)
-		}, "7 unknown no-summary", admin.SeverityWarning},
+		}, "7 unknown no-summary", status.SeverityWarning},
 		"older version, formatted after its claim": {func(w *world) {
 			r := w.Replica("a", 1, 0)
 			r.Owner.Broker = ""
 			r.Claim(0)
 			r.PutManifests()
-		}, "1 unknown no-summary", admin.SeverityWarning},
+		}, "1 unknown no-summary", status.SeverityWarning},
 		"emptied before its mount": {func(w *world) {
 			r := w.mount(1, func(s *summary.Summary) { s.Cluster, s.Node = "", "" })
 			r.Owner.Broker = ""
 			r.Claim(0)
 			r.PutManifests()
 		}, "1 ok", ""},
-		"summary of an earlier mount": {with(func(s *summary.Summary) { s.Epoch-- }), "1 unknown no-summary", admin.SeverityWarning},
-		"summary of an earlier disk":  {with(func(s *summary.Summary) { s.VolumeID = "other" }), "1 unknown no-summary", admin.SeverityWarning},
-		"summary not renewed":         {then(func(_ *world, r *catalogtest.Replica) { time.Sleep(overdue); r.Claim(0) }), "1 unknown no-summary", admin.SeverityWarning},
+		"summary of an earlier mount": {with(func(s *summary.Summary) { s.Epoch-- }), "1 unknown no-summary", status.SeverityWarning},
+		"summary of an earlier disk":  {with(func(s *summary.Summary) { s.VolumeID = "other" }), "1 unknown no-summary", status.SeverityWarning},
+		"summary not renewed":         {then(func(_ *world, r *catalogtest.Replica) { time.Sleep(overdue); r.Claim(0) }), "1 unknown no-summary", status.SeverityWarning},
 		"damaged summary": {then(func(w *world, r *catalogtest.Replica) {
 			w.Object(summary.Key(prefix, r.Name), []byte("x"), nil)
-		}), "1 unknown summary-unreadable", admin.SeverityError},
+		}), "1 unknown summary-unreadable", status.SeverityError},
 		"beside leftovers and foreign files": {then(func(w *world, _ *catalogtest.Replica) {
 			removed := w.mount(2, nil)
 			w.do(w.Delete(w.t.Context(), storefmt.OwnerKey(prefix, removed.Name)))
@@ -187,7 +187,7 @@ func TestTotals(t *testing.T) {
 					s.LocalLog = new(int64(node - 1))
 				}
 				s.SharingRatio = float64(node) // the first has not measured it
-				s.Cost = &admin.Cost{Currency: currency, StorageMonth: 1.5, HistoryMonth: 1}
+				s.Cost = &status.Cost{Currency: currency, StorageMonth: 1.5, HistoryMonth: 1}
 			})
 		}
 		w.Replica("old", 9, 0)

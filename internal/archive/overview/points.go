@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A mount that cannot write to the store cannot say so in its summary, and its heartbeat is overdue only much
@@ -49,8 +49,8 @@ func (v *Volume) checkLastPoint(now time.Time) {
 	interval := time.Duration(v.Summary.PointIntervalSeconds * float64(time.Second))
 	since := slices.MaxFunc([]time.Time{v.lastPoint, v.claimed, v.Summary.BrokerChanged}, time.Time.Compare)
 	if now.Sub(since) > clusterstate.AnnouncedLoss(interval) {
-		v.add(admin.Problem{
-			Code: "backup-behind", Severity: admin.SeverityError, Since: v.lastPoint,
+		v.add(status.Problem{
+			Code: "backup-behind", Severity: status.SeverityError, Since: v.lastPoint,
 			Problem: "the recovery points have stopped, so the store is not known to have later records",
 			Cure:    "run `tierfs status` on the broker, whose mount may be unable to write to the store, or to reach Kafka",
 		})

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // evaluate derives the health of the volumes, the problems and the totals.
@@ -66,8 +66,8 @@ func (c *Cluster) adviseAttach() {
 func (v *Volume) gcCommand() string { return "`tierfs gc --from STORE " + v.Name + "`" }
 
 // brokerDown returns the problem of a mount whose broker is not running.
-func brokerDown(evidence string) admin.Problem {
-	return admin.Problem{Code: "broker-down", Severity: admin.SeverityWarning, Problem: evidence, Cure: "check that the broker and its machine are running"}
+func brokerDown(evidence string) status.Problem {
+	return status.Problem{Code: "broker-down", Severity: status.SeverityWarning, Problem: evidence, Cure: "check that the broker and its machine are running"}
 }
 
 // evaluate finds the problems that concern the volume alone.
@@ -81,21 +81,21 @@ func (v *Volume) evaluate(now time.Time) {
 	switch {
 	case v.unmounted && !overdue:
 		v.Health = Unmounted
-		v.add(admin.Problem{Code: "unmounted", Severity: admin.SeverityWarning, Problem: "the volume is unmounted", Cure: restartOrRemove, Since: last})
+		v.add(status.Problem{Code: "unmounted", Severity: status.SeverityWarning, Problem: "the volume is unmounted", Cure: restartOrRemove, Since: last})
 	case overdue:
 		v.Health = Silent
 		problem := "the heartbeat is overdue: the mount is not running, or cannot reach the store"
 		if v.unmounted {
 			problem = "the heartbeat is overdue: the volume was unmounted, and has not been mounted again"
 		}
-		v.add(admin.Problem{Code: "silent", Severity: admin.SeverityError, Problem: problem, Cure: restartOrRemove, Since: last})
+		v.add(status.Problem{Code: "silent", Severity: status.SeverityError, Problem: problem, Cure: restartOrRemove, Since: last})
 	case v.unusable != nil:
 		v.Health = Unknown
 		v.add(unreadable(v.unusable))
 	case v.Summary == nil:
 		v.Health = Unknown
-		v.add(admin.Problem{
-			Code: "no-summary", Severity: admin.SeverityWarning,
+		v.add(status.Problem{
+			Code: "no-summary", Severity: status.SeverityWarning,
 			Problem: "not checked: the mount has published no status summary; it has just started, or cannot write its summary",
 			Cure:    "run `tierfs status` on the broker",
 		})
@@ -109,9 +109,9 @@ func (v *Volume) evaluate(now time.Time) {
 	}
 }
 
-func unreadable(err error) admin.Problem {
-	p := admin.Problem{
-		Code: "summary-unreadable", Severity: admin.SeverityError, Problem: "not checked: the status summary cannot be read",
+func unreadable(err error) status.Problem {
+	p := status.Problem{
+		Code: "summary-unreadable", Severity: status.SeverityError, Problem: "not checked: the status summary cannot be read",
 		Cure: "run `tierfs status` on the broker", Detail: human.OneLine(err),
 	}
 	switch {
@@ -123,10 +123,10 @@ func unreadable(err error) admin.Problem {
 	return p
 }
 
-func (v *Volume) add(p admin.Problem) { v.problems = append(v.problems, p) }
+func (v *Volume) add(p status.Problem) { v.problems = append(v.problems, p) }
 
 func (v *Volume) has(code string) bool {
-	return slices.ContainsFunc(v.problems, func(p admin.Problem) bool { return p.Code == code })
+	return slices.ContainsFunc(v.problems, func(p status.Problem) bool { return p.Code == code })
 }
 
 // reporting returns the cluster's own volumes whose mounts are running and have a current summary.
@@ -154,8 +154,8 @@ func (c *Cluster) compareVersions() {
 	}
 	for _, v := range c.reporting() {
 		if v.Summary.Version != versions[0] {
-			v.add(admin.Problem{
-				Code: "mixed-versions", Severity: admin.SeverityWarning, Problem: "the cluster runs several versions of tierfs: " + strings.Join(counts, ", "),
+			v.add(status.Problem{
+				Code: "mixed-versions", Severity: status.SeverityWarning, Problem: "the cluster runs several versions of tierfs: " + strings.Join(counts, ", "),
 				Cure: "install one version on all brokers, and run `tierfs upgrade` on each",
 			})
 		}
@@ -191,8 +191,8 @@ func (c *Cluster) compareBrokers() {
 	}
 	for node, host := range withoutVolume {
 		v := Volume{Node: node, Host: host, Health: NoMount}
-		v.add(admin.Problem{
-			Code: "no-mount", Severity: admin.SeverityWarning, Problem: "Kafka lists the broker, but it has no volume under this prefix",
+		v.add(status.Problem{
+			Code: "no-mount", Severity: status.SeverityWarning, Problem: "Kafka lists the broker, but it has no volume under this prefix",
 			Cure: "mount its log directories with this store, or run `tierfs status` there to see why its mount does not own a volume",
 		})
 		c.Volumes = append(c.Volumes, v)
@@ -204,7 +204,7 @@ func (v *Volume) conclude() {
 	v.Problems = []string{}
 	for _, p := range v.problems {
 		v.Problems = append(v.Problems, p.Code)
-		if v.Severity != admin.SeverityError {
+		if v.Severity != status.SeverityError {
 			v.Severity = p.Severity
 		}
 	}
@@ -213,9 +213,9 @@ func (v *Volume) conclude() {
 	}
 	switch {
 	case v.Health != OK:
-	case v.Severity == admin.SeverityError:
+	case v.Severity == status.SeverityError:
 		v.Health = Error
-	case v.Severity == admin.SeverityWarning:
+	case v.Severity == status.SeverityWarning:
 		v.Health = Warning
 	case v.Summary.Starting:
 		v.Health = Starting

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/realignment"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // addRealignments reports the partitions that `tierfs realign` has begun and not finished.
@@ -20,8 +20,8 @@ func (r reader) addRealignments(ctx context.Context, c *Cluster) {
 	for _, in := range intents {
 		partitions = append(partitions, fmt.Sprintf("%s had %v", in.Name(), in.Replicas))
 	}
-	p := admin.Problem{
-		Code: "realign-unfinished", Severity: admin.SeverityWarning,
+	p := status.Problem{
+		Code: "realign-unfinished", Severity: status.SeverityWarning,
 		Problem: "a realignment has not finished, so partitions may have other replicas than before: " +
 			strings.Join(partitions, ", "),
 		Cure: "unless the command is still running, run `tierfs realign --from STORE --bootstrap-server HOST:PORT --yes`",

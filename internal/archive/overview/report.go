@@ -5,9 +5,9 @@ package overview
 import (
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Report is the result of [Read]. Its JSON encoding is the output of `tierfs status --from --json`.
@@ -49,7 +49,7 @@ type Cluster struct {
 
 // Problem is a problem of one or more volumes, in the words of the first.
 type Problem struct {
-	admin.Problem
+	status.Problem
 	Cluster string   `json:"cluster"`
 	Affects []string `json:"affects"` // such as "broker 3", or "volume NAME" without a node id
 }
@@ -79,8 +79,8 @@ type Volume struct {
 	Clone  bool   `json:"clone,omitempty"`
 	Health Health `json:"health"`
 	// Problems has the codes of its problems, and Severity the highest severity among them.
-	Problems []string       `json:"problems"`
-	Severity admin.Severity `json:"severity,omitempty"`
+	Problems []string        `json:"problems"`
+	Severity status.Severity `json:"severity,omitempty"`
 	// Heartbeat and Published are when the last heartbeat and the summary were written, by the store's
 	// clock. Each is zero if there is no such object.
 	Heartbeat time.Time        `json:"heartbeat,omitzero"`
@@ -94,7 +94,7 @@ type Volume struct {
 	heartbeats bool      // its mount writes them
 	unmounted  bool
 	unusable   error // why the summary or the owner object cannot be read
-	problems   []admin.Problem
+	problems   []status.Problem
 }
 
 // Totals sum up the summaries of a cluster. Of a dead volume, they include only the objects.
@@ -110,6 +110,6 @@ type Totals struct {
 
 // Cost is the sum of the mounts' own estimates.
 type Cost struct {
-	admin.Cost
+	status.Cost
 	Volumes int `json:"volumes"` // that have prices in this currency
 }

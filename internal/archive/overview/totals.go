@@ -3,7 +3,7 @@ package overview
 import (
 	"slices"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // isDead reports whether only the volume's objects still count, and not its disk.
@@ -55,7 +55,7 @@ func totalsOf(volumes []Volume) Totals {
 	return t
 }
 
-func (t *Totals) addCost(cost admin.Cost, dead bool) {
+func (t *Totals) addCost(cost status.Cost, dead bool) {
 	if dead {
 		cost.DiskMonth, cost.RequestsToday = 0, 0
 	}

@@ -5,8 +5,8 @@ import (
 	"math"
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -26,7 +26,7 @@ type Log struct {
 }
 
 // addTo adds the segments and the growth of the log to its broker's.
-func (g Log) addTo(l *admin.BrokerLimits) {
+func (g Log) addTo(l *status.BrokerLimits) {
 	l.Segments += g.Segments
 	if g.PerDay == 0 {
 		return
@@ -43,7 +43,7 @@ func (g Log) addTo(l *admin.BrokerLimits) {
 
 // Forecast is [Compare] for the segments that the retention leads to. It also says by how much the
 // logs can grow, because tiering is usually adopted for a longer retention.
-func Forecast(l admin.BrokerLimits) (finding, fix string) {
+func Forecast(l status.BrokerLimits) (finding, fix string) {
 	growth := fmt.Sprintf("Kafka has %s, and the retention in the examined log directories leads to about %s",
 		human.Quantity(l.Segments, "segment"), human.Quantity(l.Segments+l.Growth, "segment"))
 	if l.AssumedGrowth > 0 {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -34,7 +34,7 @@ type resource struct {
 	fix           string // a format for the new limit
 }
 
-func resources(l admin.BrokerLimits) []resource {
+func resources(l status.BrokerLimits) []resource {
 	// A segment with an aborted transaction has a second file. New segments are assumed to be like today's.
 	indexes := min(l.TransactionIndexes, l.Segments, l.OtherFiles)
 	filesPerSegment := 1 + float64(indexes)/float64(max(l.Segments, 1))
@@ -53,7 +53,7 @@ func resources(l admin.BrokerLimits) []resource {
 
 // Compare describes what a number of segments needs of each limit. fix is empty unless that is at
 // least 80 % of one of them.
-func Compare(l admin.BrokerLimits, segments int64) (needs, fix string) {
+func Compare(l status.BrokerLimits, segments int64) (needs, fix string) {
 	var parts, fixes []string
 	for _, r := range resources(l) {
 		need := r.base + int64(math.Round(r.perSegment*float64(segments)))

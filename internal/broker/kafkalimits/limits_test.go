@@ -9,18 +9,18 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/segment"
 )
 
 func TestThresholds(t *testing.T) {
 	for _, limit := range []int64{5000, 65_530, 100_000, 2_000_000} {
 		for want, c := range map[string]struct {
-			limits admin.BrokerLimits
+			limits status.BrokerLimits
 			first  int64
 		}{
-			"LimitNOFILE":      {admin.BrokerLimits{FileLimit: limit, OtherFiles: 300}, limit*4/5 - 300},
-			"vm.max_map_count": {admin.BrokerLimits{MappingLimit: limit, OtherFiles: 300}, limit*2/5 - 500},
+			"LimitNOFILE":      {status.BrokerLimits{FileLimit: limit, OtherFiles: 300}, limit*4/5 - 300},
+			"vm.max_map_count": {status.BrokerLimits{MappingLimit: limit, OtherFiles: 300}, limit*2/5 - 500},
 		} {
 			for _, segments := range []int64{0, c.first / 2, c.first - 1, c.first, limit, 10 * limit} {
 				needs, fix := Compare(c.limits, segments)
@@ -45,7 +45,7 @@ func TestForecast(t *testing.T) {
 		{Log{700, 100, 30_000}, "about 30,000 segments;|61,000 memory mappings (93 %|30,000 open files (30 %", true},
 		{Log{700, 100, math.Inf(1)}, "about 37,200 segments, if|for a year", true},
 	} {
-		l := admin.BrokerLimits{FileLimit: 100_000, MappingLimit: 65_530}
+		l := status.BrokerLimits{FileLimit: 100_000, MappingLimit: 65_530}
 		c.log.addTo(&l)
 		finding, fix := Forecast(l)
 		for word := range strings.SplitSeq(c.words, "|") {
@@ -107,7 +107,7 @@ func TestTransactionIndexesGrowWithTheSegments(t *testing.T) {
 		t.Errorf("got %+v, want 50 transaction indexes", l)
 	}
 
-	l = admin.BrokerLimits{Segments: 100, OtherFiles: 350, TransactionIndexes: 50, Growth: 4900}
+	l = status.BrokerLimits{Segments: 100, OtherFiles: 350, TransactionIndexes: 50, Growth: 4900}
 	if finding, _ := Forecast(l); !strings.Contains(finding, "7,800 open files") {
 		t.Error(finding)
 	}

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -18,9 +18,9 @@ const sampleSize = 4096
 // file system of the broker, and does not take its mmap lock.
 //
 // pid is 0 if the process is unknown. If its descriptors cannot be read, only the logs count.
-func Inspect(pid int, logs []Log) admin.BrokerLimits {
+func Inspect(pid int, logs []Log) status.BrokerLimits {
 	process := fmt.Sprint("/proc/", pid)
-	l := admin.BrokerLimits{
+	l := status.BrokerLimits{
 		FileLimit:    numberAfter(process+"/limits", "\nMax open files"), // the soft limit
 		MappingLimit: numberAfter("/proc/sys/vm/max_map_count", ""),
 	}

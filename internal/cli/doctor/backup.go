@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
@@ -23,6 +22,7 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // kafkaTimeout is how long `tierfs doctor` waits for a broker.
@@ -41,7 +41,7 @@ func diagnoseBackup(ctx context.Context, c *config.Config, dir *preflight.Backin
 }
 
 // diagnoseExclusions names the topics that the backup leaves out.
-func diagnoseExclusions(all []admin.Exclusion) (found []Diagnosis) {
+func diagnoseExclusions(all []status.Exclusion) (found []Diagnosis) {
 	for _, e := range all {
 		d := Diagnosis{Finding: "the backup excludes " + health.ExclusionText(e)}
 		if problem, fix := health.UnexpectedExclusion(e); problem != "" {

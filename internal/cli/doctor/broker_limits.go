@@ -4,23 +4,23 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/broker/kafkalimits"
 	"github.com/tierfs/tierfs/internal/cli/estimate"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const brokerLimitsCheck = "a Kafka broker's limits of open files and memory mappings: "
 
-func diagnoseLimits(l admin.BrokerLimits) Diagnosis {
+func diagnoseLimits(l status.BrokerLimits) Diagnosis {
 	finding, fix := kafkalimits.Forecast(l)
 	return Diagnosis{Finding: finding, Fix: fix, Warning: true}
 }
 
 // diagnoseMountedLimits compares the broker's limits with the segments that its retention leads to.
-func diagnoseMountedLimits(s *admin.Status) []Diagnosis {
+func diagnoseMountedLimits(s *status.Status) []Diagnosis {
 	switch {
 	case s.Layout != string(layout.Kafka):
 		return nil

@@ -27,6 +27,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -174,7 +175,7 @@ func diagnoseFormat(backingDir string) []Diagnosis {
 // diagnoseMount returns the problems of an existing mount.
 func diagnoseMount(ctx context.Context, runDir, backingDir string) (found []Diagnosis) {
 	client, _, err := admin.Connect(runDir, backingDir)
-	var s admin.Status
+	var s status.Status
 	if err == nil {
 		s, err = client.LastStatus(ctx, false)
 	}
@@ -185,7 +186,7 @@ func diagnoseMount(ctx context.Context, runDir, backingDir string) (found []Diag
 		found = append(found, Diagnosis{Finding: "the mount's newest problems: " + health.StaleText(&s), NotChecked: true})
 	}
 	for _, problem := range s.Problems {
-		found = append(found, Diagnosis{Finding: problem.Problem, Fix: problem.Cure, Warning: problem.Severity == admin.SeverityWarning})
+		found = append(found, Diagnosis{Finding: problem.Problem, Fix: problem.Cure, Warning: problem.Severity == status.SeverityWarning})
 	}
 	if s.Restricted {
 		return append(found, Diagnosis{Finding: "the mount's details: this user cannot list " + backingDir, NotChecked: true})
@@ -216,7 +217,7 @@ func diagnoseController(dir string) []Diagnosis {
 
 // diagnoseMountedController is diagnoseController for a mount. It prefers the daemon's word,
 // because a process cannot even exit while its read of the mount waits for the disk.
-func diagnoseMountedController(s *admin.Status, dir string) []Diagnosis {
+func diagnoseMountedController(s *status.Status, dir string) []Diagnosis {
 	if s.Controller == nil {
 		return diagnoseController(dir)
 	}

@@ -5,10 +5,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // diagnoseInodes finds the lack of inodes that the status of a mount would report.
@@ -20,7 +20,7 @@ func diagnoseInodes(c *config.Config) []Diagnosis {
 	defer unix.Close(fd)
 
 	space, _ := sys.SpaceOf(fd)
-	disk := admin.Disk{Inodes: space.Inodes, FreeInodes: space.FreeInodes, HighPercent: c.Retention.DiskHighPercent}
+	disk := status.Disk{Inodes: space.Inodes, FreeInodes: space.FreeInodes, HighPercent: c.Retention.DiskHighPercent}
 	if !disk.InodesHigh() && !disk.OutOfInodes() {
 		return nil
 	}

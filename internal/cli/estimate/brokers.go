@@ -6,18 +6,18 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/openfiles"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/broker/kafkalimits"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Broker compares the segments of one Kafka broker with the limits of its process.
 type Broker struct {
 	Directories []string `json:"directories"`
-	admin.BrokerLimits
+	status.BrokerLimits
 }
 
 // Brokers returns only [Report.Brokers] for a log directory. Unlike Run, it fails if a partition

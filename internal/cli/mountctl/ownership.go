@@ -7,11 +7,12 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Ownership is the outcome of [TakeOwnership].
 type Ownership struct {
-	Before admin.Status
+	Before status.Status
 	// Taken is set if the mount has become the owner. It may be set together with an error.
 	Taken bool
 	// ForkLocation is the store of the new volume if the volume was forked, and otherwise empty.
@@ -22,7 +23,7 @@ type Ownership struct {
 // the volume's name, TakeOwnership calls confirm, which returns the name that the operator has
 // typed. mayFork is set if taking ownership may fork the volume.
 func TakeOwnership(
-	ctx context.Context, c *admin.Client, request admin.OwnRequest, confirm func(s admin.Status, mayFork bool) (string, error),
+	ctx context.Context, c *admin.Client, request admin.OwnRequest, confirm func(s status.Status, mayFork bool) (string, error),
 ) (Ownership, error) {
 	before, err := c.Status(ctx, false)
 	result := Ownership{Before: before}

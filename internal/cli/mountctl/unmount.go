@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/bucketfs"
 	"github.com/tierfs/tierfs/internal/base/deadmount"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -65,7 +66,7 @@ func Unmount(ctx context.Context, runDir, point string, force bool) (Unmounted, 
 }
 
 // checkLeft returns [Unmounted.Incomplete] after the daemon has exited.
-func checkLeft(s admin.Status, result admin.UnmountResult) error {
+func checkLeft(s status.Status, result admin.UnmountResult) error {
 	state, err := os.Lstat(filepath.Join(s.Source, backing.StateDir))
 	locked := err == nil && state.IsDir() // a hand-back removes or packs the directory
 	switch {
@@ -79,7 +80,7 @@ func checkLeft(s admin.Status, result admin.UnmountResult) error {
 }
 
 // stopDaemon asks a daemon to unmount, and returns its last status.
-func stopDaemon(ctx context.Context, runDir, point string, force bool) (s admin.Status, result admin.UnmountResult, err error) {
+func stopDaemon(ctx context.Context, runDir, point string, force bool) (s status.Status, result admin.UnmountResult, err error) {
 	c, err := Connect(runDir, point)
 	if err != nil {
 		return s, result, err
@@ -88,7 +89,7 @@ func stopDaemon(ctx context.Context, runDir, point string, force bool) (s admin.
 	if err != nil {
 		return s, result, err
 	}
-	identityLost := slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == "identity-lost" })
+	identityLost := slices.ContainsFunc(s.Problems, func(p status.Problem) bool { return p.Code == "identity-lost" })
 	if identityLost && !force {
 		return s, result, fmt.Errorf("%s: %w; put the identity back and run `tierfs reload`, or run `tierfs keys rescue`; "+
 			"--force unmounts and discards the key; see docs/reference/problems.md#identity-lost", s.Mountpoint, errLastKey)

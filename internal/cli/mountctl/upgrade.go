@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/mount/daemon"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -18,7 +19,7 @@ const takeoverTimeout = 2 * time.Minute
 
 // Upgraded is the result of an upgrade.
 type Upgraded struct {
-	Before, After admin.Status
+	Before, After status.Status
 	Took          time.Duration
 	Skipped       bool // the mount runs a binary from another path; only Before is set
 }

@@ -11,9 +11,9 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 var (
@@ -48,22 +48,22 @@ type Summary struct {
 	// BrokerChanged is when BrokerStopped last changed, or zero if that is unknown.
 	BrokerChanged time.Time `json:"broker_changed,omitzero"`
 	// Starting is set while the sizes are incomplete, because the mount is scanning its directories.
-	Starting bool            `json:"starting,omitempty"`
-	Problems []admin.Problem `json:"problems,omitempty"`
+	Starting bool             `json:"starting,omitempty"`
+	Problems []status.Problem `json:"problems,omitempty"`
 
 	Sizes
 	// Uploads is nil in a summary of version 0.4.0.
 	Uploads *Uploads `json:"uploads,omitempty"`
-	// SharingRatio is [admin.Shared.Ratio].
+	// SharingRatio is [status.Shared.Ratio].
 	SharingRatio float64 `json:"sharing_ratio,omitempty"`
-	// Backup is [admin.Backup.State], "starting" before the first round, or empty without a backup.
-	Backup           string            `json:"backup,omitempty"`
-	BackupAgeSeconds float64           `json:"backup_age_seconds,omitempty"`
-	BackupExcluded   []admin.Exclusion `json:"backup_excluded,omitempty"`
+	// Backup is [status.Backup.State], "starting" before the first round, or empty without a backup.
+	Backup           string             `json:"backup,omitempty"`
+	BackupAgeSeconds float64            `json:"backup_age_seconds,omitempty"`
+	BackupExcluded   []status.Exclusion `json:"backup_excluded,omitempty"`
 	// PointIntervalSeconds is backup.interval if the mount takes part in writing recovery points, and otherwise 0.
-	PointIntervalSeconds float64     `json:"point_interval_seconds,omitempty"`
-	Cost                 *admin.Cost `json:"cost,omitempty"`
-	StoragePrice         float64     `json:"storage_gib_month,omitempty"` // on which Cost is based
+	PointIntervalSeconds float64      `json:"point_interval_seconds,omitempty"`
+	Cost                 *status.Cost `json:"cost,omitempty"`
+	StoragePrice         float64      `json:"storage_gib_month,omitempty"` // on which Cost is based
 	// Brokers are the running brokers as Kafka lists them. It is empty without a working connection.
 	Brokers []Broker `json:"brokers,omitempty"`
 	// AutoSeedSeconds is kafka.auto_seed_timeout. It is 0 unless the mount seeds automatically and reaches
@@ -81,10 +81,10 @@ type Sizes struct {
 	// without sharing.
 	Stored int64 `json:"stored_bytes"`
 	Saved  int64 `json:"saved_bytes"`
-	// Tails and Removed are [admin.Stored.TailBytes] and [admin.Stored.RemovedBytes].
+	// Tails and Removed are [status.Stored.TailBytes] and [status.Stored.RemovedBytes].
 	Tails   int64 `json:"tail_bytes"`
 	Removed int64 `json:"removed_bytes"`
-	// LocalLog is [admin.Status.LocalLogBytes]. It is nil in a summary up to version 0.6.0.
+	// LocalLog is [status.Status.LocalLogBytes]. It is nil in a summary up to version 0.6.0.
 	LocalLog *int64 `json:"local_log_bytes,omitempty"`
 }
 
@@ -120,8 +120,8 @@ func decode(b []byte) (*Summary, error) {
 		s.Page = ""
 	}
 	for i, p := range s.Problems {
-		if p.Severity != admin.SeverityWarning {
-			s.Problems[i].Severity = admin.SeverityError
+		if p.Severity != status.SeverityWarning {
+			s.Problems[i].Severity = status.SeverityError
 		}
 	}
 	return &s, nil

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/objstore/storetest"
@@ -34,9 +34,9 @@ func compressed(plain string) []byte {
 func TestStoredFormat(t *testing.T) {
 	want := &Summary{
 		VolumeID: "id", Epoch: 2, Cluster: "C", Node: "1", Host: "h", Mountpoint: "/k", Version: "0.4.0", Page: "http://h:9464/", Starting: true,
-		Problems: []admin.Problem{{Code: "paused", Severity: admin.SeverityWarning, Problem: "p", Cure: "c"}},
+		Problems: []status.Problem{{Code: "paused", Severity: status.SeverityWarning, Problem: "p", Cure: "c"}},
 		Sizes:    Sizes{1, 2, 3, 4, 5, 6, 0, 0, nil}, SharingRatio: 1.5, Backup: "on", BackupAgeSeconds: 7,
-		Cost: &admin.Cost{Currency: "USD", StorageMonth: 8}, Brokers: []Broker{{Node: "1", Host: "k"}},
+		Cost: &status.Cost{Currency: "USD", StorageMonth: 8}, Brokers: []Broker{{Node: "1", Host: "k"}},
 	}
 	if got, err := decode(compressed(sample)); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v", got, err)
@@ -107,7 +107,7 @@ func FuzzDecode(f *testing.F) {
 				t.Fatalf("the page is %q", s.Page)
 			}
 			for _, p := range s.Problems {
-				if p.Severity != admin.SeverityError && p.Severity != admin.SeverityWarning {
+				if p.Severity != status.SeverityError && p.Severity != status.SeverityWarning {
 					t.Fatalf("the severity is %q", p.Severity)
 				}
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 )
 
 // statusFunc is [admin.Client.Status].
-type statusFunc func(ctx context.Context, topics bool) (admin.Status, error)
+type statusFunc func(ctx context.Context, topics bool) (status.Status, error)
 
 // warnOfProblems calls warn for each problem of a new mount. A failed status request is not
 // reported.
@@ -81,7 +82,7 @@ func awaitKey(ctx context.Context, status statusFunc) string {
 
 // awaitProblems waits until a new mount knows whether it owns its volume, and returns its problems.
 // It omits those for which the command prints a warning or an error of its own.
-func awaitProblems(ctx context.Context, status statusFunc, takesOwnership bool) (list []admin.Problem) {
+func awaitProblems(ctx context.Context, status statusFunc, takesOwnership bool) (list []status.Problem) {
 	s, err := status(ctx, false)
 	deadline := time.Now().Add(firstResponseTimeout)
 	for err == nil && s.Store.Reachable && !s.Owner && !s.Disowned && time.Now().Before(deadline) {

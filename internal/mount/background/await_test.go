@@ -6,25 +6,25 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A mount in the background warns only about the result of a request, or if no result arrives.
 func TestAwaitStore(t *testing.T) {
-	pending := admin.Store{Error: storeconn.ErrNoResponseYet.Error()}
-	for want, result := range map[string]admin.Store{
+	pending := status.Store{Error: storeconn.ErrNoResponseYet.Error()}
+	for want, result := range map[string]status.Store{
 		"":                                      {Reachable: true},
 		"the store is unreachable: refused":     {Error: "refused"},
 		"the store has not responded within 5s": pending,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
-			got := awaitStore(t.Context(), func(context.Context, bool) (admin.Status, error) {
+			got := awaitStore(t.Context(), func(context.Context, bool) (status.Status, error) {
 				if time.Since(start) < time.Second {
-					return admin.Status{Store: pending}, nil
+					return status.Status{Store: pending}, nil
 				}
-				return admin.Status{Store: result}, nil
+				return status.Status{Store: result}, nil
 			})
 			if got != want {
 				t.Errorf("got %q, want %q", got, want)

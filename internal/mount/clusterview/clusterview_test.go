@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/base/alert"
@@ -20,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -29,7 +29,7 @@ type mount struct {
 	*Publisher
 	store     *sim.Store
 	heartbeat time.Time
-	status    admin.Status
+	status    status.Status
 }
 
 func newMount() *mount {
@@ -68,11 +68,11 @@ func TestPublishesWithHeartbeatsAndChanges(t *testing.T) {
 			{"other figures", func() { m.status.Disk.Used++ }, 0},
 			{"far more in the store", func() { m.status.Stored.Bytes = 100 }, 1},
 			{"a little more", func() { m.status.Stored.Bytes++ }, 0},
-			{"a problem", func() { m.status.Problems = []admin.Problem{{Code: "paused", Problem: "for 1 minute"}} }, 1},
+			{"a problem", func() { m.status.Problems = []status.Problem{{Code: "paused", Problem: "for 1 minute"}} }, 1},
 			{"another text", func() { m.status.Problems[0].Problem = "for 2 minutes" }, 0},
 			{"next heartbeat", func() { m.heartbeat = time.Now() }, 1},
 			{"no problem", func() { m.status.Problems = nil }, 1},
-			{"ownership lost", func() { m.heartbeat, m.status.Problems = time.Time{}, []admin.Problem{{Code: "not-owner"}} }, 0},
+			{"ownership lost", func() { m.heartbeat, m.status.Problems = time.Time{}, []status.Problem{{Code: "not-owner"}} }, 0},
 		} {
 			step.change()
 			if puts := m.putsInAMinute(t); puts != step.puts {
@@ -135,7 +135,7 @@ func TestLostKeyDeletesTheSummary(t *testing.T) {
 		m.heartbeat = time.Now()
 		m.putsInAMinute(t)
 		m.Store = bucket.New(m.store, lostKey{})
-		m.status.Problems = []admin.Problem{{Code: "encryption-key"}}
+		m.status.Problems = []status.Problem{{Code: "encryption-key"}}
 		if puts := m.putsInAMinute(t); puts != 0 || len(m.store.Keys()) != 0 {
 			t.Errorf("%d PUTs; the store has %v", puts, m.store.Keys())
 		}
@@ -143,9 +143,9 @@ func TestLostKeyDeletesTheSummary(t *testing.T) {
 }
 
 func TestSummaryOmitsDetails(t *testing.T) {
-	s := Summarize(&admin.Status{
-		Problems: []admin.Problem{{Problem: strings.Repeat("é", maxText), Detail: "an error"}},
-		Stored:   admin.Stored{Bytes: 9}, Shared: admin.Shared{SavedBytes: 6}, Backup: &admin.Backup{State: "on"},
+	s := Summarize(&status.Status{
+		Problems: []status.Problem{{Problem: strings.Repeat("é", maxText), Detail: "an error"}},
+		Stored:   status.Stored{Bytes: 9}, Shared: status.Shared{SavedBytes: 6}, Backup: &status.Backup{State: "on"},
 	})
 	if p := s.Problems[0]; p.Detail != "" || len(p.Problem) > maxText+len("…") || s.Stored != 3 || s.Saved != 6 || s.Backup != "starting" {
 		t.Errorf("got %+v", s)
@@ -271,7 +271,7 @@ func TestPublishesAStall(t *testing.T) {
 		m.Summary = func() *summary.Summary {
 			time.Sleep(time.Second) // so the next check is due in a minute
 			if stalled.Load() {
-				return &summary.Summary{Problems: []admin.Problem{{Code: "disk-stalled"}}}
+				return &summary.Summary{Problems: []status.Problem{{Code: "disk-stalled"}}}
 			}
 			return &summary.Summary{}
 		}

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/lastknown"
 	"github.com/tierfs/tierfs/internal/base/sleep"
@@ -18,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -213,6 +213,6 @@ func (p *Publisher) report(err error) {
 
 // sameProblem ignores the figures in a problem's text, which change all the time. A further loss of
 // records is a new problem.
-func sameProblem(a, b admin.Problem) bool {
+func sameProblem(a, b status.Problem) bool {
 	return a.Code == b.Code && (a.Code != "records-lost" || a.Since.Equal(b.Since))
 }

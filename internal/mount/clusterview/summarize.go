@@ -7,11 +7,11 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // maxText bounds each text of a problem in a summary, in bytes.
@@ -19,7 +19,7 @@ const maxText = 2000
 
 // Summarize returns the part of a summary that a status has. It omits the details of problems, which
 // are arbitrary error messages.
-func Summarize(s *admin.Status) *summary.Summary {
+func Summarize(s *status.Status) *summary.Summary {
 	out := &summary.Summary{
 		Node: s.BrokerID, Host: s.Hostname, Mountpoint: s.Mountpoint, Version: s.Version, Starting: s.Unread > 0,
 		SharingRatio: s.Shared.Ratio, Cost: s.Cost, BrokerStopped: s.BrokerStopped,
@@ -30,7 +30,7 @@ func Summarize(s *admin.Status) *summary.Summary {
 		},
 	}
 	for _, p := range s.Problems {
-		out.Problems = append(out.Problems, admin.Problem{Code: p.Code, Severity: p.Severity, Problem: truncate(p.Problem), Cure: truncate(p.Cure), Since: p.Since})
+		out.Problems = append(out.Problems, status.Problem{Code: p.Code, Severity: p.Severity, Problem: truncate(p.Problem), Cure: truncate(p.Cure), Since: p.Since})
 	}
 	if b := s.Backup; b != nil {
 		out.Backup = b.State

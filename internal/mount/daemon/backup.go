@@ -6,12 +6,12 @@ import (
 	"io"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // newBackup returns the volume's backup. It returns nil if backup.enabled is off and no earlier mount
@@ -103,7 +103,7 @@ func (d *daemon) finishBackup() {
 }
 
 // backupStatus returns the status of the backup, or nil if there is none.
-func (r *statusReporter) backupStatus() *admin.Backup {
+func (r *statusReporter) backupStatus() *status.Backup {
 	if r.backup == nil {
 		return nil
 	}
@@ -118,7 +118,7 @@ func (r *statusReporter) backupStatus() *admin.Backup {
 		state = "unsupported"
 	}
 	_, rates := r.throughput.under(r.settings.current())
-	return &admin.Backup{
+	return &status.Backup{
 		State: state, IntervalSeconds: r.settings.initial.Backup.Interval.Std().Seconds(), AgeSeconds: s.Age.Seconds(), Oldest: s.Oldest,
 		LastRound: s.LastRound, Packs: int64(s.Packs), Bytes: s.Bytes, Error: message(s.Err),
 		FailingSince: s.FailingSince, KeptUntil: s.KeptUntil, Throughput: rates,
@@ -126,7 +126,7 @@ func (r *statusReporter) backupStatus() *admin.Backup {
 }
 
 // backupExclusions returns the topics whose logs are [backup.Log.Off].
-func (r *statusReporter) backupExclusions(b *admin.Backup) []admin.Exclusion {
+func (r *statusReporter) backupExclusions(b *status.Backup) []status.Exclusion {
 	if b == nil || b.State != "on" {
 		return nil
 	}

@@ -6,18 +6,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/broker/kafkalimits"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // inspectionDelay returns the time until the next inspection of the broker. It follows the cost of
 // the last one, which may be nil, so that the figures of a new or starting broker are current.
-func inspectionDelay(last *admin.BrokerLimits) time.Duration {
+func inspectionDelay(last *status.BrokerLimits) time.Duration {
 	const perFile = 4 * time.Millisecond
 	if last == nil {
 		return time.Second
@@ -29,8 +29,8 @@ func inspectionDelay(last *admin.BrokerLimits) time.Duration {
 type brokerLimits struct {
 	volume    *segments.Volume
 	rules     *settings.Rules
-	connected bool                               // the mount has a connection to Kafka
-	latest    atomic.Pointer[admin.BrokerLimits] // nil until the first inspection
+	connected bool                                // the mount has a connection to Kafka
+	latest    atomic.Pointer[status.BrokerLimits] // nil until the first inspection
 }
 
 func (b *brokerLimits) run(ctx context.Context) {
@@ -43,7 +43,7 @@ func (b *brokerLimits) run(ctx context.Context) {
 	}
 }
 
-func (b *brokerLimits) inspect() admin.BrokerLimits {
+func (b *brokerLimits) inspect() status.BrokerLimits {
 	var logs []kafkalimits.Log
 	for _, p := range b.volume.Table.Partitions() {
 		if p.Reason() != layout.NotPartition {

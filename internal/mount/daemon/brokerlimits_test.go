@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/broker/kafkalimits"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func TestSegmentsThatTheRetentionLeadsTo(t *testing.T) {
@@ -48,7 +48,7 @@ func TestUnreportedTopicDoesNotGrowForAYear(t *testing.T) {
 
 func TestInspectionDelay(t *testing.T) {
 	for count, seconds := range map[int64]time.Duration{0: 1, 97: 1, 1000: 4, 1_000_000: 15} {
-		if got := inspectionDelay(&admin.BrokerLimits{Segments: count}); got != seconds*time.Second {
+		if got := inspectionDelay(&status.BrokerLimits{Segments: count}); got != seconds*time.Second {
 			t.Errorf("%d segments: %s", count, got)
 		}
 	}

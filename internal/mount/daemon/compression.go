@@ -7,11 +7,11 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // skipLogInterval is the minimum time between two log lines about uncompressed uploads.
@@ -63,7 +63,7 @@ func (c *compressor) recordSkipped(topic string, why error) {
 	})
 }
 
-func (c *compressor) status() admin.Compression {
+func (c *compressor) status() status.Compression {
 	c.skipped.mu.Lock()
 	defer c.skipped.mu.Unlock()
 	status := c.skipped.status
@@ -74,7 +74,7 @@ func (c *compressor) status() admin.Compression {
 // skippedCompression counts the upload attempts without the configured compression.
 type skippedCompression struct {
 	mu     sync.Mutex
-	status admin.Compression
+	status status.Compression
 }
 
 // add counts an attempt. It returns the number of attempts.

@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -96,12 +97,12 @@ func (m *keyMonitor) problem(s keystore.Status, encrypted upload.Amount) error {
 }
 
 // status returns nil if there is nothing to say about encryption.
-func (m *keyMonitor) status(encrypted upload.Amount) *admin.Encryption {
+func (m *keyMonitor) status(encrypted upload.Amount) *status.Encryption {
 	s := m.ring.Status()
-	e := &admin.Encryption{
+	e := &status.Encryption{
 		State: "off", Key: s.Key, Error: message(m.problem(s, encrypted)),
 		Since: s.Since, Warning: s.Warning, NoRecoveryKey: s.NoRecoveryKey,
-		Data: &admin.EncryptedData{Segments: encrypted.Segments, Bytes: encrypted.Bytes, Keys: append([]string{}, m.ring.Names()...)},
+		Data: &status.EncryptedData{Segments: encrypted.Segments, Bytes: encrypted.Bytes, Keys: append([]string{}, m.ring.Names()...)},
 	}
 	switch {
 	case s.Encrypts:

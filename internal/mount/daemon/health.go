@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/internal/base/alert"
@@ -21,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 	"github.com/tierfs/tierfs/objstore/location"
@@ -52,7 +52,7 @@ type healthReporter struct {
 
 // addTo adds the health of the mount to a status, and then derives the list of problems from
 // the complete status.
-func (h *healthReporter) addTo(s *admin.Status, b *upload.Status) {
+func (h *healthReporter) addTo(s *status.Status, b *upload.Status) {
 	now := time.Now()
 	s.Started = h.sampler.started
 	s.SetAside = h.setAside()
@@ -83,7 +83,7 @@ func (h *healthReporter) addTo(s *admin.Status, b *upload.Status) {
 	}
 	s.BusyHandlers = h.volume.Cold.HandlerShortage()
 	if r := h.server.ReadFailures(); r.Reads > 0 {
-		s.FailedReads = admin.FailedReads{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
+		s.FailedReads = status.FailedReads{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
 		s.FailedReads.Unavailable = readSeries(r.Unavailable)
 		s.FailedReads.Unreadable = readSeries(r.Unreadable)
 	}
@@ -98,23 +98,23 @@ func (h *healthReporter) addTo(s *admin.Status, b *upload.Status) {
 }
 
 // alerts returns the log lines that need an operator, each in one line and without credentials.
-func (h *healthReporter) alerts() (list []admin.Alert) {
+func (h *healthReporter) alerts() (list []status.Alert) {
 	for _, a := range alert.Active(h.log) {
 		detail := location.Redact(strings.Join(strings.Fields(a.Detail), " "))
-		list = append(list, admin.Alert{Condition: a.Condition, Message: a.Message, Detail: detail, Since: a.Since})
+		list = append(list, status.Alert{Condition: a.Condition, Message: a.Message, Detail: detail, Since: a.Since})
 	}
 	return list
 }
 
 // hostStatus returns the limits that the host imposes on this daemon.
-func (h *healthReporter) hostStatus() admin.Host {
+func (h *healthReporter) hostStatus() status.Host {
 	limit := h.memory.watcher.Limit()
 	var fixedDirty int64
 	if h.server.Writeback() && limit.Bytes > 0 && !fs.HasDirtyLimit() {
 		fixedDirty = h.maxDirty
 	}
 	clocks := h.volume.Clock.Status()
-	return admin.Host{
+	return status.Host{
 		ClockSkewSeconds: clocks.Skew.Seconds(), ClockStepSeconds: clocks.Step.Seconds(),
 		SysReadOnly: h.sysWasReadOnly || preflight.SysReadOnly(),
 		MemoryLimit: limit.Bytes, MemoryLimitFile: limit.File,
@@ -123,11 +123,11 @@ func (h *healthReporter) hostStatus() admin.Host {
 }
 
 // readSeries converts the file system's counts for the status.
-func readSeries(r *fs.ReadFailures) admin.ReadSeries {
+func readSeries(r *fs.ReadFailures) status.ReadSeries {
 	if r == nil {
-		return admin.ReadSeries{}
+		return status.ReadSeries{}
 	}
-	return admin.ReadSeries{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
+	return status.ReadSeries{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
 }
 
 // fullBelow is the free space in bytes below which the disk counts as full, even if the volume's
@@ -135,13 +135,13 @@ func readSeries(r *fs.ReadFailures) admin.ReadSeries {
 const fullBelow = 1 << 20
 
 // diskStatus returns the usage and the condition of the backing disk.
-func diskStatus(volume *segments.Volume, c *config.Config) admin.Disk {
+func diskStatus(volume *segments.Volume, c *config.Config) status.Disk {
 	space, err := sys.SpaceOf(volume.Disk.State)
 	if err != nil {
-		return admin.Disk{Failure: err.Error()}
+		return status.Disk{Failure: err.Error()}
 	}
 	used := space.Size - space.Free
-	disk := admin.Disk{
+	disk := status.Disk{
 		Size: used + space.Available, Used: used, Available: space.Available,
 		Inodes: space.Inodes, FreeInodes: space.FreeInodes,
 		HighPercent: c.Retention.DiskHighPercent, LowPercent: c.Retention.DiskLowPercent,
@@ -158,7 +158,7 @@ func diskStatus(volume *segments.Volume, c *config.Config) admin.Disk {
 	return disk
 }
 
-// causeOf classifies a store error for admin.Store.Cause.
+// causeOf classifies a store error for status.Store.Cause.
 func causeOf(err error) string {
 	for _, c := range []struct {
 		err  error

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -72,7 +73,7 @@ func (m *keyMonitor) checkIdentity(ctx context.Context) error {
 		return nil
 	}
 	at := text.ShellQuote(m.settings.initial.Mount.Mountpoint)
-	m.risks.Report(admin.Risk{
+	m.risks.Report(status.Risk{
 		Code: identityLost, Detail: err.Error(),
 		Problem: "the encryption key cannot be loaded again, so the encrypted data becomes unreadable when this daemon exits",
 		Fix: fmt.Sprintf("do not unmount or restart; put the identity back and run `tierfs reload %s`, "+

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // checkCommandConfig fails a new mount whose kafka.command_config is unusable. A takeover must
@@ -66,7 +66,7 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 }
 
 // kafkaStatus returns the status of the connection to Kafka, or nil if there is none.
-func (r *statusReporter) kafkaStatus() *admin.KafkaConnection {
+func (r *statusReporter) kafkaStatus() *status.KafkaConnection {
 	if r.kafka == nil {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (r *statusReporter) kafkaStatus() *admin.KafkaConnection {
 	if !s.Captured.IsZero() { // readers compute its age with this machine's clock
 		s.Captured = s.Captured.Add(time.Since(r.volume.Clock.Now()).Round(time.Second))
 	}
-	return &admin.KafkaConnection{
+	return &status.KafkaConnection{
 		BootstrapServers: r.settings.initial.Kafka.BootstrapServers, IntervalSeconds: r.settings.initial.Backup.Interval.Std().Seconds(),
 		Captured: s.Captured, Saved: s.Saved, Topics: int64(s.Topics), Groups: int64(s.Groups),
 		Error: message(s.Err), Cause: string(s.Cause), Since: s.Since, CommandConfig: r.settings.initial.Kafka.CommandConfig,

@@ -9,10 +9,10 @@ import (
 	"runtime/debug"
 	"sync"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/cgroup"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A cgroup may limit the combined memory of the broker and tierfs. The mount's dirty pages count
@@ -87,18 +87,18 @@ func limitHeap(limit int64) {
 	}
 }
 
-// memoryNeeds returns [admin.Host.MemoryNeeds] for a daemon that started under the limit atStart and
+// memoryNeeds returns [status.Host.MemoryNeeds] for a daemon that started under the limit atStart and
 // runs under the limit now. fixedDirty is the cap on dirty bytes if the kernel cannot lower it.
 func memoryNeeds(atStart, now, fixedDirty int64) string {
 	switch {
 	case now == 0:
 		return ""
 	case now < minMemory:
-		return admin.NeedsMemory
+		return status.NeedsMemory
 	case tooMuchDirty(fixedDirty, now):
-		return admin.NeedsRemount
+		return status.NeedsRemount
 	case now < limited(ampleMemory, atStart):
-		return admin.NeedsTakeover
+		return status.NeedsTakeover
 	}
 	return ""
 }

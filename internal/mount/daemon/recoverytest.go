@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -19,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/upload"
@@ -51,7 +51,7 @@ type recoveryTester struct {
 	manifests *upload.Manifests
 	risks     *riskTracker
 
-	last atomic.Pointer[admin.RecoveryTest] // nil before the first test
+	last atomic.Pointer[status.RecoveryTest] // nil before the first test
 
 	// Only the goroutine of run uses these fields.
 	next   int  // the position of the next partition to sample, modulo their number
@@ -98,7 +98,7 @@ func (t *recoveryTester) openStore() (*bucket.Bucket, func() error) {
 
 // record publishes the result of a test, and reports whether the samples are done with.
 func (t *recoveryTester) record(read int, err error) (done bool) {
-	result := admin.RecoveryTest{State: "not_checked", Time: time.Now(), Why: message(err)}
+	result := status.RecoveryTest{State: "not_checked", Time: time.Now(), Why: message(err)}
 	switch {
 	case errors.Is(err, errPostponed):
 	case err == nil, errors.Is(err, errNoSamples):
@@ -113,7 +113,7 @@ func (t *recoveryTester) record(read int, err error) (done bool) {
 		result.Why = "repeating after an error: " + result.Why
 	default:
 		result.State = "failed"
-		t.risks.Report(admin.Risk{
+		t.risks.Report(status.Risk{
 			Code: recoveryFails, Detail: result.Why,
 			Problem: "a test could not read this volume's data from the store as `tierfs restore`, `attach` and `cat` would",
 			Fix: "`tierfs probe --from STORE` with the settings of this mount tests the store, and `tierfs check " + text.ShellQuote(t.settings.initial.Mount.Mountpoint) +
@@ -210,9 +210,9 @@ func sampleOf(p *segments.Partition, listed uint64, format segment.Format) (samp
 }
 
 // status returns the result of the last recovery test.
-func (t *recoveryTester) status() *admin.RecoveryTest {
+func (t *recoveryTester) status() *status.RecoveryTest {
 	if result := t.last.Load(); result != nil {
 		return result
 	}
-	return &admin.RecoveryTest{State: "not_checked", Why: "the first test runs two minutes after the daemon's start"}
+	return &status.RecoveryTest{State: "not_checked", Why: "the first test runs two minutes after the daemon's start"}
 }

@@ -3,11 +3,11 @@ package daemon
 import (
 	"log/slog"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -20,7 +20,7 @@ type riskTracker struct {
 }
 
 // Report restricts eviction and shows a problem, until Clear is called with the same code.
-func (t *riskTracker) Report(risk admin.Risk) {
+func (t *riskTracker) Report(risk status.Risk) {
 	if t.active.Report(risk) {
 		t.log.Warn("the data in the store is at risk; see `tierfs status`", "code", risk.Code, "problem", risk.Problem, "details", risk.Detail)
 	}
@@ -37,7 +37,7 @@ func (t *riskTracker) Clear(code string) {
 func (t *riskTracker) has(code string) bool { return t.active.Has(code) }
 
 // List returns the risks, and marks those that the operator has accepted.
-func (t *riskTracker) List() []admin.Risk {
+func (t *riskTracker) List() []status.Risk {
 	return t.active.List(t.settings.current().Retention.AcceptRisks)
 }
 

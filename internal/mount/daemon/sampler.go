@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // sampler samples the mount's counters for the status and its web page.
@@ -26,9 +27,9 @@ type sampler struct {
 }
 
 // requests returns the totals of store requests since the daemon started.
-func (h *sampler) requests() admin.Requests {
+func (h *sampler) requests() status.Requests {
 	t := h.metrics.Store.Totals()
-	return admin.Requests{
+	return status.Requests{
 		Since: h.started, Put: t.Put, Get: t.Get, Head: t.Head, Delete: t.Delete, List: t.List, Sent: t.Sent, Received: t.Received,
 	}
 }

@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/diskwatch"
 	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // This file keeps a mount visible while its disk stalls. Only statusReporter.collect may wait for
@@ -29,7 +29,7 @@ func (r *statusReporter) latest() collected {
 
 // withStall adds its age and a stall of the disk to a status. stalledSince is zero if there is
 // none.
-func withStall(s admin.Status, age time.Duration, stalledSince time.Time) admin.Status {
+func withStall(s status.Status, age time.Duration, stalledSince time.Time) status.Status {
 	if age == 0 && stalledSince.IsZero() {
 		return s
 	}

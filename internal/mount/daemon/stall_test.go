@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A status of a blocked daemon never claims a complete backup, and gains no problem only from its
@@ -25,10 +25,10 @@ func TestWithStall(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			collected := time.Now().Add(-c.age)
-			last := admin.Status{
-				Started: collected.Add(-time.Hour), Owner: true, Holder: admin.Supervisor{Kind: "process"},
-				Store:  admin.Store{Since: collected.Add(-time.Second)}, // one request has just failed
-				Backup: &admin.Backup{State: "on", IntervalSeconds: 10, LastRound: collected},
+			last := status.Status{
+				Started: collected.Add(-time.Hour), Owner: true, Holder: status.Supervisor{Kind: "process"},
+				Store:  status.Store{Since: collected.Add(-time.Second)}, // one request has just failed
+				Backup: &status.Backup{State: "on", IntervalSeconds: 10, LastRound: collected},
 			}
 			var since time.Time
 			if c.stalled > 0 {

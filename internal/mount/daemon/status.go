@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/archive/silent"
@@ -23,6 +22,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/manifest"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -32,7 +32,7 @@ type statusReporter struct {
 	settings *liveSettings
 	writes   writeMode
 
-	configFile string                  // see [admin.Status.ConfigFile]
+	configFile string                  // see [status.Status.ConfigFile]
 	overlap    atomic.Pointer[overlap] // the last result
 
 	collected   *lastknown.Value[collected]
@@ -62,7 +62,7 @@ type statusReporter struct {
 
 // collected is all that the status, the metrics and the cluster's summary need from the components.
 type collected struct {
-	status     admin.Status // with the topics
+	status     status.Status // with the topics
 	background upload.Status
 	identity   manifest.Identity
 }
@@ -79,7 +79,7 @@ func (r *statusReporter) collect() collected {
 }
 
 // Status implements admin.Daemon.
-func (r *statusReporter) Status(topics bool) admin.Status {
+func (r *statusReporter) Status(topics bool) status.Status {
 	if topics {
 		r.wantsCached.Store(true)
 		return r.latest().status
@@ -108,18 +108,18 @@ func (r *statusReporter) snapshot() metrics.Snapshot {
 		out.Backup.RecoverableUntil = recoverableUntil(s.LostRecords)
 	}
 	for _, kind := range health.Kinds() {
-		found := slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == kind.Code && p.Severity == kind.Severity })
+		found := slices.ContainsFunc(s.Problems, func(p status.Problem) bool { return p.Code == kind.Code && p.Severity == kind.Severity })
 		out.Problems = append(out.Problems, metrics.Problem{Code: kind.Code, Severity: string(kind.Severity), Found: found})
 	}
 	return out
 }
 
 // statusOf combines the status of the background loops with that of the other components.
-func (r *statusReporter) statusOf(b *upload.Status) admin.Status {
+func (r *statusReporter) statusOf(b *upload.Status) status.Status {
 	id := r.volume.Owner.Identity()
 	unreachable := r.conn.Reachable()
 	rates, _ := r.throughput.under(r.settings.current())
-	s := admin.Status{
+	s := status.Status{
 		PID:                 os.Getpid(),
 		Binary:              executable(),
 		Holder:              supervisorStatus(r.keeper),
@@ -133,7 +133,7 @@ func (r *statusReporter) statusOf(b *upload.Status) admin.Status {
 		VolumeName:          id.Name,
 		Owner:               b.Owner == nil,
 		ConfigFile:          r.configFile,
-		Store:               admin.Store{Backend: r.settings.initial.Store.Backend, Location: r.conn.Location, Reachable: unreachable == nil, Error: message(unreachable)},
+		Store:               status.Store{Backend: r.settings.initial.Store.Backend, Location: r.conn.Location, Reachable: unreachable == nil, Error: message(unreachable)},
 		Paused:              b.Paused,
 		Unread:              int64(b.Unread),
 		Segments:            b.Segments,
@@ -180,9 +180,9 @@ func (r *statusReporter) statusOf(b *upload.Status) admin.Status {
 }
 
 // addCache adds the cache's statistics, and the reads that wait for it.
-func (r *statusReporter) addCache(s *admin.Status) {
+func (r *statusReporter) addCache(s *status.Status) {
 	c := r.cache.Stats()
-	s.Cache = admin.Cache{
+	s.Cache = status.Cache{
 		Bytes: c.Bytes, Budget: c.Budget, Chunks: int64(c.Chunks), Hits: c.Hits, Misses: c.Misses, Degraded: c.Degraded,
 		RefetchedBytes: c.Refetched, WantedBytes: c.Wanted, ReadBytes: c.ReadBytes, HitBytes: c.HitBytes,
 	}
@@ -192,7 +192,7 @@ func (r *statusReporter) addCache(s *admin.Status) {
 
 // addAmounts adds the bytes that cannot be evicted, by reason. It also adds a zero for each segment
 // state and location that has no entry.
-func addAmounts(s *admin.Status, b *upload.Status) {
+func addAmounts(s *status.Status, b *upload.Status) {
 	for _, state := range metrics.States() {
 		s.Segments[state] += 0
 	}
@@ -206,7 +206,7 @@ func addAmounts(s *admin.Status, b *upload.Status) {
 
 // addDurability adds the age of the oldest data that is not uploaded, and the objects that are
 // missing from the store.
-func (r *statusReporter) addDurability(s *admin.Status, b *upload.Status) {
+func (r *statusReporter) addDurability(s *status.Status, b *upload.Status) {
 	oldest := b.Unstored
 	s.UnstoredOldestSeconds = oldest.Age(time.Now()).Seconds()
 	s.UnstoredOldest = oldest.Partition
@@ -221,7 +221,7 @@ func (r *statusReporter) addDurability(s *admin.Status, b *upload.Status) {
 }
 
 // addBroker adds the host name, the broker's ID, and whether the broker has stopped.
-func (r *statusReporter) addBroker(s *admin.Status) {
+func (r *statusReporter) addBroker(s *status.Status) {
 	s.Hostname, _ = os.Hostname() // empty after an error
 	meta := r.volume.Identity()
 	s.BrokerID = meta.Node
@@ -231,9 +231,9 @@ func (r *statusReporter) addBroker(s *admin.Status) {
 
 // startupList converts the broker startups in progress for the status. It returns nil if there are
 // none.
-func startupList(starts []coldread.Startup) (list []admin.BrokerStart) {
+func startupList(starts []coldread.Startup) (list []status.BrokerStart) {
 	for _, b := range starts {
-		list = append(list, admin.BrokerStart{
+		list = append(list, status.BrokerStart{
 			PID: int(b.PID), Since: b.Since, SegmentsOpened: b.Segments, EvictedBytesRead: b.Bytes,
 		})
 	}
@@ -257,19 +257,19 @@ func message(err error) string {
 }
 
 // sharedStatus converts the sharing statistics for the status.
-func sharedStatus(b *upload.Status) admin.Shared {
-	s := admin.Shared{Group: b.Shared.Group, Segments: b.Shared.Segments, Bytes: b.Shared.Bytes, Others: b.Shared.Others, Ratio: b.Redundancy.Ratio}
+func sharedStatus(b *upload.Status) status.Shared {
+	s := status.Shared{Group: b.Shared.Group, Segments: b.Shared.Segments, Bytes: b.Shared.Bytes, Others: b.Shared.Others, Ratio: b.Redundancy.Ratio}
 	for _, d := range b.Redundancy.Diverged {
-		s.Diverged = append(s.Diverged, admin.Diverged{Partition: d.Partition, Ratio: d.Ratio, Cause: string(d.Cause), Volume: d.Volume})
+		s.Diverged = append(s.Diverged, status.Diverged{Partition: d.Partition, Ratio: d.Ratio, Cause: string(d.Cause), Volume: d.Volume})
 	}
 	return s
 }
 
 // damagedList groups the damaged segments by partition.
-func damagedList(all []upload.DamagedSegment) (list []admin.Damaged) {
+func damagedList(all []upload.DamagedSegment) (list []status.Damaged) {
 	for _, s := range all {
 		if len(list) == 0 || list[len(list)-1].Partition != s.Partition {
-			list = append(list, admin.Damaged{Partition: s.Partition, First: s.Name})
+			list = append(list, status.Damaged{Partition: s.Partition, First: s.Name})
 		}
 		last := &list[len(list)-1]
 		last.Segments++
@@ -287,9 +287,9 @@ func damagedList(all []upload.DamagedSegment) (list []admin.Damaged) {
 }
 
 // silentList converts the silent volumes for the status.
-func silentList(volumes []silent.Volume) (list []admin.SilentVolume) {
+func silentList(volumes []silent.Volume) (list []status.SilentVolume) {
 	for _, v := range volumes {
-		list = append(list, admin.SilentVolume{
+		list = append(list, status.SilentVolume{
 			Name: v.Name, Node: v.Node, Since: v.Since, Unmounted: v.Unmounted, Clone: v.Clone, Earlier: v.Earlier,
 			PinnedBytes: v.Pinned, Counted: v.Counted,
 		})

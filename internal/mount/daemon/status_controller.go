@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/disk"
 )
 
-// isController returns [admin.Status.Controller] for an open backing directory.
+// isController returns [status.Status.Controller] for an open backing directory.
 func isController(root int) *bool {
 	found, err := kafkaconf.IsController(backingFS(root))
 	if err != nil {

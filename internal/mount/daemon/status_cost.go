@@ -1,16 +1,16 @@
 package daemon
 
 import (
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 )
 
 // addStored adds the size of the volume's objects, and the cost of its part of them.
-func (r *statusReporter) addStored(s *admin.Status, current upload.Stored) {
+func (r *statusReporter) addStored(s *status.Status, current upload.Stored) {
 	removed := r.volume.Deleted.RemovedUsage()
-	s.Stored = admin.Stored{SegmentBytes: current.SegmentBytes, Bytes: current.Bytes, RemovedBytes: removed.Bytes}
+	s.Stored = status.Stored{SegmentBytes: current.SegmentBytes, Bytes: current.Bytes, RemovedBytes: removed.Bytes}
 	if r.backup != nil {
 		s.Stored.TailBytes = r.backup.Status().StoredBytes
 	}
@@ -27,14 +27,14 @@ func (r *statusReporter) addStored(s *admin.Status, current upload.Stored) {
 
 // costOf estimates the costs and savings of the store from the configured prices. It returns nil if
 // no price is set. saved is the number of bytes that other volumes pay for.
-func costOf(p config.Prices, s *admin.Status, saved int64) *admin.Cost {
+func costOf(p config.Prices, s *status.Status, saved int64) *status.Cost {
 	if p.StorageGiBMonth == 0 && p.DiskGiBMonth == 0 && p.Writes1000 == 0 && p.Reads1000 == 0 && p.ReceivedGiB == 0 {
 		return nil
 	}
 	stored := s.Stored.Bytes + s.Stored.TailBytes + s.Stored.RemovedBytes
 	today := s.Today
 	gib := func(bytes int64) float64 { return float64(bytes) / float64(config.GiB) }
-	return &admin.Cost{
+	return &status.Cost{
 		Currency:     p.Currency,
 		StorageMonth: gib(max(0, stored-saved)) * float64(p.StorageGiBMonth),
 		DiskMonth:    gib(s.Bytes["remote"]) * float64(p.DiskGiBMonth),

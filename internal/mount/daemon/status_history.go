@@ -4,12 +4,12 @@ import (
 	"context"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // longestHistory returns the longest period for which the removed records of any topic are kept.
@@ -36,7 +36,7 @@ type historyFacts struct {
 }
 
 // addHistory adds the size and the cost of the history, and the losses that it can undo.
-func (r *statusReporter) addHistory(s *admin.Status) {
+func (r *statusReporter) addHistory(s *status.Status) {
 	if s.Backup == nil || s.Backup.State != "on" {
 		return
 	}
@@ -49,7 +49,7 @@ func (r *statusReporter) addHistory(s *admin.Status) {
 	f.addTo(s, r.settings.current(), r.volume.Clock.Now())
 }
 
-func (f historyFacts) addTo(s *admin.Status, c *config.Config, now time.Time) {
+func (f historyFacts) addTo(s *status.Status, c *config.Config, now time.Time) {
 	s.Backup.HistoryBytes = f.segmentBytes + f.pieceBytes
 	if s.Cost != nil {
 		s.Cost.HistoryMonth = float64(s.Backup.HistoryBytes-f.savedBytes) / float64(config.GiB) * float64(c.Prices.StorageGiBMonth)
@@ -58,7 +58,7 @@ func (f historyFacts) addTo(s *admin.Status, c *config.Config, now time.Time) {
 		if !a.IsReported(now) {
 			continue
 		}
-		lost := admin.LostRecords{Topic: a.Topic, Description: a.String(), Since: a.Seen}
+		lost := status.LostRecords{Topic: a.Topic, Description: a.String(), Since: a.Seen}
 		if now.Before(a.Until) {
 			lost.Command = a.UndoCommand(health.Advice(s), f.watcher.Cluster)
 			if a.Missing {
@@ -73,7 +73,7 @@ func (f historyFacts) addTo(s *admin.Status, c *config.Config, now time.Time) {
 }
 
 // recoverableUntil returns the first time at which one of the losses can no longer be undone, or zero.
-func recoverableUntil(list []admin.LostRecords) (first time.Time) {
+func recoverableUntil(list []status.LostRecords) (first time.Time) {
 	for _, l := range list {
 		expiresEarlier := !l.RecoverableUntil.IsZero() && l.RecoverableUntil.Before(first)
 		if first.IsZero() || expiresEarlier {

@@ -4,16 +4,16 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // rollAdvice returns what a shorter segment.ms would save on which topics, or "" unless the active
 // segments are a considerable part of the local data.
-func (r *statusReporter) rollAdvice(s *admin.Status) string {
+func (r *statusReporter) rollAdvice(s *status.Status) string {
 	if s.Layout != string(layout.Kafka) || s.NotEvictableBytes[string(segments.ReasonActive)] <= s.Bytes["local"]/4 {
 		return ""
 	}

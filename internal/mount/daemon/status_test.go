@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/archive/silent"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -41,9 +41,9 @@ func TestSavedBytes(t *testing.T) {
 func TestCost(t *testing.T) {
 	const gib = int64(config.GiB)
 	prices := config.Prices{Currency: "USD", StorageGiBMonth: 0.02, DiskGiBMonth: 0.08, Writes1000: 0.005, Reads1000: 0.0004, ReceivedGiB: 0.09}
-	today := admin.Requests{Put: 1500, List: 500, Get: 4000, Head: 1000, Delete: 9000, Received: 10 * gib}
-	stored := admin.Stored{Bytes: 400 * gib, TailBytes: 200 * gib, RemovedBytes: 100 * gib}
-	s := &admin.Status{Stored: stored, Bytes: map[string]int64{"remote": 1000 * gib}, Today: today}
+	today := status.Requests{Put: 1500, List: 500, Get: 4000, Head: 1000, Delete: 9000, Received: 10 * gib}
+	stored := status.Stored{Bytes: 400 * gib, TailBytes: 200 * gib, RemovedBytes: 100 * gib}
+	s := &status.Status{Stored: stored, Bytes: map[string]int64{"remote": 1000 * gib}, Today: today}
 	c := costOf(prices, s, 100*gib)
 	const want = "USD 12.00 0.91 80.00"
 	if got := fmt.Sprintf("%s %.2f %.2f %.2f", c.Currency, c.StorageMonth, c.RequestsToday, c.DiskMonth); got != want {
@@ -67,10 +67,10 @@ func TestHistoryInTheStatus(t *testing.T) {
 	f.watcher.Accidents = []clusterstate.Change{
 		accident("erased", time.Minute, 0), accident("orders", 2*time.Hour, 3*time.Hour), accident("late", 3*time.Hour, 2*time.Hour),
 	}
-	s := admin.Status{Store: admin.Store{Location: "fs:/s?prefix=p"}, Backup: &admin.Backup{}, Cost: &admin.Cost{StorageMonth: 5}}
-	s.Kafka = &admin.KafkaConnection{BootstrapServers: "a:9092,b:9092", CommandConfig: "/etc/my client"}
+	s := status.Status{Store: status.Store{Location: "fs:/s?prefix=p"}, Backup: &status.Backup{}, Cost: &status.Cost{StorageMonth: 5}}
+	s.Kafka = &status.KafkaConnection{BootstrapServers: "a:9092,b:9092", CommandConfig: "/etc/my client"}
 	f.addTo(&s, c, now)
-	if s.Backup.HistoryBytes != 10<<30 || *s.Cost != (admin.Cost{StorageMonth: 5, HistoryMonth: 2}) || s.MoreLostRecords != 4 {
+	if s.Backup.HistoryBytes != 10<<30 || *s.Cost != (status.Cost{StorageMonth: 5, HistoryMonth: 2}) || s.MoreLostRecords != 4 {
 		t.Errorf("%+v, %+v, and %d more losses", s.Backup, s.Cost, s.MoreLostRecords)
 	}
 	list := s.LostRecords
@@ -103,7 +103,7 @@ func TestSilentList(t *testing.T) {
 		{Name: "kafka-3", Node: "3", Since: since, Pinned: 5 << 30, Counted: counted},
 		{Name: "clone", Unmounted: true, Clone: true},
 	})
-	want := []admin.SilentVolume{
+	want := []status.SilentVolume{
 		{Name: "kafka-3", Node: "3", Since: since, PinnedBytes: 5 << 30, Counted: counted},
 		{Name: "clone", Unmounted: true, Clone: true},
 	}

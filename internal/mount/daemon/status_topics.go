@@ -5,15 +5,15 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 )
 
 // topicList converts the topics for the status.
-func (r *statusReporter) topicList(topics []upload.Topic) []admin.Topic {
-	list := make([]admin.Topic, 0, len(topics))
+func (r *statusReporter) topicList(topics []upload.Topic) []status.Topic {
+	list := make([]status.Topic, 0, len(topics))
 	for _, t := range topics {
-		list = append(list, admin.Topic{
+		list = append(list, status.Topic{
 			Name: t.Name, Partitions: t.Partitions, Segments: t.Segments, LocalBytes: t.Local, RemoteBytes: t.Remote, LagBytes: t.LagBytes, Why: string(t.Why),
 			UploadedBytes: t.Uploaded, StoredBytes: t.Stored, CachedBytes: r.cached[t.Name], OldestLocal: encodable(t.Oldest), Rule: r.topics.rules.Text(t.Name),
 			LocalLogBytes: t.LocalLog, UploadedLogBytes: t.UploadedLog,

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // strayLister finds the stray directories whose topic was deleted.
@@ -21,7 +21,7 @@ type strayLister struct {
 }
 
 // list describes the stray directories, given the remote bytes of each.
-func (l *strayLister) list(remote map[string]int64) (strays []admin.Stray) {
+func (l *strayLister) list(remote map[string]int64) (strays []status.Stray) {
 	if len(remote) == 0 {
 		return nil
 	}
@@ -34,7 +34,7 @@ func (l *strayLister) list(remote map[string]int64) (strays []admin.Stray) {
 
 	deleted := l.confirm(ids, l.kafka.Deleted())
 	for _, dir := range slices.Sorted(maps.Keys(remote)) {
-		strays = append(strays, admin.Stray{Path: dir, RemoteBytes: remote[dir], TopicDeleted: deleted[ids[dir]]})
+		strays = append(strays, status.Stray{Path: dir, RemoteBytes: remote[dir], TopicDeleted: deleted[ids[dir]]})
 	}
 	return strays
 }

@@ -8,9 +8,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // supervisorLink keeps a daemon's supervisor informed, and replaces a supervisor that has died.
@@ -47,8 +47,8 @@ func (l *supervisorLink) verify() {
 }
 
 // supervisorStatus describes the current supervisor.
-func supervisorStatus(keeper *holder.Keeper) admin.Supervisor {
-	return admin.Supervisor{Kind: string(keeper.Kind()), PID: keeper.PID(), Why: keptText(keeper, keptWhy)}
+func supervisorStatus(keeper *holder.Keeper) status.Supervisor {
+	return status.Supervisor{Kind: string(keeper.Kind()), PID: keeper.PID(), Why: keptText(keeper, keptWhy)}
 }
 
 // keptText returns the content of a memfd from keepText, or "" if there is none.

@@ -6,16 +6,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // throughput has the rates of the uploads and of the backup for the status.
 type throughput struct {
-	uploads, backup atomic.Pointer[admin.Throughput]
+	uploads, backup atomic.Pointer[status.Throughput]
 	trend           atomic.Pointer[flow.Trend]    // of the uploads; nil before the first sample
 	backupSent      atomic.Int64                  // bytes
 	limits          atomic.Pointer[config.Upload] // the settings under which the rates were measured
@@ -23,7 +23,7 @@ type throughput struct {
 
 // under returns the rates of the uploads and of the backup. Both are nil if a reload has changed the
 // limits since, because the status would advise what the operator has just done.
-func (t *throughput) under(c *config.Config) (uploads, backup *admin.Throughput) {
+func (t *throughput) under(c *config.Config) (uploads, backup *status.Throughput) {
 	if !t.measuredUnder(c) {
 		return nil, nil
 	}
@@ -92,7 +92,7 @@ func (d *daemon) measureThroughput(ctx context.Context) {
 
 // addSample returns a window's rates with a further sample, or nil. A limit that is common to all
 // requests replaces the flow's own, because more requests would not help.
-func addSample(w *flow.Window, s flow.Sample, common flow.Limit) *admin.Throughput {
+func addSample(w *flow.Window, s flow.Sample, common flow.Limit) *status.Throughput {
 	if s.Limit != flow.None {
 		s.Limit = cmp.Or(common, s.Limit)
 	}
@@ -106,5 +106,5 @@ func addSample(w *flow.Window, s flow.Sample, common flow.Limit) *admin.Throughp
 	if !ok {
 		return nil
 	}
-	return &admin.Throughput{Ingest: r.Ingest, Upload: r.Upload, Limit: string(r.Limit), FallingBehind: r.FallingBehind, GrownInADay: r.GrownInADay}
+	return &status.Throughput{Ingest: r.Ingest, Upload: r.Upload, Limit: string(r.Limit), FallingBehind: r.FallingBehind, GrownInADay: r.GrownInADay}
 }

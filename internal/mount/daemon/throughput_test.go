@@ -5,15 +5,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func TestRatesEndWithTheirLimit(t *testing.T) {
 	var measured throughput
 	before := &config.Config{Upload: config.Upload{Bandwidth: 1 << 20}}
-	rates := &admin.Throughput{Limit: "upload.bandwidth", FallingBehind: true}
+	rates := &status.Throughput{Limit: "upload.bandwidth", FallingBehind: true}
 	measured.uploads.Store(rates)
 	measured.backup.Store(rates)
 	measured.limits.Store(&before.Upload)
@@ -33,7 +33,7 @@ func TestDiskYieldsToCommonLimits(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var w flow.Window
-			var got *admin.Throughput
+			var got *status.Throughput
 			for range 7 {
 				got = addSample(&w, flow.Sample{Limit: flow.DiskOrCPU, WaitsForDisk: true}, common)
 				time.Sleep(10 * time.Second)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -19,14 +20,14 @@ const (
 type Activity struct {
 	mu      sync.Mutex // guards the fields below
 	samples []admin.Sample
-	last    admin.Requests // running totals since the daemon started
+	last    status.Requests // running totals since the daemon started
 	// midnight has the totals at the last midnight, or zero. Its Since is the start of that day or
 	// of the daemon.
-	midnight admin.Requests
+	midnight status.Requests
 }
 
 // Add records a sample and the current totals. totals.Since is when the daemon started.
-func (a *Activity) Add(s admin.Sample, totals admin.Requests) {
+func (a *Activity) Add(s admin.Sample, totals status.Requests) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.midnight.Since.IsZero() {
@@ -56,14 +57,14 @@ func (a *Activity) Samples() admin.History {
 }
 
 // Today returns the requests since midnight, or since the daemon started, given the current totals.
-func (a *Activity) Today(totals admin.Requests) admin.Requests {
+func (a *Activity) Today(totals status.Requests) status.Requests {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	from := a.midnight
 	if from.Since.IsZero() {
 		from.Since = totals.Since
 	}
-	return admin.Requests{
+	return status.Requests{
 		Since: from.Since, Put: totals.Put - from.Put, Get: totals.Get - from.Get, Head: totals.Head - from.Head,
 		Delete: totals.Delete - from.Delete, List: totals.List - from.List,
 		Sent: totals.Sent - from.Sent, Received: totals.Received - from.Received,

@@ -4,12 +4,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 )
 
-func isHousekeeping(a admin.Alert) bool { return strings.HasPrefix(a.Condition, "housekeeping") }
+func isHousekeeping(a status.Alert) bool { return strings.HasPrefix(a.Condition, "housekeeping") }
 
 // housekeepingFails finds a housekeeping pass that has failed, until one succeeds.
 func housekeepingFails(m mount) finding {

@@ -6,26 +6,26 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 )
 
-func logged(condition string, ago time.Duration) func(*admin.Status) {
-	return func(s *admin.Status) {
-		s.Alerts = append(s.Alerts, admin.Alert{Condition: condition, Message: "cannot work", Detail: "err=refused", Since: now.Add(-ago)})
+func logged(condition string, ago time.Duration) func(*status.Status) {
+	return func(s *status.Status) {
+		s.Alerts = append(s.Alerts, status.Alert{Condition: condition, Message: "cannot work", Detail: "err=refused", Since: now.Add(-ago)})
 	}
 }
 
-func oneFailedRead(ago time.Duration, err error) func(*admin.Status) {
-	return func(s *admin.Status) {
-		s.FailedReads = admin.FailedReads{Reads: 1, Last: now.Add(-ago), File: "a-0/0.log", Error: err.Error()}
+func oneFailedRead(ago time.Duration, err error) func(*status.Status) {
+	return func(s *status.Status) {
+		s.FailedReads = status.FailedReads{Reads: 1, Last: now.Add(-ago), File: "a-0/0.log", Error: err.Error()}
 	}
 }
 
 // report returns the codes and texts of the problems after some changes to a healthy mount.
-func report(changes ...func(*admin.Status)) (text string) {
+func report(changes ...func(*status.Status)) (text string) {
 	s := healthyStatus()
 	for _, change := range changes {
 		change(s)

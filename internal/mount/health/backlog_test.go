@@ -5,17 +5,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // backlog returns a status whose oldest sealed segment has waited for a reason. limit may be empty.
-func backlog(trend, limit, reason string, waited time.Duration) *admin.Status {
+func backlog(trend, limit, reason string, waited time.Duration) *status.Status {
 	s := healthyStatus()
 	s.UploadTrend, s.UploadLagBytes = trend, 100<<30
 	s.WaitingSince["not uploaded yet"] = now.Add(-waited)
 	s.WaitingSince[reason] = now.Add(-waited)
 	if limit != "" {
-		s.UploadThroughput = &admin.Throughput{Ingest: 14 << 20, Upload: 15 << 20, Limit: limit} // one good minute
+		s.UploadThroughput = &status.Throughput{Ingest: 14 << 20, Upload: 15 << 20, Limit: limit} // one good minute
 	}
 	return s
 }
@@ -80,8 +80,8 @@ func TestLateBackupAndTheDisk(t *testing.T) {
 	for _, limit := range []string{"disk", "disk-or-cpu", "link", "upload.concurrency", "upload.bandwidth", "store-throttling"} {
 		for upload, catchesUp := range map[int64]bool{10: false, 30: true} {
 			s := healthyStatus()
-			s.Backup = &admin.Backup{
-				State: "on", IntervalSeconds: 60, AgeSeconds: 3600, Throughput: &admin.Throughput{Ingest: 20, Upload: upload, Limit: limit},
+			s.Backup = &status.Backup{
+				State: "on", IntervalSeconds: 60, AgeSeconds: 3600, Throughput: &status.Throughput{Ingest: 20, Upload: upload, Limit: limit},
 			}
 			got := Problems(s, now)
 			if len(got) != 1 || strings.Contains(got[0].Cure, "IOPS") != (limit == "disk" && !catchesUp) {

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // backupOverdue finds a backup that has broken its promise, and is not known to catch up.
@@ -34,13 +34,13 @@ func (m mount) isBackupOverdue() bool {
 		return true
 	}
 
-	shrinks := func(t *admin.Throughput) bool { return t != nil && t.Upload > t.Ingest }
+	shrinks := func(t *status.Throughput) bool { return t != nil && t.Upload > t.Ingest }
 	measured := announcedLoss(b) + time.Minute
 	isMeasured := b.AgeSeconds > measured.Seconds() && m.lasts(m.Started, measured)
 	return isMeasured && !shrinks(b.Throughput) && !shrinks(m.UploadThroughput)
 }
 
-func announcedLoss(b *admin.Backup) time.Duration {
+func announcedLoss(b *status.Backup) time.Duration {
 	return clusterstate.AnnouncedLoss(time.Duration(b.IntervalSeconds * float64(time.Second)))
 }
 

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
-// These are the values of [admin.Exclusion.Cause].
+// These are the values of [status.Exclusion.Cause].
 const (
 	causeRehydrate = "rehydrate --off"
 	causeSetting   = "tiered_storage = false"
@@ -22,7 +22,7 @@ const maxNamedTopics = 5
 
 // BackupExclusions returns what the backup leaves out. ended has each topic of a log directory, and
 // whether `tierfs rehydrate --off` has ended its tiering. allEnded says that of future topics.
-func BackupExclusions(c *config.Config, ended map[string]bool, allEnded bool) (all []admin.Exclusion) {
+func BackupExclusions(c *config.Config, ended map[string]bool, allEnded bool) (all []status.Exclusion) {
 	var bySetting, byCommand, byBoth []string
 	for topic, isEnded := range ended {
 		switch isOff := !c.Retention.For(topic).TieredStorage; {
@@ -36,13 +36,13 @@ func BackupExclusions(c *config.Config, ended map[string]bool, allEnded bool) (a
 	}
 
 	if topics := topicsText(byCommand, allEnded && c.Retention.TieredStorage); topics != "" {
-		all = append(all, admin.Exclusion{Topics: topics, Cause: causeRehydrate, Fix: undoRehydrate})
+		all = append(all, status.Exclusion{Topics: topics, Cause: causeRehydrate, Fix: undoRehydrate})
 	}
 	if topics := topicsText(bySetting, false); topics != "" {
-		all = append(all, admin.Exclusion{Topics: topics, Cause: causeSetting, Fix: "change that setting, and run `tierfs reload`"})
+		all = append(all, status.Exclusion{Topics: topics, Cause: causeSetting, Fix: "change that setting, and run `tierfs reload`"})
 	}
 	if topics := topicsText(byBoth, false); topics != "" {
-		all = append(all, admin.Exclusion{Topics: topics, Cause: causeSetting, Fix: "change that setting, and " + undoRehydrate})
+		all = append(all, status.Exclusion{Topics: topics, Cause: causeSetting, Fix: "change that setting, and " + undoRehydrate})
 	}
 	return all
 }
@@ -59,13 +59,13 @@ func topicsText(names []string, future bool) string {
 }
 
 // ExclusionText names the topics, the cause and the fix.
-func ExclusionText(e admin.Exclusion) string {
+func ExclusionText(e status.Exclusion) string {
 	return fmt.Sprintf("%s, because of `%s`; to include them, %s", e.Topics, e.Cause, e.Fix)
 }
 
 // UnexpectedExclusion returns the warning for an exclusion that the settings do not show, and
 // otherwise empty texts.
-func UnexpectedExclusion(e admin.Exclusion) (problem, fix string) {
+func UnexpectedExclusion(e status.Exclusion) (problem, fix string) {
 	if e.Cause != causeRehydrate {
 		return "", ""
 	}

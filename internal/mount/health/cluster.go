@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/volume/redundancy"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // namedItems is how many partitions or volumes a problem names. The JSON status lists all of them.
@@ -60,7 +60,7 @@ func replicasDiverged(m mount) finding {
 }
 
 // divergenceCause describes which replica differs, and why Kafka rolls it at other offsets.
-func (m mount) divergenceCause(d admin.Diverged) string {
+func (m mount) divergenceCause(d status.Diverged) string {
 	why := "retention emptied the partition, or a follower was down or not seeded after DeleteRecords, " +
 		"a change of segment.ms or segment.bytes, or (before Kafka 3.9) a roll by time"
 	subject := "the replicas differ"

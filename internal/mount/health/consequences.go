@@ -4,20 +4,20 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/upload"
 )
 
 // referToCauses replaces the fix of each problem that follows from another one. A problem that
 // outlasts its cause gets its own fix back.
-func (m mount) referToCauses(found []admin.Problem) {
+func (m mount) referToCauses(found []status.Problem) {
 	for i, p := range found {
 		causes := m.possibleCauses(p)
-		cause := slices.IndexFunc(found, func(other admin.Problem) bool { return slices.Contains(causes, other.Code) })
+		cause := slices.IndexFunc(found, func(other status.Problem) bool { return slices.Contains(causes, other.Code) })
 		if cause < 0 {
 			continue
 		}
@@ -28,7 +28,7 @@ func (m mount) referToCauses(found []admin.Problem) {
 }
 
 // possibleCauses returns the codes of the problems of which any one explains p.
-func (m mount) possibleCauses(p admin.Problem) []string {
+func (m mount) possibleCauses(p status.Problem) []string {
 	nothingUploaded := []string{"disk-failed", "disk-stalled", "store-away", "not-owner", "encryption-key", "paused"}
 	if p.Code != "uploads-fail" && m.storeFull() != "" {
 		nothingUploaded = append(nothingUploaded, "uploads-fail")

@@ -5,45 +5,45 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 )
 
 // problemOf returns the problem with a code, after some changes of a healthy mount.
-func problemOf(t *testing.T, code string, changes ...func(*admin.Status)) admin.Problem {
+func problemOf(t *testing.T, code string, changes ...func(*status.Status)) status.Problem {
 	t.Helper()
 	s := healthyStatus()
 	for _, change := range changes {
 		change(s)
 	}
 	found := Problems(s, now)
-	i := slices.IndexFunc(found, func(p admin.Problem) bool { return p.Code == code })
+	i := slices.IndexFunc(found, func(p status.Problem) bool { return p.Code == code })
 	if i < 0 {
 		t.Fatalf("%s is not among %+v", code, found)
 	}
 	return found[i]
 }
 
-func lateBackup(s *admin.Status) {
-	s.Backup = &admin.Backup{State: "on", IntervalSeconds: 60, AgeSeconds: 600, Oldest: "orders-0"}
+func lateBackup(s *status.Status) {
+	s.Backup = &status.Backup{State: "on", IntervalSeconds: 60, AgeSeconds: 600, Oldest: "orders-0"}
 }
 
-func fillDisk(why string) func(*admin.Status) {
-	return func(s *admin.Status) {
+func fillDisk(why string) func(*status.Status) {
+	return func(s *status.Status) {
 		s.Disk.Used, s.Disk.Available = 950<<30, 50<<30
 		s.NotEvictableBytes[why] = 400 << 30
 	}
 }
 
 func TestConsequenceGivesNoAdvice(t *testing.T) {
-	unsaved := func(s *admin.Status) {
+	unsaved := func(s *status.Status) {
 		problemCases["kafka-connection"].change(s)
 		s.Kafka.Cause = "store"
 	}
 	for _, c := range []struct {
 		code   string
-		change func(*admin.Status) // nil for that of problemCases
+		change func(*status.Status) // nil for that of problemCases
 		causes string
 	}{
 		{"backup-behind", lateBackup, "disk-failed disk-stalled store-away not-owner encryption-key paused"},
@@ -78,7 +78,7 @@ func TestConsequenceGivesNoAdvice(t *testing.T) {
 
 func TestIndependentProblemKeepsAdvice(t *testing.T) {
 	outage := problemCases["store-away"].change
-	for code, change := range map[string]func(*admin.Status){
+	for code, change := range map[string]func(*status.Status){
 		"disk-high": fillDisk("active"), "kafka-connection": problemCases["kafka-connection"].change,
 	} {
 		if got, want := problemOf(t, code, change, outage).Cure, problemOf(t, code, change).Cure; got != want {
@@ -89,10 +89,10 @@ func TestIndependentProblemKeepsAdvice(t *testing.T) {
 
 // A backlog names a limit only if tierfs has measured that limit, and not while nothing can be sent.
 func TestBacklogNamesNoUnmeasuredLimit(t *testing.T) {
-	rates := func(s *admin.Status) {
-		s.Backup.Throughput = &admin.Throughput{Ingest: 100, Limit: "upload.concurrency", FallingBehind: true}
+	rates := func(s *status.Status) {
+		s.Backup.Throughput = &status.Throughput{Ingest: 100, Limit: "upload.concurrency", FallingBehind: true}
 	}
-	for _, p := range []admin.Problem{
+	for _, p := range []status.Problem{
 		problemOf(t, "backup-behind", lateBackup),
 		problemOf(t, "backup-behind", lateBackup, rates, problemCases["store-away"].change),
 		problemOf(t, "uploads-behind", problemCases["uploads-behind"].change),
@@ -105,10 +105,10 @@ func TestBacklogNamesNoUnmeasuredLimit(t *testing.T) {
 
 // The rates are sampled, so they can be older than the end of the backlog.
 func TestNoBacklogIsNoProblem(t *testing.T) {
-	rates := &admin.Throughput{Ingest: 500 << 20, Upload: 300 << 20, Limit: "upload.bandwidth", FallingBehind: true}
+	rates := &status.Throughput{Ingest: 500 << 20, Upload: 300 << 20, Limit: "upload.bandwidth", FallingBehind: true}
 	s := healthyStatus()
 	s.UploadThroughput = rates
-	s.Backup = &admin.Backup{State: "on", IntervalSeconds: 60, AgeSeconds: 5, Throughput: rates}
+	s.Backup = &status.Backup{State: "on", IntervalSeconds: 60, AgeSeconds: 5, Throughput: rates}
 	if got := Problems(s, now); len(got) > 0 {
 		t.Errorf("got %+v", got)
 	}
@@ -116,11 +116,11 @@ func TestNoBacklogIsNoProblem(t *testing.T) {
 
 // Eviction frees no inodes, so their lack does not follow from an outage.
 func TestLackOfInodes(t *testing.T) {
-	few := func(s *admin.Status) { s.Disk.Inodes, s.Disk.FreeInodes = 512, 36 }
+	few := func(s *status.Status) { s.Disk.Inodes, s.Disk.FreeInodes = 512, 36 }
 	if got := problemOf(t, "disk-high", few, problemCases["store-away"].change); got.Cure != MoreInodes {
 		t.Errorf("got %+v", got)
 	}
-	if got := report(func(s *admin.Status) { s.Disk.Inodes, s.Disk.FreeInodes = 512, 52 }); got != "" {
+	if got := report(func(s *status.Status) { s.Disk.Inodes, s.Disk.FreeInodes = 512, 52 }); got != "" {
 		t.Errorf("below the threshold: %s", got)
 	}
 }

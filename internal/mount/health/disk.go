@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -49,7 +49,7 @@ func diskStalled(m mount) finding {
 }
 
 // StaleText says that a status is stale.
-func StaleText(s *admin.Status) string {
+func StaleText(s *status.Status) string {
 	return fmt.Sprintf("the daemon waits for I/O, so its status is %.0f s old", s.StaleSeconds)
 }
 
@@ -193,7 +193,7 @@ func (m mount) alsoBecause() string {
 }
 
 // LastSegments explains why active segments stay local, and names the broker setting that makes
-// them smaller. advice is [admin.Status.RollAdvice].
+// them smaller. advice is [status.Status.RollAdvice].
 func LastSegments(kind, advice string) string {
 	text := "the active segment of a partition is never evicted"
 	b, err := layout.Find(layout.Kind(kind), 0)

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // fullSoon is the time until a full disk below which a growing backlog is reported at once, instead
@@ -14,9 +14,9 @@ const fullSoon = 12 * time.Hour
 
 const uploadsFirst = "uploads no longer yield the disk to the broker, which may slow producers"
 
-func uploadsGoFirst(s *admin.Status) bool { return s.Disk.UploadsFirst && s.UploadsRunning > 0 }
+func uploadsGoFirst(s *status.Status) bool { return s.Disk.UploadsFirst && s.UploadsRunning > 0 }
 
-func waitsForDisk(t *admin.Throughput) bool { return t != nil && flow.Limit(t.Limit) == flow.Disk }
+func waitsForDisk(t *status.Throughput) bool { return t != nil && flow.Limit(t.Limit) == flow.Disk }
 
 // diskTooSlow finds a backlog that waits for a saturated disk, and does not go away.
 func diskTooSlow(m mount) finding {
@@ -57,7 +57,7 @@ func (m mount) unlessIdle() string {
 }
 
 // DiskWait describes a backlog that waits for the disk. It returns "" if there is none.
-func DiskWait(s *admin.Status) string {
+func DiskWait(s *status.Status) string {
 	if uploadsGoFirst(s) {
 		return "the disk is nearly full, so " + uploadsFirst
 	}

@@ -5,21 +5,21 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func TestBacklogThatWaitsForTheDisk(t *testing.T) {
-	peak := admin.Throughput{Ingest: 75 << 20, Upload: 50 << 20, FallingBehind: true}
+	peak := status.Throughput{Ingest: 75 << 20, Upload: 50 << 20, FallingBehind: true}
 	for name, c := range map[string]struct {
-		rates         admin.Throughput
+		rates         status.Throughput
 		freeGiB       int64
 		wait, problem string
 	}{
-		"it shrinks":   {admin.Throughput{Ingest: 50 << 20, Upload: 75 << 20}, 1, "about 68 minutes left", ""},
+		"it shrinks":   {status.Throughput{Ingest: 50 << 20, Upload: 75 << 20}, 1, "about 68 minutes left", ""},
 		"a short peak": {peak, 2000, "about 34 minutes left for the waiting segments", ""},
 		// Evictions can free another 400 GiB.
 		"the disk fills": {peak, 500, "uploads 50 MiB/s", "writes 75 MiB/s and tierfs uploads 50 MiB/s; at these rates the disk is full in about 10 hours"},
-		"day after day":  {admin.Throughput{Ingest: 60 << 20, Upload: 65 << 20, GrownInADay: true}, 2000, "left", "larger than a day ago"},
+		"day after day":  {status.Throughput{Ingest: 60 << 20, Upload: 65 << 20, GrownInADay: true}, 2000, "left", "larger than a day ago"},
 	} {
 		c.rates.Limit = "disk"
 		s := healthyStatus()

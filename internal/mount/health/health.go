@@ -18,14 +18,14 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/text"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // rule finds one kind of problem.
 type rule struct {
 	code     string
-	severity admin.Severity
+	severity status.Severity
 	find     func(m mount) finding
 }
 
@@ -38,91 +38,91 @@ type finding struct {
 
 // mount is the input of the rules.
 type mount struct {
-	*admin.Status
+	*status.Status
 	now time.Time
 }
 
 // rules is in reporting order: errors come first, and causes precede their effects.
 var rules = []rule{
-	{"disk-failed", admin.SeverityError, diskFailed},
-	{"disk-stalled", admin.SeverityError, diskStalled},
-	{"disk-full", admin.SeverityError, diskFull},
-	{"store-away", admin.SeverityError, storeUnreachable},
-	{"not-owner", admin.SeverityError, notOwner},
-	riskRule("identity-lost", admin.SeverityError),
-	{"encryption-key", admin.SeverityError, encryptionKey},
-	riskRule("lifecycle-loss", admin.SeverityError),
-	{"uploads-fail", admin.SeverityError, uploadsFail},
-	{"reads-fail", admin.SeverityError, readsFail},
-	{"segments-lost", admin.SeverityError, segmentsLost},
-	{"segments-damaged", admin.SeverityError, segmentsDamaged},
-	{"objects-missing", admin.SeverityError, objectsMissing},
-	{"partition-fenced", admin.SeverityError, partitionFenced},
-	{"cluster-id-shared", admin.SeverityError, clusterIDShared},
-	{"backup-behind", admin.SeverityError, backupOverdue},
-	{"removed-files", admin.SeverityWarning, removedFiles},
-	{"records-lost", admin.SeverityWarning, recordsLost},
-	riskRule("recovery-fails", admin.SeverityWarning),
-	riskRule("lifecycle-doubt", admin.SeverityWarning),
-	{"risk-accepted", admin.SeverityWarning, riskAccepted},
-	{"segments-set-aside", admin.SeverityWarning, segmentsSetAside},
-	{"broker-limits", admin.SeverityWarning, brokerLimits},
-	{"disk-too-slow", admin.SeverityWarning, diskTooSlow},
-	{"disk-high", admin.SeverityWarning, diskHigh},
-	{"compacted-evicted", admin.SeverityWarning, compactedEvicted},
-	{"paused", admin.SeverityWarning, paused},
-	{"reads-slow", admin.SeverityWarning, readsSlow},
-	{"reads-failed", admin.SeverityWarning, readsFailed},
-	{"few-handlers", admin.SeverityWarning, fewHandlers},
-	{"startup-needs-store", admin.SeverityWarning, startupNeedsStore},
-	{"housekeeping-fails", admin.SeverityWarning, housekeepingFails},
-	{"needs-attention", admin.SeverityWarning, needsAttention},
-	{"clock-wrong", admin.SeverityWarning, clockWrong},
-	{"backup-behind", admin.SeverityWarning, backupLate},
-	{"backup-fails", admin.SeverityWarning, backupFails},
-	{"backup-incomplete", admin.SeverityWarning, backupIncomplete},
-	{"uploads-behind", admin.SeverityWarning, uploadsBehind},
-	{"recovery-point", admin.SeverityWarning, recoveryPoint},
-	{"high-watermark", admin.SeverityWarning, highWatermark},
-	{"checkpoints-unreadable", admin.SeverityWarning, checkpointsUnreadable},
-	{"objects-archived", admin.SeverityWarning, objectsArchived},
-	{"partition-file", admin.SeverityWarning, partitionFile},
-	{"stray-partitions", admin.SeverityWarning, strayPartitions},
-	{"replicas-diverged", admin.SeverityWarning, replicasDiverged},
-	{"seeding-fails", admin.SeverityWarning, seedingFails},
-	{"bootstrap-local", admin.SeverityWarning, bootstrapLocal},
-	{"silent-volumes", admin.SeverityWarning, silentVolumes},
-	{"broker-down", admin.SeverityWarning, brokerDown},
-	{"kafka-connection", admin.SeverityWarning, kafkaConnection},
-	{"point-delayed", admin.SeverityWarning, pointDelayed},
-	{"encryption-settings", admin.SeverityWarning, encryptionSettings},
-	{"settings-not-applied", admin.SeverityWarning, settingsNotApplied},
-	{"format-untested", admin.SeverityWarning, formatUntested},
-	{"rule-idle", admin.SeverityWarning, ruleIdle},
-	{"cache-disk", admin.SeverityWarning, cacheDisk},
-	{"cache-small", admin.SeverityWarning, cacheSmall},
-	{"memory-limit", admin.SeverityWarning, memoryLimit},
-	{"sys-read-only", admin.SeverityWarning, sysReadOnly},
-	{"no-holder", admin.SeverityWarning, noSupervisor},
+	{"disk-failed", status.SeverityError, diskFailed},
+	{"disk-stalled", status.SeverityError, diskStalled},
+	{"disk-full", status.SeverityError, diskFull},
+	{"store-away", status.SeverityError, storeUnreachable},
+	{"not-owner", status.SeverityError, notOwner},
+	riskRule("identity-lost", status.SeverityError),
+	{"encryption-key", status.SeverityError, encryptionKey},
+	riskRule("lifecycle-loss", status.SeverityError),
+	{"uploads-fail", status.SeverityError, uploadsFail},
+	{"reads-fail", status.SeverityError, readsFail},
+	{"segments-lost", status.SeverityError, segmentsLost},
+	{"segments-damaged", status.SeverityError, segmentsDamaged},
+	{"objects-missing", status.SeverityError, objectsMissing},
+	{"partition-fenced", status.SeverityError, partitionFenced},
+	{"cluster-id-shared", status.SeverityError, clusterIDShared},
+	{"backup-behind", status.SeverityError, backupOverdue},
+	{"removed-files", status.SeverityWarning, removedFiles},
+	{"records-lost", status.SeverityWarning, recordsLost},
+	riskRule("recovery-fails", status.SeverityWarning),
+	riskRule("lifecycle-doubt", status.SeverityWarning),
+	{"risk-accepted", status.SeverityWarning, riskAccepted},
+	{"segments-set-aside", status.SeverityWarning, segmentsSetAside},
+	{"broker-limits", status.SeverityWarning, brokerLimits},
+	{"disk-too-slow", status.SeverityWarning, diskTooSlow},
+	{"disk-high", status.SeverityWarning, diskHigh},
+	{"compacted-evicted", status.SeverityWarning, compactedEvicted},
+	{"paused", status.SeverityWarning, paused},
+	{"reads-slow", status.SeverityWarning, readsSlow},
+	{"reads-failed", status.SeverityWarning, readsFailed},
+	{"few-handlers", status.SeverityWarning, fewHandlers},
+	{"startup-needs-store", status.SeverityWarning, startupNeedsStore},
+	{"housekeeping-fails", status.SeverityWarning, housekeepingFails},
+	{"needs-attention", status.SeverityWarning, needsAttention},
+	{"clock-wrong", status.SeverityWarning, clockWrong},
+	{"backup-behind", status.SeverityWarning, backupLate},
+	{"backup-fails", status.SeverityWarning, backupFails},
+	{"backup-incomplete", status.SeverityWarning, backupIncomplete},
+	{"uploads-behind", status.SeverityWarning, uploadsBehind},
+	{"recovery-point", status.SeverityWarning, recoveryPoint},
+	{"high-watermark", status.SeverityWarning, highWatermark},
+	{"checkpoints-unreadable", status.SeverityWarning, checkpointsUnreadable},
+	{"objects-archived", status.SeverityWarning, objectsArchived},
+	{"partition-file", status.SeverityWarning, partitionFile},
+	{"stray-partitions", status.SeverityWarning, strayPartitions},
+	{"replicas-diverged", status.SeverityWarning, replicasDiverged},
+	{"seeding-fails", status.SeverityWarning, seedingFails},
+	{"bootstrap-local", status.SeverityWarning, bootstrapLocal},
+	{"silent-volumes", status.SeverityWarning, silentVolumes},
+	{"broker-down", status.SeverityWarning, brokerDown},
+	{"kafka-connection", status.SeverityWarning, kafkaConnection},
+	{"point-delayed", status.SeverityWarning, pointDelayed},
+	{"encryption-settings", status.SeverityWarning, encryptionSettings},
+	{"settings-not-applied", status.SeverityWarning, settingsNotApplied},
+	{"format-untested", status.SeverityWarning, formatUntested},
+	{"rule-idle", status.SeverityWarning, ruleIdle},
+	{"cache-disk", status.SeverityWarning, cacheDisk},
+	{"cache-small", status.SeverityWarning, cacheSmall},
+	{"memory-limit", status.SeverityWarning, memoryLimit},
+	{"sys-read-only", status.SeverityWarning, sysReadOnly},
+	{"no-holder", status.SeverityWarning, noSupervisor},
 }
 
 // Kinds lists the codes and severities of all possible problems. A code can have both severities.
-func Kinds() []admin.Problem {
-	kinds := make([]admin.Problem, 0, len(rules))
+func Kinds() []status.Problem {
+	kinds := make([]status.Problem, 0, len(rules))
 	for _, r := range rules {
-		kinds = append(kinds, admin.Problem{Code: r.code, Severity: r.severity})
+		kinds = append(kinds, status.Problem{Code: r.code, Severity: r.severity})
 	}
 	return kinds
 }
 
 // Problems returns the problems that a status shows, most severe first. The result is never nil.
-func Problems(s *admin.Status, now time.Time) []admin.Problem {
-	found := []admin.Problem{}
+func Problems(s *status.Status, now time.Time) []status.Problem {
+	found := []status.Problem{}
 	advice := Advice(s)
 	for _, r := range rules {
 		if f := r.find(mount{s, now}); f.problem != "" {
 			f.nameStoreCause()
-			found = append(found, admin.Problem{
+			found = append(found, status.Problem{
 				Code: r.code, Severity: r.severity, Problem: advice.Complete(f.problem), Since: f.since,
 				Cure: advice.Complete(f.fix), Detail: advice.Complete(f.detail),
 			})
@@ -133,7 +133,7 @@ func Problems(s *admin.Status, now time.Time) []admin.Problem {
 }
 
 // Advice returns the values that a status has for suggested commands.
-func Advice(s *admin.Status) text.Advice {
+func Advice(s *status.Status) text.Advice {
 	advice := text.Advice{Store: s.Store.Location, StoreFlags: text.Flag("--config", s.ConfigFile), Dir: s.Source}
 	if s.Kafka != nil {
 		advice.BootstrapServers = s.Kafka.BootstrapServers

@@ -3,14 +3,14 @@ package health
 import (
 	"fmt"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/broker/kafkalimits"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // ReadOnlySys returns the warning about a /sys that tierfs cannot write to. `tierfs doctor` prints
 // it before there is a mount, too.
-func ReadOnlySys() admin.Problem {
-	return admin.Problem{
+func ReadOnlySys() status.Problem {
+	return status.Problem{
 		Problem: "/sys is read-only for tierfs, so it cannot configure the kernel's write-back cache and read-ahead: appends and reads of evicted data are slower",
 		Cure: "make /sys writable: run the container with --privileged, in a pod also mount the hostPath /sys, remove ProtectKernelTunables from the systemd unit, or run `mount -o remount,rw /sys`; " +
 			"a running mount must then be unmounted and mounted again",
@@ -18,7 +18,7 @@ func ReadOnlySys() admin.Problem {
 }
 
 // SupervisorName returns the kind of a supervisor and its process id, such as "systemd 1".
-func SupervisorName(s admin.Supervisor) string {
+func SupervisorName(s status.Supervisor) string {
 	if s.PID == 0 {
 		return s.Kind
 	}
@@ -37,14 +37,14 @@ func memoryLimit(m mount) finding {
 	h := m.Host
 	limit := fmt.Sprintf("the memory limit is now %s (%s)", size(h.MemoryLimit), h.MemoryLimitFile)
 	switch h.MemoryNeeds {
-	case admin.NeedsMemory:
+	case status.NeedsMemory:
 		return finding{problem: limit + ", which is below the minimum for a mount: writes may hang", fix: "raise the limit; docs/reference/sizing.md#memory says how much is needed"}
-	case admin.NeedsRemount:
+	case status.NeedsRemount:
 		return finding{
 			problem: limit + ", and this kernel cannot shrink the write-back cache to fit: writes may hang",
 			fix:     "raise the limit, or stop the broker, unmount, and mount again under this limit",
 		}
-	case admin.NeedsTakeover:
+	case status.NeedsTakeover:
 		return finding{
 			problem: limit + ", but the buffers for reads of evicted data were sized for a higher limit: many concurrent reads can exhaust the memory",
 			fix:     m.command("reload --restart") + " restarts the daemon with smaller buffers while the broker keeps running; or raise the limit",

@@ -55,7 +55,7 @@ func clusterIDShared(m mount) finding {
 // default of transaction.max.timeout.ms.
 const pointGrace = 20 * time.Minute
 
-// openTransaction finds the topic in [admin.KafkaConnection.PointDelay].
+// openTransaction finds the topic in [status.KafkaConnection.PointDelay].
 var openTransaction = regexp.MustCompile(`transaction .* of ([\w.-]+)-\d+ is open`)
 
 // pointDelayed finds recovery points that wait for a transaction, or that lack a partition.

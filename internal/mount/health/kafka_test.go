@@ -5,23 +5,23 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Wrong settings are a problem at once, and other failures only if they outlast a broker's restart.
 func TestKafkaConnection(t *testing.T) {
 	recent, old := now.Add(-time.Minute), now.Add(-time.Hour)
 	for _, c := range []struct {
-		status admin.KafkaConnection
+		status status.KafkaConnection
 		want   string
 	}{
-		{admin.KafkaConnection{Captured: recent}, ""},
-		{admin.KafkaConnection{Captured: old, IntervalSeconds: 7200}, ""},
-		{admin.KafkaConnection{Captured: old, Cause: "connection", Since: recent}, ""},
-		{admin.KafkaConnection{Captured: old}, "out of date"},
-		{admin.KafkaConnection{Cause: "settings", Since: now}, "settings"},
-		{admin.KafkaConnection{Captured: recent, Cause: "incomplete", Since: old}, "a part"},
-		{admin.KafkaConnection{Captured: recent, Cause: "store", Since: old}, "cannot save"},
+		{status.KafkaConnection{Captured: recent}, ""},
+		{status.KafkaConnection{Captured: old, IntervalSeconds: 7200}, ""},
+		{status.KafkaConnection{Captured: old, Cause: "connection", Since: recent}, ""},
+		{status.KafkaConnection{Captured: old}, "out of date"},
+		{status.KafkaConnection{Cause: "settings", Since: now}, "settings"},
+		{status.KafkaConnection{Captured: recent, Cause: "incomplete", Since: old}, "a part"},
+		{status.KafkaConnection{Captured: recent, Cause: "store", Since: old}, "cannot save"},
 	} {
 		s := healthyStatus()
 		s.Kafka = &c.status
@@ -35,7 +35,7 @@ func TestKafkaConnection(t *testing.T) {
 func TestPointDelayed(t *testing.T) {
 	for delay, want := range map[time.Duration]bool{15 * time.Minute: false, 30 * time.Minute: true} {
 		s := healthyStatus()
-		s.Kafka = &admin.KafkaConnection{IntervalSeconds: 60, PointDelay: "a transaction is open", PointDelayed: now.Add(-delay)}
+		s.Kafka = &status.KafkaConnection{IntervalSeconds: 60, PointDelay: "a transaction is open", PointDelayed: now.Add(-delay)}
 		if got := pointDelayed(mount{s, now}); (got.detail == s.Kafka.PointDelay) != want {
 			t.Errorf("after %s: %+v", delay, got)
 		}

@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A mistyped prefix is not reported as another mount, and gets no advice to restore.
 func TestWrongLocation(t *testing.T) {
-	m := mount{Status: &admin.Status{}}
+	m := mount{Status: &status.Status{}}
 	m.Owner, m.Disowned, m.OwnerWhy = false, true, fmt.Sprint("not the owner: ", backing.ErrLocation, ": it is at s3://logs/kafka")
 	f := notOwner(m)
 	text := f.problem + f.detail + f.fix

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // lostWarning is how long a loss is a problem at most. The status lists it as long as it can be undone.
@@ -42,7 +42,7 @@ func recordsLost(m mount) finding {
 }
 
 // LostText describes a loss, and until when it can be undone.
-func LostText(l admin.LostRecords) string {
+func LostText(l status.LostRecords) string {
 	if l.RecoverableUntil.IsZero() && l.Command != "" {
 		return l.Description + "; tierfs has not found all of these records in the store"
 	}

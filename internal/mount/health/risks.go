@@ -10,23 +10,23 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Risks is the set of a mount's current risks, at most one for each code. Its methods are safe for
 // concurrent use. The zero value is ready to use.
 type Risks struct {
 	mu     sync.Mutex
-	byCode map[string]admin.Risk
+	byCode map[string]status.Risk
 }
 
 // Report adds a risk, or replaces the one with the same code. It sets Loss from the code's severity
 // and Since from the first report, and returns whether the risk is new.
-func (r *Risks) Report(risk admin.Risk) (isNew bool) {
+func (r *Risks) Report(risk status.Risk) (isNew bool) {
 	risk.Topics = slices.Sorted(slices.Values(risk.Topics))
 	risk.Loss = slices.ContainsFunc(rules, func(k rule) bool {
-		return k.code == risk.Code && k.severity == admin.SeverityError
+		return k.code == risk.Code && k.severity == status.SeverityError
 	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -36,7 +36,7 @@ func (r *Risks) Report(risk admin.Risk) (isNew bool) {
 		risk.Since = time.Now()
 	}
 	if r.byCode == nil {
-		r.byCode = map[string]admin.Risk{}
+		r.byCode = map[string]status.Risk{}
 	}
 	r.byCode[risk.Code] = risk
 	return !known
@@ -60,7 +60,7 @@ func (r *Risks) Has(code string) bool {
 }
 
 // List returns the risks sorted by code. accepted is the setting retention.accept_risks.
-func (r *Risks) List(accepted []string) (list []admin.Risk) {
+func (r *Risks) List(accepted []string) (list []status.Risk) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, code := range slices.Sorted(maps.Keys(r.byCode)) {
@@ -87,9 +87,9 @@ func (r *Risks) Of(topic string, accepted []string) (loss, suspect bool) {
 
 // riskRule returns the rule that reports the risk with a code. An error is a known loss, and a
 // warning is a doubt.
-func riskRule(code string, severity admin.Severity) rule {
+func riskRule(code string, severity status.Severity) rule {
 	return rule{code, severity, func(m mount) finding {
-		i := slices.IndexFunc(m.Risks, func(r admin.Risk) bool { return r.Code == code && !r.Accepted })
+		i := slices.IndexFunc(m.Risks, func(r status.Risk) bool { return r.Code == code && !r.Accepted })
 		if i < 0 {
 			return finding{}
 		}
@@ -102,7 +102,7 @@ func riskRule(code string, severity admin.Severity) rule {
 }
 
 // effectOf says how a risk restricts eviction.
-func (m mount) effectOf(r admin.Risk) string {
+func (m mount) effectOf(r status.Risk) string {
 	eviction := "eviction"
 	if len(r.Topics) > 0 {
 		eviction += " of " + abbreviateNames(r.Topics)

@@ -3,7 +3,7 @@ package health
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A risk applies to its topics until it is accepted or cleared, and keeps the time of its first
@@ -17,14 +17,14 @@ func TestRisks(t *testing.T) {
 		}
 	}
 	want("a", nil, false, false)
-	risks.Report(admin.Risk{Code: "recovery-fails", Topics: []string{"c", "a"}})
+	risks.Report(status.Risk{Code: "recovery-fails", Topics: []string{"c", "a"}})
 	want("a", nil, false, true)
 	want("b", nil, false, false)
-	risks.Report(admin.Risk{Code: "identity-lost"})
+	risks.Report(status.Risk{Code: "identity-lost"})
 	want("b", nil, true, false)
 	want("a", []string{"identity-lost"}, false, true)
 	first := risks.List(nil)[0]
-	if risks.Report(admin.Risk{Code: "identity-lost"}) || !risks.List(nil)[0].Since.Equal(first.Since) {
+	if risks.Report(status.Risk{Code: "identity-lost"}) || !risks.List(nil)[0].Since.Equal(first.Since) {
 		t.Error("the second report counts as a new risk")
 	}
 	risks.Clear("identity-lost")

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
@@ -25,7 +25,7 @@ const (
 // A storeCause is what the store does wrong, and the fix.
 type storeCause struct{ does, fix string }
 
-// storeCauses has an entry for each admin.Store cause.
+// storeCauses has an entry for each status.Store cause.
 var storeCauses = map[string]storeCause{
 	"auth": {"rejects the credentials", "check the credentials, their expiry and their permissions (see docs/reference/stores.md); " +
 		"`tierfs probe --from STORE` with the settings of this mount tests each operation"},
@@ -156,7 +156,7 @@ func uploadsFail(m mount) finding {
 // unavailableReads returns the reads that the store fails to serve, if they have been failing for
 // unreachableAfter, still fail, and are not explained by storeUnreachable. Otherwise it returns
 // nil.
-func (m mount) unavailableReads() *admin.ReadSeries {
+func (m mount) unavailableReads() *status.ReadSeries {
 	r := &m.FailedReads.Unavailable
 	if r.Last.Sub(r.Since) < unreachableAfter || m.now.Sub(r.Last) >= unavailableOver || m.unreachable() {
 		return nil
@@ -165,7 +165,7 @@ func (m mount) unavailableReads() *admin.ReadSeries {
 }
 
 // denied reports whether the store denies the reads. The store may still accept other requests.
-func denied(r *admin.ReadSeries) bool {
+func denied(r *status.ReadSeries) bool {
 	return mentions(r.Error, objstore.ErrAuth, objstore.ErrConfig, objstore.ErrUnsupported, wire.ErrRefused)
 }
 

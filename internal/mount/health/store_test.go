@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
@@ -78,11 +78,13 @@ func TestOutageIsNeverReportedAsFailingUploads(t *testing.T) {
 // Whichever loop meets a full store, the status has one fix, and names the way to free space.
 func TestFullStore(t *testing.T) {
 	message := "put p/k: " + objstore.ErrFull.Error()
-	manifests := admin.Alert{Condition: "manifests", Message: "cannot write manifests", Detail: message, Since: now.Add(-time.Hour)}
-	for name, change := range map[string]func(*admin.Status){
-		"uploads":   func(s *admin.Status) { s.UploadStalled, s.UploadStalledWhy = true, message },
-		"manifests": func(s *admin.Status) { s.Alerts = []admin.Alert{manifests} },
-		"backup":    func(s *admin.Status) { s.Backup = &admin.Backup{Error: message, AgeSeconds: 3600, IntervalSeconds: 60} },
+	manifests := status.Alert{Condition: "manifests", Message: "cannot write manifests", Detail: message, Since: now.Add(-time.Hour)}
+	for name, change := range map[string]func(*status.Status){
+		"uploads":   func(s *status.Status) { s.UploadStalled, s.UploadStalledWhy = true, message },
+		"manifests": func(s *status.Status) { s.Alerts = []status.Alert{manifests} },
+		"backup": func(s *status.Status) {
+			s.Backup = &status.Backup{Error: message, AgeSeconds: 3600, IntervalSeconds: 60}
+		},
 	} {
 		s := healthyStatus()
 		change(s)
@@ -104,9 +106,11 @@ func TestVersioningCauses(t *testing.T) {
 		objstore.ErrVersionLimit.Error():                    {"limit on versions", "expire noncurrent versions"},
 		"a policy explicitly denies s3:DeleteObjectVersion": {"denies s3:DeleteObjectVersion", "explicit Deny"},
 	} {
-		for _, change := range []func(*admin.Status){
-			func(s *admin.Status) { s.Alerts = []admin.Alert{{Message: "it fails", Detail: message}} },
-			func(s *admin.Status) { s.Backup = &admin.Backup{Error: message, AgeSeconds: 3600, IntervalSeconds: 60} },
+		for _, change := range []func(*status.Status){
+			func(s *status.Status) { s.Alerts = []status.Alert{{Message: "it fails", Detail: message}} },
+			func(s *status.Status) {
+				s.Backup = &status.Backup{Error: message, AgeSeconds: 3600, IntervalSeconds: 60}
+			},
 		} {
 			s := healthyStatus()
 			change(s)

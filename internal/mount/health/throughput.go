@@ -3,14 +3,14 @@ package health
 import (
 	"fmt"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
-func fallingBehind(t *admin.Throughput) bool { return t != nil && t.FallingBehind }
+func fallingBehind(t *status.Throughput) bool { return t != nil && t.FallingBehind }
 
 // withThroughput adds both rates and the limit to a finding, unless t is nil.
-func (m mount) withThroughput(f finding, t *admin.Throughput) finding {
+func (m mount) withThroughput(f finding, t *status.Throughput) finding {
 	if t == nil {
 		return f
 	}

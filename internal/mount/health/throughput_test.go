@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func TestThroughputInProblems(t *testing.T) {
@@ -12,10 +12,10 @@ func TestThroughputInProblems(t *testing.T) {
 		"upload.bandwidth": "upload.bandwidth", "upload.concurrency": "upload.concurrency", "partition-window": "the number of segments",
 		"store-throttling": "the store, which throttles", "link": "the link", "memory": "the memory", "disk-or-cpu": "this machine's disk",
 	} {
-		rates := &admin.Throughput{Ingest: 500 << 20, Upload: 300 << 20, Limit: limit}
+		rates := &status.Throughput{Ingest: 500 << 20, Upload: 300 << 20, Limit: limit}
 		s := healthyStatus()
 		s.UploadThroughput, s.UploadLagBytes = rates, 1<<30
-		s.Backup = &admin.Backup{State: "on", IntervalSeconds: 60, AgeSeconds: 200, Oldest: "orders-0", Throughput: rates}
+		s.Backup = &status.Backup{State: "on", IntervalSeconds: 60, AgeSeconds: 200, Oldest: "orders-0", Throughput: rates}
 		if got := Problems(s, now); len(got) > 0 {
 			t.Errorf("a backlog that does not grow causes %+v", got)
 		}

@@ -9,13 +9,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -37,9 +37,9 @@ type Conn interface {
 
 // Risks has a mount's current risks, which restrict eviction.
 type Risks interface {
-	Report(admin.Risk)
+	Report(status.Risk)
 	Clear(code string)
-	List() []admin.Risk // marks those that the operator has accepted
+	List() []status.Risk // marks those that the operator has accepted
 }
 
 // Monitor compares the store's lifecycle rules with the topics, and reports the rules that endanger
@@ -58,7 +58,7 @@ type Monitor struct {
 	Risks     Risks
 	Log       *slog.Logger
 
-	status atomic.Pointer[admin.Lifecycle] // nil for a directory store
+	status atomic.Pointer[status.Lifecycle] // nil for a directory store
 
 	mu        sync.Mutex // serializes the comparisons, and guards the fields below
 	memory    SavedLoss  // of the current loss
@@ -68,7 +68,7 @@ type Monitor struct {
 }
 
 // Status returns the result of the last comparison, or nil if there was none.
-func (m *Monitor) Status() *admin.Lifecycle { return m.status.Load() }
+func (m *Monitor) Status() *status.Lifecycle { return m.status.Load() }
 
 // Run reports the lifecycle rules that endanger the volume's objects, until ctx ends.
 func (m *Monitor) Run(ctx context.Context) {
@@ -177,7 +177,7 @@ func (m *Monitor) compare() {
 	}
 
 	loss, suspect, memory := in.evaluate(time.Now())
-	for _, risk := range []admin.Risk{loss, suspect} {
+	for _, risk := range []status.Risk{loss, suspect} {
 		if risk.Problem == "" {
 			m.Risks.Clear(risk.Code)
 		} else {
@@ -190,7 +190,7 @@ func (m *Monitor) compare() {
 		m.save(memory)
 	}
 
-	status := &admin.Lifecycle{}
+	status := &status.Lifecycle{}
 	if unread != nil {
 		status.NotChecked = unread.Error()
 	}

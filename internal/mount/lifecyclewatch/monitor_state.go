@@ -7,9 +7,9 @@ import (
 	"io/fs"
 	"slices"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // lifecycleAlert is the condition that a known loss cannot be saved.
@@ -38,7 +38,7 @@ func (m *Monitor) Restore() {
 	m.memory = loss
 	m.restoring = true
 	m.Tracker.Restore(loss.Evidence)
-	m.Risks.Report(admin.Risk{Code: lifecycleLoss, Problem: loss.Problem, Fix: topicRuleFix})
+	m.Risks.Report(status.Risk{Code: lifecycleLoss, Problem: loss.Problem, Fix: topicRuleFix})
 }
 
 // save stores loss if it has changed. After a failure, such as a full disk, the loss stays in
@@ -66,10 +66,10 @@ func (m *Monitor) save(loss SavedLoss) {
 // forgetAccepted drops what can no longer be checked, if the operator has accepted all
 // current lifecycle risks. Otherwise a risk could never end once a permission is withdrawn for good.
 func (m *Monitor) forgetAccepted() {
-	risks := slices.DeleteFunc(m.Risks.List(), func(r admin.Risk) bool {
+	risks := slices.DeleteFunc(m.Risks.List(), func(r status.Risk) bool {
 		return r.Code != lifecycleLoss && r.Code != lifecycleSuspect
 	})
-	if len(risks) == 0 || slices.ContainsFunc(risks, func(r admin.Risk) bool { return !r.Accepted }) {
+	if len(risks) == 0 || slices.ContainsFunc(risks, func(r status.Risk) bool { return !r.Accepted }) {
 		return
 	}
 	m.Tracker.ForgetUnreadable()

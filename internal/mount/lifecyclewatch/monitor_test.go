@@ -10,18 +10,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/lifecycle"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 type testRisks struct{ active health.Risks }
 
-func (r *testRisks) Report(risk admin.Risk) { r.active.Report(risk) }
-func (r *testRisks) Clear(code string)      { r.active.Clear(code) }
-func (r *testRisks) List() []admin.Risk     { return r.active.List(nil) }
+func (r *testRisks) Report(risk status.Risk) { r.active.Report(risk) }
+func (r *testRisks) Clear(code string)       { r.active.Clear(code) }
+func (r *testRisks) List() []status.Risk     { return r.active.List(nil) }
 
 // restartedMonitor returns a monitor for dir that has heard from neither the store nor Kafka.
 func restartedMonitor(t *testing.T, dir string) *Monitor {

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/lifecycle"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -39,7 +39,7 @@ type facts struct {
 
 // evaluate returns the two risks, each with an empty Problem if it does not apply, and the memory of
 // the loss without its evidence.
-func (f facts) evaluate(now time.Time) (loss, suspect admin.Risk, memory SavedLoss) {
+func (f facts) evaluate(now time.Time) (loss, suspect status.Risk, memory SavedLoss) {
 	topics := f.topics
 	if f.unscanned != nil {
 		topics = append(slices.Clip(topics), *f.unscanned)
@@ -64,18 +64,18 @@ func (f facts) evaluate(now time.Time) (loss, suspect admin.Risk, memory SavedLo
 	return loss, suspect, memory
 }
 
-func topicRisk(code string, f Finding, when, fix string) admin.Risk {
+func topicRisk(code string, f Finding, when, fix string) status.Risk {
 	if len(f.Topics) == 0 {
-		return admin.Risk{Code: code}
+		return status.Risk{Code: code}
 	}
 	if slices.Contains(f.Topics, "") {
 		f.Topics = nil // the whole volume
 	}
-	return admin.Risk{Code: code, Topics: f.Topics, Problem: strings.Join(f.Rules, ", and ") + when, Fix: fix}
+	return status.Risk{Code: code, Topics: f.Topics, Problem: strings.Join(f.Rules, ", and ") + when, Fix: fix}
 }
 
 // withKeyRules adds the rules that endanger the encryption keys, and with them the whole volume.
-func withKeyRules(risk admin.Risk, rules []string, fix string) admin.Risk {
+func withKeyRules(risk status.Risk, rules []string, fix string) status.Risk {
 	if len(rules) == 0 {
 		return risk
 	}
@@ -84,5 +84,5 @@ func withKeyRules(risk admin.Risk, rules []string, fix string) admin.Risk {
 		problem = risk.Problem + "; " + problem
 		fix = risk.Fix + "; for the keys, " + fix
 	}
-	return admin.Risk{Code: risk.Code, Problem: problem, Fix: fix}
+	return status.Risk{Code: risk.Code, Problem: problem, Fix: fix}
 }

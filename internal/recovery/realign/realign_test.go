@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func TestAssignments(t *testing.T) {
@@ -84,7 +84,7 @@ func TestLeftOut(t *testing.T) {
 		"kafka.bootstrap_servers":  mount(func(s *summary.Summary) { s.AutoSeedSeconds = 0 }),
 		"auto_seed_timeout of 1 s": mount(func(s *summary.Summary) { s.AutoSeedSeconds = 0.01 }),
 		"paused": mount(func(s *summary.Summary) {
-			s.Problems = []admin.Problem{{Code: "paused", Severity: admin.SeverityWarning}}
+			s.Problems = []status.Problem{{Code: "paused", Severity: status.SeverityWarning}}
 		}),
 		"store.share": func(w *world) {
 			w.brokers[3].Private = true

@@ -14,13 +14,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/archive/overview"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/realignment"
 	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -86,7 +86,7 @@ func (w *world) publish(id int32, change func(*summary.Summary)) {
 	b := w.brokers[id]
 	s := &summary.Summary{
 		VolumeID: b.Owner.Volume, Epoch: b.Owner.Epoch, AutoSeedSeconds: 10,
-		StoragePrice: 1 << 30, Cost: &admin.Cost{Currency: "USD"},
+		StoragePrice: 1 << 30, Cost: &status.Cost{Currency: "USD"},
 	}
 	change(s)
 	w.do(summary.Write(w.t.Context(), bucket.Plain(w.Store), catalogtest.Prefix, b.Name, s))

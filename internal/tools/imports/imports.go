@@ -20,6 +20,7 @@ var layers = [][]string{
 	{"internal/broker"},
 	{"chunkcache"},
 	{"internal/base", "admin", "durable", "handle", "layout", "marker", "metrics", "mountinfo", "objstore", "segment"},
+	{"metrics/status"},
 }
 
 // independent lists imports that the order would allow, but that must not exist.

@@ -26,11 +26,14 @@ type listed struct {
 
 func (l listed) name() string { return strings.TrimPrefix(l.ImportPath, module) }
 
-// layerOf returns the index in layers of a package's area, or -1.
+// layerOf returns the index in layers of a package's area, or -1. Of two nested areas, the lower one counts.
 func layerOf(name string) int {
-	return slices.IndexFunc(layers, func(areas []string) bool {
-		return slices.ContainsFunc(areas, func(area string) bool { return strings.HasPrefix(name+"/", area+"/") })
-	})
+	for i, areas := range slices.Backward(layers) {
+		if slices.ContainsFunc(areas, func(area string) bool { return strings.HasPrefix(name+"/", area+"/") }) {
+			return i
+		}
+	}
+	return -1
 }
 
 // Every package of the program is in an area, and imports no area above it.

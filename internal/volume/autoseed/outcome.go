@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore/location"
 )
 
@@ -50,7 +50,7 @@ const keptCopies = 100
 // tally counts the outcomes.
 type tally struct {
 	mu     sync.Mutex
-	status admin.Seeding
+	status status.Seeding
 }
 
 // seeded counts and logs a seeded replica.
@@ -66,7 +66,7 @@ func (s *Seeder) seeded(name string, p *preparation) {
 func (s *Seeder) copied(name string, err error) {
 	why := refusal{reason: reasonError}
 	_ = errors.As(err, &why) // any other error keeps reasonError
-	c := admin.CopiedReplica{
+	c := status.CopiedReplica{
 		Partition: name, Time: time.Now(), Reason: string(why.reason),
 		Detail: location.Redact(strings.Join(strings.Fields(err.Error()), " ")),
 	}
@@ -83,7 +83,7 @@ func (s *Seeder) copied(name string, err error) {
 }
 
 // Status returns the outcomes so far, or nil for a nil Seeder. It never waits.
-func (s *Seeder) Status() *admin.Seeding {
+func (s *Seeder) Status() *status.Seeding {
 	if s == nil {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package admin
+package status
 
 // Damaged describes the segments of a partition that differ from their objects, or were removed. The
 // objects are kept.

@@ -1,4 +1,4 @@
-package admin
+package status
 
 // BrokerLimits has what a Kafka broker's process uses of the two limits that its segments count
 // against. The figures of a process with thousands of open files come from a sample.

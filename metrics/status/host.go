@@ -1,4 +1,4 @@
-package admin
+package status
 
 // Host describes the limits that the machine or the container imposes on the daemon.
 type Host struct {

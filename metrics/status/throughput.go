@@ -1,4 +1,4 @@
-package admin
+package status
 
 // Throughput describes the last minute of the uploads of segments, or of the backup. The status has it
 // only if data has waited for a limit throughout that minute.

@@ -1,4 +1,4 @@
-package admin
+package status
 
 // Lifecycle describes the store's lifecycle rules that delete or archive the volume's objects.
 type Lifecycle struct {
