@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Cache caches the data of objects on a local disk. Its methods are safe for concurrent use.
@@ -152,7 +153,7 @@ func (c *Cache) SetFirstFetch(fetch, response int64) {
 
 // Stats returns the cache's statistics. During startup, a file is counted once its directory has
 // been scanned.
-func (c *Cache) Stats() Stats {
+func (c *Cache) Stats() status.Cache {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	again := c.space.thrash.lastHour(time.Now())
@@ -160,8 +161,8 @@ func (c *Cache) Stats() Stats {
 	if again.missing > 0 {
 		wanted = c.space.budget + again.missing
 	}
-	return Stats{
-		Refetched: again.refetched, Wanted: wanted, ReadBytes: c.readBytes, HitBytes: c.hitBytes,
+	return status.Cache{
+		RefetchedBytes: again.refetched, WantedBytes: wanted, ReadBytes: c.readBytes, HitBytes: c.hitBytes,
 		Bytes: c.space.used, Budget: c.space.budget, Chunks: c.space.files,
 		Hits: c.hits.Load(), Misses: c.misses.Load(), Waiting: int(c.waiting.Load()), Degraded: c.diskFailing(),
 	}

@@ -1,6 +1,6 @@
 package chunkcache
 
-// countBytes adds a successful read of n bytes at off to Stats.ReadBytes and Stats.HitBytes. Whether
+// countBytes adds a successful read of n bytes at off to the ReadBytes and HitBytes of Stats. Whether
 // the read has waited does not suffice to tell a hit, because read-ahead keeps a scan of uncached
 // data from waiting.
 func (c *Cache) countBytes(key string, off, n int64, waited bool) {

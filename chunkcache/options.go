@@ -117,27 +117,6 @@ type BufferLimiter interface {
 	BufferLimit(size int64) int64
 }
 
-// Stats are the statistics of a cache.
-type Stats struct {
-	Bytes    int64  // on disk, including the reservations of running fetches
-	Budget   int64  // the limit for Bytes
-	Chunks   int    // the number of files
-	Hits     uint64 // reads that did not wait for the store
-	Misses   uint64 // reads that waited for the store
-	Waiting  int    // reads that are waiting for the store
-	Degraded bool   // the disk is failing, so new data is not cached
-
-	// ReadBytes counts the bytes that reads have returned. HitBytes is the part that needed no
-	// download: data that was read before, loaded by Warm, or found on disk at startup. The first
-	// read of data that was read ahead is among the Hits, but not among the HitBytes.
-	ReadBytes, HitBytes int64
-
-	// Refetched is the number of bytes in the last hour that were fetched again within an hour of
-	// being dropped from the full cache. Wanted is the budget that would have retained them, or 0
-	// if there were none.
-	Refetched, Wanted int64
-}
-
 // defaultBuffers is the default of Options.Buffers.
 const defaultBuffers = 128 << 20
 

@@ -25,25 +25,25 @@ func TestThrash(t *testing.T) {
 			}
 		}
 		around(8)
-		if st := f.Stats(); st.Refetched != 0 || st.Wanted != 0 {
+		if st := f.Stats(); st.RefetchedBytes != 0 || st.WantedBytes != 0 {
 			t.Errorf("nothing was fetched again: %+v", st)
 		}
 		around(8)
 		st := f.Stats()
-		if all := int64(8 * 500 << 10); st.Refetched < all*9/10 || st.Refetched > all+8*3000 {
-			t.Errorf("%d bytes were fetched again", st.Refetched)
+		if all := int64(8 * 500 << 10); st.RefetchedBytes < all*9/10 || st.RefetchedBytes > all+8*3000 {
+			t.Errorf("%d bytes were fetched again", st.RefetchedBytes)
 		}
 		// 4 MB were read in rotation, so Wanted is that plus a margin for extent boundaries.
-		if st.Wanted < 8*500<<10 || st.Wanted > 11*500<<10 {
-			t.Errorf("%d bytes would have been enough", st.Wanted)
+		if st.WantedBytes < 8*500<<10 || st.WantedBytes > 11*500<<10 {
+			t.Errorf("%d bytes would have been enough", st.WantedBytes)
 		}
 		time.Sleep(thrashTime + time.Second)
-		if st := f.Stats(); st.Refetched != 0 || st.Wanted != 0 {
+		if st := f.Stats(); st.RefetchedBytes != 0 || st.WantedBytes != 0 {
 			t.Errorf("an hour later: %+v", st)
 		}
 		around(8) // data that was dropped long ago does not count
-		if st := f.Stats(); st.Refetched > 3<<20 {
-			t.Errorf("%d bytes were fetched again", st.Refetched)
+		if st := f.Stats(); st.RefetchedBytes > 3<<20 {
+			t.Errorf("%d bytes were fetched again", st.RefetchedBytes)
 		}
 	})
 }
@@ -78,12 +78,12 @@ func testResizeForgetsThrash(t *testing.T) {
 	}
 	limits := Limits{Size: f.opts.Size, SizePercent: f.opts.SizePercent, MaxObjects: f.opts.MaxObjects, Concurrency: 5}
 	f.SetLimits(limits)
-	if f.Stats().Wanted == 0 {
+	if f.Stats().WantedBytes == 0 {
 		t.Errorf("with the same size: %+v", f.Stats())
 	}
 	limits.Size *= 8
 	f.SetLimits(limits)
-	if st := f.Stats(); st.Refetched != 0 || st.Wanted != 0 {
+	if st := f.Stats(); st.RefetchedBytes != 0 || st.WantedBytes != 0 {
 		t.Errorf("with a larger size: %+v", st)
 	}
 }
@@ -100,8 +100,8 @@ func TestPurgeIsNoThrash(t *testing.T) {
 						f.read(o, data, off, 250<<10)
 						f.waitForBackground()
 					}
-					if st := f.Stats(); st.Refetched > 512<<10 {
-						t.Fatalf("%d bytes count as fetched again, and %d as wanted", st.Refetched, st.Wanted)
+					if st := f.Stats(); st.RefetchedBytes > 512<<10 {
+						t.Fatalf("%d bytes count as fetched again, and %d as wanted", st.RefetchedBytes, st.WantedBytes)
 					}
 					_, err := f.Purge(t.Context(), keys, keys == nil)
 					if err != nil {
@@ -133,7 +133,7 @@ func testWantedCountsDataOnce(t *testing.T) {
 	}
 	read(0, 256<<10)
 
-	if wanted := f.Stats().Wanted; wanted < size || wanted > size*5/4 {
+	if wanted := f.Stats().WantedBytes; wanted < size || wanted > size*5/4 {
 		t.Errorf("%d bytes are wanted for %d bytes of data", wanted, size)
 	}
 }

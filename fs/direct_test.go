@@ -4,9 +4,9 @@ package fs
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -81,7 +81,7 @@ func TestDirectReadsBeyondTheBacklog(t *testing.T) {
 	})
 	check(t, os.WriteFile(m.path("written"), make([]byte, 1<<20), 0o644))
 
-	if f := m.server.ReadFailures(); !errors.Is(f.Err, coldread.ErrBacklog) {
+	if f := m.server.ReadFailures(); !strings.Contains(f.Error, coldread.ErrBacklog.Error()) {
 		t.Errorf("the failures are %+v", f)
 	}
 	store.resume()

@@ -9,25 +9,10 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
-
-// ReadFailures summarizes the reads of evicted data that have failed since the daemon started.
-type ReadFailures struct {
-	Reads int64
-	// Since is the time of the first failure after ten minutes or more without one.
-	Since time.Time
-	// Last is the time of the last failure, File the path of its segment, and Err the reason.
-	Last time.Time
-	File string
-	Err  error
-	// Unavailable covers only the reads for which the store did not deliver in time. Its Since
-	// restarts after 30 seconds without such a read. Unreadable covers only the reads that a retry
-	// will not fix, such as reads of a damaged or missing object. Each field is nil until there is
-	// such a read.
-	Unavailable, Unreadable *ReadFailures
-}
 
 // unavailableMaxGap is the gap between two failed reads that ends a period of unavailability.
 const unavailableMaxGap = 30 * time.Second
@@ -39,9 +24,10 @@ type readFailures struct {
 }
 
 type failureSeries struct {
-	ReadFailures           // without File
-	node         uint64    // inode number of the last failure
-	refused      time.Time // when the store last refused a read
+	status.ReadSeries           // without File and Error
+	err               error     // of the last failure
+	node              uint64    // inode number of the last failure
+	refused           time.Time // when the store last refused a read
 }
 
 // add counts a failure. Since restarts if the previous failure was at least gap ago.
@@ -56,7 +42,7 @@ func (s *failureSeries) add(n *node, err error, now time.Time, gap time.Duration
 	} else if errors.Is(err, coldread.ErrUnavailable) && now.Sub(s.refused) < unavailableMaxGap {
 		return // a timeout must not hide the refusal that probably caused it
 	}
-	s.Err = err
+	s.err = err
 	if n != nil {
 		s.node = n.id
 	}
@@ -79,29 +65,28 @@ func (r *readFailures) record(n *node, err error, now time.Time) {
 }
 
 // ReadFailures returns a summary of the failed reads of evicted data.
-func (s *Server) ReadFailures() ReadFailures {
+func (s *Server) ReadFailures() status.FailedReads {
 	r := &s.fs.readFailures
 	r.mu.Lock()
 	all := r.all
 	unavailable := r.unavailable
 	unreadable := r.unreadable
 	r.mu.Unlock()
-	if all.Reads == 0 {
-		return ReadFailures{}
+
+	last := s.fs.describe(all)
+	return status.FailedReads{
+		Reads: last.Reads, Since: last.Since, Last: last.Last, File: last.File, Error: last.Error,
+		Unavailable: s.fs.describe(unavailable), Unreadable: s.fs.describe(unreadable),
 	}
-	failures := s.fs.withPath(all)
-	failures.Unavailable, failures.Unreadable = s.fs.withPath(unavailable), s.fs.withPath(unreadable)
-	return *failures
 }
 
-// withPath returns a series with the path of its last failure filled in, or nil if the series is
-// empty.
-func (f *fileSystem) withPath(s failureSeries) *ReadFailures {
-	if s.Reads == 0 {
-		return nil
+// describe returns a series with the path and the error of its last failure.
+func (f *fileSystem) describe(s failureSeries) status.ReadSeries {
+	if s.err != nil {
+		s.File = f.nameOf(f.inodes.get(s.node))
+		s.Error = s.err.Error()
 	}
-	s.File = f.nameOf(f.inodes.get(s.node))
-	return &s.ReadFailures
+	return s.ReadSeries
 }
 
 // nameOf returns the path of an inode for messages, with the file name that the broker sees. If the

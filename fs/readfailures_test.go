@@ -20,7 +20,7 @@ func TestReadFailuresByCause(t *testing.T) {
 	r.record(nil, timeout, start.Add(time.Minute))
 	r.record(nil, timeout, start.Add(70*time.Second))
 	r.record(nil, coldread.ErrDenied, start.Add(2*time.Minute))
-	if u := r.unreadable; r.all.Reads != 5 || u.Reads != 1 || u.Err != chunkcache.ErrBadObject {
+	if u := r.unreadable; r.all.Reads != 5 || u.Reads != 1 || u.err != chunkcache.ErrBadObject {
 		t.Errorf("all: %+v, unreadable: %+v", r.all, u)
 	}
 	if u := r.unavailable; u.Reads != 3 || u.Last.Sub(u.Since) != 10*time.Second {
@@ -34,8 +34,8 @@ func TestTimeoutDoesNotHideRefusal(t *testing.T) {
 	r.record(nil, errors.Join(coldread.ErrUnavailable, wire.ErrRefused), start)
 	for _, after := range []time.Duration{time.Second, unavailableMaxGap} {
 		r.record(nil, coldread.ErrUnavailable, start.Add(after))
-		if errors.Is(r.unavailable.Err, wire.ErrRefused) != (after < unavailableMaxGap) {
-			t.Errorf("after %v, the error is %v", after, r.unavailable.Err)
+		if errors.Is(r.unavailable.err, wire.ErrRefused) != (after < unavailableMaxGap) {
+			t.Errorf("after %v, the error is %v", after, r.unavailable.err)
 		}
 	}
 }

@@ -2,12 +2,16 @@ package metrics
 
 import (
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // contract is what scripts rely on: names and their labels.
@@ -117,23 +121,24 @@ func useAll(m *Metrics) {
 	m.Tier.Rehydrated()
 	m.Tier.DeletionRefused()
 	m.Tier.BrokerDeleted()
-	m.Tier.Collect(func() Snapshot {
-		return Snapshot{
-			Segments:     map[string]int64{"remote": 7},
-			Bytes:        map[string]int64{"cache": 99},
-			NotEvictable: map[string]int64{"high watermark": 12},
-			LagBytes:     5,
-			Oldest:       90 * time.Second,
-			Unstored:     time.Hour,
-			Backup:       &Backup{AgeSeconds: 7, IntervalSeconds: 60},
-			Stalled:      true,
-			Tombstones:   2,
-			Quarantined:  1,
-			Owner:        true,
-			Problems:     []Problem{{"paused", "warning", true}},
-			Topics:       []TopicBytes{{"orders", 1, 2, 3}},
+	paused := status.Problem{Code: "paused", Severity: status.SeverityWarning}
+	m.Tier.Collect(func() status.Status {
+		return status.Status{
+			Segments:              map[string]int64{"remote": 7},
+			Bytes:                 map[string]int64{"cache": 99},
+			NotEvictableBytes:     map[string]int64{"high watermark": 12},
+			UploadLagBytes:        5,
+			UploadOldestSeconds:   90,
+			UnstoredOldestSeconds: 3600,
+			Backup:                &status.Backup{State: "on", AgeSeconds: 7, IntervalSeconds: 60},
+			UploadStalled:         true,
+			Tombstones:            2,
+			Quarantined:           1,
+			Owner:                 true,
+			Problems:              []status.Problem{paused},
+			Topics:                []status.Topic{{Name: "orders", LocalBytes: 1, RemoteBytes: 2, LagBytes: 3}},
 		}
-	})
+	}, []status.Problem{paused})
 	m.Fuse.Request(OpRead, time.Millisecond)
 	m.Fuse.Takeover()
 	m.Fuse.DeferredSend()
@@ -271,17 +276,17 @@ func TestTopicsAreBounded(t *testing.T) {
 // right.
 func TestTopicGaugesAreBounded(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
-	var topics []TopicBytes
+	var topics []status.Topic
 	for i := range MaxTopics + 50 {
-		topics = append(topics, TopicBytes{fmt.Sprintf("topic-%d", i), 1, 10, 0})
+		topics = append(topics, status.Topic{Name: fmt.Sprintf("topic-%d", i), LocalBytes: 1, RemoteBytes: 10})
 	}
-	New(reg).Tier.Collect(func() Snapshot { return Snapshot{Topics: topics} })
+	New(reg).Tier.Collect(func() status.Status { return status.Status{Topics: topics} }, nil)
 	for range 2 { // scrapes
 		if n, err := testutil.GatherAndCount(reg, "tierfs_topic_bytes"); n != 2*(MaxTopics+1) || err != nil {
 			t.Errorf("%d series, want %d: %v", n, 2*(MaxTopics+1), err)
 		}
 	}
-	if others := New(nil).Tier.bounded(topics)[MaxTopics]; others != (TopicBytes{OtherTopics, 50, 500, 0}) {
+	if others := New(nil).Tier.bounded(topics)[MaxTopics]; !reflect.DeepEqual(others, status.Topic{Name: OtherTopics, LocalBytes: 50, RemoteBytes: 500}) {
 		t.Errorf("got %+v", others)
 	}
 }
@@ -318,20 +323,20 @@ func BenchmarkFuseRequest(b *testing.B) {
 // A deleted topic loses its series, and leaves its place among the MaxTopics to a later topic.
 func TestDeletedTopicsLoseTheirSeries(t *testing.T) {
 	m := New(nil)
-	var topics []TopicBytes
-	m.Tier.Collect(func() Snapshot { return Snapshot{Topics: topics} })
+	var topics []status.Topic
+	m.Tier.Collect(func() status.Status { return status.Status{Topics: topics} }, nil)
 
 	const generations = MaxTopics + 50
 	for i := range generations {
-		topics = []TopicBytes{{Topic: "lasting", Local: 1}, {Topic: fmt.Sprint("topic-", i), Local: 1}}
+		topics = []status.Topic{{Name: "lasting", LocalBytes: 1}, {Name: fmt.Sprint("topic-", i), LocalBytes: 1}}
 		for _, topic := range topics {
-			m.Cache.Fetched(topic.Topic, 1)
+			m.Cache.Fetched(topic.Name, 1)
 		}
 		testutil.CollectAndCount(&tierCollector{m.Tier})
 	}
 
 	testutil.CollectAndCount(&tierCollector{m.Tier})
-	if got := m.Tier.bounded(topics); got[1] != topics[1] {
+	if got := m.Tier.bounded(topics); got[1].Name != topics[1].Name {
 		t.Errorf("the gauges are %v, want %v", got, topics)
 	}
 	if n := testutil.CollectAndCount(m.Cache.fetched); n != 2 {
@@ -339,5 +344,30 @@ func TestDeletedTopicsLoseTheirSeries(t *testing.T) {
 	}
 	if n := testutil.ToFloat64(m.Cache.fetched.WithLabelValues("lasting")); n != generations {
 		t.Errorf("the lasting topic counts %v, want %d", n, generations)
+	}
+}
+
+// Each gauge of the status has the value of its own field.
+func TestFigures(t *testing.T) {
+	s := status.Status{
+		Stored: status.Stored{Bytes: 2, SegmentBytes: 3}, UploadLagBytes: 4, UploadOldestSeconds: 5, Tombstones: 6,
+		Shared: status.Shared{Ratio: 7}, Quarantined: 8, Disk: status.Disk{Size: 9, Used: 10, Full: true},
+		StaleSeconds: 11, UnstoredOldestSeconds: 100, Paused: true,
+		Backup:      &status.Backup{AgeSeconds: 12, IntervalSeconds: 13, HistoryBytes: 14},
+		LostRecords: []status.LostRecords{{}, {RecoverableUntil: time.Unix(16, 0)}, {RecoverableUntil: time.Unix(15, 0)}, {}},
+	}
+	got := map[string]float64{}
+	for _, f := range slices.Concat(figures, backupFigures) {
+		got[strings.TrimPrefix(f.name, "tierfs_")] = f.value(&s)
+	}
+	for name, want := range map[string]float64{
+		"stored_bytes": 2, "stored_segment_bytes": 3, "upload_lag_bytes": 4, "upload_oldest_seconds": 5, "tombstones": 6,
+		"sharing_ratio": 7, "quarantined_segments": 8, "disk_size_bytes": 9, "disk_used_bytes": 10, "disk_full": 1,
+		"status_stale_seconds": 11, "unstored_oldest_seconds": 111, "paused": 1,
+		"backup_age_seconds": 12, "backup_interval_seconds": 13, "history_bytes": 14, "recoverable_until_seconds": 15,
+	} {
+		if got[name] != want {
+			t.Errorf("%s is %v, want %v", name, got[name], want)
+		}
 	}
 }

@@ -1,11 +1,22 @@
 package metrics
 
+import "github.com/tierfs/tierfs/metrics/status"
+
 // desc is one metric's name, meaning and labels.
 type desc struct {
 	name   string
 	help   string
 	labels []string
 }
+
+// A figure is a gauge without labels, whose value each scrape reads from the status.
+type figure struct {
+	name  string
+	help  string
+	value func(s *status.Status) float64
+}
+
+func (f figure) desc() desc { return desc{f.name, f.help, nil} }
 
 // The object store.
 var (
@@ -69,44 +80,52 @@ var (
 	descSeedWait    = desc{"tierfs_seed_wait_seconds_total", "Time that the broker waited for automatic seeding.", nil}
 )
 
-// Segment states and locations. Each scrape reads these values.
+// Segment states and locations.
 var (
 	descSegments        = desc{"tierfs_segments", "Segments by state.", []string{"state"}}
 	descBytes           = desc{"tierfs_bytes", "Bytes by location: allocated bytes of local segments, bytes of remote segments, and bytes in the chunk cache.", []string{"where"}}
-	descStoredBytes     = desc{"tierfs_stored_bytes", "Bytes of the objects of uploaded and remote segments, after compression and encryption. A shared object counts in full.", nil}
-	descStoredSegments  = desc{"tierfs_stored_segment_bytes", "Bytes of uploaded and remote segments, as the broker sees them.", nil}
 	descNotEvictable    = desc{"tierfs_not_evictable_bytes", "Local bytes that cannot be evicted, by reason.", []string{"reason"}}
-	descStalled         = desc{"tierfs_upload_stalled", "1 if pending uploads have been failing for at least 60 seconds, or requests are suspended after repeated failures.", nil}
-	descLag             = desc{"tierfs_upload_lag_bytes", "Bytes of sealed segments that are not uploaded yet.", nil}
-	descOldest          = desc{"tierfs_upload_oldest_seconds", "Age of the oldest sealed segment that is not uploaded yet.", nil}
-	descUnstored        = desc{"tierfs_unstored_oldest_seconds", "Time since the creation of the oldest segment that is not in the store, including active segments. 0 if there is none.", nil}
-	descBackupAge       = desc{"tierfs_backup_age_seconds", "Age of the oldest committed record that is not backed up yet. 0 if there is none. Absent without backup.enabled.", nil}
-	descBackupInterval  = desc{"tierfs_backup_interval_seconds", "The setting backup.interval. Absent without backup.enabled.", nil}
-	descHistoryBytes    = desc{"tierfs_history_bytes", "Bytes that the store has only because of backup.history. Other volumes may count the same shared objects. Absent without backup.enabled.", nil}
-	descRecoverable     = desc{"tierfs_recoverable_until_seconds", "The Unix time by which a sudden loss of records must be undone. 0 if the history has no such loss. Absent without backup.enabled.", nil}
-	descTombstones      = desc{"tierfs_tombstones", "Uploaded segments that wait for their deletion from the store.", nil}
 	descDeletionRefused = desc{"tierfs_retire_refused_total", "Uploads that the store refused to delete.", nil}
 	descDeletions       = desc{"tierfs_broker_deletions_total", "Segments that the broker deleted.", nil}
 	descRehydrations    = desc{"tierfs_rehydrations_total", "Remote segments rehydrated to the local disk.", nil}
-	descOwner           = desc{"tierfs_owner", "1 if the mount has confirmed that it owns its volume. Otherwise the mount does not upload, evict or delete.", nil}
-	descSharingRatio    = desc{"tierfs_sharing_ratio", "Bytes stored per byte of log, for recent shared segments. Lower is better: 1 if all replicas use the same objects, 0 if nothing was measured.", nil}
-	descQuarantined     = desc{"tierfs_quarantined_segments", "Quarantined segments: the segment file is missing, or its marker is invalid.", nil}
 )
 
 // The health of the mount. Each scrape reads these values.
 var (
 	descBuild         = desc{"tierfs_build_info", "Always 1. The label has the version of the daemon.", []string{"version"}}
 	descProblem       = desc{"tierfs_problem", "1 while the mount has this problem, as listed by `tierfs status`. docs/reference/problems.md has a section for each code.", []string{"code", "severity"}}
-	descStale         = desc{"tierfs_status_stale_seconds", "0 if the gauges of the segments, the disk and the problems are current. While the daemon waits for I/O, they have their last known values, and this is their age.", nil}
-	descPaused        = desc{"tierfs_paused", "1 while uploads, evictions and deletions are paused.", nil}
-	descReachable     = desc{"tierfs_store_reachable", "1 if the store responded to the last request.", nil}
-	descDiskSize      = desc{"tierfs_disk_size_bytes", "Size of the backing file system, excluding blocks reserved for root.", nil}
-	descDiskUsed      = desc{"tierfs_disk_used_bytes", "Used bytes of the backing file system, including files that tierfs does not manage.", nil}
-	descDiskFull      = desc{"tierfs_disk_full", "1 while the broker's writes fail because the disk is full or a quota is exceeded.", nil}
 	descReadFailures  = desc{"tierfs_read_failures_total", "Reads of evicted data that returned an error.", nil}
 	descTopicBytes    = desc{"tierfs_topic_bytes", "Bytes of a topic's segments by location: allocated bytes of local segments, and bytes of remote segments.", []string{"topic", "where"}}
 	descTopicLagBytes = desc{"tierfs_topic_upload_lag_bytes", "Bytes of a topic's sealed segments that are not uploaded yet.", []string{"topic"}}
 )
+
+// figures are in every scrape.
+var figures = []figure{
+	{"tierfs_stored_bytes", "Bytes of the objects of uploaded and remote segments, after compression and encryption. A shared object counts in full.", func(s *status.Status) float64 { return float64(s.Stored.Bytes) }},
+	{"tierfs_stored_segment_bytes", "Bytes of uploaded and remote segments, as the broker sees them.", func(s *status.Status) float64 { return float64(s.Stored.SegmentBytes) }},
+	{"tierfs_upload_stalled", "1 if pending uploads have been failing for at least 60 seconds, or requests are suspended after repeated failures.", func(s *status.Status) float64 { return zeroOrOne(s.UploadStalled) }},
+	{"tierfs_upload_lag_bytes", "Bytes of sealed segments that are not uploaded yet.", func(s *status.Status) float64 { return float64(s.UploadLagBytes) }},
+	{"tierfs_upload_oldest_seconds", "Age of the oldest sealed segment that is not uploaded yet.", func(s *status.Status) float64 { return s.UploadOldestSeconds }},
+	{"tierfs_unstored_oldest_seconds", "Time since the creation of the oldest segment that is not in the store, including active segments. 0 if there is none.", unstoredSeconds},
+	{"tierfs_tombstones", "Uploaded segments that wait for their deletion from the store.", func(s *status.Status) float64 { return float64(s.Tombstones) }},
+	{"tierfs_owner", "1 if the mount has confirmed that it owns its volume. Otherwise the mount does not upload, evict or delete.", func(s *status.Status) float64 { return zeroOrOne(s.Owner) }},
+	{"tierfs_sharing_ratio", "Bytes stored per byte of log, for recent shared segments. Lower is better: 1 if all replicas use the same objects, 0 if nothing was measured.", func(s *status.Status) float64 { return s.Shared.Ratio }},
+	{"tierfs_quarantined_segments", "Quarantined segments: the segment file is missing, or its marker is invalid.", func(s *status.Status) float64 { return float64(s.Quarantined) }},
+	{"tierfs_status_stale_seconds", "0 if the gauges of the segments, the disk and the problems are current. While the daemon waits for I/O, they have their last known values, and this is their age.", func(s *status.Status) float64 { return s.StaleSeconds }},
+	{"tierfs_paused", "1 while uploads, evictions and deletions are paused.", func(s *status.Status) float64 { return zeroOrOne(s.Paused) }},
+	{"tierfs_store_reachable", "1 if the store responded to the last request.", func(s *status.Status) float64 { return zeroOrOne(s.Store.Reachable) }},
+	{"tierfs_disk_size_bytes", "Size of the backing file system, excluding blocks reserved for root.", func(s *status.Status) float64 { return float64(s.Disk.Size) }},
+	{"tierfs_disk_used_bytes", "Used bytes of the backing file system, including files that tierfs does not manage.", func(s *status.Status) float64 { return float64(s.Disk.Used) }},
+	{"tierfs_disk_full", "1 while the broker's writes fail because the disk is full or a quota is exceeded.", func(s *status.Status) float64 { return zeroOrOne(s.Disk.Full) }},
+}
+
+// backupFigures are in a scrape while the backup is on.
+var backupFigures = []figure{
+	{"tierfs_backup_age_seconds", "Age of the oldest committed record that is not backed up yet. 0 if there is none. Absent without backup.enabled.", func(s *status.Status) float64 { return s.Backup.AgeSeconds }},
+	{"tierfs_backup_interval_seconds", "The setting backup.interval. Absent without backup.enabled.", func(s *status.Status) float64 { return s.Backup.IntervalSeconds }},
+	{"tierfs_history_bytes", "Bytes that the store has only because of backup.history. Other volumes may count the same shared objects. Absent without backup.enabled.", func(s *status.Status) float64 { return float64(s.Backup.HistoryBytes) }},
+	{"tierfs_recoverable_until_seconds", "The Unix time by which a sudden loss of records must be undone. 0 if the history has no such loss. Absent without backup.enabled.", recoverableUntil},
+}
 
 // FUSE requests.
 var (

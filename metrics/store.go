@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // storeOps are the five methods of an object store, as label values.
@@ -25,20 +27,14 @@ type storeTotals struct {
 	sent, received atomic.Int64
 }
 
-// StoreTotals counts the requests to the store, including failed requests, and their body bytes
-// since the daemon started.
-type StoreTotals struct {
-	Put, Get, Head, Delete, List int64
-	Sent, Received               int64
-}
-
-// Totals returns the current totals.
-func (s *Store) Totals() StoreTotals {
+// Totals counts the requests to the store, including failed requests, and their body bytes since the
+// daemon started.
+func (s *Store) Totals() status.Requests {
 	if s == nil {
-		return StoreTotals{}
+		return status.Requests{}
 	}
 	n := &s.totals.requests
-	return StoreTotals{
+	return status.Requests{
 		Put: n[0].Load(), Get: n[1].Load(), Head: n[2].Load(), Delete: n[3].Load(), List: n[4].Load(),
 		Sent: s.totals.sent.Load(), Received: s.totals.received.Load(),
 	}

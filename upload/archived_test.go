@@ -30,8 +30,8 @@ func TestArchivedObject(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 		w.want("a-0", "urrl")
-		if s := w.b.Status(); s.NotEvictable[segments.ReasonArchived].Segments != 1 {
-			t.Errorf("the status says %v", s.NotEvictable)
+		if s := w.b.Status(); w.notEvictable(segments.ReasonArchived) != 1 {
+			t.Errorf("the status says %v", s.NotEvictableBytes)
 		}
 	})
 }

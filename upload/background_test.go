@@ -91,7 +91,7 @@ func TestNotOwner(t *testing.T) {
 			t.Errorf("evict: %v", err)
 		}
 		s := w.b.Status()
-		if !errors.Is(s.Owner, ownership.ErrNotOwner) || !s.Stalled || len(w.v.Deletions.Pending()) != 1 {
+		if !s.Disowned || !s.UploadStalled || len(w.v.Deletions.Pending()) != 1 {
 			t.Errorf("status %+v", s)
 		}
 		if n := strings.Count(w.logs.String(), "not the volume's owner"); n != 1 {
@@ -108,13 +108,13 @@ func TestStoreUnreachableAtStartup(t *testing.T) {
 		w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })
 		w.open()
 		w.after(61 * time.Second)
-		if s := w.b.Status(); !s.Stalled || s.Owner == nil || len(w.puts.all()) != 0 {
+		if s := w.b.Status(); !s.UploadStalled || s.Owner || len(w.puts.all()) != 0 {
 			t.Errorf("status %+v", s)
 		}
 		w.store.SetHook(nil)
 		w.after(11 * time.Second)
 		w.want("a-0", "ul")
-		if s := w.b.Status(); s.Stalled || s.Owner != nil {
+		if s := w.b.Status(); s.UploadStalled || !s.Owner {
 			t.Errorf("status %+v", s)
 		}
 	})
@@ -158,9 +158,6 @@ func TestHolesAreReported(t *testing.T) {
 		if got := w.b.Status().Quarantined; got != 1 {
 			t.Errorf("the status counts %d", got)
 		}
-		if got := w.b.Snapshot().Quarantined; got != 1 {
-			t.Errorf("the metric is %d", got)
-		}
 		w.write(logName("t-0", starts[1]), nil)
 		if got := w.b.Status().Quarantined; got != 0 {
 			t.Errorf("the segment is back, the status counts %d", got)
@@ -188,15 +185,15 @@ func TestOwnershipIsRechecked(t *testing.T) {
 		w.run()
 		w.after(10 * time.Minute)
 		w.seal("a-0", 20)
-		if s := w.b.Status(); !errors.Is(s.Owner, ownership.ErrNotOwner) {
-			t.Errorf("the owner object is missing, the status says %v", s.Owner)
+		if s := w.b.Status(); !s.Disowned {
+			t.Errorf("the owner object is missing, the status says %q", s.OwnerWhy)
 		}
 		w.want("a-0", "uull")
 		w.store.SetHook(nil)
 		w.after(disownedMax + 5*time.Second)
 		w.want("a-0", "uuul")
-		if s := w.b.Status(); s.Owner != nil {
-			t.Errorf("the owner object is there, the status says %v", s.Owner)
+		if s := w.b.Status(); !s.Owner {
+			t.Errorf("the owner object is there, the status says %q", s.OwnerWhy)
 		}
 	})
 }

@@ -25,7 +25,7 @@ func TestUploadAwaitsHighWatermark(t *testing.T) {
 		w.want("unlisted-0", "ll")
 
 		s := w.b.Status()
-		if s.NotEvictable[layout.HighWatermark].Segments != 4 || s.LagBytes != 4*segmentSize || s.Queued != 0 || s.Stalled {
+		if w.notEvictable(layout.HighWatermark) != 4 || s.UploadLagBytes != 4*segmentSize || s.UploadsQueued != 0 || s.UploadStalled {
 			t.Errorf("the status is %+v", s)
 		}
 		if sealed, _ := w.b.unuploadedBytes(); sealed != 0 {
@@ -66,7 +66,7 @@ func TestUnreadableCheckpointCommitsNothing(t *testing.T) {
 		w.open()
 		w.after(time.Minute)
 		w.want("t-0", "ll")
-		if got := w.b.Status().NotEvictable; got[segments.ReasonBounds].Segments != 1 {
+		if got := w.notEvictable(segments.ReasonBounds); got != 1 {
 			t.Errorf("the reasons are %v", got)
 		}
 

@@ -48,7 +48,7 @@ func (r *table) rollTimes(n int) {
 
 func (r *table) wantWhy(want layout.Reason) {
 	r.t.Helper()
-	if got := r.b.Status().Topics[0].Why; got != want {
+	if got := r.b.Status().Topics[0].Why; got != string(want) {
 		r.t.Errorf("the topic stays local because of %q, want %q", got, want)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -23,34 +24,54 @@ const (
 	damageBackoff = time.Minute
 )
 
-// DamagedSegment is a segment that differs from its object, or is missing.
-type DamagedSegment struct {
-	Partition string // its directory
-	Name      string
-	// BrokerMustStop is set if the running broker has loaded the segment with the wrong size, or not at all.
-	BrokerMustStop bool
-	// Disputed is set if only an operator who names the file can choose between it and its object.
-	Disputed bool
-	// Missing is set if the file was removed, and AtEnd if that was at an end of its log.
-	Missing, AtEnd bool
+// damagedSegment is a segment that differs from its object, or is missing.
+type damagedSegment struct {
+	partition, name string
+	// brokerMustStop is set if the running broker has loaded the segment with the wrong size, or not at all.
+	brokerMustStop bool
+	// disputed is set if only an operator who names the file can choose between it and its object.
+	disputed bool
+	// missing is set if the file was removed, and atEnd if that was at an end of its log.
+	missing, atEnd bool
 }
 
-// damaged returns the damaged and the missing segments, ordered by partition and base offset.
-func (b *Background) damaged() (list []DamagedSegment) {
+// damagedSegments returns the damaged and the missing segments, ordered by partition and base offset.
+func (b *Background) damagedSegments() (list []damagedSegment) {
 	for _, s := range b.volume.Damage.List() {
 		if s.Damaged {
-			list = append(list, DamagedSegment{Partition: s.Partition.Path(), Name: s.Name(), BrokerMustStop: s.WrongSizeLoaded, Disputed: s.Disputed})
+			list = append(list, damagedSegment{partition: s.Partition.Path(), name: s.Name(), brokerMustStop: s.WrongSizeLoaded, disputed: s.Disputed})
 		}
 	}
 	for _, m := range b.volume.Damage.Missing() {
-		list = append(list, DamagedSegment{
-			Partition: m.Partition.Path(), Name: m.Name(), BrokerMustStop: m.BrokerMustStop, Disputed: m.Disputed, Missing: true, AtEnd: m.AtEnd,
+		list = append(list, damagedSegment{
+			partition: m.Partition.Path(), name: m.Name(), brokerMustStop: m.BrokerMustStop, disputed: m.Disputed, missing: true, atEnd: m.AtEnd,
 		})
 	}
 
-	slices.SortFunc(list, func(a, b DamagedSegment) int {
-		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Name, b.Name))
+	slices.SortFunc(list, func(a, b damagedSegment) int {
+		return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.name, b.name))
 	})
+	return list
+}
+
+// damaged groups the damaged and the missing segments by partition.
+func (b *Background) damaged() (list []status.Damaged) {
+	for _, s := range b.damagedSegments() {
+		if len(list) == 0 || list[len(list)-1].Partition != s.partition {
+			list = append(list, status.Damaged{Partition: s.partition, First: s.name})
+		}
+		last := &list[len(list)-1]
+		last.Segments++
+		last.BrokerMustStop = last.BrokerMustStop || s.brokerMustStop
+		if s.missing {
+			last.Removed++
+		}
+		if s.atEnd {
+			last.RemovedAtEnd++
+		} else if s.disputed {
+			last.Disputed = append(last.Disputed, s.name)
+		}
+	}
 	return list
 }
 

@@ -131,7 +131,7 @@ func TestEvictionWaitsForCheckpoints(t *testing.T) {
 		w.open()
 		w.after(time.Hour)
 		w.want("a-0", "uuul")
-		if a := w.b.Status().NotEvictable[layout.RecoveryPoint]; a.Segments != 3 {
+		if a := w.notEvictable(layout.RecoveryPoint); a != 3 {
 			t.Errorf("%+v", a)
 		}
 		w.checkpoint(map[string]uint64{"a-0": 20})

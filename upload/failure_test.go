@@ -37,12 +37,12 @@ func TestBackoff(t *testing.T) {
 		})
 		w.open()
 		w.after(59 * time.Second)
-		if s := w.b.Status(); s.Stalled || s.LagBytes == 0 || s.Queued != 2 {
+		if s := w.b.Status(); s.UploadStalled || s.UploadLagBytes == 0 || s.UploadsQueued != 2 {
 			t.Errorf("after 59 s: %+v", s)
 		}
 		w.after(4 * time.Second)
-		if s := w.b.Status(); !s.Stalled || !strings.Contains(s.StalledWhy, "a-0") {
-			t.Errorf("after a minute of failures: stalled %v, %q", s.Stalled, s.StalledWhy)
+		if s := w.b.Status(); !s.UploadStalled || !strings.Contains(s.UploadStalledWhy, "a-0") {
+			t.Errorf("after a minute of failures: stalled %v, %q", s.UploadStalled, s.UploadStalledWhy)
 		}
 		var gaps []time.Duration
 		at := w.puts.times()
@@ -60,7 +60,7 @@ func TestBackoff(t *testing.T) {
 		failing.Store(false)
 		w.after(3 * time.Second)
 		w.want("a-0", "uul")
-		if s := w.b.Status(); s.Stalled || s.LagBytes != 0 || s.Queued != 0 {
+		if s := w.b.Status(); s.UploadStalled || s.UploadLagBytes != 0 || s.UploadsQueued != 0 {
 			t.Errorf("after the outage: %+v", s)
 		}
 		if n := len(w.v.Deletions.Pending()); n != 0 {
@@ -97,7 +97,7 @@ func TestFailureBlocksOnePartition(t *testing.T) {
 		w.want("a-0", "llll")
 		w.want("b-0", "uuuuuul")
 		w.after(2 * time.Minute)
-		if s := w.b.Status(); !s.Stalled || s.NotEvictable[ReasonFailing].Segments != 1 {
+		if s := w.b.Status(); !s.UploadStalled || w.notEvictable(ReasonFailing) != 1 {
 			t.Errorf("status %+v", s)
 		}
 		w.store.SetHook(nil)
@@ -182,7 +182,7 @@ func TestUnverifiedSegment(t *testing.T) {
 		w.checkpoint(everything)
 		w.after(10 * time.Second)
 		w.want("a-0", "uuul")
-		if s := w.b.Status(); s.Odd != 1 || s.Stalled || s.Queued != 0 || s.LagBytes != 0 {
+		if s := w.b.Status(); s.Odd != 1 || s.UploadStalled || s.UploadsQueued != 0 || s.UploadLagBytes != 0 {
 			t.Errorf("status %+v", s)
 		}
 		if n := strings.Count(w.logs.String(), "as it is"); n != 1 {
@@ -207,7 +207,7 @@ func TestEmptySegment(t *testing.T) {
 		w.write(logName("a-0", 10), nil)
 		w.open()
 		w.after(time.Minute)
-		if s := w.b.Status(); s.Segments["uploaded"] != 3 || s.LagBytes != 0 || s.Queued != 0 {
+		if s := w.b.Status(); s.Segments["uploaded"] != 3 || s.UploadLagBytes != 0 || s.UploadsQueued != 0 {
 			t.Errorf("status %+v", s)
 		}
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
@@ -249,7 +249,7 @@ func TestTooLargeForTheStore(t *testing.T) {
 			t.Errorf("the segment was sent %d times in an hour, and what belongs to it %d times", logs, others)
 		}
 		size := fmt.Sprintf("(it has %d bytes)", segmentSize)
-		if s := w.b.Status(); !s.Stalled || !strings.Contains(s.StalledWhy, "too large") || !strings.Contains(s.StalledWhy, size) {
+		if s := w.b.Status(); !s.UploadStalled || !strings.Contains(s.UploadStalledWhy, "too large") || !strings.Contains(s.UploadStalledWhy, size) {
 			t.Errorf("%+v", s)
 		}
 		if n := w.b.uploader.outage.failures; n != 0 {
@@ -272,7 +272,7 @@ func TestSidecarBeingWritten(t *testing.T) {
 		w.run()
 		w.after(30 * time.Second)
 		w.want("a-0", "ll")
-		if s := w.b.Status(); s.Stalled || s.NotEvictable[segments.ReasonSidecar].Segments != 1 {
+		if s := w.b.Status(); s.UploadStalled || w.notEvictable(segments.ReasonSidecar) != 1 {
 			t.Errorf("status %+v", s)
 		}
 		f.sync()
@@ -373,13 +373,13 @@ func TestTheNextOneStartsAfresh(t *testing.T) {
 		})
 		w.open()
 		w.after(2 * time.Minute)
-		if s := w.b.Status(); !s.Stalled {
+		if s := w.b.Status(); !s.UploadStalled {
 			t.Errorf("status %+v", s)
 		}
 		w.deleteSegment("a-0", 0)
 		w.after(time.Second)
 		w.want("a-0", "ul")
-		if s := w.b.Status(); s.Stalled {
+		if s := w.b.Status(); s.UploadStalled {
 			t.Errorf("status %+v", s)
 		}
 	})
@@ -410,8 +410,8 @@ func TestBacklogAfterAnOutageIsNoFailure(t *testing.T) {
 
 			for range 60 {
 				s := w.b.Status()
-				if got := s.NotEvictable[ReasonFailing].Segments; got != want || s.Stalled != (want > 0) || s.Queued < 7 {
-					t.Errorf("the store rejects %s: %d of %d segments fail: %q", rejected, got, s.Queued, s.StalledWhy)
+				if got := w.notEvictable(ReasonFailing); got != want || s.UploadStalled != (want > 0) || s.UploadsQueued < 7 {
+					t.Errorf("the store rejects %s: %d of %d segments fail: %q", rejected, got, s.UploadsQueued, s.UploadStalledWhy)
 					return
 				}
 				w.after(time.Second)

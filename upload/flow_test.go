@@ -34,7 +34,7 @@ func TestFlowNamesTheLimit(t *testing.T) {
 				if s.Limit != c.want || atBandwidth {
 					w.t.Errorf("got %+v, %v", s, atBandwidth)
 				}
-				if lag := w.b.Status().LagBytes; s.Due != lag || s.Waiting != lag {
+				if lag := w.b.Status().UploadLagBytes; s.Due != lag || s.Waiting != lag {
 					w.t.Errorf("got %+v with a backlog of %d bytes", s, lag)
 				}
 			})

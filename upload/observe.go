@@ -34,14 +34,14 @@ func (b *Background) observe(ctx context.Context, subject string, timeout time.D
 	}
 }
 
-// observeSharing keeps [Status.Redundancy] up to date.
+// observeSharing keeps the ratio in [status.Shared] up to date.
 func (b *Background) observeSharing(ctx context.Context) {
 	b.observe(ctx, "sharing ratio", 2*time.Minute, func(ctx context.Context) error {
 		return b.redundancy.Pass(ctx, b.opt.Housekeeping.Store, b.volume)
 	})
 }
 
-// observeVolumes keeps [Status.Silent] up to date. A pass may list the whole store.
+// observeVolumes keeps [status.Status.SilentVolumes] up to date. A pass may list the whole store.
 func (b *Background) observeVolumes(ctx context.Context) {
 	b.observe(ctx, "silent volumes", 6*time.Hour, func(ctx context.Context) error {
 		opt, owner := b.opt.Housekeeping, b.volume.Owner

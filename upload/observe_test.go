@@ -16,6 +16,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/redundancy"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -84,22 +85,19 @@ func TestSharingRatio(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(w *world) {
 				all := replicasOf(w, c.logs, "a-0")
-				want := redundancy.Divergence{Partition: "a-0", Cause: c.cause}
+				want := status.Diverged{Partition: "a-0", Cause: string(c.cause)}
 				if c.cause == redundancy.Replica {
 					want.Volume = all[2].v.Owner.Identity().Name
 				}
 				for i, p := range all {
 					defer p.close()
-					got := p.b.Status().Redundancy
+					got := p.b.Status().Shared
 					if math.Abs(got.Ratio-c.ratio) > 0.25*(c.ratio-1) {
 						t.Errorf("volume %d measures %.2f, want %v", i, got.Ratio, c.ratio)
 					}
 					want.Ratio = got.Ratio
 					if (c.cause == "" && got.Diverged != nil) || (c.cause != "" && (len(got.Diverged) != 1 || got.Diverged[0] != want)) {
 						t.Errorf("volume %d reports %+v, want %+v", i, got.Diverged, want)
-					}
-					if metric := p.b.Snapshot().SharingRatio; metric != got.Ratio {
-						t.Errorf("volume %d exports %v, and reports %v", i, metric, got.Ratio)
 					}
 				}
 			})
@@ -120,7 +118,7 @@ func TestSharingRatioWhileStaggered(t *testing.T) {
 		for range 15 {
 			w.after(20 * time.Second)
 			for i, p := range all {
-				if got := p.b.Status().Redundancy; got.Ratio != 1 || got.Diverged != nil {
+				if got := p.b.Status().Shared; got.Ratio != 1 || got.Diverged != nil {
 					t.Fatalf("volume %d with the segments %s reports %+v", i, p.states("a-0"), got)
 				}
 			}
@@ -140,7 +138,7 @@ func TestSharingRatioRotates(t *testing.T) {
 		defer all[1].close()
 		diverged := func(want int) {
 			t.Helper()
-			if got := w.b.Status().Redundancy.Diverged; len(got) != want {
+			if got := w.b.Status().Shared.Diverged; len(got) != want {
 				t.Fatalf("%d partitions have diverged, want %d: %+v", len(got), want, got)
 			}
 		}
@@ -188,7 +186,7 @@ func TestStatusListsStrays(t *testing.T) {
 		}
 		w.do(w.v.Namespace.Rename(w.dir("."), "a-0", w.dir("."), stray, 0))
 		for _, when := range []string{"after the rename", "after a remount"} {
-			if s := w.b.Status(); len(s.Strays) != 1 || s.Strays[stray] != 2*segmentSize {
+			if s := w.b.Status(); len(s.Strays) != 1 || s.Strays[0] != (status.Stray{Path: stray, RemoteBytes: 2 * segmentSize}) {
 				t.Errorf("%s the strays are %v", when, s.Strays)
 			}
 			w.close()
@@ -218,31 +216,31 @@ func TestStatusListsSilentVolumes(t *testing.T) {
 		defer other.close()
 		name := other.v.Owner.Identity().Name
 		w.after(3 * time.Hour)
-		if got := w.b.Status().Silent; len(got) != 0 || counts.Load() != 0 {
+		if got := w.b.Status().SilentVolumes; len(got) != 0 || counts.Load() != 0 {
 			t.Fatalf("while all volumes are running, %d references were read and the status lists %+v", counts.Load(), got)
 		}
 
 		other.close()
 		stopped := time.Now()
 		w.after(90 * time.Minute)
-		got, first := w.b.Status().Silent, counts.Load()
-		if len(got) != 1 || got[0].Name != name || got[0].Pinned != 2*segmentSize || got[0].Since.Sub(stopped).Abs() > ownership.HeartbeatInterval {
+		got, first := w.b.Status().SilentVolumes, counts.Load()
+		if len(got) != 1 || got[0].Name != name || got[0].PinnedBytes != 2*segmentSize || got[0].Since.Sub(stopped).Abs() > ownership.HeartbeatInterval {
 			t.Fatalf("the status lists %+v, want %s with %d bytes", got, name, 2*segmentSize)
 		}
 		w.after(20 * time.Hour)
-		if got := w.b.Status().Silent; len(got) != 1 || got[0].Pinned != 2*segmentSize || first == 0 || counts.Load() != first {
+		if got := w.b.Status().SilentVolumes; len(got) != 1 || got[0].PinnedBytes != 2*segmentSize || first == 0 || counts.Load() != first {
 			t.Errorf("%d references were read, then %d; the status lists %+v", first, counts.Load()-first, got)
 		}
 
 		// Retention on the running broker leaves a segment to the silent one.
 		w.deleteSegment("both-0", 0)
 		w.after(5 * time.Hour)
-		if got := w.b.Status().Silent; len(got) != 1 || got[0].Pinned != 3*segmentSize {
+		if got := w.b.Status().SilentVolumes; len(got) != 1 || got[0].PinnedBytes != 3*segmentSize {
 			t.Errorf("a day later the status lists %+v", got)
 		}
 		other.open()
 		w.after(65 * time.Minute)
-		if got := w.b.Status().Silent; len(got) != 0 {
+		if got := w.b.Status().SilentVolumes; len(got) != 0 {
 			t.Errorf("after the volume has returned the status lists %+v", got)
 		}
 	})

@@ -36,12 +36,12 @@ func TestStallShowsBehindRetries(t *testing.T) {
 		})
 		w.open()
 		w.after(90 * time.Second)
-		if s := w.b.Status(); !s.Stalled {
+		if s := w.b.Status(); !s.UploadStalled {
 			t.Errorf("not stalled after 90 s without a store: %+v", s)
 		}
 		down.Store(false)
 		w.after(30 * time.Second)
-		if s := w.b.Status(); s.Stalled || s.LagBytes != 0 {
+		if s := w.b.Status(); s.UploadStalled || s.UploadLagBytes != 0 {
 			t.Errorf("after the outage: %+v", s)
 		}
 		log := w.logs.String() // one line for all partitions at once, one after a minute, one when it is over
@@ -65,7 +65,7 @@ func TestLastingFailuresOutrankTheBreaker(t *testing.T) {
 		w.open()
 		for _, want := range []string{"the store has been unreachable", "a-0: "} {
 			w.after(45 * time.Second)
-			if why := w.b.Status().StalledWhy; !strings.HasPrefix(why, want) {
+			if why := w.b.Status().UploadStalledWhy; !strings.HasPrefix(why, want) {
 				t.Errorf("got %q, want %q", why, want)
 			}
 		}
@@ -81,13 +81,13 @@ func TestNotStalledForNothing(t *testing.T) {
 		w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })
 		w.open()
 		w.after(time.Second)
-		if s := w.b.Status(); !s.Stalled || s.LagBytes == 0 {
+		if s := w.b.Status(); !s.UploadStalled || s.UploadLagBytes == 0 {
 			t.Errorf("with segments to upload: %+v", s)
 		}
 		w.store.SetHook(nil)
 		w.after(30 * time.Second)
 		w.want("a-0", "uul")
-		if s := w.b.Status(); s.Stalled {
+		if s := w.b.Status(); s.UploadStalled {
 			t.Errorf("with nothing to upload: %+v", s)
 		}
 	})
@@ -227,7 +227,7 @@ func TestOutageOfTenMinutes(t *testing.T) {
 		if grown > 1<<20 {
 			t.Errorf("the heap grew by %d bytes", grown)
 		}
-		if s := w.b.Status(); !s.Stalled {
+		if s := w.b.Status(); !s.UploadStalled {
 			t.Errorf("not stalled: %+v", s)
 		}
 		t.Logf("%d requests, the heap grew by %d bytes", requests.Load(), grown)
@@ -235,7 +235,7 @@ func TestOutageOfTenMinutes(t *testing.T) {
 		// Each segment needs two PUTs of 50 ms and their verification. With 16 concurrent uploads
 		// that takes under a minute, plus ten seconds until the first retry.
 		over := time.Now().Add(time.Second)
-		for w.b.Status().LagBytes > 0 {
+		for w.b.Status().UploadLagBytes > 0 {
 			w.after(time.Second)
 			if time.Since(over) > 2*time.Minute {
 				t.Fatalf("%v after the outage: %+v", time.Since(over), w.b.Status())

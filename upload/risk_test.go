@@ -38,10 +38,13 @@ func TestRiskRestrictsEviction(t *testing.T) {
 		w.do(err)
 		result, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		for _, got := range []map[layout.Reason]Amount{plan.Stayed, result.Stayed, w.b.Status().NotEvictable} {
+		for _, got := range []map[layout.Reason]Amount{plan.Stayed, result.Stayed} {
 			if got[ReasonAtRisk].Segments != 2 || got[ReasonInDoubt].Segments != 2 {
 				t.Errorf("got the reasons %v", got)
 			}
+		}
+		if w.notEvictable(ReasonAtRisk) != 2 || w.notEvictable(ReasonInDoubt) != 2 {
+			t.Errorf("the status has the reasons %v", w.b.Status().NotEvictableBytes)
 		}
 		w.want("a-0", "uul")
 		w.want("b-0", "uul")

@@ -111,7 +111,7 @@ func TestUploaderDies(t *testing.T) {
 		if why := segments[0].Why; why != ReasonElsewhere {
 			t.Errorf("it waits: %s", why)
 		}
-		if s := all[1].b.Status(); s.Stalled || s.Running > 0 {
+		if s := all[1].b.Status(); s.UploadStalled || s.UploadsRunning > 0 {
 			t.Errorf("%+v", s)
 		}
 		all[1].after(5 * time.Minute)

@@ -6,83 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/silent"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/internal/volume/redundancy"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/metrics/status"
 )
-
-// Status describes where the segments are and which background work is pending. The keys of
-// Segments are [metrics.States], and the keys of Bytes are [metrics.Places] except for the cache.
-type Status struct {
-	Paused     bool
-	Owner      error // nil if this mount owns the volume
-	Stalled    bool
-	StalledWhy string
-
-	Running, Queued int           // running uploads, and segments to upload including the running ones
-	LagBytes        int64         // of sealed segments that are to be uploaded
-	Oldest          time.Duration // time since the last write to the oldest such segment
-
-	Segments     map[string]int64
-	Bytes        map[string]int64
-	NotEvictable map[layout.Reason]Amount // local segments that cannot be evicted now, in allocated bytes
-	// WaitingSince gives, for each reason in NotEvictable, when its oldest sealed segment was
-	// sealed.
-	WaitingSince map[layout.Reason]time.Time
-	Odd          int64 // segments that failed verification and were uploaded as they are
-	Quarantined  int64 // segments whose bytes cannot be found: invalid markers and holes
-	Tombstones   int64
-	Unread       int // directories not yet scanned after startup, and therefore not counted above
-	Unstored     Unstored
-	Shared       Shared
-	Stored       Stored
-	Encrypted    Amount // segments whose objects are encrypted, also those of kept deleted topics
-	Damaged      []DamagedSegment
-	Fenced       []string // sorted directories of partitions that the broker has fenced
-	Overflowing  []string // sorted directories of compacted partitions that are evicted as a last resort
-	// Strays maps the path of each stray partition directory to its remote bytes.
-	Strays     map[string]int64
-	Redundancy redundancy.Report // as of the last measurement
-	Silent     []silent.Volume   // other volumes of the store that no mount serves, as of the last scan
-
-	Topics []Topic // sorted by name
-}
-
-// Shared describes the objects that a volume shares with other volumes.
-type Shared struct {
-	Group  string   // the volume's sharing group; "" if none
-	Others []string // the group's other volumes that were seen in the last few hours
-	Amount
-}
-
-// Stored compares the uploaded and remote segments with their objects, without sidecar objects.
-type Stored struct {
-	SegmentBytes int64 // as the broker sees them
-	Bytes        int64 // of their objects
-	SharedBytes  int64 // the part of Bytes that other volumes may use, too
-}
-
-// Topic is the status of one topic.
-type Topic struct {
-	Name       string
-	Partitions int64
-	Segments   map[string]int64
-	Local      int64         // allocated bytes
-	Uploaded   int64         // the part of Local that is also in the store
-	Remote     int64         // bytes
-	Stored     int64         // bytes of the objects of its uploaded and remote segments
-	LagBytes   int64         // of sealed segments that are to be uploaded
-	Oldest     time.Time     // time of the oldest local record; zero if unknown
-	Why        layout.Reason // why it is not evicted
-
-	// LocalLog and UploadedLog are Local and Uploaded without preallocated blocks and markers.
-	LocalLog, UploadedLog int64
-}
 
 // Segment is one segment of a partition, with the reason why it may not be evicted.
 type Segment struct {
@@ -91,57 +21,59 @@ type Segment struct {
 	Why   layout.Reason // "" if the segment is evictable or already evicted
 }
 
-// Status scans every segment of the volume that is not remote. The scan is mostly in memory, but a
+// Status returns the part of the mount's status that says where the segments are, and which background work
+// is pending. It scans every segment of the volume that is not remote. The scan is mostly in memory, but a
 // file that has changed since the last scan costs one fstat. Remote segments are covered by running
 // totals. Status never waits for the store.
-func (b *Background) Status() Status {
+func (b *Background) Status() status.Status {
 	s := newSurvey(b, &pass{v: b.volume})
 	// read first, because the scan may miss directories that are loaded meanwhile
-	s.Unread = b.volume.Scanner.Remaining()
+	s.Unread = int64(b.volume.Scanner.Remaining())
 	for _, p := range b.volume.Table.Partitions() {
 		s.partition(p)
 	}
-	for _, t := range s.topics {
-		s.Topics = append(s.Topics, *t)
-	}
-	slices.SortFunc(s.Topics, func(a, c Topic) int { return cmp.Compare(a.Name, c.Name) })
-	s.Damaged = b.damaged()
-	slices.Sort(s.Fenced)
-	slices.Sort(s.Overflowing)
-	kept, keptBytes := b.volume.Deleted.Encrypted()
-	s.Encrypted.Segments += kept
-	s.Encrypted.Bytes += keptBytes
-	s.Paused, s.Owner = b.Paused(), b.volume.Owner.Err()
-	s.Running, s.Queued = b.uploader.counts()
-	s.Tombstones = int64(len(b.volume.Deletions.Pending()))
-	s.Shared.Group, s.Shared.Others = b.volume.Member.GroupName(), b.volume.Member.Others()
-	s.Redundancy, s.Silent = b.redundancy.Report(), b.silent.Volumes()
-	s.Stalled, s.StalledWhy = b.stalled(&s.Status, s.now)
+	s.finish()
+
+	b.addWork(&s.Status)
+	b.addFindings(&s.Status)
 	return s.Status
 }
 
-// Snapshot returns the status for the metrics. The caller adds the cache's bytes.
-func (b *Background) Snapshot() metrics.Snapshot {
-	s := b.Status()
-	return s.Snapshot()
+// addWork adds the state of the uploads and the deletions to the status of the segments.
+func (b *Background) addWork(s *status.Status) {
+	notOwner := b.volume.Owner.Err()
+	s.Owner = notOwner == nil
+	s.Disowned = errors.Is(notOwner, ownership.ErrNotOwner)
+	if notOwner != nil {
+		s.OwnerWhy = notOwner.Error()
+	}
+
+	running, queued := b.uploader.counts()
+	s.UploadsRunning = int64(running)
+	s.UploadsQueued = int64(queued)
+	s.UploadStalled, s.UploadStalledWhy = b.stalled(s, time.Now())
+	s.Paused = b.Paused()
+	s.Tombstones = int64(len(b.volume.Deletions.Pending()))
 }
 
-// Snapshot converts the status for the metrics. It omits the values that this package does not
-// know.
-func (s *Status) Snapshot() metrics.Snapshot {
-	out := metrics.Snapshot{
-		Segments: s.Segments, Bytes: s.Bytes, NotEvictable: map[string]int64{},
-		LagBytes: s.LagBytes, Oldest: s.Oldest, Unstored: s.Unstored.Age(time.Now()), Stalled: s.Stalled,
-		Tombstones: s.Tombstones, Quarantined: s.Quarantined, Owner: s.Owner == nil, Paused: s.Paused,
-		SharingRatio: s.Redundancy.Ratio, StoredBytes: s.Stored.Bytes, StoredSegmentBytes: s.Stored.SegmentBytes,
+// addFindings adds the last results of the loops that examine the volume and the store.
+func (b *Background) addFindings(s *status.Status) {
+	s.Damaged = b.damaged()
+	s.SilentVolumes = b.silent.Volumes()
+	if err := b.BrokerReadsError(); err != nil {
+		s.StartupError = err.Error()
 	}
-	for why, a := range s.NotEvictable {
-		out.NotEvictable[string(why)] = a.Bytes
-	}
-	for _, t := range s.Topics {
-		out.Topics = append(out.Topics, metrics.TopicBytes{Topic: t.Name, Local: t.Local, Remote: t.Remote, Lag: t.LagBytes})
-	}
-	return out
+
+	compared := b.volume.Disk.Housekeeping.Read()
+	s.Missing = compared.Missing
+	s.MissingFirst = compared.First
+	s.Verified = compared.Verified
+
+	measured := b.redundancy.Report()
+	s.Shared.Ratio = measured.Ratio
+	s.Shared.Diverged = measured.Diverged
+	s.Shared.Group = b.volume.Member.GroupName()
+	s.Shared.Others = b.volume.Member.Others()
 }
 
 // Segments lists a partition's segments with the reasons why they stay local.
@@ -152,8 +84,8 @@ func (b *Background) Segments(p *segments.Partition) []Segment {
 // stalled reports whether uploads are stalled, and why. Uploads never count as stalled while none
 // is due, because there may have been no request since the last failure, and the store may have
 // recovered.
-func (b *Background) stalled(s *Status, now time.Time) (bool, string) {
-	if s.LagBytes == 0 {
+func (b *Background) stalled(s *status.Status, now time.Time) (bool, string) {
+	if s.UploadLagBytes == 0 {
 		return false, ""
 	}
 	b.mu.Lock()
@@ -162,8 +94,8 @@ func (b *Background) stalled(s *Status, now time.Time) (bool, string) {
 	b.mu.Unlock()
 	since, unreachable := b.opt.Away()
 	switch long, why := b.uploader.stall(now); {
-	case errors.Is(s.Owner, ownership.ErrNotOwner):
-		return true, s.Owner.Error()
+	case s.Disowned:
+		return true, s.OwnerWhy
 	case ownerErr != nil && now.Sub(unknownSince) >= stalledAfter:
 		return true, ownerErr.Error()
 	case long >= stalledAfter:
@@ -174,30 +106,50 @@ func (b *Background) stalled(s *Status, now time.Time) (bool, string) {
 	return false, ""
 }
 
-// survey accumulates a Status.
+// survey accumulates the status of the segments.
 type survey struct {
-	Status
-	b      *Background
-	now    time.Time
-	topics map[string]*Topic
-	pass   *pass
+	status.Status
+	b        *Background
+	now      time.Time
+	topics   map[string]*status.Topic
+	unstored unstoredSegment
+	pass     *pass
 }
 
 func newSurvey(b *Background, pass *pass) *survey {
-	s := &survey{b: b, now: time.Now(), topics: map[string]*Topic{}, pass: pass}
+	s := &survey{b: b, now: time.Now(), topics: map[string]*status.Topic{}, pass: pass}
 	s.Segments = map[string]int64{}
-	s.Bytes = map[string]int64{}
-	s.NotEvictable = map[layout.Reason]Amount{}
-	s.WaitingSince = map[layout.Reason]time.Time{}
-	s.Strays = map[string]int64{}
+	for _, state := range status.States() {
+		s.Segments[state] = 0
+	}
+	s.Bytes = map[string]int64{"local": 0, "remote": 0}
+	s.NotEvictableBytes = map[string]int64{}
+	s.WaitingSince = map[string]time.Time{}
 	return s
+}
+
+// finish completes the status after the last partition.
+func (s *survey) finish() {
+	for _, t := range s.topics {
+		s.Topics = append(s.Topics, *t)
+		s.LocalLogBytes += t.LocalLogBytes
+	}
+	slices.SortFunc(s.Topics, func(a, b status.Topic) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(s.Strays, func(a, b status.Stray) int { return cmp.Compare(a.Path, b.Path) })
+	slices.Sort(s.Fenced)
+	slices.Sort(s.Overflowing)
+	s.unstored.addTo(&s.Status, s.b.volume.Table.Broker())
+
+	kept, keptBytes := s.b.volume.Deleted.Encrypted()
+	s.Encrypted.Segments += kept
+	s.Encrypted.Bytes += keptBytes
 }
 
 func (s *survey) partition(p *segments.Partition) {
 	name := p.Name().Topic
 	t := s.topics[name]
 	if t == nil {
-		t = &Topic{Name: name, Segments: map[string]int64{}, Why: s.b.unevictedReason(p)}
+		t = &status.Topic{Name: name, Segments: map[string]int64{}, Why: string(s.b.unevictedReason(p))}
 		s.topics[name] = t
 	}
 	t.Partitions++
@@ -210,10 +162,10 @@ func (s *survey) partition(p *segments.Partition) {
 	s.Quarantined += int64(len(p.Holes()))
 	tiered := s.b.untieredReason(p) == ""
 	tally, others := p.Survey()
-	remoteBefore := t.Remote
+	remoteBefore := t.RemoteBytes
 	s.remote(t, tally)
 	explained := s.b.explain(p, others, s.pass)
-	t.includeOldest(explained)
+	includeOldest(t, explained)
 	for i, seg := range explained {
 		s.noteWaiting(explained, i)
 		if seg.State == segments.Quarantined {
@@ -231,47 +183,47 @@ func (s *survey) partition(p *segments.Partition) {
 		t.Segments[state]++
 		if seg.CountsAsUploaded() && !local(seg.Segment) {
 			s.Bytes["remote"] += seg.Record.Size
-			t.Remote += seg.Record.Size
+			t.RemoteBytes += seg.Record.Size
 		}
 		s.Bytes["local"] += seg.Usage.Allocated
-		t.Local += seg.Usage.Allocated
-		t.include(seg, state)
+		t.LocalBytes += seg.Usage.Allocated
+		includeSizes(t, seg, state)
 		if seg.Why != "" {
-			a := s.NotEvictable[seg.Why]
-			a.add(seg.Usage.Allocated)
-			s.NotEvictable[seg.Why] = a
+			s.NotEvictableBytes[string(seg.Why)] += seg.Usage.Allocated
 		}
 		if tiered {
-			s.Unstored.include(p, seg)
+			s.unstored.include(p, seg)
 		}
 		if tiered && state == "sealed" {
-			s.LagBytes += seg.Usage.Size
+			s.UploadLagBytes += seg.Usage.Size
 			t.LagBytes += seg.Usage.Size
-			s.Oldest = max(s.Oldest, s.now.Sub(seg.Usage.Modified))
+			s.UploadOldestSeconds = max(s.UploadOldestSeconds, s.now.Sub(seg.Usage.Modified).Seconds())
 		}
 	}
 	if p.Reason() == layout.Stray {
-		s.Strays[p.Path()] = t.Remote - remoteBefore
+		s.Strays = append(s.Strays, status.Stray{Path: p.Path(), RemoteBytes: t.RemoteBytes - remoteBefore})
 	}
 }
 
 // object adds the object of a segment that is not in its partition's tally.
-func (s *survey) object(t *Topic, rec marker.Marker) {
+func (s *survey) object(t *status.Topic, rec marker.Marker) {
 	stored := remote.StoredSize(rec)
 	s.Stored.SegmentBytes += rec.Size
 	s.Stored.Bytes += stored
-	t.Stored += stored
+	t.StoredBytes += stored
 	if remote.IsEncrypted(rec) {
-		s.Encrypted.add(rec.Size)
+		s.Encrypted.Segments++
+		s.Encrypted.Bytes += rec.Size
 	}
 	if rec.Shared() {
-		s.Shared.add(rec.Size)
+		s.Shared.Segments++
+		s.Shared.Bytes += rec.Size
 		s.Stored.SharedBytes += stored
 	}
 }
 
 // remote adds the remote segments of a partition of a topic.
-func (s *survey) remote(t *Topic, n segments.Tally) {
+func (s *survey) remote(t *status.Topic, n segments.Tally) {
 	if n.Segments == 0 {
 		return
 	}
@@ -283,16 +235,16 @@ func (s *survey) remote(t *Topic, n segments.Tally) {
 	s.Stored.SegmentBytes += n.Bytes
 	s.Stored.Bytes += n.Stored
 	s.Stored.SharedBytes += n.SharedStored
-	t.Stored += n.Stored
+	t.StoredBytes += n.Stored
 	s.Segments["remote"] += n.Segments
 	t.Segments["remote"] += n.Segments
 	s.Bytes["remote"] += n.Bytes
-	t.Remote += n.Bytes
+	t.RemoteBytes += n.Bytes
 	s.Bytes["local"] += n.Local
-	t.Local += n.Local
+	t.LocalBytes += n.Local
 }
 
-// stateOf returns a segment's state as one of [metrics.States].
+// stateOf returns a segment's state as one of [status.States].
 func stateOf(s segments.Segment) string {
 	switch {
 	case s.Active && local(s):

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // LocalRetention describes how long retention keeps an evictable segment local.
@@ -53,7 +54,7 @@ func (b *Background) LocalRetentions(p *segments.Partition, all []Segment) []*Lo
 // PartitionStatus is the status of one partition.
 type PartitionStatus struct {
 	Path string // its directory, relative to the backing directory
-	Topic
+	status.Topic
 }
 
 // Partitions returns the status of each partition of a topic.
@@ -94,17 +95,17 @@ func (s Segment) logBytes() int64 {
 	return s.Usage.Size
 }
 
-// include adds a segment's sizes to the topic's status.
-func (t *Topic) include(s Segment, state string) {
-	t.LocalLog += s.logBytes()
+// includeSizes adds a segment's sizes to the topic's status.
+func includeSizes(t *status.Topic, s Segment, state string) {
+	t.LocalLogBytes += s.logBytes()
 	if state == "uploaded" {
-		t.Uploaded += s.Usage.Allocated
-		t.UploadedLog += s.logBytes()
+		t.UploadedBytes += s.Usage.Allocated
+		t.UploadedLogBytes += s.logBytes()
 	}
 }
 
 // includeOldest adds the time of the first local record among a partition's segments to the topic's status.
-func (t *Topic) includeOldest(all []Segment) {
+func includeOldest(t *status.Topic, all []Segment) {
 	i := slices.IndexFunc(all, func(s Segment) bool { return s.Usage.Size > 0 && local(s.Segment) })
 	if i < 0 {
 		return
@@ -115,7 +116,7 @@ func (t *Topic) includeOldest(all []Segment) {
 	if s.State != segments.Uploaded || s.Record.FirstTimestamp <= 0 {
 		first = cmp.Or(s.File.FirstRecordTime(s.Usage), s.Usage.Created) // a generic file has no timestamps
 	}
-	if t.Oldest.IsZero() || first.Before(t.Oldest) {
-		t.Oldest = first
+	if t.OldestLocal.IsZero() || first.Before(t.OldestLocal) {
+		t.OldestLocal = first
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func TestLogSizeOfASegment(t *testing.T) {
@@ -20,10 +21,10 @@ func TestLogSizeOfASegment(t *testing.T) {
 	} {
 		s := Segment{Usage: segments.Usage{Size: c.size, Allocated: c.allocated}}
 		s.State, s.Active = c.state, c.active
-		var topic Topic
-		topic.include(s, stateOf(s.Segment))
-		if topic.LocalLog != c.local || topic.UploadedLog != c.uploaded {
-			t.Errorf("%s: %d bytes are local and %d uploaded, want %d and %d", name, topic.LocalLog, topic.UploadedLog, c.local, c.uploaded)
+		var topic status.Topic
+		includeSizes(&topic, s, stateOf(s.Segment))
+		if topic.LocalLogBytes != c.local || topic.UploadedLogBytes != c.uploaded {
+			t.Errorf("%s: %d bytes are local and %d uploaded, want %d and %d", name, topic.LocalLogBytes, topic.UploadedLogBytes, c.local, c.uploaded)
 		}
 	}
 }

@@ -4,7 +4,7 @@ package upload
 // sealed and must stay local. A segment is sealed when its successor is created. The log cleaner's
 // output is newer than its successor.
 func (s *survey) noteWaiting(all []Segment, i int) {
-	why := all[i].Why
+	why := string(all[i].Why)
 	if why == "" || all[i].Active || i+1 == len(all) {
 		return
 	}

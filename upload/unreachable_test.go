@@ -30,14 +30,14 @@ func TestNoEvictionWithoutTheStore(t *testing.T) {
 		if d := time.Since(began); r.Evicted.Segments != 0 || r.Stayed[segments.ReasonUnreachable].Segments != 4 || d > stallTimeout {
 			t.Errorf("after %v: %+v", d, r)
 		}
-		if s := w.b.Status(); s.NotEvictable[segments.ReasonUnreachable].Segments != 4 {
-			t.Errorf("the status says %v", s.NotEvictable)
+		if s := w.b.Status(); w.notEvictable(segments.ReasonUnreachable) != 4 {
+			t.Errorf("the status says %v", s.NotEvictableBytes)
 		}
 		w.want("a-0", "uul")
 		w.store.SetHook(nil)
 		w.after(2 * time.Minute) // nothing is due, so there are no requests
-		if s := w.b.Status(); s.NotEvictable[segments.ReasonUnreachable].Segments != 0 {
-			t.Errorf("the store is back, the status says %v", s.NotEvictable)
+		if s := w.b.Status(); w.notEvictable(segments.ReasonUnreachable) != 0 {
+			t.Errorf("the store is back, the status says %v", s.NotEvictableBytes)
 		}
 		_, err = w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)

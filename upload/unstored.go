@@ -1,35 +1,43 @@
 package upload
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
-// Unstored describes the oldest segment that has not been uploaded, and that would therefore be
+// unstoredSegment describes the oldest segment that has not been uploaded, and that would therefore be
 // lost with the disk. The zero value means that there is none. Topics that are not tiered do not
 // count.
-type Unstored struct {
-	Since     time.Time // when the segment was created
-	Partition string    // its directory, relative to the backing directory
-	// Active is set if the broker still writes to the segment. The segment cannot be uploaded until
+type unstoredSegment struct {
+	since     time.Time // when the segment was created
+	partition string    // its directory, relative to the backing directory
+	// active is set if the broker still writes to the segment. The segment cannot be uploaded until
 	// the broker seals it.
-	Active bool
+	active bool
 }
 
-// Age returns the age of the segment, or 0 if there is none.
-func (u Unstored) Age(now time.Time) time.Duration {
-	if u.Since.IsZero() {
-		return 0
+// addTo describes the segment in a status. broker is nil until the layout is detected.
+func (u unstoredSegment) addTo(s *status.Status, broker *layout.Broker) {
+	if u.since.IsZero() {
+		return
 	}
-	return max(now.Sub(u.Since), 0)
+	s.UnstoredOldestSeconds = max(time.Since(u.since), 0).Seconds()
+	s.UnstoredOldest = u.partition
+	s.UnstoredOldestActive = u.active
+	if broker != nil && u.active {
+		s.UnstoredOldestCure = cmp.Or(broker.SealSetting(), broker.SizeSetting())
+	}
 }
 
 // include replaces u with s if s is an older segment that has not been uploaded.
-func (u *Unstored) include(p *segments.Partition, s Segment) {
-	isOlder := u.Since.IsZero() || s.Usage.Created.Before(u.Since)
+func (u *unstoredSegment) include(p *segments.Partition, s Segment) {
+	isOlder := u.since.IsZero() || s.Usage.Created.Before(u.since)
 	if s.State != segments.Local || s.Usage.Size == 0 || !isOlder {
 		return
 	}
-	*u = Unstored{s.Usage.Created, p.Path(), s.Active}
+	*u = unstoredSegment{s.Usage.Created, p.Path(), s.Active}
 }

@@ -18,8 +18,8 @@ func TestStatusNamesTheTimeLimit(t *testing.T) {
 		w.opt.Store = behindProxy(w.store, &network{total: 64 << 10}, func() time.Duration { return 20 * time.Second })
 		w.open()
 		w.after(5 * time.Minute)
-		if s := w.b.Status(); !regexp.MustCompile(`time limit of about (18|19|20)s`).MatchString(s.StalledWhy) {
-			t.Errorf("the status says %q", s.StalledWhy)
+		if s := w.b.Status(); !regexp.MustCompile(`time limit of about (18|19|20)s`).MatchString(s.UploadStalledWhy) {
+			t.Errorf("the status says %q", s.UploadStalledWhy)
 		}
 	})
 }

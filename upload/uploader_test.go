@@ -210,7 +210,7 @@ func TestDeadline(t *testing.T) {
 		g := w.blockPuts()
 		w.open()
 		w.after(6 * time.Second)
-		if s := w.b.Status(); s.NotEvictable[ReasonFailing].Segments != 0 || g.total() != 1 {
+		if s := w.b.Status(); w.notEvictable(ReasonFailing) != 0 || g.total() != 1 {
 			t.Errorf("status %+v", s)
 		}
 		w.after(1500 * time.Millisecond)
@@ -260,7 +260,7 @@ func TestTieredStorageOff(t *testing.T) {
 		w.after(15 * time.Second)
 		w.want("keep-0", "lll")
 		w.want("tier-0", "rrl")
-		if a := w.b.Status().NotEvictable[ReasonOff]; a.Segments != 3 {
+		if a := w.notEvictable(ReasonOff); a != 3 {
 			t.Errorf("%+v", a)
 		}
 	})

@@ -181,7 +181,7 @@ func TestWindowBehindFailingUpload(t *testing.T) {
 		w.open()
 		w.after(10 * time.Minute)
 		w.want("a-0", "uuluuuuuuu"+strings.Repeat("l", 31))
-		if n := w.b.Status().NotEvictable[ReasonFailing].Segments; n != 1 || tries.Load() > 30 {
+		if n := w.notEvictable(ReasonFailing); n != 1 || tries.Load() > 30 {
 			t.Errorf("%d segments are failing after %d tries", n, tries.Load())
 		}
 	})
@@ -205,7 +205,7 @@ func TestFailureClosesWindow(t *testing.T) {
 		w.open()
 		w.after(50 * time.Second)
 		w.want("a-0", "lll")
-		if n := w.b.Status().NotEvictable[ReasonFailing].Segments; n != 0 {
+		if n := w.notEvictable(ReasonFailing); n != 0 {
 			t.Errorf("%d segments are failing", n)
 		}
 		w.after(11 * time.Second)
@@ -278,7 +278,7 @@ func TestBacklogEndsAtFullConcurrency(t *testing.T) {
 		})
 		w.open()
 		w.after(5 * time.Second)
-		if n := w.b.Status().Queued; n != 0 {
+		if n := w.b.Status().UploadsQueued; n != 0 {
 			t.Errorf("%d segments are left after the time of two uploads", n)
 		}
 	})

@@ -191,6 +191,23 @@ func (w *world) run() {
 	}()
 }
 
+// notEvictable counts the segments that stay local for a reason, and checks that the status has their bytes.
+func (w *world) notEvictable(why layout.Reason) int64 {
+	w.t.Helper()
+	var sum Amount
+	for _, p := range w.v.Table.Partitions() {
+		for _, s := range w.b.Segments(p) {
+			if s.Why == why {
+				sum.add(s.Usage.Allocated)
+			}
+		}
+	}
+	if got := w.b.Status().NotEvictableBytes[string(why)]; got != sum.Bytes {
+		w.t.Errorf("%s: the status has %d bytes, want %d", why, got, sum.Bytes)
+	}
+	return sum.Segments
+}
+
 func (w *world) halt() {
 	if w.stop != nil {
 		w.stop()

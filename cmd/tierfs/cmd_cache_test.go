@@ -37,7 +37,7 @@ func (w *world) chunksFetched() int64 {
 	w.t.Helper()
 	before := w.status().Cache.Chunks
 	w.readBack()
-	return w.status().Cache.Chunks - before
+	return int64(w.status().Cache.Chunks - before)
 }
 
 func TestCacheDropAndWarm(t *testing.T) {

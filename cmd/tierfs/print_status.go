@@ -15,7 +15,6 @@ import (
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -58,7 +57,7 @@ func (t statusTable) data(s *status.Status) {
 		t.row("in the store", "%s%s", storedText(stored.Bytes-stored.RepeatedBytes, stored.TailBytes, stored.RemovedBytes), when(len(s.Shared.Others) > 0, "; shared objects count in full"))
 	}
 	t.compression(s)
-	t.row("segments", "%s", counts(s.Segments, metrics.States()))
+	t.row("segments", "%s", counts(s.Segments, status.States()))
 	t.row("disk", "%s", diskUse(s.Disk))
 	for _, reason := range slices.Sorted(maps.Keys(s.NotEvictableBytes)) {
 		t.row("stays local", "%s: %s%s", human.Size(s.NotEvictableBytes[reason]), health.ReasonLabel(reason),

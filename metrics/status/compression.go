@@ -7,6 +7,8 @@ import "time"
 type Stored struct {
 	SegmentBytes int64 `json:"segment_bytes"` // as the broker sees them
 	Bytes        int64 `json:"bytes"`         // after compression and encryption
+	// SharedBytes is the part of Bytes that other volumes may use, too. Only the daemon has it.
+	SharedBytes int64 `json:"-"`
 	// RepeatedBytes is the part of Bytes that counts an object again, because several topics use it.
 	RepeatedBytes int64 `json:"repeated_bytes,omitempty"`
 	// TailBytes is the size of the backup's packs, including those that are pending deletion.

@@ -7,6 +7,12 @@ package status
 
 import "time"
 
+// States returns the keys of [Status.Segments].
+func States() []string { return []string{"active", "sealed", "uploaded", "remote"} }
+
+// Places returns the keys of [Status.Bytes].
+func Places() []string { return []string{"local", "remote", "cache"} }
+
 // Status is the output of `tierfs status --json`.
 type Status struct {
 	// Problems lists the current problems, most severe first.
@@ -139,6 +145,8 @@ type Status struct {
 	Seeding *Seeding `json:"seeding,omitempty"`
 	// Encryption is nil if neither the volume nor its store uses encryption.
 	Encryption *Encryption `json:"encryption,omitempty"`
+	// Encrypted is Encryption.Data without the keys. Only the daemon has it.
+	Encrypted EncryptedData `json:"-"`
 
 	// ReloadError says why a sidecar could not apply its changed settings. Only a mount with
 	// mount.sidecar reports it, because no user sees the result of its automatic reloads.
@@ -222,15 +230,17 @@ type Store struct {
 
 // Cache is the state of the chunk cache.
 type Cache struct {
-	Bytes    int64  `json:"bytes"`
-	Budget   int64  `json:"budget_bytes"`
-	Chunks   int64  `json:"chunks"`
-	Hits     uint64 `json:"hits"`   // reads that did not wait for the store
-	Misses   uint64 `json:"misses"` // reads that waited for the store
-	Degraded bool   `json:"degraded"`
+	Bytes    int64  `json:"bytes"`        // on disk, including the reservations of running fetches
+	Budget   int64  `json:"budget_bytes"` // the limit for Bytes
+	Chunks   int    `json:"chunks"`       // the number of files
+	Hits     uint64 `json:"hits"`         // reads that did not wait for the store
+	Misses   uint64 `json:"misses"`       // reads that waited for the store
+	Degraded bool   `json:"degraded"`     // the disk is failing, so new data is not cached
+	Waiting  int    `json:"-"`            // the JSON has it as [Status.ColdReadsWaiting]
 
 	// ReadBytes counts the bytes of evicted data that were read, and HitBytes those that needed no
-	// download. Their ratio is the hit rate. Hits also include data that was just read ahead.
+	// download: data that was read before, warmed, or found on disk at startup. Their ratio is the hit rate.
+	// The first read of data that was read ahead is among the Hits, but not among the HitBytes.
 	ReadBytes int64 `json:"read_bytes"`
 	HitBytes  int64 `json:"hit_bytes"`
 

@@ -37,7 +37,7 @@ func TestEarlierVolumeOfTheName(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := shared.Markers[0].Size + private.Markers[0].Size
-		if got := m.Volumes(); len(got) != 1 || !got[0].Earlier || got[0].Pinned != want || time.Since(got[0].Since) != time.Hour {
+		if got := m.Volumes(); len(got) != 1 || !got[0].Earlier || got[0].PinnedBytes != want || time.Since(got[0].Since) != time.Hour {
 			t.Errorf("got %+v, want an earlier volume that pins %d bytes", got, want)
 		}
 	})

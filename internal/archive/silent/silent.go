@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -23,20 +24,6 @@ const (
 	// usageInterval is how long a count of pinned bytes is used. A count lists the whole store.
 	usageInterval = 24 * time.Hour
 )
-
-// Volume is a volume without a running mount.
-type Volume struct {
-	Name      string
-	Node      string    // the broker's node id; empty if unknown
-	Since     time.Time // of its last write to the store, by this machine's clock
-	Unmounted bool      // its mount ended cleanly
-	Clone     bool      // it comes from `restore --as` or a forked disk
-	Earlier   bool      // another volume has since taken its name
-	// Pinned is the size of the segments that it references and no running volume needs, as of
-	// Counted. Counted is zero until a count has succeeded, and in a large store.
-	Pinned  int64
-	Counted time.Time
-}
 
 // Options describe the store and the observing volume.
 type Options struct {
@@ -57,17 +44,17 @@ type Monitor struct {
 	gaveUp time.Time // when the store was last too large to count
 
 	mu      sync.Mutex
-	volumes []Volume
+	volumes []status.SilentVolume
 }
 
 // Volumes returns the silent volumes of the last scan by name, without a request to the store.
-func (m *Monitor) Volumes() []Volume {
+func (m *Monitor) Volumes() []status.SilentVolume {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Clone(m.volumes)
 }
 
-func (m *Monitor) publish(volumes []Volume) {
+func (m *Monitor) publish(volumes []status.SilentVolume) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.volumes = slices.Clone(volumes)
@@ -93,7 +80,7 @@ func (m *Monitor) Pass(ctx context.Context, o Options) error {
 	m.skip = max(minPasses, len(all))
 	volumes := find(all, o, now, m.Volumes())
 	defer func() { m.publish(volumes) }() // not before the count, because an uncounted volume causes a warning
-	outdated := slices.ContainsFunc(volumes, func(v Volume) bool { return time.Since(v.Counted) >= usageInterval })
+	outdated := slices.ContainsFunc(volumes, func(v status.SilentVolume) bool { return time.Since(v.Counted) >= usageInterval })
 	if !outdated || time.Since(m.gaveUp) < usageInterval {
 		return nil
 	}
@@ -107,28 +94,28 @@ func (m *Monitor) Pass(ctx context.Context, o Options) error {
 		return fmt.Errorf("count the bytes that silent volumes pin: %w", err)
 	}
 	for i, v := range volumes {
-		volumes[i].Pinned = usage[v.Name].Pinned
+		volumes[i].PinnedBytes = usage[v.Name].Pinned
 		volumes[i].Counted = time.Now()
 		if v.Earlier {
-			volumes[i].Pinned = usage[v.Name].PinnedEarlier
+			volumes[i].PinnedBytes = usage[v.Name].PinnedEarlier
 		}
 	}
 	return nil
 }
 
 // find returns the silent volumes among all, with the counts that they have in previous.
-func find(all []*catalog.Volume, o Options, now time.Time, previous []Volume) (volumes []Volume) {
-	add := func(one Volume) {
-		i := slices.IndexFunc(previous, func(p Volume) bool { return p.Name == one.Name && p.Earlier == one.Earlier })
+func find(all []*catalog.Volume, o Options, now time.Time, previous []status.SilentVolume) (volumes []status.SilentVolume) {
+	add := func(one status.SilentVolume) {
+		i := slices.IndexFunc(previous, func(p status.SilentVolume) bool { return p.Name == one.Name && p.Earlier == one.Earlier })
 		if i >= 0 && previous[i].Counted.After(one.Since) {
-			one.Pinned = previous[i].Pinned
+			one.PinnedBytes = previous[i].PinnedBytes
 			one.Counted = previous[i].Counted
 		}
 		volumes = append(volumes, one)
 	}
 	for _, v := range all {
 		if v.Replaced.ID != "" {
-			add(Volume{Name: v.Name, Since: time.Now().Add(v.Replaced.Seen.Sub(now)), Earlier: true})
+			add(status.SilentVolume{Name: v.Name, Since: time.Now().Add(v.Replaced.Seen.Sub(now)), Earlier: true})
 		}
 		silence := now.Sub(v.Seen)
 		limit := storefmt.HeartbeatTimeout
@@ -140,7 +127,7 @@ func find(all []*catalog.Volume, o Options, now time.Time, previous []Volume) (v
 		if v.Name == o.Self || v.Running || noHeartbeats || silence < limit {
 			continue
 		}
-		add(Volume{Name: v.Name, Node: v.Node, Since: time.Now().Add(-silence), Unmounted: v.Unmounted, Clone: v.Clone()})
+		add(status.SilentVolume{Name: v.Name, Node: v.Node, Since: time.Now().Add(-silence), Unmounted: v.Unmounted, Clone: v.Clone()})
 	}
 	return volumes
 }

@@ -86,8 +86,8 @@ func (c *volumeCommands) PartitionList() admin.PartitionList {
 
 func partitionLine(p upload.PartitionStatus) admin.Partition {
 	line := admin.Partition{
-		Path: p.Path, LocalBytes: p.Local, UploadedBytes: p.Uploaded, RemoteBytes: p.Remote, LagBytes: p.LagBytes,
-		LocalLogBytes: p.LocalLog, UploadedLogBytes: p.UploadedLog,
+		Path: p.Path, LocalBytes: p.LocalBytes, UploadedBytes: p.UploadedBytes, RemoteBytes: p.RemoteBytes,
+		LagBytes: p.LagBytes, LocalLogBytes: p.LocalLogBytes, UploadedLogBytes: p.UploadedLogBytes,
 	}
 	for _, n := range p.Segments {
 		line.Segments += n

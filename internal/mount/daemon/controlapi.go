@@ -110,7 +110,7 @@ func (d *daemon) newHealthReporter(api *controlAPI) *healthReporter {
 		// These come from the startup.
 		setAside: d.setAside, memory: d.memory, maxDirty: d.maxDirty, sysWasReadOnly: d.sysWasReadOnly,
 
-		settings: d.settings, conn: d.conn, volume: d.volume, background: d.background, server: d.server, log: d.log,
+		settings: d.settings, conn: d.conn, volume: d.volume, server: d.server, log: d.log,
 		sampler: api.sampler, pause: api.pauseSwitch,
 		recovery: d.recovery, risks: d.risks, lifecycle: d.lifecycle,
 		limits: &brokerLimits{volume: d.volume, rules: d.rules, connected: d.kafka != nil},

@@ -13,7 +13,6 @@ import (
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/upload"
 )
 
 // How long a startup waits for the identity. It is read in the background after that. At a takeover
@@ -89,7 +88,7 @@ func keyChanges(before, now keystore.Status) (lines []string) {
 
 // problem returns which key is missing or wrong, or nil. The ring does not know whether the volume
 // still needs an identity after encryption has been turned off.
-func (m *keyMonitor) problem(s keystore.Status, encrypted upload.Amount) error {
+func (m *keyMonitor) problem(s keystore.Status, encrypted status.EncryptedData) error {
 	if s.Problem != nil || encrypted.Segments == 0 || keystore.Settings(m.settings.current().Encryption).HasIdentity() {
 		return s.Problem
 	}
@@ -97,12 +96,12 @@ func (m *keyMonitor) problem(s keystore.Status, encrypted upload.Amount) error {
 }
 
 // status returns nil if there is nothing to say about encryption.
-func (m *keyMonitor) status(encrypted upload.Amount) *status.Encryption {
+func (m *keyMonitor) status(encrypted status.EncryptedData) *status.Encryption {
 	s := m.ring.Status()
+	encrypted.Keys = append([]string{}, m.ring.Names()...)
 	e := &status.Encryption{
 		State: "off", Key: s.Key, Error: message(m.problem(s, encrypted)),
-		Since: s.Since, Warning: s.Warning, NoRecoveryKey: s.NoRecoveryKey,
-		Data: &status.EncryptedData{Segments: encrypted.Segments, Bytes: encrypted.Bytes, Keys: append([]string{}, m.ring.Names()...)},
+		Since: s.Since, Warning: s.Warning, NoRecoveryKey: s.NoRecoveryKey, Data: &encrypted,
 	}
 	switch {
 	case s.Encrypts:

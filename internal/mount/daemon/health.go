@@ -17,24 +17,21 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 	"github.com/tierfs/tierfs/objstore/location"
-	"github.com/tierfs/tierfs/upload"
 )
 
 // healthReporter collects the part of the status from which the problems are derived.
 type healthReporter struct {
-	settings   *liveSettings
-	conn       *storeconn.Conn
-	volume     *segments.Volume
-	background *upload.Background
-	server     *fs.Server
-	log        *slog.Logger // has the alerts
+	settings *liveSettings
+	conn     *storeconn.Conn
+	volume   *segments.Volume
+	server   *fs.Server
+	log      *slog.Logger // has the alerts
 
 	sampler   *sampler
 	pause     *pauseSwitch
@@ -52,23 +49,14 @@ type healthReporter struct {
 
 // addTo adds the health of the mount to a status, and then derives the list of problems from
 // the complete status.
-func (h *healthReporter) addTo(s *status.Status, b *upload.Status) {
+func (h *healthReporter) addTo(s *status.Status) {
 	now := time.Now()
 	s.Started = h.sampler.started
 	s.SetAside = h.setAside()
-	s.Damaged = damagedList(b.Damaged)
-	s.Fenced = b.Fenced
-	s.Overflowing = b.Overflowing
-	s.SilentVolumes = silentList(b.Silent)
-	s.Strays = h.strays.list(b.Strays)
+	h.strays.markDeleted(s.Strays)
 	s.BrokerLimits = h.limits.latest.Load()
-	s.Disowned = errors.Is(b.Owner, ownership.ErrNotOwner)
-	if since := h.pause.since.Load(); b.Paused && since != nil {
+	if since := h.pause.since.Load(); s.Paused && since != nil {
 		s.PausedSince = *since
-	}
-	s.WaitingSince = make(map[string]time.Time)
-	for why, since := range b.WaitingSince {
-		s.WaitingSince[string(why)] = since
 	}
 	s.Alerts = h.alerts()
 	s.Disk = diskStatus(h.volume, h.settings.current())
@@ -77,16 +65,11 @@ func (h *healthReporter) addTo(s *status.Status, b *upload.Status) {
 	s.Risks = h.risks.List()
 	s.Lifecycle = h.lifecycle.Status()
 	s.Host = h.hostStatus()
-	s.StartupError = message(h.background.BrokerReadsError())
 	if s.Layout == string(layout.Iggy) {
 		s.UntestedFormat = iggylog.UntestedFormat(h.volume.Disk.Root)
 	}
 	s.BusyHandlers = h.volume.Cold.HandlerShortage()
-	if r := h.server.ReadFailures(); r.Reads > 0 {
-		s.FailedReads = status.FailedReads{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
-		s.FailedReads.Unavailable = readSeries(r.Unavailable)
-		s.FailedReads.Unreadable = readSeries(r.Unreadable)
-	}
+	s.FailedReads = h.server.ReadFailures()
 	if since, err := h.conn.Failing(); err != nil {
 		s.Store.Cause = causeOf(err)
 		s.Store.Since = since
@@ -120,14 +103,6 @@ func (h *healthReporter) hostStatus() status.Host {
 		MemoryLimit: limit.Bytes, MemoryLimitFile: limit.File,
 		MemoryNeeds: memoryNeeds(h.memory.atStart, limit.Bytes, fixedDirty),
 	}
-}
-
-// readSeries converts the file system's counts for the status.
-func readSeries(r *fs.ReadFailures) status.ReadSeries {
-	if r == nil {
-		return status.ReadSeries{}
-	}
-	return status.ReadSeries{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
 }
 
 // fullBelow is the free space in bytes below which the disk counts as full, even if the volume's

@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -36,7 +38,7 @@ func (d *daemon) serve() {
 	if d.table.Paused() {
 		d.background.Pause()
 	}
-	d.metrics.Tier.Collect(d.api.statusReporter.snapshot)
+	d.metrics.Tier.Collect(func() status.Status { return d.api.latest().status }, health.Kinds())
 	if d.takeover {
 		d.metrics.Fuse.Takeovers(d.table.Takeovers())
 	}

@@ -29,9 +29,8 @@ type sampler struct {
 // requests returns the totals of store requests since the daemon started.
 func (h *sampler) requests() status.Requests {
 	t := h.metrics.Store.Totals()
-	return status.Requests{
-		Since: h.started, Put: t.Put, Get: t.Get, Head: t.Head, Delete: t.Delete, List: t.List, Sent: t.Sent, Received: t.Received,
-	}
+	t.Since = h.started
+	return t
 }
 
 // run adds a sample at each health.SampleInterval, and logs the tiering activity,

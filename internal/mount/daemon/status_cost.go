@@ -7,18 +7,18 @@ import (
 	"github.com/tierfs/tierfs/upload"
 )
 
-// addStored adds the size of the volume's objects, and the cost of its part of them.
-func (r *statusReporter) addStored(s *status.Status, current upload.Stored) {
+// addStored adds the objects that no current segment uses, and the cost of the volume's part of all objects.
+func (r *statusReporter) addStored(s *status.Status) {
 	removed := r.volume.Deleted.RemovedUsage()
-	s.Stored = status.Stored{SegmentBytes: current.SegmentBytes, Bytes: current.Bytes, RemovedBytes: removed.Bytes}
+	s.Stored.RemovedBytes = removed.Bytes
 	if r.backup != nil {
 		s.Stored.TailBytes = r.backup.Status().StoredBytes
 	}
 	twice := r.recentOverlap()
-	s.Stored.RepeatedBytes = min(twice.current, current.Bytes)
+	s.Stored.RepeatedBytes = min(twice.current, s.Stored.Bytes)
 	inUse := min(twice.removed, removed.Bytes)
 	// The estimated savings include the overlap once housekeeping has counted the references.
-	saved := r.saved(current.SharedBytes)
+	saved := r.saved(s.Stored.SharedBytes)
 	s.Shared.SavedBytes = max(saved, s.Stored.RepeatedBytes)
 	saved = max(saved+r.saved(removed.SharedBytes), s.Stored.RepeatedBytes+inUse)
 	s.Cost = costOf(r.settings.current().Prices, s, saved)

@@ -71,14 +71,3 @@ func (f historyFacts) addTo(s *status.Status, c *config.Config, now time.Time) {
 		s.MoreLostRecords = f.watcher.MoreAccidents
 	}
 }
-
-// recoverableUntil returns the first time at which one of the losses can no longer be undone, or zero.
-func recoverableUntil(list []status.LostRecords) (first time.Time) {
-	for _, l := range list {
-		expiresEarlier := !l.RecoverableUntil.IsZero() && l.RecoverableUntil.Before(first)
-		if first.IsZero() || expiresEarlier {
-			first = l.RecoverableUntil
-		}
-	}
-	return first
-}

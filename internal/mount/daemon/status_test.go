@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/archive/silent"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/marker"
@@ -77,7 +76,7 @@ func TestHistoryInTheStatus(t *testing.T) {
 	const want = "tierfs attach --from 'fs:/s?prefix=p' --bootstrap-server a:9092,b:9092 --command-config '/etc/my client' " +
 		"--cluster C --topic orders --at 2026-03-01T10:00:00.000Z --rename orders=orders-20260301-100000 " +
 		"--topic-config retention.ms=-1 --topic-config retention.bytes=-1 --skip-groups"
-	if len(list) != 2 || list[0].Command != "" || !list[0].RecoverableUntil.IsZero() || list[1].Command != want || !recoverableUntil(list).Equal(now.Add(time.Hour)) {
+	if len(list) != 2 || list[0].Command != "" || !list[0].RecoverableUntil.IsZero() || list[1].Command != want || !list[1].RecoverableUntil.Equal(now.Add(time.Hour)) {
 		t.Errorf("got %+v", list)
 	}
 
@@ -94,21 +93,6 @@ func TestLongestHistory(t *testing.T) {
 	c.Retention.Topic = []config.Topic{{TieredStorage: true, History: 2 * c.Backup.History}, {History: 3 * c.Backup.History}}
 	if got := longestHistory(c); got != 48*time.Hour {
 		t.Errorf("got %s", got)
-	}
-}
-
-func TestSilentList(t *testing.T) {
-	since, counted := time.Unix(1, 0), time.Unix(2, 0)
-	got := silentList([]silent.Volume{
-		{Name: "kafka-3", Node: "3", Since: since, Pinned: 5 << 30, Counted: counted},
-		{Name: "clone", Unmounted: true, Clone: true},
-	})
-	want := []status.SilentVolume{
-		{Name: "kafka-3", Node: "3", Since: since, PinnedBytes: 5 << 30, Counted: counted},
-		{Name: "clone", Unmounted: true, Clone: true},
-	}
-	if !slices.Equal(got, want) {
-		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 

@@ -6,28 +6,16 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/upload"
 )
 
-// topicList converts the topics for the status.
-func (r *statusReporter) topicList(topics []upload.Topic) []status.Topic {
-	list := make([]status.Topic, 0, len(topics))
-	for _, t := range topics {
-		list = append(list, status.Topic{
-			Name: t.Name, Partitions: t.Partitions, Segments: t.Segments, LocalBytes: t.Local, RemoteBytes: t.Remote, LagBytes: t.LagBytes, Why: string(t.Why),
-			UploadedBytes: t.Uploaded, StoredBytes: t.Stored, CachedBytes: r.cached[t.Name], OldestLocal: encodable(t.Oldest), Rule: r.topics.rules.Text(t.Name),
-			LocalLogBytes: t.LocalLog, UploadedLogBytes: t.UploadedLog,
-		})
+// completeTopics adds what the cache and the settings know about each topic.
+func (r *statusReporter) completeTopics(topics []status.Topic) {
+	for i := range topics {
+		t := &topics[i]
+		t.CachedBytes = r.cached[t.Name]
+		t.Rule = r.topics.rules.Text(t.Name)
+		t.OldestLocal = encodable(t.OldestLocal)
 	}
-	return list
-}
-
-// localLogBytes returns the size of the local segments of all topics.
-func localLogBytes(topics []upload.Topic) (sum int64) {
-	for _, t := range topics {
-		sum += t.LocalLog
-	}
-	return sum
 }
 
 // encodable returns t, or the zero time (unknown) if JSON cannot encode it. Every time that derives

@@ -1,8 +1,6 @@
 package daemon
 
 import (
-	"maps"
-	"slices"
 	"sync/atomic"
 
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
@@ -20,10 +18,10 @@ type strayLister struct {
 	deleted atomic.Pointer[map[string]bool]
 }
 
-// list describes the stray directories, given the remote bytes of each.
-func (l *strayLister) list(remote map[string]int64) (strays []status.Stray) {
-	if len(remote) == 0 {
-		return nil
+// markDeleted sets TopicDeleted in each of the stray directories.
+func (l *strayLister) markDeleted(strays []status.Stray) {
+	if len(strays) == 0 {
+		return
 	}
 	ids := map[string]string{} // by path
 	for _, p := range l.table.Partitions() {
@@ -33,10 +31,9 @@ func (l *strayLister) list(remote map[string]int64) (strays []status.Stray) {
 	}
 
 	deleted := l.confirm(ids, l.kafka.Deleted())
-	for _, dir := range slices.Sorted(maps.Keys(remote)) {
-		strays = append(strays, status.Stray{Path: dir, RemoteBytes: remote[dir], TopicDeleted: deleted[ids[dir]]})
+	for i, s := range strays {
+		strays[i].TopicDeleted = deleted[ids[s.Path]]
 	}
-	return strays
 }
 
 // confirm returns which of the directories' topic ids are known to be deleted. That Kafka does not

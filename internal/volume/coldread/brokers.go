@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // stallTimeout is how long a startup may last without progress.
@@ -285,7 +286,7 @@ func (s *startups) endServing(now fileStamp) {
 }
 
 // list returns the startups that are in progress.
-func (s *startups) list(now time.Time) (all []Startup) {
+func (s *startups) list(now time.Time) (all []status.BrokerStart) {
 	if s.active.Load() == 0 {
 		return nil
 	}
@@ -295,7 +296,9 @@ func (s *startups) list(now time.Time) (all []Startup) {
 	for p, b := range s.brokers {
 		s.endStalled(p, b, now)
 		if b.phase == ongoing {
-			all = append(all, Startup{PID: p.pid, Since: b.began, Segments: b.segments, Bytes: b.bytes})
+			all = append(all, status.BrokerStart{
+				PID: int(p.pid), Since: b.began, SegmentsOpened: b.segments, EvictedBytesRead: b.bytes,
+			})
 		}
 	}
 	return all

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A starting broker decides from its reads which segments are valid. An error or a gap makes it
@@ -33,15 +34,6 @@ import (
 // Kafka first opens, recovers and writes the cluster metadata. It loads its other partitions once
 // it knows them, which may be much later. Neither a write of the metadata nor that delay ends the
 // startup of the other partitions.
-
-// Startup describes the progress of a broker's startup.
-type Startup struct {
-	PID   uint32
-	Since time.Time
-	// Segments is the number of segments opened, and Bytes is the amount of evicted data read. Both
-	// count from the creation of this policy.
-	Segments, Bytes int64
-}
 
 // Opening describes a segment that a thread opens for writing.
 type Opening struct {
@@ -78,9 +70,11 @@ func (p *Policy) Wrote(tid uint32) { p.startups.wrote(tid, time.Now()) }
 func (p *Policy) Starting(tid uint32) bool { return p.current().isStarting(tid, time.Now()) }
 
 // Startups returns the startups that are in progress, oldest first.
-func (p *Policy) Startups() []Startup {
+func (p *Policy) Startups() []status.BrokerStart {
 	all := p.current().list(time.Now())
-	slices.SortFunc(all, func(a, b Startup) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.PID, b.PID)) })
+	slices.SortFunc(all, func(a, b status.BrokerStart) int {
+		return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.PID, b.PID))
+	})
 	return all
 }
 

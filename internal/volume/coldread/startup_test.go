@@ -63,7 +63,7 @@ func TestStartupContinuesWithProgress(t *testing.T) {
 			do()
 		}
 	}
-	if all := s.list(now); len(all) != 1 || all[0].Segments != 11 || all[0].Bytes != 1000 || now.Sub(all[0].Since) < 4*time.Hour {
+	if all := s.list(now); len(all) != 1 || all[0].SegmentsOpened != 11 || all[0].EvictedBytesRead != 1000 || now.Sub(all[0].Since) < 4*time.Hour {
 		t.Errorf("it is said to be %+v", all)
 	}
 	served := s.trackWait(self(), now)

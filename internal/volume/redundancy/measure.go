@@ -58,7 +58,7 @@ func partitionPrefix(key string) string { return path.Dir(path.Dir(key)) + "/" }
 type measurement struct {
 	logBytes, storedBytes int64
 	cause                 Cause  // empty if the boundaries have not diverged
-	outlier               string // see [Divergence.Volume]
+	outlier               string // see [status.Diverged.Volume]
 }
 
 func (m measurement) ratio() float64 {

@@ -21,6 +21,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -47,19 +48,11 @@ const (
 	Unknown Cause = "unknown"
 )
 
-// Divergence describes a partition whose replicas have different segment boundaries.
-type Divergence struct {
-	Partition string  // path of its directory
-	Ratio     float64 // bytes stored per byte of its recent segments
-	Cause     Cause
-	Volume    string // name of the volume that differs, if the cause is Replica and it is known
-}
-
 // Report is the result of the latest measurement of each partition.
 type Report struct {
 	// Ratio is the bytes stored per byte of recent shared segments, or 0 if none were measured.
 	Ratio    float64
-	Diverged []Divergence // sorted by partition
+	Diverged []status.Diverged // sorted by partition
 }
 
 // Monitor measures the partitions of a volume in rotation. The zero value is ready to use. Report
@@ -150,11 +143,13 @@ func (m *Monitor) summarize() {
 		total.logBytes += r.logBytes
 		total.storedBytes += r.storedBytes
 		if r.cause != "" {
-			report.Diverged = append(report.Diverged, Divergence{p.Path(), r.ratio(), r.cause, r.outlier})
+			report.Diverged = append(report.Diverged, status.Diverged{
+				Partition: p.Path(), Ratio: r.ratio(), Cause: string(r.cause), Volume: r.outlier,
+			})
 		}
 	}
 	report.Ratio = total.ratio()
-	slices.SortFunc(report.Diverged, func(a, b Divergence) int { return cmp.Compare(a.Partition, b.Partition) })
+	slices.SortFunc(report.Diverged, func(a, b status.Diverged) int { return cmp.Compare(a.Partition, b.Partition) })
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.report = report
