@@ -177,9 +177,6 @@ func (f *fileSystem) setRootACL(acl []byte, clearSetGID bool) error {
 	}
 	f.rootMu.Lock()
 	defer f.rootMu.Unlock()
-	if f.setRoot == nil {
-		return unix.EPERM
-	}
 	if plain {
 		err = removeXAttr(procPath(f.root), aclAccess)
 	} else if err = applyModeToACL(acl, backingRootMode); err == nil {

@@ -74,10 +74,10 @@ func (l *daemonChain) start() {
 	opts.Log = bugtest.Fatal(opts.Log)
 	l.volume, err = segments.Open(context.Background(), opts)
 	check(l.t, err)
-	l.f, err = newFileSystem(context.Background(), Options{
+	l.f, err = newFileSystem(context.Background(), complete(Options{
 		Root: l.root, Volume: l.volume, Table: l.memory, Keeper: l.kept,
 		Log: slog.New(slog.NewTextHandler(&l.logged, nil)), Metrics: metrics.New(prometheus.NewRegistry()).Fuse,
-	})
+	}))
 	check(l.t, err)
 }
 
@@ -225,3 +225,6 @@ func (k *keptFDs) names() []string {
 	slices.Sort(names)
 	return names
 }
+
+// unmounted returns a file system without a mount. The test calls its handlers.
+func unmounted(t *testing.T) *fileSystem { return newDaemonChain(t, segments.Options{}).f }

@@ -42,8 +42,6 @@ type device struct {
 	readers  int           // maximum number of idle goroutines, minus 1
 	onEnd    func()        // called once, when no more requests can arrive
 	broken   chan struct{} // closed if reading fails while the mount still exists
-	// hasSuccessor is set if another process takes over the mount when this device fails.
-	hasSuccessor bool
 	// saturated reports whether the next request must wait until a busy goroutine has finished its
 	// request. It is called with mu held.
 	saturated func() bool

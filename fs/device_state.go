@@ -62,9 +62,7 @@ func (d *device) readFailed(err error) {
 		d.end(nil)
 	default:
 		d.log.Error("cannot read FUSE requests any more", "err", err)
-		if d.hasSuccessor {
-			d.silent.Store(true) // leave pending requests to the next daemon instead of failing them
-		}
+		d.silent.Store(true) // leave pending requests to the next daemon instead of failing them
 		d.end(fmt.Errorf("read from /dev/fuse: %w", err))
 	}
 }

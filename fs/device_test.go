@@ -138,7 +138,6 @@ func TestDeviceWrites(t *testing.T) {
 // An error in a handler, or before it, is answered, so that no caller waits for ever.
 func TestDeviceRepliesWithErrors(t *testing.T) {
 	s := &scripted{
-		statfs: func() fuse.Status { panic("for the test") },
 		read: func(<-chan struct{}, *fuse.ReadIn, []byte) (fuse.ReadResult, fuse.Status) {
 			return nil, fuse.EIO
 		},
@@ -149,7 +148,6 @@ func TestDeviceRepliesWithErrors(t *testing.T) {
 		request []byte
 		want    unix.Errno
 	}{
-		"panic":               {requestBytes(opStatFs, opUnique, 1, nil), unix.EIO},
 		"error":               {requestBytes(opRead, opUnique, 1, readBody(4096)), unix.EIO},
 		"too short":           {requestBytes(opRead, opUnique, 1, nil), unix.EIO},
 		"unknown operation":   {requestBytes(4711, opUnique, 1, nil), unix.ENOSYS},

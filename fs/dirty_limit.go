@@ -14,12 +14,8 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
-// limitPoll is how often the dirty page limit is checked. headroomPoll replaces it if the limit
-// depends on free memory.
-const (
-	limitPoll    = 10 * time.Second
-	headroomPoll = time.Second
-)
+// limitPoll is how often the dirty page limit is checked.
+const limitPoll = time.Second
 
 // dirtyLimit limits the size of a mount's dirty pages in the kernel's write-back cache. The kernel
 // stores the limit as a share of the memory that is available for the page cache. The effective
@@ -32,14 +28,14 @@ const (
 type dirtyLimit struct {
 	device   string       // as in /proc/self/mountinfo
 	maxBytes int64        // in bytes; the kernel's default applies if 0, or without HasDirtyLimit
-	headroom func() int64 // returns the bytes that currently fit in memory; nil if only maxBytes applies
+	headroom func() int64 // returns the bytes that currently fit in memory
 
 	changed <-chan struct{} // signals that headroom may have changed abruptly
 }
 
 // bytes returns the limit that should apply now.
 func (l dirtyLimit) bytes() int64 {
-	if l.maxBytes <= 0 || l.headroom == nil {
+	if l.maxBytes <= 0 {
 		return l.maxBytes
 	}
 	return min(l.maxBytes, max(l.headroom(), minDirtyLimit))

@@ -95,21 +95,28 @@ func (r *raisedLimit) approach(target int64, cover func(dirty int64) int64) {
 	r.dirty = max(r.dirty, r.limit)
 }
 
+// ceilingPoll is how often the highest limit that the memory allows is measured.
+const ceilingPoll = 10 * time.Second
+
 // limitRaiser connects a raisedLimit to the mount, the machine and the disk.
 type limitRaiser struct {
 	raisedLimit
 	volume   *segments.Volume
 	activity *writeActivity
+	highest  func(writer uint32) int64 // Options.MaxRaisedDirty
 
 	ceiling  int64 // the highest limit that the memory allows
 	measured time.Time
 }
 
-func newLimitRaiser(f *fileSystem, base int64) limitRaiser {
-	return limitRaiser{raisedLimit: raisedLimit{base: base, limit: base, dirty: base}, volume: f.volume, activity: &f.activity}
+func newLimitRaiser(f *fileSystem, base int64, highest func(uint32) int64) limitRaiser {
+	return limitRaiser{
+		raisedLimit: raisedLimit{base: base, limit: base, dirty: base},
+		volume:      f.volume, activity: &f.activity, highest: highest,
+	}
 }
 
-func (r *limitRaiser) isEnabled() bool { return r.base > 0 && r.volume.MaxRaisedDirty != nil }
+func (r *limitRaiser) isEnabled() bool { return r.base > 0 && r.highest != nil }
 
 // inherit continues with the limit and the reserve of the previous daemon.
 func (r *limitRaiser) inherit(device string) {
@@ -139,9 +146,9 @@ func (r *limitRaiser) next(device string, applied bool) int64 {
 	if ok && applied {
 		r.drained(written, machine.dirty)
 	}
-	if time.Since(r.measured) >= limitPoll {
+	if time.Since(r.measured) >= ceilingPoll {
 		share := (machine.limit - minimumsBesides(device)) / machineDivisor
-		r.ceiling = min(share, r.volume.MaxRaisedDirty(r.activity.writer.Load()))
+		r.ceiling = min(share, r.highest(r.activity.writer.Load()))
 		r.measured = time.Now()
 	}
 

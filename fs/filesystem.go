@@ -14,28 +14,24 @@ import (
 	"github.com/tierfs/tierfs/internal/base/pagedrop"
 	"github.com/tierfs/tierfs/internal/format/session"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 )
-
-// backingCache is how many bytes of backing files may stay in the page cache, in addition to the
-// mount's own pages, if the volume does not know the size of the page cache.
-const backingCache = 128 << 20
 
 // fileSystem handles the kernel's requests. Its methods run concurrently. The kernel holds a
 // directory's lock while it creates, removes or renames an entry in that directory. fileSystem does
 // not embed go-fuse's default implementation, because that returns ENOSYS.
 type fileSystem struct {
-	root             int    // descriptor of the backing directory, used to open file handles
-	rootDev          uint64 // device of the backing directory
-	holes            bool   // the backing file system reports holes reliably
-	volume           *segments.Volume
-	sessionTable     *session.Table // inodes and open files, for the next daemon
-	ownsSessionTable bool           // the table was created here, so there is no next daemon
-	inodes           *inodeTable
-	handles          *handleTable
-	backingPages     *pagedrop.Dropper
-	notify           *notifier // nil until serving starts
+	root         int    // descriptor of the backing directory, used to open file handles
+	rootDev      uint64 // device of the backing directory
+	holes        bool   // the backing file system reports holes reliably
+	volume       *segments.Volume
+	sessionTable *session.Table // inodes and open files, for the next daemon
+	inodes       *inodeTable
+	handles      *handleTable
+	backingPages *pagedrop.Dropper
+	notify       *notifier // nil until serving starts
 
 	base       context.Context // parent of every request's context; ends with the mount
 	fuseFD     int             // open while any request is in flight
@@ -53,8 +49,9 @@ type fileSystem struct {
 	direct       directLoad
 	bursts       bursts
 	activity     writeActivity
-	guard        Guard  // may be nil
-	loans        *loans // of the device; nil without one
+	guard        Guard          // may be nil
+	seeder       seed.Automatic // may be nil
+	loans        *loans         // of the device; nil without one
 
 	writebackTimeout time.Duration // see the constant writebackTimeout
 	metrics          *metrics.Fuse
@@ -76,35 +73,29 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 	if err != nil {
 		return nil, err
 	}
-	table := opt.Table
-	if table == nil {
-		if table, err = session.NewTable(); err != nil {
-			return nil, err
-		}
-	}
-	inodes := newInodeTable(root, table, opt.Keeper)
+	inodes := newInodeTable(root, opt.Table, opt.Keeper)
 	f := &fileSystem{
-		root:             opt.Root,
-		rootDev:          st.Dev,
-		holes:            reportsHoles(opt.Root),
-		volume:           opt.Volume,
-		sessionTable:     table,
-		ownsSessionTable: opt.Table == nil,
-		inodes:           inodes,
-		handles:          newHandleTable(inodes, table),
-		backingPages:     newDropper(opt),
-		base:             ctx,
-		fuseFD:           -1,
-		log:              opt.Log,
-		failureLog:       &rate.Sometimes{First: 10, Interval: time.Second},
-		damageLog:        &rate.Sometimes{Interval: time.Minute},
-		fdLimitLog:       &rate.Sometimes{Interval: time.Minute},
-		cold:             &coldLog{log: opt.Log},
-		ctimes:           newPendingCtimes(),
-		guard:            opt.Guard,
-		metrics:          opt.Metrics,
-		rootAttr:         opt.RootAttr,
-		setRoot:          opt.SetRootAttr,
+		root:         opt.Root,
+		rootDev:      st.Dev,
+		holes:        reportsHoles(opt.Root),
+		volume:       opt.Volume,
+		sessionTable: opt.Table,
+		inodes:       inodes,
+		handles:      newHandleTable(inodes, opt.Table),
+		backingPages: newDropper(opt),
+		base:         ctx,
+		fuseFD:       -1,
+		log:          opt.Log,
+		failureLog:   &rate.Sometimes{First: 10, Interval: time.Second},
+		damageLog:    &rate.Sometimes{Interval: time.Minute},
+		fdLimitLog:   &rate.Sometimes{Interval: time.Minute},
+		cold:         &coldLog{log: opt.Log},
+		ctimes:       newPendingCtimes(),
+		guard:        opt.Guard,
+		seeder:       opt.Seeder,
+		metrics:      opt.Metrics,
+		rootAttr:     opt.RootAttr,
+		setRoot:      opt.SetRootAttr,
 
 		writebackTimeout: cmp.Or(opt.writebackTimeout, writebackTimeout),
 	}
@@ -114,18 +105,10 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 
 // newDropper allows the backing files a quarter of the page cache.
 func newDropper(opt Options) *pagedrop.Dropper {
-	v := cmp.Or(opt.Volume, new(segments.Volume)) // some tests have no volume
-	budget := func() int64 {
-		if v.PageCache == nil {
-			return cmp.Or(opt.backingCache, backingCache)
-		}
-		return v.PageCache() / 4
-	}
-	options := pagedrop.Options{Root: opt.Root, Budget: budget, KeepWrites: v.KeepWrites, WroteBack: v.Pacer.WroteBack}
-	if v.Transfers != nil {
-		options.Consume = v.Transfers.HashWritten
-	}
-	return pagedrop.New(options)
+	return pagedrop.New(pagedrop.Options{
+		Root: opt.Root, Budget: func() int64 { return opt.PageCache() / 4 }, KeepWrites: opt.KeepWrites,
+		WroteBack: opt.Volume.Pacer.WroteBack, Consume: opt.Volume.Transfers.HashWritten,
+	})
 }
 
 // String returns the name of the file system, for go-fuse's messages.
@@ -142,7 +125,6 @@ func (f *fileSystem) Init(*fuse.Server) {}
 func (f *fileSystem) OnUnmount() {
 	f.handles.clear()
 	f.inodes.clear()
-	f.closeSessionTable()
 }
 
 // abandon closes this process's descriptors, and leaves the mount, the session table and the
@@ -151,13 +133,6 @@ func (f *fileSystem) OnUnmount() {
 func (f *fileSystem) abandon() {
 	f.handles.abandon()
 	f.inodes.abandon()
-	f.closeSessionTable()
-}
-
-func (f *fileSystem) closeSessionTable() {
-	if f.ownsSessionTable {
-		_ = f.sessionTable.Close()
-	}
 }
 
 // recordRequest records a request and its duration in the metrics. Handlers defer it with their

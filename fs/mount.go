@@ -56,11 +56,9 @@ func mountFuse(opt Options) (fd int, err error) {
 	if err != nil {
 		return -1, fmt.Errorf("open /dev/fuse: %w%s", err, mountHint(err))
 	}
-	if opt.Opened != nil {
-		if err := opt.Opened(fd); err != nil {
-			_ = unix.Close(fd)
-			return -1, err
-		}
+	if err := opt.Opened(fd); err != nil {
+		_ = unix.Close(fd)
+		return -1, err
 	}
 	if err := attach(fd, opt.FsName, opt.Mountpoint); err != nil {
 		_ = unix.Close(fd)
@@ -115,10 +113,6 @@ func wantedFeatures(opt Options) uint64 {
 // mountOptions returns go-fuse's protocol options. It omits the options that only go-fuse's mount
 // function uses.
 func mountOptions(opt Options) *fuse.MountOptions {
-	var onPanic func(any) fuse.Status // if nil, go-fuse replies with EIO and continues
-	if opt.keepsRequests() {
-		onPanic = crashOnPanic
-	}
 	return &fuse.MountOptions{
 		Name:                     fsType,
 		MaxBackground:            maxBackground,
@@ -130,7 +124,7 @@ func mountOptions(opt Options) *fuse.MountOptions {
 		IDMappedMount:            !opt.noIDMap, // the only way to make go-fuse request CAP_ALLOW_IDMAP
 		ExtraCapabilities:        wantedFeatures(opt),
 		DisabledCapabilities:     unwantedFlags,
-		PanicHandler:             onPanic,
+		PanicHandler:             crashOnPanic,
 		Logger:                   slog.NewLogLogger(opt.Log.Handler(), slog.LevelWarn),
 	}
 }

@@ -4,10 +4,12 @@ package fs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -75,10 +77,9 @@ type mountConfig struct {
 	fs        Options
 	over      bool // mount over the backing directory
 	prepare   func(src string)
-	opened    func(*segments.Volume) // called before the volume is mounted
-	takeover  bool                   // a successor can take the mount over
-	writeback bool                   // enable the write-back cache
-	disk      string                 // location of the backing directory; "" for the default
+	takeover  bool   // a successor can take the mount over
+	writeback bool   // enable the write-back cache
+	disk      string // location of the backing directory; "" for the default
 }
 
 // withWriteback enables the write-back cache.
@@ -105,6 +106,24 @@ func fsyncChild(args []string) error {
 	defer f.Close()
 	return f.Sync()
 }
+
+// complete sets the required functions and the log, unless the test has done so.
+func complete(opt Options) Options {
+	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
+	opt.Alive = func() {}
+	opt.Opened = func(int) error { return nil }
+	opt.DirtyRoom = func() int64 { return math.MaxInt64 }
+	if opt.PageCache == nil {
+		opt.PageCache = pageCacheFor(128 << 20)
+	}
+	if opt.SetRootAttr == nil {
+		opt.SetRootAttr = func(RootAttr) error { return unix.EPERM }
+	}
+	return opt
+}
+
+// pageCacheFor returns the Options.PageCache that allows the backing files a number of bytes.
+func pageCacheFor(backing int64) func() int64 { return func() int64 { return 4 * backing } }
 
 func mountTest(t testing.TB, configure ...func(*mountConfig)) *testMount {
 	t.Helper()
@@ -152,9 +171,6 @@ func (m *testMount) start(cfg mountConfig) {
 	m.volume, err = segments.Open(context.Background(), cfg.options)
 	check(t, err)
 	t.Cleanup(m.close)
-	if cfg.opened != nil {
-		cfg.opened(m.volume)
-	}
 
 	m.reg = prometheus.NewRegistry()
 	cfg.fs.Root, cfg.fs.Volume, cfg.fs.Mountpoint, cfg.fs.Log = m.root, m.volume, m.mnt, log
@@ -168,6 +184,8 @@ func (m *testMount) start(cfg mountConfig) {
 	if cfg.fs.SetRootAttr == nil {
 		cfg.fs.SetRootAttr = func(a RootAttr) error { m.attr.Store(&a); return nil }
 	}
+	m.supervise(&cfg.fs)
+	cfg.fs = complete(cfg.fs)
 	if cfg.takeover {
 		m.enableTakeover(&cfg.fs)
 	}

@@ -19,12 +19,11 @@ import (
 
 // noteNewDirectory is called after a successful MKDIR.
 func (f *fileSystem) noteNewDirectory(in *fuse.InHeader, name string, id uint64) {
-	auto := f.volume.Seeder.Automatic
-	if auto == nil || in.NodeId != fuse.FUSE_ROOT_ID {
+	if f.seeder == nil || in.NodeId != fuse.FUSE_ROOT_ID {
 		return
 	}
 	if n := f.inodes.get(id); n != nil {
-		auto.Created(seed.Entry{Name: name, Handle: n.handle()}, in.Pid)
+		f.seeder.Created(seed.Entry{Name: name, Handle: n.handle()}, in.Pid)
 	}
 }
 
@@ -34,14 +33,14 @@ func (f *fileSystem) seedReplica(cancel <-chan struct{}, in *fuse.InHeader, dir 
 	if name != storefmt.LeaderEpochFile {
 		return false
 	}
-	switch auto := f.volume.Seeder.Automatic; {
-	case auto == nil || isRemoved(dir):
+	switch {
+	case f.seeder == nil || isRemoved(dir):
 	case isReplayed(in.Unique): // if seeding crashed the daemon, a second crash would fail the request
-		auto.Interrupted(dir)
+		f.seeder.Interrupted(dir)
 	default:
 		req := f.request(cancel, in.Pid)
 		defer req.stop()
-		auto.Opening(req, dir, in.Pid)
+		f.seeder.Opening(req, dir, in.Pid)
 	}
 	return isRemoved(dir)
 }

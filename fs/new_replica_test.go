@@ -45,9 +45,7 @@ func TestDirectoryIsReplacedDuringLookup(t *testing.T) {
 		waiting <- dir
 		<-replaced
 	}}
-	m := mountTest(t, func(c *mountConfig) {
-		c.opened = func(v *segments.Volume) { v.Seeder.Automatic = s }
-	})
+	m := mountTest(t, func(c *mountConfig) { c.fs.Seeder = s })
 	checkpoint := filepath.Join(m.mnt, "t-0", storefmt.LeaderEpochFile)
 	check(t, os.Mkdir(filepath.Dir(checkpoint), 0o755))
 	result := make(chan error)
@@ -80,7 +78,7 @@ func TestReplayedLookupOfANewReplica(t *testing.T) {
 	in.Unique |= replayedBit
 	l.takeOver()
 	s := &fakeSeeder{opening: func(segments.Dir) { t.Error("a replayed request waits") }}
-	l.volume.Seeder.Automatic = s
+	l.f.seeder = s
 	var out fuse.EntryOut
 	if code := l.f.Lookup(nil, &in, storefmt.LeaderEpochFile, &out); !code.Ok() || out.NodeId != 0 || s.interrupted != 1 {
 		t.Errorf("in the empty directory: %v, node %d, %d interruptions", code, out.NodeId, s.interrupted)

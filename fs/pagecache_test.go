@@ -22,7 +22,7 @@ func TestDataIsCachedOnce(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			m := mountTest(t, func(c *mountConfig) {
 				c.disk = disktest.Mount(t, disktest.Ext4, disktest.Smallest, "")
-				c.writeback, c.fs.backingCache = writeback, budget
+				c.writeback, c.fs.PageCache = writeback, pageCacheFor(budget)
 			})
 			cached := func(path string) int64 {
 				fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)

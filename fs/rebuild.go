@@ -94,10 +94,8 @@ func (f *fileSystem) rebuildNode(slot session.InodeSlot, in session.Inode, kept 
 // storedNames returns the names of the supervisor's descriptors.
 func (f *fileSystem) storedNames() map[string]bool {
 	names := map[string]bool{}
-	if f.inodes.keeper != nil {
-		for _, name := range f.inodes.keeper.Names() {
-			names[name] = true
-		}
+	for _, name := range f.inodes.keeper.Names() {
+		names[name] = true
 	}
 	return names
 }
@@ -106,9 +104,6 @@ func (f *fileSystem) storedNames() map[string]bool {
 // They are left over if the previous daemon died just after storing them or just before dropping
 // them.
 func (f *fileSystem) dropOrphanedPins() {
-	if f.inodes.keeper == nil {
-		return
-	}
 	kept := map[string]bool{}
 	for n := range f.inodes.pins {
 		kept[unlinkedName(n.id)] = true

@@ -35,10 +35,10 @@ func TestLife(t *testing.T) {
 	check(t, err)
 	volume, err := segments.Open(context.Background(), segments.Options{Root: root, Takeover: true})
 	check(t, err)
-	f, err := newFileSystem(context.Background(), Options{
+	f, err := newFileSystem(context.Background(), complete(Options{
 		Root: root, Volume: volume, Table: memory, Keeper: &keptFDs{fds: map[string]int{}},
 		Log: slog.New(slog.DiscardHandler), Metrics: metrics.New(prometheus.NewRegistry()).Fuse,
-	})
+	}))
 	check(t, err)
 	f.rebuild()
 	_, _ = os.Stdout.WriteString("go\n")

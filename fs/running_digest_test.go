@@ -36,7 +36,7 @@ func TestWritesAreHashedBeforeTheDrop(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, write-back %v", name, writeback), func(t *testing.T) {
 				m := tieredTest(t, func(c *mountConfig) {
 					c.disk = disktest.Mount(t, disktest.Ext4, disktest.Smallest, "")
-					c.writeback, c.fs.backingCache, c.options.Layout = writeback, 1<<20, layout.Kafka
+					c.writeback, c.fs.PageCache, c.options.Layout = writeback, pageCacheFor(1<<20), layout.Kafka
 				})
 				f, err := os.Create(m.path(segmentPath(0)))
 				check(t, err)

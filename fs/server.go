@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/mountinfo"
@@ -36,7 +37,8 @@ type Keeper interface {
 	Names() []string
 }
 
-// Options are the options of [Mount] and [TakeOver].
+// Options are the options of [Mount] and [TakeOver]. A function, pointer or interface is required unless
+// its comment says that it may be nil.
 type Options struct {
 	// Root is a descriptor of the backing directory. It must not use O_PATH, and must be opened
 	// before the mount covers the directory. The caller closes it after the server has stopped.
@@ -52,8 +54,7 @@ type Options struct {
 	ReadAhead int64
 
 	RootAttr RootAttr
-	// SetRootAttr durably stores new attributes of the root. If it is nil, chmod and chown of the
-	// root fail with EPERM.
+	// SetRootAttr durably stores new attributes of the root.
 	SetRootAttr func(RootAttr) error
 
 	// Writeback requests the kernel's write-back cache. [Server.Writeback] reports whether it was
@@ -63,21 +64,31 @@ type Options struct {
 	Guard Guard
 	// MaxDirty limits the mount's dirty pages, in bytes. 0 keeps the kernel's default limit.
 	MaxDirty int64
-	// DirtyRoom returns how many bytes of dirty pages currently fit in memory. Set it if that can
-	// be less than MaxDirty. It is called once a second.
+	// DirtyRoom returns how many bytes of dirty pages currently fit in memory. That can be less
+	// than MaxDirty. It is called once a second.
 	DirtyRoom func() int64
 	// DirtyRoomChanged makes the server call DirtyRoom immediately. It may be nil.
 	DirtyRoomChanged <-chan struct{}
+	// MaxRaisedDirty returns the bytes up to which the mount may raise MaxDirty, given a thread of the
+	// broker or 0. It may be nil, and the limit then never rises.
+	MaxRaisedDirty func(writer uint32) int64
+	// PageCache returns the bytes of memory that the page cache can use.
+	PageCache func() int64
+	// KeepWrites is how long the backup needs the broker's writes in the page cache.
+	KeepWrites time.Duration
 	// LowMemory makes reads that wait for the store use less memory, at the cost of CPU time.
 	LowMemory bool
+	// Seeder is told about the broker's new directories. It may be nil.
+	Seeder seed.Automatic
+
 	// Table is the session table, in which the next daemon finds the inodes and open files. The
-	// caller closes it. If it is nil, the mount ends with this daemon.
+	// caller closes it.
 	Table *session.Table
 	// Keeper stores descriptors for the next daemon. The unanswered requests are stored under the
 	// name "requests", and unlinked inodes under names that begin with "unlinked.".
 	Keeper Keeper
 	// Alive acquires and releases the program's locks on which any request may wait: see
-	// [Server.Alive]. It may be nil if there are no such locks.
+	// [Server.Alive].
 	Alive func()
 	// Fuse is the descriptor of /dev/fuse. Only TakeOver uses it. The server closes it when it
 	// stops.
@@ -92,14 +103,13 @@ type Options struct {
 	Opened func(fuse int) error
 
 	Log     *slog.Logger
-	Metrics *metrics.Fuse
+	Metrics *metrics.Fuse // may be nil
 
 	resend           bool                   // the mount negotiated the resending of requests, which is unused
 	noACLs           bool                   // the mount did not negotiate ACLs
 	noIDMap          bool                   // the mount did not negotiate idmapped mounts
 	noAsyncDirect    bool                   // the mount did not negotiate concurrent direct I/O
 	writebackTimeout time.Duration          // for tests; 0 means the constant writebackTimeout
-	backingCache     int64                  // for tests; 0 means the constant backingCache
 	beforeReply      func(operation uint32) // for tests: called before a reply is written
 
 	receive func(fd int, p []byte) (int, error) // for tests: replaces device.receive
@@ -117,8 +127,7 @@ type Server struct {
 	volume     *segments.Volume
 	limit      dirtyLimit
 	raiser     limitRaiser   // replaces limit.maxBytes once the mount is serving
-	limitPoll  time.Duration // how often limit is checked
-	onAlive    func()        // Options.Alive; may be nil
+	onAlive    func()        // Options.Alive
 	tuned      chan struct{} // closed when limit is set
 	// abandoned is closed when all handlers have returned and the mount is left to the next daemon.
 	abandoned chan struct{}
@@ -155,9 +164,6 @@ func Mount(ctx context.Context, opt Options) (*Server, error) {
 }
 
 func newServer(ctx context.Context, opt *Options) (*Server, error) {
-	if opt.Log == nil {
-		opt.Log = slog.New(slog.DiscardHandler)
-	}
 	point, err := mountinfo.Clean(opt.Mountpoint)
 	if err != nil {
 		return nil, err
@@ -169,13 +175,9 @@ func newServer(ctx context.Context, opt *Options) (*Server, error) {
 		stop()
 		return nil, err
 	}
-	poll := limitPoll
-	if opt.DirtyRoom != nil {
-		poll = headroomPoll
-	}
 	return &Server{
-		mountpoint: point, fs: f, stop: stop, volume: opt.Volume, limitPoll: poll, onAlive: opt.Alive,
-		raiser: newLimitRaiser(f, opt.MaxDirty),
+		mountpoint: point, fs: f, stop: stop, volume: opt.Volume, onAlive: opt.Alive,
+		raiser: newLimitRaiser(f, opt.MaxDirty, opt.MaxRaisedDirty),
 		tuned:  make(chan struct{}), abandoned: make(chan struct{}), done: make(chan struct{}),
 	}, nil
 }
@@ -192,7 +194,6 @@ func (s *Server) prepare(fd int, opt Options, requests func(lock func([]byte)) (
 	}
 	s.device.buffers.lowMemory = opt.LowMemory
 	s.device.saturated = s.fs.direct.writesSaturated
-	s.device.hasSuccessor = !s.fs.ownsSessionTable
 	s.device.requests, err = requests(s.device.buffers.lock)
 	return err
 }
@@ -204,10 +205,8 @@ func (s *Server) startSession(opt Options) error {
 		if missing := wantedFlags &^ offered(request); missing != 0 {
 			opt.Log.Warn("the kernel lacks some FUSE features; the mount works, but is slower", "missing", fmt.Sprintf("%#x", missing))
 		}
-		if opt.Table == nil {
-			return nil
-		}
-		return errors.Join(opt.Table.SetInit(request, reply), s.keepRequests(opt))
+		// Once the supervisor has the request slots, the mount can be taken over at any time.
+		return errors.Join(opt.Table.SetInit(request, reply), opt.Keeper.Put(requestsName, s.device.requests.FD()))
 	})
 }
 
@@ -240,7 +239,7 @@ func (s *Server) finish() {
 			return s.device.InodeNotify(node, attrsOnly, 0)
 		})
 	})
-	background.Go(func() { s.maintainLimit(time.Tick(s.limitPoll)) })
+	background.Go(func() { s.maintainLimit(time.Tick(limitPoll)) })
 	background.Go(s.resizeQueue)
 	background.Go(s.refreshAfterTakeover)
 	if s.fs.sessionTable.Takeovers() > 0 {
@@ -262,9 +261,7 @@ func (s *Server) finish() {
 	if !s.device.silent.Load() {
 		_ = unix.Close(s.device.fd)
 		s.fs.OnUnmount()
-		if s.fs.inodes.keeper != nil {
-			_ = s.fs.inodes.keeper.Drop(requestsName) // an error means that the supervisor is gone
-		}
+		_ = s.fs.inodes.keeper.Drop(requestsName) // an error means that the supervisor is gone
 	}
 }
 
@@ -276,10 +273,8 @@ func (s *Server) tune(opt Options) {
 	own, err := ownMount(s.mountpoint, opt.FsName)
 	if err == nil {
 		s.name = own.Device
-		if opt.Table != nil {
-			if err := opt.Table.SetMount(own.Device, opt.FsName); err != nil {
-				opt.Log.Error("cannot record the mount in the session table; the next daemon will not find the mount", "err", err, alert.Event())
-			}
+		if err := opt.Table.SetMount(own.Device, opt.FsName); err != nil {
+			opt.Log.Error("cannot record the mount in the session table; the next daemon will not find the mount", "err", err, alert.Event())
 		}
 		if s.Writeback() {
 			s.limit = dirtyLimit{own.Device, s.raiser.limit, opt.DirtyRoom, opt.DirtyRoomChanged}
@@ -332,9 +327,9 @@ func (s *Server) Writeback() bool { return s.features&fuse.CAP_WRITEBACK_CACHE !
 func Lockable() bool { return sys.ProbeLock(probeBytes) == nil }
 
 // Failed returns a channel that is closed when the server can no longer read requests although the
-// mount still exists. Err returns the reason. If [Options].Table was set, the server then sends no
-// more replies, not even to requests that it has already read, and leaves them to the next daemon.
-// Done may take a long time in that case, so the caller should exit the process.
+// mount still exists. Err returns the reason. The server then sends no more replies, not even to
+// requests that it has already read, and leaves them to the next daemon. Done may take a long time in
+// that case, so the caller should exit the process.
 func (s *Server) Failed() <-chan struct{} { return s.device.broken }
 
 // Err returns the error that closed the Failed channel. It returns nil while the server is serving,

@@ -79,7 +79,9 @@ func TestUnmountedByOthers(t *testing.T) {
 // Mount refuses a missing mount point, which it names, and a backing path that is not a directory.
 func TestMountFails(t *testing.T) {
 	m := mountTest(t)
-	opt := Options{Root: m.root, Volume: m.volume, FsName: "x", Mountpoint: filepath.Join(m.backingDir, "missing")}
+	opt := m.cfg.fs
+	opt.FsName = "x"
+	opt.Mountpoint = filepath.Join(m.backingDir, "missing")
 	_, err := Mount(t.Context(), opt)
 	wantErrno(t, "missing mount point", err, unix.ENOENT)
 	if err != nil && !strings.Contains(err.Error(), opt.Mountpoint) {

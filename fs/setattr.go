@@ -201,9 +201,6 @@ func (f *fileSystem) changeRoot(fd int, in *fuse.SetAttrIn) error {
 		a.GID = gid
 	}
 	if a != f.rootAttr {
-		if f.setRoot == nil {
-			return unix.EPERM
-		}
 		if err := f.setRoot(a); err != nil {
 			return err
 		}

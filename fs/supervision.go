@@ -13,9 +13,7 @@ import (
 func (s *Server) Alive() {
 	s.fs.inodes.size()
 	s.fs.handles.size()
-	if s.onAlive != nil {
-		s.onAlive()
-	}
+	s.onAlive()
 }
 
 // UsesWritebackCache reports whether a mount uses the kernel's write-back cache. reply is the reply to

@@ -20,7 +20,7 @@ import (
 // daemon had read but not answered. If TakeOver fails, with ErrCannotTakeOver or any other error,
 // nothing has changed for the kernel, and the caller still owns opt.Fuse.
 func TakeOver(ctx context.Context, opt Options) (*Server, error) {
-	if opt.Table == nil || opt.Fuse <= 0 {
+	if opt.Fuse <= 0 {
 		return nil, fmt.Errorf("%w: the previous daemon left no FUSE session", ErrCannotTakeOver)
 	}
 	request, reply := opt.Table.Init()

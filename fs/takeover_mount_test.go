@@ -18,12 +18,16 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
-// enableTakeover gives a mount the table and the keeper that later servers need.
-func (m *testMount) enableTakeover(opt *Options) {
+// supervise gives a mount the table and the keeper that outlive its servers.
+func (m *testMount) supervise(opt *Options) {
 	table, err := session.NewTable()
 	check(m.t, err)
 	m.keeper = &fakeKeeper{kept: map[string]int{}}
 	opt.Table, opt.Keeper = table, m.keeper
+}
+
+// enableTakeover lets a test end a server as a kill would.
+func (m *testMount) enableTakeover(opt *Options) {
 	m.stopper = newStopper(m.t)
 	opt.receive = m.stopper.receive
 	m.suppressed, m.replySuppressed, m.interrupts = new(atomic.Uint32), make(chan struct{}, 1), new(atomic.Int32)
@@ -52,10 +56,12 @@ func (m *testMount) releaseAbandoned() {
 		return
 	}
 	if names := m.keeper.Names(); len(names) > 0 {
-		m.t.Errorf("still kept after the mount: %v; the server ended with %v", names, m.server.Err())
+		m.t.Errorf("still kept after the mount: %v", names)
 	}
 	m.keeper.close()
-	m.stopper.close()
+	if m.cfg.takeover {
+		m.stopper.close()
+	}
 	check(m.t, m.cfg.fs.Table.Close())
 	m.keeper = nil
 }

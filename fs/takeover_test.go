@@ -215,9 +215,9 @@ func TestTakeOverRefused(t *testing.T) {
 		t.Errorf("another first exchange: %v", err)
 	}
 	check(t, opt.Table.SetInit(request, reply))
-	opt.Table = nil
+	opt.Fuse = 0
 	if _, err := TakeOver(t.Context(), opt); !errors.Is(err, ErrCannotTakeOver) {
-		t.Errorf("no table: %v", err)
+		t.Errorf("no connection: %v", err)
 	}
 	m.startSuccessor(fd)
 	if got, err := os.ReadFile(m.path("file")); string(got) != "data" || err != nil {

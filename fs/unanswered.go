@@ -26,23 +26,8 @@ import (
 // requestsName is the name under which the Keeper stores the request slots.
 const requestsName = "requests"
 
-// keepsRequests reports whether the request slots are saved for the next daemon.
-func (o *Options) keepsRequests() bool { return o.Table != nil && o.Keeper != nil }
-
-// keepRequests passes the request slots to the Keeper. From then on, the mount can be taken over at
-// any time.
-func (s *Server) keepRequests(opt Options) error {
-	if !opt.keepsRequests() {
-		return nil
-	}
-	return opt.Keeper.Put(requestsName, s.device.requests.FD())
-}
-
 // inheritRequests takes the request slots from the Keeper.
 func inheritRequests(k Keeper, lock func([]byte)) (*session.Requests, error) {
-	if k == nil {
-		return nil, fmt.Errorf("%w: its in-flight requests were not saved", ErrCannotTakeOver)
-	}
 	fd, ok := k.Take(requestsName)
 	if !ok {
 		return nil, fmt.Errorf("%w: the supervisor does not have its in-flight requests", ErrCannotTakeOver)

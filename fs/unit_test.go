@@ -1,8 +1,6 @@
 package fs
 
 import (
-	"context"
-	"log/slog"
 	"sync"
 	"testing"
 
@@ -14,26 +12,13 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
-// unmounted returns a file system without a mount. The test calls its handlers.
-func unmounted(t *testing.T) *fileSystem {
-	t.Helper()
-	root, err := unix.Open(t.TempDir(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	check(t, err)
-	t.Cleanup(func() { check(t, unix.Close(root)) })
-	ctx, stop := context.WithCancel(context.Background())
-	t.Cleanup(stop)
-	f, err := newFileSystem(ctx, Options{Root: root, Log: slog.New(slog.DiscardHandler)})
-	check(t, err)
-	return f
-}
-
 // newNodes returns an empty table of inodes.
 func newNodes(t *testing.T) *testNodes {
 	t.Helper()
 	m, err := session.NewTable()
 	check(t, err)
 	t.Cleanup(func() { check(t, m.Close()) })
-	return &testNodes{t, newInodeTable(handle.Handle{Type: 1, Bytes: "root"}, m, nil)}
+	return &testNodes{t, newInodeTable(handle.Handle{Type: 1, Bytes: "root"}, m, &fakeKeeper{kept: map[string]int{}})}
 }
 
 type testNodes struct {

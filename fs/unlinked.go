@@ -81,7 +81,7 @@ func (f *fileSystem) storePin(n *node) {
 		return
 	}
 	defer f.inodes.pinMu.Unlock()
-	if p.stored || f.inodes.keeper == nil {
+	if p.stored {
 		return
 	}
 
@@ -119,9 +119,7 @@ func (t *inodeTable) dropPin(n *node) {
 
 // dropStoredPin makes the supervisor close its descriptor for an inode.
 func (t *inodeTable) dropStoredPin(id uint64) {
-	if t.keeper != nil {
-		_ = t.keeper.Drop(unlinkedName(id)) // an error means that the supervisor and its descriptors are gone
-	}
+	_ = t.keeper.Drop(unlinkedName(id)) // an error means that the supervisor and its descriptors are gone
 }
 
 // setPin makes fd the node's pin. ok is false if the node is already pinned or has been dropped.

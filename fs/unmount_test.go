@@ -23,10 +23,10 @@ func TestMountByLink(t *testing.T) {
 	})
 	check(t, m.unmountAlone())
 	m.server.Wait()
-	opt := Options{
-		Root: m.root, Volume: m.volume, FsName: "test-volume", Mountpoint: m.backingDir + "-link",
-		ReadAhead: 1 << 20, RootAttr: RootAttr{Mode: 0o755}, Log: m.server.fs.log, Metrics: m.server.fs.metrics,
-	}
+	m.releaseAbandoned()
+	m.supervise(&m.cfg.fs)
+	opt := m.cfg.fs
+	opt.Mountpoint = m.backingDir + "-link"
 	var err error
 	m.server, err = Mount(t.Context(), opt)
 	check(t, err)

@@ -215,7 +215,7 @@ func TestDirtyLimitIsMaintained(t *testing.T) {
 	const limit = 8 << 20
 	m := mountTest(t, withWriteback, func(c *mountConfig) { c.options.DirtyCap, c.fs.MaxDirty = limit, limit })
 	kept := m.server.limit
-	check(t, dirtyLimit{device: kept.device, maxBytes: 4 * limit}.set())
+	check(t, dirtyLimit{device: kept.device, maxBytes: 4 * limit, headroom: kept.headroom}.set())
 	ticks := make(chan time.Time)
 	stopped := make(chan struct{})
 	go func() {

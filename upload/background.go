@@ -36,19 +36,19 @@ var (
 	ErrStopped = errors.New("uploads and evictions have stopped")
 )
 
-// Options configure the background work of one volume. A field's comment gives the meaning of its
-// zero value where that is special.
+// Options configure the background work of one volume. Every field is required, unless its comment
+// gives the meaning of its zero value.
 type Options struct {
 	Volume *segments.Volume
 	// Store must be decorated with deadlines, which report the progress of its requests, and with
 	// retries for at most [StoreRetryTimeout]. It is used only for uploads; evictions and deletions
 	// use the volume's store.
 	Store *bucket.Bucket
-	// Features returns the store's features that are known so far. If Features is nil or returns
-	// the zero value, every object is read back after its upload.
+	// Features returns the store's features that are known so far. While it returns the zero value,
+	// every object is read back after its upload.
 	Features func() objstore.Features
 	// Away reports whether the store is unreachable, meaning that its circuit breaker is open, and
-	// since when. If Away is nil, the store always counts as reachable.
+	// since when.
 	Away func() (since time.Time, unreachable bool)
 	// VerifyAlways causes every object to be read back, even if the store enforces checksums.
 	VerifyAlways bool
@@ -58,18 +58,20 @@ type Options struct {
 	// StorageClass is the storage class of segment objects. "" selects the bucket's default.
 	StorageClass string
 
-	Concurrency int           // maximum concurrent uploads; 0 means 16
-	BackoffMax  time.Duration // maximum backoff of a partition; 0 means 10 s
+	Concurrency int           // maximum concurrent uploads
+	BackoffMax  time.Duration // maximum backoff of a partition
 	// SegmentTimeout is how long the upload of a segment may wait for the store without progress.
-	// Up to 30 s are added for bytes in network buffers. 0 means 90 s.
+	// Up to 30 s are added for bytes in network buffers.
 	SegmentTimeout time.Duration
 	Bandwidth      int64 // total for all uploads, in bytes per second; 0 or Unlimited for no limit
 
 	Retention   Retention
-	DeleteBatch int // uploads whose objects are deleted in one batch; 0 means 300
+	DeleteBatch int // uploads whose objects are deleted in one batch
 
 	Housekeeping Housekeeping
 
+	// PageCache returns the bytes of memory that the page cache can use.
+	PageCache func() int64
 	// Disk returns the usage of the local disk. If Disk is nil, the file system of the backing
 	// directory is queried.
 	Disk func() (Disk, error)
@@ -79,28 +81,10 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.Away == nil {
-		o.Away = func() (since time.Time, unreachable bool) { return time.Time{}, false }
-	}
-	o.Concurrency = cmp.Or(max(o.Concurrency, 0), 16)
-	o.BackoffMax = cmp.Or(max(o.BackoffMax, 0), 10*time.Second)
-	o.SegmentTimeout = cmp.Or(max(o.SegmentTimeout, 0), 90*time.Second)
-	o.DeleteBatch = cmp.Or(max(o.DeleteBatch, 0), 300)
-	if o.Bandwidth <= 0 {
-		o.Bandwidth = Unlimited
-	}
-	if o.Features == nil {
-		o.Features = func() objstore.Features { return objstore.Features{} }
-	}
-	if o.Retention.For == nil {
-		o.Retention.For = func(string) Rule { return Rule{} }
-	}
+	o.Bandwidth = cmp.Or(max(o.Bandwidth, 0), Unlimited)
 	if o.Disk == nil {
 		v := o.Volume
 		o.Disk = func() (Disk, error) { return diskOf(v.Disk.State) }
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
 	}
 	return o
 }

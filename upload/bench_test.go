@@ -101,10 +101,10 @@ func benchBackground(b *testing.B, s *dirstore.Store, root string) {
 	check(b, err)
 	v, err := segments.Open(b.Context(), segments.Options{Root: fd, Store: bucket.Plain(s), Prefix: "p"})
 	check(b, err)
-	bg := New(Options{
+	bg := New(complete(Options{
 		Volume: v, Store: bucket.Plain(s), ConditionalWrites: true, Retention: keepAll(),
 		Features: func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
-	})
+	}))
 	ctx, cancel := context.WithCancel(b.Context())
 	ended := make(chan error)
 	go func() { ended <- bg.Run(ctx) }()
@@ -153,10 +153,10 @@ func BenchmarkRehydrate(b *testing.B) {
 	v, err := segments.Open(b.Context(), segments.Options{Root: fd, Store: bucket.Plain(s), Prefix: "p"})
 	check(b, err)
 	defer v.Close()
-	bg := New(Options{
+	bg := New(complete(Options{
 		Volume: v, Store: bucket.Plain(s), ConditionalWrites: true, Retention: keepAll(),
 		Features: func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
-	})
+	}))
 	ctx, cancel := context.WithCancel(b.Context())
 	ended := make(chan error)
 	go func() { ended <- bg.Run(ctx) }()

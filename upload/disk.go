@@ -14,9 +14,7 @@ func (b *Background) checkResources() {
 	high := retention.PressurePercent(b.options().Retention.DiskHigh)
 	b.volume.Pacer.SetUsage(disk.Used, disk.Total, err == nil && disk.over(high) > 0)
 
-	if b.volume.PageCache != nil {
-		b.uploader.memory.Store(b.volume.PageCache() / 2)
-	}
+	b.uploader.memory.Store(b.opt.PageCache() / 2)
 }
 
 // paced returns the context for the disk reads of an attempt.

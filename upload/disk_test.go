@@ -39,14 +39,16 @@ func TestUploadsFitIntoMemory(t *testing.T) {
 				}
 				return nil
 			})
+			var pageCache atomic.Int64
+			w.opt.PageCache = pageCache.Load
 			w.fill("a-0", 8)
 			w.open()
 			w.after(time.Second)
 
 			use, err := w.b.volume.Table.Partitions()[0].Segments()[0].File.Usage()
 			w.do(err)
-			w.b.uploader.memory.Store(use.Size * halves / 2)
-			w.after(30 * time.Second) // the first four have ended
+			pageCache.Store(use.Size * halves) // uploads may use half of it
+			w.after(30 * time.Second)          // the first four have ended
 
 			sample, _ := w.b.Flow()
 			if got := w.b.uploader.active(); got != want || (sample.Limit == flow.Memory) != (want < 4) {

@@ -19,10 +19,9 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Housekeeping configures the comparison of the store with the volume's markers. The zero value
-// disables it.
+// Housekeeping configures the comparison of the store with the volume's markers.
 type Housekeeping struct {
-	Store  *bucket.Bucket // used for listings; nil disables housekeeping
+	Store  *bucket.Bucket // used for listings
 	Prefix string         // common prefix of all keys
 
 	Interval       time.Duration // between two passes
@@ -35,7 +34,7 @@ type Housekeeping struct {
 	// IdleTimeout.
 	IdleTimeout time.Duration
 	IdleRate    int
-	Answered    func() int64 // counts the kernel's requests so far; if nil, the mount counts as idle
+	Answered    func() int64 // counts the kernel's requests so far
 
 	Metrics *metrics.Housekeeping // may be nil
 }
@@ -55,9 +54,6 @@ type housekeeper struct {
 }
 
 func (k *housekeeper) run(ctx context.Context) {
-	if k.opt.Store == nil {
-		return
-	}
 	k.opt.Metrics.Missing(k.b.volume.Disk.Housekeeping.Read().Missing)
 	orphans := &share.Deletions{} // shared objects that no volume needs, pending deletion
 	for sleep.For(ctx, k.opt.Interval) {
@@ -127,7 +123,7 @@ func (k *housekeeper) waitForIdle(ctx context.Context, comparison *backing.Compa
 		return true
 	}
 	interval := max(k.opt.SweepInterval, k.opt.VerifyInterval)
-	for k.opt.Answered != nil && k.opt.IdleTimeout > 0 && !elapsed(time.Now(), comparison.Began, interval) {
+	for k.opt.IdleTimeout > 0 && !elapsed(time.Now(), comparison.Began, interval) {
 		before := k.opt.Answered()
 		if !sleep.For(ctx, k.opt.IdleTimeout) {
 			return false

@@ -59,7 +59,7 @@ type sharedLife struct {
 
 func (l *sharedLife) live() {
 	l.tier.Share.Wait = 0
-	l.opt.Retention = Retention{For: func(string) Rule { return Rule{Tiered: true, Age: time.Hour, Size: Unlimited} }}
+	l.opt.Retention.For = func(string) Rule { return Rule{Tiered: true, Age: time.Hour, Size: Unlimited} }
 	l.all = peers(l.world, 3, func(w *world) {
 		w.fill("a-0", sharedSegments)
 		w.checkpoint(map[string]uint64{"a-0": 1000})

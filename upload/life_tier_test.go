@@ -228,7 +228,7 @@ func (m *life) evictByRule(r Rule) {
 		m.b.evictor.changed(context.Background(), m.v.Table.Partitions())
 		return nil
 	})
-	m.b.opt.Retention = keepAll()
+	m.b.opt.Retention.For = keepAll().For
 }
 
 // tierOut evicts every evictable segment.

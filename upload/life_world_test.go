@@ -219,11 +219,11 @@ func (m *life) start() {
 		Root: m.root, Store: bucket.Plain(m.store), Cache: m.cache, Prefix: "p", DeleteGrace: lifeGrace, Log: bugtest.Fatal(log), Step: m.step, Layout: "kafka",
 	})
 	m.must("start", err)
-	m.b = New(Options{
+	m.b = New(complete(Options{
 		Volume: m.v, Store: bucket.Plain(m.store), Log: log, Retention: keepAll(), ConditionalWrites: true,
 		Features: func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
 		Disk:     func() (Disk, error) { return Disk{Used: 1, Total: 100}, nil },
-	})
+	}))
 	m.tolerate("claim", m.v.Owner.Check(context.Background()))
 }
 

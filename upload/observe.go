@@ -17,9 +17,6 @@ const firstObservation = time.Minute
 // reachable. After a failure, Status continues to report the previous results.
 func (b *Background) observe(ctx context.Context, subject string, timeout time.Duration, pass func(context.Context) error) {
 	opt := b.opt.Housekeeping
-	if opt.Store == nil {
-		return
-	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	for wait := min(opt.Interval, firstObservation); sleep.For(ctx, wait); wait = opt.Interval {
 		if _, unreachable := b.opt.Away(); unreachable || b.volume.Owner.Err() != nil {

@@ -44,9 +44,9 @@ func seeded(tb testing.TB, partitions, perPartition int) *passes {
 	w.do(err)
 	tb.Cleanup(func() { _ = w.v.Close() })
 	w.do(w.v.Owner.Check(tb.Context()))
-	w.b = New(Options{Volume: w.v, Store: bucket.Plain(w.store), Retention: Retention{For: func(string) Rule {
+	w.b = New(complete(Options{Volume: w.v, Store: bucket.Plain(w.store), Retention: Retention{For: func(string) Rule {
 		return Rule{Tiered: true, Age: time.Hour, Size: 1 << 30}
-	}}})
+	}}}))
 	w.watch = w.v.Table.Watch()
 	tb.Cleanup(w.watch.Close)
 	return w

@@ -15,9 +15,9 @@ import (
 // Retention configures which segments stay local.
 type Retention struct {
 	// For returns the rule for a topic, given the broker's name of the topic. It is called often
-	// and from several goroutines. If For is nil, nothing is tiered.
+	// and from several goroutines.
 	For func(topic string) Rule
-	// ForPartition, if it is not nil, adjusts the result of For for one partition. known is false
+	// ForPartition adjusts the result of For for one partition. known is false
 	// while the broker's own settings of the topic are awaited. Only disk pressure and an explicit
 	// request then evict the partition's segments.
 	ForPartition func(p *segments.Partition, rule Rule) (adjusted Rule, known bool)
@@ -25,7 +25,7 @@ type Retention struct {
 	// topics are evicted until at most DiskLow percent is in use. A DiskHigh of 0 or above 99
 	// disables this.
 	DiskHigh, DiskLow int
-	// Risk, if it is not nil, returns a reason such as [ReasonAtRisk] or [ReasonInDoubt] for a topic
+	// Risk returns a reason such as [ReasonAtRisk] or [ReasonInDoubt] for a topic
 	// whose copy in the store cannot be relied on, and "" otherwise. It restricts every eviction, also
 	// by [Background.EvictNow]. It is called often and from several goroutines.
 	Risk func(topic string) layout.Reason
@@ -54,7 +54,7 @@ func (b *Background) rule(p *segments.Partition) (rule Rule, keeps layout.Reason
 	r := &b.opt.Retention
 	rule = r.For(p.Name().Topic)
 	known := true
-	if r.ForPartition != nil && rule.Tiered {
+	if rule.Tiered {
 		rule, known = r.ForPartition(p, rule)
 	}
 

@@ -19,11 +19,7 @@ const (
 
 // riskReason returns the risk that prevents evictions in a partition now, or "".
 func (b *Background) riskReason(p *segments.Partition) layout.Reason {
-	risk := b.opt.Retention.Risk
-	if risk == nil {
-		return ""
-	}
-	why := risk(p.Name().Topic)
+	why := b.opt.Retention.Risk(p.Name().Topic)
 	if why == ReasonInDoubt && b.evictor.underPressure.Load() {
 		return ""
 	}

@@ -29,7 +29,7 @@ func TestUnstored(t *testing.T) {
 		active := written(logName("quiet-0", 0), 48*time.Hour)
 		w.openVolume()
 		w.opt.Volume = w.v
-		if got, want := unstoredOf(New(w.opt)), (unstoredSegment{sealed, "orders-0", false}); got != want {
+		if got, want := unstoredOf(New(complete(w.opt))), (unstoredSegment{sealed, "orders-0", false}); got != want {
 			t.Errorf("before the uploads: got %+v, want %+v", got, want)
 		}
 		w.run()

@@ -182,7 +182,7 @@ func (w *world) openVolume() {
 func (w *world) run() {
 	w.opt.Volume = w.v
 	w.opt.Log = alert.Watch(slog.New(slog.NewTextHandler(&w.logs, nil)))
-	w.b = New(w.opt)
+	w.b = New(complete(w.opt))
 	ctx, cancel := context.WithCancel(context.Background())
 	w.stop, w.ended = cancel, make(chan struct{})
 	go func() {

@@ -48,7 +48,8 @@ func diagnoseName(ctx context.Context, c *config.Config, store *bucket.Bucket, d
 		Root: dir.FD, Store: store, Location: backing.Location{Prefix: c.Store.Prefix},
 		Name: c.Store.Volume, TakeOwnership: c.Store.TakeOwnership,
 	}
-	if err := ownership.CheckName(ctx, o, c.Mount.Mountpoint); err != nil {
+	o.Mountpoint = c.Mount.Mountpoint
+	if err := ownership.CheckName(ctx, o); err != nil {
 		return []Diagnosis{{Finding: "a mount would upload and evict nothing", Fix: human.OneLine(err)}}
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/internal/testutil/uploadtest"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/upload"
@@ -23,7 +24,7 @@ func TestCopiesObeyTheUploadBandwidth(t *testing.T) {
 		store := sim.New(sim.Options{})
 		v := replicatest.New(t, store, "v", 0)
 		v.Start()
-		d := &daemon{conn: &storeconn.Conn{Uploads: bucket.Plain(store)}, background: upload.New(upload.Options{Volume: v.Released, Store: bucket.Plain(store), Bandwidth: bandwidth})}
+		d := &daemon{conn: &storeconn.Conn{Uploads: bucket.Plain(store)}, background: uploadtest.New(upload.Options{Volume: v.Released, Store: bucket.Plain(store), Bandwidth: bandwidth})}
 		d.cfg = config.Default()
 		a := &attachCommands{settings: &liveSettings{initial: d.cfg}, conn: d.conn, uploads: d.uploadStore()}
 		began := time.Now()

@@ -11,26 +11,25 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/replica"
 )
 
-// watchNewReplicas connects automatic seeding to the volume, or a follower if seeding is off. Both
+// watchNewReplicas creates the automatic seeder, or a follower if seeding is off. Both
 // need a connection to Kafka.
 func (d *daemon) watchNewReplicas() {
 	c := d.cfg
 	if c.Kafka.BootstrapServers == "" {
 		return
 	}
-	volume := d.volume
 	o := autoseed.Options{
-		Options:   replica.Options{Volume: volume, Store: d.conn.Checks, Prefix: c.Store.Prefix, SharePrefix: settings.Sharing(c).Prefix},
+		Options:   replica.Options{Volume: d.volume, Store: d.conn.Checks, Prefix: c.Store.Prefix, SharePrefix: settings.Sharing(c).Prefix},
 		Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Timeout: c.Kafka.AutoSeedTimeout.Std(),
 		KeepsLocal: d.keepsLocal, Log: d.log, Metrics: d.metrics.Seeding,
 	}
 	if c.Kafka.AutoSeed {
 		d.autoSeeder = autoseed.New(o)
-		volume.Seeder.Automatic = d.autoSeeder
+		d.seeder = d.autoSeeder
 		d.kafka.Subscribe(func(*clusterstate.State) { d.checkBootstrap() })
 	} else {
 		d.follower = autoseed.NewFollower(o)
-		volume.Seeder.Automatic = d.follower
+		d.seeder = d.follower
 	}
 }
 

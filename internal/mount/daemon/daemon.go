@@ -30,6 +30,7 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/internal/volume/autoseed"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/upload"
@@ -75,6 +76,7 @@ type daemon struct {
 	volume         *segments.Volume
 	autoSeeder     *autoseed.Seeder   // may be nil
 	follower       *autoseed.Follower // may be nil
+	seeder         seed.Automatic     // the one of these two that is set, or nil
 	admin          *admin.Server
 	server         *fs.Server
 	writes         writeMode
@@ -150,7 +152,6 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 	if err := d.openVolume(ctx); err != nil {
 		return nil, err
 	}
-	d.volume.Owner.SetMountpoint(d.cfg.Mount.Mountpoint)
 	d.watchNewReplicas()
 	if err := d.listen(); err != nil {
 		return nil, err
@@ -325,13 +326,16 @@ func (d *daemon) mount(ctx context.Context) error {
 		Keeper:      d.keeper,
 		Alive:       d.checkLiveness,
 		MaxDirty:    d.maxDirty, // ignored by a kernel without such a limit
+		PageCache:   d.pageCache,
+		KeepWrites:  keepWrites(d.cfg),
+		Seeder:      d.seeder,
 		Opened:      func(fuse int) error { return d.keeper.Put(keptFuse, fuse) },
 		Log:         d.log,
 		Metrics:     d.metrics.Fuse,
 	}
 	o.DirtyRoom = d.dirtyLimit()
 	if fs.HasDirtyLimit() {
-		d.volume.MaxRaisedDirty = maxRaisedDirty(o.DirtyRoom, d.memory.watcher.LimitOf)
+		o.MaxRaisedDirty = maxRaisedDirty(o.DirtyRoom, d.memory.watcher.LimitOf)
 	}
 	o.DirtyRoomChanged = d.memory.changed
 	o.LowMemory = settings.IsLowMemory(d.memory.atStart)

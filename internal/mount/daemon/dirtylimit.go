@@ -32,7 +32,7 @@ func brokerDirtyLimit(broker *layout.Broker) int64 {
 // maxRaisedCap replaces maxDirtyCap on a mount with many active partitions.
 const maxRaisedCap = 1 << 30
 
-// maxRaisedDirty returns [segments.Volume.MaxRaisedDirty]. current is the result of dirtyLimit. The
+// maxRaisedDirty returns [fs.Options.MaxRaisedDirty]. current is the result of dirtyLimit. The
 // kernel charges dirty pages to the writer's cgroup, which need not be the daemon's.
 func maxRaisedDirty(current func() int64, limitOf func(thread uint32) (cgroup.MemoryLimit, error)) func(uint32) int64 {
 	var broker *cgroup.MemoryLimit

@@ -8,22 +8,22 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/mount/settings"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // checkpointDelay covers the time until Kafka's checkpoint shows a record as committed, and a round
 // of the backup.
 const checkpointDelay = 20 * time.Second
 
-// shareDisk gives a volume the pacer of its disk, and the rules for its use of the page cache.
-func (d *daemon) shareDisk(v *segments.Volume) {
-	v.Pacer = d.pacers.backing
-	v.PageCache = func() int64 { return settings.PageCacheMemory(d.memory.watcher.Limit()) }
-	if d.cfg.Backup.Enabled {
-		// A record that misses one round is read by the next.
-		v.KeepWrites = d.cfg.Backup.Interval.Std() + checkpointDelay
+// keepWrites returns [fs.Options.KeepWrites].
+func keepWrites(c *config.Config) time.Duration {
+	if !c.Backup.Enabled {
+		return 0
 	}
+	return c.Backup.Interval.Std() + checkpointDelay // a record that misses one round is read by the next
 }
+
+// pageCache returns the bytes of memory that the page cache can use.
+func (d *daemon) pageCache() int64 { return settings.PageCacheMemory(d.memory.watcher.Limit()) }
 
 // pacers has one pacer for each disk of a mount.
 type pacers struct {

@@ -131,6 +131,7 @@ func (d *daemon) newBackground() *upload.Background {
 		},
 		DeleteBatch:  c.Retention.DeleteBatchPerPass,
 		Housekeeping: d.housekeeping(),
+		PageCache:    d.pageCache,
 		Log:          d.log,
 		Metrics:      d.metrics.Upload,
 	})

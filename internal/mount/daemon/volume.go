@@ -67,8 +67,6 @@ func (d *daemon) openVolumeDir(ctx context.Context) (*segments.Volume, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.Mount.Source, err)
 	}
-	v.Seeder.Indexes = seed.NewIndexBudget(limited(seed.DefaultIndexMemory, d.memory.atStart/16))
-	d.shareDisk(v)
 	return v, nil
 }
 
@@ -77,6 +75,8 @@ func (d *daemon) volumeOptions() segments.Options {
 	c := d.cfg
 	o := segments.Options{
 		Root:          d.dir.FD,
+		Mountpoint:    c.Mount.Mountpoint,
+		Pacer:         d.pacers.backing,
 		Takeover:      d.takeover,
 		Behind:        true,
 		Starts:        d.table,
@@ -101,6 +101,7 @@ func (d *daemon) volumeOptions() segments.Options {
 		DeletePending: c.Retention.DeletePendingPerPartition,
 		KeepDeleted:   keepDeleted(c),
 		Compaction:    d.rules.Compaction,
+		IndexMemory:   limited(seed.DefaultIndexMemory, d.memory.atStart/16),
 		Clock:         d.clock,
 		Log:           d.log,
 		Metrics:       d.metrics.Tier,

@@ -68,7 +68,7 @@ var problemCases = map[string]struct {
 		`disk replacement|kafka.bootstrap_servers = "localhost:9092,kafka-2:9092"`},
 	"objects-missing": {func(s *status.Status) { s.Missing, s.MissingFirst = 2, "orders-0/7" },
 		"2 objects|orders-0/7|older versions|tierfs check /var/lib/kafka"},
-	"partition-fenced": {func(s *status.Status) { s.NotEvictableBytes["fenced"] = 0 }, ".fenced.|tierfs check /var/lib/kafka"},
+	"partition-fenced": {func(s *status.Status) { s.Fenced = []string{"0.fenced.0"} }, ".fenced.|tierfs check /var/lib/kafka"},
 	"cluster-id-shared": {func(s *status.Status) { s.Kafka = &status.KafkaConnection{Captured: now, OtherCluster: "staging:9092"} },
 		"staging:9092|new id"},
 	"segments-set-aside": {func(s *status.Status) { s.SetAside = []string{"a-0/tierfs-gaps/7-9"} },

@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/internal/testutil/uploadtest"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/upload"
 )
@@ -25,7 +26,7 @@ func TestTiered(t *testing.T) {
 	w := &world{T: t, store: sim.New(sim.Options{})}
 	v := replicatest.New(t, w.store, "v", 2)
 	v.Start()
-	manifests := upload.New(upload.Options{Volume: v.Released, Store: bucket.Plain(w.store)}).Manifests(time.Hour)
+	manifests := uploadtest.New(upload.Options{Volume: v.Released, Store: bucket.Plain(w.store)}).Manifests(time.Hour)
 	b := backup.New(backup.Options{
 		Volume: &backup.Tiered{Volume: v.Volume, Root: v.Root, Prefix: replicatest.Prefix, Manifests: manifests, ManifestTimeout: time.Hour},
 		Store:  bucket.Plain(w.store), Interval: interval,

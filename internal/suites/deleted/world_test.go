@@ -28,6 +28,7 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/testutil/clocktest"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/internal/testutil/uploadtest"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -263,7 +264,7 @@ func (b *broker) mount() {
 		housekeeping.IdleTimeout = 10 * time.Second
 		housekeeping.Answered = func() int64 { return time.Now().UnixMilli() }
 	}
-	b.loops = upload.New(upload.Options{
+	b.loops = uploadtest.New(upload.Options{
 		Volume: b.volume, Store: store, Housekeeping: housekeeping,
 		Retention: upload.Retention{For: func(string) upload.Rule { return upload.Rule{Tiered: true} }}, // evicts at once
 		Disk:      func() (upload.Disk, error) { return upload.Disk{Used: 1, Total: 1 << 30}, nil },

@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/testutil/clocktest"
+	"github.com/tierfs/tierfs/internal/testutil/uploadtest"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -162,7 +163,7 @@ func (b *broker) start() {
 	if b.evicts {
 		rule.Age = time.Minute
 	}
-	b.background = upload.New(upload.Options{
+	b.background = uploadtest.New(upload.Options{
 		Volume: b.volume, Store: b.store(), ConditionalWrites: true, Log: b.w.logger(b.name),
 		Features:  func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
 		Retention: upload.Retention{For: func(string) upload.Rule { return rule }},

@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/testutil/uploadtest"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -154,7 +155,7 @@ func (w *wiretap) Put(ctx context.Context, key string, body objstore.Body, optio
 
 // runUploader runs the real uploader until stop is called.
 func (b *broker) runUploader() (stop func()) {
-	background := upload.New(upload.Options{
+	background := uploadtest.New(upload.Options{
 		Volume: b.Released, Store: b.store,
 		Features: func() objstore.Features { return objstore.Features{EnforcesChecksum: true} },
 		Retention: upload.Retention{For: func(string) upload.Rule {

@@ -29,8 +29,6 @@ type state struct {
 	cloneOf string        // see [backing.Identity]
 	host    *fingerprint  // replaced, never modified
 	saved   backing.Epoch // the content of .tierfs/epoch
-
-	mountpoint string // see Manager.SetMountpoint
 }
 
 // snapshot returns a consistent copy of the state.

@@ -98,6 +98,9 @@ type Options struct {
 	Location      backing.Location // the configured location
 	Name          string           // the configured name of the volume; may be empty
 
+	// Mountpoint is where the volume is mounted. Without it, the Manager does not recognize the volume
+	// of a disk that this one has replaced.
+	Mountpoint string
 	// TakeOwnership lets the mount's first claim displace another instance.
 	TakeOwnership bool
 	// Takeover is set if this process continues the mount of an earlier daemon.

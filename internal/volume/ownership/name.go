@@ -16,14 +16,6 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// SetMountpoint tells the Manager where the volume is mounted. Without that, it does not recognize
-// the volume of a disk that this one has replaced.
-func (m *Manager) SetMountpoint(path string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.state.mountpoint = path
-}
-
 // claimName handles an owner object of another volume with the same name: a disk was replaced and
 // store.volume was kept, or two log directories have the same settings. An operator can give the name
 // to this volume unless the other one is running. The other volume's keys are never reused.
@@ -87,7 +79,7 @@ func (m *Manager) replaces(ctx context.Context, owner storefmt.Owner) (bool, err
 	own := m.snapshot()
 	meta := layout.ParseDescription(m.brokerName())
 	node := kafkaconf.NodeOf(meta)
-	if own.mountpoint == "" || node == "" || own.saved.Claimed {
+	if m.opt.Mountpoint == "" || node == "" || own.saved.Claimed {
 		return false, nil
 	}
 	s, err := summary.Read(ctx, m.opt.Store, objstore.Info{Key: summary.Key(m.opt.Location.Prefix, m.name)})
@@ -97,7 +89,7 @@ func (m *Manager) replaces(ctx context.Context, owner storefmt.Owner) (bool, err
 	if err != nil {
 		return false, err
 	}
-	samePlace := s.Cluster == meta["cluster.id"] && s.Node == node && s.Mountpoint == own.mountpoint
+	samePlace := s.Cluster == meta["cluster.id"] && s.Node == node && s.Mountpoint == m.opt.Mountpoint
 	copied := s.Directory != "" && s.Directory == meta["directory.id"]
 	if s.VolumeID != owner.Volume || !samePlace || copied {
 		return false, nil

@@ -50,7 +50,7 @@ func TestNameOfReplacedDisk(t *testing.T) {
 			}))
 			m.name = old.name
 			m.opt.TakeOwnership = true // the setting is not enough
-			m.SetMountpoint(tc.mountpoint)
+			m.opt.Mountpoint = tc.mountpoint
 			must(t, durable.WriteFile(m.opt.Root, storefmt.MetaFile, []byte(tc.meta), 0o600))
 			if err := m.Check(ctx); !errors.Is(err, backing.ErrNameTaken) {
 				t.Fatalf("%s: %v", name, err)

@@ -35,8 +35,8 @@ func savedIdentity(root int, name string) (id backing.Identity, epoch backing.Ep
 
 // CheckName returns the [ErrNotOwner] that the next mount of a backing directory would get because
 // another volume has its name, or the store's error. It claims nothing, and uses only the options Root,
-// Store, Location, Name and TakeOwnership.
-func CheckName(ctx context.Context, opt Options, mountpoint string) error {
+// Store, Location, Name, Mountpoint and TakeOwnership.
+func CheckName(ctx context.Context, opt Options) error {
 	id, epoch, err := savedIdentity(opt.Root, opt.Name)
 	if err != nil || id.Name == "" {
 		return nil // CheckIdentity reports the error, and a generated name is unique
@@ -45,7 +45,6 @@ func CheckName(ctx context.Context, opt Options, mountpoint string) error {
 	m := withoutIdentity(opt)
 	m.name = id.Name
 	m.state.saved = epoch
-	m.state.mountpoint = mountpoint
 	owner, err := m.readOwner(ctx, m.OwnerKey())
 	if err != nil || owner.Volume == id.ID || owner.Volume == id.CloneOf {
 		return ignoreNotFound(err)

@@ -51,6 +51,8 @@ type SeederOptions struct {
 	HasCache  bool   // set if the Reader has a chunk cache
 	Prefix    string // the prefix of the volume's keys
 	Log       *slog.Logger
+
+	IndexMemory int64 // bytes for the index files that are being built
 }
 
 // A Seeder adds partitions whose segments are already in the store to an open volume. Its methods
@@ -60,16 +62,13 @@ type Seeder struct {
 	syncs  groupSync
 	seeded atomic.Int64 // see SeededBytes
 
-	// Automatic is told about the broker's new directories. It may be nil, and must not change once
-	// the volume is mounted.
-	Automatic Automatic
-	// Indexes may be replaced before the Seeder is first used.
+	// Indexes is the budget of SeederOptions.IndexMemory.
 	Indexes *IndexBudget
 }
 
 // NewSeeder returns the Seeder of a volume.
 func NewSeeder(opt SeederOptions) *Seeder {
-	return &Seeder{opt: opt, syncs: groupSync{fd: opt.Disk.State}, Indexes: NewIndexBudget(DefaultIndexMemory)}
+	return &Seeder{opt: opt, syncs: groupSync{fd: opt.Disk.State}, Indexes: NewIndexBudget(opt.IndexMemory)}
 }
 
 // SeededBytes returns the size of the other replicas' segments that this process has seeded.

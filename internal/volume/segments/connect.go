@@ -1,6 +1,7 @@
 package segments
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync/atomic"
@@ -27,7 +28,7 @@ func newVolume(opt Options) *Volume {
 		StoreCheck: new(StoreCheck), Startups: new(Startups), Repairer: new(Repairer), Renewer: new(Renewer), Sweeper: new(Sweeper),
 		markers: new(markerSteps), references: new(referenceFinder), compaction: new(compactionTracker),
 		owned: new(ownedVolume), seeded: new(seededVolume), deletedTopics: new(deletedTopics), Removals: newRemovals(),
-		Stamps: new(Stamps), Damage: new(Damage), Pacer: diskpace.New(nil), opt: opt, log: opt.Log,
+		Stamps: new(Stamps), Damage: new(Damage), Pacer: cmp.Or(opt.Pacer, diskpace.New(nil)), opt: opt, log: opt.Log,
 	}
 	cold := coldread.Options{
 		Cache: opt.Cache, Rules: v.Table.Broker, Root: opt.Root, Startups: opt.Starts, Log: opt.Log,
@@ -61,6 +62,7 @@ func (v *Volume) createStoreParts() {
 	v.Seeder = seed.NewSeeder(seed.SeederOptions{
 		Table: v.seeded, Tracker: v.Tracker, Disk: v.Disk, Registry: v.registry, Owner: v.Owner, Member: v.Member,
 		Deletions: v.Deletions, Reader: v.reader, HasCache: opt.Cache != nil, Prefix: opt.Prefix, Log: v.log,
+		IndexMemory: cmp.Or(opt.IndexMemory, seed.DefaultIndexMemory),
 	})
 	v.Collector = v.newCollector()
 }

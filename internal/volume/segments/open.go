@@ -97,7 +97,7 @@ func (v *Volume) ownershipOptions() ownership.Options {
 	return ownership.Options{
 		Root: v.Disk.Root, StateDir: v.Disk.State, Volume: v.owned, Registry: v.registry,
 		Store: v.opt.Store, Unconditional: v.opt.Unconditional, Location: location, Name: v.opt.Name,
-		TakeOwnership: v.opt.TakeOwnership, Takeover: v.opt.Takeover, Clock: v.Clock,
+		TakeOwnership: v.opt.TakeOwnership, Takeover: v.opt.Takeover, Mountpoint: v.opt.Mountpoint, Clock: v.Clock,
 		Step: v.Disk.Step, Point: v.Disk.Point, Log: v.log,
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/base/clock"
+	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/membership"
@@ -22,6 +23,10 @@ type Options struct {
 	// Root is a descriptor of the backing directory, opened before a mount covers the directory. It
 	// belongs to the caller, and must stay open as long as the volume is.
 	Root int
+	// Mountpoint is where the volume is mounted; see [ownership.Options].
+	Mountpoint string
+	// Pacer makes background work yield to the broker on the volume's disk. If it is nil, the volume has its own.
+	Pacer *diskpace.Pacer
 	// Layout is a fixed layout. If it is empty, the layout is detected when the broker's files
 	// appear.
 	Layout layout.Kind
@@ -127,6 +132,10 @@ type Options struct {
 	// is unknown. The function is called often, with the segment table's lock held, and must not
 	// block. If it is nil, compacted partitions are not tiered. See [Partition.ApplyCompaction].
 	Compaction func(topic, topicID string) retention.Compaction
+
+	// IndexMemory limits the bytes of index files that seeding and attaching have in memory. 0 selects
+	// [seed.DefaultIndexMemory].
+	IndexMemory int64
 
 	// Clock dates what the volume stores, and decides when it expires. It may be nil.
 	Clock *clock.Clock

@@ -2,7 +2,6 @@ package segments
 
 import (
 	"log/slog"
-	"time"
 
 	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
@@ -38,6 +37,7 @@ type Volume struct {
 
 	// These parts are in packages of their own.
 	Clock     *clock.Clock // may be nil
+	Pacer     *diskpace.Pacer
 	Disk      *disk.Disk
 	Owner     *ownership.Manager
 	Member    *membership.Member
@@ -48,14 +48,6 @@ type Volume struct {
 	Removals  *Removals
 	Seeder    *seed.Seeder
 	Tracker   *seed.Tracker
-
-	// A mount may replace these fields before it uses the volume.
-	Pacer      *diskpace.Pacer // of the disk
-	PageCache  func() int64    // returns the bytes of memory that the page cache can use; may be nil
-	KeepWrites time.Duration   // how long the backup needs the broker's writes in the page cache
-	// MaxRaisedDirty returns the bytes up to which the mount may raise its limit on dirty pages, given
-	// a thread of the broker or 0. If it is nil, the limit never rises.
-	MaxRaisedDirty func(writer uint32) int64
 
 	registry      *backing.Registry
 	tables        *remote.Tables
