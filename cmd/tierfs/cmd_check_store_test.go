@@ -145,10 +145,11 @@ func TestDrillOfNoStore(t *testing.T) {
 	wantDrill(t, "--from fs:"+empty, 1, "has no volume under the prefix")
 	wantDrill(t, "--from fs:"+empty+"/typo", 1, "correct the path")
 	wantDrill(t, "--from s4://bucket", 2, "s4")
-	for _, flag := range []string{"--all", "--repair", "--take-ownership", "--layout=kafka", "--store-share=off", "--cache-size=1GiB"} {
+	for _, flag := range []string{"--all", "--repair", "--take-ownership", "--layout=kafka", "--store-share=off"} {
 		name, _, _ := strings.Cut(flag, "=")
 		wantDrill(t, "--from fs:"+empty+" "+flag, 2, name+" cannot be used")
 	}
+	wantDrill(t, "--from fs:"+empty+" --cache-size=1GiB", 2, "that setting has no effect on `tierfs check`")
 	for _, args := range []string{"", "--store fs:" + empty, "--from fs:" + empty + " " + empty} {
 		wantDrill(t, args+" --topic orders", 2, "--topic and --cluster need --from STORE without DIR")
 	}

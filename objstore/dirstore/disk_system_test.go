@@ -42,7 +42,7 @@ func TestFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	err := s.Put(t.Context(), "new", objstore.BytesBody(make([]byte, 64<<10)), objstore.PutOptions{})
+	_, err := s.Put(t.Context(), "new", objstore.BytesBody(make([]byte, 64<<10)), objstore.PutOptions{})
 	if !errors.Is(err, objstore.ErrFull) {
 		t.Errorf("got %v", err)
 	}
