@@ -59,9 +59,9 @@ type Segment struct {
 	// KeptLabel is the display text for Kept, and may change between versions.
 	KeptLabel string `json:"kept_label,omitempty"`
 	// Object is the key of the segment's object in the store.
-	Object string `json:"object,omitempty"`
-	Stored int64  `json:"stored_size,omitempty"` // bytes of that object
-	Odd    string `json:"odd,omitempty"`         // how the segment failed verification, if it did
+	Object  string `json:"object,omitempty"`
+	Stored  int64  `json:"stored_size,omitempty"` // bytes of that object
+	Anomaly string `json:"odd,omitempty"`         // how the segment failed verification, if it did
 }
 
 // Stayed counts the segments that a request left unchanged for a given reason.
@@ -92,7 +92,7 @@ type Line struct {
 	Evicted    *EvictResult     `json:"evicted,omitempty"`
 	Checked    *CheckResult     `json:"checked,omitempty"`
 	Rehydrated *RehydrateResult `json:"rehydrated,omitempty"`
-	Planted    *SeedResult      `json:"planted,omitempty"`
+	Seeded     *SeedResult      `json:"planted,omitempty"`
 	Warmed     *WarmResult      `json:"warmed,omitempty"`
 	Attached   *AttachResult    `json:"attached,omitempty"`
 	Error      string           `json:"error,omitempty"`

@@ -110,7 +110,7 @@ func start(t *testing.T, f *fake, change func(*Options)) (*Server, *Client) {
 // The client's calls reach the daemon with their arguments, and results and ErrNotFound
 // come back.
 func TestCommands(t *testing.T) {
-	f := &fake{status: status.Status{PID: 7, Writes: "through", Holder: status.Supervisor{Kind: "none"}, Segments: map[string]int64{"remote": 3}}}
+	f := &fake{status: status.Status{PID: 7, Writes: "through", Supervisor: status.Supervisor{Kind: "none"}, Segments: map[string]int64{"remote": 3}}}
 	_, c := start(t, f, nil)
 	ctx := t.Context()
 	t.Run("status", func(t *testing.T) {
@@ -181,7 +181,7 @@ func TestUpgrade(t *testing.T) {
 // The JSON of /api/status keeps the field names that scripts use.
 func TestStatusFields(t *testing.T) {
 	f := &fake{status: status.Status{
-		PID: 7, Holder: status.Supervisor{Kind: "none"}, Writes: "through", Volume: volume, Owner: true, Store: status.Store{Backend: "fs", Reachable: true},
+		PID: 7, Supervisor: status.Supervisor{Kind: "none"}, Writes: "through", Volume: volume, Owner: true, Store: status.Store{Backend: "fs", Reachable: true},
 		Segments: map[string]int64{"active": 1}, Bytes: map[string]int64{"local": 2}, UploadLagBytes: 3,
 	}}
 	s, _ := start(t, f, func(o *Options) { o.Listen = "127.0.0.1:0" })

@@ -152,8 +152,8 @@ func (c *Client) Unmount(ctx context.Context) (result UnmountResult, err error) 
 		return result, err
 	}
 	pids := []int{s.PID}
-	if s.Holder.Kind == "process" {
-		pids = append(pids, s.Holder.PID)
+	if s.Supervisor.Kind == "process" {
+		pids = append(pids, s.Supervisor.PID)
 	}
 	var ends []int
 	for _, pid := range pids {

@@ -35,8 +35,8 @@ type Daemon interface {
 	// WarmCache loads evicted segments into the chunk cache. Its result is valid with an error too.
 	WarmCache(ctx context.Context, what CacheRequest, progress func(Progress)) (WarmResult, error)
 
-	// Plant seeds replicas from the partitions of other brokers. Its progress counts segments.
-	Plant(ctx context.Context, what SeedRequest, progress func(Progress)) (SeedResult, error)
+	// Seed seeds replicas from the partitions of other brokers. Its progress counts segments.
+	Seed(ctx context.Context, what SeedRequest, progress func(Progress)) (SeedResult, error)
 	// PrepareAttach builds the partition directories of an attach plan. Its progress counts segments.
 	PrepareAttach(ctx context.Context, what AttachRequest, progress func(Progress)) (AttachResult, error)
 	// DiscardAttach removes those of the directories that the broker has not opened.

@@ -40,7 +40,7 @@ func TestPageLayout(t *testing.T) {
 	addresses := []string{"kafka-1.eu-west.example:9092", "kafka-2.eu-west.example:9092", "10.200.100.103:9092", "s3://kafka-archive/eu-west"}
 	plain := status.Status{
 		Mountpoint: "/var/lib/kafka", Layout: "kafka", Store: status.Store{Location: addresses[3]},
-		Problems: []status.Problem{{Code: "kafka-connection", Problem: "tierfs cannot read from " + addresses[0], Cure: "run `tierfs probe " + addresses[3] + "`"}},
+		Problems: []status.Problem{{Code: "kafka-connection", Problem: "tierfs cannot read from " + addresses[0], Fix: "run `tierfs probe " + addresses[3] + "`"}},
 		Cache:    status.Cache{Hits: 999, Misses: 1, ReadBytes: 100 << 20, HitBytes: 25 << 20},
 		Kafka:    &status.KafkaConnection{Captured: time.Now(), BootstrapServers: strings.Join(addresses[:3], ",")},
 	}

@@ -41,9 +41,9 @@ func startPage(t *testing.T) *Server {
 		Mountpoint: "/" + markup, VolumeName: markup, Layout: markup, Version: markup, Store: status.Store{Location: markup},
 		Hostname: "kafka-3.example", BrokerID: "3",
 		Problems: []status.Problem{
-			{Code: "paused", Severity: status.SeverityWarning, Problem: markup + " `" + markup + "`", Cure: markup, Detail: markup},
-			{Code: "quarantined", Severity: status.SeverityError, Problem: "a segment is missing", Cure: "`tierfs check` lists the segments"},
-			{Code: "disk-high", Severity: status.SeverityWarning, Problem: "tierfs cannot evict", Cure: "cache.size is too large"},
+			{Code: "paused", Severity: status.SeverityWarning, Problem: markup + " `" + markup + "`", Fix: markup, Detail: markup},
+			{Code: "quarantined", Severity: status.SeverityError, Problem: "a segment is missing", Fix: "`tierfs check` lists the segments"},
+			{Code: "disk-high", Severity: status.SeverityWarning, Problem: "tierfs cannot evict", Fix: "cache.size is too large"},
 		},
 		Topics: []status.Topic{{Name: markup, Partitions: 1, LocalBytes: 1 << 20, LocalLogBytes: 1 << 20, RemoteBytes: 1 << 30, Why: markup, Rule: markup}},
 		Cost:   &status.Cost{Currency: markup, StorageMonth: 123456.78},

@@ -49,8 +49,8 @@ var (
 		serve: withProgress(Daemon.Rehydrate),
 	}
 	seedRoute = streamRoute[SeedRequest, SeedResult]{
-		path: "/plant", result: func(l *Line) **SeedResult { return &l.Planted },
-		serve: withProgress(Daemon.Plant),
+		path: "/plant", result: func(l *Line) **SeedResult { return &l.Seeded },
+		serve: withProgress(Daemon.Seed),
 	}
 	prepareAttachRoute = streamRoute[AttachRequest, AttachResult]{
 		path: "/attach/prepare", result: func(l *Line) **AttachResult { return &l.Attached },

@@ -33,7 +33,7 @@ func (*canned) Rehydrate(context.Context, RehydrateRequest, func(Progress)) (Reh
 	return RehydrateResult{Segments: 1}, errFailed
 }
 
-func (*canned) Plant(context.Context, SeedRequest, func(Progress)) (SeedResult, error) {
+func (*canned) Seed(context.Context, SeedRequest, func(Progress)) (SeedResult, error) {
 	return SeedResult{}, nil
 }
 

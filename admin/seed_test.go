@@ -11,7 +11,7 @@ import (
 // fakeSeeder accepts every partition.
 type fakeSeeder struct{ fake }
 
-func (*fakeSeeder) Plant(_ context.Context, request SeedRequest, _ func(Progress)) (SeedResult, error) {
+func (*fakeSeeder) Seed(_ context.Context, request SeedRequest, _ func(Progress)) (SeedResult, error) {
 	return SeedResult{Present: request.Partitions}, nil
 }
 

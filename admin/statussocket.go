@@ -128,7 +128,7 @@ func verdict(s status.Status) status.Status {
 	}
 	for _, p := range s.Problems {
 		v.Problems = append(v.Problems, status.Problem{
-			Code: p.Code, Severity: p.Severity, Since: p.Since, Problem: p.Code, Cure: "run `tierfs status` as root for the details",
+			Code: p.Code, Severity: p.Severity, Since: p.Since, Problem: p.Code, Fix: "run `tierfs status` as root for the details",
 		})
 	}
 	return v

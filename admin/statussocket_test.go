@@ -100,7 +100,7 @@ func TestStatusSocketReusesTheStatus(t *testing.T) {
 func TestVerdict(t *testing.T) {
 	const secret = "payroll"
 	f := &fake{status: status.Status{
-		Problems: []status.Problem{{Code: "store-away", Severity: status.SeverityError, Problem: secret, Cure: secret, Detail: secret}},
+		Problems: []status.Problem{{Code: "store-away", Severity: status.SeverityError, Problem: secret, Fix: secret, Detail: secret}},
 		Alerts:   []status.Alert{{Message: secret}}, Store: status.Store{Location: secret}, Topics: []status.Topic{{Name: secret}},
 	}}
 	w := httptest.NewRecorder()

@@ -19,7 +19,7 @@ func withBlockChecksums(f *fixture, key string, size int64) (Object, []byte) {
 	hash := xxh3.Hash128(data).Bytes()
 	raw := s.Marshal(hash)
 	o.Check = func([]byte) (int64, error) { return 0, errors.New("must not be called") }
-	o.Proof = func(context.Context) (BlockChecksums, error) {
+	o.LoadChecksums = func(context.Context) (BlockChecksums, error) {
 		sums, err := segment.ParseBlockChecksums(raw, o.Size, hash)
 		if err != nil {
 			return BlockChecksums{}, err
@@ -62,18 +62,18 @@ func testBlockChecksumsFailToLoad(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := withBlockChecksums(f, "k", 1<<20)
 	unreachable := errors.New("unreachable")
-	whole := o.Proof
-	o.Proof = func(context.Context) (BlockChecksums, error) { return BlockChecksums{}, unreachable }
+	whole := o.LoadChecksums
+	o.LoadChecksums = func(context.Context) (BlockChecksums, error) { return BlockChecksums{}, unreachable }
 	if err := f.tryRead(o, data, 100, 1000); !errors.Is(err, unreachable) {
 		t.Fatalf("%v", err)
 	}
-	o.Proof = func(context.Context) (BlockChecksums, error) { return BlockChecksums{}, nil }
+	o.LoadChecksums = func(context.Context) (BlockChecksums, error) { return BlockChecksums{}, nil }
 	if err := f.tryRead(o, data, 100, 1000); err == nil {
 		t.Fatal("read without verification")
 	}
 	if gets := f.store.reset(); len(gets) > 0 {
 		t.Fatalf("%v", gets)
 	}
-	o.Proof = whole
+	o.LoadChecksums = whole
 	f.read(o, data, 100, 1000)
 }

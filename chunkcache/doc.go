@@ -7,7 +7,7 @@
 //     or another object's data.
 //   - Data from the store is served only after Object.Check has accepted the whole batches that
 //     contain it. Data from the disk is served only after its block checksums have matched. An object
-//     that has Check or Proof is never read without them, even if its index cannot be loaded.
+//     that has Check or LoadChecksums is never read without them, even if its index cannot be loaded.
 //   - A range is fetched once, no matter how many readers wait for it. If a reader stops waiting, a
 //     running fetch continues, and a queued fetch becomes a background fetch, whose queue is
 //     bounded. If a fetch fails, so do the readers that wait for it, and the next reader starts a

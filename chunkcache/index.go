@@ -59,7 +59,7 @@ func (c *Cache) loadTable(obj *object, o Object) *indexCall {
 
 // buildTable returns the table of o. It returns nil and no error if the cache is being closed.
 func (c *Cache) buildTable(h hash, o Object) (*table, error) {
-	if o.Proof != nil {
+	if o.LoadChecksums != nil {
 		return c.checksumTable(h, o)
 	}
 	var index []int64
@@ -90,7 +90,7 @@ func (c *Cache) buildTable(h hash, o Object) (*table, error) {
 // checksumTable returns the table of an object with block checksums. It returns nil and no error if
 // the cache is being closed.
 func (c *Cache) checksumTable(h hash, o Object) (*table, error) {
-	checksums, err := o.Proof(c.ctx)
+	checksums, err := o.LoadChecksums(c.ctx)
 	if c.ctx.Err() != nil {
 		return nil, nil
 	}

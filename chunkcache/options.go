@@ -40,7 +40,7 @@ type Object struct {
 	Get func(ctx context.Context, store objstore.Store, off, n int64) (io.ReadCloser, error)
 	// GetFrom replaces Get for an object whose bytes can be produced only from a batch boundary on.
 	// batch is the last position at or before off that Index has returned, or 0. GetFrom can be
-	// combined with Proof only if all of Proof.Starts are batch boundaries.
+	// combined with LoadChecksums only if all of LoadChecksums.Starts are batch boundaries.
 	GetFrom func(ctx context.Context, store objstore.Store, batch, off, n int64) (io.ReadCloser, error)
 	// Index returns the positions at which batches start, in ascending order. It may omit batches.
 	// With Check, the range between two positions is fetched as a whole, however long it is, and
@@ -52,10 +52,10 @@ type Object struct {
 	// by whole, valid batches. A partial batch at the end is not an error. On error, covered is the
 	// start of the bad batch. Check is called concurrently. If it is nil, nothing is verified.
 	Check func(data []byte) (covered int64, err error)
-	// Proof loads the block checksums of an object that has no reliable checksums of its own, and
+	// LoadChecksums loads the block checksums of an object that has no reliable checksums of its own, and
 	// replaces Index and Check. It may be slow. While it fails, reads of uncached data fail too. If
 	// it is nil, Index and Check are used.
-	Proof func(ctx context.Context) (BlockChecksums, error)
+	LoadChecksums func(ctx context.Context) (BlockChecksums, error)
 	// Cold reports whether the reader must not displace the data of other readers, as the package
 	// documentation explains. It is called only when the result matters, with no lock held, and
 	// must not block. If it is nil, the reader is not cold.

@@ -153,9 +153,9 @@ func (b *Broker) Disqualifies(name string) Reason {
 // of its data directories.
 func (b *Broker) Moving(path string) bool { return b.moving != nil && b.moving(path) }
 
-// SideSuffixes returns the suffixes of a segment's sidecar files, which are uploaded with the .log
+// SidecarSuffixes returns the suffixes of a segment's sidecar files, which are uploaded with the .log
 // file.
-func (b *Broker) SideSuffixes() []string { return b.sidecarSuffixes }
+func (b *Broker) SidecarSuffixes() []string { return b.sidecarSuffixes }
 
 // IndexSuffix returns the suffix of the index file that contains batch positions, or "" if the
 // broker has no index.

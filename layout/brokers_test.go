@@ -30,8 +30,8 @@ func TestEveryBroker(t *testing.T) {
 			if b.Name() == "" || b.Format().String() == "unknown format" {
 				t.Errorf("name %q, format %s", b.Name(), b.Format())
 			}
-			if index := b.IndexSuffix(); index != "" && !slices.Contains(b.SideSuffixes(), index) {
-				t.Errorf("the index %s is not among the sidecar files of a segment: %q", index, b.SideSuffixes())
+			if index := b.IndexSuffix(); index != "" && !slices.Contains(b.SidecarSuffixes(), index) {
+				t.Errorf("the index %s is not among the sidecar files of a segment: %q", index, b.SidecarSuffixes())
 			}
 			if index := b.IndexSuffix(); index != "" && index != ".index" {
 				t.Errorf("`tierfs check` looks for .index files (source.IndexSuffix in internal/recovery/check), not for %s", index)

@@ -120,7 +120,7 @@ func TestGenericConstants(t *testing.T) {
 	if r.Kind() != layout.Generic || r.Format() != segment.Generic || r.IndexSuffix() != "" || r.AnchorSuffix() != "" {
 		t.Error("names")
 	}
-	if len(r.SideSuffixes()) != 0 || r.Disqualifies("00000000000000000042.log.swap") != "" {
+	if len(r.SidecarSuffixes()) != 0 || r.Disqualifies("00000000000000000042.log.swap") != "" {
 		t.Error("wrong sidecar files")
 	}
 	if r.FetchTimeout() != 30*time.Second || r.MaxBlocked(1) != 64 || r.ReadsOneByOne() || r.UsedFirst(layout.Partition{}) || r.FirstFetch() != 64<<10 || r.QuietTime() != time.Minute {

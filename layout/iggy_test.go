@@ -181,7 +181,7 @@ func TestIggyConstants(t *testing.T) {
 	if r.Kind() != layout.Iggy || r.Format() != segment.Iggy || r.IndexSuffix() != ".index" || r.AnchorSuffix() != ".anchor" {
 		t.Error("names")
 	}
-	if !slices.Equal(r.SideSuffixes(), []string{".index"}) || r.Disqualifies("00000000000000000042.log.swap") != "" {
+	if !slices.Equal(r.SidecarSuffixes(), []string{".index"}) || r.Disqualifies("00000000000000000042.log.swap") != "" {
 		t.Error("wrong sidecar files")
 	}
 	if r.FetchTimeout() != 9*time.Second || r.MaxBlocked(2) != 7 || r.MaxBlocked(0) != 1 || r.ReadsOneByOne() || r.UsedFirst(layout.Partition{}) || r.FirstFetch() != 64<<10 || r.QuietTime() != 0 {

@@ -270,7 +270,7 @@ func TestKafkaConstants(t *testing.T) {
 	if r.Kind() != layout.Kafka || r.Format() != segment.Kafka || r.IndexSuffix() != ".index" || r.AnchorSuffix() != "" {
 		t.Error("names")
 	}
-	if !slices.Equal(r.SideSuffixes(), []string{".index", ".timeindex", ".txnindex", ".snapshot"}) {
+	if !slices.Equal(r.SidecarSuffixes(), []string{".index", ".timeindex", ".txnindex", ".snapshot"}) {
 		t.Error("wrong sidecar files")
 	}
 	if r.FetchTimeout() != 20*time.Second || r.MaxBlocked(1) != 4 || r.MaxBlocked(64) != 4 || !r.ReadsOneByOne() || r.FirstFetch() != 2<<20 || r.FirstResponse() != 1<<20 || r.QuietTime() != 0 {

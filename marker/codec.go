@@ -57,7 +57,7 @@ func (r Marker) Marshal() [Size]byte {
 	le.PutUint64(b[offUploadID:], uint64(r.UploadID))
 	copy(b[offLogHash:], r.LogHash[:])
 	le.PutUint64(b[offStoredSize:], uint64(r.StoredSize))
-	le.PutUint64(b[offRefID:], uint64(r.Hold))
+	le.PutUint64(b[offRefID:], uint64(r.RefID))
 	le.PutUint64(b[offChecksum:], checksum(b[:], version))
 	return b
 }
@@ -104,7 +104,7 @@ func Parse(b []byte) (Marker, error) {
 		Incarnation:    Incarnation(b[offIncarnation:offUploadID]),
 		UploadID:       UploadID(le.Uint64(b[offUploadID:])),
 		LogHash:        Digest(b[offLogHash:offChecksum]),
-		Hold:           RefID(le.Uint64(b[offRefID:])),
+		RefID:          RefID(le.Uint64(b[offRefID:])),
 	}
 	err := r.Validate()
 	if version == plainVersion && r.Flags != 0 {

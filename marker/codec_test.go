@@ -64,7 +64,7 @@ func TestGolden(t *testing.T) {
 	flagged := goldenMarker()
 	flagged.Flags = FlagBlockChecksums
 	shared := goldenMarker()
-	shared.Flags, shared.Hold = FlagSidecar|FlagShared, 0x8899aabbccddeeff
+	shared.Flags, shared.RefID = FlagSidecar|FlagShared, 0x8899aabbccddeeff
 	for file, r := range map[string]Marker{"v1.txt": goldenMarker(), "v2.txt": flagged, "v2-shared.txt": shared} {
 		want := goldenFile(t, file)
 		t.Run("marshal "+file, func(t *testing.T) {
@@ -156,7 +156,7 @@ func TestParseRejects(t *testing.T) {
 			b := goldenFile(t, "v2.txt")
 			spoil(b)
 			seal(b)
-			wantRejected(t, b, ErrField, "Hold")
+			wantRejected(t, b, ErrField, "RefID")
 		})
 	}
 	for _, flags := range []byte{1, 2, 3} {
@@ -272,7 +272,7 @@ func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := Marker{
 			Flags:          uint16(rapid.IntRange(0, 8).Draw(t, "flags")),
-			Hold:           RefID(rapid.Uint64Range(0, 2).Draw(t, "hold")),
+			RefID:          RefID(rapid.Uint64Range(0, 2).Draw(t, "hold")),
 			Start:          rapid.Uint64().Draw(t, "start"),
 			End:            rapid.Uint64().Draw(t, "end"),
 			Size:           rapid.Int64().Draw(t, "size"),

@@ -87,7 +87,7 @@ func NewRefID() RefID { return RefID(newID()) }
 // ParseRefID is the inverse of [RefID.String]. It accepts exactly 16 lower-case hex digits that
 // are not all zero, and otherwise fails with a *[FieldError].
 func ParseRefID(s string) (RefID, error) {
-	n, err := parseID("Hold", s)
+	n, err := parseID("RefID", s)
 	return RefID(n), err
 }
 

@@ -112,7 +112,7 @@ func TestUniqueID(t *testing.T) {
 	if r.UniqueID() != r.UploadID {
 		t.Errorf("Own = %s", r.UniqueID())
 	}
-	r.Flags, r.Hold = FlagShared, 7
+	r.Flags, r.RefID = FlagShared, 7
 	if r.UniqueID() != 7 {
 		t.Errorf("Own of a shared object = %s", r.UniqueID())
 	}

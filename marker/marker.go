@@ -51,7 +51,7 @@ const FlagBlockChecksums uint16 = 1
 const FlagSidecar uint16 = 2
 
 // FlagShared is set if the object is shared between volumes. The object stays in the store for as
-// long as any volume has a reference to it. [Marker.Hold] identifies this volume's reference.
+// long as any volume has a reference to it. [Marker.RefID] identifies this volume's reference.
 const FlagShared uint16 = 4
 
 const knownFlags = FlagBlockChecksums | FlagSidecar | FlagShared
@@ -86,7 +86,7 @@ type Marker struct {
 	Incarnation    Incarnation
 	UploadID       UploadID
 	LogHash        Digest // of the segment; keyed if the objects are encrypted
-	Hold           RefID  // reference id; zero without FlagShared
+	RefID          RefID  // reference id; zero without FlagShared
 }
 
 // Digest is the XXH3-128 of a segment, in the byte order of xxh3.Uint128.Bytes.
@@ -100,7 +100,7 @@ func (r Marker) Shared() bool { return r.Flags&FlagShared != 0 }
 // references to one upload.
 func (r Marker) UniqueID() UploadID {
 	if r.Shared() {
-		return UploadID(r.Hold)
+		return UploadID(r.RefID)
 	}
 	return r.UploadID
 }
@@ -136,8 +136,8 @@ func (r Marker) Validate() error {
 		return &FieldError{"Incarnation", "is zero"}
 	case r.UploadID == 0:
 		return &FieldError{"UploadID", "is zero"}
-	case r.Shared() != (r.Hold != 0):
-		return &FieldError{"Hold", fmt.Sprintf("is %s with flags %#04x", r.Hold, r.Flags)}
+	case r.Shared() != (r.RefID != 0):
+		return &FieldError{"RefID", fmt.Sprintf("is %s with flags %#04x", r.RefID, r.Flags)}
 	}
 	return nil
 }

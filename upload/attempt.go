@@ -101,7 +101,7 @@ func (u *uploader) runAttempt(ctx context.Context, q *partitionQueue, a *attempt
 	}
 	r.prepared = true
 	r.marker = a.upload.Record
-	r.unverified = a.upload.Odd
+	r.unverified = a.upload.Anomaly
 	u.noteSending(q)
 	a.activity.touch()
 	r.err = u.send(ctx, a)

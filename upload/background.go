@@ -47,9 +47,9 @@ type Options struct {
 	// Features returns the store's features that are known so far. While it returns the zero value,
 	// every object is read back after its upload.
 	Features func() objstore.Features
-	// Away reports whether the store is unreachable, meaning that its circuit breaker is open, and
+	// Unreachable reports whether the store is unreachable, meaning that its circuit breaker is open, and
 	// since when.
-	Away func() (since time.Time, unreachable bool)
+	Unreachable func() (since time.Time, unreachable bool)
 	// VerifyAlways causes every object to be read back, even if the store enforces checksums.
 	VerifyAlways bool
 	// ConditionalWrites makes each PUT conditional on the key not existing, if the store supports

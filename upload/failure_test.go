@@ -182,7 +182,7 @@ func TestUnverifiedSegment(t *testing.T) {
 		w.checkpoint(everything)
 		w.after(10 * time.Second)
 		w.want("a-0", "uuul")
-		if s := w.b.Status(); s.Odd != 1 || s.UploadStalled || s.UploadsQueued != 0 || s.UploadLagBytes != 0 {
+		if s := w.b.Status(); s.Unverified != 1 || s.UploadStalled || s.UploadsQueued != 0 || s.UploadLagBytes != 0 {
 			t.Errorf("status %+v", s)
 		}
 		if n := strings.Count(w.logs.String(), "as it is"); n != 1 {
@@ -193,7 +193,7 @@ func TestUnverifiedSegment(t *testing.T) {
 		f.close()
 		w.after(time.Second)
 		w.want("a-0", "uuul")
-		if s := w.b.Status(); s.Odd != 0 {
+		if s := w.b.Status(); s.Unverified != 0 {
 			t.Errorf("it was repaired: %+v", s)
 		}
 	})

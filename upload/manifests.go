@@ -131,7 +131,7 @@ func (m *Manifests) Sync(ctx context.Context) (ok bool) {
 // Sync, it does not replace the next regular round. It does not wait for an unreachable store, and
 // writes nothing after Finish.
 func (m *Manifests) Flush(ctx context.Context) (ok bool) {
-	if _, unreachable := m.b.opt.Away(); unreachable {
+	if _, unreachable := m.b.opt.Unreachable(); unreachable {
 		return false
 	}
 	return m.flush(ctx)
@@ -171,7 +171,7 @@ func (m *Manifests) exclusively(ctx context.Context, do func()) {
 // It writes nothing if the store is unreachable.
 func (m *Manifests) Finish(ctx context.Context) {
 	m.finished.Store(true)
-	if _, unreachable := m.b.opt.Away(); !unreachable {
+	if _, unreachable := m.b.opt.Unreachable(); !unreachable {
 		m.writeFinalHeartbeat(ctx)
 		m.exclusively(ctx, func() { m.round(ctx, true) }) // a Flush may be running
 	}

@@ -19,7 +19,7 @@ func (b *Background) observe(ctx context.Context, subject string, timeout time.D
 	opt := b.opt.Housekeeping
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	for wait := min(opt.Interval, firstObservation); sleep.For(ctx, wait); wait = opt.Interval {
-		if _, unreachable := b.opt.Away(); unreachable || b.volume.Owner.Err() != nil {
+		if _, unreachable := b.opt.Unreachable(); unreachable || b.volume.Owner.Err() != nil {
 			continue
 		}
 		try, cancel := context.WithTimeout(ctx, timeout)

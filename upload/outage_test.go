@@ -55,7 +55,7 @@ func TestStallShowsBehindRetries(t *testing.T) {
 func TestLastingFailuresOutrankTheBreaker(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
-		w.opt.Away = func() (time.Time, bool) { return time.Now(), true }
+		w.opt.Unreachable = func() (time.Time, bool) { return time.Now(), true }
 		w.store.SetHook(func(_ context.Context, _, key string) error {
 			if strings.Contains(key, "/a-0") {
 				return objstore.ErrTransient
@@ -77,7 +77,7 @@ func TestNotStalledForNothing(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
 		began := time.Now()
-		w.opt.Away = func() (since time.Time, unreachable bool) { return began, true }
+		w.opt.Unreachable = func() (since time.Time, unreachable bool) { return began, true }
 		w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })
 		w.open()
 		w.after(time.Second)
@@ -204,7 +204,7 @@ func TestOutageOfTenMinutes(t *testing.T) {
 		var breaker objstore.Breaker // as in a daemon's store
 		w.opt.Store = bucket.Plain(objstore.Decorate(w.store, objstore.Options{Breaker: &breaker, Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}}))
 		w.tier.Store = bucket.Plain(objstore.Decorate(w.store, objstore.Options{Breaker: &breaker, Retry: objstore.RetryOptions{Max: 2 * time.Second}}))
-		w.opt.Away = breaker.Open
+		w.opt.Unreachable = breaker.Open
 		w.opt.SegmentTimeout = 20 * time.Minute
 		w.open()
 

@@ -34,7 +34,7 @@ var errStalled = errors.New("no progress")
 // mayBeBadLuck reports whether EvictNow waits for another try after failures that span the given
 // time. It waits for as long as the status reports neither an outage nor failing uploads.
 func (b *Background) mayBeBadLuck(err error, failing time.Duration) bool {
-	_, unreachable := b.opt.Away()
+	_, unreachable := b.opt.Unreachable()
 	return objstore.Retryable(err) && !unreachable && failing < stalledAfter
 }
 

@@ -92,7 +92,7 @@ func (b *Background) stalled(s *status.Status, now time.Time) (bool, string) {
 	unknownSince := b.unknownSince
 	ownerErr := b.ownerErr
 	b.mu.Unlock()
-	since, unreachable := b.opt.Away()
+	since, unreachable := b.opt.Unreachable()
 	switch long, why := b.uploader.stall(now); {
 	case s.Disowned:
 		return true, s.OwnerWhy
@@ -173,7 +173,7 @@ func (s *survey) partition(p *segments.Partition) {
 			continue
 		}
 		if seg.Anomaly() != "" {
-			s.Odd++
+			s.Unverified++
 		}
 		if seg.CountsAsUploaded() {
 			s.object(t, seg.Record)
@@ -227,7 +227,7 @@ func (s *survey) remote(t *status.Topic, n segments.Tally) {
 	if n.Segments == 0 {
 		return
 	}
-	s.Odd += n.Odd
+	s.Unverified += n.Unverified
 	s.Encrypted.Segments += n.Encrypted
 	s.Encrypted.Bytes += n.EncryptedBytes
 	s.Shared.Segments += n.Shared
@@ -313,7 +313,7 @@ func archived(s segments.Segment) layout.Reason {
 // unreachableReason returns ReasonUnreachable while the store is unreachable, and "" otherwise.
 // An eviction needs the store to confirm that it still has the object.
 func (b *Background) unreachableReason() layout.Reason {
-	if _, unreachable := b.opt.Away(); unreachable || b.volume.StoreCheck.Err() != nil {
+	if _, unreachable := b.opt.Unreachable(); unreachable || b.volume.StoreCheck.Err() != nil {
 		return segments.ReasonUnreachable
 	}
 	return ""

@@ -29,7 +29,7 @@ func (u unstoredSegment) addTo(s *status.Status, broker *layout.Broker) {
 	s.UnstoredOldest = u.partition
 	s.UnstoredOldestActive = u.active
 	if broker != nil && u.active {
-		s.UnstoredOldestCure = cmp.Or(broker.SealSetting(), broker.SizeSetting())
+		s.UnstoredOldestFix = cmp.Or(broker.SealSetting(), broker.SizeSetting())
 	}
 }
 

@@ -86,7 +86,7 @@ func printPartitions(w io.Writer, list []admin.TopicPartition) error {
 // long each stays local.
 func printSegments(w io.Writer, list []admin.Segment) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	unverified := slices.ContainsFunc(list, func(s admin.Segment) bool { return s.Odd != "" })
+	unverified := slices.ContainsFunc(list, func(s admin.Segment) bool { return s.Anomaly != "" })
 	compressed := slices.ContainsFunc(list, func(s admin.Segment) bool { return s.Stored > 0 && s.Stored < s.Size })
 	fmt.Fprintln(table, "BASE OFFSET\tLAST OFFSET\tSIZE\t"+when(compressed, "STORED\t")+"LOCAL\tSTATE\tFIRST RECORD\tLAST RECORD\tLOCAL UNTIL\tLOCAL BECAUSE"+when(unverified, "\tUNVERIFIED BECAUSE"))
 	for _, s := range list {
@@ -99,7 +99,7 @@ func printSegments(w io.Writer, list []admin.Segment) error {
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s%s\t%s\t%s\t%s\t%s\t%s%s\n", s.Stem, end, human.Size(s.Size), when(compressed, stored+"\t"), human.Size(s.Allocated), s.State,
 			human.Minute(s.First), human.Minute(s.Last), human.Minute(s.Until),
-			health.ReasonLabel(orElse(s.Why, s.Kept)), when(unverified, "\t"+s.Odd))
+			health.ReasonLabel(orElse(s.Why, s.Kept)), when(unverified, "\t"+s.Anomaly))
 	}
 	return table.Flush()
 }

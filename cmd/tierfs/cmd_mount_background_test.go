@@ -24,8 +24,8 @@ func TestBackground(t *testing.T) {
 	w.must(args...)
 	w.readBack()
 	s := w.status()
-	for _, pid := range []int{s.PID, s.Holder.PID} {
-		if sid, err := unix.Getsid(pid); err != nil || sid != s.Holder.PID {
+	for _, pid := range []int{s.PID, s.Supervisor.PID} {
+		if sid, err := unix.Getsid(pid); err != nil || sid != s.Supervisor.PID {
 			t.Errorf("process %d is in session %d, not in that of the holder: %v", pid, sid, err)
 		}
 		if cwd, err := os.Readlink(procFile(pid, "cwd")); err != nil || cwd != "/" {
@@ -33,7 +33,7 @@ func TestBackground(t *testing.T) {
 		}
 	}
 	wait.Eventually(t, "the supervisor to close the pipe to the command, and those that it inherited", func() bool {
-		return !hasPipe(t, s.Holder.PID)
+		return !hasPipe(t, s.Supervisor.PID)
 	})
 	w.fails(1, []string{"already", "tierfs upgrade"}, args...)
 	w.must("unmount", w.backingDir)

@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/container"
 	"github.com/tierfs/tierfs/internal/base/deadmount"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/mount/logging"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 )
 
 // releaseCommand returns the hidden command of the container that starts first in a pod and stops
@@ -46,8 +46,8 @@ func releaseCommand(p *program) *cobra.Command {
 // pod still needs this process.
 func startStandby(ctx context.Context, running *sync.WaitGroup, pod container.Pod, dir string, log *slog.Logger) {
 	const failed = "the mount will not survive the death of its container"
-	standby := &holder.Standby{
-		Address: pod.StandbyAddress(dir), Timeout: holder.TakeoverTimeout, Log: log,
+	standby := &supervisor.Standby{
+		Address: pod.StandbyAddress(dir), Timeout: supervisor.TakeoverTimeout, Log: log,
 		Abort: func() error { return deadmount.Abort(dir) },
 	}
 	if err := standby.Listen(); err != nil {

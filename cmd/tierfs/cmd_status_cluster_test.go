@@ -31,7 +31,7 @@ func TestClusterStatus(t *testing.T) {
 		Cluster: "D", Host: "kafka-1", Version: "0.4.0", Backup: "on", BackupAgeSeconds: 12, SharingRatio: 1.02,
 		Sizes:    summary.Sizes{DiskSize: 100 << 30, DiskUsed: 40 << 30, Local: 30 << 30, Remote: 90 << 30, Stored: 35 << 30, Saved: 70 << 30},
 		Cost:     &status.Cost{Currency: "USD", StorageMonth: 0.8},
-		Problems: []status.Problem{{Code: "disk-full", Severity: status.SeverityError, Problem: "the disk is full", Cure: "free some space"}},
+		Problems: []status.Problem{{Code: "disk-full", Severity: status.SeverityError, Problem: "the disk is full", Fix: "free some space"}},
 		Brokers:  []summary.Broker{{Node: "1"}, {Node: "3", Host: "kafka-3"}},
 	})
 	for args, want := range map[string]struct {
@@ -102,7 +102,7 @@ func TestClusterStatusEscapesControlCharacters(t *testing.T) {
 	const text = "x\x1b[2J\u009b\r\nOK\t"
 	store := storeWithSummary(t, summary.Summary{
 		Cluster: text, Node: text, Host: text, Version: text, Backup: text, Cost: &status.Cost{Currency: text},
-		Problems: []status.Problem{{Code: text, Severity: text, Problem: text, Cure: text, Detail: text}},
+		Problems: []status.Problem{{Code: text, Severity: text, Problem: text, Fix: text, Detail: text}},
 		Brokers:  []summary.Broker{{Node: text + "1", Host: text}, {Node: text + "2"}},
 	})
 	out, err := runHere(t, nil, append([]string{"status"}, store...)...)

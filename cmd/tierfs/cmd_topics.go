@@ -108,7 +108,7 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	o.Advice = p.advice
 	o.Price = what.price
 	for _, s := range what.keeping {
-		o.BucketHolds = append(o.BucketHolds, inventory.Hold{Kind: "bucket", Reason: "the bucket's " + s.Name + " keeps deleted objects", Fix: s.Fix})
+		o.BucketBlockers = append(o.BucketBlockers, inventory.Blocker{Kind: "bucket", Reason: "the bucket's " + s.Name + " keeps deleted objects", Fix: s.Fix})
 	}
 	report, err := inventory.List(ctx, o)
 	if err == nil && what.notChecked != nil {

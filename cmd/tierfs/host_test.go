@@ -39,7 +39,7 @@ mount -o remount,bind,rw /sys # the mount is still in write-through mode
 	}
 	want := health.ReadOnlySys()
 	for part := range strings.SplitSeq(string(out), "---\n") {
-		if strings.Count(part, want.Problem) != 1 || !strings.Contains(part, want.Cure) {
+		if strings.Count(part, want.Problem) != 1 || !strings.Contains(part, want.Fix) {
 			t.Errorf("want one warning with its fix:\n%s", part)
 		}
 	}

@@ -36,7 +36,7 @@ func TestDataNotInStoreIsReported(t *testing.T) {
 	if s.Missing != 1 || s.MissingFirst != "orders-0/00000000000000000000.log" || gauge(t, scrape, "tierfs_missing_segments") != 1 {
 		t.Errorf("missing: %d, the first is %q\n%s", s.Missing, s.MissingFirst, scrape)
 	}
-	if s.UnstoredOldest != "orders-0" || !s.UnstoredOldestActive || s.UnstoredOldestCure != "segment.ms" {
+	if s.UnstoredOldest != "orders-0" || !s.UnstoredOldestActive || s.UnstoredOldestFix != "segment.ms" {
 		t.Errorf("got %+v", s)
 	}
 	for _, age := range []float64{s.UnstoredOldestSeconds, gauge(t, scrape, "tierfs_unstored_oldest_seconds")} {

@@ -54,7 +54,7 @@ func printClusterProblems(w io.Writer, c *overview.Cluster, now time.Time) {
 		if len(p.Affects) > 1 {
 			out.line("", "also on", printable(strings.Join(p.Affects[1:], ", ")))
 		}
-		out.line("", "what to do", printable(p.Cure))
+		out.line("", "what to do", printable(p.Fix))
 		if p.Detail != "" {
 			out.line("", "details", printable(p.Detail))
 		}

@@ -73,7 +73,7 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 			printCommand(g.Command)
 		}
 	}
-	printHolds(w, topics)
+	printBlockers(w, topics)
 	fmt.Fprintln(w, "\n`tierfs attach` and `tierfs cat` with --include-removed read from OLDEST RECORD up to now.")
 	for _, cluster := range slices.Sorted(maps.Keys(latest)) {
 		fmt.Fprintf(w, "The changes of cluster %s are known up to %s (%s). Later ones appear with its next recovery point.\n",
@@ -99,12 +99,12 @@ func erasedBefore(e *inventory.Erasure) string {
 	return human.Minute(e.Before)
 }
 
-// printHolds prints what holds ERASED BEFORE back, with the topics that it concerns.
-func printHolds(w io.Writer, topics []inventory.Topic) {
+// printBlockers prints what holds ERASED BEFORE back, with the topics that it concerns.
+func printBlockers(w io.Writer, topics []inventory.Topic) {
 	const maxNames = 3
 	names := map[string][]string{} // by the text of a hold
 	for _, t := range topics {
-		for _, h := range cmp.Or(t.History.Erasure, &inventory.Erasure{}).Holds {
+		for _, h := range cmp.Or(t.History.Erasure, &inventory.Erasure{}).Blockers {
 			text := printable(h.Reason) + ".\n  " + printable(orElse(h.Fix, "this ends by itself"))
 			names[text] = append(names[text], printable(t.Name))
 		}

@@ -42,7 +42,7 @@ func printProblems(w io.Writer, s *status.Status, now time.Time) {
 			colour = red
 		}
 		out.line(colour, strings.ToUpper(string(p.Severity)), p.Problem+since(p.Since, now))
-		out.line("", "what to do", p.Cure)
+		out.line("", "what to do", p.Fix)
 		if p.Detail != "" {
 			out.line("", "details", p.Detail)
 		}

@@ -63,8 +63,8 @@ func (t statusTable) data(s *status.Status) {
 		t.row("stays local", "%s: %s%s", human.Size(s.NotEvictableBytes[reason]), health.ReasonLabel(reason),
 			when(reason == string(segments.ReasonActive), " ("+health.LastSegments(s.Layout, s.RollAdvice)+")"))
 	}
-	if s.Odd > 0 {
-		t.row("unverified", "%s that failed verification, kept unchanged; see `tierfs ls`", human.Quantity(s.Odd, "segment"))
+	if s.Unverified > 0 {
+		t.row("unverified", "%s that failed verification, kept unchanged; see `tierfs ls`", human.Quantity(s.Unverified, "segment"))
 	}
 	if s.Missing > 0 {
 		t.row("missing", "%s with no object in the store, such as %s; see `tierfs check`", human.Quantity(s.Missing, "segment"), s.MissingFirst)
@@ -122,9 +122,9 @@ func (t statusTable) daemon(s *status.Status) {
 	for _, v := range s.SilentVolumes {
 		t.row("silent volume", "%s", silentText(v, health.Advice(s), time.Now()))
 	}
-	t.row("daemon", "version %s, process %d, supervisor: %s, %s", s.Version, s.PID, health.SupervisorName(s.Holder), human.Quantity(int64(s.Takeovers), "takeover"))
-	if s.Holder.Why != "" {
-		t.row("own supervisor", "%s", s.Holder.Why)
+	t.row("daemon", "version %s, process %d, supervisor: %s, %s", s.Version, s.PID, health.SupervisorName(s.Supervisor), human.Quantity(int64(s.Takeovers), "takeover"))
+	if s.Supervisor.Why != "" {
+		t.row("own supervisor", "%s", s.Supervisor.Why)
 	}
 	t.row("write mode", "%s", because(s.Writes, s.WritesWhy))
 }
@@ -184,8 +184,8 @@ const rollAdviceAge = 24 * time.Hour
 func oldestNotUploaded(s *status.Status) string {
 	age := secondsAsDuration(s.UnstoredOldestSeconds)
 	text := fmt.Sprintf("including active segments, the oldest data is %s old, in %s", age, s.UnstoredOldest)
-	if s.UnstoredOldestActive && age >= rollAdviceAge && s.UnstoredOldestCure != "" {
-		text += fmt.Sprintf("; lower the topic's %s to roll its active segment sooner", s.UnstoredOldestCure)
+	if s.UnstoredOldestActive && age >= rollAdviceAge && s.UnstoredOldestFix != "" {
+		text += fmt.Sprintf("; lower the topic's %s to roll its active segment sooner", s.UnstoredOldestFix)
 	}
 	return text
 }

@@ -81,7 +81,7 @@ func TestStatusOfTheHistory(t *testing.T) {
 func TestProblemsHaveNoControlCharacters(t *testing.T) {
 	const text = "a\x1b[2J\rb"
 	var out strings.Builder
-	printProblems(&out, &status.Status{Problems: []status.Problem{{Problem: text, Cure: text, Detail: text}}}, time.Now())
+	printProblems(&out, &status.Status{Problems: []status.Problem{{Problem: text, Fix: text, Detail: text}}}, time.Now())
 	if strings.ContainsAny(out.String(), "\x1b\r") {
 		t.Errorf("got %q", out.String())
 	}
@@ -91,10 +91,10 @@ func TestProblemsHaveNoControlCharacters(t *testing.T) {
 func TestDescribeUnstored(t *testing.T) {
 	const day = 24 * 60 * 60
 	for want, s := range map[string]status.Status{
-		"including active segments, the oldest data is 1h0m0s old, in quiet-0":  {UnstoredOldestSeconds: day / 24, UnstoredOldest: "quiet-0", UnstoredOldestActive: true, UnstoredOldestCure: "segment.ms"},
+		"including active segments, the oldest data is 1h0m0s old, in quiet-0":  {UnstoredOldestSeconds: day / 24, UnstoredOldest: "quiet-0", UnstoredOldestActive: true, UnstoredOldestFix: "segment.ms"},
 		"including active segments, the oldest data is 48h0m0s old, in quiet-0": {UnstoredOldestSeconds: 2 * day, UnstoredOldest: "quiet-0"},
 		"including active segments, the oldest data is 72h0m0s old, in quiet-0; lower the topic's segment.ms to roll its active segment sooner": {
-			UnstoredOldestSeconds: 3 * day, UnstoredOldest: "quiet-0", UnstoredOldestActive: true, UnstoredOldestCure: "segment.ms",
+			UnstoredOldestSeconds: 3 * day, UnstoredOldest: "quiet-0", UnstoredOldestActive: true, UnstoredOldestFix: "segment.ms",
 		},
 	} {
 		if got := oldestNotUploaded(&s); got != want {

@@ -60,7 +60,7 @@ func (n *node) repair() daemon.Result {
 		r := n.audited("evict", n.dir)
 		advice := r.Stderr
 		if n.reports(damageProblem) {
-			advice += n.problems[damageProblem].Cure
+			advice += n.problems[damageProblem].Fix
 		}
 
 		followed := slices.IndexFunc(remedies, func(remedy func(string) bool) bool { return remedy(advice) })
@@ -155,7 +155,7 @@ func (n *node) recoverLogEnds(advice string) bool {
 
 	n.w.reviveBrokers()
 	n.w.eventually("the status has accepted the log's ends", func() bool {
-		return !n.reports(damageProblem) || !strings.Contains(n.problems[damageProblem].Cure, "restore --older")
+		return !n.reports(damageProblem) || !strings.Contains(n.problems[damageProblem].Fix, "restore --older")
 	})
 	return true
 }

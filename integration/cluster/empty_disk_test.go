@@ -117,7 +117,7 @@ func (s *seedSite) replaceNamedDisk() {
 	step := "take-ownership " + f.View()
 	const cause = "still belongs to the broker's previous disk"
 	s.awaitClusterStatus("ERROR broker 1: this disk is new", cause, step)
-	if p := wholeStatus(f).Problems[0]; !strings.Contains(p.Problem, cause) || !strings.Contains(p.Cure, step) {
+	if p := wholeStatus(f).Problems[0]; !strings.Contains(p.Problem, cause) || !strings.Contains(p.Fix, step) {
 		s.T.Errorf("the mount reports %+v", p)
 	}
 	f.Tierfs(strings.Fields(step + " --volume kafka-1")...) // in place of the prompt

@@ -104,12 +104,12 @@ func TestCrashLeavesShortSegments(t *testing.T) {
 	// Kafka would serve the size that it has loaded, and truncate the file to it at its shutdown.
 	broker := holdOpen(p, empty)
 	p.Eventually("the status says that the broker must stop", func() bool {
-		return strings.Contains(awaitDamage(p, "heldempty-0").Cure, "stop the broker")
+		return strings.Contains(awaitDamage(p, "heldempty-0").Fix, "stop the broker")
 	})
 	wantExit(p, 1, "stop the broker", "evict")
 	p.Must(broker.Close())
 
-	p.Eventually("the broker has stopped", func() bool { return !strings.Contains(awaitDamage(p, "heldempty-0").Cure, "stop the broker") })
+	p.Eventually("the broker has stopped", func() bool { return !strings.Contains(awaitDamage(p, "heldempty-0").Fix, "stop the broker") })
 	wantExit(p, 0, "repaired 1 segment", "evict")
 	wantNoDamage(p, "needs-attention") // it says to check the disk
 	wantUploads(p, uploads)

@@ -41,7 +41,7 @@ func TestOperatorDecidesADispute(t *testing.T) {
 			p.Must(os.Truncate(p.View(indexName), 0))
 
 			wantExit(p, 1, "--keep-object", "evict")
-			if fix := awaitDamage(p, "held-0").Cure; !strings.Contains(fix, name) || !strings.Contains(fix, "--keep-object") {
+			if fix := awaitDamage(p, "held-0").Fix; !strings.Contains(fix, name) || !strings.Contains(fix, "--keep-object") {
 				t.Errorf("the fix is %q", fix)
 			}
 			if !bytes.Equal(p.Read(name), other) {

@@ -71,7 +71,7 @@ func TestEvictReportsWhatItCannotRepair(t *testing.T) {
 
 	for range 2 { // the second run knows of the damage beforehand
 		wantExit(p, 1, "--keep-object or --keep-local", "evict", "--all")
-		if fix := awaitDamage(p, "a-0").Cure; !strings.Contains(fix, name) {
+		if fix := awaitDamage(p, "a-0").Fix; !strings.Contains(fix, name) {
 			t.Errorf("the status does not name %s: %s", name, fix)
 		}
 	}

@@ -58,7 +58,7 @@ func TestErasureProcedure(t *testing.T) {
 	}
 	e.Eventually("the active segment holds the time back", func() (bool, error) {
 		r := e.reportOf("personal-trimmed")
-		return r != nil && len(r.Holds) > 0 && r.Holds[0].Kind == string(catalog.BelowStart), nil
+		return r != nil && len(r.Blockers) > 0 && r.Blockers[0].Kind == string(catalog.BelowStart), nil
 	})
 	tombstone := e.produce("personal-compacted", &kgo.Record{Key: []byte("customer"), Timestamp: time.Now()})
 	for _, topic := range topics[:2] {

@@ -9,7 +9,7 @@ type Problem struct {
 	Code     string    `json:"code"`
 	Severity Severity  `json:"severity"`
 	Problem  string    `json:"problem"`          // a one-line description
-	Cure     string    `json:"cure"`             // a one-line fix
+	Fix      string    `json:"cure"`             // a one-line fix
 	Detail   string    `json:"detail,omitempty"` // the underlying error
 	Since    time.Time `json:"since,omitzero"`
 }

@@ -27,7 +27,7 @@ type Status struct {
 
 	PID        int        `json:"pid"`
 	Binary     string     `json:"binary"` // the path, as the kernel reports it
-	Holder     Supervisor `json:"holder"`
+	Supervisor Supervisor `json:"holder"`
 	Host       Host       `json:"host,omitzero"`
 	Writes     string     `json:"writes"`               // through or writeback
 	WritesWhy  string     `json:"writes_why,omitempty"` // why the mode is through, or some writes are flushed at once
@@ -95,11 +95,11 @@ type Status struct {
 	UnstoredOldestSeconds float64 `json:"unstored_oldest_seconds"`
 	UnstoredOldest        string  `json:"unstored_oldest,omitempty"`        // the directory of that segment
 	UnstoredOldestActive  bool    `json:"unstored_oldest_active,omitempty"` // the segment is still active
-	// UnstoredOldestCure names the broker setting that would seal that segment earlier.
-	UnstoredOldestCure string `json:"unstored_oldest_cure,omitempty"`
-	UploadsQueued      int64  `json:"uploads_queued"`
-	UploadsRunning     int64  `json:"uploads_running"`
-	ColdReadsWaiting   int64  `json:"cold_reads_waiting"`
+	// UnstoredOldestFix names the broker setting that would seal that segment earlier.
+	UnstoredOldestFix string `json:"unstored_oldest_cure,omitempty"`
+	UploadsQueued     int64  `json:"uploads_queued"`
+	UploadsRunning    int64  `json:"uploads_running"`
+	ColdReadsWaiting  int64  `json:"cold_reads_waiting"`
 	// BusyHandlers is the number of Kafka's request handlers if all of them have recently spent ten
 	// seconds or more waiting for evicted data. Otherwise it is 0.
 	BusyHandlers int `json:"busy_handlers,omitempty"`
@@ -122,10 +122,10 @@ type Status struct {
 	Verified     time.Time `json:"verified,omitzero"`
 	// Damaged lists the partitions with segments that differ from their objects, sorted by path.
 	Damaged []Damaged `json:"damaged,omitempty"`
-	// Odd counts the segments that failed verification against their broker's format. tierfs
+	// Unverified counts the segments that failed verification against their broker's format. tierfs
 	// preserves them unchanged.
-	Odd   int64 `json:"odd"`
-	Cache Cache `json:"cache"`
+	Unverified int64 `json:"odd"`
+	Cache      Cache `json:"cache"`
 
 	// Today counts the requests to the store since midnight, or since the daemon started.
 	Today Requests `json:"today"`

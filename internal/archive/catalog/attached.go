@@ -52,7 +52,7 @@ func (col *collector) shiftOf(u *upload) kafkalog.Shift {
 func (c *Catalog) withShift(ctx context.Context, reg storefmt.Registration, rec marker.Marker) (_ storefmt.Registration, ok bool, err error) {
 	if rec.Shared() {
 		var b []byte
-		_, b, err = objread.Small(ctx, c.opt.Store, sharekey.Stem(reg.Stem(rec)).Ref(rec.Hold), share.MaxControlSize)
+		_, b, err = objread.Small(ctx, c.opt.Store, sharekey.Stem(reg.Stem(rec)).Ref(rec.RefID), share.MaxControlSize)
 		by := share.ReferrerOf(b)
 		reg.Shift = by.Shift
 		ok = by.Volume != ""

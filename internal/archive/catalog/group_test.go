@@ -104,7 +104,7 @@ func TestGroup(t *testing.T) {
 			g.v.Log("t-0").Upload(0, 20)
 			l := g.w.Log("t-0").Upload(0, 10)
 			stem := l.Key(l.Markers[0], ".")
-			if err := g.b.Delete(g.Context(), stem+l.Markers[0].Hold.String()+".ref"); err != nil {
+			if err := g.b.Delete(g.Context(), stem+l.Markers[0].RefID.String()+".ref"); err != nil {
 				g.Fatal(err)
 			}
 			g.b.Object(stem+"0000000000000001.doomed", []byte("{}"), nil)
@@ -114,7 +114,7 @@ func TestGroup(t *testing.T) {
 			l := g.w.Log("t-0", epoch{0, 0}, epoch{1, 10}).Upload(10, 15)
 			delete(g.w.Logs, "t-0")
 			stem := l.Key(l.Markers[0], ".")
-			if err := g.b.Delete(g.Context(), stem+l.Markers[0].Hold.String()+".ref"); err != nil {
+			if err := g.b.Delete(g.Context(), stem+l.Markers[0].RefID.String()+".ref"); err != nil {
 				g.Fatal(err)
 			}
 			g.b.Object(stem+"0000000000000001.doomed", []byte(`{"volume":"p/w"}`), nil)
@@ -330,9 +330,9 @@ func TestReleasable(t *testing.T) {
 	l.TruncateAtGap()
 	var got []marker.RefID
 	for _, r := range l.Own().Releasable() {
-		got = append(got, r.Marker.Hold)
+		got = append(got, r.Marker.RefID)
 	}
-	if want := []marker.RefID{own.Markers[0].Hold, own.Markers[1].Hold, own.Markers[3].Hold}; !slices.Equal(got, want) {
+	if want := []marker.RefID{own.Markers[0].RefID, own.Markers[1].RefID, own.Markers[3].RefID}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

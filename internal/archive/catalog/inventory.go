@@ -210,7 +210,7 @@ func (col *collector) addNamed(ctx context.Context, r *replica) error {
 				break
 			}
 			c := col.addCopy(s, u, rec, reg, r.volume)
-			isNamed := func(one ref) bool { return one.id == rec.Hold }
+			isNamed := func(one ref) bool { return one.id == rec.RefID }
 			if i := slices.IndexFunc(u.refs, isNamed); i >= 0 && r.volume.OwnsReferences() {
 				u.refs[i].volume = r.volume
 				u.refs[i].known = true

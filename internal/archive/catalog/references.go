@@ -109,7 +109,7 @@ func (f *ownFinder) findReferences(ctx context.Context) error {
 				continue
 			}
 			one := reference{Reference: Reference{Shared: u.root, Shift: s.shift, Marker: marker.Marker{
-				Flags: marker.FlagShared, Start: s.Start, End: s.End, Size: s.Size, UploadID: u.id, LogHash: u.digest, Hold: r.id,
+				Flags: marker.FlagShared, Start: s.Start, End: s.End, Size: s.Size, UploadID: u.id, LogHash: u.digest, RefID: r.id,
 			}}}
 			byOther := func(r ref) bool { return r.volume != nil && ofLineage(u, r) && !own(u, r) }
 			if s.End >= f.log.Start && f.log.kafka.Epochs.MayHave(s.epoch, s.End) && !slices.ContainsFunc(u.refs, byOther) {

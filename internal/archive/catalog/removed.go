@@ -18,7 +18,7 @@ func (col *collector) addRemoved(ctx context.Context) error {
 		locations := col.locationsOf(r)
 		r.manifest.Records = nil
 		for i, rec := range h.Manifest.Records {
-			col.keptRefs[rec.Hold] = true
+			col.keptRefs[rec.RefID] = true
 			if h.volume == col.q.Volume {
 				col.ownKept[rec.UploadID] = true
 			}

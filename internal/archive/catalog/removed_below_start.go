@@ -29,7 +29,7 @@ func (f *ownFinder) findBelowStart() {
 		id := rec.Incarnation.String()
 		m.Registry[id] = cmp.Or(m.Registry[id], *s.Copies[i].Registration) // only a manifest has the whole entry
 		if rec.Shared() {
-			f.kept[rec.Hold] = true
+			f.kept[rec.RefID] = true
 		}
 	}
 	if len(m.Records) == 0 {

@@ -34,7 +34,7 @@ func (c *Catalog) removedReferences(ctx context.Context, v *Volume) (map[marker.
 		mu.Lock()
 		defer mu.Unlock()
 		for _, rec := range m.Records {
-			ids[rec.Hold] = true
+			ids[rec.RefID] = true
 		}
 		return nil
 	})
@@ -56,7 +56,7 @@ func (f *ownFinder) keepFinalReferences(ctx context.Context) error {
 			continue
 		}
 		for _, rec := range final.Manifest.Records {
-			f.kept[rec.Hold] = true
+			f.kept[rec.RefID] = true
 		}
 	}
 	return nil

@@ -101,7 +101,7 @@ func TestElectionInReleasedUpload(t *testing.T) {
 	l.Epochs = []epoch{{1, 8}}
 	released := l.Store(4, 9, content, nil)
 	stem := l.Key(released, ".")
-	g.must(g.b.Delete(g.Context(), stem+released.Hold.String()+".ref"))
+	g.must(g.b.Delete(g.Context(), stem+released.RefID.String()+".ref"))
 	g.b.Object(stem+"0000000000000001.doomed", []byte(`{"volume":"p/v"}`), nil)
 	l.Markers = nil
 	l.Remove(10, 0).Upload(10, 20)

@@ -44,10 +44,10 @@ func TestForkDoesNotOwnNamedReferences(t *testing.T) {
 	v.Owner.CloneOf = original.Owner.Volume
 	v.Claim(dead)
 	theirs, own := original.Log("t-0").Upload(0, 10), v.Log("t-0").Upload(0, 10)
-	if err := b.Delete(t.Context(), own.Key(own.Markers[0], "."+own.Markers[0].Hold.String()+".ref")); err != nil {
+	if err := b.Delete(t.Context(), own.Key(own.Markers[0], "."+own.Markers[0].RefID.String()+".ref")); err != nil {
 		t.Fatal(err)
 	}
-	own.Markers[0].Hold = theirs.Markers[0].Hold
+	own.Markers[0].RefID = theirs.Markers[0].RefID
 	v.PutManifests()
 	if l := read(t, b).Logs[0]; len(l.Segments) != 1 || len(l.Own().Releasable()) > 0 {
 		t.Errorf("%s releases %v", summarize(l), l.Own().Releasable())

@@ -65,7 +65,7 @@ func (c *Catalog) namesByID(ctx context.Context) (map[string]string, error) {
 		byID[r.inc.String()] = names[r]
 		for _, rec := range r.markers() {
 			byID[rec.Incarnation.String()] = names[r]
-			byID[rec.Hold.String()] = names[r]
+			byID[rec.RefID.String()] = names[r]
 			if r.manifest.Registry[rec.Incarnation.String()].Shift == 0 { // otherwise it is the source's
 				byID[rec.UploadID.String()] = names[r]
 			}

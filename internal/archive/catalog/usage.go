@@ -145,7 +145,7 @@ func (c *Catalog) identifyAll(ctx context.Context, partition string, uploads []*
 	for _, r := range replicas {
 		if r.manifest != nil && r.volume.OwnsReferences() {
 			for _, rec := range r.manifest.Records {
-				named[rec.Hold] = r.volume
+				named[rec.RefID] = r.volume
 			}
 		}
 	}

@@ -17,21 +17,21 @@ import (
 type Erasure struct {
 	// Before is the time before which the logs have dropped no segment whose records the store may still have. It
 	// is zero if that is unknown.
-	Before time.Time `json:"before,omitzero"`
-	Holds  []Hold    `json:"held_back_by"` // the earliest first
+	Before   time.Time `json:"before,omitzero"`
+	Blockers []Blocker `json:"held_back_by"` // the earliest first
 }
 
-// Hold is something that keeps [Erasure.Before] from advancing.
-type Hold struct {
+// Blocker is something that keeps [Erasure.Before] from advancing.
+type Blocker struct {
 	Kind   string    `json:"kind"`
 	Since  time.Time `json:"since,omitzero"` // zero if it is unknown
 	Reason string    `json:"reason"`
 	Fix    string    `json:"fix,omitempty"` // empty if it ends by itself
 }
 
-// hold describes a remnant.
-func (o Options) hold(r catalog.Remnant) Hold {
-	h := Hold{Kind: string(r.Kind), Since: r.Since.UTC()}
+// blocker describes a remnant.
+func (o Options) blocker(r catalog.Remnant) Blocker {
+	h := Blocker{Kind: string(r.Kind), Since: r.Since.UTC()}
 	v := cmp.Or(r.Volume, &catalog.Volume{Running: true})
 	gc := "`tierfs gc --from STORE " + v.Name + "`"
 	switch {
@@ -82,7 +82,7 @@ func (r *Report) findRemnants(ctx context.Context, c *catalog.Catalog, o Options
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(remnants)), func(name string) bool {
 		return !slices.ContainsFunc(remnants[name], inCluster)
 	})
-	mayHaveAny := len(o.BucketHolds) > 0 || slices.Contains(names, tail.AnyTopic)
+	mayHaveAny := len(o.BucketBlockers) > 0 || slices.Contains(names, tail.AnyTopic)
 	if mayHaveAny && !o.Topics.HasWildcard() {
 		names = append(names, o.Topics...)
 	}
@@ -130,29 +130,29 @@ func dateRemnants(ctx context.Context, line clusterstate.Timeline, topics []*Top
 
 // erasure sums up the remnants of a topic.
 func (o Options) erasure(t *Topic, remnants map[string][]catalog.Remnant, now time.Time) *Erasure {
-	holds := slices.Clone(o.BucketHolds)
+	blockers := slices.Clone(o.BucketBlockers)
 	for _, r := range remnants[t.Name] {
 		if r.CopyID == "" || r.CopyID != t.ID {
-			holds = append(holds, o.hold(r))
+			blockers = append(blockers, o.blocker(r))
 		}
 	}
 	for _, r := range remnants[tail.AnyTopic] {
 		if mayConcern(r, t.Cluster) {
-			holds = append(holds, o.hold(r))
+			blockers = append(blockers, o.blocker(r))
 		}
 	}
-	slices.SortFunc(holds, func(a, b Hold) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Reason, b.Reason)) })
+	slices.SortFunc(blockers, func(a, b Blocker) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Reason, b.Reason)) })
 
-	e := &Erasure{Before: now.UTC(), Holds: []Hold{}}
+	e := &Erasure{Before: now.UTC(), Blockers: []Blocker{}}
 	seen := map[string]bool{}
-	for _, h := range holds {
+	for _, h := range blockers {
 		if !seen[h.Reason] {
-			e.Holds = append(e.Holds, h)
+			e.Blockers = append(e.Blockers, h)
 		}
 		seen[h.Reason] = true
 	}
-	if len(holds) > 0 {
-		e.Before = holds[0].Since
+	if len(blockers) > 0 {
+		e.Before = blockers[0].Since
 	}
 	return e
 }

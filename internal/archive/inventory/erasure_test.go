@@ -97,7 +97,7 @@ func TestErasedBefore(t *testing.T) {
 			i := slices.IndexFunc(r.Topics, func(t inventory.Topic) bool { return t.ID == catalogtest.TopicID })
 			e := r.Topics[i].History.Erasure
 			isRight := e.Before.Sub(ago(tc.age)).Abs() < time.Minute || (tc.age == unknown && e.Before.IsZero())
-			if h := e.Holds[0]; !isRight || h.Kind != tc.kind || !strings.Contains(h.Fix, tc.fix) {
+			if h := e.Blockers[0]; !isRight || h.Kind != tc.kind || !strings.Contains(h.Fix, tc.fix) {
 				t.Errorf("at %v, the erasure is %+v", time.Now().UTC(), e)
 			}
 		})
@@ -118,12 +118,12 @@ func TestTopicIsListedUntilItIsErased(t *testing.T) {
 		t.Fatalf("the topics are %+v", r.Topics)
 	}
 
-	o.BucketHolds = []inventory.Hold{{Kind: "bucket", Reason: "versioning"}}
+	o.BucketBlockers = []inventory.Blocker{{Kind: "bucket", Reason: "versioning"}}
 	_, r = list(t, b.Store, o)
 	if len(r.Topics) != 2 {
 		t.Fatalf("with versioning, the topics are %+v", r.Topics)
 	}
-	if e := r.Topics[1].History.Erasure; !e.Before.IsZero() || !slices.Equal(e.Holds, o.BucketHolds) {
+	if e := r.Topics[1].History.Erasure; !e.Before.IsZero() || !slices.Equal(e.Blockers, o.BucketBlockers) {
 		t.Errorf("the erasure is %+v", e)
 	}
 }

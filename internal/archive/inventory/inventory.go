@@ -37,8 +37,8 @@ type Options struct {
 	// Advice has the arguments for the commands in it. Its brokers default to those of the newest point.
 	History bool
 	Advice  text.Advice
-	// BucketHolds are the settings of the bucket that keep deleted objects, for [History.Erasure].
-	BucketHolds []Hold
+	// BucketBlockers are the settings of the bucket that keep deleted objects, for [History.Erasure].
+	BucketBlockers []Blocker
 	// Price replaces the prices that the mounts have published, unless it is unknown.
 	Price Price
 	// Progress is called, one call at a time, with the number of partitions read. It may be nil.

@@ -25,7 +25,7 @@ func (c *Cluster) compareDisks() {
 			v.add(status.Problem{
 				Code: "twin", Severity: status.SeverityWarning,
 				Problem: "volumes " + v.Name + " and " + active[j].Name + " both have a recent heartbeat for the same log directory, which can stop attach and seeding",
-				Cure:    "unmount the one that the broker does not use; if its mount has died, this ends 15 minutes after its last heartbeat",
+				Fix:     "unmount the one that the broker does not use; if its mount has died, this ends 15 minutes after its last heartbeat",
 			})
 		}
 	}
@@ -53,7 +53,7 @@ func (c *Cluster) findOfflineDirs(now time.Time) {
 		v.problems[down] = status.Problem{
 			Code: "log-dir-offline", Severity: status.SeverityWarning,
 			Problem: "the broker is running, but does not use the log directory of volume " + v.Name,
-			Cure:    "find the cause in the broker's log, fix it, and restart the broker",
+			Fix:     "find the cause in the broker's log, fix it, and restart the broker",
 		}
 	}
 }
@@ -102,7 +102,7 @@ func (v *Volume) markReplaced(successor *Volume) {
 	v.add(status.Problem{
 		Code: "replaced", Severity: status.SeverityWarning,
 		Problem: "the broker has a new disk, and volume " + v.Name + " of its previous disk still keeps objects in the store",
-		Cure: "if that disk had the only replica of a partition, restore it (docs/recover.md#a-lost-disk); otherwise, " +
+		Fix: "if that disk had the only replica of a partition, restore it (docs/recover.md#a-lost-disk); otherwise, " +
 			"once the broker is in sync and the previous mount has been gone for 15 minutes, run " + v.gcCommand() +
 			", which shows any records that only this volume has, and how to delete it",
 	})

@@ -31,7 +31,7 @@ func TestReplacedDisk(t *testing.T) {
 			w.disk("b", "B", "/data")
 			r := Report{Clusters: []Cluster{*w.expect("3 replaced replaced; 3 ok")}}
 			r.NameStore(text.Advice{Store: "s3://logs/kafka"})
-			if p := r.Clusters[0].Problems; len(p) != 1 || !strings.Contains(p[0].Cure, "`tierfs gc --from s3://logs/kafka a`") {
+			if p := r.Clusters[0].Problems; len(p) != 1 || !strings.Contains(p[0].Fix, "`tierfs gc --from s3://logs/kafka a`") {
 				t.Errorf("the problems are %+v", p)
 			}
 			time.Sleep(time.Hour)

@@ -213,7 +213,7 @@ func TestEncryptedSummaries(t *testing.T) {
 		w.expect("1 ok; 2 silent silent")
 		w.store = bucket.Plain(w.Bucket)
 		c := w.expect("1 unknown summary-unreadable; 2 silent silent")
-		if c.Volumes[0].Host != "" || !strings.Contains(c.Problems[0].Cure, "--encryption-identity-file") {
+		if c.Volumes[0].Host != "" || !strings.Contains(c.Problems[0].Fix, "--encryption-identity-file") {
 			t.Errorf("got %+v", c)
 		}
 	})

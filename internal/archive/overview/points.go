@@ -52,7 +52,7 @@ func (v *Volume) checkLastPoint(now time.Time) {
 		v.add(status.Problem{
 			Code: "backup-behind", Severity: status.SeverityError, Since: v.lastPoint,
 			Problem: "the recovery points have stopped, so the store is not known to have later records",
-			Cure:    "run `tierfs status` on the broker, whose mount may be unable to write to the store, or to reach Kafka",
+			Fix:     "run `tierfs status` on the broker, whose mount may be unable to write to the store, or to reach Kafka",
 		})
 	}
 }

@@ -51,13 +51,13 @@ func (c *Cluster) adviseAttach() {
 	}
 
 	id := text.ShellQuote(c.ID)
-	cure := "no mount of this cluster reaches the store: start the mounts, or restore their disks if the controllers have survived; " +
+	fix := "no mount of this cluster reaches the store: start the mounts, or restore their disks if the controllers have survived; " +
 		"if the whole cluster is lost, start a new one and run " +
 		"`tierfs attach --from STORE --cluster " + id + " --bootstrap-server NEW_HOST:PORT` (docs/recover.md#a-lost-cluster); " +
 		"afterwards `tierfs gc --from STORE --cluster " + id + "` shows how to remove the lost one"
 	for _, v := range c.Volumes {
 		for i := range v.problems {
-			v.problems[i].Cure = cure
+			v.problems[i].Fix = fix
 		}
 	}
 }
@@ -67,7 +67,7 @@ func (v *Volume) gcCommand() string { return "`tierfs gc --from STORE " + v.Name
 
 // brokerDown returns the problem of a mount whose broker is not running.
 func brokerDown(evidence string) status.Problem {
-	return status.Problem{Code: "broker-down", Severity: status.SeverityWarning, Problem: evidence, Cure: "check that the broker and its machine are running"}
+	return status.Problem{Code: "broker-down", Severity: status.SeverityWarning, Problem: evidence, Fix: "check that the broker and its machine are running"}
 }
 
 // evaluate finds the problems that concern the volume alone.
@@ -81,14 +81,14 @@ func (v *Volume) evaluate(now time.Time) {
 	switch {
 	case v.unmounted && !overdue:
 		v.Health = Unmounted
-		v.add(status.Problem{Code: "unmounted", Severity: status.SeverityWarning, Problem: "the volume is unmounted", Cure: restartOrRemove, Since: last})
+		v.add(status.Problem{Code: "unmounted", Severity: status.SeverityWarning, Problem: "the volume is unmounted", Fix: restartOrRemove, Since: last})
 	case overdue:
 		v.Health = Silent
 		problem := "the heartbeat is overdue: the mount is not running, or cannot reach the store"
 		if v.unmounted {
 			problem = "the heartbeat is overdue: the volume was unmounted, and has not been mounted again"
 		}
-		v.add(status.Problem{Code: "silent", Severity: status.SeverityError, Problem: problem, Cure: restartOrRemove, Since: last})
+		v.add(status.Problem{Code: "silent", Severity: status.SeverityError, Problem: problem, Fix: restartOrRemove, Since: last})
 	case v.unusable != nil:
 		v.Health = Unknown
 		v.add(unreadable(v.unusable))
@@ -97,7 +97,7 @@ func (v *Volume) evaluate(now time.Time) {
 		v.add(status.Problem{
 			Code: "no-summary", Severity: status.SeverityWarning,
 			Problem: "not checked: the mount has published no status summary; it has just started, or cannot write its summary",
-			Cure:    "run `tierfs status` on the broker",
+			Fix:     "run `tierfs status` on the broker",
 		})
 	default:
 		v.Health = OK
@@ -112,13 +112,13 @@ func (v *Volume) evaluate(now time.Time) {
 func unreadable(err error) status.Problem {
 	p := status.Problem{
 		Code: "summary-unreadable", Severity: status.SeverityError, Problem: "not checked: the status summary cannot be read",
-		Cure: "run `tierfs status` on the broker", Detail: human.OneLine(err),
+		Fix: "run `tierfs status` on the broker", Detail: human.OneLine(err),
 	}
 	switch {
 	case errors.Is(err, keyring.ErrKey):
-		p.Cure = "the summary is encrypted; give the brokers' identity or a recovery key with --encryption-identity-file"
+		p.Fix = "the summary is encrypted; give the brokers' identity or a recovery key with --encryption-identity-file"
 	case errors.Is(err, summary.ErrNewer):
-		p.Cure = "use the version of tierfs that the broker runs"
+		p.Fix = "use the version of tierfs that the broker runs"
 	}
 	return p
 }
@@ -156,7 +156,7 @@ func (c *Cluster) compareVersions() {
 		if v.Summary.Version != versions[0] {
 			v.add(status.Problem{
 				Code: "mixed-versions", Severity: status.SeverityWarning, Problem: "the cluster runs several versions of tierfs: " + strings.Join(counts, ", "),
-				Cure: "install one version on all brokers, and run `tierfs upgrade` on each",
+				Fix: "install one version on all brokers, and run `tierfs upgrade` on each",
 			})
 		}
 	}
@@ -193,7 +193,7 @@ func (c *Cluster) compareBrokers() {
 		v := Volume{Node: node, Host: host, Health: NoMount}
 		v.add(status.Problem{
 			Code: "no-mount", Severity: status.SeverityWarning, Problem: "Kafka lists the broker, but it has no volume under this prefix",
-			Cure: "mount its log directories with this store, or run `tierfs status` there to see why its mount does not own a volume",
+			Fix: "mount its log directories with this store, or run `tierfs status` there to see why its mount does not own a volume",
 		})
 		c.Volumes = append(c.Volumes, v)
 	}

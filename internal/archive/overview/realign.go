@@ -24,7 +24,7 @@ func (r reader) addRealignments(ctx context.Context, c *Cluster) {
 		Code: "realign-unfinished", Severity: status.SeverityWarning,
 		Problem: "a realignment has not finished, so partitions may have other replicas than before: " +
 			strings.Join(partitions, ", "),
-		Cure: "unless the command is still running, run `tierfs realign --from STORE --bootstrap-server HOST:PORT --yes`",
+		Fix: "unless the command is still running, run `tierfs realign --from STORE --bootstrap-server HOST:PORT --yes`",
 	}
 	if err != nil {
 		p.Problem = "a realignment may not have finished, and its objects cannot be read"

@@ -32,7 +32,7 @@ func (r *Report) Cluster(id string) *Cluster {
 func (r *Report) NameStore(advice text.Advice) {
 	for _, c := range r.Clusters {
 		for i, p := range c.Problems {
-			c.Problems[i].Cure = advice.Complete(p.Cure)
+			c.Problems[i].Fix = advice.Complete(p.Fix)
 		}
 	}
 }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/abandon"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/base/sys"
@@ -26,6 +25,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
@@ -62,7 +62,7 @@ func Diagnose(ctx context.Context, c *config.Config, settingsErr error, runDir s
 			diagnoseStore(ctx, c, runDir, dir), diagnoseBackup(ctx, c, dir))
 	}
 	readOnly := health.ReadOnlySys()
-	d := Diagnosis{Finding: readOnly.Problem, Fix: readOnly.Cure, Warning: true}
+	d := Diagnosis{Finding: readOnly.Problem, Fix: readOnly.Fix, Warning: true}
 	// a mount may have reported it already
 	if preflight.SysReadOnly() && !slices.Contains(found, d) {
 		found = append(found, d)
@@ -186,22 +186,22 @@ func diagnoseMount(ctx context.Context, runDir, backingDir string) (found []Diag
 		found = append(found, Diagnosis{Finding: "the mount's newest problems: " + health.StaleText(&s), NotChecked: true})
 	}
 	for _, problem := range s.Problems {
-		found = append(found, Diagnosis{Finding: problem.Problem, Fix: problem.Cure, Warning: problem.Severity == status.SeverityWarning})
+		found = append(found, Diagnosis{Finding: problem.Problem, Fix: problem.Fix, Warning: problem.Severity == status.SeverityWarning})
 	}
 	if s.Restricted {
 		return append(found, Diagnosis{Finding: "the mount's details: this user cannot list " + backingDir, NotChecked: true})
 	}
 	reported := func(d Diagnosis) bool { return d.Warning } // as a problem
 	found = append(found, slices.DeleteFunc(diagnoseExclusions(s.BackupExcluded), reported)...)
-	if s.Holder.Kind == string(holder.Systemd) {
+	if s.Supervisor.Kind == string(supervisor.Systemd) {
 		found = append(found, diagnoseSystemd(ctx)...)
 	}
 	found = append(found, diagnoseMountedController(&s, backingDir)...)
 	found = append(found, diagnoseMountedLimits(&s)...)
 
-	supervisor := "supervisor: " + health.SupervisorName(s.Holder)
-	if s.Holder.Why != "" {
-		supervisor += ", because " + s.Holder.Why
+	supervisor := "supervisor: " + health.SupervisorName(s.Supervisor)
+	if s.Supervisor.Why != "" {
+		supervisor += ", because " + s.Supervisor.Why
 	}
 	return append(found, Diagnosis{Finding: backingDir + " is mounted"}, Diagnosis{Finding: supervisor})
 }

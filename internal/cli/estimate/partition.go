@@ -147,7 +147,7 @@ func (p *partition) statFiles() error {
 		}
 		p.bytes += allocated(&st)
 		start, suffix, ok := segment.ParseBaseOffset(name)
-		if ok && slices.Contains(p.root.broker.SideSuffixes(), suffix) {
+		if ok && slices.Contains(p.root.broker.SidecarSuffixes(), suffix) {
 			sidecars[start] += st.Size
 		}
 	}

@@ -34,7 +34,7 @@ func compressed(plain string) []byte {
 func TestStoredFormat(t *testing.T) {
 	want := &Summary{
 		VolumeID: "id", Epoch: 2, Cluster: "C", Node: "1", Host: "h", Mountpoint: "/k", Version: "0.4.0", Page: "http://h:9464/", Starting: true,
-		Problems: []status.Problem{{Code: "paused", Severity: status.SeverityWarning, Problem: "p", Cure: "c"}},
+		Problems: []status.Problem{{Code: "paused", Severity: status.SeverityWarning, Problem: "p", Fix: "c"}},
 		Sizes:    Sizes{1, 2, 3, 4, 5, 6, 0, 0, nil}, SharingRatio: 1.5, Backup: "on", BackupAgeSeconds: 7,
 		Cost: &status.Cost{Currency: "USD", StorageMonth: 8}, Brokers: []Broker{{Node: "1", Host: "k"}},
 	}

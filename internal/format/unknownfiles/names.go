@@ -46,7 +46,7 @@ func isTransient(name string) bool {
 // isSegmentFile reports whether a name is that of a segment or one of its known sidecar files.
 func isSegmentFile(broker *layout.Broker, name string) bool {
 	suffix := path.Ext(name)
-	return backing.HasBaseOffset(name) && (suffix == ".log" || slices.Contains(broker.SideSuffixes(), suffix))
+	return backing.HasBaseOffset(name) && (suffix == ".log" || slices.Contains(broker.SidecarSuffixes(), suffix))
 }
 
 // isKnown reports whether a restore either recreates an entry by other means, or must not recreate it.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 )
 
 const (
@@ -45,7 +45,7 @@ func (s *Starter) TakeFromEnv(environ []string) []string {
 }
 
 // Inherit takes the pipe from the supervisor, if the supervisor keeps one.
-func (s *Starter) Inherit(keep *holder.Keeper) {
+func (s *Starter) Inherit(keep *supervisor.Keeper) {
 	if fd, ok := keep.Take(KeptName); ok {
 		s.pipe = os.NewFile(uintptr(fd), KeptName)
 	}
@@ -73,7 +73,7 @@ func (s *Starter) Report(text string) {
 func (s *Starter) ReportReady() { s.Report(starterReady) }
 
 // Ready reports that the mount serves reads, and makes the supervisor drop the pipe.
-func (s *Starter) Ready(keep *holder.Keeper) error {
+func (s *Starter) Ready(keep *supervisor.Keeper) error {
 	if !s.Waiting() {
 		return nil
 	}

@@ -30,7 +30,7 @@ func Summarize(s *status.Status) *summary.Summary {
 		},
 	}
 	for _, p := range s.Problems {
-		out.Problems = append(out.Problems, status.Problem{Code: p.Code, Severity: p.Severity, Problem: truncate(p.Problem), Cure: truncate(p.Cure), Since: p.Since})
+		out.Problems = append(out.Problems, status.Problem{Code: p.Code, Severity: p.Severity, Problem: truncate(p.Problem), Fix: truncate(p.Fix), Since: p.Since})
 	}
 	if b := s.Backup; b != nil {
 		out.Backup = b.State

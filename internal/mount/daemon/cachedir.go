@@ -14,9 +14,9 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 )
 
 // openCacheDir creates, opens and locks the cache's directory, before the mount covers its path.
@@ -102,7 +102,7 @@ type cacheDirWatcher struct {
 	cfg    *config.Config
 	root   int // the backing directory
 	dir    int // the cache's descriptor
-	keeper *holder.Keeper
+	keeper *supervisor.Keeper
 	log    *slog.Logger
 }
 

@@ -46,7 +46,7 @@ func (c *volumeCommands) Segments(partition string) ([]admin.Segment, error) {
 	list := make([]admin.Segment, 0, len(segments))
 	for i, s := range segments {
 		line := admin.Segment{
-			Stem: segment.FormatBaseOffset(s.Start), Size: s.Usage.Size, Allocated: s.Usage.Allocated, State: stateName(s.Segment), Why: string(s.Why), Odd: string(s.Anomaly()),
+			Stem: segment.FormatBaseOffset(s.Start), Size: s.Usage.Size, Allocated: s.Usage.Allocated, State: stateName(s.Segment), Why: string(s.Why), Anomaly: string(s.Anomaly()),
 			WhyLabel: health.ReasonLabel(string(s.Why)),
 		}
 		if s.CountsAsUploaded() && !s.Empty {

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/container"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 )
 
 // brokerGracePeriod is how long a broker that has lost its mount may take to shut down.
@@ -41,7 +41,7 @@ func (p *process) takeFromStandby(in config.Input) map[string]*os.File {
 	if address == "" {
 		return nil
 	}
-	return holder.TakeFromStandby(address)
+	return supervisor.TakeFromStandby(address)
 }
 
 // prepareSidecar runs before the mount of a sidecar container. It stops a broker that has outlived

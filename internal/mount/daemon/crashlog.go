@@ -6,7 +6,7 @@ import (
 	"os"
 	"runtime/debug"
 
-	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 )
 
 // keptCrash names the memfd that receives the Go runtime's output when a daemon crashes.
@@ -18,7 +18,7 @@ const maxCrashOutput = 64 << 10
 
 // watchCrashes makes the runtime copy its crash output to a memfd that the supervisor keeps. It
 // returns the output of the previous daemon, which is empty if that daemon was killed.
-func watchCrashes(keeper *holder.Keeper) (last string, err error) {
+func watchCrashes(keeper *supervisor.Keeper) (last string, err error) {
 	f, err := keptMemfd(keeper, keptCrash)
 	if err != nil {
 		return "", err

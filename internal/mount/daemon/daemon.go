@@ -15,7 +15,6 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/fs"
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/clock"
 	"github.com/tierfs/tierfs/internal/base/diskpace"
 	"github.com/tierfs/tierfs/internal/base/diskwatch"
@@ -27,6 +26,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/replication"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/internal/volume/autoseed"
@@ -50,7 +50,7 @@ type daemon struct {
 	clock    *clock.Clock
 	access   rootAccess
 
-	keeper         *holder.Keeper
+	keeper         *supervisor.Keeper
 	supervisor     *supervisorLink
 	takeover       bool // this process took over a running mount
 	ended          bool // the mount is gone
@@ -102,7 +102,7 @@ type daemon struct {
 // A failed mount leaves the backing directory unchanged. Nothing is written until the settings, the
 // backing directory and (at a volume's first mount) the store have been checked, and later changes
 // are undone. After a failed takeover, the supervisor keeps all descriptors for the next daemon.
-func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *config.Config, log *slog.Logger) (_ *daemon, err error) {
+func (p *process) startDaemon(ctx context.Context, keeper *supervisor.Keeper, c *config.Config, log *slog.Logger) (_ *daemon, err error) {
 	d := &daemon{
 		clock: clock.New(clock.System),
 		cfg:   c, log: log, keeper: keeper, takeover: keeper.Has(keptFuse), options: p.Options,
@@ -369,7 +369,7 @@ func (d *daemon) mount(ctx context.Context) error {
 
 // raiseFileLimit raises the open file limit to the maximum, and warns if the maximum is low.
 func raiseFileLimit(log *slog.Logger) {
-	limit, err := holder.RaiseFileLimit()
+	limit, err := supervisor.RaiseFileLimit()
 	switch {
 	case err != nil:
 		log.Warn("cannot raise the open file limit", "err", err)
@@ -380,7 +380,7 @@ func raiseFileLimit(log *slog.Logger) {
 
 // inheritBackingDir returns the backing directory of a mount that is taken over. It uses the
 // previous daemon's descriptor, because the path leads into the mount.
-func inheritBackingDir(keeper *holder.Keeper) (*preflight.BackingDir, error) {
+func inheritBackingDir(keeper *supervisor.Keeper) (*preflight.BackingDir, error) {
 	fd, err := inherit(keeper, keptBackingDir)
 	if err != nil {
 		return nil, err

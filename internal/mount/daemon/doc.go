@@ -3,7 +3,7 @@
 // nothing about segments.
 //
 // [Mount] is the entry point. Unless systemd keeps the mount's descriptors, the calling process
-// becomes the supervisor (package holder) and starts this binary again, which calls [Serve]. A
+// becomes the supervisor (package supervisor) and starts this binary again, which calls [Serve]. A
 // daemon that replaces a crashed or upgraded daemon inherits those descriptors and takes the mount
 // over. A daemon whose supervisor dies starts a new supervisor, which calls [Supervise].
 //

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 )
 
 // Some settings apply only in the next daemon. If that daemon could not start with them, neither
@@ -25,7 +25,7 @@ const ReloadCondition = "reload"
 
 // keepReloaded passes the result of a reload to the supervisor: the settings that are in effect now,
 // and those for the next daemon. It keeps the latter even if the supervisor can take no fallback.
-func keepReloaded(keeper *holder.Keeper, now, later *config.Config) error {
+func keepReloaded(keeper *supervisor.Keeper, now, later *config.Config) error {
 	var err error
 	if len(now.Changes(later, nil)) == 0 {
 		err = keeper.Drop(keptFallback)
@@ -37,7 +37,7 @@ func keepReloaded(keeper *holder.Keeper, now, later *config.Config) error {
 
 // startupSettings returns the settings with which this daemon starts. A fallback that is unusable
 // must not keep the daemon from starting.
-func startupSettings(keeper *holder.Keeper, log *slog.Logger) (*config.Config, error) {
+func startupSettings(keeper *supervisor.Keeper, log *slog.Logger) (*config.Config, error) {
 	c, err := settingsOf(keeper, keptSettings)
 	if err != nil {
 		return nil, err

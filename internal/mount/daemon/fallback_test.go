@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 )
 
 // A fallback that cannot be kept or read must cost neither the reloaded settings nor the mount.
@@ -21,22 +21,22 @@ func TestUnusableFallback(t *testing.T) {
 	now, later := config.Default(), config.Default()
 	later.Backup.Enabled = true
 
-	for name, reload := range map[string]func(*testing.T, *holder.Keeper){
-		"full before a reload without a restart": func(t *testing.T, keeper *holder.Keeper) {
+	for name, reload := range map[string]func(*testing.T, *supervisor.Keeper){
+		"full before a reload without a restart": func(t *testing.T, keeper *supervisor.Keeper) {
 			fillStore(t, keeper)
 			must(t, keepReloaded(keeper, later, later))
 		},
-		"full before the reload": func(t *testing.T, keeper *holder.Keeper) {
+		"full before the reload": func(t *testing.T, keeper *supervisor.Keeper) {
 			fillStore(t, keeper)
-			if err := keepReloaded(keeper, now, later); !errors.Is(err, holder.ErrFull) {
+			if err := keepReloaded(keeper, now, later); !errors.Is(err, supervisor.ErrFull) {
 				t.Errorf("got %v", err)
 			}
 		},
-		"full after the reload": func(t *testing.T, keeper *holder.Keeper) {
+		"full after the reload": func(t *testing.T, keeper *supervisor.Keeper) {
 			must(t, keepReloaded(keeper, now, later))
 			fillStore(t, keeper)
 		},
-		"from a later version": func(t *testing.T, keeper *holder.Keeper) {
+		"from a later version": func(t *testing.T, keeper *supervisor.Keeper) {
 			must(t, keepReloaded(keeper, now, later))
 			f, err := newMemfd(keptFallback, []byte("cache.unknown = 1\n"))
 			must(t, err)
@@ -45,7 +45,7 @@ func TestUnusableFallback(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			keeper, err := holder.Connect(func(string) string { return "" })
+			keeper, err := supervisor.Connect(func(string) string { return "" })
 			must(t, err)
 			defer keeper.Close()
 			must(t, keepSettings(keeper, keptSettings, now))
@@ -64,7 +64,7 @@ func TestUnusableFallback(t *testing.T) {
 }
 
 func TestStartWithFullStore(t *testing.T) {
-	keeper, err := holder.Connect(func(string) string { return "" })
+	keeper, err := supervisor.Connect(func(string) string { return "" })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestStartWithFullStore(t *testing.T) {
 
 // The limit of startups also applies if the store has become full since the last successful one.
 func TestStartsAreCountedInAFullStore(t *testing.T) {
-	keeper, err := holder.Connect(func(string) string { return "" })
+	keeper, err := supervisor.Connect(func(string) string { return "" })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +96,7 @@ func TestStartsAreCountedInAFullStore(t *testing.T) {
 }
 
 // fillStore takes all of the supervisor's capacity, as files that are open but unlinked can.
-func fillStore(t *testing.T, keeper *holder.Keeper) {
+func fillStore(t *testing.T, keeper *supervisor.Keeper) {
 	t.Helper()
 	f, err := newMemfd("filler", nil)
 	if err != nil {
@@ -106,7 +106,7 @@ func fillStore(t *testing.T, keeper *holder.Keeper) {
 
 	for i, width := 0, 255; width > 0; i++ {
 		err := keeper.Put(fmt.Sprintf("%0*d", width, i), int(f.Fd()))
-		if errors.Is(err, holder.ErrFull) {
+		if errors.Is(err, supervisor.ErrFull) {
 			width--
 		} else if err != nil {
 			t.Fatal(err)

@@ -114,7 +114,7 @@ func (d *daemon) newBackground() *upload.Background {
 		Volume:            d.volume,
 		Store:             d.conn.Uploads,
 		Features:          d.conn.Features,
-		Away:              d.conn.BreakerOpen,
+		Unreachable:       d.conn.BreakerOpen,
 		VerifyAlways:      c.Store.VerifyUploads == "always",
 		ConditionalWrites: c.Store.ConditionalWrites,
 		StorageClass:      c.Store.StorageClass(),

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 )
 
 // keptOrigin names the memfd that contains the settingsOrigin. The supervisor keeps it.
@@ -50,13 +50,13 @@ func (o settingsOrigin) memfd() (*os.File, error) {
 }
 
 // configFileOf returns the settings file that was named for the mount, or "" if none is known.
-func configFileOf(keeper *holder.Keeper) string {
+func configFileOf(keeper *supervisor.Keeper) string {
 	o, _ := readOrigin(keeper) // a reload reports the error
 	return o.File
 }
 
 // readOrigin returns where the settings of this mount come from.
-func readOrigin(keeper *holder.Keeper) (o settingsOrigin, err error) {
+func readOrigin(keeper *supervisor.Keeper) (o settingsOrigin, err error) {
 	fd, ok := keeper.Take(keptOrigin)
 	if !ok {
 		return o, errors.New("the version that created this mount did not record where its settings come from; unmount and mount once to enable reloading")

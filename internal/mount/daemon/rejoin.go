@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/sleep"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 )
 
 // rejoinInterval is how often a restarted unit checks whether its daemon has a new supervisor.
@@ -23,7 +23,7 @@ const rejoinInterval = 50 * time.Millisecond
 //
 // rejoinUnit returns nil if there is no such daemon, and the caller must mount. Otherwise it makes
 // the new supervisor the main process, and returns the error with which this process must exit.
-func (p *process) rejoinUnit(ctx context.Context, keeper *holder.Keeper, mountpoint string, log *slog.Logger) error {
+func (p *process) rejoinUnit(ctx context.Context, keeper *supervisor.Keeper, mountpoint string, log *slog.Logger) error {
 	if keeper.Has(keptControl) { // the socket is that of a dead daemon, so a request would hang
 		return nil
 	}
@@ -55,8 +55,8 @@ func (p *process) unitSupervisor(ctx context.Context, mountpoint string) (pid in
 		if err != nil || !inOwnCgroup(s.PID) {
 			return 0, false // mounting replaces a dead mount, and refuses any other
 		}
-		if s.Holder.Kind == string(holder.Process) && inOwnCgroup(s.Holder.PID) {
-			return s.Holder.PID, true
+		if s.Supervisor.Kind == string(supervisor.Process) && inOwnCgroup(s.Supervisor.PID) {
+			return s.Supervisor.PID, true
 		}
 		if !sleep.For(ctx, rejoinInterval) {
 			return 0, false

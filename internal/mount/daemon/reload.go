@@ -12,20 +12,20 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/mount/logging"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 )
 
 // reloader reads the settings again, and applies the changes to the running components.
 type reloader struct {
 	settings *liveSettings
 	options  Options
-	keeper   *holder.Keeper
+	keeper   *supervisor.Keeper
 	log      *slog.Logger
 
 	level     *slog.LevelVar

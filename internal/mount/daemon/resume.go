@@ -11,23 +11,23 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/fs"
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/deadmount"
 	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 )
 
 // A supervisor process gives up when no daemon can serve the mount, and closing its descriptors
 // ends the mount. systemd instead keeps the descriptors and restarts the daemon forever, while
 // processes that use the mount block and cannot be killed. Under systemd, the daemon therefore
-// aborts such a mount itself and creates a new one, at the latest after [holder.TakeoverTimeout].
+// aborts such a mount itself and creates a new one, at the latest after [supervisor.TakeoverTimeout].
 
 // maxStarts is how many daemons in a row may die before they complete a takeover.
 const maxStarts = 5
 
 // resume serves the mount whose descriptors systemd keeps. aborted is true if no daemon can take
 // over the mount, and resume has aborted it.
-func (p *process) resume(ctx context.Context, keeper *holder.Keeper, log *slog.Logger) (aborted bool, err error) {
+func (p *process) resume(ctx context.Context, keeper *supervisor.Keeper, log *slog.Logger) (aborted bool, err error) {
 	starts, first, err := countStart(keeper)
 	switch {
 	case err != nil:
@@ -35,7 +35,7 @@ func (p *process) resume(ctx context.Context, keeper *holder.Keeper, log *slog.L
 	case starts > maxStarts:
 		err = fmt.Errorf("%d daemons in a row died before they had taken the mount over", maxStarts)
 	default:
-		p.giveUp = time.AfterFunc(holder.TakeoverTimeout-time.Since(first), func() { abortAndDie(keeper, log) })
+		p.giveUp = time.AfterFunc(supervisor.TakeoverTimeout-time.Since(first), func() { abortAndDie(keeper, log) })
 		err = p.serveKept(ctx, keeper, log)
 		p.giveUp.Stop()
 		if !errors.Is(err, fs.ErrCannotTakeOver) && !errors.Is(err, session.ErrVersion) &&
@@ -47,8 +47,8 @@ func (p *process) resume(ctx context.Context, keeper *holder.Keeper, log *slog.L
 }
 
 // abortAndDie ends a takeover that hangs. systemd then starts a process that mounts again.
-func abortAndDie(keeper *holder.Keeper, log *slog.Logger) {
-	why := fmt.Errorf("no daemon has taken the mount over within %v", holder.TakeoverTimeout)
+func abortAndDie(keeper *supervisor.Keeper, log *slog.Logger) {
+	why := fmt.Errorf("no daemon has taken the mount over within %v", supervisor.TakeoverTimeout)
 	if err := abortMount(keeper, why, log); err != nil {
 		log.Error("cannot abort the mount", "err", err, alert.Event())
 	}
@@ -57,10 +57,10 @@ func abortAndDie(keeper *holder.Keeper, log *slog.Logger) {
 
 // countStart increments and returns the number of daemon startups since the last successful one, and
 // returns the time of the first of them. They are stored as the size and the mtime of a memfd.
-func countStart(keeper *holder.Keeper) (starts int64, first time.Time, err error) {
+func countStart(keeper *supervisor.Keeper) (starts int64, first time.Time, err error) {
 	first = time.Now()
 	f, err := keptMemfd(keeper, keptStarts)
-	if errors.Is(err, holder.ErrFull) { // the mount must not end for lack of a counter
+	if errors.Is(err, supervisor.ErrFull) { // the mount must not end for lack of a counter
 		return 1, first, nil
 	}
 	if err != nil {
@@ -84,7 +84,7 @@ func countStart(keeper *holder.Keeper) (starts int64, first time.Time, err error
 
 // keptMemfd returns the named memfd that systemd or the supervisor keeps. It creates an empty memfd
 // if there is none.
-func keptMemfd(keeper *holder.Keeper, name string) (*os.File, error) {
+func keptMemfd(keeper *supervisor.Keeper, name string) (*os.File, error) {
 	if fd, ok := keeper.Take(name); ok {
 		return os.NewFile(uintptr(fd), name), nil
 	}
@@ -100,7 +100,7 @@ func keptMemfd(keeper *holder.Keeper, name string) (*os.File, error) {
 
 // resetStarts resets the counter of countStart. It stores a missing counter now, because open but
 // unlinked files may fill the supervisor's store before the next crash.
-func resetStarts(keeper *holder.Keeper) error {
+func resetStarts(keeper *supervisor.Keeper) error {
 	f, err := keptMemfd(keeper, keptStarts)
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func resetStarts(keeper *holder.Keeper) error {
 
 // abortMount ends a mount that no daemon can take over. System calls that are blocked in the mount
 // fail.
-func abortMount(keeper *holder.Keeper, why error, log *slog.Logger) error {
+func abortMount(keeper *supervisor.Keeper, why error, log *slog.Logger) error {
 	c, err := settingsOf(keeper, keptSettings)
 	if err != nil {
 		return err

@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/mount/background"
 	"github.com/tierfs/tierfs/internal/mount/logging"
 	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -52,7 +52,7 @@ func newProcess(o Options) (*process, *slog.Logger) {
 // Serve runs the daemon that a supervisor has started, and returns when the mount is gone.
 func Serve(ctx context.Context, o Options) (err error) {
 	p, log := newProcess(o)
-	keeper, err := holder.Connect(os.Getenv)
+	keeper, err := supervisor.Connect(os.Getenv)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func Serve(ctx context.Context, o Options) (err error) {
 // Supervise runs the supervisor that a daemon has started because the previous supervisor died.
 func Supervise(ctx context.Context, o Options) error {
 	_, log := newProcess(o)
-	h, err := holder.Inherit(os.Getenv)
+	h, err := supervisor.Inherit(os.Getenv)
 	if err != nil {
 		return err
 	}
@@ -84,12 +84,12 @@ func Mount(ctx context.Context, in config.Input, o Options) (err error) {
 		getenv = func(string) string { return "" } // systemd tracks the parent command, not this process
 	}
 	if getenv("FDSTORE") != "" {
-		if err := holder.FlushIO(); err != nil {
+		if err := supervisor.FlushIO(); err != nil {
 			return err
 		}
 	}
 	outer := getenv("NOTIFY_SOCKET") // Connect removes the variable
-	keeper, err := holder.Connect(getenv)
+	keeper, err := supervisor.Connect(getenv)
 	if err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func Mount(ctx context.Context, in config.Input, o Options) (err error) {
 		}
 	}
 	warnOfCachePath(c, log)
-	if keeper.Kind() != holder.Systemd {
+	if keeper.Kind() != supervisor.Systemd {
 		return p.runSupervisor(ctx, c, from, outer, log)
 	}
 	if err := p.rejoinUnit(ctx, keeper, c.Mount.Mountpoint, log); err != nil {

@@ -19,8 +19,8 @@ import (
 // partition that Kafka never assigns references its objects until the broker restarts.
 const MaxSeeded = 1000
 
-// Plant implements admin.Daemon.
-func (c *volumeCommands) Plant(ctx context.Context, what admin.SeedRequest, progress func(admin.Progress)) (admin.SeedResult, error) {
+// Seed implements admin.Daemon.
+func (c *volumeCommands) Seed(ctx context.Context, what admin.SeedRequest, progress func(admin.Progress)) (admin.SeedResult, error) {
 	result := admin.SeedResult{Partitions: []admin.SeededPartition{}}
 	if err := c.volume.Seeder.Check(ctx); err != nil {
 		return result, fmt.Errorf("%s: %w", c.settings.initial.Mount.Mountpoint, err)

@@ -15,11 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/mount/background"
 	"github.com/tierfs/tierfs/internal/mount/logging"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
 
@@ -33,7 +33,7 @@ const gcPercent = 25
 const MinProcs = 8
 
 // serveKept serves with the settings that the supervisor has kept.
-func (p *process) serveKept(ctx context.Context, keeper *holder.Keeper, log *slog.Logger) error {
+func (p *process) serveKept(ctx context.Context, keeper *supervisor.Keeper, log *slog.Logger) error {
 	c, err := startupSettings(keeper, log)
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (p *process) serveKept(ctx context.Context, keeper *holder.Keeper, log *slo
 // SIGTERM and SIGINT abort a startup. After the startup, they unmount as soon as the mount is not
 // in use. SIGHUP reloads the settings. SIGPIPE is ignored, because a closed terminal or log reader
 // must not end the mount.
-func (p *process) serve(ctx context.Context, keeper *holder.Keeper, c *config.Config, log *slog.Logger) error {
+func (p *process) serve(ctx context.Context, keeper *supervisor.Keeper, c *config.Config, log *slog.Logger) error {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(max(MinProcs, runtime.GOMAXPROCS(0)))
 	}
@@ -105,7 +105,7 @@ func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) er
 	defer beats.Wait()
 	defer close(beating)
 	lost, done := d.keeper.Lost(), ctx.Done()
-	if d.keeper.Kind() == holder.None { // the supervisor died before Lost could report it
+	if d.keeper.Kind() == supervisor.None { // the supervisor died before Lost could report it
 		none := make(chan struct{})
 		close(none)
 		lost = none

@@ -26,7 +26,7 @@ func TestWithStall(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			collected := time.Now().Add(-c.age)
 			last := status.Status{
-				Started: collected.Add(-time.Hour), Owner: true, Holder: status.Supervisor{Kind: "process"},
+				Started: collected.Add(-time.Hour), Owner: true, Supervisor: status.Supervisor{Kind: "process"},
 				Store:  status.Store{Since: collected.Add(-time.Second)}, // one request has just failed
 				Backup: &status.Backup{State: "on", IntervalSeconds: 10, LastRound: collected},
 			}

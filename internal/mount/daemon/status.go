@@ -5,12 +5,12 @@ import (
 	"sync/atomic"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/diskwatch"
 	"github.com/tierfs/tierfs/internal/base/lastknown"
 	"github.com/tierfs/tierfs/internal/format/session"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/internal/volume/autoseed"
@@ -35,7 +35,7 @@ type statusReporter struct {
 	wantsCached atomic.Bool      // a request waits for the cached bytes of the topics
 	cached      map[string]int64 // the last result of cachedBytes; only collect uses it
 
-	keeper     *holder.Keeper
+	keeper     *supervisor.Keeper
 	table      *session.Table
 	metrics    *metrics.Metrics
 	conn       *storeconn.Conn
@@ -121,7 +121,7 @@ func (r *statusReporter) addMount(s *status.Status) {
 	s.PID = os.Getpid()
 	s.Binary = executable()
 	s.Version = r.version
-	s.Holder = supervisorStatus(r.keeper)
+	s.Supervisor = supervisorStatus(r.keeper)
 	s.Takeovers = r.table.Takeovers()
 	s.Writes = r.writes.mode
 	s.WritesWhy = r.writes.reason()

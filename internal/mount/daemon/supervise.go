@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/mount/background"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 )
 
 // Names of the descriptors that outlive a daemon. Package fs has more, for unlinked files.
@@ -60,7 +60,7 @@ func (p *process) superviseFiles(ctx context.Context, files map[string]*os.File,
 	if p.Starter.Waiting() {
 		files[background.KeptName] = p.Starter.Detach()
 	}
-	return supervise(ctx, holder.Options{
+	return supervise(ctx, supervisor.Options{
 		Binary: binary,
 		Args:   []string{os.Args[0], "daemon"},
 		Env:    p.Environ,
@@ -73,10 +73,10 @@ func (p *process) superviseFiles(ctx context.Context, files map[string]*os.File,
 
 // supervise runs the supervisor, and returns the exit status of the last daemon, which has logged
 // the reason. SIGPIPE is ignored, because a closed log reader must not end the mount.
-func supervise(ctx context.Context, o holder.Options) error {
+func supervise(ctx context.Context, o supervisor.Options) error {
 	signal.Ignore(unix.SIGPIPE)
 	defer signal.Reset(unix.SIGPIPE)
-	status, err := holder.Supervise(ctx, o)
+	status, err := supervisor.Supervise(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -87,12 +87,12 @@ func supervise(ctx context.Context, o holder.Options) error {
 }
 
 // keepSettings passes settings to the supervisor, which keeps them under a name for later daemons.
-func keepSettings(keeper *holder.Keeper, name string, c *config.Config) error {
+func keepSettings(keeper *supervisor.Keeper, name string, c *config.Config) error {
 	return keepText(keeper, name, c.Encode())
 }
 
 // keepText passes a memfd with the given content to the supervisor.
-func keepText(keeper *holder.Keeper, name string, content []byte) error {
+func keepText(keeper *supervisor.Keeper, name string, content []byte) error {
 	f, err := newMemfd(name, content)
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func keepText(keeper *holder.Keeper, name string, content []byte) error {
 }
 
 // settingsOf reads the settings that the supervisor keeps under a name.
-func settingsOf(keeper *holder.Keeper, name string) (*config.Config, error) {
+func settingsOf(keeper *supervisor.Keeper, name string) (*config.Config, error) {
 	fd, ok := keeper.Take(name)
 	if !ok {
 		return nil, errors.New("this command is internal to tierfs; use `tierfs mount`")

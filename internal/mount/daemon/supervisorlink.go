@@ -8,14 +8,14 @@ import (
 	"os"
 	"time"
 
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // supervisorLink keeps a daemon's supervisor informed, and replaces a supervisor that has died.
 type supervisorLink struct {
-	keeper  *holder.Keeper
+	keeper  *supervisor.Keeper
 	environ []string // for a new supervisor
 	log     *slog.Logger
 }
@@ -33,7 +33,7 @@ func (l *supervisorLink) verify() {
 	if err == nil {
 		return
 	}
-	if l.keeper.Kind() == holder.Systemd {
+	if l.keeper.Kind() == supervisor.Systemd {
 		l.log.Warn("tierfs will not notice if systemd closes its file descriptor store", "err", err)
 		return
 	}
@@ -47,12 +47,12 @@ func (l *supervisorLink) verify() {
 }
 
 // supervisorStatus describes the current supervisor.
-func supervisorStatus(keeper *holder.Keeper) status.Supervisor {
+func supervisorStatus(keeper *supervisor.Keeper) status.Supervisor {
 	return status.Supervisor{Kind: string(keeper.Kind()), PID: keeper.PID(), Why: keptText(keeper, keptWhy)}
 }
 
 // keptText returns the content of a memfd from keepText, or "" if there is none.
-func keptText(keeper *holder.Keeper, name string) string {
+func keptText(keeper *supervisor.Keeper, name string) string {
 	fd, ok := keeper.Take(name)
 	if !ok {
 		return ""
@@ -94,7 +94,7 @@ func (l *supervisorLink) replace() (again <-chan time.Time) {
 	switch {
 	case err == nil:
 		l.log.Info("started a new supervisor", "pid", l.keeper.PID())
-	case !errors.Is(err, holder.ErrStopping):
+	case !errors.Is(err, supervisor.ErrStopping):
 		l.log.Error("there is no supervisor: if this process dies, the mount fails", "err", err)
 		return time.After(supervisorBackoff)
 	}
@@ -102,7 +102,7 @@ func (l *supervisorLink) replace() (again <-chan time.Time) {
 }
 
 // inherit returns the named descriptor that the supervisor has kept. It fails if there is none.
-func inherit(keeper *holder.Keeper, name string) (int, error) {
+func inherit(keeper *supervisor.Keeper, name string) (int, error) {
 	fd, ok := keeper.Take(name)
 	if !ok {
 		return -1, fmt.Errorf("the previous daemon did not hand over %q; unmount, and mount again", name)

@@ -12,14 +12,14 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/fs"
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/flusher"
 	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 )
 
 // upgrader replaces the binary of a running daemon.
 type upgrader struct {
-	keeper    *holder.Keeper
+	keeper    *supervisor.Keeper
 	environ   []string
 	keys      *keyMonitor
 	flushers  []*flusher.Flusher
@@ -40,7 +40,7 @@ const checkTimeout = 20 * time.Second
 // Upgrade implements admin.Daemon. It first checks that the new binary can read the state that this
 // daemon would hand over.
 func (up *upgrader) Upgrade(ctx context.Context, what admin.UpgradeRequest) (commit func() error, err error) {
-	if up.keeper.Kind() == holder.None {
+	if up.keeper.Kind() == supervisor.None {
 		return nil, errors.New("this mount has no supervisor, so it cannot be upgraded in place; unmount, and mount again")
 	}
 	if err := up.keys.checkBeforeUpgrade(ctx, what.Binary); err != nil {

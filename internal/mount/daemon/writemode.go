@@ -5,12 +5,12 @@ import (
 	"fmt"
 
 	"github.com/tierfs/tierfs/fs"
-	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/replication"
 	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/supervisor"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -91,7 +91,7 @@ func (d *daemon) writebackAllowed(ctx context.Context) (allowed bool, why string
 		return fs.UsesWritebackCache(reply), keptText(d.keeper, keptWritesWhy)
 	case d.cfg.Mount.Writes == through:
 		return false, ""
-	case d.keeper.Kind() == holder.None:
+	case d.keeper.Kind() == supervisor.None:
 		return false, "there is no supervisor, so dirty pages would be lost if the daemon died"
 	}
 

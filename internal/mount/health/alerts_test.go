@@ -77,7 +77,7 @@ func TestRemovedFiles(t *testing.T) {
 
 	s.BrokerStopped = true
 	found := Problems(s, now)
-	if len(found) != 2 || found[0].Code != "removed-files" || !strings.Contains(found[1].Cure, "(removed-files)") {
+	if len(found) != 2 || found[0].Code != "removed-files" || !strings.Contains(found[1].Fix, "(removed-files)") {
 		t.Errorf("a stopped broker: %+v", found)
 	}
 }

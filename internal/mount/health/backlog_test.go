@@ -55,7 +55,7 @@ func TestBacklogOverAllCauses(t *testing.T) {
 				t.Errorf("%+v, %q: %+v", c, trend, got)
 				continue
 			}
-			text := got[0].Problem + got[0].Cure
+			text := got[0].Problem + got[0].Fix
 			blamesDisk := got[0].Code == "disk-too-slow" || strings.Contains(text, "IOPS")
 			if !strings.Contains(text, c.words) || blamesDisk != (c.limit == "disk") {
 				t.Errorf("%+v, %q: %+v", c, trend, got)
@@ -84,7 +84,7 @@ func TestLateBackupAndTheDisk(t *testing.T) {
 				State: "on", IntervalSeconds: 60, AgeSeconds: 3600, Throughput: &status.Throughput{Ingest: 20, Upload: upload, Limit: limit},
 			}
 			got := Problems(s, now)
-			if len(got) != 1 || strings.Contains(got[0].Cure, "IOPS") != (limit == "disk" && !catchesUp) {
+			if len(got) != 1 || strings.Contains(got[0].Fix, "IOPS") != (limit == "disk" && !catchesUp) {
 				t.Errorf("%s, %d: %+v", limit, upload, got)
 			}
 		}

@@ -149,7 +149,7 @@ func cacheSmall(m mount) finding {
 }
 
 func noSupervisor(m mount) finding {
-	if m.Holder.Kind != "none" {
+	if m.Supervisor.Kind != "none" {
 		return finding{}
 	}
 	return finding{

@@ -13,10 +13,10 @@ func TestFailedReadsUnderEachBroker(t *testing.T) {
 			problemCases[code].change(s)
 			s.Layout, s.FailedReads.Reads, s.FailedReads.Last = layout, 1, now
 			found := Problems(s, now)
-			if len(found) != 1 || !strings.Contains(found[0].Problem+found[0].Cure, want) {
+			if len(found) != 1 || !strings.Contains(found[0].Problem+found[0].Fix, want) {
 				t.Fatalf("%s under %s: got %+v, want %q", code, layout, found, want)
 			}
-			if text := found[0].Problem + found[0].Cure; strings.Contains(text, "keep polling") != (layout == "iggy") {
+			if text := found[0].Problem + found[0].Fix; strings.Contains(text, "keep polling") != (layout == "iggy") {
 				t.Errorf("%s under %s: %s", code, layout, text)
 			}
 		}

@@ -23,7 +23,7 @@ func (m mount) referToCauses(found []status.Problem) {
 		}
 
 		summary, _, _ := strings.Cut(found[cause].Problem, ": ")
-		found[i].Cure = "first fix the problem from which this one follows (" + found[cause].Code + "): " + summary
+		found[i].Fix = "first fix the problem from which this one follows (" + found[cause].Code + "): " + summary
 	}
 }
 

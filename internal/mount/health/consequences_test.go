@@ -67,7 +67,7 @@ func TestConsequenceGivesNoAdvice(t *testing.T) {
 			c.change = problemCases[c.code].change
 		}
 		for cause := range strings.FieldsSeq(c.causes) {
-			got := problemOf(t, c.code, c.change, problemCases[cause].change).Cure
+			got := problemOf(t, c.code, c.change, problemCases[cause].change).Fix
 			reason, ok := strings.CutPrefix(got, "first fix the problem from which this one follows ("+cause+"): ")
 			if !ok || !strings.HasPrefix(problemOf(t, cause, problemCases[cause].change).Problem, reason) {
 				t.Errorf("%s with %s advises: %s", c.code, cause, got)
@@ -81,7 +81,7 @@ func TestIndependentProblemKeepsAdvice(t *testing.T) {
 	for code, change := range map[string]func(*status.Status){
 		"disk-high": fillDisk("active"), "kafka-connection": problemCases["kafka-connection"].change,
 	} {
-		if got, want := problemOf(t, code, change, outage).Cure, problemOf(t, code, change).Cure; got != want {
+		if got, want := problemOf(t, code, change, outage).Fix, problemOf(t, code, change).Fix; got != want {
 			t.Errorf("%s in an outage advises: %s", code, got)
 		}
 	}
@@ -97,7 +97,7 @@ func TestBacklogNamesNoUnmeasuredLimit(t *testing.T) {
 		problemOf(t, "backup-behind", lateBackup, rates, problemCases["store-away"].change),
 		problemOf(t, "uploads-behind", problemCases["uploads-behind"].change),
 	} {
-		if strings.Contains(p.Problem+p.Cure, "upload.") {
+		if strings.Contains(p.Problem+p.Fix, "upload.") {
 			t.Errorf("got %+v", p)
 		}
 	}
@@ -117,7 +117,7 @@ func TestNoBacklogIsNoProblem(t *testing.T) {
 // Eviction frees no inodes, so their lack does not follow from an outage.
 func TestLackOfInodes(t *testing.T) {
 	few := func(s *status.Status) { s.Disk.Inodes, s.Disk.FreeInodes = 512, 36 }
-	if got := problemOf(t, "disk-high", few, problemCases["store-away"].change); got.Cure != MoreInodes {
+	if got := problemOf(t, "disk-high", few, problemCases["store-away"].change); got.Fix != MoreInodes {
 		t.Errorf("got %+v", got)
 	}
 	if got := report(func(s *status.Status) { s.Disk.Inodes, s.Disk.FreeInodes = 512, 52 }); got != "" {

@@ -124,7 +124,7 @@ func Problems(s *status.Status, now time.Time) []status.Problem {
 			f.nameStoreCause()
 			found = append(found, status.Problem{
 				Code: r.code, Severity: r.severity, Problem: advice.Complete(f.problem), Since: f.since,
-				Cure: advice.Complete(f.fix), Detail: advice.Complete(f.detail),
+				Fix: advice.Complete(f.fix), Detail: advice.Complete(f.detail),
 			})
 		}
 	}

@@ -20,7 +20,7 @@ var now = time.Date(2026, 12, 20, 3, 0, 0, 0, time.UTC)
 func healthyStatus() *status.Status {
 	return &status.Status{
 		Source: "/var/lib/kafka", Mountpoint: "/var/lib/kafka", Layout: "kafka", Started: now.Add(-24 * time.Hour), Owner: true,
-		Holder: status.Supervisor{Kind: "process"}, Store: status.Store{Location: "s3://logs/kafka-1", Reachable: true},
+		Supervisor: status.Supervisor{Kind: "process"}, Store: status.Store{Location: "s3://logs/kafka-1", Reachable: true},
 		Disk:  status.Disk{Size: 1000 << 30, Used: 500 << 30, Available: 500 << 30, HighPercent: 90, LowPercent: 80},
 		Bytes: map[string]int64{"local": 400 << 30}, NotEvictableBytes: map[string]int64{}, WaitingSince: map[string]time.Time{},
 		Cache: status.Cache{Budget: 4 << 30},
@@ -161,7 +161,7 @@ var problemCases = map[string]struct {
 	"rule-idle":   {func(s *status.Status) { s.IdleRules = []string{"orders-*"} }, "orders-*|reload|--topics"},
 	"cache-disk":  {func(s *status.Status) { s.Cache.Degraded = true }, "disk fails|cache.path"},
 	"cache-small": {func(s *status.Status) { s.Cache.RefetchedBytes, s.Cache.WantedBytes = 2<<30, 9<<30 }, "2.0 GiB|cache.size to 9.0 GiB"},
-	"no-holder":   {func(s *status.Status) { s.Holder.Kind = "none" }, "the daemon dies"},
+	"no-holder":   {func(s *status.Status) { s.Supervisor.Kind = "none" }, "the daemon dies"},
 }
 
 // TestLastSegmentsOfIggy checks that the explanation of a full disk refers to Iggy's settings if
@@ -170,7 +170,7 @@ func TestLastSegmentsOfIggy(t *testing.T) {
 	s := healthyStatus()
 	s.Layout = "iggy"
 	problemCases["disk-high"].change(s)
-	if found := Problems(s, now); len(found) != 1 || !strings.Contains(found[0].Cure, "segment_size") {
+	if found := Problems(s, now); len(found) != 1 || !strings.Contains(found[0].Fix, "segment_size") {
 		t.Errorf("got %+v", found)
 	}
 }
@@ -179,7 +179,7 @@ func TestActiveSegmentsFillTheDisk(t *testing.T) {
 	s := healthyStatus()
 	problemCases["disk-high"].change(s)
 	s.RollAdvice = "a shorter segment.ms would save about 1 GiB on orders"
-	if found := Problems(s, now); len(found) != 1 || !strings.Contains(found[0].Cure, s.RollAdvice) {
+	if found := Problems(s, now); len(found) != 1 || !strings.Contains(found[0].Fix, s.RollAdvice) {
 		t.Errorf("got %+v", found)
 	}
 }
@@ -223,14 +223,14 @@ func TestProblems(t *testing.T) {
 			if len(found) != 1 || found[0].Code != code {
 				t.Fatalf("got %+v", found)
 			}
-			text := found[0].Problem + "\n" + found[0].Cure
+			text := found[0].Problem + "\n" + found[0].Fix
 			whole := text + found[0].Detail
 			for word := range strings.SplitSeq(is.words, "|") {
 				if !strings.Contains(whole, word) {
 					t.Errorf("%q is not in:\n%s", word, whole)
 				}
 			}
-			if found[0].Cure == "" || strings.Count(text, "\n") != 1 {
+			if found[0].Fix == "" || strings.Count(text, "\n") != 1 {
 				t.Errorf("not a line each:\n%s", text)
 			}
 		})
@@ -343,7 +343,7 @@ func TestQuoted(t *testing.T) {
 func TestAdviceForTimeLimit(t *testing.T) {
 	s := healthyStatus()
 	s.UploadStalled, s.UploadStalledWhy = true, flow.ErrTimeLimit.Error()
-	if got := Problems(s, now); len(got) != 1 || !regexp.MustCompile("proxy.*busy disk").MatchString(got[0].Cure) {
+	if got := Problems(s, now); len(got) != 1 || !regexp.MustCompile("proxy.*busy disk").MatchString(got[0].Fix) {
 		t.Errorf("got %+v", got)
 	}
 }

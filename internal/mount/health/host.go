@@ -12,7 +12,7 @@ import (
 func ReadOnlySys() status.Problem {
 	return status.Problem{
 		Problem: "/sys is read-only for tierfs, so it cannot configure the kernel's write-back cache and read-ahead: appends and reads of evicted data are slower",
-		Cure: "make /sys writable: run the container with --privileged, in a pod also mount the hostPath /sys, remove ProtectKernelTunables from the systemd unit, or run `mount -o remount,rw /sys`; " +
+		Fix: "make /sys writable: run the container with --privileged, in a pod also mount the hostPath /sys, remove ProtectKernelTunables from the systemd unit, or run `mount -o remount,rw /sys`; " +
 			"a running mount must then be unmounted and mounted again",
 	}
 }
@@ -30,7 +30,7 @@ func sysReadOnly(m mount) finding {
 		return finding{}
 	}
 	p := ReadOnlySys()
-	return finding{problem: p.Problem, fix: p.Cure}
+	return finding{problem: p.Problem, fix: p.Fix}
 }
 
 func memoryLimit(m mount) finding {

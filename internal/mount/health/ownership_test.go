@@ -18,7 +18,7 @@ func TestCausesOfLostOwnership(t *testing.T) {
 		s := healthyStatus()
 		s.Owner, s.Disowned, s.OwnerWhy, s.VolumeName = false, true, why.Error(), "kafka-1"
 		p := Problems(s, now)[0]
-		text := p.Problem + p.Cure
+		text := p.Problem + p.Fix
 		for want := range strings.SplitSeq(words, "|") {
 			if !strings.Contains(text, want) || strings.Contains(text, "--older") || strings.Contains(text, "another mount") {
 				t.Errorf("%v: got %q, want %q", why, text, want)

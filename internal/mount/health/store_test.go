@@ -30,7 +30,7 @@ func TestReadAdviceFollowsError(t *testing.T) {
 			s := healthyStatus()
 			timeouts(since, 0, message)(s)
 			s.FailedReads.Error = message
-			if got := Problems(s, now); len(got) != 1 || got[0].Code != code || !strings.Contains(got[0].Cure, c.fix) {
+			if got := Problems(s, now); len(got) != 1 || got[0].Code != code || !strings.Contains(got[0].Fix, c.fix) {
 				t.Errorf("%s for %v: %+v", c.response, since, got)
 			}
 		}
@@ -43,7 +43,7 @@ func TestUploadAdviceFollowsError(t *testing.T) {
 			s := healthyStatus()
 			problemCases[code].change(s)
 			s.Store.Error, s.UploadStalledWhy = message, message
-			if got := Problems(s, now); len(got) != 1 || !strings.Contains(got[0].Cure, fix) {
+			if got := Problems(s, now); len(got) != 1 || !strings.Contains(got[0].Fix, fix) {
 				t.Errorf("%s: %+v", message, got)
 			}
 		}
@@ -89,12 +89,12 @@ func TestFullStore(t *testing.T) {
 		s := healthyStatus()
 		change(s)
 		got := Problems(s, now)
-		if len(got) == 0 || got[0].Code != "uploads-fail" || !strings.Contains(got[0].Cure, "backup.history") {
+		if len(got) == 0 || got[0].Code != "uploads-fail" || !strings.Contains(got[0].Fix, "backup.history") {
 			t.Errorf("%s: %+v", name, got)
 			continue
 		}
 		for _, p := range got[1:] {
-			if p.Code == "needs-attention" || !strings.Contains(p.Cure, "(uploads-fail)") {
+			if p.Code == "needs-attention" || !strings.Contains(p.Fix, "(uploads-fail)") {
 				t.Errorf("%s: %+v", name, p)
 			}
 		}
@@ -115,7 +115,7 @@ func TestVersioningCauses(t *testing.T) {
 			s := healthyStatus()
 			change(s)
 			got := Problems(s, now)
-			if len(got) != 1 || !strings.Contains(got[0].Problem, want[0]) || !strings.Contains(got[0].Cure, want[1]) {
+			if len(got) != 1 || !strings.Contains(got[0].Problem, want[0]) || !strings.Contains(got[0].Fix, want[1]) {
 				t.Errorf("%s: %+v", message, got)
 			}
 		}

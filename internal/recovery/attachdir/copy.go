@@ -37,7 +37,7 @@ func (d *directory) copySegment(ctx context.Context, p piece, to remote.Segment)
 	if remote.IsEncrypted(to.Marker) && !remote.IsEncrypted(from.Marker) {
 		return failed(storefmt.LogSuffix, d.encryptSegment(ctx, p, from, to))
 	}
-	for _, suffix := range storefmt.Suffixes(c.Marker, d.Volume.Table.Broker().SideSuffixes()) {
+	for _, suffix := range storefmt.Suffixes(c.Marker, d.Volume.Table.Broker().SidecarSuffixes()) {
 		if err := d.copyObject(ctx, p, from, to, suffix); err != nil {
 			return failed(suffix, err)
 		}

@@ -140,7 +140,7 @@ func (d *directory) addSidecars(ctx context.Context, p piece, from remote.Segmen
 // uploadedSidecars returns the sidecar files of an upload as they are stored, by suffix.
 func (d *directory) uploadedSidecars(ctx context.Context, from remote.Segment) (map[string][]byte, error) {
 	files := map[string][]byte{}
-	for _, suffix := range storefmt.Suffixes(from.Marker, d.Volume.Table.Broker().SideSuffixes()) {
+	for _, suffix := range storefmt.Suffixes(from.Marker, d.Volume.Table.Broker().SidecarSuffixes()) {
 		if suffix == storefmt.LogSuffix {
 			continue
 		}

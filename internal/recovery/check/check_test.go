@@ -374,9 +374,9 @@ func TestCheckShared(t *testing.T) {
 	reg := storefmt.Registration{Prefix: c.prefix(), Shared: storefmt.SharedKey("p", "c", "orders-0")}
 	c.write(".tierfs/partitions/"+c.inc.String(), fmt.Sprintf(`{"prefix":%q,"shared":%q}`, reg.Prefix, reg.Shared))
 	rec := c.remote
-	rec.Flags, rec.Hold = marker.FlagSidecar|marker.FlagShared, marker.NewRefID()
+	rec.Flags, rec.RefID = marker.FlagSidecar|marker.FlagShared, marker.NewRefID()
 	c.writeMarker("00000000000000000000.remote", rec)
-	ref := sharekey.Stem(reg.Stem(rec)).Ref(rec.Hold)
+	ref := sharekey.Stem(reg.Stem(rec)).Ref(rec.RefID)
 	c.put(reg.Key(rec, ".log"), 100)
 	c.put(reg.Key(rec, ".side"), 100)
 	c.put(ref, 2)

@@ -34,7 +34,7 @@ type object struct {
 func (c *checker) checkObjects(ctx context.Context, d *directory) error {
 	slices.SortFunc(d.markerFiles, func(a, b markerFile) int {
 		return cmp.Or(strings.Compare(a.keyPrefix(), b.keyPrefix()), cmp.Compare(a.Start, b.Start), compareShared(a, b),
-			cmp.Compare(a.UploadID, b.UploadID), cmp.Compare(a.Hold, b.Hold), strings.Compare(a.name, b.name))
+			cmp.Compare(a.UploadID, b.UploadID), cmp.Compare(a.RefID, b.RefID), strings.Compare(a.name, b.name))
 	})
 	// A segment that is being evicted may have two markers for the same upload.
 	d.markerFiles = slices.CompactFunc(d.markerFiles, func(a, b markerFile) bool {
@@ -65,7 +65,7 @@ func (c *checker) checkUpload(ctx context.Context, d *directory, in *listing.Pag
 	if r.Shared() {
 		stem := sharekey.Stem(r.partition.Stem(r.Marker))
 		objects = append(objects,
-			remote.Object{Key: stem.Ref(r.Hold), Suffix: refSuffix, AtLeast: true}, remote.Object{Key: stem.Bad(), Suffix: badSuffix})
+			remote.Object{Key: stem.Ref(r.RefID), Suffix: refSuffix, AtLeast: true}, remote.Object{Key: stem.Bad(), Suffix: badSuffix})
 		d.objects-- // the .bad object is not expected to exist
 	}
 	d.objects += int64(len(objects))

@@ -157,7 +157,7 @@ func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Inc
 	}
 	rec.Flags |= marker.FlagShared
 	rec.Incarnation = inc
-	rec.Hold = refID
+	rec.RefID = refID
 	if partition.Key(rec, storefmt.LogSuffix) != key || remote.StoredSize(rec) != info.Size {
 		return rec, false, nil
 	}

@@ -39,7 +39,7 @@ func newSharedIn(t *testing.T, name string) (d *deepChecked, reg storefmt.Regist
 			d.delete(d.key(d.markers[i]) + localIndex)
 		}
 		rec := d.markers[i]
-		rec.Flags, rec.Hold = marker.FlagShared, marker.NewRefID()
+		rec.Flags, rec.RefID = marker.FlagShared, marker.NewRefID()
 		d.markers[i] = rec
 		d.writeMarker(segment.FormatBaseOffset(rec.Start)+suffix, rec)
 		d.putBytes(reg.Key(rec, ".index"), d.indexes[i])
@@ -49,7 +49,7 @@ func newSharedIn(t *testing.T, name string) (d *deepChecked, reg storefmt.Regist
 			"loghash": fmt.Sprintf("%x", rec.LogHash),
 		}})))
 		stem := sharekey.Stem(reg.Stem(rec))
-		d.putBytes(stem.Ref(rec.Hold), []byte(`{"volume":"p/v"}`))
+		d.putBytes(stem.Ref(rec.RefID), []byte(`{"volume":"p/v"}`))
 		d.putBytes(stem.Ref(marker.NewRefID()), []byte(`{"volume":"p/other"}`))
 	}
 	return d, reg
@@ -65,10 +65,10 @@ func TestRepairShared(t *testing.T) {
 			d.do(os.Remove(filepath.Join(d.path, ".tierfs/partitions", d.inc.String())))
 		},
 		"a hold of a remote segment": func(d *deepChecked, reg storefmt.Registration) {
-			d.delete(sharekey.Stem(reg.Stem(d.markers[0])).Ref(d.markers[0].Hold))
+			d.delete(sharekey.Stem(reg.Stem(d.markers[0])).Ref(d.markers[0].RefID))
 		},
 		"a hold of a local segment": func(d *deepChecked, reg storefmt.Registration) {
-			d.delete(sharekey.Stem(reg.Stem(d.markers[1])).Ref(d.markers[1].Hold))
+			d.delete(sharekey.Stem(reg.Stem(d.markers[1])).Ref(d.markers[1].RefID))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -218,7 +218,7 @@ func TestRepairWithFailingStat(t *testing.T) {
 	shared, reg := newShared(t)
 	r := newRepairer(shared, reg)
 	rec := shared.markers[0]
-	if _, ok, err := r.markerFromRef(reg, shared.inc, reg.Key(rec, ".log"), rec.Hold); ok || !errors.Is(err, unix.EBADF) {
+	if _, ok, err := r.markerFromRef(reg, shared.inc, reg.Key(rec, ".log"), rec.RefID); ok || !errors.Is(err, unix.EBADF) {
 		t.Errorf("a shared upload: %t, %v", ok, err)
 	}
 

@@ -45,7 +45,7 @@ func (r *repairer) fetchSidecars(dir int, name string, replace bool) (string, er
 	stem := strings.TrimSuffix(name, backing.RemoteSuffix)
 	var done []string
 	// Write the index last, because a check detects only a missing index.
-	for _, suffix := range append(without(r.Rules.SideSuffixes(), index), index) {
+	for _, suffix := range append(without(r.Rules.SidecarSuffixes(), index), index) {
 		exists, err := sys.Exists(dir, stem+suffix)
 		if err != nil {
 			return "", err

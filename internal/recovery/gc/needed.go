@@ -94,7 +94,7 @@ func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) 
 func (s *survey) endangers(u *upload, n catalog.Named) bool {
 	_, others := u.count()
 	return others == 0 ||
-		slices.ContainsFunc(u.refs, func(r *reference) bool { return r.of != nil && r.id == n.Marker.Hold })
+		slices.ContainsFunc(u.refs, func(r *reference) bool { return r.of != nil && r.id == n.Marker.RefID })
 }
 
 // outsideVolumes returns the volumes under other prefixes of the bucket that may need objects under

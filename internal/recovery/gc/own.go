@@ -126,7 +126,7 @@ func knownSuffix(suffix string) bool {
 		return true
 	}
 	return slices.ContainsFunc(layout.Brokers(), func(b *layout.Broker) bool {
-		return slices.Contains(b.SideSuffixes(), suffix)
+		return slices.Contains(b.SidecarSuffixes(), suffix)
 	})
 }
 

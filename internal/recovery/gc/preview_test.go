@@ -20,7 +20,7 @@ func TestCountsAgree(t *testing.T) {
 		l := w.replicas[1].Log("gone-0").Upload(0, 10, 20)
 		for _, rec := range l.Markers {
 			stem := sharekey.Stem(l.Key(rec, ""))
-			w.do(w.Delete(w.t.Context(), stem.Log(), stem.Ref(rec.Hold)))
+			w.do(w.Delete(w.t.Context(), stem.Log(), stem.Ref(rec.RefID)))
 			w.put(stem.Notice(1), "{}")
 		}
 		w.do(w.Delete(w.t.Context(), l.Key(l.Markers[0], storefmt.SidecarSuffix)))
@@ -56,7 +56,7 @@ func TestAttachedPartitions(t *testing.T) {
 		r.Topic = "BBBBBBBBBBBBBBBBBBBBBQ"
 		source := w.replicas[0].Logs["t-0"]
 		for _, rec := range r.Log("n-0").Attach(source, 7).Markers {
-			w.put(sharekey.Stem(source.Key(rec, "")).Ref(rec.Hold), `{"attached_by":"p/new","shift":7}`)
+			w.put(sharekey.Stem(source.Key(rec, "")).Ref(rec.RefID), `{"attached_by":"p/new","shift":7}`)
 		}
 		r.Log("n-1")
 		r.PutManifests()

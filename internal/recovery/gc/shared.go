@@ -156,7 +156,7 @@ func (u *upload) removedShift() (shift kafkalog.Shift) {
 // noteNamed marks the reference that a manifest names.
 func (u *upload) noteNamed(n catalog.Named) {
 	for _, r := range u.refs {
-		if r.id == n.Marker.Hold {
+		if r.id == n.Marker.RefID {
 			r.named = true
 			r.reach = max(n.Marker.End+1, n.SourceEnd)
 		}

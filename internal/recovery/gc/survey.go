@@ -138,7 +138,7 @@ func (s *survey) readManifests(ctx context.Context, v *removal) ([]string, error
 			outside[sharekey.DirOf(n.Literal)] = true
 		}
 		if !n.OtherVolume && v.OwnsReferences() {
-			v.named[n.Stem] = n.Marker.Hold
+			v.named[n.Stem] = n.Marker.RefID
 		}
 		if n.Stem != n.Literal && n.Prefix != s.Prefix {
 			v.origins[n.Prefix] = true

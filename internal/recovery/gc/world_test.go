@@ -131,8 +131,8 @@ func (w *world) derive(dir, from string, owner storefmt.Owner, references bool) 
 		}
 		for i, rec := range m.Records {
 			if references && rec.Shared() {
-				m.Records[i].Hold = marker.RefID(marker.NewUploadID())
-				w.do(group.PutRef(w.t.Context(), sharekey.Stem(m.Registry[rec.Incarnation.String()].Stem(rec)), m.Records[i].Hold))
+				m.Records[i].RefID = marker.RefID(marker.NewUploadID())
+				w.do(group.PutRef(w.t.Context(), sharekey.Stem(m.Registry[rec.Incarnation.String()].Stem(rec)), m.Records[i].RefID))
 			}
 		}
 		b, err = storefmt.EncodeManifest(m)

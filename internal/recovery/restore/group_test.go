@@ -139,7 +139,7 @@ func TestArchivedObjects(t *testing.T) {
 		t.Errorf("copied-0 does not use the other copy: %+v", result)
 	}
 	for _, tombstone := range mount.Deletions.Pending() {
-		if reference := tombstone.Record.Hold; reference == lost.Markers[0].Hold || reference == lost.Markers[1].Hold {
+		if reference := tombstone.Record.RefID; reference == lost.Markers[0].RefID || reference == lost.Markers[1].RefID {
 			t.Errorf("a reference of the stopped partition is released: %+v", tombstone)
 		}
 	}

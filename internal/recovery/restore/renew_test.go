@@ -36,7 +36,7 @@ func renews(t *testing.T, o Options) bool {
 	}
 	defer v.Close()
 	p, _ := v.Table.PartitionOf(replicatest.Partition)
-	reference := func() marker.RefID { return p.Segments()[0].Record.Hold }
+	reference := func() marker.RefID { return p.Segments()[0].Record.RefID }
 	before := reference()
 	if err := v.Renewer.Renew(t.Context()); err != nil {
 		t.Fatal(err)

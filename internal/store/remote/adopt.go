@@ -32,7 +32,7 @@ func (s Segment) AdoptOwn(ctx context.Context, group *share.Group) error {
 }
 
 func (s Segment) adopt(ctx context.Context, group *share.Group) (share.Adopted, error) {
-	return group.AdoptShifted(ctx, sharekey.Stem(s.Stem), s.Marker.Hold, s.Shift, func(info objstore.Info) string {
+	return group.AdoptShifted(ctx, sharekey.Stem(s.Stem), s.Marker.RefID, s.Shift, func(info objstore.Info) string {
 		return s.mismatch(info, StoredSize(s.Marker), nil)
 	})
 }
@@ -47,7 +47,7 @@ func (s Segment) adopt(ctx context.Context, group *share.Group) (share.Adopted, 
 // because two encoders need not produce the same bytes. Damage is both share.ErrNotAdoptable and
 // objstore.ErrChecksum, and the marker is then valid.
 func (s Segment) AdoptFound(ctx context.Context, group *share.Group, partition string, local *objstore.Body, compare func() error) (marker.Marker, error) {
-	adopted, err := group.Adopt(ctx, sharekey.Stem(s.Stem), s.Marker.Hold, func(info objstore.Info) string {
+	adopted, err := group.Adopt(ctx, sharekey.Stem(s.Stem), s.Marker.RefID, func(info objstore.Info) string {
 		if theirs := info.Metadata[storefmt.PartitionNameKey]; theirs != "" && theirs != partition {
 			return "belongs to the partition " + theirs
 		}

@@ -39,7 +39,7 @@ func TestAdoptWithoutSidecar(t *testing.T) {
 				}
 				time.Sleep(c.after)
 
-				s.Marker.Hold = 2
+				s.Marker.RefID = 2
 				if err := s.Adopt(t.Context(), group); !errors.Is(err, c.want) {
 					t.Errorf("got %v, want %v", err, c.want)
 				}

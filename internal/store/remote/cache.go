@@ -33,7 +33,7 @@ func (c Cache) VerifiedObject(s Segment, format segment.Format, index IndexLoade
 	o := c.Object(s)
 	switch {
 	case s.hasBlockChecksums() && s.Shift == 0: // with a shift, o applies the checksums itself
-		o.Proof = func(ctx context.Context) (chunkcache.BlockChecksums, error) {
+		o.LoadChecksums = func(ctx context.Context) (chunkcache.BlockChecksums, error) {
 			sums, err := checksums(ctx, s)
 			if err != nil {
 				return chunkcache.BlockChecksums{}, err

@@ -189,7 +189,7 @@ func (c Copies) Replacement(ctx context.Context, rec marker.Marker, own Conditio
 			}
 		}
 		if other.Condition <= worst {
-			other.Hold = marker.NewRefID()
+			other.RefID = marker.NewRefID()
 			return other.Marker, true, nil
 		}
 	}

@@ -57,7 +57,7 @@ func TestSharedObjects(t *testing.T) {
 	r := storefmt.Registration{Prefix: storefmt.PartitionKey("p", "v", "t-0", inc), Shared: storefmt.SharedKey("q", "c", "t-0")}
 	rec := marker.Marker{
 		Start: 42, Size: 100, IndexSize: 8, Incarnation: inc, UploadID: 0xab, LogHash: marker.Digest{0: 0x12, 15: 0x34},
-		Flags: marker.FlagSidecar | marker.FlagShared, Hold: 0xcd,
+		Flags: marker.FlagSidecar | marker.FlagShared, RefID: 0xcd,
 	}
 	base := "q/_shared/c/t-0/00000000000000000042-12000000000000000000000000000034/00000000000000ab"
 	want := []Object{{base + ".log", ".log", 100, false}, {base + ".side", ".side", 8 + sidecarTrailer, true}}

@@ -147,7 +147,7 @@ func TestOnlyAnAttachedTopicKeepsTheSource(t *testing.T) {
 	uploads := w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0).Segments
 	for _, s := range uploads {
 		c := s.Copies[0]
-		w.must(w.store.Delete(t.Context(), sharekey.Stem(c.Registration.Stem(c.Marker)).Ref(c.Marker.Hold)))
+		w.must(w.store.Delete(t.Context(), sharekey.Stem(c.Registration.Stem(c.Marker)).Ref(c.Marker.RefID)))
 	}
 	for _, key := range w.store.Keys() {
 		if strings.HasPrefix(key, prefix+"/old/") {
@@ -301,7 +301,7 @@ func TestPrivateCopiesKeepTheShift(t *testing.T) {
 	for _, s := range l.Segments {
 		from := remote.Of(*s.Copies[0].Registration, s.Copies[0].Marker)
 		rec := from.Marker
-		rec.Flags, rec.Hold, rec.Incarnation = marker.FlagSidecar, 0, inc
+		rec.Flags, rec.RefID, rec.Incarnation = marker.FlagSidecar, 0, inc
 		to := remote.Of(reg, rec)
 		metadata := to.Metadata()
 		metadata[layout.TopicIDKey], m.Records = oldID, append(m.Records, rec)

@@ -18,7 +18,7 @@ import (
 
 // referrer returns the author of a marker's reference, or the zero value if there is no reference.
 func (b *broker) referrer(rec marker.Marker) share.Referrer {
-	ref, _ := b.w.store.Bytes(sharekey.Stem(b.Sweeper.View().Registry()[rec.Incarnation].Stem(rec)).Ref(rec.Hold))
+	ref, _ := b.w.store.Bytes(sharekey.Stem(b.Sweeper.View().Registry()[rec.Incarnation].Stem(rec)).Ref(rec.RefID))
 	return share.ReferrerOf(ref)
 }
 
@@ -59,8 +59,8 @@ func TestRenewalKeepsTheShift(t *testing.T) {
 		w.must(b.Renewer.Renew(w.Context()))
 		_, after := b.segments(name)
 		for i, s := range after {
-			if by := b.referrer(s.Record); s.Record.Hold == before[i].Record.Hold || by.Shift != shift {
-				w.Errorf("segment %d has the reference %v, %+v", i, s.Record.Hold, by)
+			if by := b.referrer(s.Record); s.Record.RefID == before[i].Record.RefID || by.Shift != shift {
+				w.Errorf("segment %d has the reference %v, %+v", i, s.Record.RefID, by)
 			}
 		}
 		b.serves(name, shift)

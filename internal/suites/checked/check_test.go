@@ -119,7 +119,7 @@ var faults = map[string]func(c *checked){
 	"no sidecar":      func(c *checked) { c.must(c.store.Delete(c.t.Context(), c.stem().Sidecar())) },
 	"missing": func(c *checked) {
 		_, s := c.first()
-		c.must(c.store.Delete(c.t.Context(), c.stem().Log(), c.stem().Sidecar(), c.stem().Ref(s.Record.Hold)))
+		c.must(c.store.Delete(c.t.Context(), c.stem().Log(), c.stem().Sidecar(), c.stem().Ref(s.Record.RefID)))
 	},
 }
 
@@ -192,7 +192,7 @@ func TestRepairEndsDuringSwitch(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.collectGarbage()
-		if _, s := c.first(); !slices.Contains(c.keys(".ref"), c.stem().Ref(s.Record.Hold)) || len(c.keys(".ref")) != 4 {
+		if _, s := c.first(); !slices.Contains(c.keys(".ref"), c.stem().Ref(s.Record.RefID)) || len(c.keys(".ref")) != 4 {
 			t.Errorf("after %d steps the store has %v", last, c.store.Keys())
 		}
 		c.repairsAll()

@@ -168,7 +168,7 @@ func (w *world) staysUntilGC(o *object) bool {
 // isOrphan reports whether a reference is from before a restore, and was never a part of the history.
 // A restore keeps the reference of a segment that it downloads, and only gc removes that.
 func (l ledger) isOrphan(ref *object) bool {
-	names := func(m marker.Marker) bool { return strings.HasSuffix(ref.key, "."+m.Hold.String()+".ref") }
+	names := func(m marker.Marker) bool { return strings.HasSuffix(ref.key, "."+m.RefID.String()+".ref") }
 	for _, o := range l {
 		for ; o != nil && o.isHistory(); o = o.previous {
 			if slices.ContainsFunc(o.kept.Manifest.Records, names) {

@@ -24,7 +24,7 @@ func New(o upload.Options) *upload.Background {
 	o.DeleteBatch = cmp.Or(o.DeleteBatch, 300)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	orElse(&o.Features, func() objstore.Features { return objstore.Features{} })
-	orElse(&o.Away, func() (time.Time, bool) { return time.Time{}, false })
+	orElse(&o.Unreachable, func() (time.Time, bool) { return time.Time{}, false })
 	orElse(&o.PageCache, func() int64 { return 0 })
 
 	orElse(&o.Retention.For, func(string) upload.Rule { return upload.Rule{} })

@@ -14,7 +14,6 @@ var layers = [][]string{
 	{"internal/volume"},
 	{"internal/archive"},
 	{"config"},
-	{"holder"},
 	{"internal/store"},
 	{"internal/format"},
 	{"internal/broker"},

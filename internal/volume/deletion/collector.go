@@ -196,7 +196,7 @@ func (c *Collector) keys(rec marker.Marker) ([]string, error) {
 
 	var sidecars, keys []string
 	if rules, err := layout.Find(reg.Layout, 0); err == nil {
-		sidecars = rules.SideSuffixes()
+		sidecars = rules.SidecarSuffixes()
 	}
 	for _, suffix := range storefmt.Suffixes(rec, sidecars) {
 		keys = append(keys, reg.Key(rec, suffix))

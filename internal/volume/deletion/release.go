@@ -119,7 +119,7 @@ func (c *Collector) release(ctx context.Context, t Tombstone) (complete bool, er
 
 	stem := sharekey.Stem(reg.Stem(t.Record))
 	hasSidecar := t.Record.Flags&marker.FlagSidecar != 0
-	r := c.opt.Queue.beginRelease(t.name, share.Release{Upload: stem, RefID: t.Record.Hold, HasSidecar: hasSidecar})
+	r := c.opt.Queue.beginRelease(t.name, share.Release{Upload: stem, RefID: t.Record.RefID, HasSidecar: hasSidecar})
 	if r == nil { // another collection is advancing it
 		return false, nil
 	}

@@ -48,7 +48,7 @@ func (s *Seeder) reference(ctx context.Context, markers []marker.Marker, paralle
 	r := &References{Records: slices.Clone(markers), seeder: s}
 	for i, rec := range r.Records {
 		if rec.Shared() {
-			r.Records[i].Hold = marker.NewRefID()
+			r.Records[i].RefID = marker.NewRefID()
 		}
 	}
 	if len(r.shared()) == 0 {

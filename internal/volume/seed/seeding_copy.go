@@ -48,7 +48,7 @@ type copying struct {
 }
 
 func (c *copying) run(ctx context.Context) error {
-	c.rec.Hold = 0
+	c.rec.RefID = 0
 	// As for other uploads, only verified segments with at most one sidecar object are shared.
 	if c.reg.Shared == "" || c.rec.Flags&marker.FlagBlockChecksums != 0 || c.rec.Flags&marker.FlagSidecar == 0 {
 		return c.withSlot(ctx, func() error { return c.upload(ctx) })
@@ -111,7 +111,7 @@ func (c *copying) adopt(ctx context.Context, id marker.UploadID) error {
 		return share.ErrNotAdoptable
 	}
 	rec := found[i].Marker
-	rec.Hold = marker.NewRefID()
+	rec.RefID = marker.NewRefID()
 	if err := c.refs.intend(rec); err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (c *copying) adopt(ctx context.Context, id marker.UploadID) error {
 func (c *copying) upload(ctx context.Context) error {
 	c.rec.UploadID = marker.NewUploadID()
 	if c.rec.Shared() {
-		c.rec.Hold = marker.NewRefID()
+		c.rec.RefID = marker.NewRefID()
 	}
 	if err := c.refs.intend(c.rec); err != nil {
 		return err
@@ -135,7 +135,7 @@ func (c *copying) upload(ctx context.Context) error {
 		if !c.rec.Shared() {
 			return c.Copy(ctx, c.index, to)
 		}
-		if err := c.opt.Member.Group.PutRef(ctx, sharekey.Stem(to.Stem), c.rec.Hold); err != nil {
+		if err := c.opt.Member.Group.PutRef(ctx, sharekey.Stem(to.Stem), c.rec.RefID); err != nil {
 			return err
 		}
 		if err := c.Copy(ctx, c.index, to); err != nil {

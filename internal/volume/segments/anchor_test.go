@@ -37,8 +37,8 @@ func TestGapWithAnchor(t *testing.T) {
 			w.open()
 			u, err := w.prepare(w.partition(iggyPartition), w.segment(iggyPartition, 0))
 			w.do(err)
-			if (u.Odd != nil) != c.unverified || (c.unverified && !strings.Contains(u.Odd.Error(), string(layout.Gap))) {
-				t.Errorf("the upload finds: %v", u.Odd)
+			if (u.Anomaly != nil) != c.unverified || (c.unverified && !strings.Contains(u.Anomaly.Error(), string(layout.Gap))) {
+				t.Errorf("the upload finds: %v", u.Anomaly)
 			}
 			w.do(u.Abort())
 			u.Close()

@@ -272,7 +272,7 @@ func testCrashSwitchCopy(t *testing.T) {
 		w.crashAt(i, func() { w.repairCopies(0) })
 		cached(w, t.TempDir(), nil)
 		w.collectAll()
-		if !w.hasKey(w.stem().Ref(w.segment("t-0", 0).Record.Hold)) || refs(w.store) != 2 {
+		if !w.hasKey(w.stem().Ref(w.segment("t-0", 0).Record.RefID)) || refs(w.store) != 2 {
 			t.Errorf("after %s the store has %v", steps[i], w.store.Keys())
 		}
 		w.do(w.readsFirst())

@@ -53,7 +53,7 @@ func TestNoSpaceForAnIntent(t *testing.T) {
 	u, err := w.v.Transfers.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
 	w.do(err)
 	defer u.Close()
-	if u.Odd == nil {
+	if u.Anomaly == nil {
 		t.Error("with free space it was not read either")
 	}
 }

@@ -113,7 +113,7 @@ func testDamagedSegmentRenewsItsReference(t *testing.T) {
 
 	reg, err := w.v.registry.Lookup(old)
 	w.do(err)
-	w.do(w.store.Delete(t.Context(), sharekey.Stem(reg.Stem(old)).Ref(old.Hold))) // as the previous owner would
+	w.do(w.store.Delete(t.Context(), sharekey.Stem(reg.Stem(old)).Ref(old.RefID))) // as the previous owner would
 	other.do(unlink(other))
 	indexGone(other)
 	other.collectAll()
@@ -135,7 +135,7 @@ func testRenamedSuspectRenewsItsReference(t *testing.T) {
 	w.do(w.v.Renewer.Renew(t.Context()))
 
 	w.do(rename(deleted, first)(w))
-	if w.segment("t-0", 0).Record.Hold == old.Hold {
+	if w.segment("t-0", 0).Record.RefID == old.RefID {
 		t.Error("the segment has its old reference")
 	}
 	w.wantRepairable(changedLog(w), firstLog(w))

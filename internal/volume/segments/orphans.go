@@ -227,7 +227,7 @@ func (p *orphanPass) classify(u storefmt.Upload) (verdict, error) {
 func knownSuffixes(kind layout.Kind, suffixes []string) bool {
 	ours := []string{storefmt.LogSuffix, storefmt.SidecarSuffix, storefmt.ChecksumsSuffix}
 	if rules, err := layout.Find(kind, 0); err == nil {
-		ours = append(ours, rules.SideSuffixes()...)
+		ours = append(ours, rules.SidecarSuffixes()...)
 	}
 	return !slices.ContainsFunc(suffixes, func(s string) bool { return !slices.Contains(ours, s) })
 }

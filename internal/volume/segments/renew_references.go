@@ -97,7 +97,7 @@ func (rn *Renewer) Renew(ctx context.Context) error {
 func (rn *Renewer) isRenewed(rec marker.Marker) bool {
 	rn.mu.Lock()
 	defer rn.mu.Unlock()
-	return rn.renewed[rec.Hold]
+	return rn.renewed[rec.RefID]
 }
 
 // renewReference creates a new reference to a segment's object, and writes a tombstone for the old
@@ -121,7 +121,7 @@ func (rn *Renewer) renewReference(ctx context.Context, f *File) error {
 		return err
 	}
 	next := rec
-	next.Hold = marker.NewRefID()
+	next.RefID = marker.NewRefID()
 	next.Incarnation, err = rn.owner.OwnIncarnation(rec)
 	if err != nil {
 		return err
@@ -143,6 +143,6 @@ func (rn *Renewer) renewReference(ctx context.Context, f *File) error {
 	}
 	rn.mu.Lock()
 	defer rn.mu.Unlock()
-	rn.renewed[next.Hold] = true
+	rn.renewed[next.RefID] = true
 	return nil
 }

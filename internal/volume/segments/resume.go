@@ -314,7 +314,7 @@ func (dt *deletedTopics) lostUploads(ctx context.Context, m *storefmt.Manifest, 
 	reg := m.Registry[last.Incarnation.String()]
 	key := reg.Key(last, storefmt.LogSuffix)
 	if last.Shared() {
-		key = sharekey.Stem(reg.Stem(last)).Ref(last.Hold)
+		key = sharekey.Stem(reg.Stem(last)).Ref(last.RefID)
 	}
 	_, err := dt.store.Head(ctx, key)
 	if objread.IsUnreadable(err) {

@@ -152,8 +152,8 @@ func TestMismatchDuringTheUpload(t *testing.T) {
 				u, err := w.prepare(w.partition("t-0"), w.written())
 				w.do(err)
 				defer u.Close()
-				if u.reader != nil || (u.Odd != nil) != c.unverified || u.Record.IndexSize > 0 || u.Record.Shared() == c.unverified {
-					t.Errorf("the second upload has the marker %+v and the fault %v", u.Record, u.Odd)
+				if u.reader != nil || (u.Anomaly != nil) != c.unverified || u.Record.IndexSize > 0 || u.Record.Shared() == c.unverified {
+					t.Errorf("the second upload has the marker %+v and the fault %v", u.Record, u.Anomaly)
 				}
 			})
 		}

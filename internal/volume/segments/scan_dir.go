@@ -251,7 +251,7 @@ func (s *dirScan) isSidecar(name string, n backingNames) bool {
 		return false
 	}
 	_, suffix, ok := segment.ParseBaseOffset(name)
-	return ok && slices.Contains(rules.SideSuffixes(), suffix)
+	return ok && slices.Contains(rules.SidecarSuffixes(), suffix)
 }
 
 // readMarkers reads the markers of the directory's remote segments in parallel. If a marker cannot

@@ -76,10 +76,10 @@ func snapshotSegments(entries []segmentEntry) []Segment {
 // A Tally has the totals of a partition's remote segments. It is updated with every change of a
 // segment, so that reading a total does not require a pass over all segments.
 type Tally struct {
-	Segments int64
-	Bytes    int64 // total size as the broker sees it
-	Odd      int64 // segments for which [Segment.Anomaly] returns a reason
-	Shared   int64 // segments whose objects other volumes may use, too
+	Segments   int64
+	Bytes      int64 // total size as the broker sees it
+	Unverified int64 // segments for which [Segment.Anomaly] returns a reason
+	Shared     int64 // segments whose objects other volumes may use, too
 	// SharedBytes is the total size of the segments that Shared counts.
 	SharedBytes int64
 	Local       int64 // bytes of local disk space that the markers use
@@ -154,7 +154,7 @@ func (l *segmentList) addToTally(i int, sign int64) {
 	}
 	overlapsNext := i+1 < len(l.entries) && c.end >= l.entries[i+1].start
 	if c.hasChecksums || overlapsNext {
-		l.tally.Odd += sign
+		l.tally.Unverified += sign
 	}
 }
 

@@ -118,7 +118,7 @@ func (u *Upload) assignSharedIDs() error {
 		return err
 	}
 	u.Record.Flags |= marker.FlagShared
-	u.Record.Hold = marker.NewRefID()
+	u.Record.RefID = marker.NewRefID()
 	u.Record.UploadID = cmp.Or(u.share.found, marker.NewUploadID())
 	u.share.aborted = false
 	return nil
@@ -163,7 +163,7 @@ func (u *Upload) takeReference(ctx context.Context, verify func(context.Context,
 	}
 	stem := sharekey.Stem(reg.Stem(u.Record))
 	if u.share.found == 0 {
-		return u.transfers.group.PutRef(ctx, stem, u.Record.Hold)
+		return u.transfers.group.PutRef(ctx, stem, u.Record.RefID)
 	}
 	var compare func() error
 	if verify != nil {

@@ -34,12 +34,12 @@ func testReferencesAreRenewed(t *testing.T) {
 	w.wantRefused(w.evict("t-0", w.starts[1]), ReasonRenewing)
 	w.do(w.v.Renewer.Renew(t.Context()))
 	now, _ := w.segment("t-0", 0).File.Record()
-	if now.Hold == old.Hold || now.UploadID != old.UploadID {
+	if now.RefID == old.RefID || now.UploadID != old.UploadID {
 		t.Errorf("record %+v, was %+v", now, old)
 	}
 	reg, err := w.v.registry.Lookup(old)
 	w.do(err)
-	w.do(w.store.Delete(t.Context(), sharekey.Stem(reg.Stem(old)).Ref(old.Hold))) // as the previous owner would
+	w.do(w.store.Delete(t.Context(), sharekey.Stem(reg.Stem(old)).Ref(old.RefID))) // as the previous owner would
 	all[1].do(all[1].delete(all[1].dir("t-0"), name(0)))
 	all[1].collectAll()
 	w.collectAll()
@@ -90,7 +90,7 @@ func testMarkedObjectIsReferencedAgain(t *testing.T) {
 	reg, err := w.v.registry.Lookup(old)
 	w.do(err)
 	last := share.Group{Store: bucket.Plain(w.store), Volume: w.v.Member.Group.Volume}
-	_, err = last.Release(t.Context(), &share.Release{Upload: sharekey.Stem(reg.Stem(old)), RefID: old.Hold})
+	_, err = last.Release(t.Context(), &share.Release{Upload: sharekey.Stem(reg.Stem(old)), RefID: old.RefID})
 	w.do(err)
 	w.do(w.v.owned.NoteTakeover(time.Now()))
 	w.reopen()

@@ -169,7 +169,7 @@ func testReferencedAgain(t *testing.T) {
 	w.do(discardUpload(w))
 	w.do(w.upload("t-0", 0))
 	second, _ := w.segment("t-0", 0).File.Record()
-	if first.UploadID != second.UploadID || first.Hold == second.Hold {
+	if first.UploadID != second.UploadID || first.RefID == second.RefID {
 		t.Fatalf("first %+v, then %+v", first, second)
 	}
 	w.collectAll()

@@ -26,7 +26,7 @@ func wrongTally(v *Volume) string {
 			want.Stored += remote.StoredSize(s.Record)
 			want.Local += v.Disk.BlockSize
 			if s.Anomaly() != "" {
-				want.Odd++
+				want.Unverified++
 			}
 		}
 		if got, rest := p.Survey(); got != want || len(rest) != others {

@@ -48,9 +48,9 @@ type UploadObject struct {
 type Upload struct {
 	Record  marker.Marker
 	Objects []UploadObject // the segment is last; empty if an existing upload was adopted
-	// Odd says why the segment failed verification, in which case it is uploaded unchanged. It is
+	// Anomaly says why the segment failed verification, in which case it is uploaded unchanged. It is
 	// nil for a valid segment.
-	Odd *VerificationError
+	Anomaly *VerificationError
 
 	transfers *Transfers
 	p         *Partition

@@ -80,14 +80,14 @@ func (u *Upload) chooseGoodCopy(ctx context.Context, key string) error {
 		return err
 	}
 	u.Record = good
-	u.Odd = nil
+	u.Anomaly = nil
 	u.share.key, u.share.found = key, good.UploadID
 	u.goodCopy.chosen = true
 	return nil
 }
 
 func (u *Upload) awaitGoodCopy() error {
-	if u.Odd == nil || len(u.transfers.group.Others()) == 0 {
+	if u.Anomaly == nil || len(u.transfers.group.Others()) == 0 {
 		return nil
 	}
 	since := loadOrInit(&u.file.ensureRare().upload.waitingSince, func() *time.Time { return new(time.Now()) })

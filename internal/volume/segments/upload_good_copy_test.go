@@ -64,7 +64,7 @@ func TestGoodCopyIsFromTheSameLog(t *testing.T) {
 			if adopted := got.Record.UploadID == good.UploadID; adopted != c.adopts {
 				t.Fatalf("adopted: %v, with the marker %+v", adopted, got.Record)
 			}
-			good.Incarnation, good.Hold = got.Record.Incarnation, got.Record.Hold
+			good.Incarnation, good.RefID = got.Record.Incarnation, got.Record.RefID
 			if c.adopts && (got.Record != good || damaged.v.Table.stamps.isValid(got.File)) {
 				t.Errorf("the marker is %+v instead of %+v, or the damaged file has a stamp", got.Record, good)
 			}

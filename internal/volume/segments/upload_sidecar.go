@@ -23,7 +23,7 @@ type sidecarStat struct {
 // statSidecars returns the attributes of the segment's sidecar files. It fails with a [*Refused] if
 // one of the files is being written.
 func (u *Upload) statSidecars(dir int, start uint64) (found []sidecarStat, err error) {
-	for _, suffix := range u.broker.SideSuffixes() {
+	for _, suffix := range u.broker.SidecarSuffixes() {
 		f, exists, err := u.transfers.statSidecar(dir, segment.FormatBaseOffset(start), suffix)
 		if err != nil {
 			return nil, err
@@ -57,7 +57,7 @@ func (tr *Transfers) statSidecar(dir int, stem, suffix string) (f sidecarStat, e
 // openSidecars opens the segment's sidecar files, and checks whether the next segment has an anchor
 // file.
 func (u *Upload) openSidecars(dir int, s Segment) error {
-	for _, suffix := range u.broker.SideSuffixes() {
+	for _, suffix := range u.broker.SidecarSuffixes() {
 		if err := u.openSidecar(dir, segment.FormatBaseOffset(s.Start), suffix); err != nil {
 			return err
 		}

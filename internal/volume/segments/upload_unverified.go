@@ -45,7 +45,7 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, end 
 	}
 
 	u.differsFromWritten(fd, size, hasher.Digest()) // the written digest identifies a good copy
-	u.Odd = &VerificationError{why}
+	u.Anomaly = &VerificationError{why}
 	u.goodCopy.wanted = !IsKept(u.file)
 	u.sparse = true
 	u.Record = marker.Marker{Start: u.segment.Start, End: end, Size: size, LogHash: hasher.Digest()}
@@ -98,7 +98,7 @@ func (u *Upload) verifyEmpty() error {
 		return u.noteEmpty(s)
 	}
 	if fault := u.findTruncation(s.Start); fault != nil {
-		u.Odd = &VerificationError{fault}
+		u.Anomaly = &VerificationError{fault}
 		if err := u.markSuspect(s); err != nil {
 			return err
 		}

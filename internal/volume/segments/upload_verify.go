@@ -37,7 +37,7 @@ type Verified struct {
 
 // Verify prepares a sealed segment for upload. It flushes the kernel's dirty pages, fsyncs the
 // segment, and verifies it in one pass over the data, unless it has a running digest. A segment that
-// fails verification is accepted unchanged (see [Upload.Odd]), as soon as the broker will no longer
+// fails verification is accepted unchanged (see [Upload.Anomaly]), as soon as the broker will no longer
 // truncate it.
 //
 // Verify fails with a [*Refused] if the segment must not be uploaded now. If the disk has no space
@@ -143,7 +143,7 @@ func (u *Upload) flushDirtyPages(ctx context.Context, s Segment) error {
 		return err
 	}
 	defer unix.Close(dir)
-	for _, suffix := range u.broker.SideSuffixes() {
+	for _, suffix := range u.broker.SidecarSuffixes() {
 		name := segment.FormatBaseOffset(s.Start) + suffix
 		if err := u.transfers.writeback.flushSidecar(ctx, u.p, s, dir, name); err != nil {
 			return err
@@ -262,7 +262,7 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 		if err := u.markSuspect(s); err != nil {
 			return err
 		}
-		u.Odd = &VerificationError{fault}
+		u.Anomaly = &VerificationError{fault}
 	}
 
 	u.setRecord(summary, hasher.Digest())

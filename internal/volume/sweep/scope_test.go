@@ -57,7 +57,7 @@ func (w *world) group(stride int) {
 		w.put(orphan, nil)
 		w.store.Touch(orphan, time.Now().Add(-old))
 		for start := uint64(1); start <= 50; start++ {
-			rec := marker.Marker{Start: start, End: start, Size: 3, UploadID: marker.NewUploadID(), Hold: 1, Flags: marker.FlagShared}
+			rec := marker.Marker{Start: start, End: start, Size: 3, UploadID: marker.NewUploadID(), RefID: 1, Flags: marker.FlagShared}
 			if own {
 				w.addMarker(inc, rec)
 			}

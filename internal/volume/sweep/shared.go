@@ -67,7 +67,7 @@ func (p *pass) checkRefs(recs *markerIter, refs []listing.Object) {
 		p.SharedBytes += n.Size
 		p.SharedPart += n.Size / int64(max(len(refs), 1))
 		inherited := p.registry[n.Incarnation].Apart // the reference belongs to the original volume
-		listed := slices.ContainsFunc(refs, func(o listing.Object) bool { return o.RefID == n.Hold })
+		listed := slices.ContainsFunc(refs, func(o listing.Object) bool { return o.RefID == n.RefID })
 		if !listed && !inherited && len(p.missingRefs) < maxOrphans {
 			p.missingRefs = append(p.missingRefs, missingRef{recs.current, n.Marker})
 		}
@@ -82,15 +82,15 @@ func (p *pass) restoreRefs(ctx context.Context) error {
 			p.refIDs = map[marker.RefID]bool{}
 			for _, inc := range u.part.incs {
 				for _, n := range p.Volume.Named(inc) {
-					p.refIDs[n.Hold] = true
+					p.refIDs[n.RefID] = true
 				}
 			}
 		}
-		if !p.refIDs[u.rec.Hold] {
+		if !p.refIDs[u.rec.RefID] {
 			continue
 		}
 		stem := sharekey.Stem(u.part.reg.Stem(u.rec))
-		_, err := p.Store.Head(ctx, stem.Ref(u.rec.Hold))
+		_, err := p.Store.Head(ctx, stem.Ref(u.rec.RefID))
 		if err == nil { // it was written after the listing
 			continue
 		}

@@ -35,7 +35,7 @@ func sharing(w *world) (released *[]sharekey.Stem) {
 // for it.
 func (w *world) shared(start uint64, age time.Duration, suffixes ...string) (sharekey.Stem, marker.Marker) {
 	rec := marker.Marker{
-		Start: start, End: start, Size: 3, UploadID: marker.NewUploadID(), Hold: marker.NewRefID(), Flags: marker.FlagShared, LogHash: [16]byte{byte(start)},
+		Start: start, End: start, Size: 3, UploadID: marker.NewUploadID(), RefID: marker.NewRefID(), Flags: marker.FlagShared, LogHash: [16]byte{byte(start)},
 	}
 	stem := sharekey.FolderOf(sharedKey, start, rec.LogHash).Upload(rec.UploadID)
 	for _, suffix := range suffixes {
@@ -82,12 +82,12 @@ func TestSharedMarkers(t *testing.T) {
 	w := newWorld(t, 3, 3)
 	released := sharing(w)
 	stem, rec := w.shared(5, old, ".log")
-	w.put(stem.Ref(rec.Hold), nil)
+	w.put(stem.Ref(rec.RefID), nil)
 	w.addMarker(w.incs[0], rec)
 	again := w.addMarker(w.incs[1], rec)
-	again.Hold++ // a second reference to the same upload
+	again.RefID++ // a second reference to the same upload
 	w.named[w.incs[1]][3].Marker = again
-	w.put(stem.Ref(again.Hold), nil)
+	w.put(stem.Ref(again.RefID), nil)
 	_, gone := w.shared(4, old)
 	w.addMarker(w.incs[2], gone)
 	if r := w.run(""); r.Missing != 1 || !strings.HasSuffix(r.First, "00000000000000000004.log") || len(*released) > 0 || len(w.tombstoned) > 0 || !r.Complete {
@@ -106,7 +106,7 @@ func TestMissingReferenceIsRestored(t *testing.T) {
 	stem, rec := w.shared(5, old, ".log", other)
 	w.addMarker(w.incs[0], rec)
 	r := w.run("")
-	if _, referenced := w.store.Bytes(stem.Ref(rec.Hold)); !referenced || r.Missing != 0 {
+	if _, referenced := w.store.Bytes(stem.Ref(rec.RefID)); !referenced || r.Missing != 0 {
 		t.Errorf("%+v, %v", r, w.store.Keys())
 	}
 }
@@ -119,9 +119,9 @@ func TestTwoMarkersOfOneUpload(t *testing.T) {
 	stem, rec := w.shared(5, old, ".log")
 	var refs []string
 	for _, inc := range w.incs {
-		rec.Hold++
+		rec.RefID++
 		w.addMarker(inc, rec)
-		refs = append(refs, stem.Ref(rec.Hold))
+		refs = append(refs, stem.Ref(rec.RefID))
 	}
 	for _, lost := range [][]string{refs, refs[:1], refs[1:]} {
 		if err := w.store.Delete(t.Context(), lost...); err != nil {

@@ -60,7 +60,7 @@ func (p *pass) findStale(ctx context.Context, recs *markerIter, u storefmt.Uploa
 		markers = recs.next()
 	}
 	for _, ref := range refs {
-		named := slices.ContainsFunc(markers, func(m storefmt.KnownMarker) bool { return m.Hold == ref.RefID })
+		named := slices.ContainsFunc(markers, func(m storefmt.KnownMarker) bool { return m.RefID == ref.RefID })
 		if named || !ref.Modified.Before(p.Shared.Stale.Before) {
 			continue
 		}

@@ -26,7 +26,7 @@ func TestStaleReferences(t *testing.T) {
 	}
 	stem, rec := w.shared(5, old, ".log")
 	w.addMarker(w.incs[0], rec)
-	reference(stem, rec.Hold, own, old)
+	reference(stem, rec.RefID, own, old)
 	reference(stem, 1, own, time.Minute)
 	for i, content := range []string{foreign, `{"volume":"p/v","id":"0"}`, `{"volume":"p/v"}`, `{"attached_by":"p/v","id":"1","shift":1}`, "damaged", ""} {
 		reference(stem, marker.RefID(10+i), content, old)

@@ -171,14 +171,14 @@ func (l *Log) store(flags uint16, start, end uint64, content []byte, files map[s
 	}
 	if !l.r.Private && flags&marker.FlagBlockChecksums == 0 {
 		rec.Flags |= marker.FlagShared
-		rec.Hold = marker.NewRefID()
+		rec.RefID = marker.NewRefID()
 		folder := l.reg.Folder(rec)
 		if _, there := b.Bytes(folder.Upload(b.uploads[folder]).Log()); there {
 			rec.UploadID = b.uploads[folder]
 		}
 		b.uploads[folder] = rec.UploadID
 		referrer := fmt.Appendf(nil, `{"volume":"%s/%s"}`, Prefix, l.r.Name)
-		b.Object(sharekey.Stem(l.reg.Stem(rec)).Ref(rec.Hold), referrer, nil)
+		b.Object(sharekey.Stem(l.reg.Stem(rec)).Ref(rec.RefID), referrer, nil)
 	}
 	l.Markers = append(l.Markers, rec)
 	if _, there := b.Bytes(l.Key(rec, storefmt.LogSuffix)); there {

@@ -57,7 +57,7 @@ func (l *Log) Attach(source *Log, shift kafkalog.Shift) *Log {
 	l.attached = map[string]storefmt.Registration{inc.String(): reg}
 	for _, rec := range source.Markers {
 		rec.Incarnation = inc
-		rec.Hold = marker.NewRefID()
+		rec.RefID = marker.NewRefID()
 		l.Markers = append(l.Markers, rec)
 	}
 	return l
