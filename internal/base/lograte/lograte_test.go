@@ -18,7 +18,7 @@ func TestPerKey(t *testing.T) {
 			t.Error("a second line within the interval is allowed")
 		}
 
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		if !p.Allow("a") || len(p.logged) != 1 {
 			t.Errorf("after the interval, the keys are %v", p.logged)
 		}

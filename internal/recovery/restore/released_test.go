@@ -5,7 +5,6 @@ package restore
 import (
 	"compress/gzip"
 	"encoding/json"
-	"fmt"
 	"os"
 	"slices"
 	"testing"
@@ -60,8 +59,4 @@ func TestReleasedBucket(t *testing.T) {
 			t.Errorf("%s: the identity is %+v, %v", volume, id, err)
 		}
 	}
-}
-
-func openState(t *testing.T, root int) int {
-	return open(t, fmt.Sprintf("/proc/self/fd/%d/%s", root, backing.StateDir))
 }

@@ -8,11 +8,9 @@ import (
 	"compress/gzip"
 	"errors"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -24,8 +22,6 @@ import (
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
-
-func inodeOf(st fs.FileInfo) uint64 { return st.Sys().(*syscall.Stat_t).Ino }
 
 // unpackReleased extracts testdata/released.tar.gz into dir. The archive has a backing directory,
 // its chunk cache and a bucket, as tierfs 0.1.0 left them.
