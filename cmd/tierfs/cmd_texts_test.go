@@ -62,3 +62,8 @@ func TestTexts(t *testing.T) {
 		}
 	}
 }
+
+// withoutEscapes returns a man page without the escapes that protect its text.
+func withoutEscapes(page []byte) string {
+	return strings.NewReplacer(`\\`, `\`, `\&`, "", `\-`, "-").Replace(string(page))
+}

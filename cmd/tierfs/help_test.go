@@ -40,11 +40,6 @@ func TestEveryCommandHasHelp(t *testing.T) {
 	}
 }
 
-// withoutEscapes returns a man page without the escapes that protect its text.
-func withoutEscapes(page []byte) string {
-	return strings.NewReplacer(`\\`, `\`, `\&`, "", `\-`, "-").Replace(string(page))
-}
-
 // The tierfs command lines of all examples are valid.
 func TestExamplesParse(t *testing.T) {
 	commandLine := regexp.MustCompile(`(?m)(?:^ +|&& |\| )(?:sudo (?:-\S+ )?)?tierfs ([^|&><#\n]*)`)
