@@ -46,7 +46,7 @@ func TestBadObject(t *testing.T) {
 		o, data := f.store.object("topic/k.log", 1<<20, 3000)
 		f.store.mangle = flip(-1, 20_000)
 		err := f.tryRead(o, data, 15_000, 20_000)
-		if !errors.Is(err, ErrBadObject) {
+		if !errors.Is(err, objstore.ErrBadObject) {
 			t.Fatalf("%v", err)
 		}
 		var at int64
@@ -75,7 +75,7 @@ func TestBadObject(t *testing.T) {
 			}
 			return out, nil
 		}
-		if err := f.ReadAt(t.Context(), o, make([]byte, 100), 500_000); !errors.Is(err, ErrBadObject) {
+		if err := f.ReadAt(t.Context(), o, make([]byte, 100), 500_000); !errors.Is(err, objstore.ErrBadObject) {
 			t.Errorf("%v", err)
 		}
 	})
@@ -113,7 +113,7 @@ func testBadObjectLog(t *testing.T) {
 	o, data := f.store.object("k", 1<<20, 3000)
 	f.store.mangle = flip(-1, 20_000)
 	for range 30 {
-		if err := f.tryRead(o, data, 15_000, 20_000); !errors.Is(err, ErrBadObject) {
+		if err := f.tryRead(o, data, 15_000, 20_000); !errors.Is(err, objstore.ErrBadObject) {
 			t.Fatal(err)
 		}
 	}

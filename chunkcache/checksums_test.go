@@ -8,6 +8,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -49,7 +50,7 @@ func testBlockChecksums(t *testing.T) {
 	f.read(o, data, 999_000, 5000)
 	o, data = withBlockChecksums(f, "flipped", size)
 	f.store.set(func(s *fakeStore) { s.mangle = flip(-1, 1_000_000) })
-	if err := f.tryRead(o, data, 999_000, 5000); !errors.Is(err, ErrBadObject) {
+	if err := f.tryRead(o, data, 999_000, 5000); !errors.Is(err, objstore.ErrBadObject) {
 		t.Fatalf("%v", err)
 	}
 }

@@ -199,7 +199,7 @@ func (c *Cache) fetch(ctx context.Context, l *load) error {
 		return err
 	}
 	c.opts.Metrics.BadBatch()
-	return fmt.Errorf("%w: %s: %w", ErrBadObject, l.object.Key, err)
+	return fmt.Errorf("%w: %s: %w", objstore.ErrBadObject, l.object.Key, err)
 }
 
 // priority returns the priority with which the GET starts.

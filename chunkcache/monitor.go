@@ -70,7 +70,7 @@ func (m *storeMonitor) end(err error, now time.Time) {
 
 // isObjectFault reports whether an error concerns only one object.
 func isObjectFault(err error) bool {
-	faults := []error{ErrBadObject, ErrRange, objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRange}
+	faults := []error{objstore.ErrBadObject, ErrRange, objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRange}
 	return slices.ContainsFunc(faults, func(target error) bool { return errors.Is(err, target) })
 }
 

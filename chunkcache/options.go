@@ -17,9 +17,6 @@ import (
 
 // Reads return these errors. Test for them with errors.Is.
 var (
-	// ErrBadObject means that the store twice returned data that Object.Check rejects. The error
-	// names the key and the offset.
-	ErrBadObject = errors.New("bad object")
 	// ErrRange means that the requested range is not entirely within the object.
 	ErrRange = errors.New("range outside the object")
 	// ErrClosed means that the cache has been closed.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/internal/format/codec"
 )
 
 // Encryption contains the settings of client-side encryption.
@@ -26,11 +26,11 @@ func (v *validator) encryption() {
 	v.must(!hasSecretKey(e.IdentityFile), "encryption.identity_file", secret, remedy)
 	v.must(!hasSecretKey(e.IdentityCommand), "encryption.identity_command", secret, remedy)
 	const public = "is a public key, not an identity"
-	v.must(!keystore.IsRecipient(e.IdentityFile), "encryption.identity_file", public, "name the file that `tierfs keys new` wrote")
-	v.must(!keystore.IsRecipient(e.IdentityCommand), "encryption.identity_command", public, "give a command that prints the secret key")
+	v.must(!codec.IsRecipient(e.IdentityFile), "encryption.identity_file", public, "name the file that `tierfs keys new` wrote")
+	v.must(!codec.IsRecipient(e.IdentityCommand), "encryption.identity_command", public, "give a command that prints the secret key")
 	v.must(e.IdentityFile == "" || e.IdentityCommand == "", "encryption.identity_command",
 		"is set together with encryption.identity_file", `set one of them to ""`)
-	invalid := func(r string) bool { return !keystore.IsRecipient(r) }
+	invalid := func(r string) bool { return !codec.IsRecipient(r) }
 	v.must(!slices.ContainsFunc(e.Recipients, invalid), "encryption.recipients",
 		"contains an item that is not an age X25519 recipient", "list public keys (age1…), as `tierfs keys new` prints them")
 	v.must(len(e.Recipients) == 0 || e.IdentityFile != "" || e.IdentityCommand != "", "encryption.recipients",

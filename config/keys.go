@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/base/choices"
-	"github.com/tierfs/tierfs/objstore/location"
+	"github.com/tierfs/tierfs/internal/base/text"
 )
 
 // key is one setting of a Config: its path and its field.
@@ -32,7 +32,7 @@ func (k key) shown(value string) string {
 		k.secret == "user" && strings.ContainsAny(value, "@?"):
 		return "***"
 	}
-	return location.Redact(value) // any value may contain a misplaced URL
+	return text.Redact(value) // any value may contain a misplaced URL
 }
 
 // keys lists the settings of c in the order of its fields.

@@ -11,7 +11,6 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // DefaultFile is read, if it exists, when no other file is named.
@@ -174,7 +173,7 @@ func (l *loader) value(path string, v any, origin Origin) error {
 			Remedy: fmt.Sprintf("start a line with [%s]", path),
 		}
 		if s, ok := v.(string); ok { // a list may contain a secret
-			e.Value = location.Redact(s)
+			e.Value = text.Redact(s)
 		}
 		return e
 	}

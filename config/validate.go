@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/location"
 )
@@ -107,9 +107,9 @@ func (v *validator) mount() {
 
 func (v *validator) store() {
 	s := &v.cfg.Store
-	v.must(s.Volume == "" || backing.ValidName(s.Volume), "store.volume", "is not a valid name",
+	v.must(s.Volume == "" || storefmt.ValidName(s.Volume), "store.volume", "is not a valid name",
 		"use up to 63 letters, digits, dots, dashes and underscores, starting with a letter or digit")
-	v.must(backing.ValidGroup(s.Share), "store.share", "is not a valid name", `use "auto", "off", or up to 63 letters, digits, dots, dashes and underscores`)
+	v.must(storefmt.ValidGroup(s.Share), "store.share", "is not a valid name", `use "auto", "off", or up to 63 letters, digits, dots, dashes and underscores`)
 	v.must(s.SharePrefix == "" || objstore.CheckKey(s.SharePrefix) == nil, "store.share_prefix",
 		"is not a valid key prefix",
 		`use names joined by "/", without a leading or trailing slash`)

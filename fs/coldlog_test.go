@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // While the store is not available there are a few log lines, not one for each read.
@@ -32,7 +32,7 @@ func TestColdLog(t *testing.T) {
 		}
 	}
 
-	if l.failed("read", coldRead{a, 0, 4096}, fmt.Errorf("%w: k", chunkcache.ErrBadObject), now) || l.failed("read", coldRead{a, 0, 4096}, errors.New("other"), now) {
+	if l.failed("read", coldRead{a, 0, 4096}, fmt.Errorf("%w: k", objstore.ErrBadObject), now) || l.failed("read", coldRead{a, 0, 4096}, errors.New("other"), now) {
 		t.Error("an object that is bad was taken for an outage")
 	}
 	wantLogged()

@@ -32,7 +32,7 @@ var sentinels = []struct {
 	{ownership.ErrNotOwner, unix.EIO},
 	{backing.ErrServed, unix.EIO},
 
-	{chunkcache.ErrBadObject, unix.EIO},
+	{objstore.ErrBadObject, unix.EIO},
 	{chunkcache.ErrRange, unix.EIO},
 	{chunkcache.ErrClosed, unix.EIO},
 
@@ -160,7 +160,7 @@ func (f *fileSystem) coldStatus(op string, r coldRead, err error) fuse.Status {
 
 func (f *fileSystem) logFailure(op string, n *node, err error) {
 	limit := f.failureLog
-	if errors.Is(err, chunkcache.ErrBadObject) {
+	if errors.Is(err, objstore.ErrBadObject) {
 		limit = f.damageLog
 	}
 	limit.Do(func() {

@@ -52,7 +52,7 @@ func errnoRows() []errnoRow {
 		{"settings", objstore.ErrConfig, unix.EIO},
 		{"too large", objstore.ErrTooLarge, unix.EIO},
 		{"outside the object", chunkcache.ErrRange, unix.EIO},
-		{"bad object", chunkcache.ErrBadObject, unix.EIO},
+		{"bad object", objstore.ErrBadObject, unix.EIO},
 		{"cache closed", chunkcache.ErrClosed, unix.EIO},
 		{"invalid handle", handle.ErrInvalid, unix.EIO},
 		{"missing", fs.ErrNotExist, unix.ENOENT},
@@ -72,7 +72,7 @@ func errnoRows() []errnoRow {
 		{"number 0", unix.Errno(0), unix.EIO},
 		{"sentinel before number", fmt.Errorf("%w: %w", objstore.ErrNotFound, unix.ENOENT), unix.EIO},
 		{"settings with a number", fmt.Errorf("%w: %w", objstore.ErrConfig, unix.EACCES), unix.EIO},
-		{"bad object with a number", fmt.Errorf("%w: %w", chunkcache.ErrBadObject, unix.ENOENT), unix.EIO},
+		{"bad object with a number", fmt.Errorf("%w: %w", objstore.ErrBadObject, unix.ENOENT), unix.EIO},
 		{"not the owner, with a number", fmt.Errorf("%w: %w", ownership.ErrNotOwner, fs.ErrNotExist), unix.EIO},
 		{"number before sentinel", errors.Join(unix.EACCES, objstore.ErrTransient), unix.EIO},
 	}

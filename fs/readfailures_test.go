@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
@@ -15,12 +15,12 @@ import (
 func TestReadFailuresByCause(t *testing.T) {
 	var r readFailures
 	start, timeout := time.Now(), fmt.Errorf("%w after 300ms", coldread.ErrUnavailable)
-	r.record(nil, chunkcache.ErrBadObject, start)
+	r.record(nil, objstore.ErrBadObject, start)
 	r.record(nil, timeout, start.Add(time.Second))
 	r.record(nil, timeout, start.Add(time.Minute))
 	r.record(nil, timeout, start.Add(70*time.Second))
 	r.record(nil, coldread.ErrDenied, start.Add(2*time.Minute))
-	if u := r.unreadable; r.all.Reads != 5 || u.Reads != 1 || u.err != chunkcache.ErrBadObject {
+	if u := r.unreadable; r.all.Reads != 5 || u.Reads != 1 || u.err != objstore.ErrBadObject {
 		t.Errorf("all: %+v, unreadable: %+v", r.all, u)
 	}
 	if u := r.unavailable; u.Reads != 3 || u.Last.Sub(u.Since) != 10*time.Second {

@@ -13,7 +13,7 @@ import (
 // brokers lists the supported brokers in the order in which Detect tries them; generic is last. To
 // add a broker, declare it in a file of its own and add it here. The tests then report missing
 // fields.
-var brokers = []*Broker{&kafka, &iggy, &generic}
+var brokers = []*Broker{&kafkaRules, &iggy, &generic}
 
 // A Broker describes how a broker uses its data directory. The first four fields are required. The
 // others describe special behavior and stay zero if the broker does not have it. A field without a

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -90,10 +91,10 @@ func TestEveryBrokerIsListed(t *testing.T) {
 // The owner object gets the broker's identity, if the broker stores it in a file.
 func TestDescribeBroker(t *testing.T) {
 	root := files{"meta.properties": "cluster.id = NEW \n# cluster.id=OLD\nversion:1\nnode.id=1\nnote=was node.id=2\n"}
-	if got := layout.DescribeBroker(root.read); got != "cluster.id=NEW node.id=1 version=1" {
+	if got := kafkafile.DescribeBroker(root.read); got != "cluster.id=NEW node.id=1 version=1" {
 		t.Errorf("%q", got)
 	}
-	if got := layout.DescribeBroker(files{}.read); got != "" {
+	if got := kafkafile.DescribeBroker(files{}.read); got != "" {
 		t.Errorf("without a file: %q", got)
 	}
 }

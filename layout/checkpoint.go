@@ -1,13 +1,14 @@
 package layout
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
-	"strconv"
-	"strings"
+	"slices"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 )
 
 // A Checkpoint is one version of one of Kafka's offset checkpoint files. The zero value stands for a
@@ -56,51 +57,32 @@ func CheckpointsIn(read ReadFile) ReadCheckpoint {
 	}
 }
 
-// ParseCheckpoint decodes one of Kafka's offset checkpoint files. The file has a line with the
-// version (0), a line with the number of entries, and a line "topic partition offset" for each
-// entry. For a duplicate entry the lower offset applies. Any other content that Kafka does not
-// write results in ErrCheckpoint with the line number. See Kafka's OffsetCheckpointFile.
+// ParseCheckpoint returns the entries of a checkpoint file. For a duplicate entry the lower offset applies.
 func ParseCheckpoint(b []byte) (map[Partition]uint64, error) {
-	version, rest, ok := strings.Cut(string(b), "\n")
-	if !ok || version != "0" {
-		return nil, fmt.Errorf("%w: line 1: version %.20q, not 0", ErrCheckpoint, version)
+	entries, err := kafkafile.ParseCheckpoint(b)
+	if err != nil {
+		return nil, err
 	}
-	first, rest, ok := strings.Cut(rest, "\n")
-	count, err := strconv.ParseUint(first, 10, 31)
-	if !ok || err != nil {
-		return nil, fmt.Errorf("%w: line 2: %.20q is not an entry count", ErrCheckpoint, first)
-	}
-	offsets := make(map[Partition]uint64)
-	for line := uint64(0); line < count; line++ {
-		var entry string
-		// Only the last line may lack a newline.
-		if entry, rest, ok = strings.Cut(rest, "\n"); !ok && line+1 < count {
-			return nil, fmt.Errorf("%w: found %d entries, but line 2 declares %d", ErrCheckpoint, line, count)
+
+	offsets := make(map[Partition]uint64, len(entries))
+	for _, e := range entries {
+		p := Partition{Topic: e.Topic, Number: e.Partition}
+		if before, twice := offsets[p]; !twice || e.Offset < before {
+			offsets[p] = e.Offset
 		}
-		p, offset, ok := parseEntry(entry)
-		if !ok {
-			return nil, fmt.Errorf("%w: line %d: %.300q is not a valid entry", ErrCheckpoint, line+3, entry)
-		}
-		if before, twice := offsets[p]; !twice || offset < before {
-			offsets[p] = offset
-		}
-	}
-	if rest != "" {
-		return nil, fmt.Errorf("%w: more entries than the %d that line 2 declares", ErrCheckpoint, count)
 	}
 	return offsets, nil
 }
 
-// parseEntry splits "topic partition offset".
-func parseEntry(line string) (Partition, uint64, bool) {
-	topic, rest, ok := strings.Cut(line, " ")
-	number, digits, ok2 := strings.Cut(rest, " ")
-	if !ok || !ok2 || !topicName(topic) || !partitionNumber(number) || !decimal(digits) {
-		return Partition{}, 0, false
+// FormatCheckpoint is the inverse of [ParseCheckpoint].
+func FormatCheckpoint(offsets map[Partition]uint64) []byte {
+	var entries []kafkafile.CheckpointEntry
+	for p, offset := range offsets {
+		entries = append(entries, kafkafile.CheckpointEntry{Topic: p.Topic, Partition: p.Number, Offset: offset})
 	}
-	offset, err := strconv.ParseUint(digits, 10, 64)
-	if err != nil || offset > math.MaxInt64 {
-		return Partition{}, 0, false
-	}
-	return Partition{Topic: topic, Number: number}, offset, true
+
+	slices.SortFunc(entries, func(a, b kafkafile.CheckpointEntry) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return kafkafile.FormatCheckpoint(entries...)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -71,7 +72,7 @@ func TestParseCheckpointRefuses(t *testing.T) {
 		"zeros":                "\x00\x00\x00\x00",
 	} {
 		t.Run(what, func(t *testing.T) {
-			if got, err := layout.ParseCheckpoint([]byte(text)); !errors.Is(err, layout.ErrCheckpoint) {
+			if got, err := layout.ParseCheckpoint([]byte(text)); !errors.Is(err, kafkafile.ErrCheckpoint) {
 				t.Fatalf("%v, %v", got, err)
 			}
 		})
@@ -92,7 +93,7 @@ func FuzzParseCheckpoint(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		got, err := layout.ParseCheckpoint(b)
 		if err != nil {
-			if !errors.Is(err, layout.ErrCheckpoint) {
+			if !errors.Is(err, kafkafile.ErrCheckpoint) {
 				t.Fatal(err)
 			}
 			return

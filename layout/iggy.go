@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -39,7 +40,7 @@ var iggy = Broker{
 	classify: classifyIggy,
 
 	ownsRoot:      ownsIggyRoot,
-	ownsDirectory: func(dir string, names []string) bool { return decimal(dir) && slices.Contains(names, "topics") },
+	ownsDirectory: func(dir string, names []string) bool { return text.IsDecimal(dir) && slices.Contains(names, "topics") },
 	rootOf:        iggyRootOf,
 	contents:      []string{"streams"},
 	rootSetting:   "path",
@@ -73,7 +74,7 @@ func ownsIggyRoot(root []string, list func(dir string) []string) bool {
 		return false
 	}
 	streams := list("streams")
-	if slices.ContainsFunc(streams, func(name string) bool { return !decimal(name) }) {
+	if slices.ContainsFunc(streams, func(name string) bool { return !text.IsDecimal(name) }) {
 		return false
 	}
 	return len(streams) > 0 || slices.Contains(root, "metadata") ||
@@ -95,11 +96,11 @@ func classifyIggy(path string) (Partition, Reason) {
 	rest := strings.TrimPrefix(path, "streams/")
 	stream, rest, ok1 := strings.Cut(rest, "/topics/")
 	topic, number, ok2 := strings.Cut(rest, "/partitions/")
-	if !ok1 || !ok2 || !decimal(stream) || !decimal(topic) {
+	if !ok1 || !ok2 || !text.IsDecimal(stream) || !text.IsDecimal(topic) {
 		return Partition{}, NotPartition
 	}
 	number, set, fenced := strings.Cut(number, ".fenced.")
-	if !decimal(number) || (fenced && !decimal(set)) {
+	if !text.IsDecimal(number) || (fenced && !text.IsDecimal(set)) {
 		return Partition{}, NotPartition
 	}
 	p := Partition{Topic: stream + "/" + topic, Number: number}

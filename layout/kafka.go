@@ -6,12 +6,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/segment"
 )
 
 // The comments in this package name the class in Kafka on which a name or a rule depends.
 const (
-	identityFile      = "meta.properties"                  // MetaPropertiesEnsemble
 	recoveryPointFile = "recovery-point-offset-checkpoint" // LogManager
 	highWatermarkFile = "replication-offset-checkpoint"    // ReplicaManager
 	logStartFile      = "log-start-offset-checkpoint"      // LogManager
@@ -19,11 +19,10 @@ const (
 
 	futureSuffix  = "-future"
 	metadataTopic = "__cluster_metadata"
-	maxTopicName  = 249 // Topic.MAX_NAME_LENGTH
 	maxFileName   = 255 // NAME_MAX of common file systems
 )
 
-// kafka describes Kafka 4. Partitions are directories named TOPIC-N in the root of the log
+// kafkaRules describes Kafka 4. Partitions are directories named TOPIC-N in the root of the log
 // directory. While a partition moves in from another log directory of the same broker, its copy
 // grows in TOPIC-N.UUID-future. Kafka writes the recovery point and the high watermark of that copy
 // under the partition's own name (ReplicaManager.checkpointHighWatermarks), and renames the directory
@@ -32,7 +31,7 @@ const (
 // Kafka needs no bootRanges. Below the recovery point, where the evicted segments are, its startup
 // reads only the beginning of an open transaction, which package segments finds in the producer snapshots.
 // See LogLoader.recoverLog and UnifiedLog.maybeIncrementFirstUnstableOffset.
-var kafka = Broker{
+var kafkaRules = Broker{
 	kind:     Kafka,
 	name:     "Kafka",
 	format:   segment.Kafka,
@@ -47,11 +46,11 @@ var kafka = Broker{
 		p, _ := classifyKafka(filepath.Base(path))
 		return filepath.Dir(path), p.Topic != ""
 	},
-	contents:    []string{identityFile, "TOPIC-PARTITION directories"},
+	contents:    []string{kafkafile.MetaFile, "TOPIC-PARTITION directories"},
 	rootSetting: "log.dirs",
 	manyRoots:   true,
 	unmountedErrors: []string{
-		"AccessDeniedException: %s/" + identityFile,
+		"AccessDeniedException: %s/" + kafkafile.MetaFile,
 		"Found directory ... is not in the form of topic-partition",
 	},
 	// Without recovery points, the next startup would read every segment from its beginning
@@ -67,7 +66,7 @@ var kafka = Broker{
 
 	segmentMetadata: kafkaSegmentMetadata,
 	partitionFiles:  kafkaPartitionFiles,
-	rootFiles: []string{identityFile, recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile,
+	rootFiles: []string{kafkafile.MetaFile, recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile,
 		metadataTopic + "-0/quorum-state"}, // shows whether the node is a voting controller
 	cluster:       kafkaCluster,
 	sealSetting:   "segment.ms",
@@ -95,7 +94,7 @@ var kafka = Broker{
 // directory.
 func isKafkaRootFile(name string) bool {
 	switch name {
-	case identityFile, ".kafka_cleanshutdown", recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile:
+	case kafkafile.MetaFile, ".kafka_cleanshutdown", recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile:
 		return true
 	}
 	return false
@@ -149,31 +148,10 @@ func classifyKafka(path string) (Partition, Reason) {
 // kafkaPartition splits TOPIC-N at its last dash, as LocalLog.parseTopicPartitionName does.
 func kafkaPartition(name string) (Partition, bool) {
 	dash := strings.LastIndexByte(name, '-')
-	if dash < 0 || !topicName(name[:dash]) || !partitionNumber(name[dash+1:]) {
+	if dash < 0 || !kafkafile.ValidTopic(name[:dash]) || !kafkafile.ValidPartition(name[dash+1:]) {
 		return Partition{}, false
 	}
 	return Partition{Topic: name[:dash], Number: name[dash+1:]}, true
-}
-
-// partitionNumber reports whether s is a non-negative int32.
-func partitionNumber(s string) bool {
-	const highest = "2147483647"
-	return decimal(s) && (len(s) < len(highest) || (len(s) == len(highest) && s <= highest))
-}
-
-// topicName reports whether s is a legal topic name (Topic.validate).
-func topicName(s string) bool {
-	if s == "" || s == "." || s == ".." || len(s) > maxTopicName {
-		return false
-	}
-	for i := range len(s) {
-		c := s[i]
-		letter := 'a' <= c|0x20 && c|0x20 <= 'z'
-		if !letter && (c < '0' || c > '9') && c != '.' && c != '_' && c != '-' {
-			return false
-		}
-	}
-	return true
 }
 
 // internalTopic reports whether Kafka itself reads or rewrites the records of a topic, or needs

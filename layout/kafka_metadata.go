@@ -29,7 +29,7 @@ const (
 func kafkaSegmentMetadata(read ReadFile, start, end uint64) map[string]string {
 	metadata := map[string]string{}
 	if b, err := read(partitionMetadataFile); err == nil {
-		if id := kafkafile.TopicID(b); topicName(id) {
+		if id := kafkafile.TopicID(b); kafkafile.ValidTopic(id) {
 			metadata[TopicIDKey] = id
 		}
 	}
@@ -48,4 +48,4 @@ func kafkaPartitionFiles(next uint64) []string {
 }
 
 // kafkaCluster reads the id of the cluster from the file that `kafka-storage.sh format` writes.
-func kafkaCluster(read ReadFile) string { return ReadMeta(read)["cluster.id"] }
+func kafkaCluster(read ReadFile) string { return kafkafile.ReadMeta(read)["cluster.id"] }

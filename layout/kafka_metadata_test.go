@@ -34,11 +34,11 @@ func TestKafkaSegmentMetadata(t *testing.T) {
 			}
 			return []byte(content), nil
 		}
-		if got := kafka.SegmentMetadata(read, 100, 1_000_199); !maps.Equal(got, tc.want) {
+		if got := kafkaRules.SegmentMetadata(read, 100, 1_000_199); !maps.Equal(got, tc.want) {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
 		}
 	}
-	if files := strings.Join(kafka.PartitionFiles(42), " "); !strings.HasSuffix(files, " 00000000000000000042.snapshot") {
+	if files := strings.Join(kafkaRules.PartitionFiles(42), " "); !strings.HasSuffix(files, " 00000000000000000042.snapshot") {
 		t.Errorf("a partition needs %s", files)
 	}
 }

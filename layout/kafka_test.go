@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -186,7 +187,7 @@ func TestKafkaBounds(t *testing.T) {
 	for _, name := range []string{recovery, watermark, cleaner} {
 		t.Run("damaged "+name, func(t *testing.T) {
 			_, err := rules(t, layout.Kafka).Bounds(layout.CheckpointsIn(files{name: "0\n1\n"}.read))
-			if !errors.Is(err, layout.ErrCheckpoint) || !strings.Contains(err.Error(), name) {
+			if !errors.Is(err, kafkafile.ErrCheckpoint) || !strings.Contains(err.Error(), name) {
 				t.Fatal(err)
 			}
 		})

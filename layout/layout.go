@@ -45,8 +45,6 @@ const (
 var (
 	// ErrKind reports an unknown layout.
 	ErrKind = errors.New("unknown layout")
-	// ErrCheckpoint reports a malformed checkpoint file.
-	ErrCheckpoint = errors.New("invalid checkpoint")
 )
 
 // Partition identifies a partition by the names that its broker uses.
@@ -68,17 +66,3 @@ type Bounds interface {
 
 // isRoot reports whether path refers to the root of the data directory.
 func isRoot(path string) bool { return path == "" || path == "." }
-
-// decimal reports whether s is a number as brokers write it: at most 20 digits, without a sign or a
-// leading zero.
-func decimal(s string) bool {
-	if s == "" || len(s) > 20 || (s[0] == '0' && len(s) > 1) {
-		return false
-	}
-	for i := range len(s) {
-		if s[i] < '0' || s[i] > '9' {
-			return false
-		}
-	}
-	return true
-}

@@ -14,7 +14,7 @@ const (
 
 // codecs maps each Format to its codec. To add a format, declare its codec in a file of its own,
 // and add a constant above and an entry here. The tests then report missing fields.
-var codecs = [...]*codec{Kafka: &kafka, Iggy: &iggy, Generic: &generic}
+var codecs = [...]*codec{Kafka: &kafkaCodec, Iggy: &iggy, Generic: &generic}
 
 // A codec describes a format. For a format without batches, every field except name is zero.
 type codec struct {

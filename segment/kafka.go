@@ -10,8 +10,8 @@ import (
 	"github.com/tierfs/tierfs/internal/base/kafkaindex"
 )
 
-// kafka is the format of Kafka's segments.
-var kafka = codec{
+// kafkaCodec is the format of Kafka's segments.
+var kafkaCodec = codec{
 	name:        "kafka",
 	headerSize:  kafkaheader.Size,
 	parse:       parseKafka,

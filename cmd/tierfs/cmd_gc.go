@@ -20,8 +20,8 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
@@ -111,7 +111,7 @@ func (r *gcRequest) setVolume(args []string) error {
 	}
 	r.Volume = args[0]
 	switch {
-	case !backing.ValidName(r.Volume):
+	case !storefmt.ValidName(r.Volume):
 		return fmt.Errorf("%q is not a valid volume name; `tierfs gc --from STORE` lists the volumes", r.Volume)
 	case r.gone != "" && r.gone != r.Volume:
 		return fmt.Errorf("--volume-is-gone names %s, but the volume is %s; if that volume is permanently gone, use --volume-is-gone %[2]s", r.gone, r.Volume)

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/store/keystore"
@@ -155,7 +156,7 @@ func (p *program) onKeys(cmd *cobra.Command, edit keysEdit) *cobra.Command {
 	showFromFlag(cmd, "the store")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if i := slices.IndexFunc(args, func(r string) bool { return !keystore.IsRecipient(r) }); i >= 0 { // it may be a secret key
+		if i := slices.IndexFunc(args, func(r string) bool { return !codec.IsRecipient(r) }); i >= 0 { // it may be a secret key
 			return exitcode.Usage(fmt.Errorf("argument %d is not an age X25519 recipient; give a public key (age1…), as `tierfs keys new` prints it", i+1))
 		}
 		c, err := flags.load(p)

@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/cli/storectl"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 )
 
@@ -126,7 +126,7 @@ func (r *restoreRequest) parse(f *pflag.FlagSet, args []string) (err error) {
 			return fmt.Errorf("--%s needs the directory to restore into", name)
 		}
 	}
-	if r.As != "" && !backing.ValidName(r.As) {
+	if r.As != "" && !storefmt.ValidName(r.As) {
 		return fmt.Errorf("--as %q: use up to 63 letters, digits, '.', '_' and '-', starting with a letter or digit", r.As)
 	}
 	return nil

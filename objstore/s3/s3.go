@@ -32,7 +32,9 @@ import (
 	"github.com/aws/smithy-go/logging"
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
+
 	"github.com/tierfs/tierfs/internal/base/stall"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/wire"
@@ -94,7 +96,7 @@ func New(ctx context.Context, cfg location.S3) (*Store, error) {
 	endpoint := aws.ToString(s.get.Options().BaseEndpoint) // may come from the environment
 	s.regionGuessed = guessed || (base.Region == "" && endpoint != "")
 	s.looksUpRegion = base.Region == "" && endpoint == ""
-	s.where = cmp.Or(cfg.Endpoint, location.Redact(endpoint), "AWS region "+base.Region)
+	s.where = cmp.Or(cfg.Endpoint, text.Redact(endpoint), "AWS region "+base.Region)
 	if s.looksUpRegion {
 		s.where = "Amazon S3"
 	}

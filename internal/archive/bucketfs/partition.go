@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -137,7 +138,8 @@ func smallFiles(log *catalog.Log) map[string][]byte {
 	}
 	if len(log.Segments) > 0 && log.Start > log.Segments[0].Start {
 		topic := catalog.TopicOf(log.Name)
-		files[storefmt.LogStartFile] = fmt.Appendf(nil, "0\n1\n%s %s %d\n", topic, log.Name[len(topic)+1:], log.Start)
+		start := kafkafile.CheckpointEntry{Topic: topic, Partition: log.Name[len(topic)+1:], Offset: log.Start}
+		files[storefmt.LogStartFile] = kafkafile.FormatCheckpoint(start)
 	}
 	return files
 }

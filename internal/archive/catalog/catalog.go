@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -109,7 +108,7 @@ func findVolumes(ctx context.Context, o Options) (*Catalog, error) {
 		return nil, err
 	}
 	for _, name := range names {
-		if backing.ValidName(name) {
+		if storefmt.ValidName(name) {
 			c.volumes = append(c.volumes, &Volume{Name: name, dir: storefmt.JoinKey(o.Prefix, name)})
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -104,7 +103,7 @@ func (v *Volume) ManifestTime() time.Time {
 // Outside reads the volume whose keys begin with dir, which is under another prefix of the bucket.
 // The result is not a source for any [Log]. It is nil if there is no such volume.
 func (c *Catalog) Outside(ctx context.Context, dir string) (*Volume, error) {
-	if !backing.ValidName(path.Base(dir)) || path.Clean(dir) != dir || path.IsAbs(dir) || strings.HasPrefix(dir, "..") {
+	if !storefmt.ValidName(path.Base(dir)) || path.Clean(dir) != dir || path.IsAbs(dir) || strings.HasPrefix(dir, "..") {
 		return nil, nil
 	}
 	v := &Volume{Name: dir, dir: dir, elsewhere: true}

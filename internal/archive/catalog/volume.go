@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/clock"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -121,7 +121,7 @@ func (v *Volume) Broker() string {
 // Differs compares the volume's broker with the content of a meta.properties file. It returns the first
 // setting that both have and that differs, as "key=value" of the volume and of the file.
 func (v *Volume) Differs(meta []byte) (own, other string) {
-	about := layout.ParseMeta(meta)
+	about := kafkafile.ParseMeta(meta)
 	settings := [][2]string{
 		{"cluster.id", v.Cluster}, {"node.id", v.Node}, {"broker.id", v.Node}, {"directory.id", v.logDir},
 	}
@@ -181,7 +181,7 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 
 // listState lists all objects that describe a volume.
 func (c *Catalog) listState(v *Volume) *listing.Pager {
-	return listing.Below(c.opt.Store, v.dir+"/"+backing.StateDir)
+	return listing.Below(c.opt.Store, v.dir+"/"+storefmt.StateDir)
 }
 
 // readIdentity reads the owner object, and the heartbeats and the volume's manifest that a listing has.
@@ -246,8 +246,8 @@ func (c *Catalog) readState(ctx context.Context, v *Volume, state map[string]obj
 }
 
 func (v *Volume) identifyBroker() {
-	about := layout.ParseDescription(v.Owner.Broker)
-	maps.Copy(about, layout.ParseMeta(v.Files[storefmt.MetaFile]))
+	about := kafkafile.ParseDescription(v.Owner.Broker)
+	maps.Copy(about, kafkafile.ParseMeta(v.Files[storefmt.MetaFile]))
 	v.Cluster = about["cluster.id"]
 	v.Node = kafkaconf.NodeOf(about)
 	v.logDir = about["directory.id"]

@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/listing"
@@ -35,12 +34,12 @@ func listVolumes(ctx context.Context, o catalog.Options) (digests, error) {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelListings)
 	for i, name := range names {
-		if !backing.ValidName(name) {
+		if !storefmt.ValidName(name) {
 			continue
 		}
 		g.Go(func() error {
 			sum := xxh3.New()
-			err := listing.Below(o.Store, storefmt.JoinKey(o.Prefix, name, backing.StateDir)).Each(ctx, func(o objstore.Info) {
+			err := listing.Below(o.Store, storefmt.JoinKey(o.Prefix, name, storefmt.StateDir)).Each(ctx, func(o objstore.Info) {
 				fmt.Fprintln(sum, o.Key, o.Size, o.Modified.UnixNano())
 			})
 			sums[i] = sum.Sum64()

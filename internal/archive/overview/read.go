@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -21,7 +21,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -41,7 +40,7 @@ func Read(ctx context.Context, store *bucket.Bucket, prefix string) (*Report, er
 		return nil, fmt.Errorf("list the volumes: %w", err)
 	}
 	realigning := slices.Contains(names, realignment.Dir)
-	names = slices.DeleteFunc(names, func(name string) bool { return !backing.ValidName(name) })
+	names = slices.DeleteFunc(names, func(name string) bool { return !storefmt.ValidName(name) })
 	volumes := make([]*Volume, len(names))
 	err = each(ctx, len(names), func(ctx context.Context, i int) (err error) {
 		volumes[i], err = r.volume(ctx, names[i])
@@ -96,7 +95,7 @@ func (r reader) volume(ctx context.Context, name string) (*Volume, error) {
 		return &Volume{Name: name, unusable: fmt.Errorf("%s is not a valid owner object", info.Key)}, nil
 	}
 	v := &Volume{Name: name, Clone: owner.CloneOf != "", claimed: info.Modified, heartbeats: owner.WritesHeartbeats}
-	v.identify(layout.ParseDescription(owner.Broker))
+	v.identify(kafkafile.ParseDescription(owner.Broker))
 	if err := r.addHeartbeat(ctx, v, owner); err != nil {
 		return nil, err
 	}
@@ -126,7 +125,7 @@ func (r reader) withoutName(ctx context.Context, id string) (*Volume, error) {
 		return nil, nil
 	case err != nil:
 		return nil, err
-	case !backing.ValidName(s.WantsName):
+	case !storefmt.ValidName(s.WantsName):
 		return nil, nil
 	}
 	v := &Volume{Name: s.WantsName}
@@ -188,7 +187,7 @@ func (r reader) addManifest(ctx context.Context, v *Volume, owner storefmt.Owner
 	case err != nil:
 		return err
 	case m.Volume == owner.Volume:
-		v.identify(layout.ParseMeta(m.Files[storefmt.MetaFile]))
+		v.identify(kafkafile.ParseMeta(m.Files[storefmt.MetaFile]))
 	}
 	return nil
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // Size formats a number of bytes with a binary unit. A negative number is shown as zero.
@@ -57,5 +56,5 @@ func WithAdvice(problem, advice string) string {
 // OneLine formats an error as a single line, without control characters and the credentials of URLs.
 func OneLine(err error) string {
 	lines := strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' })
-	return text.WithoutControls(location.Redact(strings.Join(lines, "; ")))
+	return text.WithoutControls(text.Redact(strings.Join(lines, "; ")))
 }

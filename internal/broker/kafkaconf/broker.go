@@ -11,10 +11,10 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/base/openfiles"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/broker/brokeruser"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // ReadReassignment reads a plan for kafka-reassign-partitions.sh.
@@ -30,9 +30,9 @@ func ReadReassignment(file string) (Reassignment, error) {
 	return plan, nil
 }
 
-// ReadMeta returns the meta.properties of the log directory at point. The caller is root, so the
+// ReadMountedMeta returns the meta.properties of the log directory at point. The caller is root, so the
 // file must be a regular one that the directory's owner or the broker's user could read.
-func ReadMeta(point string) (map[string]string, error) {
+func ReadMountedMeta(point string) (map[string]string, error) {
 	const maxSize = 1 << 20
 
 	dir, err := os.OpenFile(point, os.O_RDONLY|syscall.O_DIRECTORY, 0)
@@ -45,16 +45,16 @@ func ReadMeta(point string) (map[string]string, error) {
 		return nil, fmt.Errorf("%s: %w", point, err)
 	}
 
-	content, err := owner.ReadFile(int(dir.Fd()), "meta.properties", maxSize)
+	content, err := owner.ReadFile(int(dir.Fd()), kafkafile.MetaFile, maxSize)
 	if err != nil {
 		return nil, fmt.Errorf("%s is not a formatted Kafka log directory: %w", point, err)
 	}
-	return layout.ParseMeta(content), nil
+	return kafkafile.ParseMeta(content), nil
 }
 
 // NodeID returns the id of the broker whose log directory is mounted at point.
 func NodeID(point string) (string, error) {
-	about, err := ReadMeta(point)
+	about, err := ReadMountedMeta(point)
 	if err != nil {
 		return "", err
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"unicode/utf16"
 
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 )
 
 // A plan is accepted as Kafka's tool writes it and as people save it: with other line endings,
@@ -54,7 +54,7 @@ func TestNodeOf(t *testing.T) {
 		"version=1\nnode.id=7\n": "7", "version=0\nbroker.id=8\n": "8", "broker.id=8\nnode.id=7\n": "7", "version=1\n": "",
 		"node.id=7\n# node.id=8\n": "7", "node.id = 7\r\n": "7",
 	} {
-		if got := NodeOf(layout.ParseMeta([]byte(meta))); got != want {
+		if got := NodeOf(kafkafile.ParseMeta([]byte(meta))); got != want {
 			t.Errorf("the node id of %q is %q, want %q", meta, got, want)
 		}
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/base/kafkaheader"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // metadataLog is the directory of KRaft's metadata log. Brokers have one too, as observers.
@@ -50,11 +49,11 @@ func IsController(dir fs.FS) (bool, error) {
 		return false, err
 	}
 
-	text, err := fs.ReadFile(dir, "meta.properties")
+	text, err := fs.ReadFile(dir, kafkafile.MetaFile)
 	if err != nil {
 		return false, err
 	}
-	about := layout.ParseMeta(text)
+	about := kafkafile.ParseMeta(text)
 
 	if voters := StaticVoters(state); len(voters) > 0 {
 		return slices.Contains(voters, NodeOf(about)), nil

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 )
 
 // Reassignment lists partitions with the brokers that are to have them.
@@ -74,7 +74,7 @@ func (e entry) validate() (assignment, error) {
 	var topic string
 	err := json.Unmarshal(e.Topic, &topic)
 	a := assignment{name: topic + "-" + number, logDirs: e.LogDirs}
-	if err != nil || !legalTopic(topic) {
+	if err != nil || !kafkafile.ValidTopic(topic) {
 		return a, fieldError(`"topic"`, e.Topic, `a name of letters, digits, ".", "_" and "-", in quotes`)
 	}
 	if len(e.Replicas) == 0 {
@@ -93,16 +93,6 @@ func (e entry) validate() (assignment, error) {
 		}
 	}
 	return a, nil
-}
-
-// legalTopic reports whether Kafka accepts a topic name.
-func legalTopic(topic string) bool {
-	kafka, err := layout.Find(layout.Kafka, 0)
-	if err != nil {
-		return false
-	}
-	_, why := kafka.Classify(topic + "-0")
-	return why != layout.NotPartition
 }
 
 // wholeNumber returns the canonical digits of an int32 that is not negative, with or without quotes.

@@ -131,7 +131,7 @@ func TestLookupRanges(t *testing.T) {
 		t.Run(fmt.Sprint(payload), func(t *testing.T) {
 			batches := 4_000_000 / (payload + 70)
 			log, index, _ := segmenttest.Kafka(50, batches, 1, payload)
-			s := kafkalog.Segment{Log: bytes.NewReader(log), Size: int64(len(log)), Base: 50, Index: index}
+			s := segment.KafkaSegment{Log: bytes.NewReader(log), Size: int64(len(log)), Base: 50, Index: index}
 			offsets := []uint64{50 + uint64(batches)/2, 50, 50 + uint64(batches) - 1}
 			ranges, err := s.LookupRanges(offsets)
 			if err != nil {
@@ -146,7 +146,7 @@ func TestLookupRanges(t *testing.T) {
 			}
 			err = segment.Headers(s.Log, 0, s.Size, segment.Kafka, func(b segment.Batch) error {
 				needed := slices.Contains(offsets, b.Base) || slices.Contains(offsets, b.Base-1)
-				covers := func(r kafkalog.Range) bool { return r.Offset <= b.Position && b.Position+61 <= r.Offset+r.Length }
+				covers := func(r segment.Range) bool { return r.Offset <= b.Position && b.Position+61 <= r.Offset+r.Length }
 				if needed && !slices.ContainsFunc(ranges, covers) {
 					return fmt.Errorf("batch %d at %d is not covered", b.Base, b.Position)
 				}

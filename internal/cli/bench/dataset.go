@@ -6,11 +6,11 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -67,7 +67,10 @@ func (d dataset) files() (names []string) {
 // write creates a Kafka log directory in which all sealed segments are committed and flushed.
 func (d dataset) write(ctx context.Context, dir string) error {
 	end := d.baseOffset(d.segments)
-	checkpoint := fmt.Sprintf("0\n2\n%s 0 %d\n%s 0 %[2]d\n", tieredTopic, end, localTopic)
+	checkpoint := string(kafkafile.FormatCheckpoint(
+		kafkafile.CheckpointEntry{Topic: tieredTopic, Partition: "0", Offset: uint64(end)},
+		kafkafile.CheckpointEntry{Topic: localTopic, Partition: "0", Offset: uint64(end)},
+	))
 	files := map[string]string{
 		"meta.properties":                  "version=1\nnode.id=1\n",
 		"recovery-point-offset-checkpoint": checkpoint,

@@ -122,7 +122,7 @@ func diagnoseKafka(ctx context.Context, c *config.Config, dir *preflight.Backing
 
 	var cluster string
 	if dir != nil {
-		meta, _ := kafkaconf.ReadMeta(c.Mount.Source) // a directory that is not formatted yet fits any cluster
+		meta, _ := kafkaconf.ReadMountedMeta(c.Mount.Source) // a directory that is not formatted yet fits any cluster
 		cluster = meta["cluster.id"]
 	}
 	// Ping has reached only one of the servers. The others may be down, which is no fault.

@@ -18,7 +18,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/objstore/location"
+	"github.com/tierfs/tierfs/internal/base/text"
 )
 
 const (
@@ -55,17 +55,17 @@ func (b Bundle) Write(ctx context.Context, path string) (err error) {
 	now := time.Now()
 	for _, part := range b.files() {
 		limited, cancel := context.WithTimeout(ctx, bundleFileTimeout)
-		text, err := part.read(limited)
+		content, err := part.read(limited)
 		cancel()
 		if err != nil {
-			text = append(text, "\nunavailable: "+human.OneLine(err)+"\n"...)
+			content = append(content, "\nunavailable: "+human.OneLine(err)+"\n"...)
 		}
-		text = []byte(location.Redact(string(text)))
-		header := &tar.Header{Name: "tierfs/" + part.name, Mode: 0o600, Size: int64(len(text)), ModTime: now}
+		content = []byte(text.Redact(string(content)))
+		header := &tar.Header{Name: "tierfs/" + part.name, Mode: 0o600, Size: int64(len(content)), ModTime: now}
 		if err := out.WriteHeader(header); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
-		if _, err := out.Write(text); err != nil {
+		if _, err := out.Write(content); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}

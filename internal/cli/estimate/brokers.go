@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/base/openfiles"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/broker/kafkalimits"
@@ -42,7 +43,7 @@ func brokersOf(dirs []*logDir) (brokers []Broker) {
 	byNode := map[string][]*logDir{}
 	for _, d := range dirs {
 		if d.broker.Kind() == layout.Kafka {
-			node := d.cluster + "/" + kafkaconf.NodeOf(layout.ReadMeta(d.read))
+			node := d.cluster + "/" + kafkaconf.NodeOf(kafkafile.ReadMeta(d.read))
 			byNode[node] = append(byNode[node], d)
 		}
 	}

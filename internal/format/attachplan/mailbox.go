@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/envelope"
@@ -135,7 +134,7 @@ func (m Mailbox) Objects(ctx context.Context) ([]objstore.Info, error) {
 	objects, err := m.list(ctx, dir)
 	return slices.DeleteFunc(objects, func(o objstore.Info) bool {
 		id, volume, _ := strings.Cut(o.Key[len(dir):], "-")
-		isResponse := ValidID(id) && backing.ValidName(volume)
+		isResponse := ValidID(id) && storefmt.ValidName(volume)
 		return !isResponse && o.Key != m.requestKey()
 	}), err
 }

@@ -5,14 +5,11 @@ import (
 	"encoding/json"
 	"regexp"
 	"strings"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
-var (
-	volumeID   = regexp.MustCompile(`^[0-9A-Za-z]{32}$`)
-	volumeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
-	// a Kafka cluster id may begin with - or _
-	groupName = regexp.MustCompile(`^[A-Za-z0-9_-][A-Za-z0-9._-]{0,62}$`)
-)
+var volumeID = regexp.MustCompile(`^[0-9A-Za-z]{32}$`)
 
 // Identity is the content of .tierfs/volume, which identifies a volume.
 type Identity struct {
@@ -39,21 +36,14 @@ func (id *Identity) UnmarshalJSON(b []byte) error {
 // HasNewerFormat reports whether the id is written in a format version that this version of tierfs
 // does not know.
 func (id Identity) HasNewerFormat() bool {
-	return volumeID.MatchString(id.ID) && !id.Valid() && ValidName(id.Name)
+	return volumeID.MatchString(id.ID) && !id.Valid() && storefmt.ValidName(id.Name)
 }
 
 // Valid reports whether the id and the name are well-formed.
 func (id Identity) Valid() bool {
 	_, err := hex.DecodeString(id.ID)
-	return err == nil && len(id.ID) == 32 && ValidName(id.Name)
+	return err == nil && len(id.ID) == 32 && storefmt.ValidName(id.Name)
 }
-
-// ValidName reports whether name is a valid volume name. A name has up to 63 letters, digits, '.',
-// '_' and '-', and begins with a letter or digit. It becomes part of keys.
-func ValidName(name string) bool { return volumeName.MatchString(name) }
-
-// ValidGroup reports whether name is a valid name for a sharing group. It becomes part of keys.
-func ValidGroup(name string) bool { return groupName.MatchString(name) }
 
 // ReplaceIdentity atomically and durably replaces the identity of the volume whose .tierfs is open
 // as state. The file gets a new inode.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -66,7 +65,7 @@ func decodeLease(b []byte) (*Lease, error) {
 	if err := leaseFormat.Decode(b, &l); err != nil {
 		return nil, err
 	}
-	if !backing.ValidName(l.Volume) {
+	if !storefmt.ValidName(l.Volume) {
 		return nil, fmt.Errorf("%w: the lease names no volume", ErrCorrupt)
 	}
 	return &l, nil

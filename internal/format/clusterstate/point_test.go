@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -120,7 +119,7 @@ func TestStoredPoint(t *testing.T) {
 	if want := "p/_points/8c40219a46b9f81b/20260301T080001.000Z-f445b65c72ed012b-f7042be43fb80714"; listed.Key != want {
 		t.Errorf("got the key %s, want %s", listed.Key, want)
 	}
-	if backing.ValidName(storefmt.PointsDir) {
+	if storefmt.ValidName(storefmt.PointsDir) {
 		t.Error("the points would be taken for a volume")
 	}
 }

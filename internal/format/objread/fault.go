@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -29,7 +28,7 @@ func IsUnreadable(err error) bool {
 // IsDamaged reports whether the bytes from the store did not match a checksum, or could not be
 // decoded. They may have been damaged in transit.
 func IsDamaged(err error) bool {
-	return errors.Is(err, objstore.ErrChecksum) || errors.Is(err, chunkcache.ErrBadObject) || errors.Is(err, ErrDigest)
+	return errors.Is(err, objstore.ErrChecksum) || errors.Is(err, objstore.ErrBadObject) || errors.Is(err, ErrDigest)
 }
 
 // IsOutage reports whether a read failed because the store is unavailable or the caller has given

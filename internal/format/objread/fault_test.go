@@ -20,7 +20,7 @@ func TestIsObjectFault(t *testing.T) {
 	for want, errs := range map[bool][]error{
 		true: {
 			objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRange, objstore.ErrChecksum, codec.ErrCorrupt,
-			chunkcache.ErrBadObject, objread.ErrDigest, objread.Fault(io.EOF), tail.ErrCorrupt, storefmt.ErrManifest, clusterstate.ErrCorrupt,
+			objstore.ErrBadObject, objread.ErrDigest, objread.Fault(io.EOF), tail.ErrCorrupt, storefmt.ErrManifest, clusterstate.ErrCorrupt,
 		},
 		false: {
 			nil, context.Canceled, context.DeadlineExceeded, io.EOF, io.ErrUnexpectedEOF,

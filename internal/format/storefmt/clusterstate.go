@@ -11,7 +11,7 @@ const ClusterStateFile = "cluster"
 
 // ClusterStateKey returns the key of the Kafka cluster's state, as a volume last saved it.
 func ClusterStateKey(prefix, volume string) string {
-	return JoinKey(prefix, volume, stateDir, ClusterStateFile)
+	return JoinKey(prefix, volume, StateDir, ClusterStateFile)
 }
 
 // PointsDir is the key directory, below the prefix, of the recovery points of all clusters. It is

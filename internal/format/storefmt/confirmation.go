@@ -12,7 +12,7 @@ const ConfirmationPrefix = "attach-"
 
 // ConfirmationKey returns the key of a volume's confirmation of an attach plan.
 func ConfirmationKey(prefix, volume, planID string) string {
-	return JoinKey(prefix, volume, stateDir, ConfirmationPrefix+planID)
+	return JoinKey(prefix, volume, StateDir, ConfirmationPrefix+planID)
 }
 
 // MailboxesDir is the key directory, below the prefix, through which `tierfs attach` reaches the

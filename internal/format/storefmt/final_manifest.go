@@ -98,7 +98,7 @@ func TagsOf(id FinalManifestID) (topic, partition Tag, ok bool) {
 
 // FinalManifestPrefix returns the key prefix of all final manifests of a volume.
 func FinalManifestPrefix(prefix, volume string) string {
-	return JoinKey(prefix, volume, stateDir, "deleted-")
+	return JoinKey(prefix, volume, StateDir, "deleted-")
 }
 
 // FinalManifestKey returns the key of a volume's final manifest.

@@ -56,7 +56,7 @@ func NewHistoryID(h PartitionHash) FinalManifestID {
 
 // HistoryPrefix returns the key prefix of all history manifests of a volume.
 func HistoryPrefix(prefix, volume string) string {
-	return JoinKey(prefix, volume, stateDir, "history-")
+	return JoinKey(prefix, volume, StateDir, "history-")
 }
 
 // ParseHistoryKey returns the id in the key of a history manifest. ok is false for any other key.

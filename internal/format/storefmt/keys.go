@@ -18,8 +18,8 @@ const (
 	SidecarSuffix   = ".side" // only in the store; the sidecar object
 )
 
-// stateDir is the key directory of a volume's heartbeats, manifests and tails.
-const stateDir = ".tierfs"
+// StateDir is the key directory of a volume's heartbeats, manifests and tails.
+const StateDir = ".tierfs"
 
 // OwnerFile is the last element of the owner object's key.
 const OwnerFile = "owner"
@@ -34,7 +34,7 @@ func HeartbeatKey(prefix, volume string, epoch uint64) string {
 
 // HeartbeatPrefix returns the key prefix of all heartbeats of a volume.
 func HeartbeatPrefix(prefix, volume string) string {
-	return JoinKey(prefix, volume, stateDir, "alive-")
+	return JoinKey(prefix, volume, StateDir, "alive-")
 }
 
 // PartitionKey returns the key prefix for a new incarnation of the partition at path.

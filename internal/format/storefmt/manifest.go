@@ -159,12 +159,12 @@ func (r *Markers) UnmarshalJSON(raw []byte) error {
 
 // ManifestKey returns the key of the manifest of the partition with the given incarnation.
 func ManifestKey(prefix, volume string, inc marker.Incarnation) string {
-	return JoinKey(prefix, volume, stateDir, "manifest-"+inc.String())
+	return JoinKey(prefix, volume, StateDir, "manifest-"+inc.String())
 }
 
 // VolumeManifestKey returns the key of a volume's [VolumeManifest].
 func VolumeManifestKey(prefix, volume string) string {
-	return JoinKey(prefix, volume, stateDir, "manifest")
+	return JoinKey(prefix, volume, StateDir, "manifest")
 }
 
 // ManifestKeys returns the keys of the manifests of a volume's current partitions, by their paths. It

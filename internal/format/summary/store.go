@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/keyring"
@@ -40,7 +39,7 @@ func List(ctx context.Context, store objstore.Store, prefix string) (map[string]
 	listed := map[string]objstore.Info{}
 	err := objstore.EachPage(ctx, store, dir, func(page []objstore.Info) error {
 		for _, o := range page {
-			if volume, ok := strings.CutSuffix(o.Key[len(dir):], suffix); ok && backing.ValidName(volume) {
+			if volume, ok := strings.CutSuffix(o.Key[len(dir):], suffix); ok && storefmt.ValidName(volume) {
 				listed[volume] = o
 			}
 		}

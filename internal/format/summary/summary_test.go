@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -47,7 +47,7 @@ func TestStoredFormat(t *testing.T) {
 		err = errors.Join(err, storetest.ErrOf(store.Put(t.Context(), "p/_status/"+foreign, objstore.BytesBody([]byte("x")), objstore.PutOptions{})))
 	}
 	listed, listErr := List(t.Context(), store, "p")
-	if err != nil || listErr != nil || len(listed) != 1 || listed["owner"].Key != "p/_status/owner.summary" || backing.ValidName(Dir) {
+	if err != nil || listErr != nil || len(listed) != 1 || listed["owner"].Key != "p/_status/owner.summary" || storefmt.ValidName(Dir) {
 		t.Fatal(listed, err, listErr)
 	}
 	if got, err := Read(t.Context(), bucket.Plain(store), listed["owner"]); err != nil || !reflect.DeepEqual(got, want) {

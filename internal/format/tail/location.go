@@ -13,7 +13,6 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/envelope"
@@ -49,7 +48,7 @@ type Location struct {
 
 // IndexPrefix returns the key prefix of all indexes in a volume's key directory.
 func IndexPrefix(dir string) string {
-	return storefmt.JoinKey(dir, backing.StateDir, storefmt.TailIndexPrefix)
+	return storefmt.JoinKey(dir, storefmt.StateDir, storefmt.TailIndexPrefix)
 }
 
 // IndexKey returns the key of the index.
@@ -57,7 +56,7 @@ func (l Location) IndexKey() string { return fmt.Sprintf("%s%016x", IndexPrefix(
 
 // PackPrefix returns the key prefix of the index's packs.
 func (l Location) PackPrefix() string {
-	return storefmt.JoinKey(l.Dir, backing.StateDir, fmt.Sprintf("%s%016x-", storefmt.PackPrefix, uint64(l.ID)))
+	return storefmt.JoinKey(l.Dir, storefmt.StateDir, fmt.Sprintf("%s%016x-", storefmt.PackPrefix, uint64(l.ID)))
 }
 
 // PackKey returns the key of a pack.
@@ -67,7 +66,7 @@ func (l Location) PackKey(id PackID) string {
 
 // ParseIndexKey is the inverse of [Location.IndexKey]. It returns false for any other key.
 func ParseIndexKey(key string) (Location, bool) {
-	dir, name, _ := strings.Cut(key, "/"+backing.StateDir+"/"+storefmt.TailIndexPrefix)
+	dir, name, _ := strings.Cut(key, "/"+storefmt.StateDir+"/"+storefmt.TailIndexPrefix)
 	id, _ := strconv.ParseUint(name, 16, 64)
 	l := Location{dir, ID(id)}
 	return l, l.IndexKey() == key
@@ -75,7 +74,7 @@ func ParseIndexKey(key string) (Location, bool) {
 
 // ParsePackKey is the inverse of [Location.PackKey]. It returns false for any other key.
 func ParsePackKey(key string) (Location, PackID, bool) {
-	dir, name, _ := strings.Cut(key, "/"+backing.StateDir+"/"+storefmt.PackPrefix)
+	dir, name, _ := strings.Cut(key, "/"+storefmt.StateDir+"/"+storefmt.PackPrefix)
 	left, right, _ := strings.Cut(name, "-")
 	id, _ := strconv.ParseUint(left, 16, 64)
 	pack, _ := strconv.ParseUint(right, 16, 64)

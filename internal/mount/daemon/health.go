@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/mount/lifecyclewatch"
@@ -22,7 +23,6 @@ import (
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
-	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // healthReporter collects the part of the status from which the problems are derived.
@@ -83,7 +83,7 @@ func (h *healthReporter) addTo(s *status.Status) {
 // alerts returns the log lines that need an operator, each in one line and without credentials.
 func (h *healthReporter) alerts() (list []status.Alert) {
 	for _, a := range alert.Active(h.log) {
-		detail := location.Redact(strings.Join(strings.Fields(a.Detail), " "))
+		detail := text.Redact(strings.Join(strings.Fields(a.Detail), " "))
 		list = append(list, status.Alert{Condition: a.Condition, Message: a.Message, Detail: detail, Since: a.Since})
 	}
 	return list

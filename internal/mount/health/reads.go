@@ -3,7 +3,6 @@ package health
 import (
 	"fmt"
 
-	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/objstore"
@@ -30,7 +29,7 @@ func (m mount) readCause(message string) (cause, fix string) {
 		{objstore.ErrThrottled, "the store " + storeCauses["throttled"].does, storeCauses["throttled"].fix},
 		{objstore.ErrArchived, "an object is in an archive storage class", "restore the objects to a storage class with immediate access"},
 		{objstore.ErrNotFound, "an object is missing", check},
-		{chunkcache.ErrBadObject, "an object is damaged", check},
+		{objstore.ErrBadObject, "an object is damaged", check},
 		{wire.ErrRefused, "the store refused the request", refused},
 		{objstore.ErrUnsupported, "the store does not support the request", refused},
 		{coldread.ErrUnavailable, "the store was slow or unreachable", "check the latency and the bandwidth of the store and the network"},

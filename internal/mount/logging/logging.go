@@ -12,7 +12,6 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // New returns a log that writes to w and never blocks for long.
@@ -44,10 +43,10 @@ func SetLevel(level *slog.LevelVar, c *config.Config) {
 func withoutCredentials(_ []string, a slog.Attr) slog.Attr {
 	switch a.Value.Kind() {
 	case slog.KindString:
-		a.Value = slog.StringValue(location.Redact(a.Value.String()))
+		a.Value = slog.StringValue(text.Redact(a.Value.String()))
 	case slog.KindAny:
 		if err, ok := a.Value.Any().(error); ok {
-			a.Value = slog.StringValue(location.Redact(err.Error()))
+			a.Value = slog.StringValue(text.Redact(err.Error()))
 		}
 	}
 	return a

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
@@ -87,7 +88,7 @@ func nameOf(p layout.Partition) string { return p.Topic + "-" + p.Number }
 // meta returns the directory's meta.properties, which is empty until the directory is formatted.
 func (c *Cluster) meta() map[string]string {
 	read := func(name string) ([]byte, error) { return disk.ReadSmallFile(c.Root, name) }
-	return layout.ReadMeta(read)
+	return kafkafile.ReadMeta(read)
 }
 
 // saved returns what Kafka has last reported. Without a usable file, no other broker is known.

@@ -49,7 +49,7 @@ func OpenMounts(ctx context.Context, runDir string, points []string) (mounts []M
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", point, err)
 		}
-		about, err := kafkaconf.ReadMeta(point)
+		about, err := kafkaconf.ReadMountedMeta(point)
 		if err != nil {
 			return nil, err
 		}

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -165,7 +165,7 @@ func (m *Mount) identify(ctx context.Context, plan *attachplan.Plan) (int32, err
 
 // parseMeta returns the ids in Kafka's meta.properties.
 func parseMeta(meta []byte) (cluster string, node int32, err error) {
-	about := layout.ParseMeta(meta)
+	about := kafkafile.ParseMeta(meta)
 	cluster = about["cluster.id"]
 	n, err := strconv.ParseInt(kafkaconf.NodeOf(about), 10, 32)
 	if err != nil || cluster == "" {

@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -132,7 +131,7 @@ func (r *round) discover(ctx context.Context) error {
 	found, active := s.peers.inActiveDirs(r.old)
 	for _, name := range names {
 		dir := storefmt.JoinKey(s.id.Prefix, name)
-		if dir == s.at.Dir || active[dir] || !backing.ValidName(name) {
+		if dir == s.at.Dir || active[dir] || !storefmt.ValidName(name) {
 			continue
 		}
 		page, err := objstore.NextPage(ctx, r.opt.Store, tail.IndexPrefix(dir), "", objstore.ListOptions{})

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // quorum describes the cluster's controllers, according to the lost directory's quorum-state file.
@@ -44,7 +44,7 @@ func lostClusterAdvice(cluster string) string {
 // metaProperties returns the content of meta.properties, or nil if the file must not be restored or
 // its content is unknown. In that case it adds a note that tells the operator what to do.
 func (r *run) metaProperties() []byte {
-	described := layout.ParseDescription(r.journal.Broker)
+	described := kafkafile.ParseDescription(r.journal.Broker)
 	content := r.volume.Files[metaFile]
 	if content == nil {
 		for _, key := range slices.Sorted(maps.Keys(described)) {

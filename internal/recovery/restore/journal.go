@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // Result describes what was restored, by this run and by the interrupted runs that it continues.
@@ -146,7 +146,7 @@ func (j *journal) moved(name string) bool {
 func (r *run) broker() string {
 	return cmp.Or(
 		r.volume.Owner.Broker, r.journal.Broker,
-		layout.DescribeBroker(func(name string) ([]byte, error) { return r.volume.Files[name], nil }),
+		kafkafile.DescribeBroker(func(name string) ([]byte, error) { return r.volume.Files[name], nil }),
 	)
 }
 

@@ -88,7 +88,7 @@ func (r kafka) logEnds(active map[string]uint64) (ends, recoveryPoints map[layou
 func (r *run) merged(name string, ends map[layout.Partition]uint64) []byte {
 	all := r.checkpoint(name)
 	maps.Copy(all, ends)
-	return seed.Checkpoint(all)
+	return layout.FormatCheckpoint(all)
 }
 
 // logStarts returns the checkpoint of log start offsets. It returns nil if neither the new nor the
@@ -106,7 +106,7 @@ func (r *run) logStarts(ends map[layout.Partition]uint64) []byte {
 	if had+len(all) == 0 {
 		return nil
 	}
-	return seed.Checkpoint(all)
+	return layout.FormatCheckpoint(all)
 }
 
 // reportNotUploaded reports the records that are not in the store. The last known high watermarks

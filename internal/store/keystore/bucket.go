@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
@@ -100,7 +101,7 @@ func (b *keyObjects) list(ctx context.Context) (objects map[string]objstore.Info
 	objects = map[string]objstore.Info{}
 	for _, dir := range b.dirs {
 		err := listing.Of(b.store, dir).Each(ctx, func(o objstore.Info) {
-			if name := strings.TrimPrefix(o.Key, dir); IsRecipient(name) {
+			if name := strings.TrimPrefix(o.Key, dir); codec.IsRecipient(name) {
 				objects[o.Key] = o
 				names = append(names, name)
 			}

@@ -16,6 +16,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/tierfs/tierfs/internal/base/text"
+	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 )
 
@@ -123,7 +124,7 @@ func parseIdentities(file []byte) (identities, error) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}
-		if IsRecipient(line) {
+		if codec.IsRecipient(line) {
 			return nil, fmt.Errorf("line %d is a public key (age1…), but an identity is the secret key; %s", i+1, remedy)
 		}
 		id, err := age.ParseX25519Identity(line)
@@ -136,12 +137,6 @@ func parseIdentities(file []byte) (identities, error) {
 		return nil, errors.New("no identity found; " + remedy)
 	}
 	return ids, nil
-}
-
-// IsRecipient reports whether s is an age X25519 recipient in its canonical form.
-func IsRecipient(s string) bool {
-	r, err := age.ParseX25519Recipient(s)
-	return err == nil && r.String() == s
 }
 
 // NewIdentityFile durably writes a new identity to a file that only its owner can read, and returns

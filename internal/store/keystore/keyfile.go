@@ -17,6 +17,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 )
 
@@ -110,7 +111,7 @@ func parseKeyFile(text []byte) (*keyFile, error) {
 			b, _ := hex.DecodeString(value)
 			copy(f.key.DigestKey[:], b)
 		case "# recipient":
-			if IsRecipient(value) {
+			if codec.IsRecipient(value) {
 				f.recipients = union(f.recipients, value)
 			}
 		case "# mac":

@@ -7,12 +7,12 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -132,5 +132,5 @@ func (r *Ring) encryptsFor(ctx context.Context, volume, cluster string) (bool, e
 		return false, err
 	}
 	owner, _ := storefmt.ParseOwner(content) // a damaged one names no cluster
-	return cmp.Or(layout.ParseDescription(owner.Broker)["cluster.id"], cluster) == cluster, nil
+	return cmp.Or(kafkafile.ParseDescription(owner.Broker)["cluster.id"], cluster) == cluster, nil
 }

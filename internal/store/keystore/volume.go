@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/sleep"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 )
 
@@ -29,7 +30,7 @@ func (r *Ring) ReadCopy(ctx context.Context, root int) error {
 	return r.exclusively(ctx, func() error {
 		objects, err := backing.ReadKeyObjects(root)
 		for name, object := range objects {
-			if IsRecipient(name) {
+			if codec.IsRecipient(name) {
 				r.known[name], r.saved[name] = object, object
 			}
 		}

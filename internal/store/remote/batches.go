@@ -64,7 +64,7 @@ func (c Cache) completeIndex(ctx context.Context, s Segment, format segment.Form
 			return nil
 		})
 		if err != nil && (log.err == nil || errors.Is(log.err, ErrCorrupt)) {
-			return nil, fmt.Errorf("%w: %s: %w", chunkcache.ErrBadObject, s.Key(), err)
+			return nil, fmt.Errorf("%w: %s: %w", objstore.ErrBadObject, s.Key(), err)
 		}
 		if err != nil {
 			return nil, err

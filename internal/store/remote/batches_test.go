@@ -49,13 +49,13 @@ func TestCompleteIndex(t *testing.T) {
 			t.Errorf("[%d, %d) is not a short run of whole batches: %v", starts[i], end, err)
 		}
 	}
-	if _, err := complete(0, batch+1); !errors.Is(err, chunkcache.ErrBadObject) {
+	if _, err := complete(0, batch+1); !errors.Is(err, objstore.ErrBadObject) {
 		t.Errorf("with a wrong index: %v", err)
 	}
 	if err := store.Delete(t.Context(), s.Key()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := complete(0); !errors.Is(err, objstore.ErrNotFound) || errors.Is(err, chunkcache.ErrBadObject) {
+	if _, err := complete(0); !errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrBadObject) {
 		t.Errorf("without the object: %v", err)
 	}
 }

@@ -75,7 +75,7 @@ func (c Cache) Index(ctx context.Context, s Segment) ([]byte, error) {
 }
 
 // BlockChecksums returns the uploaded block checksums of a segment with
-// marker.FlagBlockChecksums. It fails with chunkcache.ErrBadObject if they are invalid twice.
+// marker.FlagBlockChecksums. It fails with objstore.ErrBadObject if they are invalid twice.
 func (c Cache) BlockChecksums(ctx context.Context, s Segment) (*segment.BlockChecksums, error) {
 	part := s.blockChecksums()
 	for try := 0; ; try++ {
@@ -89,7 +89,7 @@ func (c Cache) BlockChecksums(ctx context.Context, s Segment) (*segment.BlockChe
 		}
 		c.Chunks.Drop(part.key) // the cache cannot verify these bytes itself
 		if try > 0 {
-			return nil, fmt.Errorf("%w: %s: %w", chunkcache.ErrBadObject, part.key, err)
+			return nil, fmt.Errorf("%w: %s: %w", objstore.ErrBadObject, part.key, err)
 		}
 	}
 }

@@ -137,7 +137,7 @@ func TestDamagedAttachedObjectIsNotServed(t *testing.T) {
 		for _, at := range []int64{8, 16, 17, 43, 50, 200} { // length, magic, CRC, producer id, records
 			a := newAttachedObject(t, log, map[bool][]byte{false: index}[withSums], withSums)
 			a.store.Corrupt("s.log", func(b []byte) []byte { b[starts[1]+at] ^= 0x40; return b })
-			if err := a.cache.Chunks.ReadAt(t.Context(), a.object(5), make([]byte, 100), starts[1]); !errors.Is(err, chunkcache.ErrBadObject) {
+			if err := a.cache.Chunks.ReadAt(t.Context(), a.object(5), make([]byte, 100), starts[1]); !errors.Is(err, objstore.ErrBadObject) {
 				t.Errorf("byte %d, block checksums %t: %v", at, withSums, err)
 			}
 			if !withSums {

@@ -190,7 +190,7 @@ func TestDamagedObject(t *testing.T) {
 		finding check.Kind
 		read    error
 	}{
-		"frame":          {storefmt.LogSuffix, middle, check.RemoteObjectBytes, chunkcache.ErrBadObject},
+		"frame":          {storefmt.LogSuffix, middle, check.RemoteObjectBytes, objstore.ErrBadObject},
 		"footer":         {storefmt.LogSuffix, last, check.RemoteObjectBytes, nil}, // reads use a copy of the table
 		"truncated":      {storefmt.LogSuffix, func(b []byte) []byte { return b[:len(b)/2] }, check.RemoteObjectSize, objstore.ErrRange},
 		"sidecar object": {storefmt.SidecarSuffix, middle, check.RemoteObjectBytes, nil},
@@ -261,7 +261,7 @@ func TestFallbackToAnotherEncoding(t *testing.T) {
 		a, b := newBroker(t, raw, "a", remote.Compressed), newBroker(t, raw, "b", remote.Plain)
 		a.tierOut()
 		raw.Corrupt(a.key(raw, 0, storefmt.LogSuffix), func(b []byte) []byte { b[0] ^= 1; return b })
-		if err := a.read(0); !errors.Is(err, chunkcache.ErrBadObject) {
+		if err := a.read(0); !errors.Is(err, objstore.ErrBadObject) {
 			t.Fatalf("read: %v", err)
 		}
 		a.Repairer.Repair(t.Context(), time.Now()) // marks the upload as damaged

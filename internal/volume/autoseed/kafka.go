@@ -21,7 +21,6 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/volume/disk"
-	"github.com/tierfs/tierfs/layout"
 )
 
 const (
@@ -182,7 +181,7 @@ func (c *connection) close() {
 // metadata sends one request, which never creates a topic.
 func (c *connection) metadata(ctx context.Context, client *kgo.Client, topics []string) (*view, error) {
 	read := func(name string) ([]byte, error) { return disk.ReadSmallFile(c.root, name) }
-	meta := layout.ReadMeta(read)
+	meta := kafkafile.ReadMeta(read)
 	node, err := strconv.ParseInt(kafkaconf.NodeOf(meta), 10, 32)
 	if err != nil {
 		return nil, errors.New("the directory has no meta.properties with a node id")

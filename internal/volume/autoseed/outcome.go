@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // A reason says why Kafka copies a new replica. The values are in the status and in the metrics.
@@ -68,7 +68,7 @@ func (s *Seeder) copied(name string, err error) {
 	_ = errors.As(err, &why) // any other error keeps reasonError
 	c := status.CopiedReplica{
 		Partition: name, Time: time.Now(), Reason: string(why.reason),
-		Detail: location.Redact(strings.Join(strings.Fields(err.Error()), " ")),
+		Detail: text.Redact(strings.Join(strings.Fields(err.Error()), " ")),
 	}
 	s.opt.Log.Info("a new replica is not seeded, so Kafka copies its log", "partition", name, "reason", c.Reason, "details", c.Detail)
 	s.opt.Metrics.Replicas(c.Reason, 1)

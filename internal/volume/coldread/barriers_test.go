@@ -213,7 +213,7 @@ func TestOutageSuspendsAllWalks(t *testing.T) {
 func TestUnusedBarrierExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newHoleyKafka(t)
-		k.cache.fetch = func(context.Context, chunkcache.Object) error { return chunkcache.ErrBadObject }
+		k.cache.fetch = func(context.Context, chunkcache.Object) error { return objstore.ErrBadObject }
 		k.walk(groupAt, 50)
 		if err := k.lookUp(0); !IsFinal(err) {
 			t.Fatal(err)

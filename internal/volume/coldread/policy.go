@@ -222,7 +222,7 @@ func (p *Policy) Wait(ctx context.Context, r Request, do func(context.Context) e
 // not match the settings, an unrecognized response, or damaged bytes that were fetched only once.
 func IsFinal(err error) bool {
 	return objread.IsUnreadable(err) || errors.Is(err, objstore.ErrUnsupported) ||
-		errors.Is(err, chunkcache.ErrBadObject) || errors.Is(err, chunkcache.ErrRange) ||
+		errors.Is(err, objstore.ErrBadObject) || errors.Is(err, chunkcache.ErrRange) ||
 		errors.Is(err, chunkcache.ErrClosed)
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/disk"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // A running broker does not read partition.metadata, leader-epoch-checkpoint and meta.properties again,
@@ -125,14 +124,14 @@ func intactMeta(content []byte) (intact []byte, id string) {
 		if bytes.HasSuffix(bytes.TrimRight(line, "\r\n"), []byte(`\`)) { // the next line may continue it
 			continue
 		}
-		values := slices.Collect(maps.Values(layout.ParseMeta(entry)))
+		values := slices.Collect(maps.Values(kafkafile.ParseMeta(entry)))
 		if bytes.ContainsRune(entry, 0) || slices.Contains(values, "") {
 			break
 		}
 		intact, entry = append(intact, entry...), nil
 	}
 
-	properties := layout.ParseMeta(intact)
+	properties := kafkafile.ParseMeta(intact)
 	cluster := properties["cluster.id"]
 	node := kafkaconf.NodeOf(properties)
 	switch {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/disk"
@@ -31,7 +32,7 @@ func (b *Builder) Identity() (id Identity) {
 		content, _ = durable.ReadFile(b.opt.Disk.Root, storefmt.MetaFile, disk.MaxSmallFile)
 	}
 
-	properties := layout.ParseMeta(content)
+	properties := kafkafile.ParseMeta(content)
 	id.Cluster = properties["cluster.id"]
 	id.Node = kafkaconf.NodeOf(properties)
 	id.Directory = properties["directory.id"]

@@ -3,7 +3,7 @@ package membership
 import (
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -40,7 +40,7 @@ func (m *Member) GroupName() string {
 		return ""
 	}
 	cluster := m.opt.Cluster()
-	if !backing.ValidGroup(cluster) {
+	if !storefmt.ValidGroup(cluster) {
 		return ""
 	}
 	return cluster

@@ -8,11 +8,11 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -123,7 +123,7 @@ func (m *Manager) readOwner(ctx context.Context, key string) (owner storefmt.Own
 
 // brokerName returns the entries of the broker's meta.properties in one line, or "".
 func (m *Manager) brokerName() string {
-	return layout.DescribeBroker(func(name string) ([]byte, error) { return durable.ReadFile(m.opt.Root, name, 4<<10) })
+	return kafkafile.DescribeBroker(func(name string) ([]byte, error) { return durable.ReadFile(m.opt.Root, name, 4<<10) })
 }
 
 // including returns list if it contains elem, and otherwise a copy with elem appended.

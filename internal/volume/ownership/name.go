@@ -8,11 +8,11 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/tierfs/tierfs/internal/base/kafkafile"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -77,7 +77,7 @@ func (m *Manager) describeHeartbeat(ctx context.Context, owner storefmt.Owner) (
 // distinguishes it from another log directory of the broker.
 func (m *Manager) replaces(ctx context.Context, owner storefmt.Owner) (bool, error) {
 	own := m.snapshot()
-	meta := layout.ParseDescription(m.brokerName())
+	meta := kafkafile.ParseDescription(m.brokerName())
 	node := kafkaconf.NodeOf(meta)
 	if m.opt.Mountpoint == "" || node == "" || own.saved.Claimed {
 		return false, nil

@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // ReadAt reads a remote segment, like io.ReaderAt. It fills all of p, or returns fewer bytes and
@@ -40,7 +41,7 @@ func (r *Reader) ReadAt(ctx context.Context, s Segment, p []byte, off int64) (in
 func (r *Reader) readUpload(ctx context.Context, s Segment, from marker.Marker, p []byte, off int64) error {
 	s = s.trustedFor(from)
 	err := r.read(ctx, s, from, p, off)
-	indexMayBeWrong := s.Sidecars.OK && errors.Is(err, chunkcache.ErrBadObject)
+	indexMayBeWrong := s.Sidecars.OK && errors.Is(err, objstore.ErrBadObject)
 	if indexMayBeWrong && r.useUploadedIndex(ctx, s, from, waitingRead{s.File, p, off}, err) {
 		s.Sidecars.OK = false
 		err = r.read(ctx, s, from, p, off)

@@ -71,7 +71,7 @@ func (s *StartFiles) OpenTransactions(dir int, partition layout.Partition, start
 // lookupRanges returns the ranges that Kafka reads to find offsets in a segment, as far as they fit
 // into a start file. The earliest transaction comes first, and matters most.
 func lookupRanges(index []byte, log io.ReaderAt, rec marker.Marker, offsets []uint64) (ranges []layout.Range, err error) {
-	found, err := kafkalog.Segment{Log: log, Size: rec.Size, Base: rec.Start, Index: index}.LookupRanges(offsets)
+	found, err := segment.KafkaSegment{Log: log, Size: rec.Size, Base: rec.Start, Index: index}.LookupRanges(offsets)
 	budget := int64(backing.MaxStart)
 	for _, r := range found {
 		r.Length = min(r.Length, budget)

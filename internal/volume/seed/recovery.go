@@ -58,7 +58,7 @@ func AddRecoveryPoints(root, scratch int, names []string) (added int, err error)
 	if added == 0 {
 		return 0, nil
 	}
-	return added, backing.ReplaceCheckpoint(root, scratch, RecoveryFile, Checkpoint(points))
+	return added, backing.ReplaceCheckpoint(root, scratch, RecoveryFile, layout.FormatCheckpoint(points))
 }
 
 // attachedEnd returns the log end offset with which a directory was attached, or 0.

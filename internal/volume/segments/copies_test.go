@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/format/bucket"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -142,7 +141,7 @@ func testMarkedUploadIsReplaced(t *testing.T) {
 	cached(w, t.TempDir(), nil)
 	old := w.stem()
 	w.store.Corrupt(old.Log(), flipBit)
-	if err := w.readsFirst(); !errors.Is(err, chunkcache.ErrBadObject) {
+	if err := w.readsFirst(); !errors.Is(err, objstore.ErrBadObject) {
 		t.Fatal(err)
 	}
 	w.repairCopies(0)

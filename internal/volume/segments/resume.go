@@ -248,7 +248,7 @@ func (dt *deletedTopics) compareLog(ctx context.Context, stored *storefmt.Volume
 	m.Files = files
 	m.Path = path
 	loss := keepdeleted.Loss{
-		Name: name, Cluster: layout.ParseMeta(stored.Files[storefmt.MetaFile])["cluster.id"],
+		Name: name, Cluster: kafkafile.ParseMeta(stored.Files[storefmt.MetaFile])["cluster.id"],
 		Manifest: *m, Start: log.Start, Segments: lost, Described: stored.Written,
 	}
 	loss.LogStarts.Offsets, _ = layout.ParseCheckpoint(stored.Files[storefmt.LogStartFile]) // an invalid one has none

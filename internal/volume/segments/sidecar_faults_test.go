@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 var sidecarFaults = map[string]func(x *indexed, key string){
@@ -31,7 +31,7 @@ func TestLocalIndexOutlivesSidecar(t *testing.T) {
 			apply(x, stem+storefmt.SidecarSuffix)
 			x.store.Corrupt(stem+storefmt.LogSuffix, flipBit)
 			for range 2 {
-				if _, err := x.read(); !errors.Is(err, chunkcache.ErrBadObject) {
+				if _, err := x.read(); !errors.Is(err, objstore.ErrBadObject) {
 					t.Errorf("a damaged segment: %v", err)
 				}
 				x.repairCopies(0)
@@ -53,7 +53,7 @@ func TestNoUsableIndex(t *testing.T) {
 			x.do(err)
 			apply(x, key)
 			x.writeLocalIndex(shifted(x.index))
-			if _, err := x.read(); !errors.Is(err, chunkcache.ErrBadObject) {
+			if _, err := x.read(); !errors.Is(err, objstore.ErrBadObject) {
 				t.Fatal(err)
 			}
 			x.repairCopies(0)

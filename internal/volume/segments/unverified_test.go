@@ -10,11 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -108,7 +108,7 @@ func testUnverifiedSegmentDamagedInTheStore(t *testing.T) {
 		flip := func(b []byte) []byte { b = bytes.Clone(b); b[len(b)/2] ^= 1; return b }
 		w.store.Corrupt(key, flip)
 		// Damaged block checksums are rebuilt from the segment.
-		if _, err := coldBytes(t, f); errors.Is(err, chunkcache.ErrBadObject) != strings.HasSuffix(key, ".log") {
+		if _, err := coldBytes(t, f); errors.Is(err, objstore.ErrBadObject) != strings.HasSuffix(key, ".log") {
 			t.Errorf("%s: %v", key, err)
 		}
 		w.store.Corrupt(key, flip)

@@ -1,4 +1,4 @@
-package kafkalog
+package segment
 
 import (
 	"cmp"
@@ -9,7 +9,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/kafkaheader"
 	"github.com/tierfs/tierfs/internal/base/kafkaindex"
-	"github.com/tierfs/tierfs/segment"
 )
 
 const (
@@ -22,7 +21,7 @@ const (
 type Range struct{ Offset, Length int64 }
 
 // A Segment is a sealed segment with the content of its offset index.
-type Segment struct {
+type KafkaSegment struct {
 	Log   io.ReaderAt
 	Size  int64
 	Base  uint64
@@ -32,13 +31,13 @@ type Segment struct {
 // LookupRanges returns the pages that are read when Kafka looks up the positions of these offsets,
 // including the kernel's read-ahead. The ranges ascend and do not overlap. It reads only batch
 // headers.
-func (s Segment) LookupRanges(offsets []uint64) ([]Range, error) {
+func (s KafkaSegment) LookupRanges(offsets []uint64) ([]Range, error) {
 	var headers []Range
 	pageSize := int64(os.Getpagesize())
 	done := errors.New("passed the offset")
 	for _, offset := range offsets {
 		// Kafka scans headers from the index entry on, and may read one beyond the batch it wants.
-		err := segment.Headers(s.Log, s.indexed(offset), s.Size, segment.Kafka, func(b segment.Batch) error {
+		err := Headers(s.Log, s.indexed(offset), s.Size, Kafka, func(b Batch) error {
 			from := b.Position &^ (pageSize - 1)
 			to := (b.Position + kafkaheader.Size + pageSize - 1) &^ (pageSize - 1)
 			headers = append(headers, Range{from, to - from})
@@ -60,7 +59,7 @@ func (s Segment) LookupRanges(offsets []uint64) ([]Range, error) {
 }
 
 // indexed returns the position in the last index entry at or below offset, or 0.
-func (s Segment) indexed(offset uint64) int64 {
+func (s KafkaSegment) indexed(offset uint64) int64 {
 	if offset < s.Base {
 		return 0
 	}

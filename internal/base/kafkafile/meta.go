@@ -1,4 +1,4 @@
-package layout
+package kafkafile
 
 import (
 	"maps"
@@ -8,6 +8,9 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/text"
 )
+
+// MetaFile identifies a log directory and its broker (MetaPropertiesEnsemble).
+const MetaFile = "meta.properties"
 
 // ParseMeta returns the entries of Kafka's meta.properties. A file that Kafka cannot load has none.
 func ParseMeta(content []byte) map[string]string {
@@ -19,8 +22,8 @@ func ParseMeta(content []byte) map[string]string {
 }
 
 // ReadMeta is [ParseMeta] for the file in a log directory. A missing or unreadable file has no entries.
-func ReadMeta(read ReadFile) map[string]string {
-	content, err := read(identityFile)
+func ReadMeta(read func(name string) ([]byte, error)) map[string]string {
+	content, err := read(MetaFile)
 	if err != nil {
 		return nil
 	}
@@ -29,7 +32,7 @@ func ReadMeta(read ReadFile) map[string]string {
 
 // DescribeBroker returns the entries of a log directory's meta.properties as words of the form key=value,
 // for messages and for a volume's owner object.
-func DescribeBroker(read ReadFile) string {
+func DescribeBroker(read func(name string) ([]byte, error)) string {
 	meta := ReadMeta(read)
 	var words []string
 	for _, key := range slices.Sorted(maps.Keys(meta)) {
