@@ -96,8 +96,9 @@ func TestCacheWarmTopic(t *testing.T) {
 			t.Errorf("%s: got %+v, want %d segments", args, r, want)
 		}
 	}
-	for _, topic := range []string{"ordres", "none-*"} {
-		w.fails(1, []string{topic}, "cache", "warm", "--topic", topic, w.backingDir)
+	w.fails(1, []string{"ordres"}, "cache", "warm", "--topic", "ordres", w.backingDir)
+	if r := w.run("cache", "warm", "--topic", "none-*", w.backingDir); r.code != 0 || !strings.Contains(r.stderr, "none-*") {
+		t.Errorf("a wildcard that matches nothing: exit status %d: %s", r.code, r.stderr)
 	}
 	w.stop()
 }

@@ -71,9 +71,8 @@ func evictionError(result admin.EvictResult) error {
 	return nil
 }
 
-// CheckTopics fails if no mount has a topic of a given name, or if the filter matches nothing at all. It
-// only warns if one of several patterns matches nothing, because a script can run before its topics are
-// created.
+// CheckTopics fails if no mount has a topic of a given name. It only warns if a pattern with
+// wildcards matches nothing, because a script can run before its topics are created.
 func CheckTopics(ctx context.Context, filter topicfilter.Filter, warn func(string), mounts ...*admin.Client) error {
 	if len(filter) == 0 {
 		return nil
@@ -89,10 +88,9 @@ func CheckTopics(ctx context.Context, filter topicfilter.Filter, warn func(strin
 			topics = append(topics, t.Name)
 		}
 	}
-	unmatched := filter.Unmatched(topics)
-	for _, pattern := range unmatched {
+	for _, pattern := range filter.Unmatched(topics) {
 		err := settings.NoTopicError(strings.Join(points, ", "), pattern, topics)
-		if !strings.ContainsAny(pattern, "*?") || len(unmatched) == len(filter) {
+		if !strings.ContainsAny(pattern, "*?") {
 			return err
 		}
 		warn(err.Error())
