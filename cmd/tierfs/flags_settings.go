@@ -164,7 +164,7 @@ func (f *settingFlags) storeFlags() string {
 	for _, s := range f.settings {
 		inURL := s.Where == fromFlag || s.Where == storeFlag
 		hasPassword := s.Path == "store.proxy" && strings.Contains(s.Value, "@")
-		if !inURL && !hasPassword && affects(config.Key{Path: s.Path}, "cat") {
+		if !inURL && !hasPassword && listsSetting(readSettings, s.Path) {
 			flags.WriteString(" " + s.Where + "=" + text.ShellQuote(s.Value))
 		}
 	}
