@@ -24,6 +24,7 @@ func TestWorkOnACloudDisk(t *testing.T) {
 	for _, name := range segments[:len(segments)-1] {
 		sealed += float64(len(p.Read(name)))
 	}
+	sealed -= 64 << 10 // the status reads the first batch header, which leaves a few pages in the page cache
 	wantPaced := func(direction string, works ...string) {
 		t.Helper()
 		var paced float64

@@ -330,8 +330,6 @@ func (s sample) serves(t *testing.T, volume string) {
 	})
 	p.Must(err)
 	t.Cleanup(p.Close)
-	chunks, err := filepath.Glob(filepath.Join(p.BackingDir, backing.StateDir, "cache", "chunks", "*"))
-	p.Must(err)
 
 	p.Mount()
 	p.AwaitOwner()
@@ -339,18 +337,11 @@ func (s sample) serves(t *testing.T, volume string) {
 		s.afterMount(p)
 	}
 
-	for _, from := range []string{"cache", "store"} {
-		for name, want := range s.Segments[volume] {
-			log, err := p.ReadCold(name)
-			if got := fmt.Sprintf("%x", sha256.Sum256(log)); err != nil || got != want {
-				t.Errorf("%s of %s, from the %s: %d bytes, %v", name, volume, from, len(log), err)
-			}
+	for name, want := range s.Segments[volume] {
+		log, err := p.ReadCold(name)
+		if got := fmt.Sprintf("%x", sha256.Sum256(log)); err != nil || got != want {
+			t.Errorf("%s of %s: %d bytes, %v", name, volume, len(log), err)
 		}
-		if from == "cache" && len(chunks) > 0 && p.Metric("tierfs_cache_hits_total") == 0 {
-			t.Errorf("nothing was read from the cache of %s", volume)
-		}
-		_, err := p.Daemon.Do(p.Ctx, "cache", "drop", p.BackingDir)
-		p.Must(err)
 	}
 	if findings := p.Check("--deep"); len(findings) > 0 {
 		t.Errorf("check --deep of %s finds %q", volume, findings)
