@@ -1,6 +1,10 @@
 package metrics
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tierfs/tierfs/internal/base/topiclabels"
+)
 
 // Cache contains the metrics of the chunk cache and of cold reads.
 type Cache struct {
@@ -13,7 +17,7 @@ type Cache struct {
 	coldSeconds              prometheus.Histogram
 	fetched                  *prometheus.CounterVec
 	batchFailures            prometheus.Counter
-	topics                   Topics
+	topics                   topiclabels.Set
 }
 
 func newCache(r registry) *Cache {

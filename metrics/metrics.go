@@ -6,7 +6,7 @@
 //   - Every method is safe for concurrent use and does not block. Only a scrape calls other code;
 //     see Tier.Collect.
 //   - The number of time series is bounded: label values are constants, except for at most
-//     MaxTopics topics (see Topics).
+//     MaxTopics topics (see [TopicLabels]).
 //
 // Nothing is stored on disk. Counters start at 0 with each daemon, except for the number of
 // takeovers.
@@ -14,8 +14,6 @@ package metrics
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/tierfs/tierfs/internal/base/topiclabels"
 )
 
 // Metrics is one daemon's set of metrics, grouped by component.
@@ -51,19 +49,6 @@ func New(reg prometheus.Registerer) *Metrics {
 	m.Tier.cache = m.Cache
 	return m
 }
-
-// MaxTopics is the number of topics that get their own label value.
-const MaxTopics = topiclabels.Max
-
-// OtherTopics stands for all topics beyond the first MaxTopics, and for names that are not UTF-8.
-const OtherTopics = topiclabels.Other
-
-// Topics limits the number of topics that become label values: the first MaxTopics
-// keep their names, all others share OtherTopics. The zero value is ready for use.
-type Topics struct{ set topiclabels.Set }
-
-// Label returns the label value of topic.
-func (t *Topics) Label(topic string) string { return t.set.Label(topic) }
 
 // registry creates metrics from the descriptions in names.go.
 type registry struct{ reg prometheus.Registerer }

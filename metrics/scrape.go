@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/tierfs/tierfs/internal/base/topiclabels"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -84,16 +85,16 @@ func (t *Tier) expireTopics(existing []status.Topic) {
 		names = append(names, topic.Name)
 	}
 
-	t.topics.set.Expire(names, func(string) {}) // each scrape creates the gauges
-	t.cache.topics.set.Expire(names, func(topic string) { t.cache.fetched.DeleteLabelValues(topic) })
+	t.topics.Expire(names, func(string) {}) // each scrape creates the gauges
+	t.cache.topics.Expire(names, func(topic string) { t.cache.fetched.DeleteLabelValues(topic) })
 }
 
 // bounded sums the topics that have no label value of their own.
 func (t *Tier) bounded(all []status.Topic) []status.Topic {
 	var out []status.Topic
-	others := status.Topic{Name: OtherTopics}
+	others := status.Topic{Name: topiclabels.Other}
 	for _, topic := range all {
-		if t.topics.Label(topic.Name) != OtherTopics {
+		if t.topics.Label(topic.Name) != topiclabels.Other {
 			out = append(out, topic)
 			continue
 		}
