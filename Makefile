@@ -7,15 +7,15 @@ SHELL := /bin/bash
 VERSION ?= $(file <cmd/tierfs/VERSION)
 # -trimpath lets clones in different directories share the build cache.
 export GOFLAGS := $(GOFLAGS) -trimpath
-# grpcnotrace saves 15 MB. See the package comment of objstore/gcs.
+# grpcnotrace saves 15 MB. See the package comment of internal/objstore/gcs.
 GOFLAGS_BUILD := -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION)"
 
 # The build tags of the tests that `make test-unit` leaves out. See scripts/test.sh.
 SUITES := system,ci,nightly
 
 KAFKA_LIBS := build/kafka/libs
-DRIVER_SRC := $(wildcard integration/internal/kafka/driver/*.java)
-VERSITYGW := objstore/s3/s3test/versitygw
+DRIVER_SRC := $(wildcard integration/internal/kafkaserver/driver/*.java)
+VERSITYGW := internal/objstore/s3/s3test/versitygw
 # The linter is a module of its own, so that its dependencies are not those of tierfs.
 LINTER := internal/tools/lint
 
@@ -59,13 +59,13 @@ build/rclone.stamp: scripts/stores.sh
 	scripts/stores.sh build/rclone rclone
 	@touch $@
 
-build/kafka/libs.stamp: integration/internal/kafka/pom.xml scripts/kafka.sh | build/java.stamp
+build/kafka/libs.stamp: integration/internal/kafkaserver/pom.xml scripts/kafka.sh | build/java.stamp
 	@mkdir -p $(@D)
 	scripts/kafka.sh $(KAFKA_LIBS)
 	@touch $@
 
 # The previous major version, for the tests of attach.
-build/kafka-3.9.stamp: integration/internal/kafka/pom.xml scripts/kafka.sh | build/java.stamp
+build/kafka-3.9.stamp: integration/internal/kafkaserver/pom.xml scripts/kafka.sh | build/java.stamp
 	scripts/kafka.sh build/kafka-3.9 3.9.1
 	@touch $@
 
@@ -251,17 +251,17 @@ bench-cold: bench
 soak: export TIERFS_TEST_SEED := $(SEED)
 soak: setup build/kafka-3.9.stamp build/kerberos.stamp $(APPLICATIONS) fuzz
 	@echo "== make soak SEED=$(SEED)"
-	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./internal/volume/... ./upload ./fs ./internal/mount/supervisor ./internal/format/session
+	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./internal/volume/... ./upload ./fs ./internal/daemon/supervisor ./fs/session
 	scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000
 	TIERFS_SOAK=1 TIERFS_FS_TEST_WRITES=writeback scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./fs
 	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -p 1 -timeout 120m -v ./integration/{mount,tiering,coldread,takeover,cluster,recovery,compat,readbucket}
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 120m -v -run 'TestTakeover$$' ./integration/takeover
-	scripts/sandbox.sh go test -race -count=1 -timeout 60m -tags $(SUITES),soak ./objstore/... ./internal/recovery/attach ./internal/cli/bench ./internal/cli/estimate ./internal/recovery/clusterwatch ./internal/mount/background ./internal/mount/control ./internal/mount/daemon ./internal/broker/kafkaconn ./internal/mount/storeconn ./cmd/tierfs
+	scripts/sandbox.sh go test -race -count=1 -timeout 60m -tags $(SUITES),soak ./internal/objstore/... ./internal/recovery/attach ./cmd/tierfs/bench ./cmd/tierfs/estimate ./upload/backup/clusterwatch ./internal/daemon/background ./internal/daemon/commands ./internal/daemon ./internal/broker/kafkaclient ./internal/daemon/storeconn ./cmd/tierfs
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 60m -v ./integration/crash ./integration/powercut
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 60m -v ./integration/iggy
 	TIERFS_SOAK=1 go test -tags $(SUITES) -count=1 -timeout 20m -v -run TestMillion ./internal/volume/sweep
-	TIERFS_SOAK=1 go test -tags $(SUITES) -count=1 -timeout 60m ./internal/store/share
-	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -tags $(SUITES) -count=1 -timeout 20m -v ./internal/recovery/backup
+	TIERFS_SOAK=1 go test -tags $(SUITES) -count=1 -timeout 60m ./internal/bucket/share
+	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -tags $(SUITES) -count=1 -timeout 20m -v ./upload/backup
 	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -tags $(SUITES) -count=1 -timeout 180m ./internal/suites/disaster
 
 # A deb, an rpm, a tar.gz and a container image for each of ARCHS, in build/dist.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 )
 
 // flip corrupts the byte at pos of an object in the given number of fetches, or in all if times is

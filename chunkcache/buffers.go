@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 const (
@@ -55,7 +55,7 @@ func (b *buffers) mapBuffer(size int) []byte {
 		return make([]byte, size)
 	}
 	if b.locked {
-		_ = sys.LockOnFault(p) // fails only beyond a limit
+		_ = linux.LockOnFault(p) // fails only beyond a limit
 	}
 
 	// The rest is only an optimization. Without it, the pages are faulted in one by one.

@@ -14,7 +14,7 @@ import (
 	"github.com/dgraph-io/ristretto/v2"
 	"golang.org/x/time/rate"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -99,7 +99,7 @@ func New(o Options) (*Cache, error) {
 	c.policy = newScanPolicy(o.scanSettings(), &c.sched.link)
 	c.space = newSpace(o.spaceLimits(), o.LowWatermarkPercent, o.ChunkSize)
 
-	c.buffers.locked = sys.LocksWithoutLimit()
+	c.buffers.locked = linux.LocksWithoutLimit()
 	c.opts.Store = monitoredStore{o.Store, &c.monitor}
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 const (
@@ -54,7 +54,7 @@ func parseDirName(name string) (h hash, ok bool) {
 // filePath returns the path of e's file in the cache's directory.
 func filePath(e *extent) string { return chunksDir + "/" + e.obj.dir + "/" + fileName(e) }
 
-func (d disk) open(path string, flags int) (int, error) { return sys.Open(d.dir, path, flags, 0o600) }
+func (d disk) open(path string, flags int) (int, error) { return linux.Open(d.dir, path, flags, 0o600) }
 
 // create creates a new file, and its directories if they are missing. It retries because another
 // goroutine may be removing the directories concurrently.
@@ -66,7 +66,7 @@ func (d disk) create(dir, name string) (fd int, err error) {
 			return fd, err
 		}
 		for _, p := range []string{chunksDir, object} {
-			err := sys.Mkdir(d.dir, p, 0o700)
+			err := linux.Mkdir(d.dir, p, 0o700)
 			if err != nil && !errors.Is(err, unix.EEXIST) && !errors.Is(err, unix.ENOENT) {
 				return -1, err
 			}
@@ -85,7 +85,7 @@ const maxInodeHeadroom = 1 << 16
 
 // usage returns the size of the disk, and how much more of it the cache may use.
 func (d disk) usage() (diskUsage, error) {
-	disk, err := sys.SpaceOf(d.dir)
+	disk, err := linux.SpaceOf(d.dir)
 	if err != nil {
 		return diskUsage{}, fmt.Errorf("check free space: %w", err)
 	}
@@ -124,11 +124,11 @@ func (d disk) write(e *extent, l *load, writeData func(fd int, off int64) error)
 		err = pwrite(fd, b, 0)
 	}
 	if err == nil {
-		err = sys.Rename(d.dir, path+partSuffix, d.dir, path, 0)
+		err = linux.Rename(d.dir, path+partSuffix, d.dir, path, 0)
 	}
 	if err != nil {
 		unix.Close(fd)
-		sys.Unlink(d.dir, path+partSuffix, 0)
+		linux.Unlink(d.dir, path+partSuffix, 0)
 		return nil, fmt.Errorf("write %s: %w", path, err)
 	}
 	return &chunkFile{fd: fd, start: e.start, end: e.end, sums: h.sums}, nil
@@ -181,9 +181,9 @@ func (f *chunkFile) check(e *extent) error {
 // by something else.
 func (d disk) unlink(dir, name string) error {
 	path := chunksDir + "/" + dir + "/" + name
-	err := sys.Unlink(d.dir, path, 0)
+	err := linux.Unlink(d.dir, path, 0)
 	if errors.Is(err, unix.EISDIR) {
-		err = sys.Unlink(d.dir, path, unix.AT_REMOVEDIR)
+		err = linux.Unlink(d.dir, path, unix.AT_REMOVEDIR)
 		if errors.Is(err, unix.ENOTEMPTY) {
 			return nil
 		}
@@ -196,7 +196,7 @@ func (d disk) unlink(dir, name string) error {
 
 // rmdir removes an object's directory if it is empty.
 func (d disk) rmdir(dir string) {
-	sys.Unlink(d.dir, chunksDir+"/"+dir, unix.AT_REMOVEDIR)
+	linux.Unlink(d.dir, chunksDir+"/"+dir, unix.AT_REMOVEDIR)
 }
 
 // list opens a directory to read its entries.

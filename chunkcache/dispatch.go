@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // classOf returns the class of a fetch for which a reader of o waits.

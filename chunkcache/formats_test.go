@@ -5,8 +5,8 @@ import (
 	"math"
 	"testing"
 
-	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // TestFormats reads real segments with their own checks and indexes.

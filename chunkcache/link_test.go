@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 const mib = 1 << 20

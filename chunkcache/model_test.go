@@ -12,7 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // model drives a cache with a small budget and compares it with plain byte slices.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 const (

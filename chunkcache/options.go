@@ -10,9 +10,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Reads return these errors. Test for them with errors.Is.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // A cold read needs one small GET, even across a chunk boundary. The rest of the chunk is fetched

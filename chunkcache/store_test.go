@@ -14,7 +14,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // get is one GetRange that a fakeStore served.

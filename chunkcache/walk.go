@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // walk scans the cache directory at startup to find the extents of earlier runs. Nothing new is
@@ -175,7 +175,7 @@ func (c *Cache) lastAccess(dir, name string, nonce uint64) int64 {
 		return at
 	}
 	var st unix.Stat_t
-	if err := sys.Stat(c.opts.Dir, dir+"/"+name, &st); err != nil {
+	if err := linux.Stat(c.opts.Dir, dir+"/"+name, &st); err != nil {
 		return 0
 	}
 	return st.Mtim.Nano()
@@ -188,7 +188,7 @@ func (c *Cache) removeForeign(dir string, d fs.DirEntry) {
 	if d.IsDir() {
 		flags = unix.AT_REMOVEDIR
 	}
-	if err := sys.Unlink(c.opts.Dir, dir+"/"+d.Name(), flags); err != nil && !errors.Is(err, unix.ENOENT) {
+	if err := linux.Unlink(c.opts.Dir, dir+"/"+d.Name(), flags); err != nil && !errors.Is(err, unix.ENOENT) {
 		c.log.Warn("cannot remove an unknown file from the cache directory", "name", dir+"/"+d.Name(), "err", err)
 	}
 }

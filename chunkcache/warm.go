@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
 )
 
 // warmAttempts is how many times Warm fetches a chunk that does not reach the disk.

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
 )
 
 // persist writes a complete load to the disk. If that is not possible, the data stays in memory for

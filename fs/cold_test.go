@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // A read that the store does not answer fails with EIO at its deadline. When the kernel repeats it,

@@ -13,9 +13,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/format/session"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // This file handles poison requests. A request that crashes a daemon is replayed by the next
@@ -118,7 +118,7 @@ func (f *fileSystem) pathOf(id uint64) string {
 
 	// The kernel may have dropped the backing name of a file that has no descriptor.
 	if n.file != nil {
-		dir, name := segments.KnownName(n.file)
+		dir, name := volume.KnownName(n.file)
 		if parent := f.inodes.find(dir); parent != nil {
 			return filepath.Join(f.pathOf(parent.id), name)
 		}

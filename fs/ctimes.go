@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // pendingCtimes tracks the threads from which a file's ctime update is still due.
@@ -144,7 +144,7 @@ func (f *fileSystem) ctimeChanged(thread uint32, n *node) {
 		return
 	}
 
-	segments.SaveCtime(n.file)
+	volume.SaveCtime(n.file)
 	if f.writeback {
 		f.inodes.neverPrune(n) // pruning would wait for the ctime update
 		f.ctimes.expect(thread, n.id)

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
@@ -45,7 +45,7 @@ func TestKilledWhileRenaming(t *testing.T) {
 					}
 				}
 			})
-			root, err := handle.At(m.root, "")
+			root, err := linux.HandleAt(m.root, "")
 			check(t, err)
 			path := m.path("checkpoint")
 			if there {

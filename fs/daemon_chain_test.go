@@ -16,9 +16,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/fs/session"
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -30,17 +30,17 @@ type daemonChain struct {
 	root   int
 	memory *session.Table
 	kept   *keptFDs
-	volume *segments.Volume
+	volume *volume.Volume
 	f      *fileSystem
 	step   func(string) // called at each durable step of the volume
 	// rebuilding is called before the next daemon rebuilds its tables, unless it is nil.
 	rebuilding func()
 	unique     uint64
 	logged     bytes.Buffer
-	opts       segments.Options
+	opts       volume.Options
 }
 
-func newDaemonChain(t *testing.T, opts segments.Options) *daemonChain {
+func newDaemonChain(t *testing.T, opts volume.Options) *daemonChain {
 	t.Helper()
 	l := &daemonChain{t: t, path: t.TempDir(), kept: &keptFDs{fds: map[string]int{}}, unique: 100, opts: opts}
 	var err error
@@ -72,7 +72,7 @@ func (l *daemonChain) start() {
 	}
 	var err error
 	opts.Log = bugtest.Fatal(opts.Log)
-	l.volume, err = segments.Open(context.Background(), opts)
+	l.volume, err = volume.Open(context.Background(), opts)
 	check(l.t, err)
 	l.f, err = newFileSystem(context.Background(), complete(Options{
 		Root: l.root, Volume: l.volume, Table: l.memory, Keeper: l.kept,
@@ -227,4 +227,4 @@ func (k *keptFDs) names() []string {
 }
 
 // unmounted returns a file system without a mount. The test calls its handlers.
-func unmounted(t *testing.T) *fileSystem { return newDaemonChain(t, segments.Options{}).f }
+func unmounted(t *testing.T) *fileSystem { return newDaemonChain(t, volume.Options{}).f }

@@ -8,12 +8,12 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // A broker keeps each evicted segment and its indexes open until the retention ends. Handles of
-// such files ([segments.RarelyUsed]) have no descriptor, and a request that needs one opens the
+// such files ([volume.RarelyUsed]) have no descriptor, and a request that needs one opens the
 // inode by its file handle. They do keep their descriptors in two cases:
 //
 //   - From a write until the next fsync, because a later descriptor might not get the error of a
@@ -28,8 +28,8 @@ func (u descriptorUse) keeps() bool { return !u.rare || u.unsynced || u.unlinked
 // adjustDescriptors closes or opens the descriptors of a node's handles, according to the current
 // state of its file. The caller holds no lock.
 func (f *fileSystem) adjustDescriptors(n *node) {
-	rare := n.file != nil && segments.RarelyUsed(n.file, n.inexact)
-	evicted := rare && n.file.State() == segments.Remote
+	rare := n.file != nil && volume.RarelyUsed(n.file, n.inexact)
+	evicted := rare && n.file.State() == volume.Remote
 
 	var handles []*openFile
 	n.mu.Lock()
@@ -55,7 +55,7 @@ func (f *fileSystem) adjustDescriptors(n *node) {
 }
 
 // fileChanged is called after the volume has evicted, rehydrated or otherwise changed an inode.
-func (f *fileSystem) fileChanged(h handle.Handle) {
+func (f *fileSystem) fileChanged(h linux.Handle) {
 	if n := f.inodes.find(h); n != nil {
 		f.refreshAttributes(n)
 		f.adjustDescriptors(n)

@@ -10,8 +10,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 const (
@@ -80,7 +80,7 @@ func newDevice(fd int, protocol *fuse.ProtocolServer, log *slog.Logger, gone fun
 		protocol:  protocol,
 		log:       log,
 		buffers:   newBuffers(log),
-		loans:     loans{locked: sys.LocksWithoutLimit()},
+		loans:     loans{locked: linux.LocksWithoutLimit()},
 		work:      sync.Pool{New: func() any { return new(exchange) }},
 		readers:   min(max(runtime.GOMAXPROCS(0), minReaders), maxReaders),
 		onEnd:     gone,
@@ -183,7 +183,7 @@ func (d *device) reply(request message, reply []byte, n int, status fuse.Status)
 // write writes a reply, which continues in rest. It is not an error if the kernel no longer waits for
 // the reply, because the caller was killed or the file system was unmounted.
 func (d *device) write(reply, rest []byte) error {
-	err := sys.Retry(func() (err error) {
+	err := linux.Retry(func() (err error) {
 		if len(rest) == 0 {
 			_, err = unix.Write(d.fd, reply)
 		} else {

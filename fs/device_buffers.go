@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 const (
@@ -72,7 +72,7 @@ func newBuffers(log *slog.Logger) *buffers {
 	} {
 		b.classes[i].size, b.classes[i].maxFree = pageBytes+c.payload, c.keep
 	}
-	if err := sys.ProbeLock(probeBytes); err != nil {
+	if err := linux.ProbeLock(probeBytes); err != nil {
 		b.unlocked.Store(true)
 	}
 	return b
@@ -118,7 +118,7 @@ func (b *buffers) make(size int) []byte {
 		b.lockFailed(err)
 		return make([]byte, size+1) // matches no class, so put leaves it to the garbage collector
 	}
-	b.lockWith(sys.LockOnFault, p)
+	b.lockWith(linux.LockOnFault, p)
 	return p
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // Notification codes. A notification is an unsolicited message to the kernel, which carries its
@@ -56,7 +56,7 @@ func (d *device) notify(notification []byte) fuse.Status {
 	if d.silent.Load() {
 		return fuse.ENODEV
 	}
-	err := sys.Retry(func() error {
+	err := linux.Retry(func() error {
 		_, err := unix.Write(d.fd, notification)
 		return err
 	})

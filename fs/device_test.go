@@ -16,8 +16,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // pipedDevice returns a device and a socket on which the test plays the kernel. Each packet is a
@@ -55,7 +55,7 @@ func send(t testing.TB, kernel int, m []byte) {
 func receiveReply(t testing.TB, kernel int) (unique uint64, errno unix.Errno, body []byte) {
 	t.Helper()
 	fds := []unix.PollFd{{Fd: int32(kernel), Events: unix.POLLIN}}
-	check(t, sys.Retry(func() error {
+	check(t, linux.Retry(func() error {
 		n, err := unix.Poll(fds, 20000)
 		if err == nil && n == 0 {
 			err = errors.New("no reply")

@@ -6,7 +6,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -82,7 +82,7 @@ func (f *fileSystem) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.D
 	if err != nil {
 		return f.status("readdirplus", o.node, err)
 	}
-	dir := segments.Dir{FD: o.fd, Handle: o.node.handle()}
+	dir := volume.Dir{FD: o.fd, Handle: o.node.handle()}
 	for i := range names {
 		slot := out.AddDirLookupEntry(names[i].dirent())
 		if slot == nil {

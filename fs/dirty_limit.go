@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // limitPoll is how often the dirty page limit is checked.
@@ -45,7 +45,7 @@ func (l dirtyLimit) bytes() int64 {
 // of the maximum size.
 const minDirtyLimit = 2 << 20
 
-func (l dirtyLimit) file(name string) string { return sys.BDIFile(l.device, name) }
+func (l dirtyLimit) file(name string) string { return linux.BDIFile(l.device, name) }
 
 func (l dirtyLimit) write(name string, bytes int64) error {
 	return os.WriteFile(l.file(name), strconv.AppendInt(nil, bytes, 10), 0)
@@ -104,7 +104,7 @@ const defaultDirtyPercent = 1
 // HasDirtyLimit reports whether the kernel accepts a limit in bytes on a mount's dirty pages (Linux
 // 6.8 and later).
 func HasDirtyLimit() bool {
-	limits, err := filepath.Glob(sys.BDIFile("*", "max_bytes"))
+	limits, err := filepath.Glob(linux.BDIFile("*", "max_bytes"))
 	return err == nil && len(limits) > 0
 }
 

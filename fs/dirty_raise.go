@@ -10,9 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // Each time that the dirty pages near their limit, the kernel sends a WRITE and a SETATTR for every
@@ -38,22 +37,22 @@ type writeActivity struct {
 	written atomic.Int64  // bytes since the last adjustment of the limit
 
 	mu        sync.Mutex
-	lastWrite map[handle.Handle]time.Time // guarded by mu; by partition directory
+	lastWrite map[linux.Handle]time.Time // guarded by mu; by partition directory
 }
 
 // wrote records a completed WRITE of n bytes from the write-back cache.
-func (a *writeActivity) wrote(file *segments.File, n uint32) {
+func (a *writeActivity) wrote(file *volume.File, n uint32) {
 	a.written.Add(int64(n))
-	if dir, ok := segments.PartitionDir(file); ok {
+	if dir, ok := volume.PartitionDir(file); ok {
 		a.markActive(dir)
 	}
 }
 
-func (a *writeActivity) markActive(dir handle.Handle) {
+func (a *writeActivity) markActive(dir linux.Handle) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.lastWrite == nil {
-		a.lastWrite = map[handle.Handle]time.Time{}
+		a.lastWrite = map[linux.Handle]time.Time{}
 	}
 	a.lastWrite[dir] = time.Now()
 }
@@ -63,7 +62,7 @@ func (a *writeActivity) partitions() int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	oldest := time.Now().Add(-activeTime)
-	maps.DeleteFunc(a.lastWrite, func(_ handle.Handle, last time.Time) bool { return last.Before(oldest) })
+	maps.DeleteFunc(a.lastWrite, func(_ linux.Handle, last time.Time) bool { return last.Before(oldest) })
 	return int64(len(a.lastWrite))
 }
 
@@ -101,7 +100,7 @@ const ceilingPoll = 10 * time.Second
 // limitRaiser connects a raisedLimit to the mount, the machine and the disk.
 type limitRaiser struct {
 	raisedLimit
-	volume   *segments.Volume
+	volume   *volume.Volume
 	activity *writeActivity
 	highest  func(writer uint32) int64 // Options.MaxRaisedDirty
 
@@ -126,7 +125,7 @@ func (r *limitRaiser) inherit(device string) {
 	r.dirty = max(r.volume.Disk.Reserve.Inherit(), r.base)
 
 	// A small excess is only the drift of a limit that was not raised.
-	previous, err := readNumber(sys.BDIFile(device, "max_bytes"))
+	previous, err := readNumber(linux.BDIFile(device, "max_bytes"))
 	if err == nil && previous > r.base+r.base/fallDivisor {
 		r.limit = min(previous, r.dirty)
 	}
@@ -182,9 +181,9 @@ func readMachineDirty(vmstat string) (m machineDirty, ok bool) {
 
 // minimumsBesides returns the bytes of dirty pages that the kernel guarantees to other devices.
 func minimumsBesides(device string) (sum int64) {
-	files, _ := filepath.Glob(sys.BDIFile("*", "min_bytes")) // the pattern is valid
+	files, _ := filepath.Glob(linux.BDIFile("*", "min_bytes")) // the pattern is valid
 	for _, file := range files {
-		if file != sys.BDIFile(device, "min_bytes") {
+		if file != linux.BDIFile(device, "min_bytes") {
 			bytes, _ := readNumber(file) // the device may be gone
 			sum += bytes
 		}

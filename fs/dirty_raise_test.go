@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
 
@@ -77,11 +77,11 @@ func TestRaisedLimit(t *testing.T) {
 }
 
 func TestActivePartitionsExpire(t *testing.T) {
-	dirs := make([]handle.Handle, 2)
+	dirs := make([]linux.Handle, 2)
 	for i := range dirs {
 		dir, err := os.Open(t.TempDir())
 		check(t, err)
-		dirs[i], err = handle.At(int(dir.Fd()), "")
+		dirs[i], err = linux.HandleAt(int(dir.Fd()), "")
 		check(t, err)
 		check(t, dir.Close())
 	}

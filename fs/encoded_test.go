@@ -5,8 +5,8 @@ package fs
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/bucket/remote/remotetest"
 )
 
 // TestModelWithEvictions again, with two of three uploads compressed.

@@ -13,12 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // errnoRow is an error and the number that errnoOf must return for it.
@@ -36,7 +36,7 @@ func errnoRows() []errnoRow {
 		{"tier unavailable", coldread.ErrUnavailable, unix.EIO},
 		{"tier quarantined", backing.ErrQuarantined, unix.EIO},
 		{"tier locked", backing.ErrServed, unix.EIO},
-		{"tier refused", &segments.Refused{Reason: "active"}, unix.EIO},
+		{"tier refused", &volume.Refused{Reason: "active"}, unix.EIO},
 		{"tier without the volume", ownership.ErrNotOwner, unix.EIO},
 		{"object missing", objstore.ErrNotFound, unix.EIO},
 		{"object exists", objstore.ErrExists, unix.EIO},
@@ -54,7 +54,7 @@ func errnoRows() []errnoRow {
 		{"outside the object", chunkcache.ErrRange, unix.EIO},
 		{"bad object", objstore.ErrBadObject, unix.EIO},
 		{"cache closed", chunkcache.ErrClosed, unix.EIO},
-		{"invalid handle", handle.ErrInvalid, unix.EIO},
+		{"invalid handle", linux.ErrInvalidHandle, unix.EIO},
 		{"missing", fs.ErrNotExist, unix.ENOENT},
 		{"there", fs.ErrExist, unix.EEXIST},
 		{"forbidden", fs.ErrPermission, unix.EPERM},

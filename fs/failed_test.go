@@ -9,7 +9,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/metrics"
 )
@@ -83,7 +83,7 @@ func TestNameNotificationUnderDirectoryLock(t *testing.T) {
 		check(t, <-made)
 	}()
 	m.server.fs.refreshNames()
-	root, err := handle.At(m.root, "")
+	root, err := linux.HandleAt(m.root, "")
 	check(t, err)
 	before := m.count(metrics.OpGetAttr)
 	wait.Eventually(t, "the kernel is told of something else", func() bool {

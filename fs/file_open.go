@@ -6,7 +6,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -61,7 +61,7 @@ func (f *fileSystem) open(n *node, in *fuse.InHeader, flags uint32, out *fuse.Op
 		return f.status("open", n, err)
 	}
 	*out = fuse.OpenOut{Fh: o.id}
-	if segments.KeepsPages(n.file) {
+	if volume.KeepsPages(n.file) {
 		out.OpenFlags = fuse.FOPEN_KEEP_CACHE
 	}
 	return fuse.OK

@@ -9,8 +9,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -76,7 +76,7 @@ func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, 
 }
 
 // readCold calls readRemote, logs any error, and converts the error to a FUSE status.
-func (f *fileSystem) readCold(op string, req *request, n *node, src segments.ReadLocation, p []byte, off int64) (int, fuse.Status) {
+func (f *fileSystem) readCold(op string, req *request, n *node, src volume.ReadLocation, p []byte, off int64) (int, fuse.Status) {
 	read := coldRead{n, off, len(p)}
 	done, err := readRemote(req, src, p, off)
 	if err != nil {
@@ -101,7 +101,7 @@ func (f *fileSystem) abortSend(tid uint32, r coldRead, err error) {
 // segment that is local again, because the thread may be rolling that segment.
 func (f *fileSystem) refusesStat(in *fuse.GetAttrIn, n *node) bool {
 	return f.aborts.Pending(n.id) && in.Flags()&fuse.FUSE_GETATTR_FH == 0 &&
-		n.file.State() != segments.Local && f.aborts.Refuses(in.Pid, n.id)
+		n.file.State() != volume.Local && f.aborts.Refuses(in.Pid, n.id)
 }
 
 // readFull reads from off until p is full or the file ends.
@@ -124,7 +124,7 @@ func readFull(fd int, p []byte, off int64) (int, error) {
 
 // readRemote is like readFull, for a remote segment. A short read before the end of the segment is
 // an error.
-func readRemote(req *request, src segments.ReadLocation, p []byte, off int64) (int, error) {
+func readRemote(req *request, src volume.ReadLocation, p []byte, off int64) (int, error) {
 	n, err := src.ReadAt(req, p, off)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return 0, err

@@ -9,12 +9,12 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // Large READs never deadlock with operations that need the file's lock exclusively.
 func TestReadsDuringRenames(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	l.f.holes = true
 	from, to := "00000000000000000000.log", "00000000000000000000.log.deleted"
 	l.write(from, "bytes")

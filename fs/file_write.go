@@ -6,9 +6,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -35,8 +35,8 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]b
 	var err error
 	if f.isWriteback(in) {
 		if f.bursts.wrote(in.Size) {
-			sys.YieldCPU()       // after the kernel's copy of the data
-			defer sys.YieldCPU() // and after the daemon's
+			linux.YieldCPU()       // after the kernel's copy of the data
+			defer linux.YieldCPU() // and after the daemon's
 		}
 		err = f.runWriteback(o.node, func() error {
 			err := write()
@@ -125,7 +125,7 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fus
 	}
 	req := f.changeRequest(cancel, &in.InHeader)
 	defer req.stop()
-	done, err := f.mutate(req, o.node.file, segments.Mutation{Kind: segments.Allocate})
+	done, err := f.mutate(req, o.node.file, volume.Mutation{Kind: volume.Allocate})
 	if err != nil {
 		return f.changeStatus("fallocate", o.node, req.forCaller(err))
 	}
@@ -133,7 +133,7 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fus
 	if in.Mode&^unix.FALLOC_FL_KEEP_SIZE == 0 {
 		f.volume.Transfers.Allocated(o.node.file)
 	}
-	err = sys.Fallocate(o.fd, in.Mode, int64(in.Offset), int64(in.Length))
+	err = linux.Fallocate(o.fd, in.Mode, int64(in.Offset), int64(in.Length))
 	return f.changeStatus("fallocate", o.node, err)
 }
 
@@ -189,7 +189,7 @@ func (f *fileSystem) copyStep(req *request, from, to *openFile, buf []byte, offI
 	if !code.Ok() || n == 0 {
 		return 0, code
 	}
-	done, err := f.mutate(req, to.node.file, segments.Mutation{Kind: segments.Write})
+	done, err := f.mutate(req, to.node.file, volume.Mutation{Kind: volume.Write})
 	if err != nil {
 		return 0, f.changeStatus("copy_file_range", to.node, err)
 	}

@@ -11,11 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 
-	"github.com/tierfs/tierfs/internal/base/pagedrop"
-	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/linux/pagedrop"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/seed"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -26,7 +26,7 @@ type fileSystem struct {
 	root         int    // descriptor of the backing directory, used to open file handles
 	rootDev      uint64 // device of the backing directory
 	holes        bool   // the backing file system reports holes reliably
-	volume       *segments.Volume
+	volume       *volume.Volume
 	sessionTable *session.Table // inodes and open files, for the next daemon
 	inodes       *inodeTable
 	handles      *handleTable
@@ -158,17 +158,17 @@ func (f *fileSystem) awaitState(n *node) bool {
 
 // directory returns the directory with the given number, and a descriptor that the caller must
 // release.
-func (f *fileSystem) directory(id uint64) (*node, segments.Dir, borrowed, fuse.Status) {
+func (f *fileSystem) directory(id uint64) (*node, volume.Dir, borrowed, fuse.Status) {
 	n := f.inodes.get(id)
 	if n == nil {
-		return nil, segments.Dir{}, borrowed{}, fuse.Status(unix.ESTALE)
+		return nil, volume.Dir{}, borrowed{}, fuse.Status(unix.ESTALE)
 	}
 	if !n.isDir() {
-		return nil, segments.Dir{}, borrowed{}, fuse.ENOTDIR
+		return nil, volume.Dir{}, borrowed{}, fuse.ENOTDIR
 	}
 	l, err := f.descriptor(n, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
-		return nil, segments.Dir{}, borrowed{}, f.status("open directory", n, err)
+		return nil, volume.Dir{}, borrowed{}, f.status("open directory", n, err)
 	}
-	return n, segments.Dir{FD: l.fd, Handle: n.handle()}, l, fuse.OK
+	return n, volume.Dir{FD: l.fd, Handle: n.handle()}, l, fuse.OK
 }

@@ -3,7 +3,7 @@ package fs
 import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // A Guard protects files whose writes must not linger in the write-back cache. The kernel may not
@@ -12,9 +12,9 @@ import (
 type Guard interface {
 	// Covers reports whether a file is protected. When that becomes true, the guard must invalidate
 	// the file's attributes.
-	Covers(f *segments.File) bool
+	Covers(f *volume.File) bool
 	// Writing reports that a write to a protected file may follow.
-	Writing(f *segments.File, inode uint64)
+	Writing(f *volume.File, inode uint64)
 }
 
 func (f *fileSystem) guarded(n *node) bool {

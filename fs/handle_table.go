@@ -8,9 +8,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/ptrset"
-	"github.com/tierfs/tierfs/internal/format/session"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/internal/volume/ptrset"
 )
 
 // An openFile is a file or a directory that the broker has opened.
@@ -75,14 +75,14 @@ func (f *fileSystem) addHandle(n *node, fd int, flags uint32, unique uint64) (*o
 		f.inodes.closed(n)
 		return nil, err
 	}
-	t.add(o, (*segments.File).Opened)
+	t.add(o, (*volume.File).Opened)
 	f.adjustDescriptors(n)
 	return o, nil
 }
 
 // add adds a handle that already has a slot in the session table. For a regular file, it calls
 // opened with the handle's file.
-func (t *handleTable) add(o *openFile, opened func(f *segments.File, write bool)) {
+func (t *handleTable) add(o *openFile, opened func(f *volume.File, write bool)) {
 	n := o.node
 	if n.file != nil {
 		opened(n.file, o.writes())

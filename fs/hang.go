@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/fs/session"
 )
 
 // This file finds poison requests that hang the daemon. A request that never releases a lock that

@@ -12,11 +12,11 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	process "github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/testutil/tiertest"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // wantDescriptors checks how many descriptors this process has of the files in dir.
@@ -65,7 +65,7 @@ func liveHeap() int {
 // cover different loads of the hash tables.
 func TestIdleSegmentCost(t *testing.T) {
 	for _, count := range []int{1000, 1100, 1200} {
-		l := newDaemonChain(t, segments.Options{})
+		l := newDaemonChain(t, volume.Options{})
 		before := liveHeap()
 		l.generate(count)
 		for i := range count {
@@ -88,7 +88,7 @@ func TestIdleSegmentCost(t *testing.T) {
 
 // An index has a descriptor from a write until the fsync, and once it has lost a name.
 func TestDescriptorOfIndex(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	l.generate(1)
 	dir, path := l.at("t-0"), generatedPath(0, ".index")
 	node, fh := l.openPath(path)
@@ -160,7 +160,7 @@ func TestRequestsBeforeScan(t *testing.T) {
 			return l.f.Lseek(nil, &fuse.LseekIn{Fh: fh, Whence: unix.SEEK_HOLE}, &out).Ok() && out.Offset == tiertest.SegmentSize
 		},
 	} {
-		l := newDaemonChain(t, segments.Options{Behind: true})
+		l := newDaemonChain(t, volume.Options{Behind: true})
 		l.generate(1)
 		node, fh := l.openPath(segmentPath(0))
 		l.takeOver()

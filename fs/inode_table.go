@@ -10,10 +10,10 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/ptrset"
-	"github.com/tierfs/tierfs/internal/format/session"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/internal/volume/ptrset"
 )
 
 // Lock order: inodeTable.pinMu comes first. inodeTable.mu, node.mu and handleTable.mu are leaf
@@ -23,7 +23,7 @@ import (
 // each segment, so state that few nodes have is in the maps of inodeTable.
 type node struct {
 	id    uint64
-	file  *segments.File    // holds one reference; nil unless the inode is a regular file
+	file  *volume.File      // holds one reference; nil unless the inode is a regular file
 	other *otherInode       // set instead of file
 	slot  session.InodeSlot // slot in the session table; the root has none
 
@@ -47,7 +47,7 @@ type node struct {
 
 // otherInode describes an inode that is not a regular file.
 type otherInode struct {
-	handle handle.Handle
+	handle linux.Handle
 	isDir  bool
 	// listedCtime is a directory's backing ctime at the time when its cached listing was last
 	// invalidated, in Unix nanoseconds.
@@ -55,7 +55,7 @@ type otherInode struct {
 }
 
 // newNode takes ownership of the reference to file, which is nil unless the inode is a regular file.
-func newNode(in session.Inode, slot session.InodeSlot, file *segments.File) *node {
+func newNode(in session.Inode, slot session.InodeSlot, file *volume.File) *node {
 	n := &node{id: in.Number, file: file, slot: slot, lookups: in.Lookups}
 	if file == nil {
 		n.other = &otherInode{handle: in.Handle, isDir: in.Format == unix.S_IFDIR}
@@ -63,7 +63,7 @@ func newNode(in session.Inode, slot session.InodeSlot, file *segments.File) *nod
 	return n
 }
 
-func (n *node) handle() handle.Handle {
+func (n *node) handle() linux.Handle {
 	if n.file != nil {
 		return n.file.Handle()
 	}
@@ -92,7 +92,7 @@ type inodeTable struct {
 
 	mu         sync.RWMutex
 	byID       *ptrset.Set[uint64, node]
-	byHandle   *ptrset.Set[handle.Handle, node]
+	byHandle   *ptrset.Set[linux.Handle, node]
 	pins       map[*node]*pin
 	syncErrors map[*node]*syncError
 	toProbe    int // the number of inexact nodes that need a probe
@@ -103,7 +103,7 @@ type inodeTable struct {
 	pruning sync.RWMutex
 }
 
-func newInodeTable(root handle.Handle, m *session.Table, k Keeper) *inodeTable {
+func newInodeTable(root linux.Handle, m *session.Table, k Keeper) *inodeTable {
 	t := &inodeTable{
 		sessionTable: m,
 		keeper:       k,
@@ -129,7 +129,7 @@ func (t *inodeTable) get(id uint64) *node {
 }
 
 // find returns the node with the given file handle, or nil if the kernel does not know the inode.
-func (t *inodeTable) find(h handle.Handle) *node {
+func (t *inodeTable) find(h linux.Handle) *node {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.byHandle.Get(h)
@@ -137,7 +137,7 @@ func (t *inodeTable) find(h handle.Handle) *node {
 
 // add returns the node of e and increments its lookup count. It takes ownership of the reference to
 // e.File. It fails if the session table has no space for another node.
-func (t *inodeTable) add(e segments.Entry) (*node, error) {
+func (t *inodeTable) add(e volume.Entry) (*node, error) {
 	n, known, err := t.addLocked(e)
 	if (known || err != nil) && e.File != nil {
 		e.File.Release() // the node has its own reference
@@ -145,7 +145,7 @@ func (t *inodeTable) add(e segments.Entry) (*node, error) {
 	return n, err
 }
 
-func (t *inodeTable) addLocked(e segments.Entry) (n *node, known bool, err error) {
+func (t *inodeTable) addLocked(e volume.Entry) (n *node, known bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if n = t.byHandle.Get(e.Handle); n != nil {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -36,7 +36,7 @@ func TestWriteBeforeEviction(t *testing.T) {
 	if m.count(metrics.OpWrite) != writes {
 		t.Fatal("the kernel has sent the write already")
 	}
-	for i, want := range []segments.State{segments.Remote, segments.Local} {
+	for i, want := range []volume.State{volume.Remote, volume.Local} {
 		s := p.Segments()[i]
 		if err := m.volume.Transfers.Evict(t.Context(), p, s); !harmless(err) {
 			t.Fatal(err)

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 const (
@@ -20,7 +20,7 @@ const (
 // attributes of a remote file that is open for writing. Kafka asks for a segment's size twice
 // before each sendfile(2), and a request for each call would cost a consumer a fifth of its
 // throughput. The kernel may therefore cache the attributes when no write(2) can follow: see
-// [segments.File.OnlySentBy].
+// [volume.File.OnlySentBy].
 //
 // Every request that could lead to a write revokes the lease before it is answered. forceGetAttr
 // does that for an open for writing and for a SETATTR, and segmentRemoved for the removal of a
@@ -51,7 +51,7 @@ func (f *fileSystem) lease(n *node, tid uint32) bool {
 // segmentRemoved revokes all leases if the removed or renamed name belongs to a segment, because
 // the previous segment may now be the active segment.
 func (f *fileSystem) segmentRemoved(name string) {
-	if f.notify == nil || !strings.HasSuffix(name, storefmt.LogSuffix) {
+	if f.notify == nil || !strings.HasSuffix(name, bucket.LogSuffix) {
 		return
 	}
 	f.leases.mu.Lock()

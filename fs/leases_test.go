@@ -7,10 +7,10 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 const networkThread = "data-plane-kafka-network-thread-1"
@@ -85,9 +85,9 @@ func TestAttrLeases(t *testing.T) {
 			check(t, err)
 
 			all := m.volume.Table.Partitions()[0].Segments()
-			want := segments.Local
+			want := volume.Local
 			if len(all) > 1 { // a sealed segment keeps its object
-				want = segments.Uploaded
+				want = volume.Uploaded
 			}
 			if state := all[0].State; state != want {
 				t.Errorf("the kernel took a write into a segment that is %v", state)

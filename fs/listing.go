@@ -10,7 +10,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // A listing is a snapshot of an open directory from when it was last read from the start. It
@@ -23,7 +23,7 @@ type listing struct {
 }
 
 type dirEntry struct {
-	segments.ListEntry
+	volume.ListEntry
 	off uint64
 }
 
@@ -65,7 +65,7 @@ func (f *fileSystem) list(o *openFile, off uint64) ([]dirEntry, error) {
 }
 
 func (f *fileSystem) readNames(o *openFile) ([]dirEntry, error) {
-	names, err := f.volume.Namespace.List(segments.Dir{FD: o.fd, Handle: o.node.handle()})
+	names, err := f.volume.Namespace.List(volume.Dir{FD: o.fd, Handle: o.node.handle()})
 	if err != nil {
 		return nil, err
 	}
@@ -78,8 +78,8 @@ func (f *fileSystem) readNames(o *openFile) ([]dirEntry, error) {
 		return nil, err
 	}
 	return slices.Insert(assignOffsets(names, xxh3.HashString), 0,
-		dirEntry{segments.ListEntry{Name: ".", Type: unix.S_IFDIR, Ino: self}, dotOffset},
-		dirEntry{segments.ListEntry{Name: "..", Type: unix.S_IFDIR, Ino: up}, dotDotOffset}), nil
+		dirEntry{volume.ListEntry{Name: ".", Type: unix.S_IFDIR, Ino: self}, dotOffset},
+		dirEntry{volume.ListEntry{Name: "..", Type: unix.S_IFDIR, Ino: up}, dotDotOffset}), nil
 }
 
 // inodeNumber returns the inode number of a name in a directory. If the mount covers its backing
@@ -93,7 +93,7 @@ func inodeNumber(dir int, name string) (uint64, error) {
 }
 
 // assignOffsets computes the offset of each name, and returns the entries sorted by offset.
-func assignOffsets(names []segments.ListEntry, hash func(string) uint64) []dirEntry {
+func assignOffsets(names []volume.ListEntry, hash func(string) uint64) []dirEntry {
 	out := make([]dirEntry, len(names))
 	for i, e := range names {
 		out[i] = dirEntry{e, max(hash(e.Name)>>8, 1) << countBits}

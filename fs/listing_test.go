@@ -12,7 +12,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -51,7 +51,7 @@ func le64(b []byte) (v uint64) {
 // While a directory is read, daemons take over and names are made and removed. Each name that
 // exists all the time is returned once.
 func TestListingOverTakeovers(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	r := rand.New(rand.NewPCG(1, 1))
 	check(t, os.Mkdir(l.at("d"), 0o700))
 	var stay []string

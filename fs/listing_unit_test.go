@@ -4,12 +4,12 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // Names with the same hash have different offsets, always in the same order.
 func TestOffsets(t *testing.T) {
-	names := []segments.ListEntry{{Name: "c"}, {Name: "b"}, {Name: "x"}, {Name: "a"}, {Name: "zero"}}
+	names := []volume.ListEntry{{Name: "c"}, {Name: "b"}, {Name: "x"}, {Name: "a"}, {Name: "zero"}}
 	got := assignOffsets(names, func(name string) uint64 {
 		switch name {
 		case "x":

@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
 )
 
 // mapShared maps a file and reads its pages during the system call. A page fault would block a
@@ -60,7 +60,7 @@ func TestMappedIndex(t *testing.T) {
 		if !o.Log {
 			files, err := remote.ParseSidecar(got)
 			check(t, err)
-			got = files[storefmt.IndexSuffix]
+			got = files[bucket.IndexSuffix]
 		}
 		if want := map[bool][]byte{true: log, false: index}[o.Log]; !bytes.Equal(got, want) {
 			t.Errorf("%s has %d bytes and is not what was written, %d bytes", o.Key, len(got), len(want))

@@ -10,9 +10,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
-	"github.com/tierfs/tierfs/mountinfo"
 )
 
 const (
@@ -131,7 +131,7 @@ func mountOptions(opt Options) *fuse.MountOptions {
 
 // isReadAheadSet reports whether a mount's read-ahead differs from the kernel's default of 128 KiB.
 func isReadAheadSet(device string) bool {
-	kib, err := os.ReadFile(sys.BDIFile(device, "read_ahead_kb"))
+	kib, err := os.ReadFile(linux.BDIFile(device, "read_ahead_kb"))
 	return err == nil && string(kib) != "128\n"
 }
 

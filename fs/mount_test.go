@@ -28,7 +28,7 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -55,7 +55,7 @@ type testMount struct {
 	backingDir string // path of the backing directory
 	mnt        string
 	root       int
-	volume     *segments.Volume
+	volume     *volume.Volume
 	server     *Server
 	reg        *prometheus.Registry
 	log        *syncBuffer
@@ -73,7 +73,7 @@ type testMount struct {
 }
 
 type mountConfig struct {
-	options   segments.Options
+	options   volume.Options
 	fs        Options
 	over      bool // mount over the backing directory
 	prepare   func(src string)
@@ -168,7 +168,7 @@ func (m *testMount) start(cfg mountConfig) {
 		cfg.fs.Writeback, cfg.options.Writeback, cfg.options.Flush = true, true, m.flush
 	}
 	cfg.options.Log = bugtest.Fatal(cfg.options.Log)
-	m.volume, err = segments.Open(context.Background(), cfg.options)
+	m.volume, err = volume.Open(context.Background(), cfg.options)
 	check(t, err)
 	t.Cleanup(m.close)
 

@@ -4,9 +4,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/seed"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // Kafka creates the directory of a new replica, and then the leader epoch checkpoint in it. The
@@ -29,8 +29,8 @@ func (f *fileSystem) noteNewDirectory(in *fuse.InHeader, name string, id uint64)
 
 // seedReplica is called when a LOOKUP has found nothing. It reports whether the directory has been
 // replaced, also by an earlier request or daemon. The caller could create no file in it then.
-func (f *fileSystem) seedReplica(cancel <-chan struct{}, in *fuse.InHeader, dir segments.Dir, name string) (replaced bool) {
-	if name != storefmt.LeaderEpochFile {
+func (f *fileSystem) seedReplica(cancel <-chan struct{}, in *fuse.InHeader, dir volume.Dir, name string) (replaced bool) {
+	if name != bucket.LeaderEpochFile {
 		return false
 	}
 	switch {
@@ -47,7 +47,7 @@ func (f *fileSystem) seedReplica(cancel <-chan struct{}, in *fuse.InHeader, dir 
 
 // isRemoved reports whether a backing directory has no name. It can still be opened by its file
 // handle while any process has it open.
-func isRemoved(dir segments.Dir) bool {
+func isRemoved(dir volume.Dir) bool {
 	var st unix.Stat_t
 	return unix.Fstat(dir.FD, &st) == nil && st.Nlink == 0
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -18,7 +18,7 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *fuse.CreateIn, name stri
 	if code, ok := f.replayedCreate(&in.InHeader, out); ok {
 		return code
 	}
-	return f.createIn(&in.InHeader, func(parent *node, dir segments.Dir) fuse.Status {
+	return f.createIn(&in.InHeader, func(parent *node, dir volume.Dir) fuse.Status {
 		var n *node
 		var fd int
 		err := f.withSpace(cancel, &in.InHeader, func() (err error) {
@@ -39,7 +39,7 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *fuse.CreateIn, name stri
 
 // createIn calls do with the directory in which a request creates an inode, unless the request is
 // refused because the volume is full.
-func (f *fileSystem) createIn(in *fuse.InHeader, do func(parent *node, dir segments.Dir) fuse.Status) fuse.Status {
+func (f *fileSystem) createIn(in *fuse.InHeader, do func(parent *node, dir volume.Dir) fuse.Status) fuse.Status {
 	if f.refusesCreate(in) {
 		return f.fullStatus()
 	}
@@ -70,7 +70,7 @@ func (f *fileSystem) finishCreate(n *node, fd int, in *fuse.CreateIn, out *fuse.
 // openExisting handles a CREATE for a name that exists. The kernel looks a name up before it sends
 // a CREATE, so either the request is a replay, or the name has appeared since the lookup. With
 // O_EXCL, only a replayed request succeeds.
-func (f *fileSystem) openExisting(dir segments.Dir, name string, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
+func (f *fileSystem) openExisting(dir volume.Dir, name string, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
 	n, err := f.lookup(dir, name, &out.EntryOut)
 	if err != nil {
 		return f.status("create", nil, err)
@@ -92,7 +92,7 @@ func (f *fileSystem) openExisting(dir segments.Dir, name string, in *fuse.Create
 }
 
 // create creates a regular file that belongs to owner. The caller owns the returned descriptor.
-func (f *fileSystem) create(dir segments.Dir, name string, flags, mode uint32, owner fuse.Owner, out *fuse.EntryOut) (*node, int, error) {
+func (f *fileSystem) create(dir volume.Dir, name string, flags, mode uint32, owner fuse.Owner, out *fuse.EntryOut) (*node, int, error) {
 	fd, e, err := f.volume.Namespace.Create(dir, name, backingFlags(flags), mode&0o7777)
 	if err != nil {
 		return nil, -1, err
@@ -115,7 +115,7 @@ func (f *fileSystem) create(dir segments.Dir, name string, flags, mode uint32, o
 // has created the inode as root, and no other process can see it yet. The creator's umask has
 // already been applied to mode. In a directory with the set-group-id bit, the inode gets the
 // directory's group.
-func (f *fileSystem) setOwnerAndMode(dir segments.Dir, fd int, mode uint32, owner fuse.Owner) (unix.Stat_t, error) {
+func (f *fileSystem) setOwnerAndMode(dir volume.Dir, fd int, mode uint32, owner fuse.Owner) (unix.Stat_t, error) {
 	group, setgid, err := f.groupOf(dir)
 	if err != nil {
 		return unix.Stat_t{}, err
@@ -148,7 +148,7 @@ func (f *fileSystem) setOwnerAndMode(dir segments.Dir, fd int, mode uint32, owne
 
 // groupOf returns the group of a directory. setgid is set if new inodes in the directory inherit
 // that group.
-func (f *fileSystem) groupOf(dir segments.Dir) (group uint32, setgid bool, err error) {
+func (f *fileSystem) groupOf(dir volume.Dir) (group uint32, setgid bool, err error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(dir.FD, &st); err != nil {
 		return 0, false, err
@@ -206,7 +206,7 @@ func (f *fileSystem) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out
 }
 
 func (f *fileSystem) mknodRegular(in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
-	return f.createIn(&in.InHeader, func(parent *node, dir segments.Dir) fuse.Status {
+	return f.createIn(&in.InHeader, func(parent *node, dir volume.Dir) fuse.Status {
 		_, fd, err := f.create(dir, name, unix.O_RDONLY, in.Mode, in.Owner, out)
 		if alreadyExists(&in.InHeader, err) {
 			return f.status("mknod", parent, f.replayedMknod(dir, in, name, out))
@@ -228,7 +228,7 @@ type maker struct {
 
 // make creates an inode other than a regular file.
 func (f *fileSystem) make(op string, in *fuse.InHeader, name string, mode uint32, out *fuse.EntryOut, m maker) fuse.Status {
-	return f.createIn(in, func(parent *node, dir segments.Dir) fuse.Status {
+	return f.createIn(in, func(parent *node, dir volume.Dir) fuse.Status {
 		if f.volume.Namespace.Reserves(dir, name) {
 			return fuse.EPERM
 		}
@@ -252,7 +252,7 @@ func (f *fileSystem) make(op string, in *fuse.InHeader, name string, mode uint32
 
 // addNewEntry sets the owner and mode of a new inode, counts a lookup of it, and describes it in
 // out.
-func (f *fileSystem) addNewEntry(dir segments.Dir, name string, mode uint32, owner fuse.Owner, out *fuse.EntryOut) error {
+func (f *fileSystem) addNewEntry(dir volume.Dir, name string, mode uint32, owner fuse.Owner, out *fuse.EntryOut) error {
 	fd, err := unix.Openat(dir.FD, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
@@ -262,11 +262,11 @@ func (f *fileSystem) addNewEntry(dir segments.Dir, name string, mode uint32, own
 	if err != nil {
 		return err
 	}
-	h, err := handle.At(fd, "")
+	h, err := linux.HandleAt(fd, "")
 	if err != nil {
 		return err
 	}
-	_, err = f.addEntry(segments.Entry{Stat: st, Handle: h}, out)
+	_, err = f.addEntry(volume.Entry{Stat: st, Handle: h}, out)
 	return err
 }
 
@@ -294,20 +294,20 @@ func (f *fileSystem) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *
 	return f.status("link", n, err)
 }
 
-func (f *fileSystem) link(n *node, dir segments.Dir, name string) (segments.Entry, error) {
+func (f *fileSystem) link(n *node, dir volume.Dir, name string) (volume.Entry, error) {
 	if n.file != nil {
 		return f.volume.Namespace.Link(n.file, dir, name)
 	}
 	if f.volume.Namespace.Reserves(dir, name) {
-		return segments.Entry{}, unix.EPERM
+		return volume.Entry{}, unix.EPERM
 	}
 	l, err := f.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
 	if err != nil {
-		return segments.Entry{}, err
+		return volume.Entry{}, err
 	}
 	defer l.release()
 	if err := unix.Linkat(l.fd, "", dir.FD, name, unix.AT_EMPTY_PATH); err != nil {
-		return segments.Entry{}, err
+		return volume.Entry{}, err
 	}
 	return f.volume.Namespace.Lookup(dir, name)
 }
@@ -318,7 +318,7 @@ func (f *fileSystem) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.Cre
 	if code, ok := f.replayedCreate(&in.InHeader, out); ok {
 		return code
 	}
-	return f.createIn(&in.InHeader, func(parent *node, dir segments.Dir) fuse.Status {
+	return f.createIn(&in.InHeader, func(parent *node, dir volume.Dir) fuse.Status {
 		// O_EXCL forbids linking it later
 		flags := backingFlags(in.Flags) | unix.O_TMPFILE | int(in.Flags)&unix.O_EXCL
 		fd, err := unix.Openat(dir.FD, ".", flags, in.Mode&0o7777)
@@ -336,14 +336,14 @@ func (f *fileSystem) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.Cre
 }
 
 // addTmpfileEntry is like addNewEntry, for an unnamed file.
-func (f *fileSystem) addTmpfileEntry(dir segments.Dir, fd int, in *fuse.CreateIn, out *fuse.EntryOut) (*node, error) {
+func (f *fileSystem) addTmpfileEntry(dir volume.Dir, fd int, in *fuse.CreateIn, out *fuse.EntryOut) (*node, error) {
 	st, err := f.setOwnerAndMode(dir, fd, in.Mode, in.Owner)
 	if err != nil {
 		return nil, err
 	}
-	h, err := handle.At(fd, "")
+	h, err := linux.HandleAt(fd, "")
 	if err != nil {
 		return nil, err
 	}
-	return f.addEntry(segments.Entry{Stat: st, Handle: h, File: f.volume.Table.FileOf(h)}, out)
+	return f.addEntry(volume.Entry{Stat: st, Handle: h, File: f.volume.Table.FileOf(h)}, out)
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -35,7 +35,7 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name stri
 }
 
 // lookup returns the node of a name, increments its lookup count, and describes it in out.
-func (f *fileSystem) lookup(dir segments.Dir, name string, out *fuse.EntryOut) (*node, error) {
+func (f *fileSystem) lookup(dir volume.Dir, name string, out *fuse.EntryOut) (*node, error) {
 	e, err := f.volume.Namespace.Lookup(dir, name)
 	if err != nil {
 		return nil, err
@@ -45,7 +45,7 @@ func (f *fileSystem) lookup(dir segments.Dir, name string, out *fuse.EntryOut) (
 
 // addEntry is like lookup, for an entry that the caller already has. It takes ownership of the
 // reference to e.File.
-func (f *fileSystem) addEntry(e segments.Entry, out *fuse.EntryOut) (*node, error) {
+func (f *fileSystem) addEntry(e volume.Entry, out *fuse.EntryOut) (*node, error) {
 	if e.Stat.Dev != f.rootDev { // another file system, which the backing file handles cannot reach
 		if e.File != nil {
 			e.File.Release()

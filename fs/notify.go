@@ -5,7 +5,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // attrsOnly is the notification offset that invalidates only the attributes of an inode, and not
@@ -25,9 +25,9 @@ type notifier struct {
 	ended chan struct{}
 
 	mu         sync.Mutex
-	pending    map[handle.Handle]struct{} // guarded by mu; inodes whose attributes are stale
-	namesStale bool                       // guarded by mu; set if names may be stale
-	waiting    []chan struct{}            // guarded by mu; closed once the notifications above are sent
+	pending    map[linux.Handle]struct{} // guarded by mu; inodes whose attributes are stale
+	namesStale bool                      // guarded by mu; set if names may be stale
+	waiting    []chan struct{}           // guarded by mu; closed once the notifications above are sent
 }
 
 // kernel is the part of a device that a notifier uses.
@@ -44,12 +44,12 @@ func newNotifier(inodes *inodeTable, kernel kernel) *notifier {
 		wake:    make(chan struct{}, 1),
 		quit:    make(chan struct{}),
 		ended:   make(chan struct{}),
-		pending: map[handle.Handle]struct{}{},
+		pending: map[linux.Handle]struct{}{},
 	}
 }
 
 // changed records that the attributes of an inode are stale. It does not block.
-func (n *notifier) changed(h handle.Handle) {
+func (n *notifier) changed(h linux.Handle) {
 	n.mu.Lock()
 	n.pending[h] = struct{}{}
 	n.mu.Unlock()
@@ -58,7 +58,7 @@ func (n *notifier) changed(h handle.Handle) {
 
 // dropAttributes is like changed, but waits until the kernel has invalidated the attributes. It
 // returns false if the notifier has stopped. Request handlers must not call it.
-func (n *notifier) dropAttributes(h handle.Handle) bool {
+func (n *notifier) dropAttributes(h linux.Handle) bool {
 	notified := make(chan struct{})
 	n.mu.Lock()
 	n.pending[h] = struct{}{}
@@ -88,13 +88,13 @@ func (n *notifier) wakeUp() {
 	}
 }
 
-func (n *notifier) take() (inodes map[handle.Handle]struct{}, names bool, waiting []chan struct{}) {
+func (n *notifier) take() (inodes map[linux.Handle]struct{}, names bool, waiting []chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	inodes = n.pending
 	names = n.namesStale
 	waiting = n.waiting
-	n.pending = map[handle.Handle]struct{}{}
+	n.pending = map[linux.Handle]struct{}{}
 	n.namesStale = false
 	n.waiting = nil
 	return inodes, names, waiting

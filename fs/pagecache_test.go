@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
@@ -28,7 +28,7 @@ func TestDataIsCachedOnce(t *testing.T) {
 				fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 				check(t, err)
 				defer unix.Close(fd)
-				n, err := sys.CachedBytes(fd)
+				n, err := linux.CachedBytes(fd)
 				check(t, err)
 				return n
 			}

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/testutil/kafkacalls"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // The kernel is asked to drop the oldest of the files that were only looked up. It is never asked
@@ -20,7 +20,7 @@ func TestPruneOldestUnopened(t *testing.T) {
 	var nodes []uint64
 	add := func(from, to int) {
 		for i := from; i < to; i++ {
-			n := table.enter(segments.Entry{Handle: handle.Handle{Type: 1, Bytes: fmt.Sprint(i)}, Stat: unix.Stat_t{Mode: unix.S_IFREG}})
+			n := table.enter(volume.Entry{Handle: linux.Handle{Type: 1, Bytes: fmt.Sprint(i)}, Stat: unix.Stat_t{Mode: unix.S_IFREG}})
 			nodes = append(nodes, n.id)
 			if i%4 == 0 {
 				table.opened(n)

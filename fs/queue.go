@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
@@ -86,7 +86,7 @@ func openConnection(device string) (dir int, err error) {
 		return dir, nil
 	}
 	defer unix.Close(root)
-	return sys.Open(root, name, flags, 0)
+	return linux.Open(root, name, flags, 0)
 }
 
 // mountFusectl returns the root of a mount of fusectl that has no mount point. Containers do not have the
@@ -121,7 +121,7 @@ func limitsFor(backlog *coldread.Backlog) queueLimits {
 // set applies the limits to the connection whose directory is dir.
 func (l queueLimits) set(dir int) error {
 	for name, value := range map[string]int{"max_background": l.length, "congestion_threshold": l.congestion} {
-		fd, err := sys.Open(dir, name, unix.O_WRONLY, 0)
+		fd, err := linux.Open(dir, name, unix.O_WRONLY, 0)
 		if err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // raced is a name that threads of a broker and the background use in parallel. Its lock stands for
@@ -163,7 +163,7 @@ func (c *race) rehydrate(ctx context.Context, r *rand.Rand) error {
 	time.Sleep(time.Duration(r.IntN(20)) * time.Millisecond) // so that segments stay remote for a while
 	all := c.m.volume.Table.Partitions()[0].Segments()
 	s := all[r.IntN(len(all))]
-	if s.State != segments.Remote {
+	if s.State != volume.Remote {
 		return nil
 	}
 	c.count("rehydrate", 1)

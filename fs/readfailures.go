@@ -6,12 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/transport"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/wire"
 )
 
 // unavailableMaxGap is the gap between two failed reads that ends a period of unavailability.
@@ -37,7 +37,7 @@ func (s *failureSeries) add(n *node, err error, now time.Time, gap time.Duration
 	}
 	s.Reads++
 	s.Last = now
-	if errors.Is(err, wire.ErrRefused) || errors.Is(err, objstore.ErrAuth) || errors.Is(err, objstore.ErrConfig) {
+	if errors.Is(err, transport.ErrRefused) || errors.Is(err, objstore.ErrAuth) || errors.Is(err, objstore.ErrConfig) {
 		s.refused = now
 	} else if errors.Is(err, coldread.ErrUnavailable) && now.Sub(s.refused) < unavailableMaxGap {
 		return // a timeout must not hide the refusal that probably caused it
@@ -97,7 +97,7 @@ func (f *fileSystem) nameOf(n *node) string {
 	}
 	path := f.pathOf(n.id)
 	if name, ok := strings.CutSuffix(path, backing.RemoteSuffix); ok {
-		return name + storefmt.LogSuffix
+		return name + bucket.LogSuffix
 	}
 	return path
 }

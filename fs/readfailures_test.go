@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/transport"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/wire"
 )
 
 // Timeouts neither count as damage nor hide it, and a denied reader is neither.
@@ -31,10 +31,10 @@ func TestReadFailuresByCause(t *testing.T) {
 func TestTimeoutDoesNotHideRefusal(t *testing.T) {
 	var r readFailures
 	start := time.Now()
-	r.record(nil, errors.Join(coldread.ErrUnavailable, wire.ErrRefused), start)
+	r.record(nil, errors.Join(coldread.ErrUnavailable, transport.ErrRefused), start)
 	for _, after := range []time.Duration{time.Second, unavailableMaxGap} {
 		r.record(nil, coldread.ErrUnavailable, start.Add(after))
-		if errors.Is(r.unavailable.err, wire.ErrRefused) != (after < unavailableMaxGap) {
+		if errors.Is(r.unavailable.err, transport.ErrRefused) != (after < unavailableMaxGap) {
 			t.Errorf("after %v, the error is %v", after, r.unavailable.err)
 		}
 	}

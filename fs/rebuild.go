@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/session"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // rebuild restores the previous daemon's inode and handle tables from the session table and the
@@ -38,7 +38,7 @@ func (f *fileSystem) rebuild() {
 		n := f.inodes.byID.Get(h.Node)
 		n.opens++
 		o := &openFile{id: h.Number, node: n, flags: h.Flags, slot: slot, unique: h.Unique, fd: -1}
-		f.handles.add(o, (*segments.File).Reopened)
+		f.handles.add(o, (*volume.File).Reopened)
 	}
 
 	// If such a node has no handle, the previous daemon died while it dropped the node.
@@ -63,7 +63,7 @@ func (f *fileSystem) finishRebuild() {
 
 // rebuildNode needs no lock, because the table is not shared yet.
 func (f *fileSystem) rebuildNode(slot session.InodeSlot, in session.Inode, kept map[string]bool) *node {
-	var file *segments.File
+	var file *volume.File
 	if in.Format == unix.S_IFREG {
 		file = f.volume.Table.Inherit(in.Handle)
 	}

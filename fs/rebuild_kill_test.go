@@ -15,8 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/session"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -33,7 +33,7 @@ func TestLife(t *testing.T) {
 	check(t, err)
 	memory, err := session.OpenTable(3)
 	check(t, err)
-	volume, err := segments.Open(context.Background(), segments.Options{Root: root, Takeover: true})
+	volume, err := volume.Open(context.Background(), volume.Options{Root: root, Takeover: true})
 	check(t, err)
 	f, err := newFileSystem(context.Background(), complete(Options{
 		Root: root, Volume: volume, Table: memory, Keeper: &keptFDs{fds: map[string]int{}},

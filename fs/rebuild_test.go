@@ -12,12 +12,12 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // After a takeover, handles and inode numbers remain valid, including those of unlinked inodes.
 func TestRebuild(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	for _, name := range []string{"stays", "unlinked", "replaced", "moved", "new"} {
 		l.write(name, name)
 	}
@@ -84,7 +84,7 @@ func TestTimeOutlivesTakeover(t *testing.T) {
 		"writeback": {true, false}, "through": {false, false}, "opened late": {true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newDaemonChain(t, segments.Options{})
+			l := newDaemonChain(t, volume.Options{})
 			l.f.writeback = tc.writeback
 			l.write("a", "")
 			node, fh := l.open("a", unix.O_RDWR)
@@ -112,7 +112,7 @@ func TestTimeOutlivesTakeover(t *testing.T) {
 
 // When an unlinked file is opened, the supervisor gets its descriptor.
 func TestUnlinkedDescriptorStoredOnOpen(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	l.write("a", "a")
 	node := l.lookup("a").NodeId
 	root := l.request(fuse.FUSE_ROOT_ID)
@@ -134,7 +134,7 @@ func TestUnlinkedDescriptorStoredOnOpen(t *testing.T) {
 // If a name was not removed after all, the same daemon or the next one drops the descriptor that
 // the supervisor got for it.
 func TestNeedlessStoredDescriptorIsDropped(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	check(t, os.MkdirAll(l.at("dir/sub"), 0o700))
 	var out fuse.OpenOut
 	l.ok("opendir", l.f.OpenDir(nil, &fuse.OpenIn{InHeader: l.request(l.lookup("dir").NodeId)}, &out))
@@ -152,7 +152,7 @@ func TestNeedlessStoredDescriptorIsDropped(t *testing.T) {
 
 // A handle that cannot be opened again answers EIO, and can be released.
 func TestLostHandle(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	l.write("a", "a")
 	node, fh := l.open("a", unix.O_RDWR)
 	check(t, os.Remove(l.at("a"))) // in the backing directory, so that the inode is not pinned
@@ -183,7 +183,7 @@ func TestLostHandle(t *testing.T) {
 
 // If the next daemon has too few descriptors at first, handles and unlinked files are opened later.
 func TestRebuildWithoutDescriptors(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	fhs, nodes := map[string]uint64{}, map[string]uint64{}
 	for _, name := range []string{"00000000000000000000.log", "unlinked"} {
 		l.write(name, name)
@@ -251,7 +251,7 @@ func (l *daemonChain) probeRound(now time.Time, known ...uint64) (probed []uint6
 // After a takeover, nodes that the kernel has forgotten are dropped. Those that it knows, or has
 // looked up since, stay.
 func TestInexactLookups(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	ids := map[string]uint64{}
 	for _, name := range []string{"known", "forgotten", "again", "open"} {
 		l.write(name, name)
@@ -298,7 +298,7 @@ func TestInexactLookups(t *testing.T) {
 
 // A node that is looked up during its probe is not dropped.
 func TestInexactRace(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	l.write("a", "a")
 	id := l.lookup("a").NodeId
 	l.takeOver()
@@ -319,7 +319,7 @@ func TestInexactRace(t *testing.T) {
 // probeInexact returns when it is told to quit, so that its goroutine does not outlive the
 // server.
 func TestProbeInexactStops(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	quit, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -332,7 +332,7 @@ func TestProbeInexactStops(t *testing.T) {
 // If a daemon was killed between the last FORGET of an inode and the release of its slot, the next
 // daemon finishes the cleanup.
 func TestRebuildAfterPartialRelease(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	l.write("a", "a")
 	node, fh := l.open("a", unix.O_RDWR)
 	root := l.request(fuse.FUSE_ROOT_ID)
@@ -348,7 +348,7 @@ func TestRebuildAfterPartialRelease(t *testing.T) {
 
 // The kernel may forget an inode before it releases the last handle.
 func TestForgottenBeforeReleased(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	l.write("a", "a")
 	node, fh := l.open("a", 0)
 	l.f.Forget(node, 1)

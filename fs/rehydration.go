@@ -8,14 +8,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // A rehydration downloads a remote file on behalf of all requests that want to change it. Each
 // request waits up to its own timeout. The rehydration continues while any request waits, and for a
 // while longer, so that a caller that retries after EINTR benefits from the progress so far.
 type rehydration struct {
-	file     *segments.File
+	file     *volume.File
 	began    time.Time
 	ctx      context.Context // canceled when no request needs the rehydration
 	stop     context.CancelFunc
@@ -41,12 +41,12 @@ type rehydrations struct {
 
 	mu     sync.Mutex
 	closed bool
-	byFile map[*segments.File]*rehydration // rehydrations that requests can still join
+	byFile map[*volume.File]*rehydration // rehydrations that requests can still join
 }
 
 // rehydrate waits until a file is local or the request times out. The rehydration continues after a
 // timeout.
-func (f *fileSystem) rehydrate(req *request, file *segments.File) error {
+func (f *fileSystem) rehydrate(req *request, file *volume.File) error {
 	if !needsRehydration(file.State()) {
 		return nil
 	}
@@ -69,10 +69,10 @@ func (f *fileSystem) rehydrateForWrite(req *request, o *openFile) error {
 	}
 }
 
-// mutate calls [segments.File.Mutate] for a request. It first rehydrates the file if the change needs
+// mutate calls [volume.File.Mutate] for a request. It first rehydrates the file if the change needs
 // the file's data.
-func (f *fileSystem) mutate(req *request, file *segments.File, m segments.Mutation) (done func(), err error) {
-	if m.Kind != segments.Attr && (m.Kind != segments.Truncate || m.Size != 0) {
+func (f *fileSystem) mutate(req *request, file *volume.File, m volume.Mutation) (done func(), err error) {
+	if m.Kind != volume.Attr && (m.Kind != volume.Truncate || m.Size != 0) {
 		if err := f.rehydrate(req, file); err != nil {
 			return nil, err
 		}
@@ -82,7 +82,7 @@ func (f *fileSystem) mutate(req *request, file *segments.File, m segments.Mutati
 
 // join waits for the rehydration of a file, and starts one if none is running. base is the context
 // of the mount.
-func (r *rehydrations) join(base context.Context, req *request, file *segments.File) error {
+func (r *rehydrations) join(base context.Context, req *request, file *volume.File) error {
 	if err := req.Err(); err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func (r *rehydrations) join(base context.Context, req *request, file *segments.F
 
 // start adds a waiter to the file's rehydration, which it starts if necessary. It returns nil after
 // close.
-func (r *rehydrations) start(base context.Context, file *segments.File) *rehydration {
+func (r *rehydrations) start(base context.Context, file *volume.File) *rehydration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
@@ -120,7 +120,7 @@ func (r *rehydrations) start(base context.Context, file *segments.File) *rehydra
 		c = &rehydration{file: file, began: time.Now(), done: make(chan struct{})}
 		c.ctx, c.stop = context.WithCancel(base)
 		if r.byFile == nil {
-			r.byFile = map[*segments.File]*rehydration{}
+			r.byFile = map[*volume.File]*rehydration{}
 		}
 		r.byFile[file] = c
 		r.running.Go(func() { r.run(c) })
@@ -141,7 +141,7 @@ func (r *rehydrations) run(c *rehydration) {
 		defer r.mu.Unlock()
 		r.endLocked(c)
 	}()
-	done, err := c.file.Mutate(c.ctx, segments.Mutation{Kind: segments.Write})
+	done, err := c.file.Mutate(c.ctx, volume.Mutation{Kind: volume.Write})
 	c.err = err
 	if err == nil {
 		done()

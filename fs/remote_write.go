@@ -14,7 +14,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // A change to a remote segment has to wait for the segment's rehydration, and must not block other
@@ -102,12 +102,12 @@ func (f *fileSystem) mustRehydrate(n *node) bool {
 		return false
 	}
 	s := n.file.State()
-	return needsRehydration(s) || s == segments.Quarantined
+	return needsRehydration(s) || s == volume.Quarantined
 }
 
 // needsRehydration reports whether a file in state s must be rehydrated before its data is changed.
-func needsRehydration(s segments.State) bool {
-	return s == segments.Evicting || s == segments.Remote || s == segments.Rehydrating
+func needsRehydration(s volume.State) bool {
+	return s == volume.Evicting || s == volume.Remote || s == volume.Rehydrating
 }
 
 // forceGetAttr is called before a reply that contains a file's attributes. If the kernel must send
@@ -144,7 +144,7 @@ func (f *fileSystem) beforeWrite(cancel <-chan struct{}, in *fuse.GetAttrIn, n *
 	req := f.requestOf(cancel, &in.InHeader)
 	req.interruptible = true
 	defer req.stop()
-	done, err := f.mutate(req, n.file, segments.Mutation{Kind: segments.Write})
+	done, err := f.mutate(req, n.file, volume.Mutation{Kind: volume.Write})
 	if err == nil {
 		done()
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -83,7 +83,7 @@ func (f *fileSystem) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newNa
 }
 
 // nodeAt returns the node of a name, or nil if the kernel does not know the inode.
-func (f *fileSystem) nodeAt(dir segments.Dir, name string) *node {
+func (f *fileSystem) nodeAt(dir volume.Dir, name string) *node {
 	h, err := f.handleOf(dir, name)
 	if err != nil {
 		return nil
@@ -91,7 +91,7 @@ func (f *fileSystem) nodeAt(dir segments.Dir, name string) *node {
 	return f.inodes.find(h)
 }
 
-func (f *fileSystem) rename(in *fuse.RenameIn, oldDir segments.Dir, oldName string, newDir segments.Dir, newName string) error {
+func (f *fileSystem) rename(in *fuse.RenameIn, oldDir volume.Dir, oldName string, newDir volume.Dir, newName string) error {
 	if in.Flags&unix.RENAME_EXCHANGE != 0 {
 		return f.exchange(in, oldDir, oldName, newDir, newName)
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/format/session"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // This file makes replayed requests idempotent. When a daemon dies, the next daemon replays all
@@ -73,7 +73,7 @@ func (f *fileSystem) replayedCreate(in *fuse.InHeader, out *fuse.CreateOut) (fus
 // finishNew sets the owner and mode of a regular file that a replayed request finds, because the
 // previous daemon may have died before it set them. A file that has data or another link is left
 // unchanged.
-func (f *fileSystem) finishNew(dir segments.Dir, n *node, mode uint32, owner fuse.Owner, out *fuse.EntryOut) error {
+func (f *fileSystem) finishNew(dir volume.Dir, n *node, mode uint32, owner fuse.Owner, out *fuse.EntryOut) error {
 	l, err := f.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
 	if err != nil {
 		return err
@@ -91,7 +91,7 @@ func (f *fileSystem) finishNew(dir segments.Dir, n *node, mode uint32, owner fus
 }
 
 // replayedMknod handles a replayed MKNOD of a regular file that already exists.
-func (f *fileSystem) replayedMknod(dir segments.Dir, in *fuse.MknodIn, name string, out *fuse.EntryOut) error {
+func (f *fileSystem) replayedMknod(dir volume.Dir, in *fuse.MknodIn, name string, out *fuse.EntryOut) error {
 	n, err := f.lookup(dir, name, out)
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func (f *fileSystem) replayedMknod(dir segments.Dir, in *fuse.MknodIn, name stri
 
 // replayedLink returns the existing entry that a replayed LINK finds, provided that the entry
 // refers to n.
-func (f *fileSystem) replayedLink(n *node, dir segments.Dir, name string) (segments.Entry, error) {
+func (f *fileSystem) replayedLink(n *node, dir volume.Dir, name string) (volume.Entry, error) {
 	e, err := f.volume.Namespace.Lookup(dir, name)
 	if err != nil || e.Handle == n.handle() {
 		return e, err
@@ -116,12 +116,12 @@ func (f *fileSystem) replayedLink(n *node, dir segments.Dir, name string) (segme
 	if e.File != nil {
 		e.File.Release()
 	}
-	return segments.Entry{}, unix.EEXIST
+	return volume.Entry{}, unix.EEXIST
 }
 
 // alreadyRenamed reports whether the first execution of a replayed RENAME succeeded, which is the
 // case if the old name is gone and the new name exists.
-func (f *fileSystem) alreadyRenamed(oldDir segments.Dir, oldName string, newDir segments.Dir, newName string) bool {
+func (f *fileSystem) alreadyRenamed(oldDir volume.Dir, oldName string, newDir volume.Dir, newName string) bool {
 	if _, err := f.handleOf(oldDir, oldName); errnoOf(err) != unix.ENOENT {
 		return false
 	}
@@ -129,7 +129,7 @@ func (f *fileSystem) alreadyRenamed(oldDir segments.Dir, oldName string, newDir 
 	return err == nil
 }
 
-func (f *fileSystem) handleOf(dir segments.Dir, name string) (handle.Handle, error) {
+func (f *fileSystem) handleOf(dir volume.Dir, name string) (linux.Handle, error) {
 	e, err := f.volume.Namespace.Lookup(dir, name)
 	if err == nil && e.File != nil {
 		e.File.Release()
@@ -140,13 +140,13 @@ func (f *fileSystem) handleOf(dir segments.Dir, name string) (handle.Handle, err
 // exchange swaps two names. It first records their inodes in the session table, so that a replay
 // does not swap them back. The table keeps the last 64 exchanges, which is more than can run
 // concurrently.
-func (f *fileSystem) exchange(in *fuse.RenameIn, oldDir segments.Dir, oldName string, newDir segments.Dir, newName string) error {
+func (f *fileSystem) exchange(in *fuse.RenameIn, oldDir volume.Dir, oldName string, newDir volume.Dir, newName string) error {
 	first, err1 := f.handleOf(oldDir, oldName)
 	second, err2 := f.handleOf(newDir, newName)
 	if err1 == nil && err2 == nil {
-		now := [2]handle.Handle{first, second}
+		now := [2]linux.Handle{first, second}
 		e, noted := f.sessionTable.ExchangeOf(originalUnique(in.Unique))
-		if isReplayed(in.Unique) && noted && e.Before == [2]handle.Handle{second, first} {
+		if isReplayed(in.Unique) && noted && e.Before == [2]linux.Handle{second, first} {
 			return nil
 		}
 		exchange := session.Exchange{Unique: originalUnique(in.Unique), Before: now}

@@ -14,10 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // killedAt is a panic with which a durable step of the volume ends a request, as a kill would.
@@ -42,7 +42,7 @@ func newTieredChain(t *testing.T, evict bool) *tieredChain {
 	cache, err := chunkcache.New(chunkcache.Options{Dir: dir, Store: store, ChunkSize: 1 << 20})
 	check(t, err)
 	t.Cleanup(func() { check(t, cache.Close()) })
-	l := newDaemonChain(t, segments.Options{Layout: layout.Generic, Store: bucket.Plain(store), Cache: cache, Prefix: "p", FetchTimeout: 10 * time.Second})
+	l := newDaemonChain(t, volume.Options{Layout: layout.Generic, Store: bucket.Plain(store), Cache: cache, Prefix: "p", FetchTimeout: 10 * time.Second})
 	check(t, os.Mkdir(l.at("t-0"), 0o755))
 	for i := range liveSegments {
 		check(t, os.WriteFile(l.at(segmentPath(i*1000)), liveSegment(i), 0o644))

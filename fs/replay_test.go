@@ -9,7 +9,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // A replayOp is a request that changes names. half creates the backing state that a kill in the
@@ -107,7 +107,7 @@ func replayOps() map[string]replayOp {
 func TestReplayed(t *testing.T) {
 	for name, op := range replayOps() {
 		begin := func(t *testing.T) (*daemonChain, fuse.InHeader) {
-			l := newDaemonChain(t, segments.Options{})
+			l := newDaemonChain(t, volume.Options{})
 			if op.prepare != nil {
 				op.prepare(l)
 			}
@@ -152,7 +152,7 @@ func TestReplayed(t *testing.T) {
 
 // A replayed request fails if another request has created the name that it finds.
 func TestReplayedNotDone(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	l.write("a", "a")
 	l.write("full", "something")
 	check(t, os.Mkdir(l.at("dir"), 0o700))
@@ -186,7 +186,7 @@ func TestReplayedNotDone(t *testing.T) {
 // A SETXATTR or REMOVEXATTR that is replayed after a takeover succeeds again, where a new request
 // would fail.
 func TestReplayedXAttr(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	l.write("a", "")
 	node := l.lookup("a").NodeId
 	set := fuse.SetXAttrIn{InHeader: l.request(node), Flags: unix.XATTR_CREATE}
@@ -208,7 +208,7 @@ func TestReplayedXAttr(t *testing.T) {
 
 // A replayed open gets the handle that its first execution created, but only once.
 func TestReplayedOpen(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	l.write("a", "a")
 	node := l.lookup("a").NodeId
 	var first, dir, tmp fuse.OpenOut
@@ -257,7 +257,7 @@ func TestReplayedOpen(t *testing.T) {
 
 // The error of an fsync survives a takeover, but eventually expires.
 func TestReplayedFsync(t *testing.T) {
-	l := newDaemonChain(t, segments.Options{})
+	l := newDaemonChain(t, volume.Options{})
 	l.write("a", "a")
 	node, fh := l.open("a", unix.O_RDWR)
 	in := fuse.FsyncIn{InHeader: l.request(node), Fh: fh}

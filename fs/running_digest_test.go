@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // A segment is hashed before its backing pages are dropped, so its upload begins without reading it.
@@ -77,5 +77,5 @@ func (m *tieredMount) awaitDropped(name string, bytes int64) {
 	f, err := os.Open(m.backing(name))
 	check(m.t, err)
 	defer f.Close()
-	wait.Eventually(m.t, "the backing pages to be dropped", func() bool { return !sys.AnyCached(int(f.Fd()), 0, bytes) })
+	wait.Eventually(m.t, "the backing pages to be dropped", func() bool { return !linux.AnyCached(int(f.Fd()), 0, bytes) })
 }

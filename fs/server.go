@@ -11,14 +11,13 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/seed"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // RootAttr contains the mode and owner of the mount's root as the broker sees them. The backing
@@ -43,7 +42,7 @@ type Options struct {
 	// Root is a descriptor of the backing directory. It must not use O_PATH, and must be opened
 	// before the mount covers the directory. The caller closes it after the server has stopped.
 	Root   int
-	Volume *segments.Volume
+	Volume *volume.Volume
 	// Mountpoint is an existing directory. It may be the backing directory itself.
 	Mountpoint string
 	// FsName is the mount's source field in /proc/self/mountinfo. Commands use it to find the
@@ -124,7 +123,7 @@ type Server struct {
 	fs         *fileSystem
 	stop       context.CancelFunc // cancels the contexts of all requests
 	device     *device
-	volume     *segments.Volume
+	volume     *volume.Volume
 	limit      dirtyLimit
 	raiser     limitRaiser   // replaces limit.maxBytes once the mount is serving
 	onAlive    func()        // Options.Alive
@@ -285,7 +284,7 @@ func (s *Server) tune(opt Options) {
 				opt.Log.Error("cannot limit the mount's dirty pages; the kernel's default limit applies and may exceed the disk reserve", "err", err)
 			}
 		}
-		err = sys.SetReadAhead(own.Device, opt.ReadAhead)
+		err = linux.SetReadAhead(own.Device, opt.ReadAhead)
 	}
 	if err != nil {
 		opt.Log.Warn("cannot set the read-ahead size; the kernel's default applies, so cold sequential reads are slower", "err", err)
@@ -324,7 +323,7 @@ func (s *Server) Writeback() bool { return s.features&fuse.CAP_WRITEBACK_CACHE !
 
 // Lockable reports whether the request buffers can be locked in memory. If they cannot, a crash may
 // fail a request and thereby lose dirty pages, so Writeback should not be used.
-func Lockable() bool { return sys.ProbeLock(probeBytes) == nil }
+func Lockable() bool { return linux.ProbeLock(probeBytes) == nil }
 
 // Failed returns a channel that is closed when the server can no longer read requests although the
 // mount still exists. Err returns the reason. The server then sends no more replies, not even to
@@ -349,21 +348,21 @@ func (s *Server) Done() <-chan struct{} { return s.done }
 
 // rootOf validates the backing directory's descriptor, and returns the directory's file handle and
 // attributes.
-func rootOf(fd int) (handle.Handle, unix.Stat_t, error) {
+func rootOf(fd int) (linux.Handle, unix.Stat_t, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
-		return handle.Handle{}, st, fmt.Errorf("stat the backing directory: %w", err)
+		return linux.Handle{}, st, fmt.Errorf("stat the backing directory: %w", err)
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFDIR {
-		return handle.Handle{}, st, errors.New("the backing path is not a directory")
+		return linux.Handle{}, st, errors.New("the backing path is not a directory")
 	}
-	h, err := handle.At(fd, "")
+	h, err := linux.HandleAt(fd, "")
 	if err != nil {
-		return handle.Handle{}, st, fmt.Errorf("the backing file system does not support file handles: %w", err)
+		return linux.Handle{}, st, fmt.Errorf("the backing file system does not support file handles: %w", err)
 	}
 	probe, err := h.Open(fd, unix.O_PATH)
 	if err != nil {
-		return handle.Handle{}, st, fmt.Errorf("open the backing directory by its file handle: %w", err)
+		return linux.Handle{}, st, fmt.Errorf("open the backing directory by its file handle: %w", err)
 	}
 	_ = unix.Close(probe)
 	return h, st, nil

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
@@ -100,7 +100,7 @@ func TestMountFails(t *testing.T) {
 // /dev/fuse to no child process.
 func TestMountParameters(t *testing.T) {
 	m := mountTest(t, func(c *mountConfig) { c.fs.ReadAhead = 1 << 20 })
-	kib, err := os.ReadFile(sys.BDIFile(m.server.Device(), "read_ahead_kb"))
+	kib, err := os.ReadFile(linux.BDIFile(m.server.Device(), "read_ahead_kb"))
 	if strings.TrimSpace(string(kib)) != "1024" || err != nil {
 		t.Errorf("read-ahead: %q, %v", kib, err)
 	}
@@ -125,7 +125,7 @@ func TestTakeoverKeepsReadAhead(t *testing.T) {
 	for _, bytes := range []int64{1 << 20, 512 << 10} {
 		m.cfg.fs.ReadAhead = bytes
 		m.takeOver()
-		if kib, err := os.ReadFile(sys.BDIFile(m.server.Device(), "read_ahead_kb")); string(kib) != "1024\n" || err != nil {
+		if kib, err := os.ReadFile(linux.BDIFile(m.server.Device(), "read_ahead_kb")); string(kib) != "1024\n" || err != nil {
 			t.Errorf("read-ahead after a takeover with %d bytes: %q KiB, %v; want 1024", bytes, kib, err)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -40,7 +40,7 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fu
 		return f.changeStatus("setattr", n, err)
 	}
 	if n.isRegular() && !mtimeShows(in) {
-		segments.SaveCtime(n.file)
+		volume.SaveCtime(n.file)
 	}
 	st, err := f.attributesOf(n, l.fd)
 	if err != nil {
@@ -85,9 +85,9 @@ func (f *fileSystem) setAttr(cancel <-chan struct{}, n *node, fd int, in *fuse.S
 	if n.file == nil {
 		return f.change(n, fd, in)
 	}
-	m := segments.Mutation{Kind: segments.Attr}
+	m := volume.Mutation{Kind: volume.Attr}
 	if size, ok := in.GetSize(); ok {
-		m = segments.Mutation{Kind: segments.Truncate, Size: int64(size)}
+		m = volume.Mutation{Kind: volume.Truncate, Size: int64(size)}
 	}
 	req := f.changeRequest(cancel, &in.InHeader)
 	defer req.stop()
@@ -125,7 +125,7 @@ func (f *fileSystem) change(n *node, fd int, in *fuse.SetAttrIn) error {
 		}
 	}
 	if size, ok := in.GetSize(); ok {
-		if err := sys.Retry(func() error { return unix.Ftruncate(fd, int64(size)) }); err != nil {
+		if err := linux.Retry(func() error { return unix.Ftruncate(fd, int64(size)) }); err != nil {
 			return err
 		}
 		if in.Valid&fuse.FATTR_KILL_SUIDGID != 0 {

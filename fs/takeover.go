@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/session"
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 )
 
 // TakeOver serves a mount that another daemon served before. opt.Fuse, opt.Table and opt.Keeper

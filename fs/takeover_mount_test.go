@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/fs/session"
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // supervise gives a mount the table and the keeper that outlive its servers.
@@ -100,7 +100,7 @@ func (m *testMount) reopen() {
 	opt := m.cfg.options
 	opt.Lock, opt.Takeover = lock, true
 	opt.Log = bugtest.Fatal(opt.Log)
-	v, err := segments.Open(context.Background(), opt)
+	v, err := volume.Open(context.Background(), opt)
 	check(m.t, errors.Join(err, unix.Close(lock)))
 	m.volume, m.cfg.fs.Volume = v, v
 }

@@ -15,12 +15,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // A tieredMount is a mount with a store in memory, and a directory t-0 of segments in the generic
@@ -41,7 +41,7 @@ func tieredTest(t *testing.T, configure ...func(*mountConfig)) *tieredMount {
 	check(t, err)
 	t.Cleanup(func() { check(t, cache.Close()) })
 	base := func(c *mountConfig) {
-		c.options = segments.Options{Layout: layout.Generic, Store: bucket.Plain(store), Cache: cache, Prefix: "p", FetchTimeout: 10 * time.Second}
+		c.options = volume.Options{Layout: layout.Generic, Store: bucket.Plain(store), Cache: cache, Prefix: "p", FetchTimeout: 10 * time.Second}
 		c.prepare = func(src string) { check(t, os.Mkdir(src+"/t-0", 0o755)) }
 	}
 	return &tieredMount{mountTest(t, append([]func(*mountConfig){base}, configure...)...), store, cache}
@@ -87,12 +87,12 @@ func (m *tieredMount) tryTierOut(ctx context.Context) (evicted int, err error) {
 
 // harmless reports whether err means that a segment may not be tiered now, or is gone.
 func harmless(err error) bool {
-	refused, notWhole := (*segments.Refused)(nil), (*segments.VerificationError)(nil)
+	refused, notWhole := (*volume.Refused)(nil), (*volume.VerificationError)(nil)
 	return err == nil || errors.As(err, &refused) || errors.As(err, &notWhole) ||
 		errors.Is(err, unix.ESTALE) || errors.Is(err, unix.ENOENT)
 }
 
-func (m *tieredMount) upload(ctx context.Context, p *segments.Partition, s segments.Segment) error {
+func (m *tieredMount) upload(ctx context.Context, p *volume.Partition, s volume.Segment) error {
 	u, err := m.volume.Transfers.Prepare(ctx, p, s)
 	if err != nil {
 		return err
@@ -114,9 +114,9 @@ func TestNamesDuringEvictions(t *testing.T) {
 	dir, err := os.Open(m.backing("t-0"))
 	check(t, err)
 	defer dir.Close()
-	h, err := handle.At(int(dir.Fd()), "")
+	h, err := linux.HandleAt(int(dir.Fd()), "")
 	check(t, err)
-	d := segments.Dir{FD: int(dir.Fd()), Handle: h}
+	d := volume.Dir{FD: int(dir.Fd()), Handle: h}
 	stop := make(chan struct{})
 	problems := make(chan string, 2)
 	watch := func(look func() string) {

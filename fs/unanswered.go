@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // When a daemon dies, the kernel keeps waiting for the replies to all requests that the daemon had
@@ -76,7 +76,7 @@ func (d *device) isWaitedFor(unique uint64) (bool, error) {
 	probe := make([]byte, outHeaderBytes)
 	binary.NativeEndian.PutUint32(probe, uint32(outHeaderBytes))
 	setUnique(probe, unique|interruptBit)
-	err := sys.Retry(func() error {
+	err := linux.Retry(func() error {
 		_, err := unix.Write(d.fd, probe)
 		return err
 	})

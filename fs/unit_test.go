@@ -7,9 +7,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/format/session"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // newNodes returns an empty table of inodes.
@@ -18,7 +18,7 @@ func newNodes(t *testing.T) *testNodes {
 	m, err := session.NewTable()
 	check(t, err)
 	t.Cleanup(func() { check(t, m.Close()) })
-	return &testNodes{t, newInodeTable(handle.Handle{Type: 1, Bytes: "root"}, m, &fakeKeeper{kept: map[string]int{}})}
+	return &testNodes{t, newInodeTable(linux.Handle{Type: 1, Bytes: "root"}, m, &fakeKeeper{kept: map[string]int{}})}
 }
 
 type testNodes struct {
@@ -26,7 +26,7 @@ type testNodes struct {
 	*inodeTable
 }
 
-func (n *testNodes) enter(e segments.Entry) *node {
+func (n *testNodes) enter(e volume.Entry) *node {
 	got, err := n.inodeTable.add(e)
 	if err != nil {
 		n.t.Error(err)
@@ -34,8 +34,8 @@ func (n *testNodes) enter(e segments.Entry) *node {
 	return got
 }
 
-func entryOf(h string) segments.Entry {
-	return segments.Entry{Handle: handle.Handle{Type: 1, Bytes: h}, Stat: unix.Stat_t{Mode: unix.S_IFDIR | 0o755}}
+func entryOf(h string) volume.Entry {
+	return volume.Entry{Handle: linux.Handle{Type: 1, Bytes: h}, Stat: unix.Stat_t{Mode: unix.S_IFDIR | 0o755}}
 }
 
 // An inode has one node until its last lookup is forgotten; numbers are not used again,
@@ -121,7 +121,7 @@ func TestNotifier(t *testing.T) {
 	if got := <-k.notified; got != a.id {
 		t.Errorf("told %d, want %d", got, a.id)
 	}
-	n.changed(handle.Handle{Type: 1, Bytes: "unknown"})
+	n.changed(linux.Handle{Type: 1, Bytes: "unknown"})
 	n.changed(b.handle())
 	n.changed(b.handle())
 	k.release <- struct{}{}

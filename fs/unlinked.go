@@ -5,8 +5,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // unlinkedName returns the name under which the supervisor stores the descriptor of an unlinked
@@ -32,10 +32,10 @@ func (p *pin) close() {
 // inode. The kernel may be about to open the inode, whose file handle would otherwise be stale. If
 // the inode is open, the supervisor also gets the descriptor before the name is removed. A request
 // that fails must call unpin with the result.
-func (f *fileSystem) pinBeforeUnlink(dir segments.Dir, name string) handle.Handle {
+func (f *fileSystem) pinBeforeUnlink(dir volume.Dir, name string) linux.Handle {
 	e, err := f.volume.Namespace.Lookup(dir, name)
 	if err != nil {
-		return handle.Handle{} // the name does not exist, or the request will get the same error
+		return linux.Handle{} // the name does not exist, or the request will get the same error
 	}
 	if e.File != nil {
 		e.File.Release()
@@ -43,13 +43,13 @@ func (f *fileSystem) pinBeforeUnlink(dir segments.Dir, name string) handle.Handl
 	isDir := e.Stat.Mode&unix.S_IFMT == unix.S_IFDIR
 	n := f.inodes.find(e.Handle)
 	if n == nil {
-		return handle.Handle{}
+		return linux.Handle{}
 	}
 	f.keepDescriptors(n) // also with other links, which may be outside the mount
 
 	hasOtherLinks := e.Stat.Nlink > 1 && !isDir
 	if hasOtherLinks || !f.pinNode(n) {
-		return handle.Handle{}
+		return linux.Handle{}
 	}
 	return e.Handle
 }
@@ -93,7 +93,7 @@ func (f *fileSystem) storePin(n *node) {
 }
 
 // unpin undoes pinBeforeUnlink if the name was not removed.
-func (f *fileSystem) unpin(h handle.Handle) {
+func (f *fileSystem) unpin(h linux.Handle) {
 	if n := f.inodes.find(h); n != nil {
 		f.inodes.dropPin(n)
 	}

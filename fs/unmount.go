@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 )
 
 const (

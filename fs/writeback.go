@@ -7,8 +7,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // With the write-back cache, the kernel completes write(2) by itself and sends the dirty pages
@@ -23,9 +23,9 @@ import (
 //     invalidates the attributes of files that are open for writing. An fsync or close also fails,
 //     once, if data of the file has used the reserve.
 //   - Small writes are allowed while there is space for them
-//     ([segments.Startups.AllowsSmallWrite]). These are new names, and writes to files that contain
+//     ([volume.Startups.AllowsSmallWrite]). These are new names, and writes to files that contain
 //     no topic records, such as the cluster's metadata. A starting broker is never refused: see
-//     [segments.Startups.WithFreeSpace].
+//     [volume.Startups.WithFreeSpace].
 //   - Only the kernel knows where a file has data and holes: see Lseek.
 
 // full reports whether the broker's writes must be refused because the volume is full.
@@ -90,7 +90,7 @@ func (f *fileSystem) invalidateIfFull(n *node) {
 func (f *fileSystem) runWriteback(n *node, write func() error) error {
 	return f.volume.Disk.Reserve.Writeback(f.base, func() error {
 		err := write()
-		if sys.NoSpace(err) {
+		if linux.NoSpace(err) {
 			n.swapOnReserve(true)
 		}
 		return err
@@ -165,7 +165,7 @@ func (f *fileSystem) isWriteback(in *fuse.WriteIn) bool {
 
 // write executes one WRITE. On error, it also returns the number of bytes written.
 func (f *fileSystem) write(req *request, o *openFile, in *fuse.WriteIn, data [][]byte) (written uint32, err error) {
-	done, err := o.node.file.Mutate(req, segments.Mutation{Kind: segments.Write})
+	done, err := o.node.file.Mutate(req, volume.Mutation{Kind: volume.Write})
 	if err != nil {
 		return 0, err
 	}

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 const (
@@ -69,5 +69,5 @@ func (b *bursts) pauseFlusher(thread uint32) {
 // mayBeFlusher reports whether a thread is a worker of the kernel. Outside the daemon's PID namespace,
 // which the broker normally shares, all threads have the id 0.
 func mayBeFlusher(thread uint32) bool {
-	return thread == 0 || strings.HasPrefix(sys.ThreadName(thread), "kworker/")
+	return thread == 0 || strings.HasPrefix(linux.ThreadName(thread), "kworker/")
 }

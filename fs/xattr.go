@@ -8,7 +8,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -133,7 +133,7 @@ func (f *fileSystem) changeXAttr(op string, cancel <-chan struct{}, in *fuse.InH
 		req := f.requestOf(cancel, in)
 		defer req.stop()
 		var err error
-		done, err = n.file.Mutate(req, segments.Mutation{Kind: segments.Attr})
+		done, err = n.file.Mutate(req, volume.Mutation{Kind: volume.Attr})
 		if err != nil {
 			return f.status(op, n, err)
 		}

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 )
 
 // Write validates r, and atomically and durably writes it to the file name in the directory dir,

@@ -2,8 +2,6 @@ package metrics
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/tierfs/tierfs/internal/base/topiclabels"
 )
 
 // Cache contains the metrics of the chunk cache and of cold reads.
@@ -17,7 +15,7 @@ type Cache struct {
 	coldSeconds              prometheus.Histogram
 	fetched                  *prometheus.CounterVec
 	batchFailures            prometheus.Counter
-	topics                   topiclabels.Set
+	topics                   TopicLabels
 }
 
 func newCache(r registry) *Cache {

@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/tierfs/tierfs/internal/base/topiclabels"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -258,14 +257,14 @@ func TestUnregistered(t *testing.T) { useAll(New(nil)) }
 func TestTopicsAreBounded(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	m := New(reg)
-	for i := range topiclabels.Max + 50 {
+	for i := range MaxTopics + 50 {
 		m.Cache.Fetched(fmt.Sprintf("topic-%d", i), 1)
 	}
 	m.Cache.Fetched("topic-3", 1)
-	if n := testutil.CollectAndCount(m.Cache.fetched); n != topiclabels.Max+1 {
-		t.Fatalf("%d series, want %d", n, topiclabels.Max+1)
+	if n := testutil.CollectAndCount(m.Cache.fetched); n != MaxTopics+1 {
+		t.Fatalf("%d series, want %d", n, MaxTopics+1)
 	}
-	if n := testutil.ToFloat64(m.Cache.fetched.WithLabelValues(topiclabels.Other)); n != 50 {
+	if n := testutil.ToFloat64(m.Cache.fetched.WithLabelValues(OtherTopics)); n != 50 {
 		t.Errorf("the others count %v, want 50", n)
 	}
 	if n := testutil.ToFloat64(m.Cache.fetched.WithLabelValues("topic-3")); n != 2 {
@@ -278,16 +277,16 @@ func TestTopicsAreBounded(t *testing.T) {
 func TestTopicGaugesAreBounded(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	var topics []status.Topic
-	for i := range topiclabels.Max + 50 {
+	for i := range MaxTopics + 50 {
 		topics = append(topics, status.Topic{Name: fmt.Sprintf("topic-%d", i), LocalBytes: 1, RemoteBytes: 10})
 	}
 	New(reg).Tier.Collect(func() status.Status { return status.Status{Topics: topics} }, nil)
 	for range 2 { // scrapes
-		if n, err := testutil.GatherAndCount(reg, "tierfs_topic_bytes"); n != 2*(topiclabels.Max+1) || err != nil {
-			t.Errorf("%d series, want %d: %v", n, 2*(topiclabels.Max+1), err)
+		if n, err := testutil.GatherAndCount(reg, "tierfs_topic_bytes"); n != 2*(MaxTopics+1) || err != nil {
+			t.Errorf("%d series, want %d: %v", n, 2*(MaxTopics+1), err)
 		}
 	}
-	if others := New(nil).Tier.bounded(topics)[topiclabels.Max]; !reflect.DeepEqual(others, status.Topic{Name: topiclabels.Other, LocalBytes: 50, RemoteBytes: 500}) {
+	if others := New(nil).Tier.bounded(topics)[MaxTopics]; !reflect.DeepEqual(others, status.Topic{Name: OtherTopics, LocalBytes: 50, RemoteBytes: 500}) {
 		t.Errorf("got %+v", others)
 	}
 }
@@ -327,7 +326,7 @@ func TestDeletedTopicsLoseTheirSeries(t *testing.T) {
 	var topics []status.Topic
 	m.Tier.Collect(func() status.Status { return status.Status{Topics: topics} }, nil)
 
-	const generations = topiclabels.Max + 50
+	const generations = MaxTopics + 50
 	for i := range generations {
 		topics = []status.Topic{{Name: "lasting", LocalBytes: 1}, {Name: fmt.Sprint("topic-", i), LocalBytes: 1}}
 		for _, topic := range topics {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/tierfs/tierfs/internal/base/topiclabels"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -92,9 +91,9 @@ func (t *Tier) expireTopics(existing []status.Topic) {
 // bounded sums the topics that have no label value of their own.
 func (t *Tier) bounded(all []status.Topic) []status.Topic {
 	var out []status.Topic
-	others := status.Topic{Name: topiclabels.Other}
+	others := status.Topic{Name: OtherTopics}
 	for _, topic := range all {
-		if t.topics.Label(topic.Name) != topiclabels.Other {
+		if t.topics.Label(topic.Name) != OtherTopics {
 			out = append(out, topic)
 			continue
 		}

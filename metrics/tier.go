@@ -5,7 +5,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/tierfs/tierfs/internal/base/topiclabels"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -16,13 +15,13 @@ type Tier struct {
 	refused      prometheus.Counter
 	deletions    prometheus.Counter
 	deleted      atomic.Int64 // the value of deletions
-	topics       *topiclabels.Set
+	topics       *TopicLabels
 	cache        *Cache // has counters for the same topics
 }
 
 func newTier(r registry) *Tier {
 	t := &Tier{
-		rehydrations: r.counter(descRehydrations), refused: r.counter(descDeletionRefused), deletions: r.counter(descDeletions), topics: new(topiclabels.Set),
+		rehydrations: r.counter(descRehydrations), refused: r.counter(descDeletionRefused), deletions: r.counter(descDeletions), topics: new(TopicLabels),
 	}
 	t.source.Store(&statusSource{current: func() status.Status { return status.Status{} }})
 	r.register(&tierCollector{t})

@@ -8,7 +8,7 @@ shift
 cd "$(dirname "$0")/.."
 version=${VERSION:-$(<cmd/tierfs/VERSION)}
 epoch=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
-# grpcnotrace saves 15 MB. See the package comment of objstore/gcs.
+# grpcnotrace saves 15 MB. See the package comment of internal/objstore/gcs.
 export CGO_ENABLED=0 GOFLAGS="${GOFLAGS-} -trimpath -tags=grpcnotrace"
 
 work=$(mktemp -d)

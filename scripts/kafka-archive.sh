@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # kafka-archive.sh DIR: creates DIR/classes.jsa, a class data sharing archive of the Kafka jars in
 # DIR/libs and of DIR/driver.jar. A JVM uses the archive only with the same class path, so the order
-# must match integration/internal/kafka/install.go: the driver, then the jars sorted by name.
+# must match integration/internal/kafkaserver/install.go: the driver, then the jars sorted by name.
 set -euo pipefail
 dir=$(cd "$1" && pwd -P)
 work=$(mktemp -d)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# kafka.sh LIBS [VERSION]: downloads the unmodified Kafka jars that integration/internal/kafka/pom.xml names
+# kafka.sh LIBS [VERSION]: downloads the unmodified Kafka jars that integration/internal/kafkaserver/pom.xml names
 # into LIBS. VERSION replaces the version of Kafka in that file.
 set -euo pipefail
 libs=$1

@@ -37,7 +37,7 @@ images() { # builds tierfs, and stand-ins for the images of Kafka and of the S3 
   copy "$root/kafka" /usr/bin/{bash,env} "$java"/lib/{libjava,libzip,server/libjvm}.so
   # The class archive needs the jars at their original paths.
   (cd / && cp -a --parents "$java"/{bin,lib,conf} /etc/java-*-openjdk "$kafka"/{libs,driver.jar,classes*} "$root/kafka")
-  install -m 755 integration/kubernetes/testdata/kafka.sh integration/internal/kafka/log4j2.xml "$root/kafka"
+  install -m 755 integration/kubernetes/testdata/kafka.sh integration/internal/kafkaserver/log4j2.xml "$root/kafka"
   "$node" image apache/kafka:4.4.0 "{\"User\": \"1000:1000\", \"Cmd\": [\"/kafka.sh\"],
     \"Env\": [\"PATH=$java/bin:/usr/bin\", \"JARS=$kafka\", \"LD_LIBRARY_PATH=$java/lib\"],
     \"Volumes\": {\"/etc/kafka/secrets\": {}, \"/var/lib/kafka/data\": {}, \"/mnt/shared/config\": {}}}" "$root/kafka"

@@ -8,34 +8,34 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/flow"
-	"github.com/tierfs/tierfs/internal/base/stall"
-	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/stall"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/upload/flow"
 )
 
 // attempt is the upload of one segment. When the store fails, the attempt is retried with the same
 // keys and bytes. An outage therefore costs neither a second verification of the segment nor a
 // tombstone for each try.
 type attempt struct {
-	p           *segments.Partition
-	s           segments.Segment
-	changes     int64              // the file's change count when the attempt began
-	verified    *segments.Verified // set while the upload waits for the store's permission to begin
-	upload      *segments.Upload   // nil until prepared
-	sent        []bool             // whether each of the upload's objects was put and verified
-	activity    activity           // of the current try
-	urgency     *objstore.Urgency  // of the current try
-	queued      time.Duration      // how long the current try has waited to join the uplink
-	sequence    int                // the queue's begun when the current try started
-	urgent      bool               // an eviction waits for the upload
-	skipStagger bool               // upload without waiting for the stagger delay
+	p           *volume.Partition
+	s           volume.Segment
+	changes     int64             // the file's change count when the attempt began
+	verified    *volume.Verified  // set while the upload waits for the store's permission to begin
+	upload      *volume.Upload    // nil until prepared
+	sent        []bool            // whether each of the upload's objects was put and verified
+	activity    activity          // of the current try
+	urgency     *objstore.Urgency // of the current try
+	queued      time.Duration     // how long the current try has waited to join the uplink
+	sequence    int               // the queue's begun when the current try started
+	urgent      bool              // an eviction waits for the upload
+	skipStagger bool              // upload without waiting for the stagger delay
 }
 
 // isOf reports whether the attempt uploads the current content of s.
-func (a *attempt) isOf(s segments.Segment) bool {
+func (a *attempt) isOf(s volume.Segment) bool {
 	return a.s.File == s.File && a.s.Start == s.Start && a.changes == s.File.Changes()
 }
 
@@ -63,13 +63,13 @@ type result struct {
 	a              *attempt
 	err            error
 	took           time.Duration
-	store          bool                        // the store failed; the attempt can be resumed
-	claimed        time.Time                   // expiry of another volume's claim on the same bytes, or zero
-	staggeredUntil time.Time                   // end of the stagger delay that postponed the upload, or zero
-	prepared       bool                        // the upload had begun
-	marker         marker.Marker               // the upload's marker
-	adopted        bool                        // another volume had uploaded the same bytes
-	unverified     *segments.VerificationError // why the segment failed verification; nil if it passed
+	store          bool                      // the store failed; the attempt can be resumed
+	claimed        time.Time                 // expiry of another volume's claim on the same bytes, or zero
+	staggeredUntil time.Time                 // end of the stagger delay that postponed the upload, or zero
+	prepared       bool                      // the upload had begun
+	marker         marker.Marker             // the upload's marker
+	adopted        bool                      // another volume had uploaded the same bytes
+	unverified     *volume.VerificationError // why the segment failed verification; nil if it passed
 }
 
 // runAttempt prepares, sends and commits an upload. After a failure the attempt keeps its
@@ -111,7 +111,7 @@ func (u *uploader) runAttempt(ctx context.Context, q *partitionQueue, a *attempt
 		a.close()
 		return r
 	}
-	r.err = segments.SendError(a.upload, r.err)
+	r.err = volume.SendError(a.upload, r.err)
 	r.claimed = claimedUntil(r.err)
 	r.store = ctx.Err() == nil && r.claimed.IsZero() && !permanent(r.err)
 	if !r.store {
@@ -136,7 +136,7 @@ func (u *uploader) staggeredUntil(a *attempt) (until time.Time) {
 
 // staggerEnd returns the end of this volume's stagger delay for a segment that other volumes also
 // have. The time is in the past if there are no such volumes.
-func (u *uploader) staggerEnd(p *segments.Partition, s segments.Segment) time.Time {
+func (u *uploader) staggerEnd(p *volume.Partition, s volume.Segment) time.Time {
 	delay := u.b.volume.Transfers.StaggerDelay(p, s)
 	if delay == 0 || p.Compacted() { // the manifest of a compacted partition waits for all its uploads
 		return time.Time{}
@@ -150,11 +150,11 @@ func (u *uploader) staggerEnd(p *segments.Partition, s segments.Segment) time.Ti
 
 // prepare begins the upload, and uses an earlier verification if there is one. If that leads to a
 // refusal, prepare verifies the segment again, because the reason may no longer apply.
-func (u *uploader) prepare(ctx context.Context, a *attempt) (*segments.Upload, error) {
+func (u *uploader) prepare(ctx context.Context, a *attempt) (*volume.Upload, error) {
 	if verified := a.verified; verified != nil {
 		a.verified = nil
 		up, err := u.begin(ctx, a, verified)
-		if _, refused := errors.AsType[*segments.Refused](err); !refused {
+		if _, refused := errors.AsType[*volume.Refused](err); !refused {
 			return up, err
 		}
 	}
@@ -167,7 +167,7 @@ func (u *uploader) prepare(ctx context.Context, a *attempt) (*segments.Upload, e
 
 // begin begins the upload of a verified segment, unless the store shows that another volume is
 // uploading it. The attempt keeps verified until the store allows the upload.
-func (u *uploader) begin(ctx context.Context, a *attempt, verified *segments.Verified) (*segments.Upload, error) {
+func (u *uploader) begin(ctx context.Context, a *attempt, verified *volume.Verified) (*volume.Upload, error) {
 	a.activity.touch() // the try waits for the store from here on
 	checkCtx, cancel := u.withTimeout(ctx)
 	defer cancel()
@@ -221,7 +221,7 @@ func (u *uploader) addReference(ctx context.Context, a *attempt, features objsto
 	if !opt.VerifyAlways {
 		return a.upload.Reference(ctx, nil)
 	}
-	return a.upload.Reference(ctx, func(ctx context.Context, o segments.UploadObject) error {
+	return a.upload.Reference(ctx, func(ctx context.Context, o volume.UploadObject) error {
 		return objstore.Verify(ctx, a.activity.observe(opt.Store), o.Key, o.Body, features, true)
 	})
 }
@@ -294,7 +294,7 @@ func claimedUntil(err error) time.Time {
 // permanent reports whether another try with the same bytes and keys must fail too,
 // because the file has changed since the attempt began or cannot be read.
 func permanent(err error) bool {
-	if _, refused := errors.AsType[*segments.Refused](err); refused {
+	if _, refused := errors.AsType[*volume.Refused](err); refused {
 		return true
 	}
 	for _, e := range []error{objstore.ErrChecksum, objstore.ErrExists, objstore.ErrInvalid, unix.EIO, unix.ESTALE} {

@@ -13,16 +13,16 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/archive/silent"
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/diskpace"
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/internal/volume/redundancy"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/upload/redundancy"
+	"github.com/tierfs/tierfs/upload/silent"
 )
 
 // Unlimited is the size or rate that means no limit.
@@ -39,7 +39,7 @@ var (
 // Options configure the background work of one volume. Every field is required, unless its comment
 // gives the meaning of its zero value.
 type Options struct {
-	Volume *segments.Volume
+	Volume *volume.Volume
 	// Store must be decorated with deadlines, which report the progress of its requests, and with
 	// retries for at most [StoreRetryTimeout]. It is used only for uploads; evictions and deletions
 	// use the volume's store.
@@ -92,7 +92,7 @@ func (o Options) withDefaults() Options {
 // Background runs the background loops of a volume. Its methods are safe for concurrent use.
 type Background struct {
 	opt       Options                 // the initial options; see Tune for the fields that can change
-	volume    *segments.Volume        // the parts of opt.Volume
+	volume    *volume.Volume          // the parts of opt.Volume
 	tuned     atomic.Pointer[Options] // nil before the first Tune
 	paused    atomic.Bool
 	uploader  *uploader
@@ -104,7 +104,7 @@ type Background struct {
 	losses      losses
 	redundancy  redundancy.Monitor
 	silent      silent.Monitor
-	evicting    sync.Map // maps a *segments.File to a channel that is closed when its eviction ends
+	evicting    sync.Map // maps a *volume.File to a channel that is closed when its eviction ends
 
 	stopped  chan struct{} // closed when Run has returned
 	changed  signal        // fires when Paused or the owner changes, and when Run returns
@@ -223,7 +223,7 @@ func (b *Background) keepOwnership(ctx context.Context) {
 			delay = ownership.HeartbeatInterval
 		case errors.Is(err, ownership.ErrNotOwner):
 			b.notTheOwner(err)
-			delay = sleep.Backoff(disownedMin, disownedMax, n)
+			delay = clock.Backoff(disownedMin, disownedMax, n)
 		case b.volume.Owner.Err() != nil:
 			b.ownerUnknown(err)
 		}
@@ -315,7 +315,7 @@ const StoreRetryTimeout = 10 * time.Second
 
 // backoff returns the delay after the n-th consecutive failure, counted from 0.
 func backoff(n int, limit time.Duration) time.Duration {
-	return sleep.Backoff(100*time.Millisecond, limit, n)
+	return clock.Backoff(100*time.Millisecond, limit, n)
 }
 
 // waitForOwner waits until the ownership check has produced a result or has failed.

@@ -14,12 +14,12 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/dirstore"
-	"github.com/tierfs/tierfs/objstore/storetest"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/dirstore"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 const benchSegments = 8
@@ -99,7 +99,7 @@ func benchPuts(b *testing.B, s *dirstore.Store, logs []string) {
 func benchBackground(b *testing.B, s *dirstore.Store, root string) {
 	fd, err := unix.Open(root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	check(b, err)
-	v, err := segments.Open(b.Context(), segments.Options{Root: fd, Store: bucket.Plain(s), Prefix: "p"})
+	v, err := volume.Open(b.Context(), volume.Options{Root: fd, Store: bucket.Plain(s), Prefix: "p"})
 	check(b, err)
 	bg := New(complete(Options{
 		Volume: v, Store: bucket.Plain(s), ConditionalWrites: true, Retention: keepAll(),
@@ -130,9 +130,9 @@ func benchBackground(b *testing.B, s *dirstore.Store, root string) {
 	b.StartTimer()
 }
 
-func uploadedOf(p *segments.Partition) (n int) {
+func uploadedOf(p *volume.Partition) (n int) {
 	for _, s := range p.Segments() {
-		if s.State == segments.Uploaded {
+		if s.State == volume.Uploaded {
 			n++
 		}
 	}
@@ -150,7 +150,7 @@ func BenchmarkRehydrate(b *testing.B) {
 	fd, err := unix.Open(root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	check(b, err)
 	defer unix.Close(fd)
-	v, err := segments.Open(b.Context(), segments.Options{Root: fd, Store: bucket.Plain(s), Prefix: "p"})
+	v, err := volume.Open(b.Context(), volume.Options{Root: fd, Store: bucket.Plain(s), Prefix: "p"})
 	check(b, err)
 	defer v.Close()
 	bg := New(complete(Options{
@@ -189,7 +189,7 @@ func BenchmarkRehydrate(b *testing.B) {
 
 // benchGets downloads the partition's objects with the concurrency of Rehydrate, writes them to
 // files, and syncs the files.
-func benchGets(b *testing.B, v *segments.Volume, s *dirstore.Store, dir string) {
+func benchGets(b *testing.B, v *volume.Volume, s *dirstore.Store, dir string) {
 	var g errgroup.Group
 	g.SetLimit(rehydrateConcurrency)
 	page, err := s.List(b.Context(), "p/"+v.Owner.Identity().Name+"/a-0/", "", objstore.ListOptions{})

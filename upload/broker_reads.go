@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 const (
@@ -39,7 +39,7 @@ func (b *Background) keepBrokerReadsLocal(ctx context.Context) {
 		if !b.Paused() && !time.Now().Before(nextRehydration) {
 			rehydrationErr = b.rehydrateInternalTopics(ctx)
 			if rehydrationErr != nil {
-				nextRehydration = time.Now().Add(sleep.Backoff(brokerReadsInterval, rehydrationBackoffMax, failures))
+				nextRehydration = time.Now().Add(clock.Backoff(brokerReadsInterval, rehydrationBackoffMax, failures))
 				failures++
 			}
 		}
@@ -47,7 +47,7 @@ func (b *Background) keepBrokerReadsLocal(ctx context.Context) {
 			return
 		}
 		b.setBrokerReadsError(cmp.Or(err, rehydrationErr))
-		if !sleep.For(ctx, brokerReadsInterval) {
+		if !clock.Sleep(ctx, brokerReadsInterval) {
 			return
 		}
 	}

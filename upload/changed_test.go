@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // A PUT fails if the broker changes the bytes under it. That is no fault of the store.
@@ -19,7 +19,7 @@ func TestChangeDuringUploadIsNoFailure(t *testing.T) {
 	const log, timeIndex = "00000000000000000000.log", "00000000000000000000.timeindex"
 	overwrite := func(f *openFile) { f.write(100, []byte("other bytes")) }
 	truncate := func(f *openFile) {
-		done, err := f.file.Mutate(f.w.t.Context(), segments.Mutation{Kind: segments.Truncate, Size: segmentSize / 2})
+		done, err := f.file.Mutate(f.w.t.Context(), volume.Mutation{Kind: volume.Truncate, Size: segmentSize / 2})
 		f.w.do(err)
 		defer done()
 		f.w.do(unix.Ftruncate(f.fd, segmentSize/2))

@@ -8,12 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // stepsPerSwap is the number of steps in which the simulated cleaner replaces one segment.
@@ -34,11 +33,11 @@ func beforeSecondPass(w *world, rule retention.Compaction) *table {
 }
 
 // wantProgress checks the cleaner's progress in the manifest that is stored soon.
-func (r *table) wantProgress(want storefmt.CleanerProgress) {
+func (r *table) wantProgress(want bucket.CleanerProgress) {
 	r.t.Helper()
 	r.after(5 * time.Minute)
 	key, _ := r.partition("t-0").ManifestKey()
-	m, err := storefmt.ReadManifest[storefmt.Manifest](r.t.Context(), bucket.Plain(r.store), objstore.Info{Key: key})
+	m, err := bucket.ReadManifest[bucket.Manifest](r.t.Context(), bucket.Plain(r.store), objstore.Info{Key: key})
 	r.do(err)
 	if *m.Cleaner != want {
 		r.t.Errorf("the manifest has the progress %+v, want %+v", *m.Cleaner, want)
@@ -49,12 +48,12 @@ func (r *table) wantProgress(want storefmt.CleanerProgress) {
 // then forgets it.
 func (r *table) finishPass() {
 	r.t.Helper()
-	r.wantProgress(storefmt.CleanerProgress{Offset: 8, InPass: true})
+	r.wantProgress(bucket.CleanerProgress{Offset: 8, InPass: true})
 	r.clean(len(r.steps))
 	if state, err := backing.ReadPartition(r.dir("t-0").FD); err != nil || state.LastPass.InPass {
 		r.t.Errorf("the state after the pass is %+v: %v", state, err)
 	}
-	r.wantProgress(storefmt.CleanerProgress{Offset: 16})
+	r.wantProgress(bucket.CleanerProgress{Offset: 16})
 }
 
 // The manifests show a pass that began before the partition was uploaded.

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // Readers of the store return every record of an uploaded segment. But Kafka also seals segments
@@ -25,15 +25,15 @@ const watermarkInterval = time.Second
 // uncommitted has the partitions with sealed segments that wait for the high watermark, and the end
 // offset of each one's oldest such segment. Only the goroutine of [uploader.run] changes it, and may
 // therefore read it without the lock.
-type uncommitted map[*segments.Partition]uint64
+type uncommitted map[*volume.Partition]uint64
 
-func (un uncommitted) includes(p *segments.Partition, s segments.Segment) bool {
+func (un uncommitted) includes(p *volume.Partition, s volume.Segment) bool {
 	end, waits := un[p]
 	return waits && s.Next >= end
 }
 
 // isUncommitted reports whether a sealed segment waits for the high watermark.
-func (u *uploader) isUncommitted(p *segments.Partition, s segments.Segment) bool {
+func (u *uploader) isUncommitted(p *volume.Partition, s volume.Segment) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.uncommitted.includes(p, s)
@@ -45,7 +45,7 @@ type watermarks func() layout.Checkpoint
 // watermarks returns a function that reads the checkpoint at most once. An unreadable one has no entries.
 func (u *uploader) watermarks() watermarks {
 	return sync.OnceValue(func() layout.Checkpoint {
-		c, err := u.b.volume.Disk.Checkpoint(storefmt.WatermarkFile)
+		c, err := u.b.volume.Disk.Checkpoint(bucket.WatermarkFile)
 		failedBefore := u.watermarksFail.Swap(err != nil)
 		if err != nil && !failedBefore {
 			u.b.opt.Log.Warn("uploads wait until the high watermarks can be read", "err", err)
@@ -59,18 +59,18 @@ func (u *uploader) hasWatermarks() bool { return u.b.volume.Table.Broker().Kind(
 // uncommittedReason returns why the segments in u.uncommitted stay local.
 func (u *uploader) uncommittedReason() layout.Reason {
 	if !u.hasWatermarks() {
-		return segments.ReasonInWAL
+		return volume.ReasonInWAL
 	}
 	if u.watermarksFail.Load() {
-		return segments.ReasonBounds
+		return volume.ReasonBounds
 	}
 	return layout.HighWatermark
 }
 
 // committed returns the first of a partition's segments, up to the oldest one whose upload must wait
 // for the high watermark. It updates u.uncommitted.
-func (u *uploader) committed(p *segments.Partition, segs []segments.Segment, marks watermarks) []segments.Segment {
-	first := slices.IndexFunc(segs, func(s segments.Segment) bool {
+func (u *uploader) committed(p *volume.Partition, segs []volume.Segment, marks watermarks) []volume.Segment {
+	first := slices.IndexFunc(segs, func(s volume.Segment) bool {
 		switch {
 		case !needsUpload(s):
 			return false
@@ -92,8 +92,8 @@ func (u *uploader) committed(p *segments.Partition, segs []segments.Segment, mar
 }
 
 // needsUpload reports whether a segment is sealed and has no object.
-func needsUpload(s segments.Segment) bool {
-	return !s.Active && s.State == segments.Local && !s.Empty
+func needsUpload(s volume.Segment) bool {
+	return !s.Active && s.State == volume.Local && !s.Empty
 }
 
 // refreshCommitted refreshes the partitions whose waiting segment may be committed now.

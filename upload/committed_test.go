@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 func TestUploadAwaitsHighWatermark(t *testing.T) {
@@ -52,7 +52,7 @@ func TestLostCheckpointCommitsNothing(t *testing.T) {
 		w.open()
 		w.after(time.Minute)
 
-		w.do(os.Remove(filepath.Join(w.path, storefmt.WatermarkFile)))
+		w.do(os.Remove(filepath.Join(w.path, bucket.WatermarkFile)))
 		w.b.uploader.retuned.wake()
 		w.after(time.Minute)
 		w.want("t-0", "ull")
@@ -62,11 +62,11 @@ func TestLostCheckpointCommitsNothing(t *testing.T) {
 func TestUnreadableCheckpointCommitsNothing(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("t-0", 1)
-		w.write(storefmt.WatermarkFile, []byte("0\n2\nt 0 100\n"))
+		w.write(bucket.WatermarkFile, []byte("0\n2\nt 0 100\n"))
 		w.open()
 		w.after(time.Minute)
 		w.want("t-0", "ll")
-		if got := w.notEvictable(segments.ReasonBounds); got != 1 {
+		if got := w.notEvictable(volume.ReasonBounds); got != 1 {
 			t.Errorf("the reasons are %v", got)
 		}
 
@@ -84,14 +84,14 @@ func TestCheckpointOfEarlierTopicCommitsNothing(t *testing.T) {
 		}
 		w.fill("t-0", 2)
 		w.checkpoint(map[string]uint64{"t-0": 1000})
-		written(storefmt.WatermarkFile, 2*time.Second)
-		w.write("t-0/"+storefmt.TopicFile, []byte("version: 0\ntopic_id: dG9waWMtdG9waWMtdG9waQ"))
-		written("t-0/"+storefmt.TopicFile, time.Second)
+		written(bucket.WatermarkFile, 2*time.Second)
+		w.write("t-0/"+bucket.TopicFile, []byte("version: 0\ntopic_id: dG9waWMtdG9waWMtdG9waQ"))
+		written("t-0/"+bucket.TopicFile, time.Second)
 		w.open()
 		w.after(time.Hour)
 		w.want("t-0", "lll")
 
-		written(storefmt.WatermarkFile, 0) // the same content is now about the new topic
+		written(bucket.WatermarkFile, 0) // the same content is now about the new topic
 		w.after(watermarkInterval)
 		w.want("t-0", "uul")
 	})

@@ -16,15 +16,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
+	"github.com/tierfs/tierfs/internal/recovery/seeder"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
-	"github.com/tierfs/tierfs/internal/volume/replica"
 	"github.com/tierfs/tierfs/internal/volume/retention"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
 )
 
 var (
@@ -124,7 +124,7 @@ func TestCompactedWithTieringOff(t *testing.T) {
 		r.mount()
 		r.after(2 * time.Minute)
 		r.want("t-0", "lll")
-		r.wantWhy(segments.ReasonTieringOff)
+		r.wantWhy(volume.ReasonTieringOff)
 	})
 }
 
@@ -167,7 +167,7 @@ func TestTopicSettingsAwaited(t *testing.T) {
 		var used atomic.Int64
 		w.evictAtOnce()
 		w.opt.Retention.DiskHigh, w.opt.Retention.DiskLow = 90, 80
-		w.opt.Retention.ForPartition = func(_ *segments.Partition, rule Rule) (Rule, bool) { return rule, false }
+		w.opt.Retention.ForPartition = func(_ *volume.Partition, rule Rule) (Rule, bool) { return rule, false }
 		w.opt.Disk = func() (Disk, error) { return Disk{Used: used.Load(), Total: 100 << 20}, nil }
 		w.fill("t-0", 2)
 		w.checkpoint(map[string]uint64{"t-0": 2 * perSegment})
@@ -296,7 +296,7 @@ func TestCompactedRestoreAndSeed(t *testing.T) {
 		w.do(err)
 		w.do(lock.File.AdmitStartup(1))
 		lock.File.Opened(true)
-		found, err := replica.Find(w.t.Context(), replica.Options{Volume: w.v, Store: bucket.Plain(w.store), Prefix: "p", SharePrefix: "p"}, []string{"t-0"})
+		found, err := seeder.Find(w.t.Context(), seeder.FindOptions{Volume: w.v, Store: bucket.Plain(w.store), Prefix: "p", SharePrefix: "p"}, []string{"t-0"})
 		w.do(err)
 		w.do(found[0].Seed(w.t.Context(), w.v, func() {}))
 		w.wantCompactedDirectory(w.path, b.segments)

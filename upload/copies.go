@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/sweep"
 )
 
@@ -16,7 +16,7 @@ import (
 // sweep that began after the key from. replaceUploads returns r with the segments that stay damaged
 // counted as missing. After a repair the sweep's count is stale, so the next pass repeats the same
 // keys.
-func (k *housekeeper) replaceUploads(ctx context.Context, stored *segments.SweepView, partitions map[string]bool, from string, r sweep.Result) sweep.Result {
+func (k *housekeeper) replaceUploads(ctx context.Context, stored *volume.SweepView, partitions map[string]bool, from string, r sweep.Result) sweep.Result {
 	repeat := false
 	for _, key := range slices.Sorted(maps.Keys(partitions)) {
 		repaired, damaged, err := stored.ReplaceUploads(ctx, key)
@@ -26,7 +26,7 @@ func (k *housekeeper) replaceUploads(ctx context.Context, stored *segments.Sweep
 		repeat = repeat || repaired > 0
 		for _, rec := range damaged {
 			reg := stored.Registry()[rec.Incarnation]
-			if object := reg.Key(rec, storefmt.LogSuffix); object <= from || object > r.At {
+			if object := reg.Key(rec, bucket.LogSuffix); object <= from || object > r.At {
 				continue // another pass counts it
 			}
 			r.Missing++

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/storetest"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 )
 
 // evictedAndLocal returns two replicas with two uploaded segments. Only the first has evicted them.

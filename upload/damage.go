@@ -7,12 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/diskpace"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/alert"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -85,10 +85,10 @@ type suspectVisit struct {
 // An examination runs even while the mount is paused or the store is unreachable.
 func (b *Background) watchDamage(ctx context.Context) {
 	ctx = diskpace.As(ctx, diskpace.Compare)
-	var visits map[*segments.File]suspectVisit
+	var visits map[*volume.File]suspectVisit
 	for {
 		previous := visits
-		visits = map[*segments.File]suspectVisit{}
+		visits = map[*volume.File]suspectVisit{}
 		for _, s := range b.volume.Damage.List() {
 			visits[s.File] = b.visitSuspect(ctx, s, previous[s.File])
 		}
@@ -108,7 +108,7 @@ func (b *Background) watchDamage(ctx context.Context) {
 }
 
 // visitSuspect takes the next step for a suspect, if one is due.
-func (b *Background) visitSuspect(ctx context.Context, s segments.Suspect, visit suspectVisit) suspectVisit {
+func (b *Background) visitSuspect(ctx context.Context, s volume.Suspect, visit suspectVisit) suspectVisit {
 	now := time.Now()
 	if changes := s.File.Changes(); changes != visit.changes {
 		return suspectVisit{changes, now.Add(damageTick)}
@@ -126,7 +126,7 @@ func (b *Background) visitSuspect(ctx context.Context, s segments.Suspect, visit
 		_, err = b.repair(ctx, s, false)
 	}
 
-	_, refused := errors.AsType[*segments.Refused](err)
+	_, refused := errors.AsType[*volume.Refused](err)
 	if err != nil && !refused && ctx.Err() == nil {
 		b.opt.Log.Warn("cannot examine or repair a segment that may be damaged; retrying",
 			"partition", s.Partition.Path(), "segment", s.Name(), "err", err, alert.Event())
@@ -136,7 +136,7 @@ func (b *Background) visitSuspect(ctx context.Context, s segments.Suspect, visit
 }
 
 // repair evicts a suspect to its object if it is damaged, and reports whether it did.
-func (b *Background) repair(ctx context.Context, s segments.Suspect, requested bool) (bool, error) {
+func (b *Background) repair(ctx context.Context, s volume.Suspect, requested bool) (bool, error) {
 	unlock, err := b.lockEviction(ctx, s.File)
 	if err != nil {
 		return false, err
@@ -153,7 +153,7 @@ func (b *Background) repair(ctx context.Context, s segments.Suspect, requested b
 // repairAll repairs the damaged segments of the selected topics for [Background.EvictNow], and puts the
 // missing ones back. A dry run only counts them.
 func (r *request) repairAll(ctx context.Context, topics func(string) bool, dryRun bool) {
-	selects := func(p *segments.Partition) bool { return topics == nil || topics(p.Name().Topic) }
+	selects := func(p *volume.Partition) bool { return topics == nil || topics(p.Name().Topic) }
 	for _, s := range r.b.volume.Damage.List() {
 		if selects(s.Partition) {
 			r.repair(ctx, s, dryRun)
@@ -161,7 +161,7 @@ func (r *request) repairAll(ctx context.Context, topics func(string) bool, dryRu
 	}
 
 	// A later segment that is put back first would look like the result of a truncation.
-	failed := map[*segments.Partition]error{}
+	failed := map[*volume.Partition]error{}
 	for _, m := range r.b.volume.Damage.Missing() {
 		if !selects(m.Partition) {
 			continue
@@ -177,7 +177,7 @@ func (r *request) repairAll(ctx context.Context, topics func(string) bool, dryRu
 }
 
 // repair repairs a suspect, and counts it if it is damaged.
-func (r *request) repair(ctx context.Context, s segments.Suspect, dryRun bool) {
+func (r *request) repair(ctx context.Context, s volume.Suspect, dryRun bool) {
 	var repaired bool
 	var err error
 	if dryRun {
@@ -195,10 +195,10 @@ func (r *request) repair(ctx context.Context, s segments.Suspect, dryRun bool) {
 }
 
 // countRepair counts a segment as repaired, or under the reason for which its repair has failed.
-func (r *request) countRepair(p *segments.Partition, rec marker.Marker, err error) {
+func (r *request) countRepair(p *volume.Partition, rec marker.Marker, err error) {
 	path := p.Path() + "/" + backing.SegmentName(rec.Start)
-	forOperator := []layout.Reason{segments.ReasonBrokerMustStop, segments.ReasonDisputed, segments.ReasonRemovedAtEnd}
-	refused, isRefusal := errors.AsType[*segments.Refused](err)
+	forOperator := []layout.Reason{volume.ReasonBrokerMustStop, volume.ReasonDisputed, volume.ReasonRemovedAtEnd}
+	refused, isRefusal := errors.AsType[*volume.Refused](err)
 
 	switch {
 	case err == nil:
@@ -207,7 +207,7 @@ func (r *request) countRepair(p *segments.Partition, rec marker.Marker, err erro
 	case isRefusal && slices.Contains(forOperator, refused.Reason):
 		r.countStayed(refused.Reason, rec.Size)
 	default:
-		r.countStayed(segments.ReasonDamaged, rec.Size)
+		r.countStayed(volume.ReasonDamaged, rec.Size)
 		r.noteCause(p, err)
 	}
 }

@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // A diskFault changes a sealed segment without the mount.
@@ -91,7 +91,7 @@ func (w *world) start(evicts bool) {
 	w.run()
 }
 
-func (w *world) first() segments.Segment { return w.partition("a-0").Segments()[0] }
+func (w *world) first() volume.Segment { return w.partition("a-0").Segments()[0] }
 
 // wantEvictedTo checks that the first segment is remote, and that its object has the given bytes.
 func (w *world) wantEvictedTo(log []byte) {
@@ -165,7 +165,7 @@ func TestLateGoodCopy(t *testing.T) {
 				damaged.start(false)
 				w.after(share.StaggerWindow + time.Minute)
 				s := damaged.first()
-				seemsIntact := s.Anomaly() != segments.ReasonUnverified && !s.Empty
+				seemsIntact := s.Anomaly() != volume.ReasonUnverified && !s.Empty
 				if seemsIntact || s.Record.Shared() {
 					t.Fatalf("%+v\n%s", s, damaged.logs.String())
 				}
@@ -255,7 +255,7 @@ func TestKeptSegmentAdoptsNoCopy(t *testing.T) {
 				w.after(share.StaggerWindow + 2*time.Minute)
 				if len(wanted) > 0 {
 					changed.wantEvictedTo(wanted)
-				} else if s := changed.first(); !s.Empty || !segments.IsKept(s.File) {
+				} else if s := changed.first(); !s.Empty || !volume.IsKept(s.File) {
 					t.Errorf("the segment is %+v", s)
 				}
 				if strings.Contains(changed.logs.String(), "damaged before its upload") || len(changed.b.Status().Damaged) > 0 {

@@ -3,7 +3,7 @@ package upload
 import (
 	"context"
 
-	"github.com/tierfs/tierfs/internal/base/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/upload/flow"
 )
 
 func TestUploadsGoFirstOnANearlyFullDisk(t *testing.T) {

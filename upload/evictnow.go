@@ -8,9 +8,9 @@ import (
 	"sort"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/diskpace"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // Amount is a number of segments and their bytes.
@@ -124,15 +124,15 @@ type request struct {
 	targets     []*target
 	done, total int64
 	result      Result
-	counted     map[*segments.File]bool // the damaged segments, which result already includes
-	noticed     time.Time               // when the caller last got a step
-	stalls      []error                 // one for each partition that was abandoned
+	counted     map[*volume.File]bool // the damaged segments, which result already includes
+	noticed     time.Time             // when the caller last got a step
+	stalls      []error               // one for each partition that was abandoned
 }
 
 // newRequest waits until segments may be evicted. The request is not nil even if there is an error.
 func (b *Background) newRequest(ctx context.Context) (*request, error) {
 	r := &request{
-		b: b, began: time.Now(), counted: map[*segments.File]bool{},
+		b: b, began: time.Now(), counted: map[*volume.File]bool{},
 		result: Result{Stayed: map[layout.Reason]Amount{}, NotDue: map[layout.Reason]Amount{}},
 	}
 	if err := b.waitForOwner(ctx); err != nil {
@@ -143,7 +143,7 @@ func (b *Background) newRequest(ctx context.Context) (*request, error) {
 
 // target is a partition with its segments that are to be evicted.
 type target struct {
-	p            *segments.Partition
+	p            *volume.Partition
 	rest         []pendingSegment // segments not yet evicted, oldest first
 	stuck        layout.Reason    // why rest[0] stays local; "" while that is unknown
 	progressed   time.Time        // when it last made progress
@@ -153,7 +153,7 @@ type target struct {
 // pendingSegment is a segment that is to be evicted.
 type pendingSegment struct {
 	baseOffset uint64
-	file       *segments.File
+	file       *volume.File
 	bytes      int64
 	uploaded   bool // as of the last check
 }
@@ -168,7 +168,7 @@ func (r *request) collect(topics func(string) bool, all bool) {
 		if topics != nil && !topics(topic) {
 			continue
 		}
-		segs := slices.DeleteFunc(p.Segments(), func(s segments.Segment) bool { return r.counted[s.File] })
+		segs := slices.DeleteFunc(p.Segments(), func(s volume.Segment) bool { return r.counted[s.File] })
 		r.countRemote(segs)
 		untiered := r.b.unevictedReason(p)
 		if !all {
@@ -185,9 +185,9 @@ func (r *request) collect(topics func(string) bool, all bool) {
 }
 
 // countRemote counts the segments that are remote already.
-func (r *request) countRemote(segs []segments.Segment) {
+func (r *request) countRemote(segs []volume.Segment) {
 	for _, s := range segs {
-		if s.State == segments.Remote || s.State == segments.Rehydrating {
+		if s.State == volume.Remote || s.State == volume.Rehydrating {
 			r.result.EvictedBefore.add(s.Record.Size)
 		}
 	}
@@ -195,15 +195,15 @@ func (r *request) countRemote(segs []segments.Segment) {
 
 // add appends a segment to the target's list, or counts the segment if it cannot be evicted.
 // untiered is the reason why the whole partition is not tiered, or "".
-func (r *request) add(t *target, s segments.Segment, untiered layout.Reason) {
+func (r *request) add(t *target, s volume.Segment, untiered layout.Reason) {
 	switch bytes := localSize(s); {
-	case s.State == segments.Quarantined:
-		r.countStayed(segments.ReasonQuarantine, bytes)
-	case s.State == segments.Remote || s.State == segments.Rehydrating || s.Empty:
+	case s.State == volume.Quarantined:
+		r.countStayed(volume.ReasonQuarantine, bytes)
+	case s.State == volume.Remote || s.State == volume.Rehydrating || s.Empty:
 	case untiered != "":
 		r.countStayed(untiered, bytes)
 	case s.Active:
-		r.countStayed(segments.ReasonActive, bytes)
+		r.countStayed(volume.ReasonActive, bytes)
 	default:
 		t.rest = append(t.rest, pendingSegment{s.Start, s.File, bytes, s.CountsAsUploaded()})
 		if s.CountsAsUploaded() {
@@ -232,13 +232,13 @@ func count(amounts map[layout.Reason]Amount, why layout.Reason, bytes int64) {
 }
 
 // noteCause keeps the first error that left a segment of a partition local. err may be nil.
-func (r *request) noteCause(p *segments.Partition, err error) {
+func (r *request) noteCause(p *volume.Partition, err error) {
 	if err != nil && r.result.Cause == nil {
 		r.result.Cause = fmt.Errorf("%s: %w", p.Path(), err)
 	}
 }
 
-func (r *request) step(action string, t *target, s segments.Segment, bytes int64) {
+func (r *request) step(action string, t *target, s volume.Segment, bytes int64) {
 	if action == "evict" {
 		r.done += bytes
 	}
@@ -303,27 +303,27 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 
 // find looks the segment up in segs, which must be sorted. It returns false if the broker has
 // deleted or replaced the segment.
-func (w pendingSegment) find(segs []segments.Segment) (segments.Segment, bool) {
+func (w pendingSegment) find(segs []volume.Segment) (volume.Segment, bool) {
 	i := sort.Search(len(segs), func(i int) bool { return segs[i].Start >= w.baseOffset })
 	if i == len(segs) || segs[i].Start != w.baseOffset || segs[i].File != w.file {
-		return segments.Segment{}, false
+		return volume.Segment{}, false
 	}
 	return segs[i], true
 }
 
 // uploading reports whether the upload of any segment of the target is still worth waiting for,
 // although the first segment stays local.
-func (r *request) uploading(t *target, segs []segments.Segment) bool {
+func (r *request) uploading(t *target, segs []volume.Segment) bool {
 	for _, w := range t.rest {
 		s, ok := w.find(segs)
-		if !ok || s.State != segments.Local || s.Empty {
+		if !ok || s.State != volume.Local || s.Empty {
 			continue
 		}
 		why, final := r.b.uploader.shouldStopWaiting(t.p, s, r.began, refusalTimeout)
 		switch {
 		case !final:
 			return true
-		case why != segments.ReasonTooLarge && !awaitsCheckpoint(why):
+		case why != volume.ReasonTooLarge && !awaitsCheckpoint(why):
 			return false // later segments wait for this segment
 		}
 	}
@@ -332,24 +332,24 @@ func (r *request) uploading(t *target, segs []segments.Segment) bool {
 
 // evict evicts one segment, or returns why it stays local. If wait is true, the outcome is not
 // known yet and the caller must try again.
-func (r *request) evict(ctx context.Context, t *target, s segments.Segment, pass *pass) (why layout.Reason, wait bool) {
+func (r *request) evict(ctx context.Context, t *target, s volume.Segment, pass *pass) (why layout.Reason, wait bool) {
 	switch s.State {
-	case segments.Remote, segments.Rehydrating:
+	case volume.Remote, volume.Rehydrating:
 		return "", false
-	case segments.Quarantined:
-		return segments.ReasonQuarantine, false
+	case volume.Quarantined:
+		return volume.ReasonQuarantine, false
 	}
 	if untiered := r.b.unevictedReason(t.p); untiered != "" { // tiering was turned off during the call
 		return untiered, false
 	}
-	if s.State == segments.Local {
+	if s.State == volume.Local {
 		t.failingSince = time.Time{}
 		r.b.uploader.makeUrgent(t.p)
 		why, final := r.b.uploader.shouldStopWaiting(t.p, s, r.began, refusalTimeout)
 		return why, !final
 	}
 	why, err := r.b.evict(ctx, t.p, s, pass, evictOnRequest)
-	if suspect, found := r.b.volume.Damage.Describe(s.File); found && why == segments.ReasonChanged {
+	if suspect, found := r.b.volume.Damage.Describe(s.File); found && why == volume.ReasonChanged {
 		r.repair(ctx, suspect, false)
 		return "", !r.counted[s.File] // a suspect that is not damaged can be evicted after all
 	}
@@ -358,7 +358,7 @@ func (r *request) evict(ctx context.Context, t *target, s segments.Segment, pass
 		return "", true
 	case err != nil && r.retriesEviction(t, err):
 		return "", true
-	case why == segments.ReasonUnreachable && r.retriesEviction(t, r.b.volume.StoreCheck.Err()):
+	case why == volume.ReasonUnreachable && r.retriesEviction(t, r.b.volume.StoreCheck.Err()):
 		return "", true
 	case err != nil:
 		r.b.opt.Log.Warn("eviction failed", "partition", t.p.Path(), "segment", s.Name(), "err", err)
@@ -373,10 +373,10 @@ func (r *request) evict(ctx context.Context, t *target, s segments.Segment, pass
 
 // countRest counts the segments of a target that stay local. The first segment is counted under
 // t.stuck, and each later segment under its own reason or else under ReasonBehind.
-func (r *request) countRest(t *target, segs []segments.Segment) {
+func (r *request) countRest(t *target, segs []volume.Segment) {
 	r.countStayed(t.stuck, t.rest[0].bytes)
 	r.noteCause(t.p, r.b.uploader.lastError(t.p))
-	if t.stuck == segments.ReasonUnreachable {
+	if t.stuck == volume.ReasonUnreachable {
 		r.noteCause(t.p, r.b.volume.StoreCheck.Err())
 	}
 	reasons := r.b.reasons(t.p)

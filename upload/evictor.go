@@ -9,12 +9,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/diskpace"
-	"github.com/tierfs/tierfs/internal/base/sleep"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 const (
@@ -33,7 +33,7 @@ type evictor struct {
 	wakeup  wakeup
 	retuned wakeup // the retention rules may have changed
 
-	partitions        map[*segments.Partition]*evictionState
+	partitions        map[*volume.Partition]*evictionState
 	partitionCounts   map[string]int // number of partitions of each topic
 	underPressure     atomic.Bool    // the disk was above retention.PressurePercent and is not below DiskLow yet
 	diskFails         bool           // the last statfs failed
@@ -49,7 +49,7 @@ type evictionState struct {
 }
 
 func newEvictor(b *Background) *evictor {
-	return &evictor{b: b, wakeup: newWakeup(), retuned: newWakeup(), partitions: map[*segments.Partition]*evictionState{}}
+	return &evictor{b: b, wakeup: newWakeup(), retuned: newWakeup(), partitions: map[*volume.Partition]*evictionState{}}
 }
 
 func (e *evictor) run(ctx context.Context) {
@@ -79,7 +79,7 @@ func (e *evictor) run(ctx context.Context) {
 
 // changed evicts the due segments of partitions that have changed, and returns the number of
 // segments that it has scanned.
-func (e *evictor) changed(ctx context.Context, ps []*segments.Partition) (scanned int) {
+func (e *evictor) changed(ctx context.Context, ps []*volume.Partition) (scanned int) {
 	e.partitionCounts = partitionCounts(e.b.volume)
 	pass := e.pass()
 	e.evictAllDue(ctx, ps, pass)
@@ -87,12 +87,12 @@ func (e *evictor) changed(ctx context.Context, ps []*segments.Partition) (scanne
 }
 
 // evictAllDue calls evictDue in the order of the partitions' paths, so that a run can be repeated.
-func (e *evictor) evictAllDue(ctx context.Context, ps []*segments.Partition, pass *pass) {
-	paths := make(map[*segments.Partition]string, len(ps)) // Path takes the table's lock
+func (e *evictor) evictAllDue(ctx context.Context, ps []*volume.Partition, pass *pass) {
+	paths := make(map[*volume.Partition]string, len(ps)) // Path takes the table's lock
 	for _, p := range ps {
 		paths[p] = p.Path()
 	}
-	slices.SortFunc(ps, func(a, b *segments.Partition) int { return cmp.Compare(paths[a], paths[b]) })
+	slices.SortFunc(ps, func(a, b *volume.Partition) int { return cmp.Compare(paths[a], paths[b]) })
 	for _, p := range ps {
 		e.evictDue(ctx, p, pass)
 	}
@@ -102,7 +102,7 @@ func (e *evictor) evictAllDue(ctx context.Context, ps []*segments.Partition, pas
 func (e *evictor) tick(ctx context.Context) {
 	now := time.Now()
 	pass := e.pass()
-	var due []*segments.Partition
+	var due []*volume.Partition
 	for p, state := range e.partitions {
 		byAge := !state.due.IsZero() && !state.due.After(now)
 		if state.bySize || byAge {
@@ -117,7 +117,7 @@ func (e *evictor) tick(ctx context.Context) {
 
 // evictDue evicts the segments of a partition that local retention does not keep, and finishes
 // interrupted evictions and rehydrations.
-func (e *evictor) evictDue(ctx context.Context, p *segments.Partition, pass *pass) {
+func (e *evictor) evictDue(ctx context.Context, p *volume.Partition, pass *pass) {
 	rule, _ := e.b.rule(p)
 	segs := p.NotRemote()
 	pass.scanned += len(segs)
@@ -143,12 +143,12 @@ func (e *evictor) evictDue(ctx context.Context, p *segments.Partition, pass *pas
 		return
 	}
 	for i, s := range segs {
-		stopped := s.State == segments.Evicting || s.State == segments.Rehydrating
+		stopped := s.State == volume.Evicting || s.State == volume.Rehydrating
 		retained := i >= n && !stopped
-		if s.State == segments.Remote || s.Empty || retained {
+		if s.State == volume.Remote || s.Empty || retained {
 			continue
 		}
-		if s.State == segments.Local {
+		if s.State == volume.Local {
 			e.b.uploader.skipStagger(p)
 		}
 		if !e.evict(ctx, state, p, s, pass, keepRehydrated) {
@@ -163,7 +163,7 @@ const evictAlertFailures = 5
 
 // evict evicts one segment. It returns false if this segment, and therefore all later segments,
 // must stay local.
-func (e *evictor) evict(ctx context.Context, state *evictionState, p *segments.Partition, s segments.Segment, pass *pass, policy rehydratedPolicy) bool {
+func (e *evictor) evict(ctx context.Context, state *evictionState, p *volume.Partition, s volume.Segment, pass *pass, policy rehydratedPolicy) bool {
 	if ctx.Err() != nil || !e.b.mayAct() {
 		return false
 	}
@@ -171,12 +171,12 @@ func (e *evictor) evict(ctx context.Context, state *evictionState, p *segments.P
 	switch {
 	case err == nil:
 		state.failures = 0
-		e.logReachability(reason != segments.ReasonUnreachable)
+		e.logReachability(reason != volume.ReasonUnreachable)
 		return reason == "" || allowsLaterEvictions(reason)
 	case ctx.Err() != nil:
 		return false
 	}
-	state.notBefore = time.Now().Add(sleep.Backoff(evictTick, evictBackoffMax, state.failures))
+	state.notBefore = time.Now().Add(clock.Backoff(evictTick, evictBackoffMax, state.failures))
 	state.failures++
 	var lasting slog.Attr
 	if state.failures >= evictAlertFailures {
@@ -190,7 +190,7 @@ func (e *evictor) evict(ctx context.Context, state *evictionState, p *segments.P
 // reason.
 func allowsLaterEvictions(reason layout.Reason) bool {
 	switch reason {
-	case segments.ReasonArchived, segments.ReasonStartFile, segments.ReasonDamaged, segments.ReasonDisputed, segments.ReasonBrokerMustStop:
+	case volume.ReasonArchived, volume.ReasonStartFile, volume.ReasonDamaged, volume.ReasonDisputed, volume.ReasonBrokerMustStop:
 		return true
 	}
 	return false
@@ -212,7 +212,7 @@ func (e *evictor) logReachability(reachable bool) {
 // pass is one scan over several partitions. It reads the broker's checkpoints at most once, when
 // they are first needed.
 type pass struct {
-	v       *segments.Volume
+	v       *volume.Volume
 	read    bool
 	bounds  layout.Bounds
 	err     error
@@ -231,18 +231,18 @@ func (p *pass) readBounds() bool {
 
 // reasonLocal returns why a segment may not be evicted, or "" if it may. It uses only the segment
 // table.
-func (p *pass) reasonLocal(part *segments.Partition, s segments.Segment) layout.Reason {
+func (p *pass) reasonLocal(part *volume.Partition, s volume.Segment) layout.Reason {
 	if !p.readBounds() {
-		return segments.ReasonBounds
+		return volume.ReasonBounds
 	}
 	return part.Evictable(s.Start, p.bounds)
 }
 
 // blockedByCheckpoint returns the broker's checkpoint that forbids the eviction, or "" if there is
 // none.
-func (p *pass) blockedByCheckpoint(part *segments.Partition, s segments.Segment) layout.Reason {
+func (p *pass) blockedByCheckpoint(part *volume.Partition, s volume.Segment) layout.Reason {
 	if !p.readBounds() {
-		return segments.ReasonBounds
+		return volume.ReasonBounds
 	}
 	return part.BlockedBy(p.bounds, s.Next)
 }
@@ -250,7 +250,7 @@ func (p *pass) blockedByCheckpoint(part *segments.Partition, s segments.Segment)
 // lockEviction waits until no other goroutine is evicting f, and locks f. The evictor and each
 // EvictNow call process the same segments, and without the lock the slower caller would mistake the
 // other's work for a change of the segment.
-func (b *Background) lockEviction(ctx context.Context, f *segments.File) (unlock func(), err error) {
+func (b *Background) lockEviction(ctx context.Context, f *volume.File) (unlock func(), err error) {
 	ended := make(chan struct{})
 	for {
 		other, taken := b.evicting.LoadOrStore(f, ended)
@@ -270,7 +270,7 @@ func (b *Background) lockEviction(ctx context.Context, f *segments.File) (unlock
 
 // evict evicts a segment, or returns why it stays local. It checks the segment table first, so that
 // nothing is opened or flushed for a segment that must stay.
-func (b *Background) evict(ctx context.Context, p *segments.Partition, s segments.Segment, pass *pass, policy rehydratedPolicy) (layout.Reason, error) {
+func (b *Background) evict(ctx context.Context, p *volume.Partition, s volume.Segment, pass *pass, policy rehydratedPolicy) (layout.Reason, error) {
 	unlock, err := b.lockEviction(ctx, s.File)
 	if err != nil {
 		return "", err
@@ -278,10 +278,10 @@ func (b *Background) evict(ctx context.Context, p *segments.Partition, s segment
 	defer unlock()
 	// The segment may have been evicted and rehydrated since the caller selected it, so the checks
 	// use its current state. An eviction or a rehydration may have been interrupted.
-	if state := s.File.State(); state != segments.Evicting && state != segments.Rehydrating {
+	if state := s.File.State(); state != volume.Evicting && state != volume.Rehydrating {
 		switch reason := cmp.Or(pass.reasonLocal(p, s), b.riskReason(p)); reason {
 		case "":
-		case segments.ReasonRemote:
+		case volume.ReasonRemote:
 			return "", nil // another goroutine has evicted it
 		default:
 			return reason, nil
@@ -297,7 +297,7 @@ func (b *Background) evict(ctx context.Context, p *segments.Partition, s segment
 	}
 	err = evict(ctx, p, s)
 
-	var refused *segments.Refused
+	var refused *volume.Refused
 	switch {
 	case err == nil:
 		b.losses.forget(p)
@@ -309,9 +309,9 @@ func (b *Background) evict(ctx context.Context, p *segments.Partition, s segment
 		return "", err
 	case !errors.As(err, &refused):
 		return "", err
-	case refused.Reason == segments.ReasonRemote, s.File.State() == segments.Remote:
+	case refused.Reason == volume.ReasonRemote, s.File.State() == volume.Remote:
 		return "", nil
-	case refused.Reason == segments.ReasonLost:
+	case refused.Reason == volume.ReasonLost:
 		b.losses.add(p, s.File)
 	}
 	return refused.Reason, nil

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 func fixed(r Rule) func(string) Rule { return func(string) Rule { return r } }

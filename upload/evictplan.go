@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // ReasonRetention is the reason in [Result].NotDue for a segment that local retention still keeps.
@@ -15,9 +15,9 @@ const ReasonRetention layout.Reason = "local retention"
 
 // due returns the segments of a partition that retention no longer keeps, and counts the other
 // local segments. untiered is the reason why the partition is not tiered, or "".
-func (r *request) due(p *segments.Partition, segs []segments.Segment, partitions int, untiered layout.Reason, now time.Time) []segments.Segment {
+func (r *request) due(p *volume.Partition, segs []volume.Segment, partitions int, untiered layout.Reason, now time.Time) []volume.Segment {
 	rule, keeps := r.b.rule(p)
-	var due []segments.Segment
+	var due []volume.Segment
 	if untiered == "" {
 		candidates, _ := withoutRehydrated(slices.Clone(segs), now)
 		n, _ := rule.surplus(candidates, partitions, now)
@@ -30,7 +30,7 @@ func (r *request) due(p *segments.Partition, segs []segments.Segment, partitions
 			rest = rest[1:]
 		case !local(s) || s.Empty:
 		case s.Active:
-			count(r.result.NotDue, cmp.Or(untiered, segments.ReasonActive), localSize(s))
+			count(r.result.NotDue, cmp.Or(untiered, volume.ReasonActive), localSize(s))
 		default:
 			count(r.result.NotDue, cmp.Or(untiered, keeps), localSize(s))
 		}
@@ -61,7 +61,7 @@ func (r *request) predict(t *target, pass *pass) {
 	segs := t.p.Segments()
 	r.noteCause(t.p, r.b.uploader.lastError(t.p))
 	var floor, behind layout.Reason // set once an earlier segment is not uploaded, or stays local
-	quarantined := slices.IndexFunc(segs, func(s segments.Segment) bool { return s.State == segments.Quarantined })
+	quarantined := slices.IndexFunc(segs, func(s volume.Segment) bool { return s.State == volume.Quarantined })
 	failing := false
 	for _, w := range t.rest {
 		s, ok := w.find(segs)
@@ -69,14 +69,14 @@ func (r *request) predict(t *target, pass *pass) {
 			continue
 		}
 		if quarantined >= 0 && segs[quarantined].Start < s.Start {
-			floor = segments.ReasonFloor
+			floor = volume.ReasonFloor
 		}
 		var why layout.Reason
-		if s.State == segments.Local {
+		if s.State == volume.Local {
 			why = r.b.uploader.reasonLocal(t.p, s)
 			switch {
-			case !slices.Contains([]layout.Reason{segments.ReasonNotYet, ReasonStaggered, ReasonElsewhere}, why):
-				floor = segments.ReasonFloor
+			case !slices.Contains([]layout.Reason{volume.ReasonNotYet, ReasonStaggered, ReasonElsewhere}, why):
+				floor = volume.ReasonFloor
 				failing = failing || why == ReasonFailing
 			case !failing && r.b.unreachableReason() == "":
 				r.countUploaded(w.bytes, why == ReasonElsewhere)
@@ -97,7 +97,7 @@ func (r *request) predict(t *target, pass *pass) {
 }
 
 // lastError returns the error of a partition's last upload, or nil if that succeeded.
-func (u *uploader) lastError(p *segments.Partition) error {
+func (u *uploader) lastError(p *volume.Partition) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if q := u.queues[p]; q != nil && q.failures > 0 {

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // A failing upload is retried under the same key with exponential backoff, logs once a minute, and
@@ -213,7 +213,7 @@ func TestEmptySegment(t *testing.T) {
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		w.want("a-0", "rlrl")
-		if len(r.Stayed) != 1 || r.Stayed[segments.ReasonActive].Segments != 1 {
+		if len(r.Stayed) != 1 || r.Stayed[volume.ReasonActive].Segments != 1 {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -272,7 +272,7 @@ func TestSidecarBeingWritten(t *testing.T) {
 		w.run()
 		w.after(30 * time.Second)
 		w.want("a-0", "ll")
-		if s := w.b.Status(); s.UploadStalled || w.notEvictable(segments.ReasonSidecar) != 1 {
+		if s := w.b.Status(); s.UploadStalled || w.notEvictable(volume.ReasonSidecar) != 1 {
 			t.Errorf("status %+v", s)
 		}
 		f.sync()

@@ -11,9 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // An unmount can interrupt the mount's claim at any request. It must not leave the claim's heartbeat,
@@ -42,7 +41,7 @@ func TestUnmountDuringClaim(t *testing.T) {
 			w.store.SetHook(nil)
 			w.b.Manifests(manifestPace).Finish(w.t.Context())
 
-			_, body, err := objread.Small(w.t.Context(), w.store, owner.HeartbeatKey(1), storefmt.MaxOwnerSize)
+			_, body, err := objstore.ReadSmall(w.t.Context(), w.store, owner.HeartbeatKey(1), bucket.MaxOwnerSize)
 			if errors.Is(err, objstore.ErrNotFound) && !claimed {
 				return
 			}
@@ -51,7 +50,7 @@ func TestUnmountDuringClaim(t *testing.T) {
 				w.t.Errorf("request %d: an unmount before the claim has written %s", request, body)
 			}
 
-			var heartbeat storefmt.Heartbeat
+			var heartbeat bucket.Heartbeat
 			w.do(json.Unmarshal(body, &heartbeat))
 			if !heartbeat.Unmounted {
 				w.t.Errorf("request %d: the heartbeat after the unmount is %s", request, body)

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/diskpace"
-	"github.com/tierfs/tierfs/internal/base/flow"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/upload/flow"
 )
 
 // flowCounters count the bytes of segments, before compression. Both include adopted segments.
@@ -62,7 +62,7 @@ func (b *Background) unuploadedBytes() (sealed, active int64) {
 			continue
 		}
 		for _, s := range p.NotUploaded() {
-			if s.State != segments.Local {
+			if s.State != volume.Local {
 				continue
 			}
 			switch use, err := s.File.Usage(); {
@@ -123,7 +123,7 @@ func (q *partitionQueue) awaitsCapacity(now time.Time) bool {
 	if !q.busy() {
 		return q.waiting > 1 || now.Sub(q.queuedSince) >= rampUpAfter
 	}
-	return slices.ContainsFunc(q.following, func(s segments.Segment) bool {
+	return slices.ContainsFunc(q.following, func(s volume.Segment) bool {
 		return !q.isRunning(s) && !q.rejected[s.Start].until.After(now)
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/upload/flow"
 )
 
 func TestFlowNamesTheLimit(t *testing.T) {

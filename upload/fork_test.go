@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/storetest"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 )
 
 // copyTo returns a copy of a volume's disk with another prefix in its settings. It is not open.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // fillStore makes the store refuse every PUT, as a bucket above its quota does.

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // collector is the garbage collector. It deletes, in batches, the objects of tombstones whose grace

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // The objects of deleted segments stay for the whole grace period, and are then deleted in batches.

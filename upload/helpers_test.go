@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // network is a link that all requests share, to a store that may also limit each request.

@@ -6,17 +6,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/sweep"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // Housekeeping configures the comparison of the store with the volume's markers.
@@ -56,7 +54,7 @@ type housekeeper struct {
 func (k *housekeeper) run(ctx context.Context) {
 	k.opt.Metrics.Missing(k.b.volume.Disk.Housekeeping.Read().Missing)
 	orphans := &share.Deletions{} // shared objects that no volume needs, pending deletion
-	for sleep.For(ctx, k.opt.Interval) {
+	for clock.Sleep(ctx, k.opt.Interval) {
 		if !k.b.mayAct() {
 			continue
 		}
@@ -125,7 +123,7 @@ func (k *housekeeper) waitForIdle(ctx context.Context, comparison *backing.Compa
 	interval := max(k.opt.SweepInterval, k.opt.VerifyInterval)
 	for k.opt.IdleTimeout > 0 && !elapsed(time.Now(), comparison.Began, interval) {
 		before := k.opt.Answered()
-		if !sleep.For(ctx, k.opt.IdleTimeout) {
+		if !clock.Sleep(ctx, k.opt.IdleTimeout) {
 			return false
 		}
 		if float64(k.opt.Answered()-before) <= float64(k.opt.IdleRate)*k.opt.IdleTimeout.Seconds() {
@@ -217,7 +215,7 @@ func (k *housekeeper) compare(ctx context.Context, comparison backing.Comparison
 	suspect := map[string]bool{}
 	if shared != nil {
 		orphans.Group = shared.Group
-		shared.Release = func(s sharekey.Stem) { orphans.Add(share.Release{Upload: s}) }
+		shared.Release = func(s bucket.Stem) { orphans.Add(share.Release{Upload: s}) }
 		shared.Suspect = func(partition string) { suspect[partition] = true }
 		shared.OwnOnly = !k.listsWholeGroup(comparison, shared)
 		if comparison.References {
@@ -229,7 +227,7 @@ func (k *housekeeper) compare(ctx context.Context, comparison backing.Comparison
 		minAge = min(minAge, restoreDelay)
 	}
 	r, err := sweep.Run(ctx, sweep.Options{
-		Store: k.opt.Store, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: storefmt.OwnerKey(k.opt.Prefix, v.Owner.Identity().Name),
+		Store: k.opt.Store, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: bucket.OwnerKey(k.opt.Prefix, v.Owner.Identity().Name),
 		Shared: shared, DeleteOrphans: comparison.Sweep, MinAge: minAge, Clock: v.Clock, Verify: comparison.Verify, RequestBudget: k.opt.Requests, Log: k.b.opt.Log,
 	}, comparison.At)
 	r.Requests += ownerRequests

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // The partitions that a volume lacks are listed once per group and interval. An orphan among them is
@@ -28,7 +28,7 @@ func TestSweepOncePerGroup(t *testing.T) {
 		}
 		w.after(interval)
 
-		folder := sharekey.FolderOf("p/_shared/c/other-0", 0, marker.Digest{1})
+		folder := bucket.FolderOf("p/_shared/c/other-0", 0, marker.Digest{1})
 		put := func(key string) {
 			w.do(storetest.ErrOf(w.store.Put(t.Context(), key, objstore.BytesBody(nil), objstore.PutOptions{})))
 		}
@@ -50,7 +50,7 @@ func TestSweepOncePerGroup(t *testing.T) {
 		for _, p := range all[1:] {
 			p.close()
 		}
-		orphan := sharekey.FolderOf("p/_shared/c/removed-0", 0, marker.Digest{1}).Upload(1).Log()
+		orphan := bucket.FolderOf("p/_shared/c/removed-0", 0, marker.Digest{1}).Upload(1).Log()
 		put(orphan)
 		w.after((volumes + 2) * interval)
 		if _, exists := w.store.Bytes(orphan); exists {

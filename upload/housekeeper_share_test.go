@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // Each replica does housekeeping for the shared objects. An unreferenced upload is deleted when it

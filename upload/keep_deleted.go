@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // keepDeletedBackoffMax is the longest delay before the manifests of deleted topics are retried.

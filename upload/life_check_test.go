@@ -14,11 +14,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // check compares the volume with the model after an action.
@@ -41,7 +41,7 @@ func (m *life) matchesModel() error {
 	}
 	m.remote = remote
 	for _, h := range m.handles {
-		if h.inode.names == 0 && h.file.State() == segments.Remote {
+		if h.inode.names == 0 && h.file.State() == volume.Remote {
 			m.seen["unlinked while open and remote"]++
 		}
 		if err := m.matchesFile("an open file", h.file, h.fd, h.inode); err != nil {
@@ -58,7 +58,7 @@ func (m *life) list(path string, dirs []string) error {
 		want = append(want, name)
 	}
 	var got []string
-	err := m.in(path, func(d segments.Dir) error {
+	err := m.in(path, func(d volume.Dir) error {
 		list, err := m.v.Namespace.List(d)
 		for _, e := range list {
 			got = append(got, e.Name)
@@ -84,15 +84,15 @@ func (m *life) matchesDir(path string, remote map[*lifeFile]bool) error {
 	uploaded := true // every segment so far has an object
 	for _, name := range sortedNames(dir) {
 		f := dir.files[name]
-		var state segments.State
-		err := m.in(path, func(d segments.Dir) (err error) {
+		var state volume.State
+		err := m.in(path, func(d volume.Dir) (err error) {
 			state, err = m.matchesName(d, name, f)
 			return err
 		})
 		if err != nil {
 			return fmt.Errorf("%s/%s: %w", path, name, err)
 		}
-		if state >= segments.Evicting {
+		if state >= volume.Evicting {
 			remote[f] = true
 			if !m.remote[f] {
 				m.seen["evicted"]++
@@ -103,13 +103,13 @@ func (m *life) matchesDir(path string, remote map[*lifeFile]bool) error {
 			return fmt.Errorf("%s/%s was evicted: %w", path, name, err)
 		}
 		if _, suffix, ok := segment.ParseBaseOffset(name); ok && suffix == ".log" {
-			uploaded = uploaded && state != segments.Local
+			uploaded = uploaded && state != volume.Local
 		}
 	}
 	return nil
 }
 
-func (m *life) matchesName(d segments.Dir, name string, f *lifeFile) (segments.State, error) {
+func (m *life) matchesName(d volume.Dir, name string, f *lifeFile) (volume.State, error) {
 	e, err := m.v.Namespace.Lookup(d, name)
 	if err != nil {
 		return 0, err
@@ -136,8 +136,8 @@ func (m *life) matchesName(d segments.Dir, name string, f *lifeFile) (segments.S
 }
 
 // matchesFile reads a file and checks the object that its marker names.
-func (m *life) matchesFile(what string, file *segments.File, fd int, f *lifeFile) error {
-	if file.State() == segments.Quarantined {
+func (m *life) matchesFile(what string, file *volume.File, fd int, f *lifeFile) error {
+	if file.State() == volume.Quarantined {
 		return fmt.Errorf("%s is quarantined", what)
 	}
 	var st unix.Stat_t
@@ -254,13 +254,13 @@ func (m *life) quiesce() {
 // exact returns an error if the store has unreferenced objects, or if work is needlessly pending.
 func (m *life) exact() error {
 	live := map[string]bool{}
-	note := func(f *segments.File) {
+	note := func(f *volume.File) {
 		if rec, ok := f.Record(); ok {
 			live[uploadName(rec)] = true
 		}
 	}
 	for path, d := range m.tree {
-		err := m.in(path, func(dir segments.Dir) error {
+		err := m.in(path, func(dir volume.Dir) error {
 			for name := range d.files {
 				e, err := m.v.Namespace.Lookup(dir, name)
 				if err != nil {
@@ -349,7 +349,7 @@ func (m *life) complete() error {
 			if f.garbage || len(f.data) == 0 {
 				break // later segments wait too
 			}
-			if !s.Active && s.State == segments.Local {
+			if !s.Active && s.State == volume.Local {
 				return fmt.Errorf("%s/%d was never uploaded", p.Path(), s.Start)
 			}
 		}

@@ -10,14 +10,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // This file maps the broker's system calls to calls of tier, as package fs does.
 
 // in opens a directory for one use.
-func (m *life) in(path string, use func(d segments.Dir) error) error {
+func (m *life) in(path string, use func(d volume.Dir) error) error {
 	fd := m.root
 	if path != "" {
 		var err error
@@ -27,11 +27,11 @@ func (m *life) in(path string, use func(d segments.Dir) error) error {
 		}
 		defer unix.Close(fd)
 	}
-	h, err := handle.At(fd, "")
+	h, err := linux.HandleAt(fd, "")
 	if err != nil {
 		return err
 	}
-	return use(segments.Dir{FD: fd, Handle: h})
+	return use(volume.Dir{FD: fd, Handle: h})
 }
 
 func (m *life) mkdir(path string) {
@@ -45,7 +45,7 @@ func (m *life) create(dir, name string, f *lifeFile) {
 	empty.data = nil
 	*f = empty
 	m.do("create", func() error {
-		return m.in(dir, func(d segments.Dir) error {
+		return m.in(dir, func(d volume.Dir) error {
 			fd, e, err := m.v.Namespace.Create(d, name, unix.O_RDWR, 0o644)
 			if err != nil {
 				return err
@@ -82,7 +82,7 @@ func (m *life) handle(dir, name string) *lifeHandle {
 
 func (m *life) open(dir, name string) *lifeHandle {
 	h := &lifeHandle{inode: m.tree[dir].files[name]}
-	m.must("open", m.in(dir, func(d segments.Dir) error {
+	m.must("open", m.in(dir, func(d volume.Dir) error {
 		e, err := m.v.Namespace.Lookup(d, name)
 		if err != nil {
 			return err
@@ -109,8 +109,8 @@ func (m *life) close(h *lifeHandle) {
 }
 
 // mutate changes a file's content. It may fail while the store is failing.
-func (m *life) mutate(what string, h *lifeHandle, kind segments.Mutation, change func() error, after func()) error {
-	if h.file.State() == segments.Remote {
+func (m *life) mutate(what string, h *lifeHandle, kind volume.Mutation, change func() error, after func()) error {
+	if h.file.State() == volume.Remote {
 		m.seen[what+" into a remote segment"]++
 	}
 	err := m.try(what, func() error {
@@ -130,7 +130,7 @@ func (m *life) mutate(what string, h *lifeHandle, kind segments.Mutation, change
 }
 
 func (m *life) write(h *lifeHandle, off int, b []byte) error {
-	return m.mutate("write", h, segments.Mutation{Kind: segments.Write}, func() error {
+	return m.mutate("write", h, volume.Mutation{Kind: volume.Write}, func() error {
 		_, err := unix.Pwrite(h.fd, b, int64(off))
 		return err
 	}, func() {
@@ -143,14 +143,14 @@ func (m *life) write(h *lifeHandle, off int, b []byte) error {
 }
 
 func (m *life) shorten(h *lifeHandle, size int) error {
-	return m.mutate("truncate", h, segments.Mutation{Kind: segments.Truncate, Size: int64(size)}, func() error {
+	return m.mutate("truncate", h, volume.Mutation{Kind: volume.Truncate, Size: int64(size)}, func() error {
 		return unix.Ftruncate(h.fd, int64(size))
 	}, func() { h.inode.truncate(size) })
 }
 
 func (m *life) unlink(dir, name string) {
 	m.do("unlink", func() error {
-		return m.in(dir, func(d segments.Dir) error { return m.v.Namespace.Unlink(d, name) })
+		return m.in(dir, func(d volume.Dir) error { return m.v.Namespace.Unlink(d, name) })
 	}, func() { m.tree[dir].remove(name) })
 }
 
@@ -168,13 +168,13 @@ func (m *life) rename(dir, from, to string) {
 		delete(d.files, from)
 	}
 	m.do("rename", func() error {
-		return m.in(dir, func(d segments.Dir) error { return m.v.Namespace.Rename(d, from, d, to, 0) })
+		return m.in(dir, func(d volume.Dir) error { return m.v.Namespace.Rename(d, from, d, to, 0) })
 	}, moved, func() { d.remove(to) })
 }
 
 func (m *life) renameDir(from, to string) {
 	m.do("rename of a directory", func() error {
-		return m.in("", func(d segments.Dir) error { return m.v.Namespace.Rename(d, from, d, to, 0) })
+		return m.in("", func(d volume.Dir) error { return m.v.Namespace.Rename(d, from, d, to, 0) })
 	}, func() {
 		m.tree[to] = m.tree[from]
 		delete(m.tree, from)
@@ -183,13 +183,13 @@ func (m *life) renameDir(from, to string) {
 
 func (m *life) rmdir(path string) {
 	m.do("rmdir", func() error {
-		return m.in("", func(d segments.Dir) error { return m.v.Namespace.Rmdir(d, path) })
+		return m.in("", func(d volume.Dir) error { return m.v.Namespace.Rmdir(d, path) })
 	}, func() { delete(m.tree, path) })
 }
 
 func (m *life) hardLink(dir, from, to string) {
 	m.do("link", func() error {
-		return m.in(dir, func(d segments.Dir) error {
+		return m.in(dir, func(d volume.Dir) error {
 			e, err := m.v.Namespace.Lookup(d, from)
 			if err != nil {
 				return err
@@ -205,7 +205,7 @@ func (m *life) hardLink(dir, from, to string) {
 }
 
 // read reads a whole file through a descriptor of it.
-func (m *life) read(f *segments.File, fd int, size int) ([]byte, error) {
+func (m *life) read(f *volume.File, fd int, size int) ([]byte, error) {
 	src := f.ReadLocation()
 	defer src.Release()
 	b := make([]byte, size+10)

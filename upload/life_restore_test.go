@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // lifeObject is an uploaded segment, with the bytes that the model has for it.
@@ -88,7 +88,7 @@ func (m *life) restoreAll() restore.Result {
 
 // restored returns an error unless the restored volume has a segment with exactly these bytes.
 func (m *life) restored(s lifeObject) error {
-	return m.in(s.dir, func(dir segments.Dir) error {
+	return m.in(s.dir, func(dir volume.Dir) error {
 		_, err := m.matchesName(dir, lifeName(s.start, ".log"), &lifeFile{data: s.data, names: 1}) // with other times
 		return err
 	})
@@ -138,7 +138,7 @@ func (m *life) takeRestored() {
 		m.tree[p.Path()] = &lifeDir{files: map[string]*lifeFile{}}
 	}
 	for path, d := range m.tree {
-		m.must("list what is restored", m.in(path, func(dir segments.Dir) error {
+		m.must("list what is restored", m.in(path, func(dir volume.Dir) error {
 			list, err := m.v.Namespace.List(dir)
 			for _, e := range list {
 				if m.tree[e.Name] == nil {
@@ -160,7 +160,7 @@ func (m *life) takeRestored() {
 			data, err := m.read(h.file, h.fd, int(st.Size))
 			m.must("read what is restored", err)
 			f.data = data
-			if h.file.State() == segments.Remote {
+			if h.file.State() == volume.Remote {
 				was, ok := known[string(data)]
 				f.batches, f.garbage, m.remote[f] = was.batches, was.garbage || !ok, true
 			}

@@ -15,9 +15,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // sharedSegments is how many sealed segments each replica begins with.
@@ -120,8 +120,8 @@ func (l *sharedLife) act(p *world) {
 		}
 	case 4:
 		for _, s := range p.partition("a-0").Segments() {
-			if !s.Active && (s.State == segments.Local || s.State == segments.Uploaded) {
-				if s.State == segments.Uploaded {
+			if !s.Active && (s.State == volume.Local || s.State == volume.Uploaded) {
+				if s.State == volume.Uploaded {
 					l.kept[filepath.Join(p.path, "a-0", s.Name())] = p.v.Table.ObjectKey(s)
 				}
 				f := p.edit("a-0", s.Name())
@@ -142,7 +142,7 @@ func (l *sharedLife) act(p *world) {
 	}
 }
 
-func (l *sharedLife) delete(p *world, s segments.Segment) {
+func (l *sharedLife) delete(p *world, s volume.Segment) {
 	p.deleteSegment("a-0", s.Start)
 	if !s.Active {
 		p.do(p.v.Namespace.Unlink(p.dir("a-0"), strings.TrimSuffix(s.Name(), ".log")+".index"))
@@ -177,7 +177,7 @@ func (l *sharedLife) check() {
 				copy(want[12:16], object[12:16])
 			}
 			local, err := os.ReadFile(path)
-			differs := s.State == segments.Uploaded && !damaged && (err != nil || !bytes.Equal(object, local))
+			differs := s.State == volume.Uploaded && !damaged && (err != nil || !bytes.Equal(object, local))
 			if !there || !bytes.Equal(object, want) || differs {
 				l.note(p, "has lost "+s.Name()+", "+p.v.Table.ObjectKey(s))
 				l.t.Error("an object is lost")

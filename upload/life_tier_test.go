@@ -12,11 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/internal/volume/sweep"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // This file runs the background operations sequentially. That is sufficient because the loops
@@ -24,8 +24,8 @@ import (
 
 // lifeUpload is an upload that is interleaved with broker operations.
 type lifeUpload struct {
-	verification *segments.Verified
-	up           *segments.Upload
+	verification *volume.Verified
+	up           *volume.Upload
 	sent         int
 }
 
@@ -45,7 +45,7 @@ func (m *life) background(what string, run func() error) {
 
 // tolerate fails the run for an unexpected error.
 func (m *life) tolerate(what string, err error) {
-	refused, notWhole := (*segments.Refused)(nil), (*segments.VerificationError)(nil)
+	refused, notWhole := (*volume.Refused)(nil), (*volume.VerificationError)(nil)
 	switch {
 	case err == nil, errors.As(err, &refused), errors.As(err, &notWhole):
 	case errors.Is(err, unix.ESTALE), errors.Is(err, unix.ENOENT): // the broker has deleted it
@@ -60,7 +60,7 @@ func (m *life) claim() {
 }
 
 // knownPartition draws one of the partitions in the segment table.
-func (m *life) knownPartition(t *rapid.T) *segments.Partition {
+func (m *life) knownPartition(t *rapid.T) *volume.Partition {
 	var paths []string
 	for _, p := range m.v.Table.Partitions() {
 		paths = append(paths, p.Path())
@@ -70,9 +70,9 @@ func (m *life) knownPartition(t *rapid.T) *segments.Partition {
 }
 
 // segment draws one of all segments in the segment table.
-func (m *life) segment(t *rapid.T, ok func(segments.Segment) bool) (*segments.Partition, segments.Segment) {
+func (m *life) segment(t *rapid.T, ok func(volume.Segment) bool) (*volume.Partition, volume.Segment) {
 	p := m.knownPartition(t)
-	var segs []segments.Segment
+	var segs []volume.Segment
 	for _, s := range p.Segments() {
 		if ok == nil || ok(s) {
 			segs = append(segs, s)
@@ -88,7 +88,7 @@ func (m *life) segment(t *rapid.T, ok func(segments.Segment) bool) (*segments.Pa
 
 // uploadNext runs the next upload of a partition's queue, as the uploader does. It returns false if
 // the queue has nothing to do now.
-func (m *life) uploadNext(p *segments.Partition) bool {
+func (m *life) uploadNext(p *volume.Partition) bool {
 	u := m.b.uploader
 	if !m.b.mayAct() {
 		return false
@@ -136,8 +136,8 @@ func (m *life) uploadAll() {
 // reports them.
 func (m *life) refreshDeleted() {
 	u := m.b.uploader
-	gone := slices.SortedFunc(maps.Keys(u.queues), func(a, b *segments.Partition) int { return strings.Compare(a.Path(), b.Path()) })
-	gone = slices.DeleteFunc(gone, func(p *segments.Partition) bool { return slices.Contains(m.v.Table.Partitions(), p) })
+	gone := slices.SortedFunc(maps.Keys(u.queues), func(a, b *volume.Partition) int { return strings.Compare(a.Path(), b.Path()) })
+	gone = slices.DeleteFunc(gone, func(p *volume.Partition) bool { return slices.Contains(m.v.Table.Partitions(), p) })
 	for _, p := range gone {
 		m.background("look", func() error { u.refresh(p, true, u.watermarks()); return nil })
 	}
@@ -217,7 +217,7 @@ func (m *life) evictBackwards(*rapid.T) {
 // segments.
 func (m *life) evictAfterLocalGap(t *rapid.T) {
 	m.uploadAll()
-	_, s := m.segment(t, func(s segments.Segment) bool { return s.State == segments.Uploaded })
+	_, s := m.segment(t, func(s volume.Segment) bool { return s.State == volume.Uploaded })
 	m.background("discard an upload", func() error { return m.v.Transfers.DiscardUpload(s.File) })
 	m.evictBackwards(t)
 }
@@ -239,7 +239,7 @@ func (m *life) tierOut(*rapid.T) {
 }
 
 func (m *life) rehydrate(t *rapid.T) {
-	_, s := m.segment(t, func(s segments.Segment) bool { return s.State == segments.Remote || s.State == segments.Rehydrating })
+	_, s := m.segment(t, func(s volume.Segment) bool { return s.State == volume.Remote || s.State == volume.Rehydrating })
 	m.background("rehydrate", func() error { return m.v.Transfers.Rehydrate(context.Background(), s.File) })
 }
 
@@ -335,7 +335,7 @@ func (m *life) lose(t *rapid.T) {
 	if m.storeFault != storeHealthy || m.stepsToKill >= 0 || m.v.Owner.Err() != nil {
 		t.Skip("other things go wrong")
 	}
-	_, s := m.segment(t, func(s segments.Segment) bool { return s.State == segments.Uploaded })
+	_, s := m.segment(t, func(s volume.Segment) bool { return s.State == volume.Uploaded })
 	m.must("lose an object", m.store.Delete(context.Background(), m.objectOf(s.Record)))
 	m.background("verify", func() error {
 		r, err := m.compare()

@@ -14,12 +14,12 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 const (
@@ -46,7 +46,7 @@ type life struct {
 	store         *sim.Store
 	cache         *chunkcache.Cache
 	cacheLocation int // of the cache
-	v             *segments.Volume
+	v             *volume.Volume
 	b             *Background
 	logs          syncBuffer
 
@@ -66,7 +66,7 @@ type life struct {
 // lifeHandle is a file that the broker has open.
 type lifeHandle struct {
 	fd    int
-	file  *segments.File
+	file  *volume.File
 	inode *lifeFile
 }
 
@@ -215,7 +215,7 @@ func (m *life) start() {
 	})
 	m.must("open the cache", err)
 	log := slog.New(slog.NewTextHandler(&m.logs, nil))
-	m.v, err = segments.Open(m.t.Context(), segments.Options{
+	m.v, err = volume.Open(m.t.Context(), volume.Options{
 		Root: m.root, Store: bucket.Plain(m.store), Cache: m.cache, Prefix: "p", DeleteGrace: lifeGrace, Log: bugtest.Fatal(log), Step: m.step, Layout: "kafka",
 	})
 	m.must("start", err)

@@ -16,14 +16,12 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/envelope"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // Manifests writes a volume's manifests to the store, so that a lost backing directory can be
@@ -31,7 +29,7 @@ import (
 type Manifests struct {
 	b     *Background
 	every time.Duration
-	watch *segments.Watch
+	watch *volume.Watch
 
 	finished atomic.Bool // Finish has been called
 
@@ -39,20 +37,20 @@ type Manifests struct {
 	busy        chan struct{}
 	synced      time.Time // when Sync last succeeded
 	required    bool      // the volume manifest is written even if it lists nothing
-	due         map[*segments.Partition]struct{}
+	due         map[*volume.Partition]struct{}
 	summary     uint64 // summaryOf the volume manifest that was last written
 	stored      bool   // a volume manifest with an uploaded partition has been written
 	volumeStale bool   // the change of a partition manifest needs a new volume manifest
 	failing     bool
 	key         string // the name of the key with which the manifests are written, or ""
 
-	logs          map[string]storefmt.LogState // from the volume manifest that was last built
-	volumeWritten time.Time                    // the stamp of the one that was last stored
+	logs          map[string]bucket.LogState // from the volume manifest that was last built
+	volumeWritten time.Time                  // the stamp of the one that was last stored
 
-	mu        sync.Mutex                       // guards the fields below
-	written   map[*segments.Partition]written  // the manifests in the store
-	unsettled map[*segments.Partition]struct{} // compacted partitions whose manifests are postponed
-	current   time.Time                        // when the last complete round began
+	mu        sync.Mutex                     // guards the fields below
+	written   map[*volume.Partition]written  // the manifests in the store
+	unsettled map[*volume.Partition]struct{} // compacted partitions whose manifests are postponed
+	current   time.Time                      // when the last complete round began
 }
 
 // written identifies the version of a manifest that is in the store. After a failed request it has
@@ -60,14 +58,14 @@ type Manifests struct {
 type written struct {
 	key    string
 	digest uint64 // of all fields except the timestamp
-	next   uint64 // see storefmt.Manifest.Next; 0 without a manifest
+	next   uint64 // see bucket.Manifest.Next; 0 without a manifest
 
 	postponed bool // see [Manifests.IsPostponed]
 }
 
 // extendedBy reports whether m continues the stored manifest of a Kafka log with further uploads. A
 // compacted log is excluded, because it depends on the log cleaner's checkpoint.
-func (w written) extendedBy(m *storefmt.Manifest) bool {
+func (w written) extendedBy(m *bucket.Manifest) bool {
 	if m == nil || m.Layout != layout.Kafka || m.Compacted {
 		return false
 	}
@@ -86,7 +84,7 @@ const manifestConcurrency = 8
 func (b *Background) Manifests(every time.Duration) *Manifests {
 	m := &Manifests{
 		b: b, every: every, watch: b.volume.Table.Watch(), busy: make(chan struct{}, 1),
-		due: map[*segments.Partition]struct{}{}, written: map[*segments.Partition]written{}, unsettled: map[*segments.Partition]struct{}{},
+		due: map[*volume.Partition]struct{}{}, written: map[*volume.Partition]written{}, unsettled: map[*volume.Partition]struct{}{},
 	}
 	b.manifests.Store(m)
 	return m
@@ -148,7 +146,7 @@ func (m *Manifests) flush(ctx context.Context) (ok bool) {
 
 // Listed returns the offset up to which the stored manifest of a partition lists all segments. known
 // is false if this process has not stored one, and there may be one from an earlier process.
-func (m *Manifests) Listed(p *segments.Partition) (next uint64, known bool) {
+func (m *Manifests) Listed(p *volume.Partition) (next uint64, known bool) {
 	_, ever := p.ManifestKey()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -287,7 +285,7 @@ func (m *Manifests) outdateSnapshots(ctx context.Context) {
 
 // partition stores the manifest of a partition unless the store has it, or deletes it if it is nil.
 // changed is set if the volume manifest has to follow.
-func (m *Manifests) partition(ctx context.Context, p *segments.Partition, manifest *storefmt.Manifest, confirmed func() error) (changed bool, err error) {
+func (m *Manifests) partition(ctx context.Context, p *volume.Partition, manifest *bucket.Manifest, confirmed func() error) (changed bool, err error) {
 	m.mu.Lock()
 	before, known := m.written[p]
 	m.mu.Unlock()
@@ -337,12 +335,12 @@ func (m *Manifests) partition(ctx context.Context, p *segments.Partition, manife
 
 // volume writes the volume manifest if it has changed, or if this is the last round.
 func (m *Manifests) volume(ctx context.Context, confirmed func() error, last bool) error {
-	there := map[*segments.Partition]bool{}
+	there := map[*volume.Partition]bool{}
 	for _, p := range m.b.volume.Table.Partitions() {
 		there[p] = true
 	}
 	m.mu.Lock()
-	maps.DeleteFunc(m.written, func(p *segments.Partition, _ written) bool { return !there[p] })
+	maps.DeleteFunc(m.written, func(p *volume.Partition, _ written) bool { return !there[p] })
 	m.mu.Unlock()
 	manifest, key, err := m.b.volume.Manifest()
 	if err != nil {
@@ -383,10 +381,10 @@ func (m *Manifests) now(kind layout.Kind) time.Time {
 }
 
 // recordLogStartTimes records since when each log has had its first segment.
-func (m *Manifests) recordLogStartTimes(manifest *storefmt.VolumeManifest) {
+func (m *Manifests) recordLogStartTimes(manifest *bucket.VolumeManifest) {
 	for at, state := range manifest.Logs {
 		before := m.logs[at]
-		sameTopic := bytes.Equal(before.Files[storefmt.TopicFile], state.Files[storefmt.TopicFile])
+		sameTopic := bytes.Equal(before.Files[bucket.TopicFile], state.Files[bucket.TopicFile])
 		if sameTopic && before.Start == state.Start {
 			state.StartSeen = before.StartSeen
 		} else if state.Start > 0 {
@@ -398,19 +396,19 @@ func (m *Manifests) recordLogStartTimes(manifest *storefmt.VolumeManifest) {
 
 // summaryOf returns a digest of the fields that must reach the store within an interval. It omits
 // the high watermarks and recovery points, which change with every record.
-func summaryOf(m *storefmt.VolumeManifest) uint64 {
+func summaryOf(m *bucket.VolumeManifest) uint64 {
 	if m.Layout == layout.Iggy {
 		return digestOf([]any{m.Partitions, m.Logs, m.Unknown, m.Files})
 	}
-	return digestOf([]any{m.Partitions, m.Logs, m.Unknown, m.Files[storefmt.LogStartFile]})
+	return digestOf([]any{m.Partitions, m.Logs, m.Unknown, m.Files[bucket.LogStartFile]})
 }
 
-func put[M storefmt.Manifest | storefmt.VolumeManifest](ctx context.Context, s *bucket.Bucket, key string, m M) error {
-	b, err := storefmt.EncodeManifest(m)
+func put[M bucket.Manifest | bucket.VolumeManifest](ctx context.Context, s *bucket.Bucket, key string, m M) error {
+	b, err := bucket.EncodeManifest(m)
 	if err != nil {
 		return err
 	}
-	return envelope.Put(ctx, s, key, b)
+	return bucket.PutEnvelope(ctx, s, key, b)
 }
 
 // digestOf returns a hash of m, which may be nil. The timestamp of a manifest must not be set yet.

@@ -7,16 +7,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/manifest"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // publish brings the manifest of a partition up to date. If a compacted partition has no consistent
 // manifest now, the stored one stays, and publish is called again after the next upload.
-func (m *Manifests) publish(ctx context.Context, p *segments.Partition, confirmed func() error) (changed bool, err error) {
-	err = p.PublishManifest(func(manifest *storefmt.Manifest) (err error) {
+func (m *Manifests) publish(ctx context.Context, p *volume.Partition, confirmed func() error) (changed bool, err error) {
+	err = p.PublishManifest(func(manifest *bucket.Manifest) (err error) {
 		changed, err = m.partition(ctx, p, manifest, confirmed)
 		return err
 	})
@@ -35,7 +35,7 @@ func (m *Manifests) publish(ctx context.Context, p *segments.Partition, confirme
 }
 
 // IsPostponed reports whether the last attempt to bring a partition's manifest up to date has left the stored one.
-func (m *Manifests) IsPostponed(p *segments.Partition) bool {
+func (m *Manifests) IsPostponed(p *volume.Partition) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.written[p].postponed

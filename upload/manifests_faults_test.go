@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // Whatever keeps one partition's manifest from the store, the other manifests are written. The fault
@@ -120,21 +120,21 @@ func TestIggyPartitionWithLargeFile(t *testing.T) {
 func TestManifestKeepsRemovedIdentity(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
-		w.write(storefmt.MetaFile, []byte("node.id=1\n"))
-		w.do(os.MkdirAll(filepath.Dir(filepath.Join(w.path, storefmt.QuorumFile)), 0o755))
-		w.write(storefmt.QuorumFile, []byte("{}"))
+		w.write(bucket.MetaFile, []byte("node.id=1\n"))
+		w.do(os.MkdirAll(filepath.Dir(filepath.Join(w.path, bucket.QuorumFile)), 0o755))
+		w.write(bucket.QuorumFile, []byte("{}"))
 		w.open()
 		stop := w.manifests()
 		w.after(2 * manifestPace)
 
-		w.do(os.Remove(filepath.Join(w.path, storefmt.QuorumFile)))
-		w.do(os.Remove(filepath.Join(w.path, storefmt.MetaFile)))
+		w.do(os.Remove(filepath.Join(w.path, bucket.QuorumFile)))
+		w.do(os.Remove(filepath.Join(w.path, bucket.MetaFile)))
 		stop() // writes the manifest once more
 		w.close()
 		w.open()
 		w.after(manifestPace)
 		w.manifests()() // and so does the next daemon
-		if _, root := w.stored(); string(root.Files[storefmt.MetaFile]) != "node.id=1\n" || root.Files[storefmt.QuorumFile] == nil {
+		if _, root := w.stored(); string(root.Files[bucket.MetaFile]) != "node.id=1\n" || root.Files[bucket.QuorumFile] == nil {
 			t.Errorf("the volume's manifest has %q", root.Files)
 		}
 	})

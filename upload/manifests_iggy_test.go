@@ -3,14 +3,14 @@ package upload
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
-func iggyManifest(offset, journal string) *storefmt.VolumeManifest {
-	return &storefmt.VolumeManifest{
+func iggyManifest(offset, journal string) *bucket.VolumeManifest {
+	return &bucket.VolumeManifest{
 		Layout: layout.Iggy, Files: map[string][]byte{"metadata/journal.wal": []byte(journal)},
-		Logs: map[string]storefmt.LogState{"p": {Files: map[string][]byte{"offsets/groups/1": []byte(offset)}}},
+		Logs: map[string]bucket.LogState{"p": {Files: map[string][]byte{"offsets/groups/1": []byte(offset)}}},
 	}
 }
 
@@ -22,9 +22,9 @@ func TestIggyMetadataChangesSummary(t *testing.T) {
 
 func TestUnknownFileChangesSummary(t *testing.T) {
 	for _, kind := range []layout.Kind{layout.Kafka, layout.Iggy} {
-		m := &storefmt.VolumeManifest{Layout: kind}
+		m := &bucket.VolumeManifest{Layout: kind}
 		before := summaryOf(m)
-		m.Unknown = map[string]storefmt.UnknownFiles{".": {"new": {}}}
+		m.Unknown = map[string]bucket.UnknownFiles{".": {"new": {}}}
 		if summaryOf(m) == before {
 			t.Errorf("a new file of %s would not reach the store", kind)
 		}

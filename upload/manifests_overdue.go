@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 const (
@@ -43,6 +43,6 @@ func (m *Manifests) writeOverdue(ctx context.Context) error {
 // predatesRemoval reports whether only a new volume manifest would outrank the last final manifest. The
 // content does not change if the broker removes a partition without uploads, and creates it again.
 func (m *Manifests) predatesRemoval() bool {
-	outranks := m.b.volume.Deleted.LastRemoval().Add(storefmt.ManifestLag)
+	outranks := m.b.volume.Deleted.LastRemoval().Add(bucket.ManifestLag)
 	return !m.volumeWritten.IsZero() && !m.volumeWritten.After(outranks) && m.b.volume.Clock.Now().After(outranks)
 }

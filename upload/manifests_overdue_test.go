@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // The grace period ends while the volume cannot write manifests. The object must outlive the stored
@@ -57,7 +57,7 @@ func TestDeletionWithoutManifests(t *testing.T) {
 		w.after(2 * manifestPace)
 		w.store.SetHook(func(ctx context.Context, op, key string) error {
 			if op == "put" && strings.HasPrefix(path.Base(key), "manifest") {
-				sleep.For(ctx, 10*overdueTimeout)
+				clock.Sleep(ctx, 10*overdueTimeout)
 				return objstore.ErrTransient
 			}
 			return nil

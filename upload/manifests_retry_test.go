@@ -7,8 +7,8 @@ import (
 	"path"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // The volume manifest is retried after a failure, even if no partition changes again.
@@ -45,7 +45,7 @@ func TestManifestAfterALostResponse(t *testing.T) {
 		m, p := w.b.Manifests(manifestPace), w.partition("t-0")
 		defer m.watch.Close()
 		write := func(next uint64) error {
-			_, err := m.partition(t.Context(), p, &storefmt.Manifest{Next: next}, func() error { return nil })
+			_, err := m.partition(t.Context(), p, &bucket.Manifest{Next: next}, func() error { return nil })
 			return err
 		}
 		w.do(write(10))
@@ -60,7 +60,7 @@ func TestManifestAfterALostResponse(t *testing.T) {
 		w.do(write(10))
 		key, _ := p.ManifestKey()
 		b, _ := w.store.Bytes(key)
-		if stored, err := storefmt.DecodeManifest[storefmt.Manifest](b); err != nil || stored.Next != 10 {
+		if stored, err := bucket.DecodeManifest[bucket.Manifest](b); err != nil || stored.Next != 10 {
 			t.Errorf("the store has %+v: %v", stored, err)
 		}
 	})

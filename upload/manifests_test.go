@@ -15,10 +15,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 const manifestPace = time.Minute
@@ -39,7 +39,7 @@ func (w *world) manifestsEvery(pace time.Duration) (finish func()) {
 }
 
 // onDisk reads the markers of a partition from its directory.
-func (w *world) onDisk(partition string) (all storefmt.Markers) {
+func (w *world) onDisk(partition string) (all bucket.Markers) {
 	w.t.Helper()
 	entries, err := os.ReadDir(filepath.Join(w.path, partition))
 	w.do(err)
@@ -56,18 +56,18 @@ func (w *world) onDisk(partition string) (all storefmt.Markers) {
 }
 
 // stored returns the partition manifests in the store, by path, and the volume manifest.
-func (w *world) stored() (map[string]storefmt.Manifest, storefmt.VolumeManifest) {
+func (w *world) stored() (map[string]bucket.Manifest, bucket.VolumeManifest) {
 	w.t.Helper()
-	parts, root := map[string]storefmt.Manifest{}, storefmt.VolumeManifest{}
+	parts, root := map[string]bucket.Manifest{}, bucket.VolumeManifest{}
 	for _, key := range w.store.Keys() {
 		b, _ := w.store.Bytes(key)
 		switch name := filepath.Base(key); {
 		case strings.HasPrefix(name, "manifest-"):
-			m, err := storefmt.DecodeManifest[storefmt.Manifest](b)
+			m, err := bucket.DecodeManifest[bucket.Manifest](b)
 			w.do(err)
 			parts[m.Path] = m
 		case name == "manifest":
-			m, err := storefmt.DecodeManifest[storefmt.VolumeManifest](b)
+			m, err := bucket.DecodeManifest[bucket.VolumeManifest](b)
 			w.do(err)
 			root = m
 		}
@@ -237,7 +237,7 @@ func TestManifestsOfAnotherOwner(t *testing.T) {
 			return nil
 		})
 		for _, key := range w.store.Keys() {
-			if strings.HasSuffix(key, storefmt.OwnerFile) {
+			if strings.HasSuffix(key, bucket.OwnerFile) {
 				w.store.Corrupt(key, func(b []byte) []byte {
 					return []byte(strings.Replace(string(b), `"nonce":"`, `"nonce":"another`, 1))
 				})
@@ -262,16 +262,16 @@ func TestLogStartReachesTheStore(t *testing.T) {
 		defer w.manifests()()
 		w.after(3 * manifestPace)
 		const checkpoint = "0\n1\na 0 7\n"
-		w.write(storefmt.LogStartFile, []byte(checkpoint))
+		w.write(bucket.LogStartFile, []byte(checkpoint))
 		w.after(manifestPace)
-		if _, root := w.stored(); string(root.Files[storefmt.LogStartFile]) != checkpoint {
+		if _, root := w.stored(); string(root.Files[bucket.LogStartFile]) != checkpoint {
 			t.Errorf("after DeleteRecords the manifest has the files %q", root.Files)
 		}
 		w.deleteSegment("a-0", 0)
 		w.do(w.v.Namespace.Unlink(w.dir("a-0"), "00000000000000000000.index"))
 		w.after(manifestPace)
 		parts, root := w.stored()
-		if log := root.Logs["a-0"]; len(parts) != 0 || log.Start != perSegment || !strings.HasSuffix(string(log.Files[storefmt.TopicFile]), " x") {
+		if log := root.Logs["a-0"]; len(parts) != 0 || log.Start != perSegment || !strings.HasSuffix(string(log.Files[bucket.TopicFile]), " x") {
 			t.Errorf("after retention: %d partition manifests, and the logs %+v", len(parts), root.Logs)
 		}
 	})

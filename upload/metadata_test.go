@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
 )
 
 // An object's metadata is sufficient to rebuild the segment's marker and the partition state that
@@ -30,7 +30,7 @@ func TestMetadata(t *testing.T) {
 		w.after(time.Second)
 		rec, _ := w.partition("a-0").Segments()[0].File.Record()
 		for key, o := range w.puts.opts {
-			if !strings.HasSuffix(key, storefmt.LogSuffix) {
+			if !strings.HasSuffix(key, bucket.LogSuffix) {
 				continue
 			}
 			if got, err := remote.MarkerOf(o.Metadata); err != nil || got != rec {

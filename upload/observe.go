@@ -5,9 +5,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/silent"
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/upload/silent"
 )
 
 // firstObservation is the maximum time from startup to the first pass of an observer.
@@ -18,7 +18,7 @@ const firstObservation = time.Minute
 func (b *Background) observe(ctx context.Context, subject string, timeout time.Duration, pass func(context.Context) error) {
 	opt := b.opt.Housekeeping
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
-	for wait := min(opt.Interval, firstObservation); sleep.For(ctx, wait); wait = opt.Interval {
+	for wait := min(opt.Interval, firstObservation); clock.Sleep(ctx, wait); wait = opt.Interval {
 		if _, unreachable := b.opt.Unreachable(); unreachable || b.volume.Owner.Err() != nil {
 			continue
 		}

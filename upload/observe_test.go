@@ -14,11 +14,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/internal/volume/redundancy"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/upload/redundancy"
 )
 
 // replicaLog describes one replica of a log that has one record per batch.

@@ -6,11 +6,11 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // complete sets the required options that a test has left out. By default nothing is tiered, the store is
@@ -27,7 +27,7 @@ func complete(o Options) Options {
 	orElse(&o.PageCache, func() int64 { return 0 })
 
 	orElse(&o.Retention.For, func(string) Rule { return Rule{} })
-	orElse(&o.Retention.ForPartition, func(_ *segments.Partition, r Rule) (Rule, bool) { return r, true })
+	orElse(&o.Retention.ForPartition, func(_ *volume.Partition, r Rule) (Rule, bool) { return r, true })
 	orElse(&o.Retention.Risk, func(string) layout.Reason { return "" })
 
 	h := &o.Housekeeping

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // The durable steps and the store requests of an upload happen in order. The volume is owned and

@@ -7,10 +7,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/flow"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/upload/flow"
 )
 
 // These are the reasons for which a segment stays local, in addition to the reasons of tier and
@@ -48,7 +48,7 @@ func (u *uploader) finish(ctx context.Context, r result) {
 
 // applyResult updates the queue and the outage state after an upload has ended.
 func (u *uploader) applyResult(ctx context.Context, r result) {
-	var refused *segments.Refused
+	var refused *volume.Refused
 	switch {
 	case !r.staggeredUntil.IsZero():
 		u.mu.Lock()
@@ -62,12 +62,12 @@ func (u *uploader) applyResult(ctx context.Context, r result) {
 		u.mu.Lock()
 		defer u.mu.Unlock()
 		r.q.deferToClaim(r.a, r.claimed, time.Now())
-	case errors.As(r.err, &refused) && refused.Reason == segments.ReasonTooLarge:
-		u.rejected(r, segments.ReasonTooLarge)
+	case errors.As(r.err, &refused) && refused.Reason == volume.ReasonTooLarge:
+		u.rejected(r, volume.ReasonTooLarge)
 	case errors.As(r.err, &refused):
 		u.refused(r, refused.Reason)
 	case !r.store && (errors.Is(r.err, unix.ESTALE) || errors.Is(r.err, unix.ENOENT)):
-		u.refused(r, segments.ReasonGone)
+		u.refused(r, volume.ReasonGone)
 	default:
 		u.failed(r)
 	}
@@ -134,7 +134,7 @@ func (u *uploader) refused(r result, why layout.Reason) {
 // awaitsCheckpoint reports whether a segment is refused because its broker may still truncate or
 // repair it.
 func awaitsCheckpoint(why layout.Reason) bool {
-	return why == layout.RecoveryPoint || why == layout.HighWatermark || why == segments.ReasonBounds
+	return why == layout.RecoveryPoint || why == layout.HighWatermark || why == volume.ReasonBounds
 }
 
 // tooLargeBackoffMax is the maximum backoff for a segment that the store, or a proxy in front of
@@ -194,7 +194,7 @@ func (u *uploader) isFailing(q *partitionQueue) bool {
 }
 
 // makeUrgent gives a partition priority over the others for urgentTime.
-func (u *uploader) makeUrgent(p *segments.Partition) {
+func (u *uploader) makeUrgent(p *volume.Partition) {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -213,7 +213,7 @@ func (u *uploader) makeUrgent(p *segments.Partition) {
 }
 
 // reasonLocal returns why a sealed segment is not uploaded yet.
-func (u *uploader) reasonLocal(p *segments.Partition, s segments.Segment) layout.Reason {
+func (u *uploader) reasonLocal(p *volume.Partition, s volume.Segment) layout.Reason {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.uncommitted.includes(p, s) {
@@ -221,20 +221,20 @@ func (u *uploader) reasonLocal(p *segments.Partition, s segments.Segment) layout
 	}
 	q := u.queues[p]
 	if q == nil {
-		return segments.ReasonNotYet
+		return volume.ReasonNotYet
 	}
 	if r, ok := q.rejected[s.Start]; ok && r.appliesTo(s) {
 		return r.reason
 	}
 	switch {
 	case q.waiting == 0 || q.next.Start != s.Start:
-		return segments.ReasonNotYet
+		return volume.ReasonNotYet
 	case u.isFailing(q):
 		return ReasonFailing
 	case q.refused != "" && !q.isRunning(s):
 		return q.refused
 	}
-	return segments.ReasonNotYet
+	return volume.ReasonNotYet
 }
 
 // shouldStopWaiting reports whether a caller that has waited for the upload of s since the given time should
@@ -242,7 +242,7 @@ func (u *uploader) reasonLocal(p *segments.Partition, s segments.Segment) layout
 // or if s has been refused or uncommitted for the duration timeout. The failure of an earlier try
 // counts only after timeout, because its cause may be an outage that is over. Failures that may be bad
 // luck do not count.
-func (u *uploader) shouldStopWaiting(p *segments.Partition, s segments.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool) {
+func (u *uploader) shouldStopWaiting(p *volume.Partition, s volume.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool) {
 	if u.isUncommitted(p, s) {
 		// Iggy's checkpoints are too rare to wait for, but u.uncommitted may not show the last one yet.
 		return u.uncommittedReason(), p.InWAL(s) || time.Since(since) >= timeout

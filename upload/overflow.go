@@ -3,8 +3,8 @@ package upload
 import (
 	"context"
 
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/retention"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // relieve evicts until the disk usage is at most low percent. Compacted partitions that overflow
@@ -16,7 +16,7 @@ func (e *evictor) relieve(ctx context.Context, disk Disk, high, low int, pass *p
 	backlog, _ := e.b.unuploadedBytes()
 
 	table := e.b.volume.Table
-	freed := e.free(ctx, disk.over(low), pass, func(p *segments.Partition) bool { return !table.Overflows(p) })
+	freed := e.free(ctx, disk.over(low), pass, func(p *volume.Partition) bool { return !table.Overflows(p) })
 	if freed < disk.over(low) {
 		freed += e.free(ctx, disk.over(low)-freed, pass, table.Overflows)
 	}

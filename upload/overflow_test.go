@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
 )
 
 func anyOffset(uint64) bool { return true }
@@ -192,13 +192,13 @@ func TestCleanerWaitsForEvictions(t *testing.T) {
 		output, err := r.v.Namespace.Lookup(r.dir("t-0"), name)
 		r.do(err)
 		defer output.File.Release()
-		waits := func(f *segments.File) bool {
+		waits := func(f *volume.File) bool {
 			began := time.Now()
 			f.Pace(w.t.Context())
 			return time.Since(began) > 0
 		}
 		active := r.partition("t-0").Segments()[4].File
-		if !segments.Paced(output.File) || segments.Paced(active) || waits(output.File) {
+		if !volume.Paced(output.File) || volume.Paced(active) || waits(output.File) {
 			t.Error("the wrong writes are paced on a disk with free space")
 		}
 

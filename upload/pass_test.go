@@ -11,11 +11,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/tiertest"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // passes is a seeded volume with a Background whose loops do not run. The test runs their passes
@@ -24,9 +24,9 @@ type passes struct {
 	tb    testing.TB
 	root  int
 	store *sim.Store
-	v     *segments.Volume
+	v     *volume.Volume
 	b     *Background
-	watch *segments.Watch
+	watch *volume.Watch
 }
 
 // seeded opens a seeded volume with many remote segments, as its owner. Retention is by size and
@@ -40,7 +40,7 @@ func seeded(tb testing.TB, partitions, perPartition int) *passes {
 	w.root, err = unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)
 	tb.Cleanup(func() { _ = unix.Close(w.root) })
-	w.v, err = segments.Open(tb.Context(), segments.Options{Root: w.root, Store: bucket.Plain(w.store), Prefix: "p"})
+	w.v, err = volume.Open(tb.Context(), volume.Options{Root: w.root, Store: bucket.Plain(w.store), Prefix: "p"})
 	w.do(err)
 	tb.Cleanup(func() { _ = w.v.Close() })
 	w.do(w.v.Owner.Check(tb.Context()))
@@ -61,10 +61,10 @@ func (w *passes) do(err error) {
 
 // change lets the active segment of each of the first partitions become clean, as
 // an fsync does: one segment of each has changed.
-func (w *passes) change(files []*segments.File) {
+func (w *passes) change(files []*volume.File) {
 	w.tb.Helper()
 	for _, f := range files {
-		done, err := f.Mutate(w.tb.Context(), segments.Mutation{Kind: segments.Write})
+		done, err := f.Mutate(w.tb.Context(), volume.Mutation{Kind: volume.Write})
 		w.do(err)
 		done()
 		f.Synced()
@@ -72,15 +72,15 @@ func (w *passes) change(files []*segments.File) {
 }
 
 // actives returns the active segments of the first n partitions.
-func (w *passes) actives(n int) (files []*segments.File) {
+func (w *passes) actives(n int) (files []*volume.File) {
 	w.tb.Helper()
 	for _, p := range w.v.Table.Partitions()[:n] {
 		fd, err := unix.Openat(w.root, p.Path(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		w.do(err)
-		h, err := handle.At(fd, "")
+		h, err := linux.HandleAt(fd, "")
 		w.do(err)
 		segs := p.Segments()
-		e, err := w.v.Namespace.Lookup(segments.Dir{FD: fd, Handle: h}, segs[len(segs)-1].Name())
+		e, err := w.v.Namespace.Lookup(volume.Dir{FD: fd, Handle: h}, segs[len(segs)-1].Name())
 		w.do(err)
 		files = append(files, e.File)
 		w.tb.Cleanup(e.File.Release)
@@ -145,15 +145,15 @@ func TestPassFinishesWhatStopped(t *testing.T) {
 	s := p.Segments()[2]
 	inWay := p.Path() + "/" + s.Name()
 	w.do(unix.Mkdirat(w.root, inWay, 0o700))
-	if _, err := s.File.Mutate(t.Context(), segments.Mutation{Kind: segments.Truncate}); err == nil {
+	if _, err := s.File.Mutate(t.Context(), volume.Mutation{Kind: volume.Truncate}); err == nil {
 		t.Fatal("truncated")
 	}
 	w.do(unix.Unlinkat(w.root, inWay, unix.AT_REMOVEDIR))
-	if got := s.File.State(); got != segments.Rehydrating {
+	if got := s.File.State(); got != volume.Rehydrating {
 		t.Fatalf("it is %v", got)
 	}
 	w.pass(t.Context())
-	if got := s.File.State(); got != segments.Remote {
+	if got := s.File.State(); got != volume.Remote {
 		t.Errorf("it is %v after a pass", got)
 	}
 }

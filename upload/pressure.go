@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/retention"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // evictForSpace evicts the oldest segments of all partitions while the disk is too full. Partitions whose
@@ -57,21 +57,21 @@ func (e *evictor) evictMoving(ctx context.Context, pass *pass) {
 	}
 	disk, err := e.b.opt.Disk()
 	if err != nil || 2*bytes >= disk.Total-disk.Used {
-		e.free(ctx, bytes, pass, (*segments.Partition).Moving)
+		e.free(ctx, bytes, pass, (*volume.Partition).Moving)
 	}
 }
 
 // candidate is a segment that can be evicted after the older segments of its partition.
 type candidate struct {
-	p   *segments.Partition
-	s   segments.Segment
+	p   *volume.Partition
+	s   volume.Segment
 	age time.Time
 }
 
 // free evicts segments of the selected partitions, oldest first, until the given number of bytes is
 // freed. It returns how many it has freed.
-func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, selected func(*segments.Partition) bool) (freed int64) {
-	stuck := map[*segments.Partition]bool{}
+func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, selected func(*volume.Partition) bool) (freed int64) {
+	stuck := map[*volume.Partition]bool{}
 	for _, c := range e.candidates(selected) {
 		if freed >= bytes || ctx.Err() != nil || !e.b.mayAct() {
 			break
@@ -92,7 +92,7 @@ func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, selected fu
 
 // candidates lists the uploaded segments by age, and by offset within a partition. It marks a
 // partition as urgent if its next segment is not uploaded.
-func (e *evictor) candidates(selected func(*segments.Partition) bool) []candidate {
+func (e *evictor) candidates(selected func(*volume.Partition) bool) []candidate {
 	var out []candidate
 	now := time.Now()
 	for p := range e.partitions {
@@ -101,17 +101,17 @@ func (e *evictor) candidates(selected func(*segments.Partition) bool) []candidat
 		}
 		var after time.Time
 		for _, s := range p.NotRemote() {
-			if s.Active || s.State == segments.Quarantined {
+			if s.Active || s.State == volume.Quarantined {
 				break
 			}
 			if s.Empty {
 				continue
 			}
-			if s.State == segments.Local {
+			if s.State == volume.Local {
 				e.b.uploader.makeUrgent(p)
 				break
 			}
-			if s.State != segments.Uploaded {
+			if s.State != volume.Uploaded {
 				continue
 			}
 			age := lastRecord(s, now)

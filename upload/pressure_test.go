@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // Above the disk's high mark, segments are evicted down to the low mark and no further.

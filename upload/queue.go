@@ -5,33 +5,33 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // partitionQueue is the upload queue of one partition. It tracks the oldest segment to upload and
 // when that upload may be tried. The uploader's mu guards its fields.
 type partitionQueue struct {
-	p           *segments.Partition
-	path        string             // of p when the queue was created; it only breaks ties
-	waiting     int                // number of sealed segments to upload, including the running ones
-	next        segments.Segment   // the oldest of these segments; valid while waiting > 0
-	following   []segments.Segment // the first few segments after next; not empty while waiting > 1
-	size        int64              // of next, in bytes
-	small       bool               // next needs no slot of the uplink; the following ones count as alike
-	queuedSince time.Time          // the queue that has waited longest is served first
-	notBefore   time.Time          // no upload starts before this time
-	urgentUntil time.Time          // the queue has priority until this time
+	p           *volume.Partition
+	path        string           // of p when the queue was created; it only breaks ties
+	waiting     int              // number of sealed segments to upload, including the running ones
+	next        volume.Segment   // the oldest of these segments; valid while waiting > 0
+	following   []volume.Segment // the first few segments after next; not empty while waiting > 1
+	size        int64            // of next, in bytes
+	small       bool             // next needs no slot of the uplink; the following ones count as alike
+	queuedSince time.Time        // the queue that has waited longest is served first
+	notBefore   time.Time        // no upload starts before this time
+	urgentUntil time.Time        // the queue has priority until this time
 	// skipStaggerUntil is the time until which the queue's uploads ignore the stagger delay.
 	skipStaggerUntil time.Time
 
-	running      []*attempt     // in the order in which they started
-	preparing    *attempt       // the running attempt that is not being sent yet; may be nil
-	begun        int            // the number of attempts that have begun to send
-	windowClosed bool           // a segment after next has failed or was refused
-	leading      *segments.File // see uploader.leadingSegment
+	running      []*attempt   // in the order in which they started
+	preparing    *attempt     // the running attempt that is not being sent yet; may be nil
+	begun        int          // the number of attempts that have begun to send
+	windowClosed bool         // a segment after next has failed or was refused
+	leading      *volume.File // see uploader.leadingSegment
 
 	failures     int       // consecutive failures
 	failingSince time.Time // time of the first of these failures
@@ -52,18 +52,18 @@ type partitionQueue struct {
 // again when its content or its successor changes.
 type rejection struct {
 	postponed bool // also retried if unchanged, after all other segments of the queue
-	file      *segments.File
+	file      *volume.File
 	changes   int64
 	next      uint64
 	reason    layout.Reason
 
 	// The following fields are for a segment that is left to another volume.
-	until    time.Time          // when to try again; zero for other rejections
-	waits    int                // how often the queue has waited for that volume
-	verified *segments.Verified // kept for an adoption, without open descriptors; may be nil
+	until    time.Time        // when to try again; zero for other rejections
+	waits    int              // how often the queue has waited for that volume
+	verified *volume.Verified // kept for an adoption, without open descriptors; may be nil
 }
 
-func (r rejection) appliesTo(s segments.Segment) bool {
+func (r rejection) appliesTo(s volume.Segment) bool {
 	return r.file == s.File && r.changes == s.File.Changes() && r.next == s.Next
 }
 
@@ -84,7 +84,7 @@ func (q *partitionQueue) advance(r result, now time.Time) bool {
 	if q.waiting < 2 || len(q.following) < windowSize || q.rejected[q.following[0].Start].until.After(now) {
 		return false
 	}
-	i := slices.IndexFunc(q.following, func(s segments.Segment) bool { return s.File == r.a.s.File })
+	i := slices.IndexFunc(q.following, func(s volume.Segment) bool { return s.File == r.a.s.File })
 	if i < 0 && !q.isFirst(r.a) {
 		// A listing has overtaken the result. Another one would overtake the window's next results.
 		return true
@@ -107,7 +107,7 @@ func (q *partitionQueue) advance(r result, now time.Time) bool {
 // update rebuilds the queue from the partition's segments in the segment table. event means that
 // the segment table has changed since the last call. The caller must abort the returned attempts,
 // because their segments have changed or are gone.
-func (q *partitionQueue) update(segs []segments.Segment, now time.Time, event bool) (drop []*attempt) {
+func (q *partitionQueue) update(segs []volume.Segment, now time.Time, event bool) (drop []*attempt) {
 	waiting := q.toUpload(segs)
 	same := len(waiting) > 0 && q.waiting > 0 && waiting[0].File == q.next.File && waiting[0].Start == q.next.Start
 	q.waiting = len(waiting)
@@ -139,9 +139,9 @@ func (q *partitionQueue) update(segs []segments.Segment, now time.Time, event bo
 
 // toUpload lists the sealed segments without an object, oldest first, with postponed segments last.
 // It omits the other rejected segments.
-func (q *partitionQueue) toUpload(segs []segments.Segment) []segments.Segment {
-	var postponed []segments.Segment
-	out := make([]segments.Segment, 0, len(segs))
+func (q *partitionQueue) toUpload(segs []volume.Segment) []volume.Segment {
+	var postponed []volume.Segment
+	out := make([]volume.Segment, 0, len(segs))
 	kept := 0
 	for _, s := range segs {
 		if !needsUpload(s) {
@@ -162,17 +162,17 @@ func (q *partitionQueue) toUpload(segs []segments.Segment) []segments.Segment {
 	if kept < len(q.rejected) {
 		q.prune(segs)
 	}
-	slices.SortStableFunc(postponed, func(a, b segments.Segment) int {
+	slices.SortStableFunc(postponed, func(a, b volume.Segment) int {
 		return q.rejected[a.Start].until.Compare(q.rejected[b.Start].until)
 	})
 	return append(out, postponed...)
 }
 
 // prune forgets rejections of segments that are deleted or uploaded.
-func (q *partitionQueue) prune(segs []segments.Segment) {
+func (q *partitionQueue) prune(segs []volume.Segment) {
 	local := map[uint64]bool{}
 	for _, s := range segs {
-		local[s.Start] = !s.Active && s.State == segments.Local
+		local[s.Start] = !s.Active && s.State == volume.Local
 	}
 	for start := range q.rejected {
 		if !local[start] {
@@ -217,7 +217,7 @@ func (q *partitionQueue) fail(err error, began, now time.Time, most time.Duratio
 	q.refusedSince = time.Time{}
 }
 
-func (q *partitionQueue) reject(s segments.Segment, changes int64, why layout.Reason, postponed bool) {
+func (q *partitionQueue) reject(s volume.Segment, changes int64, why layout.Reason, postponed bool) {
 	if q.rejected == nil {
 		q.rejected = map[uint64]rejection{}
 	}
@@ -236,13 +236,13 @@ func (q *partitionQueue) deferToClaim(a *attempt, until, now time.Time) {
 	r := q.rejected[a.s.Start]
 	r.waits = waits + 1
 	r.verified = a.verified
-	r.until = now.Add(max(time.Second, sleep.Backoff(claimBackoff, until.Sub(now), waits)))
+	r.until = now.Add(max(time.Second, clock.Backoff(claimBackoff, until.Sub(now), waits)))
 	q.rejected[a.s.Start] = r
 }
 
 // takeVerified returns the verification result of a segment that was saved when another volume
 // claimed the segment first. It returns nil if there is none.
-func (q *partitionQueue) takeVerified(s segments.Segment) *segments.Verified {
+func (q *partitionQueue) takeVerified(s volume.Segment) *volume.Verified {
 	r := q.rejected[s.Start]
 	if r.verified == nil || !r.appliesTo(s) {
 		return nil
@@ -254,7 +254,7 @@ func (q *partitionQueue) takeVerified(s segments.Segment) *segments.Verified {
 }
 
 // takeInterrupted removes and returns the interrupted upload of a segment's file, or returns nil.
-func (q *partitionQueue) takeInterrupted(s segments.Segment) *attempt {
+func (q *partitionQueue) takeInterrupted(s volume.Segment) *attempt {
 	i := slices.IndexFunc(q.interrupted, func(a *attempt) bool { return a.s.File == s.File })
 	if i < 0 {
 		return nil
@@ -299,5 +299,5 @@ func verifyFailure(err error) layout.Reason {
 			return layout.Reason(known.Error())
 		}
 	}
-	return segments.ReasonUnverified
+	return volume.ReasonUnverified
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/base/diskpace"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // ReasonUnreadable is the reason why a segment stays remote after a permanent error from its object
@@ -28,7 +28,7 @@ var ErrNoTopic = errors.New("no topic matches")
 // RehydrateOptions are the options of a rehydration. See [Background.Rehydrate].
 type RehydrateOptions struct {
 	Topics func(topic string) bool // nil selects all topics
-	// Off ends tiering for these topics: see [segments.Partition.EndTiering]. If Topics is nil, it also
+	// Off ends tiering for these topics: see [volume.Partition.EndTiering]. If Topics is nil, it also
 	// applies to topics that are created later.
 	Off       bool
 	Bandwidth int64 // in bytes per second; 0 or Unlimited for no limit
@@ -116,7 +116,7 @@ func (b *Background) Rehydrate(ctx context.Context, o RehydrateOptions) (Rehydra
 
 // endTiering turns tiering off for the selected topics, and returns their partitions. Without a
 // selection it marks the volume first, so that no partition that is created meanwhile is missed.
-func (r *rehydration) endTiering() ([]*segments.Partition, error) {
+func (r *rehydration) endTiering() ([]*volume.Partition, error) {
 	if r.o.Topics == nil {
 		if err := backing.SetTieringOff(r.b.volume.Disk.State); err != nil {
 			return nil, fmt.Errorf("end tiering of the volume: %w", err)
@@ -127,7 +127,7 @@ func (r *rehydration) endTiering() ([]*segments.Partition, error) {
 		if err := p.EndTiering(); err != nil {
 			return nil, fmt.Errorf("end tiering of %s: %w", p.Path(), err)
 		}
-		if p.Reason() == segments.ReasonTieringOff { // excludes partitions that were never tiered
+		if p.Reason() == volume.ReasonTieringOff { // excludes partitions that were never tiered
 			r.result.Partitions++
 		}
 	}
@@ -138,21 +138,21 @@ func (r *rehydration) endTiering() ([]*segments.Partition, error) {
 
 // countUnavailable counts the segments that stay remote because they are missing, or because no valid
 // marker identifies their objects.
-func (r *rehydration) countUnavailable(parts []*segments.Partition) {
+func (r *rehydration) countUnavailable(parts []*volume.Partition) {
 	for _, m := range r.b.volume.Damage.Missing() {
 		if slices.Contains(parts, m.Partition) {
-			count(r.result.Stayed, segments.ReasonDamaged, m.Record.Size)
+			count(r.result.Stayed, volume.ReasonDamaged, m.Record.Size)
 		}
 	}
 
 	for _, p := range parts {
 		for _, s := range p.Segments() {
-			if s.State == segments.Quarantined {
-				r.stayed(storedSegment{s, p}, segments.ReasonQuarantine)
+			if s.State == volume.Quarantined {
+				r.stayed(storedSegment{s, p}, volume.ReasonQuarantine)
 			}
 		}
 		for range p.Holes() {
-			count(r.result.Stayed, segments.ReasonDamaged, 0)
+			count(r.result.Stayed, volume.ReasonDamaged, 0)
 		}
 	}
 }
@@ -185,16 +185,16 @@ func (r *rehydration) rehydrateAll(ctx context.Context, segs []storedSegment) er
 
 // partitions returns the partitions of the selected topics, except those that the broker is
 // deleting.
-func (r *rehydration) partitions() []*segments.Partition {
-	return slices.DeleteFunc(r.b.volume.Table.Partitions(), func(p *segments.Partition) bool {
+func (r *rehydration) partitions() []*volume.Partition {
+	return slices.DeleteFunc(r.b.volume.Table.Partitions(), func(p *volume.Partition) bool {
 		return p.Reason() == layout.Deleted || (r.o.Topics != nil && !r.o.Topics(p.Name().Topic))
 	})
 }
 
 // storedSegment is a segment that has an object in the store.
 type storedSegment struct {
-	segments.Segment
-	p *segments.Partition // nil for one of [segments.Table.RenamedSegments]
+	volume.Segment
+	p *volume.Partition // nil for one of [volume.Table.RenamedSegments]
 }
 
 func (s storedSegment) remote() bool { return !local(s.Segment) }
@@ -212,15 +212,15 @@ func (s storedSegment) gone() bool {
 		return false
 	}
 	segs := s.p.Segments()
-	return !slices.ContainsFunc(segs, func(now segments.Segment) bool { return now.Start == s.Start && now.File == s.File })
+	return !slices.ContainsFunc(segs, func(now volume.Segment) bool { return now.Start == s.Start && now.File == s.File })
 }
 
 // collect lists the segments that have an object, sorted by topic and age. If tiering ends for the whole
 // volume, the files that belong to no log follow.
-func (r *rehydration) collect(parts []*segments.Partition) (out []storedSegment) {
+func (r *rehydration) collect(parts []*volume.Partition) (out []storedSegment) {
 	for _, p := range parts {
 		for _, s := range p.Segments() {
-			if s.State != segments.Local && s.State != segments.Quarantined {
+			if s.State != volume.Local && s.State != volume.Quarantined {
 				out = append(out, storedSegment{s, p})
 			}
 		}

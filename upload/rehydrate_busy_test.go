@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // While a rehydration waits for the store, the broker appends, rolls, and reads every segment,
@@ -35,7 +35,7 @@ func TestRehydrateWhileBrokerRuns(t *testing.T) {
 			waiting, respond := context.WithCancel(w.t.Context())
 			defer respond()
 			w.store.SetHook(func(_ context.Context, op, key string) error {
-				if op == "get" && path.Ext(key) == storefmt.LogSuffix {
+				if op == "get" && path.Ext(key) == bucket.LogSuffix {
 					<-waiting.Done()
 				}
 				return nil

@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // rehydration is the state of one Rehydrate call.
@@ -88,7 +88,7 @@ func (r *rehydration) segment(ctx context.Context, s storedSegment) error {
 	}
 	err := r.b.volume.Transfers.ReleaseUpload(ctx, s.File)
 	if r.b.volume.Damage.Has(s.File) {
-		r.stayed(s, segments.ReasonDamaged)
+		r.stayed(s, volume.ReasonDamaged)
 		return nil
 	}
 	if err != nil && !s.gone() {
@@ -118,7 +118,7 @@ func (r *rehydration) count(a *Amount, s storedSegment) {
 }
 
 func (r *rehydration) stayed(s storedSegment, why layout.Reason) {
-	if why == "" || why == segments.ReasonGone {
+	if why == "" || why == volume.ReasonGone {
 		return
 	}
 	r.mu.Lock()
@@ -152,19 +152,19 @@ func (r *rehydration) fetch(ctx context.Context, s storedSegment) (layout.Reason
 		}
 		r.progress(-received)
 		received = 0
-		var refused *segments.Refused
+		var refused *volume.Refused
 		switch {
 		case ctx.Err() != nil:
 			return "", ctx.Err()
 		case errors.As(err, &refused):
 			return refused.Reason, nil
 		case s.gone():
-			return segments.ReasonGone, nil
+			return volume.ReasonGone, nil
 		case errors.Is(err, objstore.ErrNotFound):
-			return segments.ReasonLost, nil
+			return volume.ReasonLost, nil
 		case errors.Is(err, objstore.ErrArchived):
-			return segments.ReasonArchived, nil
-		case sys.NoSpace(err), errors.Is(err, objstore.ErrAuth), errors.Is(err, objstore.ErrConfig):
+			return volume.ReasonArchived, nil
+		case linux.NoSpace(err), errors.Is(err, objstore.ErrAuth), errors.Is(err, objstore.ErrConfig):
 			return "", fmt.Errorf("%s: %w", s, err)
 		case !objstore.Retryable(err):
 			r.b.opt.Log.Error("cannot rehydrate a segment", "segment", s.String(), "err", err)

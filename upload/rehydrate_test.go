@@ -16,10 +16,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // evicted sets up a volume whose sealed segments are all remote, with the background loops running.
@@ -49,7 +49,7 @@ func TestRehydrateOldestFirst(t *testing.T) {
 		var mu sync.Mutex
 		waves := map[int64][]string{} // by the second in which the downloads begin
 		w.store.SetHook(func(_ context.Context, op, key string) error {
-			if op == "get" && path.Ext(key) == storefmt.LogSuffix {
+			if op == "get" && path.Ext(key) == bucket.LogSuffix {
 				stem, _, _ := strings.Cut(path.Base(key), "-")
 				mu.Lock()
 				now := time.Now().Unix()
@@ -107,7 +107,7 @@ func TestRehydrateDuringEvictorPass(t *testing.T) {
 		var blocked atomic.Bool
 		resume := make(chan struct{})
 		w.store.SetHook(func(_ context.Context, op, key string) error {
-			if op == "head" && path.Ext(key) == storefmt.LogSuffix && blocked.CompareAndSwap(false, true) {
+			if op == "head" && path.Ext(key) == bucket.LogSuffix && blocked.CompareAndSwap(false, true) {
 				<-resume
 			}
 			return nil
@@ -155,7 +155,7 @@ func TestRehydrateOff(t *testing.T) {
 		w.do(os.Mkdir(filepath.Join(w.path, "a-1"), 0o755))
 		f := w.create("a-1", "00000000000000000000.log", nil)
 		defer f.close()
-		if why := w.partition("a-1").Reason(); why != segments.ReasonTieringOff {
+		if why := w.partition("a-1").Reason(); why != volume.ReasonTieringOff {
 			t.Errorf("a new partition: %q", why)
 		}
 		w.halt()
@@ -165,7 +165,7 @@ func TestRehydrateOff(t *testing.T) {
 		_, err = w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		w.want("a-0", "llll")
-		if why := w.partition("a-1").Reason(); why != segments.ReasonTieringOff {
+		if why := w.partition("a-1").Reason(); why != volume.ReasonTieringOff {
 			t.Errorf("after a restart: %q", why)
 		}
 	})
@@ -249,7 +249,7 @@ func TestRehydrateFailures(t *testing.T) {
 		r, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{})
 		w.do(err)
 		w.want("a-0", "urul")
-		if want := map[layout.Reason]Amount{segments.ReasonLost: {1, segmentSize}}; !maps.Equal(r.Stayed, want) {
+		if want := map[layout.Reason]Amount{volume.ReasonLost: {1, segmentSize}}; !maps.Equal(r.Stayed, want) {
 			t.Errorf("stayed %v", r.Stayed)
 		}
 		if _, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("none")}); !errors.Is(err, ErrNoTopic) {

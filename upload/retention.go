@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/retention"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // Retention configures which segments stay local.
@@ -20,7 +20,7 @@ type Retention struct {
 	// ForPartition adjusts the result of For for one partition. known is false
 	// while the broker's own settings of the topic are awaited. Only disk pressure and an explicit
 	// request then evict the partition's segments.
-	ForPartition func(p *segments.Partition, rule Rule) (adjusted Rule, known bool)
+	ForPartition func(p *volume.Partition, rule Rule) (adjusted Rule, known bool)
 	// When more than DiskHigh percent of the local disk is in use, the oldest segments of all
 	// topics are evicted until at most DiskLow percent is in use. A DiskHigh of 0 or above 99
 	// disables this.
@@ -50,7 +50,7 @@ type Rule struct {
 const ReasonTopicUnknown layout.Reason = "topic settings not known yet"
 
 // rule returns the local retention of a partition, and the reason for the segments that it keeps.
-func (b *Background) rule(p *segments.Partition) (rule Rule, keeps layout.Reason) {
+func (b *Background) rule(p *volume.Partition) (rule Rule, keeps layout.Reason) {
 	r := &b.opt.Retention
 	rule = r.For(p.Name().Topic)
 	known := true
@@ -70,7 +70,7 @@ func (b *Background) rule(p *segments.Partition) (rule Rule, keeps layout.Reason
 
 // unevictedReason returns why no segment of a partition is evicted, or "". It differs from
 // untieredReason for a compacted partition that is only uploaded.
-func (b *Background) unevictedReason(p *segments.Partition) layout.Reason {
+func (b *Background) unevictedReason(p *volume.Partition) layout.Reason {
 	return cmp.Or(b.untieredReason(p), p.ReasonLocal())
 }
 
@@ -92,15 +92,15 @@ const (
 
 // keptUntil returns when the rehydratedRetention of a segment ends. The time is in the distant past
 // if no operator has rehydrated the segment.
-func keptUntil(s segments.Segment) time.Time {
+func keptUntil(s volume.Segment) time.Time {
 	return s.File.RehydrationRequested().Add(rehydratedRetention)
 }
 
 // withoutRehydrated removes from segs the segments that retention must not evict yet because they
 // were recently rehydrated. until is when the first of them may be evicted, or zero if there are
 // none. The function modifies segs.
-func withoutRehydrated(segs []segments.Segment, now time.Time) (rest []segments.Segment, until time.Time) {
-	rest = slices.DeleteFunc(segs, func(s segments.Segment) bool {
+func withoutRehydrated(segs []volume.Segment, now time.Time) (rest []volume.Segment, until time.Time) {
+	rest = slices.DeleteFunc(segs, func(s volume.Segment) bool {
 		end := keptUntil(s)
 		if !now.Before(end) {
 			return false
@@ -113,7 +113,7 @@ func withoutRehydrated(segs []segments.Segment, now time.Time) (rest []segments.
 
 // surplus returns how many of a partition's oldest segments retention does not keep local, and when
 // the next segment expires by age (zero if never). share is the number of partitions of the topic.
-func (r Rule) surplus(segs []segments.Segment, share int, now time.Time) (n int, next time.Time) {
+func (r Rule) surplus(segs []volume.Segment, share int, now time.Time) (n int, next time.Time) {
 	total := int64(0)
 	if r.Size != Unlimited {
 		for _, s := range segs {
@@ -140,9 +140,9 @@ func (r Rule) surplus(segs []segments.Segment, share int, now time.Time) (n int,
 }
 
 // local reports whether a segment's bytes are in its local file.
-func local(s segments.Segment) bool { return s.State == segments.Local || s.State == segments.Uploaded }
+func local(s volume.Segment) bool { return s.State == volume.Local || s.State == volume.Uploaded }
 
-func localSize(s segments.Segment) int64 {
+func localSize(s volume.Segment) int64 {
 	if !local(s) {
 		return 0
 	}
@@ -155,7 +155,7 @@ func localSize(s segments.Segment) int64 {
 
 // lastRecord returns when a segment's last record was produced. That is the segment's largest
 // timestamp, or its modification time if it has no plausible timestamp.
-func lastRecord(s segments.Segment, now time.Time) time.Time {
+func lastRecord(s volume.Segment, now time.Time) time.Time {
 	if last, ok := retention.LastRecord(s.Record.MaxTimestamp, now); ok && s.CountsAsUploaded() {
 		return last
 	}
@@ -167,7 +167,7 @@ func lastRecord(s segments.Segment, now time.Time) time.Time {
 }
 
 // partitionCounts counts the partitions of each topic.
-func partitionCounts(v *segments.Volume) map[string]int {
+func partitionCounts(v *volume.Volume) map[string]int {
 	out := map[string]int{}
 	for _, p := range v.Table.Partitions() {
 		out[p.Name().Topic]++
@@ -183,7 +183,7 @@ type Disk struct{ Used, Total int64 }
 func (d Disk) over(percent int) int64 { return d.Used - d.Total/100*int64(percent) }
 
 func diskOf(fd int) (Disk, error) {
-	disk, err := sys.SpaceOf(fd)
+	disk, err := linux.SpaceOf(fd)
 	if err != nil {
 		return Disk{}, fmt.Errorf("statfs the backing directory: %w", err)
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
 )
 
 // A known loss stops every eviction of its topic. A suspected loss does so only while the disk

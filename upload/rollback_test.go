@@ -15,8 +15,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // snapshot copies the files of the backing directory. The returned function rolls the directory back

@@ -9,15 +9,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
 )
 
 // storedSidecars returns the sidecar files of the partition's only uploaded segment, as the store has them.
 func (w *world) storedSidecars(partition string) map[string][]byte {
 	w.t.Helper()
 	for _, key := range w.store.Keys() {
-		if strings.Contains(key, "/"+partition+"/") && strings.HasSuffix(key, storefmt.SidecarSuffix) {
+		if strings.Contains(key, "/"+partition+"/") && strings.HasSuffix(key, bucket.SidecarSuffix) {
 			b, _ := w.store.Bytes(key)
 			files, err := remote.ParseSidecar(b)
 			w.do(err)
@@ -55,7 +55,7 @@ func TestRequestsOfAnUpload(t *testing.T) {
 				t.Errorf("%s is %q, %v", suffix, b, there)
 			}
 		}
-		if len(got) != len(want)+1 || len(got[storefmt.IndexSuffix]) == 0 {
+		if len(got) != len(want)+1 || len(got[bucket.IndexSuffix]) == 0 {
 			t.Errorf("the store has %v", got)
 		}
 	})

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // announceFirst is the interval between the first two announcements to the other volumes of the
@@ -43,7 +43,7 @@ func (b *Background) announce(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			b.opt.Log.Debug("cannot list the other volumes of the sharing group; retrying", "err", err)
 		} else if shares {
-			wait = sleep.Backoff(announceFirst, membership.AnnounceInterval, announcements)
+			wait = clock.Backoff(announceFirst, membership.AnnounceInterval, announcements)
 			announcements++
 			if len(b.volume.Member.Others()) == 0 {
 				wait = min(wait, share.AloneInterval)
@@ -63,7 +63,7 @@ func (b *Background) announce(ctx context.Context) {
 // volume's partitions differ from the announced ones. It returns false if ctx has ended.
 func (b *Background) awaitAnnouncement(ctx context.Context, wait time.Duration, announced []string) bool {
 	for step := announceChanges; wait > step; step = announceFirst {
-		if !sleep.For(ctx, step) {
+		if !clock.Sleep(ctx, step) {
 			return false
 		}
 		if !slices.Equal(b.tieredPaths(), announced) {
@@ -71,7 +71,7 @@ func (b *Background) awaitAnnouncement(ctx context.Context, wait time.Duration, 
 		}
 		wait -= step
 	}
-	return sleep.For(ctx, wait)
+	return clock.Sleep(ctx, wait)
 }
 
 // tieredPaths returns the sorted paths of the partitions that the volume may upload.
@@ -94,7 +94,7 @@ func (q *partitionQueue) stagger(a *attempt, until time.Time) {
 
 // skipStagger lets the partition's segments that are already sealed be uploaded without a stagger
 // delay.
-func (u *uploader) skipStagger(p *segments.Partition) {
+func (u *uploader) skipStagger(p *volume.Partition) {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()

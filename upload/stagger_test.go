@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics"
 )
@@ -175,7 +175,7 @@ func TestStaggerFollowsPartitions(t *testing.T) {
 		longestStagger := func(w *world, partition string) (longest time.Duration) {
 			p := w.partition(partition)
 			for start := range uint64(100) {
-				longest = max(longest, w.v.Transfers.StaggerDelay(p, segments.Segment{Start: start}))
+				longest = max(longest, w.v.Transfers.StaggerDelay(p, volume.Segment{Start: start}))
 			}
 			return longest
 		}
@@ -215,7 +215,7 @@ func TestNoStaggerBelowAttachedEnd(t *testing.T) {
 		w.after(2 * announceChanges)
 		delays := map[bool]time.Duration{}
 		for start := range uint64(2 * end) {
-			delays[start < end] += w.v.Transfers.StaggerDelay(w.partition("a-0"), segments.Segment{Start: start})
+			delays[start < end] += w.v.Transfers.StaggerDelay(w.partition("a-0"), volume.Segment{Start: start})
 		}
 		if delays[true] != 0 || delays[false] == 0 {
 			t.Errorf("the delays total %v below the attached end, and %v from there on", delays[true], delays[false])

@@ -9,11 +9,11 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 const (
@@ -72,7 +72,7 @@ func (r *request) abandonStalled(t *target) bool {
 	}
 	wait := r.b.uploader.waitOf(t.p)
 	if !t.failingSince.IsZero() {
-		wait = uploadWait{why: segments.ReasonUnreachable, progressed: t.failingSince, timeout: stallTimeout}
+		wait = uploadWait{why: volume.ReasonUnreachable, progressed: t.failingSince, timeout: stallTimeout}
 	}
 	t.progressed = later(t.progressed, wait.progressed)
 	idle := time.Since(t.progressed)
@@ -80,7 +80,7 @@ func (r *request) abandonStalled(t *target) bool {
 	var err error
 	switch {
 	case lost:
-		wait.why = segments.ReasonLost
+		wait.why = volume.ReasonLost
 		err = fmt.Errorf("%s: the store acknowledges the upload and then does not have the object; "+
 			"check its lifecycle rules, and other programs that delete objects", segment)
 	case idle >= wait.timeout:
@@ -117,10 +117,10 @@ type uploadWait struct {
 }
 
 // waitOf describes the wait for the next upload of a partition.
-func (u *uploader) waitOf(p *segments.Partition) uploadWait {
+func (u *uploader) waitOf(p *volume.Partition) uploadWait {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	w := uploadWait{why: segments.ReasonNotYet, timeout: stallTimeout}
+	w := uploadWait{why: volume.ReasonNotYet, timeout: stallTimeout}
 	q := u.queues[p]
 	if q == nil || q.waiting == 0 {
 		return w
@@ -184,19 +184,19 @@ func later(a, b time.Time) time.Time {
 // for use.
 type losses struct {
 	mu sync.Mutex
-	of map[*segments.Partition]loss
+	of map[*volume.Partition]loss
 }
 
 type loss struct {
-	file           *segments.File
+	file           *volume.File
 	previous, last time.Time // of the last two losses
 }
 
-func (l *losses) add(p *segments.Partition, f *segments.File) {
+func (l *losses) add(p *volume.Partition, f *volume.File) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.of == nil {
-		l.of = map[*segments.Partition]loss{}
+		l.of = map[*volume.Partition]loss{}
 	}
 	next := loss{file: f, last: time.Now()}
 	if before := l.of[p]; before.file == f {
@@ -205,14 +205,14 @@ func (l *losses) add(p *segments.Partition, f *segments.File) {
 	l.of[p] = next
 }
 
-func (l *losses) forget(p *segments.Partition) {
+func (l *losses) forget(p *volume.Partition) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.of, p)
 }
 
 // repeatedSince reports whether one segment of the partition has lost two uploads since a time.
-func (l *losses) repeatedSince(p *segments.Partition, since time.Time) bool {
+func (l *losses) repeatedSince(p *volume.Partition, since time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !l.of[p].previous.Before(since)

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // evictAll is EvictNow with a limit on the fake clock. It also returns the reasons of the notices.
@@ -71,7 +71,7 @@ func TestEvictNowStoreLosesUploads(t *testing.T) {
 				r, _, err := w.evictAll(nil)
 				w.wantStalled(err, "a-0/00000000000000000000.log", "does not have the object")
 				w.want("b-0", "rrl")
-				if r.Stayed[segments.ReasonLost].Segments != 1 {
+				if r.Stayed[volume.ReasonLost].Segments != 1 {
 					t.Errorf("%+v", r)
 				}
 			})

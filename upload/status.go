@@ -6,18 +6,18 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Segment is one segment of a partition, with the reason why it may not be evicted.
 type Segment struct {
-	segments.Segment
-	Usage segments.Usage
+	volume.Segment
+	Usage volume.Usage
 	Why   layout.Reason // "" if the segment is evictable or already evicted
 }
 
@@ -77,7 +77,7 @@ func (b *Background) addFindings(s *status.Status) {
 }
 
 // Segments lists a partition's segments with the reasons why they stay local.
-func (b *Background) Segments(p *segments.Partition) []Segment {
+func (b *Background) Segments(p *volume.Partition) []Segment {
 	return b.explain(p, p.Segments(), &pass{v: b.volume})
 }
 
@@ -145,7 +145,7 @@ func (s *survey) finish() {
 	s.Encrypted.Bytes += keptBytes
 }
 
-func (s *survey) partition(p *segments.Partition) {
+func (s *survey) partition(p *volume.Partition) {
 	name := p.Name().Topic
 	t := s.topics[name]
 	if t == nil {
@@ -168,7 +168,7 @@ func (s *survey) partition(p *segments.Partition) {
 	includeOldest(t, explained)
 	for i, seg := range explained {
 		s.noteWaiting(explained, i)
-		if seg.State == segments.Quarantined {
+		if seg.State == volume.Quarantined {
 			s.Quarantined++
 			continue
 		}
@@ -223,7 +223,7 @@ func (s *survey) object(t *status.Topic, rec marker.Marker) {
 }
 
 // remote adds the remote segments of a partition of a topic.
-func (s *survey) remote(t *status.Topic, n segments.Tally) {
+func (s *survey) remote(t *status.Topic, n volume.Tally) {
 	if n.Segments == 0 {
 		return
 	}
@@ -245,20 +245,20 @@ func (s *survey) remote(t *status.Topic, n segments.Tally) {
 }
 
 // stateOf returns a segment's state as one of [status.States].
-func stateOf(s segments.Segment) string {
+func stateOf(s volume.Segment) string {
 	switch {
 	case s.Active && local(s):
 		return "active"
-	case s.State == segments.Local && !s.Empty:
+	case s.State == volume.Local && !s.Empty:
 		return "sealed"
-	case s.State == segments.Uploaded, s.Empty:
+	case s.State == volume.Uploaded, s.Empty:
 		return "uploaded"
 	}
 	return "remote"
 }
 
 // untieredReason returns why a partition is not tiered at all, or "" if it is tiered.
-func (b *Background) untieredReason(p *segments.Partition) layout.Reason {
+func (b *Background) untieredReason(p *volume.Partition) layout.Reason {
 	if why := p.Reason(); why != "" {
 		return why
 	}
@@ -270,7 +270,7 @@ func (b *Background) untieredReason(p *segments.Partition) layout.Reason {
 
 // explain annotates segments of a partition with the reason why each may not be evicted now. segs
 // may omit remote segments.
-func (b *Background) explain(p *segments.Partition, segs []segments.Segment, pass *pass) []Segment {
+func (b *Background) explain(p *volume.Partition, segs []volume.Segment, pass *pass) []Segment {
 	out := make([]Segment, len(segs))
 	untiered := b.unevictedReason(p)
 	prefix := true
@@ -280,20 +280,20 @@ func (b *Background) explain(p *segments.Partition, segs []segments.Segment, pas
 			out[i].Usage = use
 		}
 		switch {
-		case s.State == segments.Quarantined:
-			out[i].Why = segments.ReasonQuarantine
+		case s.State == volume.Quarantined:
+			out[i].Why = volume.ReasonQuarantine
 		case !local(s), s.Empty:
 			continue
 		case b.volume.Damage.Has(s.File):
-			out[i].Why = segments.ReasonDamaged
+			out[i].Why = volume.ReasonDamaged
 		case untiered != "":
 			out[i].Why = untiered
 		case s.Active:
-			out[i].Why = segments.ReasonActive
-		case s.State == segments.Local:
+			out[i].Why = volume.ReasonActive
+		case s.State == volume.Local:
 			out[i].Why = b.uploader.reasonLocal(p, s)
 		case !prefix:
-			out[i].Why = segments.ReasonFloor
+			out[i].Why = volume.ReasonFloor
 		default:
 			out[i].Why = cmp.Or(pass.blockedByCheckpoint(p, s), b.riskReason(p), archived(s), b.unreachableReason())
 		}
@@ -303,9 +303,9 @@ func (b *Background) explain(p *segments.Partition, segs []segments.Segment, pas
 }
 
 // archived returns ReasonArchived for a segment whose object is in an archive class, else "".
-func archived(s segments.Segment) layout.Reason {
+func archived(s volume.Segment) layout.Reason {
 	if s.File.Archived() {
-		return segments.ReasonArchived
+		return volume.ReasonArchived
 	}
 	return ""
 }
@@ -314,13 +314,13 @@ func archived(s segments.Segment) layout.Reason {
 // An eviction needs the store to confirm that it still has the object.
 func (b *Background) unreachableReason() layout.Reason {
 	if _, unreachable := b.opt.Unreachable(); unreachable || b.volume.StoreCheck.Err() != nil {
-		return segments.ReasonUnreachable
+		return volume.ReasonUnreachable
 	}
 	return ""
 }
 
 // reasons returns the reasons from explain by base offset.
-func (b *Background) reasons(p *segments.Partition) map[uint64]layout.Reason {
+func (b *Background) reasons(p *volume.Partition) map[uint64]layout.Reason {
 	out := map[uint64]layout.Reason{}
 	for _, s := range b.Segments(p) {
 		out[s.Start] = s.Why

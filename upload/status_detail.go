@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -23,14 +23,14 @@ type LocalRetention struct {
 
 // LocalRetentions returns, for each of a partition's segments, how long retention keeps it local. An entry is
 // nil if the segment is not local, or may not be evicted for another reason.
-func (b *Background) LocalRetentions(p *segments.Partition, all []Segment) []*LocalRetention {
+func (b *Background) LocalRetentions(p *volume.Partition, all []Segment) []*LocalRetention {
 	now := time.Now()
 	rule, keeps := b.rule(p)
 	limit := rule.limit(partitionCounts(b.volume)[p.Name().Topic])
 	out := make([]*LocalRetention, len(all))
 	var before time.Time // a segment is evicted only after its predecessors
 	for i, s := range all {
-		if s.Why != "" || s.State != segments.Uploaded {
+		if s.Why != "" || s.State != volume.Uploaded {
 			continue
 		}
 		stay := &LocalRetention{Size: limit, TopicUnknown: keeps == ReasonTopicUnknown}
@@ -113,7 +113,7 @@ func includeOldest(t *status.Topic, all []Segment) {
 
 	s := all[i]
 	first := time.UnixMicro(s.Record.FirstTimestamp)
-	if s.State != segments.Uploaded || s.Record.FirstTimestamp <= 0 {
+	if s.State != volume.Uploaded || s.Record.FirstTimestamp <= 0 {
 		first = cmp.Or(s.File.FirstRecordTime(s.Usage), s.Usage.Created) // a generic file has no timestamps
 	}
 	if t.OldestLocal.IsZero() || first.Before(t.OldestLocal) {

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -34,9 +34,9 @@ func (u unstoredSegment) addTo(s *status.Status, broker *layout.Broker) {
 }
 
 // include replaces u with s if s is an older segment that has not been uploaded.
-func (u *unstoredSegment) include(p *segments.Partition, s Segment) {
+func (u *unstoredSegment) include(p *volume.Partition, s Segment) {
 	isOlder := u.since.IsZero() || s.Usage.Created.Before(u.since)
-	if s.State != segments.Local || s.Usage.Size == 0 || !isOlder {
+	if s.State != volume.Local || s.Usage.Size == 0 || !isOlder {
 		return
 	}
 	*u = unstoredSegment{s.Usage.Created, p.Path(), s.Active}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // The age of data that is not in the store is the age of the oldest such segment, whether that

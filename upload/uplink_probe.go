@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/upload/flow"
 )
 
 // The uplink begins with one slot, and doubles the slots for as long as that raises the total rate.

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/flow"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/upload/flow"
 )
 
 // blank is a body whose content does not matter. Its reads share a disk if that is not nil.

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/flow"
-	"github.com/tierfs/tierfs/internal/base/stall"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/stall"
+	"github.com/tierfs/tierfs/upload/flow"
 )
 
 // A proxy may cut each request after a fixed time. The uplink takes a request that fails while it is

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
+	"github.com/tierfs/tierfs/internal/clock"
 )
 
 func TestStatusNamesTheTimeLimit(t *testing.T) {
@@ -37,7 +37,7 @@ func TestEvictNowOutlastsBadLuck(t *testing.T) {
 			var heads atomic.Int32
 			w.store.SetHook(func(ctx context.Context, op, _ string) error {
 				if op == "head" && heads.Add(1) <= c.slowHeads {
-					sleep.For(ctx, 6*time.Second)
+					clock.Sleep(ctx, 6*time.Second)
 				}
 				return ctx.Err()
 			})

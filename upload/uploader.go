@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 const (
@@ -48,7 +48,7 @@ type uploader struct {
 	watermarksFail atomic.Bool // the last read of the high watermarks has failed
 
 	mu          sync.Mutex // guards the fields below and the queues; never held across a call into tier
-	queues      map[*segments.Partition]*partitionQueue
+	queues      map[*volume.Partition]*partitionQueue
 	uncommitted uncommitted
 	running     int
 	backlog     int // segments to upload
@@ -71,7 +71,7 @@ func newUploader(b *Background) *uploader {
 	dispatch := newWakeup()
 	return &uploader{
 		b: b, wakeup: dispatch, link: newUplink(dispatch), retuned: newWakeup(), results: make(chan result),
-		limiter: newLimiter(b.opt.Bandwidth), queues: map[*segments.Partition]*partitionQueue{},
+		limiter: newLimiter(b.opt.Bandwidth), queues: map[*volume.Partition]*partitionQueue{},
 		uncommitted: uncommitted{},
 	}
 }
@@ -121,7 +121,7 @@ func (u *uploader) stop() {
 	}
 	u.mu.Lock()
 	queues := u.queues
-	u.queues = map[*segments.Partition]*partitionQueue{}
+	u.queues = map[*volume.Partition]*partitionQueue{}
 	u.mu.Unlock()
 	for _, q := range queues {
 		for _, a := range q.interrupted {
@@ -143,7 +143,7 @@ func (u *uploader) abort(a *attempt) {
 }
 
 // refreshAll refreshes partitions that have changed, and returns how many segments it has checked.
-func (u *uploader) refreshAll(ps []*segments.Partition) (scanned int) {
+func (u *uploader) refreshAll(ps []*volume.Partition) (scanned int) {
 	marks := u.watermarks()
 	for _, p := range ps {
 		scanned += u.refresh(p, true, marks)
@@ -154,8 +154,8 @@ func (u *uploader) refreshAll(ps []*segments.Partition) (scanned int) {
 // refresh updates the queue of a partition. event means that the partition has changed, in which
 // case refused segments are retried immediately. refresh returns the number of segments that it has
 // scanned.
-func (u *uploader) refresh(p *segments.Partition, event bool, marks watermarks) (scanned int) {
-	var segs []segments.Segment
+func (u *uploader) refresh(p *volume.Partition, event bool, marks watermarks) (scanned int) {
+	var segs []volume.Segment
 	if u.b.untieredReason(p) == "" {
 		segs = p.NotUploaded()
 	}
@@ -214,7 +214,7 @@ func (u *uploader) advance(r result) bool {
 
 // inspectNext notes whether s, the queue's next segment, is small, and postpones its upload until
 // its layout's quiet time is over.
-func (u *uploader) inspectNext(q *partitionQueue, s segments.Segment) {
+func (u *uploader) inspectNext(q *partitionQueue, s volume.Segment) {
 	use, err := s.File.Usage()
 	if err != nil {
 		return // the attempt will report the error
@@ -231,7 +231,7 @@ func (u *uploader) inspectNext(q *partitionQueue, s segments.Segment) {
 
 	now := time.Now()
 	if until.After(now) && !use.Modified.After(now) && !q.isRunning(s) {
-		q.refuse(segments.ReasonWriting, now, until)
+		q.refuse(volume.ReasonWriting, now, until)
 	}
 }
 

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // putBlocker blocks the PUTs of segments until the test releases them.

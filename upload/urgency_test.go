@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // The ownership check, and uploads that free a full disk, have priority over other uploads.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // A partition with a backlog sends a window of segments in parallel, and they finish in any order.
@@ -21,28 +21,28 @@ import (
 const windowSize = 8
 
 // startable returns the segment whose upload can start now, if there is one.
-func (q *partitionQueue) startable(now time.Time) (segments.Segment, bool) {
+func (q *partitionQueue) startable(now time.Time) (volume.Segment, bool) {
 	if q.waiting == 0 || q.windowFull() || q.preparing != nil || q.notBefore.After(now) {
-		return segments.Segment{}, false
+		return volume.Segment{}, false
 	}
 	if !q.isRunning(q.next) {
 		return q.next, true
 	}
 	if q.failures > 0 || q.windowClosed || q.next.File == q.leading {
-		return segments.Segment{}, false
+		return volume.Segment{}, false
 	}
 	for _, s := range q.following {
 		if !q.isRunning(s) {
 			return s, !q.rejected[s.Start].until.After(now)
 		}
 	}
-	return segments.Segment{}, false
+	return volume.Segment{}, false
 }
 
 // leadingSegment returns the segment that no other may overtake, or nil. That is the oldest one of an
 // Iggy partition with a backlog. After a purge, only its upload shows a recovery that the offsets have
 // restarted, and a later segment alone could seem to continue the purged log.
-func (u *uploader) leadingSegment(p *segments.Partition, notUploaded int) *segments.File {
+func (u *uploader) leadingSegment(p *volume.Partition, notUploaded int) *volume.File {
 	broker := u.b.volume.Table.Broker()
 	hasBacklog := notUploaded > 2 // the active segment counts too
 	if !hasBacklog || broker == nil || broker.Kind() != layout.Iggy {
@@ -61,7 +61,7 @@ func (q *partitionQueue) windowFull() bool {
 // busy reports whether any upload of the queue is running.
 func (q *partitionQueue) busy() bool { return len(q.running) > 0 }
 
-func (q *partitionQueue) isRunning(s segments.Segment) bool {
+func (q *partitionQueue) isRunning(s volume.Segment) bool {
 	return slices.ContainsFunc(q.running, func(a *attempt) bool { return a.s.File == s.File })
 }
 

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // steps counts tier's operations on the disk.
@@ -94,7 +94,7 @@ func (w *world) recordedPrefix(name string) string {
 	defer w.puts.mu.Unlock()
 	for key, o := range w.puts.opts {
 		if strings.HasSuffix(key, ".log") && short(key) == name {
-			return o.Metadata[storefmt.UploadedBelowKey]
+			return o.Metadata[bucket.UploadedBelowKey]
 		}
 	}
 	return ""

@@ -17,15 +17,15 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -47,12 +47,12 @@ type world struct {
 	root  int
 	store *sim.Store
 	puts  *recorder
-	v     *segments.Volume
+	v     *volume.Volume
 	b     *Background
 	logs  syncBuffer
 
 	opt   Options
-	tier  segments.Options
+	tier  volume.Options
 	stop  context.CancelFunc
 	ended chan struct{}
 	dirs  []int
@@ -65,7 +65,7 @@ func bubble(t *testing.T, test func(w *world)) {
 		time.Sleep(time.Until(segmenttest.Epoch.Add(time.Hour)))
 		w := &world{t: t, path: t.TempDir(), store: sim.New(sim.Options{})}
 		w.puts = &recorder{Store: w.store}
-		w.tier = segments.Options{Store: bucket.Plain(w.store), Prefix: "p", DeleteGrace: time.Hour, Log: bugtest.Fatal(nil)}
+		w.tier = volume.Options{Store: bucket.Plain(w.store), Prefix: "p", DeleteGrace: time.Hour, Log: bugtest.Fatal(nil)}
 		w.opt = Options{
 			Store:             bucket.Plain(w.puts),
 			Features:          func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
@@ -175,7 +175,7 @@ func (w *world) openVolume() {
 	w.root, err = unix.Open(w.path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)
 	w.tier.Root = w.root
-	w.v, err = segments.Open(w.t.Context(), w.tier)
+	w.v, err = volume.Open(w.t.Context(), w.tier)
 	w.do(err)
 }
 
@@ -233,17 +233,17 @@ func (w *world) after(d time.Duration) {
 	synctest.Wait()
 }
 
-func (w *world) dir(path string) segments.Dir {
+func (w *world) dir(path string) volume.Dir {
 	w.t.Helper()
 	fd, err := unix.Openat(w.root, path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)
 	w.dirs = append(w.dirs, fd)
-	h, err := handle.At(fd, "")
+	h, err := linux.HandleAt(fd, "")
 	w.do(err)
-	return segments.Dir{FD: fd, Handle: h}
+	return volume.Dir{FD: fd, Handle: h}
 }
 
-func (w *world) partition(path string) *segments.Partition {
+func (w *world) partition(path string) *volume.Partition {
 	w.t.Helper()
 	p, ok := w.v.Table.PartitionOf(path)
 	if !ok {
@@ -305,7 +305,7 @@ func (w *world) deleteSegment(dir string, start uint64) {
 type openFile struct {
 	w    *world
 	fd   int
-	file *segments.File
+	file *volume.File
 }
 
 func (f *openFile) write(off int64, b []byte) {
@@ -313,7 +313,7 @@ func (f *openFile) write(off int64, b []byte) {
 	if len(b) == 0 {
 		return
 	}
-	done, err := f.file.Mutate(f.w.t.Context(), segments.Mutation{Kind: segments.Write})
+	done, err := f.file.Mutate(f.w.t.Context(), volume.Mutation{Kind: volume.Write})
 	f.w.do(err)
 	_, err = unix.Pwrite(f.fd, b, off)
 	done()

@@ -21,39 +21,39 @@ import (
 // mentions has, by file, the commands that a message only names, as in "run `tierfs mount` again". They
 // need no arguments. "*" stands for all commands of a file.
 var mentions = map[string][]string{
-	"admin/client.go":                              {"mount"},
-	"cmd/tierfs/cmd_cat_schemas.go":                {"cat --include-removed"},
-	"cmd/tierfs/cmd_keys.go":                       {"keys add", "keys new", "keys remove"},
-	"cmd/tierfs/cmd_keys_rescue.go":                {"keys add", "keys rotate"},
-	"cmd/tierfs/cmd_take_ownership.go":             {"rehydrate --off"},
-	"cmd/tierfs/print_history.go":                  {"attach", "cat"},
-	"internal/mount/health/backup_excluded.go":     {"rehydrate --off"},
-	"config/encryption.go":                         {"keys new"},
-	"config/help.go":                               {"*"},
-	"internal/archive/bucketfs/partition.go":       {"cat"},
-	"internal/archive/catalog/transactions.go":     {"attach --rename"},
-	"internal/broker/kafkaconn/verify.go":          {"serve"},
-	"internal/format/attachplan/authenticate.go":   {"attach"},
-	"internal/format/attachplan/file.go":           {"attach --generate"},
-	"internal/format/backing/guard.go":             {"mount"},
-	"internal/format/backing/packed.go":            {"mount"},
-	"internal/format/backing/restore.go":           {"restore"},
-	"internal/mount/clusterview/publisher.go":      {"status --from"},
-	"internal/mount/control/check_offline.go":      {"mount"},
-	"internal/mount/daemon/backingdir.go":          {"mount"},
-	"internal/mount/daemon/recoverytest.go":        {"restore"},
-	"internal/mount/daemon/shutdown.go":            {"mount"},
-	"internal/mount/daemon/supervise.go":           {"mount"},
-	"internal/mount/health/broker.go":              {"restore --as"},
-	"internal/mount/health/cluster.go":             {"seed"},
-	"internal/mount/health/reasons.go":             {"rehydrate --off"},
-	"internal/mount/health/store.go":               {"probe"},
-	"internal/recovery/attachdir/listen.go":        {"attach"},
-	"internal/recovery/drill/drill.go":             {"gc --cluster"},
-	"internal/recovery/realign/lease.go":           {"realign --yes"},
-	"internal/store/keystore/identity.go":          {"keys new"},
-	"internal/volume/ownership/heartbeat_store.go": {"gc"},
-	"internal/volume/sweep/shared.go":              {"gc"},
+	"internal/admin/client.go":                            {"mount"},
+	"cmd/tierfs/cmd_cat_schemas.go":                       {"cat --include-removed"},
+	"cmd/tierfs/cmd_keys.go":                              {"keys add", "keys new", "keys remove"},
+	"cmd/tierfs/cmd_keys_rescue.go":                       {"keys add", "keys rotate"},
+	"cmd/tierfs/cmd_take_ownership.go":                    {"rehydrate --off"},
+	"cmd/tierfs/print_history.go":                         {"attach", "cat"},
+	"metrics/health/backup_excluded.go":                   {"rehydrate --off"},
+	"internal/config/encryption.go":                       {"keys new"},
+	"internal/config/help.go":                             {"*"},
+	"fs/bucketfs/partition.go":                            {"cat"},
+	"internal/catalog/transactions.go":                    {"attach --rename"},
+	"internal/broker/kafkaclient/verify.go":               {"serve"},
+	"internal/recovery/attach/attachplan/authenticate.go": {"attach"},
+	"internal/recovery/attach/attachplan/file.go":         {"attach --generate"},
+	"internal/backing/guard.go":                           {"mount"},
+	"internal/backing/packed.go":                          {"mount"},
+	"internal/backing/restore.go":                         {"restore"},
+	"internal/daemon/clusterview/publisher.go":            {"status --from"},
+	"internal/daemon/commands/check_offline.go":           {"mount"},
+	"internal/daemon/backingdir.go":                       {"mount"},
+	"internal/daemon/recoverytest.go":                     {"restore"},
+	"internal/daemon/shutdown.go":                         {"mount"},
+	"internal/daemon/supervise.go":                        {"mount"},
+	"metrics/health/broker.go":                            {"restore --as"},
+	"metrics/health/cluster.go":                           {"seed"},
+	"metrics/health/reasons.go":                           {"rehydrate --off"},
+	"metrics/health/store.go":                             {"probe"},
+	"internal/recovery/attach/attachdir/listen.go":        {"attach"},
+	"internal/recovery/check/drill/drill.go":              {"gc --cluster"},
+	"internal/recovery/realign/lease.go":                  {"realign --yes"},
+	"internal/keystore/identity.go":                       {"keys new"},
+	"internal/volume/ownership/heartbeat_store.go":        {"gc"},
+	"internal/volume/sweep/shared.go":                     {"gc"},
 }
 
 // Each command that a message of the product suggests is valid, and has the arguments that it requires.
@@ -227,7 +227,7 @@ func textOfCall(call *ast.CallExpr, operand func(ast.Expr) string) string {
 	}
 	args := call.Args
 	switch name := method.Sel.Name; {
-	case name == "From": // of text.Advice, like Brokers
+	case name == "From": // of human.Advice, like Brokers
 		return "--from STORE"
 	case name == "Brokers":
 		return "--bootstrap-server HOST:PORT"

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 )
 
 // alternative is one of the commands that bring data back from a store, and are easily confused.

@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/cli/mountctl"
-	"github.com/tierfs/tierfs/internal/mount/health"
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
+	"github.com/tierfs/tierfs/metrics/health"
 )
 
 // mountArgument returns args[0], or the mount point of the only tierfs mount if args is empty. In
@@ -25,7 +25,7 @@ func (p *program) mountArgument(args []string) (string, error) {
 	}
 	point, err := p.onlyMount()
 	if err != nil {
-		return "", exitcode.Usage(err)
+		return "", human.Usage(err)
 	}
 	fmt.Fprintf(p.stderr, "using the mount %s\n", point)
 	return point, nil
@@ -34,13 +34,13 @@ func (p *program) mountArgument(args []string) (string, error) {
 // onlyMount returns the mount point of the only tierfs mount. It prints nothing.
 func (p *program) onlyMount() (string, error) {
 	if p.mountTable == nil {
-		return mountctl.Only(nil)
+		return ctl.Only(nil)
 	}
 	table, err := p.mountTable()
 	if err != nil {
 		return "", err
 	}
-	return mountctl.Only(table)
+	return ctl.Only(table)
 }
 
 // completeMounts offers the tierfs mount points to a shell that completes a command's argument.
@@ -49,7 +49,7 @@ func completeMounts(_ *cobra.Command, args []string, _ string) ([]cobra.Completi
 	if err != nil || len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveDefault
 	}
-	return mountctl.Points(table), cobra.ShellCompDirectiveDefault
+	return ctl.Points(table), cobra.ShellCompDirectiveDefault
 }
 
 // onMountPath returns a command whose optional argument is a path in a mount; see mountArgument.
@@ -82,9 +82,9 @@ func (p *program) adviseFor(ctx context.Context, client *admin.Client) {
 func (p *program) onMountPoint(use, short string, f func(ctx context.Context, c *admin.Client) error) *cobra.Command {
 	var cmd *cobra.Command
 	cmd = p.onMountPath(use, short, func(ctx context.Context, point string) error {
-		client, err := mountctl.Connect(p.runDir, point)
+		client, err := ctl.Connect(p.runDir, point)
 		switch {
-		case errors.Is(err, mountctl.ErrInsideMount) && cmd.Flags().Lookup("topic") != nil:
+		case errors.Is(err, ctl.ErrInsideMount) && cmd.Flags().Lookup("topic") != nil:
 			return fmt.Errorf("%w, and select a topic with --topic", err)
 		case err != nil:
 			return err

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 )
 
 func TestOmittedMountPoint(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/config"
 )
 
 // notInChart are the settings that the chart's values must not have, apart from secrets: the chart

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
 func newBackupWorld(t *testing.T, segments int) *world {

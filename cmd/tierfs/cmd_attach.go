@@ -11,11 +11,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
-	"github.com/tierfs/tierfs/internal/cli/storectl"
-	"github.com/tierfs/tierfs/internal/cli/timeflag"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 const attachHelp = `Attach creates topics in a running Kafka cluster from the data in a store, with their offsets,
@@ -54,7 +54,7 @@ const attachExample = `  # Show what would be attached
 
 // attachRequest has the arguments and flags of `tierfs attach`.
 type attachRequest struct {
-	storectl.Attach
+	ctl.Attach
 	p        *program
 	settings *settingFlags
 
@@ -86,7 +86,7 @@ func attachCommand(p *program) *cobra.Command {
 		r.RunDir = p.runDir
 		r.SettingsOf = r.settingsOf
 		if err := r.parse(cmd.Flags()); err != nil {
-			return exitcode.Usage(err)
+			return human.Usage(err)
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			err := r.attach(ctx)
@@ -132,11 +132,11 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 	if err := r.checkUsage(f); err != nil {
 		return err
 	}
-	r.TopicIDs, _, err = kafkaconf.ReadTopics(r.topicIDs)
+	r.TopicIDs, _, err = kafka.ReadTopics(r.topicIDs)
 	if err != nil {
 		return err
 	}
-	r.NamedIDs = kafkaconf.NamedTopics(r.topicIDs)
+	r.NamedIDs = kafka.NamedTopics(r.topicIDs)
 	r.Rename, err = pairs("--rename", "OLD=NEW", r.renames)
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 		return err
 	}
 	if f.Changed("until") {
-		r.Until, err = timeflag.Parse(r.UntilText, time.Now(), time.UTC)
+		r.Until, err = config.ParseTime(r.UntilText, time.Now(), time.UTC)
 		if err != nil {
 			return fmt.Errorf("--until: %w", err)
 		}

@@ -11,11 +11,10 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // textOutput returns where text goes: to standard error if standard output has JSON.
@@ -156,7 +155,7 @@ func (r *attachRequest) printAttached(report *attach.Report) error {
 		printAttachedSummary(w, report, groups)
 	}
 	if len(report.Failed) > 0 && r.execute {
-		fmt.Fprintf(w, "to give up the topics that do not exist, run on each broker: tierfs attach --plan %s --discard MOUNTPOINT\n", text.ShellQuote(r.planFile))
+		fmt.Fprintf(w, "to give up the topics that do not exist, run on each broker: tierfs attach --plan %s --discard MOUNTPOINT\n", human.ShellQuote(r.planFile))
 	}
 	if r.asJSON {
 		err = errors.Join(err, printJSON(r.p.stdout, report))
@@ -192,7 +191,7 @@ func printAlreadyAttached(w io.Writer, topics int) {
 }
 
 func printPrepareCommand(w io.Writer, r *attachRequest, plan *attachplan.Plan) {
-	fmt.Fprintf(w, "next, on %s: tierfs attach --plan %s MOUNTPOINT\n", brokerList(plan.Nodes()), text.ShellQuote(cmp.Or(r.planFile, "FILE")))
+	fmt.Fprintf(w, "next, on %s: tierfs attach --plan %s MOUNTPOINT\n", brokerList(plan.Nodes()), human.ShellQuote(cmp.Or(r.planFile, "FILE")))
 }
 
 func brokerList(nodes []int32) string {
@@ -214,9 +213,9 @@ func (r *attachRequest) printPrepared(plan *attachplan.Plan, mounts []attach.Mou
 		fmt.Fprintf(w, "%s: prepared %s for broker %d\n", m.Mountpoint, quantity(len(m.Partitions), "partition"), m.Node)
 		others = slices.DeleteFunc(others, func(node int32) bool { return node == m.Node })
 	}
-	next := "tierfs attach --plan " + text.ShellQuote(r.planFile) + " --execute"
+	next := "tierfs attach --plan " + human.ShellQuote(r.planFile) + " --execute"
 	if file := plan.Target.CommandConfig; file != "" {
-		next += " --command-config " + text.ShellQuote(file)
+		next += " --command-config " + human.ShellQuote(file)
 	}
 	var stores []string
 	for _, m := range mounts {
@@ -225,7 +224,7 @@ func (r *attachRequest) printPrepared(plan *attachplan.Plan, mounts []attach.Mou
 	stores = slices.Compact(slices.Sorted(slices.Values(stores)))
 	if !slices.Equal(stores, []string{plan.Source.Store}) {
 		for _, url := range stores {
-			next += " --target-store " + text.ShellQuote(url)
+			next += " --target-store " + human.ShellQuote(url)
 		}
 	}
 	if unopened {

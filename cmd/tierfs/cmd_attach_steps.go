@@ -9,12 +9,11 @@ import (
 
 	"github.com/schollz/progressbar/v3"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // attach runs the form of the command that the flags select.
@@ -24,9 +23,9 @@ func (r *attachRequest) attach(ctx context.Context) error {
 	}
 	plan, err := attach.ReadPlan(r.planFile)
 	if err != nil {
-		return exitcode.Usage(err)
+		return human.Usage(err)
 	}
-	r.p.advice = text.Advice{
+	r.p.advice = human.Advice{
 		Store: plan.Source.Store, StoreFlags: r.settings.storeFlags(), Plan: r.planFile,
 		BootstrapServers: cmp.Or(r.BootstrapServers, plan.Target.BootstrapServers),
 		CommandConfig:    cmp.Or(r.CommandConfig, plan.Target.CommandConfig),

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 func TestAttachUsage(t *testing.T) {

@@ -11,11 +11,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/cli/bench"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/cmd/tierfs/bench"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 const benchLong = `Bench measures how fast tierfs reads evicted data from a store. It uploads Kafka segments of a
@@ -57,14 +56,14 @@ func benchCommand(p *program) *cobra.Command {
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if len(args) > 0 && (cmd.Flags().Changed("store") || cmd.Flags().Changed("from")) {
-			return exitcode.Usage(errors.New("both STORE and a flag (--store or --from) name a store; remove one of them"))
+			return human.Usage(errors.New("both STORE and a flag (--store or --from) name a store; remove one of them"))
 		}
 		bytes, err := config.ParseBytes(*amount)
 		if err == nil && lacksUnit(*amount) {
 			err = errors.New("has no unit")
 		}
 		if err != nil {
-			return exitcode.Usage(fmt.Errorf("--size %q %w; write it like 512MiB", *amount, err))
+			return human.Usage(fmt.Errorf("--size %q %w; write it like 512MiB", *amount, err))
 		}
 		o.Size = int64(bytes)
 		o.Dir = cmp.Or(o.Dir, os.Getenv("TMPDIR"), "/var/tmp")
@@ -74,7 +73,7 @@ func benchCommand(p *program) *cobra.Command {
 		}
 		plan, err := bench.NewPlan(o, storeconn.URL)
 		if errors.Is(err, bench.ErrOptions) {
-			return exitcode.Usage(err)
+			return human.Usage(err)
 		} else if err != nil {
 			return err
 		}

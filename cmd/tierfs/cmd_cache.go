@@ -10,13 +10,11 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/archive/topicfilter"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/cli/mountctl"
-	"github.com/tierfs/tierfs/internal/cli/timeflag"
-	"github.com/tierfs/tierfs/internal/mount/control"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/commands"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 func cacheCommand(p *program) *cobra.Command {
@@ -32,7 +30,7 @@ func cacheCommand(p *program) *cobra.Command {
   tierfs cache warm --since 6h --topic orders /var/lib/kafka`,
 		Args: rejectUnknownCommand,
 		RunE: func(*cobra.Command, []string) error {
-			return exitcode.Usage(errors.New("no command given; use `tierfs cache drop` or `tierfs cache warm`"))
+			return human.Usage(errors.New("no command given; use `tierfs cache drop` or `tierfs cache warm`"))
 		},
 	}
 	cmd.AddCommand(cacheDropCommand(p), cacheWarmCommand(p))
@@ -82,15 +80,15 @@ func (p *program) pathsOrOnlyMount(paths []string) ([]string, error) {
 }
 
 func (p *program) dropCache(ctx context.Context, paths []string, asJSON bool) error {
-	targets, err := control.CacheTargets(p.runDir, paths)
+	targets, err := commands.CacheTargets(p.runDir, paths)
 	if err != nil {
 		return err
 	}
 	bar := p.progress("dropping segments", progressbar.OptionShowBytes(false))
-	d, err := acrossTakeovers(p, bar, func() (control.Dropped, error) {
-		return control.DropCache(ctx, targets, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
+	d, err := acrossTakeovers(p, bar, func() (commands.Dropped, error) {
+		return commands.DropCache(ctx, targets, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
 	})
-	if err = errors.Join(err, bar.Exit()); err != nil && d == (control.Dropped{}) {
+	if err = errors.Join(err, bar.Exit()); err != nil && d == (commands.Dropped{}) {
 		return err
 	}
 	if asJSON {
@@ -114,7 +112,7 @@ func (p *program) dropCache(ctx context.Context, paths []string, asJSON bool) er
 func cacheWarmCommand(p *program) *cobra.Command {
 	var asJSON bool
 	var since string
-	var topics topicfilter.Filter
+	var topics config.TopicFilter
 	cmd := &cobra.Command{
 		Use:   "warm [PATH...]",
 		Short: "Load evicted data into the chunk cache, to prepare a replay",
@@ -132,12 +130,12 @@ command again to continue.`,
   tierfs cache warm --since 2026-03-01 /var/lib/kafka/orders-0`,
 		RunE: func(cmd *cobra.Command, paths []string) (err error) {
 			if len(paths)+len(topics) == 0 {
-				return exitcode.Usage(errors.New("no path given; name a mount point, a partition directory or a segment, or use --topic"))
+				return human.Usage(errors.New("no path given; name a mount point, a partition directory or a segment, or use --topic"))
 			}
 			var from time.Time
 			if cmd.Flags().Changed("since") {
-				if from, err = timeflag.Parse(since, time.Now(), time.Local); err != nil {
-					return exitcode.Usage(fmt.Errorf("--since: %w", err))
+				if from, err = config.ParseTime(since, time.Now(), time.Local); err != nil {
+					return human.Usage(fmt.Errorf("--since: %w", err))
 				}
 			}
 			paths, err = p.pathsOrOnlyMount(paths)
@@ -155,15 +153,15 @@ command again to continue.`,
 	return cmd
 }
 
-func (p *program) warmCache(ctx context.Context, paths []string, since time.Time, topics topicfilter.Filter, asJSON bool) error {
-	targets, err := control.CacheTargets(p.runDir, paths)
+func (p *program) warmCache(ctx context.Context, paths []string, since time.Time, topics config.TopicFilter, asJSON bool) error {
+	targets, err := commands.CacheTargets(p.runDir, paths)
 	if err != nil {
 		return err
 	}
 	what := admin.CacheRequest{Since: since, Topic: topics.Encode()}
 	bar := p.progress("warming")
 	r, err := acrossTakeovers(p, bar, func() (admin.WarmResult, error) {
-		return control.WarmCaches(ctx, targets, what, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
+		return commands.WarmCaches(ctx, targets, what, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
 	})
 	err = errors.Join(err, bar.Exit())
 	if err == nil { // only now have the daemons read all directories
@@ -171,7 +169,7 @@ func (p *program) warmCache(ctx context.Context, paths []string, since time.Time
 		for _, t := range targets {
 			mounts = append(mounts, t.Client)
 		}
-		err = mountctl.CheckTopics(ctx, topics, p.warn, mounts...)
+		err = ctl.CheckTopics(ctx, topics, p.warn, mounts...)
 	}
 	if err != nil && r == (admin.WarmResult{}) {
 		return err

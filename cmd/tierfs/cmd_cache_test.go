@@ -16,10 +16,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/mount/control"
-	"github.com/tierfs/tierfs/mountinfo"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/daemon/commands"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 )
 
 // decoded runs a command with --json, which must exit with the given status.
@@ -53,7 +53,7 @@ func TestCacheDropAndWarm(t *testing.T) {
 	defer open.Close()
 	w.readBack()
 	for path, want := range map[string]int{w.backingDir: 3, filepath.Dir(first): 3, first: 1} {
-		d, _ := decoded[control.Dropped](w, 0, "cache", "drop", path, first)
+		d, _ := decoded[commands.Dropped](w, 0, "cache", "drop", path, first)
 		if d.ChunkCacheBytes != int64(want*each) || d.PageCacheBytes < d.ChunkCacheBytes || d.RemoteSegments != int64(want) {
 			t.Errorf("drop %s: %+v", path, d)
 		}

@@ -15,17 +15,15 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/records"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
-	"github.com/tierfs/tierfs/internal/cli/timeflag"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/mount/settings"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/cat"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 const catHelp = `Cat prints the records of topics as JSON lines, with the fields topic, partition, offset,
@@ -58,7 +56,7 @@ const catExample = `  # The last six hours of a topic
 
 // catRequest holds the arguments of `tierfs cat`.
 type catRequest struct {
-	records.Options
+	cat.Options
 	partition                                 int32
 	offset, endOffset                         int64
 	since, until, format, isolation, maxBatch string
@@ -68,7 +66,7 @@ type catRequest struct {
 
 	atText string
 	at     time.Time
-	past   map[string]*records.Past // by topic; nil without --at
+	past   map[string]*cat.Past // by topic; nil without --at
 }
 
 func catCommand(p *program) *cobra.Command {
@@ -83,7 +81,7 @@ func catCommand(p *program) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		r.topics = args
 		if err := r.parse(cmd.Flags(), p.environ); err != nil {
-			return exitcode.Usage(err)
+			return human.Usage(err)
 		}
 		if r.formats.registry != nil {
 			defer r.formats.registry.Close()
@@ -91,7 +89,7 @@ func catCommand(p *program) *cobra.Command {
 		if time.Until(r.Since) > time.Minute { // no error, because a record's timestamp can be in the future
 			p.warn("--since " + human.Time(r.Since) + " is in the future; check the time zone")
 		}
-		for _, name := range kafkaconf.NamedTopics(r.topicIDs) {
+		for _, name := range kafka.NamedTopics(r.topicIDs) {
 			if !r.reads(name) {
 				p.warn(fmt.Sprintf("--topic-id has no effect for %s, which is not among the topics", name))
 			}
@@ -123,7 +121,7 @@ func (r *catRequest) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&r.Cluster, "cluster", "", "the `ID` of the cluster, if several have the topic")
 	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "choose among topics of the same name with `TOPIC=ID`, or with @FILE for the saved output of kafka-topics.sh --describe")
 	f.StringVar(&r.Volume, "volume", "", "read the topic from the volume with this `NAME`: an Iggy server, or a clone")
-	f.StringVar(&r.maxBatch, "max-batch-size", human.Size(records.DefaultMaxBatchSize), "refuse a Kafka batch that is larger than `SIZE`, compressed or decompressed")
+	f.StringVar(&r.maxBatch, "max-batch-size", human.Size(cat.DefaultMaxBatchSize), "refuse a Kafka batch that is larger than `SIZE`, compressed or decompressed")
 	r.formats.addFlags(f)
 	setChoices(f, "format", "json", "raw")
 	setChoices(f, "isolation", "read_committed", "read_uncommitted")
@@ -180,12 +178,12 @@ func (r *catRequest) parseTopics() (err error) {
 			return fmt.Errorf("the topic %s is named twice", name)
 		}
 	}
-	r.ids, _, err = kafkaconf.ReadTopics(r.topicIDs)
+	r.ids, _, err = kafka.ReadTopics(r.topicIDs)
 	if err != nil {
 		return err
 	}
 	// A file must have every topic. Otherwise one id that has an effect is enough.
-	named := kafkaconf.NamedTopics(r.topicIDs)
+	named := kafka.NamedTopics(r.topicIDs)
 	readsNoneNamed := len(named) > 0 && !slices.ContainsFunc(named, r.reads)
 	needsAll := len(named) < len(r.topicIDs) || readsNoneNamed
 	for _, name := range r.topics {
@@ -205,13 +203,13 @@ func (r *catRequest) reads(topic string) bool {
 func (r *catRequest) parseTimes(f *pflag.FlagSet) (err error) {
 	now := time.Now()
 	if f.Changed("since") {
-		r.Since, err = timeflag.Parse(r.since, now, time.UTC)
+		r.Since, err = config.ParseTime(r.since, now, time.UTC)
 		if err != nil {
 			return fmt.Errorf("--since: %w", err)
 		}
 	}
 	if f.Changed("until") {
-		r.Until, err = timeflag.Parse(r.until, now, time.UTC)
+		r.Until, err = config.ParseTime(r.until, now, time.UTC)
 		if err != nil {
 			return fmt.Errorf("--until: %w", err)
 		}
@@ -230,7 +228,7 @@ func (p *program) cat(ctx context.Context, r *catRequest, location string) error
 	switch {
 	case errors.Is(err, catalog.ErrNoVolumes):
 		return catalog.NoVolumesError(location, r.Prefix)
-	case errors.Is(err, records.ErrSchemasUnavailable):
+	case errors.Is(err, cat.ErrSchemasUnavailable):
 		return err
 	case err != nil && !errors.Is(err, unix.EPIPE):
 		return fmt.Errorf("%s: %w", location, err)
@@ -241,7 +239,7 @@ func (p *program) cat(ctx context.Context, r *catRequest, location string) error
 }
 
 // selectTopics finds all topics in the store as it is now. complete is the result of [program.returnToPoint].
-func (p *program) selectTopics(ctx context.Context, r *catRequest) (topics []*records.Selection, complete bool, err error) {
+func (p *program) selectTopics(ctx context.Context, r *catRequest) (topics []*cat.Selection, complete bool, err error) {
 	names := slices.Clone(r.topics)
 	if needsSchemas(r.Options) && r.formats.registry == nil {
 		names = append(names, r.formats.topic)
@@ -263,7 +261,7 @@ func (p *program) selectTopics(ctx context.Context, r *catRequest) (topics []*re
 		o.Topic = name
 		o.TopicID = r.ids[name]
 		o.Past = r.past[name]
-		s, report, err := records.Select(ctx, c, o)
+		s, report, err := cat.Select(ctx, c, o)
 		if err != nil {
 			p.printCatProblems(report)
 			return nil, false, err
@@ -277,7 +275,7 @@ func (p *program) selectTopics(ctx context.Context, r *catRequest) (topics []*re
 const backupPoll = 3 * time.Second
 
 // awaitTopics is selectTopics, but waits for the backup of the records before --until.
-func (p *program) awaitTopics(ctx context.Context, r *catRequest) (topics []*records.Selection, complete bool, err error) {
+func (p *program) awaitTopics(ctx context.Context, r *catRequest) (topics []*cat.Selection, complete bool, err error) {
 	for reported := 0; ; {
 		topics, complete, err = p.selectTopics(ctx, r)
 		if err != nil {
@@ -300,7 +298,7 @@ func (p *program) awaitTopics(ctx context.Context, r *catRequest) (topics []*rec
 			fmt.Fprintf(p.stderr, "waiting until the backup of %s has reached --until\n", human.Quantity(int64(pending), "partition"))
 			reported = pending
 		}
-		if !sleep.For(ctx, backupPoll) {
+		if !clock.Sleep(ctx, backupPoll) {
 			return nil, false, ctx.Err()
 		}
 	}
@@ -338,7 +336,7 @@ func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, 
 }
 
 // printCatEnds says where the store's records end.
-func (p *program) printCatEnds(topic string, r *records.Report) {
+func (p *program) printCatEnds(topic string, r *cat.Report) {
 	if !r.Deleted.IsZero() {
 		fmt.Fprintf(p.stderr, "%s: the topic was deleted at %s\n", topic, human.Minute(r.Deleted))
 	}
@@ -357,7 +355,7 @@ func (p *program) printCatEnds(topic string, r *records.Report) {
 }
 
 // printCatProblems prints the findings and the errors of the partitions.
-func (p *program) printCatProblems(r *records.Report) {
+func (p *program) printCatProblems(r *cat.Report) {
 	printed := map[string]bool{}
 	report := func(findings []catalog.Finding) {
 		for _, f := range findings {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/records"
+	"github.com/tierfs/tierfs/internal/cat"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 )
 
@@ -38,11 +38,11 @@ func (p *program) returnToPoint(ctx context.Context, c *catalog.Catalog, r *catR
 		return false, err
 	}
 	r.Cluster = past.Cluster
-	r.past = map[string]*records.Past{}
+	r.past = map[string]*cat.Past{}
 	for name, t := range past.Topics {
-		one := &records.Past{TopicID: t.ID}
+		one := &cat.Past{TopicID: t.ID}
 		for _, l := range t.Logs {
-			one.Ranges = append(one.Ranges, records.Range{Start: l.Start, End: l.End, Losses: l.Losses, PointEpoch: l.PointEpoch})
+			one.Ranges = append(one.Ranges, cat.Range{Start: l.Start, End: l.End, Losses: l.Losses, PointEpoch: l.PointEpoch})
 		}
 		r.past[name] = one
 	}

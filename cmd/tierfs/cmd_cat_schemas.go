@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/internal/archive/records"
-	"github.com/tierfs/tierfs/internal/archive/schemas"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/cat"
+	"github.com/tierfs/tierfs/internal/cat/schemas"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // catFormats holds the flags of `tierfs cat` that say how keys and values are decoded.
@@ -32,19 +32,19 @@ func (c *catFormats) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&c.options.CAFile, "schema-registry-ca-file", "", "also trust the certificates in `FILE` for the registry")
 	f.StringVar(&c.topic, "schema-topic", schemas.DefaultTopic, "the `TOPIC` in the store in which the registry keeps the schemas")
 	f.StringVar(&c.options.Context, "schema-context", "", "look up all schema ids in the registry's context `NAME`; . is the default context")
-	setChoices(f, "key-format", records.FormatNames()...)
-	setChoices(f, "value-format", records.FormatNames()...)
+	setChoices(f, "key-format", cat.FormatNames()...)
+	setChoices(f, "value-format", cat.FormatNames()...)
 	refuseRepeats(f, "key-format", "value-format", "schema-registry", "schema-registry-ca-file", "schema-topic", "schema-context")
 }
 
-func needsSchemas(o records.Options) bool {
-	return o.KeyFormat == records.Schema || o.ValueFormat == records.Schema
+func needsSchemas(o cat.Options) bool {
+	return o.KeyFormat == cat.Schema || o.ValueFormat == cat.Schema
 }
 
 // parse checks the flags, and sets the formats of the options.
-func (c *catFormats) parse(f *pflag.FlagSet, environ []string, o *records.Options) (err error) {
-	o.KeyFormat = records.Format(slices.Index(records.FormatNames(), c.key))
-	o.ValueFormat = records.Format(slices.Index(records.FormatNames(), c.value))
+func (c *catFormats) parse(f *pflag.FlagSet, environ []string, o *cat.Options) (err error) {
+	o.KeyFormat = cat.Format(slices.Index(cat.FormatNames(), c.key))
+	o.ValueFormat = cat.Format(slices.Index(cat.FormatNames(), c.value))
 	switch {
 	case o.KeyFormat < 0:
 		return fmt.Errorf("--key-format %q: use auto, string, base64, json or schema", c.key)
@@ -84,7 +84,7 @@ func (c *catFormats) parse(f *pflag.FlagSet, environ []string, o *records.Option
 
 // addDecoders gives each topic its decoder. The schemas in the store are those of the topic's own
 // cluster. The result is false if some of them may be missing.
-func (p *program) addDecoders(ctx context.Context, r *catRequest, topics []*records.Selection) (complete bool, err error) {
+func (p *program) addDecoders(ctx context.Context, r *catRequest, topics []*cat.Selection) (complete bool, err error) {
 	if r.formats.registry != nil {
 		for _, s := range topics {
 			s.Options.Decoder = schemas.NewDecoder(r.formats.registry, s.Options.Topic)
@@ -95,7 +95,7 @@ func (p *program) addDecoders(ctx context.Context, r *catRequest, topics []*reco
 	byCluster := map[string]*schemas.Topic{}
 	for _, s := range topics {
 		if strings.Contains(s.Options.Topic, "/") {
-			return false, exitcode.Usage(errors.New("an Iggy server has no topic with schemas; name a registry with --schema-registry"))
+			return false, human.Usage(errors.New("an Iggy server has no topic with schemas; name a registry with --schema-registry"))
 		}
 		if byCluster[s.Cluster()] == nil {
 			source, report, err := p.readSchemas(ctx, r, s)
@@ -114,7 +114,7 @@ func (p *program) addDecoders(ctx context.Context, r *catRequest, topics []*reco
 // readSchemas reads the schemas of a topic's cluster. Records from the history may need schemas that
 // are only in the history too. The current log is read in any case, because the history can have a gap.
 // The report is that of the current log.
-func (p *program) readSchemas(ctx context.Context, r *catRequest, of *records.Selection) (*schemas.Topic, *records.Report, error) {
+func (p *program) readSchemas(ctx context.Context, r *catRequest, of *cat.Selection) (*schemas.Topic, *cat.Report, error) {
 	source := schemas.NewTopic(r.formats.topic, r.formats.options.Context)
 	seen := map[string]bool{}
 	add := func(offset uint64, key, value []byte) {
@@ -137,9 +137,9 @@ func (p *program) readSchemas(ctx context.Context, r *catRequest, of *records.Se
 	return source, report, err
 }
 
-func visitSchemaTopic(ctx context.Context, r *catRequest, of *records.Selection, history bool, visit records.Visitor) (*records.Report, error) {
+func visitSchemaTopic(ctx context.Context, r *catRequest, of *cat.Selection, history bool, visit cat.Visitor) (*cat.Report, error) {
 	name := r.formats.topic
-	o := records.Options{Topic: name, TopicID: r.ids[name], Volume: r.Volume, MaxBatchSize: r.MaxBatchSize}
+	o := cat.Options{Topic: name, TopicID: r.ids[name], Volume: r.Volume, MaxBatchSize: r.MaxBatchSize}
 	o.IncludeRemoved = history
 	s, report, err := of.Sibling(ctx, o)
 	if err != nil && o.Volume != "" { // a clone has only the partitions of one broker
@@ -147,7 +147,7 @@ func visitSchemaTopic(ctx context.Context, r *catRequest, of *records.Selection,
 		s, report, err = of.Sibling(ctx, o)
 	}
 	switch {
-	case errors.Is(err, records.ErrNoTopic) && !history:
+	case errors.Is(err, cat.ErrNoTopic) && !history:
 		if err := foreignFormat(ctx, of); err != nil {
 			return report, fmt.Errorf("the store has no topic %s of this cluster; %w", name, err)
 		}
@@ -165,7 +165,7 @@ func visitSchemaTopic(ctx context.Context, r *catRequest, of *records.Selection,
 
 // foreignFormat returns an error if the first records of a topic seem to need another kind of registry,
 // which explains why the cluster has no topic with schemas. It uses up the selection.
-func foreignFormat(ctx context.Context, s *records.Selection) error {
+func foreignFormat(ctx context.Context, s *cat.Selection) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second) // the first selected record can be far away
 	defer cancel()
 	s.Options.Count = 100

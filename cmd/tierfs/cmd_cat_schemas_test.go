@@ -14,11 +14,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/base/kafkaheader"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 )
 
 // putTopic adds a topic with one partition, whose records have these pairs of a key and a value.
@@ -41,7 +40,7 @@ func putSegment(l *catalogtest.Log, base uint64, pairs ...string) {
 		b.Records = append(binary.AppendVarint(b.Records, int64(len(body))), body...)
 	}
 	batch := b.AppendTo(nil)
-	kafkaheader.Seal(batch)
+	kafka.SealBatch(batch)
 	l.Store(base, base+uint64(count-1), batch, nil)
 }
 
@@ -153,17 +152,17 @@ func TestCatSchemas(t *testing.T) {
 func TestCatRemovedSchemas(t *testing.T) {
 	const schemasID = "sssssssssssssssssssssA"
 	compact := func(b *catalogtest.Bucket, l *catalogtest.Log) {
-		content, _ := b.Bytes(storefmt.ManifestKey(catalogtest.Prefix, "a", l.Markers[0].Incarnation))
-		version, err := storefmt.DecodeManifest[storefmt.Manifest](content)
+		content, _ := b.Bytes(bucket.ManifestKey(catalogtest.Prefix, "a", l.Markers[0].Incarnation))
+		version, err := bucket.DecodeManifest[bucket.Manifest](content)
 		must(t, err)
 		now := time.Now()
-		content, err = storefmt.EncodeManifest(storefmt.FinalManifest{
+		content, err = bucket.EncodeManifest(bucket.FinalManifest{
 			Cluster: catalogtest.Cluster, Removed: now, Until: now.Add(time.Hour), Manifest: version,
-			History: &storefmt.History{Began: now, Cleaned: true, CleanedEnd: 2},
+			History: &bucket.History{Began: now, Cleaned: true, CleanedEnd: 2},
 		})
 		must(t, err)
-		id := storefmt.NewHistoryID(storefmt.HashPartition(schemasID, "_schemas-0"))
-		b.Object(storefmt.HistoryPrefix(catalogtest.Prefix, "a")+id.String(), content, nil)
+		id := bucket.NewHistoryID(bucket.HashPartition(schemasID, "_schemas-0"))
+		b.Object(bucket.HistoryPrefix(catalogtest.Prefix, "a")+id.String(), content, nil)
 		l.Markers = slices.Delete(l.Markers, 1, 2)
 		l.Compacted = true
 		l.Contiguous = true

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 )
 
 func TestCatCommand(t *testing.T) {
@@ -25,7 +25,7 @@ func TestCatCommand(t *testing.T) {
 	must(t, b.Delete(t.Context(), l.Key(l.Markers[1], ".log")))
 	damaged := directoryStore(t, b)
 	must(t, b.Delete(t.Context(), l.Key(l.Markers[0], ".log")))
-	l.Start, r.Files[storefmt.LogStartFile] = 10, []byte("0\n1\norders 0 2\n")
+	l.Start, r.Files[bucket.LogStartFile] = 10, []byte("0\n1\norders 0 2\n")
 	l.Markers[2].FirstTimestamp = segmenttest.Time(10).UnixMicro()
 	l.Markers[2].MaxTimestamp = segmenttest.Time(14).UnixMicro()
 	r.PutManifests()

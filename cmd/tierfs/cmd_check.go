@@ -13,15 +13,13 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/archive/topicfilter"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/mount/control"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/commands"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/recovery/check"
-	"github.com/tierfs/tierfs/internal/recovery/drill"
+	"github.com/tierfs/tierfs/internal/recovery/check/drill"
 )
 
 // findingsPerKind is how many findings of each kind are printed without --all.
@@ -73,7 +71,7 @@ exit status is 1 unless all selected topics could be attached completely. See do
 	hideUnusedFlags(cmd, "take-ownership")
 	var what admin.CheckRequest
 	var show checkOptions
-	var topics topicfilter.Filter
+	var topics config.TopicFilter
 	var keepLocal, keepObject []string
 	from := cmd.Flags().Lookup("from")
 	from.Hidden = false
@@ -91,16 +89,16 @@ exit status is 1 unless all selected topics could be attached completely. See do
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		decides := len(keepLocal)+len(keepObject) > 0
 		if decides && !show.repair {
-			return exitcode.Usage(errors.New("--keep-local and --keep-object need --repair"))
+			return human.Usage(errors.New("--keep-local and --keep-object need --repair"))
 		}
 		if decides && len(args) == 0 {
-			return exitcode.Usage(errors.New("--keep-local and --keep-object need DIR, the unmounted directory"))
+			return human.Usage(errors.New("--keep-local and --keep-object need DIR, the unmounted directory"))
 		}
 		if len(args) == 0 && from.Changed {
 			return p.runDrill(cmd, flags, drill.Options{Cluster: *cluster, Topics: topics, Deep: what.Deep}, show.json)
 		}
 		if len(topics) > 0 || *cluster != "" {
-			return exitcode.Usage(errors.New("--topic and --cluster need --from STORE without DIR; a directory is always checked as a whole"))
+			return human.Usage(errors.New("--topic and --cluster need --from STORE without DIR; a directory is always checked as a whole"))
 		}
 		dir, err := p.mountArgument(args)
 		if err != nil {
@@ -108,7 +106,7 @@ exit status is 1 unless all selected topics could be attached completely. See do
 		}
 		decisions, err := decisionsIn(dir, keepLocal, keepObject)
 		if err != nil {
-			return exitcode.Usage(err)
+			return human.Usage(err)
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return p.check(ctx, flags, dir, what, show, decisions)
@@ -155,7 +153,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 		f.Remedy = p.advice.Complete(f.Remedy)
 		printEither(admin.Line{Finding: &f}, fmt.Sprintf("%s: %s; %s", f.Path, f.Problem, f.Remedy))
 	})
-	run := control.DirectoryCheck{
+	run := commands.DirectoryCheck{
 		CheckRequest: what, RunDir: p.runDir,
 		Settings: func() (*config.Config, error) {
 			return flags.load(p, config.Setting{Path: "mount.source", Value: dir, Where: "DIR"})
@@ -244,7 +242,7 @@ func (p *program) checkMountedFlags(ctx context.Context, flags *settingFlags, cl
 		}
 		p.advice.Dir = s.Source
 		if named := storeconn.URL(c); named != s.Store.Location {
-			return exitcode.Usage(fmt.Errorf("%s is mounted with the store %s, but the flags name %s: leave them out, or unmount first", s.Mountpoint, s.Store.Location, named))
+			return human.Usage(fmt.Errorf("%s is mounted with the store %s, but the flags name %s: leave them out, or unmount first", s.Mountpoint, s.Store.Location, named))
 		}
 	}
 	fmt.Fprintf(p.stderr, "note: %s is mounted, so the mount's own settings apply (store %s), not those of the command line\n", s.Mountpoint, s.Store.Location)

@@ -12,13 +12,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/mount/settings"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
-	"github.com/tierfs/tierfs/internal/recovery/drill"
+	"github.com/tierfs/tierfs/internal/recovery/check/drill"
 )
 
 // runDrill is `tierfs check --from STORE` without a directory.
@@ -35,7 +34,7 @@ func refuseDirectoryFlags(flags *pflag.FlagSet) (err error) {
 		setting, isSetting := f.Value.(*settingFlag)
 		unusedSetting := isSetting && !affects(setting.key, "attach")
 		if f.Name == "all" || f.Name == "repair" || unusedSetting {
-			err = exitcode.Usage(fmt.Errorf("--%s cannot be used with --from and without DIR, which only reads the store", f.Name))
+			err = human.Usage(fmt.Errorf("--%s cannot be used with --from and without DIR, which only reads the store", f.Name))
 		}
 	})
 	return err

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/internal/base/flusher"
-	"github.com/tierfs/tierfs/internal/mount/daemon"
+	"github.com/tierfs/tierfs/fs/pagecache"
+	"github.com/tierfs/tierfs/internal/daemon"
 )
 
 // daemonCommand returns the hidden command that a supervisor starts.
@@ -37,8 +37,8 @@ func supervisorCommand(p *program) *cobra.Command {
 // flusherCommand returns the hidden command that runs the helper process of package flusher.
 func flusherCommand(p *program) *cobra.Command {
 	return &cobra.Command{
-		Use: flusher.Command, Hidden: true, Args: between(0, 0),
-		RunE: func(*cobra.Command, []string) error { return flusher.Serve(os.Stdin, p.stdout) },
+		Use: pagecache.Command, Hidden: true, Args: between(0, 0),
+		RunE: func(*cobra.Command, []string) error { return pagecache.Serve(os.Stdin, p.stdout) },
 	}
 }
 

@@ -17,10 +17,10 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/cli/estimate"
-	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/cmd/tierfs/estimate"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // estimateFlags are the settings that have a flag of their own in `tierfs estimate`.

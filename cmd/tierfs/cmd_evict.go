@@ -7,17 +7,17 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/archive/topicfilter"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/cli/mountctl"
-	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/metrics/health"
 )
 
 // evictOptions are the flags of `tierfs evict`.
 type evictOptions struct {
 	admin.EvictRequest
-	topics       topicfilter.Filter
+	topics       config.TopicFilter
 	dryRun, json bool
 }
 
@@ -61,7 +61,7 @@ func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) er
 		}
 		showProgress(bar, s.Done, s.Total)
 	}
-	eviction := mountctl.Eviction{EvictRequest: o.EvictRequest, DryRun: o.dryRun, Step: step, Warn: p.warn}
+	eviction := ctl.Eviction{EvictRequest: o.EvictRequest, DryRun: o.dryRun, Step: step, Warn: p.warn}
 	result, err := acrossTakeovers(p, bar, func() (admin.EvictResult, error) { return eviction.Run(ctx, c) })
 	err = errors.Join(err, bar.Exit())
 	if err != nil && len(result.Stayed) == 0 && result.Uploaded+result.Shared+result.Evicted+result.Repaired == 0 {

@@ -17,15 +17,13 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/mount/settings"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
-	"github.com/tierfs/tierfs/internal/store/share"
 )
 
 // gcRequest holds the arguments of `tierfs gc`.
@@ -86,7 +84,7 @@ recovery points. Attach the topics that you need first. Clones and forked disks 
 			setTarget = what.checkCluster
 		}
 		if err := setTarget(args); err != nil {
-			return exitcode.Usage(err)
+			return human.Usage(err)
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return storeconn.With(ctx, c, storeconn.NoVolume, func(s *bucket.Bucket, location string) error {
@@ -111,7 +109,7 @@ func (r *gcRequest) setVolume(args []string) error {
 	}
 	r.Volume = args[0]
 	switch {
-	case !storefmt.ValidName(r.Volume):
+	case !bucket.ValidName(r.Volume):
 		return fmt.Errorf("%q is not a valid volume name; `tierfs gc --from STORE` lists the volumes", r.Volume)
 	case r.gone != "" && r.gone != r.Volume:
 		return fmt.Errorf("--volume-is-gone names %s, but the volume is %s; if that volume is permanently gone, use --volume-is-gone %[2]s", r.gone, r.Volume)
@@ -274,7 +272,7 @@ func (r *gcRequest) confirmGone() error {
 		return err
 	}
 	if strings.TrimSpace(line) != answer {
-		return exitcode.Usage(fmt.Errorf("the %s's %s was not typed, so nothing was deleted; if "+
+		return human.Usage(fmt.Errorf("the %s's %s was not typed, so nothing was deleted; if "+
 			"its %s are permanently gone, add --%[1]s-is-gone %[4]s", kind, id, hardware, answer))
 	}
 	return nil

@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 )
 
 func TestGCCluster(t *testing.T) {
-	owner := storefmt.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true, Broker: "node.id=7 cluster.id=C"}
+	owner := bucket.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true, Broker: "node.id=7 cluster.id=C"}
 	const day = 24 * time.Hour
 	for _, tc := range []struct {
 		age    time.Duration

@@ -9,20 +9,18 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/dirstore"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
-	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
 // storeWithVolume creates a directory store with a volume that has one segment and was last written
 // age ago. It returns the store's URL.
-func storeWithVolume(t *testing.T, name string, owner storefmt.Owner, age time.Duration) string {
+func storeWithVolume(t *testing.T, name string, owner bucket.Owner, age time.Duration) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := dirstore.Initialise(dir); err != nil {
@@ -32,9 +30,9 @@ func storeWithVolume(t *testing.T, name string, owner storefmt.Owner, age time.D
 	if err != nil {
 		t.Fatal(err)
 	}
-	reg := storefmt.Registration{Prefix: storefmt.PartitionKey("tierfs", name, "orders-0", marker.NewIncarnation())}
+	reg := bucket.Registration{Prefix: bucket.PartitionKey("tierfs", name, "orders-0", marker.NewIncarnation())}
 	for key, content := range map[string]string{
-		storefmt.OwnerKey("tierfs", name): string(b), reg.Key(marker.Marker{UploadID: 7}, ".log"): "segment", reg.Key(marker.Marker{UploadID: 7}, ".index"): "index",
+		bucket.OwnerKey("tierfs", name): string(b), reg.Key(marker.Marker{UploadID: 7}, ".log"): "segment", reg.Key(marker.Marker{UploadID: 7}, ".index"): "index",
 	} {
 		path, then := filepath.Join(dir, key), time.Now().Add(-age)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -61,10 +59,10 @@ func hasVolume(t *testing.T, store, name string) bool {
 // volume that may be in use only if its name is typed.
 func TestGC(t *testing.T) {
 	const month = 30 * 24 * time.Hour
-	withHeartbeats, none := storefmt.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true, Broker: "# #Sun Dec 27 node.id=7 version=1 cluster.id=C"}, storefmt.Owner{Volume: "id", Epoch: 1}
+	withHeartbeats, none := bucket.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true, Broker: "# #Sun Dec 27 node.id=7 version=1 cluster.id=C"}, bucket.Owner{Volume: "id", Epoch: 1}
 	for _, tc := range []struct {
 		name    string
-		owner   storefmt.Owner
+		owner   bucket.Owner
 		age     time.Duration
 		args    []string
 		status  int
@@ -94,7 +92,7 @@ func TestGC(t *testing.T) {
 
 // Without a volume argument, gc lists all volumes and their states.
 func TestGCList(t *testing.T) {
-	out, err := runHere(t, nil, "gc", "--from", storeWithVolume(t, "kafka-1", storefmt.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true}, time.Hour))
+	out, err := runHere(t, nil, "gc", "--from", storeWithVolume(t, "kafka-1", bucket.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true}, time.Hour))
 	if err != nil || !strings.Contains(out, "kafka-1") || !strings.Contains(out, "may be in use") {
 		t.Errorf("%v, %s", err, out)
 	}
@@ -103,12 +101,12 @@ func TestGCList(t *testing.T) {
 // `tierfs gc` removes a lost volume's references to shared objects, and keeps the objects that
 // other volumes need.
 func TestGCShared(t *testing.T) {
-	store := storeWithVolume(t, "kafka-1", storefmt.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true}, 30*24*time.Hour)
+	store := storeWithVolume(t, "kafka-1", bucket.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true}, 30*24*time.Hour)
 	s, err := dirstore.Open(strings.TrimPrefix(store, "fs:"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	upload := sharekey.FolderOf(sharekey.GroupDir("tierfs", "cluster")+"/orders-0", 0, marker.Digest{1}).Upload(7)
+	upload := bucket.FolderOf(bucket.GroupDir("tierfs", "cluster")+"/orders-0", 0, marker.Digest{1}).Upload(7)
 	for i, volume := range []string{"tierfs/kafka-1", "tierfs/kafka-2"} {
 		g := &share.Group{Store: bucket.Plain(s), Volume: volume}
 		if err := g.PutRef(t.Context(), upload, marker.RefID(i+1)); err != nil {
@@ -133,7 +131,7 @@ func TestGCShared(t *testing.T) {
 
 // A flag that has no effect without a volume is an error.
 func TestGCFlagsNeedVolume(t *testing.T) {
-	store := storeWithVolume(t, "kafka-1", storefmt.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true}, 30*24*time.Hour)
+	store := storeWithVolume(t, "kafka-1", bucket.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true}, 30*24*time.Hour)
 	for _, flag := range []string{"--yes", "--volume-is-gone=kafka-1", "--earlier"} {
 		if out, err := runHere(t, nil, "gc", "--from", store, flag); exitStatus(err) != 2 || !strings.Contains(err.Error(), "need a VOLUME") {
 			t.Errorf("%s: %v, %s", flag, err, out)
@@ -148,7 +146,7 @@ func TestGCFlagsNeedVolume(t *testing.T) {
 
 // A flag that contradicts --from is a usage error, in either order. One that adds to it is accepted.
 func TestFromDisagrees(t *testing.T) {
-	owner := storefmt.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true}
+	owner := bucket.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true}
 	a, b := storeWithVolume(t, "kafka-1", owner, 30*24*time.Hour), storeWithVolume(t, "kafka-1", owner, 30*24*time.Hour)
 	for _, flags := range [][]string{
 		{"--from", a, "--store", b}, {"--store", b, "--from", a}, {"--from", a + "?prefix=other", "--store-prefix", "tierfs"},

@@ -11,13 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/codec"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/keystore"
 )
 
 func keysCommand(p *program) *cobra.Command {
@@ -36,7 +34,7 @@ If all identities are lost, the data is lost. See docs/reference/encryption.md.`
   tierfs keys list --from s3://my-bucket/kafka`,
 		Args: rejectUnknownCommand,
 		RunE: func(*cobra.Command, []string) error {
-			return exitcode.Usage(errors.New("no command given; use `tierfs keys` with new, list, add, remove, rotate or rescue"))
+			return human.Usage(errors.New("no command given; use `tierfs keys` with new, list, add, remove, rotate or rescue"))
 		},
 	}
 	cmd.AddCommand(keysNewCommand(p), keysListCommand(p), keysAddCommand(p),
@@ -135,7 +133,7 @@ minutes, or at "tierfs reload". Existing objects keep their keys, and remain rea
 	}
 	return p.onKeys(cmd, func(ctx context.Context, ring *keystore.Ring, _ []string) (string, error) {
 		if cmd.Flags().Changed("encryption-recipients") && ring.Status().Key != "" {
-			return "", exitcode.Usage(errors.New("--encryption-recipients does not apply, because the new key gets the recipients of the active one; " +
+			return "", human.Usage(errors.New("--encryption-recipients does not apply, because the new key gets the recipients of the active one; " +
 				"omit the flag, and use `tierfs keys add` or `tierfs keys remove`"))
 		}
 		return "created a key; each mount uses it within five minutes, or after `tierfs reload`", ring.Rotate(ctx)
@@ -157,7 +155,7 @@ func (p *program) onKeys(cmd *cobra.Command, edit keysEdit) *cobra.Command {
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if i := slices.IndexFunc(args, func(r string) bool { return !codec.IsRecipient(r) }); i >= 0 { // it may be a secret key
-			return exitcode.Usage(fmt.Errorf("argument %d is not an age X25519 recipient; give a public key (age1…), as `tierfs keys new` prints it", i+1))
+			return human.Usage(fmt.Errorf("argument %d is not an age X25519 recipient; give a public key (age1…), as `tierfs keys new` prints it", i+1))
 		}
 		c, err := flags.load(p)
 		if err != nil {
@@ -202,7 +200,7 @@ func (p *program) listKeys(ctx context.Context, ring *keystore.Ring, done string
 		fmt.Fprintln(p.stderr, "note: "+p.advice.Complete(note))
 	}
 	if i := slices.IndexFunc(keys, func(k keystore.Info) bool { return k.Error != "" }); i >= 0 && err == nil {
-		return fmt.Errorf("%w: cannot open the store key %s: %s", keyring.ErrKey, keys[i].Name, keys[i].Error)
+		return fmt.Errorf("%w: cannot open the store key %s: %s", codec.ErrKey, keys[i].Name, keys[i].Error)
 	}
 	return err
 }

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 func keysRescueCommand(p *program) *cobra.Command {

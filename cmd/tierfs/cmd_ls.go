@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/cli/mountctl"
-	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/metrics/health"
 )
 
 func lsCommand(p *program) *cobra.Command {
@@ -36,7 +36,7 @@ If the machine has exactly one mount, the name of a topic or a partition is enou
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 || !mountctl.IsBareName(args[0]) {
+		if len(args) == 0 || !ctl.IsBareName(args[0]) {
 			return run(cmd, args)
 		}
 		point, err := p.mountArgument(nil)
@@ -49,7 +49,7 @@ If the machine has exactly one mount, the name of a topic or a partition is enou
 }
 
 func (p *program) ls(ctx context.Context, path string, asJSON bool) error {
-	list, err := mountctl.List(ctx, p.runDir, path)
+	list, err := ctl.List(ctx, p.runDir, path)
 	if list.Unread > 0 {
 		p.warn(fmt.Sprintf("the list is incomplete: the mount has %s still to be read", human.Quantity(list.Unread, "directory")))
 	}

@@ -9,12 +9,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/mount/background"
-	"github.com/tierfs/tierfs/internal/mount/daemon"
-	"github.com/tierfs/tierfs/internal/mount/settings"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon"
+	"github.com/tierfs/tierfs/internal/daemon/background"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 func mountCommand(p *program) *cobra.Command {
@@ -54,13 +54,13 @@ store. Its exit status is 1 if a read has failed. See docs/read-bucket.md.`,
 	readOnly := addReadOnlyFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := readOnly.checkFlags(cmd); err != nil {
-			return exitcode.Usage(err)
+			return human.Usage(err)
 		}
 		if readOnly.enabled {
 			return p.mountReadOnly(cmd.Context(), flags, readOnly, args, detach)
 		}
 		if err := flags.addMountArguments(args); err != nil {
-			return exitcode.Usage(err)
+			return human.Usage(err)
 		}
 		if detach {
 			return p.mountInBackground(cmd.Context(), flags.input(p))

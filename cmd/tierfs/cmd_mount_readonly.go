@@ -11,12 +11,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/archive/bucketfs"
-	"github.com/tierfs/tierfs/internal/archive/topicfilter"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/mount/readonly"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/fs/bucketfs"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/readonly"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // readOnlyFlags are the flags of `tierfs mount` that a broker's mount refuses.
@@ -28,7 +27,7 @@ const minPollInterval = 100 * time.Millisecond
 // readOnlyRequest holds the arguments of `tierfs mount --read-only`.
 type readOnlyRequest struct {
 	enabled                   bool
-	topics                    topicfilter.Filter
+	topics                    config.TopicFilter
 	cluster, volume, interval string
 }
 
@@ -76,11 +75,11 @@ func affectsReadOnly(k config.Key) bool {
 func (p *program) mountReadOnly(ctx context.Context, flags *settingFlags, what *readOnlyRequest, args []string, detach bool) error {
 	points := slices.DeleteFunc(slices.Clone(args), storeScheme.MatchString)
 	if len(points) != 1 {
-		return exitcode.Usage(errors.New("a read-only mount takes one directory; usage: tierfs mount --read-only --from STORE MOUNTPOINT"))
+		return human.Usage(errors.New("a read-only mount takes one directory; usage: tierfs mount --read-only --from STORE MOUNTPOINT"))
 	}
 	isPoint := func(arg string) bool { return arg == points[0] }
 	if err := flags.addMountArguments(slices.DeleteFunc(slices.Clone(args), isPoint)); err != nil {
-		return exitcode.Usage(err)
+		return human.Usage(err)
 	}
 	c, err := flags.load(p)
 	if err != nil {
@@ -91,7 +90,7 @@ func (p *program) mountReadOnly(ctx context.Context, flags *settingFlags, what *
 		err = errors.New("--log-file needs --background; a mount in the foreground logs to stderr")
 	}
 	if err != nil {
-		return exitcode.Usage(err)
+		return human.Usage(err)
 	}
 	if detach {
 		return p.startReadOnly(ctx, c, points[0])

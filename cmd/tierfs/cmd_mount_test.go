@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 )
 
 // TestMountLifeCycle follows an operator through the life cycle of a real mount: mount, inspect, evict, read

@@ -13,12 +13,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/inventory"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/mount/settings"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 const offsetsHelp = `Offsets prints the offsets that consumer groups had committed at a recovery point, and their lag at
@@ -63,7 +63,7 @@ func offsetsCommand(p *program) *cobra.Command {
 	refuseRepeats(f, "cluster", "at")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := r.parse(f); err != nil {
-			return exitcode.Usage(err)
+			return human.Usage(err)
 		}
 		c, err := flags.load(p)
 		if err != nil {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // probeCommand returns the command that tests each operation of a store.
@@ -49,14 +49,14 @@ func (p *program) storeSettings(flags *settingFlags, args []string) (c *config.C
 	var extra []config.Setting
 	if len(args) == 1 {
 		if extra, err = config.StoreURL(args[0], storeArgument); err != nil {
-			return nil, exitcode.Usage(err)
+			return nil, human.Usage(err)
 		}
 	}
 	if c, err = flags.load(p, extra...); err != nil {
 		return nil, err
 	}
 	if err := c.CheckStore(); err != nil {
-		return nil, exitcode.Usage(err)
+		return nil, human.Usage(err)
 	}
 	if c.Store.Backend == "fs" {
 		err = storeconn.CheckFstab(c)

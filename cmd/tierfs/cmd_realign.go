@@ -14,12 +14,11 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/mount/settings"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/recovery/realign"
 )
 
@@ -62,7 +61,7 @@ func realignCommand(p *program) *cobra.Command {
 	refuseRepeats(f, "bootstrap-server", "command-config")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if r.bootstrap == "" {
-			return exitcode.Usage(errors.New("name the cluster with --bootstrap-server HOST:PORT"))
+			return human.Usage(errors.New("name the cluster with --bootstrap-server HOST:PORT"))
 		}
 		c, err := flags.load(p)
 		if err != nil {
@@ -70,7 +69,7 @@ func realignCommand(p *program) *cobra.Command {
 		}
 		client, err := realign.Connect(r.bootstrap, r.commandConfig)
 		if err != nil {
-			return exitcode.Usage(err)
+			return human.Usage(err)
 		}
 		defer client.Close()
 		r.Kafka = client

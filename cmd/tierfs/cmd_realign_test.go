@@ -4,15 +4,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/realignment"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/realign"
 )
 
 func TestRealignPreview(t *testing.T) {
-	in := realignment.Intent{Topic: "t", Leader: 1, Replicas: []int32{1, 2, 3}, Replace: []int32{2, 3}}
-	r := &realign.Report{Unfinished: []realignment.Intent{in}, Partitions: []*realign.Diverged{
-		{Intent: in, WastedBytes: 2 << 40, WastedMonth: 47.1, Currency: "USD", LeaderDiffers: "its leader differs"},
-		{Intent: in, WastedBytes: 1 << 40, LeftOut: "set segment.jitter.ms to 0"},
+	in := bucket.RealignIntent{Topic: "t", Leader: 1, Replicas: []int32{1, 2, 3}, Replace: []int32{2, 3}}
+	r := &realign.Report{Unfinished: []bucket.RealignIntent{in}, Partitions: []*realign.Diverged{
+		{RealignIntent: in, WastedBytes: 2 << 40, WastedMonth: 47.1, Currency: "USD", LeaderDiffers: "its leader differs"},
+		{RealignIntent: in, WastedBytes: 1 << 40, LeftOut: "set segment.jitter.ms to 0"},
 	}}
 	var out strings.Builder
 	if err := (&program{stdout: &out}).printRealignment(r, false); err != nil {

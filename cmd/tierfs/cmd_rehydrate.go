@@ -11,26 +11,24 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/archive/topicfilter"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/cli/mountctl"
-	"github.com/tierfs/tierfs/internal/mount/health"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/health"
 )
 
 func rehydrateCommand(p *program) *cobra.Command {
 	var what admin.RehydrateRequest
-	var topics topicfilter.Filter
+	var topics config.TopicFilter
 	var bandwidth string
 	var asJSON bool
 	cmd := p.onMountPoint("rehydrate [MOUNTPOINT]", "Download evicted segments, or turn tiering off",
 		func(ctx context.Context, c *admin.Client) error {
 			rate, err := config.ParseRate(bandwidth)
 			if err != nil {
-				return exitcode.Usage(fmt.Errorf("--bandwidth %q %w", bandwidth, err))
+				return human.Usage(fmt.Errorf("--bandwidth %q %w", bandwidth, err))
 			}
 			if rate > 0 && lacksUnit(bandwidth) {
 				p.warn(fmt.Sprintf("--bandwidth %q has no unit, so the limit is %s/s; write it like 100MiB/s", bandwidth, human.Size(int64(rate))))
@@ -41,7 +39,7 @@ func rehydrateCommand(p *program) *cobra.Command {
 		})
 	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
 		if what.Off && len(args) == 0 { // such as an empty variable in a script
-			return exitcode.Usage(errors.New("--off turns tiering off permanently and deletes objects, so it requires MOUNTPOINT"))
+			return human.Usage(errors.New("--off turns tiering off permanently and deletes objects, so it requires MOUNTPOINT"))
 		}
 		return nil
 	}
@@ -89,8 +87,8 @@ func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.Reh
 	} else {
 		err = p.printRehydrated(result, what.Off)
 	}
-	if filter := topicfilter.Decode(what.Topic); len(filter) > 1 { // the daemon fails only if none matches
-		err = errors.Join(err, mountctl.CheckTopics(ctx, filter, p.warn, c))
+	if filter := config.DecodeTopicFilter(what.Topic); len(filter) > 1 { // the daemon fails only if none matches
+		err = errors.Join(err, ctl.CheckTopics(ctx, filter, p.warn, c))
 	}
 	if len(result.Stayed) == 0 {
 		return err
@@ -98,7 +96,7 @@ func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.Reh
 	var failed int64
 	for _, s := range result.Stayed {
 		failed += s.Segments
-		if s.Reason == string(segments.ReasonDamaged) {
+		if s.Reason == string(volume.ReasonDamaged) {
 			err = errors.Join(err, errors.New("the objects of damaged segments are kept; repair the segments as `tierfs status` says, and run this command again"))
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/admin"
 )
 
 // addTopic creates a partition through the mount, with the same segments as orders-0.

@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/internal/base/container"
-	"github.com/tierfs/tierfs/internal/base/deadmount"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/mount/logging"
-	"github.com/tierfs/tierfs/internal/mount/supervisor"
+	"github.com/tierfs/tierfs/internal/daemon/container"
+	"github.com/tierfs/tierfs/internal/daemon/supervisor"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
+	"github.com/tierfs/tierfs/internal/logging"
 )
 
 // releaseCommand returns the hidden command of the container that starts first in a pod and stops
@@ -24,7 +24,7 @@ func releaseCommand(p *program) *cobra.Command {
 		RunE: func(cmd *cobra.Command, dirs []string) error {
 			pod, err := container.PodOf(p.environ)
 			if err != nil {
-				return exitcode.Usage(err)
+				return human.Usage(err)
 			}
 			return interruptible(cmd.Context(), func(ctx context.Context) error {
 				log := logging.New(p.stderr, new(slog.LevelVar))
@@ -48,7 +48,7 @@ func startStandby(ctx context.Context, running *sync.WaitGroup, pod container.Po
 	const failed = "the mount will not survive the death of its container"
 	standby := &supervisor.Standby{
 		Address: pod.StandbyAddress(dir), Timeout: supervisor.TakeoverTimeout, Log: log,
-		Abort: func() error { return deadmount.Abort(dir) },
+		Abort: func() error { return mountinfo.Abort(dir) },
 	}
 	if err := standby.Listen(); err != nil {
 		log.Error(failed, "err", err)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/cli/mountctl"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/admin"
 )
 
 func reloadCommand(p *program) *cobra.Command {
@@ -73,7 +73,7 @@ func (p *program) restartDaemon(ctx context.Context, c *admin.Client, result *ad
 	if result.KeyError != "" {
 		return errors.New("the daemon was not restarted, because it may have the last copy of an encryption key")
 	}
-	restarted, err := mountctl.Restart(ctx, c)
+	restarted, err := ctl.Restart(ctx, c)
 	if err != nil {
 		return fmt.Errorf("the settings were reloaded, but the restart failed: %w", err)
 	}

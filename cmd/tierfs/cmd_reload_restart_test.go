@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/internal/testutil/fakekafka"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
 // s3Settings returns the settings for an S3 server on loopback.

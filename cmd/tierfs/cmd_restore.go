@@ -10,12 +10,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
-	"github.com/tierfs/tierfs/internal/cli/storectl"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 )
 
@@ -53,7 +53,7 @@ const restoreExample = `  # List the volumes in the store
 
 // restoreRequest has the arguments and flags of `tierfs restore`.
 type restoreRequest struct {
-	storectl.Restore
+	ctl.Restore
 	p *program
 
 	topicIDs []string
@@ -79,7 +79,7 @@ func restoreCommand(p *program) *cobra.Command {
 			return err
 		}
 		if err := r.parse(cmd.Flags(), args); err != nil {
-			return exitcode.Usage(err)
+			return human.Usage(err)
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			if len(args) == 0 {
@@ -111,11 +111,11 @@ func (r *restoreRequest) parse(f *pflag.FlagSet, args []string) (err error) {
 	if len(args) > 0 {
 		r.Dir = args[0]
 	}
-	r.TopicIDs, r.OnlyInSync, err = kafkaconf.ReadTopics(r.topicIDs)
+	r.TopicIDs, r.OnlyInSync, err = kafka.ReadTopics(r.topicIDs)
 	if err != nil {
 		return err
 	}
-	r.NamedTopics = kafkaconf.NamedTopics(r.topicIDs)
+	r.NamedTopics = kafka.NamedTopics(r.topicIDs)
 	var ok bool
 	r.Gaps, ok = map[string]restore.Gaps{"": restore.RefuseGaps, "cut": restore.TruncateAtGaps, "keep": restore.KeepGaps}[r.gaps]
 	if !ok {
@@ -126,7 +126,7 @@ func (r *restoreRequest) parse(f *pflag.FlagSet, args []string) (err error) {
 			return fmt.Errorf("--%s needs the directory to restore into", name)
 		}
 	}
-	if r.As != "" && !storefmt.ValidName(r.As) {
+	if r.As != "" && !bucket.ValidName(r.As) {
 		return fmt.Errorf("--as %q: use up to 63 letters, digits, '.', '_' and '-', starting with a letter or digit", r.As)
 	}
 	return nil

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
-	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // After a rollback to a snapshot, `restore --older` adds the segments that were uploaded since,

@@ -7,12 +7,11 @@ import (
 	"path/filepath"
 	"text/tabwriter"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/cli/storectl"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/keystore"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	"github.com/tierfs/tierfs/internal/store/keystore"
 )
 
 func printNotes(w io.Writer, notes ...string) {
@@ -32,13 +31,13 @@ func mountIdentity(e config.Encryption, keys keystore.Status) (flags string, not
 		flags = " --encryption-identity-command COMMAND" // the command may contain a token
 	case e.IdentityFile != "":
 		file, _ := filepath.Abs(e.IdentityFile)
-		flags = " --encryption-identity-file " + text.ShellQuote(cmp.Or(file, e.IdentityFile))
+		flags = " --encryption-identity-file " + human.ShellQuote(cmp.Or(file, e.IdentityFile))
 	}
 	return flags + when(e.DecryptOnly, " --encryption-decrypt-only"), nil
 }
 
 // printRestored prints the summary of a restore, and the next steps if it is complete.
-func (r *restoreRequest) printRestored(out io.Writer, result storectl.Restored, encryption config.Encryption, complete bool) {
+func (r *restoreRequest) printRestored(out io.Writer, result ctl.Restored, encryption config.Encryption, complete bool) {
 	keyFlags, keyNotes := mountIdentity(encryption, result.Keys)
 	printNotes(out, keyNotes...)
 	restored := "restored volume %s into %s; this run restored %s, %s\n"
@@ -62,7 +61,7 @@ func (r *restoreRequest) printRestored(out io.Writer, result storectl.Restored, 
 	if result.Partitions == 0 && !r.Older {
 		fmt.Fprintln(out, ".tierfs "+recreated+"; the partitions in the directory and their evicted segments are unchanged")
 	}
-	mount := fmt.Sprintf("`tierfs mount --store %s%s %s`", text.ShellQuote(result.Location), keyFlags, text.ShellQuote(r.Dir))
+	mount := fmt.Sprintf("`tierfs mount --store %s%s %s`", human.ShellQuote(result.Location), keyFlags, human.ShellQuote(r.Dir))
 	switch {
 	case r.DryRun:
 		fmt.Fprintln(out, "dry run: nothing was changed")

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore/dirstore"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore/dirstore"
 )
 
 // The list shows which broker a volume belongs to, and that the volume has no uploads yet. A prefix
@@ -26,7 +26,7 @@ func TestRestoreList(t *testing.T) {
 	if out, err := runHere(t, nil, "restore", "--from", "fs:"+store); err == nil || !strings.Contains(err.Error(), "--store-prefix") {
 		t.Errorf("an empty store: %q, %v", out, err)
 	}
-	owner, err := json.Marshal(storefmt.Owner{Volume: "x", Epoch: 1, Broker: "#comment version=1 cluster.id=CLUSTER node.id=7"})
+	owner, err := json.Marshal(bucket.Owner{Volume: "x", Epoch: 1, Broker: "#comment version=1 cluster.id=CLUSTER node.id=7"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/admin"
 )
 
 func resumeCommand(p *program) *cobra.Command {

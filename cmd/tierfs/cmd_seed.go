@@ -11,15 +11,14 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/cli/mountctl"
-	"github.com/tierfs/tierfs/internal/mount/daemon"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/daemon"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 func seedCommand(p *program) *cobra.Command {
-	var what mountctl.SeedSelection
+	var what ctl.SeedSelection
 	var number uint32
 	cmd := &cobra.Command{
 		Use:   "seed [--topic GLOB] [--partition N] [--reassignment FILE] [MOUNTPOINT [TOPIC-PARTITION...]]",
@@ -54,10 +53,10 @@ seeded partition, tierfs removes that partition again. See docs/operate.md#move-
 				what.Number = &number
 			}
 			if cmd.Flags().Changed("limit") && (what.Limit == 0 || len(what.Topics) == 0 || what.Plan != "") {
-				return exitcode.Usage(errors.New("--limit must be above 0, and applies only to --topic without --reassignment"))
+				return human.Usage(errors.New("--limit must be above 0, and applies only to --topic without --reassignment"))
 			}
 			if err := checkSelection(what); err != nil {
-				return exitcode.Usage(err)
+				return human.Usage(err)
 			}
 			point, err := p.mountArgument(args)
 			if err != nil {
@@ -76,7 +75,7 @@ seeded partition, tierfs removes that partition again. See docs/operate.md#move-
 }
 
 // checkSelection returns an error unless the partitions are chosen in exactly one way.
-func checkSelection(what mountctl.SeedSelection) error {
+func checkSelection(what ctl.SeedSelection) error {
 	switch named := len(what.Names) > 0; {
 	case named && what.Plan != "":
 		return errors.New("give either --reassignment or partition names, not both")
@@ -88,12 +87,12 @@ func checkSelection(what mountctl.SeedSelection) error {
 	return nil
 }
 
-func (p *program) seed(ctx context.Context, point string, what mountctl.SeedSelection) error {
+func (p *program) seed(ctx context.Context, point string, what ctl.SeedSelection) error {
 	bar := p.progress("seeding", progressbar.OptionShowBytes(false))
 	result, err := what.Seed(ctx, p.runDir, point, func(s admin.Progress) { showProgress(bar, s.Done, s.Total) })
 	err = errors.Join(err, bar.Exit())
 	if len(result.Partitions)+len(result.Present) > 0 {
-		if client, err := mountctl.Connect(p.runDir, point); err == nil {
+		if client, err := ctl.Connect(p.runDir, point); err == nil {
 			p.adviseFor(ctx, client)
 		}
 		p.advice.Plan = what.Plan

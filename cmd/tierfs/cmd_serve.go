@@ -10,14 +10,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/follow"
-	"github.com/tierfs/tierfs/internal/archive/logview"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
-	"github.com/tierfs/tierfs/internal/mount/readreplica"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
+	"github.com/tierfs/tierfs/internal/serve"
+	"github.com/tierfs/tierfs/internal/serve/follow"
+	"github.com/tierfs/tierfs/internal/serve/logview"
 )
 
 const serveHelp = `Serve lets unmodified Kafka clients read the topics of a store, without a broker, a mount or root.
@@ -40,8 +39,8 @@ const serveExample = `  # All topics, for your own clients on this machine
 
 // serveRequest holds the arguments of `tierfs serve`.
 type serveRequest struct {
-	readreplica.Options
-	network          readreplica.Network
+	serve.Options
+	network          serve.Network
 	topicIDs         []string
 	interval, atText string
 	at               time.Time
@@ -59,7 +58,7 @@ func serveCommand(p *program) *cobra.Command {
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := r.parse(cmd.Flags()); err != nil {
-			return exitcode.Usage(err)
+			return human.Usage(err)
 		}
 		c, err := flags.load(p)
 		if err != nil {
@@ -73,10 +72,10 @@ func serveCommand(p *program) *cobra.Command {
 		if r.atText != "" {
 			r.Follow.Past = func(ctx context.Context, c *catalog.Catalog) (follow.Past, error) { return p.servedPoint(ctx, c, &r) }
 		}
-		r.Ready = func(s readreplica.Status) {
+		r.Ready = func(s serve.Status) {
 			fmt.Fprintf(p.stdout, "serving %s of %s on %s\n", human.Quantity(int64(s.Topics), "topic"), s.Location, s.Address)
 		}
-		return interruptible(cmd.Context(), func(ctx context.Context) error { return readreplica.Serve(ctx, c, r.Options, p.stderr) })
+		return interruptible(cmd.Context(), func(ctx context.Context) error { return serve.Serve(ctx, c, r.Options, p.stderr) })
 	}
 	return cmd
 }
@@ -125,11 +124,11 @@ func (r *serveRequest) parse(f *pflag.FlagSet) (err error) {
 		return err
 	}
 
-	r.Follow.TopicIDs, _, err = kafkaconf.ReadTopics(r.topicIDs)
+	r.Follow.TopicIDs, _, err = kafka.ReadTopics(r.topicIDs)
 	if err != nil {
 		return err
 	}
-	for _, name := range kafkaconf.NamedTopics(r.topicIDs) {
+	for _, name := range kafka.NamedTopics(r.topicIDs) {
 		if !r.Follow.Topics.Match(name) {
 			return fmt.Errorf("--topic-id names %s, which no --topic selects", name)
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/admin"
 )
 
 // watchInterval is the refresh interval of --watch.

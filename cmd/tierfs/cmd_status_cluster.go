@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/overview"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/overview"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -37,7 +37,7 @@ func wantsCluster(flags *pflag.FlagSet, o statusOptions) (wanted bool, err error
 		err = errors.New("--cluster is empty; give a cluster id, or omit the flag to show all clusters")
 	}
 	if err != nil {
-		return false, exitcode.Usage(err)
+		return false, human.Usage(err)
 	}
 	return wanted, nil
 }
@@ -49,7 +49,7 @@ func (p *program) clusterStatus(ctx context.Context, flags *settingFlags, o stat
 		return err
 	}
 	if o.topics {
-		return exitcode.Usage(errors.New("--topics cannot be used with --from; `tierfs topics --from STORE` lists the topics in a store"))
+		return human.Usage(errors.New("--topics cannot be used with --from; `tierfs topics --from STORE` lists the topics in a store"))
 	}
 	return storeconn.With(ctx, c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
 		show := func() error {

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // TestStatusOfLastSegments checks that the status explains why active segments stay local before
@@ -28,7 +28,7 @@ func TestStatusOfLastSegments(t *testing.T) {
 		"generic": "is never evicted)",
 	} {
 		var out strings.Builder
-		err := printStatus(&out, &status.Status{Layout: kind, NotEvictableBytes: map[string]int64{string(segments.ReasonActive): 1 << 30}})
+		err := printStatus(&out, &status.Status{Layout: kind, NotEvictableBytes: map[string]int64{string(volume.ReasonActive): 1 << 30}})
 		if err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("%s: %v, %q is not in\n%s", kind, err, want, &out)
 		}

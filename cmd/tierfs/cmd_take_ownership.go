@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/cli/mountctl"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -43,7 +43,7 @@ func (p *program) takeOwnership(ctx context.Context, c *admin.Client, what admin
 	confirm := func(s status.Status, mayFork bool) (string, error) {
 		return confirmOwnership(os.Stdin, p.stderr, s, mayFork)
 	}
-	result, err := mountctl.TakeOwnership(ctx, c, what, confirm)
+	result, err := ctl.TakeOwnership(ctx, c, what, confirm)
 	switch {
 	case result.Taken:
 		fmt.Fprintf(p.stdout, "%s now owns volume %s\n", result.Before.Mountpoint, result.Before.VolumeName)
@@ -72,7 +72,7 @@ func confirmOwnership(in io.Reader, out io.Writer, s status.Status, mayFork bool
 	case err != nil && err != io.EOF:
 		return "", err
 	}
-	return "", exitcode.Usage(fmt.Errorf("%s: no name was typed; give it with --volume %s", s.Mountpoint, s.VolumeName))
+	return "", human.Usage(fmt.Errorf("%s: no name was typed; give it with --volume %s", s.Mountpoint, s.VolumeName))
 }
 
 const forkWarning = "A fork cannot be undone. Its evicted segments still depend on the objects under the old prefix: " +

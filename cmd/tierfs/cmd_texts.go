@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/config"
 )
 
 // textsCommand returns the hidden command that generates the man pages, shell completions and

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/config"
 )
 
 // TestTexts checks that the generated files document every command that help lists, and every

@@ -16,22 +16,20 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/inventory"
-	"github.com/tierfs/tierfs/internal/archive/topicfilter"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/mount/settings"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // topicsRequest holds the arguments of `tierfs topics`.
 type topicsRequest struct {
 	cluster string
-	topics  topicfilter.Filter
+	topics  config.TopicFilter
 	history bool
 	json    bool
 
@@ -81,7 +79,7 @@ docs/backup.md.`,
 	cmd.Flags().BoolVar(&what.json, "json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Changed("cluster") && what.cluster == "" {
-			return exitcode.Usage(errors.New("--cluster is empty; give a cluster id, or omit the flag to list all clusters"))
+			return human.Usage(errors.New("--cluster is empty; give a cluster id, or omit the flag to list all clusters"))
 		}
 		c, err := flags.load(p)
 		if err != nil {

@@ -8,12 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/objstore/dirstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
 // directoryStore copies a bucket to a directory store, and returns the flags that name it.
@@ -41,14 +40,14 @@ func TestTopicsCommand(t *testing.T) {
 	r := b.Replica("a", 1, 0)
 	r.Log("orders-0").Upload(0, 5, 10)
 	r.PutManifests()
-	final, err := storefmt.EncodeManifest(storefmt.FinalManifest{
+	final, err := bucket.EncodeManifest(bucket.FinalManifest{
 		Cluster: catalogtest.Cluster, Removed: time.Date(2020, 1, 2, 3, 4, 0, 0, time.UTC), Until: time.Date(2100, 1, 2, 3, 4, 0, 0, time.UTC),
-		Manifest: storefmt.Manifest{Path: "carts-0", Files: map[string][]byte{storefmt.TopicFile: []byte("topic_id: old")}},
+		Manifest: bucket.Manifest{Path: "carts-0", Files: map[string][]byte{bucket.TopicFile: []byte("topic_id: old")}},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	key := storefmt.FinalManifestKey(catalogtest.Prefix, "a", marker.NewIncarnation())
+	key := bucket.FinalManifestKey(catalogtest.Prefix, "a", marker.NewIncarnation())
 	b.Object(key, final, nil)
 	intact := directoryStore(t, b)
 	ended := time.Date(2026, 3, 1, 8, 0, 0, 5e8, time.UTC)

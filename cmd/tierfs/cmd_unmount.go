@@ -6,9 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/cli/mountctl"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 func unmountCommand(p *program) *cobra.Command {
@@ -37,7 +36,7 @@ For a read-only mount, give MOUNTPOINT. The command then does not wait for the m
 
 // unmount unmounts, and warns if the broker cannot use the directory afterwards.
 func (p *program) unmount(ctx context.Context, point string, force bool) error {
-	u, err := mountctl.Unmount(ctx, p.runDir, point, force)
+	u, err := ctl.Unmount(ctx, p.runDir, point, force)
 	if err != nil {
 		return err
 	}
@@ -50,7 +49,7 @@ func (p *program) unmount(ctx context.Context, point string, force bool) error {
 	if u.Evicted > 0 {
 		p.warn(fmt.Sprintf("%s stays locked until the next mount, because it has %s; "+
 			"to run without tierfs, mount it and run `tierfs rehydrate --off %s`",
-			u.BackingDir, human.Quantity(u.Evicted, "evicted segment"), text.ShellQuote(u.Point)))
+			u.BackingDir, human.Quantity(u.Evicted, "evicted segment"), human.ShellQuote(u.Point)))
 	}
 	return u.Incomplete
 }

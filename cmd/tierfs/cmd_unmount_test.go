@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/openfiles"
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 )
 
 // TestCoveredMount covers a mount that is hidden by another mount on the same path.
@@ -57,7 +57,7 @@ func TestFindingMountUsersSendsNoRequest(t *testing.T) {
 	pid := keepOpen(t, `cd "$1"; echo ready; read x; :`, filepath.Join(w.backingDir, "orders-0"))
 	before := requests(t, address)
 	w.fails(1, []string{"in use"}, "unmount", w.backingDir)
-	if u, ok, err := openfiles.OnDevice(m.Device); !ok || err != nil || u.PID != pid {
+	if u, ok, err := linux.OpenersOnDevice(m.Device); !ok || err != nil || u.PID != pid {
 		t.Errorf("got %v, %v, %v", u, ok, err)
 	}
 	if after := requests(t, address); after != before {

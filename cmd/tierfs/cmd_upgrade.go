@@ -8,17 +8,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/cli/mountctl"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 func upgradeCommand(p *program) *cobra.Command {
 	var all, skipKeyCheck bool
 	cmd := p.onMountPoint("upgrade [MOUNTPOINT]", "Switch a running mount to this binary, without restarting the broker",
 		func(ctx context.Context, c *admin.Client) error {
-			result, err := mountctl.Upgrade(ctx, c, skipKeyCheck)
+			result, err := ctl.Upgrade(ctx, c, skipKeyCheck)
 			if err != nil {
 				return err
 			}
@@ -40,7 +39,7 @@ last copy of an encryption key. The deb and rpm packages run "tierfs upgrade --a
 	oneMount := cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if all && skipKeyCheck {
-			return exitcode.Usage(errors.New("--skip-key-check applies to one mount; name it instead of --all"))
+			return human.Usage(errors.New("--skip-key-check applies to one mount; name it instead of --all"))
 		}
 		if all {
 			return between(0, 0)(cmd, args)
@@ -60,7 +59,7 @@ last copy of an encryption key. The deb and rpm packages run "tierfs upgrade --a
 // failed.
 func (p *program) upgradeAll(ctx context.Context) error {
 	var failed error
-	err := mountctl.UpgradeAll(ctx, p.runDir, func(point string, result mountctl.Upgraded, err error) {
+	err := ctl.UpgradeAll(ctx, p.runDir, func(point string, result ctl.Upgraded, err error) {
 		if err != nil {
 			fmt.Fprintf(p.stderr, "tierfs: %s: %s\n", point, human.OneLine(err))
 			failed = errFound
@@ -74,7 +73,7 @@ func (p *program) upgradeAll(ctx context.Context) error {
 	return failed
 }
 
-func (p *program) printUpgraded(u mountctl.Upgraded) {
+func (p *program) printUpgraded(u ctl.Upgraded) {
 	if u.Skipped {
 		fmt.Fprintf(p.stdout, "%s: skipped, because it runs a different binary, %s\n", u.Before.Mountpoint, u.Before.Binary)
 		return

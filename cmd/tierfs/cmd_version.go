@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/daemon/preflight"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // sourceVersion is the version of this source tree. It is a file, so that a build needs no git
@@ -39,7 +39,7 @@ func (p *program) printVersion() error {
 	name, commit := buildVersion()
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintf(table, "tierfs\t%s\ncommit\t%s\ngo\t%s %s/%s\n", name, commit, runtime.Version(), runtime.GOOS, runtime.GOARCH)
-	fmt.Fprintf(table, "kernel\t%s\nfuse\t%s\n", sys.KernelRelease(), fuseVersion())
+	fmt.Fprintf(table, "kernel\t%s\nfuse\t%s\n", linux.KernelRelease(), fuseVersion())
 	return table.Flush()
 }
 

@@ -10,8 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 const about = `tierfs adds tiered storage to an unmodified Kafka or Iggy broker. It is a file system that is
@@ -62,7 +61,7 @@ func (p *program) commands() (root *cobra.Command, started *bool) {
 				return p.printVersion()
 			}
 			_ = cmd.Help() // an error means that stdout is closed
-			return exitcode.Usage(fmt.Errorf("no command given"))
+			return human.Usage(fmt.Errorf("no command given"))
 		},
 	}
 	root.Flags().BoolVar(&showVersion, "version", false, `print the same as "tierfs version"`)

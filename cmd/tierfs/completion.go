@@ -9,10 +9,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/choices"
-	"github.com/tierfs/tierfs/internal/cli/storectl"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/config"
 )
 
 // completionTimeout limits how long a completion waits for a daemon or a store.
@@ -66,7 +65,7 @@ func (c completer) values(ctx context.Context, cmd *cobra.Command, args []string
 		return []string{"true", "false"}
 	}
 	if setting, ok := c.flag.Value.(*settingFlag); ok {
-		return choices.Of(setting.key.Path)
+		return config.ChoicesOf(setting.key.Path)
 	}
 	switch c.flag.Name {
 	case "topic":
@@ -109,7 +108,7 @@ func (c completer) storedTopics(ctx context.Context, flags *settingFlags) []stri
 	if err != nil {
 		return nil
 	}
-	topics, _ := storectl.TopicNames(ctx, settings)
+	topics, _ := ctl.TopicNames(ctx, settings)
 	return topics
 }
 
@@ -122,7 +121,7 @@ func (c completer) volumesOrClusters(ctx context.Context, cmd *cobra.Command) []
 	if err != nil {
 		return nil
 	}
-	volumes, clusters, _ := storectl.VolumeNames(ctx, settings)
+	volumes, clusters, _ := ctl.VolumeNames(ctx, settings)
 	if c.flag.Name == "cluster" {
 		return clusters
 	}

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/cli/timeflag"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // parseAt parses the value of --at. It returns the zero time for "latest".
@@ -15,7 +15,7 @@ func parseAt(value string) (time.Time, error) {
 		return time.Time{}, nil
 	}
 	now := time.Now()
-	at, err := timeflag.Parse(value, now, time.UTC)
+	at, err := config.ParseTime(value, now, time.UTC)
 	if err != nil {
 		return at, fmt.Errorf("--at: %w", err)
 	}

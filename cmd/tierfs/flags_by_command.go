@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/config"
 )
 
 // connectionSettings are the settings with which a command reaches the store. An entry that ends

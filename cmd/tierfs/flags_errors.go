@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/suggest"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // flagError adds advice to an error about a flag. It removes the value, which may be a secret.
@@ -55,7 +55,7 @@ func flagAdvice(cmd *cobra.Command, name string) string {
 func nearestFlag(flags *pflag.FlagSet, name string) string {
 	var names []string
 	flags.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-	return suggest.Name(name, names)
+	return human.SuggestName(name, names)
 }
 
 // isSettingFlag reports whether a name is the long flag of a setting.

@@ -7,11 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/mount/settings"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // settingFlags are the flags of a command that reads settings.
@@ -136,7 +135,7 @@ func addSettingFlagsOf(cmd *cobra.Command, command string) *settingFlags {
 func (f *settingFlags) load(p *program, extra ...config.Setting) (*config.Config, error) {
 	in := f.input(p, extra...)
 	if err := checkOneStore(in.Flags); err != nil {
-		return nil, exitcode.Usage(err)
+		return nil, human.Usage(err)
 	}
 	c, err := settings.Load(in)
 	if err == nil {
@@ -160,12 +159,12 @@ func (f *settingFlags) input(p *program, extra ...config.Setting) config.Input {
 // store as this command does. Each is quoted for a shell, and follows a space.
 func (f *settingFlags) storeFlags() string {
 	var flags strings.Builder
-	flags.WriteString(text.Flag("--config", f.file))
+	flags.WriteString(human.Flag("--config", f.file))
 	for _, s := range f.settings {
 		inURL := s.Where == fromFlag || s.Where == storeFlag
 		hasPassword := s.Path == "store.proxy" && strings.Contains(s.Value, "@")
 		if !inURL && !hasPassword && listsSetting(readSettings, s.Path) {
-			flags.WriteString(" " + s.Where + "=" + text.ShellQuote(s.Value))
+			flags.WriteString(" " + s.Where + "=" + human.ShellQuote(s.Value))
 		}
 	}
 	return flags.String()

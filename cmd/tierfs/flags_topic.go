@@ -6,17 +6,17 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/internal/archive/topicfilter"
+	"github.com/tierfs/tierfs/internal/config"
 )
 
 // addTopicFlag adds --topic. usage must contain the placeholder `GLOB`.
-func addTopicFlag(flags *pflag.FlagSet, filter *topicfilter.Filter, usage string) {
+func addTopicFlag(flags *pflag.FlagSet, filter *config.TopicFilter, usage string) {
 	flags.Var(topicFlag{filter}, "topic", usage+"; can be repeated")
 }
 
 // topicFlag is the value of every --topic flag. It refuses an empty value, which would select all
 // topics.
-type topicFlag struct{ filter *topicfilter.Filter }
+type topicFlag struct{ filter *config.TopicFilter }
 
 func (f topicFlag) String() string { return f.filter.String() }
 func (f topicFlag) Type() string   { return "string" }

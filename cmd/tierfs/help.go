@@ -10,8 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/suggest"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // flagTextWidth is the column count at which the description of a flag wraps.
@@ -109,7 +108,7 @@ func helpCommand() *cobra.Command {
 				err = rejectUnknownCommand(found, rest)
 			}
 			if err != nil {
-				return exitcode.Usage(err)
+				return human.Usage(err)
 			}
 			return found.Help()
 		},
@@ -136,7 +135,7 @@ func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	}
 	typed := strings.ToLower(args[0])
 	names := commandNamesOf(cmd)
-	if near := suggest.Name(orElse(commandSynonyms[typed], typed), names); near != "" {
+	if near := human.SuggestName(orElse(commandSynonyms[typed], typed), names); near != "" {
 		return fmt.Errorf("unknown command %q; did you mean `%s %s`?", args[0], cmd.CommandPath(), near)
 	}
 	return fmt.Errorf("unknown command %q; `%s` lists the commands", args[0], helpLine(cmd))

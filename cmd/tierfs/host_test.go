@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/testutil/serial"
+	"github.com/tierfs/tierfs/metrics/health"
 )
 
 // TestReadOnlySys: doctor warns about a read-only /sys before a mount, and status and doctor warn

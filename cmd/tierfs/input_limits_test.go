@@ -8,18 +8,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/archive/inventory"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 func TestLargeFilesAreRefused(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "large")
 	must(t, os.WriteFile(file, nil, 0o600))
-	must(t, os.Truncate(file, text.MaxPlan+1))
+	must(t, os.Truncate(file, human.MaxPlan+1))
 	store := "fs:" + t.TempDir()
 	for _, test := range []struct{ args, env, limit string }{
 		{"topics --from STORE --config FILE", "", "4 MiB"},

@@ -12,13 +12,13 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/archive/inventory"
-	"github.com/tierfs/tierfs/internal/archive/overview"
-	"github.com/tierfs/tierfs/internal/cli/bench"
-	"github.com/tierfs/tierfs/internal/cli/estimate"
+	"github.com/tierfs/tierfs/cmd/tierfs/bench"
+	"github.com/tierfs/tierfs/cmd/tierfs/estimate"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/catalog/overview"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
-	"github.com/tierfs/tierfs/internal/recovery/drill"
+	"github.com/tierfs/tierfs/internal/recovery/check/drill"
 	"github.com/tierfs/tierfs/internal/recovery/realign"
 	"github.com/tierfs/tierfs/metrics/status"
 )

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/lifecycle"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/internal/testutil/fakekafka"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
 // ruledBucket is a bucket whose lifecycle rule a test can change.
@@ -34,7 +34,7 @@ func TestLifecycleRuleAnnounced(t *testing.T) {
 	memory.Allow("s3:ListBucket", "s3:PutObject", "s3:GetObject", "s3:DeleteObject")
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if n := days.Load(); n > 0 {
-			expiry := time.Now().UTC().Add(lifecycle.Days(n) + lifecycle.Day/2).Format(http.TimeFormat)
+			expiry := time.Now().UTC().Add(objstore.Days(n) + objstore.Day/2).Format(http.TimeFormat)
 			w.Header().Set("X-Amz-Expiration", fmt.Sprintf(`expiry-date=%q, rule-id="old"`, expiry))
 		}
 		memory.ServeHTTP(w, r)

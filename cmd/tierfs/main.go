@@ -18,15 +18,13 @@ import (
 	"net"
 	"os"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/dial"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/mount/background"
-	"github.com/tierfs/tierfs/internal/mount/logging"
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/background"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
+	"github.com/tierfs/tierfs/internal/logging"
+	"github.com/tierfs/tierfs/internal/objstore/transport"
 )
 
 // version is set by the linker; see the Makefile.
@@ -34,7 +32,7 @@ var version = ""
 
 func main() {
 	// Libraries such as that for Kerberos can use no other resolver than the default.
-	net.DefaultResolver = dial.Resolver()
+	net.DefaultResolver = transport.Resolver()
 
 	p := program{stdout: os.Stdout, stderr: os.Stderr, environ: os.Environ(), runDir: admin.RunDir, mountTable: mountinfo.Mounts}
 	if helper := helperOf(os.Args[0]); helper != nil {
@@ -48,7 +46,7 @@ func main() {
 
 // report prints the error of a failed command, unless the command has already printed it.
 func (p *program) report(err error) {
-	var childErr *exitcode.ChildError
+	var childErr *human.ChildError
 	if err == nil || errors.Is(err, errFound) || errors.As(err, &childErr) {
 		return
 	}
@@ -64,8 +62,8 @@ type program struct {
 	args           []string // the command line, starting with the subcommand
 	runDir         string
 	starter        background.Starter
-	forMount8      bool        // mount(8) runs this process, and takes any failure to mean "not mounted"
-	advice         text.Advice // set when the settings are loaded
+	forMount8      bool         // mount(8) runs this process, and takes any failure to mean "not mounted"
+	advice         human.Advice // set when the settings are loaded
 
 	// mountTable lists the mounts among which an omitted mount point is chosen. If it is nil there
 	// are none, so that a test never acts on the mount of another test.
@@ -82,7 +80,7 @@ func (p *program) run(ctx context.Context, args []string) error {
 	cmd, err := root.ExecuteContextC(ctx)
 	err = p.advice.CompleteError(withAlternatives(cmd, err))
 	if err != nil && !*started { // the command line is wrong
-		return exitcode.Usage(err)
+		return human.Usage(err)
 	}
 	return err
 }
@@ -91,9 +89,9 @@ func (p *program) run(ctx context.Context, args []string) error {
 var errFound = errors.New("found a problem")
 
 func exitStatus(err error) int {
-	var u *exitcode.UsageError
+	var u *human.UsageError
 	var c *config.Error
-	var d *exitcode.ChildError
+	var d *human.ChildError
 	switch {
 	case err == nil:
 		return 0

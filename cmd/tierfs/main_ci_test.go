@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // Wrong usage or settings give exit status 2 and other failures 1, each with one line

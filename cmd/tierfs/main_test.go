@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/daemon/preflight"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/config"
 )
 
 // These texts are in Markdown, from which the libraries generate the pages.

@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
+	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )

@@ -12,9 +12,8 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/cli/mountctl"
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // Exit statuses of mount(8) and umount(8).
@@ -83,10 +82,10 @@ func parseMountArgs(args []string) (*mountCall, error) {
 	flags := helperFlags("mount.tierfs", "fnsvrw")
 	options := flags.StringArrayP("options", "o", nil, "")
 	if err := flags.Parse(args); err != nil {
-		return nil, exitcode.Usage(fmt.Errorf("mount.tierfs: %w", err))
+		return nil, human.Usage(fmt.Errorf("mount.tierfs: %w", err))
 	}
 	if flags.NArg() != 2 {
-		return nil, exitcode.Usage(errors.New("usage: mount.tierfs SOURCE MOUNTPOINT [-fnsv] [-o OPTIONS]"))
+		return nil, human.Usage(errors.New("usage: mount.tierfs SOURCE MOUNTPOINT [-fnsv] [-o OPTIONS]"))
 	}
 	h := &mountCall{fake: flags.Changed("flag-f")}
 	if flags.Changed("flag-r") {
@@ -143,21 +142,21 @@ func (h *mountCall) apply(options []string, sloppy bool) error {
 		case name == "noexec":
 			h.flags |= unix.MS_NOEXEC
 		case name == "remount":
-			return exitcode.Usage(errors.New("remount is not supported; change the settings and run `tierfs reload MOUNTPOINT`"))
+			return human.Usage(errors.New("remount is not supported; change the settings and run `tierfs reload MOUNTPOINT`"))
 		case slices.Contains(ignoredOptions, name), strings.HasPrefix(name, "x-"), strings.HasPrefix(name, "X-"):
 		case flag == "read-only":
-			return exitcode.Usage(errors.New("mount(8) cannot start a read-only mount of a store; run `tierfs mount --read-only --from STORE MOUNTPOINT`"))
+			return human.Usage(errors.New("mount(8) cannot start a read-only mount of a store; run `tierfs mount --read-only --from STORE MOUNTPOINT`"))
 		case known.Lookup(flag) != nil && flag != backgroundFlag && flag != "help":
 			if valued {
 				flag += "=" + value
 			}
 			h.settings = append(h.settings, "--"+flag)
 		case secret:
-			return exitcode.Usage(fmt.Errorf("the option %s would show a secret to every user; put it in a settings file, and name that file with config=FILE", name))
+			return human.Usage(fmt.Errorf("the option %s would show a secret to every user; put it in a settings file, and name that file with config=FILE", name))
 		case !sloppy:
 			near := nearestFlag(known, flag)
 			problem := human.WithAdvice("the option "+name+" is not known", when(near != "", "did you mean "+near+"?"))
-			return exitcode.Usage(errors.New(problem + "; options are settings, such as store=s3://bucket/prefix or cache.size=10GiB, and `tierfs config` lists them"))
+			return human.Usage(errors.New(problem + "; options are settings, such as store=s3://bucket/prefix or cache.size=10GiB, and `tierfs config` lists them"))
 		}
 	}
 	return nil
@@ -172,7 +171,7 @@ func (h *mountCall) run(p *program) error {
 	if h.fake {
 		return p.run(ctx, append([]string{"config"}, h.settings...))
 	}
-	if mountctl.Serves(ctx, p.runDir, h.backingDir, h.point) {
+	if ctl.Serves(ctx, p.runDir, h.backingDir, h.point) {
 		fmt.Fprintf(p.stderr, "tierfs: %s is already mounted\n", h.point)
 		return nil
 	}
@@ -183,7 +182,7 @@ func (h *mountCall) run(p *program) error {
 	if err := p.run(ctx, args); err != nil || h.flags == 0 {
 		return err
 	}
-	if err := mountctl.AddMountFlags(h.point, h.flags); err != nil {
+	if err := ctl.AddMountFlags(h.point, h.flags); err != nil {
 		return errors.Join(err, p.run(ctx, []string{"unmount", h.point}))
 	}
 	return nil
@@ -196,11 +195,11 @@ func (p *program) unmountHelper(args []string) (status int) {
 	err := flags.Parse(args)
 	switch {
 	case err != nil:
-		err = exitcode.Usage(fmt.Errorf("umount.tierfs: %w", err))
+		err = human.Usage(fmt.Errorf("umount.tierfs: %w", err))
 	case flags.NArg() != 1:
-		err = exitcode.Usage(errors.New("usage: umount.tierfs MOUNTPOINT [-flnrv]"))
+		err = human.Usage(errors.New("usage: umount.tierfs MOUNTPOINT [-flnrv]"))
 	default:
-		err = mountctl.UnmountAt(p.runDir, flags.Arg(0), flags.Changed("flag-l"), flags.Changed("flag-f"))
+		err = ctl.UnmountAt(p.runDir, flags.Arg(0), flags.Changed("flag-l"), flags.Changed("flag-f"))
 	}
 	p.report(err)
 	return helperStatus(err)

@@ -14,11 +14,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/objstore/gcs/gcstest"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/internal/testutil/fakedns"
 	"github.com/tierfs/tierfs/internal/testutil/fakekafka"
 	"github.com/tierfs/tierfs/internal/testutil/serial"
-	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
 // inOwnNetwork is set in the environment of a test that has only a loopback interface.

@@ -14,18 +14,18 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/internal/store/backend"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/azure/azuretest"
+	"github.com/tierfs/tierfs/internal/objstore/backend"
+	"github.com/tierfs/tierfs/internal/objstore/gcs/gcstest"
+	"github.com/tierfs/tierfs/internal/objstore/location"
+	"github.com/tierfs/tierfs/internal/objstore/proxytest"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/azure/azuretest"
-	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
-	"github.com/tierfs/tierfs/objstore/location"
-	"github.com/tierfs/tierfs/objstore/proxytest"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
-	"github.com/tierfs/tierfs/objstore/sim"
 )
 
 // TestOwnerOnEveryStore checks that exactly one of two backing directories of a volume owns it, on
@@ -114,13 +114,13 @@ func (c *claims) newBackingDir(of string) string {
 	return dir
 }
 
-func (c *claims) open(dir string, store *bucket.Bucket, take bool) *segments.Volume {
+func (c *claims) open(dir string, store *bucket.Bucket, take bool) *volume.Volume {
 	c.t.Helper()
 	root, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	v, err := segments.Open(c.t.Context(), segments.Options{Root: root, Store: store, Prefix: c.prefix, TakeOwnership: take, Unconditional: c.unconditional})
+	v, err := volume.Open(c.t.Context(), volume.Options{Root: root, Store: store, Prefix: c.prefix, TakeOwnership: take, Unconditional: c.unconditional})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -132,7 +132,7 @@ func (c *claims) open(dir string, store *bucket.Bucket, take bool) *segments.Vol
 }
 
 // owns checks that v owns its volume.
-func (c *claims) owns(v *segments.Volume) {
+func (c *claims) owns(v *volume.Volume) {
 	c.t.Helper()
 	if err := errors.Join(v.Owner.Check(c.t.Context()), v.Owner.Err()); err != nil {
 		c.t.Errorf("it does not own its volume: %v", err)
@@ -140,7 +140,7 @@ func (c *claims) owns(v *segments.Volume) {
 }
 
 // refused checks that v does not own its volume, for the given reason.
-func (c *claims) refused(v *segments.Volume, why string) {
+func (c *claims) refused(v *volume.Volume, why string) {
 	c.t.Helper()
 	err := v.Owner.Check(c.t.Context())
 	if !errors.Is(err, ownership.ErrNotOwner) || !errors.Is(v.Owner.Err(), ownership.ErrNotOwner) || !strings.Contains(err.Error(), why) || strings.Contains(err.Error(), "\n") {
@@ -158,7 +158,7 @@ func twoAtOnce(t *testing.T, c *claims) {
 	var met sync.WaitGroup
 	met.Add(2)
 	var all sync.WaitGroup
-	volumes, errs := make([]*segments.Volume, 2), make([]error, 2)
+	volumes, errs := make([]*volume.Volume, 2), make([]error, 2)
 	for i := range volumes {
 		once := sync.OnceFunc(func() { met.Done(); met.Wait() })
 		volumes[i] = c.open(c.newBackingDir(""), bucket.Plain(&faultyPutStore{Store: c.store, before: func(o objstore.PutOptions) {

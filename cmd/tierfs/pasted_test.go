@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 )
 
 // A pasted value works on a real S3 server, or the error names the setting and its fault.

@@ -13,7 +13,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"golang.org/x/term"
 
-	"github.com/tierfs/tierfs/internal/base/text"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 func printJSON(w io.Writer, v any) error {
@@ -24,7 +24,7 @@ func printJSON(w io.Writer, v any) error {
 
 // warn prints a warning that does not change the exit status.
 func (p *program) warn(message string) {
-	fmt.Fprintln(p.stderr, "tierfs: warning: "+text.WithoutControls(p.advice.Complete(message)))
+	fmt.Fprintln(p.stderr, "tierfs: warning: "+human.WithoutControls(p.advice.Complete(message)))
 }
 
 // printable quotes a text with control characters, which would break a table. The directory names

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/mount/health"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"text/tabwriter"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/cli/estimate"
+	"github.com/tierfs/tierfs/cmd/tierfs/estimate"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 

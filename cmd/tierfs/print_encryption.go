@@ -3,8 +3,8 @@ package main
 import (
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 

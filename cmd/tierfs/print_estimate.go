@@ -9,9 +9,9 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/cmd/tierfs/estimate"
 	"github.com/tierfs/tierfs/internal/broker/kafkalimits"
-	"github.com/tierfs/tierfs/internal/cli/estimate"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 )
 

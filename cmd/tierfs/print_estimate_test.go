@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/cli/estimate"
+	"github.com/tierfs/tierfs/cmd/tierfs/estimate"
+	"github.com/tierfs/tierfs/internal/config"
 )
 
 // estimateOf returns an estimate for one topic of 100 GiB. tierfs itself needs 5 GiB.

@@ -12,14 +12,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // A shell and the flags of attach read the printed command as it is meant.
 func TestUndoCommandParses(t *testing.T) {
 	const cluster = "-it's $HOME; *"
-	advice := text.Advice{
+	advice := human.Advice{
 		Store: "fs:/my store?prefix=p", BootstrapServers: "a:9092,b:9092", CommandConfig: "/my client",
 	}
 	change := clusterstate.Change{Topic: "-orders", Before: time.Date(2026, 3, 1, 8, 0, 0, 999_999_999, time.UTC)}
@@ -39,7 +39,7 @@ func TestUndoCommandParses(t *testing.T) {
 	for _, s := range r.settings.input(r.p).Flags {
 		settings[s.Path] = s.Value
 	}
-	got := text.Advice{
+	got := human.Advice{
 		Store:            "fs:" + settings["store.fs.path"] + "?prefix=" + settings["store.prefix"],
 		BootstrapServers: r.BootstrapServers, CommandConfig: r.CommandConfig,
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/inventory"
+	"github.com/tierfs/tierfs/internal/catalog/inventory"
 )
 
 func TestHistorySaysHowCurrentItIs(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 

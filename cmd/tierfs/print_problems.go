@@ -12,9 +12,8 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"golang.org/x/term"
 
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -107,7 +106,7 @@ func (b textBlock) line(colour, heading, message string) {
 	if b.colour && colour != "" {
 		head = colour + head + plain
 	}
-	for i, part := range wrapText(text.WithoutControls(message), b.width-headingWidth) {
+	for i, part := range wrapText(human.WithoutControls(message), b.width-headingWidth) {
 		if i > 0 {
 			head = strings.Repeat(" ", headingWidth)
 		}

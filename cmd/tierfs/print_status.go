@@ -11,10 +11,9 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/mount/health"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -61,7 +60,7 @@ func (t statusTable) data(s *status.Status) {
 	t.row("disk", "%s", diskUse(s.Disk))
 	for _, reason := range slices.Sorted(maps.Keys(s.NotEvictableBytes)) {
 		t.row("stays local", "%s: %s%s", human.Size(s.NotEvictableBytes[reason]), health.ReasonLabel(reason),
-			when(reason == string(segments.ReasonActive), " ("+health.LastSegments(s.Layout, s.RollAdvice)+")"))
+			when(reason == string(volume.ReasonActive), " ("+health.LastSegments(s.Layout, s.RollAdvice)+")"))
 	}
 	if s.Unverified > 0 {
 		t.row("unverified", "%s that failed verification, kept unchanged; see `tierfs ls`", human.Quantity(s.Unverified, "segment"))
@@ -268,7 +267,7 @@ func costText(c *status.Cost) string {
 }
 
 // silentText describes a silent volume in one line.
-func silentText(v status.SilentVolume, advice text.Advice, now time.Time) string {
+func silentText(v status.SilentVolume, advice human.Advice, now time.Time) string {
 	gc := "tierfs gc " + advice.From() + " " + v.Name
 	state := "no heartbeat"
 	pins := "pinned bytes not counted"

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/internal/testutil/fakeamazon"
 	"github.com/tierfs/tierfs/internal/testutil/fakekafka"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
 // The README's settings work on Amazon S3 with an empty environment, like that of a systemd unit, and

@@ -13,13 +13,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/location"
+	"github.com/tierfs/tierfs/internal/objstore/s3"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/testutil/realstores"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/location"
-	"github.com/tierfs/tierfs/objstore/s3"
-	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // These are the cases of the contract that a server is known to fail. docs/reference/stores.md has the same list.

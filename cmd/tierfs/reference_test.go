@@ -13,10 +13,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/mount/health"
-	"github.com/tierfs/tierfs/internal/mount/readreplica"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/serve"
 	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -143,7 +143,7 @@ func metricsReference(t *testing.T) string {
 	t.Helper()
 	var list collectorList
 	metrics.New(&list)
-	readreplica.NewMetrics(&list)
+	serve.NewMetrics(&list)
 	var rows []string
 	for _, c := range list.all {
 		descriptions := make(chan *prometheus.Desc)

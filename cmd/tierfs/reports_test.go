@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 )
 
 // The help of each command lists the flags that apply to it, and no others.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/config"
 )
 
 // secretMark is in every planted secret. It is valid base64, as an account key must be.

@@ -6,9 +6,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/mountinfo"
 )
 
 func (w *world) isMounted() bool {

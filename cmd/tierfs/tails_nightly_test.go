@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // The backup of a real mount stores records that the broker has not synced, and the last ones at the

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/tail"
+	"github.com/tierfs/tierfs/internal/objstore/dirstore"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
 // storedTail returns the batches of the only partition in the only tail index of the store.

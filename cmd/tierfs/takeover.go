@@ -6,7 +6,7 @@ import (
 
 	"github.com/schollz/progressbar/v3"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/admin"
 )
 
 // maxTakeovers is how often a command continues with another daemon. There is a limit because the

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/admin"
 )
 
 // A check that continues with the next daemon receives its first findings again.

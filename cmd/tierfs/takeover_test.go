@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 )
 
 // stalledStore delays the requests for segments until ended is closed. Each request calls reach.

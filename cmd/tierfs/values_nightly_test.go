@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // No timestamp that a producer can send breaks a command, the page, eviction by age or a restore.

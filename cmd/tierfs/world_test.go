@@ -19,12 +19,12 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/mountinfo"
-	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // asProgram makes the test binary behave as tierfs. A daemon must be a different process than the

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/kafkasim"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
 )
 
 // claimsAll reports whether each log has a broker whose status says that all committed records are in the

@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // A pass is what the log cleaner does to a log that it has not cleaned before.

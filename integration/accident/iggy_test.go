@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // iggyLog replays what the WAL of a replicated Iggy partition does to the files, with the durability

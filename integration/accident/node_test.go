@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/kafkasim"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 

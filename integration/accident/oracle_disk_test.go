@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/admin"
 )
 
 const damageProblem = "segments-damaged"

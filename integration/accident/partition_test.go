@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/testutil/fakekafka"
-	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // partition replicates a log between the brokers, and is the ledger of its records. It never learns

@@ -5,8 +5,8 @@ package accident
 import (
 	"slices"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/broker/layout"
 )
 
 // belowMinISR lets the leader seal segments above the high watermark, as a producer with acks=1 does

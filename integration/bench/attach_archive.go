@@ -16,12 +16,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 const (
@@ -65,15 +64,15 @@ func archive(ctx context.Context, b bench, store rig.Store, partitions int) erro
 }
 
 // uploadFirstPartition returns the manifests of a volume with one partition, and their directory.
-func uploadFirstPartition(ctx context.Context, b bench, store rig.Store) (state string, vm storefmt.VolumeManifest, m storefmt.Manifest, err error) {
+func uploadFirstPartition(ctx context.Context, b bench, store rig.Store) (state string, vm bucket.VolumeManifest, m bucket.Manifest, err error) {
 	v := &volume{backingDir: filepath.Join(store.Root+"-source", "data")}
 	checkpoint := fmt.Appendf(nil, "0\n1\n%s 0 %d\n", archiveTopic, attachSegments)
 	files := archivedPartition()
-	files[storefmt.TopicFile] = []byte("version: 0\ntopic_id: dG9waWMtdG9waWMtdG9waQ")
+	files[bucket.TopicFile] = []byte("version: 0\ntopic_id: dG9waWMtdG9waWMtdG9waQ")
 	partition := filepath.Join(v.backingDir, archiveDir(0))
 	err = errors.Join(writeFiles(partition, files), writeFiles(v.backingDir, map[string][]byte{
-		storefmt.MetaFile:                  []byte("version=1\nnode.id=1\ncluster.id=YXJjaGl2ZS1hcmNoaXZlLQ\n"),
-		"recovery-point-offset-checkpoint": checkpoint, storefmt.WatermarkFile: checkpoint,
+		bucket.MetaFile:                    []byte("version=1\nnode.id=1\ncluster.id=YXJjaGl2ZS1hcmNoaXZlLQ\n"),
+		"recovery-point-offset-checkpoint": checkpoint, bucket.WatermarkFile: checkpoint,
 	}))
 	if err != nil {
 		return "", vm, m, err
@@ -88,8 +87,8 @@ func uploadFirstPartition(ctx context.Context, b bench, store rig.Store) (state 
 			return false, nil
 		}
 		state = filepath.Dir(found[0])
-		if vm, err = readManifest[storefmt.VolumeManifest](found[0]); err == nil {
-			m, err = readManifest[storefmt.Manifest](found[1])
+		if vm, err = readManifest[bucket.VolumeManifest](found[0]); err == nil {
+			m, err = readManifest[bucket.Manifest](found[1])
 		}
 		return m.Next == attachSegments && len(vm.Partitions) == 1, err
 	})
@@ -99,14 +98,14 @@ func uploadFirstPartition(ctx context.Context, b bench, store rig.Store) (state 
 // archivedPartition returns the files of one partition, by name, except for its topic id.
 func archivedPartition() map[string][]byte {
 	files := map[string][]byte{
-		storefmt.LeaderEpochFile:                               []byte("0\n1\n0 0\n"),
+		bucket.LeaderEpochFile:                                 []byte("0\n1\n0 0\n"),
 		segment.FormatBaseOffset(attachSegments) + ".log":      nil,
-		segment.FormatBaseOffset(attachSegments) + ".snapshot": kafkalog.EmptySnapshot(),
+		segment.FormatBaseOffset(attachSegments) + ".snapshot": kafka.EmptySnapshot(),
 	}
 	now := time.Now()
 	for offset := range uint64(attachSegments) {
 		stem := segment.FormatBaseOffset(offset)
-		files[stem+".log"] = kafkabatch.Encode(offset, now, [][]byte{make([]byte, 1024)})
+		files[stem+".log"] = kafka.EncodeBatch(offset, now, [][]byte{make([]byte, 1024)})
 		files[stem+".index"] = nil
 		files[stem+".timeindex"] = append(binary.BigEndian.AppendUint64(nil, uint64(now.UnixMilli())), 0, 0, 0, 0)
 	}
@@ -114,30 +113,30 @@ func archivedPartition() map[string][]byte {
 }
 
 // renamedManifest returns the manifest of a copy of a partition.
-func renamedManifest(m storefmt.Manifest, name string) storefmt.Manifest {
+func renamedManifest(m bucket.Manifest, name string) bucket.Manifest {
 	inc := marker.NewIncarnation()
 	reg := m.Registry[m.Incarnation]
 	rename := strings.NewReplacer(m.Path, name, m.Incarnation, inc.String()).Replace
 	reg.Prefix, reg.Shared, reg.Path = rename(reg.Prefix), rename(reg.Shared), name
-	m.Path, m.Incarnation, m.Registry = name, inc.String(), map[string]storefmt.Registration{inc.String(): reg}
-	m.Records = append(storefmt.Markers(nil), m.Records...)
+	m.Path, m.Incarnation, m.Registry = name, inc.String(), map[string]bucket.Registration{inc.String(): reg}
+	m.Records = append(bucket.Markers(nil), m.Records...)
 	for i := range m.Records {
 		m.Records[i].Incarnation = inc
 	}
 	return m
 }
 
-func readManifest[M storefmt.Manifest | storefmt.VolumeManifest](path string) (m M, err error) {
+func readManifest[M bucket.Manifest | bucket.VolumeManifest](path string) (m M, err error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return m, err
 	}
-	return storefmt.DecodeManifest[M](content)
+	return bucket.DecodeManifest[M](content)
 }
 
 // writeManifest writes a new file, because the attribute of an existing one has its old checksum.
-func writeManifest[M storefmt.Manifest | storefmt.VolumeManifest](path string, m M) error {
-	content, err := storefmt.EncodeManifest(m)
+func writeManifest[M bucket.Manifest | bucket.VolumeManifest](path string, m M) error {
+	content, err := bucket.EncodeManifest(m)
 	return errors.Join(err, os.RemoveAll(path), os.WriteFile(path, content, 0o600))
 }
 
@@ -183,14 +182,14 @@ func checkUnread(store rig.Store) error {
 	sidecars := 0
 	err := filepath.WalkDir(store.Root, func(path string, _ fs.DirEntry, err error) error {
 		suffix := filepath.Ext(path)
-		if err != nil || (suffix != storefmt.LogSuffix && suffix != storefmt.SidecarSuffix) {
+		if err != nil || (suffix != bucket.LogSuffix && suffix != bucket.SidecarSuffix) {
 			return err
 		}
 		var st unix.Stat_t
 		switch err := unix.Stat(path, &st); {
 		case err != nil || st.Atim.Sec == unread:
 			return err
-		case suffix == storefmt.SidecarSuffix:
+		case suffix == bucket.SidecarSuffix:
 			sidecars++
 		case !strings.Contains(path, "/"+segment.FormatBaseOffset(0)+"-"):
 			return fmt.Errorf("the attach has read the records of %s", path)

@@ -17,10 +17,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/dirstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/dirstore"
 )
 
 // offsetsInterval is the time between two requests for the offsets of a topic that is being loaded.
@@ -32,7 +31,7 @@ const offsetsInterval = 50 * time.Millisecond
 func (a *attachBench) sendRequests(ctx context.Context, store rig.Store) (err error) {
 	sidecars := map[string]int64{} // sizes by key
 	err = filepath.WalkDir(store.Root, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || filepath.Ext(path) != storefmt.SidecarSuffix {
+		if err != nil || filepath.Ext(path) != bucket.SidecarSuffix {
 			return err
 		}
 		info, err := d.Info()
@@ -58,12 +57,12 @@ func referenceAll(ctx context.Context, s objstore.Store, sidecars map[string]int
 	g.SetLimit(64)
 	for key, size := range sidecars {
 		g.Go(func() error {
-			stem := strings.TrimSuffix(key, storefmt.SidecarSuffix)
+			stem := strings.TrimSuffix(key, bucket.SidecarSuffix)
 			reference := objstore.BytesBody([]byte(`{"volume":"floor"}`))
 			_, put := s.Put(ctx, stem+".0000000000000001.ref", reference, objstore.PutOptions{})
 			_, list := s.List(ctx, stem+".", "", objstore.ListOptions{})
-			_, head := s.Head(ctx, stem+storefmt.LogSuffix)
-			_, get := objread.All(ctx, s, key, size)
+			_, head := s.Head(ctx, stem+bucket.LogSuffix)
+			_, get := objstore.ReadAll(ctx, s, key, size)
 			return errors.Join(put, list, head, get)
 		})
 	}

@@ -11,10 +11,10 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // largeIndexes is the size in bytes of the index files of a segment of 1 GiB.
@@ -89,19 +89,19 @@ func (r *attachMemoryRun) uploadLargeIndexes(ctx context.Context) (err error) {
 		return err
 	}
 	files := map[string][]byte{
-		storefmt.TopicFile:       []byte("version: 0\ntopic_id: " + sourceTopicID),
-		storefmt.LeaderEpochFile: []byte("0\n1\n0 0\n"),
+		bucket.TopicFile:       []byte("version: 0\ntopic_id: " + sourceTopicID),
+		bucket.LeaderEpochFile: []byte("0\n1\n0 0\n"),
 	}
 	files[segment.FormatBaseOffset(uint64(r.records))+".log"] = nil
 	index := make([]byte, largeIndexes)
 	for offset := range uint64(r.records) {
 		stem := segment.FormatBaseOffset(offset)
-		files[stem+".log"] = kafkabatch.Encode(offset, time.Now(), [][]byte{make([]byte, 1024)})
+		files[stem+".log"] = kafka.EncodeBatch(offset, time.Now(), [][]byte{make([]byte, 1024)})
 		files[stem+".index"] = nil
 		files[stem+".timeindex"] = index
 	}
 	checkpoint := fmt.Appendf(nil, "0\n1\ncold 0 %d\n", r.records)
-	checkpoints := map[string][]byte{"recovery-point-offset-checkpoint": checkpoint, storefmt.WatermarkFile: checkpoint}
+	checkpoints := map[string][]byte{"recovery-point-offset-checkpoint": checkpoint, bucket.WatermarkFile: checkpoint}
 	if err := errors.Join(writeFiles(filepath.Join(v.backingDir, "cold-0"), files), writeFiles(v.backingDir, checkpoints)); err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (r *attachMemoryRun) clusterVolume(cluster string) (*volume, error) {
 	if err != nil {
 		return nil, err
 	}
-	return v, writeFiles(v.backingDir, map[string][]byte{storefmt.MetaFile: []byte("version=1\nnode.id=1\ncluster.id=" + cluster)})
+	return v, writeFiles(v.backingDir, map[string][]byte{bucket.MetaFile: []byte("version=1\nnode.id=1\ncluster.id=" + cluster)})
 }
 
 // writePlan writes a plan that attaches the partition under a number of names.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/tierfs/tierfs/internal/recovery/backup/backuptest"
+	"github.com/tierfs/tierfs/upload/backup/backuptest"
 )
 
 // backupCostRows counts the requests and bytes of the backup. Three simulated brokers have a

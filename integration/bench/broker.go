@@ -13,7 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/daemon"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
@@ -31,7 +31,7 @@ const segmentBytes = 64 << 20
 // localTopics is the rule that keeps some topics out of the store.
 const localTopics = "[[retention.topic]]\nname = \"local*\"\ntiered_storage = false\n"
 
-// brokerSettings are those of the measured brokers, in addition to those of [kafka.Broker].
+// brokerSettings are those of the measured brokers, in addition to those of [kafkaserver.Broker].
 var brokerSettings = map[string]string{
 	"log.segment.bytes":                       fmt.Sprint(segmentBytes),
 	"log.flush.offset.checkpoint.interval.ms": "1000",
@@ -52,7 +52,7 @@ func (b bench) ofRelease(ctx context.Context, version, commit string) (_ bench, 
 
 // brokerRig returns a running broker on a mount, or on a plain directory if binary is empty. mount
 // contains lines of [mount], and settings contains further tables other than [retention].
-func brokerRig(ctx context.Context, install kafka.Install, root, binary string, store rig.Store, mount, settings string) (*rig.Rig, error) {
+func brokerRig(ctx context.Context, install kafkaserver.Install, root, binary string, store rig.Store, mount, settings string) (*rig.Rig, error) {
 	r, err := rig.New(rig.Options{
 		Install: install, Root: root, Binary: binary, Store: store, Mount: withWriteback(mount), Broker: brokerSettings, Measured: true, Heap: "1g",
 		Settings: "[retention]\ndelete_grace = \"1 s\"\n" + settings,
@@ -190,7 +190,7 @@ func compilerTime(pid int) (total time.Duration) {
 }
 
 // rate returns the MiB/s of a reply of the client.
-func rate(reply kafka.Reply) float64 {
+func rate(reply kafkaserver.Reply) float64 {
 	return float64(reply.Int("bytes")) / (1 << 20) / reply.Duration("ms").Seconds()
 }
 

@@ -18,13 +18,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // agedPartitions is the number of partitions in the group "broker-segments".
@@ -85,7 +85,7 @@ func mostBrokerSegments() (int, error) {
 // agedBroker is a broker whose log directory is generated again for each number of segments.
 type agedBroker struct {
 	b             bench
-	broker        *kafka.Broker
+	broker        *kafkaserver.Broker
 	dir, template string
 	segments      int
 	rows          []row
@@ -156,7 +156,7 @@ func (a *agedBroker) generate(bucket string) error {
 			files[sealed] = timeEntry
 		}
 		for _, rolled := range indexes[1:] {
-			files[strings.TrimSuffix(rolled, ".timeindex")+".snapshot"] = kafkalog.EmptySnapshot()
+			files[strings.TrimSuffix(rolled, ".timeindex")+".snapshot"] = kafka.EmptySnapshot()
 		}
 		end, _, _ := segment.ParseBaseOffset(filepath.Base(indexes[plan.Segments]))
 		checkpoint = fmt.Appendf(checkpoint, "t %d %d\n", n, end)

@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 	"github.com/tierfs/tierfs/internal/testutil/child"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
 const (
@@ -205,8 +205,8 @@ func (emptyTarget) CreateTopics(context.Context, []*attachplan.Topic, bool) (att
 	return attach.Creation{}, nil
 }
 
-func (emptyTarget) LogDirs(context.Context, int32) (kafkaconn.LogDirs, error) {
-	return kafkaconn.LogDirs{{}}, nil
+func (emptyTarget) LogDirs(context.Context, int32) (kafkaclient.LogDirs, error) {
+	return kafkaclient.LogDirs{{}}, nil
 }
 
 func (emptyTarget) ACLs(context.Context) ([]attachplan.ACL, error) { return nil, nil }

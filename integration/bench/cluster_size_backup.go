@@ -3,8 +3,8 @@ package main
 import (
 	"context"
 
-	"github.com/tierfs/tierfs/internal/recovery/backup/backuptest"
-	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
+	"github.com/tierfs/tierfs/upload/backup/backuptest"
+	"github.com/tierfs/tierfs/upload/backup/clusterwatch"
 )
 
 // backupDownloadRows runs the real backups of all volumes, with a simulated clock and a store of their

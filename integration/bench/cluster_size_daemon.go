@@ -20,10 +20,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // newNode is the node id of a broker that joins a largeCluster.
@@ -36,7 +36,7 @@ func (c *largeCluster) join(ctx context.Context, settings string) (*volume, erro
 		return nil, err
 	}
 	meta := fmt.Appendf(nil, "version=1\ncluster.id=%s\nnode.id=%d\n", catalogtest.Cluster, newNode)
-	if err := os.WriteFile(filepath.Join(dir, storefmt.MetaFile), meta, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, bucket.MetaFile), meta, 0o644); err != nil {
 		return nil, err
 	}
 	v := &volume{backingDir: dir}
@@ -83,7 +83,7 @@ func (c *largeCluster) idleDaemonRows(ctx context.Context) (_ []row, err error) 
 	var requests atomic.Int64
 	c.bucket.SetHook(func(_ context.Context, _, key string) error {
 		ofOthers := key == catalogtest.Prefix+"/" || strings.Contains(key, "broker-") || strings.Contains(key, "_events")
-		if ofOthers && !strings.Contains(key, storefmt.TailIndexPrefix) { // the backup reads the indexes
+		if ofOthers && !strings.Contains(key, bucket.TailIndexPrefix) { // the backup reads the indexes
 			requests.Add(1)
 		}
 		return nil
@@ -175,7 +175,7 @@ func (c *largeCluster) seed(ctx context.Context, partitions int32) (took time.Du
 		if err := os.Mkdir(dir, 0o755); err != nil {
 			return 0, 0, err
 		}
-		if _, err := os.Stat(filepath.Join(dir, storefmt.LeaderEpochFile)); err == nil {
+		if _, err := os.Stat(filepath.Join(dir, bucket.LeaderEpochFile)); err == nil {
 			seeded++
 		}
 	}
@@ -184,7 +184,7 @@ func (c *largeCluster) seed(ctx context.Context, partitions int32) (took time.Du
 
 // forget deletes the keys of a volume, so that the cluster has its original size again.
 func (c *largeCluster) forget(ctx context.Context, volume string) error {
-	page, err := c.bucket.List(ctx, storefmt.JoinKey(catalogtest.Prefix, volume)+"/", "", objstore.ListOptions{})
+	page, err := c.bucket.List(ctx, bucket.JoinKey(catalogtest.Prefix, volume)+"/", "", objstore.ListOptions{})
 	for _, o := range page.Objects {
 		err = joined(err, c.bucket.Delete(ctx, o.Key))
 	}

@@ -82,7 +82,7 @@ func jobFile(ctx context.Context, name string, paths []string, variables ...stri
 	if err != nil {
 		return 0, err
 	}
-	jobFile := filepath.Join(root, "internal/cli/bench/fio", name)
+	jobFile := filepath.Join(root, "cmd/tierfs/bench/fio", name)
 	cmd := exec.CommandContext(ctx, "fio", "--readonly", "--output-format=json", jobFile)
 	cmd.Env = append(append(os.Environ(), variables...), "FILES="+strings.Join(paths, ":"))
 	return fioRate(cmd)

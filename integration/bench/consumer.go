@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
@@ -140,7 +140,7 @@ func (t consumerTopic) consume(ctx context.Context) (float64, error) {
 }
 
 // consumeAll reads the whole topic, and returns the client's response.
-func (t consumerTopic) consumeAll(ctx context.Context) (kafka.Reply, error) {
+func (t consumerTopic) consumeAll(ctx context.Context) (kafkaserver.Reply, error) {
 	return consumeTopic(ctx, t.broker.Rig, t.broker.Bootstrap(), t.name, consumedRecords)
 }
 
@@ -149,7 +149,7 @@ func (t consumerTopic) seek(ctx context.Context) (float64, error) {
 }
 
 // consumeTopic reads all records of a topic from the server at an address.
-func consumeTopic(ctx context.Context, r *rig.Rig, address, topic string, records int) (kafka.Reply, error) {
+func consumeTopic(ctx context.Context, r *rig.Rig, address, topic string, records int) (kafkaserver.Reply, error) {
 	// The time includes closing the consumer, which waits for its last, empty fetch.
 	reply, err := r.Client.Do(ctx, "consume", "bootstrap="+address, "topic="+topic, "compare=no", "client.fetch.max.wait.ms=1")
 	if err != nil {

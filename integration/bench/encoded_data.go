@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // These are positions in a Kafka record batch.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // describe is one paragraph on where and when the numbers were taken.
@@ -41,7 +41,7 @@ func describe(ctx context.Context) (string, error) {
 	}
 	return fmt.Sprintf("Measured on %s: %d cores (%s), %d GiB of memory, Linux %s, %s, %s, commit %s.",
 		time.Now().UTC().Format("2006-01-02"), runtime.NumCPU(), model, info.Totalram*uint64(info.Unit)>>30,
-		sys.KernelRelease(), fsName(int64(disk.Type)), runtime.Version(), strings.TrimSpace(string(commit))), nil
+		linux.KernelRelease(), fsName(int64(disk.Type)), runtime.Version(), strings.TrimSpace(string(commit))), nil
 }
 
 func fsName(magic int64) string {

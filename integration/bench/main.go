@@ -22,13 +22,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/binaries"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/loopdisk"
 )
 
 // bench is what the groups of rows share.
 type bench struct {
-	install kafka.Install
+	install kafkaserver.Install
 	built   *binaries.Dir
 	root    string // for everything that a group writes
 	binary  string // path of tierfs; if empty, tierfs is built
@@ -188,7 +188,7 @@ func run(ctx context.Context, b bench, only string) (err error) {
 	if err := joined(b.checkSides(), b.peers.check(ctx)); err != nil {
 		return err
 	}
-	b.install, err = kafka.Locate()
+	b.install, err = kafkaserver.Locate()
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 )
 
@@ -100,7 +100,7 @@ func (o *outageRun) duringConsumers(consumers, handlers int) side {
 
 // consumeAll reads the first topics at the same time, each with a consumer of its own.
 func (o *outageRun) consumeAll(ctx context.Context, topics int) error {
-	var consumers []*kafka.Call
+	var consumers []*kafkaserver.Call
 	for i := range topics {
 		consumers = append(consumers, o.r.Go("consume", fmt.Sprint("topic=cold-", i), "compare=no"))
 	}

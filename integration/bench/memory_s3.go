@@ -16,9 +16,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
-	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 )
 
 // memoryS3 serves an in-memory store as an S3 bucket on loopback. Unlike a server with a file for each

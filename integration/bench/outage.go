@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
@@ -27,7 +27,7 @@ const (
 type outageRun struct {
 	r       *rig.Rig
 	store   *proxy.Proxy
-	clients *kafka.Driver // of the producers: the consumers' garbage collection must not delay them
+	clients *kafkaserver.Driver // of the producers: the consumers' garbage collection must not delay them
 }
 
 // outageRows measures the longest send on an idle broker, and while the store
@@ -56,7 +56,7 @@ func (b bench) withProducers(ctx context.Context, measure func(*outageRun) ([]ro
 	if err != nil {
 		return nil, err
 	}
-	clients, err := kafka.StartDriver(b.install, dir, kafka.LargeHeap)
+	clients, err := kafkaserver.StartDriver(b.install, dir, kafkaserver.LargeHeap)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (o *outageRun) outage(ctx context.Context, listener []string, consumers, fe
 		func() error { o.store.Pace(slowPace); return nil },
 		func() error { o.store.Pace(time.Hour); return nil },
 		func() error {
-			if i := slices.IndexFunc(calls, (*kafka.Call).Ended); i >= 0 {
+			if i := slices.IndexFunc(calls, (*kafkaserver.Call).Ended); i >= 0 {
 				reply, err := calls[i].Wait(ctx)
 				return joined(fmt.Errorf("a consumer has ended before the outage: %v", reply), err)
 			}
@@ -156,7 +156,7 @@ func (o *outageRun) outage(ctx context.Context, listener []string, consumers, fe
 }
 
 // consume starts the consumers, and returns when the store has delivered the first 16 MiB.
-func (o *outageRun) consume(ctx context.Context, listener []string, consumers, fetch int) (calls []*kafka.Call, err error) {
+func (o *outageRun) consume(ctx context.Context, listener []string, consumers, fetch int) (calls []*kafkaserver.Call, err error) {
 	o.store.Latency(scanLatency)
 	o.store.Bandwidth(outageStart)
 	if err := joined(makeCold(ctx, o.r), o.store.Set(ctx, proxy.Slow)); err != nil {
@@ -183,7 +183,7 @@ func (o *outageRun) longestSend(ctx context.Context, listener []string) (time.Du
 }
 
 // produce starts the producers, each on a new connection.
-func (o *outageRun) produce(words []string) (producers []*kafka.Call) {
+func (o *outageRun) produce(words []string) (producers []*kafkaserver.Call) {
 	for i := range outageProducers {
 		own := []string{fmt.Sprint("topic=local-", i), fmt.Sprint("rate=", outageRate)}
 		producers = append(producers, o.clients.Go("produce", append(own, words...)...))
@@ -192,7 +192,7 @@ func (o *outageRun) produce(words []string) (producers []*kafka.Call) {
 }
 
 // longestOf waits for the producers, and returns their longest send.
-func longestOf(ctx context.Context, producers []*kafka.Call) (longest time.Duration, err error) {
+func longestOf(ctx context.Context, producers []*kafkaserver.Call) (longest time.Duration, err error) {
 	for _, c := range producers {
 		reply, err := c.Wait(ctx)
 		if err == nil && (reply.Int("failed") != 0 || reply.Int("acked") == 0) {

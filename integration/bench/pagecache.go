@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 const (
@@ -121,7 +121,7 @@ func demandedBytesAt(path string) (int64, error) {
 func demandedBytes(f *os.File) (int64, error) {
 	var stat unix.Cachestat_t
 	if unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{}, &stat, 0) != nil {
-		return sys.CachedBytes(int(f.Fd())) // Linux before 6.5
+		return linux.CachedBytes(int(f.Fd())) // Linux before 6.5
 	}
 	return int64(stat.Cache+stat.Evicted) * int64(os.Getpagesize()), nil
 }

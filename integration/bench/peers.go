@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/testutil/testserver"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
 const peerTimeout = 20 * time.Second

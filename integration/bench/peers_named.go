@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 )
 
 // peerBinaries has the paths of the peers that `make bench` cannot install. A peer without a path

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 )
 
 const (
@@ -96,7 +96,7 @@ func (t *producerTopic) warmUp(ctx context.Context) error {
 }
 
 // produce starts a producer at full speed.
-func (t *producerTopic) produce() *kafka.Call {
+func (t *producerTopic) produce() *kafkaserver.Call {
 	return t.broker.Go("produce", "topic="+t.name, fmt.Sprint("batch=", t.batch))
 }
 
@@ -154,7 +154,7 @@ func (t *producerTopic) cpuTime() (time.Duration, error) {
 
 // await returns once the broker has acknowledged the given bytes. It polls, because the client
 // would wake a waiting thread for each record.
-func (t *producerTopic) await(ctx context.Context, producer *kafka.Call, bytes int64) (p progress, err error) {
+func (t *producerTopic) await(ctx context.Context, producer *kafkaserver.Call, bytes int64) (p progress, err error) {
 	err = until(ctx, 20*time.Millisecond, func() (bool, error) {
 		if producer.Ended() {
 			reply, err := producer.Wait(ctx)

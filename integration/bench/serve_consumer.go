@@ -13,8 +13,8 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/replica"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // servedRecords is the size of a backfilled topic: ten segments, and a little more.
@@ -69,7 +69,7 @@ func (s *serveRun) seekFloor(t servedTopic) (side, error) {
 	return side{name: "two raw GETs", run: func(ctx context.Context) (float64, error) {
 		began := time.Now()
 		for _, size := range []int64{20 << 10, 64 << 10} {
-			if _, err := objread.Range(ctx, s.store.Client, key, 0, size); err != nil {
+			if _, err := objstore.ReadRange(ctx, s.store.Client, key, 0, size); err != nil {
 				return 0, err
 			}
 		}

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/integration/internal/replica"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 )
 
 const (

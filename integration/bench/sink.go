@@ -23,10 +23,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/objstore/transport"
 	"github.com/tierfs/tierfs/internal/testutil/testserver"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
-	"github.com/tierfs/tierfs/objstore/wire"
 )
 
 const (
@@ -100,7 +100,7 @@ func refuse(w http.ResponseWriter, status int, code string) {
 
 func (s *sink) put(w http.ResponseWriter, r *http.Request, key string) {
 	body, err := io.ReadAll(r.Body)
-	if err != nil || r.Header.Get(crcHeader) != wire.EncodeCRC64(objstore.BytesBody(body).CRC64NVME) {
+	if err != nil || r.Header.Get(crcHeader) != transport.EncodeCRC64(objstore.BytesBody(body).CRC64NVME) {
 		refuse(w, http.StatusBadRequest, "BadDigest")
 		return
 	}

@@ -3,8 +3,8 @@ package main
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 )
 
 // tierfs must treat a sink as it treats Amazon S3, or the producer groups measure work that a real

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/store/backend"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/location"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/backend"
+	"github.com/tierfs/tierfs/internal/objstore/location"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 )
 
 // The store and the segments of the group upload-backlog. The rate is a tenth of a real store's, so

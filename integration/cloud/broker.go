@@ -7,10 +7,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/config"
 )
 
 // The ids of the cluster that is lost, and of the one that attaches its topic.
@@ -35,7 +35,7 @@ type broker struct {
 }
 
 // newBroker starts only Kafka's client. The caller must call stop.
-func newBroker(s *scratch, install kafka.Install, binary, root string) (*broker, error) {
+func newBroker(s *scratch, install kafkaserver.Install, binary, root string) (*broker, error) {
 	store := rig.Store{
 		Client: s.store, Prefix: s.config.Store.Prefix,
 		Settings: fmt.Sprintf("[store]\nurl = %q\n", s.url),

@@ -11,14 +11,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/azure/azuretest"
-	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
-	"github.com/tierfs/tierfs/objstore/location"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
-	"github.com/tierfs/tierfs/objstore/storetest"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/azure/azuretest"
+	"github.com/tierfs/tierfs/internal/objstore/gcs/gcstest"
+	"github.com/tierfs/tierfs/internal/objstore/location"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 )
 
 func TestMain(m *testing.M) {

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/internal/testutil/child"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // contractVariable makes this program run only the store contract, below the URL in its value.

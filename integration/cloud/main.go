@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/binaries"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 )
 
 // These limits keep a run below 10 minutes, without the compilation of tierfs.
@@ -54,7 +54,7 @@ func run(ctx context.Context, url string, out io.Writer) (err error) {
 	if os.Geteuid() != 0 {
 		return errors.New("only root can mount; run this command as root")
 	}
-	install, err := kafka.Locate()
+	install, err := kafkaserver.Locate()
 	if err != nil {
 		return err
 	}

@@ -12,11 +12,11 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/mount/settings"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/location"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/location"
 )
 
 // scratch is a prefix of the bucket that belongs to one run.

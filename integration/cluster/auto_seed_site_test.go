@@ -18,8 +18,8 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // seedSite is a cluster whose first broker has the evicted topics "one" and "many". Each scenario

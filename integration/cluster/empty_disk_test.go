@@ -14,7 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/internal/bucket/summary"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 

@@ -19,10 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/estimate"
 	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
-	"github.com/tierfs/tierfs/internal/cli/estimate"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
 )
 
 // Each partition gets a record per second. A round of the backup takes 3 seconds instead of a minute.
@@ -175,7 +175,7 @@ func steadyLogDir(f *fixture.Node, partitions int) string {
 	for base := 1; base < seconds; base += billedRoll {
 		var log []byte
 		for i := base; i < base+billedRoll; i++ {
-			log = append(log, kafkabatch.Encode(uint64(i), began.Add(time.Duration(i)*time.Second), [][]byte{make([]byte, billedRecord)})...)
+			log = append(log, kafka.EncodeBatch(uint64(i), began.Add(time.Duration(i)*time.Second), [][]byte{make([]byte, billedRecord)})...)
 		}
 		for p := range partitions {
 			write(fmt.Sprintf("steady-%d/%020d.log", p, base), log)

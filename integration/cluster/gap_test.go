@@ -13,7 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	formats "github.com/tierfs/tierfs/segment"
+	formats "github.com/tierfs/tierfs/internal/broker/segment"
 )
 
 // TestFollowerRefetchesGap restarts a Kafka follower whose log has a gap, makes it the leader, and

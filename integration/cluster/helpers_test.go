@@ -8,14 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 )
 
 // restoreUnderLoad destroys a broker, its tierfs and its disk under load, and restores the broker
 // from the store into an empty directory. The broker replicates only the records that had not been
 // uploaded. It is killed again as soon as it is in sync, and restarts without reading from the
 // store.
-func restoreUnderLoad(c *fixture.Cluster, f *fixture.Node, load *kafka.Call) {
+func restoreUnderLoad(c *fixture.Cluster, f *fixture.Node, load *kafkaserver.Call) {
 	c.Evict()
 	volume, evicted := f.Status().Volume, f.Remote()
 	if len(evicted) < 4 {
@@ -50,7 +50,7 @@ func restoreUnderLoad(c *fixture.Cluster, f *fixture.Node, load *kafka.Call) {
 
 // underLoad runs a stage while records are produced. The brokers may reject at most refused
 // records.
-func underLoad(c *fixture.Cluster, refused int64, stage func(load *kafka.Call)) {
+func underLoad(c *fixture.Cluster, refused int64, stage func(load *kafkaserver.Call)) {
 	c.T.Helper()
 	load := c.Nodes[0].Go("produce", "topic=main", "rate=200", "linger=100", "timeout=180000")
 	stage(load)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
@@ -65,7 +65,7 @@ func produceToAll(c *fixture.Cluster, records int) {
 }
 
 func killDaemonsUnderLoad(c *fixture.Cluster) {
-	var loads []*kafka.Call
+	var loads []*kafkaserver.Call
 	for topic := range digestTopics {
 		loads = append(loads, c.Nodes[0].Go("produce", "topic="+topic, "rate=400"))
 	}

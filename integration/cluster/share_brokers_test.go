@@ -12,7 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
@@ -40,13 +40,13 @@ func TestSharingBrokers(t *testing.T) {
 	c.Evict()
 	checkStoredOnce(c)
 
-	underLoad(c, 0, func(load *kafka.Call) { restoreUnderLoad(c, first, load) })
+	underLoad(c, 0, func(load *kafkaserver.Call) { restoreUnderLoad(c, first, load) })
 	points := []string{"share:hold:done"}
 	if fixture.Soak() {
 		points = []string{"share:look:done", "share:registry:done", "upload:intent:done", "share:hold", "share:hold:done", "upload:record", "upload:record:done"}
 	}
 	for _, point := range points {
-		underLoad(c, fixture.InFlight, func(load *kafka.Call) { crashAt(c, dying, orders, point, load) })
+		underLoad(c, fixture.InFlight, func(load *kafkaserver.Call) { crashAt(c, dying, orders, point, load) })
 	}
 	deleteWhileDown(c, down, dying, orders)
 	readAll(c, "main")
@@ -102,7 +102,7 @@ func checkStoredOnce(c *fixture.Cluster) {
 
 // crashAt kills a broker's tierfs with SIGKILL at a crash point that the load reaches, which also
 // halts the broker. It then restarts both.
-func crashAt(c *fixture.Cluster, f *fixture.Node, orders, point string, load *kafka.Call) {
+func crashAt(c *fixture.Cluster, f *fixture.Node, orders, point string, load *kafkaserver.Call) {
 	c.T.Helper()
 	f.Must(os.WriteFile(orders, []byte("crash "+point+"@1\n"), 0o600))
 	if strings.HasPrefix(point, "share:registry") { // it comes once for each topic

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
@@ -39,23 +39,23 @@ func TestThreeBrokers(t *testing.T) {
 	}
 	for i := range rounds {
 		other, victim := i%3, (i+2)%3
-		run := func(name string, victim int, refused int64, stage func(c *fixture.Cluster, f *fixture.Node, load *kafka.Call)) {
+		run := func(name string, victim int, refused int64, stage func(c *fixture.Cluster, f *fixture.Node, load *kafkaserver.Call)) {
 			if !t.Run(fmt.Sprintf("%s, round %d", name, i+1), func(t *testing.T) {
 				c := c.In(t)
-				underLoad(c, refused, func(load *kafka.Call) { stage(c, c.Nodes[victim], load) })
+				underLoad(c, refused, func(load *kafkaserver.Call) { stage(c, c.Nodes[victim], load) })
 				c.Verify(c.Nodes[victim:victim+1], "main", "small")
 			}) {
 				t.FailNow()
 			}
 		}
-		run("a broker is killed", other, 0, func(c *fixture.Cluster, f *fixture.Node, load *kafka.Call) { killBroker(c, f, load) })
+		run("a broker is killed", other, 0, func(c *fixture.Cluster, f *fixture.Node, load *kafkaserver.Call) { killBroker(c, f, load) })
 		if i == 0 {
-			run("a lost disk is restored", 1, 0, func(c *fixture.Cluster, f *fixture.Node, load *kafka.Call) { restoreUnderLoad(c, f, load) })
+			run("a lost disk is restored", 1, 0, func(c *fixture.Cluster, f *fixture.Node, load *kafkaserver.Call) { restoreUnderLoad(c, f, load) })
 		}
-		run("a disk is lost", victim, 0, func(c *fixture.Cluster, f *fixture.Node, _ *kafka.Call) { replaceDisk(c, f) })
+		run("a disk is lost", victim, 0, func(c *fixture.Cluster, f *fixture.Node, _ *kafkaserver.Call) { replaceDisk(c, f) })
 		var old map[string]bool
-		run("replicas move away and back", victim, 0, func(c *fixture.Cluster, f *fixture.Node, _ *kafka.Call) { old = moveAwayAndBack(c, f) })
-		run("a tierfs is killed", victim, fixture.InFlight, func(c *fixture.Cluster, f *fixture.Node, load *kafka.Call) {
+		run("replicas move away and back", victim, 0, func(c *fixture.Cluster, f *fixture.Node, _ *kafkaserver.Call) { old = moveAwayAndBack(c, f) })
+		run("a tierfs is killed", victim, fixture.InFlight, func(c *fixture.Cluster, f *fixture.Node, load *kafkaserver.Call) {
 			strays = append(strays, killMount(c, f, load, old))
 		})
 	}
@@ -66,7 +66,7 @@ func TestThreeBrokers(t *testing.T) {
 
 // killBroker kills a broker with SIGKILL while segments are being tiered. The others continue, and
 // the broker catches up.
-func killBroker(c *fixture.Cluster, f *fixture.Node, load *kafka.Call) {
+func killBroker(c *fixture.Cluster, f *fixture.Node, load *kafkaserver.Call) {
 	c.Evict()
 	evicted, sizes := f.Remote(), f.Segments()
 	if len(evicted) < 4 {
@@ -164,7 +164,7 @@ type stray struct {
 // killMount kills a broker's tierfs with SIGKILL. The other brokers continue. A topic is moved off
 // the broker while it is down, and moved back when it returns. After tierfs restarts, the grace
 // period of the pending deletions is over.
-func killMount(c *fixture.Cluster, f *fixture.Node, load *kafka.Call, old map[string]bool) stray {
+func killMount(c *fixture.Cluster, f *fixture.Node, load *kafkaserver.Call, old map[string]bool) stray {
 	c.Evict()
 	evicted, left := f.Remote(), stray{c.ID(f) - 1, f.Uploads(f.VolumeKey() + "small-")}
 	awaitBetweenRolls(f, "main-")

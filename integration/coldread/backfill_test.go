@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
@@ -102,7 +102,7 @@ func (b *backfills) slow() {
 }
 
 // begin starts a producer and sets the proxy's mode.
-func (b *backfills) begin(m proxy.Mode) *kafka.Call {
+func (b *backfills) begin(m proxy.Mode) *kafkaserver.Call {
 	b.T.Helper()
 	b.leader.Must(b.leader.DropPages())
 	load := b.leader.Go("produce", "topic=hot", fmt.Sprint("rate=", calmRate))
@@ -112,7 +112,7 @@ func (b *backfills) begin(m proxy.Mode) *kafka.Call {
 }
 
 // consume starts the consumers.
-func (b *backfills) consume() (consumers []*kafka.Call) {
+func (b *backfills) consume() (consumers []*kafkaserver.Call) {
 	for _, topic := range b.topics {
 		consumers = append(consumers, b.leader.Go("consume", "topic="+topic, "stall=300000"))
 	}
@@ -120,7 +120,7 @@ func (b *backfills) consume() (consumers []*kafka.Call) {
 }
 
 // all waits for all records of the consumers.
-func (b *backfills) all(consumers []*kafka.Call) {
+func (b *backfills) all(consumers []*kafkaserver.Call) {
 	b.T.Helper()
 	for i, c := range consumers {
 		r, err := c.Wait(b.Ctx)
@@ -132,7 +132,7 @@ func (b *backfills) all(consumers []*kafka.Call) {
 }
 
 // end stops the producer and checks that it was never blocked.
-func (b *backfills) end(load *kafka.Call) {
+func (b *backfills) end(load *kafkaserver.Call) {
 	b.T.Helper()
 	r, err := load.Stop(b.Ctx)
 	b.leader.Must(err)

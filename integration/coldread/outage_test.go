@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
@@ -63,7 +63,7 @@ func TestProducersDoNotWaitForTheStore(t *testing.T) {
 func stallConsumers(f *fixture.Node, p *proxy.Proxy, name string, listener []string) {
 	cacheBeginning(f, name+"-begun-0")
 	p.Pace(time.Hour)
-	var cold []*kafka.Call
+	var cold []*kafkaserver.Call
 	for i := range 20 {
 		topic, fetch := name+[]string{"-begun", "-untouched"}[i%2], []int{1 << 20, 50 << 20}[i/2%2]
 		// A consumer discards a response that is incomplete at its request timeout, and fetches
@@ -75,7 +75,7 @@ func stallConsumers(f *fixture.Node, p *proxy.Proxy, name string, listener []str
 		cold = append(cold, f.Go("consume", append(words, listener...)...))
 	}
 	f.Eventually("reads wait", func() (bool, error) { return f.Metric("tierfs_cold_reads_waiting") > 0, nil })
-	var hot []*kafka.Call
+	var hot []*kafkaserver.Call
 	for i := range 6 {
 		words := []string{fmt.Sprint("topic=hot-", i), "records=40", fmt.Sprint("rate=", calmRate)}
 		hot = append(hot, f.Go("produce", append(words, listener...)...))

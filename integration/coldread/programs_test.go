@@ -13,7 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // fioBytes is the amount of evicted data that the jobs of one fio divide among themselves.

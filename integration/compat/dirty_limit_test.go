@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
@@ -90,7 +90,7 @@ func dirtyLimit(p *fixture.Plain) int64 {
 	p.T.Helper()
 	var st unix.Stat_t
 	p.Must(unix.Stat(p.View(""), &st))
-	text, err := os.ReadFile(sys.BDIFile(fmt.Sprintf("%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev)), "max_bytes"))
+	text, err := os.ReadFile(linux.BDIFile(fmt.Sprintf("%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev)), "max_bytes"))
 	p.Must(err)
 	limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
 	p.Must(err)

@@ -15,15 +15,14 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/summary"
-	"github.com/tierfs/tierfs/internal/store/keystore"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/dirstore"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/summary"
+	"github.com/tierfs/tierfs/internal/keystore"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/dirstore"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 const samplePrefix = "tierfs"
@@ -200,7 +199,7 @@ func (s sample) hasManualRemoval(t *testing.T, dir string) {
 		t.Fatalf("the final manifests are %v: %v", finals, err)
 	}
 	for key := range finals {
-		m, err := storefmt.ReadManifest[storefmt.FinalManifest](t.Context(), s.decrypted(t), objstore.Info{Key: key})
+		m, err := bucket.ReadManifest[bucket.FinalManifest](t.Context(), s.decrypted(t), objstore.Info{Key: key})
 		if err != nil || !m.Manual || m.Manifest.Path != dir {
 			t.Errorf("the final manifest is %+v: %v", m, err)
 		}
@@ -209,8 +208,8 @@ func (s sample) hasManualRemoval(t *testing.T, dir string) {
 
 // hasUnknownFile checks the content that the samples have since 0.5.0.
 func (s sample) hasUnknownFile(t *testing.T) {
-	key := storefmt.VolumeManifestKey(samplePrefix, "source")
-	manifest, err := storefmt.ReadManifest[storefmt.VolumeManifest](t.Context(), s.decrypted(t), objstore.Info{Key: key})
+	key := bucket.VolumeManifestKey(samplePrefix, "source")
+	manifest, err := bucket.ReadManifest[bucket.VolumeManifest](t.Context(), s.decrypted(t), objstore.Info{Key: key})
 	if err != nil {
 		t.Fatal(err)
 	}

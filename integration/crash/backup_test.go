@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/archive/inventory"
+	"github.com/tierfs/tierfs/internal/catalog/inventory"
 )
 
 // setBackup replaces the table [backup] of the settings.

@@ -15,8 +15,8 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // backingState is the content of the backing directory, read without tierfs.

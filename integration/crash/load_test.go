@@ -15,8 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/segment"
 )
 
 const (

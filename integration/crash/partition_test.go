@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // Segments of the tests: some batches of 4 KiB each, so that each has an entry in its index.

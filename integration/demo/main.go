@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/binaries"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
@@ -32,7 +32,7 @@ func main() {
 }
 
 func run(ctx context.Context) (err error) {
-	install, err := kafka.Locate()
+	install, err := kafkaserver.Locate()
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/ledger"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 

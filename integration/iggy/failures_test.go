@@ -27,7 +27,7 @@ import (
 //	a node dies during an upload, or lags behind the others       TestThreeNodes
 //	the write-ahead log has a link to a segment                   TestLinkedSegmentsStay
 //	a crash between the marker, the unlink and the fsync          TestCrashOfAnIggyEviction in tier
-//	the store's clock is skewed                                   TestSkew in objstore/s3
+//	the store's clock is skewed                                   TestSkew in internal/objstore/s3
 
 // failures is a mount on which things go wrong. Each stage has a topic of its own.
 type failures struct {

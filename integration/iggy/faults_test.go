@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // newEvicted has a server with 14 segments in topic 1, all but the last evicted.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment"
 )
 
 // fence creates topic 1, purges it once, sends 6,000 messages and calls between. It then makes the

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment"
 )
 
 // TestKilledDaemon checks that a server and its clients do not notice kills of tierfs, and that the

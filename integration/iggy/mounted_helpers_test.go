@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 )
 
 // mounted is a world with tierfs over the data directory, or over its streams directory.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment"
 )
 
 // TestPlainDirectory checks that none of the server's operations loses data on a directory

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
 )
 
 // newTopic returns a mount with a server whose topic 0 has this many messages, evicted if sealed.

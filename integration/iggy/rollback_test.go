@@ -13,10 +13,10 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // The two kinds of payload have the same length, so a refilled segment has its former size.

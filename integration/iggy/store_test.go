@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 )
 
 // store is an S3 store that can be unresponsive, slow or broken.

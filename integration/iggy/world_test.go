@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
+	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // soak asks for the long forms of the tests.

@@ -92,7 +92,7 @@ func newRoot(t *testing.T) string {
 	for _, build := range [][]string{
 		{"build", "-o", filepath.Join(root, "init"), module + "integration/kernels/guest"},
 		{"test", "-c", "-tags", "system,ci,nightly", "-o", filepath.Join(bin, "fs.test"), module + "fs"},
-		{"test", "-c", "-tags", "system", "-o", filepath.Join(bin, "session.test"), module + "internal/format/session"},
+		{"test", "-c", "-tags", "system", "-o", filepath.Join(bin, "session.test"), module + "fs/session"},
 		{"test", "-c", "-tags", "system,ci,nightly", "-o", filepath.Join(bin, "kernels.test"), module + "integration/kernels"},
 	} {
 		if out, err := exec.Command("go", build...).CombinedOutput(); err != nil {

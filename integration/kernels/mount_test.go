@@ -15,7 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // testTimeout is the timeout of a test. An emulated machine is 10 to 50 times slower than its host.

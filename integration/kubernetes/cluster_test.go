@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/mountinfo"
 )
 
 const chart = "../../packaging/helm/tierfs"

@@ -21,7 +21,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 )
 
 // benchRun is a small `tierfs bench` run that shares its settings and store with a production

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // mountUploaded returns a mount whose sealed segments are uploaded, and which only `evict --all` evicts.

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	formats "github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	formats "github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // TestGapAfterKilledBoth kills the supervisor and the daemon just after a roll, while the end of the

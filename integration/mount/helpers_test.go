@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
 // refuses runs a command that must fail with one line on stderr that says all of these words.

@@ -28,10 +28,10 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/objstore/azure/azuretest"
-	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
-	"github.com/tierfs/tierfs/objstore/proxytest"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/objstore/azure/azuretest"
+	"github.com/tierfs/tierfs/internal/objstore/gcs/gcstest"
+	"github.com/tierfs/tierfs/internal/objstore/proxytest"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 )
 
 // secretive is a store whose secrets are known.

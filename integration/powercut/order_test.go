@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment"
 )
 
 // TestDiskBeforeStore checks that the reason for a change in the store is durable before that

@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // TestRestore cuts the power before the flushes of `tierfs restore`, and right after the command

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // Both readers decode a compressed and encrypted store, and the mount follows a key rotation.
@@ -32,7 +32,7 @@ func TestReadEncodedStore(t *testing.T) {
 			}
 			log = append(log, segmenttest.KafkaBatch(end, segmenttest.Epoch, values[end:])...)
 		}
-		indexes, err := kafkalog.Replay(bytes.NewReader(log), next, nil)
+		indexes, err := kafka.Replay(bytes.NewReader(log), next, nil)
 		a.must(err)
 		return log, indexes.Offset, end
 	}

@@ -19,9 +19,9 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // archive is a bucket that tierfs has filled from log directories without brokers. Its readers go

@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 const watermarkInterval = "replica.high.watermark.checkpoint.interval.ms"
@@ -54,7 +54,7 @@ func TestUncommittedSegmentsOfNewPartitions(t *testing.T) {
 			b.produce(topic+id, "uncommitted", 3500, kgo.LeaderAck())
 			b.checkEnd(b.Bootstrap(), topic+id, 0)
 		}
-		checkpoint, err := os.ReadFile(filepath.Join(node.View(), storefmt.WatermarkFile))
+		checkpoint, err := os.ReadFile(filepath.Join(node.View(), bucket.WatermarkFile))
 		b.Must(err)
 		if want := "0\n1\nrecreated" + id + " 0 4000\n"; string(checkpoint) != want {
 			t.Fatalf("broker %s has the checkpoint %q, want %q", id, checkpoint, want)

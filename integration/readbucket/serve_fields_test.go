@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
@@ -35,7 +35,7 @@ func TestServeFields(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for name, install := range map[string]kafka.Install{"current": fixture.Install, "previous": previous} {
+	for name, install := range map[string]kafkaserver.Install{"current": fixture.Install, "previous": previous} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			l := newComparedLog(t, install)
@@ -63,7 +63,7 @@ type comparedLog struct {
 }
 
 // newComparedLog gives the log segments with transactions, a tail, and two leader epochs.
-func newComparedLog(t *testing.T, install kafka.Install) *comparedLog {
+func newComparedLog(t *testing.T, install kafkaserver.Install) *comparedLog {
 	store, endpoint := fixture.S3Store(t)
 	o := readBucketOptions()
 	o.Install = install

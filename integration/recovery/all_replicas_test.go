@@ -14,9 +14,9 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/ledger"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/archive/overview"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog/overview"
 )
 
 // emptiedCluster has three brokers with generated volume names, whose log directories were emptied.
@@ -75,8 +75,8 @@ func emptyCluster(t *testing.T) *emptiedCluster {
 	for _, f := range c.Nodes {
 		volume := f.Status().Volume
 		f.Eventually("the volume's manifest is empty", func() (bool, error) {
-			return slices.ContainsFunc(manifests[storefmt.VolumeManifest](f, volume, "", "manifest"), func(m storefmt.VolumeManifest) bool {
-				return len(m.Logs)+len(m.Partitions) == 0 && m.Files[storefmt.WatermarkFile] == nil
+			return slices.ContainsFunc(manifests[bucket.VolumeManifest](f, volume, "", "manifest"), func(m bucket.VolumeManifest) bool {
+				return len(m.Logs)+len(m.Partitions) == 0 && m.Files[bucket.WatermarkFile] == nil
 			}), nil
 		})
 	}
@@ -161,8 +161,8 @@ func (e *emptiedCluster) attach(name string) {
 	for _, f := range e.cluster.Nodes {
 		volume := f.Status().Volume
 		f.Eventually("the mount has announced the cluster id", func() (bool, error) {
-			return slices.ContainsFunc(manifests[storefmt.VolumeManifest](f, volume, "", "manifest"), func(m storefmt.VolumeManifest) bool {
-				return strings.Contains(string(m.Files[storefmt.MetaFile]), e.ID)
+			return slices.ContainsFunc(manifests[bucket.VolumeManifest](f, volume, "", "manifest"), func(m bucket.VolumeManifest) bool {
+				return strings.Contains(string(m.Files[bucket.MetaFile]), e.ID)
 			}), nil
 		})
 	}

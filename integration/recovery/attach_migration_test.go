@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
 )
 
 // TestAttachMigration moves a topic from a cluster with Kafka 3.9 to one with another bucket, and
@@ -51,6 +51,6 @@ func TestAttachMigration(t *testing.T) {
 func sharedObjects(s *fixture.Site) map[string]int64 {
 	s.T.Helper()
 	objects := s.Objects("/_shared/")
-	delete(objects, share.MemberKey(sharekey.GroupDir("tierfs", s.ID), "tierfs/"+s.Status().Volume))
+	delete(objects, share.MemberKey(bucket.GroupDir("tierfs", s.ID), "tierfs/"+s.Status().Volume))
 	return objects
 }

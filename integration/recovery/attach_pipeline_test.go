@@ -15,7 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/ledger"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // TestAttachWithOneCommand recovers a lost cluster from an encrypted bucket, with a command that
@@ -90,5 +90,5 @@ func TestAttachWithOneCommand(t *testing.T) {
 	deaf.Tierfs("attach", "--plan", file, deaf.View())
 	t.Log(s.Tierfs(append([]string{"attach", "--from", store.URL(), "--bootstrap-server", s.Bootstrap(), "--discard-plan", plan.ID}, identity...)...))
 	requireNoDirectory("copy-0")
-	s.Eventually("the mailbox is empty", func() (bool, error) { return len(s.Objects("/"+storefmt.MailboxesDir+"/")) == 0, nil })
+	s.Eventually("the mailbox is empty", func() (bool, error) { return len(s.Objects("/"+bucket.MailboxesDir+"/")) == 0, nil })
 }

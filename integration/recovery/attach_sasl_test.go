@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 )
 
@@ -23,9 +23,9 @@ func TestAttachOverSASL(t *testing.T) {
 	store := fixture.FSStore(t)
 	o := fixture.BackupOptions(store, "secure")
 	o.TLS, o.Connect = true, false
-	maps.Copy(o.Broker, kafka.SASLProperties())
+	maps.Copy(o.Broker, kafkaserver.SASLProperties())
 	f := fixture.NewNode(t, o.Store, o)
-	properties, err := f.ConnectSASL(kafka.Admin, kafka.AdminPassword)
+	properties, err := f.ConnectSASL(kafkaserver.Admin, kafkaserver.AdminPassword)
 	f.Must(err)
 	f.MustUp()
 	s := fixture.NewSite(f, "secure")

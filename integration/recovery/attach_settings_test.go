@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 )
 
 // TestAttachSettingsAndACLs recovers a cluster with Kafka 3.9 into a newer one that has other
@@ -27,7 +27,7 @@ func TestAttachSettingsAndACLs(t *testing.T) {
 	store := fixture.FSStore(t)
 	options := func(name string) rig.Options {
 		o := fixture.BackupOptions(store, name)
-		o.Broker["authorizer.class.name"] = kafka.SASLProperties()["authorizer.class.name"]
+		o.Broker["authorizer.class.name"] = kafkaserver.SASLProperties()["authorizer.class.name"]
 		o.Broker["super.users"] = "User:ANONYMOUS"
 		return o
 	}

@@ -24,8 +24,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
+	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -61,7 +61,7 @@ func (e *tokenEndpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // securedNode is a broker whose TLS listener has OAUTHBEARER and GSSAPI.
 type securedNode struct {
 	*fixture.Node
-	kdc    *kafka.KDC
+	kdc    *kafkaserver.KDC
 	tokens *tokenEndpoint
 	url    string // of the token endpoint
 }
@@ -69,7 +69,7 @@ type securedNode struct {
 // A mount, attach and long-lived clients authenticate with OAuth and with Kerberos. The test sets
 // environment variables, so it does not run in parallel.
 func TestOAuthAndKerberos(t *testing.T) {
-	kdc, err := kafka.StartKDC(t.Context(), t.TempDir())
+	kdc, err := kafkaserver.StartKDC(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +92,7 @@ func TestOAuthAndKerberos(t *testing.T) {
 		"listener.security.protocol.map":                 "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SASL_SSL",
 		"listener.name.ssl.sasl.enabled.mechanisms":      "OAUTHBEARER,GSSAPI",
 		"listener.name.ssl.oauthbearer.sasl.jaas.config": oauthModule + ";",
-		"listener.name.ssl.gssapi.sasl.jaas.config":      fmt.Sprintf(`%s isInitiator=false keyTab=%q principal="kafka/127.0.0.1@%s";`, krb5Module, brokerKeys, kafka.Realm),
+		"listener.name.ssl.gssapi.sasl.jaas.config":      fmt.Sprintf(`%s isInitiator=false keyTab=%q principal="kafka/127.0.0.1@%s";`, krb5Module, brokerKeys, kafkaserver.Realm),
 		"sasl.kerberos.service.name":                     "kafka",
 		"connections.max.reauth.ms":                      "3000",
 	})
@@ -154,11 +154,11 @@ func (n securedNode) kerberos(user, keyType string) string {
 	keys, err := n.kdc.AddPrincipal(user, keyType)
 	n.Must(err)
 	return n.properties("sasl.mechanism=GSSAPI", "sasl.kerberos.service.name=kafka",
-		fmt.Sprintf(`sasl.jaas.config=%s keyTab=%q principal="%s@%s";`, krb5Module, keys, user, kafka.Realm))
+		fmt.Sprintf(`sasl.jaas.config=%s keyTab=%q principal="%s@%s";`, krb5Module, keys, user, kafkaserver.Realm))
 }
 
 func (n securedNode) client(file string) *kgo.Client {
-	client, err := kafkaconn.New(n.Broker.SecureBootstrap(), file)
+	client, err := kafkaclient.New(n.Broker.SecureBootstrap(), file)
 	n.Must(err)
 	n.T.Cleanup(client.Close)
 	return client

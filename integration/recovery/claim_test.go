@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // TestPartitionBehindASymlink moves a partition to another disk. Kafka follows the symlink, and tierfs
@@ -66,7 +66,7 @@ func TestBrokerThatRunsAsRoot(t *testing.T) {
 	s.BackedUp("orders", l)
 	s.Evict()
 
-	info, err := os.Stat(filepath.Join(s.View(), storefmt.WatermarkFile))
+	info, err := os.Stat(filepath.Join(s.View(), bucket.WatermarkFile))
 	s.Must(err)
 	if problems := s.Problems(); len(problems) > 0 || len(s.Evicted("orders")) == 0 || info.Mode() != 0o640 {
 		t.Errorf("the checkpoint has the mode %v, %d segments are evicted, and the problems are %+v", info.Mode(), len(s.Evicted("orders")), problems)

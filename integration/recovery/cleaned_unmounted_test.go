@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
 )
 
 // onlyEvictAllEvicts keeps every segment local, so that an unmount hands the directory back.

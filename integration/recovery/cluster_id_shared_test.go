@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/objstore/dirstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/objstore/dirstore"
 )
 
 // Production and staging have one cluster id, one prefix and a topic orders each. Staging has no consumer group, and

@@ -16,13 +16,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/objstore/dirstore"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
 // A mount saves the cluster state over SASL_SSL with only the documented ACLs, and keeps that of a
@@ -31,7 +31,7 @@ func TestClusterStateOverSASL(t *testing.T) {
 	t.Parallel()
 	const password = "tierfs-hunter2"
 	f := fixture.NewNode(t, rig.FS(t.TempDir()), rig.Options{
-		TLS: true, Broker: kafka.SASLProperties(), Settings: "[backup]\nenabled = true\ninterval = \"2 s\"\n",
+		TLS: true, Broker: kafkaserver.SASLProperties(), Settings: "[backup]\nenabled = true\ninterval = \"2 s\"\n",
 	})
 	file, err := f.ConnectSASL("tierfs", password)
 	f.Must(err)
@@ -90,9 +90,9 @@ func checkDoctor(f *fixture.Node, want string) {
 
 // adminOverSASL returns a client of the super user, on the SASL_SSL listener.
 func adminOverSASL(f *fixture.Node) *kadm.Client {
-	file, err := f.Broker.ClientProperties(kafka.Admin, kafka.AdminPassword)
+	file, err := f.Broker.ClientProperties(kafkaserver.Admin, kafkaserver.AdminPassword)
 	f.Must(err)
-	client, err := kafkaconn.New(f.Broker.SecureBootstrap(), file)
+	client, err := kafkaclient.New(f.Broker.SecureBootstrap(), file)
 	f.Must(err)
 	f.T.Cleanup(client.Close)
 	return kadm.NewClient(client)

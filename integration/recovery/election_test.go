@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 )
 
 // TestAtBeforeUncleanElection has an election discard committed records, in sealed segments and in the tail. The

@@ -17,8 +17,8 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/inventory"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/inventory"
 )
 
 // erasure is a cluster whose topics each have a customer's marked value. Only the topic "bystander" keeps it.

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // baseOffsets returns those of the segments in a directory, ascending.
@@ -37,7 +37,7 @@ func basesOf(f *fixture.Node, topic string) []int64 {
 }
 
 // manifests decodes the manifests of a volume whose keys contain name and end in suffix.
-func manifests[M storefmt.Manifest | storefmt.VolumeManifest](f *fixture.Node, volume, name, suffix string) (all []M) {
+func manifests[M bucket.Manifest | bucket.VolumeManifest](f *fixture.Node, volume, name, suffix string) (all []M) {
 	f.T.Helper()
 	keys, err := f.Store.Objects("tierfs/"+volume+"/"+backing.StateDir+"/"+name, suffix)
 	f.Must(err)
@@ -47,7 +47,7 @@ func manifests[M storefmt.Manifest | storefmt.VolumeManifest](f *fixture.Node, v
 			continue // the server is replacing it
 		}
 		f.Must(err)
-		m, err := storefmt.DecodeManifest[M](raw)
+		m, err := bucket.DecodeManifest[M](raw)
 		f.Must(err)
 		all = append(all, m)
 	}
@@ -58,10 +58,10 @@ func manifests[M storefmt.Manifest | storefmt.VolumeManifest](f *fixture.Node, v
 func awaitManifest(f *fixture.Node, volume, topic string, bases []int64) {
 	f.T.Helper()
 	f.Eventually("volume "+volume+" has described "+topic, func() (bool, error) {
-		listed := slices.ContainsFunc(manifests[storefmt.VolumeManifest](f, volume, "", "manifest"), func(m storefmt.VolumeManifest) bool {
+		listed := slices.ContainsFunc(manifests[bucket.VolumeManifest](f, volume, "", "manifest"), func(m bucket.VolumeManifest) bool {
 			return slices.Contains(slices.Collect(maps.Values(m.Partitions)), topic+"-0")
 		})
-		return listed && slices.ContainsFunc(manifests[storefmt.Manifest](f, volume, "manifest-", ""), func(m storefmt.Manifest) bool {
+		return listed && slices.ContainsFunc(manifests[bucket.Manifest](f, volume, "manifest-", ""), func(m bucket.Manifest) bool {
 			return m.Path == topic+"-0" && len(m.Records) == len(bases)-1 && int64(m.Next) == bases[len(bases)-1]
 		}), nil
 	})

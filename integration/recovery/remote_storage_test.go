@@ -16,7 +16,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // remoteStorageBroker returns the server properties that turn on Kafka's own tiered storage, with
@@ -149,13 +149,13 @@ func TestRestoreRightAfterLocalRetention(t *testing.T) {
 	c.MustDo("create", "topic=tiered", "brokers=1,2", "config.segment.bytes=1048576", "config.remote.storage.enable=true")
 	c.MustDo("produce", "topic=tiered", fmt.Sprint("records=", records), "batch=65536")
 	f.Eventually("Kafka has checkpointed the log start offset", func() (bool, error) {
-		checkpoint, err := os.ReadFile(filepath.Join(f.View(), storefmt.LogStartFile))
+		checkpoint, err := os.ReadFile(filepath.Join(f.View(), bucket.LogStartFile))
 		return strings.Contains(string(checkpoint), "tiered 0 0"), err
 	})
 	c.Evict() // writes the manifests
 	c.MustDo("alter", "topic=tiered", "config.local.retention.bytes=2500000")
 	f.Eventually("the store has a history manifest", func() (bool, error) {
-		keys, err := f.Store.Objects(storefmt.HistoryPrefix("tierfs", volume), "")
+		keys, err := f.Store.Objects(bucket.HistoryPrefix("tierfs", volume), "")
 		return len(keys) > 0, err
 	})
 	f.Must(f.Kill())
@@ -207,7 +207,7 @@ func TestRemoteStorageInReleasedBucket(t *testing.T) {
 	f.MustDo("delete", "topic=deleted")
 	volume := f.Status().Volume
 	f.Eventually("the store has the final manifest", func() (bool, error) {
-		keys, err := f.Store.Objects(storefmt.FinalManifestPrefix("tierfs", volume), "")
+		keys, err := f.Store.Objects(bucket.FinalManifestPrefix("tierfs", volume), "")
 		return len(keys) > 0, err
 	})
 	f.Must(f.Broker.Stop())

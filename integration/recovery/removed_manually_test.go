@@ -14,8 +14,8 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/ledger"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // TestRemoveFilesOfStoppedBroker removes old segments of one topic and the directory of another.
@@ -108,7 +108,7 @@ func TestEmptyAllLogDirectories(t *testing.T) {
 	for _, f := range c.Nodes {
 		volume := f.Status().Volume
 		f.Eventually("the volume's manifest is empty", func() (bool, error) {
-			return slices.ContainsFunc(manifests[storefmt.VolumeManifest](f, volume, "", "manifest"), func(m storefmt.VolumeManifest) bool {
+			return slices.ContainsFunc(manifests[bucket.VolumeManifest](f, volume, "", "manifest"), func(m bucket.VolumeManifest) bool {
 				return len(m.Logs)+len(m.Partitions) == 0
 			}), nil
 		})
@@ -135,8 +135,8 @@ func TestEmptyAllLogDirectories(t *testing.T) {
 		f.Must(f.Daemon.Stop())
 		f.Must(f.Daemon.Start(f.Ctx)) // a daemon that has never seen the broker's files
 		f.Must(f.Daemon.Stop())
-		m := manifests[storefmt.VolumeManifest](f, volumes[f], "", "manifest")[0]
-		if m.Files[storefmt.MetaFile] == nil || m.Files[storefmt.WatermarkFile] != nil {
+		m := manifests[bucket.VolumeManifest](f, volumes[f], "", "manifest")[0]
+		if m.Files[bucket.MetaFile] == nil || m.Files[bucket.WatermarkFile] != nil {
 			t.Errorf("the manifest of broker %d has %q", c.ID(f), m.Files)
 		}
 	}

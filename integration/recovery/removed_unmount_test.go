@@ -12,9 +12,9 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // TestRemoveAllAndUnmount runs rm -rf on a volume that has only tails, and ends the mount at once.
@@ -76,11 +76,11 @@ func writeTails(p *fixture.Plain, partitions int) []byte {
 	for i := range partitions {
 		dir := fmt.Sprintf("t-%d/", i)
 		p.Must(os.Mkdir(p.Path(dir), 0o755))
-		p.Write(dir+storefmt.TopicFile, []byte("version: 0\ntopic_id: "+fixture.SourceTopicID))
-		p.Write(dir+storefmt.LeaderEpochFile, []byte("0\n1\n0 0\n"))
+		p.Write(dir+bucket.TopicFile, []byte("version: 0\ntopic_id: "+fixture.SourceTopicID))
+		p.Write(dir+bucket.LeaderEpochFile, []byte("0\n1\n0 0\n"))
 		p.Write(dir+backing.SegmentName(0), log)
 		fmt.Fprintf(&watermarks, "t %d %d\n", i, end)
 	}
-	p.Write(storefmt.WatermarkFile, []byte(watermarks.String()))
+	p.Write(bucket.WatermarkFile, []byte(watermarks.String()))
 	return log
 }

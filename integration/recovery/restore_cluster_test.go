@@ -21,9 +21,9 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 const (
@@ -89,7 +89,7 @@ func deleteRecords(f *fixture.Node, topic string, offset int64) {
 		return
 	}
 	f.Eventually("the manifest has the log start of "+topic, func() (bool, error) {
-		return slices.ContainsFunc(manifests[storefmt.VolumeManifest](f, volume, "", "manifest"), func(m storefmt.VolumeManifest) bool {
+		return slices.ContainsFunc(manifests[bucket.VolumeManifest](f, volume, "", "manifest"), func(m bucket.VolumeManifest) bool {
 			return bytes.Contains(m.Files["log-start-offset-checkpoint"], line)
 		}), nil
 	})

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // operator has a shell with tierfs and Kafka's tools.
@@ -69,7 +69,7 @@ func (o operator) guide(title string, at time.Time) (blocks []string) {
 	o.Must(err)
 	_, section, _ := strings.Cut(string(page)+string(recipes), "\n## "+title+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	section = strings.NewReplacer("s3://my-bucket/kafka", text.ShellQuote(o.Store.URL()), "kafka-1:9092", o.Bootstrap(),
+	section = strings.NewReplacer("s3://my-bucket/kafka", human.ShellQuote(o.Store.URL()), "kafka-1:9092", o.Bootstrap(),
 		"2026-03-01T08:00:00Z", at.Format(time.RFC3339Nano)).Replace(section)
 	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		blocks = append(blocks, strings.TrimSpace(m[1]))
@@ -207,7 +207,7 @@ func (o operator) undoTombstones() {
 	o.saved()
 	o.run(strings.Join(o.guide("Deleted keys", at), "\n"))
 	o.saved()
-	got := o.run("tierfs cat --from " + text.ShellQuote(o.Store.URL()) + " users | jq -cSs from_entries")
+	got := o.run("tierfs cat --from " + human.ShellQuote(o.Store.URL()) + " users | jq -cSs from_entries")
 	o.only(got, `{"again":"2","filler":"3","gone":null,"later":"3","lost":"{\"a\": 1}","new":"2","rewritten":"3","spared":"3","updated":"2"}`)
 }
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
 )
 
 // segmentFile returns the name of a segment of partition 0, relative to the log directory.

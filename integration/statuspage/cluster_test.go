@@ -13,9 +13,9 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/archive/overview"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/mount/clusterview"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/overview"
+	"github.com/tierfs/tierfs/internal/daemon/clusterview"
 )
 
 func TestMain(m *testing.M) { fixture.Main(m) }
@@ -77,7 +77,7 @@ func deleteTopic(s *fixture.Site, name string) {
 	s.BackedUp(name, records)
 	s.MustDo("delete", "topic="+name)
 	s.Eventually("the store has the final manifest", func() (bool, error) {
-		keys, err := s.Store.Objects(storefmt.FinalManifestPrefix("tierfs", s.Status().Volume), "")
+		keys, err := s.Store.Objects(bucket.FinalManifestPrefix("tierfs", s.Status().Volume), "")
 		return len(keys) > 0, err
 	})
 }

@@ -17,17 +17,17 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/binaries"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/internal/testutil/serial"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
 const (
 	// binaryVariable has the path of tierfs. It is set only inside the namespaces.
 	binaryVariable = "TIERFS_STATUSPAGE_BINARY"
-	bucket         = "kafka-archive"
+	bucketName     = "kafka-archive"
 )
 
 func main() {
@@ -74,7 +74,7 @@ func isolate(ctx context.Context, picture string) (err error) {
 
 // photograph starts a store, a mount and a broker, gives them work, and takes the picture.
 func photograph(ctx context.Context, picture string) (err error) {
-	install, err := kafka.Locate()
+	install, err := kafkaserver.Locate()
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func photograph(ctx context.Context, picture string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
-	if err := os.MkdirAll(filepath.Join(scratch, "s3", bucket), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(scratch, "s3", bucketName), 0o755); err != nil {
 		return err
 	}
 	server, err := s3test.Run(filepath.Join(scratch, "s3"))
@@ -102,7 +102,7 @@ func photograph(ctx context.Context, picture string) (err error) {
 
 	r, err := rig.New(rig.Options{
 		Install: install, Root: "/srv/kafka", Binary: os.Getenv(binaryVariable), Connect: true, Settings: settings,
-		Store: rig.S3(link.Endpoint, s3test.Region, bucket, s3test.AccessKey, s3test.SecretKey, server.Dir),
+		Store: rig.S3(link.Endpoint, s3test.Region, bucketName, s3test.AccessKey, s3test.SecretKey, server.Dir),
 	})
 	if err != nil {
 		return err

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/metrics/health"
 )
 
 // settings keep a little of each topic local, so that the page has data in each location.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
@@ -31,7 +31,7 @@ func TestTakeover(t *testing.T) {
 	binaries := []string{copyOf(t, fixture.RaceBinary), copyOf(t, fixture.RaceBinary)}
 	random := seedtest.Rand(t)
 	kills, upgrades := takeovers()
-	var cold *kafka.Call
+	var cold *kafkaserver.Call
 	for n := uint64(1); n <= uint64(kills+upgrades); n++ {
 		time.Sleep(time.Duration(random.IntN(300)) * time.Millisecond) // a random moment
 		if n%uint64((kills+upgrades)/upgrades) == 0 {

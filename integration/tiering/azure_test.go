@@ -9,7 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/objstore/azure/azuretest"
+	"github.com/tierfs/tierfs/internal/objstore/azure/azuretest"
 )
 
 // TestAzure checks that the Azure settings work: segments are uploaded to Azure Blob Storage and

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // crawler is a proxy in front of an S3 server, which slows down one large body.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
@@ -49,7 +49,7 @@ type life struct {
 	ctx    context.Context
 	place  *place
 	topics []string
-	load   *kafka.Call // nil without load
+	load   *kafkaserver.Call // nil without load
 }
 
 func (l *life) must(err error) {

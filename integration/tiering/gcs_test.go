@@ -8,7 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
+	"github.com/tierfs/tierfs/internal/objstore/gcs/gcstest"
 )
 
 // TestGoogleCloudStorage checks that segments are evicted to a Google Cloud Storage bucket, read

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // change is a modification of an evicted segment through a handle that was opened before the

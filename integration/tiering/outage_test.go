@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
@@ -36,7 +36,7 @@ const stallAfter = 60 * time.Second
 type outage struct {
 	*fixture.Node
 	proxy *proxy.Proxy
-	hot   *kafka.Call
+	hot   *kafkaserver.Call
 }
 
 // hotRate is how many records are produced per second, of 1 KiB on average: each of two partitions
@@ -123,7 +123,7 @@ func (o *outage) unreachable(prefix string, faults ...fault) {
 	from := o.Daemon.Log().Len()
 	each := 1 + int(stallAfter/time.Second)/len(faults)
 	var base map[string]int
-	waiting := map[string]*kafka.Call{}
+	waiting := map[string]*kafkaserver.Call{}
 	for _, fault := range faults {
 		o.set(fault.mode)
 		if base == nil {
@@ -187,7 +187,7 @@ func (o *outage) unmoved(base map[string]int, f fault) {
 }
 
 // waits checks that a request is still in flight.
-func (o *outage) waits(c *kafka.Call) {
+func (o *outage) waits(c *kafkaserver.Call) {
 	o.T.Helper()
 	ctx, cancel := context.WithTimeout(o.Ctx, time.Millisecond)
 	defer cancel()
@@ -223,7 +223,7 @@ func (o *outage) stalled(base map[string]int, last fault) {
 }
 
 // awaitRecovery waits until everything has resumed automatically.
-func (o *outage) awaitRecovery(sealed map[string]int, waiting map[string]*kafka.Call, compacted string) {
+func (o *outage) awaitRecovery(sealed map[string]int, waiting map[string]*kafkaserver.Call, compacted string) {
 	o.T.Helper()
 	for topic, c := range waiting {
 		if r, err := c.Wait(o.Ctx); err != nil || r.Int("records") != 1000 {
@@ -280,7 +280,7 @@ func (o *outage) slow() {
 	})
 	o.CheckOnline()
 	o.set(proxy.Pass)
-	o.awaitRecovery(sealedOf(o.Node, "hot"), map[string]*kafka.Call{"slow": consumer}, "")
+	o.awaitRecovery(sealedOf(o.Node, "hot"), map[string]*kafkaserver.Call{"slow": consumer}, "")
 }
 
 // start mounts and starts the broker while the store refuses connections. The broker finds all its

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // A mount rehydrates a large segment in blocks of 2 MiB, which it requests only when it reads ahead.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // segmentMeter counts the bytes of segments that arrive at an S3 server.

@@ -59,7 +59,7 @@ func (r release) files(to places) ([]file, error) {
 		{filepath.Join(r.project, "packaging/sysctl"), func(name string) string { return to.prefix + "/lib/sysctl.d/" + name }},
 		{filepath.Join(r.project, "packaging/grafana"), func(name string) string { return share + "tierfs/grafana/" + name }},
 		{filepath.Join(r.project, "packaging/prometheus"), func(name string) string { return share + "tierfs/prometheus/" + name }},
-		{filepath.Join(r.project, "internal/cli/bench/fio"), func(name string) string { return share + "tierfs/fio/" + name }},
+		{filepath.Join(r.project, "cmd/tierfs/bench/fio"), func(name string) string { return share + "tierfs/fio/" + name }},
 		{filepath.Join(r.project, "docs"), func(name string) string { return share + "doc/tierfs/" + name }},
 	}
 	for _, tree := range trees {

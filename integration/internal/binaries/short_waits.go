@@ -14,18 +14,18 @@ import (
 // order on which the protocols rely: a claim ends before a deletion continues, and several
 // heartbeats fit into their timeout.
 var shortWaits = map[string]map[string]time.Duration{
-	"internal/format/storefmt/owner.go":       {"HeartbeatTimeout": 15 * time.Second},
-	"internal/format/tail/tail.go":            {"ReplicationLag": 2 * time.Second},
-	"internal/mount/clusterview/publisher.go": {"minCheckInterval": time.Second / 2, "maxCheckInterval": time.Second, "changeInterval": time.Second},
-	"internal/mount/health/lost_records.go":   {"lostWarning": 3 * time.Second},
-	"internal/mount/health/seeding.go":        {"seedingShown": 3 * time.Second},
-	"internal/recovery/attachdir/confirm.go":  {"confirmationTTL": 20 * time.Second, "checkInterval": time.Second},
-	"internal/recovery/backup/collect.go":     {"GracePeriod": 4 * time.Second},
-	"internal/store/share/group.go":           {"DefaultWait": 3 * time.Second, "DefaultClaimTTL": 3 * time.Second},
-	"internal/store/share/members.go":         {"AnnounceInterval": 5 * time.Second, "AloneInterval": 2 * time.Second, "StaggerWindow": time.Second},
-	"internal/volume/deletion/collector.go":   {"inUseBackoff": time.Second},
-	"internal/volume/ownership/heartbeat.go":  {"HeartbeatInterval": 2 * time.Second},
-	"upload/stagger.go":                       {"announceFirst": time.Second, "announceChanges": 2 * time.Second},
+	"internal/bucket/owner.go":                      {"HeartbeatTimeout": 15 * time.Second},
+	"internal/bucket/tail/tail.go":                  {"ReplicationLag": 2 * time.Second},
+	"internal/daemon/clusterview/publisher.go":      {"minCheckInterval": time.Second / 2, "maxCheckInterval": time.Second, "changeInterval": time.Second},
+	"metrics/health/lost_records.go":                {"lostWarning": 3 * time.Second},
+	"metrics/health/seeding.go":                     {"seedingShown": 3 * time.Second},
+	"internal/recovery/attach/attachdir/confirm.go": {"confirmationTTL": 20 * time.Second, "checkInterval": time.Second},
+	"upload/backup/collect.go":                      {"GracePeriod": 4 * time.Second},
+	"internal/bucket/share/group.go":                {"DefaultWait": 3 * time.Second, "DefaultClaimTTL": 3 * time.Second},
+	"internal/bucket/share/members.go":              {"AnnounceInterval": 5 * time.Second, "AloneInterval": 2 * time.Second, "StaggerWindow": time.Second},
+	"internal/volume/deletion/collector.go":         {"inUseBackoff": time.Second},
+	"internal/volume/ownership/heartbeat.go":        {"HeartbeatInterval": 2 * time.Second},
+	"upload/stagger.go":                             {"announceFirst": time.Second, "announceChanges": 2 * time.Second},
 }
 
 // compileShortWaits builds [ShortWaits] from changed copies of the files in shortWaits.

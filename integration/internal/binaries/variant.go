@@ -51,7 +51,7 @@ func (v Variant) build(ctx context.Context, path string) error {
 		return compile(ctx, root, path, "-tags=crashpoints")
 	case Race:
 		dirsOnly := filepath.Join(root, "integration/internal/binaries/testdata/backend.go")
-		return compileReplaced(ctx, root, path, map[string]string{"internal/store/backend/backend.go": dirsOnly}, "-tags=crashpoints", "-race")
+		return compileReplaced(ctx, root, path, map[string]string{"internal/objstore/backend/backend.go": dirsOnly}, "-tags=crashpoints", "-race")
 	case RaceAllStores:
 		return compile(ctx, root, path, "-tags=crashpoints", "-race")
 	case ShortWaits:

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/ledger"
 	"github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/testutil/testserver"
@@ -46,7 +46,7 @@ const (
 
 // Options describe the consumers of one library.
 type Options struct {
-	Install     kafka.Install
+	Install     kafkaserver.Install
 	Library     Library
 	Bootstrap   string
 	Certificate string                    // path of the broker's certificate; empty for plaintext
@@ -186,7 +186,7 @@ func startProcess(cmd *exec.Cmd, t *tally, readStdout, readStderr func(io.Reader
 
 // command returns the command line of a library's program, up to the argument LIBRARY. The program is
 // given by the name of its Java class.
-func command(install kafka.Install, library Library, class string) (*exec.Cmd, error) {
+func command(install kafkaserver.Install, library Library, class string) (*exec.Cmd, error) {
 	root, err := testserver.ModuleRoot()
 	if err != nil {
 		return nil, err

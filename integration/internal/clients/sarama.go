@@ -13,7 +13,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
+	"github.com/tierfs/tierfs/internal/clock"
 )
 
 func newSaramaClient(bootstrap string) (sarama.Client, error) {
@@ -38,7 +38,7 @@ func consumeWithSarama(ctx context.Context, o Options, topic string, t *tally) e
 	report := func(err error) {
 		if err != nil && ctx.Err() == nil {
 			t.add(fmt.Sprintf("error %s %v", topic, err))
-			sleep.For(ctx, time.Second)
+			clock.Sleep(ctx, time.Second)
 		}
 	}
 	var reporting sync.WaitGroup

@@ -13,13 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/internal/testutil/child"
 )
 
 // SeekOptions name two positions in partition 0 of a topic.
 type SeekOptions struct {
-	Install   kafka.Install
+	Install   kafkaserver.Install
 	Library   Library
 	Bootstrap string
 	Topic     string

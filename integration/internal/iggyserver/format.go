@@ -8,8 +8,8 @@ import (
 	"io"
 	"strconv"
 
-	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 const (

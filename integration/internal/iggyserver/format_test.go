@@ -14,7 +14,7 @@ import (
 // real server wrote.
 func TestRealMessages(t *testing.T) {
 	for name, size := range map[string]int{"topic0-00000000000000008250": 300, "topic1-00000000000000002000": 1000, "topic2-00000000000000000000": 37} {
-		file, err := os.Open(filepath.Join("../../../segment/testdata/iggy", name+".log.gz"))
+		file, err := os.Open(filepath.Join("../../../internal/broker/segment/testdata/iggy", name+".log.gz"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment"
 )
 
 // openReaders is how many sealed segments of a partition stay open for polls.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 )
 
 // Cluster is a set of brokers that use one store. Each has its own directory, mount, daemon and
@@ -17,10 +17,10 @@ import (
 // that broker.
 type Cluster struct {
 	Nodes  []*Rig // in the order of their broker ids, which begin with Options.FirstNode
-	Client *kafka.Driver
+	Client *kafkaserver.Driver
 
-	clients    *kafka.Pool
-	controller *kafka.Broker
+	clients    *kafkaserver.Pool
+	controller *kafkaserver.Broker
 }
 
 // controllerNode is the controller's node id.
@@ -40,11 +40,11 @@ func NewCluster(brokers int, o Options) (_ *Cluster, err error) {
 	if err := os.MkdirAll(data, 0o755); err != nil {
 		return nil, err
 	}
-	config := kafka.Config{
-		Dir: dir, DataDir: data, Heap: o.Heap, Measured: o.Measured, Node: controllerNode, Role: kafka.Controller, Pool: o.Clients,
+	config := kafkaserver.Config{
+		Dir: dir, DataDir: data, Heap: o.Heap, Measured: o.Measured, Node: controllerNode, Role: kafkaserver.Controller, Pool: o.Clients,
 		ClusterID: o.ClusterID, Properties: o.Controller,
 	}
-	c.controller, err = kafka.NewBroker(o.Install, config)
+	c.controller, err = kafkaserver.NewBroker(o.Install, config)
 	if err != nil {
 		return nil, err
 	}

@@ -17,16 +17,16 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
-	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // Options describe a rig.
 type Options struct {
-	Install            kafka.Install
-	Clients            *kafka.Pool // provides the client and the broker's JVM; if nil, the rig starts its own
-	Root               string      // an empty directory of its own
-	Binary             string      // path of tierfs; if empty, the broker runs on the plain directory
+	Install            kafkaserver.Install
+	Clients            *kafkaserver.Pool // provides the client and the broker's JVM; if nil, the rig starts its own
+	Root               string            // an empty directory of its own
+	Binary             string            // path of tierfs; if empty, the broker runs on the plain directory
 	Store              Store
 	Mount              string            // lines of [mount]
 	Settings           string            // further TOML tables
@@ -36,10 +36,10 @@ type Options struct {
 	TLS                bool              // the broker has a second listener, with TLS
 	Measured           bool              // use JVMs with production flags
 	Heap               string            // of the broker
-	ClientHeap         string            // with Measured; kafka.LargeHeap if empty
+	ClientHeap         string            // with Measured; kafkaserver.LargeHeap if empty
 	// Connect sets kafka.bootstrap_servers of the daemon to the rig's broker.
 	Connect bool
-	// ClusterID is the id with which the broker is formatted; see [kafka.Config].
+	// ClusterID is the id with which the broker is formatted; see [kafkaserver.Config].
 	ClusterID string
 	// FirstNode is the node id of the broker, or of a cluster's first broker; 1 if zero.
 	FirstNode int
@@ -50,8 +50,8 @@ type Options struct {
 // member describes a rig's membership in a cluster. The zero value is a single-broker cluster.
 type member struct {
 	node       int
-	controller *kafka.Broker
-	client     *kafka.Driver // of the cluster
+	controller *kafkaserver.Broker
+	client     *kafkaserver.Driver // of the cluster
 }
 
 // Rig is a broker with its data directory, daemon, store and client. Its fields may be used
@@ -59,12 +59,12 @@ type member struct {
 type Rig struct {
 	BackingDir string // the data directory
 	Daemon     *daemon.Daemon
-	Broker     *kafka.Broker
-	Client     *kafka.Driver
+	Broker     *kafkaserver.Broker
+	Client     *kafkaserver.Driver
 
 	backing   *os.File // the backing directory, opened before the mount covers it
 	own       bool     // set unless the client belongs to a cluster
-	clients   *kafka.Pool
+	clients   *kafkaserver.Pool
 	bootstrap string // for clients
 }
 
@@ -123,18 +123,18 @@ func newRig(o Options, m member) (_ *Rig, err error) {
 	return r, err
 }
 
-func (o Options) client() (*kafka.Driver, error) {
+func (o Options) client() (*kafkaserver.Driver, error) {
 	if o.Clients != nil {
 		return o.Clients.Get()
 	}
 	if o.Measured {
-		return kafka.StartDriver(o.Install, o.Root, cmp.Or(o.ClientHeap, kafka.LargeHeap))
+		return kafkaserver.StartDriver(o.Install, o.Root, cmp.Or(o.ClientHeap, kafkaserver.LargeHeap))
 	}
-	return kafka.StartDriver(o.Install, o.Root, "")
+	return kafkaserver.StartDriver(o.Install, o.Root, "")
 }
 
 // release returns a client to its pool, or closes it if there is no pool.
-func release(clients *kafka.Pool, client *kafka.Driver) error {
+func release(clients *kafkaserver.Pool, client *kafkaserver.Driver) error {
 	if clients != nil {
 		return clients.Put(client)
 	}
@@ -142,15 +142,15 @@ func release(clients *kafka.Pool, client *kafka.Driver) error {
 }
 
 func (r *Rig) addBroker(o Options, m member, view string) (err error) {
-	config := kafka.Config{
+	config := kafkaserver.Config{
 		Dir: filepath.Join(o.Root, "broker"), DataDir: view, Properties: o.Broker, Measured: o.Measured, Heap: o.Heap, Pool: o.Clients,
 		TLS: o.TLS, ClusterID: o.ClusterID, Node: cmp.Or(m.node, o.FirstNode),
 	}
 	if m.controller != nil {
-		config.Role = kafka.Member
+		config.Role = kafkaserver.Member
 		config.Controller = m.controller
 	}
-	r.Broker, err = kafka.NewBroker(o.Install, config)
+	r.Broker, err = kafkaserver.NewBroker(o.Install, config)
 	if err == nil {
 		r.bootstrap = r.Broker.Bootstrap()
 	}
@@ -229,12 +229,14 @@ func (r *Rig) Up(ctx context.Context) error {
 }
 
 // Do sends the client a request about this broker, or its cluster.
-func (r *Rig) Do(ctx context.Context, verb string, args ...string) (kafka.Reply, error) {
+func (r *Rig) Do(ctx context.Context, verb string, args ...string) (kafkaserver.Reply, error) {
 	return r.Client.Do(ctx, verb, r.words(args)...)
 }
 
 // Go sends the client a request about this broker, or its cluster, and does not wait.
-func (r *Rig) Go(verb string, args ...string) *kafka.Call { return r.Client.Go(verb, r.words(args)...) }
+func (r *Rig) Go(verb string, args ...string) *kafkaserver.Call {
+	return r.Client.Go(verb, r.words(args)...)
+}
 
 func (r *Rig) words(args []string) []string {
 	return append([]string{"bootstrap=" + r.bootstrap}, args...)

@@ -7,7 +7,7 @@ import (
 
 // ConnectSASL connects the daemon to the SASL_SSL listener of its broker, from the next mount on. It
 // returns the path of the client.properties file. The rig needs Options.TLS, and
-// kafka.SASLProperties in Options.Broker, but not Options.Connect.
+// kafkaserver.SASLProperties in Options.Broker, but not Options.Connect.
 func (r *Rig) ConnectSASL(user, password string) (string, error) {
 	file, err := r.Broker.ClientProperties(user, password)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // evidence is a file in the root of a log directory.
@@ -55,7 +55,7 @@ type Files struct {
 func FilesOf(root int) Files {
 	for _, e := range candidates {
 		var st unix.Stat_t
-		if !e.byAdmin && sys.Stat(root, e.path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG {
+		if !e.byAdmin && linux.Stat(root, e.path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG {
 			return Files{UID: st.Uid, GID: st.Gid, Mode: st.Mode & 0o666}
 		}
 	}
@@ -65,10 +65,10 @@ func FilesOf(root int) Files {
 // maxDepth is the depth of Iggy's partitions, in streams/N/topics/N/partitions/N.
 const maxDepth = 6
 
-// OwnerOf is like [sys.OwnerOf] for a log directory or a directory in it, and adds the broker's user.
+// OwnerOf is like [linux.OwnerOf] for a log directory or a directory in it, and adds the broker's user.
 // dir must stay open while the result is used.
-func OwnerOf(dir int) (sys.Owner, error) {
-	owner, err := sys.OwnerOf(dir)
+func OwnerOf(dir int) (linux.Owner, error) {
+	owner, err := linux.OwnerOf(dir)
 	owner.Also = func(fd int, file *unix.Stat_t) bool { return mayRead(dir, maxDepth, fd, file) }
 	return owner, err
 }
@@ -110,7 +110,7 @@ func (e evidence) isOutdated(st, file *unix.Stat_t) bool {
 func (e evidence) allows(st *unix.Stat_t, fd int, file *unix.Stat_t) bool {
 	switch {
 	case st.Uid != 0:
-		return sys.Owner{UID: st.Uid, GID: st.Gid}.MayReadOpen(fd, file)
+		return linux.Owner{UID: st.Uid, GID: st.Gid}.MayReadOpen(fd, file)
 	case e.byAdmin: // only its own content is known to have no secret
 		return st.Dev == file.Dev && st.Ino == file.Ino
 	}
@@ -121,7 +121,7 @@ func (e evidence) allows(st *unix.Stat_t, fd int, file *unix.Stat_t) bool {
 
 // readHead returns the beginning of a regular file, or nothing if that cannot be read.
 func readHead(dir int, path string) (head []byte, st unix.Stat_t) {
-	fd, err := sys.Open(dir, path, unix.O_RDONLY, 0)
+	fd, err := linux.Open(dir, path, unix.O_RDONLY, 0)
 	if err != nil {
 		return nil, st
 	}
@@ -131,6 +131,6 @@ func readHead(dir int, path string) (head []byte, st unix.Stat_t) {
 		return nil, st
 	}
 	head = make([]byte, min(st.Size, headSize))
-	n, _ := sys.Reader(fd).ReadAt(head, 0) // a short read matches less
+	n, _ := linux.Reader(fd).ReadAt(head, 0) // a short read matches less
 	return head[:n], st
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 const (
@@ -70,7 +70,7 @@ func TestPrivateFiles(t *testing.T) {
 			o, err := OwnerOf(int(opened.Fd()))
 			must(t, err)
 			_, err = o.ReadFile(int(opened.Fd()), "segment", 100)
-			if (err == nil) != c.want || (err != nil && !errors.Is(err, sys.ErrPrivate)) {
+			if (err == nil) != c.want || (err != nil && !errors.Is(err, linux.ErrPrivate)) {
 				t.Errorf("%s, in %s: got %v", name, partition, err)
 			}
 			must(t, opened.Close())
@@ -110,7 +110,7 @@ func TestCheckpointThatRootHasLeft(t *testing.T) {
 
 	o, err := OwnerOf(int(opened.Fd()))
 	must(t, err)
-	if _, err := o.ReadFile(int(opened.Fd()), "segment", 100); !errors.Is(err, sys.ErrPrivate) {
+	if _, err := o.ReadFile(int(opened.Fd()), "segment", 100); !errors.Is(err, linux.ErrPrivate) {
 		t.Errorf("a file that arrived after root's last checkpoint: got %v", err)
 	}
 

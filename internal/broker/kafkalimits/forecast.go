@@ -5,7 +5,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 

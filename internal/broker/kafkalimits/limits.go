@@ -13,7 +13,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // sampleSize is about the most descriptors that Inspect examines. Each one costs a system call, and

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 func TestRepeatReviewsACLs(t *testing.T) {

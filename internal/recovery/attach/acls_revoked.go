@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // applyRevocations takes from the ACLs of --at what the source has revoked since, by removing an ALLOW

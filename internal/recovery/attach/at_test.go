@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // at returns the options for --at with a time of some minutes ago.
@@ -42,7 +42,7 @@ func expireOrders(segments ...int) func(*lostCluster, []*clusterstate.Point) {
 		}
 		l := s.brokers[0].Logs["orders-0"]
 		for _, i := range segments {
-			must(0, s.Delete(context.Background(), l.Key(l.Markers[i], storefmt.LogSuffix)))
+			must(0, s.Delete(context.Background(), l.Key(l.Markers[i], bucket.LogSuffix)))
 		}
 		for _, p := range points {
 			p.Logs[ordersID][0] = clusterstate.Log{Start: 2, End: 25}
@@ -114,7 +114,7 @@ func TestAt(t *testing.T) {
 			want: []string{"users-0 0-10", "orders-1 0-6", "no recovery point is complete"}},
 		{name: "damaged point", options: at(5, "orders"), change: func(s *lostCluster, _ []*clusterstate.Point) {
 			name := time.Now().UTC().Add(-6 * time.Minute).Format("/20060102T150405.000Z-0000000000000000-0000000000000000")
-			s.Object(storefmt.PointDir(catalogtest.Prefix, catalogtest.Cluster)+name, []byte("x"), nil)
+			s.Object(bucket.PointDir(catalogtest.Prefix, catalogtest.Cluster)+name, []byte("x"), nil)
 		}, want: []string{"orders-1 0-16", "a later recovery point cannot be used"}},
 		{name: "settings and ACLs", options: at(15), change: func(s *lostCluster, p []*clusterstate.Point) {
 			s.state.ACLs = append(s.state.ACLs, allow("TOPIC", "LITERAL", "orders"))

@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // requestTimeout is how long a broker may take for a request that waits for other nodes.
@@ -33,7 +33,7 @@ type Client struct {
 // no request.
 func Connect(bootstrap, commandConfig string) (*Client, error) {
 	// Topics are used right after their creation, so cached metadata must expire quickly.
-	raw, err := kafkaconn.New(bootstrap, commandConfig, kgo.MetadataMinAge(pollInterval))
+	raw, err := kafkaclient.New(bootstrap, commandConfig, kgo.MetadataMinAge(pollInterval))
 	if err != nil {
 		return nil, err
 	}
@@ -81,13 +81,13 @@ func (c *Client) Describe(ctx context.Context, topics []string) (*Cluster, error
 	if err != nil {
 		return nil, c.connectError(err)
 	}
-	id, err := kafkaconn.ClusterID(resp)
+	id, err := kafkaclient.ClusterID(resp)
 	if err != nil {
 		return nil, c.connectError(err)
 	}
 	cluster := &Cluster{ID: id, Topics: map[string][]Replicas{}, TopicIDs: map[string]string{}}
 	for _, b := range resp.Brokers {
-		cluster.Brokers = append(cluster.Brokers, Broker{b.NodeID, kafkaconn.String(b.Rack)})
+		cluster.Brokers = append(cluster.Brokers, Broker{b.NodeID, kafkaclient.String(b.Rack)})
 	}
 	slices.SortFunc(cluster.Brokers, func(a, b Broker) int { return cmp.Compare(a.Node, b.Node) })
 	for _, t := range resp.Topics {
@@ -95,7 +95,7 @@ func (c *Client) Describe(ctx context.Context, topics []string) (*Cluster, error
 			continue
 		}
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil && !kerr.IsRetriable(err) {
-			return nil, fmt.Errorf("describe topic %s: %w", kafkaconn.String(t.Topic), err)
+			return nil, fmt.Errorf("describe topic %s: %w", kafkaclient.String(t.Topic), err)
 		}
 		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int {
 			return cmp.Compare(a.Partition, b.Partition)
@@ -104,8 +104,8 @@ func (c *Client) Describe(ctx context.Context, topics []string) (*Cluster, error
 		for i, p := range t.Partitions {
 			partitions[i] = Replicas{p.Leader, p.Replicas, p.ISR}
 		}
-		cluster.Topics[kafkaconn.String(t.Topic)] = partitions
-		cluster.TopicIDs[kafkaconn.String(t.Topic)] = kafkafile.FormatID(t.TopicID)
+		cluster.Topics[kafkaclient.String(t.Topic)] = partitions
+		cluster.TopicIDs[kafkaclient.String(t.Topic)] = kafka.FormatID(t.TopicID)
 	}
 	return cluster, nil
 }
@@ -170,7 +170,7 @@ func (c *Client) CreateTopics(ctx context.Context, topics []*attachplan.Topic, v
 	for _, t := range resp.Topics {
 		for _, one := range t.Configs {
 			if kmsg.ConfigSource(one.Source) != kmsg.ConfigSourceDynamicTopicConfig {
-				defaults[one.Name] = kafkaconn.String(one.Value)
+				defaults[one.Name] = kafkaclient.String(one.Value)
 			}
 		}
 		switch err := codeError(t.ErrorCode, t.ErrorMessage); {
@@ -186,8 +186,8 @@ func (c *Client) CreateTopics(ctx context.Context, topics []*attachplan.Topic, v
 }
 
 // LogDirs implements [Kafka].
-func (c *Client) LogDirs(ctx context.Context, node int32) (kafkaconn.LogDirs, error) {
-	return kafkaconn.DescribeLogDirs(ctx, c.raw, node)
+func (c *Client) LogDirs(ctx context.Context, node int32) (kafkaclient.LogDirs, error) {
+	return kafkaclient.DescribeLogDirs(ctx, c.raw, node)
 }
 
 // PinLogDir implements [Kafka].

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // toolCommand returns a shell command of one line that runs one of Kafka's tools on the target. It
@@ -25,7 +25,7 @@ func toolCommand(target attachplan.Target, tool string, args []string) string {
 		if word != strings.TrimSpace(word) || strings.ContainsFunc(word, unicode.IsControl) {
 			return fmt.Sprintf("# use Kafka's Admin API, because a name has whitespace or control characters: %s %q", tool, args)
 		}
-		words[i] = text.ShellQuote(word)
+		words[i] = human.ShellQuote(word)
 	}
 	return strings.Join(words, " ")
 }

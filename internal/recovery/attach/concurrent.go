@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/catalog"
 )
 
 // chooseConcurrent leaves only the topics of the selected one, if clusters with the source's id have run at the same

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/format/realignment"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // These are the names of Kafka's settings.
@@ -56,7 +56,7 @@ func (g *generator) checkBrokers(ctx context.Context) error {
 
 // readIntents finds the unfinished realignments of the source cluster.
 func (g *generator) readIntents(ctx context.Context) (err error) {
-	journal := realignment.Journal{Store: g.Source.Store, Prefix: g.Source.Prefix, Cluster: g.plan.Source.Cluster}
+	journal := bucket.RealignJournal{Store: g.Source.Store, Prefix: g.Source.Prefix, Cluster: g.plan.Source.Cluster}
 	g.intents, err = journal.Intents(ctx)
 	if objstore.Retryable(err) {
 		return fmt.Errorf("%s: %w", g.Source.URL, err)

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // maxRecords bounds the metadata records that one request creates. A controller refuses a request
@@ -47,7 +47,7 @@ func (t Target) createTopics(ctx context.Context, topics []*attachplan.Topic, va
 		topics = slices.Concat(batch, topics[n:])
 		if err == nil && len(batch) > 0 {
 			t.progress("waiting for the controller mutation quota", int64(total-len(topics)), int64(total))
-			sleep.For(ctx, pollInterval)
+			clock.Sleep(ctx, pollInterval)
 			err = ctx.Err()
 		}
 		if err != nil {

@@ -7,11 +7,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/txn"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/recovery/attachdir"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/txn"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachdir"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // partitionCut is a partition that ends at a recovery point, or just before it; see [txn.Cut].

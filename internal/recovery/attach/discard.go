@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // DiscardByID removes those directories of a prepared plan that no broker has opened. It takes the

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/recovery/attachdir"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachdir"
 )
 
 // GenerateRest is like [Generate], but ignores the topics in done, which maps their names to their

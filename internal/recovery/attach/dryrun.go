@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // A plan leaves a topic out at its first problem. An operator who deletes a topic to free its name must

@@ -13,10 +13,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 const (
@@ -85,7 +85,7 @@ func (x *exchange) await(ctx context.Context) error {
 		m.heard = time.Now()
 	}
 	for !x.assess() {
-		if !sleep.For(ctx, collectInterval) {
+		if !clock.Sleep(ctx, collectInterval) {
 			return ctx.Err()
 		}
 		if err := x.collect(ctx); err != nil {
@@ -201,7 +201,7 @@ func (x *exchange) failure() error {
 	if len(silent) > 0 {
 		errs = append(errs, fmt.Errorf("no response for %.0f s from %s; check that tierfs is mounted there%s, is not paused, "+
 			"has kafka.bootstrap_servers and kafka.accept_plans, and may use %s/ in %s; then repeat the command, or %s",
-			silenceTimeout.Seconds(), strings.Join(silent, ", "), samePath, storefmt.MailboxesDir, x.storeURLs(), threeSteps))
+			silenceTimeout.Seconds(), strings.Join(silent, ", "), samePath, bucket.MailboxesDir, x.storeURLs(), threeSteps))
 	}
 	for _, text := range slices.Sorted(maps.Keys(byError)) {
 		errs = append(errs, fmt.Errorf("%s: %s", strings.Join(byError[text], ", "), blankControls(text)))

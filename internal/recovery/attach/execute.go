@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 const (
@@ -344,7 +344,7 @@ func retry(ctx context.Context, do func() error) error {
 		if !errors.Is(err, ErrTransient) || time.Since(start) > stallTimeout {
 			return err
 		}
-		if !sleep.For(ctx, pollInterval) {
+		if !clock.Sleep(ctx, pollInterval) {
 			return ctx.Err()
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // isPlanned reports whether an existing topic has the plan's replicas, and so may have opened its

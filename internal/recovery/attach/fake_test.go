@@ -13,11 +13,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 const targetID = "T"
@@ -230,14 +230,14 @@ func (c *fakeCluster) throttles(t *attachplan.Topic) bool {
 	return false
 }
 
-func (c *fakeCluster) LogDirs(ctx context.Context, node int32) (dirs kafkaconn.LogDirs, _ error) {
+func (c *fakeCluster) LogDirs(ctx context.Context, node int32) (dirs kafkaclient.LogDirs, _ error) {
 	for _, m := range c.mounts {
 		if m.info.Node == node {
-			dirs = append(dirs, kafkaconn.LogDir{Path: m.info.Path, Offline: m.offline, Cordoned: m.cordoned})
+			dirs = append(dirs, kafkaclient.LogDir{Path: m.info.Path, Offline: m.offline, Cordoned: m.cordoned})
 		}
 	}
 	if dirs == nil { // the broker is not on tierfs
-		dirs = kafkaconn.LogDirs{{Path: "/plain"}}
+		dirs = kafkaclient.LogDirs{{Path: "/plain"}}
 	}
 	return dirs, c.call(ctx, "LogDirs", func() error { return nil })
 }

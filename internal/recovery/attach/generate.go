@@ -10,13 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/realignment"
-	"github.com/tierfs/tierfs/internal/recovery/attachdir"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachdir"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // Store is the part of an object store that has a set of volumes.
@@ -117,7 +116,7 @@ type generator struct {
 	earlier  bool            // state is that of an earlier cluster with the source's id
 	minISR   int             // the default of the target's brokers; 0 if unknown
 
-	intents []realignment.Intent // of the source cluster
+	intents []bucket.RealignIntent // of the source cluster
 
 	brokers       []Broker            // those that get replicas
 	brokerConfigs []map[string]string // of each broker of the target; nil if unknown
@@ -172,7 +171,7 @@ func generate(ctx context.Context, target Target, o Options, done map[string]str
 		Version: attachplan.Version, ID: attachplan.NewID(), Created: time.Now().UTC().Truncate(time.Millisecond),
 		Source: attachplan.Source{Store: o.Source.URL, Prefix: o.Source.Prefix, SharePrefix: o.Source.SharePrefix},
 		Target: attachplan.Target{Cluster: g.cluster.ID, BootstrapServers: o.BootstrapServers, CommandConfig: o.CommandConfig},
-		Shift:  uint16(kafkalog.NewShift()), Until: o.Until.UTC(), Selection: o.Selection.String(),
+		Shift:  uint16(kafka.NewShift()), Until: o.Until.UTC(), Selection: o.Selection.String(),
 	}
 	g.plan.AcceptRetention = o.AcceptRetention
 	g.plan.IncludeRemoved = o.IncludeRemoved

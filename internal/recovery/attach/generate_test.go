@@ -11,14 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/format/realignment"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // describe renders a proposal, or an error, as lines that tests can search.
@@ -52,7 +50,7 @@ func describe(proposal *Proposal, err error) string {
 
 func loseSegment(s *lostCluster, _ *fakeCluster) {
 	l := s.brokers[0].Logs["orders-0"]
-	must(0, s.Delete(context.Background(), l.Key(l.Markers[1], storefmt.LogSuffix)))
+	must(0, s.Delete(context.Background(), l.Key(l.Markers[1], bucket.LogSuffix)))
 }
 
 // recreateUsers makes the stored topic users a deleted one, and adds another of that name.
@@ -70,12 +68,12 @@ func recreateUsers(s *lostCluster, _ *fakeCluster) {
 func compactUsers(value string) func(*lostCluster, *fakeCluster) {
 	return func(s *lostCluster, _ *fakeCluster) {
 		for _, r := range s.brokers {
-			r.Files[storefmt.LogStartFile] = []byte("0\n1\nusers 0 12\n")
+			r.Files[bucket.LogStartFile] = []byte("0\n1\nusers 0 12\n")
 			r.Logs["users-0"].Compacted = true
 			l := r.Logs["users-0"].Upload(10, 20)
-			key := l.Key(l.Markers[1], storefmt.LogSuffix)
+			key := l.Key(l.Markers[1], bucket.LogSuffix)
 			content, _ := s.Bytes(key)
-			s.Object(key, content, map[string]string{storefmt.CompactedKey: value})
+			s.Object(key, content, map[string]string{bucket.CompactedKey: value})
 		}
 	}
 }
@@ -89,15 +87,15 @@ func emptyOrders(s *lostCluster, _ *fakeCluster) {
 
 func deleteUsers(s *lostCluster, _ *fakeCluster) { s.state.Topics[1].Deleted = time.Now() }
 
-func journalOf(s *lostCluster) realignment.Journal {
-	return realignment.Journal{Store: bucket.Plain(s.Bucket), Prefix: catalogtest.Prefix, Cluster: catalogtest.Cluster}
+func journalOf(s *lostCluster) bucket.RealignJournal {
+	return bucket.RealignJournal{Store: bucket.Plain(s.Bucket), Prefix: catalogtest.Prefix, Cluster: catalogtest.Cluster}
 }
 
 // interruptRealignment leaves an intent with three replicas of orders-0, and saves another number.
 func interruptRealignment(saved int16) func(*lostCluster, *fakeCluster) {
 	return func(s *lostCluster, _ *fakeCluster) {
 		s.state.Topics[0].Replicas = saved
-		in := realignment.Intent{Topic: "orders", TopicID: ordersID, Replicas: []int32{0, 1, 2}, Replace: []int32{2}, Spare: new(int32(3))}
+		in := bucket.RealignIntent{Topic: "orders", TopicID: ordersID, Replicas: []int32{0, 1, 2}, Replace: []int32{2}, Spare: new(int32(3))}
 		must(0, journalOf(s).Put(context.Background(), in))
 	}
 }
@@ -135,7 +133,7 @@ func TestGenerate(t *testing.T) {
 			s.state.Failures = []clusterstate.Failure{{Part: clusterstate.PartACLs}, {Part: clusterstate.PartGroups, Complete: time.Now().Add(-time.Minute)}}
 		}, want: []string{"incomplete: the saved cluster state is incomplete: ACLs", "\nthe saved cluster state is incomplete: group offsets"}},
 		{name: "damaged state", change: func(s *lostCluster, _ *fakeCluster) {
-			s.Object(storefmt.ClusterStateKey(catalogtest.Prefix, "b"), []byte("x"), nil)
+			s.Object(bucket.ClusterStateKey(catalogtest.Prefix, "b"), []byte("x"), nil)
 		}, want: []string{"incomplete: a saved cluster state", "group mail"}},
 		{name: "realignment without a replica", change: interruptRealignment(2), want: []string{
 			"orders-0 5-30 of 30, 0 aborts, 3 replicas", "users-0 0-10 of 10, 0 aborts, 2 replicas", "orders: the replication factor is 3, as before",
@@ -145,7 +143,7 @@ func TestGenerate(t *testing.T) {
 		{name: "lower factor since a realignment", change: interruptRealignment(1), want: []string{"0 aborts, 1 replicas", "!realignment"}},
 		{name: "realignment and a flag", change: interruptRealignment(2), options: Options{ReplicationFactor: 2}, want: []string{"!3 replicas", "!realignment"}},
 		{name: "unreadable intent", change: func(s *lostCluster, _ *fakeCluster) {
-			s.Object(journalOf(s).Key(realignment.Intent{TopicID: ordersID}), []byte("x"), nil)
+			s.Object(journalOf(s).Key(bucket.RealignIntent{TopicID: ordersID}), []byte("x"), nil)
 		}, want: []string{"0 aborts, 2 replicas", "may have changed a replication factor"}},
 		{name: "too many replicas", options: Options{ReplicationFactor: 4}, want: []string{"error: --replication-factor 4"}},
 		{name: "too many in sync", options: Options{TopicConfigs: map[string]string{minISR: "3"}}, want: []string{"left out users: --topic-config min.insync"}},
@@ -161,9 +159,9 @@ func TestGenerate(t *testing.T) {
 			want: []string{"left out users: the target cluster has a topic", "topic orders", "!group mail", "!acl TOPIC LITERAL users"}},
 		{name: "until", options: Options{Selection: Selection{Until: segmenttest.Time(7)}},
 			want: []string{"orders-0 5-8 of 0,", "group billing orders-0 at 5", "!left out"}},
-		{name: "until, before the first record", change: compactUsers(storefmt.CompactedComplete), options: Options{Selection: Selection{Until: segmenttest.Time(7)}},
+		{name: "until, before the first record", change: compactUsers(bucket.CompactedComplete), options: Options{Selection: Selection{Until: segmenttest.Time(7)}},
 			want: []string{"left out users: --until excludes all records", segmenttest.Time(12).UTC().Format(time.RFC3339Nano), "topic orders"}},
-		{name: "until, before the first record and accepted", change: compactUsers(storefmt.CompactedComplete),
+		{name: "until, before the first record and accepted", change: compactUsers(bucket.CompactedComplete),
 			options: Options{Selection: Selection{Until: segmenttest.Time(7)}, AcceptLoss: true}, want: []string{"users-0 12-12", "!left out"}},
 		{name: "until, before one partition was emptied", change: emptyOrders, options: Options{Selection: Selection{Until: segmenttest.Time(7)}},
 			want: []string{"left out orders: orders-1: --until leaves no record, but the offsets below 20", "!orders-2:", "topic users"}},
@@ -175,13 +173,13 @@ func TestGenerate(t *testing.T) {
 			want: []string{"left out orders: orders-0: --until leaves no record, but the offsets below 5", "!orders-2:"}},
 		{name: "deleted and matched", change: deleteUsers, options: Options{Selection: Selection{Topics: []string{"users*"}}},
 			want: []string{"a pattern never selects a deleted topic; name one with --topic users", "!did you mean"}},
-		{name: "until, not compacted yet", change: compactUsers(storefmt.CompactedComplete), options: Options{Selection: Selection{Until: segmenttest.Time(17)}},
+		{name: "until, not compacted yet", change: compactUsers(bucket.CompactedComplete), options: Options{Selection: Selection{Until: segmenttest.Time(17)}},
 			want: []string{"users-0 12-18 of 0,", "!left out"}},
-		{name: "until, compacted", change: compactUsers(storefmt.CompactedSparse), options: Options{Selection: Selection{Until: segmenttest.Time(17)}},
+		{name: "until, compacted", change: compactUsers(bucket.CompactedSparse), options: Options{Selection: Selection{Until: segmenttest.Time(17)}},
 			want: []string{"left out users: users-0: the log was compacted"}},
-		{name: "until, compacted and accepted", change: compactUsers(storefmt.CompactedSparse),
+		{name: "until, compacted and accepted", change: compactUsers(bucket.CompactedSparse),
 			options: Options{Selection: Selection{Until: segmenttest.Time(17)}, AcceptLoss: true}, want: []string{"users-0 12-18 of 0,", "!left out"}},
-		{name: "compacted", change: compactUsers(storefmt.CompactedSparse), want: []string{"users-0 12-20", "!left out"}},
+		{name: "compacted", change: compactUsers(bucket.CompactedSparse), want: []string{"users-0 12-20", "!left out"}},
 		{name: "Kafka's remote storage", change: func(s *lostCluster, _ *fakeCluster) {
 			s.state = nil
 			s.brokers[0].Logs["orders-0"].Start = 10
@@ -305,10 +303,10 @@ func TestOtherBucketIsCopied(t *testing.T) {
 }
 
 func TestNoteOnUnencryptedReferences(t *testing.T) {
-	o, c, keys := newLostCluster(t).options(t), newCluster(t, 1, 1), keyring.Static{must(keyring.NewKey())}
+	o, c, keys := newLostCluster(t).options(t), newCluster(t, 1, 1), codec.StaticKeys{must(codec.NewKey())}
 	for _, tc := range []struct {
 		url  string
-		keys keyring.Static
+		keys codec.StaticKeys
 		want bool
 	}{{"s3://bucket/q", keys, true}, {"s3://bucket/q", nil, false}, {"s3://bucket2/q", keys, false}} {
 		target := Target{Kafka: c, Stores: []Store{{Store: bucket.New(o.Source.Store, tc.keys), URL: tc.url, Prefix: "q"}}}
@@ -355,7 +353,7 @@ func TestCompactedLogThatStartsInsideABatch(t *testing.T) {
 	s, c := newLostCluster(t), newCluster(t, 1, 1)
 	batches, _, next := segmenttest.Kafka(10, 3, 2, 8)
 	for _, r := range s.brokers {
-		r.Files[storefmt.LogStartFile] = []byte("0\n1\nusers 0 13\n")
+		r.Files[bucket.LogStartFile] = []byte("0\n1\nusers 0 13\n")
 		r.Logs["users-0"].Store(10, next-1, batches, nil)
 	}
 	o := s.options(t)

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // planJumps lists the groups that may have skipped removed records which the plan brings back, each
@@ -23,7 +23,7 @@ func (g *generator) planJumps(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", g.Source.URL, err)
 	}
-	advice := text.Advice{BootstrapServers: g.BootstrapServers, CommandConfig: g.CommandConfig}
+	advice := human.Advice{BootstrapServers: g.BootstrapServers, CommandConfig: g.CommandConfig}
 	for _, j := range jumps {
 		d := g.drafts[slices.IndexFunc(g.drafts, func(d *draft) bool { return d.SourceID == j.TopicID })]
 		resumes := g.resumeOffsets(j.Group, d)

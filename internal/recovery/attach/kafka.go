@@ -12,8 +12,8 @@ import (
 	"errors"
 	"strconv"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // Kafka is the target cluster. No method creates a topic implicitly. Methods that return a map of
@@ -28,7 +28,7 @@ type Kafka interface {
 	// CreateTopics creates topics with the plan's assignments and settings.
 	CreateTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (Creation, error)
 	// LogDirs returns a broker's log directories, of which it has at least one. It is called in parallel.
-	LogDirs(ctx context.Context, node int32) (kafkaconn.LogDirs, error)
+	LogDirs(ctx context.Context, node int32) (kafkaclient.LogDirs, error)
 	// PinLogDir makes a broker create future replicas of the partitions in a log directory.
 	PinLogDir(ctx context.Context, node int32, dir string, partitions []Partition) error
 	// Offsets returns the offsets of those of the partitions that a broker has loaded, whether it

@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/txn"
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/recovery/attachdir"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/txn"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachdir"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // parallel is the number of partitions, brokers or groups that are handled at the same time.
@@ -290,5 +290,5 @@ func (g *generator) checkUntil(d *draft) {
 
 // isDamage reports whether an error concerns the objects of one partition rather than the store.
 func isDamage(err error) bool {
-	return errors.Is(err, catalog.ErrUnusable) || errors.Is(err, kafkalog.ErrCorrupt)
+	return errors.Is(err, catalog.ErrUnusable) || errors.Is(err, kafka.ErrCorrupt)
 }

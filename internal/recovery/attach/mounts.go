@@ -12,11 +12,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // Daemon builds and removes the directories of a plan. [admin.Client] implements it.
@@ -43,23 +43,23 @@ func OpenMounts(ctx context.Context, runDir string, points []string) (mounts []M
 			return nil, err
 		}
 		if subpath != "" {
-			return nil, exitcode.Usage(fmt.Errorf("%s is inside a mount; name the mount point itself", point))
+			return nil, human.Usage(fmt.Errorf("%s is inside a mount; name the mount point itself", point))
 		}
 		status, err := client.Status(ctx, false)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", point, err)
 		}
-		about, err := kafkaconf.ReadMountedMeta(point)
+		about, err := kafka.ReadMountedMeta(point)
 		if err != nil {
 			return nil, err
 		}
-		node, err := strconv.ParseInt(kafkaconf.NodeOf(about), 10, 32)
+		node, err := strconv.ParseInt(kafka.NodeOf(about), 10, 32)
 		if err != nil {
-			return nil, fmt.Errorf("%s/%s has no node.id", point, storefmt.MetaFile)
+			return nil, fmt.Errorf("%s/%s has no node.id", point, bucket.MetaFile)
 		}
 		m := Mount{client, status.Mountpoint, about["cluster.id"], int32(node), status.Store.Location, status.VolumeName}
 		if slices.ContainsFunc(mounts, func(other Mount) bool { return other.Path == m.Path }) {
-			return nil, exitcode.Usage(fmt.Errorf("%s is named twice", point))
+			return nil, human.Usage(fmt.Errorf("%s is named twice", point))
 		}
 		mounts = append(mounts, m)
 	}

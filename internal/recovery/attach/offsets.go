@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // groupPartition identifies a group's offset in the source cluster.

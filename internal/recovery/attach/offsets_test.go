@@ -8,13 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // point returns a recovery point of some minutes ago. The group billing has the given offset in
@@ -109,7 +108,7 @@ func TestChoiceOfThePoint(t *testing.T) {
 			}
 		}, want: []string{"the recovery point is 1h10m0s older than the saved state", "!holds"}},
 		{name: "point with a missing key", change: func(s *lostCluster, _ []*clusterstate.Point) {
-			encrypted := bucket.New(s.Bucket, keyring.Static{must(keyring.NewKey())})
+			encrypted := bucket.New(s.Bucket, codec.StaticKeys{must(codec.NewKey())})
 			must(0, clusterstate.WritePoint(context.Background(), encrypted, catalogtest.Prefix, "a", s.point(5, 19, 10)))
 		}, want: []string{"orders-1 at 12\n", "a recovery point cannot be used", "encryption key"}},
 		{name: "unclean election that the store has missed", change: func(_ *lostCluster, p []*clusterstate.Point) {
@@ -138,7 +137,7 @@ func TestChoiceOfThePoint(t *testing.T) {
 			p[2].Logs[ordersID][0].End = 9
 		}, want: []string{"orders-0 holds the recovery point back: its log ends at offset 8"}},
 		{name: "damaged point", change: func(s *lostCluster, _ []*clusterstate.Point) {
-			s.Object(storefmt.PointDir(catalogtest.Prefix, catalogtest.Cluster)+"/29990101T000000.000Z-0000000000000000-0000000000000000", []byte("x"), nil)
+			s.Object(bucket.PointDir(catalogtest.Prefix, catalogtest.Cluster)+"/29990101T000000.000Z-0000000000000000-0000000000000000", []byte("x"), nil)
 		}, want: []string{"orders-1 at 12\n", "a recovery point cannot be used", "!incomplete"}},
 		{name: "none is complete", change: func(_ *lostCluster, p []*clusterstate.Point) {
 			p[0].Logs[usersID][0].End = clusterstate.UnknownEnd

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/recovery/attachdir"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachdir"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // Past is the result of [LogsAt]. At, Incomplete and Notes are as in a plan.

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // Released mounts refuse a plan with an unknown field, so a plan has the unusable log directories
@@ -30,7 +30,7 @@ type placement struct {
 func (t Target) place(ctx context.Context, cluster *Cluster) (p placement) {
 	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 	defer cancel()
-	reported := make([]kafkaconn.LogDirs, len(cluster.Brokers))
+	reported := make([]kafkaclient.LogDirs, len(cluster.Brokers))
 	errs := make([]error, len(cluster.Brokers))
 	var requests sync.WaitGroup
 	for i, b := range cluster.Brokers {
@@ -62,7 +62,7 @@ func avoids(plan *attachplan.Plan, m Mount) bool {
 }
 
 // unusableError reports a log directory that has become unusable since the plan was generated.
-func unusableError(node int32, dirs kafkaconn.LogDirs) error {
+func unusableError(node int32, dirs kafkaclient.LogDirs) error {
 	return fmt.Errorf("broker %d cannot take its planned replicas, because %s; "+
 		"repeat the command, or, if you use a plan file, discard it and generate a new one", node, dirs.Obstacles())
 }

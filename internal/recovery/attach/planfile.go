@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // ReadPlan reads a plan, which a shell or an editor may have saved with a byte-order mark.
 func ReadPlan(name string) (*attachplan.Plan, error) {
-	content, err := text.ReadFile(name, text.MaxPlan)
+	content, err := human.ReadFile(name, human.MaxPlan)
 	if err != nil {
 		return nil, err
 	}
@@ -30,8 +30,8 @@ func WritePlan(name string, plan *attachplan.Plan) error {
 	if err != nil {
 		return err
 	}
-	if len(content) > text.MaxPlan {
-		return fmt.Errorf("--plan: %w: the limit is %d MiB; select fewer topics with --topic", text.ErrTooLarge, text.MaxPlan>>20)
+	if len(content) > human.MaxPlan {
+		return fmt.Errorf("--plan: %w: the limit is %d MiB; select fewer topics with --topic", human.ErrTooLarge, human.MaxPlan>>20)
 	}
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

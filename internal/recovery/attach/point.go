@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // pointScope has the topics for which a recovery point must be complete.

@@ -9,11 +9,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/archive/records"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/recovery/attachdir"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/cat"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachdir"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // In a progress topic, an application records how far it has come, as the source connectors of Kafka
@@ -78,7 +78,7 @@ func (g *generator) hasConnectKeys(ctx context.Context, d *draft) (bool, error) 
 		if err != nil {
 			return false, err
 		}
-		keys, err := records.SampleKeys(ctx, l, left)
+		keys, err := cat.SampleKeys(ctx, l, left)
 		if slices.ContainsFunc(keys, isConnectKey) {
 			return true, nil
 		}

@@ -6,10 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 const connectKey = `["lines",{"filename":"a.txt"}]`
@@ -67,7 +67,7 @@ func TestApplications(t *testing.T) {
 		{name: "no saved state", options: named, change: func(s *lostCluster, _ *clusterstate.Point) { s.state = nil },
 			want: []string{"incomplete: users: no complete recovery point"}},
 		{name: "cleaned beyond the point", options: named, change: func(s *lostCluster, p *clusterstate.Point) {
-			compactUsers(storefmt.CompactedSparse)(s, nil)
+			compactUsers(bucket.CompactedSparse)(s, nil)
 			p.Logs[usersID][0] = clusterstate.Log{Start: 12, End: 15}
 		}, want: []string{"users-0 12-15", "incomplete: users: a connector may lose its progress"}},
 	} {

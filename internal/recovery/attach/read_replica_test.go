@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
 	"github.com/tierfs/tierfs/internal/testutil/fakekafka"
 )
 
@@ -15,7 +15,7 @@ func TestReadReplicaIsRefused(t *testing.T) {
 	}
 	defer client.Close()
 
-	if _, err := client.Describe(t.Context(), nil); !errors.Is(err, kafkaconn.ErrReadReplica) {
+	if _, err := client.Describe(t.Context(), nil); !errors.Is(err, kafkaclient.ErrReadReplica) {
 		t.Errorf("got %v", err)
 	}
 }

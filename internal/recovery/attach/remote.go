@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // mountSet is how a run reaches the mounts of the target cluster.

@@ -12,12 +12,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 func (c *fakeCluster) mailbox() attachplan.Mailbox {
@@ -89,7 +88,7 @@ func (c *fakeCluster) runRemote(ctx context.Context, o Options) (*Report, error)
 func (c *fakeCluster) checkMailboxEmpty(t *testing.T) {
 	t.Helper()
 	for _, key := range c.bucket.Keys() {
-		if strings.Contains(key, storefmt.MailboxesDir) {
+		if strings.Contains(key, bucket.MailboxesDir) {
 			t.Errorf("%s is left", key)
 		}
 	}

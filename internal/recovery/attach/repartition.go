@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog"
 )
 
 // isRepartition reports whether a topic is a repartition topic of the Kafka Streams application

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // purgedTopic describes a topic of which the store has the offsets 0 to 29, in three segments.
@@ -26,9 +26,9 @@ func (p purgedTopic) store(t *testing.T) Options {
 		l := r.Log(p.name+"-0").Upload(0, 10, 20, 30)
 		l.Snapshot = catalogtest.EmptySnapshot()
 		l.Start = p.start
-		r.Files[storefmt.WatermarkFile] = fmt.Appendf(nil, "0\n1\n%s 0 30\n", p.name)
+		r.Files[bucket.WatermarkFile] = fmt.Appendf(nil, "0\n1\n%s 0 30\n", p.name)
 		if p.lost {
-			must(0, s.Delete(context.Background(), l.Key(l.Markers[1], storefmt.LogSuffix)))
+			must(0, s.Delete(context.Background(), l.Key(l.Markers[1], bucket.LogSuffix)))
 		}
 	}
 	groupsAt := func(offset int64) []clusterstate.Group {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // Report is the outcome of an attach.

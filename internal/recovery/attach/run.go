@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // Run attaches topics in one step. mounts are those of all brokers, or none: Run then reaches them
@@ -157,7 +157,7 @@ func checkMounts(mounts []Mount, cluster *Cluster) error {
 	}
 	for _, b := range cluster.Brokers {
 		if !slices.ContainsFunc(mounts, func(m Mount) bool { return m.Node == b.Node }) {
-			return exitcode.Usage(fmt.Errorf("no MOUNTPOINT belongs to broker %d; name the mounts of all brokers, or none", b.Node))
+			return human.Usage(fmt.Errorf("no MOUNTPOINT belongs to broker %d; name the mounts of all brokers, or none", b.Node))
 		}
 	}
 	return nil

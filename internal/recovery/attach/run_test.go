@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 func (c *fakeCluster) run(ctx context.Context, o Options) (*Report, error) {
@@ -300,7 +300,7 @@ func TestEarlierPlanDoesNotChooseTheCluster(t *testing.T) {
 		must(c.run(t.Context(), o))
 		r := s.Replica("recovered", 11, 0)
 		r.Owner.Broker, r.Topic, r.Private = "cluster.id="+targetID+" directory.id=recovered node.id=11", otherID, true
-		r.Files[storefmt.MetaFile] = []byte(strings.ReplaceAll(r.Owner.Broker, " ", "\n"))
+		r.Files[bucket.MetaFile] = []byte(strings.ReplaceAll(r.Owner.Broker, " ", "\n"))
 		r.Claim(0)
 		r.Log("orders-0").Upload(0, 40).Snapshot = catalogtest.EmptySnapshot()
 		r.PutManifests()

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // Scoped has the choices that apply only to some topics. Its patterns match the source's names.
@@ -38,7 +38,7 @@ func (o Options) checkScopes(selected []string) error {
 	for _, flag := range slices.Sorted(maps.Keys(patterns)) {
 		for _, pattern := range patterns[flag] {
 			if !slices.ContainsFunc(selected, func(name string) bool { return config.Match(pattern, name) }) {
-				return exitcode.Usage(fmt.Errorf("%s: no selected topic matches %q; use the name that the topic has in the source, and select it with --topic too", flag, pattern))
+				return human.Usage(fmt.Errorf("%s: no selected topic matches %q; use the name that the topic has in the source, and select it with --topic too", flag, pattern))
 			}
 		}
 	}

@@ -9,19 +9,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/topicfilter"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/suggest"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // Selection chooses topics in the source store, and names them in the target cluster.
 type Selection struct {
 	Cluster string // the source cluster; it may be empty if only one has matching topics
-	Topics  topicfilter.Filter
+	Topics  config.TopicFilter
 	// TopicIDs chooses among the topics of one name. NamedIDs are those of its keys that must
 	// match a selected topic.
 	TopicIDs map[string]string
@@ -113,7 +110,7 @@ func (s Selection) chooseCluster(topics []catalog.Topic, done map[string]string,
 	case len(all) == 0:
 		return "", errors.New("the store has no Kafka topics; check the store and its prefix")
 	case s.Cluster != "" && !slices.Contains(all, s.Cluster):
-		return "", exitcode.Usage(fmt.Errorf("--cluster %s: the store has only topics of %s", s.Cluster, strings.Join(all, ", ")))
+		return "", human.Usage(fmt.Errorf("--cluster %s: the store has only topics of %s", s.Cluster, strings.Join(all, ", ")))
 	case s.Cluster != "":
 		return s.Cluster, nil
 	case len(matching) == 1:
@@ -122,7 +119,7 @@ func (s Selection) chooseCluster(topics []catalog.Topic, done map[string]string,
 		if i := slices.Index(matching, target); i >= 0 {
 			matching[i] += ", which is the target"
 		}
-		return "", exitcode.Usage(fmt.Errorf("the store has such topics of %d clusters (%s); choose one with --cluster", len(matching), strings.Join(matching, "; ")))
+		return "", human.Usage(fmt.Errorf("the store has such topics of %d clusters (%s); choose one with --cluster", len(matching), strings.Join(matching, "; ")))
 	case len(all) == 1:
 		return all[0], nil // its saved state may have the topic
 	}
@@ -223,20 +220,20 @@ func (s Selection) choose(name string, all []*candidate) (*candidate, error) {
 func (s Selection) checkNames(selected []string) error {
 	for _, name := range s.NamedIDs {
 		if !slices.Contains(selected, name) {
-			return exitcode.Usage(fmt.Errorf("--topic-id %s: no selected topic has this name%s", name, suggest.Hint(name, selected)))
+			return human.Usage(fmt.Errorf("--topic-id %s: no selected topic has this name%s", name, human.Suggestion(name, selected)))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Rename)) {
 		if !slices.Contains(selected, name) {
-			return exitcode.Usage(fmt.Errorf("--rename %s: no selected topic has this name%s; a deleted topic needs --topic %[1]s",
-				name, suggest.Hint(name, selected)))
+			return human.Usage(fmt.Errorf("--rename %s: no selected topic has this name%s; a deleted topic needs --topic %[1]s",
+				name, human.Suggestion(name, selected)))
 		}
 	}
 	from := map[string]string{}
 	for _, name := range selected {
 		to := s.targetName(name)
 		if other, taken := from[to]; taken {
-			return exitcode.Usage(fmt.Errorf("--rename: both %s and %s would be named %s", other, name, to))
+			return human.Usage(fmt.Errorf("--rename: both %s and %s would be named %s", other, name, to))
 		}
 		from[to] = name
 	}

@@ -7,10 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 )
 
 const (
@@ -35,7 +34,7 @@ func newLostCluster(t *testing.T) *lostCluster {
 	s := &lostCluster{Bucket: catalogtest.New(t)}
 	for node, name := range []string{"a", "b"} {
 		r := s.Replica(name, node, time.Hour)
-		r.Files[storefmt.LogStartFile] = []byte("0\n1\norders 0 5\n")
+		r.Files[bucket.LogStartFile] = []byte("0\n1\norders 0 5\n")
 		r.Log("orders-0").Upload(0, 10, 20, 30).Snapshot = catalogtest.EmptySnapshot()
 		r.Log("orders-1").Upload(0, 10, 20).Snapshot = snapshotWithTransaction(42, 17)
 		r.Log("orders-2")

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // The brokers upload independently, so the stored logs end at different times, and any late transaction may be

@@ -9,14 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/summary"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/summary"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // bank is a lost cluster with the topics debit and credit, and the topic events, which has no transactions.
@@ -58,7 +57,7 @@ func parseLog(text string) (content []byte, bars []int64) {
 		batch := segmenttest.KafkaBatch(offset, segmenttest.Time(offset), [][]byte{nil})
 		switch word[0] {
 		case 'c':
-			batch = kafkalog.CommitBatch(kafkalog.Transaction{ProducerID: 7, ProducerEpoch: epoch}, offset, segmenttest.Time(offset).UnixMilli())
+			batch = kafka.CommitBatch(kafka.Transaction{ProducerID: 7, ProducerEpoch: epoch}, offset, segmenttest.Time(offset).UnixMilli())
 		case 'r':
 			binary.BigEndian.PutUint16(batch[21:], transactionalBit)
 			binary.BigEndian.PutUint64(batch[43:], 7)
@@ -222,7 +221,7 @@ func TestCleanerHasAppliedAnOpenTransaction(t *testing.T) {
 	sealed, _ := parseLog("r0")
 	debit.Pieces[0] = debit.Pieces[0][len(sealed):]
 	debit.Store(0, 0, sealed, nil)
-	debit.Compacted, debit.Cleaner = true, &storefmt.CleanerProgress{Offset: 1}
+	debit.Compacted, debit.Cleaner = true, &bucket.CleanerProgress{Offset: 1}
 	o := Options{Source: b.source(t)}
 	checkLines(t, describeEnds(Generate(t.Context(), Target{Kafka: newCluster(t, 1, 1)}, o)), []string{"debit-0 cannot end at the recovery point: " + cleanedOpenTransaction})
 }

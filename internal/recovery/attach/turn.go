@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 const (
@@ -89,7 +89,7 @@ func (t *turn) take(ctx context.Context, waiting func()) error {
 		} else if err := t.write(ctx); err != nil {
 			return err
 		}
-		if !sleep.For(ctx, collectInterval) {
+		if !clock.Sleep(ctx, collectInterval) {
 			return ctx.Err()
 		}
 	}
@@ -158,7 +158,7 @@ func (t *turn) write(ctx context.Context) error {
 // explain adds the store and the remedy to a failure to post a request.
 func (m mailbox) explain(err error) error {
 	remedy := "use credentials that may write to the store of the target's mounts"
-	if errors.Is(err, keyring.ErrKey) {
+	if errors.Is(err, codec.ErrKey) {
 		remedy = "use the identity of the target's mounts, add --encryption-decrypt-only if they do not encrypt"
 	} else if strings.Contains(err.Error(), "store.s3.sse") {
 		remedy += ", use the same store.s3.sse and store.s3.sse_kms_key as those mounts"

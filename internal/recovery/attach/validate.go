@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // validate asks the target whether it would create the topics, and drops the saved settings that it

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // observation is the state of some partitions on all their replicas.
@@ -44,7 +44,7 @@ func (e *execution) verify(ctx context.Context) error {
 		if len(pending) == 0 || time.Since(progressed) > stallTimeout {
 			break
 		}
-		if !sleep.For(ctx, pollInterval) {
+		if !clock.Sleep(ctx, pollInterval) {
 			return ctx.Err()
 		}
 	}

@@ -6,15 +6,13 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -23,7 +21,7 @@ import (
 // producer ids.
 
 // shiftOf returns the shift of a marker's segment, or zero if its registry entry is unreadable.
-func (c *checker) shiftOf(rec marker.Marker) kafkalog.Shift {
+func (c *checker) shiftOf(rec marker.Marker) kafka.Shift {
 	reg, _ := c.registration(rec.Incarnation) // a finding of its own
 	return reg.Shift
 }
@@ -74,15 +72,15 @@ func (r *repairer) registerFromManifest(dirs []string, inc marker.Incarnation) (
 }
 
 // searchManifests returns the entry for inc in the partition manifests under dir, or the zero value.
-func (r *repairer) searchManifests(dir string, inc marker.Incarnation) (reg storefmt.Registration, err error) {
-	for o, err := range listing.Of(r.Store, storefmt.VolumeManifestKey("", dir)+"-").Objects(r.ctx) {
+func (r *repairer) searchManifests(dir string, inc marker.Incarnation) (reg bucket.Registration, err error) {
+	for o, err := range bucket.PagerOf(r.Store, bucket.VolumeManifestKey("", dir)+"-").Objects(r.ctx) {
 		if err != nil {
 			return reg, err
 		}
-		switch m, err := storefmt.ReadManifest[storefmt.Manifest](r.ctx, r.Store, o); {
+		switch m, err := bucket.ReadManifest[bucket.Manifest](r.ctx, r.Store, o); {
 		case err == nil:
 			reg = m.Registry[inc.String()]
-		case !objread.IsObjectFault(err) && !errors.Is(err, storefmt.ErrNewerManifest):
+		case !objstore.IsObjectFault(err) && !errors.Is(err, bucket.ErrNewerManifest):
 			return reg, err
 		}
 		if reg.Prefix != "" {
@@ -96,14 +94,14 @@ func (r *repairer) searchManifests(dir string, inc marker.Incarnation) (reg stor
 // object belongs to another topic. The volume may still reference the objects of a deleted topic
 // that was attached again under its old name.
 func (r *repairer) withoutOtherTopics(dir int, candidates []marker.Marker) (kept []marker.Marker, err error) {
-	about, _ := durable.ReadFile(dir, storefmt.TopicFile, maxMetadata) // without it, no topic matches
+	about, _ := durable.ReadFile(dir, bucket.TopicFile, maxMetadata) // without it, no topic matches
 	for _, rec := range candidates {
 		if reg := r.c.registry[rec.Incarnation]; reg.Shift == 0 {
-			info, err := r.Store.Head(r.ctx, reg.Key(rec, storefmt.LogSuffix))
+			info, err := r.Store.Head(r.ctx, reg.Key(rec, bucket.LogSuffix))
 			if err != nil {
-				return nil, fmt.Errorf("look for %s: %w", reg.Key(rec, storefmt.LogSuffix), err)
+				return nil, fmt.Errorf("look for %s: %w", reg.Key(rec, bucket.LogSuffix), err)
 			}
-			if topic := info.Metadata[layout.TopicIDKey]; topic != "" && topic != kafkafile.TopicID(about) {
+			if topic := info.Metadata[layout.TopicIDKey]; topic != "" && topic != kafka.TopicID(about) {
 				continue
 			}
 		}

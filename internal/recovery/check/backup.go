@@ -11,13 +11,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/tail"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 const (
@@ -46,7 +44,7 @@ func (c *checker) locateBackup(s *backing.State) *tail.Location {
 		return nil
 	}
 	cluster := broker.Cluster(func(name string) ([]byte, error) { return durable.ReadFile(c.Root, name, maxMetadata) })
-	return &tail.Location{Dir: storefmt.JoinKey(store.Prefix, id.Name), ID: tail.IDOf(id.ID, cluster)}
+	return &tail.Location{Dir: bucket.JoinKey(store.Prefix, id.Name), ID: tail.IDOf(id.ID, cluster)}
 }
 
 // checkBackup checks the volume's tail index, and the packs that it names.
@@ -60,7 +58,7 @@ func (c *checker) checkBackup(ctx context.Context, at tail.Location) error {
 	case errors.Is(err, tail.ErrNewer):
 		d.foundf(BadBackup, backupPath, "use that version of tierfs", "the backup cannot be checked: %v", err)
 		return nil
-	case objread.IsObjectFault(err):
+	case objstore.IsObjectFault(err):
 		d.foundf(BadBackup, backupPath, backupRemedy, "the backup's index is unusable: %v", err)
 		return nil
 	case err != nil:
@@ -130,7 +128,7 @@ func (p packContent) describe() string {
 func (c *checker) checkPacks(ctx context.Context, at tail.Location, x *tail.Index) (map[tail.PackID]string, error) {
 	packs := packsOf(x)
 	problems := map[tail.PackID]string{}
-	listed := listing.Of(c.Store, at.PackPrefix())
+	listed := bucket.PagerOf(c.Store, at.PackPrefix())
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrentPacks)
 	for _, id := range slices.Sorted(maps.Keys(packs)) {
@@ -172,7 +170,7 @@ func (c *checker) checkPack(ctx context.Context, at tail.Location, x *tail.Index
 		return "is not in the store", nil
 	case errors.Is(err, objstore.ErrArchived):
 		return "is in an archive storage class and cannot be read", nil
-	case objread.IsObjectFault(err):
+	case objstore.IsObjectFault(err):
 		return "does not match its checksums", nil
 	}
 	return "", fmt.Errorf("check %s: %w", key, err)

@@ -7,11 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
-	"github.com/tierfs/tierfs/internal/format/tail/tailtest"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/tail"
+	"github.com/tierfs/tierfs/internal/bucket/tail/tailtest"
 )
 
 // backedUp is a volume whose backup has two packs.
@@ -22,7 +21,7 @@ type backedUp struct {
 
 func newBackedUp(t *testing.T) backedUp {
 	c := backedUp{checked: newChecked(t)}
-	c.write(storefmt.MetaFile, "version=1\ncluster.id=c\nnode.id=1\n")
+	c.write(bucket.MetaFile, "version=1\ncluster.id=c\nnode.id=1\n")
 	c.write(".tierfs/tails", "")
 	c.write(".tierfs/epoch", `{"location":{"url":"sim:","prefix":"p"}}`)
 	c.index, c.pack = c.backUp()

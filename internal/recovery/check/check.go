@@ -8,11 +8,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/tail"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -82,7 +81,7 @@ type Result struct {
 // checker is the state of one check.
 type checker struct {
 	Options
-	registry map[marker.Incarnation]storefmt.Registration // used only by the goroutine that reads directories
+	registry map[marker.Incarnation]bucket.Registration // used only by the goroutine that reads directories
 	catalogs catalogs
 	backup   *tail.Location // nil if the volume has no tails
 	removed  []string       // the partitions with a finding of the kind RemovedFiles
@@ -217,8 +216,8 @@ const (
 // entry.
 type markerFile struct {
 	marker.Marker
-	name      string                // the file name
-	partition storefmt.Registration // the registry entry of the marker's incarnation
+	name      string              // the file name
+	partition bucket.Registration // the registry entry of the marker's incarnation
 }
 
 func (d *directory) found(kind Kind, path, problem, remedy string) {

@@ -12,14 +12,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
 )
 
 // checked is a backing directory with one remote and one uploaded segment, and its store.
@@ -371,12 +369,12 @@ func TestCheckAcceptsPartialDeletion(t *testing.T) {
 // A shared object and this volume's reference to it are looked up under the group's prefix.
 func TestCheckShared(t *testing.T) {
 	c := newChecked(t)
-	reg := storefmt.Registration{Prefix: c.prefix(), Shared: storefmt.SharedKey("p", "c", "orders-0")}
+	reg := bucket.Registration{Prefix: c.prefix(), Shared: bucket.SharedKey("p", "c", "orders-0")}
 	c.write(".tierfs/partitions/"+c.inc.String(), fmt.Sprintf(`{"prefix":%q,"shared":%q}`, reg.Prefix, reg.Shared))
 	rec := c.remote
 	rec.Flags, rec.RefID = marker.FlagSidecar|marker.FlagShared, marker.NewRefID()
 	c.writeMarker("00000000000000000000.remote", rec)
-	ref := sharekey.Stem(reg.Stem(rec)).Ref(rec.RefID)
+	ref := bucket.Stem(reg.Stem(rec)).Ref(rec.RefID)
 	c.put(reg.Key(rec, ".log"), 100)
 	c.put(reg.Key(rec, ".side"), 100)
 	c.put(ref, 2)

@@ -5,8 +5,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -19,7 +19,7 @@ const damageRemedy = "the object in the store has the original content, and `tie
 func (l *dirScan) checkUploaded(fd int, name, at string, rec marker.Marker) {
 	var st unix.Stat_t
 	damage := backing.ReadDamage(fd, name)
-	if sys.Stat(fd, name, &st) != nil || damage == backing.KeepLocal || damage == backing.Reactivated {
+	if linux.Stat(fd, name, &st) != nil || damage == backing.KeepLocal || damage == backing.Reactivated {
 		return
 	}
 

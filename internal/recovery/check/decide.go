@@ -15,13 +15,13 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // An operator who names a damaged or missing segment decides between the file and its object. That
@@ -47,7 +47,7 @@ func Decide(ctx context.Context, o Options, d Decision) (done string, err error)
 	}
 
 	s := &contested{checker: c, name: name, partition: path.Dir(path.Clean(d.File))}
-	s.dir, err = sys.Open(o.Root, s.partition, unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	s.dir, err = linux.Open(o.Root, s.partition, unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", d.File, err)
 	}
@@ -85,9 +85,9 @@ func (s *contested) load() error {
 	const hint = "; `tierfs check` lists the damaged segments"
 	rec, err := marker.Read(s.dir, backing.UploadedName(s.name))
 	if err == nil {
-		err = sys.Stat(s.dir, backing.UploadedName(s.name), &s.marked)
+		err = linux.Stat(s.dir, backing.UploadedName(s.name), &s.marked)
 	}
-	isRemote, _ := sys.Exists(s.dir, backing.RemoteName(s.name))
+	isRemote, _ := linux.Exists(s.dir, backing.RemoteName(s.name))
 	registration, registered := s.registry[rec.Incarnation]
 	switch {
 	case errors.Is(err, fs.ErrNotExist), isRemote:
@@ -100,7 +100,7 @@ func (s *contested) load() error {
 	s.stored = remote.Of(registration, rec)
 
 	var st unix.Stat_t
-	err = sys.Stat(s.dir, s.name, &st)
+	err = linux.Stat(s.dir, s.name, &st)
 	s.missing = errors.Is(err, fs.ErrNotExist)
 	if err != nil && !s.missing {
 		return fmt.Errorf("cannot be inspected: %w", err)
@@ -117,7 +117,7 @@ func (s *contested) load() error {
 }
 
 func (s *contested) loadNeighbors() error {
-	names, err := sys.Names(s.dir)
+	names, err := linux.Names(s.dir)
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (s *contested) loadNeighbors() error {
 	s.starts = segmentStarts(files)
 
 	// The file itself may be one that root has created.
-	if len(s.starts) > 0 && sys.Stat(s.dir, backing.SegmentName(slices.Max(s.starts)), &s.like) == nil {
+	if len(s.starts) > 0 && linux.Stat(s.dir, backing.SegmentName(slices.Max(s.starts)), &s.like) == nil {
 		return nil
 	}
 	err = unix.Fstat(s.dir, &s.like)
@@ -143,7 +143,7 @@ func (s *contested) keepLocal(ctx context.Context) (string, error) {
 	switch {
 	case err == nil:
 		done += "; its bytes are now in " + path.Join(s.partition, aside)
-	case !objread.IsObjectFault(err): // a lost object has nothing to set aside
+	case !objstore.IsObjectFault(err): // a lost object has nothing to set aside
 		return "", err
 	}
 
@@ -222,10 +222,10 @@ func (s *contested) replaceByDownload(ctx context.Context) (string, error) {
 		done = "is back from its object"
 		flags = unix.RENAME_NOREPLACE
 	}
-	if err := sys.Rename(s.dir, aside, s.dir, s.name, flags); err != nil {
+	if err := linux.Rename(s.dir, aside, s.dir, s.name, flags); err != nil {
 		return "", err
 	}
-	_ = sys.Unlink(s.dir, backing.ReplacedDir, unix.AT_REMOVEDIR) // fails unless it is empty
+	_ = linux.Unlink(s.dir, backing.ReplacedDir, unix.AT_REMOVEDIR) // fails unless it is empty
 
 	if err := durable.SyncDir(s.dir); err != nil {
 		return "", err
@@ -249,7 +249,7 @@ func (s *contested) overlappingSegment() (uint64, bool) {
 // lastOffset returns the last offset of a segment's marker, or of its batches before any damage.
 func (s *contested) lastOffset(start uint64) (last uint64) {
 	name := backing.SegmentName(start)
-	fd, err := sys.Open(s.dir, name, unix.O_RDONLY, 0)
+	fd, err := linux.Open(s.dir, name, unix.O_RDONLY, 0)
 	if err != nil {
 		rec, _ := marker.Read(s.dir, backing.RemoteName(name))
 		return rec.End
@@ -272,7 +272,7 @@ func (s *contested) isOpen() bool {
 	if len(s.starts) == 0 {
 		return false
 	}
-	fd, err := sys.Open(s.dir, backing.SegmentName(slices.Max(s.starts)), unix.O_RDONLY, 0)
+	fd, err := linux.Open(s.dir, backing.SegmentName(slices.Max(s.starts)), unix.O_RDONLY, 0)
 	if err != nil {
 		return false
 	}
@@ -291,22 +291,22 @@ func (s *contested) download(ctx context.Context, suffix string) (string, error)
 	defer unix.Close(dir)
 
 	name := s.name + suffix
-	fd, err := sys.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL, 0o600)
+	fd, err := linux.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL, 0o600)
 	for k := 2; errors.Is(err, fs.ErrExist); k++ {
 		name = fmt.Sprintf("%s.%d%s", s.name, k, suffix)
-		fd, err = sys.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL, 0o600)
+		fd, err = linux.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL, 0o600)
 	}
 	if err != nil {
 		return "", err
 	}
 
 	file := os.NewFile(uintptr(fd), name)
-	err = errors.Join(s.copyObject(ctx, file), sys.SetTimes(fd, sys.TimesOf(&s.marked)), file.Close())
+	err = errors.Join(s.copyObject(ctx, file), linux.SetTimes(fd, linux.TimesOf(&s.marked)), file.Close())
 	if err == nil {
 		err = errors.Join(likeFile(dir, name, &s.like), durable.SyncDir(dir))
 	}
 	if err != nil {
-		return "", errors.Join(err, sys.Unlink(dir, name, 0))
+		return "", errors.Join(err, linux.Unlink(dir, name, 0))
 	}
 	return path.Join(backing.ReplacedDir, name), nil
 }
@@ -323,7 +323,7 @@ func (s *contested) copyObject(ctx context.Context, to io.Writer) error {
 		return fmt.Errorf("download %s: %w", s.stored.Key(), err)
 	}
 	if !s.stored.HasDigest(s.Store, hash.Sum128().Bytes()) {
-		return fmt.Errorf("object %s %w", s.stored.Key(), objread.ErrDigest)
+		return fmt.Errorf("object %s %w", s.stored.Key(), objstore.ErrDigest)
 	}
 	return nil
 }

@@ -12,16 +12,16 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/diskpace"
-	"github.com/tierfs/tierfs/internal/base/stall"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/stall"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
 )
 
 const (
@@ -48,9 +48,9 @@ func (c *checker) deepPartition(ctx context.Context, fd int, d *directory, files
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if stem := segment.FormatBaseOffset(start); files[stem+storefmt.LogSuffix] {
+		if stem := segment.FormatBaseOffset(start); files[stem+bucket.LogSuffix] {
 			if err := c.deepLocal(ctx, fd, d, start); err != nil {
-				return fmt.Errorf("%s/%s: %w", d.path, stem+storefmt.LogSuffix, err)
+				return fmt.Errorf("%s/%s: %w", d.path, stem+bucket.LogSuffix, err)
 			}
 			c.advance(1)
 		}
@@ -61,7 +61,7 @@ func (c *checker) deepPartition(ctx context.Context, fd int, d *directory, files
 func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start uint64) error {
 	stem := segment.FormatBaseOffset(start)
 	at := path.Join(d.path, stem)
-	fd, err := sys.Open(dir, stem+storefmt.LogSuffix, unix.O_RDONLY, 0)
+	fd, err := linux.Open(dir, stem+bucket.LogSuffix, unix.O_RDONLY, 0)
 	if errors.Is(err, unix.ENOENT) {
 		return nil // deleted or evicted meanwhile
 	}
@@ -74,9 +74,9 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 		return err
 	}
 	// do not displace pages that consumers read from the page cache
-	defer sys.FindCold(fd, before.Size).Drop()
+	defer linux.FindCold(fd, before.Size).Drop()
 	// a missing index is not a finding here
-	index, _ := durable.ReadFile(dir, stem+storefmt.IndexSuffix, maxIndexFile)
+	index, _ := durable.ReadFile(dir, stem+bucket.IndexSuffix, maxIndexFile)
 	w := c.walk(ctx, diskpace.Scan(ctx, fd, before.Size), before.Size, start, index)
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -89,7 +89,7 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 		return err
 	}
 	differs := false
-	if recErr == nil && backing.ReadDamage(dir, stem+storefmt.LogSuffix) != backing.NoDamage {
+	if recErr == nil && backing.ReadDamage(dir, stem+bucket.LogSuffix) != backing.NoDamage {
 		return nil // checkUploaded has reported it, or the operator wants it as it is
 	}
 	if recErr == nil && rec.Size == before.Size {
@@ -99,20 +99,20 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	}
 	switch {
 	case differs:
-		d.found(ChecksumMismatch, at+storefmt.LogSuffix, "does not match the checksum in its marker", "the file was changed without tierfs, or the disk is failing; "+damageRemedy)
+		d.found(ChecksumMismatch, at+bucket.LogSuffix, "does not match the checksum in its marker", "the file was changed without tierfs, or the disk is failing; "+damageRemedy)
 		if c.Suspect != nil {
-			c.Suspect(d.path, stem+storefmt.LogSuffix)
+			c.Suspect(d.path, stem+bucket.LogSuffix)
 		}
 	case errors.Is(w.err, segment.ErrEmpty): // the broker's log cleaner leaves empty segments
 	case w.err != nil:
-		d.foundf(Unverified, at+storefmt.LogSuffix, unverifiedRemedy, "fails verification: %v", w.err)
+		d.foundf(Unverified, at+bucket.LogSuffix, unverifiedRemedy, "fails verification: %v", w.err)
 	case w.index[0] != nil:
 		remedy := "stop the broker and delete the index: the broker rebuilds it"
 		if needsIndex(c.Rules) {
 			remedy = "stop the broker, unmount, and run `tierfs check --repair --from STORE DIR`; do " +
 				"not delete the index, because the broker does not start without it"
 		}
-		d.foundf(BadIndex, at+storefmt.IndexSuffix, remedy, "does not match its segment: %v", w.index[0])
+		d.foundf(BadIndex, at+bucket.IndexSuffix, remedy, "does not match its segment: %v", w.index[0])
 	}
 	return nil
 }
@@ -164,9 +164,9 @@ func (c *checker) format() segment.Format {
 // verifies the local index against the downloaded data.
 func (c *checker) deepObject(ctx context.Context, d *directory, o object) error {
 	switch o.Suffix {
-	case storefmt.SidecarSuffix, storefmt.ChecksumsSuffix:
+	case bucket.SidecarSuffix, bucket.ChecksumsSuffix:
 		return c.deepSidecar(ctx, d, o)
-	case storefmt.IndexSuffix:
+	case bucket.IndexSuffix:
 		return nil // verified together with its segment
 	}
 	stored := o.markerFile.segment()
@@ -210,7 +210,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 		if needsIndex(c.Rules) {
 			remedy = "stop the broker, unmount, and run `tierfs check --repair --from STORE DIR`"
 		}
-		d.foundf(BadIndex, strings.TrimSuffix(d.at(o), backing.RemoteSuffix)+storefmt.IndexSuffix, remedy, "does not match its segment: %v", seen.index[1])
+		d.foundf(BadIndex, strings.TrimSuffix(d.at(o), backing.RemoteSuffix)+bucket.IndexSuffix, remedy, "does not match its segment: %v", seen.index[1])
 	}
 	return nil
 }
@@ -230,7 +230,7 @@ func (c *checker) deepSidecar(ctx context.Context, d *directory, o object) error
 	}
 	kind := o.markerFile.either(RemoteObjectBytes, LocalObjectBytes)
 	remedy := o.markerFile.remedy()
-	if o.Suffix == storefmt.ChecksumsSuffix {
+	if o.Suffix == bucket.ChecksumsSuffix {
 		kind = RemoteObjectBytes
 		remedy = "restore the object: without it, a mount downloads the whole segment before the first read"
 	}
@@ -271,7 +271,7 @@ func (c *checker) localIndexOf(d *directory, o object) (index []byte) {
 	}
 	_ = inDir(c.Root, path.Join(".", d.path), func(dir int) error {
 		// without it, reads use the uploaded index
-		index, _ = durable.ReadFile(dir, stem+storefmt.IndexSuffix, maxIndexFile)
+		index, _ = durable.ReadFile(dir, stem+bucket.IndexSuffix, maxIndexFile)
 		return nil
 	})
 	return index

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/testutil/tiertest"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // The data that a check reads does not stay in the page cache.

@@ -13,11 +13,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // directories lists the backing directory and all directories in it, parents first. It also
@@ -28,7 +28,7 @@ func (c *checker) directories(ctx context.Context) (paths []string, err error) {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		entries, err := sys.Entries(fd)
+		entries, err := linux.Entries(fd)
 		if err != nil {
 			return fmt.Errorf("%q: %w", at, err)
 		}
@@ -41,7 +41,7 @@ func (c *checker) directories(ctx context.Context) (paths []string, err error) {
 					return err
 				}
 			case suffix == backing.RemoteSuffix, suffix == backing.UploadedSuffix,
-				c.Deep && suffix == storefmt.LogSuffix:
+				c.Deep && suffix == bucket.LogSuffix:
 				c.progress.Total++
 			}
 		}
@@ -53,7 +53,7 @@ func (c *checker) directories(ctx context.Context) (paths []string, err error) {
 // inDir opens the directory name in parent and calls do with it. It does nothing if the directory
 // does not exist.
 func inDir(parent int, name string, do func(dir int) error) error {
-	fd, err := sys.Open(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	fd, err := linux.Open(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ENOENT) {
 		return nil
 	}
@@ -120,7 +120,7 @@ func (c *checker) scan(fd int, at string) (*dirScan, error) {
 		if backing.ReadDamage(fd, backing.SegmentName(start)).IsRemoval() { // see checkMissing
 			continue
 		}
-		l.found(Hole, path.Join(at, segment.FormatBaseOffset(start)+storefmt.IndexSuffix), "is an index file whose segment is missing",
+		l.found(Hole, path.Join(at, segment.FormatBaseOffset(start)+bucket.IndexSuffix), "is an index file whose segment is missing",
 			"restore the .log or .remote file from a backup, or see docs/recover.md#removed-files; until then, or until the "+
 				"index is deleted too, no object of the partition is deleted from the store")
 	}
@@ -131,7 +131,7 @@ func (c *checker) scan(fd int, at string) (*dirScan, error) {
 // all.
 func (c *checker) entries(fd int) (entries []os.DirEntry, err error) {
 	list := func() (err error) {
-		entries, err = sys.Entries(fd)
+		entries, err = linux.Entries(fd)
 		return err
 	}
 	if c.ListStable == nil {
@@ -164,11 +164,11 @@ func (c *checker) checkMarker(l *dirScan, fd int, name string) {
 		l.foundf(UnknownPartition, at, "restore that entry from a backup", "refers to incarnation %s, whose entry in .tierfs/partitions is missing or incomplete", rec.Incarnation)
 		return
 	}
-	if !remote && l.files[base+storefmt.LogSuffix] {
-		l.checkUploaded(fd, base+storefmt.LogSuffix, at, rec)
+	if !remote && l.files[base+bucket.LogSuffix] {
+		l.checkUploaded(fd, base+bucket.LogSuffix, at, rec)
 	}
-	if !remote && !l.files[base+storefmt.LogSuffix] && !l.files[base+backing.RemoteSuffix] {
-		l.checkMissing(fd, base+storefmt.LogSuffix)
+	if !remote && !l.files[base+bucket.LogSuffix] && !l.files[base+backing.RemoteSuffix] {
+		l.checkMissing(fd, base+bucket.LogSuffix)
 	}
 	if remote {
 		c.checkIndex(l, fd, base, at, rec)
@@ -188,7 +188,7 @@ func (c *checker) checkIndex(l *dirScan, fd int, stem, at string, rec marker.Mar
 		return
 	}
 	var st unix.Stat_t
-	if _, why := c.Rules.Classify(l.path); why != "" || sys.Stat(fd, stem+c.Rules.IndexSuffix(), &st) == nil {
+	if _, why := c.Rules.Classify(l.path); why != "" || linux.Stat(fd, stem+c.Rules.IndexSuffix(), &st) == nil {
 		return
 	}
 	l.found(MissingIndex, at, "has no index file, so the broker reads the whole segment at startup", "unmount, and run `tierfs check --repair --from STORE DIR` to download the index from the store")

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // unfence is the remedy for a fenced partition. Its arguments are the parent directory, the
@@ -58,7 +58,7 @@ func (l *dirScan) gap() (from, to uint64, ok bool) {
 func segmentStarts(files map[string]bool) (starts []uint64) {
 	for name := range files {
 		start, suffix, ok := segment.ParseBaseOffset(name)
-		if ok && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) {
+		if ok && (suffix == bucket.LogSuffix || suffix == backing.RemoteSuffix) {
 			starts = append(starts, start)
 		}
 	}

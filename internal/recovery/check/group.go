@@ -3,7 +3,7 @@ package check
 import (
 	"path"
 
-	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
+	"github.com/tierfs/tierfs/internal/volume/history"
 )
 
 // Kind classifies findings. Its values are stable, because scripts may rely on them.
@@ -95,7 +95,7 @@ var summaries = map[Kind]struct{ problem, cause string }{
 	Conflict:  {"have two conflicting logs in the store", "a copied disk or a clone may be using this store.prefix; unmount it, and remove it with `tierfs gc --from STORE VOLUME`"},
 	Unchecked: {"were not compared with their other replicas", "allow this volume to list and read all of store.prefix"},
 
-	RemovedFiles: {"have lost files that the broker has not deleted", keepdeleted.MissingRemedy},
+	RemovedFiles: {"have lost files that the broker has not deleted", history.MissingRemedy},
 
 	BadBackup: {"belong to a backup that cannot be restored completely", "a lifecycle rule or another program may have deleted or changed its objects; " + backupRemedy},
 

@@ -11,15 +11,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/stall"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/broker/iggylog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/iggy"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/stall"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // Iggy does not start if a segment has no index. If the index of a sealed segment is empty, Iggy
@@ -46,10 +46,10 @@ func (c *checker) checkRequiredIndexes(l *dirScan, fd int) {
 			name = backing.RemoteName(name)
 		}
 		var index, log unix.Stat_t
-		err := sys.Stat(fd, segment.FormatBaseOffset(start)+c.Rules.IndexSuffix(), &index)
+		err := linux.Stat(fd, segment.FormatBaseOffset(start)+c.Rules.IndexSuffix(), &index)
 		switch {
-		case err == nil && (index.Size >= iggylog.IndexEntry || i == len(starts)-1):
-		case sys.Stat(fd, name, &log) != nil: // the broker has just deleted the segment
+		case err == nil && (index.Size >= iggy.IndexEntry || i == len(starts)-1):
+		case linux.Stat(fd, name, &log) != nil: // the broker has just deleted the segment
 		case errors.Is(err, unix.ENOENT):
 			l.found(MissingIndex, path.Join(l.path, name), "has no index file, without which the broker does not start", remedy)
 		case err == nil && log.Size > 0:
@@ -67,7 +67,7 @@ func (r *repairer) restoreIndex(dir int, name string, replace bool) (string, err
 		}
 	}
 	var like, old unix.Stat_t
-	if err := sys.Stat(dir, name, &like); err != nil {
+	if err := linux.Stat(dir, name, &like); err != nil {
 		return "", err
 	}
 	ctx, cancel := stall.WithTimeout(r.ctx, objectTimeout, stall.MinRate)
@@ -79,14 +79,14 @@ func (r *repairer) restoreIndex(dir int, name string, replace bool) (string, err
 	defer log.Close()
 	start, _, _ := segment.ParseBaseOffset(name)
 	reader := &trackingReader{ctx: ctx, r: log}
-	index, _ := iggylog.BuildIndex(reader, size, start) // empty if the segment does not verify
+	index, _ := iggy.BuildIndex(reader, size, start) // empty if the segment does not verify
 	if reader.failed != nil {
 		return "", fmt.Errorf("read %s: %w", name, reader.failed)
 	}
 	file := segment.FormatBaseOffset(start) + r.Rules.IndexSuffix()
 	done := "has a new index, rebuilt from the segment"
 	if len(index) == 0 {
-		if sys.Stat(dir, file, &old) == nil && old.Size < iggylog.IndexEntry {
+		if linux.Stat(dir, file, &old) == nil && old.Size < iggy.IndexEntry {
 			return "", nil
 		}
 		done = "now has an empty index, because the segment is empty or fails verification: the broker starts, and reads the whole segment"
@@ -98,7 +98,7 @@ func (r *repairer) restoreIndex(dir int, name string, replace bool) (string, err
 // It returns nil if they are unavailable for a reason that the check reports separately.
 func (r *repairer) openSegment(ctx context.Context, dir int, name string, localSize int64) (io.ReadCloser, int64, error) {
 	if !strings.HasSuffix(name, backing.RemoteSuffix) {
-		fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+		fd, err := linux.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -112,7 +112,7 @@ func (r *repairer) openSegment(ctx context.Context, dir int, name string, localS
 	stored := remote.Of(partition, rec)
 	body, err := stored.Reader(r.Store).GetRange(ctx, 0, rec.Size)
 	switch {
-	case objread.IsObjectFault(err):
+	case objstore.IsObjectFault(err):
 		return nil, 0, nil
 	case err != nil:
 		return nil, 0, fmt.Errorf("read %s: %w", stored.Key(), err)

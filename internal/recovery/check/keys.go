@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/marker"
 )
 

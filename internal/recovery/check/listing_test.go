@@ -5,10 +5,9 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // stalled is a store that returns an empty page which is not the last. A second request fails.
@@ -28,7 +27,7 @@ func (s *stalled) List(context.Context, string, string, objstore.ListOptions) (o
 func TestListingWithoutProgress(t *testing.T) {
 	c := newChecked(t)
 	newRepairer := func() *repairer {
-		r := &repairer{ctx: t.Context(), c: &checker{registry: map[marker.Incarnation]storefmt.Registration{c.inc: {Prefix: c.prefix()}}}}
+		r := &repairer{ctx: t.Context(), c: &checker{registry: map[marker.Incarnation]bucket.Registration{c.inc: {Prefix: c.prefix()}}}}
 		r.Store = bucket.Plain(&stalled{Store: c.store})
 		return r
 	}

@@ -13,15 +13,14 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/testutil/tiertest"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // listed is a store that has only the keys and sizes of objects. It counts the requests.
@@ -115,11 +114,11 @@ func objectsOf(state *backing.State, path string) (list []objstore.Info, err err
 		return nil, err
 	}
 	defer unix.Close(dir)
-	names, err := sys.Names(dir)
+	names, err := linux.Names(dir)
 	if err != nil {
 		return nil, err
 	}
-	var partition storefmt.Registration
+	var partition bucket.Registration
 	for _, name := range names {
 		if !strings.HasSuffix(name, backing.RemoteSuffix) {
 			continue

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // checkNames checks the names and file types of a directory's entries. It does not read markers.
@@ -32,8 +32,8 @@ func (l *dirScan) checkNames(fd int, at string, entries []os.DirEntry) {
 			l.checkReadable(BadPartition, backing.ReadJSON(fd, name, &into), where, "restore the file from a backup; without it, the partition is uploaded under a new name")
 		}
 		stem, ok := strings.CutSuffix(name, backing.RemoteSuffix)
-		if ok && l.files[name] && l.files[stem+storefmt.LogSuffix] {
-			l.found(DuplicateSegment, where, "marks the segment as evicted, but "+stem+storefmt.LogSuffix+" also exists, so the segment has two copies", "check which copy is correct, and move the other one elsewhere")
+		if ok && l.files[name] && l.files[stem+bucket.LogSuffix] {
+			l.found(DuplicateSegment, where, "marks the segment as evicted, but "+stem+bucket.LogSuffix+" also exists, so the segment has two copies", "check which copy is correct, and move the other one elsewhere")
 		}
 	}
 }
@@ -41,7 +41,7 @@ func (l *dirScan) checkNames(fd int, at string, entries []os.DirEntry) {
 // isRegularFileName reports whether tierfs and the broker use name only for regular files.
 func isRegularFileName(name string) bool {
 	_, suffix, ok := segment.ParseBaseOffset(name)
-	files := []string{storefmt.LogSuffix, storefmt.IndexSuffix, backing.RemoteSuffix, backing.UploadedSuffix}
+	files := []string{bucket.LogSuffix, bucket.IndexSuffix, backing.RemoteSuffix, backing.UploadedSuffix}
 	isSegmentFile := ok && slices.Contains(files, suffix)
 	return isSegmentFile || name == backing.PartitionFile
 }

@@ -9,13 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // confirmations is the number of HEAD requests that must confirm a listing. The newest objects that
@@ -42,11 +40,11 @@ func (c *checker) checkObjects(ctx context.Context, d *directory) error {
 	})
 	c.advance(int(d.markersRead) - len(d.markerFiles)) // the other markers have no objects to look up
 	c.checkKey(d)
-	var in *listing.Pager
+	var in *bucket.Pager
 	var missing []object
 	for i, r := range d.markerFiles {
 		if i == 0 || r.keyPrefix() != d.markerFiles[i-1].keyPrefix() {
-			in = listing.Of(c.Store, r.keyPrefix()+"/")
+			in = bucket.PagerOf(c.Store, r.keyPrefix()+"/")
 		}
 		lacking, err := c.checkUpload(ctx, d, in, r)
 		if err != nil {
@@ -60,10 +58,10 @@ func (c *checker) checkObjects(ctx context.Context, d *directory) error {
 
 // checkUpload checks those objects of a marker that are in the listing, and returns the missing
 // objects.
-func (c *checker) checkUpload(ctx context.Context, d *directory, in *listing.Pager, r markerFile) (missing []object, err error) {
+func (c *checker) checkUpload(ctx context.Context, d *directory, in *bucket.Pager, r markerFile) (missing []object, err error) {
 	objects := r.segment().Objects()
 	if r.Shared() {
-		stem := sharekey.Stem(r.partition.Stem(r.Marker))
+		stem := bucket.Stem(r.partition.Stem(r.Marker))
 		objects = append(objects,
 			remote.Object{Key: stem.Ref(r.RefID), Suffix: refSuffix, AtLeast: true}, remote.Object{Key: stem.Bad(), Suffix: badSuffix})
 		d.objects-- // the .bad object is not expected to exist
@@ -94,7 +92,7 @@ func (c *checker) checkUpload(ctx context.Context, d *directory, in *listing.Pag
 func (c *checker) reportMarked(d *directory, o object) {
 	if c.stillReferenced(d, o) {
 		d.foundf(o.markerFile.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), o.markerFile.markedRemedy(),
-			"its object %s is marked as damaged by %s", o.markerFile.partition.Key(o.markerFile.Marker, storefmt.LogSuffix), path.Base(o.Key))
+			"its object %s is marked as damaged by %s", o.markerFile.partition.Key(o.markerFile.Marker, bucket.LogSuffix), path.Base(o.Key))
 	}
 }
 
@@ -113,7 +111,7 @@ func (r markerFile) markedRemedy() string {
 	if !strings.HasSuffix(r.name, backing.RemoteSuffix) {
 		return "mount the volume if it is not mounted: a mount uploads the local segment again before it evicts it"
 	}
-	return r.remedy() + ", and then delete " + sharekey.Stem(r.partition.Stem(r.Marker)).Bad()
+	return r.remedy() + ", and then delete " + bucket.Stem(r.partition.Stem(r.Marker)).Bad()
 }
 
 // These suffixes stand for the auxiliary keys of a shared upload.

@@ -5,12 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // inflated lists every sidecar object with a size above the limit.
@@ -19,7 +18,7 @@ type inflated struct{ objstore.Store }
 func (s inflated) List(ctx context.Context, prefix, after string, opts objstore.ListOptions) (objstore.Page, error) {
 	page, err := s.Store.List(ctx, prefix, after, opts)
 	for i, o := range page.Objects {
-		if strings.HasSuffix(o.Key, storefmt.SidecarSuffix) {
+		if strings.HasSuffix(o.Key, bucket.SidecarSuffix) {
 			page.Objects[i].Size = remote.MaxSidecarSize + 1
 		}
 	}
@@ -31,9 +30,9 @@ func TestOversizedSidecarIsNotRead(t *testing.T) {
 	rec := d.markers[0]
 	rec.Flags, rec.IndexSize = marker.FlagSidecar, 0
 	d.writeMarker(segment.FormatBaseOffset(rec.Start)+".remote", rec)
-	d.putBytes(d.key(rec)+storefmt.SidecarSuffix, []byte("small"))
+	d.putBytes(d.key(rec)+bucket.SidecarSuffix, []byte("small"))
 	d.store.SetHook(func(_ context.Context, op, key string) error {
-		if op == "get" && strings.HasSuffix(key, storefmt.SidecarSuffix) {
+		if op == "get" && strings.HasSuffix(key, bucket.SidecarSuffix) {
 			t.Errorf("%s is read", key)
 		}
 		return nil

@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/store/counting"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // ErrNotChecked means that a recovery test has neither passed nor failed.
@@ -56,7 +54,7 @@ func (r Recovery) Run(ctx context.Context) (read int, err error) {
 	}
 	scope := catalog.OfPartitions(paths...).KeepingOthers() // a generic directory may have any name
 
-	store := &counting.Store{Store: r.Store, MaxRequests: maxRecoveryRequests, Exceeded: errTooCostly}
+	store := &objstore.Counting{Store: r.Store, MaxRequests: maxRecoveryRequests, Exceeded: errTooCostly}
 	c, err := catalog.Open(ctx, catalog.Options{Store: r.Store.WithStore(store), Prefix: r.Prefix, SharePrefix: r.SharePrefix, Only: r.Volume, Scope: scope})
 	if errors.Is(err, objstore.ErrAuth) { // the credentials may be limited to this volume on purpose
 		return 0, fmt.Errorf("%w: the credentials do not allow reading all of store.prefix: %w", ErrNotChecked, err)
@@ -136,12 +134,12 @@ func (r Recovery) decodeBatch(ctx context.Context, log *catalog.Reader, stored *
 		covered, err := segment.Check(data, r.Format, rec.Start, rec.End)
 		switch {
 		case err != nil:
-			return fmt.Errorf("%s: %w", stored.Key(), objread.Fault(err))
+			return fmt.Errorf("%s: %w", stored.Key(), objstore.Fault(err))
 		case covered > 0:
 			return nil
 		case n >= rec.Size:
-			return fmt.Errorf("%s: %w", stored.Key(), objread.Fault(segment.ErrTorn))
+			return fmt.Errorf("%s: %w", stored.Key(), objstore.Fault(segment.ErrTorn))
 		}
 	}
-	return fmt.Errorf("%w: the first batch of %s is too large", objread.Fault(ErrNotChecked), stored.Key())
+	return fmt.Errorf("%w: the first batch of %s is too large", objstore.Fault(ErrNotChecked), stored.Key())
 }

@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -20,7 +20,7 @@ type RepairOptions struct {
 	Options
 	Prefix string // store.prefix, under which the volume's owner object is stored
 	// SharedDir is the key directory of the sharing group that the settings name, or empty if there
-	// is none. See [sharekey.GroupDir].
+	// is none. See [bucket.GroupDir].
 	SharedDir string
 	// Repaired is called for each repair, with a path relative to the backing directory and a
 	// description of the repair.
@@ -117,7 +117,7 @@ type leftover struct {
 }
 
 func (r *repairer) open() (err error) {
-	r.state, err = sys.Open(r.Root, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	r.state, err = linux.Open(r.Root, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}

@@ -5,16 +5,14 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // A mount adopts another replica's upload without reading it, and may then evict its own intact copy.
@@ -49,9 +47,9 @@ func (r *repairer) verifyAdoptableIn(dir int, at string) error {
 	state, _ := backing.ReadPartition(dir) // a partition that has uploaded nothing has no state
 	partition, _ := r.c.registration(state.ID())
 	if partition.Shared == "" {
-		partition.Shared = storefmt.SharedIn(r.SharedDir, r.replicaPath(at))
+		partition.Shared = bucket.SharedIn(r.SharedDir, r.replicaPath(at))
 	}
-	entries, err := sys.Entries(dir)
+	entries, err := linux.Entries(dir)
 	if err != nil {
 		return err
 	}
@@ -59,12 +57,12 @@ func (r *repairer) verifyAdoptableIn(dir int, at string) error {
 	for _, e := range entries {
 		local[e.Name()] = true
 	}
-	for u, err := range listing.Below(r.Store, partition.Shared).Uploads(r.ctx) {
+	for u, err := range bucket.PagerBelow(r.Store, partition.Shared).Uploads(r.ctx) {
 		if err != nil {
 			return err
 		}
 		k, ok := u.Shared()
-		if !ok || !u.Has(sharekey.Log) || !local[backing.SegmentName(k.Start)] {
+		if !ok || !u.Has(bucket.KindLog) || !local[backing.SegmentName(k.Start)] {
 			continue
 		}
 		own, _ := marker.Read(dir, segment.FormatBaseOffset(k.Start)+backing.UploadedSuffix) // there may be none
@@ -80,18 +78,18 @@ func (r *repairer) verifyAdoptableIn(dir int, at string) error {
 
 // verifyListed verifies a shared upload by its own metadata. It skips an upload that this volume
 // cannot read, because a mount does not adopt that either.
-func (r *repairer) verifyListed(at string, partition storefmt.Registration, key string) error {
+func (r *repairer) verifyListed(at string, partition bucket.Registration, key string) error {
 	info, err := r.Store.Head(r.ctx, key)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return err
 	}
 	rec, err := remote.MarkerOf(info.Metadata)
 	rec.Flags |= marker.FlagShared
-	if err != nil || partition.Key(rec, storefmt.LogSuffix) != key {
+	if err != nil || partition.Key(rec, bucket.LogSuffix) != key {
 		return nil
 	}
 	_, err = r.verify(at, r.copies(partition), rec)
-	if errors.Is(err, keyring.ErrKey) || errors.Is(err, objstore.ErrNotFound) {
+	if errors.Is(err, codec.ErrKey) || errors.Is(err, objstore.ErrNotFound) {
 		return nil
 	}
 	return err

@@ -9,13 +9,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -26,7 +25,7 @@ var (
 	uploadKinds  = []Kind{RemoteObjectMissing, LocalObjectMissing, RemoteObjectSize, LocalObjectSize, Archived, ReferenceMissing}
 )
 
-func (r *repairer) copies(partition storefmt.Registration) remote.Copies {
+func (r *repairer) copies(partition bucket.Registration) remote.Copies {
 	return remote.Copies{Group: &share.Group{Store: r.Store, Volume: r.volumeKey(), ID: r.id.ID}, Partition: partition}
 }
 
@@ -104,7 +103,7 @@ func (r *repairer) verify(at string, copies remote.Copies, rec marker.Marker) (r
 // reportMarked reports that the repair has written the .bad object of an upload.
 func (r *repairer) reportMarked(at string, copies remote.Copies, rec marker.Marker) {
 	r.remedies[at] = markerFile{Marker: rec, name: path.Base(at), partition: copies.Partition}.markedRemedy()
-	r.Repaired(at, "wrote "+sharekey.Stem(copies.Partition.Stem(rec)).Bad()+", which marks its object as damaged for all replicas")
+	r.Repaired(at, "wrote "+bucket.Stem(copies.Partition.Stem(rec)).Bad()+", which marks its object as damaged for all replicas")
 }
 
 // MarkDamaged runs the part of [Repair] that is safe on a backing directory that was unmounted
@@ -113,7 +112,7 @@ func (r *repairer) reportMarked(at string, copies remote.Copies, rec marker.Mark
 // the disk. The markers still refer to those uploads, so their findings remain.
 func MarkDamaged(ctx context.Context, o RepairOptions) (Result, error) {
 	r := &repairer{RepairOptions: o, ctx: ctx}
-	r.c = &checker{Options: o.Options, registry: map[marker.Incarnation]storefmt.Registration{}}
+	r.c = &checker{Options: o.Options, registry: map[marker.Incarnation]bucket.Registration{}}
 	var err error
 	r.id, _, err = backing.IdentityOf(o.Root)
 	if err != nil {
@@ -194,7 +193,7 @@ func (r *repairer) switchCopy(dir int, name string, copies remote.Copies, rec ma
 		return "", err
 	}
 	var st unix.Stat_t
-	if err := sys.Stat(dir, name, &st); err != nil {
+	if err := linux.Stat(dir, name, &st); err != nil {
 		return "", err
 	}
 	switched := false
@@ -225,5 +224,5 @@ func (r *repairer) switchCopy(dir int, name string, copies remote.Copies, rec ma
 	if !switched || err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("the shared upload is %s, so the marker now refers to the copy %s", condition, copies.Partition.Key(next, storefmt.LogSuffix)), nil
+	return fmt.Sprintf("the shared upload is %s, so the marker now refers to the copy %s", condition, copies.Partition.Key(next, bucket.LogSuffix)), nil
 }

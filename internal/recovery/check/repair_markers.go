@@ -12,16 +12,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
 )
 
 const (
@@ -73,7 +72,7 @@ func (r *repairer) hasBytes(dir int, name string, rec marker.Marker) (bool, erro
 	if !ok {
 		return false, nil
 	}
-	fd, err := sys.Open(dir, visible, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	fd, err := linux.Open(dir, visible, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -81,10 +80,10 @@ func (r *repairer) hasBytes(dir int, name string, rec marker.Marker) (bool, erro
 		return false, err
 	}
 	defer unix.Close(fd)
-	defer sys.FindCold(fd, rec.Size).Drop()
+	defer linux.FindCold(fd, rec.Size).Drop()
 	stored := remote.Segment{Marker: rec, Shift: r.c.shiftOf(rec)}
 	// a read error counts as a mismatch
-	same, _ := stored.IsLocalCopy(r.Store, sys.WithContext(r.ctx, io.NewSectionReader(sys.Reader(fd), 0, rec.Size)))
+	same, _ := stored.IsLocalCopy(r.Store, linux.WithContext(r.ctx, io.NewSectionReader(linux.Reader(fd), 0, rec.Size)))
 	return same, r.ctx.Err()
 }
 
@@ -134,7 +133,7 @@ func (r *repairer) dropUnusable(dir int, name string, kind Kind) (done string, r
 	}
 	visible, ok := backing.VisibleOfUploaded(name)
 	var st unix.Stat_t
-	if !ok || sys.Stat(dir, visible, &st) != nil {
+	if !ok || linux.Stat(dir, visible, &st) != nil {
 		return "", false, nil
 	}
 	if kind == LocalObjectMissing {
@@ -154,12 +153,12 @@ func (r *repairer) ownStore() (bool, error) {
 	if r.owned != nil {
 		return *r.owned, nil
 	}
-	key := storefmt.OwnerKey(r.Prefix, r.id.Name)
-	_, raw, err := objread.Small(r.ctx, r.Store, key, storefmt.MaxOwnerSize)
+	key := bucket.OwnerKey(r.Prefix, r.id.Name)
+	_, raw, err := objstore.ReadSmall(r.ctx, r.Store, key, bucket.MaxOwnerSize)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return false, fmt.Errorf("look for %s: %w", key, err)
 	}
-	owner, err := storefmt.ParseOwner(raw)
+	owner, err := bucket.ParseOwner(raw)
 	owned := err == nil && owner.Volume == r.id.ID
 	r.owned = &owned
 	return owned, nil
@@ -174,7 +173,7 @@ func (r *repairer) closeHole(dir int, l *dirScan, index string) (string, error) 
 	if err != nil {
 		return "", nil // without a marker, the object is unknown
 	}
-	if backing.ReadDamage(dir, stem+storefmt.LogSuffix) != backing.NoDamage { // a broker may have run since
+	if backing.ReadDamage(dir, stem+bucket.LogSuffix) != backing.NoDamage { // a broker may have run since
 		return "", nil
 	}
 	partition, ok := r.c.registry[rec.Incarnation]
@@ -188,13 +187,13 @@ func (r *repairer) closeHole(dir int, l *dirScan, index string) (string, error) 
 		return "", err
 	}
 	var st unix.Stat_t
-	if err := sys.Stat(dir, index, &st); err != nil {
+	if err := linux.Stat(dir, index, &st); err != nil {
 		return "", err
 	}
 	err = r.step("hole:owner", func() error { return likeFile(dir, name, &st) })
 	if err == nil {
 		err = r.step("hole:rename", func() error {
-			if err := sys.Rename(dir, name, dir, stem+backing.RemoteSuffix, unix.RENAME_NOREPLACE); err != nil {
+			if err := linux.Rename(dir, name, dir, stem+backing.RemoteSuffix, unix.RENAME_NOREPLACE); err != nil {
 				return err
 			}
 			return durable.SyncDir(dir)
@@ -217,13 +216,13 @@ func (r *repairer) objectExists(ctx context.Context, o remote.Object) (bool, err
 
 // likeFile durably gives a file the owner and mode of like.
 func likeFile(dir int, name string, like *unix.Stat_t) error {
-	fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	fd, err := linux.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
 	return errors.Join(
-		sys.PathError("chown", name, unix.Fchown(fd, int(like.Uid), int(like.Gid))),
-		sys.PathError("chmod", name, unix.Fchmod(fd, like.Mode&0o7777)),
-		sys.PathError("fsync", name, unix.Fsync(fd)))
+		linux.PathError("chown", name, unix.Fchown(fd, int(like.Uid), int(like.Gid))),
+		linux.PathError("chmod", name, unix.Fchmod(fd, like.Mode&0o7777)),
+		linux.PathError("fsync", name, unix.Fsync(fd)))
 }

@@ -6,26 +6,23 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // volumeKey returns the key by which references identify the volume.
-func (r *repairer) volumeKey() string { return storefmt.JoinKey(r.Prefix, r.id.Name) }
+func (r *repairer) volumeKey() string { return bucket.JoinKey(r.Prefix, r.id.Name) }
 
 // lacksShared reports whether rec is shared but the registry entry lacks the location of shared
 // objects.
-func lacksShared(partition storefmt.Registration, rec marker.Marker) bool {
+func lacksShared(partition bucket.Registration, rec marker.Marker) bool {
 	return rec.Shared() && partition.Shared == ""
 }
 
@@ -35,7 +32,7 @@ func (r *repairer) sharedKey(at string) (string, error) {
 	var groups []string
 	for _, reg := range r.c.registry {
 		if reg.Shift == 0 {
-			groups = append(groups, sharekey.DirOf(reg.Shared))
+			groups = append(groups, bucket.SharedDirOf(reg.Shared))
 		}
 	}
 	slices.Sort(groups)
@@ -43,8 +40,8 @@ func (r *repairer) sharedKey(at string) (string, error) {
 		if group == "" {
 			continue
 		}
-		key := storefmt.SharedIn(group, r.replicaPath(at))
-		_, exists, err := listing.Below(r.Store, key).Peek(r.ctx)
+		key := bucket.SharedIn(group, r.replicaPath(at))
+		_, exists, err := bucket.PagerBelow(r.Store, key).Peek(r.ctx)
 		if err != nil {
 			return "", fmt.Errorf("list %s: %w", key, err)
 		}
@@ -71,11 +68,11 @@ func (r *repairer) replicaPath(at string) string {
 
 // referencedUploads returns markers for the shared uploads of a segment that the volume references
 // and that have no tombstone.
-func (r *repairer) referencedUploads(partition storefmt.Registration, inc marker.Incarnation, start uint64) (found []marker.Marker, err error) {
+func (r *repairer) referencedUploads(partition bucket.Registration, inc marker.Incarnation, start uint64) (found []marker.Marker, err error) {
 	if partition.Shared == "" {
 		return nil, nil
 	}
-	for u, err := range listing.Of(r.Store, partition.Shared+"/"+segment.FormatBaseOffset(start)+"-").Uploads(r.ctx) {
+	for u, err := range bucket.PagerOf(r.Store, partition.Shared+"/"+segment.FormatBaseOffset(start)+"-").Uploads(r.ctx) {
 		var refIDs []marker.RefID
 		if err == nil {
 			refIDs, err = r.ownReferences(u, partition.Shift)
@@ -99,12 +96,12 @@ func (r *repairer) referencedUploads(partition storefmt.Registration, inc marker
 
 // ownReferences returns the ids of the volume's references on an upload. After a restore, they can
 // include that of the lost disk, which has a tombstone.
-func (r *repairer) ownReferences(u listing.Upload, shift kafkalog.Shift) (ids []marker.RefID, err error) {
-	for _, o := range u.All(sharekey.Ref) {
+func (r *repairer) ownReferences(u bucket.ListedUpload, shift kafka.Shift) (ids []marker.RefID, err error) {
+	for _, o := range u.All(bucket.KindRef) {
 		if o.Size <= 0 || o.Size > share.MaxControlSize {
 			continue
 		}
-		by, err := objread.All(r.ctx, r.c.Store, o.Key, o.Size)
+		by, err := objstore.ReadAll(r.ctx, r.c.Store, o.Key, o.Size)
 		if err != nil {
 			return nil, err
 		}
@@ -119,23 +116,23 @@ func (r *repairer) ownReferences(u listing.Upload, shift kafkalog.Shift) (ids []
 // several partitions. It keeps those that the directory's manifest names, and those whose metadata
 // names the directory. at and own are the directory's path and incarnation.
 func (r *repairer) withoutOtherPartitions(at string, own marker.Incarnation, candidates []marker.Marker) (kept []marker.Marker, err error) {
-	var m storefmt.Manifest
-	info, err := r.Store.Head(r.ctx, storefmt.ManifestKey(r.Prefix, r.id.Name, own))
+	var m bucket.Manifest
+	info, err := r.Store.Head(r.ctx, bucket.ManifestKey(r.Prefix, r.id.Name, own))
 	if err == nil {
-		m, err = storefmt.ReadManifest[storefmt.Manifest](r.ctx, r.Store, info)
+		m, err = bucket.ReadManifest[bucket.Manifest](r.ctx, r.Store, info)
 	}
-	if err != nil && !errors.Is(err, objstore.ErrNotFound) && !errors.Is(err, storefmt.ErrManifest) {
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) && !errors.Is(err, bucket.ErrManifest) {
 		return nil, fmt.Errorf("read the manifest of %s: %w", at, err)
 	}
 	for _, rec := range candidates {
 		reg := r.c.registry[rec.Incarnation]
-		info, err := r.Store.Head(r.ctx, reg.Key(rec, storefmt.LogSuffix))
+		info, err := r.Store.Head(r.ctx, reg.Key(rec, bucket.LogSuffix))
 		if err != nil {
-			return nil, fmt.Errorf("look for %s: %w", reg.Key(rec, storefmt.LogSuffix), err)
+			return nil, fmt.Errorf("look for %s: %w", reg.Key(rec, bucket.LogSuffix), err)
 		}
 		named := slices.ContainsFunc(m.Records, func(one marker.Marker) bool { return one.UploadID == rec.UploadID })
 		if named || info.Metadata[remote.IncarnationKey] == own.String() ||
-			info.Metadata[storefmt.PartitionNameKey] == r.replicaPath(at) {
+			info.Metadata[bucket.PartitionNameKey] == r.replicaPath(at) {
 			kept = append(kept, rec)
 		}
 	}
@@ -144,7 +141,7 @@ func (r *repairer) withoutOtherPartitions(at string, own marker.Incarnation, can
 
 // markerFromRef builds the marker of the upload that one of the volume's references belongs to. key
 // is that of the segment's object. ok is false if the upload is incomplete or has a tombstone.
-func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Incarnation, key string, refID marker.RefID) (rec marker.Marker, ok bool, err error) {
+func (r *repairer) markerFromRef(partition bucket.Registration, inc marker.Incarnation, key string, refID marker.RefID) (rec marker.Marker, ok bool, err error) {
 	info, err := r.Store.Head(r.ctx, key)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return rec, false, nil
@@ -158,7 +155,7 @@ func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Inc
 	rec.Flags |= marker.FlagShared
 	rec.Incarnation = inc
 	rec.RefID = refID
-	if partition.Key(rec, storefmt.LogSuffix) != key || remote.StoredSize(rec) != info.Size {
+	if partition.Key(rec, bucket.LogSuffix) != key || remote.StoredSize(rec) != info.Size {
 		return rec, false, nil
 	}
 	ok, err = r.lacksTombstone(rec)
@@ -168,7 +165,7 @@ func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Inc
 // lacksTombstone reports whether an upload is known to have no tombstone. A marker for an upload that
 // has one would lose its object to the next garbage collection.
 func (r *repairer) lacksTombstone(rec marker.Marker) (bool, error) {
-	exists, err := sys.Exists(r.tombstones, backing.UploadFile(rec))
+	exists, err := linux.Exists(r.tombstones, backing.UploadFile(rec))
 	return err == nil && !exists, err
 }
 

@@ -12,27 +12,25 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/storetest"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // newShared is like newRepaired with shared segments that another volume has uploaded.
-func newShared(t *testing.T) (*deepChecked, storefmt.Registration) {
+func newShared(t *testing.T) (*deepChecked, bucket.Registration) {
 	t.Helper()
 	return newSharedIn(t, "orders-0")
 }
 
 // newSharedIn is newShared with the objects in the folder of the given partition.
-func newSharedIn(t *testing.T, name string) (d *deepChecked, reg storefmt.Registration) {
+func newSharedIn(t *testing.T, name string) (d *deepChecked, reg bucket.Registration) {
 	t.Helper()
 	d = newRepaired(t)
-	d.sharing = sharekey.GroupDir("p", "c")
-	reg = storefmt.Registration{Prefix: d.prefix(), Shared: storefmt.SharedKey("p", "c", name)}
+	d.sharing = bucket.GroupDir("p", "c")
+	reg = bucket.Registration{Prefix: d.prefix(), Shared: bucket.SharedKey("p", "c", name)}
 	d.write(".tierfs/partitions/"+d.inc.String(), fmt.Sprintf(`{"prefix":%q,"shared":%q}`, reg.Prefix, reg.Shared))
 	for i, suffix := range []string{".remote", ".uploaded"} {
 		for _, localIndex := range []string{".log", ".index"} {
@@ -48,7 +46,7 @@ func newSharedIn(t *testing.T, name string) (d *deepChecked, reg storefmt.Regist
 			"size": fmt.Sprint(rec.Size), "indexsize": fmt.Sprint(rec.IndexSize), "incarnation": marker.NewIncarnation().String(), "uploadid": rec.UploadID.String(),
 			"loghash": fmt.Sprintf("%x", rec.LogHash),
 		}})))
-		stem := sharekey.Stem(reg.Stem(rec))
+		stem := bucket.Stem(reg.Stem(rec))
 		d.putBytes(stem.Ref(rec.RefID), []byte(`{"volume":"p/v"}`))
 		d.putBytes(stem.Ref(marker.NewRefID()), []byte(`{"volume":"p/other"}`))
 	}
@@ -57,18 +55,18 @@ func newSharedIn(t *testing.T, name string) (d *deepChecked, reg storefmt.Regist
 
 // A repair recreates the lost marker, registry entry or reference of a shared segment exactly.
 func TestRepairShared(t *testing.T) {
-	for name, damage := range map[string]func(d *deepChecked, reg storefmt.Registration){
-		"a damaged marker": func(d *deepChecked, _ storefmt.Registration) {
+	for name, damage := range map[string]func(d *deepChecked, reg bucket.Registration){
+		"a damaged marker": func(d *deepChecked, _ bucket.Registration) {
 			d.write(d.name(0, ".remote"), strings.Repeat("x", marker.Size))
 		},
-		"a missing registry entry": func(d *deepChecked, _ storefmt.Registration) {
+		"a missing registry entry": func(d *deepChecked, _ bucket.Registration) {
 			d.do(os.Remove(filepath.Join(d.path, ".tierfs/partitions", d.inc.String())))
 		},
-		"a hold of a remote segment": func(d *deepChecked, reg storefmt.Registration) {
-			d.delete(sharekey.Stem(reg.Stem(d.markers[0])).Ref(d.markers[0].RefID))
+		"a hold of a remote segment": func(d *deepChecked, reg bucket.Registration) {
+			d.delete(bucket.Stem(reg.Stem(d.markers[0])).Ref(d.markers[0].RefID))
 		},
-		"a hold of a local segment": func(d *deepChecked, reg storefmt.Registration) {
-			d.delete(sharekey.Stem(reg.Stem(d.markers[1])).Ref(d.markers[1].RefID))
+		"a hold of a local segment": func(d *deepChecked, reg bucket.Registration) {
+			d.delete(bucket.Stem(reg.Stem(d.markers[1])).Ref(d.markers[1].RefID))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -94,7 +92,7 @@ func TestRepairShared(t *testing.T) {
 // damaged marker ambiguous.
 func TestRepairWithTwoReferences(t *testing.T) {
 	d, reg := newShared(t)
-	d.putBytes(sharekey.Stem(reg.Stem(d.markers[0])).Ref(marker.NewRefID()), []byte(`{"volume":"p/v"}`))
+	d.putBytes(bucket.Stem(reg.Stem(d.markers[0])).Ref(marker.NewRefID()), []byte(`{"volume":"p/v"}`))
 	d.write(d.name(0, ".remote"), "junk")
 	if result, found, repaired, err := d.repair(nil); err != nil || result.Findings > 0 || len(repaired) != 1 {
 		t.Errorf("found %q, repaired %q, %v", found, repaired, err)
@@ -115,7 +113,7 @@ func TestRepairSwitchesCopyUnlessDeleted(t *testing.T) {
 			info.Metadata["uploadid"] = other.UploadID.String()
 			d.do(storetest.ErrOf(d.store.Put(t.Context(), reg.Key(other, ".log"), objstore.BytesBody(d.logs[0]), objstore.PutOptions{Metadata: info.Metadata})))
 			d.putBytes(reg.Key(other, ".index"), d.indexes[0])
-			d.putBytes(sharekey.Stem(reg.Stem(other)).Ref(marker.NewRefID()), []byte(`{"volume":"p/other"}`))
+			d.putBytes(bucket.Stem(reg.Stem(other)).Ref(marker.NewRefID()), []byte(`{"volume":"p/other"}`))
 			d.delete(lost)
 			if dir != "orders-0" {
 				d.do(os.Rename(d.partition, filepath.Join(d.path, dir)))
@@ -140,7 +138,7 @@ func TestRepairSwitchesCopyUnlessDeleted(t *testing.T) {
 func TestRemedyOfMarkedUpload(t *testing.T) {
 	for i, repair := range []func(context.Context, RepairOptions) (Result, error){Repair, MarkDamaged} {
 		d, reg := newShared(t)
-		stem := sharekey.Stem(reg.Stem(d.markers[i])) // the first is evicted, the second is local
+		stem := bucket.Stem(reg.Stem(d.markers[i])) // the first is evicted, the second is local
 		d.store.Corrupt(stem.Log(), func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
 		var repaired, remedies []string
 		o := RepairOptions{Prefix: "p", SharedDir: d.sharing, Repaired: func(_, done string) { repaired = append(repaired, done) }}
@@ -165,7 +163,7 @@ func TestRepairMarksUploadThatIsNotAdoptedYet(t *testing.T) {
 	for _, repair := range []func(context.Context, RepairOptions) (Result, error){Repair, MarkDamaged} {
 		d, reg := newShared(t)
 		d.do(os.Remove(filepath.Join(d.path, d.name(1, ".uploaded"))))
-		stem := sharekey.Stem(reg.Stem(d.markers[1]))
+		stem := bucket.Stem(reg.Stem(d.markers[1]))
 		o := RepairOptions{Prefix: "p", SharedDir: d.sharing, Repaired: func(_, _ string) {}}
 		o.Root, o.Store, o.Rules, o.Deep = d.open(d.path), bucket.Plain(d.store), d.rules(), true
 		o.Progress, o.Report = func(Progress) {}, func(f Finding) { t.Error(f) }
@@ -191,12 +189,12 @@ func TestRepairWithTruncatedName(t *testing.T) {
 			key := reg.Key(d.markers[0], ".log")
 			info, err := d.store.Head(t.Context(), key)
 			d.do(err)
-			info.Metadata[storefmt.PartitionNameKey] = map[string]string{"other partition": "orders-1", "metadata": "orders-0"}[evidence]
+			info.Metadata[bucket.PartitionNameKey] = map[string]string{"other partition": "orders-1", "metadata": "orders-0"}[evidence]
 			d.do(storetest.ErrOf(d.store.Put(t.Context(), key, objstore.BytesBody(d.logs[0]), objstore.PutOptions{Metadata: info.Metadata})))
 			if evidence == "manifest" {
-				manifest, err := storefmt.EncodeManifest(storefmt.Manifest{Path: "orders-0", Records: d.markers})
+				manifest, err := bucket.EncodeManifest(bucket.Manifest{Path: "orders-0", Records: d.markers})
 				d.do(err)
-				d.putBytes(storefmt.ManifestKey("p", "v", d.inc), manifest)
+				d.putBytes(bucket.ManifestKey("p", "v", d.inc), manifest)
 			}
 			d.write(d.name(0, ".remote"), "junk")
 			result, found, repaired, err := d.repair(nil)
@@ -210,8 +208,8 @@ func TestRepairWithTruncatedName(t *testing.T) {
 // A repair stops if it cannot tell whether an upload has a tombstone, or whether a file exists.
 func TestRepairWithFailingStat(t *testing.T) {
 	const broken = -1 // every system call on this descriptor fails
-	newRepairer := func(d *deepChecked, reg storefmt.Registration) *repairer {
-		r := &repairer{ctx: t.Context(), tombstones: broken, c: &checker{registry: map[marker.Incarnation]storefmt.Registration{d.inc: reg}}}
+	newRepairer := func(d *deepChecked, reg bucket.Registration) *repairer {
+		r := &repairer{ctx: t.Context(), tombstones: broken, c: &checker{registry: map[marker.Incarnation]bucket.Registration{d.inc: reg}}}
 		r.Store, r.Rules = bucket.Plain(d.store), d.rules()
 		return r
 	}
@@ -223,7 +221,7 @@ func TestRepairWithFailingStat(t *testing.T) {
 	}
 
 	d := newRepaired(t)
-	r = newRepairer(d, storefmt.Registration{Prefix: d.prefix()})
+	r = newRepairer(d, bucket.Registration{Prefix: d.prefix()})
 	if found, err := r.uploadsOf(d.inc, d.starts[0]); len(found) > 0 || !errors.Is(err, unix.EBADF) {
 		t.Errorf("a private upload: %v, %v", found, err)
 	}

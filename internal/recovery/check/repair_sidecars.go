@@ -9,14 +9,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/broker/iggylog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/iggy"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // fetchSidecars downloads the missing sidecar files of the remote segment whose marker is name. If
@@ -35,18 +35,18 @@ func (r *repairer) fetchSidecars(dir int, name string, replace bool) (string, er
 	if err != nil || int64(len(files[index])) != rec.IndexSize {
 		return "", err
 	}
-	if needsIndex(r.Rules) && len(files[index]) < iggylog.IndexEntry {
+	if needsIndex(r.Rules) && len(files[index]) < iggy.IndexEntry {
 		delete(files, index) // restoreIndex rebuilds it
 	}
 	var like unix.Stat_t
-	if err := sys.Stat(dir, name, &like); err != nil {
+	if err := linux.Stat(dir, name, &like); err != nil {
 		return "", err
 	}
 	stem := strings.TrimSuffix(name, backing.RemoteSuffix)
 	var done []string
 	// Write the index last, because a check detects only a missing index.
 	for _, suffix := range append(without(r.Rules.SidecarSuffixes(), index), index) {
-		exists, err := sys.Exists(dir, stem+suffix)
+		exists, err := linux.Exists(dir, stem+suffix)
 		if err != nil {
 			return "", err
 		}
@@ -80,20 +80,20 @@ func createLike(dir int, name string, content []byte, like *unix.Stat_t) error {
 	var id [8]byte
 	rand.Read(id[:])
 	temp := durable.TempPrefix + hex.EncodeToString(id[:])
-	fd, err := sys.Open(dir, temp, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
+	fd, err := linux.Open(dir, temp, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = sys.Writer(fd).WriteAt(content, 0)
-	err = errors.Join(sys.PathError("write", name, err), unix.Close(fd))
+	_, err = linux.Writer(fd).WriteAt(content, 0)
+	err = errors.Join(linux.PathError("write", name, err), unix.Close(fd))
 	if err == nil {
 		err = likeFile(dir, temp, like)
 	}
 	if err == nil {
-		err = sys.Rename(dir, temp, dir, name, 0)
+		err = linux.Rename(dir, temp, dir, name, 0)
 	}
 	if err != nil {
-		return errors.Join(err, sys.Unlink(dir, temp, 0))
+		return errors.Join(err, linux.Unlink(dir, temp, 0))
 	}
 	return durable.SyncDir(dir)
 }
@@ -102,8 +102,8 @@ func createLike(dir int, name string, content []byte, like *unix.Stat_t) error {
 // removed instead, unless the broker requires the file.
 func (r *repairer) repairIndex(dir int, index string) (string, error) {
 	stem := strings.TrimSuffix(index, path.Ext(index))
-	isRemote, errRemote := sys.Exists(dir, stem+backing.RemoteSuffix)
-	isLocal, errLocal := sys.Exists(dir, stem+storefmt.LogSuffix)
+	isRemote, errRemote := linux.Exists(dir, stem+backing.RemoteSuffix)
+	isLocal, errLocal := linux.Exists(dir, stem+bucket.LogSuffix)
 	switch {
 	case errRemote != nil || errLocal != nil:
 		return "", errors.Join(errRemote, errLocal)
@@ -112,7 +112,7 @@ func (r *repairer) repairIndex(dir int, index string) (string, error) {
 	case !isLocal:
 		return "", nil
 	case needsIndex(r.Rules):
-		return r.restoreIndex(dir, stem+storefmt.LogSuffix, true)
+		return r.restoreIndex(dir, stem+bucket.LogSuffix, true)
 	}
 	unlink := func() error { return durable.Unlink(dir, index) }
 	return "removed this index, which did not match its segment; the broker rebuilds it", r.step("index", unlink)
@@ -128,7 +128,7 @@ func (r *repairer) findLeftovers(dir int, l *dirScan) {
 			(rec.Start >= starts[0] && rec.Start <= starts[len(starts)-1]) {
 			continue
 		}
-		isHole := l.files[segment.FormatBaseOffset(rec.Start)+storefmt.IndexSuffix]
+		isHole := l.files[segment.FormatBaseOffset(rec.Start)+bucket.IndexSuffix]
 		if isHole || backing.ReadDamage(dir, visible).IsRemoval() {
 			continue
 		}

@@ -9,15 +9,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // register rebuilds the registry entry of an incarnation from the keys in the store, and reports
@@ -43,7 +41,7 @@ func (r *repairer) register(inc marker.Incarnation, at string, shared bool) (boo
 			}
 		}
 		if reg.Prefix == "" && reg.Shared != "" && dir == dirs[len(dirs)-1] { // all its objects are shared
-			reg.Prefix = storefmt.PartitionKey("", dirs[0], at, inc)
+			reg.Prefix = bucket.PartitionKey("", dirs[0], at, inc)
 			reg.Path = at
 		}
 		if reg.Prefix == "" || (shared && reg.Shared == "") {
@@ -65,28 +63,28 @@ func (r *repairer) register(inc marker.Incarnation, at string, shared bool) (boo
 
 // keysOf searches the volume's key directory dir for the keys of an incarnation. The Prefix of the
 // result is empty if there are none.
-func (r *repairer) keysOf(dir string, inc marker.Incarnation, at string) (reg storefmt.Registration, err error) {
+func (r *repairer) keysOf(dir string, inc marker.Incarnation, at string) (reg bucket.Registration, err error) {
 	if at != "" { // most directories have not been renamed
-		prefix := storefmt.PartitionKey("", dir, at, inc)
-		_, exists, err := listing.Below(r.Store, prefix).Peek(r.ctx)
+		prefix := bucket.PartitionKey("", dir, at, inc)
+		_, exists, err := bucket.PagerBelow(r.Store, prefix).Peek(r.ctx)
 		if err != nil {
 			return reg, fmt.Errorf("list %s: %w", prefix, err)
 		}
 		if exists {
-			return storefmt.Registration{Prefix: prefix, Path: at}, nil
+			return bucket.Registration{Prefix: prefix, Path: at}, nil
 		}
 	}
-	list := listing.Below(r.Store, dir)
+	list := bucket.PagerBelow(r.Store, dir)
 	for o, err := range list.Objects(r.ctx) {
 		if err != nil {
 			return reg, fmt.Errorf("list %s: %w", dir, err)
 		}
-		s, ok := storefmt.ParseKey(dir, o.Key)
+		s, ok := bucket.ParseKey(dir, o.Key)
 		if !ok {
 			continue
 		}
 		if s.Incarnation == inc {
-			return storefmt.Registration{Prefix: s.RegistrationPrefix(dir), Path: s.Path}, nil
+			return bucket.Registration{Prefix: s.RegistrationPrefix(dir), Path: s.Path}, nil
 		}
 		list.SkipDirectory(s.RegistrationPrefix(dir))
 	}
@@ -114,7 +112,7 @@ func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, erro
 	start, suffix, ok := segment.ParseBaseOffset(name)
 	var st unix.Stat_t
 	// a larger file may contain segment data
-	if err := sys.Stat(dir, name, &st); err != nil || !ok || suffix != backing.RemoteSuffix || st.Size > marker.Size {
+	if err := linux.Stat(dir, name, &st); err != nil || !ok || suffix != backing.RemoteSuffix || st.Size > marker.Size {
 		return "", err
 	}
 	incarnations := map[marker.Incarnation]bool{}
@@ -138,7 +136,7 @@ func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, erro
 			return "", err
 		}
 		shared, err := r.referencedUploads(r.c.registry[inc], inc, start)
-		if err == nil && storefmt.Truncated(path.Base(r.c.registry[inc].Shared)) {
+		if err == nil && bucket.Truncated(path.Base(r.c.registry[inc].Shared)) {
 			shared, err = r.withoutOtherPartitions(l.path, own, shared)
 		}
 		if err != nil {
@@ -161,7 +159,7 @@ func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, erro
 func fits(l *dirScan, rec marker.Marker) bool {
 	for name := range l.files {
 		start, suffix, ok := segment.ParseBaseOffset(name)
-		if ok && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) &&
+		if ok && (suffix == bucket.LogSuffix || suffix == backing.RemoteSuffix) &&
 			start > rec.Start && start <= rec.End {
 			return false
 		}
@@ -177,11 +175,11 @@ func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []mark
 		return nil, nil
 	}
 	prefix := partition.Prefix + "/" + segment.FormatBaseOffset(start) + "-"
-	for u, err := range listing.Of(r.Store, prefix).Uploads(r.ctx) {
+	for u, err := range bucket.PagerOf(r.Store, prefix).Uploads(r.ctx) {
 		if err != nil {
 			return nil, fmt.Errorf("list %s: %w", prefix, err)
 		}
-		if !u.Has(sharekey.Log) {
+		if !u.Has(bucket.KindLog) {
 			continue
 		}
 		key := u.Stem.Log()
@@ -193,7 +191,7 @@ func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []mark
 			return nil, fmt.Errorf("look for %s: %w", key, err)
 		}
 		rec, err := remote.MarkerOf(info.Metadata)
-		matches := err == nil && partition.Key(rec, storefmt.LogSuffix) == key && rec.Incarnation == inc
+		matches := err == nil && partition.Key(rec, bucket.LogSuffix) == key && rec.Incarnation == inc
 		if !matches || remote.StoredSize(rec) != info.Size {
 			continue
 		}
@@ -210,10 +208,10 @@ func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []mark
 
 // overwrite writes rec into an existing file, which keeps its inode, owner, mode and times.
 func overwrite(dir int, name string, rec marker.Marker, was *unix.Stat_t) error {
-	fd, err := sys.Open(dir, name, unix.O_WRONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	fd, err := linux.Open(dir, name, unix.O_WRONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
-	return backing.OverwriteMarker(fd, rec, sys.TimesOf(was))
+	return backing.OverwriteMarker(fd, rec, linux.TimesOf(was))
 }

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/volume/history"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -59,11 +59,11 @@ func (c *checker) checkState() (err error) {
 
 // checkRemoved reports the replicas that an operator has removed, and that are still missing.
 func (c *checker) checkRemoved(s *backing.State, l *directory) error {
-	entries, err := s.Entries(storefmt.DeletedDir)
+	entries, err := s.Entries(bucket.DeletedDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	all := keepdeleted.LastRemovals{}
+	all := history.LastRemovals{}
 	for _, e := range entries {
 		if m, err := s.FinalManifest(e.Name); err == nil { // a mount replaces a damaged one
 			all.Add(&m)
@@ -72,7 +72,7 @@ func (c *checker) checkRemoved(s *backing.State, l *directory) error {
 
 	c.removed = all.Missing(c.Root)
 	for _, at := range c.removed {
-		l.foundf(RemovedFiles, at, keepdeleted.MissingRemedy, "has lost files that the broker has not deleted; "+
+		l.foundf(RemovedFiles, at, history.MissingRemedy, "has lost files that the broker has not deleted; "+
 			"the backup keeps the replica until %s", all[at].Until.UTC().Format(time.RFC3339))
 	}
 	return nil
@@ -100,7 +100,7 @@ var errNoState = errors.New("the directory has no .tierfs/partitions: tierfs has
 
 // loadRegistry reads the registry entries of all incarnations.
 func (c *checker) loadRegistry(s *backing.State, l *directory) error {
-	c.registry = make(map[marker.Incarnation]storefmt.Registration)
+	c.registry = make(map[marker.Incarnation]bucket.Registration)
 	const where = backing.StateDir + "/" + backing.PartitionsDir
 	entries, err := s.Entries(backing.PartitionsDir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -128,13 +128,13 @@ func (c *checker) loadRegistry(s *backing.State, l *directory) error {
 
 // registration returns the registry entry of an incarnation. It falls back to the disk, because a
 // mounted volume may have added the entry after the check began.
-func (c *checker) registration(inc marker.Incarnation) (storefmt.Registration, error) {
+func (c *checker) registration(inc marker.Incarnation) (bucket.Registration, error) {
 	if r, ok := c.registry[inc]; ok {
 		return r, nil
 	}
 	s, err := backing.OpenState(c.Root)
 	if err != nil {
-		return storefmt.Registration{}, err
+		return bucket.Registration{}, err
 	}
 	defer s.Close()
 	r, err := s.Registration(inc.String())

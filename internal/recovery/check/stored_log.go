@@ -13,18 +13,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
 )
 
 const (
@@ -59,7 +57,7 @@ func (cs *catalogs) get(ctx context.Context, store *bucket.Bucket, root int, d *
 	if c, ok := cs.open[p]; ok && time.Since(c.at) < catalogAge && c.scope.Selects(d.path) {
 		return c.Catalog, nil
 	}
-	names, err := sys.Names(root)
+	names, err := linux.Names(root)
 	if err != nil {
 		return nil, err
 	}
@@ -107,8 +105,8 @@ func (c *checker) logQueryOf(fd int, at string) *logQuery {
 	prefix, volume := path.Split(path.Dir(path.Dir(reg.Prefix)))
 	prefix = strings.TrimSuffix(prefix, "/")
 	q := &logQuery{storePrefixes{prefix, prefix}, volume, about[layout.TopicIDKey]}
-	if group := sharekey.DirOf(reg.Shared); group != "" {
-		q.sharePrefix = strings.TrimSuffix(strings.TrimSuffix(path.Dir(group), sharekey.Dir), "/")
+	if group := bucket.SharedDirOf(reg.Shared); group != "" {
+		q.sharePrefix = strings.TrimSuffix(strings.TrimSuffix(path.Dir(group), bucket.SharedDir), "/")
 	}
 	return q
 }
@@ -121,7 +119,7 @@ func (c *checker) checkStoredLog(ctx context.Context, d *directory) error {
 	}
 	log, err := c.readLog(ctx, d)
 	switch {
-	case errors.Is(err, keyring.ErrKey):
+	case errors.Is(err, codec.ErrKey):
 		c.reportDenied(d, "run the check with the identity that the other replicas have", err)
 		return nil
 	case errors.Is(err, objstore.ErrAuth):
@@ -196,7 +194,7 @@ func (d *directory) nameCopies(log *catalog.Log, findings []catalog.Finding) {
 		inGap := func(f catalog.Finding) bool { return f.Kind == catalog.Gap && f.From <= r.End && f.To >= r.Start }
 		switch other := otherCopy(log, r.Marker); {
 		case other != nil:
-			d.findings[i].Problem += ", and " + other.Registration.Key(other.Marker, storefmt.LogSuffix) + " is another copy"
+			d.findings[i].Problem += ", and " + other.Registration.Key(other.Marker, bucket.LogSuffix) + " is another copy"
 			if r.Shared() && other.Marker.Shared() {
 				d.findings[i].Remedy = "a mount switches to that copy at the next failed read or within a day; `tierfs check --repair --from STORE DIR` switches immediately"
 			}
@@ -253,7 +251,7 @@ func unaccounted(dir int, entries []os.DirEntry, withActive bool) (out []offsets
 	ends := map[uint64]uint64{}
 	for _, e := range entries {
 		start, suffix, ok := segment.ParseBaseOffset(e.Name())
-		if ok && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) {
+		if ok && (suffix == bucket.LogSuffix || suffix == backing.RemoteSuffix) {
 			set[start] = true
 		}
 		if ok && (suffix == backing.UploadedSuffix || suffix == backing.RemoteSuffix) {

@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // Partition identifies a partition by the name of its directory and by its topic's id.
@@ -50,8 +49,8 @@ func (s *survey) addConfirmed(ctx context.Context, attached map[Partition]uint64
 	for _, id := range ids {
 		c, err := attachplan.Read(ctx, s.Store, "", dir, id)
 		undecodable := errors.Is(err, attachplan.ErrInvalid) ||
-			errors.Is(err, attachplan.ErrNewer) || errors.Is(err, keyring.ErrKey)
-		if undecodable || objread.IsObjectFault(err) {
+			errors.Is(err, attachplan.ErrNewer) || errors.Is(err, codec.ErrKey)
+		if undecodable || objstore.IsObjectFault(err) {
 			continue
 		} else if err != nil {
 			return err
@@ -76,7 +75,7 @@ func (s *survey) addConfirmed(ctx context.Context, attached map[Partition]uint64
 func (s *survey) addReferenced(ctx context.Context, attached map[Partition]uint64) error {
 	type source struct {
 		topic string
-		shift kafkalog.Shift
+		shift kafka.Shift
 	}
 	topicIDs := map[source]string{}
 	for _, u := range s.shared.uploads {

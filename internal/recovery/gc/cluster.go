@@ -9,13 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/realignment"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/summary"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/summary"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // selectVolumes sets s.volumes, s.summaries and s.commands.
@@ -32,8 +30,8 @@ func (p *Plan) selectVolumes(ctx context.Context, s *survey) error {
 		if err := p.findReformatted(ctx, s); err != nil {
 			return err
 		}
-		p.notice = storefmt.ClusterRemovalKey(s.Prefix, p.Cluster)
-		err := listing.Of(s.Store, p.notice).Each(ctx, func(objstore.Info) { s.begun = true })
+		p.notice = bucket.ClusterRemovalKey(s.Prefix, p.Cluster)
+		err := bucket.PagerOf(s.Store, p.notice).Each(ctx, func(objstore.Info) { s.begun = true })
 		if err != nil && !errors.Is(err, objstore.ErrAuth) { // see [Plan.announce]
 			return err
 		}
@@ -108,7 +106,7 @@ func (s *survey) findCommands(ctx context.Context) error {
 		return err
 	}
 
-	journal, err := realignment.Journal{Store: s.Store, Prefix: s.Prefix, Cluster: s.cluster}.Objects(ctx)
+	journal, err := bucket.RealignJournal{Store: s.Store, Prefix: s.Prefix, Cluster: s.cluster}.Objects(ctx)
 	for _, o := range slices.Concat(mailbox, journal) {
 		s.commands = append(s.commands, object{o.Key, o.Size, o.Modified})
 	}
@@ -120,9 +118,9 @@ func (s *survey) findCommands(ctx context.Context) error {
 func (p *Plan) refuseNewCluster(s *survey, now time.Time) {
 	const fix = "so a new cluster may have the same id; remove the lost volumes by name"
 	for _, o := range slices.Concat(s.points, s.commands) {
-		if o.stored.Sub(p.Seen) > inFlight && now.Sub(o.stored) <= storefmt.HeartbeatTimeout {
+		if o.stored.Sub(p.Seen) > inFlight && now.Sub(o.stored) <= bucket.HeartbeatTimeout {
 			s.refuse(fmt.Errorf("%w: %s was written after the volumes had stopped, %s, or run the command again after %.0f minutes",
-				ErrInUse, o.key, fix, storefmt.HeartbeatTimeout.Minutes()))
+				ErrInUse, o.key, fix, bucket.HeartbeatTimeout.Minutes()))
 			return
 		}
 	}

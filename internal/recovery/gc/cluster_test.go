@@ -11,19 +11,16 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/realignment"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/bucket/summary"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
-	"github.com/tierfs/tierfs/internal/recovery/drill"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
+	"github.com/tierfs/tierfs/internal/recovery/check/drill"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
-	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // lostCluster is a world whose cluster has been silent for an hour.
@@ -82,8 +79,8 @@ func (w *world) putRequest(cluster string) {
 	w.do(box.Post(w.t.Context(), request))
 	w.do(box.Respond(w.t.Context(), request.ID, "k-0", &attachplan.Response{}))
 
-	journal := realignment.Journal{Store: bucket.Plain(w), Prefix: "p", Cluster: cluster}
-	w.do(journal.Put(w.t.Context(), realignment.Intent{Topic: "t", TopicID: catalogtest.TopicID}))
+	journal := bucket.RealignJournal{Store: bucket.Plain(w), Prefix: "p", Cluster: cluster}
+	w.do(journal.Put(w.t.Context(), bucket.RealignIntent{Topic: "t", TopicID: catalogtest.TopicID}))
 	w.put(journal.LeasePrefix()+"0123456789abcdef", "{}")
 }
 
@@ -109,7 +106,7 @@ func TestRemoveCluster(t *testing.T) {
 		w.other("new", "D")
 		w.putPoint("D")
 		w.putRequest("D")
-		w.put(storefmt.MailboxDir("p", catalogtest.Cluster)+"/request.bak", "foreign")
+		w.put(bucket.MailboxDir("p", catalogtest.Cluster)+"/request.bak", "foreign")
 		others := slices.DeleteFunc(w.Keys(), func(key string) bool { return slices.Contains(ours, key) })
 		p := w.prepare(w.target)
 		w.same("plan", []any{len(p.Volumes), p.State, p.References, p.SharedSegments, len(p.Lost)}, []any{30, gc.MayBeInUse, 120, 60, 31})
@@ -152,7 +149,7 @@ func TestClusterIsRefused(t *testing.T) {
 func TestNewClusterWithTheSameID(t *testing.T) {
 	attachAndStop := func(w *lostCluster) {
 		r := w.other("new", catalogtest.Cluster)
-		stem := sharekey.Stem(strings.TrimSuffix(w.keys("/t-1/", ".log")[0], ".log"))
+		stem := bucket.Stem(strings.TrimSuffix(w.keys("/t-1/", ".log")[0], ".log"))
 		w.putJSON(stem.Ref(7), map[string]any{"attached_by": "p/new", "id": r.Owner.Volume, "shift": 1})
 		time.Sleep(time.Hour)
 	}
@@ -213,7 +210,7 @@ func TestVolumeOfAClusterReturns(t *testing.T) {
 		withLostCluster(t, 5, func(w *lostCluster) {
 			w.bucket.Replica("empty", 9, time.Hour)
 			before, refs := w.segments(), w.refs("p/k-3")
-			w.opt.Waiting = func(int, time.Time) { w.put(storefmt.HeartbeatKey("p", name, 1), "{}") }
+			w.opt.Waiting = func(int, time.Time) { w.put(bucket.HeartbeatKey("p", name, 1), "{}") }
 			if err := w.run(w.prepare(w.target)); !errors.Is(err, gc.ErrInUse) || !strings.Contains(err.Error(), name) {
 				t.Errorf("got %v", err)
 			}
@@ -229,7 +226,7 @@ func TestVolumeReturnsBetweenTwoRequests(t *testing.T) {
 		withLostCluster(t, 2, func(w *lostCluster) {
 			w.opt.Wait = time.Second
 			before := w.segments()
-			w.opt.Waiting = func(int, time.Time) { w.put(storefmt.HeartbeatKey("p", name, 1), "{}") }
+			w.opt.Waiting = func(int, time.Time) { w.put(bucket.HeartbeatKey("p", name, 1), "{}") }
 			if err := w.run(w.prepare(w.target)); !errors.Is(err, gc.ErrInUse) {
 				t.Errorf("got %v", err)
 			}
@@ -255,7 +252,7 @@ func TestClusterKeepsAttachedSegments(t *testing.T) {
 // if only their manifests had the cluster id.
 func TestClusterKeepsWhatACloneNeeds(t *testing.T) {
 	withLostCluster(t, 3, func(w *lostCluster) {
-		w.derive("p/clone", "p/k-0", storefmt.Owner{Volume: "clone", Epoch: 1, CloneOf: w.replicas[0].Owner.Volume, Broker: "cluster.id=C"}, false)
+		w.derive("p/clone", "p/k-0", bucket.Owner{Volume: "clone", Epoch: 1, CloneOf: w.replicas[0].Owner.Volume, Broker: "cluster.id=C"}, false)
 		w.replicas[1].Owner.Broker = ""
 		w.replicas[1].Claim(0)
 		time.Sleep(time.Hour)
@@ -288,7 +285,7 @@ func TestClusterKeepsTailsOfAnUnidentifiedVolume(t *testing.T) {
 // The store does not say which cluster an earlier disk belonged to, so the plan only names it.
 func TestClusterNamesReusedNames(t *testing.T) {
 	withLostCluster(t, 3, func(w *lostCluster) {
-		w.putJSON(storefmt.HeartbeatKey("p", "new", 0), storefmt.Heartbeat{Volume: "earlier"})
+		w.putJSON(bucket.HeartbeatKey("p", "new", 0), bucket.Heartbeat{Volume: "earlier"})
 		time.Sleep(time.Hour)
 		w.other("new", "D")
 		w.same("reused names", w.prepare(w.target).Reused, "[new]")
@@ -380,7 +377,7 @@ func TestDrillDuringRemoval(t *testing.T) {
 func TestRemovalNoticeIsDenied(t *testing.T) {
 	withLostCluster(t, 3, func(w *lostCluster) {
 		w.SetHook(func(_ context.Context, _, key string) error {
-			if strings.HasPrefix(key, storefmt.ClusterRemovalPrefix(catalogtest.Prefix)) {
+			if strings.HasPrefix(key, bucket.ClusterRemovalPrefix(catalogtest.Prefix)) {
 				return objstore.ErrAuth
 			}
 			return nil
@@ -420,7 +417,7 @@ func TestClaimWithoutUpload(t *testing.T) {
 		// A topic that another cluster has attached keeps the group in use.
 		keys := w.Keys()
 		stem := strings.TrimSuffix(keys[slices.IndexFunc(keys, func(key string) bool { return strings.HasSuffix(key, ".log") })], ".log")
-		w.bucket.Object(sharekey.Stem(stem).Ref(1), []byte(`{"volume":"staging/k-9","id":"other"}`), nil)
+		w.bucket.Object(bucket.Stem(stem).Ref(1), []byte(`{"volume":"staging/k-9","id":"other"}`), nil)
 
 		plan, err := gc.Prepare(w.t.Context(), gc.Options{Store: bucket.Plain(w.bucket), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}, w.target)
 		w.do(err)

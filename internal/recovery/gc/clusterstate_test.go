@@ -5,10 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 )
 
@@ -20,17 +19,17 @@ func TestRemovesPointsWithTheLastVolume(t *testing.T) {
 			w.do(clusterstate.WritePoint(t.Context(), bucket.Plain(w), "p", "other", point))
 			w.do(clusterstate.WriteLease(t.Context(), bucket.Plain(w), "p", cluster, &clusterstate.Lease{Volume: "other"}))
 		}
-		dir := storefmt.PointDir("p", catalogtest.Cluster)
+		dir := bucket.PointDir("p", catalogtest.Cluster)
 		w.put(dir+"/notes.txt", "x")
-		before := w.keys(storefmt.PointsDir)
+		before := w.keys(bucket.PointsDir)
 		if err := w.run(w.plan("v")); !errors.Is(err, gc.ErrNeeded) {
 			t.Fatal(err)
 		}
 		w.do(w.run(w.plan("other")))
-		w.same("points", w.keys(storefmt.PointsDir), before)
+		w.same("points", w.keys(bucket.PointsDir), before)
 		w.do(w.run(w.plan("v")))
 		w.same("the cluster's points", w.keys(dir), []string{dir + "/notes.txt"})
-		if others := w.keys(storefmt.PointDir("p", "another")); len(others) != 2 {
+		if others := w.keys(bucket.PointDir("p", "another")); len(others) != 2 {
 			t.Errorf("another cluster has %v", others)
 		}
 	})

@@ -6,9 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -20,14 +19,14 @@ func (w *world) deleteTopic(r *catalogtest.Replica, name string) {
 	r.PutManifests()
 	key := w.keys(r.Name + "/.tierfs/manifest-")[0]
 	b, _ := w.Bytes(key)
-	m, err := storefmt.DecodeManifest[storefmt.Manifest](b)
+	m, err := bucket.DecodeManifest[bucket.Manifest](b)
 	w.do(err)
 	m.Path = name
-	b, err = storefmt.EncodeManifest(storefmt.FinalManifest{
+	b, err = bucket.EncodeManifest(bucket.FinalManifest{
 		Volume: r.Owner.Volume, Cluster: catalogtest.Cluster, Removed: time.Now(), Until: time.Now().Add(24 * time.Hour), Manifest: m,
 	})
 	w.do(err)
-	w.put(storefmt.FinalManifestKey(catalogtest.Prefix, r.Name, marker.NewIncarnation()), string(b))
+	w.put(bucket.FinalManifestKey(catalogtest.Prefix, r.Name, marker.NewIncarnation()), string(b))
 	w.do(w.Delete(w.t.Context(), key))
 	clear(r.Logs)
 	time.Sleep(time.Minute)

@@ -13,7 +13,7 @@
 //   - An upload that another volume's manifest names is kept. So is a backup that has the only copy
 //     of records of another volume's partition.
 //   - The recovery points of a cluster are deleted with its last volume.
-//   - While a cluster is being deleted, the store has its [storefmt.ClusterRemovalKey], so that a drill
+//   - While a cluster is being deleted, the store has its [bucket.ClusterRemovalKey], so that a drill
 //     does not report the missing records.
 //   - A cluster is refused if the store suggests that a new cluster has the same id.
 //   - Objects that tierfs did not write are left alone, and are no evidence that a volume is in use.

@@ -9,11 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // earlier describes the volumes that had a name before its current owner. Each has left its last
@@ -31,7 +30,7 @@ type earlier struct {
 func findEarlier(ctx context.Context, s objstore.Store, v *catalog.Volume, own *ownObjects) (*earlier, error) {
 	e := &earlier{}
 	for _, o := range own.heartbeats {
-		if v.Owner.Volume == "" || o.key == storefmt.HeartbeatKey("", own.dir, v.Owner.Epoch) {
+		if v.Owner.Volume == "" || o.key == bucket.HeartbeatKey("", own.dir, v.Owner.Epoch) {
 			continue
 		}
 		_, heartbeat, err := readHeartbeat(ctx, s, o.key)
@@ -50,11 +49,11 @@ func findEarlier(ctx context.Context, s objstore.Store, v *catalog.Volume, own *
 }
 
 // readHeartbeat returns zero values for a heartbeat that is missing, and no content for a damaged one.
-func readHeartbeat(ctx context.Context, s objstore.Store, key string) (objstore.Info, storefmt.Heartbeat, error) {
-	info, b, err := objread.Small(ctx, s, key, storefmt.MaxOwnerSize)
-	var heartbeat storefmt.Heartbeat
+func readHeartbeat(ctx context.Context, s objstore.Store, key string) (objstore.Info, bucket.Heartbeat, error) {
+	info, b, err := objstore.ReadSmall(ctx, s, key, bucket.MaxOwnerSize)
+	var heartbeat bucket.Heartbeat
 	if json.Unmarshal(b, &heartbeat) != nil {
-		heartbeat = storefmt.Heartbeat{}
+		heartbeat = bucket.Heartbeat{}
 	}
 	return info, heartbeat, unlessUnreadable(err)
 }
@@ -74,8 +73,8 @@ func (e *earlier) wrote(r *reference, current string) bool {
 func (e *earlier) narrow(ctx context.Context, s *survey) error {
 	v := s.volumes[0]
 	own := v.own
-	current, err := storefmt.ReadManifest[storefmt.VolumeManifest](ctx, s.Store, objstore.Info{Key: storefmt.VolumeManifestKey("", own.dir)})
-	if unlessUnreadable(err) != nil && !errors.Is(err, storefmt.ErrNewerManifest) {
+	current, err := bucket.ReadManifest[bucket.VolumeManifest](ctx, s.Store, objstore.Info{Key: bucket.VolumeManifestKey("", own.dir)})
+	if unlessUnreadable(err) != nil && !errors.Is(err, bucket.ErrNewerManifest) {
 		return err
 	}
 	if err != nil || !v.ManifestTime().After(e.last.Until) {
@@ -92,8 +91,8 @@ func (e *earlier) narrow(ctx context.Context, s *survey) error {
 	e.directories = map[marker.Incarnation]bool{}
 	own.manifests = slices.DeleteFunc(own.manifests, func(o object) bool {
 		// The current volume never adopts the final manifest of another volume id.
-		_, final := storefmt.ParseFinalManifestKey("", own.dir, o.key)
-		if _, history := storefmt.ParseHistoryKey("", own.dir, o.key); final || history {
+		_, final := bucket.ParseFinalManifestKey("", own.dir, o.key)
+		if _, history := bucket.ParseHistoryKey("", own.dir, o.key); final || history {
 			return o.stored.After(e.last.Until)
 		}
 		inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.key), "manifest-"))

@@ -11,12 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 var earlierA = gc.Target{Volume: "a", Earlier: true}
@@ -31,7 +30,7 @@ func (w *world) replace() *replicatest.Broker {
 		b.Segment(start)
 	}
 	var err error
-	b.Volume, err = segments.Open(w.t.Context(), segments.Options{
+	b.Volume, err = volume.Open(w.t.Context(), volume.Options{
 		Root: b.Root, Store: bucket.Plain(w.Store), Prefix: replicatest.Prefix, Name: "a", TakeOwnership: true,
 		Share: membership.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1},
 	})
@@ -91,7 +90,7 @@ func TestEarlier(t *testing.T) {
 func TestEarlierLosesRecords(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.lost("a", 2)
-		w.succeed(storefmt.VolumeManifest{})
+		w.succeed(bucket.VolumeManifest{})
 		w.same("lost", w.prepare(earlierA).Lost, "[t-0: offsets 0 to 79]")
 		w.Corrupt(w.keys("manifest-")[0], func([]byte) []byte { return []byte("damaged") })
 		w.do(w.run(w.prepare(earlierA)))
@@ -100,12 +99,12 @@ func TestEarlierLosesRecords(t *testing.T) {
 }
 
 // succeed gives the name "a" to another volume, which has a manifest.
-func (w *world) succeed(m storefmt.VolumeManifest) {
-	w.putJSON("p/a/owner", storefmt.Owner{Volume: "new", Epoch: 9})
+func (w *world) succeed(m bucket.VolumeManifest) {
+	w.putJSON("p/a/owner", bucket.Owner{Volume: "new", Epoch: 9})
 	m.Volume, m.Written = "new", time.Now()
-	b, err := storefmt.EncodeManifest(m)
+	b, err := bucket.EncodeManifest(m)
 	w.do(err)
-	w.put(storefmt.VolumeManifestKey("p", "a"), string(b))
+	w.put(bucket.VolumeManifestKey("p", "a"), string(b))
 }
 
 // Segments that the current volume has adopted, as a restore does, are its own.
@@ -114,7 +113,7 @@ func TestEarlierAdopted(t *testing.T) {
 		w.lost("a", 2)
 		key := w.keys("manifest-")[0]
 		content, _ := w.Bytes(key)
-		w.succeed(storefmt.VolumeManifest{Partitions: map[string]string{key[strings.LastIndexByte(key, '-')+1:]: replicatest.Partition}})
+		w.succeed(bucket.VolumeManifest{Partitions: map[string]string{key[strings.LastIndexByte(key, '-')+1:]: replicatest.Partition}})
 		want := slices.DeleteFunc(w.Keys(), func(key string) bool { return strings.Contains(key, "alive-") })
 
 		w.Corrupt(key, func([]byte) []byte { return []byte("damaged") })

@@ -14,19 +14,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
-	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // privateStem returns the stem of a private upload of the volume at dir.
 func privateStem(dir string) string {
-	return storefmt.Registration{Prefix: storefmt.PartitionKey("", dir, "t-0", marker.Incarnation{1})}.Stem(marker.Marker{UploadID: 7})
+	return bucket.Registration{Prefix: bucket.PartitionKey("", dir, "t-0", marker.Incarnation{1})}.Stem(marker.Marker{UploadID: 7})
 }
 
 // Objects that tierfs did not write are named and left alone, and are no sign of a running volume.
@@ -94,7 +92,7 @@ func TestUnreadableReferences(t *testing.T) {
 		inWorld(t, func(w *world) {
 			w.lost("a", 2)
 			w.put(w.refs("p/a")[1], content)
-			stem := sharekey.Stem(strings.TrimSuffix(w.keys(".log")[0], ".log"))
+			stem := bucket.Stem(strings.TrimSuffix(w.keys(".log")[0], ".log"))
 			w.put(stem.Ref(7), content)
 			w.same("foreign", w.plan("a").Foreign, []string{stem.Ref(7)})
 			w.remove("a", "t-0: offsets 40 to 79")
@@ -117,7 +115,7 @@ func TestNewerVersion(t *testing.T) {
 		},
 		"segment": func(w *world) {
 			metadata := map[string]string{"formatversion": "4"}
-			key := sharekey.FolderOf("p/_shared/c/t-0", 40, marker.Digest{1}).Upload(7).Log()
+			key := bucket.FolderOf("p/_shared/c/t-0", 40, marker.Digest{1}).Upload(7).Log()
 			w.do(storetest.ErrOf(w.Put(w.t.Context(), key, objstore.BytesBody([]byte("x")), objstore.PutOptions{Metadata: metadata})))
 		},
 	} {
@@ -137,7 +135,7 @@ func TestNewerVersion(t *testing.T) {
 func TestInterruptedDeletionOfPrivateUpload(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.lost("a", 1)
-		stem := sharekey.Stem(privateStem("p/a"))
+		stem := bucket.Stem(privateStem("p/a"))
 		w.put(stem.Log(), "x")
 		group := share.Group{Store: bucket.Plain(w.Store), Volume: "p/a"}
 		_, err := group.Release(w.t.Context(), &share.Release{Upload: stem})

@@ -6,9 +6,8 @@ import (
 	"path"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // maxSearchedDirs bounds [survey.findNamesakes], because a bucket may also contain unrelated data.
@@ -25,8 +24,8 @@ func (s *survey) findNamesakes(ctx context.Context) (found []string, err error) 
 		}
 
 		for _, name := range names {
-			dir := storefmt.JoinKey(dirs[i], name)
-			if name == "" || objstore.CheckKey(storefmt.OwnerKey("", dir)) != nil { // tierfs cannot have written it
+			dir := bucket.JoinKey(dirs[i], name)
+			if name == "" || objstore.CheckKey(bucket.OwnerKey("", dir)) != nil { // tierfs cannot have written it
 				continue
 			}
 			dirs = append(dirs, dir)
@@ -40,11 +39,11 @@ func (s *survey) findNamesakes(ctx context.Context) (found []string, err error) 
 
 // prefixesBelow returns the names in a directory, unless it has only the objects of a volume or of groups.
 func (s *survey) prefixesBelow(ctx context.Context, dir string) ([]string, error) {
-	if path.Base(dir) == sharekey.Dir {
+	if path.Base(dir) == bucket.SharedDir {
 		return nil, nil
 	}
 	if dir != "" {
-		_, err := s.Store.Head(ctx, storefmt.OwnerKey("", dir))
+		_, err := s.Store.Head(ctx, bucket.OwnerKey("", dir))
 		if !errors.Is(err, objstore.ErrNotFound) {
 			return nil, unlessUnreadable(err)
 		}

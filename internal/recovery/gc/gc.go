@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/clock"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 var (
@@ -98,7 +97,7 @@ func stateOf(v *catalog.Volume, seen, now time.Time) State {
 		return Gone
 	case v.Unmounted && seen.Sub(v.Heartbeat) <= inFlight:
 		return Unmounted
-	case age <= storefmt.HeartbeatTimeout:
+	case age <= bucket.HeartbeatTimeout:
 		return InUse
 	}
 	return MayBeInUse

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
-	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -52,7 +52,7 @@ func TestStates(t *testing.T) {
 			w.put("p/a/.tierfs/manifest", "")
 		}, gc.InUse},
 		"writes no heartbeats": {func(w *world, _, _ func()) {
-			w.putJSON("p/a/owner", storefmt.Owner{Volume: "id"})
+			w.putJSON("p/a/owner", bucket.Owner{Volume: "id"})
 			time.Sleep(300 * day)
 		}, gc.MayBeInUse},
 	} {

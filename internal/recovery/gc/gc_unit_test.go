@@ -7,12 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // private replaces the store with one that has a volume "v", silent for an hour, with private
@@ -79,7 +78,7 @@ func TestHeartbeatStopsRun(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.private(1)
 		p, before := w.plan("v"), w.Keys()
-		w.put(storefmt.HeartbeatKey("p", "v", 3), "{}")
+		w.put(bucket.HeartbeatKey("p", "v", 3), "{}")
 		if err := w.run(p); !errors.Is(err, gc.ErrInUse) {
 			t.Errorf("got %v", err)
 		}

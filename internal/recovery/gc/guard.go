@@ -11,10 +11,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // guard is a store whose Delete and List fail with [ErrInUse] once a mount has claimed a removed
@@ -92,20 +91,20 @@ type claim struct {
 // readClaim records the volume's owner object and, if silent is set, its heartbeat. changed reports
 // whether either differs from what the catalog has read.
 func readClaim(ctx context.Context, s objstore.Store, dir string, v *catalog.Volume, silent bool) (c *claim, changed bool, err error) {
-	c = &claim{ownerKey: storefmt.OwnerKey("", dir)}
+	c = &claim{ownerKey: bucket.OwnerKey("", dir)}
 	var b []byte
-	c.owner, b, err = objread.Small(ctx, s, c.ownerKey, storefmt.MaxOwnerSize)
+	c.owner, b, err = objstore.ReadSmall(ctx, s, c.ownerKey, bucket.MaxOwnerSize)
 	if unlessUnreadable(err) != nil {
 		return nil, false, err
 	}
-	if owner, err := storefmt.ParseOwner(b); err == nil && owner != v.Owner {
+	if owner, err := bucket.ParseOwner(b); err == nil && owner != v.Owner {
 		return c, true, nil
 	}
 	if !silent {
 		return c, false, nil
 	}
-	c.heartbeatKey = storefmt.HeartbeatKey("", dir, v.Owner.Epoch)
-	var heartbeat storefmt.Heartbeat
+	c.heartbeatKey = bucket.HeartbeatKey("", dir, v.Owner.Epoch)
+	var heartbeat bucket.Heartbeat
 	c.heartbeat, heartbeat, err = readHeartbeat(ctx, s, c.heartbeatKey)
 	remounted := v.Unmounted && !heartbeat.Unmounted
 	return c, remounted || c.heartbeat.Modified.Sub(v.Heartbeat) > inFlight, err

@@ -10,10 +10,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // findNeeded reads the manifests of all other volumes, and records the uploads that they need.
@@ -29,7 +28,7 @@ func (s *survey) findNeeded(ctx context.Context) error {
 		}
 		dir := v.Name
 		if !slices.Contains(outside, v) {
-			dir = storefmt.JoinKey(s.Prefix, v.Name)
+			dir = bucket.JoinKey(s.Prefix, v.Name)
 		}
 		s.remaining[dir] = v
 		s.clones[dir] = v.Clone()
@@ -119,12 +118,12 @@ func (s *survey) outsideVolumes(ctx context.Context) ([]*catalog.Volume, error) 
 			return nil, err
 		}
 		for _, name := range names {
-			prefixes = append(prefixes, storefmt.JoinKey(below, name))
+			prefixes = append(prefixes, bucket.JoinKey(below, name))
 		}
 	}
 	for _, prefix := range prefixes {
 		for _, v := range s.volumes {
-			dirs[storefmt.JoinKey(prefix, v.Name)] = true
+			dirs[bucket.JoinKey(prefix, v.Name)] = true
 		}
 	}
 
@@ -175,7 +174,7 @@ const maxPrefixRequests = 100
 func subDirectories(ctx context.Context, s objstore.Store, prefix string) ([]string, error) {
 	errEnough := errors.New("enough requests")
 	requests := 0
-	list := listing.Below(s, prefix)
+	list := bucket.PagerBelow(s, prefix)
 	list.BeforeRequest = func() error {
 		requests++
 		if requests > maxPrefixRequests {

@@ -8,12 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // object is what gc keeps of a listed object.
@@ -45,7 +43,7 @@ var (
 
 // listOwn lists the objects below a volume's name.
 func listOwn(ctx context.Context, o Options, name string) (*ownObjects, error) {
-	own := &ownObjects{dir: storefmt.JoinKey(o.Prefix, name)}
+	own := &ownObjects{dir: bucket.JoinKey(o.Prefix, name)}
 	var all []object
 	nested := map[string]bool{} // volumes of other installations, whose prefix begins with dir
 	err := o.pager("listing", own.dir+"/", func() int { return len(all) }).Each(ctx, func(info objstore.Info) {
@@ -65,8 +63,8 @@ func listOwn(ctx context.Context, o Options, name string) (*ownObjects, error) {
 }
 
 // pager returns a listing that reports the progress of a step before each request.
-func (o Options) pager(step, prefix string, done func() int) *listing.Pager {
-	return &listing.Pager{Store: o.Store, Prefix: prefix, BeforeRequest: func() error {
+func (o Options) pager(step, prefix string, done func() int) *bucket.Pager {
+	return &bucket.Pager{Store: o.Store, Prefix: prefix, BeforeRequest: func() error {
 		o.progress(step, int64(done()), 0)
 		return nil
 	}}
@@ -75,7 +73,7 @@ func (o Options) pager(step, prefix string, done func() int) *listing.Pager {
 // volumeDirOf returns a volume's key prefix if key is its owner object or in its state directory,
 // and "" otherwise.
 func volumeDirOf(key string) string {
-	if dir, ok := strings.CutSuffix(key, "/"+storefmt.OwnerFile); ok {
+	if dir, ok := strings.CutSuffix(key, "/"+bucket.OwnerFile); ok {
 		return dir
 	}
 	return key[:max(0, strings.LastIndex(key, "/"+backing.StateDir+"/"))]
@@ -85,7 +83,7 @@ func volumeDirOf(key string) string {
 func inNested(volumes map[string]bool, key string) bool {
 	for i := 0; len(volumes) > 0 && i < len(key); i++ {
 		if key[i] == '/' && volumes[key[:i]] {
-			if _, ok := storefmt.ParseKey(key[:i], key); ok {
+			if _, ok := bucket.ParseKey(key[:i], key); ok {
 				return true
 			}
 		}
@@ -96,13 +94,13 @@ func inNested(volumes map[string]bool, key string) bool {
 // add records an object. It returns false if tierfs did not write it.
 func (own *ownObjects) add(o object) bool {
 	name, inState := strings.CutPrefix(o.key, own.dir+"/"+backing.StateDir+"/")
-	k, isUpload := storefmt.ParseKey(own.dir, o.key)
+	k, isUpload := bucket.ParseKey(own.dir, o.key)
 	switch {
-	case o.key == own.dir+"/"+storefmt.OwnerFile:
+	case o.key == own.dir+"/"+bucket.OwnerFile:
 		own.owner = append(own.owner, o)
 	case inState && heartbeatName.MatchString(name):
 		own.heartbeats = append(own.heartbeats, o)
-	case inState && name == storefmt.ClusterStateFile, inState && manifestName.MatchString(name):
+	case inState && name == bucket.ClusterStateFile, inState && manifestName.MatchString(name):
 		own.manifests = append(own.manifests, o)
 	case inState && own.addTail(o):
 	case isUpload && knownSuffix(k.Suffix):
@@ -118,11 +116,11 @@ func (own *ownObjects) add(o object) bool {
 // knownSuffix reports whether this version gives an object of a private upload such a suffix.
 func knownSuffix(suffix string) bool {
 	switch suffix {
-	case storefmt.LogSuffix, storefmt.ChecksumsSuffix, storefmt.SidecarSuffix, sharekey.Stem("").Bad():
+	case bucket.LogSuffix, bucket.ChecksumsSuffix, bucket.SidecarSuffix, bucket.Stem("").Bad():
 		return true
 	}
 	// a volume that shares deletes all uploads in steps
-	if kind, _, _ := sharekey.ParseSuffix(suffix); kind == sharekey.DeletionNotice {
+	if kind, _, _ := bucket.ParseSharedSuffix(suffix); kind == bucket.KindDeletionNotice {
 		return true
 	}
 	return slices.ContainsFunc(layout.Brokers(), func(b *layout.Broker) bool {
@@ -131,7 +129,7 @@ func knownSuffix(suffix string) bool {
 }
 
 // parse returns the stem of a private object, and what its key says.
-func (own *ownObjects) parse(o object) (stem string, k storefmt.Stored) {
-	k, _ = storefmt.ParseKey(own.dir, o.key)
+func (own *ownObjects) parse(o object) (stem string, k bucket.Stored) {
+	k, _ = bucket.ParseKey(own.dir, o.key)
 	return strings.TrimSuffix(o.key, k.Suffix), k
 }

@@ -7,10 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/catalog"
 )
 
 // Target describes what to remove.
@@ -62,11 +61,11 @@ type Plan struct {
 	Foreign []string
 
 	opt     Options
-	counted map[sharekey.Stem]bool // the uploads in SharedSegments
+	counted map[bucket.Stem]bool // the uploads in SharedSegments
 	guard   *guard
 	volumes []*removal
 	first   []string   // keys of their member objects and of the cluster's attach requests and realignments
-	notice  string     // the [storefmt.ClusterRemovalKey]; empty unless a cluster is removed
+	notice  string     // the [bucket.ClusterRemovalKey]; empty unless a cluster is removed
 	batches [][]object // their own objects, in the order of their deletion
 }
 
@@ -83,7 +82,7 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 		remaining: map[string]*catalog.Volume{},
 	}
 	p := &Plan{
-		Target: t, State: Gone, Kept: map[string]int{}, opt: o, counted: map[sharekey.Stem]bool{},
+		Target: t, State: Gone, Kept: map[string]int{}, opt: o, counted: map[bucket.Stem]bool{},
 		guard: &guard{Store: o.Store, users: map[string][]*claim{}, foreign: map[string]bool{}},
 	}
 	if err := p.read(ctx, s, now); err != nil {
@@ -267,5 +266,5 @@ func (s *survey) refuseNewerVersion(key string) {
 }
 
 func inUseError() error {
-	return fmt.Errorf("%w; unmount it, or if its mount has crashed, run the command again after %.0f minutes", ErrInUse, storefmt.HeartbeatTimeout.Minutes())
+	return fmt.Errorf("%w; unmount it, or if its mount has crashed, run the command again after %.0f minutes", ErrInUse, bucket.HeartbeatTimeout.Minutes())
 }

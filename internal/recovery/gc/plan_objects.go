@@ -3,10 +3,9 @@ package gc
 import (
 	"path"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/catalog"
 )
 
 // keeps reports whether an upload stays because a volume needs it, and counts it. Uploads that the
@@ -36,7 +35,7 @@ func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 	// The claim of an abandoned upload is left to the sweep, unless no member remains. Attached
 	// topics may still use the cluster's own group, but upload nothing into it.
 	for _, key := range s.shared.claims {
-		group := sharekey.DirOf(key)
+		group := bucket.SharedDirOf(key)
 		hasNoUploaders := path.Base(group) == s.cluster || !inUse[group]
 		if last && hasNoUploaders {
 			p.first = append(p.first, key)
@@ -50,7 +49,7 @@ func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 		p.noteReferences(u)
 		// The sweep of any member deletes uploads without a reference. gc deletes those that an
 		// interrupted run may have left, and all of them if no member remains.
-		unswept := last && !inUse[sharekey.DirOf(stem)]
+		unswept := last && !inUse[bucket.SharedDirOf(stem)]
 		mayDelete := !u.outside && (!p.Clone || unswept)
 		orphan := len(u.refs) == 0 && mayDelete &&
 			(u.pendingDeletion || unswept || (s.earlier == nil && len(users) > 0))
@@ -87,7 +86,7 @@ func (p *Plan) addMembers(s *survey, v *removal) {
 		}
 	}
 	for _, key := range s.shared.outsideMembers {
-		if key == share.MemberKey(sharekey.DirOf(key), v.own.dir) {
+		if key == share.MemberKey(bucket.SharedDirOf(key), v.own.dir) {
 			p.first = append(p.first, key)
 		}
 	}
@@ -135,7 +134,7 @@ func (p *Plan) addOwn(s *survey) (deletions []catalog.Deletion) {
 	for _, v := range s.volumes {
 		for _, o := range v.own.private {
 			stem, k := v.own.parse(o)
-			isSegment := k.Suffix == storefmt.LogSuffix
+			isSegment := k.Suffix == bucket.LogSuffix
 			if p.keeps(s, stem, isSegment) {
 				continue
 			}

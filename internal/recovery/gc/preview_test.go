@@ -6,11 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 )
 
@@ -19,11 +17,11 @@ func TestCountsAgree(t *testing.T) {
 	withLostCluster(t, 3, func(w *lostCluster) {
 		l := w.replicas[1].Log("gone-0").Upload(0, 10, 20)
 		for _, rec := range l.Markers {
-			stem := sharekey.Stem(l.Key(rec, ""))
+			stem := bucket.Stem(l.Key(rec, ""))
 			w.do(w.Delete(w.t.Context(), stem.Log(), stem.Ref(rec.RefID)))
 			w.put(stem.Notice(1), "{}")
 		}
-		w.do(w.Delete(w.t.Context(), l.Key(l.Markers[0], storefmt.SidecarSuffix)))
+		w.do(w.Delete(w.t.Context(), l.Key(l.Markers[0], bucket.SidecarSuffix)))
 		var announced []int
 		w.opt.Waiting = func(n int, _ time.Time) { announced = append(announced, n) }
 		p := w.prepare(w.target)
@@ -56,7 +54,7 @@ func TestAttachedPartitions(t *testing.T) {
 		r.Topic = "BBBBBBBBBBBBBBBBBBBBBQ"
 		source := w.replicas[0].Logs["t-0"]
 		for _, rec := range r.Log("n-0").Attach(source, 7).Markers {
-			w.put(sharekey.Stem(source.Key(rec, "")).Ref(rec.RefID), `{"attached_by":"p/new","shift":7}`)
+			w.put(bucket.Stem(source.Key(rec, "")).Ref(rec.RefID), `{"attached_by":"p/new","shift":7}`)
 		}
 		r.Log("n-1")
 		r.PutManifests()

@@ -10,13 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // rehearse runs `restore --as clone`, and does not mount the result.
@@ -66,7 +65,7 @@ func TestEndFork(t *testing.T) {
 		original := w.broker("a", 2)
 		original.Close()
 		// these allow the eviction
-		for _, name := range []string{"recovery-point-offset-checkpoint", storefmt.WatermarkFile} {
+		for _, name := range []string{"recovery-point-offset-checkpoint", bucket.WatermarkFile} {
 			w.do(os.WriteFile(filepath.Join(original.Dir, name), []byte("0\n1\nt 0 1000\n"), 0o644))
 		}
 		original.Open()
@@ -81,7 +80,7 @@ func TestEndFork(t *testing.T) {
 		fork := replicatest.Empty(w.t, w.Store, "a")
 		w.do(exec.Command("cp", "-a", original.Dir+"/.", fork.Dir).Run())
 		var err error
-		fork.Volume, err = segments.Open(w.t.Context(), segments.Options{
+		fork.Volume, err = volume.Open(w.t.Context(), volume.Options{
 			Root: fork.Root, Store: bucket.Plain(w.Store), Prefix: "staging", Name: "a", Share: membership.Sharing{Group: replicatest.Group, Prefix: "staging", Wait: 1},
 		})
 		w.do(err)

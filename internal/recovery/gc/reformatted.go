@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/tail"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // Reformatted is a volume of the removed cluster whose log directory was formatted for another one.
@@ -32,10 +31,10 @@ func (p *Plan) findReformatted(ctx context.Context, s *survey) error {
 		}
 
 		// The keys follow from the ids, because an interrupted run leaves packs without an index.
-		at := tail.Location{Dir: storefmt.JoinKey(s.Prefix, v.Name), ID: tail.IDOf(v.Owner.Volume, p.Cluster)}
+		at := tail.Location{Dir: bucket.JoinKey(s.Prefix, v.Name), ID: tail.IDOf(v.Owner.Volume, p.Cluster)}
 		own := &ownObjects{dir: at.Dir}
 		for _, prefix := range []string{at.IndexKey(), at.PackPrefix()} {
-			err := listing.Of(s.Store, prefix).Each(ctx, func(o objstore.Info) {
+			err := bucket.PagerOf(s.Store, prefix).Each(ctx, func(o objstore.Info) {
 				if own.addTail(object{o.Key, o.Size, o.Modified}) {
 					p.noteActivity(o.Modified)
 				}
@@ -61,7 +60,7 @@ func (p *Plan) findReformatted(ctx context.Context, s *survey) error {
 
 // addReformatted also watches the volume's owner, because a restore could return it to the cluster.
 func (p *Plan) addReformatted(ctx context.Context, s *survey, v *catalog.Volume, found Reformatted) error {
-	owner, changed, err := readClaim(ctx, s.Store, storefmt.JoinKey(s.Prefix, v.Name), v, false)
+	owner, changed, err := readClaim(ctx, s.Store, bucket.JoinKey(s.Prefix, v.Name), v, false)
 	if err != nil {
 		return err
 	}

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -40,7 +40,7 @@ func TestClusterWasReformatted(t *testing.T) {
 		for _, key := range slices.Concat(gone, stays) {
 			w.same(key+" exists", slices.Contains(w.Keys(), key), slices.Contains(stays, key))
 		}
-		notice := storefmt.ClusterRemovalKey(catalogtest.Prefix, catalogtest.Cluster)
+		notice := bucket.ClusterRemovalKey(catalogtest.Prefix, catalogtest.Cluster)
 		w.same("the notice for the drill", w.keys(notice), []string{notice})
 
 		// The mounts expire the replicas, and a further run has only the notice to delete.

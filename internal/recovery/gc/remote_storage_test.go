@@ -5,10 +5,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 )
 
@@ -22,7 +21,7 @@ func TestKafkaRemoteStorage(t *testing.T) {
 			w := &world{b.Store, t, gc.Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}}
 			for name, start := range starts {
 				r := b.Replica(name, int(start), 0)
-				r.Files[storefmt.LogStartFile] = []byte("0\n1\nt 0 0\n")
+				r.Files[bucket.LogStartFile] = []byte("0\n1\nt 0 0\n")
 				l := r.Log("t-0")
 				l.Start = start
 				for base := start; base < 40; base += 10 {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // Request is an operator's request to remove a volume or a cluster.

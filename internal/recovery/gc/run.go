@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // Run deletes what the plan names, and returns how many of [Plan.SharedSegments] it has deleted.
@@ -26,7 +26,7 @@ func (p *Plan) Run(ctx context.Context) (sharedDeleted int, err error) {
 	for _, key := range p.Foreign {
 		p.guard.foreign[key] = true
 	}
-	deletions := &share.Deletions{OnDeleted: func(upload sharekey.Stem) {
+	deletions := &share.Deletions{OnDeleted: func(upload bucket.Stem) {
 		if p.counted[upload] {
 			sharedDeleted++
 		}

@@ -8,14 +8,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // readers is how many references are read at once.
@@ -23,7 +21,7 @@ const readers = 32
 
 // upload is a shared upload.
 type upload struct {
-	stem            sharekey.Stem
+	stem            bucket.Stem
 	partition       string
 	start           uint64
 	size            int64 // of the segment in bytes; 0 if that object is missing
@@ -70,26 +68,26 @@ func (s *sharedObjects) list(ctx context.Context, o Options, below string, outsi
 }
 
 // add records the objects of a listed upload, and returns its references.
-func (s *sharedObjects) add(listed listing.Upload, outside bool) []*reference {
+func (s *sharedObjects) add(listed bucket.ListedUpload, outside bool) []*reference {
 	k, isShared := listed.Shared()
 	u := &upload{
 		stem: listed.Stem, partition: k.Partition, start: k.Start, outside: outside,
-		size: listed.Find(sharekey.Log).Size, pendingDeletion: listed.Has(sharekey.DeletionNotice),
+		size: listed.Find(bucket.KindLog).Size, pendingDeletion: listed.Has(bucket.KindDeletionNotice),
 	}
 	exists := false
 	for _, o := range listed.Objects {
 		switch {
-		case !isShared, o.Kind == 0 && (k.Kind == sharekey.Claim || !newerVersionSuffix.MatchString(o.Suffix)):
+		case !isShared, o.Kind == 0 && (k.Kind == bucket.KindClaim || !newerVersionSuffix.MatchString(o.Suffix)):
 			s.addOther(o.Info, outside)
 			continue
-		case o.Kind == sharekey.Claim:
+		case o.Kind == bucket.KindClaim:
 			if !outside {
 				s.claims = append(s.claims, o.Key)
 			}
 			continue
 		case o.Kind == 0:
 			u.newerVersionKey = o.Key
-		case o.Kind == sharekey.Ref:
+		case o.Kind == bucket.KindRef:
 			u.refs = append(u.refs, &reference{object: object{o.Key, o.Size, o.Modified}, id: o.RefID})
 		}
 		exists = true
@@ -102,7 +100,7 @@ func (s *sharedObjects) add(listed listing.Upload, outside bool) []*reference {
 
 // addOther records a member object or a foreign object.
 func (s *sharedObjects) addOther(o objstore.Info, outside bool) {
-	volume, isMember := strings.CutPrefix(o.Key, share.MemberKey(sharekey.DirOf(o.Key), "")+"/")
+	volume, isMember := strings.CutPrefix(o.Key, share.MemberKey(bucket.SharedDirOf(o.Key), "")+"/")
 	isMember = isMember && o.Size > 0 && path.Base(volume)[0] != '.'
 	switch {
 	case isMember && outside:
@@ -119,7 +117,7 @@ func (r *reference) read(ctx context.Context, s objstore.Store) error {
 	if r.size <= 0 || r.size > share.MaxControlSize {
 		return nil
 	}
-	b, err := objread.All(ctx, s, r.key, r.size)
+	b, err := objstore.ReadAll(ctx, s, r.key, r.size)
 	r.by = share.ReferrerOf(b)
 	return unlessUnreadable(err)
 }
@@ -127,7 +125,7 @@ func (r *reference) read(ctx context.Context, s objstore.Store) error {
 // unlessUnreadable returns nil for an error that concerns one object and would persist after a
 // retry.
 func unlessUnreadable(err error) error {
-	if objread.IsObjectFault(err) {
+	if objstore.IsObjectFault(err) {
 		return nil
 	}
 	return err
@@ -144,7 +142,7 @@ func (u *upload) count() (ours, others int) {
 }
 
 // removedShift returns the highest shift with which a removed volume references the upload.
-func (u *upload) removedShift() (shift kafkalog.Shift) {
+func (u *upload) removedShift() (shift kafka.Shift) {
 	for _, r := range u.refs {
 		if r.of != nil {
 			shift = max(shift, r.by.Shift)

@@ -10,12 +10,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // survey is what [Prepare] has read from the store.
@@ -29,7 +28,7 @@ type survey struct {
 	// points are the recovery points that no remaining volume needs.
 	points, summaries []object
 	commands          []object // what attach and realign have left of the removed cluster
-	begun             bool     // an earlier run has left its [storefmt.ClusterRemovalKey]
+	begun             bool     // an earlier run has left its [bucket.ClusterRemovalKey]
 
 	private map[string]bool            // stems of the private uploads that are to be removed
 	uploads map[string]*upload         // all shared uploads, by stem
@@ -90,7 +89,7 @@ func (s *survey) findReferences(ctx context.Context) error {
 		outside = append(outside, groups...)
 	}
 	slices.Sort(outside)
-	if err := s.shared.list(ctx, s.Options, storefmt.JoinKey(s.SharePrefix, sharekey.Dir)+"/", false); err != nil {
+	if err := s.shared.list(ctx, s.Options, bucket.JoinKey(s.SharePrefix, bucket.SharedDir)+"/", false); err != nil {
 		return fmt.Errorf("shared objects: %w", err)
 	}
 	for _, v := range s.volumes {
@@ -134,8 +133,8 @@ func (s *survey) readManifests(ctx context.Context, v *removal) ([]string, error
 		if !n.Marker.Shared() {
 			return
 		}
-		if n.Stem != n.Literal || !strings.HasPrefix(n.Literal, storefmt.JoinKey(s.SharePrefix, sharekey.Dir)+"/") {
-			outside[sharekey.DirOf(n.Literal)] = true
+		if n.Stem != n.Literal || !strings.HasPrefix(n.Literal, bucket.JoinKey(s.SharePrefix, bucket.SharedDir)+"/") {
+			outside[bucket.SharedDirOf(n.Literal)] = true
 		}
 		if !n.OtherVolume && v.OwnsReferences() {
 			v.named[n.Stem] = n.Marker.RefID
@@ -210,7 +209,7 @@ func (s *survey) leavesLogs(u *upload) bool {
 		}
 		dir := r.by.Volume
 		if !u.outside && slices.ContainsFunc(s.volumes, func(v *removal) bool { return v.origins[prefixOf(dir)] }) {
-			dir = storefmt.JoinKey(s.Prefix, path.Base(dir))
+			dir = bucket.JoinKey(s.Prefix, path.Base(dir))
 		}
 		return s.volumes[0].Clone() || !s.clones[dir]
 	})
@@ -251,7 +250,7 @@ func (s *survey) groupsOfOthers() map[string]bool {
 	groups := map[string]bool{}
 	for _, u := range s.shared.uploads {
 		if slices.ContainsFunc(u.refs, func(r *reference) bool { return r.of == nil && r.by.Volume != "" }) {
-			groups[sharekey.DirOf(string(u.stem))] = true
+			groups[bucket.SharedDirOf(string(u.stem))] = true
 		}
 	}
 	return groups

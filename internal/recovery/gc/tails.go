@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/bucket/tail"
 )
 
 // addTail records a tail index or a pack. It returns false for any other object.

@@ -9,16 +9,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
-	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // world is a store and a clock that only moves when all goroutines wait.
@@ -72,10 +70,10 @@ func (w *world) putJSON(key string, content any) {
 	w.put(key, string(b))
 }
 
-func (w *world) owner(dir string) storefmt.Owner {
+func (w *world) owner(dir string) bucket.Owner {
 	w.t.Helper()
 	b, _ := w.Bytes(dir + "/owner")
-	owner, err := storefmt.ParseOwner(b)
+	owner, err := bucket.ParseOwner(b)
 	w.do(err)
 	return owner
 }
@@ -116,14 +114,14 @@ func (w *world) copyTo(prefix string) {
 
 // derive writes the objects of a volume at dir that has the segments of the one at from. It reads
 // the private ones there. If references is set, it takes references of its own on the shared ones.
-func (w *world) derive(dir, from string, owner storefmt.Owner, references bool) {
+func (w *world) derive(dir, from string, owner bucket.Owner, references bool) {
 	w.t.Helper()
 	w.putJSON(dir+"/owner", owner)
-	w.putJSON(storefmt.HeartbeatKey("", dir, owner.Epoch), storefmt.Heartbeat{Volume: owner.Volume, Epoch: owner.Epoch})
+	w.putJSON(bucket.HeartbeatKey("", dir, owner.Epoch), bucket.Heartbeat{Volume: owner.Volume, Epoch: owner.Epoch})
 	group := share.Group{Store: bucket.Plain(w.Store), Volume: dir, ID: owner.Volume}
 	for _, key := range w.keys(from + "/.tierfs/manifest-") {
 		b, _ := w.Bytes(key)
-		m, err := storefmt.DecodeManifest[storefmt.Manifest](b)
+		m, err := bucket.DecodeManifest[bucket.Manifest](b)
 		w.do(err)
 		for id, reg := range m.Registry {
 			reg.Apart = owner.CloneOf != ""
@@ -132,10 +130,10 @@ func (w *world) derive(dir, from string, owner storefmt.Owner, references bool) 
 		for i, rec := range m.Records {
 			if references && rec.Shared() {
 				m.Records[i].RefID = marker.RefID(marker.NewUploadID())
-				w.do(group.PutRef(w.t.Context(), sharekey.Stem(m.Registry[rec.Incarnation.String()].Stem(rec)), m.Records[i].RefID))
+				w.do(group.PutRef(w.t.Context(), bucket.Stem(m.Registry[rec.Incarnation.String()].Stem(rec)), m.Records[i].RefID))
 			}
 		}
-		b, err = storefmt.EncodeManifest(m)
+		b, err = bucket.EncodeManifest(m)
 		w.do(err)
 		w.put(dir+strings.TrimPrefix(key, from), string(b))
 	}
@@ -144,7 +142,7 @@ func (w *world) derive(dir, from string, owner storefmt.Owner, references bool) 
 // clone is [world.derive] for `restore --as` or a fork.
 func (w *world) clone(dir, of string, references bool) {
 	w.t.Helper()
-	w.derive(dir, of, storefmt.Owner{Volume: "id of " + dir, Epoch: 1, WritesHeartbeats: true, CloneOf: w.owner(of).Volume}, references)
+	w.derive(dir, of, bucket.Owner{Volume: "id of " + dir, Epoch: 1, WritesHeartbeats: true, CloneOf: w.owner(of).Volume}, references)
 }
 
 func (w *world) list() map[string]gc.Volume {

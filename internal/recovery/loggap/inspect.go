@@ -9,12 +9,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/kafkaindex"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 )
 
 // A gap is the offsets from end up to, but without, next, which a rolled segment lacks.
@@ -39,18 +39,18 @@ func readIndex(dir int, base uint64, suffix string) ([]byte, error) {
 // inspect returns the gap after a segment, or nil. For a complete segment it reads only the offset
 // index and the batch headers after the last index entry.
 func inspect(ctx context.Context, dir int, s span) (*gap, error) {
-	fd, err := sys.Open(dir, backing.SegmentName(s.base),
+	fd, err := linux.Open(dir, backing.SegmentName(s.base),
 		unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
 	defer unix.Close(fd)
-	index, err := readIndex(dir, s.base, storefmt.IndexSuffix)
+	index, err := readIndex(dir, s.base, bucket.IndexSuffix)
 	if err != nil {
 		return nil, err
 	}
 	var indexedEnd uint64 // the offset after the last one that an index names
-	offsets := kafkaindex.Offsets(index)
+	offsets := kafka.OffsetIndex(index)
 	if n := offsets.Len(); n > 0 {
 		last := offsets.At(n - 1)
 		indexedEnd = s.base + uint64(last.Relative) + 1
@@ -67,7 +67,7 @@ func inspect(ctx context.Context, dir int, s span) (*gap, error) {
 	if err != nil {
 		return nil, err
 	}
-	times := kafkaindex.Times(index)
+	times := kafka.TimeIndex(index)
 	if n := times.Len(); n > 0 {
 		indexedEnd = max(indexedEnd, s.base+uint64(times.At(n-1).Relative)+1)
 	}
@@ -80,10 +80,10 @@ func inspect(ctx context.Context, dir int, s span) (*gap, error) {
 func walk(ctx context.Context, fd int, from int64, s span) (*gap, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
-		return nil, sys.PathError("stat", "", err)
+		return nil, linux.PathError("stat", "", err)
 	}
 	g := &gap{end: s.base, next: s.next}
-	err := segment.Headers(sys.Reader(fd), from, st.Size, segment.Kafka, func(b segment.Batch) error {
+	err := segment.Headers(linux.Reader(fd), from, st.Size, segment.Kafka, func(b segment.Batch) error {
 		g.end, g.sparse = b.Last+1, g.sparse || b.Base != g.end
 		return ctx.Err()
 	})

@@ -5,11 +5,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // A partition is the listing of a partition's backing directory.
@@ -29,7 +29,7 @@ type file struct {
 type span struct{ base, next uint64 }
 
 func openDir(parent int, name string) (int, error) {
-	return sys.Open(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	return linux.Open(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 }
 
 // openPartition lists a directory. The caller closes the partition's descriptor.
@@ -38,7 +38,7 @@ func openPartition(root int, name string) (*partition, error) {
 	if err != nil {
 		return nil, err
 	}
-	names, err := sys.Names(dir)
+	names, err := linux.Names(dir)
 	if err != nil {
 		_ = unix.Close(dir)
 		return nil, err
@@ -64,8 +64,8 @@ func (p *partition) rolledAbove(offset uint64) (spans []span) {
 		case backing.UploadedSuffix:
 			local = local && f.base != base
 			continue
-		case storefmt.LogSuffix, backing.RemoteSuffix:
-		case storefmt.IndexSuffix: // a removed log file is no lost write: `check --repair` may restore it
+		case bucket.LogSuffix, backing.RemoteSuffix:
+		case bucket.IndexSuffix: // a removed log file is no lost write: `check --repair` may restore it
 		default:
 			continue
 		}
@@ -77,7 +77,7 @@ func (p *partition) rolledAbove(offset uint64) (spans []span) {
 			local = false
 		}
 		switch f.suffix {
-		case storefmt.LogSuffix:
+		case bucket.LogSuffix:
 			local = true
 		case backing.RemoteSuffix:
 			spans = nil

@@ -11,10 +11,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // Files in the root of a Kafka log directory.
@@ -38,8 +38,8 @@ type Options struct {
 // fails with [backing.ErrServed] if the directory is mounted already. After any other error the
 // broker must not start. The next call completes a repair that failed or was interrupted.
 func Repair(ctx context.Context, o Options) error {
-	clean, errClean := sys.Exists(o.Root, cleanShutdownFile)
-	used, errUsed := sys.Exists(o.Root, recoveryPointFile)
+	clean, errClean := linux.Exists(o.Root, cleanShutdownFile)
+	used, errUsed := linux.Exists(o.Root, recoveryPointFile)
 	if err := cmp.Or(errClean, errUsed); err != nil || clean || !used {
 		return err
 	}
@@ -54,7 +54,7 @@ func Repair(ctx context.Context, o Options) error {
 		return err
 	}
 	defer unix.Close(lock)
-	entries, err := sys.Entries(o.Root)
+	entries, err := linux.Entries(o.Root)
 	if err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func (r *repairer) repair(ctx context.Context, name string) error {
 		return nil
 	}
 	aside, err := r.setAside(p, *g)
-	if sys.NoSpace(err) {
+	if linux.NoSpace(err) {
 		err = fmt.Errorf("%w; free some space, for example by removing %s/%s, and mount again", err, backing.StateDir, backing.ReserveDir)
 	}
 	if err != nil {

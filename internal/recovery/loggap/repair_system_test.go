@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 func TestBrokerOwnsSetAsideDirectories(t *testing.T) {
@@ -41,7 +41,7 @@ func TestForeignDirectoryKeepsItsOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Close(dir)
-	if owner, err := sys.OwnerOf(dir); owner.UID != 0 || err != nil {
+	if owner, err := linux.OwnerOf(dir); owner.UID != 0 || err != nil {
 		t.Errorf("the directory belongs to %v, %v", owner, err)
 	}
 }

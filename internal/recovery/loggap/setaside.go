@@ -8,10 +8,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 )
 
 // asideDir is the subdirectory of a partition that has one directory for each repaired gap.
@@ -54,7 +54,7 @@ func asideName(parent int, g gap, files []string) (string, error) {
 	for k := 2; ; k++ {
 		taken := false
 		for _, file := range files {
-			exists, err := sys.Exists(parent, path.Join(name, file))
+			exists, err := linux.Exists(parent, path.Join(name, file))
 			if err != nil {
 				return "", err
 			}
@@ -75,7 +75,7 @@ func (p *partition) moveOrder(from uint64) []string {
 	for _, f := range slices.Backward(p.files) {
 		switch {
 		case f.base < from || backing.Hidden(f.name):
-		case f.suffix == storefmt.LogSuffix:
+		case f.suffix == bucket.LogSuffix:
 			logs = append(logs, f.name)
 		default:
 			sidecars = append(sidecars, f.name)
@@ -91,7 +91,7 @@ func Watch(root int) func() []string {
 	parents := sync.OnceValue(func() (found []string) {
 		for _, name := range list(root, ".") {
 			parent := path.Join(name, asideDir)
-			if exists, _ := sys.Exists(root, parent); exists { // the name may be that of a file
+			if exists, _ := linux.Exists(root, parent); exists { // the name may be that of a file
 				found = append(found, parent)
 			}
 		}
@@ -114,7 +114,7 @@ func list(root int, name string) (dirs []string) {
 		return nil
 	}
 	defer unix.Close(dir)
-	entries, _ := sys.Entries(dir)
+	entries, _ := linux.Entries(dir)
 	for _, e := range entries {
 		if e.IsDir() {
 			dirs = append(dirs, e.Name())

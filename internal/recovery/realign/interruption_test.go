@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/realignment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 )
 
 // atEveryStep runs the command with a fault from each of its requests on, with and without a spare
@@ -138,7 +138,7 @@ func TestDamagedIntent(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		w.create([]int32{1, 2, 3}, 1, 3)
 		j := w.options().journal(catalogtest.Cluster)
-		in := realignment.Intent{Topic: "t", TopicID: catalogtest.TopicID, Replicas: []int32{1, 1}}
+		in := bucket.RealignIntent{Topic: "t", TopicID: catalogtest.TopicID, Replicas: []int32{1, 1}}
 		w.do(j.Put(w.t.Context(), in))
 		invalid, _ := w.Bytes(j.Key(in))
 		for _, content := range [][]byte{invalid, invalid[:len(invalid)/2], nil} {
@@ -154,7 +154,7 @@ func TestDamagedIntent(t *testing.T) {
 func TestForeignReassignmentBeforeResume(t *testing.T) {
 	inWorld(t, 4, func(w *world) {
 		w.create([]int32{1, 3, 4}, 1)
-		in := realignment.Intent{Topic: "t", TopicID: catalogtest.TopicID, Replicas: []int32{1, 2}, Spare: new(int32(3))}
+		in := bucket.RealignIntent{Topic: "t", TopicID: catalogtest.TopicID, Replicas: []int32{1, 2}, Spare: new(int32(3))}
 		w.do(w.options().journal(catalogtest.Cluster).Put(w.t.Context(), in))
 		if err := w.run(); !strings.Contains(fmt.Sprint(err), "it keeps [1 3 4]") {
 			w.t.Error(err)
@@ -169,7 +169,7 @@ func TestIntentOfUnchangedPartition(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		w.create([]int32{1, 2, 3}, 1, 3)
 		w.brokers[2].cordoned = true
-		in := realignment.Intent{Topic: "t", TopicID: catalogtest.TopicID, Replicas: []int32{1, 2, 3}, Replace: []int32{3}, Leader: 1}
+		in := bucket.RealignIntent{Topic: "t", TopicID: catalogtest.TopicID, Replicas: []int32{1, 2, 3}, Replace: []int32{3}, Leader: 1}
 		w.do(w.options().journal(catalogtest.Cluster).Put(w.t.Context(), in))
 		if err := w.run(); err != nil || w.reported() {
 			w.t.Errorf("the error is %v, and t-0 is reported: %t", err, w.reported())

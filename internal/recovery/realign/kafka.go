@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
 )
 
 // Cluster is the part of Kafka's API that the package uses. Its methods are called in parallel.
@@ -74,7 +74,7 @@ type Client struct{ raw *kgo.Client }
 
 // Connect takes the arguments of --bootstrap-server and --command-config. It sends no request.
 func Connect(bootstrap, commandConfig string) (*Client, error) {
-	raw, err := kafkaconn.New(bootstrap, commandConfig)
+	raw, err := kafkaclient.New(bootstrap, commandConfig)
 	return &Client{raw}, err
 }
 
@@ -103,17 +103,17 @@ func (c *Client) describe(ctx context.Context, broker int32, topic string) (*met
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := kafkaconn.ClusterID(resp)
+	cluster, err := kafkaclient.ClusterID(resp)
 	if err != nil {
 		return nil, fmt.Errorf("%w; check --bootstrap-server", err)
 	}
 	m := &metadata{cluster, map[string]*partition{}}
 	racks := map[int32]string{}
 	for _, b := range resp.Brokers {
-		racks[b.NodeID] = kafkaconn.String(b.Rack)
+		racks[b.NodeID] = kafkaclient.String(b.Rack)
 	}
 	for _, t := range resp.Topics {
-		name, id := kafkaconn.String(t.Topic), kafkafile.FormatID(t.TopicID)
+		name, id := kafkaclient.String(t.Topic), kafka.FormatID(t.TopicID)
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return nil, fmt.Errorf("describe the topic %s: %w", name, err)
 		}
@@ -162,7 +162,7 @@ func (c *Client) settings(ctx context.Context, broker int32, topic string) (sett
 			return s, fmt.Errorf("describe the settings of %s: %w", topic, err)
 		}
 		for _, config := range r.Configs {
-			s.values[config.Name] = kafkaconn.String(config.Value)
+			s.values[config.Name] = kafkaclient.String(config.Value)
 		}
 	}
 	hello := kmsg.NewPtrApiVersionsRequest()

@@ -9,11 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/envelope"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // The holder of a lease rewrites its object every renewInterval, and acts for leaseValid after the
@@ -59,7 +57,7 @@ func (o Options) acquireLease(ctx context.Context, prefix string) (*lease, error
 			}
 			seen[other.Key] = other.Modified
 		}
-		if !sleep.For(ctx, renewInterval/2+rand.N(renewInterval)) {
+		if !clock.Sleep(ctx, renewInterval/2+rand.N(renewInterval)) {
 			return nil, context.Cause(ctx)
 		}
 	}
@@ -72,7 +70,7 @@ func (l *lease) claim(ctx context.Context, prefix string) (others []objstore.Inf
 		return nil, err
 	}
 	var all []objstore.Info
-	if err := listing.Of(l.store, prefix).Each(ctx, func(o objstore.Info) { all = append(all, o) }); err != nil {
+	if err := bucket.PagerOf(l.store, prefix).Each(ctx, func(o objstore.Info) { all = append(all, o) }); err != nil {
 		return nil, err
 	}
 	own := slices.IndexFunc(all, func(o objstore.Info) bool { return o.Key == l.key })
@@ -102,7 +100,7 @@ func (l *lease) guard(ctx context.Context, do func(context.Context) error) error
 func (l *lease) renew(ctx context.Context) error {
 	began := time.Now()
 	err := l.guard(ctx, func(ctx context.Context) error {
-		return envelope.Put(ctx, l.store, l.key, []byte("{}")) // a store with encryption refuses plain objects
+		return bucket.PutEnvelope(ctx, l.store, l.key, []byte("{}")) // a store with encryption refuses plain objects
 	})
 	if err == nil {
 		l.until.Store(began.Add(leaseValid).UnixNano())
@@ -112,7 +110,7 @@ func (l *lease) renew(ctx context.Context) error {
 
 // keep renews the lease until ctx ends, and then releases it.
 func (l *lease) keep(ctx context.Context) {
-	for sleep.For(ctx, renewInterval) {
+	for clock.Sleep(ctx, renewInterval) {
 		_ = l.renew(ctx) // guard reports a failure that lasts
 	}
 	l.release(ctx)

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/clock"
 )
 
 const (
@@ -55,7 +55,7 @@ func (m *move) realign(ctx context.Context) error {
 		return err
 	}
 	m.unfinished = true
-	err = m.lease.guard(ctx, func(ctx context.Context) error { return m.journal(m.cluster).Put(ctx, m.Intent) })
+	err = m.lease.guard(ctx, func(ctx context.Context) error { return m.journal(m.cluster).Put(ctx, m.RealignIntent) })
 	if err != nil { // the store may have it all the same
 		return errors.Join(err, m.deleteIntent(context.WithoutCancel(ctx)))
 	}
@@ -207,7 +207,7 @@ func (m *move) add(ctx context.Context, broker int32) (replicas []int32, err err
 
 // verify waits until a new replica is in sync, and has the leader's boundaries in all segments that
 // were sealed by then. old is the manifest of the broker's previous replica, or nil.
-func (m *move) verify(ctx context.Context, broker int32, old *storefmt.Manifest) error {
+func (m *move) verify(ctx context.Context, broker int32, old *bucket.Manifest) error {
 	follower, err := m.awaitManifest(ctx, broker, old)
 	if err != nil {
 		return err
@@ -251,7 +251,7 @@ func (m *move) awaitUploads(ctx context.Context, broker int32, end uint64) error
 }
 
 // awaitManifest returns the first manifest of a new replica in sync that has all seeded segments.
-func (m *move) awaitManifest(ctx context.Context, broker int32, old *storefmt.Manifest) (follower *storefmt.Manifest, err error) {
+func (m *move) awaitManifest(ctx context.Context, broker int32, old *bucket.Manifest) (follower *bucket.Manifest, err error) {
 	began, opened := time.Now(), false
 	err = m.await(ctx, broker, "caught up and stored a manifest", stepTimeout, func(p *partition) (_ bool, err error) {
 		if !slices.Contains(p.replicas, broker) && time.Since(began) > metadataLag {
@@ -292,7 +292,7 @@ func (m *move) checkSeeded(ctx context.Context, broker int32, p *partition, size
 }
 
 // checkAligned fails if a new replica has other boundaries than the leader.
-func (m *move) checkAligned(ctx context.Context, broker int32, p *partition, follower *storefmt.Manifest) error {
+func (m *move) checkAligned(ctx context.Context, broker int32, p *partition, follower *bucket.Manifest) error {
 	leader, err := m.view.manifest(ctx, p.leader, p)
 	if leader == nil {
 		return err
@@ -329,7 +329,7 @@ func (m *move) poll(ctx context.Context, done condition) error {
 		if ok, err := done(p); ok || err != nil {
 			return err
 		}
-		if !sleep.For(ctx, min(firstPoll+time.Since(began)/5, maxPoll)) {
+		if !clock.Sleep(ctx, min(firstPoll+time.Since(began)/5, maxPoll)) {
 			return context.Cause(ctx)
 		}
 	}

@@ -11,11 +11,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/topicfilter"
-	"github.com/tierfs/tierfs/internal/format/realignment"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -33,7 +32,7 @@ const (
 type Options struct {
 	catalog.Options
 	Kafka  Cluster
-	Topics topicfilter.Filter
+	Topics config.TopicFilter
 	// Progress is called, one call at a time, with the number of partitions examined.
 	Progress func(done, total int64)
 	// Step is called, possibly in parallel, with a description of each step of [Run].
@@ -44,15 +43,15 @@ type Options struct {
 type Report struct {
 	Cluster string `json:"cluster"`
 	// Unfinished has the partitions of all topics that may have other replicas than they had.
-	Unfinished []realignment.Intent `json:"unfinished,omitempty"`
-	Partitions []*Diverged          `json:"partitions"` // the most wasteful first
+	Unfinished []bucket.RealignIntent `json:"unfinished,omitempty"`
+	Partitions []*Diverged            `json:"partitions"` // the most wasteful first
 	// Uncompared names the partitions of which only some replicas have a manifest.
 	Uncompared []string `json:"uncompared,omitempty"`
 }
 
 // Diverged is a partition with followers whose boundaries differ from the leader's.
 type Diverged struct {
-	realignment.Intent
+	bucket.RealignIntent
 	WastedBytes int64 `json:"wasted_bytes"`
 	// WastedMonth is the monthly cost at the leader's prices, or 0 if its mount has none.
 	WastedMonth float64 `json:"wasted_month"`
@@ -85,7 +84,7 @@ func Preview(ctx context.Context, o Options) (*Report, error) {
 	var selected []*partition
 	for _, p := range m.partitions {
 		topics[p.topic] = true
-		unfinished := slices.ContainsFunc(r.Unfinished, func(in realignment.Intent) bool {
+		unfinished := slices.ContainsFunc(r.Unfinished, func(in bucket.RealignIntent) bool {
 			return in.Name() == p.name()
 		})
 		if o.Topics.Match(p.topic) && len(p.replicas) > 1 && !unfinished {
@@ -101,8 +100,8 @@ func Preview(ctx context.Context, o Options) (*Report, error) {
 	return r, nil
 }
 
-func (o Options) journal(cluster string) realignment.Journal {
-	return realignment.Journal{Store: o.Store, Prefix: o.Prefix, Cluster: cluster}
+func (o Options) journal(cluster string) bucket.RealignJournal {
+	return bucket.RealignJournal{Store: o.Store, Prefix: o.Prefix, Cluster: cluster}
 }
 
 // plan adds the diverged partitions to a report. Only those need the catalog and the brokers.
@@ -162,11 +161,11 @@ func (v *view) compare(ctx context.Context, p *partition) (d *Diverged, complete
 	if err != nil || (leader != nil && leader.Compacted) { // the replicas of a compacted log always differ
 		return nil, true, err
 	}
-	d = &Diverged{Intent: realignment.Intent{
+	d = &Diverged{RealignIntent: bucket.RealignIntent{
 		Topic: p.topic, TopicID: p.topicID, Partition: p.number, Replicas: p.replicas, Leader: p.leader,
 	}}
 	wasted := map[marker.UploadID]int64{}
-	var replaced []*storefmt.Manifest
+	var replaced []*bucket.Manifest
 	complete = true
 	for _, broker := range without(p.replicas, p.leader) {
 		follower, err := v.manifest(ctx, broker, p)
@@ -208,7 +207,7 @@ func (v *view) compare(ctx context.Context, p *partition) (d *Diverged, complete
 }
 
 // divergedSegments returns the misaligned segments of a follower, if they make it worth replacing.
-func divergedSegments(leader, follower *storefmt.Manifest) []marker.Marker {
+func divergedSegments(leader, follower *bucket.Manifest) []marker.Marker {
 	segments, newest := misaligned(leader, follower)
 	if !newest && len(segments) < minMisaligned {
 		return nil

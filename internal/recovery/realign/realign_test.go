@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/summary"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -165,9 +165,9 @@ func TestAFewAtATime(t *testing.T) {
 // The diverged follower may have the only intact copy of some records.
 func TestDamagedLeader(t *testing.T) {
 	for name, damage := range map[string]func(w *world, stem string){
-		"missing":    func(w *world, stem string) { w.do(w.Store.Delete(w.t.Context(), stem+storefmt.LogSuffix)) },
-		"no indexes": func(w *world, stem string) { w.do(w.Store.Delete(w.t.Context(), stem+storefmt.SidecarSuffix)) },
-		"short":      func(w *world, stem string) { w.Object(stem+storefmt.LogSuffix, []byte("x"), nil) },
+		"missing":    func(w *world, stem string) { w.do(w.Store.Delete(w.t.Context(), stem+bucket.LogSuffix)) },
+		"no indexes": func(w *world, stem string) { w.do(w.Store.Delete(w.t.Context(), stem+bucket.SidecarSuffix)) },
+		"short":      func(w *world, stem string) { w.Object(stem+bucket.LogSuffix, []byte("x"), nil) },
 		"marked":     func(w *world, stem string) { w.Object(stem+".bad", []byte("{}"), nil) },
 	} {
 		for n, want := range []string{"", "[1 2 3 4] [1 2 3]"} { // before the preview, or before the removal

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
+	"github.com/tierfs/tierfs/internal/clock"
 )
 
 // rollbackTimeout is how long a command that stops tries to restore the original replicas.
@@ -114,7 +114,7 @@ func (m *move) restore(ctx context.Context) error {
 		sent = true
 		err := m.assignWithLease(ctx, p, m.Replicas)
 		if errors.Is(err, errRejected) && slices.Equal(p.replicas, m.Replicas) {
-			sleep.For(ctx, metadataLag) // the next view shows any earlier assignment
+			clock.Sleep(ctx, metadataLag) // the next view shows any earlier assignment
 			return false, context.Cause(ctx)
 		}
 		return false, err
@@ -127,7 +127,7 @@ func (m *move) restore(ctx context.Context) error {
 }
 
 func (m *move) deleteIntent(ctx context.Context) error {
-	key := m.journal(m.cluster).Key(m.Intent)
+	key := m.journal(m.cluster).Key(m.RealignIntent)
 	err := m.lease.guard(ctx, func(ctx context.Context) error { return m.Store.Delete(ctx, key) })
 	m.unfinished = err != nil
 	return err
@@ -147,7 +147,7 @@ func (m *move) abandon(ctx context.Context, p *partition, why error) error {
 	target := without(p.replicas, p.removing...)
 	if len(target) < len(m.Replicas) {
 		return refuse("it has only %v; assign it %d replicas, or delete the object %s",
-			target, len(m.Replicas), m.journal(m.cluster).Key(m.Intent))
+			target, len(m.Replicas), m.journal(m.cluster).Key(m.RealignIntent))
 	}
 	return cmp.Or(m.deleteIntent(ctx), refuse("it keeps %v, so check that you want all of these", target))
 }
@@ -171,7 +171,7 @@ func (m *move) rollBack(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		if _, refused := errors.AsType[refusal](err); refused || !sleep.For(ctx, time.Second) {
+		if _, refused := errors.AsType[refusal](err); refused || !clock.Sleep(ctx, time.Second) {
 			return fmt.Errorf("%s may not have its original replicas %v: %w; run the command again to finish",
 				m.Name(), m.Replicas, err)
 		}

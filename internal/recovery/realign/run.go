@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
+	"github.com/tierfs/tierfs/internal/clock"
 )
 
 const (
@@ -57,7 +57,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	var moves []*move
 	for _, in := range intents {
 		if o.Topics.Match(in.Topic) {
-			moves = append(moves, &move{run: r, Diverged: &Diverged{Intent: in}, view: v, unfinished: true})
+			moves = append(moves, &move{run: r, Diverged: &Diverged{RealignIntent: in}, view: v, unfinished: true})
 		}
 	}
 	if err := inParallel(ctx, moves, (*move).tryResume); err != nil {
@@ -106,7 +106,7 @@ func (r *run) execute(ctx context.Context, report *Report) error {
 	done, total := 0, len(waiting)
 	var rested time.Time
 	for limit := 1; len(waiting) > 0; {
-		if !sleep.For(ctx, time.Until(rested)) {
+		if !clock.Sleep(ctx, time.Until(rested)) {
 			return context.Cause(ctx)
 		}
 		var moves []*move
@@ -114,7 +114,7 @@ func (r *run) execute(ctx context.Context, report *Report) error {
 		err := inParallel(ctx, moves, (*move).realign)
 		for _, m := range moves {
 			if m.unfinished {
-				report.Unfinished = append(report.Unfinished, m.Intent)
+				report.Unfinished = append(report.Unfinished, m.RealignIntent)
 			}
 			if m.Realigned {
 				done++

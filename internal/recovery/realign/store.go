@@ -8,14 +8,13 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/overview"
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/replica"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/overview"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/recovery/seeder"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // A view has the volumes of a cluster. It reads the manifest of each at most once, and keeps only the
@@ -46,9 +45,9 @@ func (o Options) openView(ctx context.Context, cluster string) (*view, error) {
 }
 
 // manifest returns the newest manifest of a broker's replica, or nil.
-func (v *view) manifest(ctx context.Context, broker int32, p *partition) (newest *storefmt.Manifest, err error) {
+func (v *view) manifest(ctx context.Context, broker int32, p *partition) (newest *bucket.Manifest, err error) {
 	for _, volume := range v.volumes[fmt.Sprint(broker)] {
-		read := func() (map[string]string, error) { return storefmt.ManifestKeys(ctx, v.Store, v.Prefix, volume.Name) }
+		read := func() (map[string]string, error) { return bucket.ManifestKeys(ctx, v.Store, v.Prefix, volume.Name) }
 		once, _ := v.keys.LoadOrStore(volume.Name, sync.OnceValues(read))
 		keys, err := once.(func() (map[string]string, error))()
 		if err != nil {
@@ -58,11 +57,11 @@ func (v *view) manifest(ctx context.Context, broker int32, p *partition) (newest
 		if !listed {
 			continue
 		}
-		switch m, err := storefmt.ReadManifest[storefmt.Manifest](ctx, v.Store, objstore.Info{Key: key}); {
+		switch m, err := bucket.ReadManifest[bucket.Manifest](ctx, v.Store, objstore.Info{Key: key}); {
 		case errors.Is(err, objstore.ErrNotFound):
 		case err != nil:
 			return nil, fmt.Errorf("read %s: %w", key, err)
-		case len(m.Records) == 0, kafkafile.TopicID(m.Files[storefmt.TopicFile]) != p.topicID:
+		case len(m.Records) == 0, kafka.TopicID(m.Files[bucket.TopicFile]) != p.topicID:
 		case newest == nil || m.Written.After(newest.Written):
 			newest = &m
 		}
@@ -75,13 +74,13 @@ func (v *view) manifest(ctx context.Context, broker int32, p *partition) (newest
 func (v *view) sealedEnd(ctx context.Context, partition, topicID string, brokers ...int32) (end uint64, _ error) {
 	for _, broker := range brokers {
 		for _, volume := range v.volumes[fmt.Sprint(broker)] {
-			key := storefmt.VolumeManifestKey(v.Prefix, volume.Name)
-			m, err := storefmt.ReadManifest[storefmt.VolumeManifest](ctx, v.Store, objstore.Info{Key: key})
+			key := bucket.VolumeManifestKey(v.Prefix, volume.Name)
+			m, err := bucket.ReadManifest[bucket.VolumeManifest](ctx, v.Store, objstore.Info{Key: key})
 			if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 				return 0, fmt.Errorf("read %s: %w", key, err)
 			}
 
-			if log := m.Logs[partition]; kafkafile.TopicID(log.Files[storefmt.TopicFile]) == topicID {
+			if log := m.Logs[partition]; kafka.TopicID(log.Files[bucket.TopicFile]) == topicID {
 				end = max(end, log.Active)
 			}
 		}
@@ -91,7 +90,7 @@ func (v *view) sealedEnd(ctx context.Context, partition, topicID string, brokers
 
 // misaligned returns the segments of a follower whose offsets the leader has in other segments. newest
 // is set if they include the last one that can be compared.
-func misaligned(leader, follower *storefmt.Manifest) (segments []marker.Marker, newest bool) {
+func misaligned(leader, follower *bucket.Manifest) (segments []marker.Marker, newest bool) {
 	kept := map[[2]uint64]bool{}
 	for _, rec := range leader.Records {
 		kept[[2]uint64{rec.Start, rec.End}] = true
@@ -125,13 +124,13 @@ func (v *view) seedableLog(ctx context.Context, c *catalog.Catalog, p *partition
 		Name: p.name(), TopicID: p.topicID, Cluster: v.cluster, Group: v.cluster, Leader: fmt.Sprint(p.leader),
 	}
 	if m != nil && m.Registry[m.Incarnation].Shared != "" {
-		q.Group = path.Base(sharekey.DirOf(m.Registry[m.Incarnation].Shared))
+		q.Group = path.Base(bucket.SharedDirOf(m.Registry[m.Incarnation].Shared))
 	}
 	l, err := c.OpenLog(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	found, err := replica.Evaluate(ctx, l, p.topicID)
+	found, err := seeder.Evaluate(ctx, l, p.topicID)
 	isDamage := func(f catalog.Finding) bool {
 		return f.Kind.Severity() == catalog.Repaired || f.Kind.Severity() == catalog.Loss
 	}

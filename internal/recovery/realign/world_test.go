@@ -14,14 +14,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/archive/overview"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/realignment"
-	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/summary"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/catalog/overview"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // These are the segment boundaries of a leader, and of a follower that has diverged.
@@ -311,7 +310,7 @@ func (w *world) wantAligned() {
 			}
 		}
 	}
-	if left := w.objects(realignment.Dir); len(left) > 0 {
+	if left := w.objects(bucket.RealignDir); len(left) > 0 {
 		w.t.Errorf("%v are left", left)
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 )
 
 // BenchmarkRestore restores TIERFS_SEGMENTS segments (1,000 by default) in 100 partitions from a

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // The state directory of the volume that a restore builds, before and after that volume is complete.
@@ -50,10 +50,10 @@ func (r *run) readClaims() {
 // volume back. The remaining steps need no store, so an unreadable owner object only causes a note.
 func (r *run) checkCompletedClaim(ctx context.Context) error {
 	result := &r.journal.Result
-	var owner storefmt.Owner
-	_, content, err := objread.Small(ctx, r.Store, storefmt.OwnerKey(r.Prefix, result.Volume), storefmt.MaxOwnerSize)
+	var owner bucket.Owner
+	_, content, err := objstore.ReadSmall(ctx, r.Store, bucket.OwnerKey(r.Prefix, result.Volume), bucket.MaxOwnerSize)
 	if err == nil {
-		owner, err = storefmt.ParseOwner(content)
+		owner, err = bucket.ParseOwner(content)
 	}
 	if err != nil {
 		result.Notes = append(result.Notes, fmt.Sprintf("tierfs cannot confirm that the directory still owns its volume; check `tierfs status` after the mount: %v", err))

@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // A clone neither claims a running broker's volume nor deletes its objects, whatever the clone's
@@ -23,7 +23,7 @@ import (
 func TestClone(t *testing.T) {
 	b, dir := lost(t, 2, time.Minute), t.TempDir()
 	before := b.Keys()
-	owner, _ := b.Bytes(storefmt.OwnerKey(catalogtest.Prefix, catalogtest.Volume))
+	owner, _ := b.Bytes(bucket.OwnerKey(catalogtest.Prefix, catalogtest.Volume))
 	root := open(t, dir)
 	o := options(root, b)
 	o.As = "clone"
@@ -35,12 +35,12 @@ func TestClone(t *testing.T) {
 	}
 	v := whole(t, root, b, 2)
 	fd := open(t, filepath.Join(dir, "a-0"))
-	h, err := handle.At(fd, "")
+	h, err := linux.HandleAt(fd, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, start := range []uint64{0, catalogtest.PerSegment} {
-		d := segments.Dir{FD: fd, Handle: h}
+		d := volume.Dir{FD: fd, Handle: h}
 		name := backing.SegmentName(start)
 		check(t, v.Namespace.Rename(d, name, d, name+".deleted", 0))
 		check(t, v.Namespace.Unlink(d, name+".deleted"))
@@ -60,7 +60,7 @@ func TestClone(t *testing.T) {
 			t.Errorf("%s is new", key)
 		}
 	}
-	if now, _ := b.Bytes(storefmt.OwnerKey(catalogtest.Prefix, catalogtest.Volume)); string(now) != string(owner) {
+	if now, _ := b.Bytes(bucket.OwnerKey(catalogtest.Prefix, catalogtest.Volume)); string(now) != string(owner) {
 		t.Errorf("the owner was %s, is %s", owner, now)
 	}
 	o.Root = open(t, t.TempDir())

@@ -6,10 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
 )
 
 // quorum describes the cluster's controllers, according to the lost directory's quorum-state file.
@@ -22,11 +21,11 @@ type quorum struct {
 }
 
 func quorumOf(files map[string][]byte, node string) quorum {
-	raw, ok := files[storefmt.QuorumFile]
+	raw, ok := files[bucket.QuorumFile]
 	if !ok {
 		return quorum{known: files != nil} // the manifest would include the file if it existed
 	}
-	voters := kafkaconf.StaticVoters(raw)
+	voters := kafka.StaticVoters(raw)
 	if len(voters) == 0 {
 		return quorum{dynamic: true}
 	}
@@ -44,7 +43,7 @@ func lostClusterAdvice(cluster string) string {
 // metaProperties returns the content of meta.properties, or nil if the file must not be restored or
 // its content is unknown. In that case it adds a note that tells the operator what to do.
 func (r *run) metaProperties() []byte {
-	described := kafkafile.ParseDescription(r.journal.Broker)
+	described := kafka.ParseDescription(r.journal.Broker)
 	content := r.volume.Files[metaFile]
 	if content == nil {
 		for _, key := range slices.Sorted(maps.Keys(described)) {

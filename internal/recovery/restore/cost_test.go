@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 )
 
 // A segment costs one GET with manifests, and an additional HEAD without them. The number of other
@@ -28,7 +28,7 @@ func TestCost(t *testing.T) {
 				defer mu.Unlock()
 				switch suffix := path.Ext(key); {
 				case op == "read": // of a response body
-				case suffix == storefmt.LogSuffix, suffix == storefmt.SidecarSuffix:
+				case suffix == bucket.LogSuffix, suffix == bucket.SidecarSuffix:
 					got[op+" "+suffix]++
 				default:
 					rest++

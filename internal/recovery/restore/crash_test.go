@@ -12,9 +12,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -40,7 +40,7 @@ func scenario(t *testing.T, older bool) func(*testing.T) (Options, *catalogtest.
 	}
 	b.Next("a-0")
 	b.PutManifests(map[string][]byte{metaFile: []byte("node.id=7\n"), watermarkFile: checkpointOf("a 0 95"), logStartFile: checkpointOf("a 0 5")})
-	b.AdvanceModTime(storefmt.VolumeManifestKey(catalogtest.Prefix, catalogtest.Volume))
+	b.AdvanceModTime(bucket.VolumeManifestKey(catalogtest.Prefix, catalogtest.Volume))
 	return func(t *testing.T) (Options, *catalogtest.Bucket, string) {
 		own, dir := catalogtest.New(t), t.TempDir()
 		own.Store = b.Clone()

@@ -9,11 +9,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // Some findings appear only while a restore reads the index files, the tails and the segments that
@@ -122,7 +122,7 @@ func readSegments(ctx context.Context, l *catalog.Reader) error {
 			case s.Copies[0].NeedsDownload():
 				return l.Read(ctx, s, discard)
 			case l.Layout == layout.Iggy:
-				_, err = l.StartFile(ctx, s, s.Copies[0].Marker, sidecars[storefmt.IndexSuffix])
+				_, err = l.StartFile(ctx, s, s.Copies[0].Marker, sidecars[bucket.IndexSuffix])
 			}
 			return err
 		})
@@ -135,20 +135,20 @@ func discard(from io.Reader) error {
 	return err
 }
 
-func (kafka) predictSeed(ctx context.Context, l *catalog.Reader) error {
+func (kafkaRules) predictSeed(ctx context.Context, l *catalog.Reader) error {
 	if l.Tail == nil {
 		return nil
 	}
 	return l.Transactions.FindOpen(ctx) // it reads the whole tail
 }
 
-func (k kafka) predictRoot(seeded map[string]uint64) error {
+func (k kafkaRules) predictRoot(seeded map[string]uint64) error {
 	ends, _ := k.logEnds(seeded)
 	k.reportNotUploaded(ends)
 	return nil
 }
 
-func (b *iggy) predictSeed(_ context.Context, l *catalog.Reader) error {
+func (b *iggyRules) predictSeed(_ context.Context, l *catalog.Reader) error {
 	if b.unknown(l.Log) && len(l.Segments) > 0 {
 		name, err := b.asideName(l.Name)
 		if err != nil {
@@ -162,7 +162,7 @@ func (b *iggy) predictSeed(_ context.Context, l *catalog.Reader) error {
 	return err
 }
 
-func (b *iggy) predictRoot(map[string]uint64) error {
+func (b *iggyRules) predictRoot(map[string]uint64) error {
 	b.reportNotUploaded()
 	b.reportAside(b.aside)
 	for name, active := range b.local {

@@ -15,14 +15,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 func content(t *testing.T, path ...string) string {
@@ -76,7 +75,7 @@ func TestSidecarIsRebuilt(t *testing.T) {
 			second := l.Store(2, 3, slices.Concat(transactional(2, 7, false), transactional(3, 7, true)), map[string][]byte{".txnindex": aborted})
 			l.Snapshot = catalogtest.EmptySnapshot()
 			v.PutManifests()
-			damage(b, &o, l.Key(second, storefmt.SidecarSuffix))
+			damage(b, &o, l.Key(second, bucket.SidecarSuffix))
 			rebuilt := findings(mustRun(t, o), catalog.SidecarRebuilt)
 			if len(rebuilt) != 1 || rebuilt[0].Partition != "t-0" || rebuilt[0].From != 2 || rebuilt[0].To != 3 {
 				t.Errorf("findings: %+v", rebuilt)
@@ -118,7 +117,7 @@ func TestArchivedObjects(t *testing.T) {
 	b, v, o, _ := group(t)
 	copied, lost := v.Log("copied-0").Upload(0, 10, 20), v.Log("lost-0").Upload(0, 10, 20)
 	v.PutManifests()
-	key := copied.Key(copied.Markers[0], storefmt.LogSuffix)
+	key := copied.Key(copied.Markers[0], bucket.LogSuffix)
 	info, _ := b.Head(t.Context(), key)
 	data, _ := b.Bytes(key)
 	remove(t, b.Store, key)
@@ -127,7 +126,7 @@ func TestArchivedObjects(t *testing.T) {
 	w.PutManifests()
 	b.Object(key, data, info.Metadata)
 	b.Archive(key, true)
-	b.Archive(lost.Key(lost.Markers[0], storefmt.LogSuffix), true)
+	b.Archive(lost.Key(lost.Markers[0], bucket.LogSuffix), true)
 
 	result, err := Run(t.Context(), o)
 	gaps := findings(result, catalog.Gap)
@@ -154,9 +153,9 @@ func TestPrivateObjectIsDownloaded(t *testing.T) {
 	own, other := v.Log("t-0").Upload(0, 10, 20, 30), w.Log("t-0").Upload(0, 10, 20, 30)
 	v.PutManifests()
 	w.PutManifests()
-	remove(t, b.Store, own.Key(own.Markers[1], storefmt.LogSuffix))
+	remove(t, b.Store, own.Key(own.Markers[1], bucket.LogSuffix))
 	mustRun(t, o)
-	want, _ := b.Bytes(other.Key(other.Markers[1], storefmt.LogSuffix))
+	want, _ := b.Bytes(other.Key(other.Markers[1], bucket.LogSuffix))
 	if got := content(t, dir, "t-0", backing.SegmentName(10)); !bytes.Equal([]byte(got), want) {
 		t.Errorf("the local segment has %d bytes, the object %d", len(got), len(want))
 	}
@@ -170,14 +169,14 @@ func TestLogStart(t *testing.T) {
 	b, v, o, dir := group(t)
 	v.Log("beyond-0").Upload(0, 10, 20)
 	v.Log("inside-0").Upload(0, 10, 20)
-	v.Files[storefmt.LogStartFile] = checkpointOf("beyond 0 25", "inside 0 15")
+	v.Files[bucket.LogStartFile] = checkpointOf("beyond 0 25", "inside 0 15")
 	v.PutManifests()
 	mustRun(t, o)
 	mount := mounted(t, o.Root, b)
 	if beyond, inside := starts(t, mount, "beyond-0"), starts(t, mount, "inside-0"); !slices.Equal(beyond, []uint64{25}) || !slices.Equal(inside, []uint64{10, 20}) {
 		t.Errorf("the segments begin at %v and %v", beyond, inside)
 	}
-	if got := content(t, dir, logStartFile); got != string(v.Files[storefmt.LogStartFile]) {
+	if got := content(t, dir, logStartFile); got != string(v.Files[bucket.LogStartFile]) {
 		t.Errorf("the logs start at %q", got)
 	}
 }
@@ -208,7 +207,7 @@ func TestOpenTransactionWithoutSidecar(t *testing.T) {
 	l.Store(0, 0, transactional(0, 7, false), nil)
 	last := l.Store(1, 2, slices.Concat(transactional(1, 8, false), transactional(2, 8, true)), nil)
 	v.PutManifests()
-	remove(t, b.Store, l.Key(last, storefmt.SidecarSuffix))
+	remove(t, b.Store, l.Key(last, bucket.SidecarSuffix))
 	if open := findings(mustRun(t, o), catalog.OpenTransaction); len(open) != 1 || open[0].From != 0 {
 		t.Errorf("findings: %+v", open)
 	}
@@ -261,14 +260,14 @@ func TestCompletingAfterAMount(t *testing.T) {
 	b, v, o, dir := group(t)
 	v.Log("whole-0").Upload(0, 10)
 	l := v.Log("t-0").Upload(0, 10, 20, 30, 40)
-	v.Files[storefmt.LogStartFile], v.Files[storefmt.QuorumFile] = checkpointOf("t 0 15"), []byte(`{"currentVoters":[{"voterId":1}]}`)
+	v.Files[bucket.LogStartFile], v.Files[bucket.QuorumFile] = checkpointOf("t 0 15"), []byte(`{"currentVoters":[{"voterId":1}]}`)
 	v.PutManifests()
-	remove(t, b.Store, l.Key(l.Markers[2], storefmt.LogSuffix))
+	remove(t, b.Store, l.Key(l.Markers[2], bucket.LogSuffix))
 	if result, err := Run(t.Context(), o); !errors.Is(err, ErrIncomplete) || len(result.Stopped) != 1 {
 		t.Fatalf("%+v, %v", result, err)
 	}
 	delete(v.Logs, "t-0")
-	delete(v.Files, storefmt.LogStartFile)
+	delete(v.Files, bucket.LogStartFile)
 	v.PutManifests()
 	o.Gaps = KeepGaps
 	if result, err := Run(t.Context(), o); !errors.Is(err, ErrIncomplete) || len(result.Stopped) > 0 || !result.NoMetadata {
@@ -286,7 +285,7 @@ func TestOnlyUploadIsMarked(t *testing.T) {
 		b, v, o, dir := group(t)
 		l := v.Log("t-0").Upload(0, 10, 20)
 		v.PutManifests()
-		key := l.Key(l.Markers[0], storefmt.LogSuffix)
+		key := l.Key(l.Markers[0], bucket.LogSuffix)
 		b.Object(l.Key(l.Markers[0], ".bad"), nil, nil)
 		if flipped {
 			b.Corrupt(key, func(data []byte) []byte { data[len(data)-1] ^= 1; return data })

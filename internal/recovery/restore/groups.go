@@ -8,11 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/text"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // No restore brings back Kafka's internal topics, or a topic that was never uploaded. The recovery
@@ -23,7 +22,7 @@ const offsetsTopic = "__consumer_offsets"
 
 // reportUnrestored names what the cluster had besides the restored logs. If the store cannot tell,
 // that is no reason to refuse the records.
-func (k kafka) reportUnrestored(ctx context.Context) {
+func (k kafkaRules) reportUnrestored(ctx context.Context) {
 	if k.As != "" || k.volume.Cluster == "" || k.result.NoMetadata {
 		return
 	}
@@ -46,7 +45,7 @@ func (k kafka) reportUnrestored(ctx context.Context) {
 }
 
 // newestPoint returns the last point of the cluster that has the restored topics.
-func (k kafka) newestPoint(ctx context.Context) (catalog.PointChoice, error) {
+func (k kafkaRules) newestPoint(ctx context.Context) (catalog.PointChoice, error) {
 	var ids []string
 	for _, l := range k.logs {
 		ids = append(ids, l.TopicID)
@@ -58,12 +57,12 @@ func (k kafka) newestPoint(ctx context.Context) (catalog.PointChoice, error) {
 }
 
 // wasEmptied reports whether the volume has lost its checkpoint together with its replicas. Otherwise
-// the checkpoint names all partitions, and [kafka.reportNotUploaded] reports them.
+// the checkpoint names all partitions, and [kafkaRules.reportNotUploaded] reports them.
 func wasEmptied(v *catalog.Volume) bool {
 	return v.Files[watermarkFile] == nil && !v.KeepsUntil(v.Cluster).IsZero()
 }
 
-func (k kafka) compareWith(ctx context.Context, newest *clusterstate.Point) error {
+func (k kafkaRules) compareWith(ctx context.Context, newest *clusterstate.Point) error {
 	if err := k.reportGroups(ctx, newest); err != nil || !wasEmptied(k.volume) {
 		return err
 	}
@@ -92,7 +91,7 @@ func (k kafka) compareWith(ctx context.Context, newest *clusterstate.Point) erro
 
 // reportGroups says how the groups get their offsets back. That is a finding only if the store shows
 // that no broker has them.
-func (k kafka) reportGroups(ctx context.Context, newest *clusterstate.Point) error {
+func (k kafkaRules) reportGroups(ctx context.Context, newest *clusterstate.Point) error {
 	groups := countGroups(newest)
 	if groups == 0 {
 		k.reportShareGroups(newest)
@@ -114,7 +113,7 @@ func (k kafka) reportGroups(ctx context.Context, newest *clusterstate.Point) err
 
 	at := point.Ended.UTC().Truncate(time.Millisecond).Add(time.Millisecond).Format(time.RFC3339Nano)
 	remedy := fmt.Sprintf("keep the consumers stopped, save the output of `tierfs offsets --from STORE --cluster %s --at %s --csv`, "+
-		"and apply it when the brokers run (docs/recover.md#all-replicas-are-gone)%s", text.ShellQuote(k.volume.Cluster), at, caveat)
+		"and apply it when the brokers run (docs/recover.md#all-replicas-are-gone)%s", human.ShellQuote(k.volume.Cluster), at, caveat)
 	what := "the offsets of " + human.Quantity(int64(groups), "consumer group")
 	switch {
 	case k.hasLocal(offsetsTopic):
@@ -134,7 +133,7 @@ func (k kafka) reportGroups(ctx context.Context, newest *clusterstate.Point) err
 }
 
 // reportShareGroups is reportGroups for a cluster that has no other groups.
-func (k kafka) reportShareGroups(newest *clusterstate.Point) {
+func (k kafkaRules) reportShareGroups(newest *clusterstate.Point) {
 	if len(newest.State.ShareGroups) == 0 || k.offsetsMaySurvive(newest) {
 		return
 	}
@@ -159,7 +158,7 @@ func countGroups(p *clusterstate.Point) (n int) {
 }
 
 // extents returns how far this run restores each log.
-func (k kafka) extents() (extents []catalog.Extent) {
+func (k kafkaRules) extents() (extents []catalog.Extent) {
 	for _, l := range k.logs {
 		topic := catalog.Topic{ID: l.TopicID, Name: catalog.TopicOf(l.Name)}
 		extents = append(extents, topic.Extent(catalog.NumberOf(l.Name), l.Log))
@@ -168,7 +167,7 @@ func (k kafka) extents() (extents []catalog.Extent) {
 }
 
 // offsetsMaySurvive reports whether this directory or another one may have a replica of the offsets.
-func (k kafka) offsetsMaySurvive(p *clusterstate.Point) bool {
+func (k kafkaRules) offsetsMaySurvive(p *clusterstate.Point) bool {
 	nodes := map[string]bool{k.volume.Node: true}
 	for _, v := range k.catalog.Volumes() {
 		if v == k.volume || v.Clone() || v.Cluster != k.volume.Cluster {
@@ -187,7 +186,7 @@ func (k kafka) offsetsMaySurvive(p *clusterstate.Point) bool {
 }
 
 // hasLocal reports whether the directory already has a partition of a topic.
-func (k kafka) hasLocal(topic string) bool {
+func (k kafkaRules) hasLocal(topic string) bool {
 	for name := range k.local {
 		if catalog.TopicOf(name) == topic {
 			return true

@@ -14,8 +14,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // createPartition does what a broker does for a new topic.
@@ -53,7 +53,7 @@ func iggyScenario(t *testing.T, older bool) (*node, Options, string) {
 	}
 	n.remove(n.key(iggyOther, 0, ".log"))
 	n.remove(n.key(iggyOther, 0, ".index"))
-	n.remove(storefmt.ManifestKey(o.Prefix, n.name, n.logs[iggyOther].inc))
+	n.remove(bucket.ManifestKey(o.Prefix, n.name, n.logs[iggyOther].inc))
 	delete(n.logs, iggyOther)
 	n.create("streams/1/topics/0/partitions/0")
 	n.upload(iggyPartition, 1)

@@ -11,24 +11,24 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/broker/iggylog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/iggy"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/volume/seed"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/segment"
 )
 
-// iggy implements rules for Apache Iggy.
-type iggy struct {
+// iggyRules implements rules for Apache Iggy.
+type iggyRules struct {
 	*run
 	metadata map[string][]byte // the server's metadata files, from the volume's manifest
 	// hasMetadata is set if the directory has metadata of its own. order is the result of
-	// [iggylog.CompareMetadata] for that metadata and the store's.
+	// [iggyRules.CompareMetadata] for that metadata and the store's.
 	hasMetadata bool
 	order       int
 }
@@ -40,34 +40,34 @@ func newIggy(r *run) (rules, error) {
 	if r.BrokerOnly || len(r.TopicIDs) > 0 {
 		return nil, fmt.Errorf("--topic-id and --broker-only are for Kafka, but volume %s belongs to Iggy; omit these flags; nothing was changed", r.Volume)
 	}
-	b := &iggy{run: r, metadata: maps.Clone(r.volume.Files)}
-	maps.DeleteFunc(b.metadata, func(name string, _ []byte) bool { return !iggylog.IsMetadataFile(name) })
+	b := &iggyRules{run: r, metadata: maps.Clone(r.volume.Files)}
+	maps.DeleteFunc(b.metadata, func(name string, _ []byte) bool { return !iggy.IsMetadataFile(name) })
 	var local map[string][]byte
 	var err error
 	if !r.Absent {
-		local, err = iggylog.Metadata(r.Root, sys.Owner{}) // as root, because it is only compared
+		local, err = iggy.Metadata(r.Root, linux.Owner{}) // as root, because it is only compared
 	}
 	b.hasMetadata = len(local) > 0
-	b.order = iggylog.CompareMetadata(local, b.metadata)
+	b.order = iggy.CompareMetadata(local, b.metadata)
 	return b, errors.Join(err, r.findUnknown(layout.Iggy, b.keepsNewerMetadata()))
 }
 
 // writesMetadata reports whether the store's metadata is written to the directory.
-func (b *iggy) writesMetadata() bool {
+func (b *iggyRules) writesMetadata() bool {
 	return len(b.metadata) > 0 && b.order < 0 && (b.Older || !b.inUse())
 }
 
 // keepsNewerMetadata reports whether the directory's metadata is kept because it is newer than the
 // store's.
-func (b *iggy) keepsNewerMetadata() bool { return b.Older && len(b.metadata) > 0 && b.order > 0 }
+func (b *iggyRules) keepsNewerMetadata() bool { return b.Older && len(b.metadata) > 0 && b.order > 0 }
 
 // accepts lets either value of --gaps accept a conflict. The log then follows the later lineage.
-func (b *iggy) accepts(kind catalog.Kind) bool {
+func (b *iggyRules) accepts(kind catalog.Kind) bool {
 	return b.Gaps != RefuseGaps && (kind == catalog.Gap || kind == catalog.Conflict)
 }
 
 // finalize also keeps an empty partition, which needs its purge.gen and its consumer offsets.
-func (b *iggy) finalize(_ context.Context, l *catalog.Reader) (bool, error) {
+func (b *iggyRules) finalize(_ context.Context, l *catalog.Reader) (bool, error) {
 	l.StartAfterGaps()
 	if _, local := b.local[l.Name]; !local && b.keepsNewerMetadata() { // deleted after the manifest
 		return false, nil
@@ -80,7 +80,7 @@ func (b *iggy) finalize(_ context.Context, l *catalog.Reader) (bool, error) {
 
 // ownsUnknown is strict, because the server deletes a directory that has the created.revision of an
 // earlier topic, but adopts one without that file.
-func (b *iggy) ownsUnknown(l *catalog.Reader) bool {
+func (b *iggyRules) ownsUnknown(l *catalog.Reader) bool {
 	if b.unknownFiles.local {
 		return len(b.metadata) > 0 && b.order >= 0
 	}
@@ -93,12 +93,12 @@ func (b *iggy) ownsUnknown(l *catalog.Reader) bool {
 }
 
 // noteOmitted names the server's files that no restore from this manifest brings back.
-func (b *iggy) noteOmitted() {
+func (b *iggyRules) noteOmitted() {
 	b.note("the partitions' consensus state is not restored (superblock.*, prepares-*, .install-* and %s/), "+
-		"because it describes messages that may not be in the store", iggylog.InitializationDir)
-	if len(b.journal.Planned) > 0 && !b.Absent && sys.Stat(b.Root, iggylog.InitializationDir, new(unix.Stat_t)) == nil {
+		"because it describes messages that may not be in the store", iggy.InitializationDir)
+	if len(b.journal.Planned) > 0 && !b.Absent && linux.Stat(b.Root, iggy.InitializationDir, new(unix.Stat_t)) == nil {
 		b.note("a single server does not serve the restored partitions until you move %s/ out of the directory; "+
-			"in a cluster, leave it, and the node copies them from the other nodes", iggylog.InitializationDir)
+			"in a cluster, leave it, and the node copies them from the other nodes", iggy.InitializationDir)
 	}
 	if b.volume.Unknown == nil && !b.inUse() {
 		b.note("no manifest records the server's other files. Iggy 0.10 does not start without " +
@@ -106,7 +106,7 @@ func (b *iggy) noteOmitted() {
 	}
 }
 
-func (b *iggy) advise(context.Context) {
+func (b *iggyRules) advise(context.Context) {
 	if !b.restoresPartitions() {
 		return
 	}
@@ -141,7 +141,7 @@ func (b *iggy) advise(context.Context) {
 	}
 }
 
-func (b *iggy) seed(ctx context.Context, l *catalog.Reader, m *storefmt.Manifest, o seed.Options) (err error) {
+func (b *iggyRules) seed(ctx context.Context, l *catalog.Reader, m *bucket.Manifest, o seed.Options) (err error) {
 	files, err := b.partitionFiles(l.Log)
 	if err != nil {
 		return err
@@ -151,7 +151,7 @@ func (b *iggy) seed(ctx context.Context, l *catalog.Reader, m *storefmt.Manifest
 		return err
 	}
 	defer unix.Close(o.Parent)
-	dirs := iggylog.OffsetDirs()
+	dirs := iggy.OffsetDirs()
 	if b.unknown(l.Log) && len(l.Segments) > 0 {
 		m.Path, err = b.asideName(l.Name)
 		if err != nil {
@@ -173,8 +173,8 @@ func (b *iggy) seed(ctx context.Context, l *catalog.Reader, m *storefmt.Manifest
 }
 
 // lowerOffsets returns the new contents of the consumer offsets that are beyond a log's end.
-func (b *iggy) lowerOffsets(partition string, files map[string][]byte, end uint64) map[string][]byte {
-	lowered := iggylog.LoweredOffsets(files, end)
+func (b *iggyRules) lowerOffsets(partition string, files map[string][]byte, end uint64) map[string][]byte {
+	lowered := iggy.LoweredOffsets(files, end)
 	if len(lowered) > 0 {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -185,12 +185,12 @@ func (b *iggy) lowerOffsets(partition string, files map[string][]byte, end uint6
 
 // partitionFiles returns the small files that match the metadata: the manifest's, or else those of
 // the directory that is being replaced.
-func (b *iggy) partitionFiles(l *catalog.Log) (files map[string][]byte, err error) {
+func (b *iggyRules) partitionFiles(l *catalog.Log) (files map[string][]byte, err error) {
 	_, local := b.local[l.Name]
 	switch {
 	case local && (l.Iggy.Listed == nil || b.keepsNewerMetadata()):
 		err = inDir(b.Root, l.Name, func(dir int) (err error) {
-			files, err = iggylog.PartitionFiles(dir)
+			files, err = iggy.PartitionFiles(dir)
 			return err
 		})
 	case l.Iggy.Listed != nil:
@@ -198,16 +198,16 @@ func (b *iggy) partitionFiles(l *catalog.Log) (files map[string][]byte, err erro
 	}
 	maps.Copy(files, b.lowerOffsets(l.Name, files, l.Next))
 	maps.DeleteFunc(files, func(name string, content []byte) bool {
-		start, anchor := iggylog.AnchorOf(name)
+		start, anchor := iggy.AnchorOf(name)
 		strayAnchor := anchor && !hasSegment(l, start)
-		return !iggylog.IsPartitionFile(name) || len(content) == 0 || strayAnchor
+		return !iggy.IsPartitionFile(name) || len(content) == 0 || strayAnchor
 	})
 	return files, err
 }
 
 // writeStartFiles saves the pages that the server reads at startup, so that the server can start
 // while the store is unreachable.
-func writeStartFiles(ctx context.Context, dir int, l *catalog.Reader, m *storefmt.Manifest, o seed.Options) error {
+func writeStartFiles(ctx context.Context, dir int, l *catalog.Reader, m *bucket.Manifest, o seed.Options) error {
 	var g errgroup.Group // no cancellation: the caller learns of all unusable copies in one pass
 	g.SetLimit(startFetchers)
 	for i, s := range l.Segments {
@@ -215,7 +215,7 @@ func writeStartFiles(ctx context.Context, dir int, l *catalog.Reader, m *storefm
 			continue
 		}
 		g.Go(func() error {
-			index, err := durable.ReadFile(dir, segment.FormatBaseOffset(s.Start)+storefmt.IndexSuffix, remote.MaxSidecarSize)
+			index, err := durable.ReadFile(dir, segment.FormatBaseOffset(s.Start)+bucket.IndexSuffix, remote.MaxSidecarSize)
 			if err != nil {
 				return err
 			}
@@ -230,7 +230,7 @@ func writeStartFiles(ctx context.Context, dir int, l *catalog.Reader, m *storefm
 	return g.Wait()
 }
 
-func (b *iggy) writeRoot() error {
+func (b *iggyRules) writeRoot() error {
 	if !b.restoresPartitions() {
 		return nil
 	}
@@ -242,7 +242,7 @@ func (b *iggy) writeRoot() error {
 	b.reportNotUploaded()
 	b.reportAside(setAside(b.staging))
 	if b.writesMetadata() {
-		write := func() error { return b.writeFiles(b.staging, []string{iggylog.MetadataDir}, b.metadata) }
+		write := func() error { return b.writeFiles(b.staging, []string{iggy.MetadataDir}, b.metadata) }
 		if err := b.Step.Do("root:metadata", write); err != nil {
 			return err
 		}
@@ -254,7 +254,7 @@ func (b *iggy) writeRoot() error {
 }
 
 // reportNotUploaded reports where each restored log ends.
-func (b *iggy) reportNotUploaded() {
+func (b *iggyRules) reportNotUploaded() {
 	for name, planned := range b.journal.Planned {
 		f := catalog.Finding{Kind: catalog.NotUploaded, Partition: name, From: planned.Stored, To: catalog.Unbounded}
 		f.Text = fmt.Sprintf("messages from offset %d on, if there were any, were not uploaded", f.From)

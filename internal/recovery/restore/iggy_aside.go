@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // Iggy gives a new topic the lowest number that its metadata does not use, and overwrites the first
@@ -18,7 +18,7 @@ const fencedInfix = ".fenced."
 // unknown reports whether the metadata with which the server will start may lack a partition. If
 // that metadata is outside the volume, only a directory of the partition shows that it has the
 // number.
-func (b *iggy) unknown(l *catalog.Log) bool {
+func (b *iggyRules) unknown(l *catalog.Log) bool {
 	if len(b.metadata) == 0 {
 		_, local := b.local[l.Name]
 		return l.Iggy.CreatedAfter != 0 && !local
@@ -27,10 +27,10 @@ func (b *iggy) unknown(l *catalog.Log) bool {
 }
 
 // asideName returns the first name of a fenced directory that is unused for a partition.
-func (b *iggy) asideName(partition string) (string, error) {
+func (b *iggyRules) asideName(partition string) (string, error) {
 	for n := 0; ; n++ {
 		name := fmt.Sprint(partition, fencedInfix, n)
-		if exists, err := sys.Exists(b.Root, name); !exists {
+		if exists, err := linux.Exists(b.Root, name); !exists {
 			return name, err
 		}
 	}
@@ -46,7 +46,7 @@ func setAside(staging int) map[string]string {
 	return dirs
 }
 
-func (b *iggy) reportAside(aside map[string]string) {
+func (b *iggyRules) reportAside(aside map[string]string) {
 	for partition, at := range aside {
 		b.journal.Findings = append(b.journal.Findings, catalog.PartitionFinding(catalog.Stray, partition,
 			"the segments are in %s, because a new topic with this number would overwrite them. To serve them, "+

@@ -9,7 +9,7 @@ import (
 
 // A name that cannot be inspected does not count as unused.
 func TestAsideNameAfterAnError(t *testing.T) {
-	b := &iggy{run: &run{}}
+	b := &iggyRules{run: &run{}}
 	b.Root = -1
 	if name, err := b.asideName("0"); !errors.Is(err, unix.EBADF) {
 		t.Errorf("got %q, %v", name, err)

@@ -7,14 +7,14 @@ import (
 	"io"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // encrypt replaces the node's uploads of a partition with encrypted ones.
-func (n *node) encrypt(store *bucket.Bucket, key *keyring.Key, at string) {
+func (n *node) encrypt(store *bucket.Bucket, key *codec.Key, at string) {
 	for i, rec := range n.logs[at].records {
 		log, _ := n.Bytes(n.key(at, i, ".log"))
 		index, _ := n.Bytes(n.key(at, i, ".index"))
@@ -37,13 +37,13 @@ func (n *node) encrypt(store *bucket.Bucket, key *keyring.Key, at string) {
 
 // A replica that encrypts is recognized, causes no conflict, and replaces a lost object.
 func TestIggyEncryptedReplica(t *testing.T) {
-	key, err := keyring.NewKey()
+	key, err := codec.NewKey()
 	if err != nil {
 		t.Fatal(err)
 	}
 	n, dir := newNode(t), t.TempDir()
 	o := n.options(t, dir)
-	o.Store = bucket.New(o.Store, keyring.Static{key})
+	o.Store = bucket.New(o.Store, codec.StaticKeys{key})
 	replica := &node{Bucket: n.Bucket, t: t, name: "replica", clock: n.clock, logs: map[string]*nodeLog{}}
 	replica.create(iggyPartition)
 	n.upload(iggyPartition, 3, replica)

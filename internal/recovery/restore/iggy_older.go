@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/broker/iggylog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/iggy"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 )
 
 // span is the range of offsets and timestamps of a local Iggy log.
@@ -26,7 +26,7 @@ type span struct {
 
 // compareLocal treats a local log as absent if it ends before the store's log begins. Such a log
 // was purged, its topic was recreated, or retention has deleted all of it.
-func (b *iggy) compareLocal(l *catalog.Reader) (*localLog, error) {
+func (b *iggyRules) compareLocal(l *catalog.Reader) (*localLog, error) {
 	active, ok := b.local[l.Name]
 	if !ok {
 		return nil, nil
@@ -49,9 +49,9 @@ func (b *iggy) compareLocal(l *catalog.Reader) (*localLog, error) {
 	return local, nil
 }
 
-func (b *iggy) spanOf(name string, active uint64) (s span, err error) {
+func (b *iggyRules) spanOf(name string, active uint64) (s span, err error) {
 	err = inDir(b.Root, name, func(dir int) error {
-		files, err := sys.Names(dir)
+		files, err := linux.Names(dir)
 		if err != nil {
 			return err
 		}
@@ -85,7 +85,7 @@ func (b *iggy) spanOf(name string, active uint64) (s span, err error) {
 }
 
 // deleted reports whether a local partition no longer exists in the store's newer metadata.
-func (b *iggy) deleted(name string) bool {
+func (b *iggyRules) deleted(name string) bool {
 	_, planned := b.journal.Planned[name]
 	return b.writesMetadata() && !b.volume.Lists(name) && !planned && !slices.Contains(b.journal.Stopped, name)
 }
@@ -93,7 +93,7 @@ func (b *iggy) deleted(name string) bool {
 // updateLocal removes the partitions that the server has deleted since the directory's snapshot was
 // taken, and those whose replacement is set aside. A new topic with the same number would otherwise
 // inherit them. It also updates the partitions that are kept.
-func (b *iggy) updateLocal() error {
+func (b *iggyRules) updateLocal() error {
 	aside := setAside(b.staging)
 	for name, active := range b.local {
 		var err error
@@ -114,7 +114,7 @@ func (b *iggy) updateLocal() error {
 
 // updateKept removes the segments below the log start offset, and lowers the consumer offsets. The
 // snapshot of a running server has the offsets of messages that were only in its memory.
-func (b *iggy) updateKept(name string, dir int, start, active uint64) error {
+func (b *iggyRules) updateKept(name string, dir int, start, active uint64) error {
 	lowered, err := b.keptOffsets(name, dir, active)
 	if err != nil {
 		return err
@@ -126,18 +126,18 @@ func (b *iggy) updateKept(name string, dir int, start, active uint64) error {
 }
 
 // keeps reports whether a local partition stays in an older state that the restore updates.
-func (b *iggy) keeps(name string) bool {
+func (b *iggyRules) keeps(name string) bool {
 	_, replaced := b.journal.Planned[name]
 	return b.Older && !replaced && !b.deleted(name) && !slices.Contains(b.journal.Stopped, name)
 }
 
-// keptOffsets is [iggy.lowerOffsets] for a local partition.
-func (b *iggy) keptOffsets(name string, dir int, active uint64) (map[string][]byte, error) {
+// keptOffsets is [iggyRules.lowerOffsets] for a local partition.
+func (b *iggyRules) keptOffsets(name string, dir int, active uint64) (map[string][]byte, error) {
 	end, _, err := endOf(dir, active, segment.Iggy)
 	if err != nil {
 		return nil, err
 	}
-	files, err := iggylog.PartitionFiles(dir)
+	files, err := iggy.PartitionFiles(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (b *iggy) keptOffsets(name string, dir int, active uint64) (map[string][]by
 // removeBelow removes the files of the segments before the one that contains an offset, the oldest
 // first. The offset may come from a replica with other segment boundaries.
 func removeBelow(dir int, offset uint64) error {
-	files, err := sys.Names(dir)
+	files, err := linux.Names(dir)
 	if err != nil {
 		return err
 	}
@@ -155,13 +155,13 @@ func removeBelow(dir int, offset uint64) error {
 	var start uint64
 	for _, file := range files {
 		base, suffix, ok := segment.ParseBaseOffset(file)
-		if ok && base <= offset && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) {
+		if ok && base <= offset && (suffix == bucket.LogSuffix || suffix == backing.RemoteSuffix) {
 			start = base
 		}
 	}
 	for _, file := range files {
 		if base, _, ok := segment.ParseBaseOffset(strings.TrimPrefix(file, backing.StartPrefix)); ok && base < start {
-			if err := sys.Unlink(dir, file, 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err := linux.Unlink(dir, file, 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}

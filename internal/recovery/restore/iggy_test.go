@@ -14,10 +14,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/broker/iggylog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/iggy"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // Each scenario leaves objects in the store that are not of the final log, or lacks some in its
@@ -61,7 +61,7 @@ func TestIggyScenarios(t *testing.T) {
 		},
 		"anchor and consumer offsets": func(n *node) {
 			n.logs[at].next = 100
-			n.logs[at].files = map[string][]byte{iggylog.AnchorName(100): []byte("anchor"), "offsets/groups/7": []byte("offset")}
+			n.logs[at].files = map[string][]byte{iggy.AnchorName(100): []byte("anchor"), "offsets/groups/7": []byte("offset")}
 			n.upload(at, 1)
 			n.describe(false)
 		},
@@ -173,7 +173,7 @@ func TestIggyUnfinishedUpload(t *testing.T) {
 		n, dir := newNode(t), t.TempDir()
 		n.upload(iggyPartition, 1)
 		n.describe(false)
-		n.Metadata = map[string]string{storefmt.UploadedBelowKey: "0"}
+		n.Metadata = map[string]string{bucket.UploadedBelowKey: "0"}
 		n.upload(iggyPartition, 2)
 		n.remove(n.key(iggyPartition, 1, ".log"))
 		o := n.options(t, dir)

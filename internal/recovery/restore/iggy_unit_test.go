@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 )
 
 func TestRefusesWhatHasNoEffect(t *testing.T) {
@@ -18,7 +18,7 @@ func TestRefusesWhatHasNoEffect(t *testing.T) {
 	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "are for Kafka") {
 		t.Errorf("--broker-only: %v", err)
 	}
-	storeManifest(n, storefmt.VolumeManifestKey(catalogtest.Prefix, n.name), storefmt.VolumeManifest{Volume: catalogtest.ID, Layout: layout.Generic})
+	storeManifest(n, bucket.VolumeManifestKey(catalogtest.Prefix, n.name), bucket.VolumeManifest{Volume: catalogtest.ID, Layout: layout.Generic})
 	if _, err := Run(t.Context(), n.options(t, t.TempDir())); err == nil || !strings.Contains(err.Error(), "generic layout") {
 		t.Errorf("the generic layout: %v", err)
 	}

@@ -15,14 +15,13 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 const (
@@ -46,7 +45,7 @@ type node struct {
 
 type nodeLog struct {
 	inc     marker.Incarnation
-	records storefmt.Markers
+	records bucket.Markers
 	next    uint64
 	files   map[string][]byte
 }
@@ -84,8 +83,8 @@ func (n *node) fenceAndReturn(at string, segments int) {
 	*l = before
 }
 
-func (n *node) registration(at string) storefmt.Registration {
-	return storefmt.Registration{Path: at, Layout: layout.Iggy, Prefix: storefmt.PartitionKey(catalogtest.Prefix, n.name, at, n.logs[at].inc)}
+func (n *node) registration(at string) bucket.Registration {
+	return bucket.Registration{Path: at, Layout: layout.Iggy, Prefix: bucket.PartitionKey(catalogtest.Prefix, n.name, at, n.logs[at].inc)}
 }
 
 func (n *node) key(at string, i int, suffix string) string {
@@ -117,32 +116,32 @@ func (n *node) journal() []byte { return bytes.Repeat([]byte("op"), n.revision) 
 
 // describe stores the manifests. The old format has neither the metadata nor the logs.
 func (n *node) describe(released bool) {
-	volume := storefmt.VolumeManifest{Written: n.tick(), Volume: catalogtest.ID, Layout: layout.Iggy, Partitions: map[string]string{}}
+	volume := bucket.VolumeManifest{Written: n.tick(), Volume: catalogtest.ID, Layout: layout.Iggy, Partitions: map[string]string{}}
 	if !released {
-		volume.Logs, volume.Files = map[string]storefmt.LogState{}, map[string][]byte{"metadata/journal.wal": n.journal()}
+		volume.Logs, volume.Files = map[string]bucket.LogState{}, map[string][]byte{"metadata/journal.wal": n.journal()}
 	}
 	if n.streamsOnly {
 		volume.Files = nil
 	}
 	for at, l := range n.logs {
-		state := storefmt.LogState{Start: l.next, Active: l.next, Files: l.files}
+		state := bucket.LogState{Start: l.next, Active: l.next, Files: l.files}
 		if len(l.records) > 0 {
 			state.Start, state.FirstTimestamp = l.records[0].Start, l.records[0].FirstTimestamp
 			volume.Partitions[l.inc.String()] = at
-			storeManifest(n, storefmt.ManifestKey(catalogtest.Prefix, n.name, l.inc), storefmt.Manifest{
+			storeManifest(n, bucket.ManifestKey(catalogtest.Prefix, n.name, l.inc), bucket.Manifest{
 				Written: volume.Written, Path: at, Layout: layout.Iggy, Incarnation: l.inc.String(), Records: l.records, Next: l.next,
-				Registry: map[string]storefmt.Registration{l.inc.String(): n.registration(at)},
+				Registry: map[string]bucket.Registration{l.inc.String(): n.registration(at)},
 			})
 		}
 		if !released {
 			volume.Logs[at] = state
 		}
 	}
-	storeManifest(n, storefmt.VolumeManifestKey(catalogtest.Prefix, n.name), volume)
+	storeManifest(n, bucket.VolumeManifestKey(catalogtest.Prefix, n.name), volume)
 }
 
-func storeManifest[M storefmt.Manifest | storefmt.VolumeManifest](n *node, key string, m M) {
-	content, err := storefmt.EncodeManifest(m)
+func storeManifest[M bucket.Manifest | bucket.VolumeManifest](n *node, key string, m M) {
+	content, err := bucket.EncodeManifest(m)
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -167,7 +166,7 @@ func (n *node) options(t *testing.T, dir string) Options {
 
 // want checks that a partition in dir has exactly these segments, each with its index and, if it is
 // evicted, its start file, and then an empty one at next.
-func (n *node) want(t *testing.T, dir, at string, markers storefmt.Markers, next uint64) {
+func (n *node) want(t *testing.T, dir, at string, markers bucket.Markers, next uint64) {
 	t.Helper()
 	got, err := fs.Glob(os.DirFS(filepath.Join(dir, at)), "*0000*")
 	want := []string{segment.FormatBaseOffset(next) + ".index", segment.FormatBaseOffset(next) + ".log"}

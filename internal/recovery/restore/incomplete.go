@@ -6,10 +6,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // Incomplete is the state that a restore saves when it leaves partitions out, for the later run
@@ -29,7 +29,7 @@ type stopped struct {
 	Listed       *catalog.Listed `json:"listed,omitempty"`
 	CreatedAfter int64           `json:"created_after,omitempty"` // see [catalog.IggyLog.CreatedAfter]
 
-	Unknown storefmt.UnknownFiles `json:"unknown,omitempty"`
+	Unknown bucket.UnknownFiles `json:"unknown,omitempty"`
 }
 
 // ReadIncomplete returns the partitions that a restore into the directory has left out, except for
@@ -37,7 +37,7 @@ type stopped struct {
 func ReadIncomplete(root int) (in Incomplete, err error) {
 	err = backing.ReadStopped(root, &in)
 	maps.DeleteFunc(in.Partitions, func(name string, _ stopped) bool {
-		created, failed := sys.Exists(root, name)
+		created, failed := linux.Exists(root, name)
 		err = cmp.Or(err, failed)
 		return created
 	})

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/catalog"
 )
 
 // Result describes what was restored, by this run and by the interrupted runs that it continues.
@@ -95,7 +95,7 @@ func readJournal(root int, j *journal) error {
 // wrapped in an array, so that versions without support for Iggy restores refuse it. They would
 // finish the restore by replacing all of streams/, including the partitions that must be kept.
 func (r *run) writeJournal() error {
-	if _, nested := r.rules.(*iggy); nested {
+	if _, nested := r.rules.(*iggyRules); nested {
 		return backing.WriteJournal(r.staging, []journal{r.journal})
 	}
 	return backing.WriteJournal(r.staging, r.journal)
@@ -146,7 +146,7 @@ func (j *journal) moved(name string) bool {
 func (r *run) broker() string {
 	return cmp.Or(
 		r.volume.Owner.Broker, r.journal.Broker,
-		kafkafile.DescribeBroker(func(name string) ([]byte, error) { return r.volume.Files[name], nil }),
+		kafka.DescribeBroker(func(name string) ([]byte, error) { return r.volume.Files[name], nil }),
 	)
 }
 

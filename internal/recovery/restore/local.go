@@ -9,16 +9,16 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/brokeruser"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/seed"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // scanLocal reads the contents of the target directory, and the partitions that an interrupted run
@@ -32,16 +32,16 @@ func (r *run) scanLocal(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	identity, err := disk.ReadSmallFiles(r.Root, []string{metaFile, storefmt.QuorumFile})
+	identity, err := disk.ReadSmallFiles(r.Root, []string{metaFile, bucket.QuorumFile})
 	if err != nil {
 		return err
 	}
 	_, r.hasMeta = identity[metaFile]
-	_, r.hasQuorum = identity[storefmt.QuorumFile]
+	_, r.hasQuorum = identity[bucket.QuorumFile]
 	if err := r.readEarlier(); err != nil {
 		return err
 	}
-	staging, err := sys.Open(r.Root, path.Join(backing.StateDir, "restore"),
+	staging, err := linux.Open(r.Root, path.Join(backing.StateDir, "restore"),
 		unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) {
 		return nil
@@ -98,7 +98,7 @@ func (r *run) checkSameVolume() error {
 // if the volume has no objects for one of their incarnations, because the directory then belongs to
 // another volume.
 func (r *run) recoverRegistry(ctx context.Context) error {
-	r.registry = map[marker.Incarnation]storefmt.Registration{}
+	r.registry = map[marker.Incarnation]bucket.Registration{}
 	if len(r.completing) > 0 && !r.Older { // the earlier restore has written the registry
 		return nil
 	}
@@ -181,7 +181,7 @@ func (r *run) findOwner() error {
 func (r *run) takeOwnerFromPartitions() {
 	for at := range r.local {
 		var st unix.Stat_t
-		if sys.Stat(r.Root, at, &st) != nil {
+		if linux.Stat(r.Root, at, &st) != nil {
 			continue
 		}
 		r.owner = backing.RootAttr{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid}
@@ -202,7 +202,7 @@ func (r *run) seedOptions() seed.Options {
 // need that protection. Only seeded segments have new references to shared objects, so the mount
 // must renew the references of the other segments.
 func (r *run) writeHousekeeping(ctx context.Context) error {
-	state, err := sys.Open(r.staging, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	state, err := linux.Open(r.staging, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 )
 
 // Records that were not uploaded are reported by partition and offset. A partition that is complete

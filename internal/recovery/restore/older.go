@@ -10,13 +10,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/seed"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // localLog is a partition of an older state, compared with the log in the store. A nil *localLog
@@ -43,7 +43,7 @@ type localLog struct {
 	sealed uint64
 }
 
-func (r kafka) compareLocal(l *catalog.Reader) (*localLog, error) {
+func (r kafkaRules) compareLocal(l *catalog.Reader) (*localLog, error) {
 	active, ok := r.local[l.Name]
 	if !ok {
 		return nil, nil
@@ -52,19 +52,19 @@ func (r kafka) compareLocal(l *catalog.Reader) (*localLog, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, err := sys.Open(r.Root, l.Name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	dir, err := linux.Open(r.Root, l.Name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
 	defer unix.Close(dir)
 	// Without these files the topic and the epochs are unknown.
-	metadata, errMetadata := backing.ReadOptional(r.Root, l.Name+"/"+storefmt.TopicFile)
-	epochs, errEpochs := backing.ReadOptional(r.Root, l.Name+"/"+storefmt.LeaderEpochFile)
+	metadata, errMetadata := backing.ReadOptional(r.Root, l.Name+"/"+bucket.TopicFile)
+	epochs, errEpochs := backing.ReadOptional(r.Root, l.Name+"/"+bucket.LeaderEpochFile)
 	if err := errors.Join(errMetadata, errEpochs); err != nil {
 		return nil, err
 	}
 	local := &localLog{
-		topicID: kafkafile.TopicID(metadata), first: slices.Min(append(starts, active)),
+		topicID: kafka.TopicID(metadata), first: slices.Min(append(starts, active)),
 		end: active, unknownTopicID: l.TopicID == "",
 	}
 	if local.otherTopic(l.Log) {
@@ -99,7 +99,7 @@ func (r kafka) compareLocal(l *catalog.Reader) (*localLog, error) {
 // findLostFiles reports whether a partition's directory lacks files that the broker has not deleted,
 // apart from the segments that it returns for [localLog.removed].
 func findLostFiles(dir int, l *catalog.Log, epochFile []byte) (lost bool, removed []string, err error) {
-	names, err := sys.Names(dir)
+	names, err := linux.Names(dir)
 	if err != nil {
 		return false, nil, err
 	}
@@ -113,13 +113,13 @@ func findLostFiles(dir int, l *catalog.Log, epochFile []byte) (lost bool, remove
 	for _, name := range names {
 		name, visible := backing.Visible(name)
 		start, suffix, _ := segment.ParseBaseOffset(name)
-		if visible && strings.HasPrefix(suffix, storefmt.LogSuffix) { // also during the cleaner's swap
+		if visible && strings.HasPrefix(suffix, bucket.LogSuffix) { // also during the cleaner's swap
 			first = min(first, start)
 		}
 	}
 
 	// Retention also trims the leader epochs. Only a mount records a removal in the state.
-	epochs, _ := kafkafile.ParseEpochs(epochFile)
+	epochs, _ := kafka.ParseEpochs(epochFile)
 	lacksFirst := len(epochs) > 0 && max(l.Start, epochs[0].Start) < first
 	state, _ := backing.ReadPartition(dir)
 	isUnexplained := state.RemovedManually && len(removed) == 0
@@ -128,7 +128,7 @@ func findLostFiles(dir int, l *catalog.Log, epochFile []byte) (lost bool, remove
 
 // endOf returns the offset after the last complete batch of a segment, and that batch's timestamp.
 func endOf(dir int, start uint64, format segment.Format) (end uint64, last int64, err error) {
-	fd, err := sys.Open(dir, backing.SegmentName(start), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	fd, err := linux.Open(dir, backing.SegmentName(start), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return 0, 0, err
 	}

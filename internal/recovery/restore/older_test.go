@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 )
 
 // Each case begins with a snapshot of t-0, whose offsets 0 to 9 are evicted and 10 to 25 are in the
@@ -36,7 +36,7 @@ func TestOlderStateAgainstTheStore(t *testing.T) {
 	}{
 		"the store has more": {then: func(s since) { s.l.Upload(10, 30) }, starts: []uint64{0, 10, 30}},
 		"the log start is in the active segment": {then: func(s since) {
-			s.v.Files[storefmt.LogStartFile] = checkpointOf("t 0 15")
+			s.v.Files[bucket.LogStartFile] = checkpointOf("t 0 15")
 		}, starts: kept},
 		"an upload ends in the active segment": {then: func(s since) { s.l.Upload(10, 20) }, starts: kept},
 		"an election truncated the active segment": {then: func(s since) {
@@ -47,10 +47,10 @@ func TestOlderStateAgainstTheStore(t *testing.T) {
 			s.l.Epochs = append(s.l.Epochs, [2]uint64{3, 15})
 		}, starts: kept, finding: catalog.LeftOut},
 		"a newer object is lost": {then: func(s since) {
-			remove(t, s.b.Store, s.l.Key(s.l.Upload(10, 30).Markers[1], storefmt.LogSuffix))
+			remove(t, s.b.Store, s.l.Key(s.l.Upload(10, 30).Markers[1], bucket.LogSuffix))
 		}, starts: kept, finding: catalog.Gap, stops: true},
 		"only the directory has the gap's records": {then: func(s since) {
-			remove(t, s.b.Store, s.l.Key(s.l.Upload(10, 20, 30).Markers[1], storefmt.LogSuffix))
+			remove(t, s.b.Store, s.l.Key(s.l.Upload(10, 20, 30).Markers[1], bucket.LogSuffix))
 			s.o.Gaps = KeepGaps
 		}, starts: kept, finding: catalog.LeftOut},
 		"the topic id is wrong": {then: func(s since) {
@@ -118,7 +118,7 @@ func TestDirectoryOfAnotherVolume(t *testing.T) {
 
 // An unreadable file is not a missing one, without which the directory's state would be replaced.
 func TestOlderStateWithUnreadableFile(t *testing.T) {
-	for _, name := range []string{"t-0/" + storefmt.TopicFile, "t-0/" + storefmt.LeaderEpochFile, storefmt.WatermarkFile} {
+	for _, name := range []string{"t-0/" + bucket.TopicFile, "t-0/" + bucket.LeaderEpochFile, bucket.WatermarkFile} {
 		t.Run(name, func(t *testing.T) {
 			_, v, o, dir := group(t)
 			l := v.Log("t-0").Upload(0, 10)

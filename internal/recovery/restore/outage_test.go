@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // runUntilRequest interrupts a restore at the first request that matches, which does not reach the
@@ -66,7 +66,7 @@ func interruptedClaim(t *testing.T) (*catalogtest.Bucket, *catalogtest.Replica, 
 	b, v, o, _ := group(t)
 	v.Log("t-0").Upload(0, 10)
 	v.PutManifests()
-	isClaim := func(op, key string) bool { return op == "put" && key == storefmt.OwnerKey(o.Prefix, o.Volume) }
+	isClaim := func(op, key string) bool { return op == "put" && key == bucket.OwnerKey(o.Prefix, o.Volume) }
 	if !runUntilRequest(t, b, o, isClaim) {
 		t.Fatal("the restore has made no claim")
 	}
@@ -118,7 +118,7 @@ func TestCompletedRestoreIgnoresTheOutdatedClaim(t *testing.T) {
 	v.Log("t-0").Upload(0, 10)
 	v.PutManifests()
 	mustRun(t, o)
-	key := storefmt.OwnerKey(o.Prefix, v.Name)
+	key := bucket.OwnerKey(o.Prefix, v.Name)
 	outdated, _ := b.Bytes(key)
 	o.Older = true
 	crashAt(t, o, "finish:complete:done")

@@ -8,11 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 )
 
 // outdatedWorld has a compacted log of 20 offsets, whose volume was lost three days ago.
@@ -40,7 +39,7 @@ func (w *outdatedWorld) addReplica(name string, node int, cleaned string, silenc
 // reportCleaned stores a recent volume manifest of a running replica, whose later segments are not uploaded.
 func (w *outdatedWorld) reportCleaned(cleaned string) {
 	w.addReplica("w", 2, cleaned, 0, threeDays)
-	w.Touch(storefmt.VolumeManifestKey(catalogtest.Prefix, "w"), time.Now())
+	w.Touch(bucket.VolumeManifestKey(catalogtest.Prefix, "w"), time.Now())
 }
 
 func (w *outdatedWorld) state(deleteRetention string) *clusterstate.State {

@@ -14,13 +14,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -46,15 +46,15 @@ func (r *run) checkClaim(now time.Time) error {
 	case v.Running:
 		return fmt.Errorf("volume %s is in use: its mount wrote a heartbeat %s ago (broker %q). Run this command "+
 			"again after %s without a heartbeat; if you know that the mount has stopped permanently, "+
-			"add --volume %[1]s --take-ownership; to rehearse a restore, add --as NAME", r.Volume, max(now.Sub(v.Heartbeat), 0).Round(time.Second), v.Broker(), storefmt.HeartbeatTimeout)
+			"add --volume %[1]s --take-ownership; to rehearse a restore, add --as NAME", r.Volume, max(now.Sub(v.Heartbeat), 0).Round(time.Second), v.Broker(), bucket.HeartbeatTimeout)
 	}
 	return nil
 }
 
 // whileOwner claims the volume for the directory, and calls f. It writes heartbeats until f
 // returns, and fails if another mount or restore has claimed the volume meanwhile.
-func (r *run) whileOwner(ctx context.Context, f func(context.Context, *segments.Volume) error) error {
-	v, err := segments.Open(ctx, segments.Options{Root: r.staging, Store: r.Store, Prefix: r.Prefix, Location: r.Location, Share: membership.Sharing{Prefix: r.SharePrefix}, Log: r.Log})
+func (r *run) whileOwner(ctx context.Context, f func(context.Context, *volume.Volume) error) error {
+	v, err := volume.Open(ctx, volume.Options{Root: r.staging, Store: r.Store, Prefix: r.Prefix, Location: r.Location, Share: membership.Sharing{Prefix: r.SharePrefix}, Log: r.Log})
 	if err != nil {
 		return err
 	}

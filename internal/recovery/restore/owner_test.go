@@ -5,7 +5,7 @@ package restore
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
 )
 
 // After a restore that seeds no segment, a volume with shared segments continues to share.

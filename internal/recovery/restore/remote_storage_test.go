@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 )
 
 // wholeEpochs is the leader epoch checkpoint of a log that starts at offset 0.
@@ -28,7 +28,7 @@ func remoteLog(r *catalogtest.Replica) *catalogtest.Log {
 // wantLogStart checks the epochs of t-0, and its entry in the checkpoint of log start offsets.
 func wantLogStart(t *testing.T, dir, epochs, entry string) {
 	t.Helper()
-	if got := content(t, dir, "t-0", storefmt.LeaderEpochFile); got != epochs {
+	if got := content(t, dir, "t-0", bucket.LeaderEpochFile); got != epochs {
 		t.Errorf("the epochs are %q, want %q", got, epochs)
 	}
 	got, err := os.ReadFile(filepath.Join(dir, logStartFile))
@@ -130,7 +130,7 @@ func TestKafkaRemoteStorageCompleting(t *testing.T) {
 	v.Log("whole-0").Upload(0, 10)
 	l := remoteLog(v)
 	v.PutManifests()
-	remove(t, b.Store, l.Key(l.Markers[0], storefmt.LogSuffix))
+	remove(t, b.Store, l.Key(l.Markers[0], bucket.LogSuffix))
 	if result, err := Run(t.Context(), o); !errors.Is(err, ErrIncomplete) {
 		t.Fatalf("%+v, %v", result, err)
 	}

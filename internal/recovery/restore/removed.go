@@ -6,11 +6,11 @@ import (
 	"path"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/linux"
 	checker "github.com/tierfs/tierfs/internal/recovery/check"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // A restore replaces a partition as a whole, and keeps one that has later records than the store. The oldest
@@ -37,8 +37,8 @@ func removedOldest(dir int, names []string) (removed []string, first string) {
 // passes replaces the inode of the log's first segment.
 func mayBeCleanedSince(dir int, removed []string, first string) bool {
 	return slices.ContainsFunc(removed, func(name string) bool {
-		marked := sys.Birth(dir, backing.UploadedName(name))
-		return marked == sys.UnknownBirth || sys.Birth(dir, first) > marked
+		marked := linux.Birth(dir, backing.UploadedName(name))
+		return marked == linux.UnknownBirth || linux.Birth(dir, first) > marked
 	})
 }
 

@@ -5,12 +5,12 @@ package restore
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore/sim"
 )
 
 // sharedRestored restores a volume of shared segments into an empty directory, and returns the
@@ -30,7 +30,7 @@ func sharedRestored(t *testing.T) Options {
 // renews reports whether the next mount gives the first segment a new reference.
 func renews(t *testing.T, o Options) bool {
 	t.Helper()
-	v, err := segments.Open(t.Context(), segments.Options{Root: o.Root, Store: o.Store, Prefix: o.Prefix, Share: membership.Sharing{Group: replicatest.Group, Prefix: o.Prefix, Wait: 1}})
+	v, err := volume.Open(t.Context(), volume.Options{Root: o.Root, Store: o.Store, Prefix: o.Prefix, Share: membership.Sharing{Group: replicatest.Group, Prefix: o.Prefix, Wait: 1}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/catalog"
 )
 
 // noteOnlyReplicas adds a note on the partitions of which the broker must not become leader again.
@@ -16,7 +16,7 @@ func (r *run) noteOnlyReplicas() {
 		return
 	}
 	own := slices.Concat(slices.Collect(maps.Keys(r.journal.Planned)), r.journal.Stopped)
-	node := kafkafile.ParseDescription(r.journal.Broker)["node.id"]
+	node := kafka.ParseDescription(r.journal.Broker)["node.id"]
 	own = slices.DeleteFunc(own, func(at string) bool { return node == "" || r.OnlyInSync[at] != node })
 	slices.Sort(own)
 	const (

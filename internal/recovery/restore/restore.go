@@ -12,10 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -26,7 +25,7 @@ type Options struct {
 	Prefix string // prefix of all keys
 	// SharePrefix is the key prefix of shared objects.
 	SharePrefix string
-	Location    string // as in [segments.Options]
+	Location    string // as in [volume.Options]
 	Volume      string // the name of the volume in the store
 	// As is the name of a new volume for a rehearsal. This clone has the same records, and does not
 	// claim the original volume. If As is empty, the restore claims Volume itself.
@@ -117,8 +116,8 @@ type run struct {
 	rules    rules
 	catalog  *catalog.Catalog
 	volume   *catalog.Volume
-	registry map[marker.Incarnation]storefmt.Registration // entries for the incarnations in named
-	logs     []*catalog.Reader                            // the logs to seed
+	registry map[marker.Incarnation]bucket.Registration // entries for the incarnations in named
+	logs     []*catalog.Reader                          // the logs to seed
 	claims   claims
 	// content of meta.properties; nil if the file is not written
 	meta []byte

@@ -14,13 +14,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore/sim"
 )
 
 // A volume whose mount is dead is restored completely into an empty directory, with its name and
@@ -85,7 +85,7 @@ func TestRestoreInterrupted(t *testing.T) {
 						t.Errorf("begun: %v, %v", begun, checkErr)
 					}
 					if begun {
-						if v, err := segments.Open(t.Context(), segments.Options{Root: root}); err == nil {
+						if v, err := volume.Open(t.Context(), volume.Options{Root: root}); err == nil {
 							v.Close()
 							t.Error("a version that knows no restores mounts it")
 						}
@@ -118,7 +118,7 @@ func TestRestoreOfRunningVolume(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			b := lost(t, 1, tc.sign)
-			before, _ := b.Bytes(storefmt.OwnerKey(catalogtest.Prefix, catalogtest.Volume))
+			before, _ := b.Bytes(bucket.OwnerKey(catalogtest.Prefix, catalogtest.Volume))
 			dir := t.TempDir()
 			o := options(open(t, dir), b)
 			o.Explicit, o.TakeOver = tc.typed, tc.takeOver
@@ -126,7 +126,7 @@ func TestRestoreOfRunningVolume(t *testing.T) {
 			if (tc.want == "" && err != nil) || (tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want))) {
 				t.Fatalf("got %v, want %q", err, tc.want)
 			}
-			after, _ := b.Bytes(storefmt.OwnerKey(catalogtest.Prefix, catalogtest.Volume))
+			after, _ := b.Bytes(bucket.OwnerKey(catalogtest.Prefix, catalogtest.Volume))
 			if changed := string(before) != string(after); changed != (tc.want == "") {
 				t.Errorf("the owner has changed: %v", changed)
 			}
@@ -235,7 +235,7 @@ func matching(s *sim.Store, parts ...string) []string {
 }
 
 // starts returns the base offsets of a partition's segments, the active one included.
-func starts(t *testing.T, v *segments.Volume, name string) (out []uint64) {
+func starts(t *testing.T, v *volume.Volume, name string) (out []uint64) {
 	t.Helper()
 	p, ok := v.Table.PartitionOf(name)
 	if !ok {

@@ -8,10 +8,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -46,12 +46,12 @@ func options(root int, b *catalogtest.Bucket) Options {
 }
 
 // mounted opens a directory as a mount does, and returns its volume.
-func mounted(t *testing.T, root int, b *catalogtest.Bucket) *segments.Volume {
+func mounted(t *testing.T, root int, b *catalogtest.Bucket) *volume.Volume {
 	t.Helper()
 	if err := backing.CheckState(t.Context(), root); err != nil {
 		t.Fatal(err)
 	}
-	v, err := segments.Open(t.Context(), segments.Options{Root: root, Store: bucket.Plain(b), Prefix: catalogtest.Prefix})
+	v, err := volume.Open(t.Context(), volume.Options{Root: root, Store: bucket.Plain(b), Prefix: catalogtest.Prefix})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func mounted(t *testing.T, root int, b *catalogtest.Bucket) *segments.Volume {
 
 // whole checks that a restored directory has all segments, that they are remote, and that the next
 // mount owns the volume.
-func whole(t *testing.T, root int, b *catalogtest.Bucket, sealed int) *segments.Volume {
+func whole(t *testing.T, root int, b *catalogtest.Bucket, sealed int) *volume.Volume {
 	t.Helper()
 	v := mounted(t, root, b)
 	for _, path := range []string{"a-0", "b-3"} {
@@ -74,7 +74,7 @@ func whole(t *testing.T, root int, b *catalogtest.Bucket, sealed int) *segments.
 			t.Errorf("%s: %+v", path, all)
 		}
 		for _, s := range all[:sealed] {
-			if s.State != segments.Remote {
+			if s.State != volume.Remote {
 				t.Errorf("%s/%d is %v", path, s.Start, s.State)
 			}
 		}

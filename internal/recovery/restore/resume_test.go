@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -46,7 +46,7 @@ func TestBrokerAfterClaim(t *testing.T) {
 	for _, tc := range []struct{ voter, elsewhere bool }{{true, false}, {true, true}, {false, false}} {
 		b, dir := lost(t, 1, time.Hour), t.TempDir()
 		if tc.voter {
-			b.PutManifests(map[string][]byte{metaFile: []byte("node.id=7\n"), storefmt.QuorumFile: []byte(`{"currentVoters":[{"voterId":7},{"voterId":8}]}`)})
+			b.PutManifests(map[string][]byte{metaFile: []byte("node.id=7\n"), bucket.QuorumFile: []byte(`{"currentVoters":[{"voterId":7},{"voterId":8}]}`)})
 		}
 		o := options(open(t, dir), b)
 		o.BrokerOnly = !tc.voter

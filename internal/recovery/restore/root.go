@@ -7,13 +7,13 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/volume/seed"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // Kafka's files in the root of a log directory.
@@ -21,14 +21,14 @@ const (
 	// cleanFile marks a clean shutdown, which tells Kafka that no record was lost. A restore never
 	// writes it, and removes it from an older state.
 	cleanFile     = ".kafka_cleanshutdown"
-	metaFile      = storefmt.MetaFile
+	metaFile      = bucket.MetaFile
 	recoveryFile  = seed.RecoveryFile
-	watermarkFile = storefmt.WatermarkFile
-	logStartFile  = storefmt.LogStartFile
+	watermarkFile = bucket.WatermarkFile
+	logStartFile  = bucket.LogStartFile
 )
 
 // writeRoot writes the broker's files in the root.
-func (r kafka) writeRoot() error {
+func (r kafkaRules) writeRoot() error {
 	next, err := activeSegments(r.staging)
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (r kafka) writeRoot() error {
 
 // logEnds returns the log end offsets and the recovery points of the seeded partitions, given the
 // base offsets of their active segments.
-func (r kafka) logEnds(active map[string]uint64) (ends, recoveryPoints map[layout.Partition]uint64) {
+func (r kafkaRules) logEnds(active map[string]uint64) (ends, recoveryPoints map[layout.Partition]uint64) {
 	// Kafka recovers the active segment, and so rebuilds the producer state from a tail's records.
 	ends = map[layout.Partition]uint64{}
 	recoveryPoints = map[layout.Partition]uint64{}
@@ -111,7 +111,7 @@ func (r *run) logStarts(ends map[layout.Partition]uint64) []byte {
 
 // reportNotUploaded reports the records that are not in the store. The last known high watermarks
 // give a lower bound for them.
-func (r kafka) reportNotUploaded(ends map[layout.Partition]uint64) {
+func (r kafkaRules) reportNotUploaded(ends map[layout.Partition]uint64) {
 	marks := r.storedWatermarks()
 	for name, planned := range r.journal.Planned {
 		p := partitionOf(name)
@@ -173,7 +173,7 @@ func (r kafka) reportNotUploaded(ends map[layout.Partition]uint64) {
 
 // storedWatermarks returns the high watermarks in the volume's manifest. It omits and reports those that
 // belong to another topic of a restored partition's name.
-func (r kafka) storedWatermarks() map[layout.Partition]uint64 {
+func (r kafkaRules) storedWatermarks() map[layout.Partition]uint64 {
 	marks, err := layout.ParseCheckpoint(r.volume.Files[watermarkFile])
 	if err != nil {
 		r.note("tierfs cannot tell which records were written after the last uploads")
@@ -198,7 +198,7 @@ func (r kafka) storedWatermarks() map[layout.Partition]uint64 {
 
 // activeSegments maps each partition in a directory to the base offset of its last segment.
 func activeSegments(root int) (map[string]uint64, error) {
-	names, err := sys.Names(root)
+	names, err := linux.Names(root)
 	if err != nil {
 		return nil, err
 	}

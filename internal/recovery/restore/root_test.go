@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
 )
 
 const broker = "#Sun version=1 cluster.id=C node.id=7"
@@ -15,7 +15,7 @@ const broker = "#Sun version=1 cluster.id=C node.id=7"
 func TestMetaProperties(t *testing.T) {
 	const meta = "cluster.id=C\nnode.id=7\nversion=1\n" // a file without a stored copy has sorted keys
 	quorum := func(voter string) map[string][]byte {
-		return map[string][]byte{metaFile: []byte(meta), storefmt.QuorumFile: []byte(`{"leaderId":1,"currentVoters":[{"voterId":` + voter + `}],"data_version":0}`)}
+		return map[string][]byte{metaFile: []byte(meta), bucket.QuorumFile: []byte(`{"leaderId":1,"currentVoters":[{"voterId":` + voter + `}],"data_version":0}`)}
 	}
 	for _, tc := range []struct {
 		name       string
@@ -28,9 +28,9 @@ func TestMetaProperties(t *testing.T) {
 		{"all controllers may be lost", quorum(`7},{"voterId":8`), false, false, "renames every restored partition to -stray"},
 		{"only voter", quorum("7"), false, false, "Do not format"},
 		{"only voter", quorum("7"), false, false, "`tierfs attach --from STORE --cluster C "},
-		{"dynamic quorum", map[string][]byte{metaFile: []byte(meta), storefmt.QuorumFile: []byte(`{"leaderId":1,"data_version":1}`)}, false, false, "server.properties --no-initial-controllers`"},
+		{"dynamic quorum", map[string][]byte{metaFile: []byte(meta), bucket.QuorumFile: []byte(`{"leaderId":1,"data_version":1}`)}, false, false, "server.properties --no-initial-controllers`"},
 		{"follows others", quorum("1"), false, true, ""},
-		{"voters unknown", map[string][]byte{metaFile: []byte(meta), storefmt.QuorumFile: []byte(`{"data_version":1}`)}, false, false, "cannot tell whether"},
+		{"voters unknown", map[string][]byte{metaFile: []byte(meta), bucket.QuorumFile: []byte(`{"data_version":1}`)}, false, false, "cannot tell whether"},
 		{"metadata log elsewhere", map[string][]byte{metaFile: []byte(meta)}, false, true, ""},
 		{"no manifest", nil, false, false, "cannot tell whether"},
 		{"no manifest, broker only", nil, true, true, ""},

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/volume/seed"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // rules are the steps of a restore that depend on the broker.
@@ -25,7 +25,7 @@ type rules interface {
 	// advise adds notes for the operator. It runs after planning, before anything is changed.
 	advise(ctx context.Context)
 	// seed creates a partition in the staging directory.
-	seed(ctx context.Context, l *catalog.Reader, m *storefmt.Manifest, o seed.Options) error
+	seed(ctx context.Context, l *catalog.Reader, m *bucket.Manifest, o seed.Options) error
 	// writeRoot writes the broker's files outside the seeded partitions.
 	writeRoot() error
 
@@ -48,20 +48,20 @@ func (r *run) chooseRules(names []string) (rules, error) {
 			"recreated: tierfs does not know which other files the application needs. "+
 			"The objects in the store are exact copies of the segments; nothing was changed", r.Volume)
 	}
-	return kafka{r, map[string]bool{}}, r.findUnknown(layout.Kafka, false)
+	return kafkaRules{r, map[string]bool{}}, r.findUnknown(layout.Kafka, false)
 }
 
-// kafka implements rules for Apache Kafka.
-type kafka struct {
+// kafkaRules implements rules for Apache Kafka.
+type kafkaRules struct {
 	*run
 	// rebuildsSnapshot has the result of [catalog.Reader.CheckProducerState] for each partition. run.mu
 	// guards it.
 	rebuildsSnapshot map[string]bool
 }
 
-func (k kafka) accepts(kind catalog.Kind) bool { return k.Gaps.accepts(kind) }
+func (k kafkaRules) accepts(kind catalog.Kind) bool { return k.Gaps.accepts(kind) }
 
-func (k kafka) finalize(ctx context.Context, l *catalog.Reader) (bool, error) {
+func (k kafkaRules) finalize(ctx context.Context, l *catalog.Reader) (bool, error) {
 	if l.End() == 0 && len(catalog.Losses(l.Findings())) == 0 {
 		return false, nil
 	}
@@ -82,11 +82,11 @@ func (k kafka) finalize(ctx context.Context, l *catalog.Reader) (bool, error) {
 	return true, l.Transactions.FindOpen(ctx)
 }
 
-func (k kafka) ownsUnknown(l *catalog.Reader) bool {
+func (k kafkaRules) ownsUnknown(l *catalog.Reader) bool {
 	return !k.unknownFiles.local && k.volume.OtherTopic(l.Name, l.TopicID) == ""
 }
 
-func (k kafka) advise(ctx context.Context) {
+func (k kafkaRules) advise(ctx context.Context) {
 	if k.restoresPartitions() {
 		k.noteOnlyReplicas()
 	}
@@ -116,7 +116,7 @@ func (k kafka) advise(ctx context.Context) {
 	}
 }
 
-func (k kafka) seed(ctx context.Context, l *catalog.Reader, m *storefmt.Manifest, o seed.Options) error {
+func (k kafkaRules) seed(ctx context.Context, l *catalog.Reader, m *bucket.Manifest, o seed.Options) error {
 	o.Parent = k.staging
 	o.Finish = func(dir int) error { return k.writeUnknownOf(l, dir) }
 	if l.Tail != nil {

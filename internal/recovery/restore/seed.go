@@ -9,17 +9,17 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/internal/volume/history"
 	"github.com/tierfs/tierfs/internal/volume/seed"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // seed creates the planned partitions in the staging directory.
-func (r *run) seed(ctx context.Context, v *segments.Volume) error {
+func (r *run) seed(ctx context.Context, v *volume.Volume) error {
 	if err := seed.RemovePartial(r.staging); err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (r *run) seed(ctx context.Context, v *segments.Volume) error {
 }
 
 // seedPartition creates a partition, and plans it again whenever copies turn out to be unusable.
-func (r *run) seedPartition(ctx context.Context, v *segments.Volume, l *catalog.Reader, onSegment func()) error {
+func (r *run) seedPartition(ctx context.Context, v *volume.Volume, l *catalog.Reader, onSegment func()) error {
 	built, err := v.Seeder.Build(ctx, l, seed.BuildOptions{
 		Adjust: func(ctx context.Context, l *catalog.Reader, req *seed.Request) error {
 			r.adjust(ctx, l, req, onSegment)
@@ -79,7 +79,7 @@ func (r *run) seedPartition(ctx context.Context, v *segments.Volume, l *catalog.
 	if m := built.Own().BelowStart; m != nil && r.As == "" {
 		// The catalog takes Next as evidence of the log start offset, which the last upload may cross.
 		next := min(m.Records[len(m.Records)-1].End+1, built.Start)
-		removal := keepdeleted.Removal{Cluster: r.volume.Cluster, Manifest: *m, Next: next}
+		removal := history.Removal{Cluster: r.volume.Cluster, Manifest: *m, Next: next}
 		if err := v.Deleted.SaveForMount(removal); err != nil {
 			return fmt.Errorf("%s: keep the deleted segments for backup.history: %w", l.Name, err)
 		}
@@ -100,8 +100,8 @@ func (r *run) adjust(ctx context.Context, l *catalog.Reader, req *seed.Request, 
 	o.Local = map[int]func(context.Context, *os.File) error{}
 	req.Mode = seed.ModeRestore
 	req.Restore = &seed.Restoration{
-		Private: map[marker.Incarnation]storefmt.Registration{},
-		Write:   func(m *storefmt.Manifest) error { return r.rules.seed(ctx, l, m, o) },
+		Private: map[marker.Incarnation]bucket.Registration{},
+		Write:   func(m *bucket.Manifest) error { return r.rules.seed(ctx, l, m, o) },
 	}
 	for i, s := range l.Segments {
 		if c := s.Copies[0]; c.NeedsDownload() {

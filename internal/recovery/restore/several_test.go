@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 )
 
 // A heartbeat does not show that a replica has survived. Its disk may have been lost minutes ago, or it
@@ -72,7 +72,7 @@ func TestUnfinishedUploadBesideAMountedVolume(t *testing.T) {
 	b, v, o, _ := group(t)
 	w := b.Replica("w", 2, time.Minute)
 	l := v.Log("t-0").Upload(0, 10)
-	b.Metadata = map[string]string{storefmt.UploadedBelowKey: "10"}
+	b.Metadata = map[string]string{bucket.UploadedBelowKey: "10"}
 	l.Upload(20, 30)
 	w.Log("t-0").Upload(0, 10)
 	v.PutManifests()

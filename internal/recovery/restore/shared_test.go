@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore/sim"
 )
 
 // refs counts the references in a store.
@@ -69,7 +69,7 @@ func TestRestoreShared(t *testing.T) {
 			if id, err := os.ReadFile(filepath.Join(dir, ".tierfs", "volume")); err != nil || strings.Contains(string(id), `"shares":true`) != (tc.as == "") {
 				t.Errorf("only the original continues to share: %s, %v", id, err)
 			}
-			v, err := segments.Open(t.Context(), segments.Options{Root: o.Root, Store: bucket.Plain(s), Prefix: replicatest.Prefix, Share: membership.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1}})
+			v, err := volume.Open(t.Context(), volume.Options{Root: o.Root, Store: bucket.Plain(s), Prefix: replicatest.Prefix, Share: membership.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1}})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -77,7 +77,7 @@ func TestRestoreShared(t *testing.T) {
 			p, _ := v.Table.PartitionOf("t-0")
 			all := p.Segments()
 			for _, seg := range all[:4] {
-				if seg.State != segments.Remote || !seg.Record.Shared() {
+				if seg.State != volume.Remote || !seg.Record.Shared() {
 					t.Errorf("%d: %v, %+v", seg.Start, seg.State, seg.Record)
 				}
 			}

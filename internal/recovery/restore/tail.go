@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 )
 
@@ -74,7 +74,7 @@ func (r *run) damagedBackups(partitions []string) (names []string) {
 }
 
 // checkComplete notes a log of which a recovery point proves a larger loss than announced. Unreadable points are
-// no reason to refuse the records, and [kafka.reportUnrestored] reports them.
+// no reason to refuse the records, and [kafkaRules.reportUnrestored] reports them.
 func (r *run) checkComplete(ctx context.Context, l *catalog.Reader) {
 	if r.volume.Cluster == "" || len(l.Running) > 0 || r.Gaps == TruncateAtGaps {
 		return

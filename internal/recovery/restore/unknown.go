@@ -11,20 +11,20 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/broker/iggylog"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/unknownfiles"
+	"github.com/tierfs/tierfs/internal/broker/iggy"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/disk"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/volume/manifest"
 )
 
 // unknownFiles are the broker's files for which tierfs has no rule; see package unknownfiles.
 type unknownFiles struct {
 	broker      *layout.Broker
-	byPartition map[string]storefmt.UnknownFiles
+	byPartition map[string]bucket.UnknownFiles
 	local       bool // they are the target directory's own
 }
 
@@ -37,10 +37,10 @@ func (r *run) findUnknown(kind layout.Kind, localIsNewer bool) (err error) {
 		return err
 	}
 	u.local = r.Older && r.inUse() && (localIsNewer || r.volume.Unknown == nil)
-	u.byPartition = map[string]storefmt.UnknownFiles{}
+	u.byPartition = map[string]bucket.UnknownFiles{}
 	if u.local {
-		u.byPartition = new(unknownfiles.Scanner).Scan(r.Root, u.broker)
-		delete(u.byPartition, unknownfiles.Root) // these files stay where they are
+		u.byPartition = new(manifest.UnknownScanner).Scan(r.Root, u.broker)
+		delete(u.byPartition, manifest.UnknownRoot) // these files stay where they are
 	} else if r.Older || !r.inUse() {
 		maps.Copy(u.byPartition, r.volume.Unknown)
 	}
@@ -52,12 +52,12 @@ func (r *run) findUnknown(kind layout.Kind, localIsNewer bool) (err error) {
 
 // choose returns those files of a partition that are restored, and a finding that names the others.
 // objection returns the reason against a file, or "".
-func (u *unknownFiles) choose(partition string, objection func(name string) string) (storefmt.UnknownFiles, []catalog.Finding) {
+func (u *unknownFiles) choose(partition string, objection func(name string) string) (bucket.UnknownFiles, []catalog.Finding) {
 	files := maps.Clone(u.byPartition[partition])
 	var omitted []string
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		why := cmp.Or(files[name].Omitted, objection(name))
-		if why == "" && !unknownfiles.Valid(u.broker, partition, name) {
+		if why == "" && !manifest.ValidUnknown(u.broker, partition, name) {
 			why = "a reserved or invalid name"
 		}
 		if why != "" {
@@ -68,7 +68,7 @@ func (u *unknownFiles) choose(partition string, objection func(name string) stri
 	if len(omitted) == 0 {
 		return files, nil
 	}
-	if partition == unknownfiles.Root {
+	if partition == manifest.UnknownRoot {
 		partition = ""
 	}
 	f := catalog.PartitionFinding(catalog.LeftOut, partition, "files that are not restored: %s", strings.Join(omitted, ", "))
@@ -76,12 +76,12 @@ func (u *unknownFiles) choose(partition string, objection func(name string) stri
 }
 
 // ofRoot is [unknownFiles.choose] for the files outside the partitions.
-func (u *unknownFiles) ofRoot() (storefmt.UnknownFiles, []catalog.Finding) {
-	return u.choose(unknownfiles.Root, func(string) string { return "" })
+func (u *unknownFiles) ofRoot() (bucket.UnknownFiles, []catalog.Finding) {
+	return u.choose(manifest.UnknownRoot, func(string) string { return "" })
 }
 
 // unknownOf is [unknownFiles.choose] for a log that is seeded.
-func (r *run) unknownOf(l *catalog.Reader) (storefmt.UnknownFiles, []catalog.Finding) {
+func (r *run) unknownOf(l *catalog.Reader) (bucket.UnknownFiles, []catalog.Finding) {
 	return r.unknownFiles.choose(l.Name, func(name string) string {
 		if !r.rules.ownsUnknown(l) {
 			return "may belong to an earlier log"
@@ -110,7 +110,7 @@ func (r *run) reportUnknown() {
 	for name := range r.unknownFiles.byPartition {
 		_, planned := r.journal.Planned[name]
 		_, local := r.local[name]
-		if name != unknownfiles.Root && !planned && !local && !r.journal.leftOut(name) {
+		if name != manifest.UnknownRoot && !planned && !local && !r.journal.leftOut(name) {
 			_, omitted := r.unknownFiles.choose(name, func(string) string { return "its directory is not restored" })
 			findings = append(findings, omitted...)
 		}
@@ -122,14 +122,14 @@ func (r *run) reportUnknown() {
 // replaces the existing one as a whole, so only the files below a staged metadata directory are staged.
 func (r *run) writeUnknownRoot() error {
 	files, _ := r.unknownFiles.ofRoot()
-	metadataStaged, err := sys.Exists(r.staging, iggylog.MetadataDir)
+	metadataStaged, err := linux.Exists(r.staging, iggy.MetadataDir)
 	if err != nil {
 		return err
 	}
 
 	for name, f := range files {
 		parent := r.Root
-		if metadataStaged && strings.HasPrefix(name, iggylog.MetadataDir+"/") {
+		if metadataStaged && strings.HasPrefix(name, iggy.MetadataDir+"/") {
 			parent = r.staging
 		}
 		if err := r.Step.Do("root:unknown", func() error { return r.writeUnknown(parent, name, f) }); err != nil {
@@ -151,7 +151,7 @@ func (r *run) writeUnknownOf(l *catalog.Reader, dir int) error {
 }
 
 // writeUnknown writes a file below dir, and creates the directories that lead to it.
-func (r *run) writeUnknown(dir int, name string, f storefmt.UnknownFile) (err error) {
+func (r *run) writeUnknown(dir int, name string, f bucket.UnknownFile) (err error) {
 	if at := path.Dir(name); at != "." {
 		dir, err = r.makeDirs(dir, at)
 		if err != nil {

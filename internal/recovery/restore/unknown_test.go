@@ -9,30 +9,29 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 )
 
-type unknownByPartition = map[string]storefmt.UnknownFiles
+type unknownByPartition = map[string]bucket.UnknownFiles
 
 // setUnknown adds unknown files to the volume's stored manifest.
 func setUnknown(t *testing.T, b *catalogtest.Bucket, files unknownByPartition) {
 	t.Helper()
-	key := storefmt.VolumeManifestKey(catalogtest.Prefix, catalogtest.Volume)
+	key := bucket.VolumeManifestKey(catalogtest.Prefix, catalogtest.Volume)
 	info, errHead := b.Head(t.Context(), key)
-	m, errRead := storefmt.ReadManifest[storefmt.VolumeManifest](t.Context(), bucket.Plain(b), info)
+	m, errRead := bucket.ReadManifest[bucket.VolumeManifest](t.Context(), bucket.Plain(b), info)
 	m.Unknown = files
-	encoded, err := storefmt.EncodeManifest(m)
+	encoded, err := bucket.EncodeManifest(m)
 	if err := errors.Join(errHead, errRead, err); err != nil {
 		t.Fatal(err)
 	}
 	b.Object(key, encoded, nil)
 }
 
-func privateFile(content string) storefmt.UnknownFile {
-	return storefmt.UnknownFile{Content: []byte(content), Mode: 0o4700}
+func privateFile(content string) bucket.UnknownFile {
+	return bucket.UnknownFile{Content: []byte(content), Mode: 0o4700}
 }
 
 func (n *node) describeWithUnknown(content string) {

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // openCatalog opens the catalog of a store. It fails if the store has no volume.
@@ -33,7 +33,7 @@ func OnlyVolume(ctx context.Context, o Options) (string, error) {
 		volumes = slices.DeleteFunc(volumes, func(v *catalog.Volume) bool { return v.Name == o.As })
 	}
 	if len(volumes) > 1 {
-		return "", exitcode.Usage(fmt.Errorf("%s has %d volumes; choose one with --volume; `tierfs restore --from STORE` lists them", o.Location, len(volumes)))
+		return "", human.Usage(fmt.Errorf("%s has %d volumes; choose one with --volume; `tierfs restore --from STORE` lists them", o.Location, len(volumes)))
 	}
 	return volumes[0].Name, nil
 }

@@ -9,21 +9,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/volume/replica"
+	"github.com/tierfs/tierfs/internal/recovery/seeder"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/seed"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // eachTarget runs a test on a volume that has attached the topic: in another cluster under another
@@ -82,7 +80,7 @@ func TestRehydrateAndEvictAgain(t *testing.T) {
 		}
 		p, all := b.segments(name)
 		for i, s := range all {
-			if err := b.Transfers.Evict(w.Context(), p, s); s.State != segments.Uploaded || (err == nil) != (i < 2) {
+			if err := b.Transfers.Evict(w.Context(), p, s); s.State != volume.Uploaded || (err == nil) != (i < 2) {
 				w.Errorf("segment %d was %v, and its eviction returns %v", i, s.State, err)
 			}
 		}
@@ -110,7 +108,7 @@ func TestUploadAgainAfterLoss(t *testing.T) {
 func TestReadFallsBackToAnotherCopy(t *testing.T) {
 	eachTarget(t, func(w *world, b *broker, name string) {
 		_, all := w.old.segments("t-0")
-		stem := sharekey.Stem(w.old.Sweeper.View().Registry()[all[0].Record.Incarnation].Stem(all[0].Record))
+		stem := bucket.Stem(w.old.Sweeper.View().Registry()[all[0].Record.Incarnation].Stem(all[0].Record))
 		w.store.Corrupt(stem.Log(), func(b []byte) []byte { b[100] ^= 1; return b })
 		w.old.wantNoFindings(true)
 		w.old.open()
@@ -132,7 +130,7 @@ func TestLogsStaySeparate(t *testing.T) {
 		}
 		w.broker("copied", b.cluster).replicate(name, newID, shift)
 		l := w.log(catalog.Query{Name: name, TopicID: newID}, shift)
-		if epochs := string(l.Kafka().Files()[storefmt.LeaderEpochFile]); epochs != "0\n1\n0 0\n" || len(l.Segments[0].Copies) != 2 || len(l.Findings()) > 0 {
+		if epochs := string(l.Kafka().Files()[bucket.LeaderEpochFile]); epochs != "0\n1\n0 0\n" || len(l.Segments[0].Copies) != 2 || len(l.Findings()) > 0 {
 			w.Errorf("epochs %q, %d copies, %v", epochs, len(l.Segments[0].Copies), l.Findings())
 		}
 		w.delete(l.Segments[0].Copies[0].Registration.Stem(l.Segments[0].Copies[0].Marker))
@@ -147,7 +145,7 @@ func TestOnlyAnAttachedTopicKeepsTheSource(t *testing.T) {
 	uploads := w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0).Segments
 	for _, s := range uploads {
 		c := s.Copies[0]
-		w.must(w.store.Delete(t.Context(), sharekey.Stem(c.Registration.Stem(c.Marker)).Ref(c.Marker.RefID)))
+		w.must(w.store.Delete(t.Context(), bucket.Stem(c.Registration.Stem(c.Marker)).Ref(c.Marker.RefID)))
 	}
 	for _, key := range w.store.Keys() {
 		if strings.HasPrefix(key, prefix+"/old/") {
@@ -157,7 +155,7 @@ func TestOnlyAnAttachedTopicKeepsTheSource(t *testing.T) {
 	empty := w.disk("empty", "c")
 	empty.WriteFile("meta.properties", []byte("version=1\ncluster.id=c\nnode.id=2\n"))
 	empty.WriteFile("t-0/00000000000000000000.log", nil)
-	empty.WriteFile("t-0/"+storefmt.TopicFile, topicFiles(oldID, 0)[storefmt.TopicFile])
+	empty.WriteFile("t-0/"+bucket.TopicFile, topicFiles(oldID, 0)[bucket.TopicFile])
 	empty.open()
 	empty.WriteManifests()
 	findings := w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0).Findings()
@@ -264,7 +262,7 @@ func TestSeedKeepsTheShift(t *testing.T) {
 	eachTarget(t, func(w *world, first *broker, name string) {
 		b := w.broker("seeded", first.cluster)
 		b.OpenLockFile()
-		found, err := replica.Find(w.Context(), replica.Options{
+		found, err := seeder.Find(w.Context(), seeder.FindOptions{
 			Volume: b.Volume, Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, TopicIDs: map[string]string{name[:1]: newID},
 		}, []string{name})
 		w.must(err)
@@ -296,8 +294,8 @@ func TestPrivateCopiesKeepTheShift(t *testing.T) {
 	b := w.broker("new", "c")
 	b.Close()
 	inc := marker.NewIncarnation()
-	reg := storefmt.Registration{Prefix: storefmt.PartitionKey(prefix, b.name, "t-0", inc), Path: "t-0", Shift: shift}
-	m := &storefmt.Manifest{Path: "t-0", Layout: layout.Kafka, Incarnation: marker.NewIncarnation().String(), Next: l.Next, Files: topicFiles(newID, 0)}
+	reg := bucket.Registration{Prefix: bucket.PartitionKey(prefix, b.name, "t-0", inc), Path: "t-0", Shift: shift}
+	m := &bucket.Manifest{Path: "t-0", Layout: layout.Kafka, Incarnation: marker.NewIncarnation().String(), Next: l.Next, Files: topicFiles(newID, 0)}
 	for _, s := range l.Segments {
 		from := remote.Of(*s.Copies[0].Registration, s.Copies[0].Marker)
 		rec := from.Marker
@@ -305,7 +303,7 @@ func TestPrivateCopiesKeepTheShift(t *testing.T) {
 		to := remote.Of(reg, rec)
 		metadata := to.Metadata()
 		metadata[layout.TopicIDKey], m.Records = oldID, append(m.Records, rec)
-		for _, suffix := range []string{storefmt.SidecarSuffix, storefmt.LogSuffix} {
+		for _, suffix := range []string{bucket.SidecarSuffix, bucket.LogSuffix} {
 			content, _ := w.store.Bytes(from.Stem + suffix)
 			w.must(storetest.ErrOf(w.store.Put(t.Context(), to.Stem+suffix, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata})))
 		}

@@ -9,16 +9,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // referrer returns the author of a marker's reference, or the zero value if there is no reference.
 func (b *broker) referrer(rec marker.Marker) share.Referrer {
-	ref, _ := b.w.store.Bytes(sharekey.Stem(b.Sweeper.View().Registry()[rec.Incarnation].Stem(rec)).Ref(rec.RefID))
+	ref, _ := b.w.store.Bytes(bucket.Stem(b.Sweeper.View().Registry()[rec.Incarnation].Stem(rec)).Ref(rec.RefID))
 	return share.ReferrerOf(ref)
 }
 
@@ -45,7 +45,7 @@ func TestSweepUploadsALocalSegmentAgain(t *testing.T) {
 	eachTarget(t, func(w *world, b *broker, name string) {
 		b.rehydrate(name)
 		_, all := b.segments(name)
-		if again, err := b.Sweeper.View().DiscardUpload(all[0].Record); !again || err != nil || all[0].File.State() != segments.Local {
+		if again, err := b.Sweeper.View().DiscardUpload(all[0].Record); !again || err != nil || all[0].File.State() != volume.Local {
 			w.Errorf("%v, %v; the segment is %v", again, err, all[0].File.State())
 		}
 	})

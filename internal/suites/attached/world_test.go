@@ -14,21 +14,20 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/internal/testutil/shifttest"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/seed"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore/sim"
 )
 
 const (
@@ -36,7 +35,7 @@ const (
 	oldID, newID = "AAAAAAAAAAAAAAAAAAAAAQ", "BBBBBBBBBBBBBBBBBBBBBQ"
 	numSegments  = 3
 	perSegment   = 30
-	shift        = kafkalog.Shift(0x4321)
+	shift        = kafka.Shift(0x4321)
 	aborted      = 1000 // the producer in each segment's transaction index
 )
 
@@ -66,7 +65,7 @@ func (w *world) must(err error) {
 	}
 }
 
-func (w *world) served(i int, s kafkalog.Shift) []byte {
+func (w *world) served(i int, s kafka.Shift) []byte {
 	if s == 0 {
 		return w.logs[i]
 	}
@@ -80,7 +79,7 @@ func (w *world) catalog() *catalog.Catalog {
 }
 
 // log returns a log that has all segments with the shift, and no finding that loses records.
-func (w *world) log(q catalog.Query, s kafkalog.Shift) *catalog.Reader {
+func (w *world) log(q catalog.Query, s kafka.Shift) *catalog.Reader {
 	w.Helper()
 	l, err := w.catalog().OpenLog(w.Context(), q)
 	w.must(err)
@@ -141,7 +140,7 @@ func (b *broker) checkpoint() {
 func (b *broker) open() {
 	b.w.Helper()
 	b.Close()
-	b.OpenWith(segments.Options{
+	b.OpenWith(volume.Options{
 		Root: b.Root, Store: bucket.Plain(b.w.store), Cache: b.cache, Prefix: prefix, Name: b.name, Layout: layout.Kafka,
 		Share: membership.Sharing{Group: b.cluster, Prefix: prefix, Wait: 1},
 	})
@@ -151,11 +150,11 @@ func (b *broker) open() {
 }
 
 func topicFiles(id string, epoch int) map[string][]byte {
-	return map[string][]byte{storefmt.TopicFile: []byte("version: 0\ntopic_id: " + id), storefmt.LeaderEpochFile: fmt.Appendf(nil, "0\n1\n%d 0\n", epoch)}
+	return map[string][]byte{bucket.TopicFile: []byte("version: 0\ntopic_id: " + id), bucket.LeaderEpochFile: fmt.Appendf(nil, "0\n1\n%d 0\n", epoch)}
 }
 
 // replicate writes the served bytes as local segments, as Kafka does, and uploads them.
-func (b *broker) replicate(name, id string, s kafkalog.Shift) {
+func (b *broker) replicate(name, id string, s kafka.Shift) {
 	b.Close()
 	epoch, producer := shifttest.Epoch, int64(aborted)
 	if s != 0 {
@@ -183,11 +182,11 @@ func (b *broker) attach(name string) {
 	ctx := b.w.Context()
 	l := b.w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0)
 	own, attached := marker.NewIncarnation(), marker.NewIncarnation()
-	reg := storefmt.Registration{Prefix: storefmt.PartitionKey(prefix, b.name, name, own), Path: name, Layout: layout.Kafka}
+	reg := bucket.Registration{Prefix: bucket.PartitionKey(prefix, b.name, name, own), Path: name, Layout: layout.Kafka}
 	b.w.must(b.Seeder.Register(own, reg))
-	reg.Prefix, reg.Shared, reg.Shift = storefmt.PartitionKey(prefix, b.name, name, attached), l.Segments[0].Copies[0].Registration.Shared, shift
+	reg.Prefix, reg.Shared, reg.Shift = bucket.PartitionKey(prefix, b.name, name, attached), l.Segments[0].Copies[0].Registration.Shared, shift
 	b.w.must(b.Seeder.Register(attached, reg))
-	m := &storefmt.Manifest{Path: name, Layout: layout.Kafka, Incarnation: own.String(), Next: l.Next, Files: topicFiles(newID, 0)}
+	m := &bucket.Manifest{Path: name, Layout: layout.Kafka, Incarnation: own.String(), Next: l.Next, Files: topicFiles(newID, 0)}
 	for i, s := range l.Segments {
 		m.Records = append(m.Records, s.Copies[0].Marker)
 		m.Records[i].Incarnation = attached
@@ -202,7 +201,7 @@ func (b *broker) attach(name string) {
 	b.open()
 }
 
-func (b *broker) segments(name string) (*segments.Partition, []segments.Segment) {
+func (b *broker) segments(name string) (*volume.Partition, []volume.Segment) {
 	b.w.Helper()
 	p, ok := b.Table.PartitionOf(name)
 	if !ok || len(p.Segments()) != numSegments+1 {
@@ -217,7 +216,7 @@ func (b *broker) upload(name string) {
 }
 
 // serves requires that the broker sees the partition with the shift, wherever its segments are.
-func (b *broker) serves(name string, s kafkalog.Shift) {
+func (b *broker) serves(name string, s kafka.Shift) {
 	b.w.Helper()
 	_, all := b.segments(name)
 	for i, one := range all {

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
 )
 
 // grow adds segments until the active one has that number.

@@ -12,13 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // checked is a replica with two sealed segments.
@@ -51,15 +49,15 @@ func (c *checked) write(name, content string) {
 	c.WriteFile(name, []byte(content))
 }
 
-func (c *checked) first() (*segments.Partition, segments.Segment) {
+func (c *checked) first() (*volume.Partition, volume.Segment) {
 	p, _ := c.Table.PartitionOf(replicatest.Partition)
 	return p, p.Segments()[0]
 }
 
 // stem returns the key stem of the first segment's upload.
-func (c *checked) stem() sharekey.Stem {
+func (c *checked) stem() bucket.Stem {
 	_, s := c.first()
-	return sharekey.Stem(c.Sweeper.View().Registry()[s.Record.Incarnation].Stem(s.Record))
+	return bucket.Stem(c.Sweeper.View().Registry()[s.Record.Incarnation].Stem(s.Record))
 }
 
 func (c *checked) evict() {
@@ -159,7 +157,7 @@ func TestRepairReplacesSharedUpload(t *testing.T) {
 }
 
 // withOtherCopy returns a replica whose evicted segment is archived, and the stem of another copy.
-func withOtherCopy(t *testing.T) (*checked, sharekey.Stem) {
+func withOtherCopy(t *testing.T) (*checked, bucket.Stem) {
 	t.Helper()
 	store := sim.New(sim.Options{})
 	other, c := newChecked(t, store, "a"), newChecked(t, store, "b")
@@ -208,7 +206,7 @@ func TestRepairOfIndexWithDamagedSidecar(t *testing.T) {
 	c.Upload()
 	c.evict()
 	faults["flipped sidecar"](c)
-	c.must(os.Remove(filepath.Join(c.Dir, replicatest.Partition, "00000000000000000000"+storefmt.IndexSuffix)))
+	c.must(os.Remove(filepath.Join(c.Dir, replicatest.Partition, "00000000000000000000"+bucket.IndexSuffix)))
 	found, err := c.repair(nil)
 	if err != nil || len(found) == 0 || found[0].Kind != check.MissingIndex || len(c.keys(".bad")) > 0 {
 		t.Errorf("%v, %v; the store has %v", found, err, c.store.Keys())

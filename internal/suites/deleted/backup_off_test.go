@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // A restore leaves the final manifests in the store, and the next mount's settings may lack the backup.
@@ -24,17 +24,17 @@ func TestRestoredVolumeWithoutTheBackup(t *testing.T) {
 		if restored, err := a.restore(); !restored || err != nil {
 			t.Fatalf("restored is %v, with the error %v", restored, err)
 		}
-		objects := len(w.keys(storefmt.LogSuffix))
+		objects := len(w.keys(bucket.LogSuffix))
 		a.keep = 0
 		a.mount()
 		w.after(period - 2*settle)
-		if left := len(w.keys(storefmt.LogSuffix)); left != objects {
+		if left := len(w.keys(bucket.LogSuffix)); left != objects {
 			t.Errorf("%d of %d segments are left", left, objects)
 		}
 
 		w.after(3 * settle)
 		w.want("new exists 0-20")
-		if left := len(w.keys(storefmt.LogSuffix)); left != 2 || len(w.keys("/deleted-")) > 0 {
+		if left := len(w.keys(bucket.LogSuffix)); left != 2 || len(w.keys("/deleted-")) > 0 {
 			t.Errorf("after the period, the store has %q", w.store.Keys())
 		}
 	})
@@ -69,7 +69,7 @@ func TestMovedReplicaWithoutTheBackup(t *testing.T) {
 
 		a.keep = 0
 		a.remount()
-		w.after(storefmt.HeartbeatTimeout + settle)
+		w.after(bucket.HeartbeatTimeout + settle)
 		if len(w.keys("/a/"+partition)) == 0 {
 			t.Error("the uploads of the moved replica are gone")
 		}

@@ -14,9 +14,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // Once the backup's periods are over, deleted topics have left nothing in the bucket, on the disks
@@ -54,14 +54,14 @@ func (w *world) churn(brokers []*broker, from, next int) {
 	each((*broker).createPartition)
 	for _, b := range brokers {
 		b.write("recovery-point-offset-checkpoint", checkpoint)
-		b.write(storefmt.WatermarkFile, checkpoint)
+		b.write(bucket.WatermarkFile, checkpoint)
 	}
 	w.after(3 * settle)
 	each(func(b *broker, dir string) {
 		if len(w.keys("/"+dir+"/")) == 0 || len(w.keys("/pack-")) == 0 {
 			w.t.Fatalf("the store lacks segments or the tail of %s", dir)
 		}
-		b.In(dir, func(d segments.Dir) { // retention
+		b.In(dir, func(d volume.Dir) { // retention
 			name := backing.SegmentName(0)
 			b.must(b.volume.Namespace.Rename(d, name, d, name+".deleted", 0))
 		})
@@ -70,7 +70,7 @@ func (w *world) churn(brokers []*broker, from, next int) {
 
 	each(func(b *broker, dir string) {
 		to := dir + strings.TrimPrefix(renamed, partition)
-		b.In(".", func(root segments.Dir) { b.must(b.volume.Namespace.Rename(root, dir, root, to, 0)) })
+		b.In(".", func(root volume.Dir) { b.must(b.volume.Namespace.Rename(root, dir, root, to, 0)) })
 		b.removeDir(to)
 		b.commit(b.end)
 	})
@@ -80,10 +80,10 @@ func (w *world) churn(brokers []*broker, from, next int) {
 // createPartition creates two sealed segments and an active one through the volume.
 func (b *broker) createPartition(dir string) {
 	b.must(os.Mkdir(filepath.Join(b.Dir, dir), 0o755))
-	b.write(dir+"/"+storefmt.TopicFile, fmt.Sprintf("version: 0\ntopic_id: %021sA", dir))
-	b.write(dir+"/"+storefmt.LeaderEpochFile, "0\n1\n0 0\n")
+	b.write(dir+"/"+bucket.TopicFile, fmt.Sprintf("version: 0\ntopic_id: %021sA", dir))
+	b.write(dir+"/"+bucket.LeaderEpochFile, "0\n1\n0 0\n")
 
-	b.In(dir, func(d segments.Dir) {
+	b.In(dir, func(d volume.Dir) {
 		for i := range uint64(3) {
 			fd, entry, err := b.volume.Namespace.Create(d, backing.SegmentName(i*perSegment), unix.O_RDWR, 0o644)
 			b.must(err)

@@ -14,19 +14,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/archive/inventory"
-	"github.com/tierfs/tierfs/internal/archive/records"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/cat"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/catalog/inventory"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/check"
-	"github.com/tierfs/tierfs/internal/recovery/drill"
-	"github.com/tierfs/tierfs/internal/volume/replica"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/recovery/check/drill"
+	"github.com/tierfs/tierfs/internal/recovery/seeder"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // crowded returns a mounted broker with the topic "t", and the names of its further, empty partitions.
@@ -38,7 +37,7 @@ func (w *world) crowded(topics, partitions int) (b *broker, names []string) {
 		for number := range partitions {
 			name := fmt.Sprintf("other%d-%d", topic, number)
 			w.must(os.Mkdir(filepath.Join(b.Dir, name), 0o755))
-			b.write(name+"/"+storefmt.TopicFile, fmt.Sprintf("version: 0\ntopic_id: %021dA", topic))
+			b.write(name+"/"+bucket.TopicFile, fmt.Sprintf("version: 0\ntopic_id: %021dA", topic))
 			b.write(name+"/"+backing.SegmentName(0), "")
 			names = append(names, name)
 		}
@@ -52,7 +51,7 @@ func (w *world) crowded(topics, partitions int) (b *broker, names []string) {
 func (b *broker) removeEach(names []string, interval time.Duration) {
 	suffix := strings.TrimPrefix(renamed, partition)
 	for _, name := range names {
-		b.In(".", func(root segments.Dir) { b.must(b.volume.Namespace.Rename(root, name, root, name+suffix, 0)) })
+		b.In(".", func(root volume.Dir) { b.must(b.volume.Namespace.Rename(root, name, root, name+suffix, 0)) })
 		time.Sleep(interval)
 	}
 }
@@ -69,7 +68,7 @@ func oneTopicCommands(ctx context.Context, s *bucket.Bucket, seeded *broker) map
 			if err != nil {
 				return err
 			}
-			selection, _, err := records.Select(ctx, c, records.Options{Options: scoped, Topic: "t"})
+			selection, _, err := cat.Select(ctx, c, cat.Options{Options: scoped, Topic: "t"})
 			if err == nil {
 				_, err = selection.Write(ctx, io.Discard)
 			}
@@ -92,7 +91,7 @@ func oneTopicCommands(ctx context.Context, s *bucket.Bucket, seeded *broker) map
 			return err
 		},
 		"automatic seeding": func() error {
-			finder, err := replica.NewFinder(ctx, replica.Options{Volume: seeded.volume, Store: s, Prefix: prefix, SharePrefix: prefix}, []string{partition})
+			finder, err := seeder.NewFinder(ctx, seeder.FindOptions{Volume: seeded.volume, Store: s, Prefix: prefix, SharePrefix: prefix}, []string{partition})
 			if err != nil {
 				return err
 			}
@@ -154,7 +153,7 @@ func TestSearchForMovedReplicasIsLinear(t *testing.T) {
 				case op != "get":
 				case strings.Contains(key, "/deleted-"):
 					finals.Add(1)
-				case key == storefmt.VolumeManifestKey(prefix, "a"):
+				case key == bucket.VolumeManifestKey(prefix, "a"):
 					searches.Add(1)
 				}
 				return nil
@@ -185,7 +184,7 @@ func TestLaterRemovalsDoNotRepeatASearch(t *testing.T) {
 			case op != "get":
 			case strings.Contains(key, "/b/.tierfs/manifest-"):
 				checks.Add(1)
-			case key == storefmt.VolumeManifestKey(prefix, "b"):
+			case key == bucket.VolumeManifestKey(prefix, "b"):
 				checks.Add(-1) // each catalog also samples one partition's manifest
 			}
 			return nil

@@ -14,18 +14,17 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	"github.com/tierfs/tierfs/internal/volume/replica"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/recovery/seeder"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // A deleted topic outlasts restarts, orphan sweeps, a repair and a new topic of its name. It does
@@ -38,7 +37,7 @@ func TestKeptForThePeriod(t *testing.T) {
 		deleted := time.Now()
 		for _, one := range all {
 			one.deleteSegment(0)
-			one.checkpoint(storefmt.LogStartFile, 13)
+			one.checkpoint(bucket.LogStartFile, 13)
 			one.remove()
 		}
 		w.after(time.Second)
@@ -60,7 +59,7 @@ func TestKeptForThePeriod(t *testing.T) {
 		b.repair()
 		b.mount()
 		a.kill()
-		a.write(storefmt.LogStartFile, "0\n0\n")
+		a.write(bucket.LogStartFile, "0\n0\n")
 		a.fill(newID, 0, 20, "0 0")
 		a.mount()
 		w.after(period - 2*settle)
@@ -98,7 +97,7 @@ func TestExactlyAsOfTheDeletion(t *testing.T) {
 		a.fill(oldID, 30, 40, "0 0")
 		a.mount()
 		w.after(30 * time.Second)
-		a.checkpoint(storefmt.LogStartFile, 3)
+		a.checkpoint(bucket.LogStartFile, 3)
 		a.epochs("0 25")
 		w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })
 		a.remove()
@@ -122,14 +121,14 @@ func TestCompactedTopicDuringASwap(t *testing.T) {
 		a.step = func(step string) {
 			if step == "keep:save" && overtaken {
 				overtaken = false
-				a.In(partition, func(d segments.Dir) { w.must(a.volume.Namespace.Unlink(d, name+".swap")) })
+				a.In(partition, func(d volume.Dir) { w.must(a.volume.Namespace.Unlink(d, name+".swap")) })
 				w.after(settle)
 			}
 		}
 		a.fill(oldID, 0, 30, "0 0")
 		a.mount()
 		w.after(settle)
-		a.In(partition, func(d segments.Dir) {
+		a.In(partition, func(d volume.Dir) {
 			fd, e, err := a.volume.Namespace.Create(d, name+".cleaned", os.O_RDWR, 0o644)
 			w.must(err)
 			w.must(unix.Close(fd))
@@ -153,8 +152,8 @@ func TestOldEpochsDoNotRaiseTheLogStart(t *testing.T) {
 	bubble(t, true, func(t *testing.T, w *world) {
 		a := w.replicas("a")[0]
 		a.epochs("0 25")
-		a.write(storefmt.LogStartFile, "0\n0\n")
-		w.must(os.Chtimes(filepath.Join(a.Dir, partition, storefmt.LeaderEpochFile), time.Unix(1, 0), time.Unix(1, 0)))
+		a.write(bucket.LogStartFile, "0\n0\n")
+		w.must(os.Chtimes(filepath.Join(a.Dir, partition, bucket.LeaderEpochFile), time.Unix(1, 0), time.Unix(1, 0)))
 		a.remove()
 		w.after(settle)
 		w.want("old deleted 0-30")
@@ -180,14 +179,14 @@ func TestDeletedTopicWithRemoteStorage(t *testing.T) {
 				}
 				a := w.replicas("a")[0]
 				if tc.entry {
-					a.checkpoint(storefmt.LogStartFile, 0)
+					a.checkpoint(bucket.LogStartFile, 0)
 				}
 				a.deleteSegment(0)
 				if tc.truncated {
 					a.epochs("0 10")
 				}
 				a.remove()
-				a.write(storefmt.LogStartFile, "0\n0\n")
+				a.write(bucket.LogStartFile, "0\n0\n")
 				w.after(2 * settle)
 				l, err := w.catalog().OpenLog(t.Context(), catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster})
 				w.must(err)
@@ -208,7 +207,7 @@ func TestBrokerThatIsDown(t *testing.T) {
 		all := w.replicas("a", "b")
 		all[0].remove()
 		deleted := time.Now()
-		w.after(storefmt.HeartbeatTimeout + 2*settle)
+		w.after(bucket.HeartbeatTimeout + 2*settle)
 		w.want("old exists 0-30")
 		if kept := w.keys("/a/" + partition); len(kept) == 0 {
 			t.Error("the deleted topic was taken for a moved replica")
@@ -217,7 +216,7 @@ func TestBrokerThatIsDown(t *testing.T) {
 		w.must(clusterstate.Write(t.Context(), bucket.Plain(w.store), prefix, "a", state))
 		w.want("old deleted 0-30")
 
-		w.must(w.store.Delete(t.Context(), storefmt.ClusterStateKey(prefix, "a")))
+		w.must(w.store.Delete(t.Context(), bucket.ClusterStateKey(prefix, "a")))
 		all[1].rename(strings.Replace(renamed, "-delete", "-stray", 1))
 		w.after(settle)
 		w.want("old deleted 0-30")
@@ -242,11 +241,11 @@ func TestRestoreAndSeedLeaveItDeleted(t *testing.T) {
 		all[1].kill()
 		c := w.broker("c", 3)
 		c.mount()
-		w.after(storefmt.HeartbeatTimeout + settle)
+		w.after(bucket.HeartbeatTimeout + settle)
 		all[0].remove()
 		w.after(time.Second)
 		for _, ids := range []map[string]string{nil, {"t": oldID}} {
-			found, err := replica.Find(t.Context(), replica.Options{Volume: c.volume, Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, TopicIDs: ids}, []string{partition})
+			found, err := seeder.Find(t.Context(), seeder.FindOptions{Volume: c.volume, Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, TopicIDs: ids}, []string{partition})
 			w.must(err)
 			if found[0].Refused == "" {
 				t.Errorf("seeding with the ids %v accepts the deleted topic", ids)
@@ -286,7 +285,7 @@ func TestRestoredVolumeKeepsAndExpires(t *testing.T) {
 		w.want("new exists 0-20", "old deleted 0-30")
 		w.after(3 * settle)
 		w.want("new exists 0-20")
-		logs := slices.DeleteFunc(w.keys("/"+partition+"/"), func(key string) bool { return !strings.HasSuffix(key, storefmt.LogSuffix) })
+		logs := slices.DeleteFunc(w.keys("/"+partition+"/"), func(key string) bool { return !strings.HasSuffix(key, bucket.LogSuffix) })
 		if len(logs) != 2 || len(w.keys("/deleted-")) > 0 {
 			t.Errorf("the store has %q", w.store.Keys())
 		}
@@ -348,7 +347,7 @@ func TestLocalStateSurvives(t *testing.T) {
 		w.want("old deleted 0-30")
 
 		a.kill()
-		files, err := filepath.Glob(filepath.Join(a.Dir, backing.StateDir, storefmt.DeletedDir, "*"))
+		files, err := filepath.Glob(filepath.Join(a.Dir, backing.StateDir, bucket.DeletedDir, "*"))
 		w.must(errors.Join(err, os.WriteFile(files[0], []byte("damaged"), 0o600)))
 		a.keep = 0
 		a.mount()

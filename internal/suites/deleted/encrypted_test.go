@@ -13,28 +13,26 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/codec"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
-	"github.com/tierfs/tierfs/internal/volume/redundancy"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/upload/redundancy"
 )
 
-func (w *world) newKey() keyring.Static {
-	key, err := keyring.NewKey()
+func (w *world) newKey() codec.StaticKeys {
+	key, err := codec.NewKey()
 	w.must(err)
 	w.ring = append(w.ring, key)
-	return keyring.Static{key}
+	return codec.StaticKeys{key}
 }
 
 // replica returns a mounted broker with these keys, which has uploaded the offsets 0 to 39.
-func (w *world) replica(name string, node int, keys keyring.Keys) *broker {
+func (w *world) replica(name string, node int, keys codec.Keys) *broker {
 	b := w.broker(name, node)
 	b.mountKeys = keys
 	b.fill(oldID, 0, 40, "0 0")
@@ -53,22 +51,22 @@ func (w *world) plain(text string) []string {
 
 // reloadable encrypts once on is set.
 type reloadable struct {
-	keyring.Static
+	codec.StaticKeys
 	on atomic.Bool
 }
 
-func (r *reloadable) Active(ctx context.Context) (*keyring.Key, error) {
+func (r *reloadable) Active(ctx context.Context) (*codec.Key, error) {
 	if !r.on.Load() {
 		return nil, nil
 	}
-	return r.Static.Active(ctx)
+	return r.StaticKeys.Active(ctx)
 }
 
 // A reload encrypts the existing manifests, once.
 func TestTurningEncryptionOn(t *testing.T) {
 	for _, deleted := range []bool{false, true} {
 		bubble(t, true, func(t *testing.T, w *world) {
-			keys, want := &reloadable{Static: w.newKey()}, "old exists 0-40"
+			keys, want := &reloadable{StaticKeys: w.newKey()}, "old exists 0-40"
 			if b := w.replica("a", 1, keys); deleted {
 				b.remove()
 				w.after(settle)
@@ -133,7 +131,7 @@ func TestCommandsNeedTheKey(t *testing.T) {
 		w.ring = nil
 		restored, restoreErr := w.disk("a").restore()
 		_, gcErr := gc.Prepare(t.Context(), gc.Options{Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix}, gc.Target{Volume: "a"})
-		if restored || !errors.Is(restoreErr, keyring.ErrKey) || !errors.Is(gcErr, keyring.ErrKey) || !slices.Equal(before, w.store.Keys()) {
+		if restored || !errors.Is(restoreErr, codec.ErrKey) || !errors.Is(gcErr, codec.ErrKey) || !slices.Equal(before, w.store.Keys()) {
 			t.Errorf("restore: %v; gc: %v", restoreErr, gcErr)
 		}
 		w.ring = ring
@@ -164,7 +162,7 @@ func TestDeletedTopicOutlastsAMissingKey(t *testing.T) {
 		b.remove()
 		w.after(settle)
 		b.kill()
-		w.must(os.RemoveAll(filepath.Join(b.Dir, backing.StateDir, storefmt.DeletedDir)))
+		w.must(os.RemoveAll(filepath.Join(b.Dir, backing.StateDir, bucket.DeletedDir)))
 		b.mountKeys = archivedKeys{}
 		b.mount()
 		w.after(period / 2)
@@ -173,8 +171,8 @@ func TestDeletedTopicOutlastsAMissingKey(t *testing.T) {
 }
 
 // archivedKeys cannot read its key objects.
-type archivedKeys struct{ keyring.Static }
+type archivedKeys struct{ codec.StaticKeys }
 
-func (archivedKeys) Lookup(context.Context, string) (*keyring.Key, error) {
+func (archivedKeys) Lookup(context.Context, string) (*codec.Key, error) {
 	return nil, objstore.ErrArchived
 }

@@ -10,21 +10,21 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // replaceEpochs writes each version of the leader epochs as Kafka does. A version has the form
 // "0 0,1 20".
 func (b *broker) replaceEpochs(versions ...string) {
 	b.t.Helper()
-	const temporary = storefmt.LeaderEpochFile + ".tmp"
+	const temporary = bucket.LeaderEpochFile + ".tmp"
 	for _, version := range versions {
 		entries := strings.FieldsFunc(version, func(r rune) bool { return r == ',' })
 		b.must(os.WriteFile(filepath.Join(b.Dir, partition, temporary), fmt.Appendf(nil, "0\n%d\n%s\n", len(entries), strings.Join(entries, "\n")), 0o644))
-		b.In(partition, func(d segments.Dir) { b.must(b.volume.Namespace.Rename(d, temporary, d, storefmt.LeaderEpochFile, 0)) })
+		b.In(partition, func(d volume.Dir) { b.must(b.volume.Namespace.Rename(d, temporary, d, bucket.LeaderEpochFile, 0)) })
 	}
 }
 

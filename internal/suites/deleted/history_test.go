@@ -11,13 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/recovery/backup"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
+	"github.com/tierfs/tierfs/upload/backup"
 )
 
 // Each removed segment stays for its own period, and outlasts restarts, sweeps and a repair.
@@ -146,23 +145,23 @@ func TestHistoryAfterARestore(t *testing.T) {
 
 // rotating has an active key that a test can change. It is nil at first.
 type rotating struct {
-	keyring.Static
-	active atomic.Pointer[keyring.Key]
+	codec.StaticKeys
+	active atomic.Pointer[codec.Key]
 }
 
-func (r *rotating) Active(context.Context) (*keyring.Key, error) { return r.active.Load(), nil }
+func (r *rotating) Active(context.Context) (*codec.Key, error) { return r.active.Load(), nil }
 
 // The history manifest is written again with each new key. The segments stay unencrypted here, so the
 // newest key suffices to read the history.
 func TestHistoryFollowsTheKey(t *testing.T) {
 	bubble(t, false, func(t *testing.T, w *world) {
-		keys := &rotating{Static: slices.Concat(w.newKey(), w.newKey())}
+		keys := &rotating{StaticKeys: slices.Concat(w.newKey(), w.newKey())}
 		a := w.keeping("a", 1, func(b *broker) { b.mountKeys = keys })
 		a.retention(0)
-		for _, key := range keys.Static {
+		for _, key := range keys.StaticKeys {
 			keys.active.Store(key)
 			w.after(2 * time.Minute)
-			w.ring = keyring.Static{key}
+			w.ring = codec.StaticKeys{key}
 			w.wantLogs("10-40", "0-40")
 			if plain := w.plain("/history-"); len(plain) > 0 {
 				t.Errorf("%q are not encrypted", plain)
@@ -176,7 +175,7 @@ func TestHistoryOfADeletedTopic(t *testing.T) {
 	eachMode(t, func(t *testing.T, w *world) {
 		a := w.keeping("a", 1, func(b *broker) { b.keep = period + 20*time.Minute })
 		a.retention(0)
-		a.checkpoint(storefmt.LogStartFile, 25)
+		a.checkpoint(bucket.LogStartFile, 25)
 		a.epochs("0 25")
 		a.remove()
 		a.remount()

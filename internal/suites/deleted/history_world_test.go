@@ -17,16 +17,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/recovery/backup"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/backup"
 )
 
 const (
@@ -93,7 +92,7 @@ func (b *broker) replacement() *broker {
 // appendTo appends to a file of the mounted volume, and creates it if necessary.
 func (b *broker) appendTo(dir, name string, data []byte) {
 	b.t.Helper()
-	b.In(dir, func(d segments.Dir) {
+	b.In(dir, func(d volume.Dir) {
 		var fd int
 		e, err := b.volume.Namespace.Lookup(d, name)
 		if errors.Is(err, unix.ENOENT) {
@@ -107,7 +106,7 @@ func (b *broker) appendTo(dir, name string, data []byte) {
 		defer e.File.Closed(true)
 		defer e.File.Synced()
 		defer unix.Close(fd)
-		done, err := e.File.Mutate(b.t.Context(), segments.Mutation{Kind: segments.Write})
+		done, err := e.File.Mutate(b.t.Context(), volume.Mutation{Kind: volume.Write})
 		b.must(err)
 		defer done()
 		_, err = unix.Write(fd, data)
@@ -128,7 +127,7 @@ func (b *broker) produceUnflushed(end uint64) {
 		b.appendTo(partition, backing.SegmentName(b.active), batch(base))
 	}
 	b.end = end
-	b.checkpoint(storefmt.WatermarkFile, end)
+	b.checkpoint(bucket.WatermarkFile, end)
 }
 
 func (b *broker) roll() {
@@ -139,9 +138,9 @@ func (b *broker) roll() {
 }
 
 // eachFile calls do with the names that the files of some segments have or may have.
-func (b *broker) eachFile(starts []uint64, do func(d segments.Dir, name string) error) {
+func (b *broker) eachFile(starts []uint64, do func(d volume.Dir, name string) error) {
 	b.t.Helper()
-	b.In(partition, func(d segments.Dir) {
+	b.In(partition, func(d volume.Dir) {
 		for _, start := range starts {
 			b.must(do(d, backing.SegmentName(start)))
 			for _, suffix := range []string{".index", ".timeindex"} {
@@ -155,12 +154,12 @@ func (b *broker) eachFile(starts []uint64, do func(d segments.Dir, name string) 
 
 func (b *broker) renameSegments(from, to string, starts ...uint64) {
 	b.t.Helper()
-	b.eachFile(starts, func(d segments.Dir, name string) error { return b.volume.Namespace.Rename(d, name+from, d, name+to, 0) })
+	b.eachFile(starts, func(d volume.Dir, name string) error { return b.volume.Namespace.Rename(d, name+from, d, name+to, 0) })
 }
 
 func (b *broker) unlinkSegments(starts ...uint64) {
 	b.t.Helper()
-	b.eachFile(starts, func(d segments.Dir, name string) error { return b.volume.Namespace.Unlink(d, name+".deleted") })
+	b.eachFile(starts, func(d volume.Dir, name string) error { return b.volume.Namespace.Unlink(d, name+".deleted") })
 }
 
 // beginRetention removes the first segments as retention does, but does not unlink them yet.
@@ -190,7 +189,7 @@ func (b *broker) beginCleaning(starts ...uint64) {
 	b.renameSegments(".swap", "", starts[0])
 	const file = "cleaner-offset-checkpoint"
 	b.appendTo(".", file+".tmp", fmt.Appendf(nil, "0\n1\nt 0 %d\n", b.active))
-	b.In(".", func(d segments.Dir) { b.must(b.volume.Namespace.Rename(d, file+".tmp", d, file, 0)) })
+	b.In(".", func(d volume.Dir) { b.must(b.volume.Namespace.Rename(d, file+".tmp", d, file, 0)) })
 }
 
 func (b *broker) clean(starts ...uint64) {
@@ -201,7 +200,7 @@ func (b *broker) clean(starts ...uint64) {
 }
 
 func (b *broker) historyFiles() []string {
-	files, err := filepath.Glob(filepath.Join(b.Dir, backing.StateDir, storefmt.HistoryDir, "*"))
+	files, err := filepath.Glob(filepath.Join(b.Dir, backing.StateDir, bucket.HistoryDir, "*"))
 	b.must(err)
 	return files
 }
@@ -209,7 +208,7 @@ func (b *broker) historyFiles() []string {
 // refuseSegments makes all uploads of segments fail.
 func (w *world) refuseSegments() {
 	w.store.SetHook(func(_ context.Context, op, key string) error {
-		if op == "put" && strings.HasSuffix(key, storefmt.LogSuffix) {
+		if op == "put" && strings.HasSuffix(key, bucket.LogSuffix) {
 			return objstore.ErrTransient
 		}
 		return nil

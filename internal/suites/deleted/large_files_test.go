@@ -10,12 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
 )
 
 func snapshotAt(offset uint64) string {
@@ -46,7 +45,7 @@ func (w *world) restored(name string) (*broker, string) {
 }
 
 func TestLargeFileCostsNoRecords(t *testing.T) {
-	for _, file := range []string{snapshotAt(30), partition + "/" + storefmt.LeaderEpochFile} {
+	for _, file := range []string{snapshotAt(30), partition + "/" + bucket.LeaderEpochFile} {
 		t.Run("deleted topic with "+filepath.Ext(file), func(t *testing.T) {
 			eachMode(t, func(t *testing.T, w *world) {
 				a := w.replicas("a")[0]
@@ -85,7 +84,7 @@ func TestProducerStateAfterRestore(t *testing.T) {
 		{name: "at the log start", ids: 92_000, start: 20, want: []string{lost}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			snapshot := string(kafkalog.SnapshotOf(nil)) + strings.Repeat("x", 46*test.ids)
+			snapshot := string(kafka.SnapshotOf(nil)) + strings.Repeat("x", 46*test.ids)
 			bubble(t, true, func(t *testing.T, w *world) {
 				a := w.broker("a", 1)
 				a.fill(oldID, test.start, test.start+30, "0 0")
@@ -98,7 +97,7 @@ func TestProducerStateAfterRestore(t *testing.T) {
 				a.mount()
 				w.after(settle)
 				if test.start > 0 {
-					a.checkpoint(storefmt.LogStartFile, last+1)
+					a.checkpoint(bucket.LogStartFile, last+1)
 				}
 				a.unmount()
 
@@ -134,7 +133,7 @@ func TestRestoreOfPartitionWithFault(t *testing.T) {
 			w.replicas("a")[0].unmount()
 			w.store.SetHook(nil)
 			fresh, _ := w.restored("a")
-			if _, err := os.Stat(filepath.Join(fresh.Dir, storefmt.MetaFile)); err != nil {
+			if _, err := os.Stat(filepath.Join(fresh.Dir, bucket.MetaFile)); err != nil {
 				t.Error(err)
 			}
 		})
@@ -142,9 +141,9 @@ func TestRestoreOfPartitionWithFault(t *testing.T) {
 	t.Run("unreadable file", func(t *testing.T) {
 		eachMode(t, func(t *testing.T, w *world) {
 			a := w.replicas("a")[0]
-			a.enlarge(partition+"/"+storefmt.LeaderEpochFile, 5<<20)
+			a.enlarge(partition+"/"+bucket.LeaderEpochFile, 5<<20)
 			a.unmount()
-			if _, notes := w.restored("a"); !strings.Contains(notes, storefmt.LeaderEpochFile) {
+			if _, notes := w.restored("a"); !strings.Contains(notes, bucket.LeaderEpochFile) {
 				t.Errorf("the notes do not name the file:\n%s", notes)
 			}
 		})

@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -180,8 +180,8 @@ func TestLeavingRehydratesOtherFiles(t *testing.T) {
 	eachMode(t, func(t *testing.T, w *world) {
 		a := w.keeping("a", 1, func(b *broker) { b.keep = -1 })
 		a.beginRetention(0)
-		a.In(partition, func(d segments.Dir) {
-			a.In(".", func(root segments.Dir) {
+		a.In(partition, func(d volume.Dir) {
+			a.In(".", func(root volume.Dir) {
 				w.must(a.volume.Namespace.Rename(d, backing.SegmentName(0)+".deleted", root, "saved.deleted", 0))
 			})
 		})
@@ -208,7 +208,7 @@ func TestLeavingWithHole(t *testing.T) {
 			t.Errorf("rehydrate: %v; still remote: %v", err, r.Stayed)
 		}
 		a.stop()
-		if done, err := a.volume.Decommission(t.Context()); done || !errors.Is(err, segments.ErrStoreNeeded) || w.copies(10) == 0 {
+		if done, err := a.volume.Decommission(t.Context()); done || !errors.Is(err, volume.ErrStoreNeeded) || w.copies(10) == 0 {
 			t.Errorf("decommissioned is %v, with the error %v", done, err)
 		}
 	})

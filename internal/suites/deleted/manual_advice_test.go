@@ -13,14 +13,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // problems returns the conditions in the status, and the kinds of the findings of a check.
@@ -58,7 +57,7 @@ func TestAdviceAfterRemoval(t *testing.T) {
 		"middle":     func(b *broker) { b.rmSegments(10) },
 		"directory":  func(b *broker) { b.rmDir(partition) },
 		"everything": func(b *broker) { b.rm(b.files(".")...); b.rmDir(partition); b.remount() },
-		"old files":  func(b *broker) { b.rm(storefmt.MetaFile, partition+"/"+storefmt.TopicFile) },
+		"old files":  func(b *broker) { b.rm(bucket.MetaFile, partition+"/"+bucket.TopicFile) },
 		"unmounted":  func(b *broker) { b.rmUnmounted(partition + "/0*00.*"); b.mount() },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -86,7 +85,7 @@ func TestAdviceAfterRemoval(t *testing.T) {
 // renewInode replaces a file of the partition by a copy whose inode is newer than that of another file.
 func (b *broker) renewInode(name, older string) {
 	dir := filepath.Join(b.Dir, partition)
-	birth := func(name string) int64 { return sys.Birth(unix.AT_FDCWD, filepath.Join(dir, name)) }
+	birth := func(name string) int64 { return linux.Birth(unix.AT_FDCWD, filepath.Join(dir, name)) }
 	content, err := os.ReadFile(filepath.Join(dir, name))
 	b.must(err)
 	for birth(name) <= birth(older) { // testrules: the kernel's clock ticks outside of the bubble
@@ -199,11 +198,11 @@ func TestOlderPutsOldestSegmentIntoNewerLog(t *testing.T) {
 func TestOlderWithSurvivingMetadata(t *testing.T) {
 	bubble(t, true, func(t *testing.T, w *world) {
 		b := w.keeping("a", 1)
-		w.must(os.Mkdir(filepath.Join(b.Dir, filepath.Dir(storefmt.QuorumFile)), 0o755))
-		b.write(storefmt.QuorumFile, `{"currentVoters":[{"voterId":1}]}`)
-		b.rmUnmounted(partition, storefmt.MetaFile)
+		w.must(os.Mkdir(filepath.Join(b.Dir, filepath.Dir(bucket.QuorumFile)), 0o755))
+		b.write(bucket.QuorumFile, `{"currentVoters":[{"voterId":1}]}`)
+		b.rmUnmounted(partition, bucket.MetaFile)
 		w.must(b.restoreOlder())
-		_, err := os.Stat(filepath.Join(b.Dir, storefmt.MetaFile))
+		_, err := os.Stat(filepath.Join(b.Dir, bucket.MetaFile))
 		w.must(err)
 	})
 }
@@ -213,7 +212,7 @@ func TestNoAdviceForUnassignedPartition(t *testing.T) {
 		b := w.keeping("a", 1)
 		b.rmDir(partition)
 		w.after(settle)
-		b.write(storefmt.WatermarkFile, "0\n1\nother 0 0\n")
+		b.write(bucket.WatermarkFile, "0\n1\nother 0 0\n")
 		w.after(settle)
 		b.wantProblems()
 	})
@@ -222,7 +221,7 @@ func TestNoAdviceForUnassignedPartition(t *testing.T) {
 func TestBackupWithoutMetaFile(t *testing.T) {
 	bubble(t, true, func(t *testing.T, w *world) {
 		b := w.keeping("a", 1, withTails)
-		b.rm(storefmt.MetaFile)
+		b.rm(bucket.MetaFile)
 		b.produce(45)
 		w.after(settle)
 		w.wantLogs("0-45", "0-45")
@@ -230,7 +229,7 @@ func TestBackupWithoutMetaFile(t *testing.T) {
 		b.produce(50)
 		w.after(settle)
 		w.wantLogs("0-50", "0-50")
-		b.wantProblems(storefmt.MetaFile)
+		b.wantProblems(bucket.MetaFile)
 	})
 }
 
@@ -257,7 +256,7 @@ func TestRestoreAfterCleanupJob(t *testing.T) {
 		"soon":          {func(*broker) {}, restore.ErrIncomplete},
 		"later":         {func(b *broker) { b.after(period * 3 / 4) }, restore.ErrIncomplete},
 		"retention":     {func(b *broker) { b.retention(10) }, nil},
-		"DeleteRecords": {func(b *broker) { b.checkpoint(storefmt.LogStartFile, 15) }, nil},
+		"DeleteRecords": {func(b *broker) { b.checkpoint(bucket.LogStartFile, 15) }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, true, func(t *testing.T, w *world) {

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 func TestRemoveSegments(t *testing.T) {
@@ -95,7 +95,7 @@ func TestRemoveOneReplica(t *testing.T) {
 		a.kill()
 		a.fill(oldID, 0, 40, "0 0")
 		a.mount()
-		w.after(storefmt.HeartbeatTimeout + 2*period)
+		w.after(bucket.HeartbeatTimeout + 2*period)
 		w.wantLogs("0-40", "0-40")
 		if usage := a.volume.Deleted.RemovedUsage(); usage.Segments > 0 {
 			t.Errorf("the rebuilt broker still keeps %d segments of its former directory", usage.Segments)
@@ -105,7 +105,7 @@ func TestRemoveOneReplica(t *testing.T) {
 		b.rmDir(partition)
 		a.epochs("0 0", "1 40")
 		a.remount()
-		w.after(storefmt.HeartbeatTimeout + period + settle)
+		w.after(bucket.HeartbeatTimeout + period + settle)
 		a.rmDir(partition)
 		w.after(settle)
 		a.kill()

@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/disk"
-	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // longKeep makes a removed partition outlast its history.
@@ -39,7 +39,7 @@ func (w *world) everyState(name string, node int) *broker {
 
 // files returns the sorted paths of the files that the mount shows in a directory.
 func (b *broker) files(dir string) (paths []string) {
-	b.In(dir, func(d segments.Dir) {
+	b.In(dir, func(d volume.Dir) {
 		entries, err := b.volume.Namespace.List(d)
 		b.must(err)
 		for _, e := range entries {
@@ -56,7 +56,7 @@ func (b *broker) files(dir string) (paths []string) {
 func (b *broker) rm(paths ...string) {
 	b.t.Helper()
 	for _, path := range paths {
-		b.In(filepath.Dir(path), func(d segments.Dir) { b.must(b.volume.Namespace.Unlink(d, filepath.Base(path))) })
+		b.In(filepath.Dir(path), func(d volume.Dir) { b.must(b.volume.Namespace.Unlink(d, filepath.Base(path))) })
 	}
 }
 
@@ -70,15 +70,15 @@ func (b *broker) rmSegments(starts ...uint64) {
 func (b *broker) rmDir(dir string) {
 	b.t.Helper()
 	b.rm(b.files(dir)...)
-	b.In(".", func(root segments.Dir) { b.must(b.volume.Namespace.Rmdir(root, dir)) })
+	b.In(".", func(root volume.Dir) { b.must(b.volume.Namespace.Rmdir(root, dir)) })
 }
 
 // serve replaces the checkpoint of the high watermarks, as a running broker does all the time.
 func (b *broker) serve() {
 	b.after(5 * time.Second)
-	const file = storefmt.WatermarkFile
+	const file = bucket.WatermarkFile
 	b.appendTo(".", file+".tmp", fmt.Appendf(nil, "0\n1\nt 0 %d\n", b.end))
-	b.In(".", func(d segments.Dir) { b.must(b.volume.Namespace.Rename(d, file+".tmp", d, file, 0)) })
+	b.In(".", func(d volume.Dir) { b.must(b.volume.Namespace.Rename(d, file+".tmp", d, file, 0)) })
 }
 
 // load opens each segment for writing, as a broker does at its startup.
@@ -129,7 +129,7 @@ func TestEmptiedDirectoryJoinsAnotherCluster(t *testing.T) {
 		b := w.everyState("a", 1)
 		b.rm(b.files(".")...)
 		b.rmDir(partition)
-		b.write(storefmt.MetaFile, "version=1\ncluster.id=other\nnode.id=1\n")
+		b.write(bucket.MetaFile, "version=1\ncluster.id=other\nnode.id=1\n")
 		b.remount()
 		w.after(period + 2*settle)
 		w.wantLogs("0-65", "0-65")
@@ -203,7 +203,7 @@ func TestOffsetsAreUsedAgain(t *testing.T) {
 				}
 				b.kill()
 				b.fill(newID, from, from+20, epochs...) // records that differ from the removed ones
-				b.write(partition+"/"+storefmt.TopicFile, "version: 0\ntopic_id: "+oldID)
+				b.write(partition+"/"+bucket.TopicFile, "version: 0\ntopic_id: "+oldID)
 				b.mount()
 				b.serve()
 				w.after(period * 3 / 4)
@@ -235,7 +235,7 @@ func TestRemoveWithoutBackup(t *testing.T) {
 		},
 		"tiering off": func(b *broker) {
 			b.kill()
-			b.write(partition+"/"+backing.PartitionFile, fmt.Sprintf(`{"never":%q}`, segments.ReasonTieringOff))
+			b.write(partition+"/"+backing.PartitionFile, fmt.Sprintf(`{"never":%q}`, volume.ReasonTieringOff))
 			b.mount()
 		},
 	} {
@@ -270,7 +270,7 @@ func TestRemoveCompacted(t *testing.T) {
 func TestRemovalsAfterTheTopicFile(t *testing.T) {
 	bubble(t, true, func(t *testing.T, w *world) {
 		b := w.keeping("a", 1, withTails)
-		b.rm(partition + "/" + storefmt.TopicFile)
+		b.rm(partition + "/" + bucket.TopicFile)
 		b.serve()
 		b.produce(50)
 		b.roll()

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
 )
 
 func TestMovedReplica(t *testing.T) {
@@ -30,7 +30,7 @@ func TestMovedReplica(t *testing.T) {
 				w.after(settle)
 				w.want("old exists 10-30")
 
-				w.after(storefmt.HeartbeatTimeout)
+				w.after(bucket.HeartbeatTimeout)
 				if left := slices.Concat(w.keys("/"+segment.FormatBaseOffset(0)), w.keys("/a/"+partition)); len(left) > 0 {
 					t.Errorf("the moved replica still keeps %q", left)
 				}
@@ -53,12 +53,12 @@ func TestMovedReplicaStaysUntilItIsCovered(t *testing.T) {
 		b.mount()
 		w.after(settle)
 		a.remove()
-		w.after(storefmt.HeartbeatTimeout + settle)
+		w.after(bucket.HeartbeatTimeout + settle)
 		w.want("old exists 0-30")
 		b.kill()
 		b.fill(oldID, 10, 30, "0 0", "1 30")
 		b.mount()
-		w.after(storefmt.HeartbeatTimeout + settle)
+		w.after(bucket.HeartbeatTimeout + settle)
 		if left := w.keys("/a/" + partition); len(left) > 0 {
 			t.Errorf("the moved replica still keeps %q", left)
 		}

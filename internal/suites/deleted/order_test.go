@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // While the store lacks the final manifest, the older manifests and the tail index must still

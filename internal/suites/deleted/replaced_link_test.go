@@ -5,8 +5,8 @@ package deleted
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // The marker of an evicted segment stays with its other hard link, as from cp -al. A file that replaces
@@ -16,7 +16,7 @@ func TestReplacedSegmentWithAnotherLink(t *testing.T) {
 		b := w.everyState("a", 1)
 		name := backing.SegmentName(0)
 		b.appendTo(partition, "edited", []byte("damage"))
-		b.In(partition, func(d segments.Dir) {
+		b.In(partition, func(d volume.Dir) {
 			ns := b.volume.Namespace
 			segment, err := ns.Lookup(d, name)
 			b.must(err)

@@ -10,17 +10,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/overview"
-	"github.com/tierfs/tierfs/internal/cli/estimate"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/summary"
-	"github.com/tierfs/tierfs/internal/mount/clusterview"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/cmd/tierfs/estimate"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/summary"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/overview"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/clusterview"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // publish writes the sizes of the mount's status summary.
@@ -39,7 +38,7 @@ func (w *world) listSizes() (sizes summary.Sizes) {
 		_, err := c.EachNamed(w.t.Context(), v, func(n catalog.Named) { named[n.Stem+".log"] = true })
 		w.must(err)
 	}
-	w.must(listing.Below(w.store, prefix).Each(w.t.Context(), func(o objstore.Info) {
+	w.must(bucket.PagerBelow(w.store, prefix).Each(w.t.Context(), func(o objstore.Info) {
 		switch {
 		case named[o.Key]:
 			sizes.Stored += o.Size

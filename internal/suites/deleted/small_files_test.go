@@ -12,18 +12,17 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 const (
-	topicFile = partition + "/" + storefmt.TopicFile
-	epochFile = partition + "/" + storefmt.LeaderEpochFile
+	topicFile = partition + "/" + bucket.TopicFile
+	epochFile = partition + "/" + bucket.LeaderEpochFile
 )
 
 // accidents returns the ways in which a shell damages the file at a path.
@@ -55,8 +54,8 @@ func (b *broker) read(path string) []byte {
 // storedFiles returns the content of a small file in each manifest that has it.
 func (b *broker) storedFiles(path string) (all [][]byte) {
 	b.t.Helper()
-	key := storefmt.VolumeManifestKey(prefix, b.name)
-	volume, err := storefmt.ReadManifest[storefmt.VolumeManifest](b.t.Context(), bucket.Plain(b.store), objstore.Info{Key: key})
+	key := bucket.VolumeManifestKey(prefix, b.name)
+	volume, err := bucket.ReadManifest[bucket.VolumeManifest](b.t.Context(), bucket.Plain(b.store), objstore.Info{Key: key})
 	b.must(err)
 	name, ofPartition := strings.CutPrefix(path, partition+"/")
 	if !ofPartition {
@@ -65,7 +64,7 @@ func (b *broker) storedFiles(path string) (all [][]byte) {
 
 	all = append(all, volume.Logs[partition].Files[name])
 	for _, key := range b.keys("/manifest-") {
-		m, err := storefmt.ReadManifest[storefmt.Manifest](b.t.Context(), bucket.Plain(b.store), objstore.Info{Key: key})
+		m, err := bucket.ReadManifest[bucket.Manifest](b.t.Context(), bucket.Plain(b.store), objstore.Info{Key: key})
 		b.must(err)
 		all = append(all, m.Files[name])
 	}
@@ -92,10 +91,10 @@ func (b *broker) wantContinued() {
 	b.wantLogs("0-55", "0-55")
 	b.want("old exists 0-50")
 
-	for _, key := range b.keys(storefmt.LogSuffix) {
+	for _, key := range b.keys(bucket.LogSuffix) {
 		info, err := b.store.Head(b.t.Context(), key)
 		b.must(err)
-		if id := info.Metadata[layout.TopicIDKey]; strings.HasSuffix(key, storefmt.LogSuffix) && id != oldID {
+		if id := info.Metadata[layout.TopicIDKey]; strings.HasSuffix(key, bucket.LogSuffix) && id != oldID {
 			b.t.Errorf("%s has the topic id %q", key, id)
 		}
 	}
@@ -112,12 +111,12 @@ func (b *broker) alerts() (conditions []string) {
 }
 
 func TestDamagedSmallFile(t *testing.T) {
-	for _, path := range []string{topicFile, epochFile, storefmt.MetaFile, storefmt.LogStartFile} {
+	for _, path := range []string{topicFile, epochFile, bucket.MetaFile, bucket.LogStartFile} {
 		for _, name := range slices.Sorted(maps.Keys(accidents())) {
 			for _, mounted := range []bool{true, false} {
 				t.Run(fmt.Sprintf("%s/%s/mounted=%t", filepath.Base(path), name, mounted), func(t *testing.T) {
 					bubble(t, mounted, func(t *testing.T, w *world) {
-						b := w.keeping("a", 1, withTails, func(b *broker) { b.checkpoint(storefmt.LogStartFile, 0) })
+						b := w.keeping("a", 1, withTails, func(b *broker) { b.checkpoint(bucket.LogStartFile, 0) })
 						b.produce(45)
 						w.after(settle)
 						w.must(os.Chown(filepath.Join(b.Dir, partition), 1234, 1234)) // root could read any mode
@@ -149,14 +148,14 @@ func (b *broker) replaceFile(path, suffix, content string) {
 	b.t.Helper()
 	b.write(path+suffix, content)
 	name := filepath.Base(path)
-	b.In(filepath.Dir(path), func(d segments.Dir) { b.must(b.volume.Namespace.Rename(d, name+suffix, d, name, 0)) })
+	b.In(filepath.Dir(path), func(d volume.Dir) { b.must(b.volume.Namespace.Rename(d, name+suffix, d, name, 0)) })
 }
 
 // Only Kafka's own rename changes the topic id or the cluster id of a mounted directory.
 func TestFileOfAnotherDirectory(t *testing.T) {
 	for path, other := range map[string]string{
-		topicFile:         "version: 0\ntopic_id: " + newID,
-		storefmt.MetaFile: "version=1\ncluster.id=other\nnode.id=1\n",
+		topicFile:       "version: 0\ntopic_id: " + newID,
+		bucket.MetaFile: "version=1\ncluster.id=other\nnode.id=1\n",
 	} {
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			bubble(t, true, func(t *testing.T, w *world) {

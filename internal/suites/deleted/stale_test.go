@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
 )
 
 // restoredWithoutTombstones returns the restored disk of a broker that had just recreated its topic. The

@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // rmUnmounted unmounts, and removes the backing files that match some patterns.
@@ -305,9 +305,9 @@ func TestResumeAfterOneRefusal(t *testing.T) {
 
 func TestResumeAfterBrokerWithoutMount(t *testing.T) {
 	for name, c := range map[string]struct{ removed, file, content string }{
-		"retention": {"/0*00.*", partition + "/" + storefmt.LeaderEpochFile, "0\n1\n0 10\n"},
+		"retention": {"/0*00.*", partition + "/" + bucket.LeaderEpochFile, "0\n1\n0 10\n"},
 		"cleaner":   {"/0*10.*", "cleaner-offset-checkpoint", "0\n1\nt 0 40\n"},
-		"topic":     {"", storefmt.WatermarkFile, "0\n1\nother 0 0\n"},
+		"topic":     {"", bucket.WatermarkFile, "0\n1\nother 0 0\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, false, func(t *testing.T, w *world) {

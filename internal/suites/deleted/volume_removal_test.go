@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
-	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
+	"github.com/tierfs/tierfs/internal/volume/history"
 )
 
 func TestDecommissioningWaits(t *testing.T) {
@@ -23,7 +23,7 @@ func TestDecommissioningWaits(t *testing.T) {
 		w.after(settle)
 		a.write(backing.StateDir+"/"+backing.TieringOffFile, "")
 		a.stop()
-		if done, err := a.volume.Decommission(t.Context()); done || !errors.Is(err, keepdeleted.ErrKept) {
+		if done, err := a.volume.Decommission(t.Context()); done || !errors.Is(err, history.ErrKept) {
 			t.Fatalf("decommissioned is %v, with the error %v", done, err)
 		}
 		w.want("old deleted 0-30")

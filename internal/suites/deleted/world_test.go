@@ -18,24 +18,23 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/recovery/backup"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/testutil/clocktest"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/internal/testutil/uploadtest"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/metrics/alert"
 	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/backup"
 )
 
 const (
@@ -57,7 +56,7 @@ type world struct {
 	t      *testing.T
 	store  *sim.Store
 	shares bool
-	ring   keyring.Static // the keys of the commands
+	ring   codec.StaticKeys // the keys of the commands
 }
 
 // eachMode runs a test with shared and with private objects.
@@ -146,15 +145,15 @@ type broker struct {
 	*world
 	*replicatest.LogDir
 	name      string
-	keep      time.Duration // segments.Options.KeepDeleted of the next mount
+	keep      time.Duration // volume.Options.KeepDeleted of the next mount
 	history   *atomic.Int64 // the period of the history; nil for a mount without the backup
 	tails     bool          // the next mount uploads tails
 	compacted bool
 	busy      bool              // the next mount is never idle, and has the default intervals of housekeeping
-	mountKeys keyring.Keys      // of the next mount; may be nil
-	step      func(name string) // segments.Options.Step of the next mount
+	mountKeys codec.Keys        // of the next mount; may be nil
+	step      func(name string) // volume.Options.Step of the next mount
 	log       *slog.Logger      // of the volume
-	volume    *segments.Volume
+	volume    *volume.Volume
 	loops     *upload.Background
 	manifests *upload.Manifests
 	backup    *backup.Backup // nil without tails
@@ -200,7 +199,7 @@ func (b *broker) write(name, text string) {
 // volume must not be mounted.
 func (b *broker) fill(topicID string, from, next uint64, epochs ...string) {
 	b.t.Helper()
-	b.write(partition+"/"+storefmt.TopicFile, "version: 0\ntopic_id: "+topicID)
+	b.write(partition+"/"+bucket.TopicFile, "version: 0\ntopic_id: "+topicID)
 	b.epochs(epochs...)
 	for start := from; start < next; start += perSegment {
 		log, index := content(topicID, start)
@@ -217,11 +216,11 @@ func (b *broker) fill(topicID string, from, next uint64, epochs ...string) {
 func (b *broker) commit(end uint64) {
 	b.end = end
 	b.checkpoint("recovery-point-offset-checkpoint", end)
-	b.checkpoint(storefmt.WatermarkFile, end)
+	b.checkpoint(bucket.WatermarkFile, end)
 }
 
 func (b *broker) epochs(entries ...string) {
-	b.write(partition+"/"+storefmt.LeaderEpochFile, fmt.Sprintf("0\n%d\n%s\n", len(entries), strings.Join(entries, "\n")))
+	b.write(partition+"/"+bucket.LeaderEpochFile, fmt.Sprintf("0\n%d\n%s\n", len(entries), strings.Join(entries, "\n")))
 }
 
 func (b *broker) checkpoint(file string, offset uint64) {
@@ -234,7 +233,7 @@ func (b *broker) mount() {
 	if b.mountKeys != nil {
 		store = bucket.New(store, b.mountKeys)
 	}
-	o := segments.Options{Root: b.Root, Store: store, Prefix: prefix, Name: b.name, DeleteGrace: gracePeriod, KeepDeleted: b.keep, Step: b.step}
+	o := volume.Options{Root: b.Root, Store: store, Prefix: prefix, Name: b.name, DeleteGrace: gracePeriod, KeepDeleted: b.keep, Step: b.step}
 	b.log = alert.Watch(bugtest.Fatal(nil))
 	o.Log = b.log
 	if b.machine != nil {
@@ -252,7 +251,7 @@ func (b *broker) mount() {
 		}
 	}
 	var err error
-	b.volume, err = segments.Open(b.t.Context(), o)
+	b.volume, err = volume.Open(b.t.Context(), o)
 	b.must(err)
 	housekeeping := upload.Housekeeping{
 		Store: store, Prefix: prefix, Interval: 5 * time.Minute, Requests: 1000,
@@ -308,7 +307,7 @@ func (b *broker) remount() {
 // deleteSegment removes a segment as retention does.
 func (b *broker) deleteSegment(start uint64) {
 	b.t.Helper()
-	b.In(partition, func(d segments.Dir) {
+	b.In(partition, func(d volume.Dir) {
 		for _, suffix := range []string{".log", ".index", ".timeindex"} {
 			name := segment.FormatBaseOffset(start) + suffix
 			b.must(b.volume.Namespace.Rename(d, name, d, name+".deleted", 0))
@@ -328,7 +327,7 @@ func (b *broker) remove() {
 
 func (b *broker) rename(to string) {
 	b.t.Helper()
-	b.In(".", func(root segments.Dir) { b.must(b.volume.Namespace.Rename(root, partition, root, to, 0)) })
+	b.In(".", func(root volume.Dir) { b.must(b.volume.Namespace.Rename(root, partition, root, to, 0)) })
 }
 
 func (b *broker) unlinkAll() {
@@ -340,7 +339,7 @@ func (b *broker) removeDir(dir string) {
 	b.t.Helper()
 	entries, err := os.ReadDir(filepath.Join(b.Dir, dir))
 	b.must(err)
-	b.In(dir, func(d segments.Dir) {
+	b.In(dir, func(d volume.Dir) {
 		for _, e := range entries {
 			if name, remote := backing.VisibleOfRemote(e.Name()); remote {
 				b.must(b.volume.Namespace.Unlink(d, name))
@@ -349,5 +348,5 @@ func (b *broker) removeDir(dir string) {
 			}
 		}
 	})
-	b.In(".", func(root segments.Dir) { b.must(b.volume.Namespace.Rmdir(root, dir)) })
+	b.In(".", func(root volume.Dir) { b.must(b.volume.Namespace.Rmdir(root, dir)) })
 }

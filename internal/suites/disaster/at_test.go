@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // emptyCluster is a target cluster that has one broker and accepts every topic.
@@ -27,8 +27,8 @@ func (emptyCluster) CreateTopics(context.Context, []*attachplan.Topic, bool) (at
 	return attach.Creation{}, nil
 }
 
-func (emptyCluster) LogDirs(context.Context, int32) (kafkaconn.LogDirs, error) {
-	return kafkaconn.LogDirs{{}}, nil
+func (emptyCluster) LogDirs(context.Context, int32) (kafkaclient.LogDirs, error) {
+	return kafkaclient.LogDirs{{}}, nil
 }
 
 // pastAttach is an attach of a topic's past, with its result.

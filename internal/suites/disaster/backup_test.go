@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/tail"
-	"github.com/tierfs/tierfs/internal/recovery/backup"
+	"github.com/tierfs/tierfs/internal/bucket/tail"
+	"github.com/tierfs/tierfs/upload/backup"
 )
 
 const (

@@ -15,16 +15,16 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/recovery/backup"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/testutil/clocktest"
 	"github.com/tierfs/tierfs/internal/testutil/uploadtest"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/backup"
 )
 
 const (
@@ -82,8 +82,8 @@ type broker struct {
 type mount struct {
 	root, cacheDir int
 	cache          *chunkcache.Cache
-	volume         *segments.Volume
-	lock           *segments.File // Kafka's .lock
+	volume         *volume.Volume
+	lock           *volume.File // Kafka's .lock
 	background     *upload.Background
 	manifests      *upload.Manifests
 	backup         *backup.Backup // may be nil
@@ -120,7 +120,7 @@ func (b *broker) open() {
 		Dir: m.cacheDir, Store: b.store(), ChunkSize: 1 << 20, Size: 8 << 20, SizePercent: 100, Memory: 1 << 20,
 	})
 	w.must(err)
-	options := segments.Options{
+	options := volume.Options{
 		Root: m.root, Layout: "kafka", Store: b.store(), Cache: m.cache, Prefix: b.prefix, Name: b.name,
 		Location:    location(b.prefix),
 		DeleteGrace: cmp.Or(w.deleteGrace, deleteGrace), FetchTimeout: fetchTimeout, Log: w.logger(b.name),
@@ -143,7 +143,7 @@ func (b *broker) open() {
 		options.Share = membership.Sharing{Group: membership.ByCluster, Prefix: b.prefix, Asked: true, Wait: shareWait}
 	}
 	options.Log = bugtest.Fatal(options.Log)
-	m.volume, err = segments.Open(w.t.Context(), options)
+	m.volume, err = volume.Open(w.t.Context(), options)
 	w.must(err)
 	_ = m.volume.Owner.Check(w.t.Context()) // a copied disk is not the owner
 }

@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/objstore/storetest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/tail"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 )
 
 // testBucket is the store, and a ledger of who wrote each object in which state.
@@ -70,12 +70,12 @@ type object struct {
 
 	deletedBelow uint64 // the log start offset when a segment was uploaded, at most the segment's end
 
-	batches  []*batch                 // of a segment
-	manifest *storefmt.Manifest       // of a partition
-	volume   *storefmt.VolumeManifest // of a volume
-	final    *replicaKey              // of a final manifest
-	removed  replicaState             // what that describes
-	kept     *storefmt.FinalManifest  // of a final manifest or a history manifest
+	batches  []*batch               // of a segment
+	manifest *bucket.Manifest       // of a partition
+	volume   *bucket.VolumeManifest // of a volume
+	final    *replicaKey            // of a final manifest
+	removed  replicaState           // what that describes
+	kept     *bucket.FinalManifest  // of a final manifest or a history manifest
 	index    *tail.Index
 	indexed  map[string]replicaState // what the entries of index describe, by topic id
 }
@@ -135,7 +135,7 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 		}
 		return result, err
 	case strings.HasPrefix(name, "deleted-"):
-		m, err := storefmt.DecodeManifest[storefmt.FinalManifest](o.content)
+		m, err := bucket.DecodeManifest[bucket.FinalManifest](o.content)
 		_, topicID, _ := strings.Cut(string(m.Manifest.Files[topicFile]), "topic_id: ")
 		o.final = &replicaKey{m.Manifest.Path, topicID}
 		o.kept = &m
@@ -146,15 +146,15 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 		}
 		return result, err
 	case strings.HasPrefix(name, "history-"):
-		m, err := storefmt.DecodeManifest[storefmt.FinalManifest](o.content)
+		m, err := bucket.DecodeManifest[bucket.FinalManifest](o.content)
 		o.kept = &m
 		return result, err
 	case name == "manifest":
-		m, err := storefmt.DecodeManifest[storefmt.VolumeManifest](o.content)
+		m, err := bucket.DecodeManifest[bucket.VolumeManifest](o.content)
 		o.volume = &m
 		return result, err
 	case strings.HasPrefix(name, "manifest-"):
-		m, err := storefmt.DecodeManifest[storefmt.Manifest](o.content)
+		m, err := bucket.DecodeManifest[bucket.Manifest](o.content)
 		o.manifest = &m
 		return result, err
 	}

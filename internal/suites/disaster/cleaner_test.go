@@ -12,16 +12,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/records"
-	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/recovery/attachdir"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/objstore/storetest"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/cat"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachdir"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // table is a compacted partition with one replica. Each batch has one record.
@@ -214,10 +213,10 @@ func (t *table) withoutProgress() *sim.Store {
 	store := t.bucket.store.Clone()
 	for _, key := range filter(store.Keys(), func(key string) bool { return strings.HasPrefix(path.Base(key), "manifest-") }) {
 		data, _ := store.Bytes(key)
-		m, err := storefmt.DecodeManifest[storefmt.Manifest](data)
+		m, err := bucket.DecodeManifest[bucket.Manifest](data)
 		t.must(err)
 		m.Cleaner = nil
-		data, err = storefmt.EncodeManifest(m)
+		data, err = bucket.EncodeManifest(m)
 		t.must(err)
 		t.must(storetest.ErrOf(store.Put(t.t.Context(), key, objstore.BytesBody(data), objstore.PutOptions{})))
 	}
@@ -293,7 +292,7 @@ func (t *table) attached(stored []*batch, r attachdir.Range) (offsets []uint64) 
 func (t *table) judgeCat(options catalog.Options, r attachdir.Range) {
 	c, err := catalog.Open(t.t.Context(), options)
 	t.must(err)
-	offsets, p := t.cat(c, records.Options{Options: options, Topic: "a"})
+	offsets, p := t.cat(c, cat.Options{Options: options, Topic: "a"})
 	switch {
 	case p.Err != nil && len(r.Losses) == 0:
 		t.fault(falseFinding, "cat: %v", p.Err)
@@ -303,16 +302,16 @@ func (t *table) judgeCat(options catalog.Options, r attachdir.Range) {
 		t.judgeValues("cat", offsets, 0, *cmp.Or(p.Open, &r.End))
 	}
 	excluded := t.tip.before(1 + hashOf(t.seed, len(t.scenario))%r.End)
-	offsets, p = t.cat(c, records.Options{Options: options, Topic: "a", Until: excluded.time})
+	offsets, p = t.cat(c, cat.Options{Options: options, Topic: "a", Until: excluded.time})
 	if p.Err == nil && !strings.Contains(fmt.Sprint(p.Findings), "written again after --until") {
 		t.judgeValues(fmt.Sprint("cat until offset ", excluded.base), offsets, 0, min(excluded.base, *cmp.Or(p.Open, &r.End)))
 	}
 }
 
 // cat returns the offsets that `tierfs cat` prints, and its report.
-func (t *table) cat(c *catalog.Catalog, options records.Options) (offsets []uint64, p records.Partition) {
+func (t *table) cat(c *catalog.Catalog, options cat.Options) (offsets []uint64, p cat.Partition) {
 	var out bytes.Buffer
-	selection, _, err := records.Select(t.t.Context(), c, options)
+	selection, _, err := cat.Select(t.t.Context(), c, options)
 	t.must(err)
 	report, err := selection.Write(t.t.Context(), &out)
 	t.must(err)

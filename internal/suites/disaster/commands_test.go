@@ -7,14 +7,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	replicas "github.com/tierfs/tierfs/internal/volume/replica"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/recovery/seeder"
 )
 
 // This file, attach_test.go and at_test.go are the only ones that call the recovery commands.
@@ -60,8 +60,8 @@ func (w *world) restore(from, into *broker, policy gapPolicy) outcome {
 func (w *world) runSeedCommand(b *broker, name string, topicIDs map[string]string) outcome {
 	ctx := w.t.Context()
 	w.must(b.volume.Seeder.Check(ctx))
-	options := replicas.Options{Volume: b.volume, Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, TopicIDs: topicIDs}
-	found, err := replicas.Find(ctx, options, []string{name})
+	options := seeder.FindOptions{Volume: b.volume, Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, TopicIDs: topicIDs}
+	found, err := seeder.Find(ctx, options, []string{name})
 	w.must(err)
 	err = found[0].Seed(ctx, b.volume, func() {})
 	return outcome{failed: err != nil, err: err, reports: reportsOf(found[0].Findings)}
@@ -86,7 +86,7 @@ func (w *world) checkAndRepair(b *broker) (result outcome) {
 		Prefix: w.prefix, Repaired: func(file, done string) { add(file, "repaired: "+done) },
 	}
 	if b.shares {
-		options.SharedDir = sharekey.GroupDir(w.prefix, clusterID)
+		options.SharedDir = bucket.GroupDir(w.prefix, clusterID)
 	}
 	_, result.err = check.Repair(w.t.Context(), options)
 	result.failed = result.err != nil

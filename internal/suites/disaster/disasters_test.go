@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // heartbeatTimeout is how long after its last heartbeat a volume may count as running.
@@ -291,7 +291,7 @@ func (w *world) repair() {
 	local := map[string]bool{}
 	for _, p := range b.volume.Table.Partitions() {
 		for _, s := range p.Segments() {
-			local[p.Path()+"/"+s.Name()] = s.State == segments.Local || s.State == segments.Uploaded
+			local[p.Path()+"/"+s.Name()] = s.State == volume.Local || s.State == volume.Uploaded
 		}
 	}
 	w.stop(b)

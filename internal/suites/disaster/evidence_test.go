@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -127,7 +127,7 @@ func (j *judge) mayListRemoved(o *object, p *partition) bool {
 		}
 		inc, _ := marker.ParseIncarnation(removal.kept.Manifest.Incarnation)
 		// The exemption ends with the lag, after which the volume must write another manifest.
-		return inc.IsZero() && time.Since(removal.kept.Removed) <= storefmt.ManifestLag
+		return inc.IsZero() && time.Since(removal.kept.Removed) <= bucket.ManifestLag
 	})) > 0
 }
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/tail"
-	"github.com/tierfs/tierfs/internal/recovery/backup"
+	"github.com/tierfs/tierfs/internal/bucket/tail"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/upload/backup"
 )
 
 // handoverBound is the time that the handover of a moved replica may take. Its volume searches for

@@ -12,13 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // This file turns a broker's system calls into calls of the volume, as package fs does.
 
 // in opens a partition's directory, or the root for "", for one use.
-func (b *broker) in(dir string, use func(segments.Dir) error) error {
+func (b *broker) in(dir string, use func(volume.Dir) error) error {
 	d, err := replicatest.OpenDir(b.root, "./"+dir)
 	if err != nil {
 		return err
@@ -29,8 +29,8 @@ func (b *broker) in(dir string, use func(segments.Dir) error) error {
 }
 
 // change opens or creates a file, and changes it. The file gets the simulated time as its mtime.
-func (b *broker) change(dir, name string, kind segments.Mutation, do func(fd int) error) error {
-	return b.in(dir, func(d segments.Dir) error {
+func (b *broker) change(dir, name string, kind volume.Mutation, do func(fd int) error) error {
+	return b.in(dir, func(d volume.Dir) error {
 		var fd int
 		e, err := b.volume.Namespace.Lookup(d, name)
 		if errors.Is(err, unix.ENOENT) {
@@ -59,21 +59,21 @@ func (b *broker) change(dir, name string, kind segments.Mutation, do func(fd int
 }
 
 func (b *broker) writeAt(dir, name string, position int, data []byte) error {
-	return b.change(dir, name, segments.Mutation{Kind: segments.Write}, func(fd int) error {
+	return b.change(dir, name, volume.Mutation{Kind: volume.Write}, func(fd int) error {
 		_, err := unix.Pwrite(fd, data, int64(position))
 		return err
 	})
 }
 
 func (b *broker) truncate(dir, name string, size int) error {
-	return b.change(dir, name, segments.Mutation{Kind: segments.Truncate, Size: int64(size)}, func(fd int) error {
+	return b.change(dir, name, volume.Mutation{Kind: volume.Truncate, Size: int64(size)}, func(fd int) error {
 		return unix.Ftruncate(fd, int64(size))
 	})
 }
 
 // write sets the content of a file.
 func (b *broker) write(dir, name string, data []byte) {
-	b.w.must(b.change(dir, name, segments.Mutation{Kind: segments.Write}, func(fd int) error {
+	b.w.must(b.change(dir, name, volume.Mutation{Kind: volume.Write}, func(fd int) error {
 		_, err := unix.Pwrite(fd, data, 0)
 		return errors.Join(err, unix.Ftruncate(fd, int64(len(data))))
 	}))
@@ -86,12 +86,12 @@ func (b *broker) replace(dir, name string, data []byte) {
 }
 
 func (b *broker) rename(dir, from, to string) {
-	b.w.must(b.in(dir, func(d segments.Dir) error { return b.volume.Namespace.Rename(d, from, d, to, 0) }))
+	b.w.must(b.in(dir, func(d volume.Dir) error { return b.volume.Namespace.Rename(d, from, d, to, 0) }))
 }
 
 // unlink removes a file if it exists.
 func (b *broker) unlink(dir, name string) {
-	if err := b.in(dir, func(d segments.Dir) error { return b.volume.Namespace.Unlink(d, name) }); !errors.Is(err, unix.ENOENT) {
+	if err := b.in(dir, func(d volume.Dir) error { return b.volume.Namespace.Unlink(d, name) }); !errors.Is(err, unix.ENOENT) {
 		b.w.must(err)
 	}
 }
@@ -100,11 +100,11 @@ func (b *broker) removeDir(dir string) {
 	for _, name := range b.list(dir) {
 		b.unlink(dir, name)
 	}
-	b.w.must(b.in("", func(d segments.Dir) error { return b.volume.Namespace.Rmdir(d, dir) }))
+	b.w.must(b.in("", func(d volume.Dir) error { return b.volume.Namespace.Rmdir(d, dir) }))
 }
 
 func (b *broker) list(dir string) (names []string) {
-	b.w.must(b.in(dir, func(d segments.Dir) error {
+	b.w.must(b.in(dir, func(d volume.Dir) error {
 		entries, err := b.volume.Namespace.List(d)
 		for _, e := range entries {
 			if e.Name != "." && e.Name != ".." {
@@ -117,8 +117,8 @@ func (b *broker) list(dir string) (names []string) {
 }
 
 // openForBroker opens a file for writing as a starting broker does, and leaves it open.
-func (b *broker) openForBroker(dir, name string) (file *segments.File) {
-	b.w.must(b.in(dir, func(d segments.Dir) error {
+func (b *broker) openForBroker(dir, name string) (file *volume.File) {
+	b.w.must(b.in(dir, func(d volume.Dir) error {
 		e, err := b.volume.Namespace.Lookup(d, name)
 		if err != nil {
 			return err
@@ -132,7 +132,7 @@ func (b *broker) openForBroker(dir, name string) (file *segments.File) {
 
 // read reads a whole file, from the store if it is evicted.
 func (b *broker) read(dir, name string) (data []byte, err error) {
-	err = b.in(dir, func(d segments.Dir) error {
+	err = b.in(dir, func(d volume.Dir) error {
 		e, err := b.volume.Namespace.Lookup(d, name)
 		if err != nil {
 			return err

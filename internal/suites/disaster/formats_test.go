@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // This file encodes and decodes Kafka's files. It shares no decoder with the code under test.

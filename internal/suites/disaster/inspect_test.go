@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/catalog"
 )
 
 var inspectFlag = flag.Bool("inspect", false, "also judge all logs in the store after every event")

@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
-	"github.com/tierfs/tierfs/objstore/sim"
 )
 
 var (

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 )
 
 // pointInterval is the time between two recovery points of a cluster that does not change.

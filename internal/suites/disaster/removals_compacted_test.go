@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/recovery/attachdir"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachdir"
 )
 
 // tables are the replicas of a compacted partition with backup.history. The first one is the leader.

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // This file has the events of the seeds with backup.history, in which Kafka removes records.
@@ -94,7 +94,7 @@ type delayedUnlink struct {
 // deleteFile deletes a file of a segment, if it exists. Without Kafka's rename, the volume would take
 // that for an operator's rm.
 func (b *broker) deleteFile(dir, name string) {
-	err := b.in(dir, func(d segments.Dir) error { return b.volume.Namespace.Rename(d, name, d, name+".deleted", 0) })
+	err := b.in(dir, func(d volume.Dir) error { return b.volume.Namespace.Rename(d, name, d, name+".deleted", 0) })
 	if errors.Is(err, unix.ENOENT) {
 		return
 	}

@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // scheduler decides the order of the store requests that the mounts' background loops send in the
@@ -108,7 +108,7 @@ func (s *scheduler) admit(ctx context.Context, operation, key string) {
 	loop, scheduled := ctx.Value(loopKey{}).(string)
 	// Concurrent callers share one ownership check behind a mutex. If that check waited here,
 	// synctest would not regard the other callers as blocked.
-	if !scheduled || strings.HasSuffix(key, storefmt.OwnerFile) || strings.Contains(key, "/alive-") {
+	if !scheduled || strings.HasSuffix(key, bucket.OwnerFile) || strings.Contains(key, "/alive-") {
 		return
 	}
 	hashed := withoutIDs(key)
@@ -122,11 +122,11 @@ func (s *scheduler) admit(ctx context.Context, operation, key string) {
 // scheduledKeys delays a round of the manifests or of the backup until the other loops have reacted to
 // their timers of the same instant. Each such round begins by asking for the active key.
 type scheduledKeys struct {
-	keyring.Keys
+	codec.Keys
 	scheduler *scheduler
 }
 
-func (k scheduledKeys) Active(ctx context.Context) (*keyring.Key, error) {
+func (k scheduledKeys) Active(ctx context.Context) (*codec.Key, error) {
 	loop, scheduled := ctx.Value(loopKey{}).(string)
 	// The garbage collector runs a round itself, with a timeout, if the manifests are overdue.
 	_, hasTimeout := ctx.Deadline()

@@ -14,10 +14,10 @@ import (
 	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 func (w *world) useSettings(uploads *[4]atomic.Int64) {
@@ -35,9 +35,9 @@ type settings struct {
 	alwaysEncrypt bool
 	uploads       *[4]atomic.Int64 // of segments, by encoding
 
-	mu           sync.Mutex     // guards the fields below
-	random       *rand.Rand     // separate from the scenario's, so that a seed keeps its scenario
-	keys         keyring.Static // newest first
+	mu           sync.Mutex       // guards the fields below
+	random       *rand.Rand       // separate from the scenario's, so that a seed keeps its scenario
+	keys         codec.StaticKeys // newest first
 	encodings    map[string]uint32
 	compressions map[string]*bucket.Compression
 }
@@ -64,14 +64,14 @@ func (s *settings) roll(n int) int {
 }
 
 func (s *settings) rotate() {
-	key, err := keyring.NewKey()
+	key, err := codec.NewKey()
 	s.w.must(err)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.keys) > 0 {
 		key.DigestKey = s.keys[0].DigestKey
 	}
-	s.keys = append(keyring.Static{key}, s.keys...)
+	s.keys = append(codec.StaticKeys{key}, s.keys...)
 }
 
 // encodingOf returns the setting of a volume, and chooses one if it has none.
@@ -105,23 +105,23 @@ func (s *settings) attach(store objstore.Store, volume string) *bucket.Bucket {
 	return bucket.New(store, volumeKeys{s, volume}).WithCompression(s.compressions[volume])
 }
 
-func (s *settings) Loaded() []*keyring.Key {
+func (s *settings) Loaded() []*codec.Key {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.keys
 }
 
-func (s *settings) Lookup(ctx context.Context, name string) (*keyring.Key, error) {
-	return keyring.Static(s.Loaded()).Lookup(ctx, name)
+func (s *settings) Lookup(ctx context.Context, name string) (*codec.Key, error) {
+	return codec.StaticKeys(s.Loaded()).Lookup(ctx, name)
 }
 
-// volumeKeys implements keyring.Keys for one volume.
+// volumeKeys implements codec.Keys for one volume.
 type volumeKeys struct {
 	*settings
 	volume string
 }
 
-func (k volumeKeys) Active(context.Context) (*keyring.Key, error) {
+func (k volumeKeys) Active(context.Context) (*codec.Key, error) {
 	if k.encodingOf(k.volume)&remote.Encrypted == 0 {
 		return nil, nil
 	}

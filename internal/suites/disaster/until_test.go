@@ -3,8 +3,8 @@ package disaster
 import (
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/recovery/attachdir"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/recovery/attach/attachdir"
 )
 
 // judgeUntil resolves the log as of each time at which a batch was produced. The partition had that

@@ -15,19 +15,18 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/bucket/remote/remotetest"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/recovery/check"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
 )
 
 const sealed = 4 // segments of each broker
@@ -73,7 +72,7 @@ func (b *broker) open() {
 		b.Close()
 		b.do(errors.Join(cache.Close(), dir.Close()))
 	})
-	b.OpenWith(segments.Options{
+	b.OpenWith(volume.Options{
 		Root: b.Root, Layout: layout.Kafka, Store: b.store, Cache: cache, Prefix: replicatest.Prefix, Name: filepath.Base(b.Dir),
 		Share: membership.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1}, FetchTimeout: time.Minute,
 	})
@@ -91,7 +90,7 @@ func (b *broker) path(i int) string {
 	return filepath.Join(b.Dir, replicatest.Partition, backing.SegmentName(uint64(i*replicatest.PerSegment)))
 }
 
-func (b *broker) segment(i int) (*segments.Partition, segments.Segment) {
+func (b *broker) segment(i int) (*volume.Partition, volume.Segment) {
 	p, _ := b.Table.PartitionOf(replicatest.Partition)
 	return p, p.Segments()[i]
 }
@@ -190,10 +189,10 @@ func TestDamagedObject(t *testing.T) {
 		finding check.Kind
 		read    error
 	}{
-		"frame":          {storefmt.LogSuffix, middle, check.RemoteObjectBytes, objstore.ErrBadObject},
-		"footer":         {storefmt.LogSuffix, last, check.RemoteObjectBytes, nil}, // reads use a copy of the table
-		"truncated":      {storefmt.LogSuffix, func(b []byte) []byte { return b[:len(b)/2] }, check.RemoteObjectSize, objstore.ErrRange},
-		"sidecar object": {storefmt.SidecarSuffix, middle, check.RemoteObjectBytes, nil},
+		"frame":          {bucket.LogSuffix, middle, check.RemoteObjectBytes, objstore.ErrBadObject},
+		"footer":         {bucket.LogSuffix, last, check.RemoteObjectBytes, nil}, // reads use a copy of the table
+		"truncated":      {bucket.LogSuffix, func(b []byte) []byte { return b[:len(b)/2] }, check.RemoteObjectSize, objstore.ErrRange},
+		"sidecar object": {bucket.SidecarSuffix, middle, check.RemoteObjectBytes, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -235,7 +234,7 @@ func TestReplicaAdoptsTheUploadersEncoding(t *testing.T) {
 			b.do(verification.FindOrClaim(t.Context()))
 			u, err := verification.Begin()
 			b.do(err)
-			b.do(u.Reference(t.Context(), func(ctx context.Context, o segments.UploadObject) error {
+			b.do(u.Reference(t.Context(), func(ctx context.Context, o volume.UploadObject) error {
 				return objstore.Verify(ctx, raw, o.Key, o.Body, objstore.Features{}, true)
 			}))
 			b.do(u.Commit())
@@ -260,7 +259,7 @@ func TestFallbackToAnotherEncoding(t *testing.T) {
 		raw := sim.New(sim.Options{})
 		a, b := newBroker(t, raw, "a", remote.Compressed), newBroker(t, raw, "b", remote.Plain)
 		a.tierOut()
-		raw.Corrupt(a.key(raw, 0, storefmt.LogSuffix), func(b []byte) []byte { b[0] ^= 1; return b })
+		raw.Corrupt(a.key(raw, 0, bucket.LogSuffix), func(b []byte) []byte { b[0] ^= 1; return b })
 		if err := a.read(0); !errors.Is(err, objstore.ErrBadObject) {
 			t.Fatalf("read: %v", err)
 		}

@@ -15,23 +15,21 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/codec"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/uploadtest"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/upload"
 )
 
 const both = remote.Compressed | remote.Encrypted
 
-func newKey(t *testing.T) *keyring.Key {
-	key, err := keyring.NewKey()
+func newKey(t *testing.T) *codec.Key {
+	key, err := codec.NewKey()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,9 +37,9 @@ func newKey(t *testing.T) *keyring.Key {
 }
 
 // withSettings returns a store whose uploads get an encoding. It has keys only if it encrypts.
-func withSettings(store *bucket.Bucket, encoding uint32, keys ...*keyring.Key) *bucket.Bucket {
+func withSettings(store *bucket.Bucket, encoding uint32, keys ...*codec.Key) *bucket.Bucket {
 	if encoding&remote.Encrypted != 0 {
-		store = store.WithKeys(keyring.Static(keys))
+		store = store.WithKeys(codec.StaticKeys(keys))
 	}
 	if encoding&remote.Compressed != 0 {
 		always := func(string) bucket.Mode { return bucket.CompressAlways }
@@ -104,7 +102,7 @@ func TestReplicaThatCannotDecrypt(t *testing.T) {
 			}
 			p, s := b.segment(i)
 			err := b.Transfers.Evict(t.Context(), p, s)
-			if refused, ok := errors.AsType[*segments.Refused](err); !ok || refused.Reason != segments.ReasonKey {
+			if refused, ok := errors.AsType[*volume.Refused](err); !ok || refused.Reason != volume.ReasonKey {
 				t.Errorf("eviction of segment %d: %v", i, err)
 			}
 			if got, err := os.ReadFile(b.path(i)); err != nil || !bytes.Equal(got, b.logs[i]) {
@@ -141,7 +139,7 @@ type wiretap struct {
 }
 
 func (w *wiretap) Put(ctx context.Context, key string, body objstore.Body, options objstore.PutOptions) (objstore.PutResult, error) {
-	if strings.HasSuffix(key, storefmt.LogSuffix) && options.Metadata["startoffset"] == "0" {
+	if strings.HasSuffix(key, bucket.LogSuffix) && options.Metadata["startoffset"] == "0" {
 		data, _ := io.ReadAll(body.Reader()) // the bytes before an error would have been sent too
 		w.mu.Lock()
 		defer w.mu.Unlock()

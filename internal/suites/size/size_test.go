@@ -9,15 +9,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/archive/inventory"
-	"github.com/tierfs/tierfs/internal/archive/overview"
-	"github.com/tierfs/tierfs/internal/archive/silent"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/catalog/overview"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
-	"github.com/tierfs/tierfs/internal/recovery/drill"
+	"github.com/tierfs/tierfs/internal/recovery/check/drill"
+	"github.com/tierfs/tierfs/upload/silent"
 )
 
 const prefix = catalogtest.Prefix
@@ -82,7 +81,7 @@ func TestAHundredVolumes(t *testing.T) {
 	all := b.Synthesize(size)
 	topic, id := catalogtest.LargeTopic(0)
 	partition := topic + "-0"
-	state, _ := b.Bytes(storefmt.ClusterStateKey(prefix, all[0].Name))
+	state, _ := b.Bytes(bucket.ClusterStateKey(prefix, all[0].Name))
 	whole := &catalogtest.Meter{Store: b}
 	wholeHeap := retained(t, func() (any, error) { return catalog.Open(t.Context(), options(bucket.Plain(whole), catalog.Scope{})) })
 

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/clock"
+	"github.com/tierfs/tierfs/internal/clock"
 )
 
 // Machine is a clock that differs from [time.Now] by a settable amount. The zero value is correct.

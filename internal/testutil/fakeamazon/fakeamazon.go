@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 )
 
 // Server has the one bucket [s3test.Bucket].

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
 )
 
 // Start starts a cluster on loopback, and returns its address. It creates one topic for each entry
@@ -49,7 +49,7 @@ func StartReadReplica(t testing.TB, clusterID string) string {
 	t.Cleanup(cluster.Close)
 
 	address := netip.MustParseAddrPort(cluster.ListenAddrs()[0])
-	broker := kmsg.MetadataResponseBroker{Host: address.Addr().String(), Port: int32(address.Port()), Rack: new(kafkaconf.ReadReplicaRack)}
+	broker := kmsg.MetadataResponseBroker{Host: address.Addr().String(), Port: int32(address.Port()), Rack: new(kafka.ReadReplicaRack)}
 	cluster.ControlKey(kmsg.Metadata.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()
 		resp := req.ResponseKind().(*kmsg.MetadataResponse)

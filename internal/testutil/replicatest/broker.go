@@ -9,15 +9,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 const (
@@ -34,8 +33,8 @@ const (
 // Broker is a broker's log directory and its volume.
 type Broker struct {
 	*LogDir
-	*segments.Volume
-	Released *segments.Volume // the same volume, for upload.Options
+	*volume.Volume
+	Released *volume.Volume // the same volume, for upload.Options
 
 	store *sim.Store
 }
@@ -79,7 +78,7 @@ func (b *Broker) Segment(start uint64) {
 // Open opens the volume, as a mount does.
 func (b *Broker) Open() {
 	b.t.Helper()
-	b.OpenWith(segments.Options{
+	b.OpenWith(volume.Options{
 		Root: b.Root, Store: bucket.Plain(b.store), Prefix: Prefix, Name: filepath.Base(b.Dir), Share: membership.Sharing{Group: Group, Prefix: Prefix, Wait: 1},
 	})
 	b.do(b.Owner.Check(b.t.Context()))
@@ -87,10 +86,10 @@ func (b *Broker) Open() {
 }
 
 // OpenWith opens the volume with the caller's options, and does not claim it in the store.
-func (b *Broker) OpenWith(o segments.Options) {
+func (b *Broker) OpenWith(o volume.Options) {
 	b.t.Helper()
 	o.Log = bugtest.Fatal(o.Log)
-	v, err := segments.Open(b.t.Context(), o)
+	v, err := volume.Open(b.t.Context(), o)
 	b.do(err)
 	b.Volume, b.Released = v, v
 }
@@ -106,7 +105,7 @@ func (b *Broker) Start() {
 func (b *Broker) OpenLockFile() {
 	b.t.Helper()
 	b.WriteFile(".lock", nil)
-	b.In(".", func(root segments.Dir) {
+	b.In(".", func(root volume.Dir) {
 		e, err := b.Namespace.Lookup(root, ".lock")
 		b.do(err)
 		b.do(e.File.AdmitStartup(1))
@@ -133,7 +132,7 @@ func (b *Broker) UploadFrom(start uint64) {
 }
 
 // UploadPartition is like UploadFrom for any partition of the volume.
-func (b *Broker) UploadPartition(p *segments.Partition, start uint64) {
+func (b *Broker) UploadPartition(p *volume.Partition, start uint64) {
 	b.t.Helper()
 	for _, s := range p.Segments() {
 		if !s.Active && !s.CountsAsUploaded() && s.Start >= start {
@@ -145,7 +144,7 @@ func (b *Broker) UploadPartition(p *segments.Partition, start uint64) {
 // Delete removes the segment with the given base offset, as retention does.
 func (b *Broker) Delete(start uint64) {
 	b.t.Helper()
-	b.In(Partition, func(d segments.Dir) {
+	b.In(Partition, func(d volume.Dir) {
 		for _, name := range []string{backing.SegmentName(start), fmt.Sprintf("%020d.index", start)} {
 			b.do(b.Namespace.Rename(d, name, d, name+".deleted", 0))
 			b.do(b.Namespace.Unlink(d, name+".deleted"))
@@ -153,7 +152,7 @@ func (b *Broker) Delete(start uint64) {
 	})
 }
 
-func (b *Broker) upload(p *segments.Partition, s segments.Segment) error {
+func (b *Broker) upload(p *volume.Partition, s volume.Segment) error {
 	ctx := b.t.Context()
 	verification, err := b.Transfers.Verify(ctx, p, s)
 	if err != nil {
@@ -189,14 +188,14 @@ func (b *Broker) WriteManifests() {
 			continue
 		}
 		key, _ := p.ManifestKey()
-		content, err := storefmt.EncodeManifest(*m)
+		content, err := bucket.EncodeManifest(*m)
 		b.do(err)
 		b.put(key, content)
 	}
 
 	volume, key, err := b.Manifest()
 	b.do(err)
-	content, err := storefmt.EncodeManifest(*volume)
+	content, err := bucket.EncodeManifest(*volume)
 	b.do(err)
 	b.put(key, content)
 }
@@ -209,7 +208,7 @@ func (b *Broker) Compact(age time.Duration, cleaned uint64) {
 	volume, key, err := b.Manifest()
 	b.do(err)
 	volume.Written = time.Now()
-	content, err := storefmt.EncodeManifest(*volume)
+	content, err := bucket.EncodeManifest(*volume)
 	b.do(err)
 	b.put(key, content)
 
@@ -218,7 +217,7 @@ func (b *Broker) Compact(age time.Duration, cleaned uint64) {
 	b.do(err)
 	m.Compacted = true
 	m.Written = time.Now().Add(-age)
-	content, err = storefmt.EncodeManifest(*m)
+	content, err = bucket.EncodeManifest(*m)
 	b.do(err)
 	key, _ = p.ManifestKey()
 	b.put(key, content)

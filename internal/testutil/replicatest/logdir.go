@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // LogDir is the backing directory of a broker. Tests that run a volume's background work use it
@@ -39,7 +39,7 @@ func NewLogDir(t testing.TB, name string) *LogDir {
 func (d *LogDir) Format(cluster string, node int) {
 	d.t.Helper()
 	meta := fmt.Appendf(nil, "version=1\ncluster.id=%s\nnode.id=%d\ndirectory.id=%s\n", cluster, node, filepath.Base(d.Dir))
-	d.WriteFile(storefmt.MetaFile, meta)
+	d.WriteFile(bucket.MetaFile, meta)
 }
 
 // WriteFile writes a backing file directly, and creates its directory if necessary.
@@ -51,7 +51,7 @@ func (d *LogDir) WriteFile(name string, content []byte) {
 }
 
 // In calls use with the directory at a relative path.
-func (d *LogDir) In(path string, use func(segments.Dir)) {
+func (d *LogDir) In(path string, use func(volume.Dir)) {
 	d.t.Helper()
 	dir, err := OpenDir(d.Root, path)
 	d.do(err)
@@ -60,17 +60,17 @@ func (d *LogDir) In(path string, use func(segments.Dir)) {
 }
 
 // OpenDir opens a directory below root for calls of a volume. The caller closes its descriptor.
-func OpenDir(root int, path string) (segments.Dir, error) {
+func OpenDir(root int, path string) (volume.Dir, error) {
 	fd, err := unix.Openat(root, path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return segments.Dir{}, err
+		return volume.Dir{}, err
 	}
-	h, err := handle.At(fd, "")
+	h, err := linux.HandleAt(fd, "")
 	if err != nil {
 		_ = unix.Close(fd)
-		return segments.Dir{}, err
+		return volume.Dir{}, err
 	}
-	return segments.Dir{FD: fd, Handle: h}, nil
+	return volume.Dir{FD: fd, Handle: h}, nil
 }
 
 func (d *LogDir) do(err error) {

@@ -8,7 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 // Epoch is the leader epoch of all generated batches.

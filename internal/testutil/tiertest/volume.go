@@ -15,12 +15,12 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 const (
@@ -73,7 +73,7 @@ func (plan Plan) partition(root, name string) error {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
 	}
-	registration := storefmt.Registration{Prefix: storefmt.PartitionKey(plan.Prefix, id, name, inc), Path: name, Layout: layout.Kafka}
+	registration := bucket.Registration{Prefix: bucket.PartitionKey(plan.Prefix, id, name, inc), Path: name, Layout: layout.Kafka}
 	if err := writeJSON(filepath.Join(root, ".tierfs/partitions", inc.String()), registration); err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func writeFile(dir int, name string, content []byte) error {
 // few sparse files.
 type objects struct {
 	bucket       string
-	registration storefmt.Registration
+	registration bucket.Registration
 	first        map[string]string // the path of the first object with each suffix
 }
 

@@ -7,11 +7,11 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/volume/segments"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -28,7 +28,7 @@ func New(o upload.Options) *upload.Background {
 	orElse(&o.PageCache, func() int64 { return 0 })
 
 	orElse(&o.Retention.For, func(string) upload.Rule { return upload.Rule{} })
-	orElse(&o.Retention.ForPartition, func(_ *segments.Partition, r upload.Rule) (upload.Rule, bool) { return r, true })
+	orElse(&o.Retention.ForPartition, func(_ *volume.Partition, r upload.Rule) (upload.Rule, bool) { return r, true })
 	orElse(&o.Retention.Risk, func(string) layout.Reason { return "" })
 
 	h := &o.Housekeeping

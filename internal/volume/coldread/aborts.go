@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/session"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 const (
@@ -101,7 +101,7 @@ func (r FailedRead) underTLS() bool {
 func (a *Aborts) ReadFailed(ctx context.Context, serves func(name string) bool, r FailedRead) bool {
 	tid := r.Thread
 	file := r.File
-	if tid == 0 || !serves(sys.ThreadName(tid)) || !r.underTLS() {
+	if tid == 0 || !serves(linux.ThreadName(tid)) || !r.underTLS() {
 		return false
 	}
 	a.count(tid, file, 1)

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // Kafka serves a fetch in two steps, on threads that its producers and followers also need.

@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/layout"
 )
 
 const (
@@ -42,7 +42,7 @@ type fakeKafka struct {
 	dropped [][2]int64
 
 	readLocal func([]byte, int64) bool // Request.ReadLocal
-	partition handle.Handle
+	partition linux.Handle
 
 	mu    sync.Mutex
 	calls map[uint32]call

@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
 )
 
 // TestDecide checks the table in the package comment.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // The kernel does not say whether a READ is read-ahead, whose failure the reader never sees. After such
@@ -18,7 +18,7 @@ import (
 // large folio, because read-ahead that happens to be aligned would then block the broker's threads.
 func hasLargeFolios() bool {
 	var major, minor int
-	_, _ = fmt.Sscanf(sys.KernelRelease(), "%d.%d", &major, &minor)
+	_, _ = fmt.Sscanf(linux.KernelRelease(), "%d.%d", &major, &minor)
 	return slices.Compare([]int{major, minor}, []int{7, 4}) >= 0
 }
 

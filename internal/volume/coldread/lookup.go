@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
+	"github.com/tierfs/tierfs/internal/clock"
 )
 
 const (
@@ -148,7 +148,7 @@ func (r *coldRead) getSend(ctx context.Context, size int64, failed *failure) err
 	}
 
 	if failed != nil && cache.Throttled() {
-		sleep.For(ctx, time.Until(failed.at.Add(retryInterval)))
+		clock.Sleep(ctx, time.Until(failed.at.Add(retryInterval)))
 	}
 	return nil
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // otherThread is the first ID of the threads that a test adds to a fakeKafka.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // owner is what a thread's process is known to be.
@@ -47,7 +47,7 @@ func (p *Policy) identify(tid uint32, name string) identity {
 	case !found:
 	case isBroker:
 		id.owner = brokerProcess
-	case rules != nil && rules.Program() != "" && sys.ThreadName(process.pid) == rules.Program():
+	case rules != nil && rules.Program() != "" && linux.ThreadName(process.pid) == rules.Program():
 		id.isNewBroker = !isOlder
 	case rules != nil && rules.ServesClients(name):
 	case isOlder && p.startups.wroteUnnoticed(process):
@@ -105,7 +105,7 @@ func writesSegments(pid uint32) bool {
 			return true
 		}
 		_, suffix, ok := segment.ParseBaseOffset(filepath.Base(target))
-		if !ok || suffix != storefmt.LogSuffix {
+		if !ok || suffix != bucket.LogSuffix {
 			continue
 		}
 
@@ -127,6 +127,6 @@ func (p *Policy) BrokerPID() int {
 	}
 
 	slices.SortFunc(running, func(a, b process) int { return cmp.Compare(a.started, b.started) })
-	jvm := slices.IndexFunc(running, func(one process) bool { return sys.ThreadName(one.pid) == "java" })
+	jvm := slices.IndexFunc(running, func(one process) bool { return linux.ThreadName(one.pid) == "java" })
 	return int(running[max(jvm, 0)].pid)
 }

@@ -13,12 +13,10 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // Reads return these errors. Test for them with errors.Is.
@@ -150,7 +148,7 @@ type Request struct {
 	// ReadLocal fills b if the whole range is still on the local disk. It is nil if no range is.
 	ReadLocal func(b []byte, off int64) bool
 	// Partition is the directory of the segment.
-	Partition handle.Handle
+	Partition linux.Handle
 	// Predict returns the positions in other partitions of the topic that a reader at off is likely
 	// to read, the most likely first. It may read small local files. It is nil if no prediction is
 	// possible.
@@ -221,7 +219,7 @@ func (p *Policy) Wait(ctx context.Context, r Request, do func(context.Context) e
 // All other errors may be transient: an outage, invalid credentials, a bucket or endpoint that does
 // not match the settings, an unrecognized response, or damaged bytes that were fetched only once.
 func IsFinal(err error) bool {
-	return objread.IsUnreadable(err) || errors.Is(err, objstore.ErrUnsupported) ||
+	return objstore.IsUnreadable(err) || errors.Is(err, objstore.ErrUnsupported) ||
 		errors.Is(err, objstore.ErrBadObject) || errors.Is(err, chunkcache.ErrRange) ||
 		errors.Is(err, chunkcache.ErrClosed)
 }
@@ -263,5 +261,5 @@ func (p *Policy) maxBlocked() int {
 // of 0 means that the thread is unknown.
 func (p *Policy) ServesClients(tid uint32) bool {
 	rules := p.opt.Rules()
-	return tid != 0 && rules != nil && rules.ServesClients(sys.ThreadName(tid)) && p.current().isBroker(tid, time.Now())
+	return tid != 0 && rules != nil && rules.ServesClients(linux.ThreadName(tid)) && p.current().isBroker(tid, time.Now())
 }

@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // fakeCache caches nothing. Every read calls fetch, which returns or blocks.
@@ -156,7 +156,7 @@ func TestDenied(t *testing.T) {
 		want bool
 	}{
 		"its thread":   {other, []string{"x", "a-long-name-for-a-process"}, true},
-		"its process":  {other, []string{sys.ThreadName(uint32(os.Getpid()))}, true},
+		"its process":  {other, []string{linux.ThreadName(uint32(os.Getpid()))}, true},
 		"another name": {other, []string{"a-long-name", "updatedb"}, false},
 		"no names":     {other, nil, false},
 		"the kernel":   {t.Context(), []string{"a-long-name-for"}, false},

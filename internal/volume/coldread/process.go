@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 type callerKey struct{}
@@ -96,7 +96,7 @@ func isNamed(tid uint32, names []string) bool {
 		return false
 	}
 	has := func(id uint32) bool {
-		name := sys.ThreadName(id)
+		name := linux.ThreadName(id)
 		return slices.ContainsFunc(names, func(n string) bool { return n[:min(len(n), maxName)] == name })
 	}
 	if has(tid) {

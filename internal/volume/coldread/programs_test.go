@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // Other programs wait for as long as the store delivers, without a slot, behind the broker's reads, and

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
 )
 
 // The queued reads of one broker thread all wait for a slow store, and together take one slot.

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // coldRead is a read that may have to wait for the store.
@@ -69,7 +69,7 @@ func (r *coldRead) observe() (name string) {
 		return ""
 	}
 
-	name = sys.ThreadName(r.tid)
+	name = linux.ThreadName(r.tid)
 	id := p.identify(r.tid, name)
 	f.neverRetries = layout.GivesUp(name)
 	f.owner = id.owner

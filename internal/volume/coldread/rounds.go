@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 const (
@@ -50,8 +50,8 @@ type fetchRounds struct {
 // fetchRound is the sequence of reads that one thread makes for one fetch.
 type fetchRound struct {
 	topic   string
-	seen    map[handle.Handle]struct{} // the partitions that the round has visited
-	current handle.Handle              // the last of them
+	seen    map[linux.Handle]struct{} // the partitions that the round has visited
+	current linux.Handle              // the last of them
 	at      time.Time
 	// The predictions are separate, because the thread may serve consumers at both positions.
 	oldest, byTime prediction
@@ -90,7 +90,7 @@ func (w *fetchRound) includes(r Request, now time.Time) bool {
 
 // returnsTo reports whether a read is in a partition that the round has already left. The thread has
 // then begun another request, such as the lookup of a second time, which needs its own predictions.
-func (w *fetchRound) returnsTo(partition handle.Handle) bool {
+func (w *fetchRound) returnsTo(partition linux.Handle) bool {
 	_, isSeen := w.seen[partition]
 	return isSeen && partition != w.current
 }
@@ -120,7 +120,7 @@ func (s *fetchRounds) wait(tid uint32, r Request, now time.Time) (_ *fetchRound,
 		if s.byThread == nil {
 			s.byThread = map[uint32]*fetchRound{}
 		}
-		round = &fetchRound{topic: r.Object.Label, seen: map[handle.Handle]struct{}{}}
+		round = &fetchRound{topic: r.Object.Label, seen: map[linux.Handle]struct{}{}}
 		s.byThread[tid] = round
 	}
 	s.visit(round, r, now)

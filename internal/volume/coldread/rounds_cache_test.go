@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // highLatencyStore responds to each GET after 30 ms with zeros.

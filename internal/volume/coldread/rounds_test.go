@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // partitionDir returns the directory of the partition with the number n.
-func partitionDir(n int) handle.Handle { return handle.Handle{Bytes: fmt.Sprint(n)} }
+func partitionDir(n int) linux.Handle { return linux.Handle{Bytes: fmt.Sprint(n)} }
 
 // TestFetchRound checks that targets in other partitions are prefetched only for a broker's thread that
 // has reached a second partition of the topic, a few for each partition, and each target once.

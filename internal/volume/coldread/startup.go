@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -100,7 +100,7 @@ func (p *Policy) servingStamp() fileStamp {
 		return fileStamp{}
 	}
 	var st unix.Stat_t
-	switch err := sys.Stat(p.opt.Root, rules.ServingFile(), &st); {
+	switch err := linux.Stat(p.opt.Root, rules.ServingFile(), &st); {
 	case errors.Is(err, unix.ENOENT):
 		return fileStamp{known: true}
 	case err != nil:

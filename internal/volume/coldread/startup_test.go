@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/session"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/broker/layout"
 )
 
 // self returns a thread of this process, which acts as the broker.

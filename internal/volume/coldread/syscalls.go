@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // callKind classifies the system call in which a Kafka thread is sleeping.
@@ -139,7 +139,7 @@ func fdInfo(tid uint32, fd int64) string {
 func threadsOf(pid uint32, match func(name string) bool) (threads []uint32) {
 	entries, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // fails if the process has exited
 	for _, e := range entries {
-		if id, err := strconv.ParseUint(e.Name(), 10, 32); err == nil && match(sys.ThreadName(uint32(id))) {
+		if id, err := strconv.ParseUint(e.Name(), 10, 32); err == nil && match(linux.ThreadName(uint32(id))) {
 			threads = append(threads, uint32(id))
 		}
 	}

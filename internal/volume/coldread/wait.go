@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/base/sleep"
+	"github.com/tierfs/tierfs/internal/clock"
 )
 
 // checkPeriod is the longest time between two checks of a waiting read.
@@ -180,7 +180,7 @@ func (r *coldRead) fetch(ctx context.Context) error {
 		}
 
 		r.noteFailure(err)
-		if !sleep.For(ctx, sleep.Backoff(50*time.Millisecond, time.Second, n)) {
+		if !clock.Sleep(ctx, clock.Backoff(50*time.Millisecond, time.Second, n)) {
 			return err
 		}
 	}

@@ -5,9 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // The fetch of a share group has a third step between its lookups and its send. In the walk, the request
@@ -70,7 +69,7 @@ func (p *Policy) noteWalk(tid uint32, r Request) {
 		return
 	}
 
-	if p.readsForFetches(tid) && !layout.GivesUp(sys.ThreadName(tid)) {
+	if p.readsForFetches(tid) && !layout.GivesUp(linux.ThreadName(tid)) {
 		c := p.threads.callOf(tid)
 		if c.kind == unknownCall {
 			return // the next READ inspects the thread again
@@ -92,8 +91,8 @@ type walks struct {
 	// suspended is set from the first failed fetch of an outage until the store has delivered again.
 	suspended atomic.Bool
 
-	mu    sync.Mutex                     // guards files; a leaf lock
-	files map[handle.Handle][]walkedFile // by partition, newest first
+	mu    sync.Mutex                    // guards files; a leaf lock
+	files map[linux.Handle][]walkedFile // by partition, newest first
 }
 
 // walkedFile is the broker's descriptor of a segment.
@@ -104,18 +103,18 @@ type walkedFile struct {
 	size  int64
 }
 
-func (w *walks) add(partition handle.Handle, file walkedFile) {
+func (w *walks) add(partition linux.Handle, file walkedFile) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
 	if w.files == nil || len(w.files) >= maxWalkedPartitions {
-		w.files = map[handle.Handle][]walkedFile{}
+		w.files = map[linux.Handle][]walkedFile{}
 	}
 	older := slices.DeleteFunc(w.files[partition], func(other walkedFile) bool { return other == file })
 	w.files[partition] = append([]walkedFile{file}, older[:min(len(older), maxWalkedFiles-1)]...)
 }
 
-func (w *walks) has(partition handle.Handle) bool {
+func (w *walks) has(partition linux.Handle) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.files[partition] != nil

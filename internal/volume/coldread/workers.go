@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // workers limits how many workers of an io_uring wait for the store.
@@ -64,7 +64,7 @@ var errNoWorker = fmt.Errorf("%w while other requests need the waiting worker th
 
 // ringOf returns the thread that owns the ring of worker tid, or tid itself if it is not a worker.
 func ringOf(tid uint32) uint32 {
-	if number, ok := strings.CutPrefix(sys.ThreadName(tid), ringWorker); ok {
+	if number, ok := strings.CutPrefix(linux.ThreadName(tid), ringWorker); ok {
 		if owner, err := strconv.ParseUint(number, 10, 32); err == nil {
 			return uint32(owner)
 		}

@@ -7,16 +7,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 const (
@@ -36,11 +35,11 @@ type Table struct {
 	// lock.
 	Usage func(candidates []marker.Marker) *Usage
 	// Registration returns the registry entry that locates an upload's objects.
-	Registration func(marker.Marker) (storefmt.Registration, error)
+	Registration func(marker.Marker) (bucket.Registration, error)
 	// Uncache drops an upload from the chunk cache.
 	Uncache func(marker.Marker)
 	// ForgetInode receives the inode of a removed tombstone, which is zero for most tombstones.
-	ForgetInode func(handle.Handle)
+	ForgetInode func(linux.Handle)
 	// ForgetIncarnations removes the registry entries and manifests of the given incarnations that
 	// are no longer in use.
 	ForgetIncarnations func(context.Context, []marker.Incarnation)
@@ -51,7 +50,7 @@ type Ownership struct {
 	// Check fails unless the store confirms that this mount owns the volume.
 	Check func(context.Context) error
 	// Inherited reports whether a registration's objects belong to another volume.
-	Inherited func(storefmt.Registration) bool
+	Inherited func(bucket.Registration) bool
 	// IsClone reports whether the volume is a fork or the rehearsal of a restore.
 	IsClone func() bool
 	// Sharing reports whether the volume is currently in a sharing group.
@@ -198,7 +197,7 @@ func (c *Collector) keys(rec marker.Marker) ([]string, error) {
 	if rules, err := layout.Find(reg.Layout, 0); err == nil {
 		sidecars = rules.SidecarSuffixes()
 	}
-	for _, suffix := range storefmt.Suffixes(rec, sidecars) {
+	for _, suffix := range bucket.Suffixes(rec, sidecars) {
 		keys = append(keys, reg.Key(rec, suffix))
 	}
 	return keys, nil

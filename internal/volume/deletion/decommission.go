@@ -12,12 +12,10 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 const (
@@ -111,26 +109,26 @@ type Drained struct {
 // earlier disk. If unknown is not empty, the keys omit this mount's heartbeat, because `tierfs gc`
 // and `tierfs restore` find a volume by its heartbeats.
 func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, unknown string, err error) {
-	manifests := []string{storefmt.VolumeManifestKey(v.Prefix, v.Name)}
+	manifests := []string{bucket.VolumeManifestKey(v.Prefix, v.Name)}
 	for _, inc := range v.Incarnations {
-		manifests = append(manifests, storefmt.ManifestKey(v.Prefix, v.Name, inc))
+		manifests = append(manifests, bucket.ManifestKey(v.Prefix, v.Name, inc))
 	}
 	slices.Sort(manifests)
 	keys = slices.Clone(manifests)
-	owner := storefmt.OwnerKey(v.Prefix, v.Name)
-	heartbeat := storefmt.HeartbeatKey(v.Prefix, v.Name, v.Epoch)
-	state := storefmt.ClusterStateKey(v.Prefix, v.Name)
+	owner := bucket.OwnerKey(v.Prefix, v.Name)
+	heartbeat := bucket.HeartbeatKey(v.Prefix, v.Name, v.Epoch)
+	state := bucket.ClusterStateKey(v.Prefix, v.Name)
 	var backup []objstore.Info
-	for o, err := range listing.Below(c.opt.Store, storefmt.JoinKey(v.Prefix, v.Name)).Objects(ctx) {
+	for o, err := range bucket.PagerBelow(c.opt.Store, bucket.JoinKey(v.Prefix, v.Name)).Objects(ctx) {
 		switch _, isManifest := slices.BinarySearch(manifests, o.Key); {
 		case err != nil:
 			return nil, "", err
 		case isManifest, o.Key == owner, o.Key == heartbeat:
-		case strings.HasPrefix(o.Key, storefmt.HeartbeatPrefix(v.Prefix, v.Name)): // of an earlier mount or a lost disk
+		case strings.HasPrefix(o.Key, bucket.HeartbeatPrefix(v.Prefix, v.Name)): // of an earlier mount or a lost disk
 			keys = append(keys, o.Key)
 		case v.isBackup(o.Key):
 			backup = append(backup, o)
-		case o.Key == state, strings.HasPrefix(o.Key, storefmt.ConfirmationKey(v.Prefix, v.Name, "")):
+		case o.Key == state, strings.HasPrefix(o.Key, bucket.ConfirmationKey(v.Prefix, v.Name, "")):
 			keys = append(keys, o.Key)
 		default:
 			unknown = o.Key
@@ -184,11 +182,11 @@ func (c *Collector) leftInGroups(ctx context.Context, v Drained) (string, error)
 // deleteUnreferenced deletes the uploads that earlier members of a group have left to the sweeps of the
 // remaining ones. Each deletion takes the sharing protocol, which checks the references again.
 func (c *Collector) deleteUnreferenced(ctx context.Context, dir string) error {
-	referenced := map[sharekey.Stem]bool{}
-	err := listing.Below(c.opt.Store, dir).Each(ctx, func(o objstore.Info) {
-		if k, ok := sharekey.ParseKey(dir, o.Key); ok && k.Kind != sharekey.Claim {
+	referenced := map[bucket.Stem]bool{}
+	err := bucket.PagerBelow(c.opt.Store, dir).Each(ctx, func(o objstore.Info) {
+		if k, ok := bucket.ParseSharedKey(dir, o.Key); ok && k.Kind != bucket.KindClaim {
 			upload := k.Folder.Upload(k.Upload)
-			referenced[upload] = referenced[upload] || k.Kind == sharekey.Ref
+			referenced[upload] = referenced[upload] || k.Kind == bucket.KindRef
 		}
 	})
 	if err != nil {

@@ -10,17 +10,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 const gracePeriod = time.Hour
@@ -32,7 +30,7 @@ type fixture struct {
 	collector *Collector
 	store     *sim.Store
 	rec       marker.Marker
-	reg       storefmt.Registration
+	reg       bucket.Registration
 
 	scan     func(*Usage)            // runs during the segment table scan
 	hook     func(name string) error // runs at each crash point
@@ -49,7 +47,7 @@ func newFixture(t *testing.T) *fixture {
 		T: t, store: sim.New(sim.Options{}), scan: func(*Usage) {}, hook: func(string) error { return nil },
 		rec: marker.Marker{Incarnation: marker.NewIncarnation(), UploadID: marker.NewUploadID()},
 	}
-	f.reg = storefmt.Registration{Prefix: storefmt.PartitionKey("p", "v", "t-0", f.rec.Incarnation), Layout: layout.Kafka}
+	f.reg = bucket.Registration{Prefix: bucket.PartitionKey("p", "v", "t-0", f.rec.Incarnation), Layout: layout.Kafka}
 	dir, err := os.Open(t.TempDir())
 	f.must(err)
 	t.Cleanup(func() { _ = dir.Close() })
@@ -63,14 +61,14 @@ func newFixture(t *testing.T) *fixture {
 				f.scan(u)
 				return u
 			},
-			Registration:       func(marker.Marker) (storefmt.Registration, error) { return f.reg, nil },
+			Registration:       func(marker.Marker) (bucket.Registration, error) { return f.reg, nil },
 			Uncache:            func(marker.Marker) {},
-			ForgetInode:        func(handle.Handle) {},
+			ForgetInode:        func(linux.Handle) {},
 			ForgetIncarnations: func(context.Context, []marker.Incarnation) {},
 		},
 		Ownership: Ownership{
 			Check:     func(context.Context) error { return f.ownerErr },
-			Inherited: func(reg storefmt.Registration) bool { return reg.Apart },
+			Inherited: func(reg bucket.Registration) bool { return reg.Apart },
 			IsClone:   func() bool { return false },
 			Sharing:   func() bool { return false },
 		},
@@ -88,7 +86,7 @@ func (f *fixture) must(err error) {
 	}
 }
 
-func (f *fixture) key() string { return f.reg.Key(f.rec, storefmt.LogSuffix) }
+func (f *fixture) key() string { return f.reg.Key(f.rec, bucket.LogSuffix) }
 
 func (f *fixture) step(name string, do func() error) error {
 	if err := f.hook(name); err != nil {
@@ -112,7 +110,7 @@ func (f *fixture) want(object, tombstone bool) {
 	if _, err := f.store.Head(f.Context(), f.key()); (err == nil) != object {
 		f.Errorf("HEAD of the object: %v; want the object: %v", err, object)
 	}
-	files, err := sys.Names(f.queue.opt.Dir)
+	files, err := linux.Names(f.queue.opt.Dir)
 	f.must(err)
 	onDisk, queued := slices.Contains(files, backing.UploadFile(f.rec)), len(f.queue.List()) > 0
 	if onDisk != tombstone || queued != tombstone {

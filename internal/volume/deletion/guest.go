@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // LeaveAsGuest precedes [Collector.Drain]. It leaves the groups of other clusters, in which the
@@ -24,9 +24,9 @@ func (c *Collector) LeaveAsGuest(ctx context.Context, groups []string) (err erro
 }
 
 // wasLastMember reports whether the group of a shared upload has no member left.
-func (c *Collector) wasLastMember(upload sharekey.Stem) bool {
+func (c *Collector) wasLastMember(upload bucket.Stem) bool {
 	if guest := c.lastGuest.Load(); guest != nil {
-		if last, ok := (*guest)[sharekey.DirOf(string(upload))]; ok {
+		if last, ok := (*guest)[bucket.SharedDirOf(string(upload))]; ok {
 			return last
 		}
 	}

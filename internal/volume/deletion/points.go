@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // pointKeys returns the keys of the cluster's recovery points if the volume is its last one. A mount
@@ -17,7 +17,7 @@ func (c *Collector) pointKeys(ctx context.Context, v Drained) (keys []string, er
 	if err == nil {
 		unused, err = volumes.UnusedPoints(ctx, []*catalog.Volume{volumes.Volume(v.Name)}, false)
 	}
-	if errors.Is(err, objstore.ErrAuth) || errors.Is(err, keyring.ErrKey) {
+	if errors.Is(err, objstore.ErrAuth) || errors.Is(err, codec.ErrKey) {
 		return nil, nil
 	}
 	for _, o := range unused {

@@ -7,10 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 )
 
 func TestLastVolumeDeletesThePoints(t *testing.T) {
@@ -27,12 +26,12 @@ func TestLastVolumeDeletesThePoints(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := NewCollector(Options{Store: bucket.Plain(b)})
-		for _, left := range []string{"", storefmt.JoinKey(catalogtest.Prefix, "a") + "/unknown"} {
+		for _, left := range []string{"", bucket.JoinKey(catalogtest.Prefix, "a") + "/unknown"} {
 			if left != "" {
 				b.Object(left, []byte("x"), nil)
 			}
 			keys, unknown, err := c.FinalKeys(t.Context(), Drained{Prefix: catalogtest.Prefix, Name: "a", Epoch: 1})
-			isPoint := func(key string) bool { return strings.Contains(key, storefmt.PointsDir) }
+			isPoint := func(key string) bool { return strings.Contains(key, bucket.PointsDir) }
 			if err != nil || unknown != left || slices.ContainsFunc(keys, isPoint) != (len(volumes) == 1) {
 				t.Errorf("volumes %v: %v, %q, %v", volumes, keys, unknown, err)
 			}

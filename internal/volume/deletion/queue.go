@@ -8,10 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/clock"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -26,8 +25,8 @@ type Tombstone struct {
 	// loaded is when Load has found the file, or zero. graceEnd follows from its change time.
 	loaded, graceEnd time.Time
 
-	inode   handle.Handle // of an unlinked segment that a previous daemon may have left open
-	blocked bool          // by a missing or quarantined segment; see [Queue.Unblock]
+	inode   linux.Handle // of an unlinked segment that a previous daemon may have left open
+	blocked bool         // by a missing or quarantined segment; see [Queue.Unblock]
 	// suspended is set while a [Retainer] keeps the upload beyond the grace period.
 	suspended bool
 
@@ -75,7 +74,7 @@ func NewQueue(opt QueueOptions) *Queue {
 }
 
 // Ping takes and releases the queue's lock, for the liveness probe.
-func (q *Queue) Ping() { sys.PingLocks(&q.mu) }
+func (q *Queue) Ping() { linux.PingLocks(&q.mu) }
 
 // C receives when a tombstone may have become due.
 func (q *Queue) C() <-chan struct{} { return q.wake }
@@ -169,7 +168,7 @@ func (q *Queue) RestartGrace(rec marker.Marker, from time.Time) {
 }
 
 // SetInode records the inode that [Table.ForgetInode] receives after the named tombstone's removal.
-func (q *Queue) SetInode(name string, inode handle.Handle) {
+func (q *Queue) SetInode(name string, inode linux.Handle) {
 	q.update(name, func(t *Tombstone) { t.inode = inode })
 }
 

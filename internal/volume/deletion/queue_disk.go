@@ -7,10 +7,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -20,10 +19,10 @@ import (
 //
 // A tombstone that contains a marker may be the inode of a remote segment that the broker unlinked
 // and still has open. Load calls found for each such inode.
-func (q *Queue) Load(found func(inode handle.Handle, rec marker.Marker)) error {
+func (q *Queue) Load(found func(inode linux.Handle, rec marker.Marker)) error {
 	dir := q.opt.Dir
 	gracePeriod := q.opt.Grace
-	names, err := sys.Names(dir)
+	names, err := linux.Names(dir)
 	if err != nil {
 		return err
 	}
@@ -35,7 +34,7 @@ func (q *Queue) Load(found func(inode handle.Handle, rec marker.Marker)) error {
 			continue
 		}
 		var st unix.Stat_t
-		if err := sys.Stat(dir, name, &st); err != nil {
+		if err := linux.Stat(dir, name, &st); err != nil {
 			return err
 		}
 		changed := time.Unix(st.Ctim.Unix())
@@ -43,7 +42,7 @@ func (q *Queue) Load(found func(inode handle.Handle, rec marker.Marker)) error {
 		t := Tombstone{name: name, Record: rec, Due: now.Add(gracePeriod - min(max(age, 0), gracePeriod)), uncertain: true}
 		t.graceEnd, t.loaded = changed.Add(gracePeriod), now
 		if rec, err := marker.Read(dir, name); err == nil {
-			if inode, err := handle.At(dir, name); err == nil {
+			if inode, err := linux.HandleAt(dir, name); err == nil {
 				t.Record = rec
 				t.inode = inode
 				found(inode, rec)
@@ -78,10 +77,10 @@ func (q *Queue) MoveMarker(step string, dir int, name string, rec marker.Marker)
 // MoveMarker durably turns the marker file name in dir into the file tombstone in the directory
 // tombstones. It takes a single rename, and so works on a full disk.
 func MoveMarker(dir int, name string, tombstones int, tombstone string) error {
-	err := sys.Rename(dir, name, tombstones, tombstone, 0)
+	err := linux.Rename(dir, name, tombstones, tombstone, 0)
 	if errors.Is(err, unix.ENOENT) { // an earlier attempt may have failed after the rename
 		var st unix.Stat_t
-		if sys.Stat(tombstones, tombstone, &st) == nil {
+		if linux.Stat(tombstones, tombstone, &st) == nil {
 			err = nil
 		}
 	}
@@ -116,8 +115,8 @@ func (q *Queue) addAfter(step string, rec marker.Marker, write func(name string)
 }
 
 // Inode returns the inode of an upload's tombstone. It fails with ENOENT if there is no tombstone.
-func (q *Queue) Inode(rec marker.Marker) (handle.Handle, error) {
-	return handle.At(q.opt.Dir, backing.UploadFile(rec))
+func (q *Queue) Inode(rec marker.Marker) (linux.Handle, error) {
+	return linux.HandleAt(q.opt.Dir, backing.UploadFile(rec))
 }
 
 // Rewrite durably replaces an upload's tombstone with a new inode, and keeps its due time. If the

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -117,7 +117,7 @@ func (c *Collector) release(ctx context.Context, t Tombstone) (complete bool, er
 		return false, err
 	}
 
-	stem := sharekey.Stem(reg.Stem(t.Record))
+	stem := bucket.Stem(reg.Stem(t.Record))
 	hasSidecar := t.Record.Flags&marker.FlagSidecar != 0
 	r := c.opt.Queue.beginRelease(t.name, share.Release{Upload: stem, RefID: t.Record.RefID, HasSidecar: hasSidecar})
 	if r == nil { // another collection is advancing it

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // A tombstone does not show whether its upload has finished. An aborted upload has a marker but
@@ -36,7 +36,7 @@ func (q *Queue) Stored() (stored []marker.Marker) {
 // the retained ones, which are many, and which a manifest names.
 func (c *Collector) Measure(ctx context.Context) {
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
-	for sleep.For(ctx, measureInterval) {
+	for clock.Sleep(ctx, measureInterval) {
 		for _, t := range c.opt.Queue.Pending() {
 			if t.uncertain && !c.measure(ctx, t) {
 				break
@@ -50,7 +50,7 @@ func (c *Collector) measure(ctx context.Context, t Tombstone) bool {
 	var info objstore.Info
 	reg, err := c.opt.Table.Registration(t.Record)
 	if err == nil {
-		info, err = c.opt.Store.Head(ctx, reg.Key(t.Record, storefmt.LogSuffix))
+		info, err = c.opt.Store.Head(ctx, reg.Key(t.Record, bucket.LogSuffix))
 	}
 	if ctx.Err() != nil || objstore.Retryable(err) {
 		return false

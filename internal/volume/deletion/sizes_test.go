@@ -4,11 +4,11 @@ import (
 	"context"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // An orphan counts with the size of its object, and an aborted upload only if it had finished.
@@ -16,7 +16,7 @@ func TestStoredSizes(t *testing.T) {
 	for name, size := range map[string]int64{"finished": 100, "unfinished": 0} {
 		run(t, name, func(f *fixture) {
 			put := func(rec marker.Marker, size int64) {
-				f.must(storetest.ErrOf(f.store.Put(f.Context(), f.reg.Key(rec, storefmt.LogSuffix), objstore.BytesBody(make([]byte, size)), objstore.PutOptions{})))
+				f.must(storetest.ErrOf(f.store.Put(f.Context(), f.reg.Key(rec, bucket.LogSuffix), objstore.BytesBody(make([]byte, size)), objstore.PutOptions{})))
 			}
 			put(f.rec, 7)
 			aborted := marker.Marker{Incarnation: f.rec.Incarnation, UploadID: marker.NewUploadID(), Size: 100}

@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/tail"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // backupKeys returns the keys of the volume's tail indexes, followed by those of their packs and of
@@ -22,7 +21,7 @@ func (c *Collector) backupKeys(ctx context.Context, v Drained, listed []objstore
 		switch x, err := at.ReadIndex(ctx, c.opt.Store, o.Size); {
 		case err == nil && x.Volume == v.ID, errors.Is(err, objstore.ErrNotFound):
 			keys = append(keys, o.Key)
-		case err == nil, objread.IsObjectFault(err), errors.Is(err, tail.ErrNewer):
+		case err == nil, objstore.IsObjectFault(err), errors.Is(err, tail.ErrNewer):
 			foreign[at] = true
 			other = o.Key
 		default:
@@ -43,5 +42,5 @@ func (v Drained) isBackup(key string) bool {
 	if !ok {
 		at, _, ok = tail.ParsePackKey(key)
 	}
-	return ok && at.Dir == storefmt.JoinKey(v.Prefix, v.Name)
+	return ok && at.Dir == bucket.JoinKey(v.Prefix, v.Name)
 }

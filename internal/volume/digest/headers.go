@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment"
 )
 
 // Contents is what the headers of a segment's batches say about it.

@@ -9,13 +9,13 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
-	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 const baseOffset = 1000

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"fmt"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // parsedCheckpoint is the last intact version of a checkpoint.
@@ -18,7 +18,7 @@ type parsedCheckpoint struct {
 // Checkpoint reads one of Kafka's offset checkpoints in the root. A missing or empty one has no offsets.
 // It parses the file only if its content has changed, which the size and the coarse mtime cannot tell.
 func (d *Disk) Checkpoint(name string) (layout.Checkpoint, error) {
-	c := layout.Checkpoint{Written: sys.ModTime(d.Root, name)} // first, because the broker may replace the file
+	c := layout.Checkpoint{Written: linux.ModTime(d.Root, name)} // first, because the broker may replace the file
 	content, err := backing.ReadOptional(d.Root, name)
 	if err != nil || len(content) == 0 {
 		return c, err

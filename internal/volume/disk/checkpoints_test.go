@@ -7,8 +7,8 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/layout"
 )
 
 func TestCheckpointIsParsedOnlyAfterAChange(t *testing.T) {
@@ -37,7 +37,7 @@ func TestCheckpointIsParsedOnlyAfterAChange(t *testing.T) {
 	if got, err := read(""); got != nil || err != nil {
 		t.Errorf("an empty file: %v, %v", got, err)
 	}
-	if got, err := read("0\n2\nt 0 20\n"); got != nil || !errors.Is(err, kafkafile.ErrCheckpoint) {
+	if got, err := read("0\n2\nt 0 20\n"); got != nil || !errors.Is(err, kafka.ErrCheckpoint) {
 		t.Errorf("a damaged file: %v, %v", got, err)
 	}
 }

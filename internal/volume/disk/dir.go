@@ -8,30 +8,29 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 )
 
 // Dir is an open directory in the backing directory's tree. It has a descriptor for the *at system
 // calls, for which O_PATH is enough, and the file handle that identifies the directory.
 type Dir struct {
 	FD     int
-	Handle handle.Handle
+	Handle linux.Handle
 }
 
 // OpenDir opens a backing directory for the *at system calls and for fsync.
-func (d *Disk) OpenDir(h handle.Handle) (int, error) {
+func (d *Disk) OpenDir(h linux.Handle) (int, error) {
 	return h.Open(d.Root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC)
 }
 
 // OpenSubdir opens the directory with this name in parent. The caller closes its descriptor.
 func OpenSubdir(parent int, name string) (Dir, error) {
-	fd, err := sys.Open(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	fd, err := linux.Open(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return Dir{}, err
 	}
-	h, err := handle.At(fd, "")
+	h, err := linux.HandleAt(fd, "")
 	if err != nil {
 		return Dir{}, errors.Join(err, unix.Close(fd))
 	}
@@ -39,7 +38,7 @@ func OpenSubdir(parent int, name string) (Dir, error) {
 }
 
 // SyncDir makes the names in a backing directory durable.
-func (d *Disk) SyncDir(h handle.Handle) error {
+func (d *Disk) SyncDir(h linux.Handle) error {
 	dir, err := d.OpenDir(h)
 	if err != nil {
 		return err
@@ -50,7 +49,7 @@ func (d *Disk) SyncDir(h handle.Handle) error {
 
 // IsRoot reports whether dir is the backing directory itself.
 func (d *Disk) IsRoot(dir Dir) bool {
-	h, err := handle.At(d.Root, "")
+	h, err := linux.HandleAt(d.Root, "")
 	return err == nil && h == dir.Handle
 }
 

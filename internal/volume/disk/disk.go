@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/volume/reserve"
 )
 
@@ -122,8 +122,8 @@ func (d *Disk) RaiseFormat(log *slog.Logger) error {
 // uses.
 func (d *Disk) loadBlockSize() error {
 	var st unix.Statfs_t
-	if err := sys.Retry(func() error { return unix.Fstatfs(d.Root, &st) }); err != nil {
-		return sys.PathError("statfs", "", err)
+	if err := linux.Retry(func() error { return unix.Fstatfs(d.Root, &st) }); err != nil {
+		return linux.PathError("statfs", "", err)
 	}
 	d.BlockSize = st.Bsize
 	return nil

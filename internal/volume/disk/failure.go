@@ -5,8 +5,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // Synced records the result of an fsync for the broker. An I/O error is a failure of the disk until an
@@ -23,7 +23,7 @@ func (d *Disk) Failure() error {
 	if d.syncFails.Load() {
 		return unix.EIO
 	}
-	if why := d.Reserve.WhyFull(); d.Reserve.Full() && !sys.NoSpace(why) {
+	if why := d.Reserve.WhyFull(); d.Reserve.Full() && !linux.NoSpace(why) {
 		return why
 	}
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
 )
 
 // Housekeeping serializes access to the file with the state of the volume's comparisons with

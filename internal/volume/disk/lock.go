@@ -5,8 +5,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // LockFD returns the locked descriptor of .tierfs/lock, which belongs to the volume. A process that
@@ -20,7 +20,7 @@ func takeLock(base, inherited int) (fd int, err error) {
 	if inherited > 0 {
 		fd, err = dupInheritedLock(base, inherited)
 	} else {
-		fd, err = sys.Open(base, backing.LockFile, unix.O_CREAT|unix.O_RDWR, 0o600)
+		fd, err = linux.Open(base, backing.LockFile, unix.O_CREAT|unix.O_RDWR, 0o600)
 	}
 	if err != nil {
 		return -1, fmt.Errorf("open %s/%s: %w", backing.StateDir, backing.LockFile, err)
@@ -35,7 +35,7 @@ func dupInheritedLock(base, inherited int) (int, error) {
 	if err := unix.Fstat(inherited, &own); err != nil {
 		return -1, fmt.Errorf("inherited descriptor %d: %w", inherited, err)
 	}
-	if err := sys.Stat(base, backing.LockFile, &want); err != nil {
+	if err := linux.Stat(base, backing.LockFile, &want); err != nil {
 		return -1, err
 	}
 	if own.Dev != want.Dev || own.Ino != want.Ino {

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // RootAttr returns the attributes of the mount's root as the broker sees them. Before the first
@@ -45,7 +45,7 @@ func (d *Disk) RestrictAccess() error {
 	}
 	var st unix.Stat_t
 	// skip the write if the file is current, because the disk may be full
-	if err := sys.Stat(d.State, backing.RootFile, &st); err != nil || a != saved {
+	if err := linux.Stat(d.State, backing.RootFile, &st); err != nil || a != saved {
 		if err := d.SetRootAttr(a); err != nil {
 			return err
 		}
@@ -59,12 +59,12 @@ func (d *Disk) RestrictAccess() error {
 // reclaimState gives .tierfs and the saved attributes to root alone. The broker's user has them after
 // a chown -R, or if it has created them, and could otherwise name another owner while the mount runs.
 func (d *Disk) reclaimState() error {
-	saved, err := sys.Open(d.State, backing.RootFile, unix.O_RDONLY, 0)
+	saved, err := linux.Open(d.State, backing.RootFile, unix.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(saved)
 
 	err = errors.Join(unix.Fchown(d.State, 0, 0), unix.Fchmod(d.State, 0o700), unix.Fchown(saved, 0, 0), unix.Fchmod(saved, 0o600))
-	return sys.PathError("restrict", backing.StateDir, err)
+	return linux.PathError("restrict", backing.StateDir, err)
 }

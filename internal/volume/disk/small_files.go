@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // MaxSmallFile is the limit for a broker's metadata file, in bytes.
@@ -38,7 +38,7 @@ func ReadSmallFiles(dir int, paths []string) (map[string][]byte, error) {
 func ReadSmallFile(dir int, name string) ([]byte, error) {
 	content, err := backing.ReadAsOwner(dir, name, MaxSmallFile)
 	if errors.Is(err, unix.ENOTDIR) { // a file behind a symlink is not in the directory
-		return nil, sys.PathError("open", name, unix.ENOENT)
+		return nil, linux.PathError("open", name, unix.ENOENT)
 	}
 	return content, err
 }

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // swaps synchronizes swaps with lookups and listings. A swap is a rename of a backing file from
@@ -23,13 +23,13 @@ type swaps struct {
 	seed    maphash.Seed
 }
 
-func (s *swaps) lock(dir handle.Handle) *sync.RWMutex {
+func (s *swaps) lock(dir linux.Handle) *sync.RWMutex {
 	return &s.listing[maphash.String(s.seed, dir.Bytes)%uint64(len(s.listing))]
 }
 
 // Swap runs rename, which swaps a name in the directory. The caller holds the file's lock, so that
 // only one swap of the file runs at a time.
-func (d *Disk) Swap(dir handle.Handle, rename func() error) error {
+func (d *Disk) Swap(dir linux.Handle, rename func() error) error {
 	mu := d.swaps.lock(dir)
 	mu.Lock()
 	defer mu.Unlock()
@@ -47,7 +47,7 @@ func (d *Disk) SwapsBegun() int64 { return d.swaps.begun.Load() }
 // read must open the directory itself, because on btrfs a descriptor does not list names that were
 // created after it was opened. read must be quick, because evictions wait for it.
 func (d *Disk) WithoutSwapsAt(dir int, read func() error) error {
-	h, err := handle.At(dir, "")
+	h, err := linux.HandleAt(dir, "")
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (d *Disk) WithoutSwapsAt(dir int, read func() error) error {
 }
 
 // WithoutSwaps is WithoutSwapsAt for a directory whose handle is known.
-func (d *Disk) WithoutSwaps(dir handle.Handle, read func() error) error {
+func (d *Disk) WithoutSwaps(dir linux.Handle, read func() error) error {
 	mu := d.swaps.lock(dir)
 	mu.RLock()
 	defer mu.RUnlock()

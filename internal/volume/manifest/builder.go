@@ -5,10 +5,8 @@ import (
 	"log/slog"
 	"sync/atomic"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/unknownfiles"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/marker"
@@ -27,12 +25,12 @@ type Options struct {
 // A Builder builds the manifests of one volume. Its methods may be called in parallel.
 type Builder struct {
 	opt       Options
-	unknown   unknownfiles.Scanner
+	unknown   UnknownScanner
 	faulty    atomic.Int64 // how many partitions had a bad file in the last volume manifest
 	lacksMeta atomic.Bool  // the disk had lost meta.properties then
 	meta      intactFile
 	// previous is the last volume manifest. It has a timestamp only if it is from the store.
-	previous atomic.Pointer[storefmt.VolumeManifest]
+	previous atomic.Pointer[bucket.VolumeManifest]
 }
 
 // New returns the Builder of a volume.
@@ -40,12 +38,12 @@ func New(opt Options) *Builder { return &Builder{opt: opt} }
 
 // Key returns the key of an incarnation's manifest. It takes no lock.
 func (b *Builder) Key(inc marker.Incarnation) string {
-	return storefmt.ManifestKey(b.opt.Prefix, b.opt.Owner.Name(), inc)
+	return bucket.ManifestKey(b.opt.Prefix, b.opt.Owner.Name(), inc)
 }
 
 // VolumeKey returns the key of the volume's manifest.
 func (b *Builder) VolumeKey() string {
-	return storefmt.VolumeManifestKey(b.opt.Prefix, b.opt.Owner.Name())
+	return bucket.VolumeManifestKey(b.opt.Prefix, b.opt.Owner.Name())
 }
 
 // Delete deletes the manifests of incarnations that have no segments left. It only logs a

@@ -7,11 +7,11 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/volume/disk"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // LogFiles is the only reader of a Kafka partition's partition.metadata and leader-epoch-checkpoint. In
@@ -29,7 +29,7 @@ func (l *LogFiles) Read(dir int) (map[string][]byte, error) {
 // read is Read, and also returns what is wrong with an existing file whose content it has replaced.
 func (l *LogFiles) read(dir int) (files map[string][]byte, damage, failure error) {
 	files = map[string][]byte{}
-	for _, name := range []string{storefmt.TopicFile, storefmt.LeaderEpochFile} {
+	for _, name := range []string{bucket.TopicFile, bucket.LeaderEpochFile} {
 		content, err := l.file(name).read(dir, name)
 		if errors.Is(err, fs.ErrNotExist) { // Kafka writes the file again at its next startup
 			err = nil
@@ -46,7 +46,7 @@ func (l *LogFiles) read(dir int) (files map[string][]byte, damage, failure error
 }
 
 func (l *LogFiles) file(name string) *intactFile {
-	if name == storefmt.TopicFile {
+	if name == bucket.TopicFile {
 		return &l.topic
 	}
 	return &l.epochs
@@ -66,17 +66,17 @@ func (l *LogFiles) Unpin() { l.topic.unpin() }
 
 // InheritTopicID offers a topic id from before this process, in case the disk has lost it.
 func (l *LogFiles) InheritTopicID(id string) {
-	l.topic.inherit(storefmt.TopicFile, kafkafile.FormatTopicFile(id), false)
+	l.topic.inherit(bucket.TopicFile, kafka.FormatTopicFile(id), false)
 }
 
 // Inherit offers the files of a stored manifest, in case the disk has lost them. If they are known to be
 // of the same directory, their topic id also overrules another one on the disk.
 func (l *LogFiles) Inherit(files map[string][]byte, sameDirectory bool) {
-	l.topic.inherit(storefmt.TopicFile, files[storefmt.TopicFile], sameDirectory)
+	l.topic.inherit(bucket.TopicFile, files[bucket.TopicFile], sameDirectory)
 
-	stored := parseVersion(storefmt.TopicFile, files[storefmt.TopicFile])
+	stored := parseVersion(bucket.TopicFile, files[bucket.TopicFile])
 	if stored != nil && stored.id == l.TopicID() {
-		l.epochs.inherit(storefmt.LeaderEpochFile, files[storefmt.LeaderEpochFile], false)
+		l.epochs.inherit(bucket.LeaderEpochFile, files[bucket.LeaderEpochFile], false)
 	}
 }
 
@@ -86,7 +86,7 @@ func (l *LogFiles) Inherit(files map[string][]byte, sameDirectory bool) {
 // A producer snapshot that is too large or unreadable is left out without an error. It takes 46 bytes
 // for each producer id, and a manifest is rewritten with every upload and read by every command. Kafka
 // rebuilds the snapshot from the previous one, which is in the last segment's sidecar object.
-func (l *LogFiles) AddTo(m *storefmt.Manifest, dir int, broker *layout.Broker) (err error) {
+func (l *LogFiles) AddTo(m *bucket.Manifest, dir int, broker *layout.Broker) (err error) {
 	if broker.Kind() != layout.Kafka {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (l *LogFiles) AddTo(m *storefmt.Manifest, dir int, broker *layout.Broker) (
 
 // Identified reports whether m, which may be nil, has the topic id. That is enough to keep the uploads
 // of a removed partition or segment, for which there is no second attempt.
-func Identified(m *storefmt.Manifest) bool { return m != nil && m.Files[storefmt.TopicFile] != nil }
+func Identified(m *bucket.Manifest) bool { return m != nil && m.Files[bucket.TopicFile] != nil }
 
 func isPerSegment(name string) bool {
 	_, _, ok := segment.ParseBaseOffset(name)

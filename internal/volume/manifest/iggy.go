@@ -8,16 +8,16 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/broker/iggylog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/iggy"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/volume/disk"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // addIggyPartition adds an Iggy partition to its volume's manifest, even if the partition is
 // fenced or not tiered. A restore treats a partition that is not in the manifest as deleted.
-func (b *Builder) addIggyPartition(m *storefmt.VolumeManifest, p Snapshot, snapshot func() Snapshot, broker *layout.Broker) error {
+func (b *Builder) addIggyPartition(m *bucket.VolumeManifest, p Snapshot, snapshot func() Snapshot, broker *layout.Broker) error {
 	if _, why := broker.Classify(p.Path); why == layout.NotPartition {
 		return nil
 	}
@@ -28,10 +28,10 @@ func (b *Builder) addIggyPartition(m *storefmt.VolumeManifest, p Snapshot, snaps
 	opened := failure == nil
 	// Read purge.gen before the segments. With a new purge.gen and old segments, a restore would
 	// bring the purged messages back. The opposite combination only makes the server purge again.
-	var state storefmt.LogState
+	var state bucket.LogState
 	if opened {
 		defer unix.Close(dir)
-		state.Files, failure = iggylog.PartitionFiles(dir)
+		state.Files, failure = iggy.PartitionFiles(dir)
 	}
 	now := snapshot()
 	state.Start = now.Oldest
@@ -56,7 +56,7 @@ func (b *Builder) addIggyPartition(m *storefmt.VolumeManifest, p Snapshot, snaps
 
 // omitChangedRevisions leaves out the revision of each partition that was recreated while the manifest
 // was built. The server deletes a directory whose revision is older than that in its metadata.
-func (b *Builder) omitChangedRevisions(m *storefmt.VolumeManifest) {
+func (b *Builder) omitChangedRevisions(m *bucket.VolumeManifest) {
 	const name = "created.revision"
 	for partition, files := range m.Unknown {
 		if files[name].Content == nil {
@@ -64,7 +64,7 @@ func (b *Builder) omitChangedRevisions(m *storefmt.VolumeManifest) {
 		}
 		now, err := disk.ReadSmallFile(b.opt.Disk.Root, path.Join(partition, name))
 		if err != nil || !bytes.Equal(now, files[name].Content) {
-			files[name] = storefmt.UnknownFile{Omitted: "changed while it was copied"}
+			files[name] = bucket.UnknownFile{Omitted: "changed while it was copied"}
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 )
 
@@ -19,9 +19,9 @@ func TestOmitChangedRevisions(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer root.Close()
-	m := &storefmt.VolumeManifest{Unknown: map[string]storefmt.UnknownFiles{}}
+	m := &bucket.VolumeManifest{Unknown: map[string]bucket.UnknownFiles{}}
 	for _, partition := range []string{"same", "recreated", "deleted"} {
-		m.Unknown[partition] = storefmt.UnknownFiles{name: {Content: []byte{1}}}
+		m.Unknown[partition] = bucket.UnknownFiles{name: {Content: []byte{1}}}
 	}
 	New(Options{Disk: &disk.Disk{Root: int(root.Fd())}}).omitChangedRevisions(m)
 	for partition, files := range m.Unknown {

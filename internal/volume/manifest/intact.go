@@ -9,9 +9,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 )
 
@@ -37,7 +36,7 @@ type version struct {
 func (f *intactFile) read(dir int, name string) (content []byte, damage error) {
 	last := f.last.Load()
 	content, damage = disk.ReadSmallFile(dir, name)
-	if damage == nil && len(content) == 0 && name == storefmt.LeaderEpochFile {
+	if damage == nil && len(content) == 0 && name == bucket.LeaderEpochFile {
 		damage = fs.ErrNotExist // Kafka creates an empty file in the place of a missing one
 	}
 
@@ -96,15 +95,15 @@ func (f *intactFile) unpin() {
 func parseVersion(name string, content []byte) *version {
 	v := &version{}
 	switch name {
-	case storefmt.TopicFile:
-		v.content = kafkafile.IntactTopicFile(content)
-		v.id = kafkafile.TopicID(v.content)
-	case storefmt.LeaderEpochFile:
-		epochs, err := kafkafile.ParseEpochs(content)
+	case bucket.TopicFile:
+		v.content = kafka.IntactTopicFile(content)
+		v.id = kafka.TopicID(v.content)
+	case bucket.LeaderEpochFile:
+		epochs, err := kafka.ParseEpochs(content)
 		if err == nil && bytes.HasSuffix(content, []byte("\n")) {
-			v.content = kafkafile.FormatEpochs(epochs)
+			v.content = kafka.FormatEpochs(epochs)
 		}
-	case storefmt.MetaFile:
+	case bucket.MetaFile:
 		v.content, v.id = intactMeta(content)
 	}
 
@@ -124,16 +123,16 @@ func intactMeta(content []byte) (intact []byte, id string) {
 		if bytes.HasSuffix(bytes.TrimRight(line, "\r\n"), []byte(`\`)) { // the next line may continue it
 			continue
 		}
-		values := slices.Collect(maps.Values(kafkafile.ParseMeta(entry)))
+		values := slices.Collect(maps.Values(kafka.ParseMeta(entry)))
 		if bytes.ContainsRune(entry, 0) || slices.Contains(values, "") {
 			break
 		}
 		intact, entry = append(intact, entry...), nil
 	}
 
-	properties := kafkafile.ParseMeta(intact)
+	properties := kafka.ParseMeta(intact)
 	cluster := properties["cluster.id"]
-	node := kafkaconf.NodeOf(properties)
+	node := kafka.NodeOf(properties)
 	switch {
 	case cluster != "":
 		return intact, cluster + " " + node

@@ -4,19 +4,19 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // FuzzParseVersion checks that the intact part of any content is itself intact, because it is stored in
 // manifests and parsed again by the next mount.
 func FuzzParseVersion(f *testing.F) {
-	f.Add(kafkafile.FormatTopicFile("AAAAAAAAAAAAAAAAAAAAAQappended"))
+	f.Add(kafka.FormatTopicFile("AAAAAAAAAAAAAAAAAAAAAQappended"))
 	f.Add([]byte("0\n2\n0 0\n3 100\n"))
 	f.Add([]byte("#\n#comment\ncluster.id=c\nnode.id=1\n\x00\x00"))
 
 	f.Fuzz(func(t *testing.T, content []byte) {
-		for _, name := range []string{storefmt.TopicFile, storefmt.LeaderEpochFile, storefmt.MetaFile} {
+		for _, name := range []string{bucket.TopicFile, bucket.LeaderEpochFile, bucket.MetaFile} {
 			v := parseVersion(name, content)
 			if v == nil {
 				continue
@@ -39,7 +39,7 @@ func TestIdentityInOtherSpellings(t *testing.T) {
 		"\ufeff#\r\ncluster.id = c \r\n! cluster.id=old\r\nnode.id: 1\r\n",
 		"cluster.id c\n# node.id=2\nnode.id=\\\n  1\n",
 	} {
-		v := parseVersion(storefmt.MetaFile, []byte(content))
+		v := parseVersion(bucket.MetaFile, []byte(content))
 		if v == nil || v.id != "c 1" || string(v.content) != content {
 			t.Errorf("%q: %+v", content, v)
 		}

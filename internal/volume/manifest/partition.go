@@ -5,8 +5,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // ErrUnsettled means that a compacted partition has no consistent manifest now, because the log
@@ -16,8 +16,8 @@ var ErrUnsettled = errors.New("the log cleaner's changes are not uploaded yet")
 // Partition returns the manifest of a partition's uploaded segments, without a timestamp. It
 // returns nil if no segment is uploaded. It never fails with [ErrUnsettled] unless settled is set.
 // If only a small file cannot be read, it returns the manifest together with the error.
-func (b *Builder) Partition(p Snapshot, settled bool) (*storefmt.Manifest, error) {
-	m := &storefmt.Manifest{Path: p.Path, Incarnation: p.State.Incarnation, Compacted: p.Compacted, Registry: map[string]storefmt.Registration{}}
+func (b *Builder) Partition(p Snapshot, settled bool) (*bucket.Manifest, error) {
+	m := &bucket.Manifest{Path: p.Path, Incarnation: p.State.Incarnation, Compacted: p.Compacted, Registry: map[string]bucket.Registration{}}
 	if m.Compacted {
 		m.Cleaner = new(p.Cleaner)
 	}
@@ -45,7 +45,7 @@ func (b *Builder) Partition(p Snapshot, settled bool) (*storefmt.Manifest, error
 }
 
 // addSegments adds a partition's segments, and the registry entries of their objects, to a manifest.
-func addSegments(m *storefmt.Manifest, p Snapshot, registry *backing.Registry) error {
+func addSegments(m *bucket.Manifest, p Snapshot, registry *backing.Registry) error {
 	contiguous := true // all segments so far are uploaded or empty
 	m.Next = p.Oldest
 	for s := range p.Segments {

@@ -6,22 +6,20 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // Read returns a stored manifest. It returns nil if there is none, or if no retry can make it
 // usable, because such a manifest must not keep the volume from writing its successor.
-func Read[M storefmt.Manifest | storefmt.VolumeManifest](ctx context.Context, s *bucket.Bucket, key string) (*M, error) {
-	m, err := storefmt.ReadManifest[M](ctx, s, objstore.Info{Key: key})
+func Read[M bucket.Manifest | bucket.VolumeManifest](ctx context.Context, s *bucket.Bucket, key string) (*M, error) {
+	m, err := bucket.ReadManifest[M](ctx, s, objstore.Info{Key: key})
 	switch {
-	case errors.Is(err, keyring.ErrKey): // final, unless all keys are unavailable
+	case errors.Is(err, codec.ErrKey): // final, unless all keys are unavailable
 		_, err = s.ActiveName(ctx)
 		return nil, err
-	case objread.IsObjectFault(err), errors.Is(err, storefmt.ErrNewerManifest):
+	case objstore.IsObjectFault(err), errors.Is(err, bucket.ErrNewerManifest):
 		return nil, nil
 	case err != nil:
 		return nil, fmt.Errorf("read %s: %w", key, err)
@@ -31,20 +29,20 @@ func Read[M storefmt.Manifest | storefmt.VolumeManifest](ctx context.Context, s 
 
 // Resume makes the stored volume manifest the predecessor of the next one, and returns it. It
 // returns nil if this volume has none.
-func (b *Builder) Resume(ctx context.Context) (*storefmt.VolumeManifest, error) {
-	m, err := Read[storefmt.VolumeManifest](ctx, b.opt.Store, b.VolumeKey())
+func (b *Builder) Resume(ctx context.Context) (*bucket.VolumeManifest, error) {
+	m, err := Read[bucket.VolumeManifest](ctx, b.opt.Store, b.VolumeKey())
 	if m == nil || m.Volume != b.opt.Owner.Identity().ID {
 		return nil, err
 	}
 	b.previous.Store(m)
-	b.meta.inherit(storefmt.MetaFile, m.Files[storefmt.MetaFile], false)
+	b.meta.inherit(bucket.MetaFile, m.Files[bucket.MetaFile], false)
 	return m, nil
 }
 
 // carryOver gives each file of an Iggy partition whose content the disk does not show its content in
 // the previous manifest. The server truncates a consumer's offset file before each write. Without an
 // unreadable purge.gen, it would purge a restored partition again.
-func carryOver(m, previous *storefmt.VolumeManifest) {
+func carryOver(m, previous *bucket.VolumeManifest) {
 	for at, state := range m.Logs {
 		unreadable := m.Unknown[at]["*"].Omitted != ""
 		state.Files = inherit(state.Files, previous.Logs[at].Files, func(name string) bool {

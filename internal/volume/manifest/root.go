@@ -6,13 +6,12 @@ import (
 	"io/fs"
 	"maps"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/volume/disk"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // An Identity is what Kafka's meta.properties says about a log directory.
@@ -26,15 +25,15 @@ type Identity struct {
 // Identity is the only reader of meta.properties. In the place of a missing or damaged file, it
 // returns the last intact content.
 func (b *Builder) Identity() (id Identity) {
-	id.Content, id.Damage = b.meta.read(b.opt.Disk.Root, storefmt.MetaFile)
+	id.Content, id.Damage = b.meta.read(b.opt.Disk.Root, bucket.MetaFile)
 	content := id.Content
 	if content == nil { // the ids only label the volume, so the directory's owner need not be able to read them
-		content, _ = durable.ReadFile(b.opt.Disk.Root, storefmt.MetaFile, disk.MaxSmallFile)
+		content, _ = durable.ReadFile(b.opt.Disk.Root, bucket.MetaFile, disk.MaxSmallFile)
 	}
 
-	properties := kafkafile.ParseMeta(content)
+	properties := kafka.ParseMeta(content)
 	id.Cluster = properties["cluster.id"]
-	id.Node = kafkaconf.NodeOf(properties)
+	id.Node = kafka.NodeOf(properties)
 	id.Directory = properties["directory.id"]
 	return id
 }
@@ -47,7 +46,7 @@ func (b *Builder) UnpinIdentity() {
 }
 
 // addRootFiles adds the files in the root of a Kafka log directory to its manifest, which has its logs.
-func (b *Builder) addRootFiles(m, previous *storefmt.VolumeManifest) error {
+func (b *Builder) addRootFiles(m, previous *bucket.VolumeManifest) error {
 	id := b.Identity()
 	if id.Content == nil && !errors.Is(id.Damage, fs.ErrNotExist) {
 		return id.Damage
@@ -59,9 +58,9 @@ func (b *Builder) addRootFiles(m, previous *storefmt.VolumeManifest) error {
 	for _, name := range kafka.RootFiles() {
 		var err error
 		switch name {
-		case storefmt.MetaFile:
+		case bucket.MetaFile:
 			m.Files[name] = id.Content
-		case storefmt.QuorumFile:
+		case bucket.QuorumFile:
 			m.Files[name], err = b.quorumState(id, previous)
 		default:
 			m.Files[name], err = b.checkpoint(name, m, previous)
@@ -76,18 +75,18 @@ func (b *Builder) addRootFiles(m, previous *storefmt.VolumeManifest) error {
 
 // quorumState returns the file that tells a restore whether the directory had a controller's metadata
 // log. Between two mounts, an operator may have moved that log out of an intact directory.
-func (b *Builder) quorumState(id Identity, previous *storefmt.VolumeManifest) ([]byte, error) {
-	content, err := disk.ReadSmallFile(b.opt.Disk.Root, storefmt.QuorumFile)
-	sameMount := previous.Written.IsZero() && bytes.Equal(id.Content, previous.Files[storefmt.MetaFile])
+func (b *Builder) quorumState(id Identity, previous *bucket.VolumeManifest) ([]byte, error) {
+	content, err := disk.ReadSmallFile(b.opt.Disk.Root, bucket.QuorumFile)
+	sameMount := previous.Written.IsZero() && bytes.Equal(id.Content, previous.Files[bucket.MetaFile])
 	continues := sameMount || id.Damage != nil
-	if earlier := previous.Files[storefmt.QuorumFile]; len(content) == 0 && earlier != nil && continues {
+	if earlier := previous.Files[bucket.QuorumFile]; len(content) == 0 && earlier != nil && continues {
 		return earlier, nil
 	}
 	return content, err
 }
 
 // checkpoint returns one of Kafka's offset checkpoints, or its previous content if it is damaged.
-func (b *Builder) checkpoint(name string, m, previous *storefmt.VolumeManifest) ([]byte, error) {
+func (b *Builder) checkpoint(name string, m, previous *bucket.VolumeManifest) ([]byte, error) {
 	content, err := disk.ReadSmallFile(b.opt.Disk.Root, name)
 	if errors.Is(err, fs.ErrNotExist) || isCheckpoint(content) || !isCheckpoint(previous.Files[name]) {
 		return content, err
@@ -96,7 +95,7 @@ func (b *Builder) checkpoint(name string, m, previous *storefmt.VolumeManifest) 
 	// The entries have no topic id, and an outdated one would cut off the records of a new topic.
 	for path, log := range m.Logs {
 		before, existed := previous.Logs[path]
-		if !existed || !bytes.Equal(before.Files[storefmt.TopicFile], log.Files[storefmt.TopicFile]) {
+		if !existed || !bytes.Equal(before.Files[bucket.TopicFile], log.Files[bucket.TopicFile]) {
 			return nil, nil
 		}
 	}
@@ -117,9 +116,9 @@ func (b *Builder) reportMeta(id Identity, hasLogs bool) {
 		return
 	}
 	if !lost {
-		alert.Clear(b.opt.Log, storefmt.MetaFile)
+		alert.Clear(b.opt.Log, bucket.MetaFile)
 		return
 	}
 	b.opt.Log.Warn("meta.properties is missing or damaged, and Kafka will not start without it; see docs/recover.md#removed-files",
-		"content", string(id.Content), "err", id.Damage, alert.Ongoing(storefmt.MetaFile))
+		"content", string(id.Content), "err", id.Damage, alert.Ongoing(bucket.MetaFile))
 }

@@ -3,17 +3,17 @@ package manifest
 import (
 	"iter"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // A Snapshot is one consistent view of a partition in the segment table.
 type Snapshot struct {
 	Broker *layout.Broker // nil while the layout is unknown
-	Dir    handle.Handle
+	Dir    linux.Handle
 	Path   string // relative to the volume's root
 	State  backing.PartitionState
 	Files  *LogFiles
@@ -24,7 +24,7 @@ type Snapshot struct {
 
 	Compacted bool // the uploads are those of a compacted log
 	Retained  bool // the stored manifest stays valid while the log cleaner replaces all segments
-	Cleaner   storefmt.CleanerProgress
+	Cleaner   bucket.CleanerProgress
 	SettledAt uint64 // the lowest Next of a consistent manifest
 	// First is the log's first base offset. It is also right while the log cleaner swaps that
 	// segment.

@@ -1,7 +1,7 @@
 package manifest
 
 import (
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -16,7 +16,7 @@ import (
 // Stored describes the manifest of a compacted partition that is in the store. The zero
 // value stands for an unknown one. The caller serializes the calls of its methods.
 type Stored struct {
-	manifest *storefmt.Manifest              // nil if there is none, or this process has not stored it
+	manifest *bucket.Manifest                // nil if there is none, or this process has not stored it
 	next     uint64                          // its Next
 	uploads  map[deletion.UploadKey]struct{} // the uploads that it names
 	// current is set if the store has no other manifest of the partition, and none is on its way.
@@ -24,7 +24,7 @@ type Stored struct {
 }
 
 // NewStored describes m, which is nil if the log that begins at first has no uploads.
-func NewStored(m *storefmt.Manifest, first uint64) Stored {
+func NewStored(m *bucket.Manifest, first uint64) Stored {
 	if m == nil {
 		return Stored{next: first, current: true}
 	}
@@ -38,7 +38,7 @@ func NewStored(m *storefmt.Manifest, first uint64) Stored {
 }
 
 // Manifest returns the stored manifest, or nil if there is none or this process has not stored it.
-func (s *Stored) Manifest() *storefmt.Manifest { return s.manifest }
+func (s *Stored) Manifest() *bucket.Manifest { return s.manifest }
 
 // Supersede records that a new manifest is on its way to the store, which may name any upload.
 func (s *Stored) Supersede() { s.current = false }

@@ -6,26 +6,26 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/brokeruser"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // Volume returns the volume's manifest, without a timestamp, and its key. broker is nil while the
 // layout is unknown. Each of the functions in partitions takes a new snapshot of one partition.
-func (b *Builder) Volume(broker *layout.Broker, partitions []func() Snapshot) (m *storefmt.VolumeManifest, key string, err error) {
+func (b *Builder) Volume(broker *layout.Broker, partitions []func() Snapshot) (m *bucket.VolumeManifest, key string, err error) {
 	id := b.opt.Owner.Identity()
-	m = &storefmt.VolumeManifest{Volume: id.ID, Home: storefmt.JoinKey(b.opt.Prefix, id.Name), Partitions: map[string]string{}}
-	key = storefmt.VolumeManifestKey(b.opt.Prefix, id.Name)
-	previous := cmp.Or(b.previous.Load(), &storefmt.VolumeManifest{})
+	m = &bucket.VolumeManifest{Volume: id.ID, Home: bucket.JoinKey(b.opt.Prefix, id.Name), Partitions: map[string]string{}}
+	key = bucket.VolumeManifestKey(b.opt.Prefix, id.Name)
+	previous := cmp.Or(b.previous.Load(), &bucket.VolumeManifest{})
 	m.FileMode = cmp.Or(brokeruser.FilesOf(b.opt.Disk.Root).Mode, previous.FileMode)
 
 	switch {
 	case broker != nil:
 		m.Layout = broker.Kind()
-		m.Logs = map[string]storefmt.LogState{}
+		m.Logs = map[string]bucket.LogState{}
 		m.Unknown = b.unknown.Scan(b.opt.Disk.Root, broker)
 		b.addPartitions(m, partitions, broker)
 		for _, reg := range b.opt.Registry.All() {
@@ -33,7 +33,7 @@ func (b *Builder) Volume(broker *layout.Broker, partitions []func() Snapshot) (m
 		}
 	case previous.Layout == layout.Kafka: // nothing in an emptied directory shows its layout
 		m.Layout = layout.Kafka
-		m.Logs = map[string]storefmt.LogState{}
+		m.Logs = map[string]bucket.LogState{}
 	}
 
 	// Read last, so that the log start offsets are no older than the partitions' own files.
@@ -57,7 +57,7 @@ const filesAlert = "manifest-files"
 
 // addPartitions adds all partitions to their volume's manifest. A file that cannot be read must not
 // hold back the other partitions, so it is reported in the status, and recorded for a restore's report.
-func (b *Builder) addPartitions(m *storefmt.VolumeManifest, partitions []func() Snapshot, broker *layout.Broker) {
+func (b *Builder) addPartitions(m *bucket.VolumeManifest, partitions []func() Snapshot, broker *layout.Broker) {
 	var faulty []string
 	var failure error
 	for _, snapshot := range partitions {
@@ -72,9 +72,9 @@ func (b *Builder) addPartitions(m *storefmt.VolumeManifest, partitions []func() 
 			continue
 		}
 		if m.Unknown[p.Path] == nil {
-			m.Unknown[p.Path] = storefmt.UnknownFiles{}
+			m.Unknown[p.Path] = bucket.UnknownFiles{}
 		}
-		m.Unknown[p.Path]["*"] = storefmt.UnknownFile{Omitted: err.Error()}
+		m.Unknown[p.Path]["*"] = bucket.UnknownFile{Omitted: err.Error()}
 	}
 
 	changed := b.faulty.Swap(int64(len(faulty))) != int64(len(faulty))
@@ -88,7 +88,7 @@ func (b *Builder) addPartitions(m *storefmt.VolumeManifest, partitions []func() 
 
 // addPartition adds a partition to its volume's manifest. After an error, the manifest lists the
 // partition with the files that could be read.
-func (b *Builder) addPartition(m *storefmt.VolumeManifest, p Snapshot, snapshot func() Snapshot, broker *layout.Broker) error {
+func (b *Builder) addPartition(m *bucket.VolumeManifest, p Snapshot, snapshot func() Snapshot, broker *layout.Broker) error {
 	if inc := p.State.ID(); !inc.IsZero() && !p.Unlisted && (p.Retained || p.hasUploads()) {
 		m.Partitions[inc.String()] = p.Path
 	}
@@ -102,7 +102,7 @@ func (b *Builder) addPartition(m *storefmt.VolumeManifest, p Snapshot, snapshot 
 	if errors.Is(err, unix.ESTALE) { // the broker has just removed the directory
 		return nil
 	}
-	state := storefmt.LogState{Start: p.First, Active: p.Active, Segments: p.Count, Compacted: p.Compacted}
+	state := bucket.LogState{Start: p.First, Active: p.Active, Segments: p.Count, Compacted: p.Compacted}
 	var damage error
 	if err == nil {
 		defer unix.Close(dir)

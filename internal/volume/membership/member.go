@@ -7,15 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // AnnounceInterval is how often [Member.Announce] has to be called.
@@ -50,7 +48,7 @@ type Member struct {
 func New(opt Options) *Member {
 	id := opt.Owner.Identity()
 	group := &share.Group{
-		Store: opt.Store, Volume: storefmt.JoinKey(opt.Prefix, id.Name), ID: id.ID, NoClaims: opt.Unconditional,
+		Store: opt.Store, Volume: bucket.JoinKey(opt.Prefix, id.Name), ID: id.ID, NoClaims: opt.Unconditional,
 		Wait: opt.Sharing.Wait, ClaimTTL: opt.Sharing.ClaimFor, Clock: opt.Owner.Clock(),
 	}
 	return &Member{Sharing: opt.Sharing, Group: group, opt: opt}
@@ -71,7 +69,7 @@ func (m *Member) Announce(ctx context.Context) (sharing bool, err error) {
 // reference. A registry entry lasts until its last reference is released.
 func (m *Member) GuestGroups() (dirs []string) {
 	for _, reg := range m.opt.Registry.All() {
-		if dir := sharekey.DirOf(reg.Shared); reg.Shift != 0 && dir != "" && !slices.Contains(dirs, dir) {
+		if dir := bucket.SharedDirOf(reg.Shared); reg.Shift != 0 && dir != "" && !slices.Contains(dirs, dir) {
 			dirs = append(dirs, dir)
 		}
 	}
@@ -81,12 +79,12 @@ func (m *Member) GuestGroups() (dirs []string) {
 // isGuestIn reports whether the volume must join a group to have references there. A clone is never
 // a member.
 func (m *Member) isGuestIn(dir string) bool {
-	return dir != "" && dir != sharekey.GroupDir(m.Sharing.Prefix, m.GroupName()) && !m.opt.Owner.IsClone()
+	return dir != "" && dir != bucket.GroupDir(m.Sharing.Prefix, m.GroupName()) && !m.opt.Owner.IsClone()
 }
 
 // Join makes the volume a member of the group of an attached incarnation's objects.
-func (m *Member) Join(ctx context.Context, reg storefmt.Registration) error {
-	if dir := sharekey.DirOf(reg.Shared); reg.Shift != 0 && m.isGuestIn(dir) {
+func (m *Member) Join(ctx context.Context, reg bucket.Registration) error {
+	if dir := bucket.SharedDirOf(reg.Shared); reg.Shift != 0 && m.isGuestIn(dir) {
 		return m.guest.Join(ctx, m.Group, dir)
 	}
 	return nil
@@ -97,7 +95,7 @@ func (m *Member) announceOwn(ctx context.Context) (sharing bool, err error) {
 	if name == "" {
 		return false, nil
 	}
-	dir := sharekey.GroupDir(m.Sharing.Prefix, name)
+	dir := bucket.GroupDir(m.Sharing.Prefix, name)
 	partitions := m.opt.Partitions()
 	if err := m.Group.Announce(ctx, dir, partitions...); err != nil {
 		return true, err

@@ -3,8 +3,8 @@ package membership
 import (
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // ByCluster is the value of [Sharing.Group] that selects the id of the broker's cluster as the
@@ -40,7 +40,7 @@ func (m *Member) GroupName() string {
 		return ""
 	}
 	cluster := m.opt.Cluster()
-	if !storefmt.ValidGroup(cluster) {
+	if !bucket.ValidGroup(cluster) {
 		return ""
 	}
 	return cluster

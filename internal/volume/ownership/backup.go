@@ -5,12 +5,11 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/tail"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // protectBackup runs before this volume takes over the name of another volume, the previous owner.
@@ -20,10 +19,10 @@ import (
 // to attach A's topics. If a volume of B took the name "broker-1", it would overwrite the volume
 // manifest and the saved cluster state under that name, and the attach needs both. A replacement
 // disk within cluster A may take the name, because it continues the same backup.
-func (m *Manager) protectBackup(ctx context.Context, previous storefmt.Owner) error {
+func (m *Manager) protectBackup(ctx context.Context, previous bucket.Owner) error {
 	// A backup is recognized by its tail index. The name has one for each pair of a volume and a
 	// cluster that has left a backup there, so one page lists them all.
-	prefix := tail.IndexPrefix(storefmt.JoinKey(m.opt.Location.Prefix, m.name))
+	prefix := tail.IndexPrefix(bucket.JoinKey(m.opt.Location.Prefix, m.name))
 	indexes, err := objstore.NextPage(ctx, m.opt.Store, prefix, "", objstore.ListOptions{})
 	if err != nil {
 		return err
@@ -52,7 +51,7 @@ func (m *Manager) protectBackup(ctx context.Context, previous storefmt.Owner) er
 
 // endangeredCluster describes the cluster that the previous owner has backed up, if any. It
 // returns "" if that owner has left no backup, or one of ownCluster.
-func (m *Manager) endangeredCluster(ctx context.Context, indexes []objstore.Info, previous storefmt.Owner, ownCluster string) (string, error) {
+func (m *Manager) endangeredCluster(ctx context.Context, indexes []objstore.Info, previous bucket.Owner, ownCluster string) (string, error) {
 	endangered := ""
 	for _, object := range indexes {
 		location, isIndex := tail.ParseIndexKey(object.Key)
@@ -69,7 +68,7 @@ func (m *Manager) endangeredCluster(ctx context.Context, indexes []objstore.Info
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
 			// The backup was removed since the listing.
-		case objread.IsObjectFault(err), errors.Is(err, tail.ErrNewer):
+		case objstore.IsObjectFault(err), errors.Is(err, tail.ErrNewer):
 			// An index that this version cannot read may be the previous owner's.
 			endangered = "an unknown cluster"
 		case err != nil:

@@ -11,13 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
-	"github.com/tierfs/tierfs/internal/format/tail/tailtest"
-	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/tail"
+	"github.com/tierfs/tierfs/internal/bucket/tail/tailtest"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 )
 
 func (emptyVolume) FindSegments(context.Context, bool) (Sample, error) { return Sample{}, nil }
@@ -34,10 +33,10 @@ func TestNameWithBackup(t *testing.T) {
 				t.Fatal(err)
 			}
 			tailtest.Write(t, bucket.Plain(store), "p/"+old.name, tail.Index{Volume: old.Identity().ID, Cluster: "lost", Written: time.Now()})
-			time.Sleep(2 * storefmt.HeartbeatTimeout)
+			time.Sleep(2 * bucket.HeartbeatTimeout)
 			m.name = old.name
 			if cluster != "" {
-				if err := durable.WriteFile(m.opt.Root, storefmt.MetaFile, []byte("version=1\ncluster.id="+cluster+"\n"), 0o600); err != nil {
+				if err := durable.WriteFile(m.opt.Root, bucket.MetaFile, []byte("version=1\ncluster.id="+cluster+"\n"), 0o600); err != nil {
 					t.Fatal(err)
 				}
 			}

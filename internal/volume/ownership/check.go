@@ -10,9 +10,9 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // force says whether a mount may claim a volume that the store attributes to another owner. Each
@@ -137,7 +137,7 @@ const heartbeatDelay = time.Minute
 
 // succeed claims the volume after the previous mount of this backing directory. If that mount has
 // died, the directory may be a snapshot from after its last heartbeat, and lack its last uploads.
-func (m *Manager) succeed(ctx context.Context, previous storefmt.Owner) error {
+func (m *Manager) succeed(ctx context.Context, previous bucket.Owner) error {
 	heartbeat, stored, err := m.heartbeats.read(ctx, previous.Epoch)
 	if err != nil {
 		return err
@@ -157,7 +157,7 @@ func (m *Manager) succeed(ctx context.Context, previous storefmt.Owner) error {
 }
 
 // isOwner reports whether an owner object names this mount.
-func (s state) isOwner(owner storefmt.Owner) bool {
+func (s state) isOwner(owner bucket.Owner) bool {
 	return owner.Epoch == s.Epoch && owner.Nonce == s.Nonce && owner.Instance == s.Instance
 }
 
@@ -173,7 +173,7 @@ func (m *Manager) claimMissing(ctx context.Context, f force) error {
 		return m.claim(ctx, true)
 	}
 	if f != forceNone {
-		return m.takeFrom(ctx, storefmt.Owner{}, f, m.OwnerKey()+" is missing")
+		return m.takeFrom(ctx, bucket.Owner{}, f, m.OwnerKey()+" is missing")
 	}
 	if m.refused {
 		m.saveRefused(true) // the disk may have been full
@@ -202,7 +202,7 @@ func (m *Manager) claimMissing(ctx context.Context, f force) error {
 }
 
 // takeFrom claims the volume at an operator's request. owner is zero if there is no owner object.
-func (m *Manager) takeFrom(ctx context.Context, owner storefmt.Owner, f force, reason string) error {
+func (m *Manager) takeFrom(ctx context.Context, owner bucket.Owner, f force, reason string) error {
 	if err := m.verifyStore(ctx, f); err != nil {
 		return err
 	}

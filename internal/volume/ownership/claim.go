@@ -7,17 +7,16 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // OwnerKey returns the key of the owner object at the configured location.
-func (m *Manager) OwnerKey() string { return storefmt.OwnerKey(m.opt.Location.Prefix, m.name) }
+func (m *Manager) OwnerKey() string { return bucket.OwnerKey(m.opt.Location.Prefix, m.name) }
 
 // claim writes this mount's epoch to the owner object and reads it back. first says that the object
 // should not exist yet. The caller holds m.checking.
@@ -27,7 +26,7 @@ func (m *Manager) OwnerKey() string { return storefmt.OwnerKey(m.opt.Location.Pr
 // before it deletes anything, and the two mounts upload to different keys.
 func (m *Manager) claim(ctx context.Context, first bool) error {
 	s := m.snapshot()
-	want := storefmt.Owner{
+	want := bucket.Owner{
 		Volume: s.ID, Instance: s.Instance, Epoch: s.Epoch, Nonce: s.Nonce,
 		Broker: m.brokerName(), WritesHeartbeats: true, Fingerprint: s.host.Fingerprint, CloneOf: s.cloneOf,
 	}
@@ -107,15 +106,15 @@ func (m *Manager) Disclaim(ctx context.Context, keys []string) error {
 }
 
 // readOwner reads an owner object. A damaged one fails with [ErrNotOwner].
-func (m *Manager) readOwner(ctx context.Context, key string) (owner storefmt.Owner, err error) {
+func (m *Manager) readOwner(ctx context.Context, key string) (owner bucket.Owner, err error) {
 	if m.opt.Store == nil {
 		return owner, fmt.Errorf("%w: no store is configured", coldread.ErrUnavailable)
 	}
-	_, body, err := objread.Small(ctx, m.opt.Store, key, storefmt.MaxOwnerSize)
+	_, body, err := objstore.ReadSmall(ctx, m.opt.Store, key, bucket.MaxOwnerSize)
 	if err != nil {
 		return owner, err
 	}
-	if owner, err = storefmt.ParseOwner(body); err != nil {
+	if owner, err = bucket.ParseOwner(body); err != nil {
 		return owner, fmt.Errorf("%w: %s is not a valid owner object", ErrNotOwner, key)
 	}
 	return owner, nil
@@ -123,7 +122,7 @@ func (m *Manager) readOwner(ctx context.Context, key string) (owner storefmt.Own
 
 // brokerName returns the entries of the broker's meta.properties in one line, or "".
 func (m *Manager) brokerName() string {
-	return kafkafile.DescribeBroker(func(name string) ([]byte, error) { return durable.ReadFile(m.opt.Root, name, 4<<10) })
+	return kafka.DescribeBroker(func(name string) ([]byte, error) { return durable.ReadFile(m.opt.Root, name, 4<<10) })
 }
 
 // including returns list if it contains elem, and otherwise a copy with elem appended.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // Remedies in the messages about an ownership conflict.
@@ -18,7 +18,7 @@ const (
 
 // conflict returns why this backing directory is not the successor of the last claim of its volume,
 // or "" if it is. The caller holds m.checking.
-func (m *Manager) conflict(ctx context.Context, owner storefmt.Owner) (reason string, err error) {
+func (m *Manager) conflict(ctx context.Context, owner bucket.Owner) (reason string, err error) {
 	s := m.snapshot()
 	rel := s.host.relationTo(owner)
 	known := owner.Epoch <= s.Epoch && slices.Contains(s.saved.Ours, owner.Nonce)
@@ -39,7 +39,7 @@ func (m *Manager) conflict(ctx context.Context, owner storefmt.Owner) (reason st
 
 // heartbeatConflict is conflict for a backing directory that knows the last claim. It decides by
 // the heartbeat of the mount that made the claim.
-func (m *Manager) heartbeatConflict(ctx context.Context, owner storefmt.Owner, rel relation) (reason string, err error) {
+func (m *Manager) heartbeatConflict(ctx context.Context, owner bucket.Owner, rel relation) (reason string, err error) {
 	switch ahead, err := m.heartbeats.isAhead(ctx, owner); {
 	case err != nil:
 		return "", err
@@ -52,12 +52,12 @@ func (m *Manager) heartbeatConflict(ctx context.Context, owner storefmt.Owner, r
 	if err != nil {
 		return "", err
 	}
-	if none || age > storefmt.HeartbeatTimeout {
+	if none || age > bucket.HeartbeatTimeout {
 		m.opt.Log.Info("the volume has moved here: the previous owner has no recent heartbeat", "from", owner.Instance, "epoch", owner.Epoch)
 		return "", nil
 	}
 	return fmt.Sprintf("the directory is a copy, or has just moved: the original wrote a heartbeat %s ago, "+
-		"on another machine or disk; this mount becomes the owner automatically after %s without a heartbeat; %s", age.Round(time.Second), storefmt.HeartbeatTimeout, howToTake), nil
+		"on another machine or disk; this mount becomes the owner automatically after %s without a heartbeat; %s", age.Round(time.Second), bucket.HeartbeatTimeout, howToTake), nil
 }
 
 // rolledBack returns the reason why a rolled-back directory is not the owner.

@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 )
 
 // instance has the parts of [Identity.Instance].
@@ -41,7 +41,7 @@ func parseInstance(s string) instance {
 // fingerprint identifies the host and the disk of this mount's backing directory.
 type fingerprint struct {
 	instance
-	storefmt.Fingerprint
+	bucket.Fingerprint
 	fsidIsDevice bool // the fsid is only the device number
 	// duplicateUUIDs is set if another file system with the same UUID may be mounted on this host,
 	// which the kernel normally refuses.
@@ -64,7 +64,7 @@ const (
 )
 
 // relationTo compares the fingerprint with that of a claim.
-func (h *fingerprint) relationTo(owner storefmt.Owner) relation {
+func (h *fingerprint) relationTo(owner bucket.Owner) relation {
 	was := parseInstance(owner.Instance)
 	if was.handle != h.handle || !h.sameDisk(was, owner.Disk) {
 		return copied
@@ -101,7 +101,7 @@ func (h *fingerprint) sameDisk(was instance, uuid string) bool {
 
 // takeFingerprint inspects the host, and the disk with the given backing directory and .tierfs.
 func takeFingerprint(root, stateDir int) (*fingerprint, error) {
-	id, err := handle.At(stateDir, backing.VolumeFile)
+	id, err := linux.HandleAt(stateDir, backing.VolumeFile)
 	if err != nil {
 		return nil, fmt.Errorf("file handle of %s/%s: %w", backing.StateDir, backing.VolumeFile, err)
 	}
@@ -123,7 +123,7 @@ func takeFingerprint(root, stateDir int) (*fingerprint, error) {
 			fsid:    fmt.Sprintf("%08x%08x", uint32(fsys.Fsid.Val[0]), uint32(fsys.Fsid.Val[1])),
 			handle:  id.String(),
 		},
-		Fingerprint: storefmt.Fingerprint{
+		Fingerprint: bucket.Fingerprint{
 			Disk:   diskUUID(stateDir),
 			Device: fmt.Sprintf("%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev)),
 			Boot:   firstLine("/proc/sys/kernel/random/boot_id"),

@@ -8,10 +8,10 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // A fork turns a copy of a disk into a separate volume, a clone, which reads the original's objects
@@ -38,7 +38,7 @@ func (m *Manager) IsClone() bool { return m.clone.Load() }
 
 // Inherited reports whether a registration's objects and references belong to another volume. A
 // clone does not rely on the Apart flag alone, which a repair or a backup of the entry can lose.
-func (m *Manager) Inherited(reg storefmt.Registration) bool {
+func (m *Manager) Inherited(reg bucket.Registration) bool {
 	return reg.Apart || (m.IsClone() && !m.OwnsKeys(reg))
 }
 
@@ -66,7 +66,7 @@ func (m *Manager) OwnIncarnation(rec marker.Marker) (marker.Incarnation, error) 
 	}
 
 	// The entry keeps reg.Shared, so it leads to the same shared objects.
-	reg.Prefix = storefmt.PartitionKey(m.opt.Location.Prefix, m.name, reg.Path, inc)
+	reg.Prefix = bucket.PartitionKey(m.opt.Location.Prefix, m.name, reg.Path, inc)
 	reg.Apart = false
 	return inc, registry.Put("renew:registry", inc, reg)
 }
@@ -119,7 +119,7 @@ func (m *Manager) requireCopiedDisk(ctx context.Context, from backing.Location) 
 	const rule = "store.take_ownership forks only a copy"
 	self := m.snapshot()
 
-	owner, err := m.readOwner(ctx, storefmt.OwnerKey(from.Prefix, m.name))
+	owner, err := m.readOwner(ctx, bucket.OwnerKey(from.Prefix, m.name))
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		return fmt.Errorf("%w; %s, and this store does not show that this disk is one", m.refuseLocation(from), rule)
@@ -133,7 +133,7 @@ func (m *Manager) requireCopiedDisk(ctx context.Context, from backing.Location) 
 
 // requireNoOtherMount fails if the occupant of the new location is another mount with a recent
 // heartbeat, as when two copies of a disk are given the same prefix.
-func (m *Manager) requireNoOtherMount(ctx context.Context, from backing.Location, occupant storefmt.Owner) error {
+func (m *Manager) requireNoOtherMount(ctx context.Context, from backing.Location, occupant bucket.Owner) error {
 	isThisDisk := occupant.Instance == m.snapshot().Instance
 	if isThisDisk || !occupant.WritesHeartbeats {
 		return nil
@@ -143,15 +143,15 @@ func (m *Manager) requireNoOtherMount(ctx context.Context, from backing.Location
 	if err != nil {
 		return err
 	}
-	if noHeartbeat || age > storefmt.HeartbeatTimeout {
+	if noHeartbeat || age > bucket.HeartbeatTimeout {
 		return nil
 	}
 	return wrongLocation("the volume is at %s and was not forked: another mount has used %s within the last %s; set a different store.prefix",
-		from, m.OwnerKey(), storefmt.HeartbeatTimeout)
+		from, m.OwnerKey(), bucket.HeartbeatTimeout)
 }
 
 // planFork chooses the clone's id, and all else that must stay the same if a step is repeated.
-func (m *Manager) planFork(ctx context.Context, occupant storefmt.Owner) (backing.Fork, error) {
+func (m *Manager) planFork(ctx context.Context, occupant bucket.Owner) (backing.Fork, error) {
 	now, err := objstore.Clock(ctx, m.opt.Store, m.opt.Location.Prefix)
 	if err != nil {
 		return backing.Fork{}, err

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/clock"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/clock"
 )
 
 // HeartbeatInterval is how often the owner of a volume must call [Manager.Heartbeat].
@@ -13,7 +13,7 @@ const HeartbeatInterval = 10 * time.Minute
 
 // HeartbeatKey returns the key of an epoch's heartbeat at the configured location.
 func (m *Manager) HeartbeatKey(epoch uint64) string {
-	return storefmt.HeartbeatKey(m.opt.Location.Prefix, m.name, epoch)
+	return bucket.HeartbeatKey(m.opt.Location.Prefix, m.name, epoch)
 }
 
 // Heartbeat runs [Manager.Check], and then writes a heartbeat unless the previous one is younger

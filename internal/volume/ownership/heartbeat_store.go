@@ -9,12 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/clock"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // heartbeats reads and writes the heartbeats of one volume, and the clock by which they age.
@@ -56,7 +54,7 @@ func (h *heartbeats) put(ctx context.Context, unmounted bool) error {
 // write stores a heartbeat with the saved serial number, and returns its content.
 func (h *heartbeats) write(ctx context.Context, unmounted bool) ([]byte, error) {
 	s := h.state()
-	body, err := json.Marshal(storefmt.Heartbeat{
+	body, err := json.Marshal(bucket.Heartbeat{
 		Volume: s.ID, Instance: s.Instance, Epoch: s.Epoch, Nonce: s.Nonce, Serial: s.saved.Serial, Unmounted: unmounted,
 	})
 	if err != nil {
@@ -89,7 +87,7 @@ func (h *heartbeats) copy(ctx context.Context, keys []string, body []byte) {
 // isAhead reports whether the heartbeat of a claim has a higher serial number than the
 // disk, which means that the disk is a snapshot taken during that mount. A missing or damaged
 // heartbeat is no evidence.
-func (h *heartbeats) isAhead(ctx context.Context, owner storefmt.Owner) (bool, error) {
+func (h *heartbeats) isAhead(ctx context.Context, owner bucket.Owner) (bool, error) {
 	saved := h.state().saved
 	if saved.Nonce != owner.Nonce {
 		// A later mount has tried to claim. If it ran a released version, it dropped the serial.
@@ -100,10 +98,10 @@ func (h *heartbeats) isAhead(ctx context.Context, owner storefmt.Owner) (bool, e
 }
 
 // read returns an epoch's heartbeat and its time. Both are zero if it is missing or damaged.
-func (h *heartbeats) read(ctx context.Context, epoch uint64) (heartbeat storefmt.Heartbeat, stored time.Time, err error) {
-	info, body, err := objread.Small(ctx, h.store, h.key(epoch), storefmt.MaxOwnerSize)
+func (h *heartbeats) read(ctx context.Context, epoch uint64) (heartbeat bucket.Heartbeat, stored time.Time, err error) {
+	info, body, err := objstore.ReadSmall(ctx, h.store, h.key(epoch), bucket.MaxOwnerSize)
 	if err != nil || json.Unmarshal(body, &heartbeat) != nil {
-		return storefmt.Heartbeat{}, time.Time{}, ignoreNotFound(err)
+		return bucket.Heartbeat{}, time.Time{}, ignoreNotFound(err)
 	}
 	return heartbeat, info.Modified, nil
 }
@@ -120,12 +118,12 @@ func (h *heartbeats) haveStopped(ctx context.Context, epoch uint64) (bool, error
 	if err != nil {
 		return false, err
 	}
-	overdue := now.Sub(stored) > storefmt.HeartbeatTimeout
+	overdue := now.Sub(stored) > bucket.HeartbeatTimeout
 	if heartbeat.Unmounted || overdue {
 		return true, nil
 	}
 	written := false
-	err = listing.Below(h.store, path.Dir(h.key(epoch))).Each(ctx, func(o objstore.Info) {
+	err = bucket.PagerBelow(h.store, path.Dir(h.key(epoch))).Each(ctx, func(o objstore.Info) {
 		written = written || o.Modified.After(first)
 	})
 	return !written, err

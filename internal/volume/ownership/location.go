@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // The registry has the full keys of a volume's objects, but the owner object is found through the
@@ -19,11 +19,11 @@ import (
 // mount checks the location before it reads the owner object.
 
 // keyPrefix returns the common prefix of the volume's keys at the configured location.
-func (m *Manager) keyPrefix() string { return storefmt.JoinKey(m.opt.Location.Prefix, m.name) + "/" }
+func (m *Manager) keyPrefix() string { return bucket.JoinKey(m.opt.Location.Prefix, m.name) + "/" }
 
 // OwnsKeys reports whether a registration's keys are below the volume's name at the configured
 // prefix.
-func (m *Manager) OwnsKeys(reg storefmt.Registration) bool {
+func (m *Manager) OwnsKeys(reg bucket.Registration) bool {
 	return strings.HasPrefix(reg.Prefix, m.keyPrefix())
 }
 
@@ -175,12 +175,12 @@ func (m *Manager) movedFrom(ctx context.Context, prefix string) (heartbeat strin
 	if err != nil || current.Volume != s.ID {
 		return "", false, ignoreNotFound(err)
 	}
-	former, err := m.readOwner(ctx, storefmt.OwnerKey(prefix, m.name))
+	former, err := m.readOwner(ctx, bucket.OwnerKey(prefix, m.name))
 	if errors.Is(err, objstore.ErrNotFound) {
 		// The segments may have been moved as well, and then the registry's keys lead nowhere.
 		sample, err := m.opt.Volume.FindSegments(ctx, false)
 		return "", sample.Found || sample.Checked == 0, err
 	}
 	moved = former.Volume == s.ID && former.Epoch < current.Epoch && s.host.relationTo(former) == original
-	return storefmt.HeartbeatKey(prefix, m.name, former.Epoch), moved, err
+	return bucket.HeartbeatKey(prefix, m.name, former.Epoch), moved, err
 }

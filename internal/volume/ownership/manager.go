@@ -47,10 +47,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/clock"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // ErrNotOwner reports that another instance owns the volume, that the backing directory was rolled
@@ -191,7 +191,7 @@ func (m *Manager) MayOwn() bool {
 }
 
 // Ping acquires and releases the lock of the in-memory state, for the liveness probe.
-func (m *Manager) Ping() { sys.PingLocks(m.mu.RLocker()) }
+func (m *Manager) Ping() { linux.PingLocks(m.mu.RLocker()) }
 
 // acquire takes m.checking. The caller must call release.
 func (m *Manager) acquire(ctx context.Context) (release func(), err error) {

@@ -8,18 +8,17 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/tierfs/tierfs/internal/base/kafkafile"
-	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/summary"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/summary"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // claimName handles an owner object of another volume with the same name: a disk was replaced and
 // store.volume was kept, or two log directories have the same settings. An operator can give the name
 // to this volume unless the other one is running. The other volume's keys are never reused.
-func (m *Manager) claimName(ctx context.Context, owner storefmt.Owner, f force) error {
+func (m *Manager) claimName(ctx context.Context, owner bucket.Owner, f force) error {
 	recent, err := m.mayTakeName(ctx, owner, f)
 	if err != nil {
 		return err
@@ -28,7 +27,7 @@ func (m *Manager) claimName(ctx context.Context, owner storefmt.Owner, f force) 
 }
 
 // mayTakeName makes the decision of claimName, and reports whether the owner has a recent heartbeat.
-func (m *Manager) mayTakeName(ctx context.Context, owner storefmt.Owner, f force) (bool, error) {
+func (m *Manager) mayTakeName(ctx context.Context, owner bucket.Owner, f force) (bool, error) {
 	recent, last, err := m.describeHeartbeat(ctx, owner)
 	if err != nil {
 		return false, err
@@ -61,7 +60,7 @@ func (m *Manager) mayTakeName(ctx context.Context, owner storefmt.Owner, f force
 }
 
 // describeHeartbeat reports whether an owner has a recent heartbeat, and describes it for a message.
-func (m *Manager) describeHeartbeat(ctx context.Context, owner storefmt.Owner) (recent bool, text string, err error) {
+func (m *Manager) describeHeartbeat(ctx context.Context, owner bucket.Owner) (recent bool, text string, err error) {
 	if !owner.WritesHeartbeats {
 		return false, "last claimed by a tierfs version that wrote no heartbeats", nil
 	}
@@ -69,16 +68,16 @@ func (m *Manager) describeHeartbeat(ctx context.Context, owner storefmt.Owner) (
 	if err != nil || none {
 		return false, "it has no heartbeat", err
 	}
-	return age <= storefmt.HeartbeatTimeout, "its last heartbeat is " + age.Round(time.Second).String() + " old", nil
+	return age <= bucket.HeartbeatTimeout, "its last heartbeat is " + age.Round(time.Second).String() + " old", nil
 }
 
 // replaces reports whether the owner of the name is the previous disk of this log directory: it
 // had the same cluster, node and mount point, and has not run beside this mount. The mount point
 // distinguishes it from another log directory of the broker.
-func (m *Manager) replaces(ctx context.Context, owner storefmt.Owner) (bool, error) {
+func (m *Manager) replaces(ctx context.Context, owner bucket.Owner) (bool, error) {
 	own := m.snapshot()
-	meta := kafkafile.ParseDescription(m.brokerName())
-	node := kafkaconf.NodeOf(meta)
+	meta := kafka.ParseDescription(m.brokerName())
+	node := kafka.NodeOf(meta)
 	if m.opt.Mountpoint == "" || node == "" || own.saved.Claimed {
 		return false, nil
 	}
@@ -98,9 +97,9 @@ func (m *Manager) replaces(ctx context.Context, owner storefmt.Owner) (bool, err
 }
 
 // takeName takes the name from another volume. `tierfs gc --earlier` attributes to that volume what
-// is stored up to [storefmt.HeartbeatTimeout] after its last heartbeat, unless it was unmounted. A
+// is stored up to [bucket.HeartbeatTimeout] after its last heartbeat, unless it was unmounted. A
 // recent heartbeat must therefore say that before this volume stores anything.
-func (m *Manager) takeName(ctx context.Context, owner storefmt.Owner, f force, recent bool) error {
+func (m *Manager) takeName(ctx context.Context, owner bucket.Owner, f force, recent bool) error {
 	if err := m.protectBackup(ctx, owner); err != nil {
 		return err
 	}

@@ -8,14 +8,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/summary"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
-	"github.com/tierfs/tierfs/objstore/storetest"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/summary"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
+	"github.com/tierfs/tierfs/internal/objstore/storetest"
 )
 
 func must(t *testing.T, err error) {
@@ -51,13 +50,13 @@ func TestNameOfReplacedDisk(t *testing.T) {
 			m.name = old.name
 			m.opt.TakeOwnership = true // the setting is not enough
 			m.opt.Mountpoint = tc.mountpoint
-			must(t, durable.WriteFile(m.opt.Root, storefmt.MetaFile, []byte(tc.meta), 0o600))
+			must(t, durable.WriteFile(m.opt.Root, bucket.MetaFile, []byte(tc.meta), 0o600))
 			if err := m.Check(ctx); !errors.Is(err, backing.ErrNameTaken) {
 				t.Fatalf("%s: %v", name, err)
 			}
 			time.Sleep(time.Minute)
 			if tc.oldRuns {
-				must(t, storetest.ErrOf(store.Put(ctx, storefmt.VolumeManifestKey("p", old.name), objstore.BytesBody(nil), objstore.PutOptions{})))
+				must(t, storetest.ErrOf(store.Put(ctx, bucket.VolumeManifestKey("p", old.name), objstore.BytesBody(nil), objstore.PutOptions{})))
 			}
 			recognized := errors.Is(m.Check(ctx), backing.ErrDiskReplaced)
 			taken := m.Take(ctx, false) == nil

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // rebuildBackoff is how long a failure to rebuild a segment's block checksums is remembered.
@@ -21,7 +21,7 @@ func (r *Reader) blockChecksums(ctx context.Context, rec marker.Marker, label st
 		return nil, err
 	}
 	checksums, err := r.remoteCache(label).BlockChecksums(ctx, stored)
-	if !objread.IsObjectFault(err) {
+	if !objstore.IsObjectFault(err) {
 		return checksums, err
 	}
 	key := stored.Key()

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // UploadOf returns the upload that a marker refers to.
@@ -113,7 +113,7 @@ func (r *Reader) Uncache(rec marker.Marker) {
 		return
 	}
 	r.opt.Cache.Drop(remote.Of(partition, rec).CacheKeys()[0])
-	for _, suffix := range []string{storefmt.SidecarSuffix, storefmt.IndexSuffix, storefmt.ChecksumsSuffix} {
+	for _, suffix := range []string{bucket.SidecarSuffix, bucket.IndexSuffix, bucket.ChecksumsSuffix} {
 		r.opt.Cache.Drop(partition.Key(rec, suffix))
 	}
 }

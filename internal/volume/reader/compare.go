@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/diskpace"
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -54,6 +54,6 @@ func compareFile(ctx context.Context, fd int, size int64, isCopy func(io.Reader)
 	if err := unix.Fstat(fd, &st); err != nil || st.Size != size {
 		return false, err
 	}
-	defer sys.FindCold(fd, st.Size).Drop()
+	defer linux.FindCold(fd, st.Size).Drop()
 	return isCopy(diskpace.Scan(ctx, fd, st.Size))
 }

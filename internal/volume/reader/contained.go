@@ -8,10 +8,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/diskpace"
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // CheckContained fails with [segment.ErrOtherBatch] unless a marker's object has every valid batch of the
@@ -23,9 +23,9 @@ func (r *Reader) CheckContained(ctx context.Context, fd int, rec marker.Marker) 
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
-		return sys.PathError("stat", "", err)
+		return linux.PathError("stat", "", err)
 	}
-	defer sys.FindCold(fd, st.Size).Drop()
+	defer linux.FindCold(fd, st.Size).Drop()
 
 	object := lazyBody{open: func() (io.ReadCloser, error) { return stored.Reader(r.opt.Store).Stream(ctx, 0, rec.Size) }}
 	defer object.close()

@@ -5,12 +5,11 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // A reader whose upload is missing, archived or damaged continues with another upload of the same
@@ -77,7 +76,7 @@ func (r *Reader) withAnyCopy(ctx context.Context, f File, rec marker.Marker, wai
 		if now.cause != nil && errors.Is(fault, now.cause) {
 			return false
 		}
-		f.Suspect(rec, now.from, objread.IsDamaged(fault))
+		f.Suspect(rec, now.from, objstore.IsDamaged(fault))
 		tried = append(tried, now.from.UploadID)
 		next, ok := r.nextCopy(ctx, waiting, rec, tried)
 		if !ok {
@@ -105,7 +104,7 @@ func (r *Reader) nextCopy(ctx context.Context, waiting waitingRead, rec marker.M
 		return next, false // the next read tries again
 	}
 	if err != nil {
-		r.opt.Log.Warn("cannot search for another copy of an unreadable object", "object", copies.Partition.Key(rec, storefmt.LogSuffix), "err", err)
+		r.opt.Log.Warn("cannot search for another copy of an unreadable object", "object", copies.Partition.Key(rec, bucket.LogSuffix), "err", err)
 	}
 	if len(others) == 0 {
 		return next, false

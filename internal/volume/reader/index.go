@@ -5,12 +5,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // maxIndex is the limit for an index or a producer snapshot, in bytes.
@@ -32,7 +31,7 @@ func (r *Reader) Boundaries(ctx context.Context, rec marker.Marker, b Sidecars, 
 		return nil, err
 	}
 	raw, err := r.remoteCache(r.opt.TopicOf(b.Dir)).Index(ctx, stored)
-	if err != nil && !objread.IsObjectFault(err) {
+	if err != nil && !objstore.IsObjectFault(err) {
 		return nil, err
 	}
 	var starts []int64
@@ -99,26 +98,26 @@ func (r *Reader) DropIndexes(state *State, from marker.Marker) {
 const timeIndexSuffix = ".timeindex"
 
 // WithTimeIndex opens a segment's local offset index and time index, and calls use with them.
-func (r *Reader) WithTimeIndex(partition handle.Handle, baseOffset uint64, use func(segment.KafkaTimes) error) error {
+func (r *Reader) WithTimeIndex(partition linux.Handle, baseOffset uint64, use func(segment.KafkaTimes) error) error {
 	dir, err := r.opt.Disk.OpenDir(partition)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(dir)
-	var files [2]sys.Reader
+	var files [2]linux.Reader
 	var sizes [2]int64
 	for i, suffix := range []string{r.opt.Broker().IndexSuffix(), timeIndexSuffix} {
 		name := segment.FormatBaseOffset(baseOffset) + suffix
-		fd, err := sys.Open(dir, name, unix.O_RDONLY, 0)
+		fd, err := linux.Open(dir, name, unix.O_RDONLY, 0)
 		if err != nil {
 			return err
 		}
 		defer unix.Close(fd)
 		var st unix.Stat_t
 		if err := unix.Fstat(fd, &st); err != nil {
-			return sys.PathError("stat", name, err)
+			return linux.PathError("stat", name, err)
 		}
-		files[i] = sys.Reader(fd)
+		files[i] = linux.Reader(fd)
 		sizes[i] = st.Size
 	}
 	return use(segment.KafkaTimes{Offsets: files[0], OffsetsSize: sizes[0], Times: files[1], TimesSize: sizes[1]})

@@ -7,9 +7,9 @@ import (
 	"io"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // ReadAt reads a remote segment, like io.ReaderAt. It fills all of p, or returns fewer bytes and

@@ -8,16 +8,16 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/disk"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // Options configure a Reader.
@@ -33,7 +33,7 @@ type Options struct {
 	// Broker returns nil while the layout is unknown.
 	Broker func() *layout.Broker
 	// TopicOf returns the topic of a partition directory, as a label for metrics.
-	TopicOf func(dir handle.Handle) string
+	TopicOf func(dir linux.Handle) string
 	Log     *slog.Logger
 }
 
@@ -110,7 +110,7 @@ type Segment struct {
 
 // Sidecars is the name of a remote segment next to which its sidecar files are found.
 type Sidecars struct {
-	Dir  handle.Handle
+	Dir  linux.Handle
 	Name string
 	OK   bool // set if the segment has a name, and its sidecar files may be used
 }

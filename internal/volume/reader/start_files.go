@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/volume/disk"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // Some brokers read a part of each sealed segment at startup, and treat data that they cannot read
@@ -143,7 +143,7 @@ func (s *StartFiles) Remove(dir int, name string) {
 	if !ok {
 		return
 	}
-	if err := sys.Unlink(dir, backing, 0); err != nil && !errors.Is(err, unix.ENOENT) {
+	if err := linux.Unlink(dir, backing, 0); err != nil && !errors.Is(err, unix.ENOENT) {
 		s.log.Warn("cannot remove a segment's unused startup file", "file", backing, "err", err)
 	}
 }

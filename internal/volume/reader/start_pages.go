@@ -9,9 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -29,12 +28,12 @@ const smallStartFile = 64 << 10
 func (f openedStartFile) close() { _ = unix.Close(f.fd) }
 
 func openStartFile(dir int, name string, rec marker.Marker) (openedStartFile, error) {
-	fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	fd, err := linux.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return openedStartFile{}, err
 	}
 	f := openedStartFile{fd: fd}
-	var file io.ReaderAt = sys.Reader(fd)
+	var file io.ReaderAt = linux.Reader(fd)
 	var st unix.Stat_t
 	if unix.Fstat(fd, &st) == nil && st.Size <= smallStartFile {
 		content := make([]byte, st.Size)
@@ -54,7 +53,7 @@ func openStartFile(dir int, name string, rec marker.Marker) (openedStartFile, er
 type startPages struct {
 	files *StartFiles
 	table *backing.StartFile
-	dir   handle.Handle
+	dir   linux.Handle
 	name  string
 	// content caches the whole file until the next run of Go's garbage collector. A starting broker
 	// reads two or more pages of each segment in quick succession.
@@ -104,10 +103,10 @@ func (s *startPages) read(p []byte, off int64) error {
 		return err
 	}
 	defer unix.Close(dir)
-	fd, err := sys.Open(dir, s.name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	fd, err := linux.Open(dir, s.name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("open the startup file: %w", err)
 	}
 	defer unix.Close(fd)
-	return s.table.ReadAt(sys.Reader(fd), p, off)
+	return s.table.ReadAt(linux.Reader(fd), p, off)
 }

@@ -4,12 +4,12 @@ import (
 	"io"
 	"slices"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // A producer snapshot has the first offset of each open transaction, but not its position. Kafka
@@ -23,8 +23,8 @@ const LogStartFile = "log-start-offset-checkpoint"
 
 // Transactions is what determines Kafka's lookups in one partition.
 type Transactions struct {
-	open     []kafkalog.Transaction // ascending by first offset
-	logStart uint64                 // 0 unless the checkpoint has an entry
+	open     []kafka.Transaction // ascending by first offset
+	logStart uint64              // 0 unless the checkpoint has an entry
 }
 
 // LookupsIn returns the offsets that Kafka may look up in a segment, in ascending order.
@@ -39,12 +39,12 @@ func (t Transactions) LookupsIn(rec marker.Marker) (offsets []uint64) {
 }
 
 // ReadSnapshot returns the transactions that are open at the base offset of a segment.
-func ReadSnapshot(dir int, start uint64) ([]kafkalog.Transaction, error) {
+func ReadSnapshot(dir int, start uint64) ([]kafka.Transaction, error) {
 	snapshot, err := durable.ReadFile(dir, segment.FormatBaseOffset(start)+".snapshot", maxIndex)
 	if err != nil {
 		return nil, err
 	}
-	return kafkalog.OpenTransactions(snapshot)
+	return kafka.OpenTransactions(snapshot)
 }
 
 // Any reports whether a transaction is open.

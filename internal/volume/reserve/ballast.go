@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 const largeName = "late"
@@ -19,19 +19,19 @@ type ballast struct {
 
 func (b *ballast) exists() bool {
 	var st unix.Stat_t
-	return b.dir >= 0 && sys.Stat(b.dir, largeName, &st) == nil
+	return b.dir >= 0 && linux.Stat(b.dir, largeName, &st) == nil
 }
 
 // open opens the file, or creates an empty file.
 func (b *ballast) open() error {
-	fd, err := sys.Open(b.dir, largeName, unix.O_RDWR|unix.O_CREAT|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
+	fd, err := linux.Open(b.dir, largeName, unix.O_RDWR|unix.O_CREAT|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
 	if err != nil {
 		return err
 	}
 	var st unix.Stat_t
 	if err = unix.Fstat(fd, &st); err == nil && st.Blocks*512 < st.Size { // sparse, so not created by tierfs
 		st.Size = 0
-		err = sys.Retry(func() error { return unix.Ftruncate(fd, 0) })
+		err = linux.Retry(func() error { return unix.Ftruncate(fd, 0) })
 	}
 	if err != nil {
 		_ = unix.Close(fd)
@@ -52,30 +52,30 @@ func (b *ballast) close() {
 
 func (b *ballast) remove() error {
 	defer b.close()
-	return sys.Unlink(b.dir, largeName, 0)
+	return linux.Unlink(b.dir, largeName, 0)
 }
 
 // grow allocates the file's blocks up to size. It fails unless extra more bytes are available,
 // which it leaves free. The file is not synced, because a crash that undoes the allocation loses no
 // data.
 func (b *ballast) grow(size, extra int64) error {
-	err := sys.Fallocate(b.fd, 0, 0, size+extra)
+	err := linux.Fallocate(b.fd, 0, 0, size+extra)
 	if err != nil {
 		_ = unix.Ftruncate(b.fd, b.size)
-		return sys.PathError("fallocate", largeName, err)
+		return linux.PathError("fallocate", largeName, err)
 	}
 	b.size = size
 	if extra == 0 {
 		return nil
 	}
-	return sys.PathError("truncate", largeName, sys.Retry(func() error { return unix.Ftruncate(b.fd, size) }))
+	return linux.PathError("truncate", largeName, linux.Retry(func() error { return unix.Ftruncate(b.fd, size) }))
 }
 
 // shrink releases the blocks beyond size, and syncs the file because a file system may not reuse
 // the blocks earlier. btrfs rejects a truncation when a quota is exhausted, but never an unlink, so
 // shrink then removes the whole file. released is true even if only the fsync failed.
 func (b *ballast) shrink(size int64) (released bool, err error) {
-	err = sys.Retry(func() error { return unix.Ftruncate(b.fd, size) })
+	err = linux.Retry(func() error { return unix.Ftruncate(b.fd, size) })
 	if errors.Is(err, unix.EDQUOT) {
 		return true, b.remove()
 	}
@@ -91,7 +91,7 @@ func (b *ballast) probe() error {
 	if b.size == 0 {
 		return nil
 	}
-	if _, err := sys.Writer(b.fd).WriteAt([]byte{0}, 0); err != nil {
+	if _, err := linux.Writer(b.fd).WriteAt([]byte{0}, 0); err != nil {
 		return err
 	}
 	return unix.Fdatasync(b.fd)

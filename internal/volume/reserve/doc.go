@@ -20,8 +20,8 @@
 //	for a broker startup                  [Reserve.SpaceForStartup]
 //	for a copy that the broker makes      [Reserve.UntilFull]
 //	for a rehydrated segment              [CheckSpace]
-//	as the file system reports it         [sys.SpaceOf]
-//	whether an error means lack of space  [sys.NoSpace]
+//	as the file system reports it         [linux.SpaceOf]
+//	whether an error means lack of space  [linux.NoSpace]
 //
 // # On disk
 //

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // The large file is created when four times its size is free. If it was partly used, it is refilled
@@ -138,10 +138,10 @@ func (r *Reserve) ForWriteback() int64 {
 }
 
 // space returns the disk's free space. A disk whose statfs fails counts as full.
-func (r *Reserve) space() sys.Space {
-	disk, err := sys.SpaceOf(r.disk)
+func (r *Reserve) space() linux.Space {
+	disk, err := linux.SpaceOf(r.disk)
 	if err != nil {
-		return sys.Space{Size: margin * marginShare, Full: true}
+		return linux.Space{Size: margin * marginShare, Full: true}
 	}
 	return disk
 }
@@ -220,7 +220,7 @@ func (r *Reserve) lacks(bytes int64) bool {
 	return disk.Available < bytes+r.fullThreshold()+marginOf(disk)
 }
 
-func marginOf(s sys.Space) int64 { return min(margin, s.Size/marginShare) }
+func marginOf(s linux.Space) int64 { return min(margin, s.Size/marginShare) }
 
 // quotaProbe returns how many bytes must be allocated in addition to the reserve to verify that an
 // exhausted quota has space again, which statfs(2) does not show. It returns 0 if no quota is

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
@@ -188,7 +188,7 @@ func TestCheckSpace(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	disk, err := sys.SpaceOf(int(f.Fd()))
+	disk, err := linux.SpaceOf(int(f.Fd()))
 	if err != nil || disk.Size < 16<<20 || disk.Free < disk.Available || disk.Full {
 		t.Fatalf("%+v, %v", disk, err)
 	}
@@ -198,7 +198,7 @@ func TestCheckSpace(t *testing.T) {
 	if err := CheckSpace(int(f.Fd()), disk.Available-(1<<19)); err != nil {
 		t.Errorf("half a MiB is missing, one is free: %v", err)
 	}
-	if err := CheckSpace(int(f.Fd()), disk.Size+(1<<20)); !sys.NoSpace(err) || !isSegmentSpaceError(err) {
+	if err := CheckSpace(int(f.Fd()), disk.Size+(1<<20)); !linux.NoSpace(err) || !isSegmentSpaceError(err) {
 		t.Errorf("more than the disk has: %v", err)
 	}
 }

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // SegmentSpaceError reports a lack of space for a whole segment. The reserve is not used in this case, because
@@ -26,11 +26,11 @@ func isSegmentSpaceError(err error) bool {
 func CheckSpace(fd int, size int64) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
-		return sys.PathError("stat", "", err)
+		return linux.PathError("stat", "", err)
 	}
-	disk, err := sys.SpaceOf(fd)
+	disk, err := linux.SpaceOf(fd)
 	if err != nil {
-		return sys.PathError("statfs", "", err)
+		return linux.PathError("statfs", "", err)
 	}
 	if missing := size - st.Blocks*512; missing > disk.Free {
 		return &SegmentSpaceError{fmt.Errorf("%d more bytes are needed, %d are free: %w", missing, disk.Free, unix.ENOSPC)}

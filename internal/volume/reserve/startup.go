@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // During startup a broker creates files and writes a little before it trusts its log: snapshots,
@@ -33,7 +33,7 @@ func (r *Reserve) WithSpace(ctx context.Context, starting func() bool, do func()
 	for starts := false; ; {
 		seen := r.releases.Load()
 		err := do()
-		if !sys.NoSpace(err) {
+		if !linux.NoSpace(err) {
 			return err
 		}
 		starts = starts || starting()

@@ -8,10 +8,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 const (
@@ -82,11 +82,11 @@ func (s *steps) open(stateDir int) {
 	}
 	for i := range smallFiles {
 		var st unix.Stat_t
-		if err := sys.Stat(dir, smallName(i), &st); err != nil {
+		if err := linux.Stat(dir, smallName(i), &st); err != nil {
 			continue
 		}
 		if st.Blocks*512 < smallMinSize { // truncated by a crash
-			_ = sys.Unlink(dir, smallName(i), 0) // on failure, fill completes the file
+			_ = linux.Unlink(dir, smallName(i), 0) // on failure, fill completes the file
 			continue
 		}
 		s.files[i] = st.Blocks*512 >= s.each.bytes
@@ -106,7 +106,7 @@ func smallName(i int) string { return fmt.Sprintf("%02d", i) }
 func (r *Reserve) Step(do func() error) error {
 	for tries := 0; ; tries++ {
 		err := do()
-		if !sys.NoSpace(err) || tries == maxStepRetries || !r.steps.release() {
+		if !linux.NoSpace(err) || tries == maxStepRetries || !r.steps.release() {
 			return err
 		}
 	}
@@ -114,7 +114,7 @@ func (r *Reserve) Step(do func() error) error {
 
 // CheckSpaceForStep fails with ENOSPC if neither the disk nor the reserve has space for a small file.
 func (r *Reserve) CheckSpaceForStep() error {
-	disk, err := sys.SpaceOf(r.disk)
+	disk, err := linux.SpaceOf(r.disk)
 	if err != nil {
 		return err
 	}
@@ -172,7 +172,7 @@ func (s *steps) fill() {
 	if s.dir < 0 || s.isComplete() {
 		return
 	}
-	if disk, err := sys.SpaceOf(s.dir); err != nil || disk.Available < s.each.needs() {
+	if disk, err := linux.SpaceOf(s.dir); err != nil || disk.Available < s.each.needs() {
 		return
 	}
 	for i := range smallFiles {
@@ -192,8 +192,8 @@ func (s *steps) fill() {
 // complete.
 func (s smallFile) create(dir int, name string) error {
 	var st unix.Stat_t
-	existed := sys.Stat(dir, name, &st) == nil
-	fd, err := sys.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
+	existed := linux.Stat(dir, name, &st) == nil
+	fd, err := linux.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
 	if err != nil {
 		return err
 	}
@@ -202,16 +202,16 @@ func (s smallFile) create(dir int, name string) error {
 		err = unix.Fsetxattr(fd, fmt.Sprintf(attrName, i), make([]byte, attrBytes), 0)
 	}
 	if err == nil {
-		err = sys.Fallocate(fd, 0, 0, s.bytes)
+		err = linux.Fallocate(fd, 0, 0, s.bytes)
 	}
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		_, err = sys.Writer(fd).WriteAt(make([]byte, s.bytes), 0)
+		_, err = linux.Writer(fd).WriteAt(make([]byte, s.bytes), 0)
 	}
 	if err != nil {
 		if !existed {
-			_ = sys.Unlink(dir, name, 0)
+			_ = linux.Unlink(dir, name, 0)
 		}
-		return sys.PathError("fallocate", name, err)
+		return linux.PathError("fallocate", name, err)
 	}
 	return nil
 }

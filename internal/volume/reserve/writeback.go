@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 const (
@@ -39,7 +39,7 @@ func (r *Reserve) Writeback(ctx context.Context, do func() error) error {
 			r.Wrote()
 			return nil
 		case isTransient(err):
-		case !sys.NoSpace(err):
+		case !linux.NoSpace(err):
 			r.reportLost(err)
 			return err
 		case isSegmentSpaceError(err):
@@ -63,7 +63,7 @@ func (r *Reserve) Mapped(do func() error) error {
 	for {
 		seen := r.releases.Load()
 		err := do()
-		if !sys.NoSpace(err) || isSegmentSpaceError(err) || !r.release(seen, 0) {
+		if !linux.NoSpace(err) || isSegmentSpaceError(err) || !r.release(seen, 0) {
 			return err
 		}
 	}

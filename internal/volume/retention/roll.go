@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // AdvisedRoll returns the segment.ms to advise for a topic whose active segments take much space. It

@@ -6,9 +6,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 )
 
@@ -40,7 +40,7 @@ func (a Attached) BrokerRuns() bool { return a.seeder.brokerRuns() }
 
 // MetaProperties returns the content of the broker's meta.properties.
 func (a Attached) MetaProperties() ([]byte, error) {
-	return disk.ReadSmallFile(a.seeder.opt.Disk.Root, storefmt.MetaFile)
+	return disk.ReadSmallFile(a.seeder.opt.Disk.Root, bucket.MetaFile)
 }
 
 // AttachedDir is a directory in the root that was built for an attach plan.
@@ -67,7 +67,7 @@ func (a Attached) Dirs() map[string]AttachedDir {
 // Exists reports whether the root has an entry of that name.
 func (a Attached) Exists(name string) bool {
 	var st unix.Stat_t
-	return sys.Stat(a.seeder.opt.Disk.Root, name, &st) == nil
+	return linux.Stat(a.seeder.opt.Disk.Root, name, &st) == nil
 }
 
 // Discard rolls back a seeded directory, unless the broker has opened it. Its references are

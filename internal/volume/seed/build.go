@@ -3,9 +3,9 @@ package seed
 import (
 	"context"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
 )
 
 // BuildOptions adapt [Seeder.Build] to a caller.
@@ -48,7 +48,7 @@ func (s *Seeder) Build(ctx context.Context, l *catalog.Reader, o BuildOptions) (
 
 // requestFor describes a directory with the preferred copies of a log's segments.
 func requestFor(l *catalog.Reader) Request {
-	m := &storefmt.Manifest{Layout: l.Layout, Next: l.Next, Empty: l.Empty, Compacted: l.Compacted}
+	m := &bucket.Manifest{Layout: l.Layout, Next: l.Next, Empty: l.Empty, Compacted: l.Compacted}
 	if l.Layout == layout.Kafka {
 		m.Files = l.Kafka().Files()
 	}

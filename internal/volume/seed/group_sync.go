@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // groupSync lets partitions that are seeded in parallel share their calls of syncfs(2).
@@ -31,7 +31,7 @@ func (g *groupSync) begin() (sync func() error) {
 			call := g.begun.Add(1)
 			if err := unix.Syncfs(g.fd); err != nil {
 				g.failed.Add(1)
-				return sys.PathError("syncfs", backing.StateDir, err)
+				return linux.PathError("syncfs", backing.StateDir, err)
 			}
 			g.finished = call
 		}

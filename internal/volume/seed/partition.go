@@ -15,13 +15,13 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 )
 
 // Options configure where and how a partition directory is built.
@@ -70,22 +70,22 @@ var ErrExists = errors.New("the directory already exists")
 // Partition durably creates the directory that m describes. Its name is the last element of m.Path.
 // Partition returns ErrExists if that name exists. A failure while the directory is being built
 // leaves nothing under that name.
-func Partition(ctx context.Context, m *storefmt.Manifest, o Options) error {
+func Partition(ctx context.Context, m *bucket.Manifest, o Options) error {
 	name := path.Base(m.Path)
 	var st unix.Stat_t
-	switch err := sys.Stat(o.Parent, name, &st); {
+	switch err := linux.Stat(o.Parent, name, &st); {
 	case err == nil:
 		return fmt.Errorf("%s: %w", name, ErrExists)
 	case !errors.Is(err, unix.ENOENT):
 		return err
 	}
 	hidden := hiddenName()
-	if err := sys.PathError("mkdir", hidden, unix.Mkdirat(o.Parent, hidden, o.DirMode())); err != nil {
+	if err := linux.PathError("mkdir", hidden, unix.Mkdirat(o.Parent, hidden, o.DirMode())); err != nil {
 		return err
 	}
 	err := o.populate(ctx, m, hidden)
 	if err == nil {
-		err = sys.Rename(o.Parent, hidden, o.Parent, name, unix.RENAME_NOREPLACE)
+		err = linux.Rename(o.Parent, hidden, o.Parent, name, unix.RENAME_NOREPLACE)
 	}
 	if err != nil {
 		return errors.Join(err, remove(o.Parent, hidden))
@@ -102,7 +102,7 @@ func hiddenName() string {
 
 // RemovePartial removes the partially built directories that a crash has left in parent.
 func RemovePartial(parent int) error {
-	names, err := sys.Names(parent)
+	names, err := linux.Names(parent)
 	if err != nil {
 		return err
 	}
@@ -121,8 +121,8 @@ func remove(parent int, name string) error {
 }
 
 // populate writes all files of the directory, and makes them durable.
-func (o Options) populate(ctx context.Context, m *storefmt.Manifest, name string) error {
-	dir, err := sys.Open(o.Parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+func (o Options) populate(ctx context.Context, m *bucket.Manifest, name string) error {
+	dir, err := linux.Open(o.Parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
@@ -164,12 +164,12 @@ func (o Options) populate(ctx context.Context, m *storefmt.Manifest, name string
 	if o.Sync != nil {
 		return o.Sync()
 	}
-	return sys.PathError("syncfs", name, unix.Syncfs(dir)) // one syncfs instead of an fsync per file
+	return linux.PathError("syncfs", name, unix.Syncfs(dir)) // one syncfs instead of an fsync per file
 }
 
 // writeSegments writes all segments. It continues after an unusable segment, so that the caller
 // learns of all unusable segments in one pass.
-func (o Options) writeSegments(ctx context.Context, dir int, m *storefmt.Manifest) error {
+func (o Options) writeSegments(ctx context.Context, dir int, m *bucket.Manifest) error {
 	var unusable atomic.Pointer[error]
 	g, each := errgroup.WithContext(ctx)
 	g.SetLimit(fetchers * max(1, o.speedup))
@@ -193,7 +193,7 @@ func (o Options) writeSegments(ctx context.Context, dir int, m *storefmt.Manifes
 }
 
 // writeSegment writes a segment's sidecar files, and its marker or its local data.
-func (o Options) writeSegment(ctx context.Context, dir int, m *storefmt.Manifest, i int) error {
+func (o Options) writeSegment(ctx context.Context, dir int, m *bucket.Manifest, i int) error {
 	rec := m.Records[i]
 	modified := modifiedAt(rec.MaxTimestamp)
 	err := o.writeSidecars(ctx, dir, m, i, modified)
@@ -216,7 +216,7 @@ func (o Options) writeSegment(ctx context.Context, dir int, m *storefmt.Manifest
 }
 
 // writeSidecars downloads and writes a segment's sidecar files.
-func (o Options) writeSidecars(ctx context.Context, dir int, m *storefmt.Manifest, i int, modified time.Time) error {
+func (o Options) writeSidecars(ctx context.Context, dir int, m *bucket.Manifest, i int, modified time.Time) error {
 	if o.Reserve != nil {
 		release, err := o.Reserve(ctx, i)
 		if err != nil {
@@ -247,9 +247,9 @@ func (o Options) writeSidecars(ctx context.Context, dir int, m *storefmt.Manifes
 // indexSuffixes returns the suffixes of the index files that each segment of a broker has.
 func indexSuffixes(kind layout.Kind) []string {
 	if kind == layout.Iggy {
-		return []string{storefmt.IndexSuffix}
+		return []string{bucket.IndexSuffix}
 	}
-	return []string{storefmt.IndexSuffix, timeIndexSuffix}
+	return []string{bucket.IndexSuffix, timeIndexSuffix}
 }
 
 // WriteEmpty writes an empty Kafka segment and its indexes. It is meant for [Options.Finish].
@@ -259,7 +259,7 @@ func (o Options) WriteEmpty(dir int, start uint64) error {
 
 // writeEmpty writes an empty segment and its indexes.
 func (o Options) writeEmpty(dir int, start uint64, kind layout.Kind) error {
-	for _, suffix := range append(indexSuffixes(kind), storefmt.LogSuffix) {
+	for _, suffix := range append(indexSuffixes(kind), bucket.LogSuffix) {
 		if err := o.writeFile(dir, segment.FormatBaseOffset(start)+suffix, nil, time.Now()); err != nil {
 			return err
 		}
@@ -286,7 +286,7 @@ func (o Options) writeFile(dir int, name string, content []byte, modified time.T
 }
 
 func (o Options) create(dir int, name string, modified time.Time, write func(*os.File) error) error {
-	fd, err := sys.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC|unix.O_NOFOLLOW|unix.O_CLOEXEC, o.FileMode())
+	fd, err := linux.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC|unix.O_NOFOLLOW|unix.O_CLOEXEC, o.FileMode())
 	if err != nil {
 		return err
 	}
@@ -296,7 +296,7 @@ func (o Options) create(dir int, name string, modified time.Time, write func(*os
 	}
 	if err == nil {
 		at := unix.NsecToTimespec(modified.UnixNano())
-		err = sys.PathError("set times", name,
+		err = linux.PathError("set times", name,
 			unix.UtimesNanoAt(dir, name, []unix.Timespec{at, at}, unix.AT_SYMLINK_NOFOLLOW))
 	}
 	return errors.Join(err, f.Close())
@@ -313,11 +313,11 @@ func (o Options) DirMode() uint32 { return o.FileMode() | (o.FileMode()&0o444)>>
 // SetOwner sets the owner and mode of an open file or directory that the broker sees.
 func (o Options) SetOwner(fd int, name string, mode uint32) error {
 	if o.UID != os.Geteuid() || o.GID != os.Getegid() {
-		if err := sys.PathError("chown", name, unix.Fchown(fd, o.UID, o.GID)); err != nil {
+		if err := linux.PathError("chown", name, unix.Fchown(fd, o.UID, o.GID)); err != nil {
 			return err
 		}
 	}
-	return sys.PathError("chmod", name, unix.Fchmod(fd, mode|o.inheritedMode()))
+	return linux.PathError("chmod", name, unix.Fchmod(fd, mode|o.inheritedMode()))
 }
 
 // inheritedMode returns the write permissions that a broker needs if it is not the log directory's

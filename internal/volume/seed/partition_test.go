@@ -9,14 +9,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // described is a partition of two segments, followed by an empty segment.
-func described() *storefmt.Manifest {
+func described() *bucket.Manifest {
 	inc := marker.NewIncarnation()
-	m := &storefmt.Manifest{Path: "t-0", Incarnation: inc.String(), Next: 30, Empty: []uint64{20}, Files: map[string][]byte{"partition.metadata": []byte("id")}}
+	m := &bucket.Manifest{Path: "t-0", Incarnation: inc.String(), Next: 30, Empty: []uint64{20}, Files: map[string][]byte{"partition.metadata": []byte("id")}}
 	for _, start := range []uint64{0, 10} {
 		m.Records = append(m.Records, marker.Marker{Start: start, End: start + 9, Size: 100, MaxTimestamp: 1_600_000_000_000_000, Incarnation: inc, UploadID: marker.NewUploadID()})
 	}

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 )
 
@@ -45,7 +45,7 @@ func (p *Prepared) Replace(ctx context.Context, empty disk.Dir) error {
 	s := p.seeding
 	var st unix.Stat_t
 	if err := unix.Fstat(empty.FD, &st); err != nil {
-		return sys.PathError("stat", s.Name, err)
+		return linux.PathError("stat", s.Name, err)
 	}
 	if int(st.Uid) != p.UID {
 		return fmt.Errorf("%s belongs to user %d, and was prepared for user %d", s.Name, st.Uid, p.UID)
@@ -55,13 +55,13 @@ func (p *Prepared) Replace(ctx context.Context, empty disk.Dir) error {
 		return err
 	}
 	defer unix.Close(staging)
-	staged, err := sys.Open(staging, s.staged, unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	staged, err := linux.Open(staging, s.staged, unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(staged)
 	if err := unix.Fchmod(staged, st.Mode&0o7777); err != nil {
-		return sys.PathError("chmod", s.Name, err)
+		return linux.PathError("chmod", s.Name, err)
 	}
 	if err := s.publish(ctx, staging, empty.Handle); err != nil {
 		return err

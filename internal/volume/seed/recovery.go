@@ -8,10 +8,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 )
 
 // RecoveryFile is Kafka's checkpoint of recovery points, in the root of the log directory. After a
@@ -63,7 +63,7 @@ func AddRecoveryPoints(root, scratch int, names []string) (added int, err error)
 
 // attachedEnd returns the log end offset with which a directory was attached, or 0.
 func attachedEnd(root int, name string) uint64 {
-	dir, err := sys.Open(root, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	dir, err := linux.Open(root, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return 0
 	}
@@ -84,12 +84,12 @@ func readRecoveryPoints(root int) (map[layout.Partition]uint64, error) {
 
 // LocalStarts returns the base offsets of the local segments in a directory.
 func LocalStarts(root int, name string) (starts []uint64, err error) {
-	dir, err := sys.Open(root, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	dir, err := linux.Open(root, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
 	defer unix.Close(dir)
-	files, err := sys.Names(dir)
+	files, err := linux.Names(dir)
 	if err != nil {
 		return nil, err
 	}

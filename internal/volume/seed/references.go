@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -124,7 +124,7 @@ func (r *References) Commit() error {
 	}
 	return r.seeder.opt.Disk.Step("hold:intents-gone", func() error {
 		for _, rec := range intents {
-			if err := disk.IgnoreENOENT(sys.Unlink(r.seeder.opt.Disk.Intents, backing.UploadFile(rec), 0)); err != nil {
+			if err := disk.IgnoreENOENT(linux.Unlink(r.seeder.opt.Disk.Intents, backing.UploadFile(rec), 0)); err != nil {
 				return err
 			}
 		}
@@ -185,17 +185,17 @@ func writeMarkers(syncs *groupSync, dir int, markers []marker.Marker) error {
 }
 
 func writeMarkerUnsynced(dir int, name string, rec marker.Marker) error {
-	fd, err := sys.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
+	fd, err := linux.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
 	if err != nil {
 		return err
 	}
 	content := rec.Marshal()
-	_, err = sys.Writer(fd).WriteAt(content[:], 0)
-	return errors.Join(sys.PathError("write", name, err), sys.PathError("close", name, unix.Close(fd)))
+	_, err = linux.Writer(fd).WriteAt(content[:], 0)
+	return errors.Join(linux.PathError("write", name, err), linux.PathError("close", name, unix.Close(fd)))
 }
 
 // Register durably adds an incarnation to the registry.
-func (s *Seeder) Register(inc marker.Incarnation, reg storefmt.Registration) error {
+func (s *Seeder) Register(inc marker.Incarnation, reg bucket.Registration) error {
 	s.opt.Registry.Lock() // keeps Put from recreating an entry that is being removed
 	defer s.opt.Registry.Unlock()
 	return s.opt.Registry.Put("hold:registry", inc, reg)

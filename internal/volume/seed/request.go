@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -33,9 +33,9 @@ var ErrInvalidRequest = errors.New("invalid request to seed a partition")
 // A Request describes a partition of other volumes that is to be seeded into this volume.
 type Request struct {
 	Mode     Mode
-	Name     string             // name of the partition's directory
-	Shared   string             // key prefix of its objects, which are all shared
-	Manifest *storefmt.Manifest // the manifest that another volume wrote
+	Name     string           // name of the partition's directory
+	Shared   string           // key prefix of its objects, which are all shared
+	Manifest *bucket.Manifest // the manifest that another volume wrote
 	// Sidecars returns the sidecar files of the segment with this index in Manifest.Records, by
 	// suffix.
 	Sidecars func(ctx context.Context, index int) (map[string][]byte, error)
@@ -48,7 +48,7 @@ type Request struct {
 
 	// Origins, if it is not nil, has the registry entry of each record. Only Shared and Shift are
 	// used. Request.Shared then applies only to the partition's own uploads, and may be empty.
-	Origins []storefmt.Registration
+	Origins []bucket.Registration
 	// Copy is called for each record whose origin has no Shared. It puts the segment's objects under
 	// the keys of to, and verifies them. It is not called if another replica has made the copy.
 	Copy func(ctx context.Context, index int, to remote.Segment) error
@@ -111,9 +111,9 @@ type Restoration struct {
 	// Incarnation is that of the lost directory, or zero.
 	Incarnation marker.Incarnation
 	// Private has the registry entries of the markers of private objects. It must not be nil.
-	Private map[marker.Incarnation]storefmt.Registration
+	Private map[marker.Incarnation]bucket.Registration
 	// Released are the references of the lost directory that the new one makes unnecessary.
 	Released []catalog.Reference
 	// Write calls [Partition]. The Seeder does not add the directory to the segment table.
-	Write func(m *storefmt.Manifest) error
+	Write func(m *bucket.Manifest) error
 }

@@ -6,19 +6,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/marker"
 )
 
 func TestInvalidRequests(t *testing.T) {
-	m := &storefmt.Manifest{Records: make(storefmt.Markers, 2)}
+	m := &bucket.Manifest{Records: make(bucket.Markers, 2)}
 	plan := backing.Attachment{Plan: "p"}
 	hidden := &Prepared{}
 	lost := &Restoration{
-		Private: map[marker.Incarnation]storefmt.Registration{},
-		Write:   func(*storefmt.Manifest) error { return nil },
+		Private: map[marker.Incarnation]bucket.Registration{},
+		Write:   func(*bucket.Manifest) error { return nil },
 	}
 	copyObject := func(context.Context, int, remote.Segment) error { return nil }
 	writeLocal := func(Options, int) error { return nil }
@@ -30,7 +30,7 @@ func TestInvalidRequests(t *testing.T) {
 		{`"" is unknown`, Request{Manifest: m}},
 		{`"other" is unknown`, Request{Mode: "other", Manifest: m}},
 		{"needs Manifest", Request{Mode: ModeReplica}},
-		{"needs one origin", Request{Mode: ModeReplica, Manifest: m, Origins: make([]storefmt.Registration, 1)}},
+		{"needs one origin", Request{Mode: ModeReplica, Manifest: m, Origins: make([]bucket.Registration, 1)}},
 		{"needs Attach", Request{Mode: ModeAttach, Manifest: m}},
 		{"needs Prepared", Request{Mode: ModePrepare, Manifest: m}},
 		{"needs Restore", Request{Mode: ModeRestore, Manifest: m}},

@@ -6,14 +6,14 @@ import (
 	"log/slog"
 	"sync/atomic"
 
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/reader"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // Table is the part of the volume's segment table that a Seeder uses.
@@ -24,7 +24,7 @@ type Table interface {
 	Broker() *layout.Broker
 	DetectLayout() error
 	// IsWritable reports whether the broker has an inode open for writing.
-	IsWritable(file handle.Handle) bool
+	IsWritable(file linux.Handle) bool
 	// AddDirectory reads a directory into the table, under the path that it will have in the root.
 	AddDirectory(ctx context.Context, d disk.Dir, path string) error
 	// AttachedDirs returns the directories in the root that were built for attach plans, and that
@@ -35,7 +35,7 @@ type Table interface {
 // An Entry is a directory in the volume's root.
 type Entry struct {
 	Name   string
-	Handle handle.Handle
+	Handle linux.Handle
 }
 
 // SeederOptions connect a Seeder to its volume.
@@ -111,7 +111,7 @@ func (s *Seeder) checkSeedable(ctx context.Context) error {
 
 // brokerRuns reports whether a broker has its lock file open for writing.
 func (s *Seeder) brokerRuns() bool {
-	h, err := handle.At(s.opt.Disk.Root, BrokerLock)
+	h, err := linux.HandleAt(s.opt.Disk.Root, BrokerLock)
 	if err != nil {
 		return false
 	}

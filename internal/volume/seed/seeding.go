@@ -10,13 +10,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/brokeruser"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/volume/disk"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -26,11 +26,11 @@ type seeding struct {
 	Request
 	*Seeder
 
-	manifest storefmt.Manifest // Request.Manifest with this volume's incarnations and references
-	staged   string            // the directory's name in StagingDir
-	dir      disk.Dir          // the staged directory, while its start files are written
+	manifest bucket.Manifest // Request.Manifest with this volume's incarnations and references
+	staged   string          // the directory's name in StagingDir
+	dir      disk.Dir        // the staged directory, while its start files are written
 	// incarnations are the registered incarnations, by the Shared and Shift of their entries.
-	incarnations map[storefmt.Registration]marker.Incarnation
+	incarnations map[bucket.Registration]marker.Incarnation
 }
 
 func newSeeding(s *Seeder, r Request) *seeding {
@@ -39,10 +39,10 @@ func newSeeding(s *Seeder, r Request) *seeding {
 	manifest.Records = slices.Clone(manifest.Records)
 
 	if r.Origins == nil {
-		r.Origins = slices.Repeat([]storefmt.Registration{{Shared: r.Shared}}, len(manifest.Records))
+		r.Origins = slices.Repeat([]bucket.Registration{{Shared: r.Shared}}, len(manifest.Records))
 	}
 
-	return &seeding{Seeder: s, Request: r, manifest: manifest, incarnations: map[storefmt.Registration]marker.Incarnation{}}
+	return &seeding{Seeder: s, Request: r, manifest: manifest, incarnations: map[bucket.Registration]marker.Incarnation{}}
 }
 
 // add builds the directory, and moves it into the root.
@@ -113,7 +113,7 @@ func (s *seeding) vacate() {
 // assignIncarnations gives the directory and each record an incarnation of this volume. It returns
 // the indexes of the records whose objects are copied, and marks those as private until then.
 func (s *seeding) assignIncarnations(ctx context.Context) (copied []int, err error) {
-	own, err := s.joinedIncarnation(ctx, storefmt.Registration{Shared: s.Shared})
+	own, err := s.joinedIncarnation(ctx, bucket.Registration{Shared: s.Shared})
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (s *seeding) assignIncarnations(ctx context.Context) (copied []int, err err
 	// Copies go to the volume's own group, where the other replicas can share them.
 	copies := ""
 	if group := s.opt.Member.GroupName(); group != "" {
-		copies = storefmt.SharedKey(s.opt.Member.Sharing.Prefix, group, s.Name)
+		copies = bucket.SharedKey(s.opt.Member.Sharing.Prefix, group, s.Name)
 	}
 
 	for i := range s.manifest.Records {
@@ -143,21 +143,21 @@ func (s *seeding) assignIncarnations(ctx context.Context) (copied []int, err err
 }
 
 // origin returns the key of a record in s.incarnations.
-func (s *seeding) origin(index int) storefmt.Registration {
+func (s *seeding) origin(index int) bucket.Registration {
 	o := s.Origins[index]
-	return storefmt.Registration{Shared: o.Shared, Shift: o.Shift, SourceEnd: o.SourceEnd}
+	return bucket.Registration{Shared: o.Shared, Shift: o.Shift, SourceEnd: o.SourceEnd}
 }
 
 // registration returns the registry entry of an incarnation of the directory.
-func (s *seeding) registration(inc marker.Incarnation, origin storefmt.Registration) storefmt.Registration {
-	return storefmt.Registration{
-		Prefix: storefmt.PartitionKey(s.opt.Prefix, s.opt.Owner.Name(), s.Name, inc), Path: s.Name,
+func (s *seeding) registration(inc marker.Incarnation, origin bucket.Registration) bucket.Registration {
+	return bucket.Registration{
+		Prefix: bucket.PartitionKey(s.opt.Prefix, s.opt.Owner.Name(), s.Name, inc), Path: s.Name,
 		Layout: cmp.Or(s.manifest.Layout, layout.Kafka), Shared: origin.Shared, Shift: origin.Shift, SourceEnd: origin.SourceEnd,
 	}
 }
 
 // incarnation returns the incarnation for an origin, and registers it if it is new.
-func (s *seeding) incarnation(origin storefmt.Registration) (marker.Incarnation, error) {
+func (s *seeding) incarnation(origin bucket.Registration) (marker.Incarnation, error) {
 	if inc, ok := s.incarnations[origin]; ok {
 		return inc, nil
 	}
@@ -174,7 +174,7 @@ func (s *seeding) incarnation(origin storefmt.Registration) (marker.Incarnation,
 }
 
 // joinedIncarnation is like incarnation, but the volume also joins the group of a new origin.
-func (s *seeding) joinedIncarnation(ctx context.Context, origin storefmt.Registration) (marker.Incarnation, error) {
+func (s *seeding) joinedIncarnation(ctx context.Context, origin bucket.Registration) (marker.Incarnation, error) {
 	if inc, ok := s.incarnations[origin]; ok {
 		return inc, nil
 	}
@@ -217,7 +217,7 @@ func (s *seeding) stageAndPublish(ctx context.Context) error {
 		return err
 	}
 
-	if err := s.publish(ctx, staging, handle.Handle{}); err != nil {
+	if err := s.publish(ctx, staging, linux.Handle{}); err != nil {
 		return err
 	}
 	s.opt.Tracker.namesChanged()
@@ -298,7 +298,7 @@ func (s *seeding) saveStartFiles(ctx context.Context, staging int) (err error) {
 
 // publish adds the staged directory to the segment table, and moves it into the root. replaced is
 // the empty directory that has its name there, or zero. After an error, the staged one is gone.
-func (s *seeding) publish(ctx context.Context, staging int, replaced handle.Handle) error {
+func (s *seeding) publish(ctx context.Context, staging int, replaced linux.Handle) error {
 	dir, err := disk.OpenSubdir(staging, s.staged)
 	if err != nil {
 		return errors.Join(err, remove(staging, s.staged))

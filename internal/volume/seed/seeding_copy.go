@@ -6,11 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/sleep"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/clock"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -43,7 +42,7 @@ type copying struct {
 	*seeding
 	refs  *References
 	index int // in the manifest's Records
-	reg   storefmt.Registration
+	reg   bucket.Registration
 	rec   marker.Marker
 }
 
@@ -61,7 +60,7 @@ func (c *copying) run(ctx context.Context) error {
 		if !errors.Is(err, share.ErrClaimed) {
 			return err
 		}
-		if !sleep.For(ctx, sleep.Backoff(firstCopyBackoff, maxCopyBackoff, n)) {
+		if !clock.Sleep(ctx, clock.Backoff(firstCopyBackoff, maxCopyBackoff, n)) {
 			return context.Cause(ctx)
 		}
 	}
@@ -135,7 +134,7 @@ func (c *copying) upload(ctx context.Context) error {
 		if !c.rec.Shared() {
 			return c.Copy(ctx, c.index, to)
 		}
-		if err := c.opt.Member.Group.PutRef(ctx, sharekey.Stem(to.Stem), c.rec.RefID); err != nil {
+		if err := c.opt.Member.Group.PutRef(ctx, bucket.Stem(to.Stem), c.rec.RefID); err != nil {
 			return err
 		}
 		if err := c.Copy(ctx, c.index, to); err != nil {

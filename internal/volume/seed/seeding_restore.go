@@ -6,7 +6,7 @@ import (
 	"errors"
 	"maps"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -50,10 +50,10 @@ func (s *seeding) keepIncarnations() error {
 	if own.IsZero() || entries[own].Apart || entries[own].Shift != 0 {
 		own = marker.NewIncarnation()
 	}
-	s.incarnations[storefmt.Registration{Shared: s.Shared}] = own
+	s.incarnations[bucket.Registration{Shared: s.Shared}] = own
 	s.manifest.Incarnation = own.String()
 
-	reg := cmp.Or(entries[own], s.registration(own, storefmt.Registration{}))
+	reg := cmp.Or(entries[own], s.registration(own, bucket.Registration{}))
 	reg.Shared = s.Shared
 	entries[own] = reg
 
@@ -68,7 +68,7 @@ func (s *seeding) keepIncarnations() error {
 // registerReleased returns the markers of Restoration.Released, with incarnations of this volume.
 func (s *seeding) registerReleased() (released []marker.Marker, err error) {
 	for _, ref := range s.Restore.Released {
-		ref.Marker.Incarnation, err = s.incarnation(storefmt.Registration{Shared: ref.Shared, Shift: ref.Shift})
+		ref.Marker.Incarnation, err = s.incarnation(bucket.Registration{Shared: ref.Shared, Shift: ref.Shift})
 		if err != nil {
 			return nil, err
 		}

@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"slices"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -25,7 +25,7 @@ func (s *seeding) saveOpenTransactions(ctx context.Context) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
-	case errors.Is(err, kafkalog.ErrCorrupt): // Kafka discards it too, and replays the log from an earlier one
+	case errors.Is(err, kafka.ErrCorrupt): // Kafka discards it too, and replays the log from an earlier one
 		s.opt.Log.Warn("the broker will need the store to open a seeded partition", "partition", m.Path, "err", err)
 		return nil
 	case err != nil:
@@ -70,7 +70,7 @@ func (s *seeding) saveLogStart(ctx context.Context) error {
 func (s *seeding) saveLookupRanges(ctx context.Context, rec marker.Marker, offsets []uint64) error {
 	dir := s.dir.FD
 	content, err := s.opt.Reader.FetchSeededStartFile(ctx, dir, rec, offsets)
-	if objread.IsObjectFault(err) { // [Seeder.Build] then tries another copy
+	if objstore.IsObjectFault(err) { // [Seeder.Build] then tries another copy
 		return share.NotAdoptableError{rec.UploadID: err}
 	}
 	if err != nil {

@@ -12,11 +12,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // Stream is a sequence of Kafka's record batches that becomes local segments.
@@ -24,7 +24,7 @@ type Stream struct {
 	// Write writes the batches, in chunks of any size.
 	Write func(io.Writer) error
 	// Open has the transactions that are open before the first batch.
-	Open []kafkalog.Transaction
+	Open []kafka.Transaction
 	// Compacted is set if missing offsets are normal. Otherwise a new segment begins after them.
 	Compacted bool
 	// Base is the base offset of the first segment of a compacted log, unless the first batch begins
@@ -41,7 +41,7 @@ type Written struct {
 	Starts []uint64 // the base offsets, ascending; empty if the stream had no batch
 	Next   uint64   // the offset after the last batch
 	Bytes  int64
-	Open   []kafkalog.Transaction // the transactions that are open after the last batch
+	Open   []kafka.Transaction // the transactions that are open after the last batch
 }
 
 const (
@@ -69,7 +69,7 @@ func (o Options) WriteStream(dir int, s Stream) (Written, error) {
 	out := streamWriter{Options: o, Stream: s, dir: dir, in: bufio.NewReaderSize(r, streamBuffer)}
 	out.written.Open = s.Open
 	for {
-		first, err := kafkalog.PeekHeader(out.in)
+		first, err := kafka.PeekHeader(out.in)
 		if err == io.EOF {
 			return out.written, nil
 		}
@@ -92,11 +92,11 @@ type streamWriter struct {
 }
 
 // writeSegment writes the segment that begins with the next batch, and then its index files.
-func (w *streamWriter) writeSegment(first kafkalog.Header) error {
+func (w *streamWriter) writeSegment(first kafka.Header) error {
 	base := first.First
 	switch {
 	case len(w.written.Starts) > 0 && base < w.written.Next:
-		return fmt.Errorf("%w: offset %d follows offset %d", kafkalog.ErrCorrupt, base, w.written.Next-1)
+		return fmt.Errorf("%w: offset %d follows offset %d", kafka.ErrCorrupt, base, w.written.Next-1)
 	case len(w.written.Starts) > 0 && first.Legacy: // a compressed message has only its last offset
 		base = w.written.Next
 	case len(w.written.Starts) == 0 && (w.Compacted || first.Legacy) &&
@@ -116,7 +116,7 @@ func (w *streamWriter) copyBatches(f *os.File, base uint64) error {
 	out := bufio.NewWriterSize(f, streamBuffer)
 	limit := min(cmp.Or(w.MaxBytes, defaultSegmentBytes), math.MaxInt32)
 	for size := int64(0); ; {
-		b, err := kafkalog.PeekHeader(w.in)
+		b, err := kafka.PeekHeader(w.in)
 		if err != nil && err != io.EOF {
 			return err
 		}
@@ -138,11 +138,11 @@ func (w *streamWriter) copyBatches(f *os.File, base uint64) error {
 }
 
 // copyBatch copies the next batch from one buffer to the other, without allocating.
-func copyBatch(out *bufio.Writer, in *bufio.Reader, b kafkalog.Header) error {
+func copyBatch(out *bufio.Writer, in *bufio.Reader, b kafka.Header) error {
 	for left := b.Size; left > 0; {
 		p, err := in.Peek(int(min(left, streamBuffer)))
 		if err == io.EOF {
-			return fmt.Errorf("%w: the stream ends inside the batch at offset %d", kafkalog.ErrCorrupt, b.First)
+			return fmt.Errorf("%w: the stream ends inside the batch at offset %d", kafka.ErrCorrupt, b.First)
 		} else if err != nil {
 			return err
 		}
@@ -158,17 +158,17 @@ func copyBatch(out *bufio.Writer, in *bufio.Reader, b kafkalog.Header) error {
 // writeIndexes reads a segment back, which verifies it, and writes its index files.
 func (w *streamWriter) writeIndexes(base uint64) error {
 	name := backing.SegmentName(base)
-	fd, err := sys.Open(w.dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	fd, err := linux.Open(w.dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	f := os.NewFile(uintptr(fd), name)
-	indexes, err := kafkalog.Replay(f, base, w.written.Open)
+	indexes, err := kafka.Replay(f, base, w.written.Open)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
 	w.written.Open = indexes.Open
-	files := map[string][]byte{storefmt.IndexSuffix: indexes.Offset, timeIndexSuffix: indexes.Time}
+	files := map[string][]byte{bucket.IndexSuffix: indexes.Offset, timeIndexSuffix: indexes.Time}
 	if len(indexes.Aborted) > 0 {
 		files[txnIndexSuffix] = indexes.Aborted
 	}

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkalog"
-	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 )
 
 func batchesAt(offsets ...uint64) (data []byte) {
@@ -78,7 +78,7 @@ func TestStreamFails(t *testing.T) {
 	flipped := batchesAt(0, 1)
 	flipped[100] ^= 1
 	for name, data := range map[string][]byte{"flipped": flipped, "torn": batchesAt(0, 1)[:500], "descending": batchesAt(3, 2, 4)} {
-		if _, _, err := writeStream(t, Stream{Write: byteByByte(data)}); !errors.Is(err, kafkalog.ErrCorrupt) {
+		if _, _, err := writeStream(t, Stream{Write: byteByByte(data)}); !errors.Is(err, kafka.ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

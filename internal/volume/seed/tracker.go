@@ -10,9 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 )
 
@@ -64,14 +63,14 @@ type Tracker struct {
 	numUnopened atomic.Int64 // len(unopened)
 	anyFresh    atomic.Bool  // set if any daemon has seeded a partition since the broker started
 
-	mu       sync.Mutex               // guards the fields below; held across disk I/O
-	notes    int                      // descriptor of UnopenedDir; -1 until that exists
-	lockFile handle.Handle            // handle of BrokerLock
-	startups int64                    // counts the broker startups that the Tracker has seen
-	unopened map[handle.Handle]string // names of the directories that have a note
+	mu       sync.Mutex              // guards the fields below; held across disk I/O
+	notes    int                     // descriptor of UnopenedDir; -1 until that exists
+	lockFile linux.Handle            // handle of BrokerLock
+	startups int64                   // counts the broker startups that the Tracker has seen
+	unopened map[linux.Handle]string // names of the directories that have a note
 	// fresh contains the directories that were seeded since the broker started. Of those that a
 	// previous daemon seeded, it contains only the ones that were still unopened at the takeover.
-	fresh map[handle.Handle]bool
+	fresh map[linux.Handle]bool
 	// namesCached is set if the kernel may have cached the name of a directory in unopened.
 	namesCached bool
 }
@@ -81,7 +80,7 @@ type Tracker struct {
 func NewTracker(d *disk.Disk, namespace Namespace, log *slog.Logger) *Tracker {
 	return &Tracker{
 		disk: d, namespace: namespace, log: log, rolledBack: make(chan struct{}, 1),
-		notes: -1, unopened: map[handle.Handle]string{}, fresh: map[handle.Handle]bool{},
+		notes: -1, unopened: map[linux.Handle]string{}, fresh: map[linux.Handle]bool{},
 	}
 }
 
@@ -131,12 +130,12 @@ func (t *Tracker) publish(staging int, from, to Entry) error {
 	}
 	flags := uint(unix.RENAME_NOREPLACE)
 	if !to.Handle.IsZero() {
-		if now, err := handle.At(t.disk.Root, name); err != nil || now != to.Handle {
+		if now, err := linux.HandleAt(t.disk.Root, name); err != nil || now != to.Handle {
 			return errors.Join(errors.New("the broker's empty directory was renamed or removed meanwhile"), err)
 		}
 		flags = 0
 	}
-	return t.disk.Step("plant:rename", func() error { return sys.Rename(staging, from.Name, t.disk.Root, name, flags) })
+	return t.disk.Step("plant:rename", func() error { return linux.Rename(staging, from.Name, t.disk.Root, name, flags) })
 }
 
 // beginPublishing makes the Tracker watch for broker startups, and returns their number so far.
@@ -150,7 +149,7 @@ func (t *Tracker) beginPublishing() (startups int64, err error) {
 		}
 		t.notes = fd
 	}
-	lockFile, err := handle.At(t.disk.Root, BrokerLock)
+	lockFile, err := linux.HandleAt(t.disk.Root, BrokerLock)
 	if err != nil {
 		return 0, err
 	}
@@ -161,7 +160,7 @@ func (t *Tracker) beginPublishing() (startups int64, err error) {
 
 // forget durably removes the note of a directory, if it has one. The directory is then never rolled
 // back.
-func (t *Tracker) forget(dir handle.Handle) error {
+func (t *Tracker) forget(dir linux.Handle) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	name, ok := t.unopened[dir]
@@ -183,7 +182,7 @@ func (t *Tracker) removeNote(name string) error {
 // Unopened reports whether a directory was seeded and no broker has opened it yet, so that it may
 // be rolled back. The kernel may then cache its name only for [backing.UnopenedTimeout], which a
 // rollback waits for. Unopened costs one atomic load while there is no such directory.
-func (t *Tracker) Unopened(dir handle.Handle) bool {
+func (t *Tracker) Unopened(dir linux.Handle) bool {
 	if t.numUnopened.Load() == 0 {
 		return false
 	}
@@ -200,10 +199,10 @@ func (t *Tracker) AnyFresh() bool { return t.anyFresh.Load() }
 
 // IsFresh reports whether one of the directories was seeded since the broker started. A broker that
 // opens existing segments in such a directory is not necessarily starting.
-func (t *Tracker) IsFresh(dirs []handle.Handle) bool {
+func (t *Tracker) IsFresh(dirs []linux.Handle) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.ContainsFunc(dirs, func(dir handle.Handle) bool { return t.fresh[dir] })
+	return slices.ContainsFunc(dirs, func(dir linux.Handle) bool { return t.fresh[dir] })
 }
 
 // BeforeCreate is called before a file is created. A broker that creates its lock file is starting.
@@ -216,7 +215,7 @@ func (t *Tracker) BeforeCreate(d disk.Dir, name string) {
 // BeforeOpen is called before a file is opened for writing. dirs returns the directories in which
 // the file has a name, and is called with no lock held. BeforeOpen costs one atomic load while
 // nothing is seeded.
-func (t *Tracker) BeforeOpen(file handle.Handle, dirs func() []handle.Handle) error {
+func (t *Tracker) BeforeOpen(file linux.Handle, dirs func() []linux.Handle) error {
 	if !t.anyFresh.Load() {
 		return nil
 	}
@@ -253,7 +252,7 @@ func (t *Tracker) withNames(name string, do func(dir int, names []string) error)
 		return err
 	}
 	defer unix.Close(d.FD)
-	names, err := sys.Names(d.FD)
+	names, err := linux.Names(d.FD)
 	if err != nil || len(names) == 0 {
 		return err
 	}

@@ -5,8 +5,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 )
 
@@ -44,7 +44,7 @@ func (t *Tracker) addRecoveryPoints() error {
 		})
 		return errors.Join(failed, t.disk.Step("plant:fresh-gone", func() (err error) {
 			for _, name := range names {
-				err = errors.Join(err, disk.IgnoreENOENT(sys.Unlink(dir, name, 0)))
+				err = errors.Join(err, disk.IgnoreENOENT(linux.Unlink(dir, name, 0)))
 			}
 			return errors.Join(err, durable.SyncDir(dir))
 		}))

@@ -11,10 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -50,7 +49,7 @@ func (t *Tracker) rollBackAll() {
 func (t *Tracker) discard(name string) (opened bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	dir, err := handle.At(t.disk.Root, name)
+	dir, err := linux.HandleAt(t.disk.Root, name)
 	if err != nil {
 		return false, disk.IgnoreENOENT(err)
 	}
@@ -93,16 +92,16 @@ func (t *Tracker) rollBack(name, why string) error {
 
 // notedDir returns the directory with this name, if the note of that name certainly refers to it. A
 // note can outlive its directory, and the broker can then create its own under the same name.
-func (t *Tracker) notedDir(name string) (handle.Handle, bool) {
+func (t *Tracker) notedDir(name string) (linux.Handle, bool) {
 	const maxNote = 1 << 10 // bytes
-	dir, err := handle.At(t.disk.Root, name)
+	dir, err := linux.HandleAt(t.disk.Root, name)
 	if err != nil {
-		return handle.Handle{}, false
+		return linux.Handle{}, false
 	}
 	note, err := durable.ReadFile(t.notes, name, maxNote)
 	if err != nil || string(note) != dir.String() {
 		t.log.Warn("not removing a directory, because it may not be the partition that was seeded under this name", "partition", name, "err", err)
-		return handle.Handle{}, false
+		return linux.Handle{}, false
 	}
 	return dir, true
 }
@@ -117,7 +116,7 @@ func (t *Tracker) hide(name string) (hidden string, err error) {
 	defer unix.Close(staging)
 	hidden = fmt.Sprintf("%s.%08x", name, rand.Uint32())
 	err = t.disk.Step("plant:uproot", func() error {
-		return sys.Rename(t.disk.Root, name, staging, hidden, unix.RENAME_NOREPLACE)
+		return linux.Rename(t.disk.Root, name, staging, hidden, unix.RENAME_NOREPLACE)
 	})
 	if err != nil {
 		return "", err
@@ -130,7 +129,7 @@ func (t *Tracker) logRollbackFailure(name string, err error) {
 }
 
 func (t *Tracker) deleteHidden(hidden string) {
-	staging, err := sys.Open(t.disk.State, StagingDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	staging, err := linux.Open(t.disk.State, StagingDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err == nil {
 		defer unix.Close(staging)
 		err = t.Remove(staging, hidden)
@@ -160,7 +159,7 @@ func (t *Tracker) Remove(staging int, name string) error {
 			return err
 		}
 	}
-	h, err := handle.At(staging, "")
+	h, err := linux.HandleAt(staging, "")
 	if err != nil {
 		return err
 	}
@@ -170,7 +169,7 @@ func (t *Tracker) Remove(staging int, name string) error {
 // Load reads the notes when the volume is opened, and rolls back their directories. After a
 // takeover the directories stay, because the broker is still running and may yet open them.
 func (t *Tracker) Load(takeover bool) error {
-	notes, err := sys.Open(t.disk.State, UnopenedDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	notes, err := linux.Open(t.disk.State, UnopenedDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -181,7 +180,7 @@ func (t *Tracker) Load(takeover bool) error {
 	if err := durable.RemoveTemp(notes); err != nil {
 		return err
 	}
-	names, err := sys.Names(notes)
+	names, err := linux.Names(notes)
 	if err != nil {
 		return err
 	}
@@ -190,7 +189,7 @@ func (t *Tracker) Load(takeover bool) error {
 			return err
 		}
 	}
-	t.lockFile, _ = handle.At(t.disk.Root, BrokerLock) // if the file is missing, the next broker creates it
+	t.lockFile, _ = linux.HandleAt(t.disk.Root, BrokerLock) // if the file is missing, the next broker creates it
 	t.numUnopened.Store(int64(len(t.unopened)))
 	t.anyFresh.Store(len(t.fresh) > 0)
 	return t.withNames(FreshDir, func(int, []string) error {
@@ -243,7 +242,7 @@ func (t *Tracker) tombstoneStaged(staging int, name string) error {
 		return err
 	}
 	defer unix.Close(d.FD)
-	files, err := sys.Names(d.FD)
+	files, err := linux.Names(d.FD)
 	if err != nil {
 		return err
 	}
@@ -256,7 +255,7 @@ func (t *Tracker) tombstoneStaged(staging int, name string) error {
 			if err != nil { // the marker is incomplete, and its intent still exists
 				continue
 			}
-			if err := sys.Rename(d.FD, file, t.disk.Tombstones, backing.UploadFile(rec), 0); err != nil {
+			if err := linux.Rename(d.FD, file, t.disk.Tombstones, backing.UploadFile(rec), 0); err != nil {
 				return err
 			}
 		}

@@ -6,13 +6,12 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // maxHeads is the maximum number of a partition's missing segments that are confirmed with HEAD
@@ -46,7 +45,7 @@ func (p *pass) confirm(ctx context.Context) error {
 		case err != nil:
 			return err
 		case exists && !exact:
-			return fmt.Errorf("%w: the listing lacks %s, which exists", objstore.ErrListing, of.reg.Key(rec, storefmt.LogSuffix))
+			return fmt.Errorf("%w: the listing lacks %s, which exists", objstore.ErrListing, of.reg.Key(rec, bucket.LogSuffix))
 		}
 		checked[rec.UploadID] = !exists
 	}
@@ -64,7 +63,7 @@ func (p *pass) confirm(ctx context.Context) error {
 
 // handleMissing schedules another upload of a segment whose object is missing, or else counts the
 // segment as missing. checked is true if a HEAD has confirmed that the object is missing.
-func (p *pass) handleMissing(ctx context.Context, of part, n storefmt.KnownMarker, checked bool) error {
+func (p *pass) handleMissing(ctx context.Context, of part, n bucket.KnownMarker, checked bool) error {
 	if n.Local && (checked || !p.exhausted()) {
 		if !checked {
 			if exists, err := p.headObjects(ctx, of, n.Marker); exists || err != nil {
@@ -77,7 +76,7 @@ func (p *pass) handleMissing(ctx context.Context, of part, n storefmt.KnownMarke
 		}
 		if again {
 			p.Reuploads++
-			p.Log.Error("an object is lost; the local segment is intact and will be uploaded again", "object", of.reg.Key(n.Marker, storefmt.LogSuffix), alert.Event())
+			p.Log.Error("an object is lost; the local segment is intact and will be uploaded again", "object", of.reg.Key(n.Marker, bucket.LogSuffix), alert.Event())
 			return nil
 		}
 	}
@@ -87,7 +86,7 @@ func (p *pass) handleMissing(ctx context.Context, of part, n storefmt.KnownMarke
 	}
 	if p.Missing <= maxHeads {
 		p.Log.Error("an object is missing, or its size differs from its marker", "segment", of.reg.Path+"/"+backing.SegmentName(n.Start),
-			"object", of.reg.Key(n.Marker, storefmt.LogSuffix))
+			"object", of.reg.Key(n.Marker, bucket.LogSuffix))
 	}
 	return nil
 }
@@ -95,11 +94,11 @@ func (p *pass) handleMissing(ctx context.Context, of part, n storefmt.KnownMarke
 // relist lists the range of lost again, and returns lost without the uploads that appear this time.
 // These were uploaded after the first listing, so there can only be a few. If there are more, the
 // first listing was incomplete, and relist fails.
-func (p *pass) relist(ctx context.Context, of part, lost []storefmt.KnownMarker) ([]storefmt.KnownMarker, error) {
+func (p *pass) relist(ctx context.Context, of part, lost []bucket.KnownMarker) ([]bucket.KnownMarker, error) {
 	first := of.reg.Stem(lost[0].Marker)
 	last := of.reg.Stem(lost[len(lost)-1].Marker)
 	dir := p.dirOf(of)
-	list := listing.Pager{Store: p.Store, Prefix: dir.name + "/", After: first, Before: last + prefixEnd}
+	list := bucket.Pager{Store: p.Store, Prefix: dir.name + "/", After: first, Before: last + prefixEnd}
 	want := make(map[marker.UploadID]marker.Marker, len(lost))
 	for _, n := range lost {
 		want[n.UploadID] = n.Marker
@@ -117,7 +116,7 @@ func (p *pass) relist(ctx context.Context, of part, lost []storefmt.KnownMarker)
 	if found := uploads - len(want); found > maxHeads {
 		return nil, fmt.Errorf("%w: a second listing has more uploads (%d), starting at %s", objstore.ErrListing, found, first)
 	}
-	return slices.DeleteFunc(lost, func(n storefmt.KnownMarker) bool {
+	return slices.DeleteFunc(lost, func(n bucket.KnownMarker) bool {
 		_, missing := want[n.UploadID]
 		return !missing
 	}), nil
@@ -131,12 +130,12 @@ func (p *pass) dirOf(of part) directory {
 }
 
 // stillReferenced returns the markers of lost whose uploads are still in now.
-func stillReferenced(now, lost []storefmt.KnownMarker) []storefmt.KnownMarker {
+func stillReferenced(now, lost []bucket.KnownMarker) []bucket.KnownMarker {
 	named := make(map[marker.UploadID]bool, len(now))
 	for _, n := range now {
 		named[n.UploadID] = true
 	}
-	return slices.DeleteFunc(lost, func(n storefmt.KnownMarker) bool { return !named[n.UploadID] })
+	return slices.DeleteFunc(lost, func(n bucket.KnownMarker) bool { return !named[n.UploadID] })
 }
 
 // headObjects sends a HEAD for each object of a marker, and reports whether all exist with the

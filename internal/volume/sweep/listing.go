@@ -4,16 +4,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // parse describes a listed upload of the directory. ok is false for any other objects. The claims
 // of a shared folder count as one upload without an id.
-func (dir directory) parse(listed listing.Upload) (u storefmt.Upload, ok bool) {
+func (dir directory) parse(listed bucket.ListedUpload) (u bucket.Upload, ok bool) {
 	if dir.shared {
 		k, isShared := listed.Shared()
 		u.Record = marker.Marker{Start: k.Start, LogHash: k.Digest, UploadID: k.Upload}
@@ -39,7 +38,7 @@ func (dir directory) parse(listed listing.Upload) (u storefmt.Upload, ok bool) {
 }
 
 // hasObjects reports whether the listed upload has all the given objects, with the right sizes.
-func hasObjects(u storefmt.Upload, objects []remote.Object) bool {
+func hasObjects(u bucket.Upload, objects []remote.Object) bool {
 	return !slices.ContainsFunc(objects, func(o remote.Object) bool {
 		i := slices.Index(u.Suffixes, o.Suffix)
 		return i < 0 || !o.Fits(u.Sizes[i])

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -15,8 +15,8 @@ type markerIter struct {
 	v       Volume
 	parts   []part // not started yet, in key order
 	current part
-	named   []storefmt.KnownMarker // remaining markers of current
-	first   string                 // cached stem of named[0]; "" if not computed yet
+	named   []bucket.KnownMarker // remaining markers of current
+	first   string               // cached stem of named[0]; "" if not computed yet
 }
 
 // part is the set of markers under one key prefix. It is either the private uploads of one
@@ -24,26 +24,26 @@ type markerIter struct {
 type part struct {
 	key    string // key prefix of its objects, without a trailing slash
 	incs   []marker.Incarnation
-	reg    storefmt.Registration // of one of incs
+	reg    bucket.Registration // of one of incs
 	shared bool
 }
 
 // named returns the part's markers in key order. Several incarnations can have a marker for one
 // shared upload, each with a reference of its own.
-func (p part) named(v Volume) []storefmt.KnownMarker {
+func (p part) named(v Volume) []bucket.KnownMarker {
 	if !p.shared {
-		return slices.DeleteFunc(v.Named(p.incs[0]), func(n storefmt.KnownMarker) bool { return n.Shared() })
+		return slices.DeleteFunc(v.Named(p.incs[0]), func(n bucket.KnownMarker) bool { return n.Shared() })
 	}
-	var all []storefmt.KnownMarker
+	var all []bucket.KnownMarker
 	for _, inc := range p.incs {
-		all = append(all, slices.DeleteFunc(v.Named(inc), func(n storefmt.KnownMarker) bool { return !n.Shared() })...)
+		all = append(all, slices.DeleteFunc(v.Named(inc), func(n bucket.KnownMarker) bool { return !n.Shared() })...)
 	}
 	slices.SortFunc(all, compareUploads)
 	return all
 }
 
 // compareUploads orders the markers of a shared part by their keys.
-func compareUploads(a, b storefmt.KnownMarker) int {
+func compareUploads(a, b bucket.KnownMarker) int {
 	return cmp.Or(
 		cmp.Compare(a.Start, b.Start),
 		bytes.Compare(a.LogHash[:], b.LogHash[:]),
@@ -53,7 +53,7 @@ func compareUploads(a, b storefmt.KnownMarker) int {
 
 // markersAfter returns an iterator over the markers whose keys are in dir and sort after the key
 // after.
-func markersAfter(v Volume, registry map[marker.Incarnation]storefmt.Registration, dir directory, after string) *markerIter {
+func markersAfter(v Volume, registry map[marker.Incarnation]bucket.Registration, dir directory, after string) *markerIter {
 	r := &markerIter{v: v}
 	sharing := map[string]int{} // index in r.parts, by key
 	for inc, reg := range registry {
@@ -84,7 +84,7 @@ func markersAfter(v Volume, registry map[marker.Incarnation]storefmt.Registratio
 }
 
 // next returns all markers of the next upload. The last call of stem must have found one.
-func (r *markerIter) next() []storefmt.KnownMarker {
+func (r *markerIter) next() []bucket.KnownMarker {
 	n := 1
 	for n < len(r.named) && compareUploads(r.named[0], r.named[n]) == 0 {
 		n++

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -39,7 +39,7 @@ type measured struct {
 	took        time.Duration
 }
 
-func (m *measured) Named(inc marker.Incarnation) []storefmt.KnownMarker {
+func (m *measured) Named(inc marker.Incarnation) []bucket.KnownMarker {
 	m.calls++
 	if m.calls%200 == 100 {
 		began := time.Now()

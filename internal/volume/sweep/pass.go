@@ -10,26 +10,23 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/clock"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/counting"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Volume is the interface through which a pass reads and changes a volume's state. An
 // implementation holds no lock for longer than it needs for one partition.
 type Volume interface {
 	// Registry returns the location of each incarnation's objects.
-	Registry() map[marker.Incarnation]storefmt.Registration
+	Registry() map[marker.Incarnation]bucket.Registration
 	// Named returns the markers of an incarnation, sorted by base offset and upload id.
-	Named(inc marker.Incarnation) []storefmt.KnownMarker
+	Named(inc marker.Incarnation) []bucket.KnownMarker
 	// TombstoneOrphans writes tombstones for the uploads that nothing refers to and that are older
 	// than before, by the store's clock.
-	TombstoneOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.OrphanResult, error)
+	TombstoneOrphans(ctx context.Context, all []bucket.Upload, before time.Time) (bucket.OrphanResult, error)
 	// DiscardUpload schedules another upload of a segment whose object is lost. It returns false if
 	// the segment has no intact local copy.
 	DiscardUpload(rec marker.Marker) (bool, error)
@@ -60,7 +57,7 @@ type Result struct {
 	Requests int    // to the store
 	Objects  int    // listed
 
-	Orphans   storefmt.OrphanResult
+	Orphans   bucket.OrphanResult
 	Missing   int64  // segments that are neither in the store nor local
 	First     string // path of one missing segment
 	Reuploads int    // segments that are uploaded again because their object is lost
@@ -80,19 +77,19 @@ const maxOrphans = 10_000
 type pass struct {
 	Options
 	Result
-	registry     map[marker.Incarnation]storefmt.Registration
+	registry     map[marker.Incarnation]bucket.Registration
 	sawOwner     bool // the listing included Owner
-	orphans      []storefmt.Upload
-	unreferenced []storefmt.Upload // orphans that are shared or have a deletion notice
+	orphans      []bucket.Upload
+	unreferenced []bucket.Upload // orphans that are shared or have a deletion notice
 	missingRefs  []missingRef
 	stale        staleSearch
 	refIDs       map[marker.RefID]bool
-	lost         []storefmt.KnownMarker // markers of the current part whose objects the listing lacks
-	lostPart     part                   // the part that lost belongs to
-	rechecked    bool                   // confirm has processed at least one part
+	lost         []bucket.KnownMarker // markers of the current part whose objects the listing lacks
+	lostPart     part                 // the part that lost belongs to
+	rechecked    bool                 // confirm has processed at least one part
 
-	counted       *counting.Store // the same as Options.Store
-	otherRequests int             // those that the volume has sent for the pass
+	counted       *objstore.Counting // the same as Options.Store
+	otherRequests int                // those that the volume has sent for the pass
 }
 
 // requests returns the number of requests that the pass has caused so far.
@@ -102,7 +99,7 @@ func (p *pass) requests() int { return p.counted.Requests() + p.otherRequests }
 // error, the findings of the pass are discarded and Result.At equals at.
 func Run(ctx context.Context, o Options, at string) (Result, error) {
 	p := &pass{Options: o, registry: o.Volume.Registry()}
-	p.counted = &counting.Store{Store: o.Store}
+	p.counted = &objstore.Counting{Store: o.Store}
 	p.Store = p.counted
 	p.At = at
 
@@ -168,7 +165,7 @@ var errBudget = errors.New("the request budget is used up")
 // directory compares one key directory.
 func (p *pass) directory(ctx context.Context, dir directory) error {
 	p.At = max(p.At, dir.name+"/")
-	list := listing.Below(p.Store, dir.name)
+	list := bucket.PagerBelow(p.Store, dir.name)
 	list.After = p.At
 	list.BeforeRequest = func() error {
 		if p.exhausted() {
@@ -233,12 +230,12 @@ func (p *pass) markersBefore(ctx context.Context, recs *markerIter, key string) 
 }
 
 // upload compares a listed upload with the markers that refer to it, if there are any.
-func (p *pass) upload(ctx context.Context, recs *markerIter, u storefmt.Upload, listed listing.Upload, shared bool) error {
-	if shared && listed.Has(sharekey.Bad) {
+func (p *pass) upload(ctx context.Context, recs *markerIter, u bucket.Upload, listed bucket.ListedUpload, shared bool) error {
+	if shared && listed.Has(bucket.KindBad) {
 		p.Shared.suspect(path.Dir(u.Prefix))
 	}
 	if shared && p.Shared.Stale != nil {
-		if err := p.findStale(ctx, recs, u, listed.All(sharekey.Ref)); err != nil {
+		if err := p.findStale(ctx, recs, u, listed.All(bucket.KindRef)); err != nil {
 			return err
 		}
 	}
@@ -247,7 +244,7 @@ func (p *pass) upload(ctx context.Context, recs *markerIter, u storefmt.Upload, 
 		return nil
 	}
 	if shared {
-		p.checkRefs(recs, listed.All(sharekey.Ref))
+		p.checkRefs(recs, listed.All(bucket.KindRef))
 	}
 	if !hasObjects(u, remote.Of(recs.current.reg, recs.named[0].Marker).Objects()) {
 		if err := p.noteAbsent(ctx, recs); err != nil {

@@ -10,26 +10,26 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/sim"
 )
 
 // fakeVolume is a fake [Volume]. It accepts every orphan that is old enough for deletion.
 type fakeVolume struct {
-	registry   map[marker.Incarnation]storefmt.Registration
-	named      map[marker.Incarnation][]storefmt.KnownMarker
-	tombstoned []storefmt.Upload
+	registry   map[marker.Incarnation]bucket.Registration
+	named      map[marker.Incarnation][]bucket.KnownMarker
+	tombstoned []bucket.Upload
 	reuploaded []marker.Marker
 }
 
-func (c *fakeVolume) Registry() map[marker.Incarnation]storefmt.Registration { return c.registry }
-func (c *fakeVolume) Named(inc marker.Incarnation) []storefmt.KnownMarker {
+func (c *fakeVolume) Registry() map[marker.Incarnation]bucket.Registration { return c.registry }
+func (c *fakeVolume) Named(inc marker.Incarnation) []bucket.KnownMarker {
 	return slices.Clone(c.named[inc])
 }
 
-func (c *fakeVolume) TombstoneOrphans(_ context.Context, all []storefmt.Upload, before time.Time) (b storefmt.OrphanResult, err error) {
+func (c *fakeVolume) TombstoneOrphans(_ context.Context, all []bucket.Upload, before time.Time) (b bucket.OrphanResult, err error) {
 	for _, u := range all {
 		if u.Newest.Before(before) {
 			c.tombstoned = append(c.tombstoned, u)
@@ -59,18 +59,18 @@ const old = 48 * time.Hour
 // newWorld creates the given number of partitions, each with the given number of uploaded segments.
 func newWorld(t testing.TB, partitions, segments int) *world {
 	w := &world{t: t, store: sim.New(sim.Options{}), fakeVolume: &fakeVolume{
-		registry: map[marker.Incarnation]storefmt.Registration{}, named: map[marker.Incarnation][]storefmt.KnownMarker{},
+		registry: map[marker.Incarnation]bucket.Registration{}, named: map[marker.Incarnation][]bucket.KnownMarker{},
 	}}
 	w.put("p/v/owner", nil)
 	w.put("p/v/.tierfs/alive-1", nil)
 	for n := range partitions {
 		inc := marker.NewIncarnation()
 		path := fmt.Sprintf("t-%05d", n)
-		w.registry[inc] = storefmt.Registration{Prefix: storefmt.PartitionKey("p", "v", path, inc), Path: path, Layout: "kafka"}
+		w.registry[inc] = bucket.Registration{Prefix: bucket.PartitionKey("p", "v", path, inc), Path: path, Layout: "kafka"}
 		w.incs = append(w.incs, inc)
 		for i := range segments {
 			rec := marker.Marker{Incarnation: inc, Start: uint64(i) * 100, End: uint64(i)*100 + 99, Size: 3, UploadID: marker.NewUploadID()}
-			w.named[inc] = append(w.named[inc], storefmt.KnownMarker{Marker: rec})
+			w.named[inc] = append(w.named[inc], bucket.KnownMarker{Marker: rec})
 			w.put(w.key(rec), []byte("log"))
 		}
 	}

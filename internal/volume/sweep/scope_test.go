@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -53,7 +53,7 @@ func (w *world) group(stride int) {
 			w.registry[inc] = reg
 		}
 
-		orphan := sharekey.FolderOf(key, 0, marker.Digest{}).Upload(1).Log()
+		orphan := bucket.FolderOf(key, 0, marker.Digest{}).Upload(1).Log()
 		w.put(orphan, nil)
 		w.store.Touch(orphan, time.Now().Add(-old))
 		for start := uint64(1); start <= 50; start++ {
@@ -64,7 +64,7 @@ func (w *world) group(stride int) {
 			if own && start == 50 {
 				continue
 			}
-			stem := sharekey.FolderOf(key, start, rec.LogHash).Upload(rec.UploadID)
+			stem := bucket.FolderOf(key, start, rec.LogHash).Upload(rec.UploadID)
 			for _, object := range []string{stem.Log(), string(stem) + ".side", stem.Ref(1), stem.Ref(2), stem.Ref(3)} {
 				w.put(object, []byte("log"))
 			}

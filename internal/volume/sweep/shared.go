@@ -6,22 +6,20 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // Shared contains what a pass needs to compare the volume's shared objects.
 type Shared struct {
 	Group *share.Group
-	Dirs  []string // key directories of the groups; see [sharekey.GroupDir]
+	Dirs  []string // key directories of the groups; see [bucket.GroupDir]
 	// Release schedules the deletion of an unreferenced upload, with the steps of [share.Release].
-	Release func(sharekey.Stem)
+	Release func(bucket.Stem)
 	// Clone is set for a volume that only has references in these groups. It deletes nothing there.
 	Clone bool
 	// OwnOnly skips the partitions that are not in the volume's registry; see [Rotation].
@@ -46,13 +44,13 @@ type missingRef struct {
 }
 
 // noteOrphan decides what to do with an upload that no marker of the volume refers to.
-func (p *pass) noteOrphan(u storefmt.Upload, listed listing.Upload, shared bool) {
+func (p *pass) noteOrphan(u bucket.Upload, listed bucket.ListedUpload, shared bool) {
 	member := p.Shared != nil && !p.Shared.Clone
 	mayDelete := p.DeleteOrphans && (member || !shared)
-	if !mayDelete || listed.Has(sharekey.Ref) {
+	if !mayDelete || listed.Has(bucket.KindRef) {
 		return
 	}
-	if shared || (member && listed.Has(sharekey.DeletionNotice)) {
+	if shared || (member && listed.Has(bucket.KindDeletionNotice)) {
 		p.unreferenced = append(p.unreferenced, u)
 	} else {
 		p.orphans = append(p.orphans, u)
@@ -62,12 +60,12 @@ func (p *pass) noteOrphan(u storefmt.Upload, listed listing.Upload, shared bool)
 // checkRefs adds a shared upload to the statistics, and notes those of its markers whose references
 // are missing. That happens if the volume was presumed lost and came back. Without its own
 // reference, a marker loses the object once all other references are released.
-func (p *pass) checkRefs(recs *markerIter, refs []listing.Object) {
+func (p *pass) checkRefs(recs *markerIter, refs []bucket.ListedObject) {
 	for _, n := range recs.next() {
 		p.SharedBytes += n.Size
 		p.SharedPart += n.Size / int64(max(len(refs), 1))
 		inherited := p.registry[n.Incarnation].Apart // the reference belongs to the original volume
-		listed := slices.ContainsFunc(refs, func(o listing.Object) bool { return o.RefID == n.RefID })
+		listed := slices.ContainsFunc(refs, func(o bucket.ListedObject) bool { return o.RefID == n.RefID })
 		if !listed && !inherited && len(p.missingRefs) < maxOrphans {
 			p.missingRefs = append(p.missingRefs, missingRef{recs.current, n.Marker})
 		}
@@ -89,7 +87,7 @@ func (p *pass) restoreRefs(ctx context.Context) error {
 		if !p.refIDs[u.rec.RefID] {
 			continue
 		}
-		stem := sharekey.Stem(u.part.reg.Stem(u.rec))
+		stem := bucket.Stem(u.part.reg.Stem(u.rec))
 		_, err := p.Store.Head(ctx, stem.Ref(u.rec.RefID))
 		if err == nil { // it was written after the listing
 			continue
@@ -123,7 +121,7 @@ func (p *pass) release(ctx context.Context, before time.Time) error {
 				claims = append(claims, u.Stem()+suffix)
 			}
 		default:
-			p.Shared.Release(sharekey.Stem(u.Stem()))
+			p.Shared.Release(bucket.Stem(u.Stem()))
 			p.Released++
 			p.Orphans.Uploads++
 			p.Orphans.Bytes += u.Bytes()

@@ -6,10 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/bucket"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -17,11 +15,11 @@ const sharedKey = "p/_shared/c/t"
 
 // sharing turns the partitions of a world into incarnations of one shared partition, and gives all
 // of them a common segment.
-func sharing(w *world) (released *[]sharekey.Stem) {
-	released = new([]sharekey.Stem)
+func sharing(w *world) (released *[]bucket.Stem) {
+	released = new([]bucket.Stem)
 	w.opt.Shared = &Shared{
 		Group: &share.Group{Store: bucket.Plain(w.store), Volume: "p/v"}, Dirs: []string{"p/_shared/c"},
-		Release: func(s sharekey.Stem) { *released = append(*released, s) },
+		Release: func(s bucket.Stem) { *released = append(*released, s) },
 	}
 	for _, inc := range w.incs {
 		reg := w.registry[inc]
@@ -33,11 +31,11 @@ func sharing(w *world) (released *[]sharekey.Stem) {
 
 // shared stores a shared upload. If it has an incarnation, the volume has a marker and a reference
 // for it.
-func (w *world) shared(start uint64, age time.Duration, suffixes ...string) (sharekey.Stem, marker.Marker) {
+func (w *world) shared(start uint64, age time.Duration, suffixes ...string) (bucket.Stem, marker.Marker) {
 	rec := marker.Marker{
 		Start: start, End: start, Size: 3, UploadID: marker.NewUploadID(), RefID: marker.NewRefID(), Flags: marker.FlagShared, LogHash: [16]byte{byte(start)},
 	}
-	stem := sharekey.FolderOf(sharedKey, start, rec.LogHash).Upload(rec.UploadID)
+	stem := bucket.FolderOf(sharedKey, start, rec.LogHash).Upload(rec.UploadID)
 	for _, suffix := range suffixes {
 		w.put(string(stem)+suffix, []byte("log"))
 		w.store.Touch(string(stem)+suffix, time.Now().Add(-age))
@@ -47,7 +45,7 @@ func (w *world) shared(start uint64, age time.Duration, suffixes ...string) (sha
 
 func (w *world) addMarker(inc marker.Incarnation, rec marker.Marker) marker.Marker {
 	rec.Incarnation = inc
-	w.named[inc] = append(w.named[inc], storefmt.KnownMarker{Marker: rec})
+	w.named[inc] = append(w.named[inc], bucket.KnownMarker{Marker: rec})
 	return rec
 }
 
@@ -68,7 +66,7 @@ func TestSharedOrphans(t *testing.T) {
 		w.store.Touch(key, time.Now().Add(-age))
 	}
 	r := w.run("")
-	if !slices.Equal(*released, []sharekey.Stem{want, noticed}) || r.Orphans.Uploads != 2 || len(w.tombstoned) > 0 || r.Missing != 0 || !r.Complete {
+	if !slices.Equal(*released, []bucket.Stem{want, noticed}) || r.Orphans.Uploads != 2 || len(w.tombstoned) > 0 || r.Missing != 0 || !r.Complete {
 		t.Errorf("released %v, tombstones for %v, %+v", *released, w.tombstoned, r)
 	}
 	if keys := strings.Join(w.store.Keys(), " "); strings.Contains(keys, "claim.1") || !strings.Contains(keys, "claim.2") {

@@ -7,11 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/store/listing"
-	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -26,9 +24,9 @@ type Stale struct {
 
 // Reference is a reference that the volume has written.
 type Reference struct {
-	Upload    sharekey.Stem
+	Upload    bucket.Stem
 	ID        marker.RefID
-	Partition string // as in [storefmt.Registration.Shared]
+	Partition string // as in [bucket.Registration.Shared]
 }
 
 // ErrPostponed reports that a missing or unreadable file may name any reference.
@@ -47,7 +45,7 @@ type staleSearch struct {
 // Only its content says whose a reference is, and most partitions of a large cluster were never the
 // volume's. There, findStale reads one upload for each number of references, because a stale
 // reference raises that number.
-func (p *pass) findStale(ctx context.Context, recs *markerIter, u storefmt.Upload, refs []listing.Object) error {
+func (p *pass) findStale(ctx context.Context, recs *markerIter, u bucket.Upload, refs []bucket.ListedObject) error {
 	s := &p.stale
 	if partition := path.Dir(u.Prefix); partition != s.partition {
 		*s = staleSearch{found: s.found, partition: partition, ours: p.hasPartition(partition), sampled: map[int]bool{}}
@@ -55,12 +53,12 @@ func (p *pass) findStale(ctx context.Context, recs *markerIter, u storefmt.Uploa
 	if !s.ours && s.sampled[len(refs)] {
 		return nil
 	}
-	var markers []storefmt.KnownMarker
+	var markers []bucket.KnownMarker
 	if next, ok := recs.stem(); ok && next == u.Stem() {
 		markers = recs.next()
 	}
 	for _, ref := range refs {
-		named := slices.ContainsFunc(markers, func(m storefmt.KnownMarker) bool { return m.RefID == ref.RefID })
+		named := slices.ContainsFunc(markers, func(m bucket.KnownMarker) bool { return m.RefID == ref.RefID })
 		if named || !ref.Modified.Before(p.Shared.Stale.Before) {
 			continue
 		}
@@ -71,7 +69,7 @@ func (p *pass) findStale(ctx context.Context, recs *markerIter, u storefmt.Uploa
 		}
 		if own {
 			s.ours = true
-			s.found = append(s.found, Reference{sharekey.Stem(u.Stem()), ref.RefID, s.partition})
+			s.found = append(s.found, Reference{bucket.Stem(u.Stem()), ref.RefID, s.partition})
 		}
 	}
 	return nil
@@ -88,12 +86,12 @@ func (p *pass) hasPartition(shared string) bool {
 
 // wrote reports whether the volume has certainly written a reference for a segment of its own. The
 // reference of an attached segment does not count, because a restore can miss a recent attach.
-func (p *pass) wrote(ctx context.Context, ref listing.Object) (bool, error) {
+func (p *pass) wrote(ctx context.Context, ref bucket.ListedObject) (bool, error) {
 	if ref.Size <= 0 || ref.Size > share.MaxControlSize {
 		return false, nil
 	}
-	content, err := objread.All(ctx, p.Store, ref.Key, ref.Size)
-	if objread.IsObjectFault(err) {
+	content, err := objstore.ReadAll(ctx, p.Store, ref.Key, ref.Size)
+	if objstore.IsObjectFault(err) {
 		return false, nil
 	}
 	return share.ReferrerOf(content) == share.Referrer{Volume: p.Shared.Group.Volume, ID: p.Shared.Group.ID}, err

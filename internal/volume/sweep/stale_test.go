@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -19,7 +19,7 @@ func TestStaleReferences(t *testing.T) {
 		Before: time.Now().Add(-time.Hour),
 		Unused: func(_ context.Context, refs []Reference) ([]Reference, error) { return refs, nil },
 	}
-	reference := func(stem sharekey.Stem, id marker.RefID, content string, age time.Duration) string {
+	reference := func(stem bucket.Stem, id marker.RefID, content string, age time.Duration) string {
 		w.put(stem.Ref(id), []byte(content))
 		w.store.Touch(stem.Ref(id), time.Now().Add(-age))
 		return stem.Ref(id)
@@ -34,7 +34,7 @@ func TestStaleReferences(t *testing.T) {
 	stale := []string{reference(stem, 2, own, old)}
 	const uploads = 100
 	for start := range uint64(uploads) { // of a partition that the volume no longer has
-		stem := sharekey.FolderOf("p/_shared/c/moved", start, rec.LogHash).Upload(1)
+		stem := bucket.FolderOf("p/_shared/c/moved", start, rec.LogHash).Upload(1)
 		reference(stem, 1, foreign, old)
 		if start >= uploads-3 {
 			stale = append(stale, reference(stem, 2, own, old))

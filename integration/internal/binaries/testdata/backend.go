@@ -1,4 +1,4 @@
-// Package backend replaces internal/store/backend in the variant Race. It opens
+// Package backend replaces internal/objstore/backend in the variant Race. It opens
 // directories only.
 package backend
 
@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/dirstore"
-	"github.com/tierfs/tierfs/objstore/location"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/objstore/dirstore"
+	"github.com/tierfs/tierfs/internal/objstore/location"
 )
 
 // Open returns the store in a directory.

@@ -1,0 +1,81 @@
+package cat
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"io"
+
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/catalog"
+)
+
+// maxSampledBatch is the size in bytes of the largest batch that [SampleKeys] decodes.
+const maxSampledBatch = 16 << 20
+
+var errSampled = errors.New("the sample is complete")
+
+// SampleKeys returns the keys of up to n records of a Kafka log. It stops early at a batch that it
+// cannot decode. The keys only show what kind of topic it is: they are not verified, and may belong to
+// removed or aborted records.
+func SampleKeys(ctx context.Context, l *catalog.Reader, n int) ([][]byte, error) {
+	f, err := newInflater(maxSampledBatch)
+	if err != nil {
+		return nil, err
+	}
+	s := &keySample{inflater: f, size: n}
+	err = l.ReadTail(ctx, s)
+	for i := len(l.Segments) - 1; i >= 0 && err == nil; i-- {
+		err = l.Read(ctx, l.Segments[i], s.readSegment)
+	}
+	if errors.Is(err, errSampled) {
+		err = nil
+	}
+	return s.keys, err
+}
+
+type keySample struct {
+	*inflater
+	size int
+	keys [][]byte
+}
+
+// Write adds the keys of one whole batch.
+func (s *keySample) Write(batch []byte) (int, error) {
+	err := s.decodeKafka(batch, func(r *record) error {
+		s.keys = append(s.keys, bytes.Clone(r.key))
+		if len(s.keys) == s.size {
+			return errSampled
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, errSampled
+	}
+	return len(batch), nil
+}
+
+func (s *keySample) readSegment(r io.Reader) error {
+	in := bufio.NewReader(r)
+	for {
+		h, err := kafka.PeekHeader(in)
+		switch {
+		case err == io.EOF:
+			return nil
+		case err != nil:
+			return err
+		case h.Size > maxSampledBatch:
+			return errSampled
+		}
+		batch := make([]byte, h.Size)
+		if _, err := io.ReadFull(in, batch); errors.Is(err, io.ErrUnexpectedEOF) {
+			return kafka.ErrCorrupt
+		} else if err != nil {
+			return err
+		}
+		if _, err := s.Write(batch); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,119 @@
+package daemon
+
+import (
+	"time"
+
+	"github.com/tierfs/tierfs/fs/pagecache"
+	"github.com/tierfs/tierfs/internal/daemon/lastknown"
+)
+
+// controlAPI serves the control socket. It has no methods of its own: each request is a method of the
+// part that has the state for it.
+type controlAPI struct {
+	*statusReporter // status and metrics
+	*sampler        // the page's charts
+	*clusterViewer  // the page's view of the cluster
+	*volumeCommands // ls, evict, rehydrate, check, cache, seed, take-ownership
+	*attachCommands // attach
+	*pauseSwitch    // pause, resume
+	*keyMonitor     // keys rescue
+	*reloader       // reload
+	*upgrader       // upgrade
+	*unmounter      // unmount
+}
+
+// connectAPI creates the parts of d.api, and the monitors that need the background loops. It starts
+// nothing. Each paragraph uses only what the earlier ones have created.
+func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
+	d.topics = &topicRules{settings: d.settings, rules: d.rules, volume: d.volume, background: d.background, log: d.log}
+	d.recovery = &recoveryTester{settings: d.settings, conn: d.conn, volume: d.volume, manifests: d.manifests, risks: d.risks}
+
+	api := &d.api
+	api.attachCommands = attach
+	api.clusterViewer = d.newClusterViewer()
+	api.pauseSwitch = &pauseSwitch{table: d.table, background: d.background}
+	api.unmounter = &unmounter{
+		mountpoint: d.cfg.Mount.Mountpoint, server: d.server,
+		flushers: []*pagecache.Flusher{d.flusher, d.guardFlusher}, finished: make(chan struct{}),
+	}
+	api.sampler = &sampler{
+		started: started, settings: d.settings, metrics: d.metrics,
+		cache: d.cache, volume: d.volume, server: d.server, log: d.log,
+	}
+	api.keyMonitor = &keyMonitor{
+		settings: d.settings, ring: d.conn.Keys, volume: d.volume,
+		background: d.background, risks: d.risks, log: d.log,
+	}
+
+	api.volumeCommands = d.newVolumeCommands(api.keyMonitor)
+	api.upgrader = d.newUpgrader(api.keyMonitor)
+	api.reloader = d.newReloader(api.keyMonitor)
+
+	api.statusReporter = d.newStatusReporter(api)
+}
+
+func (d *daemon) newVolumeCommands(keys *keyMonitor) *volumeCommands {
+	return &volumeCommands{
+		settings:   d.settings,
+		root:       d.dir.FD,
+		store:      d.conn.Checks,
+		volume:     d.volume,
+		cache:      d.cache,
+		background: d.background,
+		manifests:  d.manifests,
+		keys:       keys,
+	}
+}
+
+func (d *daemon) newUpgrader(keys *keyMonitor) *upgrader {
+	return &upgrader{
+		keeper:    d.keeper,
+		environ:   d.options.Environ,
+		keys:      keys,
+		flushers:  []*pagecache.Flusher{d.flusher, d.guardFlusher},
+		unmounted: d.server.Done(),
+		log:       d.log,
+		requests:  make(chan upgrade),
+	}
+}
+
+func (d *daemon) newReloader(keys *keyMonitor) *reloader {
+	return &reloader{
+		settings: d.settings, options: d.options, keeper: d.keeper, log: d.log,
+		clusterID: func() string { return d.volume.Identity().Cluster },
+
+		// A reload changes these components.
+		level: d.level, conn: d.conn, cache: d.cache, admin: d.admin,
+		rules: d.topics, keys: keys, lifecycle: d.lifecycle, pacers: &d.pacers,
+	}
+}
+
+// newStatusReporter needs all other parts of api, because the status describes them too.
+func (d *daemon) newStatusReporter(api *controlAPI) *statusReporter {
+	r := &statusReporter{
+		// These do not change while the daemon runs.
+		version: d.options.Version, writes: d.writes, configFile: configFileOf(d.keeper),
+
+		settings: d.settings, reloader: api.reloader, keeper: d.keeper, table: d.table,
+		volume: d.volume, disk: &d.disk, topics: d.topics, background: d.background,
+		conn: d.conn, cache: d.cache, compressor: d.compressor, keys: api.keyMonitor,
+		backup: d.backup, kafka: d.kafka, autoSeeder: d.autoSeeder,
+		metrics: d.metrics, sampler: api.sampler, throughput: &d.throughput,
+		health: d.newHealthReporter(api),
+	}
+	r.collected = lastknown.New(r.collect, statusTimeout)
+	return r
+}
+
+func (d *daemon) newHealthReporter(api *controlAPI) *healthReporter {
+	return &healthReporter{
+		// These come from the startup.
+		setAside: d.setAside, memory: d.memory, maxDirty: d.maxDirty, sysWasReadOnly: d.sysWasReadOnly,
+
+		settings: d.settings, conn: d.conn, volume: d.volume, server: d.server, log: d.log,
+		sampler: api.sampler, pause: api.pauseSwitch,
+		recovery: d.recovery, risks: d.risks, lifecycle: d.lifecycle,
+		limits: &brokerLimits{volume: d.volume, rules: d.rules, connected: d.kafka != nil},
+		strays: &strayLister{table: d.volume.Table, kafka: d.kafka},
+	}
+}

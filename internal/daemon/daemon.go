@@ -1,0 +1,389 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/fs"
+	"github.com/tierfs/tierfs/fs/pagecache"
+	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/crashpoint"
+	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
+	"github.com/tierfs/tierfs/internal/daemon/preflight"
+	"github.com/tierfs/tierfs/internal/daemon/replication"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
+	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/daemon/supervisor"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskwatch"
+	"github.com/tierfs/tierfs/internal/recovery/seeder"
+	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/backup"
+	"github.com/tierfs/tierfs/upload/backup/clusterwatch"
+)
+
+// daemon opens the components of one mount, connects them, and closes them in reverse order.
+type daemon struct {
+	options  Options
+	cores    int            // see process.cores
+	cfg      *config.Config // the same as settings.initial
+	settings *liveSettings
+	level    *slog.LevelVar
+	log      *slog.Logger
+	step     func(string) // see volume.Options.Step
+	registry *prometheus.Registry
+	metrics  *metrics.Metrics
+	clock    *clock.Clock
+	access   rootAccess
+
+	keeper         *supervisor.Keeper
+	supervisor     *supervisorLink
+	takeover       bool // this process took over a running mount
+	ended          bool // the mount is gone
+	decommissioned bool // the volume was removed from the store
+
+	// startDaemon sets these fields.
+	sysWasReadOnly bool
+	flusher        *pagecache.Flusher
+	guardFlusher   *pagecache.Flusher // the guard's own, so that it never waits for another file's fsync
+	memory         *memoryLimit
+	pacers         pacers
+	dir            *backingDir
+	table          *session.Table
+	conn           *storeconn.Conn
+	kafka          *clusterwatch.Watcher // nil without kafka.bootstrap_servers
+	cluster        *replication.Cluster  // nil unless Kafka decides the write mode
+	replicas       *replication.Monitor  // nil if cluster is
+	guard          *replication.Guard    // nil if cluster is, or without the write-back cache
+	rules          *settings.Rules
+	setAside       func() []string // lists the directories of repaired offset gaps
+	cache          *chunkcache.Cache
+	compressor     *compressor
+	volume         *volume.Volume
+	autoSeeder     *seeder.Seeder   // may be nil
+	follower       *seeder.Follower // may be nil
+	seeder         seed.Automatic   // the one of these two that is set, or nil
+	admin          *admin.Server
+	server         *fs.Server
+	writes         writeMode
+	maxDirty       int64 // cap on dirty bytes; 0 in write-through mode
+
+	// serve sets these fields, before the control socket responds.
+	risks      *riskTracker
+	lifecycle  *lifecyclewatch.Monitor
+	background *upload.Background
+	manifests  *upload.Manifests
+	backup     *backup.Backup // may be nil
+	throughput throughput
+	disk       diskwatch.Watchdog
+	topics     *topicRules
+	recovery   *recoveryTester
+	api        controlAPI
+
+	closers closerStack
+}
+
+// startDaemon mounts, or takes over a running mount.
+//
+// A failed mount leaves the backing directory unchanged. Nothing is written until the settings, the
+// backing directory and (at a volume's first mount) the store have been checked, and later changes
+// are undone. After a failed takeover, the supervisor keeps all descriptors for the next daemon.
+func (p *process) startDaemon(ctx context.Context, keeper *supervisor.Keeper, c *config.Config, log *slog.Logger) (_ *daemon, err error) {
+	d := &daemon{
+		clock: clock.New(clock.System),
+		cfg:   c, log: log, keeper: keeper, takeover: keeper.Has(keptFuse), options: p.Options,
+		step: crashpoint.Hook(p.Environ, p.Stderr, keeper.PID()), registry: prometheus.NewRegistry(), level: &p.level,
+		cores: p.cores, settings: &liveSettings{initial: c}, supervisor: &supervisorLink{keeper: keeper, environ: p.Environ, log: log},
+	}
+	d.rules = settings.NewRules(d.settings.current)
+	d.sysWasReadOnly = preflight.SysReadOnly()
+	d.flusher = pagecache.New(c.Mount.Mountpoint, p.Environ, d.log)
+	d.closers.push(d.flusher.Close)
+	d.guardFlusher = pagecache.New(c.Mount.Mountpoint, p.Environ, d.log)
+	d.closers.push(d.guardFlusher.Close)
+	d.registry.MustRegister(collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	d.metrics = metrics.New(d.registry)
+	d.pacers.backing = diskpace.New(d.metrics.BackgroundDisk)
+	d.pacers.apply(d.cfg)
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, d.closers.closeAll())
+		}
+		if err != nil && !d.takeover {
+			err = errors.Join(err, keeper.DropAll())
+		}
+	}()
+	if err := d.checkCommandConfig(); err != nil {
+		return nil, err
+	}
+	d.memory, err = findMemoryLimit(d.takeover, log)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.openBackingDir(); err != nil {
+		return nil, err
+	}
+	volume := storeconn.Volume{Root: d.dir.FD, Known: d.dir.Known, Takeover: d.takeover}
+	d.conn, err = storeconn.Connect(ctx, c, volume, d.metrics, log)
+	if err != nil {
+		return nil, err
+	}
+	d.closers.push(d.conn.Close)
+	d.conn.ReadAhead.SetSize(settings.SequentialMemory(c, d.memory.atStart))
+	d.dir.location = d.conn.Location
+	d.kafka = d.newKafkaWatcher()
+	d.cluster = d.newCluster()
+	raiseFileLimit(log)
+	if err := d.openVolume(ctx); err != nil {
+		return nil, err
+	}
+	d.watchNewReplicas()
+	if err := d.listen(); err != nil {
+		return nil, err
+	}
+	if err := ctx.Err(); err != nil && !d.takeover {
+		return nil, fmt.Errorf("stopped while starting: %w", err)
+	}
+	if err := d.mount(ctx); err != nil {
+		return nil, err
+	}
+	d.killEarlyBroker()
+	if err := d.volume.Stamps.Mounted(); err != nil {
+		log.Warn("cannot remove the record of the last unmount", "err", err)
+	}
+	d.warnOfRelabeling("/proc/self/mountinfo")
+	d.serve()
+	return d, nil
+}
+
+// openBackingDir opens the backing directory and the session table, or inherits them from the
+// previous daemon.
+func (d *daemon) openBackingDir() (err error) {
+	var opened *preflight.BackingDir
+	if d.takeover {
+		opened, err = inheritBackingDir(d.keeper)
+	} else {
+		opened, err = preflight.Open(d.cfg, d.log)
+	}
+	if err != nil {
+		return err
+	}
+	d.dir = &backingDir{BackingDir: opened, cfg: d.cfg, log: d.log}
+	d.closers.push(d.releaseBackingDir)
+	d.table, err = d.openTable()
+	if err != nil {
+		return err
+	}
+	d.closers.push(d.table.Close)
+	if d.takeover {
+		return nil
+	}
+	return errors.Join(d.keeper.Put(keptBackingDir, d.dir.FD), d.keeper.Put(keptTable, d.table.FD()))
+}
+
+func (d *daemon) openTable() (*session.Table, error) {
+	if !d.takeover {
+		return session.NewTable()
+	}
+	fd, err := inherit(d.keeper, keptTable)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(fd) // OpenTable duplicates it
+	return session.OpenTable(fd)
+}
+
+// openVolume opens the chunk cache and the volume.
+func (d *daemon) openVolume(ctx context.Context) error {
+	if !d.takeover {
+		if err := d.dir.prepare(); err != nil {
+			return err
+		}
+	}
+	if err := d.openKeys(ctx); err != nil {
+		return err
+	}
+	if err := d.repairGaps(ctx); err != nil {
+		return err
+	}
+	dir, err := d.openCacheDir()
+	if err != nil {
+		return err
+	}
+	d.closers.push(func() error { return unix.Close(dir) })
+	d.cache, err = d.openCache(dir)
+	if err != nil {
+		return err
+	}
+	d.closers.push(d.closeCache)
+	d.volume, err = d.openVolumeDir(ctx)
+	if err != nil {
+		return err
+	}
+	d.closers.push(d.volume.Close)
+	series := d.volume.Stamps.Inherit(d.table.StampSeries())
+	d.table.SetStampSeries(series)
+	if d.takeover {
+		return nil
+	}
+	return d.keeper.Put(keptLock, d.volume.Disk.LockFD())
+}
+
+// closeCache closes the cache. An error is only logged, because losing the saved access times must
+// not fail the unmount.
+func (d *daemon) closeCache() error {
+	if err := d.cache.Close(); err != nil {
+		d.log.Warn("cannot save the access times of cached chunks; after the next startup, the cache orders them by age", "err", err)
+	}
+	return nil
+}
+
+func (d *daemon) openCacheDir() (int, error) {
+	if d.takeover {
+		return inherit(d.keeper, keptCache)
+	}
+	dir, err := openCacheDir(d.cfg, d.dir.FD)
+	if err == nil {
+		err = d.keeper.Put(keptCache, dir)
+	}
+	return dir, err
+}
+
+// listen opens the sockets. It precedes the mount, because a mount cannot be undone once a process
+// uses it.
+func (d *daemon) listen() (err error) {
+	o := admin.Options{
+		Daemon: &d.api, RunDir: d.options.RunDir, Volume: d.volume.Owner.Identity().ID, Listen: d.cfg.Admin.Listen,
+		Metrics: d.registry, MayList: d.access.mayList, Ready: d.ready, Log: d.log,
+	}
+	for name, file := range map[string]**os.File{keptControl: &o.Control, keptMonitoring: &o.Monitoring} {
+		if fd, ok := d.keeper.Take(name); ok {
+			*file = os.NewFile(uintptr(fd), name)
+		}
+	}
+	d.admin, err = admin.Listen(o)
+	if err != nil {
+		return err
+	}
+	d.closers.push(d.closeSockets)
+	if d.takeover && !d.cfg.Mount.Sidecar { // a new sidecar container may have replaced the control socket
+		return nil
+	}
+	return d.admin.Lend(
+		func(fd int) error { return d.keeper.Put(keptControl, fd) },
+		func(fd int) error { return d.keeper.Put(keptMonitoring, fd) },
+	)
+}
+
+// closeSockets ends all requests, and waits for the collection of a status that has outlasted its
+// own.
+func (d *daemon) closeSockets() error {
+	err := d.admin.Close()
+	if d.api.statusReporter != nil {
+		d.api.statusReporter.collected.Wait()
+	}
+	return err
+}
+
+// mount restricts the backing directory to root and mounts, or takes over the mount. It is the last
+// step of the startup that can fail.
+func (d *daemon) mount(ctx context.Context) error {
+	if !d.takeover { // already restricted at a takeover, and the disk may be read-only by now
+		if err := d.dir.restrict(d.volume); err != nil {
+			return err
+		}
+	}
+	root, err := d.volume.Disk.RootAttr()
+	if err != nil {
+		return err
+	}
+	d.access.root.Store(&mountRoot{d.cfg.Mount.Mountpoint, root})
+
+	o := fs.Options{
+		Root:        d.dir.FD,
+		Volume:      d.volume,
+		Mountpoint:  d.cfg.Mount.Mountpoint,
+		FsName:      d.admin.Name(),
+		ReadAhead:   int64(d.cfg.Mount.ReadAhead),
+		RootAttr:    fs.RootAttr(root),
+		SetRootAttr: d.setRootAttr,
+		Table:       d.table,
+		Keeper:      d.keeper,
+		Alive:       d.checkLiveness,
+		MaxDirty:    d.maxDirty, // ignored by a kernel without such a limit
+		PageCache:   d.pageCache,
+		KeepWrites:  keepWrites(d.cfg),
+		Seeder:      d.seeder,
+		Opened:      func(fuse int) error { return d.keeper.Put(keptFuse, fuse) },
+		Log:         d.log,
+		Metrics:     d.metrics.Fuse,
+	}
+	o.DirtyRoom = d.dirtyLimit()
+	if fs.HasDirtyLimit() {
+		o.MaxRaisedDirty = maxRaisedDirty(o.DirtyRoom, d.memory.watcher.LimitOf)
+	}
+	o.DirtyRoomChanged = d.memory.changed
+	o.LowMemory = settings.IsLowMemory(d.memory.atStart)
+	var why string
+	o.Writeback, why = d.useWriteback()
+	if !o.Writeback && d.cfg.Mount.Writes == writeback && !d.takeover {
+		return d.recordWriteMode(why)
+	}
+	d.watchReplication(&o)
+	o.Crash, err = watchCrashes(d.keeper)
+	if err != nil {
+		d.log.Warn("cannot track requests across crashes; a poison request that crashes or hangs every daemon will not be detected", "err", err)
+	}
+	if d.takeover {
+		o.Fuse, err = inherit(d.keeper, keptFuse)
+		if err != nil {
+			return err
+		}
+		d.server, err = fs.TakeOver(ctx, o)
+	} else {
+		d.server, err = fs.Mount(ctx, o)
+	}
+	if err != nil {
+		return err
+	}
+	if err := d.recordWriteMode(why); err != nil {
+		return errors.Join(err, d.server.Unmount())
+	}
+	return nil
+}
+
+// raiseFileLimit raises the open file limit to the maximum, and warns if the maximum is low.
+func raiseFileLimit(log *slog.Logger) {
+	limit, err := supervisor.RaiseFileLimit()
+	switch {
+	case err != nil:
+		log.Warn("cannot raise the open file limit", "err", err)
+	case limit < 65536:
+		log.Warn("the open file limit is too low for a broker; raise LimitNOFILE", "limit", limit)
+	}
+}
+
+// inheritBackingDir returns the backing directory of a mount that is taken over. It uses the
+// previous daemon's descriptor, because the path leads into the mount.
+func inheritBackingDir(keeper *supervisor.Keeper) (*preflight.BackingDir, error) {
+	fd, err := inherit(keeper, keptBackingDir)
+	if err != nil {
+		return nil, err
+	}
+	return &preflight.BackingDir{FD: fd, Known: true}, nil
+}

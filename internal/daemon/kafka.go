@@ -1,0 +1,83 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/backup/clusterwatch"
+)
+
+// checkCommandConfig fails a new mount whose kafka.command_config is unusable. A takeover must
+// succeed whatever has happened to the file, so it only reports the error in the status.
+func (d *daemon) checkCommandConfig() error {
+	if d.takeover {
+		return nil
+	}
+	if err := kafkaclient.Check(d.cfg.Kafka.CommandConfig); err != nil {
+		return human.Usage(fmt.Errorf("kafka.command_config: %w", err))
+	}
+	return nil
+}
+
+// newKafkaWatcher returns the watcher of the cluster state, or nil if the settings name no broker.
+// The watcher uses the volume and the background loops only once it runs.
+func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
+	c := d.cfg
+	if c.Kafka.BootstrapServers == "" {
+		return nil
+	}
+	o := clusterwatch.Options{
+		Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Interval: c.Backup.Interval.Std(), Clock: d.clock, Log: d.log,
+		Identity: func() (cluster, directory string) {
+			meta := d.volume.Identity()
+			return meta.Cluster, d.volume.Owner.Identity().ID + "/" + meta.Directory
+		},
+		LocalTopics: func() []string {
+			return slices.DeleteFunc(topicNames(d.volume), func(name string) bool {
+				return name == "" || strings.HasPrefix(name, "__")
+			})
+		},
+	}
+	if c.Backup.Enabled {
+		o.Backup = &clusterwatch.Backup{
+			Store: d.conn.Uploads, Prefix: c.Store.Prefix, KeepDeleted: c.Backup.KeepDeleted.Std(),
+			History:    func() time.Duration { return longestHistory(d.settings.current()) },
+			HistoryOf:  d.history,
+			Volume:     func() string { return d.volume.Owner.Identity().Name },
+			CheckOwner: func(ctx context.Context) error { return d.volume.Owner.Check(ctx) },
+			Clone:      func() bool { return d.volume.Owner.IsClone() },
+			Excluded:   func(topic string) bool { return !d.settings.current().Retention.For(topic).TieredStorage },
+			Suspended: func() bool {
+				_, unreachable := d.conn.BreakerOpen()
+				return unreachable || d.background.Paused() || errors.Is(d.volume.Owner.Err(), ownership.ErrNotOwner)
+			},
+			OpenCatalog: d.openCatalog,
+		}
+	}
+	return clusterwatch.New(o)
+}
+
+// kafkaStatus returns the status of the connection to Kafka, or nil if there is none.
+func (r *statusReporter) kafkaStatus() *status.KafkaConnection {
+	if r.kafka == nil {
+		return nil
+	}
+	s := r.kafka.Status()
+	if !s.Captured.IsZero() { // readers compute its age with this machine's clock
+		s.Captured = s.Captured.Add(time.Since(r.volume.Clock.Now()).Round(time.Second))
+	}
+	return &status.KafkaConnection{
+		BootstrapServers: r.settings.initial.Kafka.BootstrapServers, IntervalSeconds: r.settings.initial.Backup.Interval.Std().Seconds(),
+		Captured: s.Captured, Saved: s.Saved, Topics: int64(s.Topics), Groups: int64(s.Groups),
+		Error: message(s.Err), Cause: string(s.Cause), Since: s.Since, CommandConfig: r.settings.initial.Kafka.CommandConfig,
+		Writer: s.Writer, RecoveryPoint: s.Point, PointDelay: s.Delay, PointDelayed: s.Delayed, OtherCluster: r.kafka.OtherCluster(),
+	}
+}

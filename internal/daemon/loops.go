@@ -1,0 +1,146 @@
+package daemon
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
+	"github.com/tierfs/tierfs/internal/keystore"
+	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/health"
+	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload"
+)
+
+// serve starts the background loops and serves the control socket.
+func (d *daemon) serve() {
+	started := time.Now()
+	identity := func() (name, id, cluster string) {
+		own := d.volume.Owner.Identity()
+		return own.Name, own.ID, d.volume.Identity().Cluster
+	}
+	d.conn.Keys.Maintain(keystore.Volume{Root: d.dir.FD, Misplaced: d.dir.misplaced, Identity: identity})
+	d.risks = &riskTracker{settings: d.settings, keys: d.conn.Keys, log: d.log}
+	d.lifecycle = &lifecyclewatch.Monitor{
+		Store: d.settings.initial.Store, Settings: d.settings.current, Root: d.dir.FD,
+		Conn: d.conn, Tracker: d.conn.Lifecycle, Keys: d.conn.Keys,
+		Volume: d.volume, Rules: d.rules, Connected: d.kafka != nil, Risks: d.risks, Log: d.log,
+	}
+	d.lifecycle.Restore()
+	d.background = d.newBackground()
+	d.manifests = d.background.Manifests(d.cfg.Housekeeping.ManifestUploadInterval.Std())
+	attach := newAttachCommands(d.settings, d.volume, d.conn, d.uploadStore(), d.log)
+	d.backup = d.newBackup()
+	d.connectAPI(started, attach)
+	if d.table.Paused() {
+		d.background.Pause()
+	}
+	d.metrics.Tier.Collect(func() status.Status { return d.api.latest().status }, health.Kinds())
+	if d.takeover {
+		d.metrics.Fuse.Takeovers(d.table.Takeovers())
+	}
+	d.dropFallback()
+	if d.takeover { // the broker is being served; most volumes then begin with a complete status
+		d.volume.Scanner.WaitBriefly()
+	}
+	d.admin.Serve()
+	d.closers.push(d.runBackground())
+}
+
+// runBackground starts the loops that use the store. The returned function stops them and waits for
+// them to return.
+func (d *daemon) runBackground() (stop func() error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	var result error
+	running.Go(func() { result = d.background.Run(ctx) })
+	running.Go(func() { d.manifests.Run(ctx) })
+	running.Go(func() { d.volume.Collector.Measure(ctx) })
+	if d.backup != nil {
+		running.Go(func() { d.backup.Run(d.pacers.backing.For(ctx, diskpace.Backup)) })
+	}
+	if d.autoSeeder != nil {
+		running.Go(func() { d.autoSeeder.Run(ctx) })
+	}
+	if d.follower != nil {
+		running.Go(func() { d.follower.Run(ctx) })
+	}
+	running.Go(func() { d.dir.WatchNestedLogs(ctx, d.cfg, d.log) })
+	running.Go(func() { d.api.attachCommands.dirs.Run(ctx) })
+	running.Go(func() { d.api.sampler.run(ctx) })
+	running.Go(func() { d.api.health.limits.run(ctx) })
+	running.Go(func() { d.measureThroughput(ctx) })
+	running.Go(func() { d.watchDisk(ctx) })
+	running.Go(func() { d.repeatHeartbeats(ctx) })
+	running.Go(func() { d.api.statusReporter.refresh(ctx) })
+	running.Go(func() { d.newPublisher().Run(ctx) })
+	running.Go(func() { d.publishNameConflict(ctx) })
+	running.Go(func() { d.api.clusterViewer.views.Run(ctx) })
+	running.Go(func() { d.conn.Keys.Run(ctx) })
+	running.Go(func() { d.api.keyMonitor.run(ctx) })
+	running.Go(func() { d.recovery.run(ctx) })
+	running.Go(func() { d.conn.Recheck(ctx) })
+	running.Go(func() { d.lifecycle.Run(ctx) })
+	running.Go(func() { d.memory.follow(ctx) })
+	running.Go(func() { tuneCollector(ctx, time.Tick(gcTuneInterval), d.memory.isLow) })
+	if d.kafka != nil {
+		running.Go(func() { d.listenForPlans(ctx) })
+		running.Go(func() { d.kafka.Run(ctx) })
+		running.Go(func() { d.topics.followKafka(ctx, d.kafka) })
+	}
+	if d.replicas != nil {
+		running.Go(func() { d.replicas.Run(ctx) })
+	}
+	if d.guard != nil {
+		running.Go(func() { d.guard.Run(ctx) })
+	}
+	if d.dir.Known {
+		running.Go(func() { d.conn.ProbeUntilReachable(ctx) })
+	}
+	return func() error {
+		cancel()
+		running.Wait()
+		return result
+	}
+}
+
+// newBackground configures the background loops from the settings.
+func (d *daemon) newBackground() *upload.Background {
+	c := d.cfg
+	return upload.New(upload.Options{
+		Volume:            d.volume,
+		Store:             d.conn.Uploads,
+		Features:          d.conn.Features,
+		Unreachable:       d.conn.BreakerOpen,
+		VerifyAlways:      c.Store.VerifyUploads == "always",
+		ConditionalWrites: c.Store.ConditionalWrites,
+		StorageClass:      c.Store.StorageClass(),
+		Concurrency:       c.Upload.Concurrency,
+		BackoffMax:        c.Upload.LoopBackoffMax.Std(),
+		SegmentTimeout:    c.Upload.SegmentTimeout.Std(),
+		Bandwidth:         int64(c.Upload.Bandwidth),
+		Retention: upload.Retention{
+			For:          d.settings.retention,
+			ForPartition: d.partitionRule,
+			Risk:         d.risks.reason,
+			DiskHigh:     c.Retention.DiskHighPercent,
+			DiskLow:      c.Retention.DiskLowPercent,
+		},
+		DeleteBatch:  c.Retention.DeleteBatchPerPass,
+		Housekeeping: d.housekeeping(),
+		PageCache:    d.pageCache,
+		Log:          d.log,
+		Metrics:      d.metrics.Upload,
+	})
+}
+
+// partitionRule adjusts the retention of a partition to the topic settings from Kafka.
+func (d *daemon) partitionRule(p *volume.Partition, rule upload.Rule) (adjusted upload.Rule, known bool) {
+	if broker := d.volume.Table.Broker(); d.kafka == nil || broker == nil || broker.Kind() != layout.Kafka {
+		return rule, true
+	}
+	return d.rules.Retention(p.Name().Topic, p.TopicID(), rule)
+}

@@ -1,0 +1,132 @@
+package s3
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/tierfs/tierfs/internal/objstore"
+)
+
+// Inspect warns about ignored variables of the SDK, versioning, replication, object lock and
+// lifecycle rules. unread names the billed settings that could not be read, each with the reason.
+func (s *Store) Inspect(ctx context.Context, prefix string) (warnings, unread []string) {
+	warnings = slices.Clone(s.ignored)
+	rules, rulesErr := s.enabledRules(ctx)
+	v, err := bucketSetting(ctx, s, s.get.GetBucketVersioning, &s3.GetBucketVersioningInput{Bucket: &s.cfg.Bucket})
+	if err == nil && isRclone(v.ResultMetadata) {
+		return append(warnings, "the server is `rclone serve s3`, which does not replace objects atomically: use it only for tests"), nil
+	}
+	unread = unreadSetting("versioning", "s3:GetBucketVersioning", err)
+	versioned := err == nil && v.Status == types.BucketVersioningStatusEnabled
+	if versioned {
+		warnings = append(warnings, versioningWarnings(covering(rules, prefix), rulesErr, isSeaweedFS(v.ResultMetadata))...)
+	}
+
+	if versioned || err != nil { // replication requires versioning
+		replicated, err := s.isReplicated(ctx, prefix)
+		unread = append(unread, unreadSetting("replication", "s3:GetReplicationConfiguration", err)...)
+		if replicated {
+			warnings = append(warnings, "the bucket has a replication rule: each uploaded byte is billed again in the copy, "+
+				"and for its transfer if the copy is in another region")
+		}
+	}
+
+	lockRequest := &s3.GetObjectLockConfigurationInput{Bucket: &s.cfg.Bucket}
+	if l, err := bucketSetting(ctx, s, s.get.GetObjectLockConfiguration, lockRequest); err == nil &&
+		l.ObjectLockConfiguration != nil && l.ObjectLockConfiguration.Rule != nil {
+		warnings = append(warnings, "the bucket has object lock with a default retention: objects cannot be deleted until the retention ends")
+	}
+	tiers, _ := s.archiveTiers(ctx, rules) // the probe gets the error from LifecycleRules
+	for _, rule := range append(harmful(rules), tiers...) {
+		if rule.Touches(prefix) {
+			warnings = append(warnings, rule.Warning())
+		}
+	}
+	return warnings, unread
+}
+
+// unreadSetting says why the request for a setting has failed. It returns nil if the request has
+// succeeded, or if the store does not have such a setting.
+func unreadSetting(name, permission string, err error) []string {
+	if err == nil || errors.Is(err, objstore.ErrUnsupported) {
+		return nil
+	}
+	if r, _ := errors.AsType[refusal](err); r.code == "AccessDenied" {
+		err = fmt.Errorf("%w: the credentials lack %s", objstore.ErrAuth, permission)
+	}
+	return []string{fmt.Sprintf("the bucket's %s: %v", name, err)}
+}
+
+// covering returns the rules that match every object in the directory prefix.
+func covering(rules []types.LifecycleRule, prefix string) []types.LifecycleRule {
+	return slices.DeleteFunc(slices.Clone(rules), func(rule types.LifecycleRule) bool {
+		scope := scopeOf(rule)
+		return scope.Conditional || !strings.HasPrefix(prefix+"/", scope.Prefix)
+	})
+}
+
+// versioningWarnings returns the warnings about a versioned bucket that its rules do not settle.
+// unread is why the rules could not be read, or nil.
+func versioningWarnings(rules []types.LifecycleRule, unread error, seaweedFS bool) (warnings []string) {
+	var expiresVersions, expiresMarkers bool
+	for _, rule := range rules {
+		// A rule that keeps a number of versions keeps the only version of each deleted segment.
+		if e := rule.NoncurrentVersionExpiration; e != nil && aws.ToInt32(e.NewerNoncurrentVersions) == 0 {
+			expiresVersions = true
+		}
+		if e := rule.Expiration; e != nil && aws.ToBool(e.ExpiredObjectDeleteMarker) {
+			expiresMarkers = true
+		}
+	}
+	if !expiresVersions {
+		warning := "the bucket is versioned: deleted objects are billed until a lifecycle rule expires noncurrent versions"
+		if unread != nil {
+			warning += " (tierfs cannot see whether there is such a rule: " + unread.Error() + ")"
+		}
+		warnings = append(warnings, warning)
+	}
+	if seaweedFS && !(expiresVersions && expiresMarkers) {
+		warnings = append(warnings, "SeaweedFS omits objects from the listing of a directory in which 65,000 delete markers "+
+			"and objects have accumulated: use a bucket without versioning, or add a lifecycle rule that expires noncurrent versions and delete markers")
+	}
+	return warnings
+}
+
+// bucketSetting reads one setting of the bucket with a method of the SDK's client.
+func bucketSetting[In, Out any](ctx context.Context, s *Store, get func(context.Context, In, ...func(*s3.Options)) (Out, error), in In, options ...func(*s3.Options)) (out Out, err error) {
+	err = objstore.RetryThrottled(ctx, func() error {
+		d, err := s.currentDialect(ctx)
+		if err != nil {
+			return err
+		}
+		out, err = get(ctx, in, append(options, d.options)...)
+		return s.failure(ctx, "inspect", "", err)
+	})
+	return out, err
+}
+
+// isArchive reports whether objects in a class must be restored before they can be read.
+func isArchive[Class ~string](c Class) bool { return c == "GLACIER" || c == "DEEP_ARCHIVE" }
+
+// KeepsDeleted implements objstore.Service.
+func (s *Store) KeepsDeleted(ctx context.Context) ([]objstore.KeepingSetting, error) {
+	v, err := bucketSetting(ctx, s, s.get.GetBucketVersioning, &s3.GetBucketVersioningInput{Bucket: &s.cfg.Bucket})
+	switch {
+	case errors.Is(err, objstore.ErrUnsupported):
+	case err != nil:
+		return nil, fmt.Errorf("the bucket's versioning, which needs s3:GetBucketVersioning: %w", err)
+	case v.Status == types.BucketVersioningStatusSuspended:
+		return nil, errors.New("the noncurrent versions from before the bucket's versioning was suspended")
+	case v.Status == types.BucketVersioningStatusEnabled:
+		fix := "run `aws s3api put-bucket-versioning --bucket " + s.cfg.Bucket + " --versioning-configuration Status=Suspended`, " +
+			"and expire the noncurrent versions with a lifecycle rule"
+		return []objstore.KeepingSetting{{Name: "versioning", Fix: fix}}, nil
+	}
+	return nil, nil
+}

@@ -1,0 +1,87 @@
+package volume
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// restoreIndexes gives a segment that is being repaired the index files of its upload. Kafka's log
+// recovery rebuilds them from a damaged file, and its startup deletes those of a missing one. Without
+// its transaction index, a segment would serve aborted records. loaded is set if a broker has it open.
+func (tr *Transfers) restoreIndexes(ctx context.Context, p *Partition, rec marker.Marker, loaded bool) error {
+	upload, err := tr.reader.UploadOf(rec)
+	if err != nil {
+		return err
+	}
+	stored, err := upload.IndexFiles(ctx, tr.store)
+	if err != nil {
+		return err
+	}
+
+	dir, err := tr.disk.OpenDir(p.dir)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(dir)
+
+	stem := segment.FormatBaseOffset(rec.Start)
+	local := map[string][]byte{}
+	for suffix := range stored {
+		local[suffix], _ = durable.ReadFile(dir, stem+suffix, maxSidecarSize) // an unreadable file is replaced
+	}
+
+	// Another replica's indexes can have other entries. A running broker has mapped its own ones.
+	broker := tr.table.Broker()
+	index := local[broker.IndexSuffix()]
+	_, err = segment.Boundaries(index, rec.Size, broker.Format())
+	hasOwnIndexes := rec.Shared() && err == nil && !bytes.HasPrefix(stored[broker.IndexSuffix()], index)
+	if hasOwnIndexes && loaded {
+		return nil
+	}
+
+	for _, suffix := range slices.Sorted(maps.Keys(stored)) {
+		if local[suffix] != nil && bytes.Equal(local[suffix], stored[suffix]) {
+			continue
+		}
+		if err := tr.writeThroughMount(ctx, p, rec.Start, stem+suffix, stored[suffix]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeThroughMount calls Options.WriteFile for a file of the sealed segment at a base offset. A new file
+// gets the owner and the mode of the following segment.
+func (tr *Transfers) writeThroughMount(ctx context.Context, p *Partition, start uint64, name string, content []byte) error {
+	if tr.writeback.writeFile == nil {
+		return errors.New("the volume is not mounted")
+	}
+	following := p.filesAfter(start, 1)
+	if len(following) == 0 {
+		return refuse(ReasonChanged)
+	}
+
+	fd, err := following[0].open(unix.O_PATH)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	var like unix.Stat_t
+	if err := unix.Fstat(fd, &like); err != nil {
+		return linux.PathError("stat", p.Path(), err)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	return tr.writeback.writeFile(ctx, join(p.Path(), name), content, &like)
+}

@@ -1,0 +1,181 @@
+package volume
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
+	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/internal/volume/history"
+	"github.com/tierfs/tierfs/internal/volume/manifest"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/alert"
+)
+
+// This file connects the volume to package keepdeleted, which keeps deleted topics in the
+// store for Options.KeepDeleted.
+
+// deletedTopics hands the partitions that the broker removes over to the [history.Keeper].
+type deletedTopics struct {
+	table      *Table
+	references *referenceFinder
+	disk       *disk.Disk
+	owner      *ownership.Manager
+	registry   *backing.Registry
+	deletions  *deletion.Queue
+	deleted    *history.Keeper
+	store      *bucket.Bucket
+	log        *slog.Logger
+
+	manual sync.Mutex // held by keepManual; taken before the locks of files
+	// compared has the logs that a failed [Volume.Resume] need not compare again. Only Resume uses it.
+	compared map[string]bool
+}
+
+// renameKeeping calls rename, which gives a directory the path to. If the broker or an operator
+// thereby removes a partition, the partition's uploads are kept.
+func (dt *deletedTopics) renameKeeping(dir linux.Handle, to string, rename func() error) error {
+	p := dt.table.loadedPartition(dir)
+	if p == nil || !dt.keeps(p) {
+		return rename()
+	}
+	name, reason := dt.table.Broker().Classify(to)
+	byBroker := reason == layout.Deleted
+	staysPartition := name == p.Name() || reason == layout.Stray
+	if !byBroker && staysPartition {
+		return rename()
+	}
+
+	cause := history.ByOperator
+	if byBroker {
+		cause = history.BrokerRemovedReplica
+	}
+
+	defer dt.deleted.RetainAll()()
+	loss, ok := dt.describe(p, cause)
+	if !ok {
+		return rename()
+	}
+	return dt.deleted.Keep(loss, rename)
+}
+
+// keeps reports whether a partition needs a final manifest if it is removed now.
+func (dt *deletedTopics) keeps(p *Partition) bool {
+	if !dt.deleted.Enabled() || dt.store == nil || dt.owner.IsClone() {
+		return false
+	}
+	state, path, broker := p.savedState()
+	if broker == nil || broker.Kind() != layout.Kafka || broker.Moving(path) || state.RemovedManually {
+		return false
+	}
+	stray := p.Reason() == layout.Stray && !state.ID().IsZero() && !p.isTieringOff()
+	return p.Reason() == "" || stray
+}
+
+// describe returns the loss of a partition as it is now. ok is false if there is nothing to keep.
+func (dt *deletedTopics) describe(p *Partition, cause history.Cause) (l history.Loss, ok bool) {
+	l = history.Loss{Cause: cause, Name: p.Name(), Cluster: dt.table.manifests.Identity().Cluster, Start: p.FirstOffset()}
+	if err := dt.addDirectory(&l, p); err != nil {
+		dt.log.Error("cannot describe a partition that the broker removes; its objects are not kept", "partition", p.Path(), "err", err, alert.Event())
+		return l, false
+	}
+
+	if p.Reason() == layout.Stray { // the broker has given it up, and its checkpoints are of another directory
+		l.Cause = history.BrokerRemovedReplica
+	} else {
+		l.Created = p.Created()
+		l.LogStarts, _ = dt.disk.Checkpoint(bucket.LogStartFile) // as for the broker, it then has no offsets
+		l.Watermarks, _ = dt.disk.Checkpoint(bucket.WatermarkFile)
+	}
+	return l, p.TopicID() != ""
+}
+
+// addDirectory adds what the partition's directory shows to a loss.
+func (dt *deletedTopics) addDirectory(l *history.Loss, p *Partition) error {
+	m, err := p.lastManifest()
+	if err != nil && !manifest.Identified(m) {
+		return err
+	}
+	if m == nil { // no segment is uploaded, but the partition may have a tail
+		m = &bucket.Manifest{Layout: layout.Kafka, Next: l.Start, Compacted: p.Compacted()}
+	}
+	m.Path = p.currentReplicaPath()
+
+	dir, err := dt.disk.OpenDir(p.dir)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(dir)
+	// The manifest of a compacted partition may be an earlier one, with outdated leader epochs.
+	err = p.files.AddTo(m, dir, dt.table.Broker())
+	if err != nil && !manifest.Identified(m) {
+		return err
+	}
+	l.Manifest = *m
+
+	// After a DeleteRecords call, Kafka takes up to a minute to write the new log start offset to its
+	// checkpoint, but at once moves the first leader epoch there. The first epoch also begins too late
+	// if an operator once deleted the epoch file, so it counts only while it is newer than the checkpoint.
+	epochs, _ := kafka.ParseEpochs(m.Files[bucket.LeaderEpochFile])
+	if len(epochs) > 0 && !linux.ModTime(dir, bucket.LeaderEpochFile).Before(linux.ModTime(dt.disk.Root, bucket.LogStartFile)) {
+		l.Start = max(l.Start, epochs[0].Start)
+	}
+	return nil
+}
+
+// tombstoneUntracked writes a tombstone for each upload of a manifest that has neither a marker nor
+// a tombstone, because the disk that had them was lost or rolled back.
+func (dt *deletedTopics) tombstoneUntracked(m *bucket.Manifest) error {
+	tombstoned := func(rec marker.Marker) bool {
+		_, err := dt.deletions.Inode(rec)
+		return err == nil
+	}
+	rest := slices.DeleteFunc(slices.Clone(m.Records), tombstoned)
+	if len(rest) == 0 {
+		return nil
+	}
+	usage := dt.references.inUse(rest)
+	for _, rec := range rest {
+		// The tombstone is checked again after the markers, because a marker becomes a tombstone.
+		reg, located := m.Registry[rec.Incarnation.String()]
+		if !located || reg.Apart || usage.Referenced(rec) || tombstoned(rec) {
+			continue
+		}
+		if usage.Blocked(rec) {
+			return errors.New("a partition has a missing or quarantined segment, whose upload may be one of a deleted topic")
+		}
+		if err := dt.tombstoneRegistered(rec, reg); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// tombstoneRegistered writes a tombstone, and before it the registry entry that locates its objects.
+func (dt *deletedTopics) tombstoneRegistered(rec marker.Marker, reg bucket.Registration) error {
+	dt.registry.Lock() // the entry has no other user until the tombstone exists
+	defer dt.registry.Unlock()
+	have, exists := dt.registry.Get(rec.Incarnation)
+	if !exists {
+		have = reg
+		have.Shift = 0 // nothing is read through this entry, so it needs no later format version
+	}
+	lacksSharedKey := rec.Shared() && have.Shared == ""
+	if !exists || lacksSharedKey {
+		have.Shared = reg.Shared
+		if err := dt.registry.Put("keep:registry", rec.Incarnation, have); err != nil {
+			return err
+		}
+	}
+	return dt.deletions.CopyMarker("keep:tombstone", rec)
+}

@@ -1,9 +1,0 @@
-package wire
-
-import "github.com/tierfs/tierfs/internal/base/lifecycle"
-
-// Touches reports whether a bucket rule for keys that begin with below matches any key in the
-// directory prefix. An empty prefix is the whole bucket.
-func Touches(rulePrefix, prefix string) bool {
-	return lifecycle.Rule{Prefix: rulePrefix}.Touches(prefix)
-}
