@@ -13,7 +13,7 @@ import (
 // backingFlags translates the broker's open flags into the flags for the backing file. A file that
 // is opened for writing is also opened for reading, because the kernel may need to read the rest of
 // a partially written page. O_APPEND is dropped because each request has an offset, O_TRUNC and
-// O_CREAT because package segments truncates and creates files, and O_DIRECT so that the backing file's
+// O_CREAT because package volume truncates and creates files, and O_DIRECT so that the backing file's
 // page cache is always used.
 func backingFlags(flags uint32) int {
 	backing := unix.O_RDONLY

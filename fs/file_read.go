@@ -15,7 +15,7 @@ import (
 )
 
 // Read fills buf completely unless the file ends first, because the kernel treats a short read as
-// the end of the file. Each READ asks package segments where the data is, and the data stays there
+// the end of the file. Each READ asks package volume where the data is, and the data stays there
 // until the READ has finished.
 func (f *fileSystem) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	defer f.recordRequest(metrics.OpRead, time.Now())

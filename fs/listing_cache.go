@@ -15,7 +15,7 @@ import (
 //   - A handle serves the snapshot that it took at its first read. If two handles filled the cache
 //     concurrently, the older snapshot could be mixed into the newer one. A handle therefore uses
 //     the cache only if it is the directory's only handle.
-//   - Package segments adds and removes seeded partitions in the root, so the root is never cached.
+//   - Package volume adds and removes seeded partitions in the root, so the root is never cached.
 //   - A failed request may still have changed a name. The listing is therefore invalidated if the
 //     backing directory has changed since it was cached. That needs a notification, because Linux
 //     6.9 to early 6.12 keeps the listing even without FOPEN_KEEP_CACHE.

@@ -20,7 +20,7 @@ import (
 // request's directories and inodes, so no other request has changed them. The kernel creates a name
 // only if it knows that the name does not exist, it removes or renames only names that exist, and
 // no other process changes the tree. If a replayed request finds its work already done, its own
-// first execution must therefore have done it. Package segments has finished or undone any partial
+// first execution must therefore have done it. Package volume has finished or undone any partial
 // operation when it opened the volume.
 
 // alreadyRemoved reports whether err means that the first execution of a replayed request has removed

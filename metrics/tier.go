@@ -8,7 +8,7 @@ import (
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
-// Tier contains the segment gauges, which each scrape reads, and the counters of package segments.
+// Tier contains the segment gauges, which each scrape reads, and the counters of package volume.
 type Tier struct {
 	source       atomic.Pointer[statusSource]
 	rehydrations prometheus.Counter

@@ -9,7 +9,7 @@ trap 'rm -rf "$work"' EXIT
 
 jars=$(LC_ALL=C; printf ':%s' "$dir"/libs/*.jar)
 timeout -k 5 300 java -Xms64m -Xmx1g -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xlog:cds=off -Xlog:cds+dynamic=off -XX:ArchiveClassesAtExit="$work/classes.jsa" \
-  -cp "$dir/driver.jar$jars" -Dlog4j2.configurationFile="$(cd "$(dirname "$0")/.." && pwd)/integration/internal/kafka/log4j2.xml" -Dlog.level=ERROR \
+  -cp "$dir/driver.jar$jars" -Dlog4j2.configurationFile="$(cd "$(dirname "$0")/.." && pwd)/integration/internal/kafkaserver/log4j2.xml" -Dlog.level=ERROR \
   tierfs.driver.Rehearsal "$work" >"$work/log" 2>&1 || { cat "$work/log" >&2; exit 1; }
 [ -s "$work/classes.jsa" ] || { cat "$work/log" >&2; echo "the JVM has made no archive" >&2; exit 1; }
 mv -f "$work/classes.jsa" "$dir/classes.jsa.new"

@@ -3,7 +3,7 @@
 # into LIBS. VERSION replaces the version of Kafka in that file.
 set -euo pipefail
 libs=$1
-pom=$(dirname "$0")/../integration/internal/kafka/pom.xml
+pom=$(dirname "$0")/../integration/internal/kafkaserver/pom.xml
 
 rm -rf "$libs"
 mkdir -p "$libs"

@@ -8,7 +8,7 @@ only_tagged="'$PWD/scripts/only-tagged.sh'"
 # These packages start brokers. Each limits its own JVMs, so they run one after another.
 brokers='/integration/'
 # These packages need a real disk. The others run on a tmpfs, which needs half the CPU time.
-on_disk='/(cmd/tierfs|fs|internal/linux|objstore/(azure|gcs|s3))(/|$)'
+on_disk='/(cmd/tierfs|fs|internal/linux|objstore/(azure|gcs|s3)(/.*)?)$'
 in_lint='/internal/tools/imports$'
 
 # test_files TAGS prints a line with the package and the path of each file that has tests.

@@ -18,7 +18,8 @@ source scripts/test-common.sh
 
 # These packages start real programs, or link the providers' SDKs or the Kafka client, which take
 # minutes to compile with the race detector. `make soak` covers the product code.
-not_raced='/(cmd|integration|internal/(cli/(bench|doctor|estimate)|mount/(background|control|daemon|storeconn)|recovery/(attach|clusterwatch)|broker/kafkaconn|store/backend|tools)|objstore/(azure|backend|gcs|s3))(/|$)'
+not_raced='/(cmd|integration|internal/(tools|objstore/(azure|backend|gcs|s3)))(/|$)'
+not_raced+='|/(daemon|daemon/(background|commands|storeconn)|attach|clusterwatch|kafkaclient)$'
 
 # part_of KIND PACKAGE prints the part of a job, and its width. Split a part that nears 30 minutes on
 # two cores. The last pattern of each group takes the new packages.
@@ -26,7 +27,7 @@ part_of() {
   case $1:$2 in
   raced:*) echo race-daemon 1 ;;
 
-  race:internal/suites/* | race:internal/testutil/* | race:internal/recovery/*) echo race-recovery 2 ;;
+  race:internal/suites/* | race:internal/testutil/* | race:internal/recovery/* | race:upload/backup*) echo race-recovery 2 ;;
   race:*) echo race 3 ;;
 
   *:integration/cluster | *:integration/coldread | *:integration/readbucket) echo "${2#*/}" 1 ;;
@@ -35,7 +36,7 @@ part_of() {
   *:integration/crash | *:integration/powercut | *:integration/iggy) echo crash 1 ;;
   *:integration/*) echo integration 1 ;;
 
-  *:cmd/* | *:fs | *:objstore/*) echo commands 2 ;;
+  *:cmd/* | *:fs | *:internal/objstore/*) echo commands 2 ;;
   *) echo unit 2 ;;
   esac
 }

@@ -14,7 +14,7 @@
 //
 // # Guarantees
 //
-//   - This package decides only when an operation runs. Package segments executes each step and checks
+//   - This package decides only when an operation runs. Package volume executes each step and checks
 //     every condition itself, so a bug here cannot lose a local copy.
 //   - A segment's marker is committed only after each of its objects has been put and verified.
 //   - A failed upload is retried indefinitely, with exponential backoff, and blocks only its own

@@ -34,7 +34,7 @@ func supervisorCommand(p *program) *cobra.Command {
 	}
 }
 
-// flusherCommand returns the hidden command that runs the helper process of package flusher.
+// flusherCommand returns the hidden command that runs the helper process of package pagecache.
 func flusherCommand(p *program) *cobra.Command {
 	return &cobra.Command{
 		Use: pagecache.Command, Hidden: true, Args: between(0, 0),

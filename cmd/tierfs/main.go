@@ -3,8 +3,8 @@
 //
 // This package only parses flags and prints results. Each command is in a file cmd_NAME.go, whose
 // function NAMECommand builds it. `tierfs mount` runs package daemon. The other commands send
-// requests to a daemon over its control socket (packages admin and mountctl), or work directly on a
-// backing directory or a store (package storectl, and the areas recovery and archive).
+// requests to a daemon over its control socket (packages admin and ctl), or work directly on a
+// backing directory or a store (internal/recovery and internal/catalog).
 //
 // The exit status is 0 on success, 1 if the command failed or found a problem, and 2 for a usage
 // error. An error is printed as one line on stderr.

@@ -1,5 +1,5 @@
 // Package crash contains the crash matrix. The real daemon serves a real mount under a broker-like
-// workload, and kills itself with SIGKILL before and after each durable step of package segments. The
+// workload, and kills itself with SIGKILL before and after each durable step of package volume. The
 // test then mounts again and verifies every byte.
 //
 // The daemon under test is built with the tag crashpoints; other builds contain no crash points. An

@@ -26,13 +26,17 @@ var (
 )
 
 // sourceSteps returns the names of all durable steps in the source code of the packages below
-// internal: every string that looks like a step, every argument of step, and the
+// internal and upload: every string that looks like a step, every argument of step, and the
 // names that convertToMarker builds from its caller's operation.
 func sourceSteps(t *testing.T) map[string]bool {
 	t.Helper()
-	files, err := filepath.Glob("../../internal/*/*/*.go")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no sources: %v", err)
+	var files []string
+	for _, pattern := range []string{"internal/*", "internal/*/*", "internal/*/*/*", "upload/*"} {
+		matches, err := filepath.Glob("../../" + pattern + "/*.go")
+		if err != nil || len(matches) == 0 {
+			t.Fatalf("no sources in %s: %v", pattern, err)
+		}
+		files = append(files, matches...)
 	}
 	found := map[string]bool{}
 	var operations, suffixes []string
@@ -103,7 +107,7 @@ func TestReleaseHasNoCrashPoints(t *testing.T) {
 }
 
 // notHere lists the steps that no scenario reaches. A name that ends in a colon stands for all
-// steps of an operation. The crash tests of package segments cover them.
+// steps of an operation. The crash tests of package volume cover them.
 //
 // evict:flush occurs only in write-back mode while the broker has the segment open for writing.
 // Orphan collection needs a day, and a serial ten minutes. No volume here changes its owner or

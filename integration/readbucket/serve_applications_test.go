@@ -32,7 +32,7 @@ func (b *readBucket) startApplication(name string, args ...string) *child.Proces
 	b.Must(err)
 	flags := []string{
 		"-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", jars + "/*", "-Djava.io.tmpdir=" + dir,
-		"-Dlog4j2.configurationFile=../internal/kafka/log4j2.xml", "-Dlog.level=WARN",
+		"-Dlog4j2.configurationFile=../internal/kafkaserver/log4j2.xml", "-Dlog.level=WARN",
 	}
 	cmd := exec.Command("java", slices.Concat(flags, args)...)
 	cmd.Env = append(os.Environ(), "SPARK_LOCAL_IP=127.0.0.1")

@@ -1,6 +1,6 @@
 // Package backing defines the layout of a volume on disk: the names of the files that tierfs keeps
 // next to a broker's files, and the state files in .tierfs. All other packages use this package to
-// read or write them. Package storefmt defines what the volume has in the store.
+// read or write them. Package bucket defines what the volume has in the store.
 //
 // The package accesses the backing directory through descriptors, bypassing any mount, and does not
 // need a running volume. A parameter named root is a descriptor of the backing directory. Writes

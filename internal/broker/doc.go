@@ -1,5 +1,4 @@
-// Package broker knows Kafka and Iggy beyond their directory layout: indexes and snapshots,
-// configuration files, the connection to Kafka, and the server's side of its protocol.
-// A new broker begins in the packages layout and segment, and gets a package here if a recovery must
-// rebuild its files.
+// Package broker has what tierfs knows about brokers. Packages layout and segment give the rest of the
+// program one view of their directories and their segments. Packages kafka and iggy have the file
+// formats, and kafkaclient connects to a Kafka cluster.
 package broker

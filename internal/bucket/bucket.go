@@ -1,7 +1,3 @@
-// Package bucket joins an object store with the decisions about its objects: their keys and their compression.
-//
-// Code that encrypts or decrypts takes a [Bucket], which cannot be built without a decision about the keys. Code
-// that only lists, deletes or copies objects takes an [objstore.Store], which a Bucket also is.
 package bucket
 
 import (

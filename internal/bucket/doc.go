@@ -1,5 +1,11 @@
-// Package storefmt defines what a volume keeps in the store: its keys, its owner and heartbeat
-// objects, and its manifests. The keys are:
+// Package bucket defines what tierfs keeps in an object store: the names of the objects, the owner and
+// heartbeat objects, and the manifests. The packages below it have the larger formats and protocols.
+//
+// A [Bucket] is a store with the decisions about its objects: their keys and their compression. Code
+// that encrypts or decrypts takes a Bucket, which cannot be built without a decision about the keys.
+// Code that only lists, deletes or copies objects takes an [objstore.Store], which a Bucket also is.
+//
+// shared_keys.go has the names of the objects that several volumes share. Those of one volume are:
 //
 //	{prefix}/{volume}/owner                  JSON: [Owner], which may upload and delete
 //	{prefix}/{volume}/.tierfs/alive-{epoch}  JSON: [Heartbeat], rewritten periodically
@@ -10,6 +16,5 @@
 // An upload without [marker.FlagSidecar] instead has one object for each sidecar file, with that
 // file's suffix.
 //
-// Package sharekey defines the keys of objects that several volumes share. Package remote defines
-// the content of a segment's objects.
+// Package remote defines the content of a segment's objects.
 package bucket

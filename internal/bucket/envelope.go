@@ -1,9 +1,3 @@
-// Package envelope encodes, writes and reads the objects that describe a volume and are replaced as
-// a whole: manifests, the cluster state, attach confirmations and tail indexes.
-//
-// All but the tail index are a JSON document {"version": N, "content": …} and a newline, compressed
-// with gzip, whose checksum protects them. If the store has an active key, each object is that
-// encoding inside an age file. Plain objects stay readable.
 package bucket
 
 import (
@@ -18,6 +12,13 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/objstore"
 )
+
+// This file encodes, writes and reads the objects that describe a volume and are replaced as
+// a whole: manifests, the cluster state, attach confirmations and tail indexes.
+//
+// All but the tail index are a JSON document {"version": N, "content": …} and a newline, compressed
+// with gzip, whose checksum protects them. If the store has an active key, each object is that
+// encoding inside an age file. Plain objects stay readable.
 
 // EnvelopeFormat describes one kind of object.
 type EnvelopeFormat struct {

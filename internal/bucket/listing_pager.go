@@ -1,6 +1,3 @@
-// Package listing reads the listing of a store, as objects or as uploads with their references and
-// marks. It keeps one page in memory, and fails with [objstore.ErrListing] if the store returns a
-// page that is out of order or makes no progress.
 package bucket
 
 import (
@@ -11,6 +8,10 @@ import (
 
 	"github.com/tierfs/tierfs/internal/objstore"
 )
+
+// A [Pager] reads the listing of a store, as objects or as uploads with their references and
+// marks. It keeps one page in memory, and fails with [objstore.ErrListing] if the store returns a
+// page that is out of order or makes no progress.
 
 // Pager reads the objects under a prefix once, in ascending order of their keys. It requests a page
 // only when it needs one. It is not safe for concurrent use.

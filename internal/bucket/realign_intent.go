@@ -1,9 +1,3 @@
-// Package realignment defines the objects in which `tierfs realign` notes its work in progress:
-//
-//	{prefix}/_realign/{cluster}/intent-{topic id}-{partition}  an [RealignIntent], in an envelope
-//	{prefix}/_realign/{cluster}/lease-{random id}              rewritten while a command runs
-//
-// Mounts and attach read the intents only to learn the original replication factor of a topic.
 package bucket
 
 import (
@@ -16,6 +10,13 @@ import (
 
 	"github.com/tierfs/tierfs/internal/objstore"
 )
+
+// This file defines the objects in which `tierfs realign` notes its work in progress:
+//
+//	{prefix}/_realign/{cluster}/intent-{topic id}-{partition}  a [RealignIntent], in an envelope
+//	{prefix}/_realign/{cluster}/lease-{random id}              rewritten while a command runs
+//
+// Mounts and attach read the intents only to learn the original replication factor of a topic.
 
 // RealignDir is not a valid name of a volume, so versions without the command ignore it.
 const RealignDir = "_realign"

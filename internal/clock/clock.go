@@ -1,4 +1,5 @@
-// Package clock keeps one wrong clock from reordering or deleting what a mount stores.
+// Package clock keeps one wrong clock from reordering or deleting what a mount stores. It also
+// has the wait and the backoff between retries.
 //
 // A mount has three clocks: the machine's, the store's, and a monotonic one that never steps. A
 // [Clock] dates everything by the monotonic one. It sets that to the store's time at first, and

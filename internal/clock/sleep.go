@@ -1,4 +1,3 @@
-// Package sleep has a wait that a context can interrupt, and the exponential backoff between retries.
 package clock
 
 import (

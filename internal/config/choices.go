@@ -1,5 +1,3 @@
-// Package choices lists the values of the enumerated settings, for their validation and for the
-// shell completion.
 package config
 
 import (

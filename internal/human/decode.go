@@ -1,5 +1,3 @@
-// Package text decodes the text files that people write for tierfs. Every reader of such a file
-// uses it, so that a file works in the same way whichever editor or shell has saved it.
 package human
 
 import (

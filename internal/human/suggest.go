@@ -1,4 +1,3 @@
-// Package suggest finds the name that a user probably meant, for "did you mean" messages.
 package human
 
 import "fmt"

@@ -1,5 +1,3 @@
-// Package abandon stops waiting for system calls that cannot be canceled, such as those on a network
-// file system that hangs.
 package linux
 
 import (

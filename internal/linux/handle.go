@@ -1,16 +1,3 @@
-// Package handle identifies inodes of the backing file system by their kernel file handles.
-//
-// An inode number is not enough, because the file system reuses it after the file is deleted. A
-// file handle also contains the inode's generation. A handle therefore refers to the same inode
-// across renames, hard links, daemon restarts and reboots, and to nothing once that inode is
-// deleted. This package keeps no paths and no open descriptors.
-//
-// A handle is unique only within its file system, and is opened through a descriptor on that file
-// system. Obtaining a handle needs no privilege; opening it needs CAP_DAC_READ_SEARCH. The file
-// system must support both operations (ext4, XFS, btrfs and tmpfs do; overlayfs only with
-// nfs_export=on).
-//
-// All functions are safe for concurrent use.
 package linux
 
 import (
@@ -23,6 +10,20 @@ import (
 
 	"golang.org/x/sys/unix"
 )
+
+// A [Handle] identifies an inode of the backing file system by its kernel file handle.
+//
+// An inode number is not enough, because the file system reuses it after the file is deleted. A
+// file handle also contains the inode's generation. A handle therefore refers to the same inode
+// across renames, hard links, daemon restarts and reboots, and to nothing once that inode is
+// deleted. A Handle has no path and no open descriptor.
+//
+// A handle is unique only within its file system, and is opened through a descriptor on that file
+// system. Obtaining a handle needs no privilege; opening it needs CAP_DAC_READ_SEARCH. The file
+// system must support both operations (ext4, XFS, btrfs and tmpfs do; overlayfs only with
+// nfs_export=on).
+//
+// All functions are safe for concurrent use.
 
 const (
 	maxBytes = 128 // the kernel's MAX_HANDLE_SZ

@@ -16,6 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file finds the process that has a file, a directory tree or a mount open. It scans /proc,
+// never sends a request to a FUSE daemon, and ignores the calling process.
+
 // inode identifies a file by its device and inode number, as statx reports them.
 type inode struct {
 	major, minor uint32

@@ -1,5 +1,3 @@
-// Package lograte limits the rate of log lines for each subject. For a single subject, use
-// [golang.org/x/time/rate.Sometimes].
 package logging
 
 import (
@@ -7,6 +5,9 @@ import (
 	"sync"
 	"time"
 )
+
+// This file limits the rate of log lines for each subject. For a single subject, use
+// [golang.org/x/time/rate.Sometimes].
 
 // KeyLimiter allows one line for each key in an interval. It forgets the keys that no longer suppress a
 // line. It is safe for concurrent use.

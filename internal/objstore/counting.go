@@ -1,4 +1,3 @@
-// Package counting counts the requests of one job to a store, and can limit them.
 package objstore
 
 import (

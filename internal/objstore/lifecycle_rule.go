@@ -1,8 +1,3 @@
-// Package lifecycle has the type in which the backends of objstore report a rule that deletes or
-// archives objects. Package lifecyclewatch monitors those rules.
-//
-// There are two sources. A [LifecycleReader] reads the bucket's rules, which needs a permission of its own.
-// A store may also announce a rule in its response to a PUT or a HEAD of an object.
 package objstore
 
 import (
@@ -13,6 +8,12 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 )
+
+// This file has the type in which the backends report a rule that deletes or
+// archives objects. Package lifecyclewatch monitors those rules.
+//
+// There are two sources. A [LifecycleReader] reads the bucket's rules, which needs a permission of its own.
+// A store may also announce a rule in its response to a PUT or a HEAD of an object.
 
 // Day is the unit of lifecycle rules.
 const Day = 24 * time.Hour

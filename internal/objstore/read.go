@@ -1,5 +1,3 @@
-// Package objread reads objects of a store, or parts of them, into memory. The caller limits their
-// size. The package also classifies the errors of all reads from a store.
 package objstore
 
 import (

@@ -1,4 +1,4 @@
-// Package recovery has backup, restore and repair. backup, clusterwatch, attachdir and loggap run
-// in a mount. restore, attach, check, drill, gc and realign each implement one command. A new one
-// gets a package here, and reads the bucket through internal/catalog.
+// Package recovery has a package for each command that rebuilds or removes data with the help of the
+// store: attach, restore, check, gc, realign and, as package seeder, seed. They read the store through
+// package catalog. Package loggap repairs the gaps that lost writes leave in a log.
 package recovery

@@ -16,7 +16,7 @@
 //
 // They are in one package because they share File.mu and the crash invariants. The parts that need
 // neither are in the packages disk, reader, manifest, membership, seed, ownership, deletion,
-// keepdeleted and coldread. Those do not import this package, and call it only through the small
+// history and coldread. Those do not import this package, and call it only through the small
 // interfaces in their options.
 //
 // # Guarantees
@@ -35,7 +35,7 @@
 //
 // # Files on disk
 //
-// Package backing defines the names and formats on a volume's disk, package storefmt those in its
+// Package backing defines the names and formats on a volume's disk, package bucket those in its
 // store, and package reserve the files that reserve disk space. This package adds:
 //
 //	.tierfs/unlinked/{upload}  a hard link to a segment that is open but unlinked, unless its inode

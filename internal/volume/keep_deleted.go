@@ -22,7 +22,7 @@ import (
 	"github.com/tierfs/tierfs/metrics/alert"
 )
 
-// This file connects the volume to package keepdeleted, which keeps deleted topics in the
+// This file connects the volume to package history, which keeps deleted topics in the
 // store for Options.KeepDeleted.
 
 // deletedTopics hands the partitions that the broker removes over to the [history.Keeper].

@@ -45,8 +45,8 @@ func TestEveryStepIsTraced(t *testing.T) {
 	}
 	traces := read(traceDir + "/*.txt")
 	var sources string
-	for _, pkg := range []string{"segments", "disk", "reader", "manifest", "membership", "seed", "deletion", "ownership"} {
-		sources += read("../" + pkg + "/*.go")
+	for _, pkg := range []string{".", "disk", "reader", "manifest", "membership", "seed", "deletion", "ownership"} {
+		sources += read(pkg + "/*.go")
 	}
 	for _, quoted := range regexp.MustCompile(`"[a-z]+:[a-z-]+"`).FindAllString(sources, -1) {
 		step := strings.Trim(quoted, `"`)

@@ -1,4 +1,13 @@
-// Package kafkaconf reads what describes a Kafka broker or cluster: a node id and log directories, a
-// list of bootstrap servers, reassignment plans, and the saved output of Kafka's own tools. It links
-// no Kafka client.
+// Package kafka knows Kafka's file formats. It does not trust its input, and links no Kafka client.
+//
+//	header.go, batch.go   record batches; shift.go rewrites those of attached segments
+//	index.go, replay.go   the offset index and the time index, and how to rebuild them
+//	snapshot.go           producer snapshots
+//	epochs.go             leader-epoch-checkpoint
+//	topic_id.go           partition.metadata
+//	checkpoint.go         the offset checkpoints of a log directory
+//	meta.go               meta.properties
+//	controller.go         the voters of a KRaft quorum
+//	reassignment.go       the plans of kafka-reassign-partitions.sh
+//	topics.go             the saved output of Kafka's tools
 package kafka

@@ -1,4 +1,3 @@
-// Package kafkabatch encodes Kafka record batches, for the test data of benchmarks and tests.
 package kafka
 
 import (

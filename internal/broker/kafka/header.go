@@ -1,11 +1,12 @@
-// Package kafkaheader has the layout of the header of a Kafka record batch (magic 2), and of a legacy message
-// (magic 0 or 1). All numbers are big-endian. The functions do not validate a header.
 package kafka
 
 import (
 	"encoding/binary"
 	"hash/crc32"
 )
+
+// This file has the layout of the header of a Kafka record batch (magic 2), and of a legacy message
+// (magic 0 or 1). All numbers are big-endian. The functions do not validate a header.
 
 // The positions that a batch and a message have in common. Both begin with their offset, an i64.
 const (

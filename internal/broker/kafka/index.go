@@ -1,16 +1,17 @@
-// Package kafkaindex decodes the offset index and the time index of a Kafka segment. It does not
-// validate them. All numbers are big-endian, and offsets are relative to the segment's base offset:
-//
-//	.index      offset u32, position u32
-//	.timeindex  timestamp i64, offset u32
-//
-// Kafka preallocates both files, so one that it has not trimmed ends in zeros.
 package kafka
 
 import (
 	"encoding/binary"
 	"slices"
 )
+
+// This file decodes the offset index and the time index of a Kafka segment. It does not
+// validate them. All numbers are big-endian, and offsets are relative to the segment's base offset:
+//
+//	.index      offset u32, position u32
+//	.timeindex  timestamp i64, offset u32
+//
+// Kafka preallocates both files, so one that it has not trimmed ends in zeros.
 
 // The sizes of an entry, in bytes.
 const (

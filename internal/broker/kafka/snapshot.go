@@ -1,6 +1,3 @@
-// Package kafka decodes Kafka's producer snapshots, rebuilds a segment's index files from its
-// record batches, and rewrites the batches of attached segments (see [Shift]).
-// It opens no file, and it does not trust its input.
 package kafka
 
 import (

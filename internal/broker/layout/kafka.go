@@ -29,7 +29,7 @@ const (
 // when the move completes (KIP-113).
 //
 // Kafka needs no bootRanges. Below the recovery point, where the evicted segments are, its startup
-// reads only the beginning of an open transaction, which package segments finds in the producer snapshots.
+// reads only the beginning of an open transaction, which package volume finds in the producer snapshots.
 // See LogLoader.recoverLog and UnifiedLog.maybeIncrementFirstUnstableOffset.
 var kafkaRules = Broker{
 	kind:     Kafka,

@@ -12,7 +12,7 @@
 //
 // A segment is a sequence of record batches of version 2 (see "Record Batch" in Kafka's
 // documentation) and legacy messages of versions 0 and 1, in any order. Brokers before 0.11 wrote
-// the legacy messages, and later brokers leave them unchanged. Package kafkaheader has the layout of
+// the legacy messages, and later brokers leave them unchanged. Package kafka has the layout of
 // both headers. A legacy message may be a compressed set of messages, and then has the offset of the
 // last one. This package treats each top-level message as a Batch.
 //

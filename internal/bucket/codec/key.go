@@ -1,4 +1,3 @@
-// Package keyring manages the keys with which the objects of a store are encrypted.
 package codec
 
 import (

@@ -57,7 +57,7 @@ func newAttachedObject(t *testing.T, log, index []byte, withSums bool) *attached
 	return a
 }
 
-// object describes the segment as package segments does.
+// object describes the segment as package volume does.
 func (a *attachedObject) object(shift kafka.Shift) chunkcache.Object {
 	o := a.cache.Object(remote.Segment{Stem: "s", Marker: a.rec, Shift: shift})
 	if a.rec.Flags&marker.FlagBlockChecksums == 0 {

@@ -1,7 +1,7 @@
 // Package summary defines the status summary that each mount publishes in the store, and reads and
 // writes its object. Only the exit status of a recovery can depend on a summary, and no housekeeping does.
 //
-// The object is {prefix}/_status/{volume}.summary, in the encoding of package envelope.
+// The object is {prefix}/_status/{volume}.summary, in the encoding of package bucket.
 package summary
 
 import (

@@ -28,7 +28,7 @@ const crashVariable = "TIERFS_CRASHPOINTS"
 //	hold POINT      block at the point for as long as the directive is in the file
 //	hang POINT      like hold, and stop the heartbeats for good, as a deadlock would
 //
-// A point is the name of a step of package segments, optionally followed by ":done". Crashes and blocks
+// A point is the name of a step of package volume, optionally followed by ":done". Crashes and blocks
 // are announced on stderr. A missing file has no directives.
 type directives struct {
 	path       string

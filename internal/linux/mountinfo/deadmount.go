@@ -1,5 +1,3 @@
-// Package deadmount recognizes and removes a tierfs mount that has lost its daemon and its
-// supervisor.
 package mountinfo
 
 import (
@@ -9,6 +7,9 @@ import (
 
 	"golang.org/x/sys/unix"
 )
+
+// This file recognizes and removes a tierfs mount that has lost its daemon and its
+// supervisor.
 
 // removeTimeout is how long Remove waits for a mount to respond. A dead mount fails at once.
 const removeTimeout = 2 * time.Second

@@ -1,7 +1,7 @@
 // Package azure is the backend for Azure Blob Storage.
 //
 // Microsoft's SDK, azblob, builds and signs the requests and decodes the successful responses. It
-// runs over the transport of package wire, with its retries off. Every call makes a single attempt,
+// runs over the transport of package transport, with its retries off. Every call makes a single attempt,
 // except for one immediate retry after a clock skew error or a renewal of credentials. Calls stream
 // their data, and time out only when a connection hangs.
 //

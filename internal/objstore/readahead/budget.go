@@ -4,7 +4,7 @@
 //
 // In a mount or a command, these downloads and those of tails share one [Budget], which travels with
 // the store. A download never waits for memory: if the budget is used up, it streams one response at
-// a time. `tierfs cat` uses the budget only for tails: package records reads ahead in segments, with
+// a time. `tierfs cat` uses the budget only for tails: package cat reads ahead in segments, with
 // a limit of its own.
 package readahead
 

@@ -1,8 +1,3 @@
-// Package dial keeps connections working while name servers or some addresses of a host fail.
-//
-// [Resolver] fails over between name servers within a second. A [Dialer] spreads its connections
-// over the addresses of a name, avoids those that have failed, and remembers them for an outage of
-// all name servers.
 package transport
 
 import (
@@ -14,6 +9,12 @@ import (
 	"sync"
 	"time"
 )
+
+// This file keeps connections working while name servers or some addresses of a host fail.
+//
+// [Resolver] fails over between name servers within a second. A [Dialer] spreads its connections
+// over the addresses of a name, avoids those that have failed, and remembers them for an outage of
+// all name servers.
 
 const (
 	// lastAddressesAfter is how long a lookup may take before the last addresses are tried.

@@ -1,7 +1,3 @@
-// Package tokencache keeps a credential that expires, and renews it in the background.
-//
-// The caches of the SDKs and of golang.org/x/oauth2 do not fit: their callers wait for each renewal or
-// beyond their contexts, or fail with a renewal although the old credential is still valid.
 package transport
 
 import (
@@ -10,6 +6,11 @@ import (
 	"sync"
 	"time"
 )
+
+// A [TokenCache] keeps a credential that expires, and renews it in the background.
+//
+// The caches of the SDKs and of golang.org/x/oauth2 do not fit: their callers wait for each renewal or
+// beyond their contexts, or fail with a renewal although the old credential is still valid.
 
 // ErrTokensClosed is the error of [TokenCache.Get] after [TokenCache.Close].
 var ErrTokensClosed = errors.New("the store is closed")

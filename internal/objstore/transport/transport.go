@@ -1,6 +1,6 @@
-// Package transport contains the code that the HTTP backends share: connection pools that detect a dead
-// peer, response bodies of exactly the requested length, and readable messages for network
-// failures.
+// Package transport contains the code that the HTTP backends share: name resolution, connection pools
+// that detect a dead peer, a cache of credentials, response bodies of exactly the requested length,
+// and readable messages for network failures.
 //
 // The package depends on no store's protocol and no SDK, and stores nothing on disk.
 package transport

@@ -21,7 +21,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/manifest"
 )
 
-// unknownFiles are the broker's files for which tierfs has no rule; see package unknownfiles.
+// unknownFiles are the broker's files for which tierfs has no rule; see manifest.UnknownScanner.
 type unknownFiles struct {
 	broker      *layout.Broker
 	byPartition map[string]bucket.UnknownFiles

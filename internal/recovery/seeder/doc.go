@@ -1,9 +1,22 @@
-// Package seeder seeds a new replica while Kafka creates its directory, whichever tool started
-// the move. The broker waits in its first request inside the new directory. Meanwhile the [Seeder]
-// asks Kafka about the partition, prepares a directory with package replica, and replaces the empty
-// one.
+// Package seeder seeds a broker with replicas of other brokers' partitions. It copies no segment
+// data: the new replicas refer to the objects that the volumes share.
 //
-// The package guarantees:
+// A broker and its cluster treat a seeded partition like any other log, so the package guarantees:
+//
+//   - The log begins no later than the log start offset. Kafka does not compare the beginnings of
+//     logs, so a replica that begins later joins the ISR, and as leader makes the other replicas
+//     delete their older records.
+//   - The log has no gap. The broker fetches the subsequent records from the partition's leader.
+//   - The records are those of the running replicas. They belong to the current topic, and never
+//     come from a clone.
+//   - No volume deletes the objects while this volume needs them.
+//
+// # Automatic seeding
+//
+// `tierfs seed` uses a [Finder] directly. The [Seeder] seeds a new replica while Kafka creates its
+// directory, whichever tool started the move. The broker waits in its first request inside the new
+// directory. Meanwhile the Seeder asks Kafka about the partition, prepares a directory, and replaces
+// the empty one. It guarantees:
 //
 //   - The topic id comes from a response that Kafka gives during the wait, so a recreated topic
 //     never gets its predecessor's records. Only the decision not to seed is cached.

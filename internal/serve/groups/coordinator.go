@@ -1,5 +1,5 @@
-// Package groups coordinates the members of consumer groups, with Kafka's classic protocol. It keeps
-// them only in memory: after a restart they are unknown, and join again.
+// Package groups coordinates the members of consumer groups, with Kafka's classic protocol, and stores
+// their offsets. It keeps the members only in memory: after a restart they are unknown, and join again.
 //
 // A group exists while it has members, and cycles through three states:
 //

@@ -1,12 +1,3 @@
-// Package groupoffsets keeps the committed offsets of a read replica's consumer groups in one local file.
-//
-// The file is JSON:
-//
-//	{"version": 1, "groups": [{"user": "", "group": "g", "offsets": [
-//		{"topic_id": "...", "partition": 0, "offset": 1500, "metadata": "", "leader_epoch": 3}]}]}
-//
-// A change is durable before it is visible or acknowledged. Changes that arrive during a write share
-// the next one. A lock on the directory keeps a second process out.
 package groups
 
 import (
@@ -23,6 +14,16 @@ import (
 
 	"github.com/tierfs/tierfs/internal/linux/durable"
 )
+
+// An [OffsetStore] keeps the committed offsets of a read replica's consumer groups in one local file.
+//
+// The file is JSON:
+//
+//	{"version": 1, "groups": [{"user": "", "group": "g", "offsets": [
+//		{"topic_id": "...", "partition": 0, "offset": 1500, "metadata": "", "leader_epoch": 3}]}]}
+//
+// A change is durable before it is visible or acknowledged. Changes that arrive during a write share
+// the next one. A lock on the directory keeps a second process out.
 
 const (
 	// maxSize bounds the offsets of all groups, in bytes; see [Quota]. Each offset

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Package kafkawire recovers from a panic only on the goroutine of the connection.
+// Package wire recovers from a panic only on the goroutine of the connection.
 func TestPanicOfATaskReachesItsRequest(t *testing.T) {
 	defer func() {
 		if cause := fmt.Sprint(recover()); !strings.Contains(cause, "a bug") || !strings.Contains(cause, "tasks_test.go") {

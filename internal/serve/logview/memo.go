@@ -1,10 +1,3 @@
-// Package memo keeps the results of slow loads in a bounded amount of memory.
-//
-// A load runs once for all its callers, and continues when they stop waiting, so a caller with a
-// short timeout gets the result at a later call. Errors are not kept.
-//
-// A value that is in use is not evicted at once: a new load waits for free memory instead. Readers
-// that cycle through more values than fit would otherwise load each of them at every call.
 package logview
 
 import (
@@ -13,6 +6,14 @@ import (
 	"sync"
 	"time"
 )
+
+// A memo keeps the results of slow loads in a bounded amount of memory.
+//
+// A load runs once for all its callers, and continues when they stop waiting, so a caller with a
+// short timeout gets the result at a later call. Errors are not kept.
+//
+// A value that is in use is not evicted at once: a new load waits for free memory instead. Readers
+// that cycle through more values than fit would otherwise load each of them at every call.
 
 const (
 	// A value is in use for idleAfter since the last call, but at most for maxInUse since its load.

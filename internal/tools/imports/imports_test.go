@@ -5,18 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"os"
 	"os/exec"
-	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
 
 const module = "github.com/tierfs/tierfs/"
-
-// maxAreas limits the directories in internal, so that a reader can take them in at a glance.
-const maxAreas = 12
 
 // listed is the output of `go list` for one package.
 type listed struct {
@@ -26,71 +22,54 @@ type listed struct {
 
 func (l listed) name() string { return strings.TrimPrefix(l.ImportPath, module) }
 
-// layerOf returns the index in layers of a package's area, or -1. Of two nested areas, the lower one counts.
-func layerOf(name string) int {
-	for i, areas := range slices.Backward(layers) {
-		if slices.ContainsFunc(areas, func(area string) bool { return strings.HasPrefix(name+"/", area+"/") }) {
-			return i
+// testOnly matches the packages that the program must not link.
+var testOnly = regexp.MustCompile(`^integration|^internal/(suites|testutil|tools|objstore/sim)|test$`)
+
+func inside(name, dir string) bool { return strings.HasPrefix(name+"/", dir+"/") }
+
+// placeOf returns the longest directory in layers that contains a package, and the index of its layer or -1.
+func placeOf(name string) (dir string, layer int) {
+	layer = -1
+	for i, dirs := range layers {
+		for _, d := range dirs {
+			if inside(name, d) && len(d) > len(dir) {
+				dir, layer = d, i
+			}
 		}
 	}
-	return -1
+	return dir, layer
 }
 
-// Every package of the program is in an area, and imports no area above it.
-func TestOrder(t *testing.T) {
+func TestImports(t *testing.T) {
 	for _, p := range packages(t) {
-		if isTestOnly(p.name()) {
+		if testOnly.MatchString(p.name()) {
 			continue
 		}
-		own := layerOf(p.name())
-		if own < 0 {
-			t.Errorf("%s is in no area", p.name())
+		ownDir, ownLayer := placeOf(p.name())
+		if ownLayer < 0 {
+			t.Errorf("%s is in no layer", p.name())
 		}
-		for _, path := range p.Imports {
-			name, inside := strings.CutPrefix(path, module)
-			if inside && (layerOf(name) < own || independent[p.name()] == name) {
-				t.Errorf("%s imports %s, which is not below it", p.name(), name)
-			}
-		}
-	}
-}
 
-// The directory internal has only a few areas, and each describes itself.
-func TestAreas(t *testing.T) {
-	const internal = "../.."
-	areas, err := os.ReadDir(internal)
-	if err != nil || len(areas) > maxAreas {
-		t.Fatalf("internal has %d entries, want at most %d: %v", len(areas), maxAreas, err)
-	}
-	for _, area := range areas {
-		sources, _ := filepath.Glob(filepath.Join(internal, area.Name(), "*.go"))
-		if len(sources) != 1 || filepath.Base(sources[0]) != "doc.go" {
-			t.Errorf("internal/%s has the files %q, want only doc.go", area.Name(), sources)
-		}
-	}
-}
-
-// Restricted modules are imported only by the packages that they are for, and test
-// helpers only by tests.
-func TestOutsideModules(t *testing.T) {
-	for _, p := range packages(t) {
 		for _, path := range p.Imports {
-			for prefix, allowed := range onlyFor {
-				if strings.HasPrefix(path, prefix) && !slices.Contains(allowed, p.name()) {
-					t.Errorf("%s imports %s, which is for %s only", p.name(), path, strings.Join(allowed, ", "))
+			for prefix, dir := range onlyFor {
+				if strings.HasPrefix(path, prefix) && !inside(p.name(), dir) {
+					t.Errorf("%s imports %s, which is only for %s", p.name(), path, dir)
 				}
 			}
-			name := strings.TrimPrefix(path, module)
-			if isTestOnly(name) && !isTestOnly(p.name()) {
+
+			name, ours := strings.CutPrefix(path, module)
+			dir, layer := placeOf(name)
+			switch {
+			case !ours:
+			case testOnly.MatchString(name):
 				t.Errorf("%s imports %s outside its tests", p.name(), name)
+			case layer < ownLayer:
+				t.Errorf("%s imports %s, which is above it", p.name(), name)
+			case dir != ownDir && slices.Contains(jobs, dir) && slices.Contains(jobs, ownDir):
+				t.Errorf("%s imports %s, which is another job", p.name(), name)
 			}
 		}
 	}
-}
-
-func isTestOnly(name string) bool {
-	return slices.Contains(testOnly, name) || strings.HasPrefix(name, "integration") || strings.HasPrefix(name, "internal/suites") ||
-		strings.HasPrefix(name, "internal/testutil") || strings.HasPrefix(name, "internal/tools")
 }
 
 // packages returns every package of the module that has Go files.

@@ -1,6 +1,6 @@
 // Package manifest builds the manifests of a volume and its partitions from snapshots of the
 // segment table and from the broker's small files. A recovery needs them when the disk is lost.
-// Package upload decides when to store them, and package storefmt defines their format.
+// Package upload decides when to store them, and package bucket defines their format.
 //
 // [LogFiles] and [Builder.Identity] read those files for the whole volume, and hide their damage.
 //

@@ -1,6 +1,3 @@
-// Package unknownfiles finds the files in a broker's data directory for which tierfs has no rule of
-// its own. The volume's manifest has a copy of the small ones and the names of the others, so that a
-// restore does not silently drop a file that a later version of the broker needs.
 package manifest
 
 import (
@@ -14,6 +11,10 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/iggy"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 )
+
+// An [UnknownScanner] finds the files in a broker's data directory for which tierfs has no rule of
+// its own. The volume's manifest has a copy of the small ones and the names of the others, so that a
+// restore does not silently drop a file that a later version of the broker needs.
 
 // UnknownRoot takes the place of a partition's path for the files outside all partitions.
 const UnknownRoot = "."

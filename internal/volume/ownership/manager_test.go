@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore/sim"
 )
 
-// The tests of package segments cover the protocol with real volumes. These tests cover the
+// The tests of package volume cover the protocol with real volumes. These tests cover the
 // locking.
 
 // emptyVolume is a volume without segments. A claim of a new volume needs no other method.

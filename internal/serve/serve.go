@@ -1,5 +1,5 @@
 // Package serve runs `tierfs serve`: it opens the store with the settings, and connects the
-// packages follow and kafkaserver to a socket. It needs no root, no FUSE and no broker.
+// packages follow and kafkaapi to a socket. It needs no root, no FUSE and no broker.
 package serve
 
 import (

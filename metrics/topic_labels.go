@@ -1,4 +1,3 @@
-// Package topiclabels decides which topics have time series of their own in the metrics.
 package metrics
 
 import (

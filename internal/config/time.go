@@ -1,6 +1,3 @@
-// Package timeflag parses the values of flags that take a time, in the forms that
-// docs/reference/commands.md shows. It never guesses: a text with several meanings is an error that
-// lists them.
 package config
 
 import (
@@ -12,6 +9,10 @@ import (
 	"strings"
 	"time"
 )
+
+// This file parses the values of flags that take a time, in the forms that
+// docs/reference/commands.md shows. It never guesses: a text with several meanings is an error that
+// lists them.
 
 // ErrAmbiguousTime means that a text can denote several times.
 var ErrAmbiguousTime = errors.New("is ambiguous")

@@ -1,4 +1,3 @@
-// Package topicfilter selects topics by the patterns of a repeated --topic flag.
 package config
 
 import (

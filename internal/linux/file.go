@@ -1,7 +1,3 @@
-// Package linux wraps the system calls that access files relative to an open directory, and open
-// files at offsets. The wrappers retry on EINTR, and return a *fs.PathError that names the file.
-// They never follow a symlink or leave the directory. They do not make changes durable; see package
-// durable for that.
 package linux
 
 import (
