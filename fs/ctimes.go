@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
 )
 
@@ -129,7 +130,7 @@ func (p *pendingCtimes) dropLost() (some bool) {
 
 // threadEnded reports whether a thread has exited.
 func threadEnded(thread uint32) bool {
-	status, err := statusOf(thread)
+	status, err := linux.ThreadStatus(thread)
 	if err != nil {
 		return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH)
 	}

@@ -8,6 +8,10 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"os"
+	"path/filepath"
+	"strconv"
+
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
 )
@@ -235,4 +239,32 @@ func (n *node) borrow(suits func(*openFile) bool) (_ *openFile, isOpen bool) {
 		}
 	}
 	return nil, n.open != nil
+}
+
+// pathOf returns the path of an inode. If the inode has no path, it returns the inode's
+// number and file handle.
+func (f *fileSystem) pathOf(id uint64) string {
+	n := f.inodes.get(id)
+	if n == nil {
+		return strconv.FormatUint(id, 10)
+	}
+
+	// The kernel may have dropped the backing name of a file that has no descriptor.
+	if n.file != nil {
+		dir, name := volume.KnownName(n.file)
+		if parent := f.inodes.find(dir); parent != nil {
+			return filepath.Join(f.pathOf(parent.id), name)
+		}
+	}
+
+	l, err := f.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
+	if err != nil {
+		return n.String()
+	}
+	defer l.release()
+	path, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(l.fd))
+	if err != nil || path == "/" { // the kernel has not looked up the name since it opened the inode
+		return n.String()
+	}
+	return path
 }

@@ -124,11 +124,9 @@ func TestQueuedDirectWrites(t *testing.T) {
 			"--ioengine=libaio", "--direct=1", fmt.Sprint("--iodepth=", queued)))
 		var writes int
 		wait.Eventually(t, "no goroutine reads requests", func() bool {
-			d := m.server.device
-			d.mu.Lock()
-			defer d.mu.Unlock()
 			writes = int(m.server.fs.direct.writes.Load())
-			return writes == d.running || writes == queued
+			running, _ := m.server.device.Goroutines()
+			return writes == running || writes == queued
 		})
 		disk.Unlock()
 		if writes < maxDirectRequests || writes == queued { // goroutines that were already reading exceed the limit

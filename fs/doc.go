@@ -1,7 +1,7 @@
 // Package fs provides the POSIX view of a volume. It is a FUSE file system that shows the names and
-// inodes of the backing directory, and is the only package of a broker's mount that knows FUSE.
-// Package volume knows where a segment's data is. Package fs asks it on every request, and never
-// caches the result.
+// inodes of the backing directory, and handles the requests that package fusedev reads from the
+// kernel. Package volume knows where a segment's data is. Package fs asks it on every request, and
+// never caches the result.
 //
 // # Guarantees
 //

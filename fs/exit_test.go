@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // This process serves the mounts that it tests. If it dies early, from a panic or the timeout of
@@ -48,7 +50,7 @@ func abortChild(args []string) error {
 // isEnding reports whether a process has exited, or will as soon as the kernel lets it. That is the
 // case if its main thread has no memory left, or is blocked with a SIGKILL pending.
 func isEnding(pid int) bool {
-	status, err := statusOf(uint32(pid))
+	status, err := linux.ThreadStatus(uint32(pid))
 	if err != nil {
 		return true
 	}

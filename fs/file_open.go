@@ -6,6 +6,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
@@ -34,7 +35,7 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 	if n.isRegular() && in.Flags&unix.O_ACCMODE != unix.O_RDONLY {
 		n.file.OpenedBy(in.Pid, false)
 		f.activity.writer.Store(in.Pid)
-		if err := n.file.AdmitStartup(in.Pid); err != nil && !isReplayed(in.Unique) {
+		if err := n.file.AdmitStartup(in.Pid); err != nil && !fusedev.IsReplayed(in.Unique) {
 			return f.status("open", n, err)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/metrics"
@@ -55,24 +56,24 @@ func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, 
 			return nil, f.status("read", o.node, err)
 		}
 		f.backingPages.Read(o.node.handle(), int64(in.Offset), n)
-		return inPlace(n), fuse.OK
+		return fusedev.InPlace(n), fuse.OK
 	}
 	req := f.requestOf(cancel, &in.InHeader)
 	req.direct = isDirect(in.Flags)
 	if req.direct {
 		req.Context = coldread.WithQueued(req.Context)
 	}
-	if f.loans.accepts(in) {
+	if f.loans.Accepts(in) {
 		var loan *coldread.Loan
 		req.Context, loan = coldread.WithLoan(req.Context, buf)
-		defer f.loans.add(in.Unique, loan)
+		defer f.loans.Add(in.Unique, loan)
 	}
 	defer req.stop()
 	n, code := f.readCold("read", req, o.node, src, buf, int64(in.Offset))
 	if !code.Ok() {
 		return nil, code
 	}
-	return inPlace(n), fuse.OK
+	return fusedev.InPlace(n), fuse.OK
 }
 
 // readCold calls readRemote, logs any error, and converts the error to a FUSE status.

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/fs/session"
 	"github.com/tierfs/tierfs/internal/linux/pagedrop"
 	"github.com/tierfs/tierfs/internal/volume"
@@ -51,7 +52,7 @@ type fileSystem struct {
 	activity     writeActivity
 	guard        Guard          // may be nil
 	seeder       seed.Automatic // may be nil
-	loans        *loans         // of the device; nil without one
+	loans        *fusedev.Loans // of the device; nil without one
 
 	writebackTimeout time.Duration // see the constant writebackTimeout
 	metrics          *metrics.Fuse

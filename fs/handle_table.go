@@ -8,6 +8,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/fs/session"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/ptrset"
@@ -69,7 +70,7 @@ func (f *fileSystem) addHandle(n *node, fd int, flags uint32, unique uint64) (*o
 	}
 	o := &openFile{node: n, fd: fd, flags: flags, id: t.sessionTable.NextHandle()}
 	var err error
-	o.slot, err = t.sessionTable.AddHandle(session.Open{Number: o.id, Node: n.id, Flags: flags, Unique: originalUnique(unique)})
+	o.slot, err = t.sessionTable.AddHandle(session.Open{Number: o.id, Node: n.id, Flags: flags, Unique: fusedev.OriginalUnique(unique)})
 	if err != nil {
 		_ = unix.Close(fd)
 		f.inodes.closed(n)
@@ -154,13 +155,13 @@ func (f *fileSystem) writeHandle(id uint64) (*openFile, fuse.Status) {
 // takeReplayed returns the handle that a previous daemon created for a replayed request, or nil if
 // there is none. Each handle is returned only once.
 func (t *handleTable) takeReplayed(unique uint64) *openFile {
-	if !isReplayed(unique) {
+	if !fusedev.IsReplayed(unique) {
 		return nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for o := range t.byID.All() { // a takeover replays too few requests to justify an index
-		if o.unique == originalUnique(unique) {
+		if o.unique == fusedev.OriginalUnique(unique) {
 			o.unique = 0
 			return o
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
@@ -22,7 +23,7 @@ const pod = 1000
 // that files created there get the right owner in the backing directory.
 func TestIdmapped(t *testing.T) {
 	m := mountTest(t, withTakeover)
-	if request, _ := m.cfg.fs.Table.Init(); offered(request)&fuse.CAP_ALLOW_IDMAP == 0 {
+	if request, _ := m.cfg.fs.Table.Init(); fusedev.Offered(request)&fuse.CAP_ALLOW_IDMAP == 0 {
 		t.Skip("this kernel has no idmapped mounts of FUSE (Linux 6.12)")
 	}
 	m.sh("touch old; chmod 755 .")

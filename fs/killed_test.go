@@ -14,6 +14,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/fs/session"
 )
 
@@ -83,32 +84,31 @@ func selfKillingChild(args []string) error {
 	writeback, survives := args[0] == "true", args[1] == "true"
 	raw := &oneFile{RawFileSystem: fuse.NewDefaultRawFileSystem(), back: 5}
 	opt := Options{Writeback: writeback, Log: slog.New(slog.NewTextHandler(os.Stderr, nil))}
-	d := newDevice(3, fuse.NewProtocolServer(raw, mountOptions(opt)), opt.Log, func() {})
-	var err error
-	d.requests, err = session.OpenRequests(4, d.buffers.lock)
+	options := fusedev.Options{Protocol: fuse.NewProtocolServer(raw, mountOptions(opt)), Log: opt.Log}
+	if !survives {
+		raw.die, options.BeforeReply, options.AfterReply = die, die, die
+	}
+	d := fusedev.New(3, options)
+	err := d.OpenSlots(func(lock func([]byte)) (*session.Requests, error) { return session.OpenRequests(4, lock) })
 	if err != nil {
 		return err
 	}
 	const initial = "/proc/self/fd/6"
 	request, err := os.ReadFile(initial)
 	if err == nil && len(request) == 0 {
-		err = d.handleInit(func(request, _ []byte) error { return os.WriteFile(initial, request, 0o600) })
+		err = d.HandleInit(func(request, _ []byte) error { return os.WriteFile(initial, request, 0o600) })
 	} else if err == nil {
-		_, err = d.initReply(request)
+		_, err = d.InitReply(request)
 	}
 	if err != nil {
 		return err
 	}
-	if !survives {
-		raw.die, d.beforeReply, d.afterReply = die, die, die
-	}
-	left, err := d.findUnanswered()
+	left, err := d.FindUnanswered()
 	if err != nil {
 		return err
 	}
-	d.replayAll(left)
-	d.start()
-	<-d.ended
+	d.Resume(left, func() {})
+	<-d.Ended()
 	return nil
 }
 
@@ -164,7 +164,7 @@ func (f *oneFile) Open(<-chan struct{}, *fuse.OpenIn, *fuse.OpenOut) fuse.Status
 
 func (f *oneFile) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	n, err := unix.Pread(f.back, buf, int64(in.Offset))
-	return inPlace(max(n, 0)), fuse.Status(errnoOf(err))
+	return fusedev.InPlace(max(n, 0)), fuse.Status(errnoOf(err))
 }
 
 func (f *oneFile) Writev(_ <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {
@@ -172,6 +172,7 @@ func (f *oneFile) Writev(_ <-chan struct{}, in *fuse.WriteIn, data [][]byte) (ui
 	half := len(p) / 2
 	_, err := unix.Pwrite(f.back, p[:half], int64(in.Offset))
 	if f.die != nil {
+		const opWrite = 16
 		f.die(opWrite)
 	}
 	if err == nil {

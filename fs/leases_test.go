@@ -81,7 +81,7 @@ func TestAttrLeases(t *testing.T) {
 			if n := m.statsAs(networkThread, opened); n < 100 {
 				t.Errorf("the lease is still in effect: %d requests", n)
 			}
-			_, err := opened.WriteAt(make([]byte, pageBytes), 0)
+			_, err := opened.WriteAt(make([]byte, 4096), 0)
 			check(t, err)
 
 			all := m.volume.Table.Partitions()[0].Segments()

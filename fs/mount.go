@@ -10,6 +10,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
@@ -17,9 +18,6 @@ import (
 
 const (
 	fsType = "tierfs" // [mountinfo.FSType] without the kernel's "fuse."
-
-	// maxRequest is the largest READ and WRITE in bytes, the kernel's default limit.
-	maxRequest = 1 << 20
 
 	// maxBackground is the number of read-ahead requests that the kernel may have in flight. With
 	// the default of 12, 12 cold reads would block all warm reads. Other programs may fill half,
@@ -71,7 +69,7 @@ func mountFuse(opt Options) (fd int, err error) {
 // elsewhere, attach adds another mount of it.
 func attach(fd int, source, point string) error {
 	data := fmt.Sprintf("fd=%d,rootmode=%o,user_id=0,group_id=0,default_permissions,allow_other,max_read=%d",
-		fd, unix.S_IFDIR, maxRequest)
+		fd, unix.S_IFDIR, fusedev.MaxRequest)
 	if err := unix.Mount(source, point, mountinfo.FSType, unix.MS_NOSUID|unix.MS_NODEV, data); err != nil {
 		return fmt.Errorf("mount on %s: %w%s", point, err, mountHint(err))
 	}
@@ -117,14 +115,14 @@ func mountOptions(opt Options) *fuse.MountOptions {
 		Name:                     fsType,
 		MaxBackground:            maxBackground,
 		CongestionThreshold:      maxBackground,
-		MaxWrite:                 maxRequest,
+		MaxWrite:                 fusedev.MaxRequest,
 		ExplicitDataCacheControl: true,
 		EnableLocks:              false,        // the kernel handles flock, fcntl and OFD locks itself
 		EnableSymlinkCaching:     true,         // a backing symlink never changes its target
 		IDMappedMount:            !opt.noIDMap, // the only way to make go-fuse request CAP_ALLOW_IDMAP
 		ExtraCapabilities:        wantedFeatures(opt),
 		DisabledCapabilities:     unwantedFlags,
-		PanicHandler:             crashOnPanic,
+		PanicHandler:             fusedev.CrashOnPanic,
 		Logger:                   slog.NewLogLogger(opt.Log.Handler(), slog.LevelWarn),
 	}
 }

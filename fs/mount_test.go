@@ -25,6 +25,7 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev/fusetest"
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
@@ -63,7 +64,7 @@ type testMount struct {
 
 	// These fields outlive each server of a mount that is taken over.
 	keeper          *fakeKeeper
-	stopper         stopper
+	stopper         fusetest.Stopper
 	abandoned       []*Server // servers that were abandoned
 	attr            *atomic.Pointer[RootAttr]
 	suppressed      *atomic.Uint32 // the operation whose replies are suppressed
@@ -367,7 +368,6 @@ var children = map[string]func(args []string) error{
 	"model":        modelChild,
 	selfKilling:    selfKillingChild,
 	rewriting:      rewriteChild,
-	crashing:       crashChild,
 	partitionsOf:   partitionsChild,
 }
 

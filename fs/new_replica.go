@@ -4,6 +4,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/seed"
@@ -35,7 +36,7 @@ func (f *fileSystem) seedReplica(cancel <-chan struct{}, in *fuse.InHeader, dir 
 	}
 	switch {
 	case f.seeder == nil || isRemoved(dir):
-	case isReplayed(in.Unique): // if seeding crashed the daemon, a second crash would fail the request
+	case fusedev.IsReplayed(in.Unique): // if seeding crashed the daemon, a second crash would fail the request
 		f.seeder.Interrupted(dir)
 	default:
 		req := f.request(cancel, in.Pid)

@@ -11,6 +11,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/seed"
@@ -75,7 +76,7 @@ func TestReplayedLookupOfANewReplica(t *testing.T) {
 	old, err := os.Open(l.at("t-0"))
 	check(t, err)
 	in := l.request(l.lookup("t-0").NodeId)
-	in.Unique |= replayedBit
+	in.Unique |= fusedev.ReplayedBit
 	l.takeOver()
 	s := &fakeSeeder{opening: func(volume.Dir) { t.Error("a replayed request waits") }}
 	l.f.seeder = s

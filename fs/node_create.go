@@ -7,6 +7,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
@@ -77,7 +78,7 @@ func (f *fileSystem) openExisting(dir volume.Dir, name string, in *fuse.CreateIn
 	}
 	code := fuse.OK
 	switch {
-	case n.isRegular() && isReplayed(in.Unique):
+	case n.isRegular() && fusedev.IsReplayed(in.Unique):
 		code = f.status("create", n, f.finishNew(dir, n, in.Mode, in.Owner, &out.EntryOut))
 	case in.Flags&unix.O_EXCL != 0:
 		code = fuse.Status(unix.EEXIST)

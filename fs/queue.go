@@ -25,7 +25,7 @@ const maxBacklog = 4096
 func (s *Server) followBacklog() error {
 	select {
 	case <-s.tuned:
-	case <-s.device.ended:
+	case <-s.device.Ended():
 		return nil
 	}
 
@@ -34,12 +34,12 @@ func (s *Server) followBacklog() error {
 		return err
 	}
 	defer unix.Close(dir)
-	if disconnected(s.device.fd) { // another mount may have got the device number
+	if disconnected(s.device.FD()) { // another mount may have got the device number
 		return nil
 	}
 
 	backlog := s.fs.volume.Cold.Backlog
-	if !s.device.buffers.lowMemory {
+	if !s.lowMemory {
 		backlog.SetLimit(maxBacklog)
 	}
 
@@ -54,7 +54,7 @@ func (s *Server) followBacklog() error {
 
 		select {
 		case <-backlog.Changed():
-		case <-s.device.ended:
+		case <-s.device.Ended():
 			return nil
 		}
 	}
@@ -63,9 +63,9 @@ func (s *Server) followBacklog() error {
 // resizeQueue calls followBacklog, and logs its error unless the mount has ended.
 func (s *Server) resizeQueue() {
 	err := s.followBacklog()
-	if err != nil && !disconnected(s.device.fd) {
+	if err != nil && !disconnected(s.device.FD()) {
 		s.fs.volume.Cold.Backlog.SetFixed()
-		s.device.log.Info("cannot resize the kernel's request queue; more than 512 waiting reads of other programs fail", "err", err)
+		s.log.Info("cannot resize the kernel's request queue; more than 512 waiting reads of other programs fail", "err", err)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/volume"
 )
 
@@ -100,7 +101,7 @@ func TestTimeOutlivesTakeover(t *testing.T) {
 			restore()
 			l.f.writeback = tc.writeback
 			in := fuse.WriteIn{InHeader: l.request(node), Fh: fh, WriteFlags: fuse.WRITE_CACHE}
-			in.Unique |= replayedBit
+			in.Unique |= fusedev.ReplayedBit
 			_, code := l.f.Write(nil, &in, []byte("data"))
 			l.ok("write", code)
 			if got := stat(t, l.at("a")).Mtim; (got == sent) != tc.writeback {
@@ -210,7 +211,7 @@ func TestRebuildWithoutDescriptors(t *testing.T) {
 		l.ok("write", code)
 	}
 	<-back
-	in.Unique |= replayedBit
+	in.Unique |= fusedev.ReplayedBit
 	again := fuse.CreateOut{}
 	l.ok("create", l.f.Create(nil, &in, "00000000000000000001.log", &again))
 	if again.Fh != created.Fh {

@@ -7,6 +7,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
@@ -95,7 +96,7 @@ func (f *fileSystem) rename(in *fuse.RenameIn, oldDir volume.Dir, oldName string
 	if in.Flags&unix.RENAME_EXCHANGE != 0 {
 		return f.exchange(in, oldDir, oldName, newDir, newName)
 	}
-	if isReplayed(in.Unique) && f.alreadyRenamed(oldDir, oldName, newDir, newName) {
+	if fusedev.IsReplayed(in.Unique) && f.alreadyRenamed(oldDir, oldName, newDir, newName) {
 		return nil
 	}
 	pinned := f.pinBeforeUnlink(newDir, newName)

@@ -7,13 +7,14 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/fs/session"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
 )
 
 // This file makes replayed requests idempotent. When a daemon dies, the next daemon replays all
-// requests for which the kernel is still waiting: see unanswered.go. The dead daemon may have
+// requests for which the kernel is still waiting: see package fusedev. The dead daemon may have
 // executed them partly or completely. Each request gets the reply that it would have had.
 //
 // That is possible because the caller is still waiting and the kernel still holds the locks of the
@@ -26,13 +27,13 @@ import (
 // alreadyRemoved reports whether err means that the first execution of a replayed request has removed
 // the name.
 func alreadyRemoved(in *fuse.InHeader, err error) bool {
-	return isReplayed(in.Unique) && errnoOf(err) == unix.ENOENT
+	return fusedev.IsReplayed(in.Unique) && errnoOf(err) == unix.ENOENT
 }
 
 // alreadyExists reports whether err means that the first execution of a replayed request may have
 // created the name.
 func alreadyExists(in *fuse.InHeader, err error) bool {
-	return isReplayed(in.Unique) && errors.Is(err, unix.EEXIST)
+	return fusedev.IsReplayed(in.Unique) && errors.Is(err, unix.EEXIST)
 }
 
 // replayedOpen fills in the reply to a replayed request with the handle that its first execution
@@ -145,11 +146,11 @@ func (f *fileSystem) exchange(in *fuse.RenameIn, oldDir volume.Dir, oldName stri
 	second, err2 := f.handleOf(newDir, newName)
 	if err1 == nil && err2 == nil {
 		now := [2]linux.Handle{first, second}
-		e, noted := f.sessionTable.ExchangeOf(originalUnique(in.Unique))
-		if isReplayed(in.Unique) && noted && e.Before == [2]linux.Handle{second, first} {
+		e, noted := f.sessionTable.ExchangeOf(fusedev.OriginalUnique(in.Unique))
+		if fusedev.IsReplayed(in.Unique) && noted && e.Before == [2]linux.Handle{second, first} {
 			return nil
 		}
-		exchange := session.Exchange{Unique: originalUnique(in.Unique), Before: now}
+		exchange := session.Exchange{Unique: fusedev.OriginalUnique(in.Unique), Before: now}
 		if err := f.sessionTable.NoteExchange(exchange); err != nil {
 			return err
 		}
@@ -176,7 +177,7 @@ func (t *inodeTable) replayedSyncError(n *node, unique uint64) unix.Errno {
 	defer t.mu.Unlock()
 	switch failed := t.syncErrors[n]; {
 	case failed == nil:
-	case isReplayed(unique):
+	case fusedev.IsReplayed(unique):
 		return failed.errno
 	case time.Since(failed.since) > syncErrorTTL:
 		delete(t.syncErrors, n)

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore/sim"
@@ -172,7 +173,7 @@ func TestReplayedAtEveryStep(t *testing.T) {
 					}
 					for range 2 {
 						l.takeOver()
-						in.Unique |= replayedBit
+						in.Unique |= fusedev.ReplayedBit
 						l.ok("repeated", op.do(l, in))
 						l.wantSegments(op.want)
 						buf := make([]byte, 1<<16)

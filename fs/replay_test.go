@@ -9,6 +9,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/volume"
 )
 
@@ -116,7 +117,7 @@ func TestReplayed(t *testing.T) {
 		again := func(l *daemonChain, in fuse.InHeader) {
 			l.t.Helper()
 			l.takeOver()
-			in.Unique |= replayedBit
+			in.Unique |= fusedev.ReplayedBit
 			nodes, handles := l.f.inodes.size(), l.f.handles.size()
 			l.ok("repeated", op.do(l, in))
 			op.done(l)
@@ -158,7 +159,7 @@ func TestReplayedNotDone(t *testing.T) {
 	check(t, os.Mkdir(l.at("dir"), 0o700))
 	l.takeOver()
 	in := l.request(fuse.FUSE_ROOT_ID)
-	in.Unique |= replayedBit
+	in.Unique |= fusedev.ReplayedBit
 	var entry fuse.EntryOut
 	var created fuse.CreateOut
 	for what, code := range map[string]fuse.Status{
@@ -192,7 +193,7 @@ func TestReplayedXAttr(t *testing.T) {
 	set := fuse.SetXAttrIn{InHeader: l.request(node), Flags: unix.XATTR_CREATE}
 	l.ok("setxattr", l.f.SetXAttr(nil, &set, "user.x", []byte("value")))
 	l.takeOver()
-	set.Unique |= replayedBit
+	set.Unique |= fusedev.ReplayedBit
 	l.ok("repeated setxattr", l.f.SetXAttr(nil, &set, "user.x", []byte("value")))
 	wantErrno(t, "of another value", unix.Errno(l.f.SetXAttr(nil, &set, "user.x", []byte("other"))), unix.EEXIST)
 	set.Unique = 2
@@ -202,7 +203,7 @@ func TestReplayedXAttr(t *testing.T) {
 	l.ok("removexattr", l.f.RemoveXAttr(nil, &remove, "user.x"))
 	l.takeOver()
 	wantErrno(t, "a new one", unix.Errno(l.f.RemoveXAttr(nil, &remove, "user.x")), unix.ENODATA)
-	remove.Unique |= replayedBit
+	remove.Unique |= fusedev.ReplayedBit
 	l.ok("repeated removexattr", l.f.RemoveXAttr(nil, &remove, "user.x"))
 }
 
@@ -222,7 +223,7 @@ func TestReplayedOpen(t *testing.T) {
 	tmp = created.OpenOut
 	l.takeOver()
 	for _, in := range []*fuse.InHeader{&open.InHeader, &opendir.InHeader, &tmpfile.InHeader} {
-		in.Unique |= replayedBit
+		in.Unique |= fusedev.ReplayedBit
 	}
 	var out fuse.OpenOut
 	l.ok("open", l.f.Open(nil, &open, &out))
@@ -248,7 +249,7 @@ func TestReplayedOpen(t *testing.T) {
 	release := fuse.ReleaseIn{InHeader: l.request(l.lookup("a").NodeId), Fh: first.Fh}
 	l.f.Release(nil, &release)
 	l.takeOver()
-	release.Unique |= replayedBit
+	release.Unique |= fusedev.ReplayedBit
 	l.f.Release(nil, &release)
 	if n := l.f.handles.size(); n != 3 {
 		t.Errorf("%d handles", n)
@@ -268,7 +269,7 @@ func TestReplayedFsync(t *testing.T) {
 	check(t, err)
 	wantErrno(t, "first", unix.Errno(l.f.Fsync(nil, &in)), unix.EBADF)
 	l.takeOver()
-	in.Unique |= replayedBit
+	in.Unique |= fusedev.ReplayedBit
 	wantErrno(t, "repeated", unix.Errno(l.f.Fsync(nil, &in)), unix.EBADF)
 	next := fuse.FsyncIn{InHeader: l.request(node), Fh: fh}
 	l.ok("the next", l.f.Fsync(nil, &next))

@@ -2,7 +2,6 @@ package fs
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -12,6 +11,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
@@ -53,18 +54,10 @@ type request struct {
 	watch      sync.WaitGroup
 }
 
-// replayedBit is set in the id of a request that a previous daemon had read.
-const replayedBit = 1 << 63
-
-func isReplayed(unique uint64) bool { return unique&replayedBit != 0 }
-
-// originalUnique returns the id that a request had before it was replayed.
-func originalUnique(unique uint64) uint64 { return unique &^ replayedBit }
-
 // requestOf returns the context for the request with the given header. A replayed request counts as
 // interrupted, because the previous daemon may have received its INTERRUPT.
 func (f *fileSystem) requestOf(interrupted <-chan struct{}, in *fuse.InHeader) *request {
-	if isReplayed(in.Unique) {
+	if fusedev.IsReplayed(in.Unique) {
 		interrupted = alreadyInterrupted()
 	}
 	return f.request(interrupted, in.Pid)
@@ -159,7 +152,7 @@ func (r *request) callerKilled() bool {
 	if r.pid == 0 {
 		return false
 	}
-	status, err := statusOf(r.pid)
+	status, err := linux.ThreadStatus(r.pid)
 	if err != nil {
 		return os.IsNotExist(err) && !r.direct
 	}
@@ -173,18 +166,4 @@ func (r *request) callerKilled() bool {
 		}
 	}
 	return false
-}
-
-// statusOf reads /proc/PID/status of a thread.
-func statusOf(thread uint32) (map[string]string, error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
-	if err != nil {
-		return nil, err
-	}
-	status := map[string]string{}
-	for line := range strings.Lines(string(text)) {
-		key, value, _ := strings.Cut(line, ":")
-		status[key] = strings.TrimSpace(value)
-	}
-	return status, nil
 }

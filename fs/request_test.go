@@ -9,6 +9,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/fs/fusedev"
 )
 
 // connected returns a file system whose connection to the kernel is fd.
@@ -103,11 +105,11 @@ func TestReplayedRequestEndsWithItsCaller(t *testing.T) {
 		t.Error("the request ended without an interrupt")
 	case <-time.After(2 * killPoll):
 	}
-	in.Unique |= replayedBit
+	in.Unique |= fusedev.ReplayedBit
 	again := f.requestOf(nil, &in)
 	defer again.stop()
 	<-again.Done()
-	if originalUnique(in.Unique) != 8 || isReplayed(originalUnique(in.Unique)) {
+	if fusedev.OriginalUnique(in.Unique) != 8 || fusedev.IsReplayed(fusedev.OriginalUnique(in.Unique)) {
 		t.Errorf("the first number of %#x", in.Unique)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/fs/session"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/mountinfo"
@@ -111,7 +112,7 @@ type Options struct {
 	writebackTimeout time.Duration          // for tests; 0 means the constant writebackTimeout
 	beforeReply      func(operation uint32) // for tests: called before a reply is written
 
-	receive func(fd int, p []byte) (int, error) // for tests: replaces device.receive
+	receive func(fd int, p []byte) (int, error) // for tests: replaces read(2) on the device
 }
 
 // A Server serves one mount.
@@ -122,7 +123,9 @@ type Server struct {
 	features   uint64 // negotiated with the kernel
 	fs         *fileSystem
 	stop       context.CancelFunc // cancels the contexts of all requests
-	device     *device
+	device     *fusedev.Device
+	log        *slog.Logger
+	lowMemory  bool // Options.LowMemory
 	volume     *volume.Volume
 	limit      dirtyLimit
 	raiser     limitRaiser   // replaces limit.maxBytes once the mount is serving
@@ -151,13 +154,13 @@ func Mount(ctx context.Context, opt Options) (*Server, error) {
 	}
 	if err != nil {
 		_ = unix.Unmount(opt.Mountpoint, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
-		s.device.close()
+		s.device.Close()
 		_ = unix.Close(fd)
 		s.stop()
 		return nil, fmt.Errorf("start the FUSE session on %s: %w", opt.Mountpoint, err)
 	}
 	s.serve()
-	s.device.start()
+	s.device.Start()
 	s.tune(opt)
 	return s, nil
 }
@@ -176,6 +179,7 @@ func newServer(ctx context.Context, opt *Options) (*Server, error) {
 	}
 	return &Server{
 		mountpoint: point, fs: f, stop: stop, volume: opt.Volume, onAlive: opt.Alive,
+		log: opt.Log, lowMemory: opt.LowMemory,
 		raiser: newLimitRaiser(f, opt.MaxDirty, opt.MaxRaisedDirty),
 		tuned:  make(chan struct{}), abandoned: make(chan struct{}), done: make(chan struct{}),
 	}, nil
@@ -183,29 +187,31 @@ func newServer(ctx context.Context, opt *Options) (*Server, error) {
 
 // prepare creates the device for a descriptor of /dev/fuse. It calls requests to obtain the request
 // slots.
-func (s *Server) prepare(fd int, opt Options, requests func(lock func([]byte)) (*session.Requests, error)) (err error) {
+func (s *Server) prepare(fd int, opt Options, requests func(lock func([]byte)) (*session.Requests, error)) error {
+	s.device = fusedev.New(fd, fusedev.Options{
+		Protocol:    fuse.NewProtocolServer(umaskFS{s.fs}, mountOptions(opt)),
+		Log:         opt.Log,
+		LowMemory:   opt.LowMemory,
+		Crash:       opt.Crash,
+		OnEnd:       s.stop,
+		Saturated:   s.fs.direct.writesSaturated,
+		Receive:     opt.receive,
+		BeforeReply: opt.beforeReply,
+	})
 	s.fs.fuseFD = fd
-	s.device = newDevice(fd, fuse.NewProtocolServer(umaskFS{s.fs}, mountOptions(opt)), opt.Log, s.stop)
-	s.fs.loans = &s.device.loans
-	s.device.beforeReply = opt.beforeReply
-	if opt.receive != nil {
-		s.device.receive = opt.receive
-	}
-	s.device.buffers.lowMemory = opt.LowMemory
-	s.device.saturated = s.fs.direct.writesSaturated
-	s.device.requests, err = requests(s.device.buffers.lock)
-	return err
+	s.fs.loans = s.device.Loans()
+	return s.device.OpenSlots(requests)
 }
 
 // startSession handles the kernel's INIT request.
 func (s *Server) startSession(opt Options) error {
-	return s.device.handleInit(func(request, reply []byte) error {
-		s.features = negotiated(reply)
-		if missing := wantedFlags &^ offered(request); missing != 0 {
+	return s.device.HandleInit(func(request, reply []byte) error {
+		s.features = fusedev.Negotiated(reply)
+		if missing := wantedFlags &^ fusedev.Offered(request); missing != 0 {
 			opt.Log.Warn("the kernel lacks some FUSE features; the mount works, but is slower", "missing", fmt.Sprintf("%#x", missing))
 		}
 		// Once the supervisor has the request slots, the mount can be taken over at any time.
-		return errors.Join(opt.Table.SetInit(request, reply), opt.Keeper.Put(requestsName, s.device.requests.FD()))
+		return errors.Join(opt.Table.SetInit(request, reply), opt.Keeper.Put(requestsName, s.device.SlotsFD()))
 	})
 }
 
@@ -234,7 +240,7 @@ func (s *Server) finish() {
 	defer close(s.done)
 	var background sync.WaitGroup
 	background.Go(func() {
-		s.fs.probeInexact(s.device.ended, func(node uint64) fuse.Status {
+		s.fs.probeInexact(s.device.Ended(), func(node uint64) fuse.Status {
 			return s.device.InodeNotify(node, attrsOnly, 0)
 		})
 	})
@@ -244,21 +250,21 @@ func (s *Server) finish() {
 	if s.fs.sessionTable.Takeovers() > 0 {
 		background.Go(s.fs.finishRebuild)
 	}
-	background.Go(func() { s.fs.backingPages.Run(s.device.ended) })
-	background.Go(func() { s.fs.ctimes.watch(s.device.ended, s.fs.refreshNames) })
-	<-s.device.ended
+	background.Go(func() { s.fs.backingPages.Run(s.device.Ended()) })
+	background.Go(func() { s.fs.ctimes.watch(s.device.Ended(), s.fs.refreshNames) })
+	<-s.device.Ended()
 	s.fs.rehydrations.close()
 	s.volume.Table.OnChange(nil)
-	if s.device.silent.Load() {
+	if s.device.IsSilent() {
 		s.fs.abandon()
 		close(s.abandoned)
 	}
 	background.Wait()
 	s.fs.aborts.Wait()
 	s.fs.notify.stop()
-	s.device.close()
-	if !s.device.silent.Load() {
-		_ = unix.Close(s.device.fd)
+	s.device.Close()
+	if !s.device.IsSilent() {
+		_ = unix.Close(s.device.FD())
 		s.fs.OnUnmount()
 		_ = s.fs.inodes.keeper.Drop(requestsName) // an error means that the supervisor is gone
 	}
@@ -295,14 +301,14 @@ func (s *Server) tune(opt Options) {
 func (s *Server) maintainLimit(tick <-chan time.Time) {
 	select {
 	case <-s.tuned:
-	case <-s.device.ended:
+	case <-s.device.Ended():
 		return
 	}
 	for failed := false; ; {
 		select {
 		case <-tick:
 		case <-s.limit.changed:
-		case <-s.device.ended:
+		case <-s.device.Ended():
 			return
 		}
 		limit := s.limit
@@ -312,7 +318,7 @@ func (s *Server) maintainLimit(tick <-chan time.Time) {
 		err := limit.refresh()
 		logged := failed
 		if failed = err != nil && !errors.Is(err, errNoMinimum); failed && !logged { // errNoMinimum was logged by tune
-			s.device.log.Warn("cannot update the mount's dirty page limit", "err", err)
+			s.log.Warn("cannot update the mount's dirty page limit", "err", err)
 		}
 	}
 }
@@ -323,17 +329,17 @@ func (s *Server) Writeback() bool { return s.features&fuse.CAP_WRITEBACK_CACHE !
 
 // Lockable reports whether the request buffers can be locked in memory. If they cannot, a crash may
 // fail a request and thereby lose dirty pages, so Writeback should not be used.
-func Lockable() bool { return linux.ProbeLock(probeBytes) == nil }
+func Lockable() bool { return linux.ProbeLock(fusedev.ProbeBytes) == nil }
 
 // Failed returns a channel that is closed when the server can no longer read requests although the
 // mount still exists. Err returns the reason. The server then sends no more replies, not even to
 // requests that it has already read, and leaves them to the next daemon. Done may take a long time in
 // that case, so the caller should exit the process.
-func (s *Server) Failed() <-chan struct{} { return s.device.broken }
+func (s *Server) Failed() <-chan struct{} { return s.device.Broken() }
 
 // Err returns the error that closed the Failed channel. It returns nil while the server is serving,
 // and after an unmount.
-func (s *Server) Err() error { return s.device.cause() }
+func (s *Server) Err() error { return s.device.Err() }
 
 // Device returns the mount's device as in /proc/self/mountinfo, such as "0:57". It is "" if the
 // mount was not found there.

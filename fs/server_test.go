@@ -160,10 +160,8 @@ func (m *testMount) waitReleased() {
 	m.t.Helper()
 	wait.Eventually(m.t, "all handles are released", func() bool { return m.server.fs.handles.size() == 0 })
 	wait.Eventually(m.t, "no request is in flight", func() bool {
-		d := m.server.device
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		return d.running == d.idle
+		running, idle := m.server.device.Goroutines()
+		return running == idle
 	})
 }
 

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/tierfs/tierfs/fs/fusedev"
 )
 
 // Alive is the liveness check for the watchdog. It acquires and releases the locks that every
@@ -19,7 +21,7 @@ func (s *Server) Alive() {
 // UsesWritebackCache reports whether a mount uses the kernel's write-back cache. reply is the reply to
 // the mount's INIT request.
 func UsesWritebackCache(reply []byte) bool {
-	if len(reply) < outHeaderBytes {
+	if len(reply) < fusedev.OutHeaderBytes {
 		return false
 	}
 	var opt Options
@@ -36,12 +38,16 @@ func CanTakeOver(request, reply []byte) error {
 	opt := Options{Log: slog.New(slog.DiscardHandler)}
 	opt.setNegotiated(reply)
 	server := fuse.NewProtocolServer(&fileSystem{}, mountOptions(opt))
-	return newDevice(-1, server, opt.Log, nil).checkInitReply(request, reply)
+	device := fusedev.New(-1, fusedev.Options{Protocol: server, Log: opt.Log})
+	if err := device.CheckInitReply(request, reply); err != nil {
+		return fmt.Errorf("%w: %w", ErrCannotTakeOver, err)
+	}
+	return nil
 }
 
 // checkInitSaved returns ErrCannotTakeOver if the mount's INIT request or its reply was not saved.
 func checkInitSaved(request, reply []byte) error {
-	if len(request) < inHeaderBytes || len(reply) < outHeaderBytes {
+	if len(request) < fusedev.InHeaderBytes || len(reply) < fusedev.OutHeaderBytes {
 		return fmt.Errorf("%w: its FUSE session was never initialized", ErrCannotTakeOver)
 	}
 	return nil
@@ -50,7 +56,7 @@ func checkInitSaved(request, reply []byte) error {
 // setNegotiated sets the options to the features that an existing mount negotiated. reply is the
 // reply to the mount's INIT request.
 func (o *Options) setNegotiated(reply []byte) {
-	features := negotiated(reply)
+	features := fusedev.Negotiated(reply)
 	o.Writeback = features&fuse.CAP_WRITEBACK_CACHE != 0
 	o.resend = features&fuse.CAP_HAS_RESEND != 0
 	o.noACLs = features&fuse.CAP_POSIX_ACL == 0

@@ -7,9 +7,16 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"errors"
+
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/fs/session"
 	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 )
+
+// ErrCannotTakeOver means that this process cannot serve a mount. Nothing was changed, so the
+// binary that served the mount before can still serve it.
+var ErrCannotTakeOver = errors.New("the mount cannot be taken over")
 
 // TakeOver serves a mount that another daemon served before. opt.Fuse, opt.Table and opt.Keeper
 // must come from that daemon. All of its threads must have exited, because their delayed writes
@@ -32,20 +39,20 @@ func TakeOver(ctx context.Context, opt Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.features = negotiated(reply)
+	s.features = fusedev.Negotiated(reply)
 	s.name, opt.FsName = opt.Table.Mount()
 	unanswered, err := s.inherit(request, reply, opt)
 	if err != nil {
 		s.fs.abandon()
-		s.device.close()
+		s.device.Close()
 		s.stop()
 		return nil, err
 	}
 	opt.Table.CountTakeover()
-	unanswered = s.device.refusePoisonRequest(unanswered, s.fs.pathOf)
+	unanswered = s.device.RefusePoisonRequest(unanswered, s.fs.pathOf)
 	s.raiser.inherit(s.name)
 	s.serve()
-	s.device.resume(unanswered, s.Alive)
+	s.device.Resume(unanswered, s.Alive)
 	// The earlier daemon's value stays, because its version may have had another default.
 	if isReadAheadSet(s.name) {
 		opt.ReadAhead = 0
@@ -70,7 +77,7 @@ func (s *Server) refreshAfterTakeover() {
 	defer wait.Stop()
 	select {
 	case <-wait.C:
-	case <-s.device.ended:
+	case <-s.device.Ended():
 		return
 	}
 	<-s.tuned // the device's name is known now
@@ -87,10 +94,31 @@ func (s *Server) inherit(request, reply []byte, opt Options) ([]session.RequestS
 	if err := s.prepare(opt.Fuse, opt, requests); err != nil {
 		return nil, err
 	}
-	s.device.lastCrash = crashReport(opt.Crash)
-	if err := s.device.checkInitReply(request, reply); err != nil {
-		return nil, err
+	if err := s.device.CheckInitReply(request, reply); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrCannotTakeOver, err)
 	}
+
 	s.fs.rebuild()
-	return s.device.findUnanswered()
+	unanswered, err := s.device.FindUnanswered()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrCannotTakeOver, err)
+	}
+	return unanswered, nil
+}
+
+// requestsName is the name under which the Keeper stores the request slots.
+const requestsName = "requests"
+
+// inheritRequests takes the request slots from the Keeper.
+func inheritRequests(k Keeper, lock func([]byte)) (*session.Requests, error) {
+	fd, ok := k.Take(requestsName)
+	if !ok {
+		return nil, fmt.Errorf("%w: the supervisor does not have its in-flight requests", ErrCannotTakeOver)
+	}
+	defer unix.Close(fd)
+	r, err := session.OpenRequests(fd, lock)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrCannotTakeOver, err)
+	}
+	return r, nil
 }

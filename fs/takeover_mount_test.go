@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev/fusetest"
 	"github.com/tierfs/tierfs/fs/session"
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
@@ -28,15 +29,16 @@ func (m *testMount) supervise(opt *Options) {
 
 // enableTakeover lets a test end a server as a kill would.
 func (m *testMount) enableTakeover(opt *Options) {
-	m.stopper = newStopper(m.t)
-	opt.receive = m.stopper.receive
+	m.stopper = fusetest.NewStopper(m.t)
+	opt.receive = m.stopper.Receive
 	m.suppressed, m.replySuppressed, m.interrupts = new(atomic.Uint32), make(chan struct{}, 1), new(atomic.Int32)
 	opt.beforeReply = func(op uint32) {
+		const opInterrupt = 36
 		if op == opInterrupt {
 			m.interrupts.Add(1)
 		}
 		if m.suppressed.CompareAndSwap(op, 0) {
-			m.server.device.silent.Store(true)
+			m.server.device.Silence()
 			m.replySuppressed <- struct{}{}
 		}
 	}
@@ -60,7 +62,7 @@ func (m *testMount) releaseAbandoned() {
 	}
 	m.keeper.close()
 	if m.cfg.takeover {
-		m.stopper.close()
+		m.stopper.Close()
 	}
 	check(m.t, m.cfg.fs.Table.Close())
 	m.keeper = nil
@@ -80,14 +82,14 @@ func (m *testMount) takeOver() {
 // returned. The server's Done may have to wait for the next daemon if a notification is blocked.
 func (m *testMount) abandon() (fuse int) {
 	s := m.server
-	s.device.silent.Store(true)
-	m.stopper.end(s.device)
+	s.device.Silence()
+	m.stopper.End(s.device)
 	select {
 	case <-s.abandoned:
 	case <-s.done: // the mount was gone before
 	}
 	m.abandoned = append(m.abandoned, s)
-	return s.device.fd
+	return s.device.FD()
 }
 
 // reopen opens the volume as the next daemon does: with the inherited lock.

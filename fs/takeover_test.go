@@ -18,6 +18,10 @@ import (
 	"github.com/hanwen/go-fuse/v2/posixtest"
 	"golang.org/x/sys/unix"
 
+	"unsafe"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/metrics"
 )
@@ -209,7 +213,7 @@ func TestTakeOverRefused(t *testing.T) {
 	opt.Fuse = fd
 	request, reply := opt.Table.Init()
 	other := bytes.Clone(reply)
-	other[initOutFlags] ^= 1
+	other[unsafe.Sizeof(fuse.OutHeader{})+unsafe.Offsetof(fuse.InitOut{}.Flags)] ^= 1
 	check(t, opt.Table.SetInit(request, other))
 	if _, err := TakeOver(t.Context(), opt); !errors.Is(err, ErrCannotTakeOver) {
 		t.Errorf("another first exchange: %v", err)
@@ -270,10 +274,10 @@ func TestUnreadableDevice(t *testing.T) {
 	held, err := os.Open(m.path("file"))
 	check(t, err)
 	defer held.Close()
-	fuse, err := unix.FcntlInt(uintptr(m.server.device.fd), unix.F_DUPFD_CLOEXEC, 3)
+	fuse, err := unix.FcntlInt(uintptr(m.server.device.FD()), unix.F_DUPFD_CLOEXEC, 3)
 	check(t, err)
-	defer unix.Close(m.server.device.fd)
-	check(t, unix.Dup3(m.root, m.server.device.fd, unix.O_CLOEXEC)) // read(2) fails on the descriptor of a directory
+	defer unix.Close(m.server.device.FD())
+	check(t, unix.Dup3(m.root, m.server.device.FD(), unix.O_CLOEXEC)) // read(2) fails on the descriptor of a directory
 	answer := make(chan error, 1)
 	go func() {
 		_, err := os.Stat(m.path("nothing"))
@@ -286,7 +290,7 @@ func TestUnreadableDevice(t *testing.T) {
 			t.Fatalf("not %s", what)
 		}
 	}
-	if !m.server.device.silent.Load() {
+	if !m.server.device.IsSilent() {
 		t.Error("the old server still replies to its waiting requests")
 	}
 	if err := m.server.Err(); !errors.Is(err, unix.EISDIR) {

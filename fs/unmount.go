@@ -105,7 +105,7 @@ func (s *Server) reattach() error {
 		return nil
 	case <-ends.C:
 	}
-	err := attach(s.device.fd, s.fsName, s.mountpoint)
+	err := attach(s.device.FD(), s.fsName, s.mountpoint)
 	select {
 	case <-s.fs.base.Done(): // the session has ended in the meantime
 		return nil

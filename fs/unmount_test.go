@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 )
 
@@ -121,10 +122,10 @@ func TestUnmountReattaches(t *testing.T) {
 // reattached, and that is not an error.
 func TestNoReattachAfterSessionEnd(t *testing.T) {
 	m := mountTest(t)
-	fd, err := unix.FcntlInt(uintptr(m.server.device.fd), unix.F_DUPFD_CLOEXEC, 0)
+	fd, err := unix.FcntlInt(uintptr(m.server.device.FD()), unix.F_DUPFD_CLOEXEC, 0)
 	check(t, err)
 	defer unix.Close(fd)
 	check(t, m.unmountAlone())
-	unaware := &Server{mountpoint: m.mnt, fsName: m.server.fsName, device: &device{fd: fd}, fs: &fileSystem{base: t.Context()}}
+	unaware := &Server{mountpoint: m.mnt, fsName: m.server.fsName, device: fusedev.New(fd, fusedev.Options{}), fs: &fileSystem{base: t.Context()}}
 	check(t, unaware.reattach())
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
 )
@@ -34,7 +35,7 @@ func (f *fileSystem) full() bool { return f.writeback && f.volume.Disk.Reserve.F
 // refusesCreate reports whether a request for a new name must be refused because the volume is
 // full. A replayed request is never refused, because it may already have been executed.
 func (f *fileSystem) refusesCreate(in *fuse.InHeader) bool {
-	return f.full() && !isReplayed(in.Unique) && !f.volume.Startups.AllowsSmallWrite(in.Pid)
+	return f.full() && !fusedev.IsReplayed(in.Unique) && !f.volume.Startups.AllowsSmallWrite(in.Pid)
 }
 
 // fullStatus returns the status for a request that is refused because the volume is full.
@@ -170,7 +171,7 @@ func (f *fileSystem) write(req *request, o *openFile, in *fuse.WriteIn, data [][
 		return 0, err
 	}
 	defer done()
-	if req.direct && !isReplayed(in.Unique) {
+	if req.direct && !fusedev.IsReplayed(in.Unique) {
 		f.direct.writes.Add(1)
 		defer f.direct.writes.Add(-1)
 	}

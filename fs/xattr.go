@@ -8,6 +8,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
@@ -104,7 +105,7 @@ func (f *fileSystem) RemoveXAttr(cancel <-chan struct{}, in *fuse.InHeader, attr
 	defer f.recordRequest(metrics.OpRemoveXAttr, time.Now())
 	return f.changeXAttr("removexattr", cancel, in, attr, func(_ *node, fd int) error {
 		err := unix.Removexattr(procPath(fd), attr)
-		if isReplayed(in.Unique) && err == unix.ENODATA {
+		if fusedev.IsReplayed(in.Unique) && err == unix.ENODATA {
 			return nil
 		}
 		return err

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 
+	"os"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -19,4 +21,18 @@ func ThreadName(id uint32) string {
 	var name [64]byte // kernel threads have longer names
 	n, _ := unix.Read(fd, name[:])
 	return strings.TrimSuffix(string(name[:max(n, 0)]), "\n")
+}
+
+// ThreadStatus returns the fields of /proc/PID/status of a thread.
+func ThreadStatus(thread uint32) (map[string]string, error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
+	if err != nil {
+		return nil, err
+	}
+	status := map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		key, value, _ := strings.Cut(line, ":")
+		status[key] = strings.TrimSpace(value)
+	}
+	return status, nil
 }

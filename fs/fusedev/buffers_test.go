@@ -1,4 +1,4 @@
-package fs
+package fusedev
 
 import (
 	"log/slog"
@@ -17,12 +17,12 @@ func TestLowMemoryBuffers(t *testing.T) {
 		defer b.close()
 		b.lowMemory = c.frugal
 		for range c.waiting {
-			defer b.put(b.get(maxRequest))
+			defer b.put(b.get(MaxRequest))
 		}
-		done := b.get(maxRequest)
+		done := b.get(MaxRequest)
 		done[pageBytes] = 1
 		b.put(done)
-		next := b.get(maxRequest)
+		next := b.get(MaxRequest)
 		if reused := next[pageBytes] == 1; reused != c.reused {
 			t.Errorf("%+v: reused: %v", c, reused)
 		}

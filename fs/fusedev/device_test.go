@@ -1,6 +1,6 @@
 //go:build system
 
-package fs
+package fusedev
 
 import (
 	"bytes"
@@ -16,29 +16,28 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev/fusetest"
 	"github.com/tierfs/tierfs/fs/session"
 	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // pipedDevice returns a device and a socket on which the test plays the kernel. Each packet is a
 // message.
-func pipedDevice(t *testing.T, raw fuse.RawFileSystem) (d *device, kernel int) {
+func pipedDevice(t *testing.T, raw fuse.RawFileSystem) (d *Device, kernel int) {
 	t.Helper()
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	check(t, err)
 	for _, fd := range pair {
 		check(t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, 4<<20))
 	}
-	log := slog.New(slog.DiscardHandler)
-	d = newDevice(pair[0], fuse.NewProtocolServer(raw, mountOptions(Options{Log: log})), log, func() {})
-	d.requests, err = session.NewRequests(d.buffers.lock)
-	check(t, err)
-	s := newStopper(t)
-	d.receive = s.receive
+	d = New(pair[0], testOptions(raw, 0))
+	check(t, d.OpenSlots(session.NewRequests))
+	s := fusetest.NewStopper(t)
+	d.opt.Receive = s.Receive
 	t.Cleanup(func() {
-		s.end(d)
-		s.close()
-		d.close()
+		s.End(d)
+		s.Close()
+		d.Close()
 		_ = unix.Close(pair[0])
 		_ = unix.Close(pair[1])
 	})
@@ -65,10 +64,10 @@ func receiveReply(t testing.TB, kernel int) (unique uint64, errno unix.Errno, bo
 	m := make([]byte, 2<<20)
 	n, err := unix.Read(kernel, m)
 	check(t, err)
-	if n < outHeaderBytes || int(binary.NativeEndian.Uint32(m)) != n {
+	if n < OutHeaderBytes || int(binary.NativeEndian.Uint32(m)) != n {
 		t.Fatalf("a reply of %d bytes says %d", n, binary.NativeEndian.Uint32(m))
 	}
-	return binary.NativeEndian.Uint64(m[8:]), unix.Errno(-int32(binary.NativeEndian.Uint32(m[4:]))), m[outHeaderBytes:n]
+	return binary.NativeEndian.Uint64(m[8:]), unix.Errno(-int32(binary.NativeEndian.Uint32(m[4:]))), m[OutHeaderBytes:n]
 }
 
 const (
@@ -89,6 +88,14 @@ func writeBody(data []byte) []byte {
 	return append(b, data...)
 }
 
+func pattern(size int, seed byte) []byte {
+	b := make([]byte, size)
+	for i := range b {
+		b[i] = byte(i>>8) ^ byte(i)*31 ^ seed
+	}
+	return b
+}
+
 // A READ of any size is answered in full. The reply has no bytes from the buffer's last use.
 func TestDeviceReads(t *testing.T) {
 	s := &scripted{read: func(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
@@ -96,15 +103,15 @@ func TestDeviceReads(t *testing.T) {
 			t.Errorf("a buffer of %d bytes for %d", len(buf), in.Size)
 		}
 		n := copy(buf, pattern(int(in.Size)-int(in.Offset), byte(in.Size)))
-		return inPlace(n), fuse.OK
+		return InPlace(n), fuse.OK
 	}}
 	d, kernel := pipedDevice(t, s)
-	d.start()
-	for i, size := range []int{0, 1, 4096, 4097, mediumPayload, mediumPayload + 1, maxRequest} {
+	d.Start()
+	for i, size := range []int{0, 1, 4096, 4097, mediumPayload, mediumPayload + 1, MaxRequest} {
 		for _, short := range []int{0, min(size, 7)} {
 			body := readBody(uint32(size))
 			binary.NativeEndian.PutUint64(body[8:], uint64(short))
-			send(t, kernel, requestBytes(opRead, uint64(opUnique+i), 5, body))
+			send(t, kernel, fusetest.Request(opRead, uint64(opUnique+i), 5, body))
 			unique, errno, got := receiveReply(t, kernel)
 			if unique != uint64(opUnique+i) || errno != 0 || !bytes.Equal(got, pattern(size-short, byte(size))) {
 				t.Errorf("READ of %d, %d less: %d, %v, %d bytes", size, short, unique, errno, len(got))
@@ -125,9 +132,9 @@ func TestDeviceWrites(t *testing.T) {
 		return in.Size, fuse.OK
 	}}
 	d, kernel := pipedDevice(t, s)
-	d.start()
-	for _, size := range []int{0, 1, session.SmallRequest - 80, session.SmallRequest - 79, 4096, maxRequest} {
-		send(t, kernel, requestBytes(opWrite, opUnique, 5, writeBody(pattern(size, 3))))
+	d.Start()
+	for _, size := range []int{0, 1, session.SmallRequest - 80, session.SmallRequest - 79, 4096, MaxRequest} {
+		send(t, kernel, fusetest.Request(opWrite, opUnique, 5, writeBody(pattern(size, 3))))
 		_, errno, body := receiveReply(t, kernel)
 		if errno != 0 || int(binary.NativeEndian.Uint32(body)) != size || !bytes.Equal(got, pattern(size, 3)) {
 			t.Errorf("WRITE of %d: %v, %d bytes arrived", size, errno, len(got))
@@ -143,17 +150,17 @@ func TestDeviceRepliesWithErrors(t *testing.T) {
 		},
 	}
 	d, kernel := pipedDevice(t, s)
-	d.start()
+	d.Start()
 	for name, tc := range map[string]struct {
 		request []byte
 		want    unix.Errno
 	}{
-		"error":               {requestBytes(opRead, opUnique, 1, readBody(4096)), unix.EIO},
-		"too short":           {requestBytes(opRead, opUnique, 1, nil), unix.EIO},
-		"unknown operation":   {requestBytes(4711, opUnique, 1, nil), unix.ENOSYS},
-		"copy of 64 bits":     {requestBytes(53, opUnique, 1, make([]byte, 64)), unix.ENOSYS},
-		"synchronize all":     {requestBytes(50, opUnique, 1, make([]byte, 8)), unix.ENOSYS},
-		"interrupt of no one": {requestBytes(36, opUnique, 0, make([]byte, 8)), unix.EAGAIN},
+		"error":               {fusetest.Request(opRead, opUnique, 1, readBody(4096)), unix.EIO},
+		"too short":           {fusetest.Request(opRead, opUnique, 1, nil), unix.EIO},
+		"unknown operation":   {fusetest.Request(4711, opUnique, 1, nil), unix.ENOSYS},
+		"copy of 64 bits":     {fusetest.Request(53, opUnique, 1, make([]byte, 64)), unix.ENOSYS},
+		"synchronize all":     {fusetest.Request(50, opUnique, 1, make([]byte, 8)), unix.ENOSYS},
+		"interrupt of no one": {fusetest.Request(36, opUnique, 0, make([]byte, 8)), unix.EAGAIN},
 	} {
 		send(t, kernel, tc.request)
 		if unique, errno, _ := receiveReply(t, kernel); unique != opUnique || errno != tc.want {
@@ -171,16 +178,16 @@ func TestDeviceInterrupts(t *testing.T) {
 		return nil, fuse.EINTR
 	}}
 	d, kernel := pipedDevice(t, s)
-	d.start()
+	d.Start()
 	for i := range waiting {
-		send(t, kernel, requestBytes(opRead, uint64(opUnique+2*i), 5, readBody(4096)))
+		send(t, kernel, fusetest.Request(opRead, uint64(opUnique+2*i), 5, readBody(4096)))
 	}
 	left := map[uint64]bool{}
 	for i := range waiting {
 		left[uint64(opUnique+2*i)] = true
 	}
 	interrupt := func(unique uint64) {
-		send(t, kernel, requestBytes(36, unique|1, 0, binary.NativeEndian.AppendUint64(nil, unique)))
+		send(t, kernel, fusetest.Request(36, unique|1, 0, binary.NativeEndian.AppendUint64(nil, unique)))
 	}
 	for unique := range left {
 		interrupt(unique)
@@ -212,15 +219,15 @@ func TestDeviceForgets(t *testing.T) {
 		forget: func() { begun <- struct{}{}; <-hold },
 		statfs: func() fuse.Status { return fuse.OK },
 	})
-	d.start()
+	d.Start()
 	requireReply := func() {
 		t.Helper()
-		send(t, kernel, requestBytes(opStatFs, opUnique, 1, nil))
+		send(t, kernel, fusetest.Request(opStatFs, opUnique, 1, nil))
 		if _, errno, _ := receiveReply(t, kernel); errno != 0 {
 			t.Error(errno)
 		}
 	}
-	forget := func() { send(t, kernel, requestBytes(opForget, opUnique, 5, make([]byte, 8))) }
+	forget := func() { send(t, kernel, fusetest.Request(opForget, opUnique, 5, make([]byte, 8))) }
 	for range maxForgets - 1 {
 		forget()
 		<-begun
@@ -243,12 +250,12 @@ func TestDeviceForgets(t *testing.T) {
 func TestDeviceFails(t *testing.T) {
 	d, kernel := pipedDevice(t, &scripted{})
 	gone := make(chan struct{})
-	d.onEnd = func() { close(gone) }
-	d.start()
+	d.opt.OnEnd = func() { close(gone) }
+	d.Start()
 	send(t, kernel, []byte("no request"))
 	<-d.ended
 	<-gone
-	if d.cause() == nil {
+	if d.Err() == nil {
 		t.Error("no cause")
 	}
 }
@@ -333,7 +340,7 @@ func TestBuffersAreLocked(t *testing.T) {
 func TestDeviceAllocations(t *testing.T) {
 	s := &scripted{
 		read: func(_ <-chan struct{}, in *fuse.ReadIn, _ []byte) (fuse.ReadResult, fuse.Status) {
-			return inPlace(in.Size), fuse.OK
+			return InPlace(in.Size), fuse.OK
 		},
 		writev: func(in *fuse.WriteIn, _ [][]byte) (uint32, fuse.Status) { return in.Size, fuse.OK },
 	}
@@ -342,9 +349,9 @@ func TestDeviceAllocations(t *testing.T) {
 	check(t, err)
 	defer unix.Close(null)
 	for name, m := range map[string][]byte{
-		"write":      requestBytes(opWrite, opUnique, 5, writeBody(make([]byte, 4096))),
-		"read":       requestBytes(opRead, opUnique, 5, readBody(4096)),
-		"large read": requestBytes(opRead, opUnique, 5, readBody(maxRequest)),
+		"write":      fusetest.Request(opWrite, opUnique, 5, writeBody(make([]byte, 4096))),
+		"read":       fusetest.Request(opRead, opUnique, 5, readBody(4096)),
+		"large read": fusetest.Request(opRead, opUnique, 5, readBody(MaxRequest)),
 	} {
 		d.fd = null
 		once := func() {

@@ -1,4 +1,4 @@
-package fs
+package fusedev
 
 import (
 	"log/slog"
@@ -16,7 +16,7 @@ const (
 
 	smallPayload  = 4 << 10
 	mediumPayload = 128 << 10
-	largePayload  = maxRequest
+	largePayload  = MaxRequest
 
 	// fewReplies is the number of buffers of one size that may be in use before a lowMemory pool
 	// stops reusing them.
@@ -24,19 +24,19 @@ const (
 	// manyReplies is that number for any other pool.
 	manyReplies = 64
 
-	// probeBytes is the amount of memory that must be lockable for locking to count as available.
+	// ProbeBytes is the amount of memory that must be lockable for locking to count as available.
 	// It exceeds the usual limit of an unprivileged process.
-	probeBytes = 256 << 20
+	ProbeBytes = 256 << 20
 )
 
 // replyStart returns the offset of a reply in its buffer. A reply that fits into a page is placed
 // within one page. The kernel pins a page before it completes the request, so the daemon cannot die
 // between two halves of such a reply. The payload of a larger reply is page-aligned.
 func replyStart(payload int) int {
-	if outHeaderBytes+payload <= pageBytes {
+	if OutHeaderBytes+payload <= pageBytes {
 		return 0
 	}
-	return pageBytes - outHeaderBytes
+	return pageBytes - OutHeaderBytes
 }
 
 // buffers is a pool of locked memory for replies, outside the Go heap. The memory is locked
@@ -72,7 +72,7 @@ func newBuffers(log *slog.Logger) *buffers {
 	} {
 		b.classes[i].size, b.classes[i].maxFree = pageBytes+c.payload, c.keep
 	}
-	if err := linux.ProbeLock(probeBytes); err != nil {
+	if err := linux.ProbeLock(ProbeBytes); err != nil {
 		b.unlocked.Store(true)
 	}
 	return b

@@ -1,4 +1,4 @@
-package fs
+package fusedev
 
 import (
 	"encoding/binary"
@@ -21,37 +21,29 @@ import (
 //
 // FORGET and INTERRUPT requests have no reply, so the kernel does not know whether they were
 // handled. Neither is replayed. As a result, the lookup count of an inode may be too high (see
-// inexact.go), and every replayed request counts as interrupted.
+// fs/inexact.go), and every replayed request counts as interrupted.
 
-// requestsName is the name under which the Keeper stores the request slots.
-const requestsName = "requests"
+// ReplayedBit is set in the id of a request that a previous daemon had read.
+const ReplayedBit = 1 << 63
 
-// inheritRequests takes the request slots from the Keeper.
-func inheritRequests(k Keeper, lock func([]byte)) (*session.Requests, error) {
-	fd, ok := k.Take(requestsName)
-	if !ok {
-		return nil, fmt.Errorf("%w: the supervisor does not have its in-flight requests", ErrCannotTakeOver)
-	}
-	defer unix.Close(fd)
-	r, err := session.OpenRequests(fd, lock)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrCannotTakeOver, err)
-	}
-	return r, nil
-}
+// IsReplayed reports whether the request with this id may already have been executed.
+func IsReplayed(unique uint64) bool { return unique&ReplayedBit != 0 }
 
-// findUnanswered returns the requests for which the kernel is still waiting.
-func (d *device) findUnanswered() ([]session.RequestSlot, error) {
+// OriginalUnique returns the id that a request had before it was replayed.
+func OriginalUnique(unique uint64) uint64 { return unique &^ ReplayedBit }
+
+// FindUnanswered returns the requests for which the kernel is still waiting.
+func (d *Device) FindUnanswered() ([]session.RequestSlot, error) {
 	var waiting []session.RequestSlot
 	for _, slot := range d.requests.Inherited() {
 		request := message(slot.Request())
 		waits := false
 		switch {
-		case len(request) < inHeaderBytes, request.isForget(), request.opcode() == opInterrupt:
+		case len(request) < InHeaderBytes, request.isForget(), request.opcode() == opInterrupt:
 		case request.unique()&refusedBit == 0:
 			var err error
 			if waits, err = d.isWaitedFor(request.unique()); err != nil {
-				return nil, fmt.Errorf("%w: cannot determine whether the kernel is waiting for a reply: %w", ErrCannotTakeOver, err)
+				return nil, fmt.Errorf("cannot determine whether the kernel is waiting for a reply: %w", err)
 			}
 		case d.lastCrash != "":
 			d.refused[readOf(request)] = true
@@ -72,9 +64,9 @@ const interruptBit = 1
 
 // isWaitedFor reports whether the kernel is waiting for the reply to a request. It sends a reply to
 // an INTERRUPT of that request, which has no effect, and fails if the request is not pending.
-func (d *device) isWaitedFor(unique uint64) (bool, error) {
-	probe := make([]byte, outHeaderBytes)
-	binary.NativeEndian.PutUint32(probe, uint32(outHeaderBytes))
+func (d *Device) isWaitedFor(unique uint64) (bool, error) {
+	probe := make([]byte, OutHeaderBytes)
+	binary.NativeEndian.PutUint32(probe, uint32(OutHeaderBytes))
 	setUnique(probe, unique|interruptBit)
 	err := linux.Retry(func() error {
 		_, err := unix.Write(d.fd, probe)
@@ -87,7 +79,7 @@ func (d *device) isWaitedFor(unique uint64) (bool, error) {
 }
 
 // replayAll concurrently replays requests that a previous daemon had read.
-func (d *device) replayAll(slots []session.RequestSlot) {
+func (d *Device) replayAll(slots []session.RequestSlot) {
 	d.addRunning(len(slots))
 	for _, slot := range slots {
 		go d.replay(slot)
@@ -95,30 +87,30 @@ func (d *device) replayAll(slots []session.RequestSlot) {
 }
 
 // addRunning counts n goroutines that are about to handle requests.
-func (d *device) addRunning(n int) {
+func (d *Device) addRunning(n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.running += n
 }
 
-// replay handles a request that a previous daemon had read. It sets replayedBit in the id, so that
+// replay handles a request that a previous daemon had read. It sets ReplayedBit in the id, so that
 // handlers know that the request may already have been executed.
-func (d *device) replay(slot session.RequestSlot) {
+func (d *Device) replay(slot session.RequestSlot) {
 	defer d.loopEnded()
 	request := message(slot.Request())
-	header := slices.Clone(request[:inHeaderBytes])
-	binary.NativeEndian.PutUint64(header[uniqueAt:], request.unique()|replayedBit)
+	header := slices.Clone(request[:InHeaderBytes])
+	binary.NativeEndian.PutUint64(header[uniqueAt:], request.unique()|ReplayedBit)
 	if d.lastCrash != "" {
 		labelGoroutine(request.unique())
 	}
 	d.replaying.Store(request.unique(), nil)
 	defer d.replaying.Delete(request.unique())
-	d.handleRequest(slot, header, request[inHeaderBytes:])
+	d.handleRequest(slot, header, request[InHeaderBytes:])
 }
 
 // isReplaying reports whether an INTERRUPT refers to a request that is being replayed, and that
 // therefore already counts as interrupted.
-func (d *device) isReplaying(interrupt message) bool {
+func (d *Device) isReplaying(interrupt message) bool {
 	_, ok := d.replaying.Load(interrupt.unique() &^ interruptBit)
 	return ok
 }

@@ -1,10 +1,11 @@
 //go:build nightly
 
-package fs
+package fusedev
 
 import (
 	"io"
 	"os"
+	"os/exec"
 	"testing"
 )
 
@@ -17,9 +18,9 @@ func TestPoisonRequest(t *testing.T) {
 			out, err := os.CreateTemp(t.TempDir(), "")
 			check(t, err)
 			defer out.Close()
-			cmd := child(crashing, how)
-			cmd.Env = append(cmd.Env, "GODEBUG=tracebacklabels=1")
-			passFiles(cmd, out)
+			cmd := exec.Command(os.Args[0])
+			cmd.Env = append(os.Environ(), crashVar+"="+how, "GODEBUG=tracebacklabels=1")
+			cmd.ExtraFiles = []*os.File{out}
 			if err := cmd.Run(); err == nil {
 				t.Fatal("it did not crash")
 			}

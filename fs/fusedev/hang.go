@@ -1,4 +1,4 @@
-package fs
+package fusedev
 
 import (
 	"cmp"
@@ -35,11 +35,11 @@ const (
 	livenessInterval = 100 * time.Millisecond
 )
 
-// resume replays the requests that a previous daemon had read, and starts reading new requests.
+// Resume replays the requests that a previous daemon had read, and starts reading new requests.
 // alive must return unless the daemon hangs.
-func (d *device) resume(slots []session.RequestSlot, alive func()) {
+func (d *Device) Resume(slots []session.RequestSlot, alive func()) {
 	if d.lastCrash == "" {
-		d.start()
+		d.Start()
 		d.replayAll(slots)
 		return
 	}
@@ -48,7 +48,7 @@ func (d *device) resume(slots []session.RequestSlot, alive func()) {
 		defer d.loopEnded()
 		rest := d.replaySerially(slots, alive)
 		pprof.SetGoroutineLabels(context.Background()) // the goroutines that read new requests would inherit the label
-		d.start()
+		d.Start()
 		d.replayAll(rest)
 	}()
 }
@@ -56,7 +56,7 @@ func (d *device) resume(slots []session.RequestSlot, alive func()) {
 // replaySerially replays requests one at a time, up to and including the first slow request, and
 // returns the rest. If a request hangs the daemon, replaySerially crashes the process with that
 // request's label.
-func (d *device) replaySerially(slots []session.RequestSlot, alive func()) []session.RequestSlot {
+func (d *Device) replaySerially(slots []session.RequestSlot, alive func()) []session.RequestSlot {
 	rand.Shuffle(len(slots), func(i, k int) { slots[i], slots[k] = slots[k], slots[i] })
 	slices.SortStableFunc(slots, func(a, b session.RequestSlot) int { return cmp.Compare(readsLast(a), readsLast(b)) })
 	for i, slot := range slots {

@@ -1,4 +1,4 @@
-package fs
+package fusedev
 
 import (
 	"testing"
@@ -10,9 +10,9 @@ import (
 // A direct READ cannot be repeated, so it is not answered from memory that is not locked.
 func TestDirectReadsNeedLockedLoans(t *testing.T) {
 	for _, locked := range []bool{false, true} {
-		l := &loans{locked: locked}
-		buffered := l.accepts(&fuse.ReadIn{Size: maxRequest})
-		direct := l.accepts(&fuse.ReadIn{Size: maxRequest, Flags: unix.O_DIRECT})
+		l := &Loans{locked: locked}
+		buffered := l.Accepts(&fuse.ReadIn{Size: MaxRequest})
+		direct := l.Accepts(&fuse.ReadIn{Size: MaxRequest, Flags: unix.O_DIRECT})
 		if !buffered || direct != locked {
 			t.Errorf("locked: %v, buffered: %v, direct: %v", locked, buffered, direct)
 		}

@@ -1,20 +1,16 @@
-package fs
+package fusedev
 
 import (
 	"context"
 	"encoding/binary"
-	"os"
-	"path/filepath"
 	"runtime/pprof"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
-	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/fs/session"
-	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/alert"
 )
 
@@ -61,21 +57,21 @@ func labelGoroutine(unique uint64) {
 	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), labels))
 }
 
-// crashOnPanic ends the process after a panic in a handler, because locks may still be held, and
+// CrashOnPanic ends the process after a panic in a handler, because locks may still be held, and
 // because the request may succeed in the next daemon. By default, go-fuse would reply with EIO and
 // continue.
-func crashOnPanic(cause any) fuse.Status { panic(cause) }
+func CrashOnPanic(cause any) fuse.Status { panic(cause) }
 
-// refusePoisonRequest replies with EIO to the request that crashed the previous daemon, if that
+// RefusePoisonRequest replies with EIO to the request that crashed the previous daemon, if that
 // request is in slots. It returns the remaining slots. pathOf returns the path of an inode.
-func (d *device) refusePoisonRequest(slots []session.RequestSlot, pathOf func(node uint64) string) []session.RequestSlot {
+func (d *Device) RefusePoisonRequest(slots []session.RequestSlot, pathOf func(node uint64) string) []session.RequestSlot {
 	poison := d.lastCrash.poisonRequest()
 	i := slices.IndexFunc(slots, func(s session.RequestSlot) bool { return message(s.Request()).unique() == poison })
 	if i < 0 {
 		return slots
 	}
 	request := message(slots[i].Request())
-	d.log.Error("a request crashed or hung two daemons in a row and now fails with EIO; please report the stack traces above", append(request.describe(pathOf), alert.Event())...)
+	d.opt.Log.Error("a request crashed or hung two daemons in a row and now fails with EIO; please report the stack traces above", append(request.describe(pathOf), alert.Event())...)
 	d.refuse(request)
 	if request.opcode() != opRead {
 		d.requests.Free(slots[i])
@@ -87,7 +83,7 @@ func (d *device) refusePoisonRequest(slots []session.RequestSlot, pathOf func(no
 }
 
 // refuse replies to a request with EIO.
-func (d *device) refuse(request message) { d.reply(request, make([]byte, outHeaderBytes), 0, fuse.EIO) }
+func (d *Device) refuse(request message) { d.reply(request, make([]byte, OutHeaderBytes), 0, fuse.EIO) }
 
 // A refusedRead is a range whose READ has crashed or hung two daemons. Many readers retry forever,
 // and each retry would cost two more daemons, so an identical READ is refused immediately. The
@@ -104,34 +100,6 @@ func readOf(request message) refusedRead { return refusedRead{request.node(), re
 const refusedBit = 1 << 62
 
 // refuses reports whether a new request must be refused. It is called for every request.
-func (d *device) refuses(request message) bool {
+func (d *Device) refuses(request message) bool {
 	return len(d.refused) > 0 && request.opcode() == opRead && d.refused[readOf(request)]
-}
-
-// pathOf returns the path of an inode. If the inode has no path, it returns the inode's
-// number and file handle.
-func (f *fileSystem) pathOf(id uint64) string {
-	n := f.inodes.get(id)
-	if n == nil {
-		return strconv.FormatUint(id, 10)
-	}
-
-	// The kernel may have dropped the backing name of a file that has no descriptor.
-	if n.file != nil {
-		dir, name := volume.KnownName(n.file)
-		if parent := f.inodes.find(dir); parent != nil {
-			return filepath.Join(f.pathOf(parent.id), name)
-		}
-	}
-
-	l, err := f.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
-	if err != nil {
-		return n.String()
-	}
-	defer l.release()
-	path, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(l.fd))
-	if err != nil || path == "/" { // the kernel has not looked up the name since it opened the inode
-		return n.String()
-	}
-	return path
 }

@@ -1,11 +1,10 @@
 //go:build system
 
-package fs
+package fusedev
 
 import (
 	"context"
 	"encoding/binary"
-	"log/slog"
 	"os"
 	"runtime/debug"
 	"runtime/pprof"
@@ -16,15 +15,28 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"fmt"
+
+	"go.uber.org/goleak"
+
+	"github.com/tierfs/tierfs/fs/fusedev/fusetest"
 	"github.com/tierfs/tierfs/fs/session"
 )
 
-// crashing is the child that dies in one of the ways in crashes, in a goroutine that replays the
-// request poisonID.
+// crashVar makes the test binary a child that dies in one of the ways in crashes, in a goroutine that
+// replays the request poisonID.
 const (
-	crashing = "crash"
+	crashVar = "TIERFS_FUSEDEV_TEST_CRASH"
 	poisonID = 4242
 )
+
+func TestMain(m *testing.M) {
+	if how := os.Getenv(crashVar); how != "" {
+		fmt.Fprintln(os.Stderr, crashChild(how))
+		os.Exit(2)
+	}
+	goleak.VerifyTestMain(m)
+}
 
 // crashes are ways for a daemon to die. named is set if the next daemon must be able to identify
 // the poison request.
@@ -33,7 +45,7 @@ var crashes = map[string]struct {
 	named bool
 }{
 	"panic":                    {func() { panic("one\n\ngoroutine 1 [running]:") }, true},
-	"panic in a handler":       {func() { defer func() { crashOnPanic(recover()) }(); panic("one") }, true},
+	"panic in a handler":       {func() { defer func() { CrashOnPanic(recover()) }(); panic("one") }, true},
 	"nil pointer":              {func() { _ = *(*int)(nil) }, true},
 	"goroutine of the request": {func() { go panic("one"); select {} }, true},
 	"stack overflow":           {func() { debug.SetMaxStack(1 << 16); _ = deep(0) }, true},
@@ -60,13 +72,12 @@ func hang(slow bool) {
 		lock.Lock()
 		return 0, fuse.OK
 	}, read: func(<-chan struct{}, *fuse.ReadIn, []byte) (fuse.ReadResult, fuse.Status) { select {} }}
-	log := slog.New(slog.DiscardHandler)
-	d := newDevice(-1, fuse.NewProtocolServer(raw, mountOptions(Options{Log: log})), log, func() {})
+	d := New(-1, testOptions(raw, 0))
 	d.requests, _ = session.NewRequests(func([]byte) {})
 	d.lastCrash = "SIGABRT: abort"
 	slots := []session.RequestSlot{d.requests.Take(), d.requests.Take()}
-	copy(slots[0].Buffer(), requestBytes(opRead, poisonID+2, 5, readBody(4096)))
-	copy(slots[1].Buffer(), requestBytes(opWrite, poisonID, 5, writeBody(nil)))
+	copy(slots[0].Buffer(), fusetest.Request(opRead, poisonID+2, 5, readBody(4096)))
+	copy(slots[1].Buffer(), fusetest.Request(opWrite, poisonID, 5, writeBody(nil)))
 	rest := d.replaySerially(slots, func() { lock.Lock(); defer lock.Unlock(); close(looked) })
 	if len(rest) != 1 || message(rest[0].Request()).unique() != poisonID+2 {
 		os.Exit(0) // no crash: the test fails
@@ -92,14 +103,14 @@ func beyondEnd() []byte {
 
 var unlabelled = make(chan struct{})
 
-func crashChild(args []string) error {
+func crashChild(how string) error {
 	if err := debug.SetCrashOutput(os.NewFile(3, "crash"), debug.CrashOptions{}); err != nil {
 		return err
 	}
 	go func() { <-unlabelled; panic("not the request") }()
 	go func() {
 		labelGoroutine(poisonID)
-		crashes[args[0]].end()
+		crashes[how].end()
 	}()
 	select {}
 }
@@ -114,12 +125,12 @@ func TestPoisonRequestIsRefused(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		read = append(read, in.Offset)
-		return inPlace(0), fuse.OK
+		return InPlace(0), fuse.OK
 	}})
 	readAt := func(unique, offset uint64) []byte {
 		body := readBody(4096)
 		binary.NativeEndian.PutUint64(body[8:], offset)
-		return requestBytes(opRead, unique, 5, body)
+		return fusetest.Request(opRead, unique, 5, body)
 	}
 	for i := range uint64(3) { // the first daemon dies with three requests
 		slot := first.requests.Take()
@@ -133,11 +144,11 @@ func TestPoisonRequestIsRefused(t *testing.T) {
 	}{{report, 3, true}, {"panic: another\n\ngoroutine 8 [running]:\n", 0, true}, {"", 0, false}, {report, 0, false}} {
 		requests, err := session.OpenRequests(first.requests.FD(), func([]byte) {})
 		check(t, err)
-		d := newDevice(first.fd, first.protocol, first.log, func() {})
+		d := New(first.fd, Options{Protocol: first.opt.Protocol, Log: first.opt.Log})
 		d.requests, d.lastCrash = requests, life.last
-		s := newStopper(t)
-		d.receive = s.receive
-		slots, err := d.findUnanswered()
+		s := fusetest.NewStopper(t)
+		d.opt.Receive = s.Receive
+		slots, err := d.FindUnanswered()
 		check(t, err)
 		for range slots {
 			receiveReply(t, kernel) // the probe for whether the kernel is still waiting
@@ -145,13 +156,13 @@ func TestPoisonRequestIsRefused(t *testing.T) {
 		if len(slots) != life.waiting {
 			t.Fatalf("after %q %d requests are left", life.last, len(slots))
 		}
-		slots = d.refusePoisonRequest(slots, func(uint64) string { return "file" })
+		slots = d.RefusePoisonRequest(slots, func(uint64) string { return "file" })
 		if life.waiting > 0 {
 			if unique, errno, _ := receiveReply(t, kernel); unique != 1002 || errno != unix.EIO {
 				t.Errorf("request %d got %v", unique, errno)
 			}
 		}
-		d.resume(slots, func() {})
+		d.Resume(slots, func() {})
 		for range slots {
 			if unique, errno, _ := receiveReply(t, kernel); unique == 1002 || errno != 0 {
 				t.Errorf("request %d got %v", unique, errno)
@@ -161,9 +172,9 @@ func TestPoisonRequestIsRefused(t *testing.T) {
 		if _, errno, _ := receiveReply(t, kernel); (errno == unix.EIO) != life.refused {
 			t.Errorf("after %q the same READ got %v", life.last, errno)
 		}
-		s.end(d)
-		s.close()
-		d.close()
+		s.End(d)
+		s.Close()
+		d.Close()
 	}
 	slices.Sort(read)
 	if want := []uint64{0, 1 << 20, 1 << 20, 2 << 20}; !slices.Equal(read, want) {

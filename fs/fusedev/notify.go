@@ -1,4 +1,4 @@
-package fs
+package fusedev
 
 import (
 	"encoding/binary"
@@ -19,8 +19,8 @@ const (
 
 // notification returns the header of a notification whose body has size bytes.
 func notification(code uint32, size int) []byte {
-	m := make([]byte, 0, outHeaderBytes+size)
-	m = binary.NativeEndian.AppendUint32(m, uint32(outHeaderBytes+size))
+	m := make([]byte, 0, OutHeaderBytes+size)
+	m = binary.NativeEndian.AppendUint32(m, uint32(OutHeaderBytes+size))
 	m = binary.NativeEndian.AppendUint32(m, code)
 	return binary.NativeEndian.AppendUint64(m, 0)
 }
@@ -52,7 +52,7 @@ func prune(nodes []uint64) []byte {
 // kernel holds while a request waits for its reply. A daemon that was killed while it waited for
 // such a lock could not exit until the next daemon replied, and the next daemon starts only after
 // this one has exited.
-func (d *device) notify(notification []byte) fuse.Status {
+func (d *Device) notify(notification []byte) fuse.Status {
 	if d.silent.Load() {
 		return fuse.ENODEV
 	}
@@ -60,20 +60,20 @@ func (d *device) notify(notification []byte) fuse.Status {
 		_, err := unix.Write(d.fd, notification)
 		return err
 	})
-	return fuse.Status(errnoOf(err))
+	return fuse.ToStatus(err)
 }
 
 // InodeNotify invalidates the cached attributes of an inode. If off >= 0, it also invalidates the
 // pages from that offset. ENOENT means that the kernel does not know the inode.
-func (d *device) InodeNotify(node uint64, off, length int64) fuse.Status {
+func (d *Device) InodeNotify(node uint64, off, length int64) fuse.Status {
 	return d.notify(invalInode(node, off, length))
 }
 
 // EpochNotify makes the kernel look up every name again on its next use. The notifications for a
 // single name cannot be used, because they wait for the directory's lock. EINVAL means that the
 // kernel is older than Linux 6.16 and keeps its cached names.
-func (d *device) EpochNotify() fuse.Status { return d.notify(incEpoch()) }
+func (d *Device) EpochNotify() fuse.Status { return d.notify(incEpoch()) }
 
 // PruneNotify makes the kernel drop and forget the given inodes, except for inodes that are in use.
 // EINVAL means that the kernel is older than Linux 6.18.
-func (d *device) PruneNotify(nodes []uint64) fuse.Status { return d.notify(prune(nodes)) }
+func (d *Device) PruneNotify(nodes []uint64) fuse.Status { return d.notify(prune(nodes)) }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/fs/fusedev"
 )
 
 // A scan gets the right bytes when its READs are answered from the buffers of downloads. Closing the
@@ -27,7 +28,7 @@ func testRepliesFromDownloads(t *testing.T, flags int) {
 	check(t, err)
 	t.Cleanup(func() { check(t, unix.Close(dir)) })
 	var lent atomic.Int64
-	var pending atomic.Pointer[loans]
+	var pending atomic.Pointer[fusedev.Loans]
 	m := tieredTest(t, func(c *mountConfig) {
 		cache, err := chunkcache.New(chunkcache.Options{Dir: dir, Store: c.options.Store, ChunkSize: 1 << 20, Size: 4 << 20, ReadaheadMax: 4})
 		check(t, err)
@@ -35,13 +36,11 @@ func testRepliesFromDownloads(t *testing.T, flags int) {
 		c.options.Cache = cache
 		c.fs.beforeReply = func(uint32) {
 			if l := pending.Load(); l != nil {
-				for range l.byRequest.Range {
-					lent.Add(1)
-				}
+				lent.Add(int64(l.Len()))
 			}
 		}
 	})
-	pending.Store(&m.server.device.loans)
+	pending.Store(m.server.device.Loans())
 	want := make([]byte, 16<<20+12345)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(want)
 	path := m.path(segmentPath(0))
