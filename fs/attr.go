@@ -53,7 +53,7 @@ func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fu
 	if err := f.beforeWrite(cancel, in, n); err != nil {
 		return f.changeStatus("write", n, err)
 	}
-	l, err := f.descriptor(n, unix.O_PATH)
+	l, err := f.handles.descriptor(n, unix.O_PATH)
 	if err != nil {
 		return f.status("getattr", n, err)
 	}
@@ -63,12 +63,12 @@ func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fu
 		return f.status("getattr", n, err)
 	}
 	fillAttrOut(&st, out)
-	f.announceWrite(in, n, st.Ino)
-	if !f.throttled(n) && f.lease(n, in.Pid) {
+	f.writeback.announceWrite(in, n, st.Ino)
+	if !f.writeback.throttled(n) && f.lease(n, in.Pid) {
 		out.SetTimeout(leaseDuration)
 		return fuse.OK
 	}
-	if f.announcesWrites(n) {
+	if f.writeback.announcesWrites(n) {
 		out.SetTimeout(0)
 	}
 	f.forceGetAttr(n)
@@ -116,7 +116,7 @@ func (f *fileSystem) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxO
 	if n == nil {
 		return fuse.Status(unix.ESTALE)
 	}
-	l, err := f.descriptor(n, unix.O_PATH)
+	l, err := f.handles.descriptor(n, unix.O_PATH)
 	if err != nil {
 		return f.status("statx", n, err)
 	}
@@ -131,7 +131,7 @@ func (f *fileSystem) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxO
 	}
 	fillStatx(&st, &backing, &out.Statx)
 	out.SetTimeout(cacheTimeout)
-	if f.announcesWrites(n) {
+	if f.writeback.announcesWrites(n) {
 		out.SetTimeout(0)
 	}
 	f.forceGetAttr(n)

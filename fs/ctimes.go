@@ -146,7 +146,7 @@ func (f *fileSystem) ctimeChanged(thread uint32, n *node) {
 	}
 
 	volume.SaveCtime(n.file)
-	if f.writeback {
+	if f.writeback.enabled {
 		f.inodes.neverPrune(n) // pruning would wait for the ctime update
 		f.ctimes.expect(thread, n.id)
 	}

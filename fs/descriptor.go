@@ -8,11 +8,6 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"os"
-	"path/filepath"
-	"strconv"
-
-	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
 )
 
@@ -31,7 +26,7 @@ func (u descriptorUse) keeps() bool { return !u.rare || u.unsynced || u.unlinked
 
 // adjustDescriptors closes or opens the descriptors of a node's handles, according to the current
 // state of its file. The caller holds no lock.
-func (f *fileSystem) adjustDescriptors(n *node) {
+func (t *handleTable) adjustDescriptors(n *node) {
 	rare := n.file != nil && volume.RarelyUsed(n.file, n.inexact)
 	evicted := rare && n.file.State() == volume.Remote
 
@@ -50,28 +45,20 @@ func (f *fileSystem) adjustDescriptors(n *node) {
 
 	for _, o := range handles {
 		if keeps {
-			if err := f.attach(o); err != nil {
-				f.log.Error("cannot reopen an open file; the next request for the file retries", "handle", o.id, "inode", n.String(), "err", err)
+			if err := t.attach(o); err != nil {
+				t.log.Error("cannot reopen an open file; the next request for the file retries", "handle", o.id, "inode", n.String(), "err", err)
 			}
 		}
 		o.put()
 	}
 }
 
-// fileChanged is called after the volume has evicted, rehydrated or otherwise changed an inode.
-func (f *fileSystem) fileChanged(h linux.Handle) {
-	if n := f.inodes.find(h); n != nil {
-		f.refreshAttributes(n)
-		f.adjustDescriptors(n)
-	}
-}
-
 // keepDescriptors gives the handles of a node descriptors for as long as they are open.
-func (f *fileSystem) keepDescriptors(n *node) {
+func (t *handleTable) keepDescriptors(n *node) {
 	n.mu.Lock()
 	n.use.unlinked = true
 	n.mu.Unlock()
-	f.adjustDescriptors(n)
+	t.adjustDescriptors(n)
 }
 
 func (n *node) setUnsynced(unsynced bool) {
@@ -81,20 +68,20 @@ func (n *node) setUnsynced(unsynced bool) {
 }
 
 // acquire makes o.fd valid until the caller calls put or endWrite.
-func (f *fileSystem) acquire(o *openFile) fuse.Status {
+func (t *handleTable) acquire(o *openFile) error {
 	o.node.mu.Lock()
 	o.users++
 	hasDescriptor := o.fd >= 0
 	o.node.mu.Unlock()
 	if hasDescriptor {
-		return fuse.OK
+		return nil
 	}
 
-	if err := awaitResources(func() error { return f.attach(o) }); err != nil {
+	if err := awaitResources(func() error { return t.attach(o) }); err != nil {
 		o.put()
-		return f.status("reopen", o.node, lostHandle(err))
+		return lostHandle(err)
 	}
-	return fuse.OK
+	return nil
 }
 
 // lostHandle turns the error of reopening a file into EIO. The errors of open(2) would mislead a
@@ -102,20 +89,21 @@ func (f *fileSystem) acquire(o *openFile) fuse.Status {
 func lostHandle(err error) error { return fmt.Errorf("%v: %w", err, unix.EIO) }
 
 // attach gives a handle a descriptor. The caller counts as one of its users.
-func (f *fileSystem) attach(o *openFile) error {
+func (t *handleTable) attach(o *openFile) error {
 	n := o.node
 	flags := backingFlags(o.flags)
 	if n.isDir() {
 		flags = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_CLOEXEC
 	}
-	fd, err := f.reopen(n, flags)
+	fd, err := t.inodes.reopen(n, flags)
 	if err != nil {
 		return err
 	}
 
 	// The backing file has the last mtime that the kernel sent, and later WRITEs must not change it.
 	if n.isRegular() && o.writes() {
-		if st, err := f.attributesOf(n, fd); err == nil {
+		var st unix.Stat_t
+		if n.file.Stat(fd, &st) == nil {
 			var a fuse.Attr
 			fillAttr(&st, &a)
 			n.writing.setInitialMtime(&a)
@@ -191,9 +179,9 @@ func (l borrowed) release() {
 // descriptor returns a descriptor for an inode. It borrows the descriptor of an open handle if
 // there is one, which saves two system calls. Otherwise it opens the inode with flags. If flags
 // include O_PATH, any descriptor is sufficient.
-func (f *fileSystem) descriptor(n *node, flags int) (l borrowed, err error) {
+func (t *handleTable) descriptor(n *node, flags int) (l borrowed, err error) {
 	if n.isRoot() {
-		return borrowed{fd: f.root, keep: true}, nil
+		return borrowed{fd: t.inodes.root, keep: true}, nil
 	}
 	readOnly := flags&unix.O_ACCMODE == unix.O_RDONLY
 	o, isOpen := n.borrow(func(o *openFile) bool { return readOnly || o.writes() })
@@ -202,7 +190,7 @@ func (f *fileSystem) descriptor(n *node, flags int) (l borrowed, err error) {
 	}
 
 	open := func() (err error) {
-		l.fd, err = f.reopen(n, flags)
+		l.fd, err = t.inodes.reopen(n, flags)
 		return err
 	}
 	if isOpen {
@@ -216,11 +204,11 @@ func (f *fileSystem) descriptor(n *node, flags int) (l borrowed, err error) {
 // readable returns a descriptor for reading an open file. It prefers the handle's own, which has the
 // reader's read-ahead state. Unlike acquire, it works on a disk that has become read-only, and
 // under the file's lock.
-func (f *fileSystem) readable(o *openFile) (borrowed, error) {
+func (t *handleTable) readable(o *openFile) (borrowed, error) {
 	if own, _ := o.node.borrow(func(other *openFile) bool { return other == o }); own != nil {
 		return borrowed{fd: o.fd, owner: o}, nil
 	}
-	l, err := f.descriptor(o.node, unix.O_RDONLY)
+	l, err := t.descriptor(o.node, unix.O_RDONLY)
 	if err != nil {
 		return borrowed{}, lostHandle(err)
 	}
@@ -239,32 +227,4 @@ func (n *node) borrow(suits func(*openFile) bool) (_ *openFile, isOpen bool) {
 		}
 	}
 	return nil, n.open != nil
-}
-
-// pathOf returns the path of an inode. If the inode has no path, it returns the inode's
-// number and file handle.
-func (f *fileSystem) pathOf(id uint64) string {
-	n := f.inodes.get(id)
-	if n == nil {
-		return strconv.FormatUint(id, 10)
-	}
-
-	// The kernel may have dropped the backing name of a file that has no descriptor.
-	if n.file != nil {
-		dir, name := volume.KnownName(n.file)
-		if parent := f.inodes.find(dir); parent != nil {
-			return filepath.Join(f.pathOf(parent.id), name)
-		}
-	}
-
-	l, err := f.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
-	if err != nil {
-		return n.String()
-	}
-	defer l.release()
-	path, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(l.fd))
-	if err != nil || path == "/" { // the kernel has not looked up the name since it opened the inode
-		return n.String()
-	}
-	return path
 }

@@ -17,14 +17,14 @@ func (f *fileSystem) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenO
 	if n == nil {
 		return fuse.Status(unix.ESTALE)
 	}
-	if f.replayedOpen(&in.InHeader, out) != nil {
+	if f.replays.reuseHandle(&in.InHeader, out) != nil {
 		return fuse.OK
 	}
-	fd, err := f.reopen(n, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC)
+	fd, err := f.inodes.reopen(n, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC)
 	if err != nil {
 		return f.status("opendir", n, err)
 	}
-	o, err := f.addHandle(n, fd, in.Flags&^unix.O_ACCMODE, in.Unique)
+	o, err := f.handles.create(n, fd, in.Flags&^unix.O_ACCMODE, in.Unique)
 	if err != nil {
 		return f.status("opendir", n, err)
 	}
@@ -46,7 +46,7 @@ func (f *fileSystem) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 		return code
 	}
 	defer o.put()
-	return f.status("fsyncdir", o.node, f.sync(o, in))
+	return f.status("fsyncdir", o.node, f.replays.sync(o, in))
 }
 
 // ReadDir returns the entries after an offset.

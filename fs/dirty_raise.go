@@ -108,10 +108,10 @@ type limitRaiser struct {
 	measured time.Time
 }
 
-func newLimitRaiser(f *fileSystem, base int64, highest func(uint32) int64) limitRaiser {
+func newLimitRaiser(v *volume.Volume, activity *writeActivity, base int64, highest func(uint32) int64) limitRaiser {
 	return limitRaiser{
 		raisedLimit: raisedLimit{base: base, limit: base, dirty: base},
-		volume:      f.volume, activity: &f.activity, highest: highest,
+		volume:      v, activity: activity, highest: highest,
 	}
 }
 

@@ -164,6 +164,6 @@ func (f *fileSystem) logFailure(op string, n *node, err error) {
 		limit = f.damageLog
 	}
 	limit.Do(func() {
-		f.log.Warn("request failed", "op", op, "file", f.nameOf(n), "err", err)
+		f.log.Warn("request failed", "op", op, "file", f.handles.nameOf(n), "err", err)
 	})
 }

@@ -34,7 +34,7 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 	}
 	if n.isRegular() && in.Flags&unix.O_ACCMODE != unix.O_RDONLY {
 		n.file.OpenedBy(in.Pid, false)
-		f.activity.writer.Store(in.Pid)
+		f.writeback.activity.writer.Store(in.Pid)
 		if err := n.file.AdmitStartup(in.Pid); err != nil && !fusedev.IsReplayed(in.Unique) {
 			return f.status("open", n, err)
 		}
@@ -50,14 +50,14 @@ func (f *fileSystem) open(n *node, in *fuse.InHeader, flags uint32, out *fuse.Op
 	if flags&unix.O_ACCMODE != unix.O_RDONLY {
 		defer f.forceGetAttr(n) // the kernel may have cached the attributes before this open
 	}
-	if f.replayedOpen(in, out) != nil {
+	if f.replays.reuseHandle(in, out) != nil {
 		return fuse.OK
 	}
-	fd, err := f.reopen(n, backingFlags(flags))
+	fd, err := f.inodes.reopen(n, backingFlags(flags))
 	if err != nil {
 		return f.status("open", n, err)
 	}
-	o, err := f.addHandle(n, fd, flags, in.Unique)
+	o, err := f.handles.create(n, fd, flags, in.Unique)
 	if err != nil {
 		return f.status("open", n, err)
 	}
@@ -66,17 +66,6 @@ func (f *fileSystem) open(n *node, in *fuse.InHeader, flags uint32, out *fuse.Op
 		out.OpenFlags = fuse.FOPEN_KEEP_CACHE
 	}
 	return fuse.OK
-}
-
-// reopen opens an inode. The caller owns the descriptor.
-func (f *fileSystem) reopen(n *node, flags int) (int, error) {
-	if n.isRoot() {
-		return unix.Openat(f.root, ".", flags, 0)
-	}
-	if fd, pinned, err := f.inodes.openPinned(n, flags); pinned {
-		return fd, err
-	}
-	return n.handle().Open(f.root, flags)
 }
 
 // Release closes a handle, after the last request on it.
@@ -97,14 +86,14 @@ func (f *fileSystem) Flush(_ <-chan struct{}, in *fuse.FlushIn) fuse.Status {
 	}
 
 	// The close of a file that has been lost must not succeed.
-	l, err := f.readable(o)
+	l, err := f.handles.readable(o)
 	if err != nil {
 		return f.status("flush", o.node, err)
 	}
 	l.release()
 
 	o.node.file.Synced()
-	return f.status("flush", o.node, f.reserveError(o))
+	return f.status("flush", o.node, f.writeback.reserveError(o))
 }
 
 // fsyncData is the FSYNC flag that requests fdatasync(2).
@@ -119,17 +108,17 @@ func (f *fileSystem) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	}
 	defer o.put()
 	if o.node.file == nil {
-		return f.status("fsync", o.node, f.sync(o, in))
+		return f.status("fsync", o.node, f.replays.sync(o, in))
 	}
 	sent := o.node.file.Syncing()
 	o.node.setUnsynced(false)
-	defer f.adjustDescriptors(o.node)
+	defer f.handles.adjustDescriptors(o.node)
 	began := time.Now()
-	err := f.sync(o, in)
+	err := f.replays.sync(o, in)
 	f.volume.Pacer.BrokerWaited(time.Since(began))
 	sent.Done(err == nil)
 	if err == nil {
-		err = f.reserveError(o)
+		err = f.writeback.reserveError(o)
 	}
 	return f.status("fsync", o.node, err)
 }
@@ -154,14 +143,14 @@ func (f *fileSystem) Lseek(_ <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekO
 	if !code.Ok() {
 		return code
 	}
-	if f.writeback {
+	if f.writeback.enabled {
 		return fuse.ENOSYS
 	}
 	src := o.node.file.ReadLocation()
 	defer src.Release()
 	size := src.Size()
 	if src.Local() {
-		l, err := f.readable(o)
+		l, err := f.handles.readable(o)
 		if err != nil {
 			return f.status("lseek", o.node, err)
 		}

@@ -40,7 +40,7 @@ func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, 
 	src := o.node.file.ReadLocation()
 	defer src.Release()
 	if src.Local() {
-		l, err := f.readable(o)
+		l, err := f.handles.readable(o)
 		if err != nil {
 			return nil, f.status("read", o.node, err)
 		}
@@ -58,7 +58,7 @@ func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, 
 		f.backingPages.Read(o.node.handle(), int64(in.Offset), n)
 		return fusedev.InPlace(n), fuse.OK
 	}
-	req := f.requestOf(cancel, &in.InHeader)
+	req := f.conn.requestOf(cancel, &in.InHeader)
 	req.direct = isDirect(in.Flags)
 	if req.direct {
 		req.Context = coldread.WithQueued(req.Context)
@@ -92,7 +92,7 @@ func (f *fileSystem) readCold(op string, req *request, n *node, src volume.ReadL
 func (f *fileSystem) abortSend(tid uint32, r coldRead, err error) {
 	broker := f.volume.Table.Broker()
 	failed := coldread.FailedRead{Thread: tid, File: r.node.id, Off: r.off, Size: r.size, Err: err}
-	if broker != nil && f.aborts.ReadFailed(f.base, broker.ServesClients, failed) {
+	if broker != nil && f.aborts.ReadFailed(f.conn.base, broker.ServesClients, failed) {
 		f.forceGetAttr(r.node)
 	}
 }

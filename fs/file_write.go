@@ -6,6 +6,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
@@ -20,32 +21,24 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]b
 		return 0, code
 	}
 	defer o.endWrite()
-	req := f.writeRequest(cancel, in)
+	req := f.remote.writeRequest(cancel, in)
 	defer req.stop()
-	if !f.writeback && in.WriteFlags&fuse.WRITE_CACHE == 0 {
+	if !f.writeback.enabled && in.WriteFlags&fuse.WRITE_CACHE == 0 {
 		o.node.file.Pace(req)
 	}
 	var written uint32
 	write := func() (err error) {
-		if err = f.rehydrateForWrite(req, o); err == nil {
+		if err = f.remote.rehydrateForWrite(req, o); err == nil {
 			written, err = f.write(req, o, in, data)
 		}
 		return err
 	}
 	var err error
-	if f.isWriteback(in) {
-		if f.bursts.wrote(in.Size) {
-			linux.YieldCPU()       // after the kernel's copy of the data
-			defer linux.YieldCPU() // and after the daemon's
-		}
-		err = f.runWriteback(o.node, func() error {
-			err := write()
-			o.node.writing.restoreMtime(o.fd)
-			return err
-		})
-		f.activity.wrote(o.node.file, written)
+	if f.writeback.sent(in) {
+		err = f.writeback.run(o, in.Size, write)
+		f.writeback.activity.wrote(o.node.file, written)
 	} else {
-		err = f.writeThrough(req, in, write)
+		err = f.writeback.writeThrough(req, in, write)
 		if written > 0 && !req.writeback && !req.direct {
 			// Report a short write, so that the next write(2) gets the error. Mapped pages and direct
 			// writes are excluded, because mapped pages have no next write(2), and the kernel turns a
@@ -54,7 +47,7 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]b
 		}
 	}
 	if err != nil {
-		return 0, f.changeStatus("write", o.node, req.forCaller(err))
+		return 0, f.changeStatus("write", o.node, f.remote.forCaller(req, err))
 	}
 	if in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0 {
 		if err := dropSetID(o.fd); err != nil {
@@ -123,11 +116,11 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fus
 	if in.Mode&^known != 0 {
 		return fuse.ENOTSUP
 	}
-	req := f.changeRequest(cancel, &in.InHeader)
+	req := f.remote.changeRequest(cancel, &in.InHeader)
 	defer req.stop()
-	done, err := f.mutate(req, o.node.file, volume.Mutation{Kind: volume.Allocate})
+	done, err := f.remote.mutate(req, o.node.file, volume.Mutation{Kind: volume.Allocate})
 	if err != nil {
-		return f.changeStatus("fallocate", o.node, req.forCaller(err))
+		return f.changeStatus("fallocate", o.node, f.remote.forCaller(req, err))
 	}
 	defer done()
 	if in.Mode&^unix.FALLOC_FL_KEEP_SIZE == 0 {
@@ -159,13 +152,14 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRang
 		return 0, fuse.EINVAL
 	}
 	// needs a timeout, because the kernel holds the target's lock
-	change := f.changeRequest(cancel, &in.InHeader)
-	err := change.forCaller(f.rehydrate(change, to.node.file))
+	change := f.remote.changeRequest(cancel, &in.InHeader)
+	err := f.remote.rehydrate(change, to.node.file)
+	err = f.remote.forCaller(change, err)
 	change.stop()
 	if err != nil {
 		return 0, f.changeStatus("copy_file_range", to.node, err)
 	}
-	req := f.requestOf(cancel, &in.InHeader)
+	req := f.conn.requestOf(cancel, &in.InHeader)
 	defer req.stop()
 	req.Context = coldread.WithQueued(req.Context) // its reads bypass the page cache
 	left := min(in.Len, copyRequestLimit)
@@ -189,7 +183,7 @@ func (f *fileSystem) copyStep(req *request, from, to *openFile, buf []byte, offI
 	if !code.Ok() || n == 0 {
 		return 0, code
 	}
-	done, err := f.mutate(req, to.node.file, volume.Mutation{Kind: volume.Write})
+	done, err := f.remote.mutate(req, to.node.file, volume.Mutation{Kind: volume.Write})
 	if err != nil {
 		return 0, f.changeStatus("copy_file_range", to.node, err)
 	}
@@ -203,7 +197,7 @@ func (f *fileSystem) copyRead(req *request, from *openFile, buf []byte, off int6
 	src := from.node.file.ReadLocation()
 	defer src.Release()
 	if src.Local() {
-		l, err := f.readable(from)
+		l, err := f.handles.readable(from)
 		if err != nil {
 			return 0, f.status("copy_file_range", from.node, err)
 		}
@@ -214,4 +208,33 @@ func (f *fileSystem) copyRead(req *request, from *openFile, buf []byte, off int6
 		return n, f.status("copy_file_range", from.node, err)
 	}
 	return f.readCold("copy_file_range", req, from.node, src, buf, off)
+}
+
+// write executes one WRITE. On error, it also returns the number of bytes written.
+func (f *fileSystem) write(req *request, o *openFile, in *fuse.WriteIn, data [][]byte) (written uint32, err error) {
+	done, err := o.node.file.Mutate(req, volume.Mutation{Kind: volume.Write})
+	if err != nil {
+		return 0, err
+	}
+	defer done()
+	if req.direct && !fusedev.IsReplayed(in.Unique) {
+		f.direct.writes.Add(1)
+		defer f.direct.writes.Add(-1)
+	}
+	off := int64(in.Offset)
+	o.node.writing.Lock()
+	defer o.node.writing.Unlock()
+	for _, p := range data {
+		began := time.Now()
+		n, err := writeFull(o.fd, p, off)
+		f.volume.Pacer.BrokerWrote(n, time.Since(began))
+		f.backingPages.Wrote(o.node.handle(), off, n)
+		written += uint32(n)
+		off += int64(n)
+		if err != nil {
+			return written, err
+		}
+	}
+	f.volume.Transfers.Wrote(o.node.file, int64(in.Offset), data)
+	return written, nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/pagedrop"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
@@ -24,18 +25,30 @@ import (
 // directory's lock while it creates, removes or renames an entry in that directory. fileSystem does
 // not embed go-fuse's default implementation, because that returns ENOSYS.
 type fileSystem struct {
-	root         int    // descriptor of the backing directory, used to open file handles
+	root         int    // descriptor of the backing directory
 	rootDev      uint64 // device of the backing directory
 	holes        bool   // the backing file system reports holes reliably
 	volume       *volume.Volume
 	sessionTable *session.Table // inodes and open files, for the next daemon
-	inodes       *inodeTable
-	handles      *handleTable
-	backingPages *pagedrop.Dropper
-	notify       *notifier // nil until serving starts
 
-	base       context.Context // parent of every request's context; ends with the mount
-	fuseFD     int             // open while any request is in flight
+	// These parts own their state, and do not refer to the fileSystem.
+	conn      *connection
+	inodes    *inodeTable
+	handles   *handleTable
+	writeback *writebackCache
+	remote    *remoteWrites
+	replays   *replays
+	notify    *notifier // nil until serving starts
+
+	backingPages *pagedrop.Dropper
+	ctimes       *pendingCtimes
+	leases       attrLeases
+	aborts       coldread.Aborts
+	direct       directLoad
+	seeder       seed.Automatic // may be nil
+	loans        *fusedev.Loans // of the device; nil without one
+
+	metrics    *metrics.Fuse
 	log        *slog.Logger
 	failureLog *rate.Sometimes
 	damageLog  *rate.Sometimes // rate-limits logs about damaged objects, which consumers retry forever
@@ -43,26 +56,12 @@ type fileSystem struct {
 	fdLimitLog   *rate.Sometimes
 	cold         *coldLog
 	readFailures readFailures
-	ctimes       *pendingCtimes
-	rehydrations rehydrations
-	leases       attrLeases
-	aborts       coldread.Aborts
-	direct       directLoad
-	bursts       bursts
-	activity     writeActivity
-	guard        Guard          // may be nil
-	seeder       seed.Automatic // may be nil
-	loans        *fusedev.Loans // of the device; nil without one
-
-	writebackTimeout time.Duration // see the constant writebackTimeout
-	metrics          *metrics.Fuse
 
 	rootMu   sync.Mutex
 	rootAttr RootAttr // guarded by rootMu
 	setRoot  func(RootAttr) error
 
 	// These fields are set before serving starts.
-	writeback  bool // the kernel's write-back cache is enabled
 	acls       bool // the kernel enforces ACLs, and sends umasks instead of applying them
 	xattrFlags bool // a SETXATTR says whether the set-group-id bit must be cleared
 }
@@ -74,34 +73,39 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 	if err != nil {
 		return nil, err
 	}
-	inodes := newInodeTable(root, opt.Table, opt.Keeper)
-	f := &fileSystem{
+
+	conn := &connection{base: ctx, fuseFD: -1}
+	inodes := newInodeTable(volume.Dir{FD: opt.Root, Handle: root}, opt.Table, opt.Keeper, opt.Log)
+	handles := newHandleTable(inodes, opt.Table, opt.Log)
+	return &fileSystem{
 		root:         opt.Root,
 		rootDev:      st.Dev,
 		holes:        reportsHoles(opt.Root),
 		volume:       opt.Volume,
 		sessionTable: opt.Table,
 		inodes:       inodes,
-		handles:      newHandleTable(inodes, opt.Table),
+		handles:      handles,
 		backingPages: newDropper(opt),
-		base:         ctx,
-		fuseFD:       -1,
+		conn:         conn,
 		log:          opt.Log,
 		failureLog:   &rate.Sometimes{First: 10, Interval: time.Second},
 		damageLog:    &rate.Sometimes{Interval: time.Minute},
 		fdLimitLog:   &rate.Sometimes{Interval: time.Minute},
-		cold:         &coldLog{log: opt.Log},
+		cold:         &coldLog{log: opt.Log, nameOf: handles.nameOf},
 		ctimes:       newPendingCtimes(),
-		guard:        opt.Guard,
 		seeder:       opt.Seeder,
 		metrics:      opt.Metrics,
 		rootAttr:     opt.RootAttr,
 		setRoot:      opt.SetRootAttr,
 
-		writebackTimeout: cmp.Or(opt.writebackTimeout, writebackTimeout),
-	}
-	f.cold.nameOf = f.nameOf
-	return f, nil
+		writeback: &writebackCache{
+			conn: conn, handles: handles, reserve: opt.Volume.Disk.Reserve, startups: opt.Volume.Startups, guard: opt.Guard,
+		},
+		remote: &remoteWrites{conn: conn, writebackTimeout: cmp.Or(opt.writebackTimeout, writebackTimeout)},
+		replays: &replays{
+			inodes: inodes, handles: handles, sessionTable: opt.Table, names: opt.Volume.Namespace, disk: opt.Volume.Disk,
+		},
+	}, nil
 }
 
 // newDropper allows the backing files a quarter of the page cache.
@@ -154,7 +158,7 @@ func (f *fileSystem) node(id uint64) *node {
 // awaitState waits until the volume knows where the data of a node is, which it may not just after
 // a takeover. It returns false if the server is stopping, or if the scan is failing, which logs why.
 func (f *fileSystem) awaitState(n *node) bool {
-	return n.file == nil || f.volume.Namespace.AwaitState(f.base, n.file) == nil
+	return n.file == nil || f.volume.Namespace.AwaitState(f.conn.base, n.file) == nil
 }
 
 // directory returns the directory with the given number, and a descriptor that the caller must
@@ -167,9 +171,51 @@ func (f *fileSystem) directory(id uint64) (*node, volume.Dir, borrowed, fuse.Sta
 	if !n.isDir() {
 		return nil, volume.Dir{}, borrowed{}, fuse.ENOTDIR
 	}
-	l, err := f.descriptor(n, unix.O_RDONLY|unix.O_DIRECTORY)
+	l, err := f.handles.descriptor(n, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
 		return nil, volume.Dir{}, borrowed{}, f.status("open directory", n, err)
 	}
 	return n, volume.Dir{FD: l.fd, Handle: n.handle()}, l, fuse.OK
+}
+
+// fileChanged is called after the volume has evicted, rehydrated or otherwise changed an inode.
+func (f *fileSystem) fileChanged(h linux.Handle) {
+	if n := f.inodes.find(h); n != nil {
+		f.refreshAttributes(n)
+		f.handles.adjustDescriptors(n)
+	}
+}
+
+// handle returns the open handle of a request, with a descriptor. The caller must call put.
+func (f *fileSystem) handle(id uint64) (*openFile, fuse.Status) {
+	o := f.handles.get(id)
+	if o == nil {
+		return nil, fuse.EBADF
+	}
+	if !f.awaitState(o.node) {
+		return nil, fuse.EIO
+	}
+	return o, f.status("reopen", o.node, f.handles.acquire(o))
+}
+
+// fileHandle returns the open handle of a request that is only valid for regular files. The handle
+// may have no descriptor.
+func (f *fileSystem) fileHandle(id uint64) (*openFile, fuse.Status) {
+	o := f.handles.get(id)
+	if o == nil || o.node.file == nil {
+		return nil, fuse.EBADF
+	}
+	if !f.awaitState(o.node) {
+		return nil, fuse.EIO
+	}
+	return o, fuse.OK
+}
+
+// writeHandle is fileHandle with a descriptor. The caller must call endWrite.
+func (f *fileSystem) writeHandle(id uint64) (*openFile, fuse.Status) {
+	o, code := f.fileHandle(id)
+	if !code.Ok() {
+		return nil, code
+	}
+	return o, f.status("reopen", o.node, f.handles.acquire(o))
 }

@@ -17,17 +17,14 @@ type Guard interface {
 	Writing(f *volume.File, inode uint64)
 }
 
-func (f *fileSystem) guarded(n *node) bool {
-	return f.guard != nil && f.writeback && n.file != nil && f.guard.Covers(n.file)
+func (w *writebackCache) guarded(n *node) bool {
+	return w.guard != nil && w.enabled && n.file != nil && w.guard.Covers(n.file)
 }
 
-// announcesWrites reports whether the kernel must send a GETATTR before each write(2) to a local file.
-func (f *fileSystem) announcesWrites(n *node) bool { return f.throttled(n) || f.guarded(n) }
-
 // announceWrite tells the guard of a GETATTR that may precede a write(2).
-func (f *fileSystem) announceWrite(in *fuse.GetAttrIn, n *node, inode uint64) {
+func (w *writebackCache) announceWrite(in *fuse.GetAttrIn, n *node, inode uint64) {
 	hasHandle := in.Flags()&fuse.FUSE_GETATTR_FH != 0
-	if hasHandle && f.guarded(n) && f.handles.writes(in.Fh()) {
-		f.guard.Writing(n.file, inode)
+	if hasHandle && w.guarded(n) && w.handles.writes(in.Fh()) {
+		w.guard.Writing(n.file, inode)
 	}
 }

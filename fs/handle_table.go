@@ -1,15 +1,21 @@
 package fs
 
 import (
+	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 
-	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/ptrset"
 )
@@ -47,37 +53,39 @@ func (o *openFile) readState() *readState {
 
 func (o *openFile) writes() bool { return o.flags&unix.O_ACCMODE != unix.O_RDONLY }
 
-// handleTable maps handle numbers to open files. Numbers are never reused. A handle is added to the
-// session table, for the next daemon, before the kernel learns of it.
+// handleTable maps handle numbers to open files, and manages their descriptors: see descriptor.go.
+// Numbers are never reused. A handle is added to the session table, for the next daemon, before the
+// kernel learns of it.
 type handleTable struct {
 	inodes       *inodeTable
 	sessionTable *session.Table
+	log          *slog.Logger
 
 	mu   sync.RWMutex
 	byID *ptrset.Set[uint64, openFile]
 }
 
-func newHandleTable(inodes *inodeTable, m *session.Table) *handleTable {
-	return &handleTable{inodes: inodes, sessionTable: m, byID: ptrset.New(func(o *openFile) uint64 { return o.id })}
+func newHandleTable(inodes *inodeTable, m *session.Table, log *slog.Logger) *handleTable {
+	byID := ptrset.New(func(o *openFile) uint64 { return o.id })
+	return &handleTable{inodes: inodes, sessionTable: m, log: log, byID: byID}
 }
 
-// addHandle creates a handle for fd. It takes ownership of fd, even if it fails. unique is the id
+// create creates a handle for fd. It takes ownership of fd, even if it fails. unique is the id
 // of the request.
-func (f *fileSystem) addHandle(n *node, fd int, flags uint32, unique uint64) (*openFile, error) {
-	t := f.handles
-	if f.inodes.opened(n) {
-		f.storePin(n)
+func (t *handleTable) create(n *node, fd int, flags uint32, unique uint64) (*openFile, error) {
+	if t.inodes.opened(n) {
+		t.inodes.storePin(n)
 	}
 	o := &openFile{node: n, fd: fd, flags: flags, id: t.sessionTable.NextHandle()}
 	var err error
 	o.slot, err = t.sessionTable.AddHandle(session.Open{Number: o.id, Node: n.id, Flags: flags, Unique: fusedev.OriginalUnique(unique)})
 	if err != nil {
 		_ = unix.Close(fd)
-		f.inodes.closed(n)
+		t.inodes.closed(n)
 		return nil, err
 	}
 	t.add(o, (*volume.File).Opened)
-	f.adjustDescriptors(n)
+	t.adjustDescriptors(n)
 	return o, nil
 }
 
@@ -116,40 +124,6 @@ func (t *handleTable) get(id uint64) *openFile {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.byID.Get(id)
-}
-
-// handle returns the open handle of a request, with a descriptor. The caller must call put.
-func (f *fileSystem) handle(id uint64) (*openFile, fuse.Status) {
-	o := f.handles.get(id)
-	if o == nil {
-		return nil, fuse.EBADF
-	}
-	if !f.awaitState(o.node) {
-		return nil, fuse.EIO
-	}
-	return o, f.acquire(o)
-}
-
-// fileHandle returns the open handle of a request that is only valid for regular files. The handle
-// may have no descriptor.
-func (f *fileSystem) fileHandle(id uint64) (*openFile, fuse.Status) {
-	o := f.handles.get(id)
-	if o == nil || o.node.file == nil {
-		return nil, fuse.EBADF
-	}
-	if !f.awaitState(o.node) {
-		return nil, fuse.EIO
-	}
-	return o, fuse.OK
-}
-
-// writeHandle is fileHandle with a descriptor. The caller must call endWrite.
-func (f *fileSystem) writeHandle(id uint64) (*openFile, fuse.Status) {
-	o, code := f.fileHandle(id)
-	if !code.Ok() {
-		return nil, code
-	}
-	return o, f.acquire(o)
 }
 
 // takeReplayed returns the handle that a previous daemon created for a replayed request, or nil if
@@ -236,4 +210,45 @@ func (o *openFile) detach() {
 	n.mu.Unlock()
 
 	o.put()
+}
+
+// pathOf returns the path of an inode. If the inode has no path, it returns the inode's
+// number and file handle.
+func (t *handleTable) pathOf(id uint64) string {
+	n := t.inodes.get(id)
+	if n == nil {
+		return strconv.FormatUint(id, 10)
+	}
+
+	// The kernel may have dropped the backing name of a file that has no descriptor.
+	if n.file != nil {
+		dir, name := volume.KnownName(n.file)
+		if parent := t.inodes.find(dir); parent != nil {
+			return filepath.Join(t.pathOf(parent.id), name)
+		}
+	}
+
+	l, err := t.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
+	if err != nil {
+		return n.String()
+	}
+	defer l.release()
+	path, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(l.fd))
+	if err != nil || path == "/" { // the kernel has not looked up the name since it opened the inode
+		return n.String()
+	}
+	return path
+}
+
+// nameOf returns the path of an inode for messages, with the file name that the broker sees. If the
+// inode has no path, it returns the inode's number and file handle.
+func (t *handleTable) nameOf(n *node) string {
+	if n == nil {
+		return "unknown"
+	}
+	path := t.pathOf(n.id)
+	if name, ok := strings.CutSuffix(path, backing.RemoteSuffix); ok {
+		return name + bucket.LogSuffix
+	}
+	return path
 }

@@ -33,7 +33,7 @@ const (
 // probeInexact probes the inexact nodes every lookupSettleTime until quit is closed. query
 // invalidates a node's attributes in the kernel. It is called with no lock held, and never from a
 // request handler.
-func (f *fileSystem) probeInexact(quit <-chan struct{}, query func(node uint64) fuse.Status) {
+func (t *inodeTable) probeInexact(quit <-chan struct{}, query func(node uint64) fuse.Status) {
 	rounds := time.NewTicker(lookupSettleTime)
 	defer rounds.Stop()
 	ticker := time.NewTicker(probeInterval)
@@ -44,13 +44,13 @@ func (f *fileSystem) probeInexact(quit <-chan struct{}, query func(node uint64) 
 			return
 		case <-rounds.C:
 		}
-		for _, n := range f.inodes.dueForProbe(time.Now()) {
+		for _, n := range t.dueForProbe(time.Now()) {
 			select {
 			case <-quit:
 				return
 			case <-ticker.C:
 			}
-			f.inodes.probe(n, time.Now(), query)
+			t.probe(n, time.Now(), query)
 		}
 	}
 }

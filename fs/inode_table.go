@@ -2,6 +2,7 @@ package fs
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -84,8 +85,10 @@ func (n *node) String() string {
 // inodeTable maps numbers and file handles to nodes. A node is in the session table, for the next
 // daemon, from before the kernel learns of it until the kernel has forgotten it.
 type inodeTable struct {
+	root         int // descriptor of the backing directory, used to open file handles
 	sessionTable *session.Table
 	keeper       Keeper
+	log          *slog.Logger
 	created      time.Time
 
 	pinMu sync.Mutex // held while a pin is used or removed
@@ -103,10 +106,12 @@ type inodeTable struct {
 	pruning sync.RWMutex
 }
 
-func newInodeTable(root linux.Handle, m *session.Table, k Keeper) *inodeTable {
+func newInodeTable(root volume.Dir, m *session.Table, k Keeper, log *slog.Logger) *inodeTable {
 	t := &inodeTable{
+		root:         root.FD,
 		sessionTable: m,
 		keeper:       k,
+		log:          log,
 		created:      time.Now(),
 		byID:         ptrset.New(func(n *node) uint64 { return n.id }),
 		byHandle:     ptrset.New((*node).handle),
@@ -114,7 +119,7 @@ func newInodeTable(root linux.Handle, m *session.Table, k Keeper) *inodeTable {
 		syncErrors:   map[*node]*syncError{},
 		unopened:     unopenedNodes{limit: maxUnopened, tooMany: make(chan struct{}, 1)},
 	}
-	n := newNode(session.Inode{Number: fuse.FUSE_ROOT_ID, Handle: root, Format: unix.S_IFDIR}, 0, nil)
+	n := newNode(session.Inode{Number: fuse.FUSE_ROOT_ID, Handle: root.Handle, Format: unix.S_IFDIR}, 0, nil)
 	t.byID.Put(n)
 	t.byHandle.Put(n)
 	return t
@@ -293,4 +298,15 @@ func (t *inodeTable) size() int {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.byID.Len()
+}
+
+// reopen opens an inode. The caller owns the descriptor.
+func (t *inodeTable) reopen(n *node, flags int) (int, error) {
+	if n.isRoot() {
+		return unix.Openat(t.root, ".", flags, 0)
+	}
+	if fd, pinned, err := t.openPinned(n, flags); pinned {
+		return fd, err
+	}
+	return n.handle().Open(t.root, flags)
 }

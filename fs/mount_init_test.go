@@ -1,10 +1,9 @@
 package fs
 
 import (
+	"errors"
 	"log/slog"
 	"testing"
-
-	"errors"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 

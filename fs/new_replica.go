@@ -39,7 +39,7 @@ func (f *fileSystem) seedReplica(cancel <-chan struct{}, in *fuse.InHeader, dir 
 	case fusedev.IsReplayed(in.Unique): // if seeding crashed the daemon, a second crash would fail the request
 		f.seeder.Interrupted(dir)
 	default:
-		req := f.request(cancel, in.Pid)
+		req := f.conn.request(cancel, in.Pid)
 		defer req.stop()
 		f.seeder.Opening(req, dir, in.Pid)
 	}

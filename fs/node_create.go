@@ -22,7 +22,7 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *fuse.CreateIn, name stri
 	return f.createIn(&in.InHeader, func(parent *node, dir volume.Dir) fuse.Status {
 		var n *node
 		var fd int
-		err := f.withSpace(cancel, &in.InHeader, func() (err error) {
+		err := f.writeback.withSpace(cancel, &in.InHeader, func() (err error) {
 			n, fd, err = f.create(dir, name, in.Flags, in.Mode, in.Owner, &out.EntryOut)
 			return err
 		})
@@ -41,8 +41,8 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *fuse.CreateIn, name stri
 // createIn calls do with the directory in which a request creates an inode, unless the request is
 // refused because the volume is full.
 func (f *fileSystem) createIn(in *fuse.InHeader, do func(parent *node, dir volume.Dir) fuse.Status) fuse.Status {
-	if f.refusesCreate(in) {
-		return f.fullStatus()
+	if f.writeback.refusesCreate(in) {
+		return f.writeback.fullStatus()
 	}
 	parent, dir, l, code := f.directory(in.NodeId)
 	if !code.Ok() {
@@ -55,14 +55,14 @@ func (f *fileSystem) createIn(in *fuse.InHeader, do func(parent *node, dir volum
 // finishCreate creates a handle that takes ownership of fd, and fills in the reply. If it fails, it
 // undoes the lookup of n.
 func (f *fileSystem) finishCreate(n *node, fd int, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
-	o, err := f.addHandle(n, fd, in.Flags, in.Unique)
+	o, err := f.handles.create(n, fd, in.Flags, in.Unique)
 	if err != nil {
 		f.inodes.forget(n.id, 1)
 		return f.status("create", n, err)
 	}
 	if o.node.file != nil && o.writes() {
 		o.node.file.OpenedBy(in.Pid, true)
-		f.activity.writer.Store(in.Pid)
+		f.writeback.activity.writer.Store(in.Pid)
 	}
 	out.OpenOut = fuse.OpenOut{Fh: o.id, OpenFlags: fuse.FOPEN_KEEP_CACHE}
 	return fuse.OK
@@ -165,7 +165,7 @@ func (f *fileSystem) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string
 	defer f.recordRequest(metrics.OpMkdir, time.Now())
 	code := f.make("mkdir", &in.InHeader, name, in.Mode, out, maker{
 		do: func(dir int) error {
-			return f.withSpace(cancel, &in.InHeader, func() error { return unix.Mkdirat(dir, name, in.Mode&0o7777) })
+			return f.writeback.withSpace(cancel, &in.InHeader, func() error { return unix.Mkdirat(dir, name, in.Mode&0o7777) })
 		},
 		undo:    func(dir int) { _ = unix.Unlinkat(dir, name, unix.AT_REMOVEDIR) },
 		matches: func(_ int, st *unix.Stat_t) bool { return st.Mode&unix.S_IFMT == unix.S_IFDIR },
@@ -285,7 +285,7 @@ func (f *fileSystem) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *
 	defer l.release()
 	e, err := f.link(n, dir, name)
 	if alreadyExists(&in.InHeader, err) {
-		e, err = f.replayedLink(n, dir, name)
+		e, err = f.replays.existingLink(n, dir, name)
 	}
 	if err == nil {
 		_, err = f.addEntry(e, out)
@@ -302,7 +302,7 @@ func (f *fileSystem) link(n *node, dir volume.Dir, name string) (volume.Entry, e
 	if f.volume.Namespace.Reserves(dir, name) {
 		return volume.Entry{}, unix.EPERM
 	}
-	l, err := f.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
+	l, err := f.handles.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
 	if err != nil {
 		return volume.Entry{}, err
 	}
@@ -331,7 +331,7 @@ func (f *fileSystem) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.Cre
 			_ = unix.Close(fd)
 			return f.status("tmpfile", parent, err)
 		}
-		f.pinNode(n) // only a descriptor keeps an unnamed inode alive
+		f.inodes.pinNode(n) // only a descriptor keeps an unnamed inode alive
 		return f.finishCreate(n, fd, in, out)
 	})
 }
@@ -347,4 +347,61 @@ func (f *fileSystem) addTmpfileEntry(dir volume.Dir, fd int, in *fuse.CreateIn, 
 		return nil, err
 	}
 	return f.addEntry(volume.Entry{Stat: st, Handle: h, File: f.volume.Table.FileOf(h)}, out)
+}
+
+// replayedCreate is like replays.reuseHandle, for a CREATE. If a handle exists, the first execution has
+// fully created the file.
+func (f *fileSystem) replayedCreate(in *fuse.InHeader, out *fuse.CreateOut) (fuse.Status, bool) {
+	o := f.replays.reuseHandle(in, &out.OpenOut)
+	if o == nil {
+		return fuse.OK, false
+	}
+	o, code := f.handle(o.id)
+	if !code.Ok() {
+		return code, true
+	}
+	defer o.put()
+	st, err := f.attributesOf(o.node, o.fd)
+	if err != nil {
+		return f.status("create", o.node, err), true
+	}
+	f.inodes.lookedUpAgain(o.node)
+	fillEntry(o.node, &st, &out.EntryOut)
+	return fuse.OK, true
+}
+
+// finishNew sets the owner and mode of a regular file that a replayed request finds, because the
+// previous daemon may have died before it set them. A file that has data or another link is left
+// unchanged.
+func (f *fileSystem) finishNew(dir volume.Dir, n *node, mode uint32, owner fuse.Owner, out *fuse.EntryOut) error {
+	l, err := f.handles.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
+	if err != nil {
+		return err
+	}
+	defer l.release()
+	st, err := f.attributesOf(n, l.fd)
+	if err != nil || st.Size > 0 || st.Nlink != 1 {
+		return err
+	}
+	if st, err = f.setOwnerAndMode(dir, l.fd, mode, owner); err != nil {
+		return err
+	}
+	fillEntry(n, &st, out)
+	return nil
+}
+
+// replayedMknod handles a replayed MKNOD of a regular file that already exists.
+func (f *fileSystem) replayedMknod(dir volume.Dir, in *fuse.MknodIn, name string, out *fuse.EntryOut) error {
+	n, err := f.lookup(dir, name, out)
+	if err != nil {
+		return err
+	}
+	err = unix.EEXIST
+	if n.isRegular() {
+		err = f.finishNew(dir, n, in.Mode, in.Owner, out)
+	}
+	if err != nil {
+		f.inodes.forget(n.id, 1)
+	}
+	return err
 }

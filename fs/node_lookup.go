@@ -60,7 +60,7 @@ func (f *fileSystem) addEntry(e volume.Entry, out *fuse.EntryOut) (*node, error)
 	if f.volume.Tracker.Unopened(n.handle()) { // a seeded partition that no broker has opened may be removed again
 		out.SetEntryTimeout(backing.UnopenedTimeout)
 	}
-	if f.announcesWrites(n) {
+	if f.writeback.announcesWrites(n) {
 		out.SetAttrTimeout(0)
 	}
 	f.forceGetAttr(n)
@@ -87,7 +87,7 @@ func (f *fileSystem) Readlink(_ <-chan struct{}, in *fuse.InHeader) ([]byte, fus
 	if n == nil {
 		return nil, fuse.Status(unix.ESTALE)
 	}
-	l, err := f.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
+	l, err := f.handles.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
 	if err != nil {
 		return nil, f.status("readlink", n, err)
 	}

@@ -2,12 +2,9 @@ package fs
 
 import (
 	"errors"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/backing"
-	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
@@ -83,21 +80,8 @@ func (s *Server) ReadFailures() status.FailedReads {
 // describe returns a series with the path and the error of its last failure.
 func (f *fileSystem) describe(s failureSeries) status.ReadSeries {
 	if s.err != nil {
-		s.File = f.nameOf(f.inodes.get(s.node))
+		s.File = f.handles.nameOf(f.inodes.get(s.node))
 		s.Error = s.err.Error()
 	}
 	return s.ReadSeries
-}
-
-// nameOf returns the path of an inode for messages, with the file name that the broker sees. If the
-// inode has no path, it returns the inode's number and file handle.
-func (f *fileSystem) nameOf(n *node) string {
-	if n == nil {
-		return "unknown"
-	}
-	path := f.pathOf(n.id)
-	if name, ok := strings.CutSuffix(path, backing.RemoteSuffix); ok {
-		return name + bucket.LogSuffix
-	}
-	return path
 }

@@ -25,14 +25,14 @@ func (f *fileSystem) rebuild() {
 	f.volume.Table.Grow(inodes)
 
 	var forgotten []*node
-	kept := f.storedNames()
+	kept := f.inodes.storedNames()
 	for slot, in := range f.sessionTable.Inodes() {
 		n := f.rebuildNode(slot, in, kept)
 		if in.Lookups == 0 {
 			forgotten = append(forgotten, n)
 		}
 	}
-	f.dropOrphanedPins()
+	f.inodes.dropOrphanedPins()
 
 	for slot, h := range f.sessionTable.Handles() {
 		n := f.inodes.byID.Get(h.Node)
@@ -50,12 +50,12 @@ func (f *fileSystem) rebuild() {
 // finishRebuild does the part of a takeover that needs the state of all files, while the mount is
 // already serving.
 func (f *fileSystem) finishRebuild() {
-	if f.volume.Scanner.Wait(f.base) != nil {
+	if f.volume.Scanner.Wait(f.conn.base) != nil {
 		return
 	}
 	for _, o := range f.handles.all() {
-		f.adjustDescriptors(o.node)
-		if f.mustRehydrate(o.node) { // the previous daemon may have let the kernel cache the attributes
+		f.handles.adjustDescriptors(o.node)
+		if f.writeback.mustRehydrate(o.node) { // the previous daemon may have let the kernel cache the attributes
 			f.refreshAttributes(o.node)
 		}
 	}
@@ -92,9 +92,9 @@ func (f *fileSystem) rebuildNode(slot session.InodeSlot, in session.Inode, kept 
 }
 
 // storedNames returns the names of the supervisor's descriptors.
-func (f *fileSystem) storedNames() map[string]bool {
+func (t *inodeTable) storedNames() map[string]bool {
 	names := map[string]bool{}
-	for _, name := range f.inodes.keeper.Names() {
+	for _, name := range t.keeper.Names() {
 		names[name] = true
 	}
 	return names
@@ -103,14 +103,14 @@ func (f *fileSystem) storedNames() map[string]bool {
 // dropOrphanedPins drops the supervisor's descriptors of unlinked inodes that belong to no node.
 // They are left over if the previous daemon died just after storing them or just before dropping
 // them.
-func (f *fileSystem) dropOrphanedPins() {
+func (t *inodeTable) dropOrphanedPins() {
 	kept := map[string]bool{}
-	for n := range f.inodes.pins {
+	for n := range t.pins {
 		kept[unlinkedName(n.id)] = true
 	}
-	for _, name := range f.inodes.keeper.Names() {
+	for _, name := range t.keeper.Names() {
 		if strings.HasPrefix(name, unlinkedPrefix) && !kept[name] {
-			_ = f.inodes.keeper.Drop(name)
+			_ = t.keeper.Drop(name)
 		}
 	}
 }

@@ -86,7 +86,7 @@ func TestTimeOutlivesTakeover(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newDaemonChain(t, volume.Options{})
-			l.f.writeback = tc.writeback
+			l.f.writeback.enabled = tc.writeback
 			l.write("a", "")
 			node, fh := l.open("a", unix.O_RDWR)
 			set := fuse.SetAttrIn{SetAttrInCommon: fuse.SetAttrInCommon{
@@ -99,7 +99,7 @@ func TestTimeOutlivesTakeover(t *testing.T) {
 			}
 			l.takeOver()
 			restore()
-			l.f.writeback = tc.writeback
+			l.f.writeback.enabled = tc.writeback
 			in := fuse.WriteIn{InHeader: l.request(node), Fh: fh, WriteFlags: fuse.WRITE_CACHE}
 			in.Unique |= fusedev.ReplayedBit
 			_, code := l.f.Write(nil, &in, []byte("data"))
@@ -324,7 +324,7 @@ func TestProbeInexactStops(t *testing.T) {
 	quit, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
-		l.f.probeInexact(quit, func(uint64) fuse.Status { return fuse.OK })
+		l.f.inodes.probeInexact(quit, func(uint64) fuse.Status { return fuse.OK })
 	}()
 	close(quit)
 	<-ended

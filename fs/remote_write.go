@@ -5,9 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -49,9 +46,21 @@ const (
 	writebackTimeout = 2 * time.Minute
 )
 
+// remoteWrites makes the requests that change a file wait for its rehydration, and applies these
+// timeouts. No other lock is acquired while mu is held.
+type remoteWrites struct {
+	conn             *connection
+	writebackTimeout time.Duration // see the constant writebackTimeout
+	running          sync.WaitGroup
+
+	mu     sync.Mutex
+	closed bool                          // guarded by mu
+	byFile map[*volume.File]*rehydration // guarded by mu; rehydrations that requests can still join
+}
+
 // changeRequest is like requestOf, for a change whose caller is waiting.
-func (f *fileSystem) changeRequest(interrupted <-chan struct{}, in *fuse.InHeader) *request {
-	r := f.requestOf(interrupted, in)
+func (w *remoteWrites) changeRequest(interrupted <-chan struct{}, in *fuse.InHeader) *request {
+	r := w.conn.requestOf(interrupted, in)
 	r.timeout = changeTimeout
 	r.interruptible = true
 	return r
@@ -59,23 +68,23 @@ func (f *fileSystem) changeRequest(interrupted <-chan struct{}, in *fuse.InHeade
 
 // writeRequest is like changeRequest, for a WRITE, which has no waiting caller if it is a
 // write-back.
-func (f *fileSystem) writeRequest(interrupted <-chan struct{}, in *fuse.WriteIn) *request {
+func (w *remoteWrites) writeRequest(interrupted <-chan struct{}, in *fuse.WriteIn) *request {
 	if in.WriteFlags&fuse.WRITE_CACHE == 0 {
-		r := f.changeRequest(interrupted, &in.InHeader)
+		r := w.changeRequest(interrupted, &in.InHeader)
 		r.direct = isDirect(in.Flags)
 		return r
 	}
-	r := f.requestOf(interrupted, &in.InHeader)
+	r := w.conn.requestOf(interrupted, &in.InHeader)
 	r.writeback = true
 	return r
 }
 
-// waitTimeout returns how long the request may wait for a rehydration that has already run for the
+// waitTimeout returns how long a request may wait for a rehydration that has already run for the
 // given time.
-func (r *request) waitTimeout(since time.Duration) time.Duration {
+func (w *remoteWrites) waitTimeout(r *request, since time.Duration) time.Duration {
 	switch {
 	case r.writeback:
-		return r.fs.writebackTimeout
+		return w.writebackTimeout
 	case r.timeout > 0:
 		return max(r.timeout-since, changeRetryTimeout)
 	}
@@ -85,24 +94,14 @@ func (r *request) waitTimeout(since time.Duration) time.Duration {
 // forCaller returns the error to report to the kernel. A timeout becomes EINTR, so that the program
 // retries the call. A write-back is never retried, so its timeout becomes an EIO whose message
 // describes the data loss.
-func (r *request) forCaller(err error) error {
+func (w *remoteWrites) forCaller(r *request, err error) error {
 	switch {
 	case errors.Is(err, errWaitTimeout) && r.writeback:
-		return fmt.Errorf("write-back to a remote segment failed and the written data is lost, because the store sent no data of the segment for %v: %w", r.fs.writebackTimeout, unix.EIO)
+		return fmt.Errorf("write-back to a remote segment failed and the written data is lost, because the store sent no data of the segment for %v: %w", w.writebackTimeout, unix.EIO)
 	case errors.Is(err, errWaitTimeout) || (err != nil && errors.Is(r.Err(), context.DeadlineExceeded)):
 		return unix.EINTR
 	}
 	return err
-}
-
-// mustRehydrate reports whether a write(2) has to rehydrate the file first, so that the kernel must
-// send a GETATTR before it accepts any data.
-func (f *fileSystem) mustRehydrate(n *node) bool {
-	if !f.writeback || n.file == nil || !n.file.Writable() {
-		return false
-	}
-	s := n.file.State()
-	return needsRehydration(s) || s == volume.Quarantined
 }
 
 // needsRehydration reports whether a file in state s must be rehydrated before its data is changed.
@@ -110,75 +109,38 @@ func needsRehydration(s volume.State) bool {
 	return s == volume.Evicting || s == volume.Remote || s == volume.Rehydrating
 }
 
-// forceGetAttr is called before a reply that contains a file's attributes. If the kernel must send
-// a GETATTR before the next write(2), forceGetAttr makes it ignore these attributes.
-func (f *fileSystem) forceGetAttr(n *node) {
-	f.invalidateIfFull(n)
-	if f.notify != nil && (f.mustRehydrate(n) || f.aborts.Pending(n.id)) {
-		// Notify synchronously, because the notifier would be too late. After a notification, the
-		// kernel ignores the attributes in replies to older requests, including the reply that
-		// follows now. A notification after the reply would let a write(2) start in between. This
-		// notification waits for no lock, so a handler may send it.
-		f.notify.kernel.InodeNotify(n.id, attrsOnly, 0)
-	}
-}
-
-// beforeWrite handles the GETATTR that the kernel sends before a write(2). It delays the write if
-// the file is throttled, refuses it if the volume is full, and rehydrates the file if it is remote.
-func (f *fileSystem) beforeWrite(cancel <-chan struct{}, in *fuse.GetAttrIn, n *node) error {
-	if in.Flags()&fuse.FUSE_GETATTR_FH == 0 || !f.writeback || !f.handles.writes(in.Fh()) {
+// rehydrate waits until a file is local or the request times out. The rehydration continues after a
+// timeout.
+func (w *remoteWrites) rehydrate(req *request, file *volume.File) error {
+	if !needsRehydration(file.State()) {
 		return nil
 	}
-	reading := sync.OnceValue(func() bool { return isReading(in.Pid) })
-	if f.throttled(n) && !reading() {
-		f.throttle(cancel, in, n)
-	}
-	full := !f.mayWrite(in.Fh(), in.Pid)
-	mayProceed := !full && !f.mustRehydrate(n)
-	if mayProceed || reading() {
-		return nil
-	}
-	if full {
-		return f.volume.Disk.Reserve.WhyFull()
-	}
-	req := f.requestOf(cancel, &in.InHeader)
-	req.interruptible = true
-	defer req.stop()
-	done, err := f.mutate(req, n.file, volume.Mutation{Kind: volume.Write})
-	if err == nil {
-		done()
-	}
-	return err
+	return w.join(req, file)
 }
 
-// readCalls are the system calls that read a file or use its size.
-var readCalls = map[int]bool{
-	unix.SYS_READ: true, unix.SYS_READV: true, unix.SYS_PREAD64: true, unix.SYS_PREADV: true, unix.SYS_PREADV2: true,
-	unix.SYS_LSEEK: true,
+// rehydrateForWrite is like rehydrate, for a WRITE. A write-back keeps waiting for as long as data
+// arrives from the store.
+func (w *remoteWrites) rehydrateForWrite(req *request, o *openFile) error {
+	for before := int64(-1); ; {
+		err := w.rehydrate(req, o.node.file)
+		if !req.writeback || !errors.Is(err, errWaitTimeout) {
+			return err
+		}
+		var st unix.Stat_t
+		if statErr := unix.Fstat(o.fd, &st); statErr != nil || st.Blocks <= before {
+			return err
+		}
+		before = st.Blocks
+	}
 }
 
-// sleepTimeout is how long a thread may take to go to sleep after it has sent a request. On a busy
-// machine, it first has to wait for a CPU.
-const sleepTimeout = time.Second
-
-// isReading reports whether a thread that waits for a reply is in one of readCalls.
-func isReading(thread uint32) bool {
-	if thread == 0 {
-		return false
-	}
-	for begun, last := time.Now(), false; !last; {
-		// always check once after the timeout, even if this process stalled
-		last = time.Since(begun) >= sleepTimeout
-		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", thread))
-		if err != nil {
-			return false
+// mutate calls [volume.File.Mutate] for a request. It first rehydrates the file if the change needs
+// the file's data.
+func (w *remoteWrites) mutate(req *request, file *volume.File, m volume.Mutation) (done func(), err error) {
+	if m.Kind != volume.Attr && (m.Kind != volume.Truncate || m.Size != 0) {
+		if err := w.rehydrate(req, file); err != nil {
+			return nil, err
 		}
-		number, _, _ := strings.Cut(strings.TrimSpace(string(text)), " ")
-		if number != "running" {
-			call, err := strconv.Atoi(number)
-			return err == nil && readCalls[call]
-		}
-		time.Sleep(50 * time.Microsecond)
 	}
-	return false
+	return file.Mutate(req, m)
 }

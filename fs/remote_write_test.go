@@ -123,7 +123,7 @@ func TestMappedWriteWhileStoreHangs(t *testing.T) {
 		m.hang()
 		writer := launch(t, child("write mapped", path))
 		wait.Eventually(t, "the write", func() bool {
-			r := &m.server.fs.rehydrations
+			r := m.server.fs.remote
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			return len(r.byFile) > 0

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/fs/fusedev"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
 )
@@ -23,7 +24,7 @@ func (f *fileSystem) Unlink(_ <-chan struct{}, in *fuse.InHeader, name string) f
 	defer f.segmentRemoved(name)
 	pinned := f.pinBeforeUnlink(dir, name)
 	if err := f.volume.Namespace.Unlink(dir, name); err != nil && !alreadyRemoved(in, err) {
-		f.unpin(pinned)
+		f.inodes.unpin(pinned)
 		f.refreshNames()
 		return f.status("unlink", parent, err)
 	}
@@ -40,7 +41,7 @@ func (f *fileSystem) Rmdir(_ <-chan struct{}, in *fuse.InHeader, name string) fu
 	defer l.release()
 	pinned := f.pinBeforeUnlink(dir, name)
 	if err := f.volume.Namespace.Rmdir(dir, name); err != nil && !alreadyRemoved(in, err) {
-		f.unpin(pinned)
+		f.inodes.unpin(pinned)
 		return f.status("rmdir", parent, err)
 	}
 	return fuse.OK
@@ -83,9 +84,18 @@ func (f *fileSystem) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newNa
 	return fuse.OK
 }
 
+// handleOf returns the file handle of a name.
+func handleOf(names *volume.Namespace, dir volume.Dir, name string) (linux.Handle, error) {
+	e, err := names.Lookup(dir, name)
+	if err == nil && e.File != nil {
+		e.File.Release()
+	}
+	return e.Handle, err
+}
+
 // nodeAt returns the node of a name, or nil if the kernel does not know the inode.
 func (f *fileSystem) nodeAt(dir volume.Dir, name string) *node {
-	h, err := f.handleOf(dir, name)
+	h, err := handleOf(f.volume.Namespace, dir, name)
 	if err != nil {
 		return nil
 	}
@@ -94,15 +104,15 @@ func (f *fileSystem) nodeAt(dir volume.Dir, name string) *node {
 
 func (f *fileSystem) rename(in *fuse.RenameIn, oldDir volume.Dir, oldName string, newDir volume.Dir, newName string) error {
 	if in.Flags&unix.RENAME_EXCHANGE != 0 {
-		return f.exchange(in, oldDir, oldName, newDir, newName)
+		return f.replays.exchange(in, oldDir, oldName, newDir, newName)
 	}
-	if fusedev.IsReplayed(in.Unique) && f.alreadyRenamed(oldDir, oldName, newDir, newName) {
+	if fusedev.IsReplayed(in.Unique) && f.replays.alreadyRenamed(oldDir, oldName, newDir, newName) {
 		return nil
 	}
 	pinned := f.pinBeforeUnlink(newDir, newName)
 	err := f.volume.Namespace.Rename(oldDir, oldName, newDir, newName, in.Flags)
 	if err != nil {
-		f.unpin(pinned)
+		f.inodes.unpin(pinned)
 	}
 	return err
 }

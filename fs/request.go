@@ -31,7 +31,7 @@ const directKillPoll = 2 * time.Second
 // A request starts a goroutine only when Done is called. The handler must call stop.
 type request struct {
 	context.Context // the mount's context, annotated with the caller
-	fs              *fileSystem
+	conn            *connection
 	interrupted     <-chan struct{}
 	pid             uint32
 	// timeout is how long the request may last, counted from the first call of Done. 0 means no
@@ -54,24 +54,30 @@ type request struct {
 	watch      sync.WaitGroup
 }
 
+// A connection is the mount's connection to the kernel, from which requests get their contexts.
+type connection struct {
+	base   context.Context // parent of every request's context; ends with the mount
+	fuseFD int             // open while any request is in flight
+}
+
 // requestOf returns the context for the request with the given header. A replayed request counts as
 // interrupted, because the previous daemon may have received its INTERRUPT.
-func (f *fileSystem) requestOf(interrupted <-chan struct{}, in *fuse.InHeader) *request {
+func (c *connection) requestOf(interrupted <-chan struct{}, in *fuse.InHeader) *request {
 	if fusedev.IsReplayed(in.Unique) {
 		interrupted = alreadyInterrupted()
 	}
-	return f.request(interrupted, in.Pid)
+	return c.request(interrupted, in.Pid)
 }
 
 func alreadyInterrupted() <-chan struct{} {
-	c := make(chan struct{})
-	close(c)
-	return c
+	closed := make(chan struct{})
+	close(closed)
+	return closed
 }
 
 // request returns the context of a request of thread pid.
-func (f *fileSystem) request(interrupted <-chan struct{}, pid uint32) *request {
-	return &request{Context: coldread.WithCaller(f.base, pid), fs: f, interrupted: interrupted, pid: pid}
+func (c *connection) request(interrupted <-chan struct{}, pid uint32) *request {
+	return &request{Context: coldread.WithCaller(c.base, pid), conn: c, interrupted: interrupted, pid: pid}
 }
 
 // Done returns a channel that is closed when the reply is no longer needed or the timeout has
@@ -129,7 +135,7 @@ func (r *request) watchCaller(ctx context.Context, end context.CancelFunc) {
 	}
 	tick := time.NewTicker(period)
 	defer tick.Stop()
-	for !r.callerKilled() && !(r.interruptible && r.pid == 0) && !disconnected(r.fs.fuseFD) {
+	for !r.callerKilled() && !(r.interruptible && r.pid == 0) && !disconnected(r.conn.fuseFD) {
 		select {
 		case <-ctx.Done():
 			return

@@ -13,14 +13,10 @@ import (
 	"github.com/tierfs/tierfs/fs/fusedev"
 )
 
-// connected returns a file system whose connection to the kernel is fd.
-func connected(t *testing.T, fd int) *fileSystem {
-	f := unmounted(t)
-	f.fuseFD = fd
-	return f
-}
+// connected returns a connection to the kernel whose descriptor is fd.
+func connected(t *testing.T, fd int) *connection { return &connection{base: t.Context(), fuseFD: fd} }
 
-func working(t *testing.T) *fileSystem {
+func working(t *testing.T) *connection {
 	null, err := os.Open("/dev/null")
 	check(t, err)
 	t.Cleanup(func() { check(t, null.Close()) })
@@ -96,9 +92,9 @@ func TestRequestCostsNothingUnlessWaitedFor(t *testing.T) {
 func TestReplayedRequestEndsWithItsCaller(t *testing.T) {
 	gone := command("true")
 	check(t, gone.Run())
-	f := working(t)
+	c := working(t)
 	in := fuse.InHeader{Unique: 8, Caller: fuse.Caller{Pid: uint32(gone.Process.Pid)}}
-	first := f.requestOf(nil, &in)
+	first := c.requestOf(nil, &in)
 	defer first.stop()
 	select {
 	case <-first.Done():
@@ -106,7 +102,7 @@ func TestReplayedRequestEndsWithItsCaller(t *testing.T) {
 	case <-time.After(2 * killPoll):
 	}
 	in.Unique |= fusedev.ReplayedBit
-	again := f.requestOf(nil, &in)
+	again := c.requestOf(nil, &in)
 	defer again.stop()
 	<-again.Done()
 	if fusedev.OriginalUnique(in.Unique) != 8 || fusedev.IsReplayed(fusedev.OriginalUnique(in.Unique)) {

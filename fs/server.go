@@ -180,7 +180,7 @@ func newServer(ctx context.Context, opt *Options) (*Server, error) {
 	return &Server{
 		mountpoint: point, fs: f, stop: stop, volume: opt.Volume, onAlive: opt.Alive,
 		log: opt.Log, lowMemory: opt.LowMemory,
-		raiser: newLimitRaiser(f, opt.MaxDirty, opt.MaxRaisedDirty),
+		raiser: newLimitRaiser(opt.Volume, &f.writeback.activity, opt.MaxDirty, opt.MaxRaisedDirty),
 		tuned:  make(chan struct{}), abandoned: make(chan struct{}), done: make(chan struct{}),
 	}, nil
 }
@@ -198,7 +198,7 @@ func (s *Server) prepare(fd int, opt Options, requests func(lock func([]byte)) (
 		Receive:     opt.receive,
 		BeforeReply: opt.beforeReply,
 	})
-	s.fs.fuseFD = fd
+	s.fs.conn.fuseFD = fd
 	s.fs.loans = s.device.Loans()
 	return s.device.OpenSlots(requests)
 }
@@ -223,14 +223,10 @@ func (s *Server) serve() {
 	s.volume.Table.OnChange(f.fileChanged)
 	s.volume.Tracker.OnNames(f.notify.namesChanged)
 	s.volume.Transfers.OnEvicting(f.notify.dropAttributes)
-	f.writeback = s.Writeback()
 	f.acls = s.features&fuse.CAP_POSIX_ACL != 0
 	f.xattrFlags = s.features&fuse.CAP_SETXATTR_EXT != 0
-	s.volume.Disk.Reserve.OnFull(f.fullChanged)
-	if f.full() {
-		f.fullChanged(true)
-	}
-	f.aborts.Resume(f.base, f.sessionTable)
+	f.writeback.start(s.Writeback(), f.notify)
+	f.aborts.Resume(f.conn.base, f.sessionTable)
 	go f.notify.run()
 	go s.finish()
 }
@@ -240,7 +236,7 @@ func (s *Server) finish() {
 	defer close(s.done)
 	var background sync.WaitGroup
 	background.Go(func() {
-		s.fs.probeInexact(s.device.Ended(), func(node uint64) fuse.Status {
+		s.fs.inodes.probeInexact(s.device.Ended(), func(node uint64) fuse.Status {
 			return s.device.InodeNotify(node, attrsOnly, 0)
 		})
 	})
@@ -253,7 +249,7 @@ func (s *Server) finish() {
 	background.Go(func() { s.fs.backingPages.Run(s.device.Ended()) })
 	background.Go(func() { s.fs.ctimes.watch(s.device.Ended(), s.fs.refreshNames) })
 	<-s.device.Ended()
-	s.fs.rehydrations.close()
+	s.fs.remote.close()
 	s.volume.Table.OnChange(nil)
 	if s.device.IsSilent() {
 		s.fs.abandon()

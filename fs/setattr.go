@@ -22,7 +22,7 @@ const (
 func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	defer f.recordRequest(metrics.OpSetAttr, time.Now())
 	f.ctimes.received(in.Pid, in.NodeId)
-	f.bursts.pauseFlusher(in.Pid)
+	f.writeback.bursts.pauseFlusher(in.Pid)
 
 	n := f.node(in.NodeId)
 	if n == nil {
@@ -34,7 +34,7 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fu
 		return f.changeStatus("setattr", n, err)
 	}
 	defer l.release()
-	err = f.withSpace(cancel, &in.InHeader, func() error { return f.setAttr(cancel, n, l.fd, in) })
+	err = f.writeback.withSpace(cancel, &in.InHeader, func() error { return f.setAttr(cancel, n, l.fd, in) })
 	if err != nil {
 		f.refreshAttributes(n)
 		return f.changeStatus("setattr", n, err)
@@ -49,7 +49,7 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fu
 	fillAttrOut(&st, out)
 	// The kernel uses the attributes in this reply even after a notification, so they must expire
 	// immediately.
-	if f.mustRehydrate(n) || f.announcesWrites(n) || f.aborts.Pending(n.id) {
+	if f.writeback.mustRehydrate(n) || f.writeback.announcesWrites(n) || f.aborts.Pending(n.id) {
 		out.SetTimeout(0)
 	}
 	f.forceGetAttr(n)
@@ -70,12 +70,12 @@ func mtimeShows(in *fuse.SetAttrIn) bool {
 // the descriptor must be open for writing.
 func (f *fileSystem) forSetAttr(n *node, in *fuse.SetAttrIn) (borrowed, error) {
 	if _, ok := in.GetSize(); !ok {
-		return f.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
+		return f.handles.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
 	}
 	if !n.isRegular() {
 		return borrowed{}, unix.EINVAL
 	}
-	return f.descriptor(n, unix.O_RDWR)
+	return f.handles.descriptor(n, unix.O_RDWR)
 }
 
 func (f *fileSystem) setAttr(cancel <-chan struct{}, n *node, fd int, in *fuse.SetAttrIn) error {
@@ -89,11 +89,11 @@ func (f *fileSystem) setAttr(cancel <-chan struct{}, n *node, fd int, in *fuse.S
 	if size, ok := in.GetSize(); ok {
 		m = volume.Mutation{Kind: volume.Truncate, Size: int64(size)}
 	}
-	req := f.changeRequest(cancel, &in.InHeader)
+	req := f.remote.changeRequest(cancel, &in.InHeader)
 	defer req.stop()
-	done, err := f.mutate(req, n.file, m)
+	done, err := f.remote.mutate(req, n.file, m)
 	if err != nil {
-		return req.forCaller(err)
+		return f.remote.forCaller(req, err)
 	}
 	defer done()
 	return f.change(n, fd, in)
@@ -134,7 +134,7 @@ func (f *fileSystem) change(n *node, fd int, in *fuse.SetAttrIn) error {
 			}
 		}
 	}
-	if f.writeback && n.isRegular() {
+	if f.writeback.enabled && n.isRegular() {
 		return n.writing.setTimes(fd, in)
 	}
 	return setTimes(fd, in)

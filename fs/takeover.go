@@ -2,12 +2,11 @@ package fs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"errors"
 
 	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/fs/session"
@@ -49,7 +48,7 @@ func TakeOver(ctx context.Context, opt Options) (*Server, error) {
 		return nil, err
 	}
 	opt.Table.CountTakeover()
-	unanswered = s.device.RefusePoisonRequest(unanswered, s.fs.pathOf)
+	unanswered = s.device.RefusePoisonRequest(unanswered, s.fs.handles.pathOf)
 	s.raiser.inherit(s.name)
 	s.serve()
 	s.device.Resume(unanswered, s.Alive)

@@ -14,13 +14,11 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/hanwen/go-fuse/v2/posixtest"
-	"golang.org/x/sys/unix"
-
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
+	"github.com/hanwen/go-fuse/v2/posixtest"
+	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/metrics"

@@ -28,7 +28,7 @@ func (m umaskFS) allowedIn(directory uint64) (mode uint32, ok bool) {
 	if n == nil || !n.isDir() {
 		return 0, false
 	}
-	l, err := m.descriptor(n, unix.O_PATH|unix.O_DIRECTORY)
+	l, err := m.handles.descriptor(n, unix.O_PATH|unix.O_DIRECTORY)
 	if err != nil {
 		return 0, false
 	}

@@ -1,6 +1,7 @@
 package fs
 
 import (
+	"log/slog"
 	"sync"
 	"testing"
 
@@ -18,7 +19,8 @@ func newNodes(t *testing.T) *testNodes {
 	m, err := session.NewTable()
 	check(t, err)
 	t.Cleanup(func() { check(t, m.Close()) })
-	return &testNodes{t, newInodeTable(linux.Handle{Type: 1, Bytes: "root"}, m, &fakeKeeper{kept: map[string]int{}})}
+	root := volume.Dir{FD: -1, Handle: linux.Handle{Type: 1, Bytes: "root"}}
+	return &testNodes{t, newInodeTable(root, m, &fakeKeeper{kept: map[string]int{}}, slog.New(slog.DiscardHandler))}
 }
 
 type testNodes struct {

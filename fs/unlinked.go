@@ -45,10 +45,10 @@ func (f *fileSystem) pinBeforeUnlink(dir volume.Dir, name string) linux.Handle {
 	if n == nil {
 		return linux.Handle{}
 	}
-	f.keepDescriptors(n) // also with other links, which may be outside the mount
+	f.handles.keepDescriptors(n) // also with other links, which may be outside the mount
 
 	hasOtherLinks := e.Stat.Nlink > 1 && !isDir
-	if hasOtherLinks || !f.pinNode(n) {
+	if hasOtherLinks || !f.inodes.pinNode(n) {
 		return linux.Handle{}
 	}
 	return e.Handle
@@ -56,18 +56,18 @@ func (f *fileSystem) pinBeforeUnlink(dir volume.Dir, name string) linux.Handle {
 
 // pinNode keeps a node's inode alive with a descriptor. It returns false if the inode is already
 // pinned or cannot be opened.
-func (f *fileSystem) pinNode(n *node) bool {
-	fd, err := n.handle().Open(f.root, unix.O_PATH|unix.O_NOFOLLOW)
+func (t *inodeTable) pinNode(n *node) bool {
+	fd, err := n.handle().Open(t.root, unix.O_PATH|unix.O_NOFOLLOW)
 	if err != nil {
 		return false
 	}
-	ok, open := f.inodes.setPin(n, fd)
+	ok, open := t.setPin(n, fd)
 	if !ok {
 		_ = unix.Close(fd)
 		return false
 	}
 	if open {
-		f.storePin(n)
+		t.storePin(n)
 	}
 	return true
 }
@@ -75,27 +75,27 @@ func (f *fileSystem) pinNode(n *node) bool {
 // storePin passes a node's pin to the supervisor, unless the supervisor already has it. The
 // node's slot is marked first. If the next daemon finds the mark but no descriptor, the name has
 // not been removed yet.
-func (f *fileSystem) storePin(n *node) {
-	p := f.inodes.lockPin(n)
+func (t *inodeTable) storePin(n *node) {
+	p := t.lockPin(n)
 	if p == nil {
 		return
 	}
-	defer f.inodes.pinMu.Unlock()
+	defer t.pinMu.Unlock()
 	if p.stored {
 		return
 	}
 
 	p.stored = true
-	f.inodes.setKept(n, true)
-	if err := f.inodes.keeper.Put(unlinkedName(n.id), p.fd); err != nil {
-		f.log.Warn("cannot pass an open but unlinked file to the supervisor; the file would not survive a daemon restart", "inode", n.String(), "err", err)
+	t.setKept(n, true)
+	if err := t.keeper.Put(unlinkedName(n.id), p.fd); err != nil {
+		t.log.Warn("cannot pass an open but unlinked file to the supervisor; the file would not survive a daemon restart", "inode", n.String(), "err", err)
 	}
 }
 
 // unpin undoes pinBeforeUnlink if the name was not removed.
-func (f *fileSystem) unpin(h linux.Handle) {
-	if n := f.inodes.find(h); n != nil {
-		f.inodes.dropPin(n)
+func (t *inodeTable) unpin(h linux.Handle) {
+	if n := t.find(h); n != nil {
+		t.dropPin(n)
 	}
 }
 

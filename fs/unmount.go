@@ -101,13 +101,13 @@ func (s *Server) reattach() error {
 	ends := time.NewTimer(sessionEndTimeout)
 	defer ends.Stop()
 	select {
-	case <-s.fs.base.Done():
+	case <-s.fs.conn.base.Done():
 		return nil
 	case <-ends.C:
 	}
 	err := attach(s.device.FD(), s.fsName, s.mountpoint)
 	select {
-	case <-s.fs.base.Done(): // the session has ended in the meantime
+	case <-s.fs.conn.base.Done(): // the session has ended in the meantime
 		return nil
 	default:
 	}

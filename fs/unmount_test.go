@@ -126,6 +126,7 @@ func TestNoReattachAfterSessionEnd(t *testing.T) {
 	check(t, err)
 	defer unix.Close(fd)
 	check(t, m.unmountAlone())
-	unaware := &Server{mountpoint: m.mnt, fsName: m.server.fsName, device: fusedev.New(fd, fusedev.Options{}), fs: &fileSystem{base: t.Context()}}
+	f := &fileSystem{conn: &connection{base: t.Context()}}
+	unaware := &Server{mountpoint: m.mnt, fsName: m.server.fsName, device: fusedev.New(fd, fusedev.Options{}), fs: f}
 	check(t, unaware.reattach())
 }

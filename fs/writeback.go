@@ -2,7 +2,6 @@ package fs
 
 import (
 	"sync"
-	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -10,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/internal/volume/reserve"
 )
 
 // With the write-back cache, the kernel completes write(2) by itself and sends the dirty pages
@@ -29,73 +29,128 @@ import (
 //     [volume.Startups.WithFreeSpace].
 //   - Only the kernel knows where a file has data and holes: see Lseek.
 
+// writebackCache applies these rules. If the cache is not enabled, it refuses and delays nothing.
+type writebackCache struct {
+	conn     *connection
+	handles  *handleTable
+	reserve  *reserve.Reserve
+	startups *volume.Startups
+	guard    Guard // may be nil
+
+	// Set by start.
+	enabled bool
+	notify  *notifier
+
+	bursts   bursts
+	activity writeActivity
+}
+
+// start is called before the first request. enabled is set if the kernel uses its write-back cache.
+func (w *writebackCache) start(enabled bool, notify *notifier) {
+	w.enabled = enabled
+	w.notify = notify
+
+	w.reserve.OnFull(w.fullChanged)
+	if w.full() {
+		w.fullChanged(true)
+	}
+}
+
 // full reports whether the broker's writes must be refused because the volume is full.
-func (f *fileSystem) full() bool { return f.writeback && f.volume.Disk.Reserve.Full() }
+func (w *writebackCache) full() bool { return w.enabled && w.reserve.Full() }
 
 // refusesCreate reports whether a request for a new name must be refused because the volume is
 // full. A replayed request is never refused, because it may already have been executed.
-func (f *fileSystem) refusesCreate(in *fuse.InHeader) bool {
-	return f.full() && !fusedev.IsReplayed(in.Unique) && !f.volume.Startups.AllowsSmallWrite(in.Pid)
+func (w *writebackCache) refusesCreate(in *fuse.InHeader) bool {
+	return w.full() && !fusedev.IsReplayed(in.Unique) && !w.startups.AllowsSmallWrite(in.Pid)
 }
 
 // fullStatus returns the status for a request that is refused because the volume is full.
-func (f *fileSystem) fullStatus() fuse.Status { return fuse.Status(f.volume.Disk.Reserve.WhyFull()) }
+func (w *writebackCache) fullStatus() fuse.Status { return fuse.Status(w.reserve.WhyFull()) }
 
 // mayWrite reports whether thread tid may write to an open file now.
-func (f *fileSystem) mayWrite(handle uint64, tid uint32) bool {
-	if !f.full() || !f.handles.writes(handle) {
+func (w *writebackCache) mayWrite(handle uint64, tid uint32) bool {
+	if !w.full() || !w.handles.writes(handle) {
 		return true
 	}
-	return !f.handles.get(handle).node.file.TakesRecords() && f.volume.Startups.AllowsSmallWrite(tid)
+	return !w.handles.get(handle).node.file.TakesRecords() && w.startups.AllowsSmallWrite(tid)
 }
 
 // writeThrough runs a WRITE that does not come from the write-back cache. It may still contain the
 // dirty pages of a mapping.
-func (f *fileSystem) writeThrough(req *request, in *fuse.WriteIn, write func() error) error {
+func (w *writebackCache) writeThrough(req *request, in *fuse.WriteIn, write func() error) error {
 	if in.WriteFlags&fuse.WRITE_CACHE != 0 {
-		return f.volume.Disk.Reserve.Mapped(write)
+		return w.reserve.Mapped(write)
 	}
-	return f.volume.Startups.WithFreeSpace(req, write)
+	return w.startups.WithFreeSpace(req, write)
 }
 
 // withSpace calls do, which needs a small amount of disk space, on behalf of a request's caller.
-func (f *fileSystem) withSpace(cancel <-chan struct{}, in *fuse.InHeader, do func() error) error {
-	req := f.requestOf(cancel, in)
+func (w *writebackCache) withSpace(cancel <-chan struct{}, in *fuse.InHeader, do func() error) error {
+	req := w.conn.requestOf(cancel, in)
 	defer req.stop()
-	return f.volume.Startups.WithFreeSpace(req, do)
+	return w.startups.WithFreeSpace(req, do)
 }
 
 // fullChanged is called when the volume becomes full, and when it stops being full. In the first
 // case, it invalidates the attributes of all files that are open for writing.
-func (f *fileSystem) fullChanged(full bool) {
-	for _, o := range f.handles.all() {
+func (w *writebackCache) fullChanged(full bool) {
+	for _, o := range w.handles.all() {
 		switch {
 		case o.node.file == nil || !o.writes():
 		case !full:
 			o.node.swapOnReserve(false) // the file's data fits outside the reserve again
-		case f.notify != nil:
-			f.notify.changed(o.node.handle())
+		case w.notify != nil:
+			w.notify.changed(o.node.handle())
 		}
 	}
 }
 
 // invalidateIfFull invalidates the attributes that a reply is sending, if the volume is full.
-func (f *fileSystem) invalidateIfFull(n *node) {
-	if n.isRegular() && f.full() && f.notify != nil {
-		f.notify.changed(n.handle())
+func (w *writebackCache) invalidateIfFull(n *node) {
+	if n.isRegular() && w.full() && w.notify != nil {
+		w.notify.changed(n.handle())
 	}
 }
 
-// runWriteback runs a WRITE from the write-back cache. If the disk is full, it takes space from the
-// reserve and calls write again from the start.
-func (f *fileSystem) runWriteback(n *node, write func() error) error {
-	return f.volume.Disk.Reserve.Writeback(f.base, func() error {
+// run runs a WRITE of size bytes from the write-back cache. If the disk is full, it takes space from
+// the reserve and calls write again from the start.
+func (w *writebackCache) run(o *openFile, size uint32, write func() error) error {
+	if w.bursts.wrote(size) {
+		linux.YieldCPU()       // after the kernel's copy of the data
+		defer linux.YieldCPU() // and after the daemon's
+	}
+
+	return w.reserve.Writeback(w.conn.base, func() error {
 		err := write()
+		o.node.writing.restoreMtime(o.fd)
 		if linux.NoSpace(err) {
-			n.swapOnReserve(true)
+			o.node.swapOnReserve(true)
 		}
 		return err
 	})
+}
+
+func (n *node) swapOnReserve(now bool) (before bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	before, n.onReserve = n.onReserve, now
+	return before
+}
+
+// reserveError returns ENOSPC, or another disk-full error, for the first fsync or close after a
+// write that used the reserve, as long as the volume is full. Files that contain no topic records
+// are exempt, because small writes are still allowed.
+func (w *writebackCache) reserveError(o *openFile) error {
+	if o.writes() && w.full() && o.node.file.TakesRecords() && o.node.swapOnReserve(false) {
+		return w.reserve.WhyFull()
+	}
+	return nil
+}
+
+// sent reports whether a WRITE comes from the write-back cache.
+func (w *writebackCache) sent(in *fuse.WriteIn) bool {
+	return w.enabled && in.WriteFlags&fuse.WRITE_CACHE != 0
 }
 
 // A writeLock is held while the data or the mtime of a backing file changes. The backing file admits
@@ -140,55 +195,4 @@ func (w *writeLock) restoreMtime(fd int) {
 	if w.known {
 		_ = utimens(fd, [2]unix.Timespec{{Nsec: timeOmit}, {Sec: w.sec, Nsec: int64(w.nsec)}})
 	}
-}
-
-func (n *node) swapOnReserve(now bool) (before bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	before, n.onReserve = n.onReserve, now
-	return before
-}
-
-// reserveError returns ENOSPC, or another disk-full error, for the first fsync or close after a
-// write that used the reserve, as long as the volume is full. Files that contain no topic records
-// are exempt, because small writes are still allowed.
-func (f *fileSystem) reserveError(o *openFile) error {
-	if o.writes() && f.full() && o.node.file.TakesRecords() && o.node.swapOnReserve(false) {
-		return f.volume.Disk.Reserve.WhyFull()
-	}
-	return nil
-}
-
-// isWriteback reports whether a WRITE comes from the write-back cache.
-func (f *fileSystem) isWriteback(in *fuse.WriteIn) bool {
-	return f.writeback && in.WriteFlags&fuse.WRITE_CACHE != 0
-}
-
-// write executes one WRITE. On error, it also returns the number of bytes written.
-func (f *fileSystem) write(req *request, o *openFile, in *fuse.WriteIn, data [][]byte) (written uint32, err error) {
-	done, err := o.node.file.Mutate(req, volume.Mutation{Kind: volume.Write})
-	if err != nil {
-		return 0, err
-	}
-	defer done()
-	if req.direct && !fusedev.IsReplayed(in.Unique) {
-		f.direct.writes.Add(1)
-		defer f.direct.writes.Add(-1)
-	}
-	off := int64(in.Offset)
-	o.node.writing.Lock()
-	defer o.node.writing.Unlock()
-	for _, p := range data {
-		began := time.Now()
-		n, err := writeFull(o.fd, p, off)
-		f.volume.Pacer.BrokerWrote(n, time.Since(began))
-		f.backingPages.Wrote(o.node.handle(), off, n)
-		written += uint32(n)
-		off += int64(n)
-		if err != nil {
-			return written, err
-		}
-	}
-	f.volume.Transfers.Wrote(o.node.file, int64(in.Offset), data)
-	return written, nil
 }

@@ -247,7 +247,7 @@ func TestActivePartitions(t *testing.T) {
 		check(t, os.MkdirAll(filepath.Dir(m.path(name)), 0o777))
 		check(t, os.WriteFile(m.path(name), pattern(5000, 1), 0o644))
 	}
-	if got := m.server.fs.activity.partitions(); got != 2 {
+	if got := m.server.fs.writeback.activity.partitions(); got != 2 {
 		t.Errorf("%d active partitions, want 2", got)
 	}
 }

@@ -131,7 +131,7 @@ func (f *fileSystem) changeXAttr(op string, cancel <-chan struct{}, in *fuse.InH
 
 	done := func() {}
 	if n.file != nil {
-		req := f.requestOf(cancel, in)
+		req := f.conn.requestOf(cancel, in)
 		defer req.stop()
 		var err error
 		done, err = n.file.Mutate(req, volume.Mutation{Kind: volume.Attr})
@@ -157,6 +157,6 @@ func (f *fileSystem) forXAttr(id uint64) (*node, borrowed, fuse.Status) {
 	if n == nil {
 		return nil, borrowed{}, fuse.Status(unix.ESTALE)
 	}
-	l, err := f.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
+	l, err := f.handles.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
 	return n, l, f.status("xattr", n, err)
 }

@@ -5,6 +5,7 @@ package fusedev
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"os"
 	"runtime/debug"
 	"runtime/pprof"
@@ -13,11 +14,8 @@ import (
 	"testing"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
-	"golang.org/x/sys/unix"
-
-	"fmt"
-
 	"go.uber.org/goleak"
+	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/fs/fusedev/fusetest"
 	"github.com/tierfs/tierfs/fs/session"

@@ -1,9 +1,8 @@
 package fusedev
 
 import (
-	"testing"
-
 	"log/slog"
+	"testing"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 )

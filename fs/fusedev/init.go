@@ -1,9 +1,8 @@
 package fusedev
 
 import (
-	"fmt"
-
 	"bytes"
+	"fmt"
 	"strings"
 	"unsafe"
 

@@ -4,7 +4,6 @@ import (
 	"sync"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
-
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/volume/coldread"

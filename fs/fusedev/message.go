@@ -2,11 +2,10 @@ package fusedev
 
 import (
 	"bytes"
-	"encoding/binary"
-	"unsafe"
-
 	"cmp"
+	"encoding/binary"
 	"strconv"
+	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 

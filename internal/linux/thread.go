@@ -2,9 +2,8 @@ package linux
 
 import (
 	"fmt"
-	"strings"
-
 	"os"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )

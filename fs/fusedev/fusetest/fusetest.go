@@ -2,9 +2,8 @@
 package fusetest
 
 import (
-	"testing"
-
 	"encoding/binary"
+	"testing"
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
