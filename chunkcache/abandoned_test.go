@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
 )
 
 // outage makes every GET of a fixture wait until the returned function is called.
@@ -38,8 +40,8 @@ func (f *fixture) abandonRead(o Object, off, n int64) {
 func (f *fixture) queued() (n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for k := range f.sched.queues {
-		n += f.sched.queues[k].Len()
+	for k := range fetch.NumClasses {
+		n += len(f.sched.Queued(k))
 	}
 	return n
 }

@@ -72,7 +72,7 @@ func TestBackfill(t *testing.T) {
 		first.Cold = nil
 		f.Cache.mu.Lock()
 		for _, e := range f.byKey["first"].extents {
-			e.accessed -= int64(coldResultTTL) + 1
+			e.Accessed -= int64(coldResultTTL) + 1
 		}
 		f.Cache.mu.Unlock()
 		f.read(first, firstData, 0, first.Size)

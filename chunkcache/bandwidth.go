@@ -38,7 +38,7 @@ func (c *Cache) dispatchLater(wait time.Duration) {
 func (c *Cache) Throttle(ctx context.Context, n int64) error {
 	for {
 		c.mu.Lock()
-		wait := c.sched.bucket.take(n, false, time.Now())
+		wait := c.sched.Bucket.Take(n, false, time.Now())
 		c.mu.Unlock()
 		if wait <= 0 {
 			return ctx.Err()

@@ -3,47 +3,11 @@ package chunkcache
 import (
 	"context"
 	"fmt"
-	"math"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 )
-
-// Under a bandwidth limit a reader may overdraw the token bucket, while a background
-// fetch waits until its bytes are covered.
-func TestBucket(t *testing.T) {
-	start := time.Unix(0, 0)
-	b := newBucket(1000, start)
-	for i, step := range []struct {
-		at         time.Duration
-		n          int64
-		background bool
-		want       time.Duration // the wait; 0 if the bytes are granted
-	}{
-		{0, 400, true, 0},
-		{0, 700, true, 101 * time.Millisecond}, // 600 are left
-		{0, 5000, false, 0},                    // a reader does not wait for its bytes, but leaves a debt
-		{0, 1, false, 4402 * time.Millisecond},
-		{4 * time.Second, 1, false, 402 * time.Millisecond},
-		{4401 * time.Millisecond, 1, false, 0},
-		{4401 * time.Millisecond, 3000, true, 3001 * time.Millisecond}, // more than one second's worth
-		{6401 * time.Millisecond, 10, false, 0},
-		{7500 * time.Millisecond, 3000, true, 0},
-		{7500 * time.Millisecond, 1, false, 2 * time.Millisecond}, // the background leaves nothing, and no debt
-		{time.Hour, 1, true, 0},
-		{time.Minute, 1, true, 0}, // the clock was set back
-	} {
-		if got := b.take(step.n, !step.background, start.Add(step.at)); got.Round(time.Millisecond) != step.want {
-			t.Errorf("step %d: wait %v, want %v; %+v", i, got, step.want, b)
-		}
-	}
-	free := newBucket(math.MaxInt64, start)
-	free.take(1<<40, true, start)
-	if free.take(1<<40, false, start) != 0 {
-		t.Error("no limit is one")
-	}
-}
 
 // Fetches respect the bandwidth limit, and readers wait only for other readers.
 func TestBandwidth(t *testing.T) {

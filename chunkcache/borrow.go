@@ -10,7 +10,7 @@ import "context"
 func (c *Cache) Borrow(o Object, off int64, n int) (data []byte, release func()) {
 	c.mu.Lock()
 	e := c.readyExtent(o, off, int64(n))
-	if e == nil || e.load == nil || n <= 0 || int64(n) > e.end-off {
+	if e == nil || e.load == nil || n <= 0 || int64(n) > e.End-off {
 		c.mu.Unlock()
 		return nil, nil
 	}
@@ -37,7 +37,7 @@ func (c *Cache) ReadOrBorrow(ctx context.Context, o Object, p []byte, off int64)
 // lend returns bytes that have arrived. release unpins g, and ends a read that the caller has counted
 // in c.readers.
 func (c *Cache) lend(g pinned, off int64, n int) (data []byte, release func()) {
-	return g.load.buf[off-g.extent.start:][:n:n], func() {
+	return g.load.buf[off-g.extent.Start:][:n:n], func() {
 		c.unpin(&g)
 		c.endRead()
 	}

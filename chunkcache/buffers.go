@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/chunkcache/internal/chunkfile"
 	"github.com/tierfs/tierfs/internal/linux"
 )
 
@@ -39,7 +40,7 @@ type buffers struct {
 // get returns a buffer of n bytes with undefined content.
 func (b *buffers) get(n int) []byte {
 	b.inUse.Add(int64(n))
-	unit := min(max(1<<bits.Len(uint(n))/16, blockSize), bufferGranularity)
+	unit := min(max(1<<bits.Len(uint(n))/16, chunkfile.BlockSize), bufferGranularity)
 	whole := (n + unit - 1) / unit * unit
 	if p := b.reuse(whole); p != nil {
 		return p[:n]

@@ -3,6 +3,8 @@ package chunkcache
 import (
 	"testing"
 	"unsafe"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/chunkfile"
 )
 
 // A buffer has one user at a time, and idle buffers are kept within a limit.
@@ -28,7 +30,7 @@ func TestBuffers(t *testing.T) {
 		b.put(other)
 	}
 	b.put(second)
-	if small := b.get(1000); cap(small) != blockSize { // many of them may stay in memory
+	if small := b.get(1000); cap(small) != chunkfile.BlockSize { // many of them may stay in memory
 		t.Errorf("1000 bytes take %d", cap(small))
 	} else {
 		b.put(small)

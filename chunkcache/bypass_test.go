@@ -124,14 +124,3 @@ func TestSecondReaderOfALongScan(t *testing.T) {
 		})
 	}
 }
-
-func TestBypassedIsBounded(t *testing.T) {
-	b := bypassed{}
-	for i := range int64(2 * maxBypassedObjects) {
-		b.add(hashKey(fmt.Sprint(i)), span{0, 1})
-		b.add(hashKey("0"), span{2 * i, 2*i + 1})
-	}
-	if spans := len(b[hashKey("0")]); len(b) != maxBypassedObjects || spans > maxBypassedSpans {
-		t.Errorf("%d objects, %d spans", len(b), spans)
-	}
-}

@@ -14,6 +14,11 @@ import (
 	"github.com/dgraph-io/ristretto/v2"
 	"golang.org/x/time/rate"
 
+	"github.com/tierfs/tierfs/chunkcache/internal/chunkfile"
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+	"github.com/tierfs/tierfs/chunkcache/internal/scan"
+	"github.com/tierfs/tierfs/chunkcache/internal/sched"
+	"github.com/tierfs/tierfs/chunkcache/internal/space"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/metrics/status"
 )
@@ -24,9 +29,8 @@ import (
 type Cache struct {
 	opts    Options // immutable; the parts have the current limits
 	log     *slog.Logger
-	disk    disk
+	disk    *chunkfile.Dir
 	memory  *ristretto.Cache[uint64, any] // *table by object hash, *fileChecksums by nonce
-	scratch sync.Pool                     // *[blockSize]byte
 	buffers buffers
 	monitor storeMonitor
 
@@ -45,9 +49,7 @@ type Cache struct {
 	hits, misses     atomic.Uint64
 	waiting, readers atomic.Int64
 	closing          atomic.Bool
-	throttled        atomic.Bool  // the next fetch waits for the bucket
-	toDisk           atomic.Int64 // bytes in files being written, after lingering or not
-	filesToDisk      atomic.Int64 // the number of those files
+	throttled        atomic.Bool // the next fetch waits for the bucket
 	// retryAt is the time of the next write to a failing disk. It is nil while the disk works.
 	retryAt atomic.Pointer[time.Time]
 
@@ -57,24 +59,24 @@ type Cache struct {
 	freed    *sync.Cond
 	closed   bool
 	walked   bool // walkDone is closed
-	objects  map[hash]*object
+	objects  map[fetch.Hash]*object
 	byKey    map[string]*object // the entries of objects that have been read
 	nonce    uint64
-	scanning int              // the number of directory scans in progress
-	found    []*entry         // extents found on disk; nil after startup
-	scanned  map[hash]string  // scans begun so far; nil after startup
-	access   map[uint64]int64 // from the previous run; nil after startup
+	scanning int                   // the number of directory scans in progress
+	found    []*space.Entry        // extents found on disk; nil after startup
+	scanned  map[fetch.Hash]string // scans begun so far; nil after startup
+	access   map[uint64]int64      // from the previous run; nil after startup
 
 	readBytes, hitBytes int64 // see Stats
 
 	// These parts make the decisions; see the package documentation.
-	sched  *scheduler
-	policy *scanPolicy
-	space  *space
+	sched  *sched.Scheduler
+	policy *scan.Policy
+	space  *space.Ledger
 
 	dispatchPending bool          // dispatchLater is running
 	latency         time.Duration // of the latest fetch
-	inMemory        lru           // extents that are only in memory
+	inMemory        space.List    // extents that are only in memory
 	writing         int64
 	lingering       int64     // bytes that wait in memory for their reader
 	open            []*extent // extents with an open file, for evictFile
@@ -90,24 +92,24 @@ func New(o Options) (*Cache, error) {
 		return nil, fmt.Errorf("chunk cache: %w", err)
 	}
 	c := &Cache{
-		opts: o, log: o.Log, disk: disk{o.Dir},
+		opts: o, log: o.Log,
 		walkDone: make(chan struct{}), trimWanted: make(signal, 1),
-		objects: map[hash]*object{}, byKey: map[string]*object{}, scanned: map[hash]string{},
+		objects: map[fetch.Hash]*object{}, byKey: map[string]*object{}, scanned: map[fetch.Hash]string{},
 		badBytes: rate.Sometimes{Interval: time.Minute}, writingDirect: make(chan struct{}, directWrites),
 	}
-	c.sched = newScheduler(o.Concurrency, o.ChunkSize, o.Bandwidth, time.Now())
-	c.policy = newScanPolicy(o.scanSettings(), &c.sched.link)
-	c.space = newSpace(o.spaceLimits(), o.LowWatermarkPercent, o.ChunkSize)
+	c.sched = sched.New(o.Concurrency, o.ChunkSize, o.Bandwidth, time.Now())
+	c.policy = scan.NewPolicy(o.scanSettings(), &c.sched.Link)
+	c.space = space.NewLedger(o.spaceLimits(), o.LowWatermarkPercent, o.ChunkSize)
 
 	c.buffers.locked = linux.LocksWithoutLimit()
 	c.opts.Store = monitoredStore{o.Store, &c.monitor}
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)
 	}
+	c.disk = chunkfile.NewDir(o.Dir, c.log)
 	var seed [8]byte
 	rand.Read(seed[:])
 	c.nonce = binary.LittleEndian.Uint64(seed[:])
-	c.scratch.New = func() any { return new([blockSize]byte) }
 	c.freed = sync.NewCond(&c.mu)
 	var err error
 	c.memory, err = ristretto.NewCache(&ristretto.Config[uint64, any]{
@@ -134,9 +136,9 @@ func (c *Cache) Dir() int { return c.opts.Dir }
 func (c *Cache) SetLimits(l Limits) {
 	o := Options{Size: l.Size, SizePercent: l.SizePercent, MaxObjects: l.MaxObjects, Concurrency: l.Concurrency}.withDefaults()
 	c.mu.Lock()
-	c.space.setLimits(o.spaceLimits())
-	c.policy.keepScans = l.KeepScans
-	c.sched.setLimits(o.Concurrency, l.Bandwidth, time.Now())
+	c.space.SetLimits(o.spaceLimits())
+	c.policy.KeepScans = l.KeepScans
+	c.sched.SetLimits(o.Concurrency, l.Bandwidth, time.Now())
 	c.dispatch()
 	c.mu.Unlock()
 	if c.refreshBudget() {
@@ -148,7 +150,7 @@ func (c *Cache) SetLimits(l Limits) {
 func (c *Cache) SetFirstFetch(fetch, response int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.policy.firstFetch, c.policy.firstAnswer = fetch, min(response, fetch)
+	c.policy.FirstFetch, c.policy.FirstAnswer = fetch, min(response, fetch)
 }
 
 // Stats returns the cache's statistics. During startup, a file is counted once its directory has
@@ -156,14 +158,14 @@ func (c *Cache) SetFirstFetch(fetch, response int64) {
 func (c *Cache) Stats() status.Cache {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	again := c.space.thrash.lastHour(time.Now())
+	again := c.space.Thrash.LastHour(time.Now())
 	wanted := int64(0)
-	if again.missing > 0 {
-		wanted = c.space.budget + again.missing
+	if again.Missing > 0 {
+		wanted = c.space.Budget + again.Missing
 	}
 	return status.Cache{
-		RefetchedBytes: again.refetched, WantedBytes: wanted, ReadBytes: c.readBytes, HitBytes: c.hitBytes,
-		Bytes: c.space.used, Budget: c.space.budget, Chunks: c.space.files,
+		RefetchedBytes: again.Refetched, WantedBytes: wanted, ReadBytes: c.readBytes, HitBytes: c.hitBytes,
+		Bytes: c.space.Used, Budget: c.space.Budget, Chunks: c.space.Files,
 		Hits: c.hits.Load(), Misses: c.misses.Load(), Waiting: int(c.waiting.Load()), Degraded: c.diskFailing(),
 	}
 }
@@ -181,7 +183,7 @@ func (c *Cache) Usage(each func(readable string, bytes int64)) {
 		bytes := int64(0)
 		for _, e := range o.extents {
 			if e.state == stored || e.state == inMemory {
-				bytes += e.length()
+				bytes += e.Length()
 			}
 		}
 		if bytes > 0 {
@@ -204,9 +206,9 @@ func (c *Cache) Close() error {
 	c.closed = true
 	c.closing.Store(true)
 	c.cancel()
-	for k := range classes {
-		for _, j := range c.sched.queued(k) {
-			c.abort(j.owner.(*extent), ErrClosed)
+	for k := range fetch.NumClasses {
+		for _, j := range c.sched.Queued(k) {
+			c.abort(j.Owner.(*extent), ErrClosed)
 		}
 	}
 	c.mu.Unlock()
@@ -220,13 +222,13 @@ func (c *Cache) Close() error {
 		return nil
 	}
 	for _, e := range c.open {
-		e.file.close()
+		e.file.Close()
 		e.file = nil
 		e.slot = 0
 	}
 	c.open = nil
-	for c.inMemory.last != nil {
-		c.release(c.inMemory.last.owner.(*extent))
+	for c.inMemory.Last != nil {
+		c.release(c.inMemory.Last.Owner.(*extent))
 	}
 	c.memory.Close()
 	c.buffers.drop()

@@ -11,6 +11,10 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/chunkfile"
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+	"github.com/tierfs/tierfs/chunkcache/internal/space"
 )
 
 // A read gives the right bytes though the chunk files are damaged, whether they were open
@@ -138,10 +142,12 @@ func testReadBeforeWalk(t *testing.T) {
 	f.start()
 	synctest.Wait() // the startup scan has finished
 	f.mu.Lock()     // as if the walk had only begun
-	f.walked, f.walkDone, f.scanned = false, make(chan struct{}), map[hash]string{}
-	f.sched.backgroundAllowed, f.space.ranked = false, false
-	f.objects, f.byKey, f.space.lru, f.open, f.space.used, f.space.files = map[hash]*object{}, map[string]*object{}, lru{}, nil, 0, 0
+	f.walked, f.walkDone, f.scanned = false, make(chan struct{}), map[fetch.Hash]string{}
+	f.sched.BackgroundAllowed = false
+	f.space = space.NewLedger(f.Cache.opts.spaceLimits(), f.Cache.opts.LowWatermarkPercent, f.opts.ChunkSize)
+	f.objects, f.byKey, f.open = map[fetch.Hash]*object{}, map[string]*object{}, nil
 	f.mu.Unlock()
+	f.refreshBudget()
 	f.store.reset()
 	f.read(o, data, 0, o.Size)
 	if n := f.store.count(); n > 0 {
@@ -170,12 +176,12 @@ func testLeftovers(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.MaxObjects = 100 })
 	f.stop()
 	for i := range 3000 {
-		dir := filepath.Join(f.dir, chunksDir, dirName(hashKey(fmt.Sprint(i%300)), fmt.Sprint(i%300)))
+		dir := filepath.Join(f.dir, chunksDir, chunkfile.DirName(fetch.HashKey(fmt.Sprint(i%300)), fmt.Sprint(i%300)))
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		e := extent{entry: entry{start: int64(i) * 100, end: int64(i)*100 + 100}, nonce: uint64(i)}
-		if err := os.WriteFile(filepath.Join(dir, fileName(&e)), nil, 0o600); err != nil {
+		id := chunkfile.ID{Start: int64(i) * 100, End: int64(i)*100 + 100, Nonce: uint64(i)}
+		if err := os.WriteFile(filepath.Join(dir, id.Name()), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -205,7 +211,7 @@ func testUnreadableDisk(t *testing.T) {
 	}
 	defer unreadable.Close()
 	for _, e := range f.open {
-		if err := unix.Dup3(int(unreadable.Fd()), e.file.fd, unix.O_CLOEXEC); err != nil {
+		if err := unix.Dup3(int(unreadable.Fd()), int(field(e.file, "fd").Int()), unix.O_CLOEXEC); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -243,8 +249,8 @@ func testDegradedReads(t *testing.T) {
 	big, bigData := f.store.object("big", 40<<20, 100_000)
 	f.read(big, bigData, 0, big.Size)
 	f.consistent()
-	if f.sched.memory.unwritten > f.Cache.opts.Buffers/2 {
-		t.Errorf("%d bytes in memory", f.sched.memory.unwritten)
+	if f.sched.Memory.Unwritten > f.Cache.opts.Buffers/2 {
+		t.Errorf("%d bytes in memory", f.sched.Memory.Unwritten)
 	}
 	f.Drop("big")
 	f.consistent()
@@ -257,25 +263,5 @@ func testDegradedReads(t *testing.T) {
 func (c *Cache) retryNow() {
 	if retryAt := c.retryAt.Load(); retryAt != nil {
 		c.retryAt.CompareAndSwap(retryAt, &time.Time{})
-	}
-}
-
-// The broker's user may have made the cache's directory before the first mount.
-func TestLinkedChunksAreNotUsed(t *testing.T) {
-	path, outside := t.TempDir(), t.TempDir()
-	dir, err := os.Open(path)
-	err = errors.Join(err, os.Symlink(outside, filepath.Join(path, chunksDir)), os.MkdirAll(filepath.Join(outside, "old", "entry"), 0o700))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer dir.Close()
-
-	d := disk{int(dir.Fd())}
-	if _, err := d.create("new", "file"); err == nil {
-		t.Error("the cache has created a file outside")
-	}
-	_ = d.unlink("old", "entry")
-	if _, err := os.Stat(filepath.Join(outside, "old", "entry")); err != nil {
-		t.Errorf("the cache has removed an entry outside: %v", err)
 	}
 }

@@ -6,24 +6,25 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
 	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // classOf returns the class of a fetch for which a reader of o waits.
-func classOf(o Object) class {
+func classOf(o Object) fetch.Class {
 	switch {
 	case o.forLookup:
-		return lookup
+		return fetch.Lookup
 	case o.LowPriority:
-		return yielding
+		return fetch.Yielding
 	}
-	return waiting
+	return fetch.Waiting
 }
 
 // isDeferrable reports whether a new load fetches ahead of a reader with a low priority.
 func (l *load) isDeferrable() bool {
-	hasLowPriority := l.object.LowPriority || (l.scan != nil && l.scan.lowPriority)
-	return hasLowPriority && (l.class == filling || l.class == ahead)
+	hasLowPriority := l.object.LowPriority || (l.Scan != nil && l.Scan.LowPriority)
+	return hasLowPriority && (l.Class == fetch.Filling || l.Class == fetch.Ahead)
 }
 
 // errCanceled ends a load that was canceled before it started, because no reader was waiting for it
@@ -36,11 +37,11 @@ func (c *Cache) add(obj *object, l *load) *extent {
 	obj.loads++
 	obj.table = l.table
 	if l.isDeferrable() {
-		l.class = deferred
+		l.Class = fetch.Deferred
 	}
-	l.due = c.policy.nextTurn(l.scan)
-	c.sched.enqueue(&l.job)
-	c.cancelOldest(l.class)
+	l.Due = c.policy.NextTurn(l.Scan)
+	c.sched.Enqueue(&l.Job)
+	c.cancelOldest(l.Class)
 	return e
 }
 
@@ -49,14 +50,14 @@ func (c *Cache) newExtent(obj *object, l *load) *extent {
 	c.nonce++
 	e := makeExtent(obj, l.start, l.end, c.nonce)
 	e.load = l
-	e.cold = obj.cold
-	e.accessed = time.Now().UnixNano()
-	e.unread = spans{{e.start, e.end}}
+	e.Cold = obj.cold
+	e.Accessed = time.Now().UnixNano()
+	e.unread = fetch.Spans{e.span()}
 	if !obj.insert(e) {
 		panic(fmt.Sprintf("chunkcache: %s: [%d, %d) is taken", obj.dir, l.start, l.end))
 	}
 
-	l.owner = e
+	l.Owner = e
 	l.settled = make(chan struct{})
 	l.changed = make(signal, 1)
 	l.object.Cold = nil
@@ -64,29 +65,29 @@ func (c *Cache) newExtent(obj *object, l *load) *extent {
 	l.object.Next = nil // these are specific to one reader
 
 	c.classify(obj, l)
-	if l.class.isSpeculative() && !l.transient {
-		c.space.markAhead(&e.entry)
+	if l.Class.IsSpeculative() && !l.transient {
+		c.space.MarkAhead(&e.Entry)
 	}
 	return e
 }
 
 // classify asks the policy whether a new load is meant for the disk. The caller holds c.mu.
 func (c *Cache) classify(obj *object, l *load) {
-	c.policy.noteRepeat(&l.demand, l.class, obj.hash, span{l.start, l.end}, time.Now())
-	l.transient = c.policy.staysInMemory(&l.demand, l.class)
+	c.policy.NoteRepeat(&l.Demand, l.Class, obj.hash, fetch.Span{Lo: l.start, Hi: l.end}, time.Now())
+	l.transient = c.policy.StaysInMemory(&l.Demand, l.Class)
 }
 
 // cancelOldest cancels the oldest queued load of a background class if too many are queued. The
 // caller holds c.mu.
-func (c *Cache) cancelOldest(k class) {
-	if j := c.sched.surplus(k, int(c.policy.readerCount())); j != nil {
-		c.abort(j.owner.(*extent), errCanceled)
+func (c *Cache) cancelOldest(k fetch.Class) {
+	if j := c.sched.Surplus(k, int(c.policy.ReaderCount())); j != nil {
+		c.abort(j.Owner.(*extent), errCanceled)
 	}
 }
 
 // promote makes a queued load as urgent as a reader of class k. The caller holds c.mu.
-func (c *Cache) promote(e *extent, k class) {
-	if c.sched.promote(&e.load.job, k) {
+func (c *Cache) promote(e *extent, k fetch.Class) {
+	if c.sched.Promote(&e.load.Job, k) {
 		c.dispatch()
 	}
 }
@@ -102,13 +103,13 @@ func (c *Cache) abandon(key string, lo, hi int64) {
 	}
 	var left []*extent
 	for _, e := range obj.within(lo, hi) {
-		if e.state == queued && !e.load.class.isBackground() && e.pins == 0 {
+		if e.state == queued && !e.load.Class.IsBackground() && e.Pins == 0 {
 			left = append(left, e)
 		}
 	}
 	for _, e := range left {
-		c.sched.demote(&e.load.job)
-		c.cancelOldest(e.load.class)
+		c.sched.Demote(&e.load.Job)
+		c.cancelOldest(e.load.Class)
 	}
 	if len(left) > 0 {
 		c.dispatch() // a smaller fetch behind them may be able to start now
@@ -117,7 +118,7 @@ func (c *Cache) abandon(key string, lo, hi int64) {
 
 // abort removes a queued extent and ends its load with err. The caller holds c.mu.
 func (c *Cache) abort(e *extent, err error) {
-	c.sched.dequeue(&e.load.job)
+	c.sched.Dequeue(&e.load.Job)
 	c.loadEnded(e.obj)
 	l := e.load
 	c.remove(e)
@@ -137,16 +138,16 @@ func (c *Cache) cancelQueued(e *extent) {
 // dispatch starts the queued fetches that may start now. The caller holds c.mu.
 func (c *Cache) dispatch() {
 	for !c.closed {
-		j, delay := c.sched.next(time.Now())
+		j, delay := c.sched.Next(time.Now())
 		if j == nil {
-			c.throttled.Store(delay.throttled)
-			if delay.retryAfter > 0 {
-				c.dispatchLater(delay.retryAfter)
+			c.throttled.Store(delay.Throttled)
+			if delay.RetryAfter > 0 {
+				c.dispatchLater(delay.RetryAfter)
 			}
 			return
 		}
 
-		e := j.owner.(*extent)
+		e := j.Owner.(*extent)
 		if e.state != removed { // a removed extent is still fetched if readers wait for it
 			e.state = running
 		}
@@ -168,8 +169,8 @@ func (c *Cache) run(e *extent) {
 
 	l := e.load
 	defer close(l.settled)
-	hasSpace := l.transient || c.reserve(e, l.class.isBackground())
-	if !hasSpace && l.class.isBackground() && c.cancelUnpinned(e) {
+	hasSpace := l.transient || c.reserve(e, l.Class.IsBackground())
+	if !hasSpace && l.Class.IsBackground() && c.cancelUnpinned(e) {
 		return
 	}
 	err := c.Monitor(func(objstore.Store) error { return c.fetch(c.ctx, l) })
@@ -184,12 +185,12 @@ func (c *Cache) run(e *extent) {
 		l.finish(err)
 		return
 	}
-	if again := c.space.noteFetch(&e.entry, time.Now()); again > 0 {
+	if again := c.space.NoteFetch(&e.Entry, time.Now()); again > 0 {
 		c.opts.Metrics.Refetched(again)
 	}
 	c.latency = l.latency
-	c.sched.link.fetched(l.latency, l.transfer, float64(l.length())/float64(c.opts.ChunkSize))
-	if !l.fill.isEmpty() && e.state == running {
+	c.sched.Link.Fetched(l.latency, l.transfer, float64(l.length())/float64(c.opts.ChunkSize))
+	if !l.fill.IsEmpty() && e.state == running {
 		c.fillChunk(e.obj, l)
 	}
 	c.dispatch()
@@ -209,8 +210,8 @@ func growStack() {
 
 // discardLoad removes an extent that has started and will have no file. The caller holds c.mu.
 func (c *Cache) discardLoad(e *extent, l *load) {
-	c.sched.sendWindow.leave(&l.job)
-	c.space.unreserve(&e.entry)
+	c.sched.SendWindow.Leave(&l.Job)
+	c.space.Unreserve(&e.Entry)
 	if e.state != removed {
 		c.remove(e)
 	}
@@ -223,7 +224,7 @@ func (c *Cache) discardLoad(e *extent, l *load) {
 func (c *Cache) cancelUnpinned(e *extent) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e.pins > 0 {
+	if e.Pins > 0 {
 		return false
 	}
 	c.freeSlot(e)
@@ -233,7 +234,7 @@ func (c *Cache) cancelUnpinned(e *extent) bool {
 
 // freeSlot stops counting e as a running fetch. The caller holds c.mu.
 func (c *Cache) freeSlot(e *extent) {
-	c.sched.finish(&e.load.job, e.end-e.load.ready)
+	c.sched.Finish(&e.load.Job, e.End-e.load.ready)
 	c.loadEnded(e.obj)
 }
 
@@ -252,7 +253,7 @@ func (c *Cache) unref(l *load) (freed bool) {
 	if l.refs > 0 {
 		return false
 	}
-	c.sched.freeMemory(&l.job)
+	c.sched.FreeMemory(&l.Job)
 	if l.buf != nil {
 		c.buffers.put(l.memory)
 		l.memory, l.buf = nil, nil
@@ -270,7 +271,7 @@ func (c *Cache) refreshMemory() {
 	c.buffers.setLimit(limit)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.sched.memory.limit = limit
-	c.policy.memory, c.policy.aheadMemory = limit, c.sched.memory.forBulk()
+	c.sched.Memory.Limit = limit
+	c.policy.Memory, c.policy.AheadMemory = limit, c.sched.Memory.ForBulk()
 	c.dispatch()
 }

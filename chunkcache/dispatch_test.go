@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
 )
 
 // No more GETs run at once than Concurrency allows, and fills that hang leave a slot for
@@ -66,8 +68,8 @@ func TestConcurrency(t *testing.T) {
 		synctest.Wait()
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if f.sched.busy(class.isBackground).jobs != 1 || f.sched.queues[filling].Len() > backgroundQueue*2 || f.sched.queues[filling].Len() == 0 {
-			t.Errorf("%d fills in flight, %d queued", f.sched.busy(class.isBackground).jobs, f.sched.queues[filling].Len())
+		if f.runningJobs(true) != 1 || len(f.sched.Queued(fetch.Filling)) > backgroundQueue*2 || len(f.sched.Queued(fetch.Filling)) == 0 {
+			t.Errorf("%d fills in flight, %d queued", f.runningJobs(true), len(f.sched.Queued(fetch.Filling)))
 		}
 	})
 }
@@ -124,7 +126,7 @@ func TestReadahead(t *testing.T) {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			ext := f.byKey["k"].extents
-			return (ext[len(ext)-1].end + chunk/2) / chunk
+			return (ext[len(ext)-1].End + chunk/2) / chunk
 		}
 		f.read(o, data, 0, 4096)
 		if n := reached(); n > 1 {
@@ -186,8 +188,8 @@ func TestReadaheadBounds(t *testing.T) {
 		for off := int64(0); off < 2<<20; off += 64 << 10 {
 			f.read(o, data, off, 64<<10)
 			f.mu.Lock()
-			if f.space.aheadBytes > 2<<20/4+300<<10 {
-				t.Errorf("%d bytes read ahead", f.space.aheadBytes)
+			if field(f.space, "aheadBytes").Int() > 2<<20/4+300<<10 {
+				t.Errorf("%d bytes read ahead", field(f.space, "aheadBytes").Int())
 			}
 			f.mu.Unlock()
 		}

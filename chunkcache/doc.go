@@ -21,12 +21,17 @@
 //
 // # Parts
 //
-// Three parts make the decisions. None reads a clock, does I/O, or knows the Cache or another part. Each
-// needs only its own files, and the plain values in class.go, span.go and table.go.
+// The parts are packages in the directory internal. Three make the decisions. None of them reads a clock,
+// does I/O, or imports another one.
 //
-//	scanPolicy  scan*.go   what to fetch for a read, and whether it goes to the disk
-//	scheduler   sched*.go  when a fetch starts
-//	space       space*.go  which files fit on the disk, and which are dropped
+//	scan       what to fetch for a read, and whether it goes to the disk
+//	sched      when a fetch starts
+//	space      which files fit on the disk, and which are dropped
+//
+// The other two serve them and the Cache.
+//
+//	fetch      the plain values that the parts share
+//	chunkfile  the files on the disk, and their format
 //
 // Cache has the lock, the extents and the goroutines, and carries the decisions out. A miss passes
 // through read.go, plan.go and readahead.go, dispatch.go, load.go, linger.go, write.go and trim.go.
@@ -46,6 +51,10 @@
 // Object.RandomAccess gets only the batches that it requests, until it continues sequentially or has
 // its fourth miss of up to 256 KiB in one chunk.
 //
+// Files that were created with a different index than the current one are used as they are. They
+// are dropped when an adjacent range must be fetched and their border is not a batch boundary of
+// the current index.
+//
 // # Batch headers and sends
 //
 // A broker reads a batch header, and then sends the following data on a thread that must not wait. For
@@ -55,23 +64,23 @@
 //
 // Cache.PrefetchHeaders fetches the headers that a consumer of many partitions will read next. The data
 // of each send is fetched when its header is read, in a window that advances with the broker's sends
-// (sched_sendwindow.go).
+// (sched/sendwindow.go).
 //
 // # Scans
 //
-// A sequential reader is a scan, which continues from one object to the next (scan.go).
+// A sequential reader is a scan, which continues from one object to the next (scan/scan.go).
 //
 //   - Its read-ahead starts at one chunk and doubles whenever the reader waits, up to ReadaheadMax. It
-//     shrinks when it lasts longer than a fetch needs (scan_window.go).
+//     shrinks when it lasts longer than a fetch needs (scan/window.go).
 //   - The read-ahead covers several small objects once the reader has continued from one into the
-//     next. A reader of a single small object downloads no other (scan_ahead.go).
+//     next. A reader of a single small object downloads no other (scan/ahead.go).
 //   - The number of parallel GETs of all scans doubles for as long as the total throughput rises. On a
-//     saturated link, three receive at a time, so that waiting readers get their share (sched_link.go).
+//     saturated link, three receive at a time, so that waiting readers get their share (sched/link.go).
 //   - Read-ahead lingers in memory until the reader has consumed it, and is then written with O_DIRECT.
 //     It is written earlier if the reader pauses (linger.go).
-//   - Many scans divide the memory, and read ahead in smaller ranges than chunks (scan_wide.go).
+//   - Many scans divide the memory, and read ahead in smaller ranges than chunks (scan/wide.go).
 //   - A long scan bypasses the disk. What it has consumed stays in memory for another 4 MiB and is then
-//     dropped, unless a second reader wants it or an earlier scan has dropped it too (scan_bypass.go).
+//     dropped, unless a second reader wants it or an earlier scan has dropped it too (scan/bypass.go).
 //     A long run of large random reads bypasses the disk too.
 //
 // # Priorities and memory
@@ -94,44 +103,4 @@
 // An extent that only cold readers have read (see Object.Cold) counts as an hour older than it is, except
 // for two chunks of each such reader. If those would take more than a quarter of a full cache, only the
 // ranges that cold readers request are fetched.
-//
-// # On-disk format
-//
-// Nothing is synced. A crash may lose or corrupt any file, which the checksums detect. The
-// directory contains:
-//
-//	CACHEDIR.TAG                            for backup programs
-//	access                                  the access table
-//	chunks/{object}-{readable}/             object: the first 16 bytes of the key's SHA-256, in hex
-//	                                        readable: the key's last 160 bytes, with _ in place of
-//	                                        characters outside [A-Za-z0-9._-]
-//	chunks/…/{start:020}-{length}-{nonce}   an extent; start and length in bytes, nonce in 16 hex digits
-//	*.part                                  a file that is being written; renamed when it is complete
-//
-// A nonce that begins with the hex digits c4ec4d marks an extent whose batches were verified. Any
-// other extent of an object with Check is verified at its first read.
-//
-// A nonce is never reused, so a delayed removal of a file cannot remove its replacement. At
-// startup, everything else in the chunks directory is removed. Other entries next to that directory
-// are left alone.
-//
-// An extent's file begins with this little-endian header:
-//
-//	 0 magic "TIERFSCH"         16 start u64                 48 nonce u64
-//	 8 version u16 = 2          24 length u64, n             56 zeros
-//	10 zeros u16                32 object, 16 bytes          64 XXH3-64 of each block, u64
-//	12 block size u32 = 4096
-//
-// The header ends with the XXH3-64 of all preceding bytes, and is padded with zeros to a multiple
-// of 4096. The n bytes of the object follow, at the same offset modulo 4096 as in the object. The
-// file's blocks are therefore aligned with those of the object. The first and the last block may be
-// short, and the kernel's reads cover whole blocks.
-//
-// The access table consists of the magic "TIERFSAC", then for each file its nonce (u64) and the
-// time of its last read (i64, in Unix nanoseconds), and then the XXH3-64 of all preceding bytes. It
-// is written every minute and at Close. For a file that is not in the table, the mtime is used.
-//
-// Files that were created with a different index than the current one are used as they are. They
-// are dropped when an adjacent range must be fetched and their border is not a batch boundary of
-// the current index.
 package chunkcache

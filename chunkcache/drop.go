@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
 )
 
 // purgeTimeout is how long Purge waits for fetches in flight. Their bytes are discarded in any case.
@@ -40,15 +42,15 @@ func (c *Cache) Purge(ctx context.Context, keys []string, all bool) (int64, erro
 	if err := c.awaitWalk(ctx); err != nil {
 		return 0, err
 	}
-	var hashes []hash
+	var hashes []fetch.Hash
 	if all {
 		c.mu.Lock()
 		hashes = slices.Collect(maps.Keys(c.objects))
-		clear(c.policy.bypassed)
+		clear(c.policy.Bypassed)
 		c.mu.Unlock()
 	}
 	for _, key := range keys { // an index can be in memory although its object has no chunks
-		hashes = append(hashes, hashKey(key))
+		hashes = append(hashes, fetch.HashKey(key))
 	}
 	var bytes int64
 	var inFlight []<-chan struct{}
@@ -63,7 +65,7 @@ func (c *Cache) Purge(ctx context.Context, keys []string, all bool) (int64, erro
 	}
 
 	c.mu.Lock()
-	c.space.forgetDrops(hashes, all)
+	c.space.ForgetDrops(hashes, all)
 	c.mu.Unlock()
 
 	wait, cancel := context.WithTimeout(ctx, purgeTimeout)
@@ -94,7 +96,7 @@ type dropped struct {
 }
 
 // dropHash is like dropObject, for an object that the cache may not know.
-func (c *Cache) dropHash(h hash) (dropped, error) {
+func (c *Cache) dropHash(h fetch.Hash) (dropped, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -103,8 +105,8 @@ func (c *Cache) dropHash(h hash) (dropped, error) {
 	if obj := c.objects[h]; obj != nil {
 		return c.dropObject(obj), nil
 	}
-	c.memory.Del(shortHash(h))
-	delete(c.policy.bypassed, h)
+	c.memory.Del(fetch.ShortHash(h))
+	delete(c.policy.Bypassed, h)
 	return dropped{}, nil
 }
 
@@ -114,19 +116,19 @@ func (c *Cache) dropObject(obj *object) (d dropped) {
 	obj.users++
 	obj.table = nil
 	obj.streams = nil
-	c.policy.forget(obj.hash)
-	c.memory.Del(shortHash(obj.hash))
+	c.policy.Forget(obj.hash)
+	c.memory.Del(fetch.ShortHash(obj.hash))
 	if call := obj.index; call != nil {
 		call.ahead = nil
 		d.inFlight = append(d.inFlight, call.done)
 	}
 	for len(obj.extents) > 0 {
 		e := obj.extents[0]
-		if e.state == queued && e.pins == 0 {
+		if e.state == queued && e.Pins == 0 {
 			c.abort(e, errCanceled)
 			continue
 		}
-		d.bytes += e.length()
+		d.bytes += e.Length()
 		switch e.state {
 		case inMemory:
 			c.release(e)

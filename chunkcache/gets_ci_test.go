@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/scan"
 )
 
 // Stores bill each GET, so a change of these numbers must be deliberate.
@@ -24,7 +26,7 @@ func TestGETsOfReadPatterns(t *testing.T) {
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			f := newWideFixture(t, func(o *Options) { o.Size = 512 * mib })
-			f.policy.headerRead = headerPages * 4096 // on any machine
+			f.policy.HeaderRead = scan.HeaderPages * 4096 // on any machine
 			c.read(f)
 			time.Sleep(2 * maxTurnTimeout)
 

@@ -17,9 +17,9 @@ import (
 func (f *fixture) leaveFree(bytes int64) (undo func()) {
 	f.t.Helper()
 	other := filepath.Join(f.dir, "other")
-	usage, err := f.disk.usage()
+	usage, err := f.disk.Usage()
 	if err == nil {
-		err = os.WriteFile(other, make([]byte, usage.free-bytes), 0o600)
+		err = os.WriteFile(other, make([]byte, usage.Free-bytes), 0o600)
 	}
 	if err != nil {
 		f.t.Fatal(err)
@@ -29,8 +29,8 @@ func (f *fixture) leaveFree(bytes int64) (undo func()) {
 
 func (f *fixture) wantHeadroom() {
 	f.t.Helper()
-	if usage, err := f.disk.usage(); usage.free < 0 || err != nil {
-		f.t.Errorf("the cache took %d bytes of the headroom; %v", -usage.free, err)
+	if usage, err := f.disk.Usage(); usage.Free < 0 || err != nil {
+		f.t.Errorf("the cache took %d bytes of the headroom; %v", -usage.Free, err)
 	}
 }
 
@@ -41,7 +41,7 @@ func TestPrefetchLeavesHeadroom(t *testing.T) {
 		runInBubble(t, name, func(t *testing.T) {
 			f := newFixtureAt(t, tmpfs(t, "16m"), func(o *Options) { o.ChunkSize = 4 << 20 })
 			synctest.Wait() // the startup scan has finished
-			f.policy.lingerTime = time.Hour
+			f.policy.LingerTime = time.Hour
 			o, data := f.store.object("a", 7<<20, 3000)
 			f.read(o, data, 0, 64<<10)
 			f.waitForBackground()
@@ -55,9 +55,9 @@ func TestPrefetchLeavesHeadroom(t *testing.T) {
 				if inFlight == 0 {
 					return nil
 				}
-				return f.disk.replace("in-flight", make([]byte, inFlight))
+				return os.WriteFile(filepath.Join(f.dir, "in-flight"), make([]byte, inFlight), 0o600)
 			}
-			if err := f.withSpace(inFlight, finish); err != nil {
+			if err := f.disk.WithSpace(inFlight, finish); err != nil {
 				t.Fatal(err)
 			}
 			f.wantHeadroom()

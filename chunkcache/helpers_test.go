@@ -3,6 +3,7 @@ package chunkcache
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -15,6 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
+	"github.com/tierfs/tierfs/chunkcache/internal/chunkfile"
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
@@ -205,12 +208,12 @@ func (f *fixture) wantGets(want int) {
 func (f *fixture) idle() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for k := range f.sched.queues {
-		if f.sched.queues[k].Len() > 0 {
+	for k := range fetch.NumClasses {
+		if len(f.sched.Queued(k)) > 0 {
 			return false
 		}
 	}
-	files := len(f.space.undeleted)
+	files := field(f.space, "undeleted").Len()
 	for _, o := range f.objects {
 		if o.index != nil || o.readingNext {
 			return false
@@ -226,7 +229,7 @@ func (f *fixture) idle() bool {
 	}
 	// An extent that was dropped during its fetch belongs to no object, and keeps its space until
 	// shortly after the fetch.
-	return f.sched.running == [classes]tally{} && f.writing == 0 && f.lingering == 0 && f.space.unlinking == 0 && f.space.files <= files
+	return field(f.sched, "running").IsZero() && f.writing == 0 && f.lingering == 0 && f.space.Unlinking == 0 && f.space.Files <= files
 }
 
 // files returns the paths of all chunk files.
@@ -243,9 +246,12 @@ func (f *fixture) files() []string {
 func (f *fixture) onDisk() (n int64) {
 	f.t.Helper()
 	for _, name := range f.files() {
-		start, length, _, ok := parseFileName(filepath.Base(name))
-		if st, err := os.Stat(name); err == nil && ok {
-			n += min(st.Size(), fileSize(start, length))
+		var id chunkfile.ID
+		var length int64
+		_, _ = fmt.Sscanf(filepath.Base(name), "%d_%d_%x", &id.Start, &length, &id.Nonce)
+		id.End = id.Start + length
+		if st, err := os.Stat(name); err == nil && id.Name() == filepath.Base(name) {
+			n += min(st.Size(), chunkfile.Size(id.Start, length))
 		}
 	}
 	return n
@@ -257,8 +263,8 @@ func (f *fixture) consistent() {
 	f.waitForBackground()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.sched.memory.used != f.sched.memory.unwritten {
-		f.t.Fatalf("%d bytes of the memory budget are used, and %d are in memory", f.sched.memory.used, f.sched.memory.unwritten)
+	if used := field(f.sched, "Memory", "used").Int(); used != f.sched.Memory.Unwritten {
+		f.t.Fatalf("%d bytes of the memory budget are used, and %d are in memory", used, f.sched.Memory.Unwritten)
 	}
 	var used, memoryBytes, aheadBytes, coldAheadBytes, coldBytes int64
 	var files, open int
@@ -268,23 +274,23 @@ func (f *fixture) consistent() {
 		}
 		end := int64(-1)
 		for _, e := range o.extents {
-			if e.start < end || e.pins != 0 || e.list == nil || (e.load == nil) != (e.state == stored) || e.hasFile != (e.state == stored) {
+			if e.Start < end || e.Pins != 0 || field(e, "list").IsNil() || (e.load == nil) != (e.state == stored) || field(e, "hasFile").Bool() != (e.state == stored) {
 				f.t.Fatalf("extent %+v after %d", e, end)
 			}
-			end = e.end
-			used += e.size
+			end = e.End
+			used += e.Size
 			if e.state == stored {
 				files++
 			} else {
-				memoryBytes += e.length()
+				memoryBytes += e.Length()
 			}
-			if e.ahead && e.cold {
-				coldAheadBytes += e.length()
-			} else if e.ahead {
-				aheadBytes += e.length()
+			if field(e, "ahead").Bool() && e.Cold {
+				coldAheadBytes += e.Length()
+			} else if field(e, "ahead").Bool() {
+				aheadBytes += e.Length()
 			}
-			if e.cold && e.state == stored {
-				coldBytes += e.size
+			if e.Cold && e.state == stored {
+				coldBytes += e.Size
 			}
 			if e.file != nil {
 				open++
@@ -294,8 +300,14 @@ func (f *fixture) consistent() {
 			}
 		}
 	}
-	if s := f.space; used != s.used || files != s.files || memoryBytes != f.sched.memory.unwritten || aheadBytes != f.space.aheadBytes || coldAheadBytes != f.space.coldAheadBytes || coldBytes != f.space.coldBytes || open != len(f.open) {
-		f.t.Fatalf("used %d %d, files %d %d, in memory %d %d, ahead %d %d, %d %d, cold %d %d, open %d %d", used, s.used, files, s.files, memoryBytes, f.sched.memory.unwritten,
-			aheadBytes, f.space.aheadBytes, coldAheadBytes, f.space.coldAheadBytes, coldBytes, f.space.coldBytes, open, len(f.open))
+	for name, want := range map[string]int64{
+		"Used": used, "Files": int64(files), "aheadBytes": aheadBytes, "coldAheadBytes": coldAheadBytes, "coldBytes": coldBytes,
+	} {
+		if got := field(f.space, name).Int(); got != want {
+			f.t.Fatalf("the ledger has %s = %d, and the extents have %d", name, got, want)
+		}
+	}
+	if memoryBytes != f.sched.Memory.Unwritten || open != len(f.open) {
+		f.t.Fatalf("in memory %d %d, open %d %d", memoryBytes, f.sched.Memory.Unwritten, open, len(f.open))
 	}
 }

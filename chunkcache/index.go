@@ -3,7 +3,37 @@ package chunkcache
 import (
 	"errors"
 	"fmt"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
 )
+
+// BlockChecksums contains the block checksums of an object that has no checksums of its own.
+type BlockChecksums struct {
+	// Starts are the positions at which a verified range may begin. They ascend from 0, and are at
+	// least 16 KiB apart.
+	Starts []int64
+	// Check verifies data, which begins at one of Starts. It returns the number of bytes verified,
+	// which extend to the last of Starts that data reaches, or to the end of the object. Check is
+	// called concurrently.
+	Check func(at int64, data []byte) (covered int64, err error)
+	// Cost is the memory that Starts and Check use, in bytes.
+	Cost int64
+}
+
+// table is the table of an object, together with what verifies its data. It is immutable.
+type table struct {
+	*fetch.Table
+	hash      fetch.Hash
+	checksums BlockChecksums // the block checksums, if the object has them
+}
+
+func (c *Cache) newObjectTable(h fetch.Hash, index []int64, size int64) (*table, error) {
+	t, err := fetch.NewTable(index, size, c.opts.ChunkSize)
+	if err != nil {
+		return nil, err
+	}
+	return &table{Table: t, hash: h}, nil
+}
 
 // indexCall is one call of Object.Index, shared by all callers that need its result.
 type indexCall struct {
@@ -19,8 +49,8 @@ func (c *Cache) cachedTable(obj *object, size int64) *table {
 	if obj.table != nil {
 		return obj.table
 	}
-	if v, ok := c.memory.Get(shortHash(obj.hash)); ok {
-		if t, ok := v.(*table); ok && t.hash == obj.hash && t.size == size {
+	if v, ok := c.memory.Get(fetch.ShortHash(obj.hash)); ok {
+		if t, ok := v.(*table); ok && t.hash == obj.hash && t.Size == size {
 			return t
 		}
 	}
@@ -38,7 +68,7 @@ func (c *Cache) loadTable(obj *object, o Object) *indexCall {
 	c.wg.Go(func() {
 		t, err := c.buildTable(obj.hash, o)
 		if t != nil {
-			c.memory.Set(shortHash(t.hash), t, t.cost())
+			c.memory.Set(fetch.ShortHash(t.hash), t, t.Cost()+t.checksums.Cost)
 			c.memory.Wait() // the set is asynchronous, and the next read needs the table
 		}
 		c.mu.Lock()
@@ -58,7 +88,7 @@ func (c *Cache) loadTable(obj *object, o Object) *indexCall {
 }
 
 // buildTable returns the table of o. It returns nil and no error if the cache is being closed.
-func (c *Cache) buildTable(h hash, o Object) (*table, error) {
+func (c *Cache) buildTable(h fetch.Hash, o Object) (*table, error) {
 	if o.LoadChecksums != nil {
 		return c.checksumTable(h, o)
 	}
@@ -75,7 +105,7 @@ func (c *Cache) buildTable(h hash, o Object) (*table, error) {
 	}
 	var t *table
 	if err == nil {
-		t, err = newTable(h, index, o.Size, c.opts.ChunkSize)
+		t, err = c.newObjectTable(h, index, o.Size)
 	}
 	switch {
 	case err == nil:
@@ -84,12 +114,12 @@ func (c *Cache) buildTable(h hash, o Object) (*table, error) {
 		return nil, fmt.Errorf("load the index of %s: %w", o.Key, err)
 	}
 	c.log.Warn("no usable index; splitting the object at fixed offsets instead of batch boundaries", "key", o.Key, "err", err)
-	return newTable(h, nil, o.Size, c.opts.ChunkSize)
+	return c.newObjectTable(h, nil, o.Size)
 }
 
 // checksumTable returns the table of an object with block checksums. It returns nil and no error if
 // the cache is being closed.
-func (c *Cache) checksumTable(h hash, o Object) (*table, error) {
+func (c *Cache) checksumTable(h fetch.Hash, o Object) (*table, error) {
 	checksums, err := o.LoadChecksums(c.ctx)
 	if c.ctx.Err() != nil {
 		return nil, nil
@@ -99,7 +129,7 @@ func (c *Cache) checksumTable(h hash, o Object) (*table, error) {
 	}
 	var t *table
 	if err == nil {
-		t, err = newTable(h, checksums.Starts, o.Size, c.opts.ChunkSize)
+		t, err = c.newObjectTable(h, checksums.Starts, o.Size)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("load the block checksums of %s: %w", o.Key, err)

@@ -3,7 +3,10 @@ package chunkcache
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
 )
 
 // With an index, chunk files begin and end where batches do.
@@ -28,8 +31,8 @@ func TestIndex(t *testing.T) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		for _, e := range f.byKey["k"].extents {
-			if !starts[e.start] || !starts[e.end] {
-				t.Errorf("[%d, %d) splits a batch", e.start, e.end)
+			if !starts[e.Start] || !starts[e.End] {
+				t.Errorf("[%d, %d) splits a batch", e.Start, e.End)
 			}
 		}
 	})
@@ -151,7 +154,7 @@ func testMisalignedExtents(t *testing.T) {
 	f.read(plain, data, 100_000, 10_000)
 	f.waitForBackground()
 	f.mu.Lock()
-	end := f.byKey["k"].extents[0].end
+	end := f.byKey["k"].extents[0].End
 	f.mu.Unlock()
 	f.restart()
 	flips := 1
@@ -185,13 +188,13 @@ func testMisalignedExtentsInMemory(t *testing.T) {
 	f.waitForBackground()
 	f.mu.Lock()
 	e := f.byKey["k"].extents[0]
-	f.memory.Del(shortHash(e.obj.hash)) // as if it had expired
+	f.memory.Del(fetch.ShortHash(e.obj.hash)) // as if it had expired
 	f.memory.Wait()
 	f.mu.Unlock()
 	if e.state != inMemory {
 		t.Fatalf("state %d", e.state)
 	}
-	end, flips := e.end, 1
+	end, flips := e.End, 1
 	f.store.set(func(s *fakeStore) {
 		s.mangle = func(g get, b []byte) []byte {
 			if at := end + 10 - g.off; flips > 0 && at >= 0 && at < g.n {
@@ -206,4 +209,26 @@ func testMisalignedExtentsInMemory(t *testing.T) {
 		t.Error("nothing was fetched")
 	}
 	f.consistent()
+}
+
+// A table is in memory by the time its load ends. Otherwise the next read would load the index
+// again, and its read-ahead would start late.
+func TestTableIsCachedWhenLoaded(t *testing.T) {
+	runInBubble(t, "200 objects", func(t *testing.T) {
+		f := newFixture(t, nil)
+		for i := range 200 {
+			o, _ := f.store.object(fmt.Sprint("k", i), 16<<10, 3000)
+			obj := &object{hash: fetch.Hash{byte(i)}, users: 1}
+			f.mu.Lock()
+			call := f.loadTable(obj, o)
+			f.mu.Unlock()
+			<-call.done
+			f.mu.Lock()
+			table := f.cachedTable(obj, o.Size)
+			f.mu.Unlock()
+			if table == nil {
+				t.Fatalf("the table of %s is not in memory after its load", o.Key)
+			}
+		}
+	})
 }

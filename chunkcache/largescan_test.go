@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/space"
 )
 
 const scanCache, scanStep = 8 * mib, 32 << 10
@@ -68,7 +70,7 @@ func TestLargeScanBypassesTheDisk(t *testing.T) {
 				}
 			}
 			f.wantNothingFetchedTwice()
-			if written := f.onDisk() + f.space.thrash.total; written > 32*mib/10 {
+			if written := f.onDisk() + field(f.space, "Thrash", "total").Int(); written > 32*mib/10 {
 				t.Errorf("%d KiB were written", written>>10)
 			}
 		})
@@ -206,7 +208,7 @@ func testAbandonedReadAhead(t *testing.T) {
 		if took := time.Since(began); took > 5*time.Second {
 			t.Errorf("reader %d needed %v", i, took)
 		}
-		time.Sleep(2 * aheadGrace)
+		time.Sleep(2 * space.AheadGrace)
 	}
 }
 

@@ -1,6 +1,11 @@
 package chunkcache
 
-import "time"
+import (
+	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+	"github.com/tierfs/tierfs/chunkcache/internal/space"
+)
 
 const (
 	// sendTime is how long the data of a send stays in memory after the broker has begun to read
@@ -25,30 +30,30 @@ func (c *Cache) settle(e *extent, l *load) {
 	consumed := l.isConsumed(e)
 
 	passed := false
-	if c.policy.isForTurn(&l.demand, l.class) {
-		c.sched.sendWindow.leave(&l.job)
+	if c.policy.IsForTurn(&l.Demand, l.Class) {
+		c.sched.SendWindow.Leave(&l.Job)
 		c.dispatch()
 		passed = c.awaitTurn(e, l)
 		consumed = passed
 	}
 
-	if l.bypasses() && (passed || !c.spill(e, l)) {
+	if l.Bypasses() && (passed || !c.spill(e, l)) {
 		if e.state != removed {
-			c.policy.bypassed.add(e.obj.hash, span{e.start, e.end})
+			c.policy.Bypassed.Add(e.obj.hash, e.span())
 		}
 		c.discardLoad(e, l)
 		c.mu.Unlock()
 		return
 	}
-	if l.scan != nil {
-		c.policy.countScanWrite(e.length(), time.Now())
+	if l.Scan != nil {
+		c.policy.CountScanWrite(e.Length(), time.Now())
 	}
 	c.mu.Unlock()
 
 	// The reader has its bytes, so the file need not be in the page cache.
-	isServed := (lingered && consumed) || (l.scattered && e.length() >= minLingerSize)
+	isServed := (lingered && consumed) || (l.Scattered && e.Length() >= minLingerSize)
 	if isServed {
-		if l.class == sending {
+		if l.Class == fetch.Sending {
 			time.Sleep(sendTime)
 		}
 		select {
@@ -69,9 +74,9 @@ func (c *Cache) spill(e *extent, l *load) bool {
 	case e.state == removed:
 		return false
 	case l.isConsumed(e):
-		return !l.isPassed() && !l.scan.hasStopped(time.Now())
+		return !l.IsPassed() && !l.Scan.HasStopped(time.Now())
 	case !e.referenced:
-		c.space.markAhead(&e.entry)
+		c.space.MarkAhead(&e.Entry)
 	}
 	return true
 }
@@ -79,20 +84,20 @@ func (c *Cache) spill(e *extent, l *load) bool {
 // linger waits for as long as e should stay in memory for its reader. It returns false if e may not
 // linger at all. The caller holds c.mu, which is released during the wait.
 func (c *Cache) linger(e *extent, l *load) bool {
-	hasReader := l.scan != nil || l.class == sending
-	savesCopies := hasReader && e.length() >= minLingerSize
-	if !savesCopies && !l.bypasses() {
+	hasReader := l.Scan != nil || l.Class == fetch.Sending
+	savesCopies := hasReader && e.Length() >= minLingerSize
+	if !savesCopies && !l.Bypasses() {
 		return false
 	}
-	c.lingering += e.length()
-	defer func() { c.lingering -= e.length() }()
+	c.lingering += e.Length()
+	defer func() { c.lingering -= e.Length() }()
 	arrived := time.Now()
-	for c.lingering <= c.sched.memory.forBulk() && e.state != removed && !c.closed {
-		left := time.Until(c.policy.lingerDeadline(&l.demand, l.class, l.isConsumed(e), arrived))
-		if left <= 0 || time.Since(arrived) > aheadGrace {
+	for c.lingering <= c.sched.Memory.ForBulk() && e.state != removed && !c.closed {
+		left := time.Until(c.policy.LingerDeadline(&l.Demand, l.Class, l.isConsumed(e), arrived))
+		if left <= 0 || time.Since(arrived) > space.AheadGrace {
 			break
 		}
-		c.awaitChange(l, min(left, c.policy.lingerTime))
+		c.awaitChange(l, min(left, c.policy.LingerTime))
 	}
 	return true
 }
@@ -111,7 +116,7 @@ func (c *Cache) awaitChange(l *load, d time.Duration) {
 // isConsumed reports whether a reader has reached the end of l's extent e. For the data of a send, any
 // read is enough. The caller holds Cache.mu.
 func (l *load) isConsumed(e *extent) bool {
-	return e.readToEnd || (l.class == sending && e.referenced)
+	return e.ReadToEnd || (l.Class == fetch.Sending && e.referenced)
 }
 
 // noteConsumed is called after a read of e, and wakes its load l, which may be nil, if that may stop
@@ -124,7 +129,7 @@ func (l *load) noteConsumed(e *extent) {
 		l.changed.send()
 	}
 	if l.isConsumed(e) {
-		l.joinTrail(l.changed)
+		l.JoinTrail(l.changed)
 		l.changed.send()
 	}
 }

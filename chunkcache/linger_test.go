@@ -1,13 +1,11 @@
 package chunkcache
 
 import (
-	"bytes"
-	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/scan"
 )
 
 // lingering returns a cache in which the second chunk of an object was read ahead, and lingers for
@@ -16,7 +14,7 @@ func lingering(t *testing.T, wait time.Duration) (f *fixture, o Object, data []b
 	t.Helper()
 	f = newFixture(t, func(o *Options) { o.ChunkSize = 4 << 20 })
 	synctest.Wait() // the startup scan has finished
-	f.policy.lingerTime = wait
+	f.policy.LingerTime = wait
 	o, data = f.store.object("a", 7<<20, 3000)
 	f.read(o, data, 0, 64<<10)
 	f.waitForBackground()
@@ -69,38 +67,13 @@ func testLingerWithoutReader(t *testing.T) {
 	f.wantOnDisk(o, data)
 }
 
-// A write with O_DIRECT writes every byte correctly for any range, even from misaligned memory. The
-// descriptor remains usable as before.
-func TestWriteDirect(t *testing.T) {
-	var pool buffers
-	memory := pool.get(8 * blockSize)
-	defer pool.put(memory)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(memory)
-	for _, c := range []struct{ from, n, off int }{
-		{0, 2 * blockSize, blockSize}, {100, 3 * blockSize, 100}, {100, 50, 100}, {4000, blockSize, 4000}, {1, 3 * blockSize, 0},
-	} {
-		file, err := os.Create(filepath.Join(t.TempDir(), "file"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer file.Close()
-		want, got := memory[c.from:c.from+c.n], make([]byte, c.n)
-		if err = pwriteDirect(int(file.Fd()), want, int64(c.off)); err == nil {
-			err = pread(int(file.Fd()), got, int64(c.off))
-		}
-		if err != nil || !bytes.Equal(got, want) {
-			t.Errorf("%+v: right bytes: %v, %v", c, bytes.Equal(got, want), err)
-		}
-	}
-}
-
 // After a target that is not exact, only about 1 MiB of a Kafka send is left to fetch. That
 // data lingers too, or the send window would not wait for the broker.
 func TestShortSendLingers(t *testing.T) { bubble(t, testShortSendLingers) }
 
 func testShortSendLingers(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch, o.FirstAnswer = 4<<20, 2<<20, 1<<20 })
-	f.policy.lingerTime = lingerTime
+	f.policy.LingerTime = scan.LingerTime
 	o, data := f.store.object("a", 4<<20, 3000)
 	f.PrefetchHeaders(func() []PrefetchTarget { return []PrefetchTarget{{Object: o}} })
 	f.wantGets(1)
@@ -114,9 +87,9 @@ func testShortSendLingers(t *testing.T) {
 func TestLingerWhileReaderContinues(t *testing.T) { bubble(t, testLingerWhileReaderContinues) }
 
 func testLingerWhileReaderContinues(t *testing.T) {
-	f, o, data := lingering(t, lingerTime)
+	f, o, data := lingering(t, scan.LingerTime)
 	for off := int64(128 << 10); off < 1<<20; off += 64 << 10 {
-		time.Sleep(lingerTime / 2)
+		time.Sleep(scan.LingerTime / 2)
 		f.read(o, data, off, 64<<10)
 	}
 	f.lingeringBytes()

@@ -9,8 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zeebo/xxh3"
-
+	"github.com/tierfs/tierfs/chunkcache/internal/chunkfile"
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+	"github.com/tierfs/tierfs/chunkcache/internal/scan"
+	"github.com/tierfs/tierfs/chunkcache/internal/sched"
 	"github.com/tierfs/tierfs/internal/objstore"
 )
 
@@ -18,8 +20,8 @@ const (
 	// checkStep is how many bytes must arrive before they are verified and made available to
 	// readers.
 	checkStep = 32 << 10
-	// readSize is the size of one read from the connection or from a file. That much data is still
-	// in the CPU cache when it is verified.
+	// readSize is the size of one read from the connection. That much data is still in the
+	// CPU cache when it is verified.
 	readSize = 128 << 10
 )
 
@@ -33,19 +35,19 @@ type load struct {
 	table      *table
 	start, end int64
 
-	job // guarded by Cache.mu; its owner is the extent
+	sched.Job // guarded by Cache.mu; its owner is the extent
 
 	urgency *objstore.Urgency // nil until the GET starts; set with Cache.mu held
 	refs    int               // number of users of buf; guarded by Cache.mu
 	// fill is the range that a reader requested, or zero if no further fetch follows this load. The
 	// rest of the range's chunk is fetched after this load: first the part after the range, and
 	// then the part before it. fillsAfter is set if this load fetches the part after the range.
-	fill       span
+	fill       fetch.Span
 	fillsAfter bool
 
 	// These fields decide how long the load lingers, and whether it is written. They are guarded by
 	// Cache.mu.
-	demand
+	scan.Demand
 	awaitsTurn bool   // see Cache.awaitTurn
 	changed    signal // makes a lingering load check its deadline again
 
@@ -74,8 +76,8 @@ type load struct {
 }
 
 // newLoad returns a load of the range r, for Cache.add.
-func newLoad(o Object, t *table, r span, k class) *load {
-	return &load{object: o, table: t, start: r.lo, end: r.hi, ready: r.lo, refs: 1, job: job{size: r.hi - r.lo, class: k}}
+func newLoad(o Object, t *table, r fetch.Span, k fetch.Class) *load {
+	return &load{object: o, table: t, start: r.Lo, end: r.Hi, ready: r.Lo, refs: 1, Job: sched.Job{Size: r.Hi - r.Lo, Class: k}}
 }
 
 func (l *load) length() int64 { return l.end - l.start }
@@ -204,7 +206,7 @@ func (c *Cache) fetch(ctx context.Context, l *load) error {
 
 // priority returns the priority with which the GET starts.
 func (l *load) priority() objstore.Priority {
-	if l.class.isBackground() {
+	if l.Class.IsBackground() {
 		return objstore.Ordinary
 	}
 	return objstore.Waiting
@@ -224,16 +226,16 @@ func (c *Cache) stream(ctx context.Context, l *load) error {
 	if l.buf == nil {
 		c.allocate(l)
 	}
-	c.sched.link.addResponses(1, time.Now())
+	c.sched.Link.AddResponses(1, time.Now())
 	defer func(began time.Time) {
-		c.sched.link.addResponses(-1, time.Now())
+		c.sched.Link.AddResponses(-1, time.Now())
 		l.transfer = time.Since(began)
 		c.opts.Metrics.Fetched(l.object.Label, pos-from)
 	}(time.Now())
 	for checked := pos; pos < l.end; {
 		n, err := r.Read(l.buf[pos-l.start : min(pos+readSize, l.end)-l.start])
 		pos += int64(n)
-		if c.sched.link.received(n, time.Now()) {
+		if c.sched.Link.Received(n, time.Now()) {
 			c.mu.Lock()
 			c.dispatch()
 			c.mu.Unlock()
@@ -261,14 +263,14 @@ func (c *Cache) stream(ctx context.Context, l *load) error {
 
 // allocate gives l its buffer.
 func (c *Cache) allocate(l *load) {
-	l.memory = c.buffers.get(int(l.start%blockSize + l.length()))
-	l.buf = l.memory[l.start%blockSize:]
+	l.memory = c.buffers.get(int(l.start%chunkfile.BlockSize + l.length()))
+	l.buf = l.memory[l.start%chunkfile.BlockSize:]
 }
 
 // get requests the extent's bytes from position from to its end.
 func (l *load) get(ctx context.Context, store objstore.Store, from int64) (io.ReadCloser, error) {
 	if l.object.GetFrom != nil {
-		batch, _, _ := l.table.span(from)
+		batch, _, _ := l.table.Batch(from)
 		return l.object.GetFrom(ctx, store, batch, from, l.end-from)
 	}
 	if l.object.Get != nil {
@@ -308,16 +310,4 @@ func (l *load) verify(pos int64) error {
 
 // sumBlocks appends the checksums of the blocks that have become ready. Their data is in the CPU
 // cache now. Computing the checksums when the file is written would take more than twice as long.
-func (l *load) sumBlocks() {
-	if l.sums == nil {
-		l.sums = make([]uint64, 0, blocks(l.start, l.end-l.start))
-	}
-	for pos := max(l.start, (l.start/blockSize+int64(len(l.sums)))*blockSize); pos < l.end; {
-		block := firstBlock(l.buf[pos-l.start:], pos)
-		pos += int64(len(block))
-		if pos > l.ready {
-			return
-		}
-		l.sums = append(l.sums, xxh3.Hash(block))
-	}
-}
+func (l *load) sumBlocks() { l.sums = chunkfile.AppendSums(l.sums, l.buf, l.start, l.ready) }

@@ -1,6 +1,11 @@
 package chunkcache
 
-import "context"
+import (
+	"context"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+	"github.com/tierfs/tierfs/chunkcache/internal/scan"
+)
 
 // Lookup is like ReadAt, for a read of a batch header on a thread that the broker cannot spare for
 // long. It fetches the batches that contain the range ahead of all other data and outside
@@ -32,7 +37,7 @@ func (c *Cache) LastMissing(o Object) int64 {
 		if e == nil || !e.hasArrived() {
 			break
 		}
-		last = e.start - 1
+		last = e.Start - 1
 	}
 	return last
 }
@@ -42,17 +47,17 @@ func (e *extent) hasArrived() bool {
 	if e.load == nil {
 		return true
 	}
-	over, err := e.load.poll(e.end)
+	over, err := e.load.poll(e.End)
 	return over && err == nil
 }
 
 // expedite makes e, whose fetch has not started, a lookup. If e is too large for that, expedite cancels
 // it and returns false. The caller holds c.mu.
 func (c *Cache) expedite(e *extent) bool {
-	if e.load.class != lookup && e.length() > 2*smallFetch {
+	if e.load.Class != fetch.Lookup && e.Length() > 2*scan.SmallFetch {
 		c.cancelQueued(e)
 		return false
 	}
-	c.promote(e, lookup)
+	c.promote(e, fetch.Lookup)
 	return true
 }

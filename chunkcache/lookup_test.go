@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/chunkcache/internal/scan"
 	"github.com/tierfs/tierfs/internal/objstore"
 )
 
@@ -94,7 +95,7 @@ func TestHeaderReadOfLargePages(t *testing.T) { bubble(t, testHeaderReadOfLargeP
 
 func testHeaderReadOfLargePages(t *testing.T) {
 	f := newKafkaFixture(t, 0)
-	f.policy.headerRead = headerPages * 64 << 10
+	f.policy.HeaderRead = scan.HeaderPages * 64 << 10
 	o, data := f.store.object("a", 4<<20, 3000)
 	f.read(o, data, 0, 128<<10)
 	if !f.TryReadAt(o, make([]byte, 1<<20), 0) {

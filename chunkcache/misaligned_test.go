@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/chunkfile"
 )
 
 // TestFetchAmongMisalignedExtents caches an object without its index, so that one batch spans
@@ -92,7 +94,7 @@ func testFillAfterLostExtent(t *testing.T) {
 	f.mu.Lock()
 	e := f.byKey[o.Key].find(off)
 	f.mu.Unlock()
-	f.discard(e, errBadChunk)
+	f.discard(e, chunkfile.ErrCorrupt)
 	close(resume)
 	f.waitForBackground()
 	f.wantWholeBatches(o, index)

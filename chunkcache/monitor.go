@@ -8,11 +8,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/chunkcache/internal/sched"
 	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 const (
-	// silentLatencies is how many times its recent latency a store may be silent, up to longestSample.
+	// silentLatencies is how many times its recent latency a store may be silent, up to LongestSample.
 	silentLatencies = 3
 	// failureMemory is how long failed fetches count against the store if no other fetch follows them.
 	failureMemory = 2 * time.Second
@@ -23,7 +24,7 @@ const (
 // with a high latency gets more time, and a single fetch gets twice as much.
 func (c *Cache) StoreResponds(timeout time.Duration) bool {
 	latency := c.recentLatency()
-	timeout = max(timeout, min(silentLatencies*latency, longestSample))
+	timeout = max(timeout, min(silentLatencies*latency, sched.LongestSample))
 	return c.monitor.responds(timeout, time.Now())
 }
 

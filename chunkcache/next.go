@@ -1,13 +1,18 @@
 package chunkcache
 
+import (
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+	"github.com/tierfs/tierfs/chunkcache/internal/scan"
+)
+
 // readNextAhead reads ahead into the objects that follow obj, for a scan that approaches the end of
 // obj. Object.Next is called in the background, so that the reader does not wait for it. The caller
 // holds c.mu.
-func (c *Cache) readNextAhead(obj *object, next func() (Object, bool), bytes int64, sc *scan) {
+func (c *Cache) readNextAhead(obj *object, next func() (Object, bool), bytes int64, sc *scan.Scan) {
 	obj.readingNext = true
 	obj.users++
 	cold := obj.cold
-	limit, isTentative := c.policy.crossing(sc, bytes)
+	limit, isTentative := c.policy.Crossing(sc, bytes)
 
 	c.wg.Go(func() {
 		for objects, passed := 1, int64(0); next != nil; objects++ {
@@ -18,12 +23,12 @@ func (c *Cache) readNextAhead(obj *object, next func() (Object, bool), bytes int
 
 			c.mu.Lock()
 			if isTentative {
-				c.policy.noteSuccessor(o.Key, sc)
+				c.policy.NoteSuccessor(o.Key, sc)
 			} else {
-				c.readAheadInto(o, c.policy.roundAhead(sc, bytes-passed), sc, cold)
+				c.readAheadInto(o, c.policy.RoundAhead(sc, bytes-passed), sc, cold)
 			}
 			// Each object may need a request for its index, and those requests are not queued.
-			isFull := objects >= c.sched.concurrency
+			isFull := objects >= c.sched.Concurrency
 			c.mu.Unlock()
 
 			passed += o.Size
@@ -43,7 +48,7 @@ func (c *Cache) readNextAhead(obj *object, next func() (Object, bool), bytes int
 
 // readAheadInto reads ahead the first bytes of an object. The caller holds c.mu, which is released
 // while readAheadInto waits.
-func (c *Cache) readAheadInto(o Object, bytes int64, sc *scan, cold bool) {
+func (c *Cache) readAheadInto(o Object, bytes int64, sc *scan.Scan, cold bool) {
 	obj := c.byKey[o.Key]
 	for obj == nil || obj.dirScan != nil {
 		if c.closed || c.registerObject(c.ctx, o.Key) != nil {
@@ -51,7 +56,7 @@ func (c *Cache) readAheadInto(o Object, bytes int64, sc *scan, cold bool) {
 		}
 		obj = c.byKey[o.Key]
 	}
-	if c.closed || c.policy.hasOwnScan(obj.hash) {
+	if c.closed || c.policy.HasOwnScan(obj.hash) {
 		c.forgetIfUnused(obj)
 		return
 	}
@@ -60,23 +65,23 @@ func (c *Cache) readAheadInto(o Object, bytes int64, sc *scan, cold bool) {
 	}
 	until := min(bytes, o.Size)
 	if obj.streams == nil {
-		obj.streams = new(streams)
+		obj.streams = new(scan.Streams)
 	}
-	stream := obj.streams.expect(until, sc)
+	stream := obj.streams.Expect(until, sc)
 	if stream != nil { // the first extent may be short, so the second is preloaded too
 		c.preloadAt(obj, stream, 0)
 		c.preloadAfter(obj, stream, 0)
 	}
 	if t := c.cachedTable(obj, o.Size); t != nil {
 		obj.users++ // keeps obj registered even if nothing is fetched
-		until = c.readAhead(obj, o, t, aheadRange{span{0, until}, sc})
+		until = c.readAhead(obj, o, t, aheadRange{fetch.Span{Lo: 0, Hi: until}, sc})
 		if stream != nil {
-			stream.ahead = until
+			stream.Ahead = until
 		}
 		obj.users--
 		c.forgetIfUnused(obj)
 		return
 	}
 	call := c.loadTable(obj, o)
-	call.ahead = append(call.ahead, aheadRange{span{0, until}, sc})
+	call.ahead = append(call.ahead, aheadRange{fetch.Span{Lo: 0, Hi: until}, sc})
 }

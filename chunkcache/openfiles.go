@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/chunkfile"
 )
 
 // maxOpen is the number of chunk files that are kept open. Reads in progress may exceed it.
@@ -18,23 +20,23 @@ type fileChecksums struct {
 }
 
 // openFile returns the open file of e, which the caller has pinned.
-func (c *Cache) openFile(e *extent) (*chunkFile, error) {
+func (c *Cache) openFile(e *extent) (*chunkfile.File, error) {
 	var known []uint64
 	if v, ok := c.memory.Get(e.nonce); ok {
-		if s, ok := v.(*fileChecksums); ok && s.nonce == e.nonce && int64(len(s.sums)) == blocks(e.start, e.length()) {
+		if s, ok := v.(*fileChecksums); ok && s.nonce == e.nonce && int64(len(s.sums)) == chunkfile.Blocks(e.Start, e.Length()) {
 			known = s.sums
 		}
 	}
-	f, err := c.disk.read(e, known)
+	f, err := c.disk.Open(e.fileID(), known)
 	if errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) {
 		c.closeIdle()
-		f, err = c.disk.read(e, known)
+		f, err = c.disk.Open(e.fileID(), known)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open chunk: %w", err)
 	}
 	if known == nil {
-		c.memory.Set(e.nonce, &fileChecksums{e.nonce, f.sums}, int64(64+8*len(f.sums)))
+		c.memory.Set(e.nonce, &fileChecksums{e.nonce, f.Sums}, int64(64+8*len(f.Sums)))
 	}
 	c.mu.Lock()
 	surplus := f
@@ -43,13 +45,13 @@ func (c *Cache) openFile(e *extent) (*chunkFile, error) {
 	}
 	f = e.file
 	c.mu.Unlock()
-	surplus.close()
+	surplus.Close()
 	return f, nil
 }
 
 // adoptFile makes f the open file of e. If too many files are open as a result, it returns another
 // file, which the caller must close. The caller holds c.mu.
-func (c *Cache) adoptFile(e *extent, f *chunkFile) *chunkFile {
+func (c *Cache) adoptFile(e *extent, f *chunkfile.File) *chunkfile.File {
 	e.file = f
 	e.referenced = true
 	if e.state == removed {
@@ -64,14 +66,14 @@ func (c *Cache) adoptFile(e *extent, f *chunkFile) *chunkFile {
 // evictFile returns a file to close if maxOpen files are open, and otherwise nil. It uses the clock
 // algorithm, and picks an extent that has not been read since the hand last passed it. The caller
 // holds c.mu.
-func (c *Cache) evictFile() *chunkFile {
+func (c *Cache) evictFile() *chunkfile.File {
 	if len(c.open) < maxOpen {
 		return nil
 	}
 	for range 2 * len(c.open) {
 		c.hand = (c.hand + 1) % len(c.open)
 		e := c.open[c.hand]
-		if e.pins == 0 && !e.referenced {
+		if e.Pins == 0 && !e.referenced {
 			return c.detachFile(e)
 		}
 		e.referenced = false
@@ -81,21 +83,21 @@ func (c *Cache) evictFile() *chunkFile {
 
 // closeIdle closes every open file that no reader uses.
 func (c *Cache) closeIdle() {
-	var idle []*chunkFile
+	var idle []*chunkfile.File
 	c.mu.Lock()
 	for i := len(c.open) - 1; i >= 0; i-- { // detachFile moves the last entry into the gap
 		idle = append(idle, c.detachFile(c.open[i]))
 	}
 	c.mu.Unlock()
 	for _, f := range idle {
-		f.close()
+		f.Close()
 	}
 }
 
 // detachFile removes the open file from e and returns it, or returns nil if a reader is using it.
 // The caller holds c.mu.
-func (c *Cache) detachFile(e *extent) *chunkFile {
-	if e.pins > 0 || e.file == nil {
+func (c *Cache) detachFile(e *extent) *chunkfile.File {
+	if e.Pins > 0 || e.file == nil {
 		return nil
 	}
 	f := e.file

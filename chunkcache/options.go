@@ -10,6 +10,9 @@ import (
 	"os"
 	"time"
 
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+	"github.com/tierfs/tierfs/chunkcache/internal/scan"
+	"github.com/tierfs/tierfs/chunkcache/internal/space"
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics"
@@ -132,24 +135,24 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-func (o Options) scanSettings() scanSettings {
-	return scanSettings{
-		chunkSize: o.ChunkSize, firstFetch: o.FirstFetch, firstAnswer: o.FirstAnswer,
-		readaheadMax: o.ReadaheadMax, keepScans: o.KeepScans,
-		headerRead: headerPages * int64(os.Getpagesize()), lingerTime: lingerTime,
+func (o Options) scanSettings() scan.Settings {
+	return scan.Settings{
+		ChunkSize: o.ChunkSize, FirstFetch: o.FirstFetch, FirstAnswer: o.FirstAnswer,
+		ReadaheadMax: o.ReadaheadMax, KeepScans: o.KeepScans,
+		HeaderRead: scan.HeaderPages * int64(os.Getpagesize()), LingerTime: scan.LingerTime,
 	}
 }
 
-func (o Options) spaceLimits() spaceLimits {
-	return spaceLimits{maxBytes: o.Size, maxPercent: o.SizePercent, maxFiles: o.MaxObjects}
+func (o Options) spaceLimits() space.Limits {
+	return space.Limits{MaxBytes: o.Size, MaxPercent: o.SizePercent, MaxFiles: o.MaxObjects}
 }
 
 func (o Options) validate() error {
 	switch {
 	case o.Store == nil:
 		return errors.New("no store")
-	case o.ChunkSize < 0 || o.ChunkSize%plainStep != 0 || o.ChunkSize > maxChunkSize:
-		return fmt.Errorf("chunk size %d is not a multiple of %d up to %d", o.ChunkSize, plainStep, maxChunkSize)
+	case o.ChunkSize < 0 || o.ChunkSize%fetch.PlainStep != 0 || o.ChunkSize > fetch.MaxChunkSize:
+		return fmt.Errorf("chunk size %d is not a multiple of %d up to %d", o.ChunkSize, fetch.PlainStep, fetch.MaxChunkSize)
 	case o.SizePercent < 0 || o.SizePercent > 100 || o.LowWatermarkPercent < 0 || o.LowWatermarkPercent > 100:
 		return errors.New("a percentage is outside 1 to 100")
 	case o.Size < 0 || o.MaxObjects < 0 || o.FirstFetch < 0 || o.FirstAnswer < 0 || o.Concurrency < 0 ||

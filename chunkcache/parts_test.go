@@ -6,26 +6,61 @@ import (
 	"go/token"
 	"go/types"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
 )
 
-// after returns a time for the tests of the parts, which need no bubble.
-func after(d time.Duration) time.Time { return time.Unix(1e9, 0).Add(d) }
+// The tests of the whole cache expect these values of the parts' constants with the same names.
+const (
+	chunksDir, accessFile, tagFile = "chunks", "access", "CACHEDIR.TAG" // chunkfile
 
-// Each part compiles from its own files and the plain values, and can neither do I/O nor read a clock.
-func TestPartsStandAlone(t *testing.T) {
-	for _, part := range []string{"scan", "sched", "space"} {
-		names, err := filepath.Glob(part + "*.go")
+	minSpacing = 16 << 10 // fetch
+
+	scanTimeout, maxTurnTimeout     = 5 * time.Second, 2 * time.Minute // scan
+	sendLingerTime                  = 250 * time.Millisecond
+	longScan, maxStreams, minWindow = 64 << 20, 8, 2
+
+	backgroundQueue, firstResponse, fewSlots = 8, 49, 12 // sched
+	recheckInterval                          = 15 * time.Second
+
+	thrashTime = time.Hour // space
+)
+
+// field reads the private state of a part, by the names of nested fields of *p. It panics if a field
+// does not exist.
+func field(p any, path ...string) reflect.Value {
+	v := reflect.ValueOf(p).Elem()
+	for _, name := range path {
+		v = v.FieldByName(name)
+	}
+	return v
+}
+
+// runningJobs counts the running background fetches, or the other ones.
+func (f *fixture) runningJobs(background bool) (n int64) {
+	for k := range fetch.NumClasses {
+		if k.IsBackground() == background {
+			n += field(f.sched, "running").Index(int(k)).FieldByName("jobs").Int()
+		}
+	}
+	return n
+}
+
+// The parts that decide can neither do I/O nor read a clock, and import no other part.
+func TestPartsHaveNoEffects(t *testing.T) {
+	for _, part := range []string{"fetch", "scan", "sched", "space"} {
+		names, err := filepath.Glob(filepath.Join("internal", part, "*.go"))
 		if err != nil || len(names) == 0 {
 			t.Fatalf("the part %s has no files: %v", part, err)
 		}
 
 		set := token.NewFileSet()
-		var files []*ast.File
-		for _, name := range append(names, "class.go", "span.go", "table.go") {
+		for _, name := range names {
 			if strings.HasSuffix(name, "_test.go") {
 				continue
 			}
@@ -33,21 +68,12 @@ func TestPartsStandAlone(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			files = append(files, file)
 			for node := range ast.Preorder(file) {
 				if hasEffect(node) {
 					t.Errorf("%v: a part must leave this to Cache", set.Position(node.Pos()))
 				}
 			}
 		}
-
-		// Without an importer, the checker accepts any name of another package.
-		config := types.Config{Error: func(err error) {
-			if strings.Contains(err.Error(), "undefined") {
-				t.Errorf("the part %s: %v", part, err)
-			}
-		}}
-		_, _ = config.Check(part, set, files, nil)
 	}
 }
 
@@ -57,6 +83,7 @@ func hasEffect(node ast.Node) bool {
 		return true
 	case *ast.ImportSpec:
 		allowed := strings.Fields("cmp container/list crypto/sha256 encoding/binary fmt maps math slices sort sync time")
+		allowed = append(allowed, "github.com/tierfs/tierfs/chunkcache/internal/fetch")
 		return !slices.Contains(allowed, strings.Trim(node.Path.Value, `"`))
 	case *ast.CallExpr:
 		name := types.ExprString(node.Fun)

@@ -1,38 +1,43 @@
 package chunkcache
 
-import "time"
+import (
+	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+	"github.com/tierfs/tierfs/chunkcache/internal/scan"
+)
 
 // plan queues fetches for the parts of the n bytes at off that are neither cached nor being fetched.
 // The caller holds c.mu.
 func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 	now := time.Now()
 	if o.forLookup {
-		c.policy.noteSeek(obj.hash, obj.streams, off, now)
+		c.policy.NoteSeek(obj.hash, obj.streams, off, now)
 	}
-	c.dropMisaligned(obj, t, off, off+n+c.policy.minFetch(obj.hash, off, n))
+	c.dropMisaligned(obj, t, off, off+n+c.policy.MinFetch(obj.hash, off, n))
 
 	for pos := off; pos < off+n; {
 		if e := obj.find(pos); e != nil {
-			pos = e.end
+			pos = e.End
 			continue
 		}
 
-		lo, hi := t.chunk(t.chunkAt(pos))
-		plan := c.policy.planMiss(miss{
-			object: obj.hash, streams: obj.streams, off: off, n: n, pos: pos,
-			randomAccess: o.RandomAccess, isLookup: o.forLookup,
-			gap: obj.gap(pos, o.Size), rangesInChunk: obj.at(hi) - obj.at(lo), readInOrder: obj.wasReadUpTo(pos),
-		}, t, now)
+		lo, hi := t.Chunk(t.ChunkAt(pos))
+		plan := c.policy.PlanMiss(scan.Miss{
+			Object: obj.hash, Streams: obj.streams, Off: off, N: n, Pos: pos,
+			RandomAccess: o.RandomAccess, IsLookup: o.forLookup,
+			Gap: obj.gap(pos, o.Size), RangesInChunk: obj.at(hi) - obj.at(lo), ReadInOrder: obj.wasReadUpTo(pos),
+		}, t.Table, now)
 
-		l := newLoad(o, t, plan.first, classOf(o))
-		l.scattered = plan.fill.isEmpty()
+		l := newLoad(o, t, plan.First, classOf(o))
+		l.Scattered = plan.Fill.IsEmpty()
 		c.add(obj, l)
-		if !plan.remainder.isEmpty() {
-			l = newLoad(o, t, plan.remainder, imminent)
+		if !plan.Remainder.IsEmpty() {
+			l = newLoad(o, t, plan.Remainder, fetch.Imminent)
 			c.add(obj, l)
 		}
-		l.fill = plan.fill // the rest of the chunk follows the last GET
-		pos = plan.first.hi
+		l.fill = plan.Fill // the rest of the chunk follows the last GET
+		pos = plan.First.Hi
 	}
 }
 
@@ -40,10 +45,10 @@ func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 // next to these batches whose borders are not batch boundaries of the current index, because data
 // fetched between such extents could not be verified. The caller holds c.mu.
 func (c *Cache) dropMisaligned(obj *object, t *table, lo, hi int64) {
-	lo, hi = t.floor(lo), t.ceil(hi)
+	lo, hi = t.Floor(lo), t.Ceil(hi)
 	var misaligned, drop []*extent
-	for i := max(0, obj.at(lo)-1); i < len(obj.extents) && obj.extents[i].start <= hi; i++ {
-		if e := obj.extents[i]; e.state >= stored && !(t.canBorder(e.start) && t.canBorder(e.end)) {
+	for i := max(0, obj.at(lo)-1); i < len(obj.extents) && obj.extents[i].Start <= hi; i++ {
+		if e := obj.extents[i]; e.state >= stored && !(t.CanBorder(e.Start) && t.CanBorder(e.End)) {
 			misaligned = append(misaligned, e)
 		}
 	}
@@ -64,38 +69,38 @@ func (c *Cache) dropMisaligned(obj *object, t *table, lo, hi int64) {
 
 // missing returns the ranges to fetch so that the batches that overlap [lo, hi) are cached. It first
 // drops misaligned extents, so the ranges consist of whole batches. The caller holds c.mu.
-func (c *Cache) missing(obj *object, t *table, lo, hi int64) []span {
+func (c *Cache) missing(obj *object, t *table, lo, hi int64) []fetch.Span {
 	if lo >= hi {
 		return nil
 	}
 	c.dropMisaligned(obj, t, lo, hi)
-	return obj.gaps(t.floor(lo), t.ceil(hi))
+	return obj.gaps(t.Floor(lo), t.Ceil(hi))
 }
 
 // fillChunk queues fetches for the missing parts of the chunks around a read. Brokers read forward,
 // so the part before the read is fetched only after the part that follows it has arrived. The
 // caller holds c.mu.
 func (c *Cache) fillChunk(obj *object, l *load) {
-	if c.diskFailing() || c.policy.isForTurn(&l.demand, l.class) {
+	if c.diskFailing() || c.policy.IsForTurn(&l.Demand, l.Class) {
 		return
 	}
 	t := l.table
-	for k := t.chunkAt(l.fill.lo); k <= t.chunkAt(l.fill.hi-1); k++ {
-		lo, hi := t.chunk(k)
-		var after []span
+	for k := t.ChunkAt(l.fill.Lo); k <= t.ChunkAt(l.fill.Hi-1); k++ {
+		lo, hi := t.Chunk(k)
+		var after []fetch.Span
 		if !l.fillsAfter { // or a cache smaller than the chunk would fetch it endlessly
-			after = c.missing(obj, t, max(lo, l.fill.lo), hi)
+			after = c.missing(obj, t, max(lo, l.fill.Lo), hi)
 		}
 		for _, g := range after {
-			rest := newLoad(l.object, t, g, filling)
-			rest.fill, rest.fillsAfter, rest.scan = l.fill, true, l.scan
+			rest := newLoad(l.object, t, g, fetch.Filling)
+			rest.fill, rest.fillsAfter, rest.Scan = l.fill, true, l.Scan
 			c.addBackground(obj, rest)
 		}
-		if len(after) > 0 || l.scan.bypasses() { // such a scan has dropped the part before the read
+		if len(after) > 0 || l.Scan.Bypasses() { // such a scan has dropped the part before the read
 			continue
 		}
-		for _, g := range c.missing(obj, t, lo, min(hi, l.fill.lo)) {
-			c.addBackground(obj, newLoad(l.object, t, g, ahead))
+		for _, g := range c.missing(obj, t, lo, min(hi, l.fill.Lo)) {
+			c.addBackground(obj, newLoad(l.object, t, g, fetch.Ahead))
 		}
 	}
 }
@@ -107,9 +112,9 @@ func (c *Cache) addBackground(obj *object, l *load) bool {
 	c.classify(obj, l)
 	switch {
 	case l.transient:
-	case obj.cold && c.space.tooManyCold():
+	case obj.cold && c.space.TooManyCold():
 		return false
-	case l.class.isSpeculative() && !c.space.aheadFits(obj.cold, l.length()):
+	case l.Class.IsSpeculative() && !c.space.AheadFits(obj.cold, l.length()):
 		return false
 	}
 	c.add(obj, l)

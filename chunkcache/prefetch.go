@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+	"github.com/tierfs/tierfs/chunkcache/internal/scan"
 )
 
 // prefetchChunks is the number of chunks that one Prefetch requests at a time.
@@ -111,11 +114,11 @@ func (c *Cache) prefetchAt(p PrefetchTarget) {
 
 // queuePredicted queues the missing parts of a target. The caller holds c.mu.
 func (c *Cache) queuePredicted(obj *object, t *table, p PrefetchTarget) {
-	length := c.policy.firstAnswer
+	length := c.policy.FirstAnswer
 	if p.WithSend {
-		length = c.policy.firstFetch
+		length = c.policy.FirstFetch
 	} else if p.Exact {
-		length = min(length, smallFetch)
+		length = min(length, scan.SmallFetch)
 	}
 	length = max(length, p.Length)
 
@@ -125,14 +128,14 @@ func (c *Cache) queuePredicted(obj *object, t *table, p PrefetchTarget) {
 		return
 	}
 
-	start := t.floor(p.Off)
-	for _, g := range obj.gaps(start, t.ceil(start+length)) {
-		if !c.addBackground(obj, newLoad(p.Object, t, g, predicted)) {
+	start := t.Floor(p.Off)
+	for _, g := range obj.gaps(start, t.Ceil(start+length)) {
+		if !c.addBackground(obj, newLoad(p.Object, t, g, fetch.Predicted)) {
 			break
 		}
 
-		e := obj.find(g.lo)
-		if e != nil && g.lo <= p.Off {
+		e := obj.find(g.Lo)
+		if e != nil && g.Lo <= p.Off {
 			e.predicted = true
 			c.opts.Metrics.Prefetched()
 		}
@@ -146,13 +149,13 @@ func (c *Cache) queuePredicted(obj *object, t *table, p PrefetchTarget) {
 func (c *Cache) predictionHit(e *extent, o Object, off int64) {
 	e.predicted = false
 	c.opts.Metrics.PrefetchHit()
-	c.policy.noteSeek(e.obj.hash, e.obj.streams, off, time.Now())
+	c.policy.NoteSeek(e.obj.hash, e.obj.streams, off, time.Now())
 	t := c.cachedTable(e.obj, o.Size)
 	if t == nil || c.diskFailing() {
 		return
 	}
-	for _, g := range c.missing(e.obj, t, e.end, t.ceil(off+c.policy.firstFetch)) {
-		c.addBackground(e.obj, newLoad(o, t, g, sending))
+	for _, g := range c.missing(e.obj, t, e.End, t.Ceil(off+c.policy.FirstFetch)) {
+		c.addBackground(e.obj, newLoad(o, t, g, fetch.Sending))
 	}
 	c.dispatch()
 }

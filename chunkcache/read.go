@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/chunkcache/internal/chunkfile"
 	"github.com/tierfs/tierfs/internal/objstore"
 )
 
@@ -39,7 +40,7 @@ func (c *Cache) read(ctx context.Context, o Object, p []byte, off int64, borrow 
 			return 0, c.readDone(true, err)
 		}
 		sendEnd = max(sendEnd, g.sendEnd)
-		n := int(min(int64(len(p)-at), g.extent.end-pos))
+		n := int(min(int64(len(p)-at), g.extent.End-pos))
 		waited, err := c.awaitBytes(ctx, g, pos+int64(n))
 		cold = cold || waited
 		mayLend := borrow != nil && g.load != nil && n == len(p)
@@ -55,7 +56,7 @@ func (c *Cache) read(ctx context.Context, o Object, p []byte, off int64, borrow 
 		switch {
 		case err == nil:
 			at += n
-		case errors.Is(err, errBadChunk), errors.Is(err, errCanceled):
+		case errors.Is(err, chunkfile.ErrCorrupt), errors.Is(err, errCanceled):
 		case background && !retried && ctx.Err() == nil && c.ctx.Err() == nil:
 			retried = true // a background fetch failed, so try one for this reader
 		default:
@@ -81,7 +82,7 @@ func (c *Cache) TryReadAt(o Object, p []byte, off int64) bool {
 		if !ok {
 			return false
 		}
-		n := int(min(int64(len(p)-at), g.extent.end-pos))
+		n := int(min(int64(len(p)-at), g.extent.End-pos))
 		err := c.copyOut(o, g, p[at:at+n], pos)
 		c.unpin(&g)
 		if err != nil {
@@ -122,7 +123,7 @@ func (c *Cache) readyExtent(o Object, off, n int64) *extent {
 		return nil
 	}
 	e := obj.find(off)
-	if e == nil || (e.cold && time.Now().UnixNano()-e.accessed > int64(coldResultTTL)) {
+	if e == nil || (e.Cold && time.Now().UnixNano()-e.Accessed > int64(coldResultTTL)) {
 		return nil
 	}
 	if l := e.load; l != nil {
@@ -157,8 +158,8 @@ func (c *Cache) readDone(cold bool, err error) error {
 // pinned is an extent that a reader is using. The extent is not dropped before unpin.
 type pinned struct {
 	extent *extent
-	load   *load      // has the data in memory; may be nil
-	file   *chunkFile // nil if load is set, or the file is not open yet
+	load   *load           // has the data in memory; may be nil
+	file   *chunkfile.File // nil if load is set, or the file is not open yet
 	// need is the position up to which the load must have arrived before the reader is served.
 	need int64
 	// sendEnd is the result of Cache.endOfSend.
@@ -191,7 +192,7 @@ func (c *Cache) pin(ctx context.Context, o Object, off, n int64, first bool) (pi
 			continue
 		}
 		e := obj.find(off)
-		if (e == nil || e.cold) && !cold.known {
+		if (e == nil || e.Cold) && !cold.known {
 			c.mu.Unlock()
 			cold.evaluate()
 			c.mu.Lock()
@@ -201,11 +202,11 @@ func (c *Cache) pin(ctx context.Context, o Object, off, n int64, first bool) (pi
 			obj.cold = cold.cold
 		}
 		if cold.cold {
-			c.space.backfills.note(obj, time.Now())
+			c.space.Backfills.Note(obj, time.Now())
 		}
 		if e != nil && c.usable(o, e, off, n) {
-			if e.cold && !cold.cold {
-				c.space.unmarkCold(&e.entry)
+			if e.Cold && !cold.cold {
+				c.space.UnmarkCold(&e.Entry)
 			}
 			g := c.pinExtent(o, e, off, n, planned)
 			if first {
@@ -245,10 +246,10 @@ func (a *coldCheck) evaluate() {
 // also waits for its send, unless it is a lookup, whose caller decides that. The caller holds c.mu.
 func (c *Cache) needed(o Object, e *extent, off, n int64, planned bool) int64 {
 	end := off + n
-	if n <= c.policy.headerRead && !o.forLookup {
+	if n <= c.policy.HeaderRead && !o.forLookup {
 		end = max(end, c.endOfSend(e, planned))
 	}
-	return min(end, e.end)
+	return min(end, e.End)
 }
 
 // endOfSend returns how far the data should have arrived before a header read is answered for which e
@@ -257,26 +258,26 @@ func (c *Cache) needed(o Object, e *extent, off, n int64, planned bool) int64 {
 func (c *Cache) endOfSend(e *extent, planned bool) int64 {
 	switch {
 	case planned:
-		return e.start + c.policy.firstAnswer
+		return e.Start + c.policy.FirstAnswer
 	case e.predicted:
-		return min(e.start+c.policy.firstAnswer, e.end)
+		return min(e.Start+c.policy.FirstAnswer, e.End)
 	}
 	return 0
 }
 
 // pinExtent pins e for a read of o. The caller holds c.mu.
 func (c *Cache) pinExtent(o Object, e *extent, off, n int64, planned bool) pinned {
-	e.pins++
+	e.Pins++
 	g := pinned{extent: e, load: e.load, file: e.file, need: c.needed(o, e, off, n, planned), sendEnd: c.endOfSend(e, planned)}
 	if l := e.load; l != nil {
 		l.refs++
 		l.urgency.Raise(objstore.Waiting)
 	}
-	if off+n >= e.end && !o.forPrefetch {
-		e.readToEnd = true
+	if off+n >= e.End && !o.forPrefetch {
+		e.ReadToEnd = true
 	}
 	e.referenced = true
-	c.space.touch(&e.entry, time.Now())
+	c.space.Touch(&e.Entry, time.Now())
 	if e.predicted {
 		c.predictionHit(e, o, off)
 	}
@@ -293,8 +294,8 @@ func (c *Cache) usable(o Object, e *extent, off, n int64) bool {
 		return true
 	case o.forLookup:
 		return c.expedite(e)
-	case !e.load.class.isBackground():
-	case min(off+n, e.end)-e.start > c.policy.firstFetch+n:
+	case !e.load.Class.IsBackground():
+	case min(off+n, e.End)-e.Start > c.policy.FirstFetch+n:
 		c.cancelQueued(e)
 		return false
 	}
@@ -372,11 +373,11 @@ func (c *Cache) awaitBytes(ctx context.Context, g pinned, end int64) (waited boo
 // damaged.
 func (c *Cache) copyOut(o Object, g pinned, p []byte, pos int64) error {
 	if g.load != nil {
-		copy(p, g.load.buf[pos-g.extent.start:])
+		copy(p, g.load.buf[pos-g.extent.Start:])
 		return nil
 	}
 	err := c.readFile(o, g, p, pos)
-	if errors.Is(err, errBadChunk) {
+	if errors.Is(err, chunkfile.ErrCorrupt) {
 		c.discard(g.extent, err)
 	}
 	return err
@@ -390,7 +391,7 @@ func (c *Cache) readFile(o Object, g pinned, p []byte, pos int64) (err error) {
 			return err
 		}
 	}
-	return f.readAt(p, pos, &c.scratch)
+	return f.ReadAt(p, pos)
 }
 
 func (c *Cache) awaitLoad(ctx context.Context, l *load, need int64) (bool, error) {
@@ -405,20 +406,20 @@ func (c *Cache) awaitLoad(ctx context.Context, l *load, need int64) (bool, error
 func (c *Cache) unpin(g *pinned) (background bool) {
 	c.mu.Lock()
 	e := g.extent
-	e.pins--
+	e.Pins--
 	if l := g.load; l != nil {
-		background = l.class.isBackground()
+		background = l.Class.IsBackground()
 		l.noteConsumed(e)
 		if c.unref(l) {
 			c.dispatch()
 		}
 	}
-	var f *chunkFile
+	var f *chunkfile.File
 	if e.state == removed {
 		f = c.detachFile(e)
 	}
 	c.mu.Unlock()
-	f.close()
+	f.Close()
 	return background
 }
 
@@ -435,6 +436,31 @@ func (c *Cache) discard(e *extent, err error) {
 		c.diskFailed("read chunk", err)
 	}
 	c.opts.Metrics.BadChunk()
-	c.log.Warn("dropped a corrupt chunk from the cache; the next read fetches it again", "object", e.obj.dir, "chunk", fileName(e), "err", err)
+	c.log.Warn("dropped a corrupt chunk from the cache; the next read fetches it again", "object", e.obj.dir, "chunk", e.fileID().Name(), "err", err)
 	c.dispose([]*extent{e})
+}
+
+// countBytes adds a successful read of n bytes at off to the ReadBytes and HitBytes of Stats. Whether
+// the read has waited does not suffice to tell a hit, because read-ahead keeps a scan of uncached
+// data from waiting.
+func (c *Cache) countBytes(key string, off, n int64, waited bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var hit int64
+	if obj := c.byKey[key]; obj != nil {
+		for _, e := range obj.extents[obj.at(off):] {
+			if e.Start >= off+n {
+				break
+			}
+			lo := max(off, e.Start)
+			hi := min(off+n, e.End)
+			hit += hi - lo - e.unread.Take(lo, hi)
+		}
+	}
+	if waited {
+		hit = 0
+	}
+	c.readBytes += n
+	c.hitBytes += hit
+	c.opts.Metrics.Read(n, hit)
 }

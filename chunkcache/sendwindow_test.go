@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/scan"
 )
 
 // sendRound is a fetch round over partitions of one object each.
@@ -22,7 +24,7 @@ func newSendRound(t *testing.T, partitions, size int) sendRound {
 		o.ChunkSize, o.FirstFetch, o.FirstAnswer, o.Size, o.Concurrency = int64(size), int64(size), 1<<20, 1<<30, 64
 		o.Buffers = 512 * mib // the cache is not wide
 	})}
-	r.policy.lingerTime = lingerTime
+	r.policy.LingerTime = scan.LingerTime
 	for n := range partitions {
 		o, data := r.store.object(fmt.Sprint(n), size, 3000)
 		r.targets, r.data = append(r.targets, PrefetchTarget{Object: o, Exact: true}), append(r.data, data)

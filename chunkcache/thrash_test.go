@@ -48,24 +48,6 @@ func TestThrash(t *testing.T) {
 	})
 }
 
-// The number of remembered drops is bounded.
-func TestThrashIsBounded(t *testing.T) { bubble(t, testThrashIsBounded) }
-
-func testThrashIsBounded(t *testing.T) {
-	f := newFixture(t, nil)
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for i := range int64(maxDrops + 100) {
-		f.space.noteDrop(&entry{start: i * f.opts.ChunkSize, end: (i + 1) * f.opts.ChunkSize, size: 1}, time.Now())
-	}
-	if th := &f.space.thrash; len(th.dropped) != maxDrops || len(th.order) != maxDrops {
-		t.Errorf("%d places, %d in order", len(th.dropped), len(th.order))
-	}
-	if _, known := f.space.thrash.dropped[chunkID{0, 99}]; known {
-		t.Error("the oldest is remembered")
-	}
-}
-
 // The advice applies to the size at which the data was fetched again, so a new size discards it.
 func TestResizeForgetsThrash(t *testing.T) { bubble(t, testResizeForgetsThrash) }
 

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/chunkfile"
+	"github.com/tierfs/tierfs/chunkcache/internal/space"
 )
 
 // cached returns which of the objects k0 … have something on the disk.
@@ -98,7 +101,7 @@ func TestTrim(t *testing.T) {
 		f := newFixture(t, nil)
 		fill(f, 3)
 		f.stop()
-		if err := os.WriteFile(filepath.Join(f.dir, accessFile), []byte(accessMagic+"0123456789"), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(f.dir, accessFile), []byte(chunkfile.AccessMagic+"0123456789"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		f.start()
@@ -143,12 +146,14 @@ func TestTrimRules(t *testing.T) {
 		fill(f, 3)
 		f.mu.Lock()
 		e := f.byKey["k2"].extents[0] // the most recent one
-		e.unlist()
-		e.ahead = true
-		f.space.aheadBytes += e.length()
-		e.accessed -= int64(2 * aheadGrace)
-		f.space.unread.pushFirst(&e.entry)
-		f.space.budget = f.space.used - 1
+		size := e.Size
+		f.space.Remove(&e.Entry)
+		f.space.Unlinked(&e.Entry, true)
+		f.space.Reserve(&e.Entry, size)
+		f.space.MarkAhead(&e.Entry)
+		e.Accessed -= int64(2 * space.AheadGrace)
+		f.space.Store(&e.Entry)
+		f.space.Budget = f.space.Used - 1
 		f.mu.Unlock()
 		f.trim()
 		f.consistent()

@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/chunkcache/internal/chunkfile"
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
 )
 
@@ -39,9 +41,9 @@ func (c *Cache) Warm(ctx context.Context, targets []PrefetchTarget, progress fun
 	defer c.endRead()
 	c.mu.Lock()
 	w := &warmer{c: c, progress: progress}
-	w.space, w.files = c.space.capacity()
+	w.space, w.files = c.space.Capacity()
 	// Half of the memory and of the slots for bulk fetches remain for read-ahead.
-	parallel := min(int(c.sched.memory.forBulk()/c.opts.ChunkSize), c.sched.bulkSlots()) / 2
+	parallel := min(int(c.sched.Memory.ForBulk()/c.opts.ChunkSize), c.sched.BulkSlots()) / 2
 	c.mu.Unlock()
 	result := WarmResult{Capacity: w.space}
 	group, groupCtx := errgroup.WithContext(ctx)
@@ -92,9 +94,9 @@ func (w *warmer) queue(ctx context.Context, group *errgroup.Group, targets []Pre
 			return err
 		}
 		var skipped atomic.Bool
-		for k := t.chunkAt(p.Off); k < len(t.chunks) && !skipped.Load(); k++ {
-			lo, hi := t.chunk(k)
-			w.space -= fileSize(lo, hi-lo)
+		for k := t.ChunkAt(p.Off); k < len(t.Chunks) && !skipped.Load(); k++ {
+			lo, hi := t.Chunk(k)
+			w.space -= chunkfile.Size(lo, hi-lo)
 			w.files--
 			if w.space < 0 || w.files < 0 || ctx.Err() != nil {
 				return context.Cause(ctx)
@@ -173,8 +175,8 @@ func (c *Cache) warmRange(ctx context.Context, o Object, t *table, lo, hi int64)
 }
 
 // warmStep marks the extents in [lo, hi) as just read, and reports whether the whole range is on
-// disk. If fetch is set, it queues fetches for the missing parts. It returns the loads to wait for.
-func (c *Cache) warmStep(ctx context.Context, o Object, t *table, lo, hi int64, fetch bool) (loads []*load, complete bool, _ error) {
+// disk. If mayFetch is set, it queues fetches for the missing parts. It returns the loads to wait for.
+func (c *Cache) warmStep(ctx context.Context, o Object, t *table, lo, hi int64, mayFetch bool) (loads []*load, complete bool, _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	obj, err := c.objectOf(ctx, o.Key)
@@ -184,25 +186,25 @@ func (c *Cache) warmStep(ctx context.Context, o Object, t *table, lo, hi int64, 
 	obj.users++ // keeps obj registered while it has no extents
 	c.dropMisaligned(obj, t, lo, hi)
 	for _, e := range obj.within(lo, hi) {
-		if e.state == inMemory && fetch { // only a fetch writes a file
+		if e.state == inMemory && mayFetch { // only a fetch writes a file
 			c.release(e)
 		}
 	}
-	if fetch {
+	if mayFetch {
 		for _, g := range obj.gaps(lo, hi) {
-			c.add(obj, newLoad(o, t, g, warming))
+			c.add(obj, newLoad(o, t, g, fetch.Warming))
 		}
 	}
 	complete = len(obj.gaps(lo, hi)) == 0
 	for _, e := range obj.within(lo, hi) {
-		if e.cold {
-			c.space.unmarkCold(&e.entry)
+		if e.Cold {
+			c.space.UnmarkCold(&e.Entry)
 		}
 		e.referenced = true
-		c.space.touch(&e.entry, time.Now())
+		c.space.Touch(&e.Entry, time.Now())
 		e.unread = nil
 		if e.state != stored {
-			e.load.keep = true
+			e.load.Keep = true
 			e.load.changed.send()
 			loads = append(loads, e.load)
 			complete = false
@@ -218,13 +220,13 @@ func (c *Cache) warmStep(ctx context.Context, o Object, t *table, lo, hi int64, 
 func (c *Cache) storedFrom(p PrefetchTarget) (n int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	obj := c.objects[hashKey(p.Object.Key)]
+	obj := c.objects[fetch.HashKey(p.Object.Key)]
 	if obj == nil {
 		return 0
 	}
 	for _, e := range obj.within(p.Off, p.Object.Size) {
 		if e.state == stored {
-			n += e.end - max(e.start, p.Off)
+			n += e.End - max(e.Start, p.Off)
 		}
 	}
 	return n

@@ -27,7 +27,7 @@ func testWarm(t *testing.T) {
 		s.before = func(_ context.Context, g get) error {
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			if f.sched.busyReaders() > 0 {
+			if f.runningJobs(false) > 0 {
 				t.Errorf("%v has a reader's priority", g)
 			}
 			return nil

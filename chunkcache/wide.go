@@ -3,16 +3,19 @@ package chunkcache
 import (
 	"slices"
 	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+	"github.com/tierfs/tierfs/chunkcache/internal/scan"
 )
 
 // turnEnd is the time without a read after which a turn is over. READs can overtake each other.
 const turnEnd = 30 * time.Millisecond
 
 // adoptLoads gives the new scan of s the loads from which it has read so far. The caller holds Cache.mu.
-func (o *object) adoptLoads(s *stream) {
-	for _, e := range o.within(s.from, s.next) {
+func (o *object) adoptLoads(s *scan.Stream) {
+	for _, e := range o.within(s.From, s.Next) {
 		if l := e.load; l != nil {
-			l.noteReader(s.scan, l.class)
+			l.NoteReader(s.Scan, l.Class)
 		}
 	}
 }
@@ -20,9 +23,9 @@ func (o *object) adoptLoads(s *stream) {
 // expediteTurn is called when a scan's turn has come before its data. The rest of the fetch is then
 // requested at once, instead of one READ after the other. The caller holds c.mu.
 func (c *Cache) expediteTurn(obj *object, off int64) {
-	for _, e := range obj.within(off, off+c.policy.firstAnswer) {
-		if e.state == queued && e.load.class == ahead {
-			c.sched.requeue(&e.load.job, imminent)
+	for _, e := range obj.within(off, off+c.policy.FirstAnswer) {
+		if e.state == queued && e.load.Class == fetch.Ahead {
+			c.sched.Requeue(&e.load.Job, fetch.Imminent)
 		}
 	}
 	c.dispatch()
@@ -31,19 +34,19 @@ func (c *Cache) expediteTurn(obj *object, off int64) {
 // awaitTurn keeps a complete load of a wide cache in memory until its reader has consumed it, and
 // reports whether that has happened. The caller holds c.mu, which is released during the wait.
 func (c *Cache) awaitTurn(e *extent, l *load) (consumed bool) {
-	c.lingering += e.length()
-	defer func() { c.lingering -= e.length() }()
-	if c.lingering > c.sched.memory.forClass(imminent) {
+	c.lingering += e.Length()
+	defer func() { c.lingering -= e.Length() }()
+	if c.lingering > c.sched.Memory.ForClass(fetch.Imminent) {
 		return false
 	}
 
 	l.awaitsTurn = true
-	isExpected := c.policy.expectation(&l.demand, time.Now())
-	for e.state != removed && !c.closed && !l.keep && isExpected(time.Now()) {
+	isExpected := c.policy.Expectation(&l.Demand, time.Now())
+	for e.state != removed && !c.closed && !l.Keep && isExpected(time.Now()) {
 		wait := time.Second // for a change of the timeout
-		switch sinceRead := time.Since(time.Unix(0, e.accessed)); {
+		switch sinceRead := time.Since(time.Unix(0, e.Accessed)); {
 		case !e.referenced:
-		case e.pins > 0 || sinceRead < turnEnd:
+		case e.Pins > 0 || sinceRead < turnEnd:
 			wait = turnEnd
 		case e.isDelivered() || c.keepOnlyRest(e, l):
 			return true
@@ -56,31 +59,31 @@ func (c *Cache) awaitTurn(e *extent, l *load) (consumed bool) {
 // isDelivered reports whether a reader has got the last byte of e. A read that has timed out does not
 // count. The caller holds Cache.mu.
 func (e *extent) isDelivered() bool {
-	return !slices.ContainsFunc(e.unread, func(s span) bool { return s.hi == e.end })
+	return !slices.ContainsFunc(e.unread, func(s fetch.Span) bool { return s.Hi == e.End })
 }
 
 // keepOnlyRest replaces e by its unread batches if the policy says so, and reports whether it has. The
 // caller holds c.mu.
 func (c *Cache) keepOnlyRest(e *extent, l *load) bool {
-	unread := e.unread[slices.IndexFunc(e.unread, func(s span) bool { return s.hi == e.end })]
-	start := c.policy.restToKeep(&l.demand, l.table, span{e.start, e.end}, unread.lo).lo
-	if start == e.start {
+	unread := e.unread[slices.IndexFunc(e.unread, func(s fetch.Span) bool { return s.Hi == e.End })]
+	start := c.policy.RestToKeep(&l.Demand, l.table.Table, e.span(), unread.Lo).Lo
+	if start == e.Start {
 		return false
 	}
 
 	obj := e.obj
-	c.policy.bypassed.add(obj.hash, span{e.start, start})
+	c.policy.Bypassed.Add(obj.hash, fetch.Span{Lo: e.Start, Hi: start})
 	obj.users++
 	c.remove(e)
-	rest := newLoad(l.object, l.table, span{start, e.end}, ahead)
-	rest.scan = l.scan
+	rest := newLoad(l.object, l.table, fetch.Span{Lo: start, Hi: e.End}, fetch.Ahead)
+	rest.Scan = l.Scan
 	kept := c.newExtent(obj, rest)
 	obj.users--
 
 	kept.state = running
-	c.sched.takeMemory(&rest.job)
+	c.sched.TakeMemory(&rest.Job)
 	c.allocate(rest)
-	copy(rest.buf, l.buf[start-e.start:])
+	copy(rest.buf, l.buf[start-e.Start:])
 	rest.publish(rest.end)
 	rest.finish(nil)
 

@@ -81,7 +81,7 @@ func (w *wideConsumer) consume(rounds int, rate int64) (amplification float64, w
 func (w *wideConsumer) written() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.space.used + w.space.thrash.total
+	return w.space.Used + field(w.space, "Thrash", "total").Int()
 }
 
 func (w *wideConsumer) takeTurn(p int) {

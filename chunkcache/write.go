@@ -6,6 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/chunkcache/internal/chunkfile"
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
 )
 
@@ -13,12 +15,12 @@ import (
 // a while.
 func (c *Cache) persist(e *extent, l *load) {
 	c.mu.Lock()
-	c.sched.sendWindow.leave(&l.job)
+	c.sched.SendWindow.Leave(&l.Job)
 	c.dispatch()
-	bypasses := e.state != removed && c.policy.bypassRandomRead(&l.demand, e.obj.hash, span{e.start, e.end}, time.Now())
+	bypasses := e.state != removed && c.policy.BypassRandomRead(&l.Demand, e.obj.hash, e.span(), time.Now())
 	c.mu.Unlock()
 
-	var f *chunkFile
+	var f *chunkfile.File
 	if !bypasses {
 		f = c.write(e, l)
 	}
@@ -27,44 +29,45 @@ func (c *Cache) persist(e *extent, l *load) {
 	var drop []*extent
 	switch {
 	case e.state == removed && f != nil: // dropped during the fetch
-		c.space.beginUnlink(&e.entry)
+		c.space.BeginUnlink(&e.Entry)
 		drop = []*extent{e}
 	case e.state == removed:
-		c.space.unreserve(&e.entry)
+		c.space.Unreserve(&e.Entry)
 	case f != nil:
 		e.state = stored
 		e.load = nil
-		c.space.store(&e.entry)
+		c.space.Store(&e.Entry)
 		f = c.adoptFile(e, f)
 	default:
-		c.space.unreserve(&e.entry)
+		c.space.Unreserve(&e.Entry)
 		l.refs++
 		c.keepInMemory(e)
 	}
 	c.unref(l)
 	c.dispatch()
 	c.mu.Unlock()
-	f.close()
+	f.Close()
 	c.dispose(drop)
 }
 
 // write writes e's file. It returns nil if the write fails or is not allowed.
-func (c *Cache) write(e *extent, l *load) *chunkFile {
+func (c *Cache) write(e *extent, l *load) *chunkfile.File {
 	if !c.diskUsable() || !c.mayWrite(e, l) {
 		c.opts.Metrics.Bypass()
 		return nil
 	}
-	var f *chunkFile
-	err := c.withSpace(fileSize(e.start, e.length()), func() (err error) {
-		f, err = c.disk.write(e, l, func(fd int, off int64) error { return c.writeData(l, fd, off) })
+	var f *chunkfile.File
+	err := c.disk.WithSpace(chunkfile.Size(e.Start, e.Length()), func() (err error) {
+		l.sumBlocks()
+		f, err = c.disk.Write(e.fileID(), l.sums, func(fd int, off int64) error { return c.writeData(l, fd, off) })
 		return err
 	})
 	c.mu.Lock()
 	c.writing -= l.length()
 	full := errors.Is(err, unix.ENOSPC)
 	if full {
-		c.space.diskFull(&e.entry)
-		c.policy.diskBudget = c.space.budget
+		c.space.DiskFull(&e.Entry)
+		c.policy.DiskBudget = c.space.Budget
 	}
 	c.mu.Unlock()
 	if err != nil {
@@ -81,22 +84,22 @@ func (c *Cache) write(e *extent, l *load) *chunkFile {
 // writeData writes the bytes of a load at off, at the pace that the broker leaves.
 func (c *Cache) writeData(l *load, fd int, off int64) error {
 	work := diskpace.Cache
-	if l.class == warming {
+	if l.Class == fetch.Warming {
 		work = diskpace.Warm
 	}
 	ctx := c.opts.Pacer.For(c.ctx, work)
 
 	if l.direct {
-		return diskpace.Write(ctx, off, l.length(), func(at, n int64) error { return pwriteDirect(fd, l.buf[at-off:][:n], at) })
+		return diskpace.Write(ctx, off, l.length(), func(at, n int64) error { return chunkfile.PwriteDirect(fd, l.buf[at-off:][:n], at) })
 	}
 	if c.opts.Pacer == nil {
-		return pwrite(fd, l.buf, off)
+		return chunkfile.Pwrite(fd, l.buf, off)
 	}
 
 	// Copying a whole chunk into the page cache at once would take a core from the broker for 10 ms.
 	for rest := l.buf; len(rest) > 0; {
 		piece := rest[:min(len(rest), int(diskpace.MinRequest-off%diskpace.MinRequest))]
-		if err := pwrite(fd, piece, off); err != nil {
+		if err := chunkfile.Pwrite(fd, piece, off); err != nil {
 			return err
 		}
 
@@ -108,23 +111,6 @@ func (c *Cache) writeData(l *load, fd int, off int64) error {
 		rest = rest[len(piece):]
 	}
 	return nil
-}
-
-// fileOverhead is the disk space that a new file may take beyond its size: the rest of its last
-// block, and a block for each of the two directories above it.
-const fileOverhead = 3 * blockSize
-
-// withSpace calls write, which creates a file of the given size, if the disk keeps its headroom with
-// that file and all others that are being written. Otherwise it fails with ENOSPC.
-func (c *Cache) withSpace(size int64, write func() error) error {
-	size += fileOverhead
-	defer c.toDisk.Add(-size)
-	defer c.filesToDisk.Add(-1)
-	inodes := 2*c.filesToDisk.Add(1) + 1 // with their directories
-	if err := c.disk.checkSpace(c.toDisk.Add(size), inodes); err != nil {
-		return err
-	}
-	return write()
 }
 
 // mayWrite reserves space for e if it has none, and reports whether e may be written. At
@@ -144,7 +130,7 @@ func (c *Cache) mayWrite(e *extent, l *load) bool {
 	case <-c.walkDone:
 	case <-c.ctx.Done():
 	}
-	if e.size > 0 || c.reserve(e, true) {
+	if e.Size > 0 || c.reserve(e, true) {
 		return true
 	}
 	c.mu.Lock()
@@ -160,23 +146,23 @@ func (c *Cache) diskKeepsUp(l *load) bool {
 	switch {
 	case c.writing == 0:
 		return true
-	case l.class != warming && pacer.Limits(diskpace.Cache, diskpace.Warm): // Warm limits itself
-		isWanted := c.policy.keepScans && !pacer.Yields()
-		return isWanted || c.writing+l.length() <= c.sched.memory.forBusyDisk()
+	case l.Class != fetch.Warming && pacer.Limits(diskpace.Cache, diskpace.Warm): // Warm limits itself
+		isWanted := c.policy.KeepScans && !pacer.Yields()
+		return isWanted || c.writing+l.length() <= c.sched.Memory.ForBusyDisk()
 	}
 	// Bulk loads start only within their share of the memory.
-	return l.class.isBulk() || c.writing+l.length() <= c.sched.memory.forBulk()
+	return l.Class.IsBulk() || c.writing+l.length() <= c.sched.Memory.ForBulk()
 }
 
 // keepInMemory keeps a complete load in memory, and drops older such loads beyond their
 // share of the memory. The caller holds c.mu.
 func (c *Cache) keepInMemory(e *extent) {
 	e.state = inMemory
-	e.accessed = time.Now().UnixNano()
-	c.sched.memory.unwritten += e.length()
-	c.inMemory.pushFirst(&e.entry)
-	for c.sched.memory.unwritten > c.sched.memory.forUnwritten() && c.inMemory.last != &e.entry {
-		c.release(c.inMemory.last.owner.(*extent))
+	e.Accessed = time.Now().UnixNano()
+	c.sched.Memory.Unwritten += e.Length()
+	c.inMemory.PushFirst(&e.Entry)
+	for c.sched.Memory.Unwritten > c.sched.Memory.ForUnwritten() && c.inMemory.Last != &e.Entry {
+		c.release(c.inMemory.Last.Owner.(*extent))
 	}
 }
 
@@ -186,10 +172,10 @@ const unwrittenTimeout = 30 * time.Second
 // expireUnwritten drops the extents that are only in memory, and that no reader has used for
 // unwrittenTimeout. The caller holds c.mu.
 func (c *Cache) expireUnwritten(now time.Time) {
-	for at := c.inMemory.last; at != nil; {
-		e := at.owner.(*extent)
-		at = at.newer
-		if now.Sub(time.Unix(0, e.accessed)) >= unwrittenTimeout {
+	for at := c.inMemory.Last; at != nil; {
+		e := at.Owner.(*extent)
+		at = at.Newer
+		if now.Sub(time.Unix(0, e.Accessed)) >= unwrittenTimeout {
 			c.release(e)
 		}
 	}
@@ -197,8 +183,37 @@ func (c *Cache) expireUnwritten(now time.Time) {
 
 // release drops an extent that is only in memory. The caller holds c.mu.
 func (c *Cache) release(e *extent) {
-	c.sched.memory.unwritten -= e.length()
+	c.sched.Memory.Unwritten -= e.Length()
 	l := e.load
 	c.remove(e)
 	c.unref(l)
+}
+
+// retryInterval is the time after a disk failure until the next write is attempted.
+const retryInterval = 5 * time.Second
+
+// diskFailing reports whether the disk has failed, and no chunk has been written since.
+func (c *Cache) diskFailing() bool { return c.retryAt.Load() != nil }
+
+// diskUsable reports whether the cache should write to the disk, because the disk works or
+// retryInterval has elapsed.
+func (c *Cache) diskUsable() bool {
+	retryAt := c.retryAt.Load()
+	return retryAt == nil || time.Now().After(*retryAt)
+}
+
+// diskFailed records a disk failure, which suspends writes for retryInterval. Only the first of
+// consecutive failures is logged.
+func (c *Cache) diskFailed(op string, err error) {
+	retryAt := time.Now().Add(retryInterval)
+	if c.retryAt.Swap(&retryAt) == nil {
+		c.log.Error("the cache disk is failing; reads bypass the cache", "operation", op, "err", err)
+	}
+}
+
+// diskWorked records that a chunk was written.
+func (c *Cache) diskWorked() {
+	if c.retryAt.Swap(nil) != nil {
+		c.log.Info("the cache disk has recovered")
+	}
 }

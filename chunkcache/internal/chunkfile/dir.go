@@ -1,11 +1,13 @@
-package chunkcache
+package chunkfile
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
+	"io/fs"
+	"log/slog"
 	"os"
-	"strings"
+	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -21,52 +23,37 @@ const (
 	tagText = "Signature: 8a477f597d28d172789f06886806bc55\n# This directory holds copies of objects that tierfs can fetch again.\n"
 )
 
-// disk is the cache directory. All paths are relative to its descriptor. Errors name the operation
-// and the file.
-type disk struct{ dir int }
+// Dir is the cache directory. All paths are relative to its descriptor. Errors name the operation
+// and the file. Its methods are safe for concurrent use.
+type Dir struct {
+	fd      int
+	log     *slog.Logger
+	scratch sync.Pool // *[BlockSize]byte
 
-// dirName returns the name of an object's directory, which consists of the object's hash and, for
-// human readers, the end of its key.
-func dirName(h hash, key string) string {
-	const readable = 160
-	if len(key) > readable {
-		key = key[len(key)-readable:]
-	}
-	return fmt.Sprintf("%x-%s", h[:], strings.Map(func(r rune) rune {
-		switch {
-		case r >= 'a' && r <= 'z', r >= 'A' && r <= 'Z', r >= '0' && r <= '9', r == '.', r == '-', r == '_':
-			return r
-		}
-		return '_'
-	}, key))
+	toDisk      atomic.Int64 // bytes in files being written
+	filesToDisk atomic.Int64 // the number of those files
 }
 
-// parseDirName returns the hash at the beginning of a directory's name.
-func parseDirName(name string) (h hash, ok bool) {
-	digits, _, found := strings.Cut(name, "-")
-	if !found || len(digits) != 2*len(h) || digits != strings.ToLower(digits) {
-		return h, false
-	}
-	_, err := hex.Decode(h[:], []byte(digits))
-	return h, err == nil
+// NewDir returns the cache directory with the descriptor fd, which the caller keeps open.
+func NewDir(fd int, log *slog.Logger) *Dir {
+	return &Dir{fd: fd, log: log, scratch: sync.Pool{New: func() any { return new([BlockSize]byte) }}}
 }
 
-// filePath returns the path of e's file in the cache's directory.
-func filePath(e *extent) string { return chunksDir + "/" + e.obj.dir + "/" + fileName(e) }
-
-func (d disk) open(path string, flags int) (int, error) { return linux.Open(d.dir, path, flags, 0o600) }
+func (d *Dir) openPath(path string, flags int) (int, error) {
+	return linux.Open(d.fd, path, flags, 0o600)
+}
 
 // create creates a new file, and its directories if they are missing. It retries because another
 // goroutine may be removing the directories concurrently.
-func (d disk) create(dir, name string) (fd int, err error) {
+func (d *Dir) create(dir, name string) (fd int, err error) {
 	object := chunksDir + "/" + dir
 	for range 10 {
-		fd, err = d.open(object+"/"+name, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL)
+		fd, err = d.openPath(object+"/"+name, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL)
 		if !errors.Is(err, unix.ENOENT) {
 			return fd, err
 		}
 		for _, p := range []string{chunksDir, object} {
-			err := linux.Mkdir(d.dir, p, 0o700)
+			err := linux.Mkdir(d.fd, p, 0o700)
 			if err != nil && !errors.Is(err, unix.EEXIST) && !errors.Is(err, unix.ENOENT) {
 				return -1, err
 			}
@@ -75,115 +62,54 @@ func (d disk) create(dir, name string) (fd int, err error) {
 	return fd, err
 }
 
-// maxHeadroom caps the space that the cache leaves free on its disk, which may also contain the
-// broker's files. The headroom is a 32nd of the disk or maxHeadroom, whichever is less.
-const maxHeadroom = 1 << 30
-
-// maxInodeHeadroom does the same for inodes, of which the cache leaves an eighth. The share is larger
-// because eviction frees no inodes, and the status warns when a tenth is left.
-const maxInodeHeadroom = 1 << 16
-
-// usage returns the size of the disk, and how much more of it the cache may use.
-func (d disk) usage() (diskUsage, error) {
-	disk, err := linux.SpaceOf(d.dir)
-	if err != nil {
-		return diskUsage{}, fmt.Errorf("check free space: %w", err)
-	}
-	return diskUsage{
-		size: disk.Size, free: disk.Available - min(maxHeadroom, disk.Size/32), isKnown: true,
-		freeInodes: disk.FreeInodes - min(maxInodeHeadroom, disk.Inodes/8), countsInodes: disk.Inodes > 0,
-	}, nil
-}
-
-// checkSpace fails with ENOSPC if the cache may not use that many more bytes and inodes.
-func (d disk) checkSpace(bytes, inodes int64) error {
-	u, err := d.usage()
-	switch {
-	case err != nil:
-		return err
-	case bytes > u.free:
-		return fmt.Errorf("%w for %d bytes: the cache may use only %d more", unix.ENOSPC, bytes, u.free)
-	case u.countsInodes && inodes > u.freeInodes:
-		return fmt.Errorf("%w for %d inodes: the cache may use only %d more", unix.ENOSPC, inodes, u.freeInodes)
-	}
-	return nil
-}
-
-// write writes the data of a complete load to e's file, and returns the open file. If write fails,
-// the next startup removes any remains of the file.
-func (d disk) write(e *extent, l *load, writeData func(fd int, off int64) error) (*chunkFile, error) {
-	l.sumBlocks()
-	h := header{object: e.obj.hash, start: e.start, length: e.length(), nonce: e.nonce, sums: l.sums}
-	fd, err := d.create(e.obj.dir, fileName(e)+partSuffix)
+// Write creates a file with the given block checksums, and returns it open. writeData must write the
+// object's bytes to fd at off. If the process dies meanwhile, the next startup removes the remains.
+func (d *Dir) Write(id ID, sums []uint64, writeData func(fd int, off int64) error) (*File, error) {
+	h := header{object: id.Object, start: id.Start, length: id.length(), nonce: id.Nonce, sums: sums}
+	fd, err := d.create(id.Dir, id.Name()+partSuffix)
 	if err != nil {
 		return nil, err
 	}
-	path := filePath(e)
+	path := id.path()
 	b := h.marshal()
-	if err = writeData(fd, int64(len(b))+e.start%blockSize); err == nil {
-		err = pwrite(fd, b, 0)
+	if err = writeData(fd, int64(len(b))+id.Start%BlockSize); err == nil {
+		err = Pwrite(fd, b, 0)
 	}
 	if err == nil {
-		err = linux.Rename(d.dir, path+partSuffix, d.dir, path, 0)
+		err = linux.Rename(d.fd, path+partSuffix, d.fd, path, 0)
 	}
 	if err != nil {
 		unix.Close(fd)
-		linux.Unlink(d.dir, path+partSuffix, 0)
+		linux.Unlink(d.fd, path+partSuffix, 0)
 		return nil, fmt.Errorf("write %s: %w", path, err)
 	}
-	return &chunkFile{fd: fd, start: e.start, end: e.end, sums: h.sums}, nil
+	return &File{fd: fd, start: id.Start, end: id.End, Sums: h.sums, scratch: &d.scratch}, nil
 }
 
-// read opens e's file and checks that it belongs to e. sums are its block checksums, or nil if they
+// Open opens a file and checks that its content matches id. sums are its block checksums, or nil if they
 // are unknown. The file is read through the page cache, because O_DIRECT had less than half the
 // throughput, and larger values of mount.read_ahead made no reliable difference.
-func (d disk) read(e *extent, sums []uint64) (*chunkFile, error) {
-	path := filePath(e)
-	fd, err := d.open(path, unix.O_RDONLY)
+func (d *Dir) Open(id ID, sums []uint64) (*File, error) {
+	path := id.path()
+	fd, err := d.openPath(path, unix.O_RDONLY)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errBadChunk, err)
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
-	f := &chunkFile{fd: fd, start: e.start, end: e.end, sums: sums}
-	if err := f.check(e); err != nil {
-		f.close()
+	f := &File{fd: fd, start: id.Start, end: id.End, Sums: sums, scratch: &d.scratch}
+	if err := f.check(id); err != nil {
+		f.Close()
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return f, nil
 }
 
-func (f *chunkFile) check(e *extent) error {
-	var st unix.Stat_t
-	if err := unix.Fstat(f.fd, &st); err != nil {
-		return fmt.Errorf("%w: %w", errBadChunk, err)
-	}
-	if st.Size != fileSize(e.start, e.length()) {
-		return fmt.Errorf("%w: %d bytes", errBadChunk, st.Size)
-	}
-	if f.sums != nil {
-		return nil
-	}
-	b := make([]byte, headerSize(e.start, e.length()))
-	if err := pread(f.fd, b, 0); err != nil {
-		return fmt.Errorf("%w: %w", errBadChunk, err)
-	}
-	h, err := parseHeader(b)
-	if err != nil {
-		return err
-	}
-	if h.object != e.obj.hash || h.start != e.start || h.length != e.length() || h.nonce != e.nonce {
-		return fmt.Errorf("%w: the header is that of another chunk", errBadChunk)
-	}
-	f.sums = h.sums
-	return nil
-}
-
-// unlink removes a chunk file. It is not an error if the file no longer exists or has been replaced
+// Unlink removes a chunk file. It is not an error if the file no longer exists or has been replaced
 // by something else.
-func (d disk) unlink(dir, name string) error {
+func (d *Dir) Unlink(dir, name string) error {
 	path := chunksDir + "/" + dir + "/" + name
-	err := linux.Unlink(d.dir, path, 0)
+	err := linux.Unlink(d.fd, path, 0)
 	if errors.Is(err, unix.EISDIR) {
-		err = linux.Unlink(d.dir, path, unix.AT_REMOVEDIR)
+		err = linux.Unlink(d.fd, path, unix.AT_REMOVEDIR)
 		if errors.Is(err, unix.ENOTEMPTY) {
 			return nil
 		}
@@ -194,16 +120,37 @@ func (d disk) unlink(dir, name string) error {
 	return err
 }
 
-// rmdir removes an object's directory if it is empty.
-func (d disk) rmdir(dir string) {
-	linux.Unlink(d.dir, chunksDir+"/"+dir, unix.AT_REMOVEDIR)
+// Rmdir removes an object's directory if it is empty.
+func (d *Dir) Rmdir(dir string) {
+	linux.Unlink(d.fd, chunksDir+"/"+dir, unix.AT_REMOVEDIR)
 }
 
-// list opens a directory to read its entries.
-func (d disk) list(path string) (*os.File, error) {
-	fd, err := d.open(path, unix.O_RDONLY|unix.O_DIRECTORY)
-	if err != nil {
-		return nil, err
+// Tag marks the directory as a cache for backup programs.
+func (d *Dir) Tag() error {
+	fd, err := d.openPath(tagFile, os.O_WRONLY|unix.O_CREAT|unix.O_EXCL)
+	if errors.Is(err, fs.ErrExist) {
+		return nil
 	}
-	return os.NewFile(uintptr(fd), path), nil
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	return Pwrite(fd, []byte(tagText), 0)
+}
+
+// Preload makes the kernel read a file. sendfile(2) to /dev/null copies nothing and, unlike
+// POSIX_FADV_WILLNEED, allocates large folios. Errors are left for the reader of the file to
+// discover.
+func (d *Dir) Preload(id ID) {
+	fd, err := d.openPath(id.path(), unix.O_RDONLY|unix.O_NONBLOCK)
+	if err != nil {
+		return
+	}
+	defer unix.Close(fd)
+	null, err := unix.Open(os.DevNull, unix.O_WRONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return
+	}
+	defer unix.Close(null)
+	_, _ = unix.Sendfile(null, fd, nil, int(Size(id.Start, id.length())))
 }

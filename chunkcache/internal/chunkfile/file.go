@@ -1,4 +1,4 @@
-package chunkcache
+package chunkfile
 
 import (
 	"bytes"
@@ -6,40 +6,62 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
-	"strings"
 	"sync"
 
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
 )
 
 const (
 	fileMagic   = "TIERFSCH"
 	fileVersion = 2
-	blockSize   = 4096 // the page size, because the kernel reads whole pages
+	BlockSize   = 4096 // the page size, because the kernel reads whole pages
 	fixedHeader = 64
+	// readSize is the size of one read. That much data is still in the CPU cache when it is verified.
+	readSize = 128 << 10
 )
 
-// errBadChunk means that a chunk file is damaged. The chunk is dropped and fetched again.
-var errBadChunk = errors.New("bad chunk on the cache's disk")
+// ErrCorrupt means that a chunk file is damaged. The chunk is dropped and fetched again.
+var ErrCorrupt = errors.New("bad chunk on the cache's disk")
 
-// blocks returns how many blocks of an object the n bytes at start overlap. The first and the last
-// block may be partial. headerSize returns the header size of the file for that range, and fileSize
-// the size of the whole file.
-func blocks(start, n int64) int64 { return (start%blockSize + n + blockSize - 1) / blockSize }
+// Blocks returns how many blocks of an object the n bytes at start overlap. The first and the last
+// block may be partial.
+func Blocks(start, n int64) int64 { return (start%BlockSize + n + BlockSize - 1) / BlockSize }
+
 func headerSize(start, n int64) int64 {
-	return (fixedHeader + 8*blocks(start, n) + 8 + blockSize - 1) / blockSize * blockSize
+	return (fixedHeader + 8*Blocks(start, n) + 8 + BlockSize - 1) / BlockSize * BlockSize
 }
-func fileSize(start, n int64) int64 { return headerSize(start, n) + start%blockSize + n }
+
+// Size returns the size of the file for the n bytes at start.
+func Size(start, n int64) int64 { return headerSize(start, n) + start%BlockSize + n }
+
+// AppendSums adds the checksums of the whole blocks below position ready to those that sums has. data
+// is the content of a file, and begins at position start of the object.
+func AppendSums(sums []uint64, data []byte, start, ready int64) []uint64 {
+	n := int64(len(data))
+	if sums == nil {
+		sums = make([]uint64, 0, Blocks(start, n))
+	}
+	for pos := max(start, (start/BlockSize+int64(len(sums)))*BlockSize); pos < start+n; {
+		block := firstBlock(data[pos-start:], pos)
+		pos += int64(len(block))
+		if pos > ready {
+			break
+		}
+		sums = append(sums, xxh3.Hash(block))
+	}
+	return sums
+}
 
 // firstBlock returns the part of p that is in the same block as its first byte, which is at
 // position pos of the object.
-func firstBlock(p []byte, pos int64) []byte { return p[:min(blockSize-pos%blockSize, int64(len(p)))] }
+func firstBlock(p []byte, pos int64) []byte { return p[:min(BlockSize-pos%BlockSize, int64(len(p)))] }
 
 // header is the header of a chunk file. The package documentation describes its format.
 type header struct {
-	object hash
+	object fetch.Hash
 	start  int64
 	length int64
 	nonce  uint64
@@ -51,7 +73,7 @@ func (h header) marshal() []byte {
 	copy(b, fileMagic)
 	le := binary.LittleEndian
 	le.PutUint16(b[8:], fileVersion)
-	le.PutUint32(b[12:], blockSize)
+	le.PutUint32(b[12:], BlockSize)
 	le.PutUint64(b[16:], uint64(h.start))
 	le.PutUint64(b[24:], uint64(h.length))
 	copy(b[32:], h.object[:])
@@ -69,89 +91,66 @@ func (h header) marshal() []byte {
 func parseHeader(b []byte) (header, error) {
 	le := binary.LittleEndian
 	if len(b) < fixedHeader || string(b[:8]) != fileMagic {
-		return header{}, fmt.Errorf("%w: no chunk header", errBadChunk)
+		return header{}, fmt.Errorf("%w: no chunk header", ErrCorrupt)
 	}
-	if v, bs := le.Uint16(b[8:]), le.Uint32(b[12:]); v != fileVersion || bs != blockSize {
-		return header{}, fmt.Errorf("%w: version %d with blocks of %d", errBadChunk, v, bs)
+	if v, bs := le.Uint16(b[8:]), le.Uint32(b[12:]); v != fileVersion || bs != BlockSize {
+		return header{}, fmt.Errorf("%w: version %d with blocks of %d", ErrCorrupt, v, bs)
 	}
 	h := header{
 		start:  int64(le.Uint64(b[16:])),
 		length: int64(le.Uint64(b[24:])),
-		object: hash(b[32:48]),
+		object: fetch.Hash(b[32:48]),
 		nonce:  le.Uint64(b[48:]),
 	}
 	if h.start < 0 || h.length <= 0 || h.length > maxLength || int64(len(b)) != headerSize(h.start, h.length) {
-		return header{}, fmt.Errorf("%w: header of %d bytes for [%d, +%d)", errBadChunk, len(b), h.start, h.length)
+		return header{}, fmt.Errorf("%w: header of %d bytes for [%d, +%d)", ErrCorrupt, len(b), h.start, h.length)
 	}
-	end := fixedHeader + 8*int(blocks(h.start, h.length))
+	end := fixedHeader + 8*int(Blocks(h.start, h.length))
 	if le.Uint64(b[end:]) != xxh3.Hash(b[:end]) {
-		return header{}, fmt.Errorf("%w: header checksum", errBadChunk)
+		return header{}, fmt.Errorf("%w: header checksum", ErrCorrupt)
 	}
 	unused := append(append(append([]byte(nil), b[10:12]...), b[56:fixedHeader]...), b[end+8:]...)
 	if len(bytes.Trim(unused, "\x00")) > 0 {
-		return header{}, fmt.Errorf("%w: reserved bytes of the header are not zero", errBadChunk)
+		return header{}, fmt.Errorf("%w: reserved bytes of the header are not zero", ErrCorrupt)
 	}
-	h.sums = make([]uint64, blocks(h.start, h.length))
+	h.sums = make([]uint64, Blocks(h.start, h.length))
 	for i := range h.sums {
 		h.sums[i] = le.Uint64(b[fixedHeader+8*i:])
 	}
 	return h, nil
 }
 
-// maxLength is the largest length that is accepted from a file's name or header.
-const maxLength = 1 << 32
-
-// fileName returns the name of e's file in its object's directory. A cache file of another format needs
-// another name, so that the scan deletes it.
-func fileName(e *extent) string {
-	return fmt.Sprintf("%020d_%d_%016x", e.start, e.length(), e.nonce)
-}
-
-// parseFileName is the inverse of fileName. It accepts only names that fileName can produce.
-func parseFileName(name string) (start, length int64, nonce uint64, ok bool) {
-	f := strings.Split(name, "_")
-	if len(f) != 3 || len(f[0]) != 20 || len(f[2]) != 16 {
-		return 0, 0, 0, false
-	}
-	start, err1 := strconv.ParseInt(f[0], 10, 64)
-	length, err2 := strconv.ParseInt(f[1], 10, 64)
-	nonce, err3 := strconv.ParseUint(f[2], 16, 64)
-	if errors.Join(err1, err2, err3) != nil || start < 0 || length <= 0 || length > maxLength || start > start+length {
-		return 0, 0, 0, false
-	}
-	e := extent{entry: entry{start: start, end: start + length}, nonce: nonce}
-	return start, length, nonce, name == fileName(&e)
-}
-
-// chunkFile is an open chunk file. Its methods are safe for concurrent use.
-type chunkFile struct {
+// File is an open chunk file. Its methods are safe for concurrent use.
+type File struct {
 	fd         int
 	start, end int64 // position in the object
-	sums       []uint64
+	Sums       []uint64
+	scratch    *sync.Pool // *[BlockSize]byte, for blocks that are requested only in part
 }
 
-func (f *chunkFile) close() {
+// Close closes f, which may be nil.
+func (f *File) Close() {
 	if f != nil {
 		unix.Close(f.fd) // read-only or never synced, so an error loses nothing
 	}
 }
 
-// readAt fills p with the object's bytes at pos. It verifies every block that overlaps the range as
-// a whole. scratch provides a *[blockSize]byte for blocks that are requested only in part.
-func (f *chunkFile) readAt(p []byte, pos int64, scratch *sync.Pool) error {
+// ReadAt fills p with the object's bytes at pos. It verifies every block that overlaps the range as
+// a whole.
+func (f *File) ReadAt(p []byte, pos int64) error {
 	for len(p) > 0 {
 		n := f.wholeBlocks(pos, min(int64(len(p)), readSize))
 		var err error
 		if n > 0 {
 			err = f.readBlocks(p[:n], pos)
 		} else {
-			buf := scratch.Get().(*[blockSize]byte)
-			lo := max(f.start, pos-pos%blockSize)
-			block := firstBlock(buf[:min(blockSize, f.end-lo)], lo)
+			buf := f.scratch.Get().(*[BlockSize]byte)
+			lo := max(f.start, pos-pos%BlockSize)
+			block := firstBlock(buf[:min(BlockSize, f.end-lo)], lo)
 			if err = f.readBlocks(block, lo); err == nil {
 				n = int64(copy(p, block[pos-lo:]))
 			}
-			scratch.Put(buf)
+			f.scratch.Put(buf)
 		}
 		if err != nil {
 			return err
@@ -164,27 +163,27 @@ func (f *chunkFile) readAt(p []byte, pos int64, scratch *sync.Pool) error {
 
 // wholeBlocks returns how many of the n bytes at pos can be read as whole blocks. It returns 0 if
 // pos is in the middle of a block.
-func (f *chunkFile) wholeBlocks(pos, n int64) int64 {
+func (f *File) wholeBlocks(pos, n int64) int64 {
 	switch end := pos + n; {
-	case pos != f.start && pos%blockSize != 0:
+	case pos != f.start && pos%BlockSize != 0:
 		return 0
 	case end == f.end:
 		return n
 	default:
-		return max(0, end-end%blockSize-pos)
+		return max(0, end-end%BlockSize-pos)
 	}
 }
 
 // readBlocks reads whole blocks and verifies their checksums.
-func (f *chunkFile) readBlocks(p []byte, pos int64) error {
-	first := f.start / blockSize
-	if err := pread(f.fd, p, headerSize(f.start, f.end-f.start)+pos-first*blockSize); err != nil {
-		return fmt.Errorf("%w: at %d: %w", errBadChunk, pos, err)
+func (f *File) readBlocks(p []byte, pos int64) error {
+	first := f.start / BlockSize
+	if err := pread(f.fd, p, headerSize(f.start, f.end-f.start)+pos-first*BlockSize); err != nil {
+		return fmt.Errorf("%w: at %d: %w", ErrCorrupt, pos, err)
 	}
 	for len(p) > 0 {
 		block := firstBlock(p, pos)
-		if xxh3.Hash(block) != f.sums[pos/blockSize-first] {
-			return fmt.Errorf("%w: at %d: checksum", errBadChunk, pos)
+		if xxh3.Hash(block) != f.Sums[pos/BlockSize-first] {
+			return fmt.Errorf("%w: at %d: checksum", ErrCorrupt, pos)
 		}
 		p = p[len(block):]
 		pos += int64(len(block))
@@ -210,8 +209,8 @@ func pread(fd int, p []byte, off int64) error {
 	return nil
 }
 
-// pwrite writes all of p at off.
-func pwrite(fd int, p []byte, off int64) error {
+// Pwrite writes all of p at off.
+func Pwrite(fd int, p []byte, off int64) error {
 	for len(p) > 0 {
 		n, err := unix.Pwrite(fd, p, off)
 		switch {
@@ -226,24 +225,50 @@ func pwrite(fd int, p []byte, off int64) error {
 	return nil
 }
 
-// pwriteDirect is like pwrite, but writes the whole blocks of p with O_DIRECT if the file system
+// PwriteDirect is like pwrite, but writes the whole blocks of p with O_DIRECT if the file system
 // supports that. The offset of p within its memory page must then equal the offset of off within
 // its block.
-func pwriteDirect(fd int, p []byte, off int64) error {
-	from := (blockSize - off%blockSize) % blockSize
-	to := from + (int64(len(p))-from)/blockSize*blockSize
+func PwriteDirect(fd int, p []byte, off int64) error {
+	from := (BlockSize - off%BlockSize) % BlockSize
+	to := from + (int64(len(p))-from)/BlockSize*BlockSize
 	if to <= from {
-		return pwrite(fd, p, off)
+		return Pwrite(fd, p, off)
 	}
 	_, directErr := unix.FcntlInt(uintptr(fd), unix.F_SETFL, unix.O_DIRECT)
 	if directErr == nil {
-		directErr = pwrite(fd, p[from:to], off+from)
+		directErr = Pwrite(fd, p[from:to], off+from)
 		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFL, 0); err != nil {
 			return err
 		}
 	}
 	if directErr != nil { // a failing or full disk returns its error again
-		return pwrite(fd, p, off)
+		return Pwrite(fd, p, off)
 	}
-	return errors.Join(pwrite(fd, p[:from], off), pwrite(fd, p[to:], off+to))
+	return errors.Join(Pwrite(fd, p[:from], off), Pwrite(fd, p[to:], off+to))
+}
+
+func (f *File) check(id ID) error {
+	var st unix.Stat_t
+	if err := unix.Fstat(f.fd, &st); err != nil {
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	if st.Size != Size(id.Start, id.length()) {
+		return fmt.Errorf("%w: %d bytes", ErrCorrupt, st.Size)
+	}
+	if f.Sums != nil {
+		return nil
+	}
+	b := make([]byte, headerSize(id.Start, id.length()))
+	if err := pread(f.fd, b, 0); err != nil {
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	h, err := parseHeader(b)
+	if err != nil {
+		return err
+	}
+	if h.object != id.Object || h.start != id.Start || h.length != id.length() || h.nonce != id.Nonce {
+		return fmt.Errorf("%w: the header is that of another chunk", ErrCorrupt)
+	}
+	f.Sums = h.sums
+	return nil
 }

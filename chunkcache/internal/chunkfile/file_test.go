@@ -1,18 +1,27 @@
-package chunkcache
+package chunkfile
 
 import (
 	"bytes"
 	"encoding/hex"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
 )
 
 func sampleHeader() header {
-	return header{object: hashKey("key"), start: 5, length: 3*blockSize + 1, nonce: 0xfeedface, sums: []uint64{1, 2, 3, 4}}
+	return header{object: fetch.HashKey("key"), start: 5, length: 3*BlockSize + 1, nonce: 0xfeedface, sums: []uint64{1, 2, 3, 4}}
 }
 
 // The header of a chunk file keeps its format, and is rejected if a bit is flipped or it is
@@ -79,8 +88,7 @@ func FuzzHeader(f *testing.F) {
 // The name of a chunk file encodes start, length and nonce, and no other spelling of them is
 // accepted.
 func TestFileName(t *testing.T) {
-	e := &extent{entry: entry{start: 123, end: 456}, nonce: 0xabc}
-	name := fileName(e)
+	name := ID{Start: 123, End: 456, Nonce: 0xabc}.Name()
 	if name != "00000000000000000123_333_0000000000000abc" {
 		t.Error(name)
 	}
@@ -102,7 +110,7 @@ func FuzzFileName(f *testing.F) {
 	f.Add("00000000000000000123_333_0000000000000abc")
 	f.Fuzz(func(t *testing.T, name string) {
 		start, length, nonce, ok := parseFileName(name)
-		if e := (&extent{entry: entry{start: start, end: start + length}, nonce: nonce}); ok && (fileName(e) != name || start < 0 || length <= 0) {
+		if id := (ID{Start: start, End: start + length, Nonce: nonce}); ok && (id.Name() != name || start < 0 || length <= 0) {
 			t.Errorf("%q is [%d, +%d) %x", name, start, length, nonce)
 		}
 	})
@@ -118,11 +126,11 @@ func TestDirName(t *testing.T) {
 		"über\x00/x":                           "_ber__x",
 		strings.Repeat("x", 500) + "/last.log": strings.Repeat("x", 151) + "_last.log",
 	} {
-		name := dirName(hashKey(key), key)
+		name := DirName(fetch.HashKey(key), key)
 		if name[33:] != readable || len(name) > 255 {
 			t.Errorf("%q: %q", key, name)
 		}
-		if h, ok := parseDirName(name); !ok || h != hashKey(key) {
+		if h, ok := parseDirName(name); !ok || h != fetch.HashKey(key) {
 			t.Errorf("%q: %x %v", name, h, ok)
 		}
 	}
@@ -140,7 +148,7 @@ func FuzzDirName(f *testing.F) {
 		if ok && hex.EncodeToString(h[:]) != name[:32] {
 			t.Errorf("%q is %x", name, h)
 		}
-		if n := dirName(hashKey(name), name); strings.ContainsAny(n, "/\x00") || len(n) > 255 {
+		if n := DirName(fetch.HashKey(name), name); strings.ContainsAny(n, "/\x00") || len(n) > 255 {
 			t.Errorf("%q becomes %q", name, n)
 		}
 	})
@@ -149,10 +157,10 @@ func FuzzDirName(f *testing.F) {
 // The table of access times is read as it was written, and rejected if a bit is flipped or it is
 // truncated.
 func TestAccessTable(t *testing.T) {
-	b := appendAccess(appendAccess([]byte(accessMagic), 7, 100), 8, -5)
+	b := AppendAccess(AppendAccess([]byte(AccessMagic), 7, 100), 8, -5)
 	b = sealAccess(b)
 	got, err := parseAccess(b)
-	if want := (accessTable{7: 100, 8: -5}); err != nil || !reflect.DeepEqual(got, want) {
+	if want := (AccessTable{7: 100, 8: -5}); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%v %v", got, err)
 	}
 	for i := range len(b) * 8 {
@@ -170,13 +178,60 @@ func TestAccessTable(t *testing.T) {
 }
 
 func FuzzAccessTable(f *testing.F) {
-	f.Add(sealAccess(appendAccess([]byte(accessMagic), 7, 100)))
+	f.Add(sealAccess(AppendAccess([]byte(AccessMagic), 7, 100)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if table, err := parseAccess(b); err == nil && len(table) > len(b)/accessEntrySize {
 			t.Errorf("%x has %d records", b, len(table))
 		}
-		if table, err := parseAccess(sealAccess(append([]byte(accessMagic), b...))); (err == nil) != (len(b)%accessEntrySize == 0) {
+		if table, err := parseAccess(sealAccess(append([]byte(AccessMagic), b...))); (err == nil) != (len(b)%accessEntrySize == 0) {
 			t.Errorf("%x: %v %v", b, table, err)
 		}
 	})
+}
+
+// A write with O_DIRECT writes every byte correctly for any range, even from misaligned memory. The
+// descriptor remains usable as before.
+func TestWriteDirect(t *testing.T) {
+	memory, err := unix.Mmap(-1, 0, 8*BlockSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = unix.Munmap(memory) }()
+	_, _ = rand.NewChaCha8([32]byte{}).Read(memory)
+	for _, c := range []struct{ from, n, off int }{
+		{0, 2 * BlockSize, BlockSize}, {100, 3 * BlockSize, 100}, {100, 50, 100}, {4000, BlockSize, 4000}, {1, 3 * BlockSize, 0},
+	} {
+		file, err := os.Create(filepath.Join(t.TempDir(), "file"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer file.Close()
+		want, got := memory[c.from:c.from+c.n], make([]byte, c.n)
+		if err = PwriteDirect(int(file.Fd()), want, int64(c.off)); err == nil {
+			err = pread(int(file.Fd()), got, int64(c.off))
+		}
+		if err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%+v: right bytes: %v, %v", c, bytes.Equal(got, want), err)
+		}
+	}
+}
+
+// The broker's user may have made the cache's directory before the first mount.
+func TestLinkedChunksAreNotUsed(t *testing.T) {
+	path, outside := t.TempDir(), t.TempDir()
+	dir, err := os.Open(path)
+	err = errors.Join(err, os.Symlink(outside, filepath.Join(path, chunksDir)), os.MkdirAll(filepath.Join(outside, "old", "entry"), 0o700))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+
+	d := NewDir(int(dir.Fd()), slog.New(slog.DiscardHandler))
+	if _, err := d.create("new", "file"); err == nil {
+		t.Error("the cache has created a file outside")
+	}
+	_ = d.Unlink("old", "entry")
+	if _, err := os.Stat(filepath.Join(outside, "old", "entry")); err != nil {
+		t.Errorf("the cache has removed an entry outside: %v", err)
+	}
 }

@@ -1,6 +1,6 @@
-package chunkcache
+package fetch
 
-// class is the reason for a fetch. The constants are in order of decreasing priority. Besides
+// Class is the reason for a fetch. The constants are in order of decreasing priority. Besides
 // that order, the classes differ as follows.
 //
 //	           background  bulk  needed  round  speculative  also
@@ -14,34 +14,34 @@ package chunkcache
 //	ahead      x           x                    x            queued in the order of its readers' turns
 //	deferred   x           x
 //	warming    x           x                                 always meant for the disk
-type class uint8
+type Class uint8
 
 const (
-	lookup    class = iota // the few pages for which a broker's request handler waits; see Cache.Lookup
-	waiting                // a reader waits for the data
-	imminent               // the data that follows a lookup, or that a reader has given up on and will retry
-	predicted              // a read that is expected; see Cache.PrefetchHeaders
-	sending                // the data that a broker sends after a predicted header
-	yielding               // a reader with Object.LowPriority waits for the data
-	filling                // the rest of a chunk, after a read
-	ahead                  // read-ahead
-	deferred               // filling or ahead, for a reader with Object.LowPriority
-	warming                // see Cache.Warm
-	classes
+	Lookup    Class = iota // the few pages for which a broker's request handler waits; see Cache.Lookup
+	Waiting                // a reader waits for the data
+	Imminent               // the data that follows a lookup, or that a reader has given up on and will retry
+	Predicted              // a read that is expected; see Cache.PrefetchHeaders
+	Sending                // the data that a broker sends after a predicted header
+	Yielding               // a reader with Object.LowPriority waits for the data
+	Filling                // the rest of a chunk, after a read
+	Ahead                  // read-ahead
+	Deferred               // filling or ahead, for a reader with Object.LowPriority
+	Warming                // see Cache.Warm
+	NumClasses
 )
 
-// isBackground reports whether no reader waits for such a fetch.
-func (k class) isBackground() bool { return k > waiting && k != yielding }
+// IsBackground reports whether no reader waits for such a fetch.
+func (k Class) IsBackground() bool { return k > Waiting && k != Yielding }
 
-// isBulk reports whether such a fetch is for whole chunks that no reader has reached yet.
-func (k class) isBulk() bool { return k >= filling }
+// IsBulk reports whether such a fetch is for whole chunks that no reader has reached yet.
+func (k Class) IsBulk() bool { return k >= Filling }
 
-// isSpeculative reports whether no reader has requested the data of such a fetch, or adjacent data.
-func (k class) isSpeculative() bool { return k == predicted || k == sending || k == ahead }
+// IsSpeculative reports whether no reader has requested the data of such a fetch, or adjacent data.
+func (k Class) IsSpeculative() bool { return k == Predicted || k == Sending || k == Ahead }
 
-// isNeeded reports whether a reader waits for such a fetch, or is about to.
-func (k class) isNeeded() bool { return k <= imminent || k == yielding }
+// IsNeeded reports whether a reader waits for such a fetch, or is about to.
+func (k Class) IsNeeded() bool { return k <= Imminent || k == Yielding }
 
-// isForRound reports whether such a fetch is part of a fetch round, in which a broker serves a
+// IsForRound reports whether such a fetch is part of a fetch round, in which a broker serves a
 // consumer of many partitions.
-func (k class) isForRound() bool { return k == predicted || k == sending }
+func (k Class) IsForRound() bool { return k == Predicted || k == Sending }

@@ -1,4 +1,7 @@
-package chunkcache
+// Package fetch has the plain values that describe a download of the chunk cache: its object ([Hash]),
+// its range ([Span]), the positions at which that may begin and end ([Table]), and its reason ([Class]).
+// These values are all that the cache's other packages share.
+package fetch
 
 import (
 	"cmp"
@@ -7,51 +10,54 @@ import (
 	"slices"
 )
 
-// hash identifies an object on disk. It is the first 16 bytes of the SHA-256 of the key.
-type hash [16]byte
+// Hash identifies an object on disk. It is the first 16 bytes of the SHA-256 of the key.
+type Hash [16]byte
 
-func hashKey(key string) hash {
+// HashKey returns the hash of the object with the given key.
+func HashKey(key string) Hash {
 	sum := sha256.Sum256([]byte(key))
-	return hash(sum[:16])
+	return Hash(sum[:16])
 }
 
-func shortHash(h hash) uint64 { return binary.LittleEndian.Uint64(h[:8]) }
+// ShortHash returns the first 8 bytes of h, as a key for tables in memory.
+func ShortHash(h Hash) uint64 { return binary.LittleEndian.Uint64(h[:8]) }
 
 // maxSpans limits the unread ranges that an extent remembers. A scan needs few, even if its reads
 // arrive out of order.
 const maxSpans = 8
 
-// span is the range [lo, hi) of an object.
-type span struct{ lo, hi int64 }
+// Span is the range [Lo, Hi) of an object.
+type Span struct{ Lo, Hi int64 }
 
-func (s span) isEmpty() bool { return s.lo >= s.hi }
+// IsEmpty reports whether s contains no byte.
+func (s Span) IsEmpty() bool { return s.Lo >= s.Hi }
 
-// spans are ranges that do not overlap, in no order.
-type spans []span
+// Spans are ranges that do not overlap, in no order.
+type Spans []Span
 
-// take removes [lo, hi), and returns the number of bytes removed. Beyond maxSpans, it forgets the
+// Take removes [lo, hi), and returns the number of bytes removed. Beyond maxSpans, it forgets the
 // shortest range.
-func (s *spans) take(lo, hi int64) (taken int64) {
+func (s *Spans) Take(lo, hi int64) (taken int64) {
 	list := *s
 	for i, old := range list {
-		n := min(old.hi, hi) - max(old.lo, lo)
+		n := min(old.Hi, hi) - max(old.Lo, lo)
 		if n <= 0 {
 			continue
 		}
 		taken += n
 		switch {
-		case old.lo >= lo:
-			list[i].lo += n
-		case old.hi <= hi:
-			list[i].hi -= n
+		case old.Lo >= lo:
+			list[i].Lo += n
+		case old.Hi <= hi:
+			list[i].Hi -= n
 		default:
-			list[i].hi = lo
-			list = append(list, span{hi, old.hi})
+			list[i].Hi = lo
+			list = append(list, Span{hi, old.Hi})
 		}
 	}
-	list = slices.DeleteFunc(list, func(r span) bool { return r.lo == r.hi })
+	list = slices.DeleteFunc(list, func(r Span) bool { return r.Lo == r.Hi })
 	if len(list) > maxSpans {
-		slices.SortFunc(list, func(a, b span) int { return cmp.Compare(b.hi-b.lo, a.hi-a.lo) })
+		slices.SortFunc(list, func(a, b Span) int { return cmp.Compare(b.Hi-b.Lo, a.Hi-a.Lo) })
 		list = list[:maxSpans]
 	}
 	*s = list

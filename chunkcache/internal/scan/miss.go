@@ -1,14 +1,18 @@
-package chunkcache
+package scan
 
-import "time"
+import (
+	"time"
 
-// headerPages is the number of pages that the kernel requests for a broker's read of a batch header,
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+)
+
+// HeaderPages is the number of pages that the kernel requests for a broker's read of a batch header,
 // with its initial read-ahead.
-const headerPages = 4
+const HeaderPages = 4
 
-// smallFetch is the minimum fetch size for larger reads. A smaller fetch would hardly arrive
+// SmallFetch is the minimum fetch size for larger reads. A smaller fetch would hardly arrive
 // sooner.
-const smallFetch = 64 << 10
+const SmallFetch = 64 << 10
 
 const (
 	// scatteredFetches is the number of separate ranges of a chunk that are fetched for scattered reads
@@ -20,86 +24,86 @@ const (
 	largeRead = 256 << 10
 )
 
-// miss is a read of n bytes at off whose byte at pos is neither cached nor being fetched.
-type miss struct {
-	object       hash
-	streams      *streams // of the object; may be nil
-	off, n, pos  int64
-	randomAccess bool // the reader may read anywhere, unlike a broker
-	isLookup     bool
+// Miss is a read of N bytes at Off whose byte at Pos is neither cached nor being fetched.
+type Miss struct {
+	Object       fetch.Hash
+	Streams      *Streams // of the object; may be nil
+	Off, N, Pos  int64
+	RandomAccess bool // the reader may read anywhere, unlike a broker
+	IsLookup     bool
 
-	gap           span // the missing range around pos
-	rangesInChunk int  // how many separate ranges the cache has of the chunk at pos
-	readInOrder   bool // several adjacent ranges end at pos, and were read in order
+	Gap           fetch.Span // the missing range around pos
+	RangesInChunk int        // how many separate ranges the cache has of the chunk at pos
+	ReadInOrder   bool       // several adjacent ranges end at pos, and were read in order
 }
 
-// missPlan has the GETs for a miss.
-type missPlan struct {
-	first     span // the reader waits for this GET
-	remainder span // the data after the batches of a lookup, in a GET of its own; may be empty
-	fill      span // the chunks of this range are completed afterwards; empty for a scattered read
+// MissPlan has the GETs for a miss.
+type MissPlan struct {
+	First     fetch.Span // the reader waits for this GET
+	Remainder fetch.Span // the data after the batches of a lookup, in a GET of its own; may be empty
+	Fill      fetch.Span // the chunks of this range are completed afterwards; empty for a scattered read
 }
 
-// planMiss decides what a miss fetches. The range begins at the last batch boundary before the missing
-// byte. It has at least minFetch bytes from off on, unless cached data follows sooner or the read is
+// PlanMiss decides what a miss fetches. The range begins at the last batch boundary before the missing
+// byte. It has at least MinFetch bytes from off on, unless cached data follows sooner or the read is
 // scattered.
-func (p *scanPolicy) planMiss(m miss, t *table, now time.Time) (plan missPlan) {
-	start := max(m.gap.lo, t.floor(m.pos))
-	want := min(m.off+m.n, m.gap.hi)
+func (p *Policy) PlanMiss(m Miss, t *fetch.Table, now time.Time) (plan MissPlan) {
+	start := max(m.Gap.Lo, t.Floor(m.Pos))
+	want := min(m.Off+m.N, m.Gap.Hi)
 
 	var end int64
 	if p.isScattered(m, now) {
-		end = p.firstEnd(t, start, want, m.gap.hi, 0)
+		end = p.firstEnd(t, start, want, m.Gap.Hi, 0)
 	} else {
-		least := max(0, m.off-start) + p.minFetch(m.object, m.off, m.n)
-		end = p.firstEnd(t, start, want, m.gap.hi, least)
-		plan.fill = span{m.pos, min(want, end)}
+		least := max(0, m.Off-start) + p.MinFetch(m.Object, m.Off, m.N)
+		end = p.firstEnd(t, start, want, m.Gap.Hi, least)
+		plan.Fill = fetch.Span{Lo: m.Pos, Hi: min(want, end)}
 	}
 
-	plan.first = span{start, end}
-	if m.isLookup {
-		plan.first.hi = p.firstEnd(t, start, m.off+m.n, end, smallFetch)
-		plan.remainder = span{plan.first.hi, end}
+	plan.First = fetch.Span{Lo: start, Hi: end}
+	if m.IsLookup {
+		plan.First.Hi = p.firstEnd(t, start, m.Off+m.N, end, SmallFetch)
+		plan.Remainder = fetch.Span{Lo: plan.First.Hi, Hi: end}
 	}
 	return plan
 }
 
-// minFetch returns the minimum fetch size for a read of n bytes at off.
-func (p *scanPolicy) minFetch(object hash, off, n int64) int64 {
+// MinFetch returns the minimum fetch size for a read of n bytes at off.
+func (p *Policy) MinFetch(object fetch.Hash, off, n int64) int64 {
 	// If the kernel has reclaimed its read-ahead between two turns, it requests those bytes again in
 	// several READs. A send cannot wait for one GET after the other.
-	isReclaimed := p.isWide() && p.bypassed.overlaps(object, span{off, off + n})
-	if n <= p.headerRead || isReclaimed {
-		return p.firstFetch
+	isReclaimed := p.isWide() && p.Bypassed.overlaps(object, fetch.Span{Lo: off, Hi: off + n})
+	if n <= p.HeaderRead || isReclaimed {
+		return p.FirstFetch
 	}
-	return min(p.firstFetch, smallFetch)
+	return min(p.FirstFetch, SmallFetch)
 }
 
 // firstEnd returns the end of a reader's fetch that begins at start. want is the end of the
 // requested range, hi is the next cached position, and minSize is the minimum size of the fetch. A
 // read of more than a chunk is split into several fetches.
-func (p *scanPolicy) firstEnd(t *table, start, want, hi, minSize int64) int64 {
-	if limit := start + max(p.chunkSize, p.firstFetch); want > limit {
-		if boundary := t.floor(limit); boundary > start {
+func (p *Policy) firstEnd(t *fetch.Table, start, want, hi, minSize int64) int64 {
+	if limit := start + max(p.ChunkSize, p.FirstFetch); want > limit {
+		if boundary := t.Floor(limit); boundary > start {
 			return min(boundary, hi)
 		}
 		want = start + 1
 	}
-	return min(hi, t.ceil(min(t.size, max(want, start+minSize))))
+	return min(hi, t.Ceil(min(t.Size, max(want, start+minSize))))
 }
 
 // isScattered reports whether a miss should fetch no more than the requested range. That is the case if
 // the reader uses random access and is not at the start of the object. A large read also must not belong
 // to a sequential reader. A small read must not continue an earlier read, and its chunk must have had few
 // such reads.
-func (p *scanPolicy) isScattered(m miss, now time.Time) bool {
+func (p *Policy) isScattered(m Miss, now time.Time) bool {
 	switch {
-	case !m.randomAccess || m.pos == 0:
+	case !m.RandomAccess || m.Pos == 0:
 		return false
-	case m.n > largeRead && p.readaheadMax > 0: // without read-ahead, no scan is recognized
-		return !m.streams.hasScanNear(m.pos, now) && !m.readInOrder
-	case m.gap.lo == m.pos:
+	case m.N > largeRead && p.ReadaheadMax > 0: // without read-ahead, no scan is recognized
+		return !m.Streams.hasScanNear(m.Pos, now) && !m.ReadInOrder
+	case m.Gap.Lo == m.Pos:
 		return false
 	}
-	return m.rangesInChunk < scatteredFetches
+	return m.RangesInChunk < scatteredFetches
 }

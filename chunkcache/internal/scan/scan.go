@@ -1,27 +1,20 @@
-package chunkcache
-
-import (
-	"maps"
-	"time"
-)
-
-// scanPolicy turns reads into decisions. It reads no clock, does no I/O, and needs the caller's lock.
+// Package scan decides what the chunk cache fetches for a read, and whether that data goes to the disk.
+// It reads no clock and does no I/O.
 //
-//	Which range does a cache miss fetch?            planMiss                scan_miss.go
-//	Is the reader sequential, that is, a scan?      advance                 scan_stream.go, scan_reader.go
-//	How far does a scan read ahead?                 extendWindow            scan_window.go, scan_wide.go
-//	In which GETs, and into which further objects?  aheadSpans, crossing    scan_ahead.go
-//	How long does the data wait in memory?          lingerDeadline          scan_demand.go
-//	Is it then written to the disk?                 demand.bypasses         scan_bypass.go
+//	Which range does a cache miss fetch?            PlanMiss                miss.go
+//	Is the reader sequential, that is, a scan?      Advance                 stream.go, reader.go
+//	How far does a scan read ahead?                 ExtendWindow            window.go, wide.go
+//	In which GETs, and into which further objects?  AheadSpans, Crossing    ahead.go
+//	How long does the data wait in memory?          LingerDeadline          demand.go
+//	Is it then written to the disk?                 Demand.Bypasses         bypass.go
 //
-// The caller keeps a streams value with each object, and a demand with each download. A table (table.go)
-// has the batch boundaries and chunks of an object, and a class (class.go) is the reason for a download.
-// Besides each read, the caller reports these events:
+// The caller keeps a [Streams] value with each object, and a [Demand] with each download. Besides each
+// read, the caller reports these events:
 //
-//	A broker's lookup or a prefetch enters an object.    noteSeek
-//	A reader has consumed a download.                    demand.joinTrail
-//	A download leaves the memory without being written.  bypassed.add
-//	A scan's download is going to be written.            countScanWrite
+//	A broker's lookup or a prefetch enters an object.    NoteSeek
+//	A reader has consumed a download.                    Demand.JoinTrail
+//	A download leaves the memory without being written.  Bypassed.Add
+//	A scan's download is going to be written.            CountScanWrite
 //
 // A scan reads ahead by a window of whole chunks. If it bypasses the disk, a trail of consumed data stays
 // in memory for retries. Among many readers, a scan instead requests at least another step whenever less
@@ -34,151 +27,162 @@ import (
 // Invariants:
 //
 //   - The range of a miss contains the missing byte, lies within its gap, and consists of whole batches.
-//   - Only a scan gets read-ahead. Its window has 1 to readaheadMax chunks.
+//   - Only a scan gets read-ahead. Its window has 1 to ReadaheadMax chunks.
 //   - A scan's data that a second reader has read from memory does not bypass the disk.
-//   - A reader that has stopped loses its share of the memory at the next refresh.
-type scanPolicy struct {
-	scanSettings
-	link linkEstimate
+//   - A reader that has stopped loses its share of the memory at the next Refresh.
+package scan
 
-	scans      map[*scan]struct{} // those that are established and have not stopped
-	successors map[string]*scan   // by the key of the object in which each may continue
+import (
+	"maps"
+	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+)
+
+// Policy turns reads into decisions. Its methods, and those of the other types, need the caller's lock.
+type Policy struct {
+	Settings
+	link LinkEstimate
+
+	scans      map[*Scan]struct{} // those that are established and have not stopped
+	successors map[string]*Scan   // by the key of the object in which each may continue
 	turns      turns
 	scanWrites int64 // bytes written for scans since none was running
 	randomRun  randomRun
-	bypassed   bypassed
+	Bypassed   Bypassed
 }
 
-// scanSettings are the inputs of the policy besides reads. The caller keeps them up to date. Sizes are
+// Settings are the inputs of the policy besides reads. The caller keeps them up to date. Sizes are
 // in bytes.
-type scanSettings struct {
-	chunkSize    int64
-	headerRead   int64         // the largest read that may be a broker's read of a batch header
-	firstFetch   int64         // the GET for such a read
-	firstAnswer  int64         // what a broker sends of one partition at a time
-	readaheadMax int           // in chunks; 0 disables read-ahead
-	keepScans    bool          // cache every scan that fits, at its first read
-	lingerTime   time.Duration // the constant of the same name, except in tests
+type Settings struct {
+	ChunkSize    int64
+	HeaderRead   int64         // the largest read that may be a broker's read of a batch header
+	FirstFetch   int64         // the GET for such a read
+	FirstAnswer  int64         // what a broker sends of one partition at a time
+	ReadaheadMax int           // in chunks; 0 disables read-ahead
+	KeepScans    bool          // cache every scan that fits, at its first read
+	LingerTime   time.Duration // the constant of the same name, except in tests
 
-	memory      int64 // for all downloads
-	aheadMemory int64 // the part of it that read-ahead may use
-	diskBudget  int64
+	Memory      int64 // for all downloads
+	AheadMemory int64 // the part of it that read-ahead may use
+	DiskBudget  int64
 }
 
-// linkEstimate is what has been measured about the connection to the store.
-type linkEstimate interface {
-	// chunksPerFetch returns how many chunks a reader that needs perChunk for each consumes during a GET.
-	chunksPerFetch(perChunk time.Duration) float64
-	// chunksInFlight returns how many chunks all scans may request at a time.
-	chunksInFlight() int64
+// LinkEstimate is what has been measured about the connection to the store.
+type LinkEstimate interface {
+	// ChunksPerFetch returns how many chunks a reader that needs perChunk for each consumes during a GET.
+	ChunksPerFetch(perChunk time.Duration) float64
+	// ChunksInFlight returns how many chunks all scans may request at a time.
+	ChunksInFlight() int64
 }
 
-func newScanPolicy(settings scanSettings, estimate linkEstimate) *scanPolicy {
-	return &scanPolicy{
-		scanSettings: settings, link: estimate,
-		scans: map[*scan]struct{}{}, successors: map[string]*scan{}, bypassed: bypassed{},
-		turns: turns{seeks: map[hash]time.Time{}, timeout: scanTimeout},
+// NewPolicy returns a policy that knows no reader yet.
+func NewPolicy(settings Settings, estimate LinkEstimate) *Policy {
+	return &Policy{
+		Settings: settings, link: estimate,
+		scans: map[*Scan]struct{}{}, successors: map[string]*Scan{}, Bypassed: Bypassed{},
+		turns: turns{seeks: map[fetch.Hash]time.Time{}, timeout: scanTimeout},
 	}
 }
 
-// readEvent is a read of n bytes at off.
-type readEvent struct {
-	object      hash
-	size        int64    // of the object
-	streams     *streams // of the object
-	off, n      int64
-	lowPriority bool
+// Read is a read of N bytes at Off.
+type Read struct {
+	Object      fetch.Hash
+	Size        int64    // of the object
+	Streams     *Streams // of the object
+	Off, N      int64
+	LowPriority bool
 
-	source *demand // of the download with the first byte; nil if that byte is on the disk
-	class  class   // of that download
-	waits  bool    // that download has not arrived yet
+	Source *Demand     // of the download with the first byte; nil if that byte is on the disk
+	Class  fetch.Class // of that download
+	Waits  bool        // that download has not arrived yet
 }
 
-// progress is the effect of a read. It is zero unless the read has continued a stream.
-type progress struct {
-	stream *stream
-	before int64 // the previous position of the stream
+// Progress is the effect of a read. It is zero unless the read has continued a stream.
+type Progress struct {
+	Stream *Stream
+	Before int64 // the previous position of the stream
 
-	scan    *scan        // nil while the stream is no scan; the following fields are then zero
-	isNew   bool         // the read has made the stream a scan
-	entered bool         // the scan has entered the object, so the caller should call setFollowing
-	passed  []trailEntry // downloads that need not stay in memory any longer
+	Scan    *Scan        // nil while the stream is no scan; the following fields are then zero
+	IsNew   bool         // the read has made the stream a scan
+	Entered bool         // the scan has entered the object, so the caller should call SetFollowing
+	Passed  []TrailEntry // downloads that need not stay in memory any longer
 }
 
-// advance records a read. A stream becomes a scan once the reader continues past its first fetch.
-func (p *scanPolicy) advance(r readEvent, now time.Time) progress {
-	s, continues := r.streams.match(r.off, r.off+r.n, now)
-	if r.source != nil {
-		r.source.noteReader(s.scan, r.class)
+// Advance records a read. A stream becomes a scan once the reader continues past its first fetch.
+func (p *Policy) Advance(r Read, now time.Time) Progress {
+	s, continues := r.Streams.match(r.Off, r.Off+r.N, now)
+	if r.Source != nil {
+		r.Source.NoteReader(s.Scan, r.Class)
 	}
-	continues = continues || (r.n == r.size && s.scan == nil) // a small object may get only one read
-	if !continues || p.readaheadMax == 0 {
-		return progress{}
+	continues = continues || (r.N == r.Size && s.Scan == nil) // a small object may get only one read
+	if !continues || p.ReadaheadMax == 0 {
+		return Progress{}
 	}
 
-	result := progress{stream: s, before: s.next}
-	s.next = r.off + r.n
+	result := Progress{Stream: s, Before: s.Next}
+	s.Next = r.Off + r.N
 	s.reads++
-	if s.scan == nil {
+	if s.Scan == nil {
 		if !p.isSequential(s, r) {
 			return result
 		}
-		p.noteSeek(r.object, r.streams, r.off, now)
-		s.scan = p.newScan(result.before-s.from, now)
-		result.isNew = true
+		p.NoteSeek(r.Object, r.Streams, r.Off, now)
+		s.Scan = p.newScan(result.Before-s.From, now)
+		result.IsNew = true
 	}
 
-	sc := s.scan
-	chunksBefore := sc.read / p.chunkSize
-	result.scan = sc
-	result.entered = p.moveScan(sc, r, s.next-result.before, now)
-	result.passed = sc.shortenTrail()
+	sc := s.Scan
+	chunksBefore := sc.read / p.ChunkSize
+	result.Scan = sc
+	result.Entered = p.moveScan(sc, r, s.Next-result.Before, now)
+	result.Passed = sc.shortenTrail()
 
-	finishedChunk := sc.read/p.chunkSize > chunksBefore
-	if finishedChunk && !result.isNew {
+	finishedChunk := sc.read/p.ChunkSize > chunksBefore
+	if finishedChunk && !result.IsNew {
 		p.resizeWindow(sc, now)
 	}
 	sc.ranges = p.rangesOf(sc)
-	if r.waits {
+	if r.Waits {
 		p.noteWait(sc, r)
 	}
 
-	if finishedChunk || (result.isNew && sc.takesTurns()) {
+	if finishedChunk || (result.IsNew && sc.TakesTurns()) {
 		p.decideBypass(sc, now)
 	}
 	return result
 }
 
 // isSequential reports whether s, which r has just advanced, is long enough for a scan.
-func (p *scanPolicy) isSequential(s *stream, r readEvent) bool {
-	first := p.firstFetch
+func (p *Policy) isSequential(s *Stream, r Read) bool {
+	first := p.FirstFetch
 	if p.isWide() {
-		first = p.firstAnswer / 2 // the next turn must be queued during this one
+		first = p.FirstAnswer / 2 // the next turn must be queued during this one
 	}
-	isWithinFirstFetch := s.next-s.from < first && s.next < r.size
-	return !isWithinFirstFetch && !s.mayBeChance(r.n)
+	isWithinFirstFetch := s.Next-s.From < first && s.Next < r.Size
+	return !isWithinFirstFetch && !s.mayBeChance(r.N)
 }
 
 // noteWait records that the read-ahead of sc was too late for r.
-func (p *scanPolicy) noteWait(sc *scan, r readEvent) {
-	sc.lowPriority = r.lowPriority
-	if !r.source.again { // more memory would not bring back pages that the kernel has reclaimed
+func (p *Policy) noteWait(sc *Scan, r Read) {
+	sc.LowPriority = r.LowPriority
+	if !r.Source.again { // more memory would not bring back pages that the kernel has reclaimed
 		p.turns.waits++
 	}
-	if p.isEstablished(sc) && !sc.takesTurns() {
+	if p.isEstablished(sc) && !sc.TakesTurns() {
 		p.growWindow(sc)
 	}
 }
 
-// refresh forgets the readers that have stopped. The caller calls it every second, with the bytes that
+// Refresh forgets the readers that have stopped. The caller calls it every second, with the bytes that
 // wait in memory for their readers.
-func (p *scanPolicy) refresh(lingering int64, now time.Time) {
+func (p *Policy) Refresh(lingering int64, now time.Time) {
 	p.refreshTurns(lingering, now)
-	maps.DeleteFunc(p.scans, func(sc *scan, _ struct{}) bool { return sc.hasStopped(now) })
+	maps.DeleteFunc(p.scans, func(sc *Scan, _ struct{}) bool { return sc.HasStopped(now) })
 }
 
-// forget forgets the scans in an object that has been dropped from the cache, and what they bypassed.
-func (p *scanPolicy) forget(object hash) {
-	maps.DeleteFunc(p.scans, func(sc *scan, _ struct{}) bool { return sc.object == object })
-	delete(p.bypassed, object)
+// Forget forgets the scans in an object that has been dropped from the cache, and what they bypassed.
+func (p *Policy) Forget(object fetch.Hash) {
+	maps.DeleteFunc(p.scans, func(sc *Scan, _ struct{}) bool { return sc.object == object })
+	delete(p.Bypassed, object)
 }

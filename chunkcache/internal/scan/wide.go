@@ -1,11 +1,13 @@
-package chunkcache
+package scan
 
 import (
 	"maps"
 	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
 )
 
-// A consumer of many partitions reads them in turn, one fetch of about firstAnswer bytes at a time. The
+// A consumer of many partitions reads them in turn, one fetch of about FirstAnswer bytes at a time. The
 // cache is wide while the memory lacks the smallest window of chunks for each such reader. The readers
 // then divide the memory, instead of going through the disk. With Kafka's sizes and 512 MiB:
 //
@@ -27,9 +29,9 @@ const (
 
 // turns is what the cache knows about readers that take turns.
 type turns struct {
-	seeks              map[hash]time.Time // objects that a reader has entered, but without an established scan
-	timeout            time.Duration      // after which a reader counts as stopped
-	read               int64              // bytes of all scans
+	seeks              map[fetch.Hash]time.Time // objects that a reader has entered, but without an established scan
+	timeout            time.Duration            // after which a reader counts as stopped
+	read               int64                    // bytes of all scans
 	lastSeek, lastRead time.Time
 	lowPriority        int64 // the number of such scans at the last refresh
 	// waits and reads count the scans' reads since the last refresh. starved counts the consecutive
@@ -37,20 +39,20 @@ type turns struct {
 	waits, reads, starved int
 }
 
-// readerCount returns the number of readers that share the memory.
-func (p *scanPolicy) readerCount() int64 { return int64(len(p.scans) + len(p.turns.seeks)) }
+// ReaderCount returns the number of readers that share the memory.
+func (p *Policy) ReaderCount() int64 { return int64(len(p.scans) + len(p.turns.seeks)) }
 
-// isWide is described above. It concerns all readers, whereas takesTurns concerns one: a fast scan
+// isWide is described above. It concerns all readers, whereas TakesTurns concerns one: a fast scan
 // keeps its window in a wide cache.
-func (p *scanPolicy) isWide() bool { return p.exceedMemory(p.readerCount()) }
+func (p *Policy) isWide() bool { return p.exceedMemory(p.ReaderCount()) }
 
-func (p *scanPolicy) exceedMemory(readers int64) bool {
-	each := (minWindow+1)*p.chunkSize + p.trailSize()
-	return readers > 1 && readers*each > p.aheadMemory
+func (p *Policy) exceedMemory(readers int64) bool {
+	each := (minWindow+1)*p.ChunkSize + p.trailSize()
+	return readers > 1 && readers*each > p.AheadMemory
 }
 
-// noteSeek records that a reader begins at off.
-func (p *scanPolicy) noteSeek(object hash, s *streams, off int64, now time.Time) {
+// NoteSeek records that a reader begins at off.
+func (p *Policy) NoteSeek(object fetch.Hash, s *Streams, off int64, now time.Time) {
 	if !s.hasScanNear(off, now) {
 		p.turns.seeks[object] = now
 		p.turns.lastSeek = now
@@ -61,15 +63,15 @@ func (p *scanPolicy) noteSeek(object hash, s *streams, off int64, now time.Time)
 // a window of whole chunks.
 type ranges struct{ reach, step int64 }
 
-// takesTurns reports whether sc, which may be nil, has ranges.
-func (sc *scan) takesTurns() bool { return sc != nil && sc.step > 0 }
+// TakesTurns reports whether sc, which may be nil, has ranges.
+func (sc *Scan) TakesTurns() bool { return sc != nil && sc.step > 0 }
 
 // rivalsOf returns how many bytes all readers read for each byte of sc. At equal speeds, that is the
 // number of readers. A measurement counts only if it shows a much faster reader, so that the partitions
 // of one consumer stay in order.
-func (p *scanPolicy) rivalsOf(sc *scan) int64 {
-	readers := p.readerCount()
-	if !sc.lowPriority {
+func (p *Policy) rivalsOf(sc *Scan) int64 {
+	readers := p.ReaderCount()
+	if !sc.LowPriority {
 		readers -= p.turns.lowPriority
 	}
 	if sc.rivals > 0 && 2*sc.rivals < readers {
@@ -78,17 +80,17 @@ func (p *scanPolicy) rivalsOf(sc *scan) int64 {
 	return readers
 }
 
-// nextTurn returns the value of turns.read at which sc, which may be nil, is expected to read again.
-func (p *scanPolicy) nextTurn(sc *scan) int64 {
-	if !sc.takesTurns() {
+// NextTurn returns the value of turns.read at which sc, which may be nil, is expected to read again.
+func (p *Policy) NextTurn(sc *Scan) int64 {
+	if !sc.TakesTurns() {
 		return p.turns.read
 	}
-	return p.turns.read + p.rivalsOf(sc)*p.firstAnswer
+	return p.turns.read + p.rivalsOf(sc)*p.FirstAnswer
 }
 
 // rangesOf returns the ranges that fit into the memory of a scan. That memory is in proportion to the
 // scan's speed, so a fast reader keeps its window beside many slow ones.
-func (p *scanPolicy) rangesOf(sc *scan) ranges {
+func (p *Policy) rangesOf(sc *Scan) ranges {
 	readers := p.rivalsOf(sc)
 	if !p.exceedMemory(readers) {
 		return ranges{}
@@ -96,24 +98,24 @@ func (p *scanPolicy) rangesOf(sc *scan) ranges {
 
 	// Beyond its reach, a scan has up to one step that it has passed, and one that is ahead. Each
 	// gets a third of the share. The reach must cover the next turn, and a tiny step is not worth a GET.
-	fetch := p.firstAnswer
-	share := min(p.aheadMemory/readers, maxSpeculation*sc.read)
+	fetch := p.FirstAnswer
+	share := min(p.AheadMemory/readers, maxSpeculation*sc.read)
 	reach := max(share/3, fetch)
 	return ranges{reach: reach, step: max((share-reach)/2, fetch/8)}
 }
 
 // refreshTurns adapts the timeout to the number of readers, and forgets the seeks that have exceeded it.
-func (p *scanPolicy) refreshTurns(lingering int64, now time.Time) {
+func (p *Policy) refreshTurns(lingering int64, now time.Time) {
 	t := &p.turns
 	t.lowPriority = 0
 	for sc := range p.scans {
-		if sc.lowPriority {
+		if sc.LowPriority {
 			t.lowPriority++
 		}
 	}
 
 	// The read-ahead of a consumer that has left must not keep the memory from the next one.
-	isFull := lingering > p.aheadMemory*7/8
+	isFull := lingering > p.AheadMemory*7/8
 	if 4*t.waits > t.reads && isFull {
 		t.starved++
 	} else {
@@ -125,7 +127,7 @@ func (p *scanPolicy) refreshTurns(lingering int64, now time.Time) {
 	isBeginning := p.isWide() && now.Sub(t.lastSeek) < scanTimeout
 	isRunning := p.exceedMemory(int64(len(p.scans))) && now.Sub(t.lastRead) < maxPause
 	if (isBeginning || isRunning) && t.starved < maxStarved {
-		t.timeout = min(scanTimeout+time.Duration(p.readerCount())*timePerTurn, maxTurnTimeout)
+		t.timeout = min(scanTimeout+time.Duration(p.ReaderCount())*timePerTurn, maxTurnTimeout)
 	}
-	maps.DeleteFunc(t.seeks, func(_ hash, at time.Time) bool { return now.Sub(at) >= t.timeout })
+	maps.DeleteFunc(t.seeks, func(_ fetch.Hash, at time.Time) bool { return now.Sub(at) >= t.timeout })
 }

@@ -1,4 +1,4 @@
-package chunkcache
+package sched
 
 import (
 	"math"
@@ -18,8 +18,8 @@ const (
 	recheckInterval = 15 * time.Second
 	// smoothing is the number of fetches over which the speed of a request forgets about two thirds.
 	smoothing = 8
-	// longestSample limits the times that are recorded for a fetch, so that an outage is soon forgotten.
-	longestSample = 2 * time.Second
+	// LongestSample limits the times that are recorded for a fetch, so that an outage is soon forgotten.
+	LongestSample = 2 * time.Second
 	// slowestMemory is the number of fetches over which the slowest one is forgotten by two thirds.
 	slowestMemory = 256
 	// slowestCovered is about the time of a fetch that has stalled and was resumed. Read-ahead does not
@@ -29,7 +29,7 @@ const (
 	windowMargin = 1.5
 )
 
-// link finds out how many parallel downloads the connection to the store rewards. It measures the total
+// Link finds out how many parallel downloads the connection to the store rewards. It measures the total
 // throughput at each level of concurrency, and allows the next level for as long as the throughput
 // rises. For example, with 30 MiB/s for each request and 200 MiB/s for the whole link:
 //
@@ -39,8 +39,8 @@ const (
 // The limit settles at 6, because 12 requests would mostly take bandwidth from waiting readers. The
 // speed of one request alone says nothing about that.
 //
-// A link is safe for concurrent use.
-type link struct {
+// A Link is safe for concurrent use.
+type Link struct {
 	mu        sync.Mutex // guards the following fields; a leaf lock
 	receiving int        // responses that have begun and not ended
 	updated   time.Time  // the end of the time that current accounts for
@@ -83,8 +83,8 @@ func (s sample) level() int {
 	return min(max(level, 0), levels-1)
 }
 
-// addResponses records that a response has begun (1) or ended (-1).
-func (l *link) addResponses(n int, now time.Time) {
+// AddResponses records that a response has begun (1) or ended (-1).
+func (l *Link) AddResponses(n int, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.accountTime(now)
@@ -92,7 +92,7 @@ func (l *link) addResponses(n int, now time.Time) {
 }
 
 // accountTime adds the time since its last call to the current sample. The caller holds l.mu.
-func (l *link) accountTime(now time.Time) {
+func (l *Link) accountTime(now time.Time) {
 	if now.Before(l.updated) { // a concurrent caller has read the clock later, and got the lock first
 		return
 	}
@@ -106,8 +106,8 @@ func (l *link) accountTime(now time.Time) {
 	l.updated = now
 }
 
-// received records n bytes of a response, and reports whether the limit has risen.
-func (l *link) received(n int, now time.Time) (raised bool) {
+// Received records n bytes of a response, and reports whether the limit has risen.
+func (l *Link) Received(n int, now time.Time) (raised bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.accountTime(now)
@@ -132,7 +132,7 @@ func (l *link) received(n int, now time.Time) (raised bool) {
 
 // recheck forgets all scores, because the link may have changed. It lowers the limit until the running
 // downloads have ended, so that the level below is measured too. The caller holds l.mu.
-func (l *link) recheck(level int) {
+func (l *Link) recheck(level int) {
 	clear(l.scores[:])
 	l.unchecked = 0
 	l.limit = min(l.limit, max(level-1, 0))
@@ -140,7 +140,7 @@ func (l *link) recheck(level int) {
 }
 
 // adjust moves the limit after a new score for a level. The caller holds l.mu.
-func (l *link) adjust(level int) {
+func (l *Link) adjust(level int) {
 	below, above := max(level-1, 0), min(level+1, levels-1)
 	noGain := below != level && l.scores[level] <= l.scores[below]
 	noFurtherGain := l.scores[above] > 0 && l.scores[above] <= l.scores[level]
@@ -158,8 +158,8 @@ func (l *link) adjust(level int) {
 	}
 }
 
-// fetched records the duration of a fetch of the given number of chunks.
-func (l *link) fetched(latency, transfer time.Duration, chunks float64) {
+// Fetched records the duration of a fetch of the given number of chunks.
+func (l *Link) Fetched(latency, transfer time.Duration, chunks float64) {
 	if chunks < 0.5 { // smaller fetches do not show the bandwidth
 		return
 	}
@@ -169,15 +169,15 @@ func (l *link) fetched(latency, transfer time.Duration, chunks float64) {
 	if l.measured {
 		weight /= smoothing
 	}
-	l.latency += weight * (min(latency, longestSample).Seconds() - l.latency)
-	l.transfer += weight * (min(transfer, longestSample).Seconds()/chunks - l.transfer)
+	l.latency += weight * (min(latency, LongestSample).Seconds() - l.latency)
+	l.transfer += weight * (min(transfer, LongestSample).Seconds()/chunks - l.transfer)
 	l.measured = true
 	l.slowest = max(l.slowest*(1-1.0/slowestMemory), min(latency+transfer, slowestCovered).Seconds())
 }
 
-// chunksPerFetch returns how many chunks a reader that needs perChunk for each would consume during
+// ChunksPerFetch returns how many chunks a reader that needs perChunk for each would consume during
 // a slow fetch of one chunk. The result is infinite if it is unknown.
-func (l *link) chunksPerFetch(perChunk time.Duration) float64 {
+func (l *Link) ChunksPerFetch(perChunk time.Duration) float64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.measured || perChunk <= 0 {
@@ -186,9 +186,9 @@ func (l *link) chunksPerFetch(perChunk time.Duration) float64 {
 	return max(windowMargin*(l.latency+l.transfer), l.slowest) / perChunk.Seconds()
 }
 
-// chunksInFlight returns how many chunks bulk downloads may request at a time. Requests that wait for
+// ChunksInFlight returns how many chunks bulk downloads may request at a time. Requests that wait for
 // their response use no bandwidth, so their expected number is added to the limit.
-func (l *link) chunksInFlight() int64 {
+func (l *Link) ChunksInFlight() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	receiving := int64(minRequests) << l.limit

@@ -1,76 +1,78 @@
-package chunkcache
+package sched
 
-// memoryBudget bounds the memory of all jobs. A job is charged from the start of its GET until its
+import "github.com/tierfs/tierfs/chunkcache/internal/fetch"
+
+// MemoryBudget bounds the memory of all jobs. A job is charged from the start of its GET until its
 // buffer is freed, so the budget covers downloads, lingering data and writes alike.
-type memoryBudget struct {
-	limit     int64 // Options.Buffers, or less while memory is short
+type MemoryBudget struct {
+	Limit     int64 // Options.Buffers, or less while memory is short
 	used      int64
 	sends     int64 // the part of used in jobs of class sending
-	unwritten int64 // the part of used that the caller keeps because the disk could not take it
+	Unwritten int64 // the part of used that the caller keeps because the disk could not take it
 }
 
-// forClass returns up to which total a job of class k may start. Each step leaves an eighth to the
+// ForClass returns up to which total a job of class k may start. Each step leaves an eighth to the
 // more urgent classes.
-func (b *memoryBudget) forClass(k class) int64 {
+func (b *MemoryBudget) ForClass(k fetch.Class) int64 {
 	switch {
-	case k.isBulk():
-		return b.forBulk()
-	case k > waiting:
-		return b.limit * 7 / 8
+	case k.IsBulk():
+		return b.ForBulk()
+	case k > fetch.Waiting:
+		return b.Limit * 7 / 8
 	}
-	return b.limit
+	return b.Limit
 }
 
-// forBulk returns the bytes that read-ahead may use. Data that waits for its reader or for a slow disk
+// ForBulk returns the bytes that read-ahead may use. Data that waits for its reader or for a slow disk
 // has the same limit.
-func (b *memoryBudget) forBulk() int64 { return b.limit * 3 / 4 }
+func (b *MemoryBudget) ForBulk() int64 { return b.Limit * 3 / 4 }
 
 // forSends returns the bytes for the data of predicted sends. No send follows the lookup of a time, so
 // that data must leave memory to the scans.
-func (b *memoryBudget) forSends() int64 { return b.forBulk() / 3 }
+func (b *MemoryBudget) forSends() int64 { return b.ForBulk() / 3 }
 
 // forYielding returns the bytes that readers with a low priority may be downloading, so that the
 // broker's read-ahead finds memory too.
-func (b *memoryBudget) forYielding() int64 { return b.limit / 4 }
+func (b *MemoryBudget) forYielding() int64 { return b.Limit / 4 }
 
-// forBusyDisk returns the bytes that may wait for a saturated disk.
-func (b *memoryBudget) forBusyDisk() int64 { return b.limit / 8 }
+// ForBusyDisk returns the bytes that may wait for a saturated disk.
+func (b *MemoryBudget) ForBusyDisk() int64 { return b.Limit / 8 }
 
-// forUnwritten returns the bytes that are kept of the extents that the disk could not take.
-func (b *memoryBudget) forUnwritten() int64 { return b.limit / 16 }
+// ForUnwritten returns the bytes that are kept of the extents that the disk could not take.
+func (b *MemoryBudget) ForUnwritten() int64 { return b.Limit / 16 }
 
 // fitsInMemory reports whether j may start. A lookup of the usual size always may. So that a range
 // larger than the budget can be read at all, one job for a reader may always run, and a background job
 // may start if it is the only job.
-func (s *scheduler) fitsInMemory(j *job) bool {
+func (s *Scheduler) fitsInMemory(j *Job) bool {
 	switch {
-	case s.memory.used+j.size <= s.memory.forClass(j.class):
+	case s.Memory.used+j.Size <= s.Memory.ForClass(j.Class):
 		return true
-	case j.class == lookup && j.size <= requestMemory:
+	case j.Class == fetch.Lookup && j.Size <= requestMemory:
 		return true
-	case j.class.isBackground():
-		return s.memory.used == s.memory.unwritten
+	case j.Class.IsBackground():
+		return s.Memory.used == s.Memory.Unwritten
 	}
 	return s.busyReaders() == 0
 }
 
-// takeMemory charges the buffer of j, whether it fits or not.
-func (s *scheduler) takeMemory(j *job) {
+// TakeMemory charges the buffer of j, whether it fits or not.
+func (s *Scheduler) TakeMemory(j *Job) {
 	j.hasMemory = true
-	s.memory.charge(j.class, j.size)
+	s.Memory.charge(j.Class, j.Size)
 }
 
-// freeMemory returns the memory of j, if it has any.
-func (s *scheduler) freeMemory(j *job) {
+// FreeMemory returns the memory of j, if it has any.
+func (s *Scheduler) FreeMemory(j *Job) {
 	if j.hasMemory {
 		j.hasMemory = false
-		s.memory.charge(j.class, -j.size)
+		s.Memory.charge(j.Class, -j.Size)
 	}
 }
 
-func (b *memoryBudget) charge(k class, bytes int64) {
+func (b *MemoryBudget) charge(k fetch.Class, bytes int64) {
 	b.used += bytes
-	if k == sending {
+	if k == fetch.Sending {
 		b.sends += bytes
 	}
 }

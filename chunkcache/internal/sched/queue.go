@@ -1,83 +1,85 @@
-package chunkcache
+package sched
+
+import "github.com/tierfs/tierfs/chunkcache/internal/fetch"
 
 // backgroundQueue times the concurrency, or times the number of readers, is the number of jobs of
 // each background class that may be queued.
 const backgroundQueue = 8
 
-// enqueue adds j to the queue of its class.
-func (s *scheduler) enqueue(j *job) {
-	queue := &s.queues[j.class]
-	beginsRound := j.class == sending && queue.Len() == 0 && s.sendWindow.bytes == 0
+// Enqueue adds j to the queue of its class.
+func (s *Scheduler) Enqueue(j *Job) {
+	queue := &s.queues[j.Class]
+	beginsRound := j.Class == fetch.Sending && queue.Len() == 0 && s.SendWindow.bytes == 0
 	if beginsRound {
-		s.sendWindow.started = 0
+		s.SendWindow.started = 0
 	}
 
 	j.elem = queue.PushBack(j)
-	if j.class != ahead {
+	if j.Class != fetch.Ahead {
 		return
 	}
-	for before := j.elem.Prev(); before != nil && before.Value.(*job).due > j.due; before = j.elem.Prev() {
+	for before := j.elem.Prev(); before != nil && before.Value.(*Job).Due > j.Due; before = j.elem.Prev() {
 		queue.MoveBefore(j.elem, before)
 	}
 }
 
-// dequeue removes j from its queue, if it is in one.
-func (s *scheduler) dequeue(j *job) {
+// Dequeue removes j from its queue, if it is in one.
+func (s *Scheduler) Dequeue(j *Job) {
 	if j.elem != nil {
-		s.queues[j.class].Remove(j.elem)
+		s.queues[j.Class].Remove(j.elem)
 		j.elem = nil
 	}
 }
 
-// requeue moves a queued job to the end of another queue.
-func (s *scheduler) requeue(j *job, k class) {
-	s.dequeue(j)
-	j.class = k
-	s.enqueue(j)
+// Requeue moves a queued job to the end of another queue.
+func (s *Scheduler) Requeue(j *Job, k fetch.Class) {
+	s.Dequeue(j)
+	j.Class = k
+	s.Enqueue(j)
 }
 
-// promote gives a queued job the class k of a reader that waits for it. It returns false if an
+// Promote gives a queued job the class k of a reader that waits for it. It returns false if an
 // equally urgent reader already waits.
-func (s *scheduler) promote(j *job, k class) bool {
-	if !j.class.isBackground() && j.class <= k {
+func (s *Scheduler) Promote(j *Job, k fetch.Class) bool {
+	if !j.Class.IsBackground() && j.Class <= k {
 		return false
 	}
-	if j.class == sending && k != lookup { // a lookup does not show that the broker is sending
+	if j.Class == fetch.Sending && k != fetch.Lookup { // a lookup does not show that the broker is sending
 		s.overtakeSendWindow(j)
 	}
-	s.requeue(j, k)
+	s.Requeue(j, k)
 	return true
 }
 
-// demote makes a queued job, whose readers have all left, a background job.
-func (s *scheduler) demote(j *job) {
-	k := imminent
-	if j.class == yielding {
-		k = deferred // the job must not gain priority by losing its reader
+// Demote makes a queued job, whose readers have all left, a background job.
+func (s *Scheduler) Demote(j *Job) {
+	k := fetch.Imminent
+	if j.Class == fetch.Yielding {
+		k = fetch.Deferred // the job must not gain priority by losing its reader
 	}
-	s.requeue(j, k)
+	s.Requeue(j, k)
 }
 
-// surplus returns the job to cancel if the queue of class k is too long, or else nil.
-func (s *scheduler) surplus(k class, readers int) *job {
-	if k.isBackground() && s.queues[k].Len() > backgroundQueue*max(s.concurrency, readers) {
+// Surplus returns the job to cancel if the queue of class k is too long, or else nil.
+func (s *Scheduler) Surplus(k fetch.Class, readers int) *Job {
+	if k.IsBackground() && s.queues[k].Len() > backgroundQueue*max(s.Concurrency, readers) {
 		return s.front(k)
 	}
 	return nil
 }
 
 // front returns the first queued job of class k, or nil.
-func (s *scheduler) front(k class) *job {
+func (s *Scheduler) front(k fetch.Class) *Job {
 	if elem := s.queues[k].Front(); elem != nil {
-		return elem.Value.(*job)
+		return elem.Value.(*Job)
 	}
 	return nil
 }
 
-// queued returns a copy of the queue of class k.
-func (s *scheduler) queued(k class) (jobs []*job) {
+// Queued returns a copy of the queue of class k.
+func (s *Scheduler) Queued(k fetch.Class) (jobs []*Job) {
 	for elem := s.queues[k].Front(); elem != nil; elem = elem.Next() {
-		jobs = append(jobs, elem.Value.(*job))
+		jobs = append(jobs, elem.Value.(*Job))
 	}
 	return jobs
 }

@@ -1,24 +1,17 @@
-package chunkcache
-
-import (
-	"container/list"
-	"time"
-)
-
-// scheduler decides which download starts next. It reads no clock and does no I/O. Its methods need
-// the caller's lock, except those of its link. A job passes through it in these steps:
+// Package sched decides which download of the chunk cache starts next. It reads no clock and does no I/O.
+// A job passes through the [Scheduler] in these steps:
 //
-//	enqueue     it waits in the queue of its class, until next returns it or dequeue cancels it
-//	next        it takes a slot, memory and bandwidth
-//	finish      its GET has ended, so it returns the slot and the bandwidth that it has not used
-//	freeMemory  its buffer is free, which can be much later
+//	Enqueue     it waits in the queue of its class, until Next returns it or Dequeue cancels it
+//	Next        it takes a slot, memory and bandwidth
+//	Finish      its GET has ended, so it returns the slot and the bandwidth that it has not used
+//	FreeMemory  its buffer is free, which can be much later
 //
-// A job of class sending also needs sendWindow.leave. The caller repeats next until it returns nil:
-// after each of these steps, after a change of a class or a limit, and after delay.retryAfter. It also
-// reports the progress of each GET to the link (sched_link.go), which limits the bulk jobs.
+// A job of class Sending also needs SendWindow.Leave. The caller repeats Next until it returns nil:
+// after each of these steps, after a change of a class or a limit, and after Delay.RetryAfter. It also
+// reports the progress of each GET to the link (link.go), which limits the bulk jobs.
 //
-// Jobs start in the order of their classes, which class.go explains. Each row leaves a part of the slots
-// (sched_slots.go) and of the memory (sched_memory.go) to the rows above it.
+// Jobs start in the order of their classes, which [fetch.Class] explains. Each row leaves a part of the slots
+// (slots.go) and of the memory (memory.go) to the rows above it.
 //
 //	                                   slots  memory
 //	lookup, waiting                    all    all
@@ -28,87 +21,98 @@ import (
 //
 // Invariants:
 //
-//   - No job starts while concurrency jobs are running.
+//   - No job starts while Concurrency jobs are running.
 //   - No job overtakes one of a higher class, unless that class has used up a share of its own.
 //   - The class of a job does not change once it has started.
-//   - memory.used is the size of the jobs between next and freeMemory. Only the exceptions of
+//   - Memory.used is the size of the jobs between Next and FreeMemory. Only the exceptions of
 //     fitsInMemory take it beyond the limit.
-type scheduler struct {
-	concurrency       int
-	chunkSize         int64
-	backgroundAllowed bool // false until the disk can take data
+package sched
 
-	queues     [classes]list.List // of *job
-	running    [classes]tally
+import (
+	"container/list"
+	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+)
+
+// Scheduler has the queued and running jobs. Its methods need the caller's lock, except those of its Link.
+type Scheduler struct {
+	Concurrency       int
+	chunkSize         int64
+	BackgroundAllowed bool // false until the disk can take data
+
+	queues     [fetch.NumClasses]list.List // of *Job
+	running    [fetch.NumClasses]tally
 	lastRound  time.Time // when the latest job of a fetch round started
-	memory     memoryBudget
-	bucket     bucket
-	sendWindow sendWindow
-	link       link
+	Memory     MemoryBudget
+	Bucket     Bucket
+	SendWindow SendWindow
+	Link       Link
 }
 
-// job is the scheduler's record of one download.
-type job struct {
-	owner any // for the caller
-	size  int64
-	class class
-	due   int64 // a sort key in any unit; among jobs of class ahead, the lowest starts first
+// Job is the scheduler's record of one download.
+type Job struct {
+	Owner any // for the caller
+	Size  int64
+	Class fetch.Class
+	Due   int64 // a sort key in any unit; among jobs of class ahead, the lowest starts first
 
 	elem         *list.Element // nil unless the job is queued
 	hasMemory    bool
 	inSendWindow bool
 }
 
-func newScheduler(concurrency int, chunkSize, bandwidth int64, now time.Time) *scheduler {
-	s := &scheduler{chunkSize: chunkSize, link: link{limit: 1}}
-	s.setLimits(concurrency, bandwidth, now)
+// New returns a scheduler without jobs. The caller must set Memory.Limit.
+func New(concurrency int, chunkSize, bandwidth int64, now time.Time) *Scheduler {
+	s := &Scheduler{chunkSize: chunkSize, Link: Link{limit: 1}}
+	s.SetLimits(concurrency, bandwidth, now)
 	return s
 }
 
-// setLimits applies to the jobs that have not started. bandwidth is in bytes per second, or 0.
-func (s *scheduler) setLimits(concurrency int, bandwidth int64, now time.Time) {
-	s.concurrency = concurrency
-	s.bucket = newBucket(bandwidth, now)
+// SetLimits applies to the jobs that have not started. bandwidth is in bytes per second, or 0.
+func (s *Scheduler) SetLimits(concurrency int, bandwidth int64, now time.Time) {
+	s.Concurrency = concurrency
+	s.Bucket = newBucket(bandwidth, now)
 }
 
-// A delay explains why no job may start. It is zero unless the passage of time can change that.
-type delay struct {
-	retryAfter time.Duration
-	throttled  bool // the bandwidth limit delays a job for readers
+// A Delay explains why no job may start. It is zero unless the passage of time can change that.
+type Delay struct {
+	RetryAfter time.Duration
+	Throttled  bool // the bandwidth limit delays a job for readers
 }
 
-// next starts a job and returns it, or returns nil if no job may start.
-func (s *scheduler) next(now time.Time) (*job, delay) {
+// Next starts a job and returns it, or returns nil if no job may start.
+func (s *Scheduler) Next(now time.Time) (*Job, Delay) {
 	j := s.first()
 	if j == nil || !s.hasSlot(j) {
-		return nil, delay{}
+		return nil, Delay{}
 	}
 	if wait := s.waitForRound(j, now); wait > 0 {
-		return nil, delay{retryAfter: wait}
+		return nil, Delay{RetryAfter: wait}
 	}
 	if !s.fitsLink(j) || !s.fitsInMemory(j) {
-		return nil, delay{}
+		return nil, Delay{}
 	}
 
-	if j.class != lookup {
-		if wait := s.bucket.take(j.size, j.class.isNeeded(), now); wait > 0 {
-			return nil, delay{retryAfter: wait, throttled: j.class != warming}
+	if j.Class != fetch.Lookup {
+		if wait := s.Bucket.Take(j.Size, j.Class.IsNeeded(), now); wait > 0 {
+			return nil, Delay{RetryAfter: wait, Throttled: j.Class != fetch.Warming}
 		}
 	}
 
 	s.start(j, now)
-	return j, delay{}
+	return j, Delay{}
 }
 
 // first returns the most urgent queued job, or nil. It skips a class that has used up its own share.
 // Hundreds of readers with a low priority would otherwise stop the broker's read-ahead.
-func (s *scheduler) first() *job {
-	for k := range classes {
+func (s *Scheduler) first() *Job {
+	for k := range fetch.NumClasses {
 		j := s.front(k)
 		switch {
 		case j == nil:
-		case k == sending && !s.maySend(j):
-		case k == yielding && !s.hasSlot(j):
+		case k == fetch.Sending && !s.maySend(j):
+		case k == fetch.Yielding && !s.hasSlot(j):
 		default:
 			return j
 		}
@@ -116,25 +120,25 @@ func (s *scheduler) first() *job {
 	return nil
 }
 
-func (s *scheduler) start(j *job, now time.Time) {
-	s.dequeue(j)
-	s.takeMemory(j)
-	s.running[j.class].jobs++
-	s.running[j.class].bytes += j.size
+func (s *Scheduler) start(j *Job, now time.Time) {
+	s.Dequeue(j)
+	s.TakeMemory(j)
+	s.running[j.Class].jobs++
+	s.running[j.Class].bytes += j.Size
 
-	if j.class.isForRound() {
+	if j.Class.IsForRound() {
 		s.lastRound = now
 	}
-	if j.class == sending {
-		s.sendWindow.enter(j)
+	if j.Class == fetch.Sending {
+		s.SendWindow.enter(j)
 	}
 }
 
-// finish records that the GET of j has ended. missing is the number of bytes that have not arrived.
-func (s *scheduler) finish(j *job, missing int64) {
-	s.running[j.class].jobs--
-	s.running[j.class].bytes -= j.size
-	if j.class != lookup {
-		s.bucket.refund(missing)
+// Finish records that the GET of j has ended. missing is the number of bytes that have not arrived.
+func (s *Scheduler) Finish(j *Job, missing int64) {
+	s.running[j.Class].jobs--
+	s.running[j.Class].bytes -= j.Size
+	if j.Class != fetch.Lookup {
+		s.Bucket.refund(missing)
 	}
 }

@@ -1,6 +1,10 @@
-package chunkcache
+package sched
 
-import "time"
+import (
+	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+)
 
 const (
 	// requestMemory is about the most memory that a GET needs besides its buffer, for its connection
@@ -21,8 +25,8 @@ type tally struct {
 }
 
 // busy counts the running jobs of the selected classes.
-func (s *scheduler) busy(selects func(class) bool) (sum tally) {
-	for k := range classes {
+func (s *Scheduler) busy(selects func(fetch.Class) bool) (sum tally) {
+	for k := range fetch.NumClasses {
 		if selects(k) {
 			sum.jobs += s.running[k].jobs
 			sum.bytes += s.running[k].bytes
@@ -32,37 +36,37 @@ func (s *scheduler) busy(selects func(class) bool) (sum tally) {
 }
 
 // busyReaders returns the number of running jobs that have started for a waiting reader.
-func (s *scheduler) busyReaders() int {
-	return s.busy(func(k class) bool { return !k.isBackground() }).jobs
+func (s *Scheduler) busyReaders() int {
+	return s.busy(func(k fetch.Class) bool { return !k.IsBackground() }).jobs
 }
 
 // hasSlot reports whether the number of running jobs allows j to start.
-func (s *scheduler) hasSlot(j *job) bool {
-	readers, background := s.busyReaders(), s.busy(class.isBackground).jobs
+func (s *Scheduler) hasSlot(j *Job) bool {
+	readers, background := s.busyReaders(), s.busy(fetch.Class.IsBackground).jobs
 	switch {
-	case readers+background >= s.concurrency:
+	case readers+background >= s.Concurrency:
 		return false
-	case j.class == yielding && readers > 0:
-		fitsShare := s.running[yielding].bytes+j.size <= s.memory.forYielding()
+	case j.Class == fetch.Yielding && readers > 0:
+		fitsShare := s.running[fetch.Yielding].bytes+j.Size <= s.Memory.forYielding()
 		return fitsShare && readers+background < s.backgroundSlots()
-	case j.class.isBackground():
-		return s.backgroundAllowed && background < max(1, s.backgroundSlots())
+	case j.Class.IsBackground():
+		return s.BackgroundAllowed && background < max(1, s.backgroundSlots())
 	}
 	return true
 }
 
 // backgroundSlots returns how many background jobs may run at a time.
-func (s *scheduler) backgroundSlots() int {
-	return min(s.concurrency*3/4, max(fewSlots, int(s.memory.limit/requestMemory)))
+func (s *Scheduler) backgroundSlots() int {
+	return min(s.Concurrency*3/4, max(fewSlots, int(s.Memory.Limit/requestMemory)))
 }
 
-// bulkSlots returns how many of those may be bulk jobs.
-func (s *scheduler) bulkSlots() int { return s.backgroundSlots() * 2 / 3 }
+// BulkSlots returns how many of those may be bulk jobs.
+func (s *Scheduler) BulkSlots() int { return s.backgroundSlots() * 2 / 3 }
 
 // waitForRound returns for how long j must at most wait for a fetch round, which needs the bandwidth
 // and the CPU. Only bulk jobs wait.
-func (s *scheduler) waitForRound(j *job, now time.Time) time.Duration {
-	if !j.class.isBulk() || s.busy(class.isForRound).jobs == 0 {
+func (s *Scheduler) waitForRound(j *Job, now time.Time) time.Duration {
+	if !j.Class.IsBulk() || s.busy(fetch.Class.IsForRound).jobs == 0 {
 		return 0
 	}
 	return max(0, roundPriority-now.Sub(s.lastRound))
@@ -70,10 +74,10 @@ func (s *scheduler) waitForRound(j *job, now time.Time) time.Duration {
 
 // fitsLink limits the bulk jobs to their slots, and to the bytes in flight that raise the throughput.
 // One may always run.
-func (s *scheduler) fitsLink(j *job) bool {
-	bulk := s.busy(class.isBulk)
-	if !j.class.isBulk() || bulk.jobs == 0 {
+func (s *Scheduler) fitsLink(j *Job) bool {
+	bulk := s.busy(fetch.Class.IsBulk)
+	if !j.Class.IsBulk() || bulk.jobs == 0 {
 		return true
 	}
-	return bulk.jobs < s.bulkSlots() && bulk.bytes+j.size/2 <= s.link.chunksInFlight()*s.chunkSize
+	return bulk.jobs < s.BulkSlots() && bulk.bytes+j.Size/2 <= s.Link.ChunksInFlight()*s.chunkSize
 }

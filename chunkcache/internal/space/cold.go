@@ -1,4 +1,4 @@
-package chunkcache
+package space
 
 import "time"
 
@@ -9,19 +9,19 @@ import "time"
 // backfillTimeout is the time without a read after which a cold reader counts as stopped.
 const backfillTimeout = time.Minute
 
-// backfills maps each object that cold readers are reading to the time of their last read, in Unix
+// Backfills maps each object that cold readers are reading to the time of their last read, in Unix
 // nanoseconds. Reads of entries that other readers also use do not count. A key is the caller's pointer
 // to the object, and is only compared.
-type backfills map[any]int64
+type Backfills map[any]int64
 
-// note records a cold read of an object.
-func (b backfills) note(obj any, now time.Time) { b[obj] = now.UnixNano() }
+// Note records a cold read of an object.
+func (b Backfills) Note(obj any, now time.Time) { b[obj] = now.UnixNano() }
 
-// end records that a reader has reached the end of an object.
-func (b backfills) end(obj any) { delete(b, obj) }
+// End records that a reader has reached the end of an object.
+func (b Backfills) End(obj any) { delete(b, obj) }
 
-// prune removes the readers that have stopped.
-func (b backfills) prune(now time.Time) {
+// Prune removes the readers that have stopped.
+func (b Backfills) Prune(now time.Time) {
 	stopped := now.Add(-backfillTimeout).UnixNano()
 	for obj, last := range b {
 		if last < stopped {
@@ -32,29 +32,29 @@ func (b backfills) prune(now time.Time) {
 
 // coldNeed returns how many bytes the cold readers need so that nothing is fetched twice. Each
 // needs its current chunk and the next one.
-func (s *space) coldNeed() int64 { return int64(len(s.backfills)) * 2 * s.chunkSize }
+func (s *Ledger) coldNeed() int64 { return int64(len(s.Backfills)) * 2 * s.chunkSize }
 
 // coldShare returns how many bytes of cold readers' data are kept as long as other data. The result
 // is coldNeed, but at least a sixteenth of the budget and at most maxColdShare.
-func (s *space) coldShare() int64 {
-	return min(max(s.coldNeed(), s.budget/16), s.maxColdShare())
+func (s *Ledger) coldShare() int64 {
+	return min(max(s.coldNeed(), s.Budget/16), s.maxColdShare())
 }
 
 // maxColdShare returns the upper limit of coldShare, which is a quarter of the budget, or the whole
 // budget while no other reader needs space.
-func (s *space) maxColdShare() int64 {
+func (s *Ledger) maxColdShare() int64 {
 	if s.contended() {
-		return s.budget / 4
+		return s.Budget / 4
 	}
-	return s.budget
+	return s.Budget
 }
 
 // contended reports whether cold readers take space from other readers, that is, whether other
 // readers use the cache and it is nearly full.
-func (s *space) contended() bool {
-	return s.lru.first != nil && s.kept() > s.low(s.budget)
+func (s *Ledger) contended() bool {
+	return s.lru.first != nil && s.kept() > s.low(s.Budget)
 }
 
-// tooManyCold reports whether the cache is too small for all cold readers. In that case only the
+// TooManyCold reports whether the cache is too small for all cold readers. In that case only the
 // ranges that they request are fetched, and not the rest of the chunk.
-func (s *space) tooManyCold() bool { return s.coldNeed() > s.maxColdShare() }
+func (s *Ledger) TooManyCold() bool { return s.coldNeed() > s.maxColdShare() }

@@ -1,70 +1,71 @@
-package chunkcache
+package space
 
-// lru is a list of entries, the most recently used first.
-type lru struct {
-	first, last *entry
+// List is a list of entries, the most recently used first.
+type List struct {
+	first, Last *Entry
 }
 
-func (l *lru) pushFirst(e *entry) {
+// PushFirst adds e, which is on no list, as the most recently used entry.
+func (l *List) PushFirst(e *Entry) {
 	e.list = l
-	e.newer = nil
+	e.Newer = nil
 	e.older = l.first
 	if l.first != nil {
-		l.first.newer = e
+		l.first.Newer = e
 	} else {
-		l.last = e
+		l.Last = e
 	}
 	l.first = e
 }
 
 // insert adds e in the order of last use. The search begins at the most recently used entry.
-func (l *lru) insert(e *entry) {
+func (l *List) insert(e *Entry) {
 	at := l.first
-	for at != nil && at.accessed > e.accessed {
+	for at != nil && at.Accessed > e.Accessed {
 		at = at.older
 	}
 	switch {
 	case at == nil:
 		l.pushLast(e)
 	case at == l.first:
-		l.pushFirst(e)
+		l.PushFirst(e)
 	default:
 		e.list = l
-		e.newer = at.newer
+		e.Newer = at.Newer
 		e.older = at
-		at.newer.older, at.newer = e, e
+		at.Newer.older, at.Newer = e, e
 	}
 }
 
-func (l *lru) pushLast(e *entry) {
+func (l *List) pushLast(e *Entry) {
 	e.list = l
-	e.newer = l.last
+	e.Newer = l.Last
 	e.older = nil
-	if l.last != nil {
-		l.last.older = e
+	if l.Last != nil {
+		l.Last.older = e
 	} else {
 		l.first = e
 	}
-	l.last = e
+	l.Last = e
 }
 
 // unlist removes e from its list, if it is on one.
-func (e *entry) unlist() {
+func (e *Entry) unlist() {
 	l := e.list
 	if l == nil {
 		return
 	}
-	if e.newer != nil {
-		e.newer.older = e.older
+	if e.Newer != nil {
+		e.Newer.older = e.older
 	} else {
 		l.first = e.older
 	}
 	if e.older != nil {
-		e.older.newer = e.newer
+		e.older.Newer = e.Newer
 	} else {
-		l.last = e.newer
+		l.Last = e.Newer
 	}
 	e.list = nil
-	e.newer = nil
+	e.Newer = nil
 	e.older = nil
 }

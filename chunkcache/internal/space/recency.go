@@ -1,4 +1,4 @@
-package chunkcache
+package space
 
 import (
 	"cmp"
@@ -6,45 +6,45 @@ import (
 	"time"
 )
 
-// touch makes e the most recently used entry.
-func (s *space) touch(e *entry, now time.Time) {
+// Touch makes e the most recently used entry.
+func (s *Ledger) Touch(e *Entry, now time.Time) {
 	s.clearAhead(e)
-	e.accessed = now.UnixNano()
+	e.Accessed = now.UnixNano()
 	if l := s.listOf(e); e.hasFile && l.first != e {
 		e.unlist()
-		l.pushFirst(e)
+		l.PushFirst(e)
 	}
 }
 
 // aheadOf returns the counter of unread read-ahead bytes for e's kind of reader.
-func (s *space) aheadOf(e *entry) *int64 {
-	if e.cold {
+func (s *Ledger) aheadOf(e *Entry) *int64 {
+	if e.Cold {
 		return &s.coldAheadBytes
 	}
 	return &s.aheadBytes
 }
 
-// markAhead counts e as unread read-ahead.
-func (s *space) markAhead(e *entry) {
+// MarkAhead counts e as unread read-ahead.
+func (s *Ledger) MarkAhead(e *Entry) {
 	if !e.ahead {
-		*s.aheadOf(e) += e.length()
+		*s.aheadOf(e) += e.Length()
 		e.ahead = true
 	}
 }
 
 // clearAhead stops counting e as unread read-ahead.
-func (s *space) clearAhead(e *entry) {
+func (s *Ledger) clearAhead(e *Entry) {
 	if e.ahead {
-		*s.aheadOf(e) -= e.length()
+		*s.aheadOf(e) -= e.Length()
 		e.ahead = false
 	}
 }
 
-// aheadFits reports whether n more bytes may be read ahead to the disk. Unread read-ahead may use a
+// AheadFits reports whether n more bytes may be read ahead to the disk. Unread read-ahead may use a
 // quarter of the budget. For cold readers, the limit is half of coldShare while other readers need
 // space.
-func (s *space) aheadFits(cold bool, n int64) bool {
-	limit, have := s.budget/4, s.aheadBytes
+func (s *Ledger) AheadFits(cold bool, n int64) bool {
+	limit, have := s.Budget/4, s.aheadBytes
 	if cold {
 		have = s.coldAheadBytes
 		if s.contended() {
@@ -54,46 +54,46 @@ func (s *space) aheadFits(cold bool, n int64) bool {
 	return have == 0 || have+n <= limit
 }
 
-// expireAhead stops counting read-ahead that is still unread after aheadGrace. The windows of readers
+// ExpireAhead stops counting read-ahead that is still unread after AheadGrace. The windows of readers
 // that have left would otherwise prevent all read-ahead until the next trim, which drops them first.
-func (s *space) expireAhead(now time.Time) {
-	graceOver := now.Add(-aheadGrace).UnixNano()
-	for _, l := range []*lru{&s.unread, &s.coldUnread} {
-		for e := l.last; e != nil && e.accessed <= graceOver && *s.aheadOf(e) > 0; e = e.newer {
+func (s *Ledger) ExpireAhead(now time.Time) {
+	graceOver := now.Add(-AheadGrace).UnixNano()
+	for _, l := range []*List{&s.unread, &s.coldUnread} {
+		for e := l.Last; e != nil && e.Accessed <= graceOver && *s.aheadOf(e) > 0; e = e.Newer {
 			s.clearAhead(e)
 		}
 	}
 }
 
 // listOf returns the list for an entry with a file.
-func (s *space) listOf(e *entry) *lru {
+func (s *Ledger) listOf(e *Entry) *List {
 	switch {
-	case e.ahead && e.cold:
+	case e.ahead && e.Cold:
 		return &s.coldUnread
 	case e.ahead:
 		return &s.unread
-	case e.cold && e.readToEnd:
+	case e.Cold && e.ReadToEnd:
 		return &s.coldDone
-	case e.cold:
+	case e.Cold:
 		return &s.cold
 	}
 	return &s.lru
 }
 
-// unmarkCold makes e an ordinary entry, because a reader that is not cold has read it.
-func (s *space) unmarkCold(e *entry) {
+// UnmarkCold makes e an ordinary entry, because a reader that is not cold has read it.
+func (s *Ledger) UnmarkCold(e *Entry) {
 	s.clearAhead(e)
-	e.cold = false
+	e.Cold = false
 	if e.hasFile {
-		s.coldBytes -= e.size
+		s.coldBytes -= e.Size
 		e.unlist()
-		s.lru.pushFirst(e)
+		s.lru.PushFirst(e)
 	}
 }
 
-// rank ends the startup. It puts the files of earlier runs behind those that have been read since.
-func (s *space) rank(found []*entry) {
-	slices.SortFunc(found, func(a, b *entry) int { return cmp.Compare(b.accessed, a.accessed) })
+// Rank ends the startup. It puts the files of earlier runs behind those that have been read since.
+func (s *Ledger) Rank(found []*Entry) {
+	slices.SortFunc(found, func(a, b *Entry) int { return cmp.Compare(b.Accessed, a.Accessed) })
 	for _, e := range found {
 		if e.hasFile && e.list == nil {
 			s.lru.pushLast(e)
@@ -102,12 +102,12 @@ func (s *space) rank(found []*entry) {
 	s.ranked = true
 }
 
-// eachAccess calls f for each file, with the time by which the next run should rank it.
-func (s *space) eachAccess(f func(e *entry, accessed int64)) {
-	for _, l := range []*lru{&s.lru, &s.unread, &s.cold, &s.coldDone, &s.coldUnread} {
+// EachAccess calls f for each file, with the time by which the next run should rank it.
+func (s *Ledger) EachAccess(f func(e *Entry, accessed int64)) {
+	for _, l := range []*List{&s.lru, &s.unread, &s.cold, &s.coldDone, &s.coldUnread} {
 		for e := l.first; e != nil; e = e.older {
-			at := e.accessed
-			if e.cold {
+			at := e.Accessed
+			if e.Cold {
 				at -= int64(coldPenalty)
 			}
 			f(e, at)

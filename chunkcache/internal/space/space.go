@@ -1,182 +1,186 @@
-package chunkcache
-
-// space decides what stays on the cache's disk. It reads no clock, does no I/O, and needs the caller's
-// lock. An entry passes through it in these steps:
+// Package space decides which files fit on the chunk cache's disk, and which are dropped. It reads no
+// clock and does no I/O. An entry passes through the [Ledger] in these steps:
 //
-//	reserve   it counts against the budget, until unreserve if no file is written
-//	store     it has a file, and a place in the order of use (space_recency.go)
-//	remove    its file is to be deleted; a trim selects such entries (space_trim.go)
-//	unlinked  its space is free
+//	Reserve   it counts against the budget, until Unreserve if no file is written
+//	Store     it has a file, and a place in the order of use (recency.go)
+//	Remove    its file is to be deleted; a trim selects such entries (trim.go)
+//	Unlinked  its space is free
 //
-// A file of an earlier run enters with found and rank instead of the first two steps. The caller
-// calls resize and expireAhead every second, and backfills.prune and retryUnlinks every minute. It calls
-// backfills.note for a cold read, and backfills.end when a reader reaches the end of the object. A trim
-// tells thrash (space_thrash.go) what it drops, which estimates how much space is missing.
+// A file of an earlier run enters with Found and Rank instead of the first two steps. The caller
+// calls Resize and ExpireAhead every second, and Backfills.Prune and RetryUnlinks every minute. It calls
+// Backfills.Note for a cold read, and Backfills.End when a reader reaches the end of the object. A trim
+// tells Thrash (thrash.go) what it drops, which estimates how much space is missing.
 //
 // Invariants:
 //
-//   - used is the size of all reservations and files, including files that are not deleted yet.
-//   - No reservation takes used beyond the budget, or files beyond fileBudget. None is granted before
-//     rank, because used is incomplete until then.
-//   - After rank, each entry with a file is on exactly one list.
+//   - Used is the size of all reservations and files, including files that are not deleted yet.
+//   - No reservation takes Used beyond the budget, or Files beyond fileBudget. None is granted before
+//     Rank, because Used is incomplete until then.
+//   - After Rank, each entry with a file is on exactly one list.
 //   - A trim never selects a pinned entry.
-type space struct {
-	spaceLimits
+package space
+
+// Ledger accounts for the files and reservations on the disk. Its methods need the caller's lock.
+type Ledger struct {
+	Limits
 	lowPercent int // of the limits; a trim ends there
 	chunkSize  int64
 
-	budget     int64
-	fileBudget int  // maxFiles, or less if the disk is short of inodes
+	Budget     int64
+	fileBudget int  // MaxFiles, or less if the disk is short of inodes
 	shrunk     bool // the cache has shrunk because the disk is nearly full
 	ranked     bool
 
-	used           int64
-	files          int   // counted like used
-	unlinking      int64 // the part of used in files that are being deleted
+	Used           int64
+	Files          int   // counted like Used
+	Unlinking      int64 // the part of Used in files that are being deleted
 	unlinkingFiles int
-	undeleted      []*entry // removed entries whose files could not be deleted; part of used
+	undeleted      []*Entry // removed entries whose files could not be deleted; part of Used
 
-	lru                lru // entries that have been read
-	cold, coldDone     lru // the same for cold readers (space_cold.go); coldDone if read to the end
-	unread, coldUnread lru // read-ahead that is unread; the same for cold readers
+	lru                List // entries that have been read
+	cold, coldDone     List // the same for cold readers (cold.go); coldDone if read to the end
+	unread, coldUnread List // read-ahead that is unread; the same for cold readers
 
 	coldBytes                  int64 // the size of the files of cold readers
 	aheadBytes, coldAheadBytes int64 // the length of the entries with ahead set
-	backfills                  backfills
-	thrash                     thrash
+	Backfills                  Backfills
+	Thrash                     Thrash
 }
 
-// spaceLimits are the settings from which the budget follows.
-type spaceLimits struct {
-	maxBytes   int64
-	maxPercent int // of the disk
-	maxFiles   int
+// Limits are the settings from which the budget follows.
+type Limits struct {
+	MaxBytes   int64
+	MaxPercent int // of the disk
+	MaxFiles   int
 }
 
-// entry is the record of one range of an object that has or may get a file.
-type entry struct {
-	owner      any // for the caller; immutable, like the next two lines
-	objectID   uint64
-	start, end int64
+// Entry is the record of one range of an object that has or may get a file.
+type Entry struct {
+	Owner      any // for the caller; immutable, like the next two lines
+	ObjectID   uint64
+	Start, End int64
 
-	// The caller maintains these two fields, and sets the initial values of cold and accessed.
-	pins      int  // readers
-	readToEnd bool // a reader has reached the end
+	// The caller maintains these two fields, and sets the initial values of Cold and Accessed.
+	Pins      int  // readers
+	ReadToEnd bool // a reader has reached the end
 
-	cold     bool  // read only by cold readers
+	Cold     bool  // read only by cold readers
 	ahead    bool  // read ahead and not yet read
 	hasFile  bool  // and has not been removed
-	size     int64 // bytes of the budget that are reserved or used
-	accessed int64 // in Unix nanoseconds
+	Size     int64 // bytes of the budget that are reserved or used
+	Accessed int64 // in Unix nanoseconds
 
-	list         *lru   // the list that contains the entry, or nil
-	newer, older *entry // neighbors on that list
+	list         *List  // the list that contains the entry, or nil
+	Newer, older *Entry // neighbors on that list
 }
 
-func (e *entry) length() int64 { return e.end - e.start }
+// Length returns the size of the range in bytes, whereas Size is that of its file.
+func (e *Entry) Length() int64 { return e.End - e.Start }
 
-func newSpace(limits spaceLimits, lowPercent int, chunkSize int64) *space {
-	return &space{spaceLimits: limits, lowPercent: lowPercent, chunkSize: chunkSize, backfills: backfills{}}
+// NewLedger returns an empty ledger. Its budget is 0 until Resize.
+func NewLedger(limits Limits, lowPercent int, chunkSize int64) *Ledger {
+	return &Ledger{Limits: limits, lowPercent: lowPercent, chunkSize: chunkSize, Backfills: Backfills{}}
 }
 
-// setLimits replaces the limits. The budget changes at the next call of resize.
-func (s *space) setLimits(l spaceLimits) {
-	if l.maxBytes != s.maxBytes || l.maxPercent != s.maxPercent {
-		s.thrash = thrash{} // it was measured against the old size
+// SetLimits replaces the limits. The budget changes at the next call of Resize.
+func (s *Ledger) SetLimits(l Limits) {
+	if l.MaxBytes != s.MaxBytes || l.MaxPercent != s.MaxPercent {
+		s.Thrash = Thrash{} // it was measured against the old size
 	}
-	s.spaceLimits = l
+	s.Limits = l
 }
 
-// diskUsage is the size of the disk, and how many more bytes and inodes the cache may use. Both can be
+// DiskUsage is the size of the disk, and how many more bytes and inodes the cache may use. Both can be
 // negative.
-type diskUsage struct {
-	size, free int64
-	isKnown    bool
+type DiskUsage struct {
+	Size, Free int64
+	IsKnown    bool
 
-	freeInodes   int64
-	countsInodes bool
+	FreeInodes   int64
+	CountsInodes bool
 }
 
-// resize computes the budget, and reports whether a full disk has begun to displace files. The cache
+// Resize computes the budget, and reports whether a full disk has begun to displace files. The cache
 // shrinks when the disk fills up, because the broker's files may be on the same disk. A broker takes a
 // full disk offline, whereas the cache only has to fetch data again.
-func (s *space) resize(d diskUsage) (beginsToShrink bool) {
-	s.budget = s.maxBytes
-	if d.isKnown {
-		s.budget = min(s.budget, int64(float64(d.size)*float64(s.maxPercent)/100))
+func (s *Ledger) Resize(d DiskUsage) (beginsToShrink bool) {
+	s.Budget = s.MaxBytes
+	if d.IsKnown {
+		s.Budget = min(s.Budget, int64(float64(d.Size)*float64(s.MaxPercent)/100))
 	}
 
-	available := s.used + d.free
-	isScarce := d.isKnown && s.ranked && available < s.budget
+	available := s.Used + d.Free
+	isScarce := d.IsKnown && s.ranked && available < s.Budget
 	if isScarce {
-		s.budget = max(available, 0)
+		s.Budget = max(available, 0)
 	}
 
-	s.fileBudget = s.maxFiles
-	if files := int64(s.files) + d.freeInodes; d.countsInodes && s.ranked && files < int64(s.maxFiles) {
+	s.fileBudget = s.MaxFiles
+	if files := int64(s.Files) + d.FreeInodes; d.CountsInodes && s.ranked && files < int64(s.MaxFiles) {
 		isScarce = true
 		s.fileBudget = int(max(files, 0))
-		s.budget = min(s.budget, int64(s.fileBudget)*s.chunkSize) // scans bypass a small cache
+		s.Budget = min(s.Budget, int64(s.fileBudget)*s.chunkSize) // scans bypass a small cache
 	}
 
 	hadShrunk := s.shrunk
-	s.shrunk = isScarce && (hadShrunk || s.isOverBudget())
+	s.shrunk = isScarce && (hadShrunk || s.IsOverBudget())
 	return s.shrunk && !hadShrunk
 }
 
-// diskFull records that the disk could not take the file of e. That caps the budget until resize.
-func (s *space) diskFull(e *entry) { s.budget = min(s.budget, s.used-e.size) }
+// DiskFull records that the disk could not take the file of e. That caps the budget until Resize.
+func (s *Ledger) DiskFull(e *Entry) { s.Budget = min(s.Budget, s.Used-e.Size) }
 
 // kept returns the bytes that remain when the running deletions have finished.
-func (s *space) kept() int64 { return s.used - s.unlinking }
+func (s *Ledger) kept() int64 { return s.Used - s.Unlinking }
 
-func (s *space) isOverBudget() bool { return s.exceeds(s.budget, int64(s.fileBudget)) }
+// IsOverBudget reports whether too many bytes or files remain after the running deletions.
+func (s *Ledger) IsOverBudget() bool { return s.exceeds(s.Budget, int64(s.fileBudget)) }
 
-// couldFit reports whether a file of the given size would fit after a trim of all others.
-func (s *space) couldFit(size int64) bool { return s.ranked && size <= s.budget }
+// CouldFit reports whether a file of the given size would fit after a trim of all others.
+func (s *Ledger) CouldFit(size int64) bool { return s.ranked && size <= s.Budget }
 
-// reserve reserves size bytes for the file of e, and reports whether they were free.
-func (s *space) reserve(e *entry, size int64) bool {
-	if !s.ranked || s.used+size > s.budget || s.files >= s.fileBudget {
+// Reserve reserves size bytes for the file of e, and reports whether they were free.
+func (s *Ledger) Reserve(e *Entry, size int64) bool {
+	if !s.ranked || s.Used+size > s.Budget || s.Files >= s.fileBudget {
 		return false
 	}
 	s.charge(e, size)
 	return true
 }
 
-func (s *space) charge(e *entry, size int64) {
-	s.used += size
-	s.files++
-	e.size = size
+func (s *Ledger) charge(e *Entry, size int64) {
+	s.Used += size
+	s.Files++
+	e.Size = size
 }
 
-// unreserve releases the space of e, if it has any.
-func (s *space) unreserve(e *entry) {
-	if e.size > 0 {
-		s.used -= e.size
-		s.files--
-		e.size = 0
+// Unreserve releases the space of e, if it has any.
+func (s *Ledger) Unreserve(e *Entry) {
+	if e.Size > 0 {
+		s.Used -= e.Size
+		s.Files--
+		e.Size = 0
 	}
 }
 
-// found counts a file of an earlier run, whether it fits or not.
-func (s *space) found(e *entry, size int64) {
+// Found counts a file of an earlier run, whether it fits or not.
+func (s *Ledger) Found(e *Entry, size int64) {
 	s.charge(e, size)
 	e.hasFile = true
 }
 
-// store records that e, which has a reservation, has got its file.
-func (s *space) store(e *entry) {
+// Store records that e, which has a reservation, has got its file.
+func (s *Ledger) Store(e *Entry) {
 	e.hasFile = true
 	s.listOf(e).insert(e)
-	if e.cold {
-		s.coldBytes += e.size
+	if e.Cold {
+		s.coldBytes += e.Size
 	}
 }
 
-// remove takes e out of the cache, unless that has been done. If e has a file, the caller must delete
-// it and call unlinked.
-func (s *space) remove(e *entry) {
+// Remove takes e out of the cache, unless that has been done. If e has a file, the caller must delete
+// it and call Unlinked.
+func (s *Ledger) Remove(e *Entry) {
 	e.unlist()
 	s.clearAhead(e)
 	if !e.hasFile {
@@ -184,35 +188,35 @@ func (s *space) remove(e *entry) {
 	}
 
 	e.hasFile = false
-	s.beginUnlink(e)
-	if e.cold {
-		s.coldBytes -= e.size
+	s.BeginUnlink(e)
+	if e.Cold {
+		s.coldBytes -= e.Size
 	}
 }
 
-// beginUnlink records that the caller will delete the file of a removed entry, and call unlinked.
-func (s *space) beginUnlink(e *entry) {
-	s.unlinking += e.size
+// BeginUnlink records that the caller will delete the file of a removed entry, and call Unlinked.
+func (s *Ledger) BeginUnlink(e *Entry) {
+	s.Unlinking += e.Size
 	s.unlinkingFiles++
 }
 
-// unlinked ends the deletion of e's file. After a failure, the file keeps its space.
-func (s *space) unlinked(e *entry, succeeded bool) {
-	s.unlinking -= e.size
+// Unlinked ends the deletion of e's file. After a failure, the file keeps its space.
+func (s *Ledger) Unlinked(e *Entry, succeeded bool) {
+	s.Unlinking -= e.Size
 	s.unlinkingFiles--
 	if succeeded {
-		s.unreserve(e)
+		s.Unreserve(e)
 	} else {
 		s.undeleted = append(s.undeleted, e)
 	}
 }
 
-// retryUnlinks begins the failed deletions again, and returns their entries.
-func (s *space) retryUnlinks() []*entry {
+// RetryUnlinks begins the failed deletions again, and returns their entries.
+func (s *Ledger) RetryUnlinks() []*Entry {
 	left := s.undeleted
 	s.undeleted = nil
 	for _, e := range left {
-		s.beginUnlink(e)
+		s.BeginUnlink(e)
 	}
 	return left
 }

@@ -1,4 +1,4 @@
-package chunkcache
+package space
 
 import (
 	"slices"
@@ -6,48 +6,51 @@ import (
 	"time"
 )
 
+// after returns a time, so that the tests need no clock.
+func after(d time.Duration) time.Time { return time.Unix(1e9, 0).Add(d) }
+
 // testSpace has 1,600 bytes, 20 files, and chunks of 100 bytes.
-func testSpace() *space {
-	s := newSpace(spaceLimits{maxBytes: 1600, maxPercent: 50, maxFiles: 20}, 80, 100)
-	s.resize(diskUsage{})
-	s.rank(nil)
+func testSpace() *Ledger {
+	s := NewLedger(Limits{MaxBytes: 1600, MaxPercent: 50, MaxFiles: 20}, 80, 100)
+	s.Resize(DiskUsage{})
+	s.Rank(nil)
 	return s
 }
 
-func (s *space) mustStore(t *testing.T, e entry, size int64) *entry {
+func (s *Ledger) mustStore(t *testing.T, e Entry, size int64) *Entry {
 	t.Helper()
-	e.end = size
-	if !s.reserve(&e, size) {
+	e.End = size
+	if !s.Reserve(&e, size) {
 		t.Fatalf("%d bytes do not fit", size)
 	}
 	if e.ahead {
 		e.ahead = false
-		s.markAhead(&e)
+		s.MarkAhead(&e)
 	}
-	s.store(&e)
+	s.Store(&e)
 	return &e
 }
 
 func TestSpaceBudget(t *testing.T) {
 	s := testSpace()
-	s.mustStore(t, entry{}, 1000)
+	s.mustStore(t, Entry{}, 1000)
 	for _, step := range []struct {
-		disk   diskUsage
+		disk   DiskUsage
 		budget int64
 		warns  bool
 	}{
-		{diskUsage{}, 1600, false},
-		{diskUsage{size: 9000, free: 5000, isKnown: true}, 1600, false},
-		{diskUsage{size: 1800, free: 700, isKnown: true}, 900, false},
-		{diskUsage{size: 9000, free: 0, isKnown: true}, 1000, false},
-		{diskUsage{size: 9000, free: -1, isKnown: true}, 999, true},
-		{diskUsage{size: 9000, free: 100, isKnown: true}, 1100, false},
-		{diskUsage{size: 9000, free: -2000, isKnown: true}, 0, false}, // the same shortage
-		{diskUsage{size: 9000, free: 600, isKnown: true}, 1600, false},
-		{diskUsage{size: 9000, free: -1, isKnown: true}, 999, true},
+		{DiskUsage{}, 1600, false},
+		{DiskUsage{Size: 9000, Free: 5000, IsKnown: true}, 1600, false},
+		{DiskUsage{Size: 1800, Free: 700, IsKnown: true}, 900, false},
+		{DiskUsage{Size: 9000, Free: 0, IsKnown: true}, 1000, false},
+		{DiskUsage{Size: 9000, Free: -1, IsKnown: true}, 999, true},
+		{DiskUsage{Size: 9000, Free: 100, IsKnown: true}, 1100, false},
+		{DiskUsage{Size: 9000, Free: -2000, IsKnown: true}, 0, false}, // the same shortage
+		{DiskUsage{Size: 9000, Free: 600, IsKnown: true}, 1600, false},
+		{DiskUsage{Size: 9000, Free: -1, IsKnown: true}, 999, true},
 	} {
-		if warns := s.resize(step.disk); s.budget != step.budget || warns != step.warns {
-			t.Errorf("%+v: the budget is %d, warning: %v", step, s.budget, warns)
+		if warns := s.Resize(step.disk); s.Budget != step.budget || warns != step.warns {
+			t.Errorf("%+v: the budget is %d, warning: %v", step, s.Budget, warns)
 		}
 	}
 }
@@ -64,9 +67,9 @@ func TestSpaceReservation(t *testing.T) {
 	} {
 		s := testSpace()
 		for range c.files {
-			s.mustStore(t, entry{}, c.each)
+			s.mustStore(t, Entry{}, c.each)
 		}
-		if needsTrim, fits := s.needsTrim(), s.reserve(&entry{}, c.wanted); needsTrim != c.needsTrim || fits != c.fits {
+		if needsTrim, fits := s.NeedsTrim(), s.Reserve(&Entry{}, c.wanted); needsTrim != c.needsTrim || fits != c.fits {
 			t.Errorf("%+v: got %v and %v", c, needsTrim, fits)
 		}
 	}
@@ -74,19 +77,19 @@ func TestSpaceReservation(t *testing.T) {
 
 func TestSpaceIsFreeOnlyAfterTheDeletion(t *testing.T) {
 	s := testSpace()
-	e := s.mustStore(t, entry{cold: true, ahead: true}, 1600)
+	e := s.mustStore(t, Entry{Cold: true, ahead: true}, 1600)
 	for i, step := range []struct {
 		do         func()
 		used, kept int64
 	}{
-		{func() { s.trimFor(1, after(0)) }, 1600, 0},
-		{func() { s.remove(e) }, 1600, 0},
-		{func() { s.unlinked(e, false) }, 1600, 1600},
-		{func() { s.retryUnlinks() }, 1600, 0},
-		{func() { s.unlinked(e, true) }, 0, 0},
+		{func() { s.TrimFor(1, after(0)) }, 1600, 0},
+		{func() { s.Remove(e) }, 1600, 0},
+		{func() { s.Unlinked(e, false) }, 1600, 1600},
+		{func() { s.RetryUnlinks() }, 1600, 0},
+		{func() { s.Unlinked(e, true) }, 0, 0},
 	} {
 		step.do()
-		if s.used != step.used || s.kept() != step.kept || s.coldBytes != 0 || s.coldAheadBytes != 0 {
+		if s.Used != step.used || s.kept() != step.kept || s.coldBytes != 0 || s.coldAheadBytes != 0 {
 			t.Errorf("step %d: %+v", i, s)
 		}
 	}
@@ -96,31 +99,31 @@ func TestSpaceTrimOrder(t *testing.T) {
 	ago := func(d time.Duration) int64 { return after(-d).UnixNano() }
 	old, recent := ago(time.Minute), ago(time.Second)
 	for name, c := range map[string]struct {
-		entries     []entry // of one chunk each, which is the least share of cold readers
+		entries     []Entry // of one chunk each, which is the least share of cold readers
 		coldReaders int
 		want        []int
 	}{
-		"least recently used":      {[]entry{{accessed: recent}, {accessed: old}}, 0, []int{1, 0}},
-		"pinned":                   {[]entry{{accessed: old, pins: 1}, {accessed: recent}}, 0, []int{1}},
-		"read ahead in vain":       {[]entry{{accessed: old}, {accessed: ago(aheadGrace), ahead: true}}, 0, []int{1, 0}},
-		"read ahead recently":      {[]entry{{accessed: recent}, {accessed: ago(aheadGrace - 1), ahead: true}}, 0, []int{0, 1}},
-		"cold beyond the share":    {[]entry{{accessed: old}, {accessed: recent, cold: true}, {accessed: recent, cold: true}}, 0, []int{1, 0, 2}},
-		"cold within the share":    {[]entry{{accessed: old}, {accessed: recent, cold: true}, {accessed: recent, cold: true}}, 1, []int{0, 1, 2}},
-		"older than the penalty":   {[]entry{{accessed: ago(2 * coldPenalty)}, {accessed: old, cold: true}, {accessed: old, cold: true}}, 0, []int{0, 1, 2}},
-		"cold and read to the end": {[]entry{{accessed: old, cold: true}, {accessed: recent, cold: true, readToEnd: true}}, 0, []int{1, 0}},
+		"least recently used":      {[]Entry{{Accessed: recent}, {Accessed: old}}, 0, []int{1, 0}},
+		"pinned":                   {[]Entry{{Accessed: old, Pins: 1}, {Accessed: recent}}, 0, []int{1}},
+		"read ahead in vain":       {[]Entry{{Accessed: old}, {Accessed: ago(AheadGrace), ahead: true}}, 0, []int{1, 0}},
+		"read ahead recently":      {[]Entry{{Accessed: recent}, {Accessed: ago(AheadGrace - 1), ahead: true}}, 0, []int{0, 1}},
+		"cold beyond the share":    {[]Entry{{Accessed: old}, {Accessed: recent, Cold: true}, {Accessed: recent, Cold: true}}, 0, []int{1, 0, 2}},
+		"cold within the share":    {[]Entry{{Accessed: old}, {Accessed: recent, Cold: true}, {Accessed: recent, Cold: true}}, 1, []int{0, 1, 2}},
+		"older than the penalty":   {[]Entry{{Accessed: ago(2 * coldPenalty)}, {Accessed: old, Cold: true}, {Accessed: old, Cold: true}}, 0, []int{0, 1, 2}},
+		"cold and read to the end": {[]Entry{{Accessed: old, Cold: true}, {Accessed: recent, Cold: true, ReadToEnd: true}}, 0, []int{1, 0}},
 	} {
 		s := testSpace()
 		for i := range c.coldReaders {
-			s.backfills.note(i, after(0))
+			s.Backfills.Note(i, after(0))
 		}
 		for i, e := range c.entries {
-			e.owner = i
+			e.Owner = i
 			s.mustStore(t, e, 100)
 		}
 
 		var got []int
 		for _, e := range s.trimTo(0, 0, after(0)) {
-			got = append(got, e.owner.(int))
+			got = append(got, e.Owner.(int))
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: the order is %v, want %v", name, got, c.want)
@@ -136,11 +139,11 @@ func TestSpaceForColdReaders(t *testing.T) {
 		tooMany bool
 	}{{1280, 8, false}, {1280, 9, true}, {1281, 2, false}, {1281, 3, true}} {
 		s := testSpace()
-		s.mustStore(t, entry{}, c.used)
+		s.mustStore(t, Entry{}, c.used)
 		for i := range c.readers {
-			s.backfills.note(i, after(0))
+			s.Backfills.Note(i, after(0))
 		}
-		if s.tooManyCold() != c.tooMany {
+		if s.TooManyCold() != c.tooMany {
 			t.Errorf("%+v: got the opposite", c)
 		}
 	}
@@ -149,21 +152,35 @@ func TestSpaceForColdReaders(t *testing.T) {
 func TestSpaceCountsInodes(t *testing.T) {
 	s := testSpace()
 	for range 10 {
-		s.mustStore(t, entry{}, 10)
+		s.mustStore(t, Entry{}, 10)
 	}
 	for _, step := range []struct {
-		disk  diskUsage
+		disk  DiskUsage
 		files int
 		warns bool
 	}{
-		{diskUsage{}, 20, false}, // as on btrfs
-		{diskUsage{countsInodes: true, freeInodes: 100}, 20, false},
-		{diskUsage{countsInodes: true, freeInodes: 3}, 13, false},
-		{diskUsage{countsInodes: true, freeInodes: -1}, 9, true},
-		{diskUsage{countsInodes: true, freeInodes: -100}, 0, false},
+		{DiskUsage{}, 20, false}, // as on btrfs
+		{DiskUsage{CountsInodes: true, FreeInodes: 100}, 20, false},
+		{DiskUsage{CountsInodes: true, FreeInodes: 3}, 13, false},
+		{DiskUsage{CountsInodes: true, FreeInodes: -1}, 9, true},
+		{DiskUsage{CountsInodes: true, FreeInodes: -100}, 0, false},
 	} {
-		if warns := s.resize(step.disk); s.fileBudget != step.files || warns != step.warns || s.isOverBudget() != (step.files < 10) {
+		if warns := s.Resize(step.disk); s.fileBudget != step.files || warns != step.warns || s.IsOverBudget() != (step.files < 10) {
 			t.Errorf("%+v: the budget is %d files, warning: %v", step, s.fileBudget, warns)
 		}
+	}
+}
+
+// The number of remembered drops is bounded.
+func TestThrashIsBounded(t *testing.T) {
+	s := testSpace()
+	for i := range int64(maxDrops + 100) {
+		s.noteDrop(&Entry{Start: i * s.chunkSize, End: (i + 1) * s.chunkSize, Size: 1}, after(0))
+	}
+	if th := &s.Thrash; len(th.dropped) != maxDrops || len(th.order) != maxDrops {
+		t.Errorf("%d places, %d in order", len(th.dropped), len(th.order))
+	}
+	if _, known := s.Thrash.dropped[chunkID{0, 99}]; known {
+		t.Error("the oldest is remembered")
 	}
 }

@@ -1,6 +1,10 @@
-package chunkcache
+package space
 
-import "time"
+import (
+	"time"
+
+	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
+)
 
 const (
 	// thrashTime is how long a dropped entry is remembered, and the period that the counters
@@ -10,40 +14,40 @@ const (
 	maxDrops = 16 << 10
 )
 
-// thrash counts the bytes that are fetched again because the cache was too small to keep them.
-type thrash struct {
+// Thrash counts the bytes that are fetched again because the cache was too small to keep them.
+type Thrash struct {
 	dropped map[chunkID]drop
 	order   []chunkID // keys of dropped, as a ring; the oldest is at next
 	next    int
 	total   int64 // all bytes ever dropped
 	absent  int64 // the sum of the bytes in dropped
 
-	now, before thrashed // for the current and the previous half of thrashTime
+	now, before Thrashed // for the current and the previous half of thrashTime
 	since       time.Time
 }
 
 // chunkID approximately identifies a dropped entry, by its object and the chunk of its start.
 type chunkID struct{ object, chunk uint64 }
 
-func (s *space) chunkIDOf(e *entry) chunkID {
-	return chunkID{e.objectID, uint64(e.start / s.chunkSize)}
+func (s *Ledger) chunkIDOf(e *Entry) chunkID {
+	return chunkID{e.ObjectID, uint64(e.Start / s.chunkSize)}
 }
 
 // drop records the drops of one chunk: the time of the last drop in Unix nanoseconds, the number of
-// bytes dropped and not fetched again, and thrash.total after the last drop.
+// bytes dropped and not fetched again, and Thrash.total after the last drop.
 type drop struct {
 	at, bytes, total int64
-	span             // encloses the dropped entries; a first fetch of the chunk's other parts is no sign of thrashing
+	fetch.Span       // encloses the dropped entries; a first fetch of the chunk's other parts is no sign of thrashing
 }
 
-// thrashed counts the bytes that were fetched again, and the bytes by which the cache was too small
+// Thrashed counts the bytes that were fetched again, and the bytes by which the cache was too small
 // to keep them.
-type thrashed struct{ refetched, missing int64 }
+type Thrashed struct{ Refetched, Missing int64 }
 
 // noteDrop records that an entry is dropped because the cache is full.
-func (s *space) noteDrop(e *entry, now time.Time) {
-	t := &s.thrash
-	t.total += e.size
+func (s *Ledger) noteDrop(e *Entry, now time.Time) {
+	t := &s.Thrash
+	t.total += e.Size
 	if t.dropped == nil {
 		t.dropped = map[chunkID]drop{}
 	}
@@ -63,21 +67,21 @@ func (s *space) noteDrop(e *entry, now time.Time) {
 			t.next = (t.next + 1) % maxDrops
 		}
 	}
-	all := span{e.start, e.end}
+	all := fetch.Span{Lo: e.Start, Hi: e.End}
 	if last.bytes > 0 {
-		all = span{min(all.lo, last.lo), max(all.hi, last.hi)}
+		all = fetch.Span{Lo: min(all.Lo, last.Lo), Hi: max(all.Hi, last.Hi)}
 	}
-	t.dropped[p] = drop{now.UnixNano(), last.bytes + e.length(), t.total, all}
-	t.absent += e.length()
+	t.dropped[p] = drop{now.UnixNano(), last.bytes + e.Length(), t.total, all}
+	t.absent += e.Length()
 }
 
-// noteFetch records that an entry was fetched, and returns how many of its bytes a trim has recently
+// NoteFetch records that an entry was fetched, and returns how many of its bytes a trim has recently
 // dropped.
-func (s *space) noteFetch(e *entry, now time.Time) (refetched int64) {
-	t := &s.thrash
+func (s *Ledger) NoteFetch(e *Entry, now time.Time) (refetched int64) {
+	t := &s.Thrash
 	p := s.chunkIDOf(e)
 	d := t.dropped[p]
-	again := min(d.bytes, min(e.end, d.hi)-max(e.start, d.lo))
+	again := min(d.bytes, min(e.End, d.Hi)-max(e.Start, d.Lo))
 	if again <= 0 {
 		return 0
 	}
@@ -93,20 +97,20 @@ func (s *space) noteFetch(e *entry, now time.Time) (refetched int64) {
 	}
 
 	t.roll(now)
-	t.now.refetched += again
-	t.now.missing = max(t.now.missing, missing)
+	t.now.Refetched += again
+	t.now.Missing = max(t.now.Missing, missing)
 	return again
 }
 
-// forgetDrops forgets the drops of some objects, or of all. An operator has purged them, so a cache
+// ForgetDrops forgets the drops of some objects, or of all. An operator has purged them, so a cache
 // of any size would fetch them again.
-func (s *space) forgetDrops(hashes []hash, all bool) {
+func (s *Ledger) ForgetDrops(hashes []fetch.Hash, all bool) {
 	purged := make(map[uint64]bool, len(hashes))
 	for _, h := range hashes {
-		purged[shortHash(h)] = true
+		purged[fetch.ShortHash(h)] = true
 	}
 
-	t := &s.thrash
+	t := &s.Thrash
 	for p, d := range t.dropped {
 		if all || purged[p.object] {
 			t.absent -= d.bytes
@@ -116,19 +120,19 @@ func (s *space) forgetDrops(hashes []hash, all bool) {
 }
 
 // roll starts the next half of thrashTime when it is due.
-func (t *thrash) roll(now time.Time) {
+func (t *Thrash) roll(now time.Time) {
 	switch age := now.Sub(t.since); {
 	case age >= thrashTime:
-		t.now = thrashed{}
-		t.before = thrashed{}
+		t.now = Thrashed{}
+		t.before = Thrashed{}
 		t.since = now
 	case age >= thrashTime/2:
-		t.now, t.before, t.since = thrashed{}, t.now, now
+		t.now, t.before, t.since = Thrashed{}, t.now, now
 	}
 }
 
-// lastHour returns the totals for a period of between half and all of thrashTime.
-func (t *thrash) lastHour(now time.Time) thrashed {
+// LastHour returns the totals for a period of between half and all of thrashTime.
+func (t *Thrash) LastHour(now time.Time) Thrashed {
 	t.roll(now)
-	return thrashed{t.now.refetched + t.before.refetched, max(t.now.missing, t.before.missing)}
+	return Thrashed{t.now.Refetched + t.before.Refetched, max(t.now.Missing, t.before.Missing)}
 }
