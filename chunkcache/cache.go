@@ -31,6 +31,7 @@ type Cache struct {
 	log     *slog.Logger
 	disk    *chunkfile.Dir
 	memory  *ristretto.Cache[uint64, any] // *table by object hash, *fileChecksums by nonce
+	health  diskHealth
 	buffers buffers
 	monitor storeMonitor
 
@@ -50,8 +51,6 @@ type Cache struct {
 	waiting, readers atomic.Int64
 	closing          atomic.Bool
 	throttled        atomic.Bool // the next fetch waits for the bucket
-	// retryAt is the time of the next write to a failing disk. It is nil while the disk works.
-	retryAt atomic.Pointer[time.Time]
 
 	mu sync.Mutex // guards all following fields
 	// freed is signaled when a file has been removed or a directory has been scanned, and when the
@@ -78,9 +77,8 @@ type Cache struct {
 	latency         time.Duration // of the latest fetch
 	inMemory        space.List    // extents that are only in memory
 	writing         int64
-	lingering       int64     // bytes that wait in memory for their reader
-	open            []*extent // extents with an open file, for evictFile
-	hand            int
+	lingering       int64 // bytes that wait in memory for their reader
+	open            openFiles
 }
 
 // New returns a cache in the directory o.Dir. It scans the directory in the background, and uses
@@ -106,6 +104,7 @@ func New(o Options) (*Cache, error) {
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)
 	}
+	c.health.log = c.log
 	c.disk = chunkfile.NewDir(o.Dir, c.log)
 	var seed [8]byte
 	rand.Read(seed[:])
@@ -166,7 +165,7 @@ func (c *Cache) Stats() status.Cache {
 	return status.Cache{
 		RefetchedBytes: again.Refetched, WantedBytes: wanted, ReadBytes: c.readBytes, HitBytes: c.hitBytes,
 		Bytes: c.space.Used, Budget: c.space.Budget, Chunks: c.space.Files,
-		Hits: c.hits.Load(), Misses: c.misses.Load(), Waiting: int(c.waiting.Load()), Degraded: c.diskFailing(),
+		Hits: c.hits.Load(), Misses: c.misses.Load(), Waiting: int(c.waiting.Load()), Degraded: c.health.isFailing(),
 	}
 }
 
@@ -221,12 +220,7 @@ func (c *Cache) Close() error {
 	if !first {
 		return nil
 	}
-	for _, e := range c.open {
-		e.file.Close()
-		e.file = nil
-		e.slot = 0
-	}
-	c.open = nil
+	c.open.closeAll()
 	for c.inMemory.Last != nil {
 		c.release(c.inMemory.Last.Owner.(*extent))
 	}

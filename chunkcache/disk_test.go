@@ -145,7 +145,7 @@ func testReadBeforeWalk(t *testing.T) {
 	f.walked, f.walkDone, f.scanned = false, make(chan struct{}), map[fetch.Hash]string{}
 	f.sched.BackgroundAllowed = false
 	f.space = space.NewLedger(f.Cache.opts.spaceLimits(), f.Cache.opts.LowWatermarkPercent, f.opts.ChunkSize)
-	f.objects, f.byKey, f.open = map[fetch.Hash]*object{}, map[string]*object{}, nil
+	f.objects, f.byKey, f.open = map[fetch.Hash]*object{}, map[string]*object{}, openFiles{}
 	f.mu.Unlock()
 	f.refreshBudget()
 	f.store.reset()
@@ -210,7 +210,7 @@ func testUnreadableDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unreadable.Close()
-	for _, e := range f.open {
+	for _, e := range f.open.list {
 		if err := unix.Dup3(int(unreadable.Fd()), int(field(e.file, "fd").Int()), unix.O_CLOEXEC); err != nil {
 			t.Fatal(err)
 		}
@@ -236,7 +236,7 @@ func TestDegradedReads(t *testing.T) { bubble(t, testDegradedReads) }
 func testDegradedReads(t *testing.T) {
 	f := newFixture(t, nil)
 	synctest.Wait() // the startup scan has finished
-	f.diskFailed("test", errors.New("sick"))
+	f.health.failed("test", errors.New("sick"))
 	o, data := f.store.object("k", 1<<20, 3000)
 	for off := int64(0); off < 96<<10; off += 4096 {
 		f.read(o, data, off, 4096)
@@ -261,7 +261,7 @@ func testDegradedReads(t *testing.T) {
 
 // retryNow ends the backoff after a disk failure.
 func (c *Cache) retryNow() {
-	if retryAt := c.retryAt.Load(); retryAt != nil {
-		c.retryAt.CompareAndSwap(retryAt, &time.Time{})
+	if retryAt := c.health.retryAt.Load(); retryAt != nil {
+		c.health.retryAt.CompareAndSwap(retryAt, &time.Time{})
 	}
 }

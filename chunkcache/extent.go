@@ -37,8 +37,8 @@ type extent struct {
 	unread fetch.Spans // downloaded for readers and not read since; see Cache.countBytes
 
 	file       *chunkfile.File // nil unless open
-	slot       int             // 1 + the index in Cache.open, or 0
-	referenced bool            // read since evictFile last checked
+	slot       int             // 1 + the index in openFiles.list, or 0
+	referenced bool            // read since openFiles.evict last checked
 }
 
 // makeExtent returns an extent that is not yet part of obj.

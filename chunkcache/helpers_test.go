@@ -294,7 +294,7 @@ func (f *fixture) consistent() {
 			}
 			if e.file != nil {
 				open++
-				if f.open[e.slot-1] != e {
+				if f.open.list[e.slot-1] != e {
 					f.t.Fatalf("extent %+v is not open at its slot", e)
 				}
 			}
@@ -307,7 +307,7 @@ func (f *fixture) consistent() {
 			f.t.Fatalf("the ledger has %s = %d, and the extents have %d", name, got, want)
 		}
 	}
-	if memoryBytes != f.sched.Memory.Unwritten || open != len(f.open) {
-		f.t.Fatalf("in memory %d %d, open %d %d", memoryBytes, f.sched.Memory.Unwritten, open, len(f.open))
+	if memoryBytes != f.sched.Memory.Unwritten || open != len(f.open.list) {
+		f.t.Fatalf("in memory %d %d, open %d %d", memoryBytes, f.sched.Memory.Unwritten, open, len(f.open.list))
 	}
 }

@@ -52,7 +52,7 @@ func (c *Cache) housekeep() {
 			}
 			c.mu.Unlock()
 			if err != nil && !errors.Is(err, unix.ENOSPC) { // a full disk does not count as failing
-				c.diskFailed("save access table", err)
+				c.health.failed("save access table", err)
 			}
 		case <-check.C:
 			c.refreshMemory()

@@ -41,7 +41,7 @@ func (c *Cache) openFile(e *extent) (*chunkfile.File, error) {
 	c.mu.Lock()
 	surplus := f
 	if e.file == nil {
-		surplus = c.adoptFile(e, f)
+		surplus = c.open.adopt(e, f)
 	}
 	f = e.file
 	c.mu.Unlock()
@@ -49,44 +49,12 @@ func (c *Cache) openFile(e *extent) (*chunkfile.File, error) {
 	return f, nil
 }
 
-// adoptFile makes f the open file of e. If too many files are open as a result, it returns another
-// file, which the caller must close. The caller holds c.mu.
-func (c *Cache) adoptFile(e *extent, f *chunkfile.File) *chunkfile.File {
-	e.file = f
-	e.referenced = true
-	if e.state == removed {
-		return nil // its last reader closes it
-	}
-	surplus := c.evictFile()
-	c.open = append(c.open, e)
-	e.slot = len(c.open)
-	return surplus
-}
-
-// evictFile returns a file to close if maxOpen files are open, and otherwise nil. It uses the clock
-// algorithm, and picks an extent that has not been read since the hand last passed it. The caller
-// holds c.mu.
-func (c *Cache) evictFile() *chunkfile.File {
-	if len(c.open) < maxOpen {
-		return nil
-	}
-	for range 2 * len(c.open) {
-		c.hand = (c.hand + 1) % len(c.open)
-		e := c.open[c.hand]
-		if e.Pins == 0 && !e.referenced {
-			return c.detachFile(e)
-		}
-		e.referenced = false
-	}
-	return nil
-}
-
 // closeIdle closes every open file that no reader uses.
 func (c *Cache) closeIdle() {
 	var idle []*chunkfile.File
 	c.mu.Lock()
-	for i := len(c.open) - 1; i >= 0; i-- { // detachFile moves the last entry into the gap
-		idle = append(idle, c.detachFile(c.open[i]))
+	for i := len(c.open.list) - 1; i >= 0; i-- { // detach moves the last entry into the gap
+		idle = append(idle, c.open.detach(c.open.list[i]))
 	}
 	c.mu.Unlock()
 	for _, f := range idle {
@@ -94,20 +62,66 @@ func (c *Cache) closeIdle() {
 	}
 }
 
-// detachFile removes the open file from e and returns it, or returns nil if a reader is using it.
-// The caller holds c.mu.
-func (c *Cache) detachFile(e *extent) *chunkfile.File {
+// openFiles has the extents with an open file. Its methods need Cache.mu.
+type openFiles struct {
+	list []*extent
+	hand int // see evict
+}
+
+// adopt makes f the open file of e. If too many files are open as a result, it returns another
+// file, which the caller must close.
+func (o *openFiles) adopt(e *extent, f *chunkfile.File) *chunkfile.File {
+	e.file = f
+	e.referenced = true
+	if e.state == removed {
+		return nil // its last reader closes it
+	}
+	surplus := o.evict()
+	o.list = append(o.list, e)
+	e.slot = len(o.list)
+	return surplus
+}
+
+// evict returns a file to close if maxOpen files are open, and otherwise nil. It uses the clock
+// algorithm, and picks an extent that has not been read since the hand last passed it.
+func (o *openFiles) evict() *chunkfile.File {
+	if len(o.list) < maxOpen {
+		return nil
+	}
+	for range 2 * len(o.list) {
+		o.hand = (o.hand + 1) % len(o.list)
+		e := o.list[o.hand]
+		if e.Pins == 0 && !e.referenced {
+			return o.detach(e)
+		}
+		e.referenced = false
+	}
+	return nil
+}
+
+// detach removes the open file from e and returns it, or returns nil if a reader is using it.
+func (o *openFiles) detach(e *extent) *chunkfile.File {
 	if e.Pins > 0 || e.file == nil {
 		return nil
 	}
 	f := e.file
 	e.file = nil
 	if e.slot > 0 {
-		last := c.open[len(c.open)-1]
-		c.open[e.slot-1] = last
+		last := o.list[len(o.list)-1]
+		o.list[e.slot-1] = last
 		last.slot = e.slot
-		c.open = c.open[:len(c.open)-1]
+		o.list = o.list[:len(o.list)-1]
 		e.slot = 0
 	}
 	return f
+}
+
+// closeAll closes all files. No reader may use them.
+func (o *openFiles) closeAll() {
+	for _, e := range o.list {
+		e.file.Close()
+		e.file = nil
+		e.slot = 0
+	}
+	o.list = nil
 }

@@ -81,7 +81,7 @@ func (c *Cache) missing(obj *object, t *table, lo, hi int64) []fetch.Span {
 // so the part before the read is fetched only after the part that follows it has arrived. The
 // caller holds c.mu.
 func (c *Cache) fillChunk(obj *object, l *load) {
-	if c.diskFailing() || c.policy.IsForTurn(&l.Demand, l.Class) {
+	if c.health.isFailing() || c.policy.IsForTurn(&l.Demand, l.Class) {
 		return
 	}
 	t := l.table

@@ -69,7 +69,7 @@ type PrefetchTarget struct {
 func (c *Cache) PrefetchHeaders(find func() []PrefetchTarget) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closed || c.diskFailing() {
+	if c.closed || c.health.isFailing() {
 		return
 	}
 	c.wg.Go(func() {
@@ -151,7 +151,7 @@ func (c *Cache) predictionHit(e *extent, o Object, off int64) {
 	c.opts.Metrics.PrefetchHit()
 	c.policy.NoteSeek(e.obj.hash, e.obj.streams, off, time.Now())
 	t := c.cachedTable(e.obj, o.Size)
-	if t == nil || c.diskFailing() {
+	if t == nil || c.health.isFailing() {
 		return
 	}
 	for _, g := range c.missing(e.obj, t, e.End, t.Ceil(off+c.policy.FirstFetch)) {

@@ -416,7 +416,7 @@ func (c *Cache) unpin(g *pinned) (background bool) {
 	}
 	var f *chunkfile.File
 	if e.state == removed {
-		f = c.detachFile(e)
+		f = c.open.detach(e)
 	}
 	c.mu.Unlock()
 	f.Close()
@@ -433,7 +433,7 @@ func (c *Cache) discard(e *extent, err error) {
 	c.remove(e)
 	c.mu.Unlock()
 	if errors.Is(err, unix.EIO) {
-		c.diskFailed("read chunk", err)
+		c.health.failed("read chunk", err)
 	}
 	c.opts.Metrics.BadChunk()
 	c.log.Warn("dropped a corrupt chunk from the cache; the next read fetches it again", "object", e.obj.dir, "chunk", e.fileID().Name(), "err", err)

@@ -63,7 +63,7 @@ func (c *Cache) loadFollowing(obj *object, following func() int64, sc *scan.Scan
 // fillWindow queues the fetches that the window of s lacks. At the end of the object, read-ahead
 // continues in the next object. The caller holds c.mu.
 func (c *Cache) fillWindow(obj *object, o Object, s *scan.Stream) {
-	if c.diskFailing() {
+	if c.health.isFailing() {
 		return
 	}
 	within, beyond := c.policy.ExtendWindow(s, o.Size, o.Next != nil && !obj.readingNext)

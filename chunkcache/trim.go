@@ -99,14 +99,14 @@ func (c *Cache) dispose(extents []*extent) {
 	for _, e := range extents {
 		err := c.disk.Unlink(e.obj.dir, e.fileID().Name())
 		c.mu.Lock()
-		f := c.detachFile(e)
+		f := c.open.detach(e)
 		c.space.Unlinked(&e.Entry, err == nil)
 		empty := c.objects[e.obj.hash] == nil
 		c.freed.Broadcast()
 		c.mu.Unlock()
 		f.Close()
 		if err != nil {
-			c.diskFailed("remove chunk", err)
+			c.health.failed("remove chunk", err)
 		}
 		if empty {
 			c.disk.Rmdir(e.obj.dir)

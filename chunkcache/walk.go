@@ -21,14 +21,14 @@ func (c *Cache) walk() {
 	c.access = table
 	c.mu.Unlock()
 	if err := c.disk.Tag(); err != nil {
-		c.diskFailed("mark directory", err)
+		c.health.failed("mark directory", err)
 	}
 	err = c.disk.EachObject(c.ctx, c.adopt)
 	if c.ctx.Err() != nil {
 		return
 	}
 	if err != nil {
-		c.diskFailed("read directory", err)
+		c.health.failed("read directory", err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -55,7 +55,7 @@ func (c *Cache) adopt(h fetch.Hash, dir string) {
 			return
 		}
 		if err := c.disk.RemoveAll(dir); err != nil { // a second directory of the same object
-			c.diskFailed("read directory", err)
+			c.health.failed("read directory", err)
 		}
 		return
 	}
@@ -118,7 +118,7 @@ func (c *Cache) scanObject(obj *object) {
 		found = append(found, e)
 	})
 	if err != nil {
-		c.diskFailed("read directory", err)
+		c.health.failed("read directory", err)
 	}
 	slices.SortFunc(found, func(a, b *extent) int {
 		return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(b.End, a.End), cmp.Compare(a.nonce, b.nonce))

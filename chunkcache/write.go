@@ -37,7 +37,7 @@ func (c *Cache) persist(e *extent, l *load) {
 		e.state = stored
 		e.load = nil
 		c.space.Store(&e.Entry)
-		f = c.adoptFile(e, f)
+		f = c.open.adopt(e, f)
 	default:
 		c.space.Unreserve(&e.Entry)
 		l.refs++
@@ -52,7 +52,7 @@ func (c *Cache) persist(e *extent, l *load) {
 
 // write writes e's file. It returns nil if the write fails or is not allowed.
 func (c *Cache) write(e *extent, l *load) *chunkfile.File {
-	if !c.diskUsable() || !c.mayWrite(e, l) {
+	if !c.health.isUsable() || !c.mayWrite(e, l) {
 		c.opts.Metrics.Bypass()
 		return nil
 	}
@@ -73,11 +73,11 @@ func (c *Cache) write(e *extent, l *load) *chunkfile.File {
 	if err != nil {
 		c.opts.Metrics.Bypass()
 		if !full && c.ctx.Err() == nil {
-			c.diskFailed("write chunk", err)
+			c.health.failed("write chunk", err)
 		}
 		return nil
 	}
-	c.diskWorked()
+	c.health.worked()
 	return f
 }
 
@@ -187,33 +187,4 @@ func (c *Cache) release(e *extent) {
 	l := e.load
 	c.remove(e)
 	c.unref(l)
-}
-
-// retryInterval is the time after a disk failure until the next write is attempted.
-const retryInterval = 5 * time.Second
-
-// diskFailing reports whether the disk has failed, and no chunk has been written since.
-func (c *Cache) diskFailing() bool { return c.retryAt.Load() != nil }
-
-// diskUsable reports whether the cache should write to the disk, because the disk works or
-// retryInterval has elapsed.
-func (c *Cache) diskUsable() bool {
-	retryAt := c.retryAt.Load()
-	return retryAt == nil || time.Now().After(*retryAt)
-}
-
-// diskFailed records a disk failure, which suspends writes for retryInterval. Only the first of
-// consecutive failures is logged.
-func (c *Cache) diskFailed(op string, err error) {
-	retryAt := time.Now().Add(retryInterval)
-	if c.retryAt.Swap(&retryAt) == nil {
-		c.log.Error("the cache disk is failing; reads bypass the cache", "operation", op, "err", err)
-	}
-}
-
-// diskWorked records that a chunk was written.
-func (c *Cache) diskWorked() {
-	if c.retryAt.Swap(nil) != nil {
-		c.log.Info("the cache disk has recovered")
-	}
 }
