@@ -7,8 +7,11 @@ import (
 	"io/fs"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -166,4 +169,67 @@ func ReadState(dir int, name string, into any, remedy string) error {
 		return err
 	}
 	return fmt.Errorf("%s/%s cannot be read: %w; %s", StateDir, name, err, remedy)
+}
+
+// AttachesDir is the directory in .tierfs that has an empty file, named by the plan's id, for each
+// attach plan of which the store may have a confirmation.
+const AttachesDir = "attaches"
+
+// Attachment records in .tierfs-partition that `tierfs attach` has built a directory.
+type Attachment struct {
+	Plan string `json:"plan"` // the plan's id
+	// Digest identifies the plan's content, which an operator may have edited.
+	Digest string `json:"digest"`
+	// End is the log end offset with which the directory was built. All earlier segments were
+	// verified and synced.
+	End uint64 `json:"end"`
+}
+
+// ReplicationFile is the file in .tierfs from which a mount selects its write mode if no broker
+// responds. Versions that do not know the file ignore it.
+const ReplicationFile = "replication"
+
+// Replication is the content of [ReplicationFile]: what Kafka has last reported.
+type Replication struct {
+	Cluster string `json:"cluster"`
+	// OtherBroker is set once the cluster has had a broker besides that of this directory.
+	OtherBroker bool `json:"other_broker"`
+	// Unreplicated names a partition of this directory that has, or may have, a single replica.
+	Unreplicated string `json:"unreplicated,omitempty"`
+}
+
+// TieringOffFile is the empty file in .tierfs that turns tiering off for the whole volume, future
+// topics included. Versions that do not know the file ignore it, and tier topics that are created
+// while they run.
+const TieringOffFile = "tiering-off"
+
+// SetTieringOff durably creates [TieringOffFile]. state is the descriptor of .tierfs.
+func SetTieringOff(state int) error { return durable.WriteFile(state, TieringOffFile, nil, 0o600) }
+
+// TieringOff reports whether [TieringOffFile] exists. state is the descriptor of .tierfs.
+func TieringOff(state int) (bool, error) { return linux.Exists(state, TieringOffFile) }
+
+// LifecycleFile is the file in .tierfs that keeps a known loss to a lifecycle rule in force across
+// a restart. It exists only during such a loss. Versions that do not know the file ignore it.
+const LifecycleFile = "lifecycle"
+
+// WriteLifecycle durably replaces the [LifecycleFile] below the backing directory root, or removes
+// it if data is empty. If it fails, the previous file stays.
+func WriteLifecycle(root int, data []byte) error {
+	if len(data) > maxFile { // an unmount could not pack the state directory
+		return fmt.Errorf("%s: %w", LifecycleFile, unix.EFBIG)
+	}
+	state, err := openDir(root, StateDir)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(state)
+	if len(data) > 0 {
+		return durable.WriteFile(state, LifecycleFile, data, 0o600)
+	}
+	err = durable.Unlink(state, LifecycleFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }

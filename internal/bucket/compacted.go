@@ -21,9 +21,7 @@ func CompactedValue(sparse bool) string {
 	return CompactedComplete
 }
 
-// CleanerProgress says how far the log cleaner had processed the segments of a manifest. The bytes
-// do not show that for a segment from which the cleaner had nothing to remove.
-type CleanerProgress struct {
-	Offset uint64 `json:"offset"`            // the broker's checkpoint: the end of its last finished pass
-	InPass bool   `json:"in_pass,omitempty"` // another pass had begun
-}
+// UploadedBelowKey is the metadata entry with the end of the partition's contiguous prefix of
+// uploaded segments when an upload began, as a decimal offset. It is below the segment's base offset
+// if earlier uploads were still outstanding. Objects of tierfs 0.4.0 and earlier lack it.
+const UploadedBelowKey = "uploadedbelow"

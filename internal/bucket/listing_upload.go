@@ -17,7 +17,7 @@ type ListedUpload struct {
 	Objects []ListedObject // in the order of their keys
 }
 
-// ListedObject is a listed object of an [ListedUpload].
+// ListedObject is a listed object of a [ListedUpload].
 type ListedObject struct {
 	objstore.Info
 	Suffix string       // the part of the key that follows the stem

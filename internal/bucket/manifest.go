@@ -237,3 +237,10 @@ func DecodeManifest[M Manifest | VolumeManifest | FinalManifest](b []byte) (m M,
 func ReadManifest[M Manifest | VolumeManifest | FinalManifest](ctx context.Context, s *Bucket, o objstore.Info) (M, error) {
 	return GetEnvelope(ctx, manifestFormat, s, o.Key, o.Size, DecodeManifest[M])
 }
+
+// CleanerProgress says how far the log cleaner had processed the segments of a manifest. The bytes
+// do not show that for a segment from which the cleaner had nothing to remove.
+type CleanerProgress struct {
+	Offset uint64 `json:"offset"`            // the broker's checkpoint: the end of its last finished pass
+	InPass bool   `json:"in_pass,omitempty"` // another pass had begun
+}

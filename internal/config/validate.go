@@ -239,3 +239,18 @@ func (v *validator) housekeeping() {
 	v.duration("housekeeping.verify_interval", h.VerifyInterval, Duration(time.Minute), year)
 	v.duration("housekeeping.recovery_test_interval", h.RecoveryTestInterval, second, year)
 }
+
+// riskCodes lists the problem codes that restrict eviction, and that retention.accept_risks may
+// therefore contain.
+var riskCodes = []string{
+	"identity-lost",
+	"lifecycle-doubt",
+	"lifecycle-loss",
+	"recovery-fails",
+}
+
+// acceptRisks checks retention.accept_risks.
+func (v *validator) acceptRisks(codes []string) {
+	unknown := slices.ContainsFunc(codes, func(code string) bool { return !slices.Contains(riskCodes, code) })
+	v.must(!unknown, "retention.accept_risks", "lists a code that is not a risk", "use any of "+strings.Join(riskCodes, ", "))
+}

@@ -97,3 +97,16 @@ type completedError struct {
 
 func (e completedError) Error() string { return e.message }
 func (e completedError) Unwrap() error { return e.cause }
+
+// ShellQuote quotes a path so that a shell reads it as one word.
+func ShellQuote(path string) string {
+	plain := func(r rune) bool {
+		isLetter := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z')
+		isDigit := r >= '0' && r <= '9'
+		return isLetter || isDigit || strings.ContainsRune("/._-+,:@%", r)
+	}
+	if path != "" && strings.TrimFunc(path, plain) == "" {
+		return path
+	}
+	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
@@ -55,4 +56,26 @@ func WithAdvice(problem, advice string) string {
 func OneLine(err error) string {
 	lines := strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' })
 	return WithoutControls(Redact(strings.Join(lines, "; ")))
+}
+
+// barWidth is the length of the longest bar, in characters.
+const barWidth = 20
+
+// Bar returns the bar for a value that is share (0 to 1) of the largest value. It is never empty.
+func Bar(share float64) string {
+	if n := int(math.Round(share * barWidth)); n > 0 {
+		return strings.Repeat("█", n)
+	}
+	return "▏"
+}
+
+// WithoutControls replaces invalid UTF-8, and the control characters other than line feeds and tabs.
+// A terminal would execute them, and a text may quote the store or a client.
+func WithoutControls(s string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) && r != '\n' && r != '\t' {
+			return unicode.ReplacementChar
+		}
+		return r
+	}, s)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 )
 
@@ -30,5 +31,16 @@ func AbandonAfter[T any](ctx context.Context, timeout time.Duration, f func() (T
 		return none, context.Cause(ctx)
 	case <-time.After(timeout):
 		return none, fmt.Errorf("%w within %v", ErrHung, timeout)
+	}
+}
+
+// PingLocks acquires and releases each lock in turn, for a liveness probe. It never holds two locks
+// at once, so the caller need not know their order.
+func PingLocks(locks ...sync.Locker) {
+	for _, l := range locks {
+		func() {
+			l.Lock()
+			defer l.Unlock()
+		}()
 	}
 }

@@ -2,9 +2,11 @@ package linux
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -135,4 +137,28 @@ func SetTimes(fd int, t Times) error {
 	return PathError("utimes", "", Retry(func() error {
 		return unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd), t[:], 0)
 	}))
+}
+
+// Exists reports whether dir has an entry of that name. Only ENOENT counts as absent: code that
+// deletes or repairs must not act on a file that it could not inspect.
+func Exists(dir int, name string) (bool, error) {
+	err := Stat(dir, name, new(unix.Stat_t))
+	if errors.Is(err, unix.ENOENT) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// UnknownBirth is the birth of an inode that is missing, or whose file system records none.
+const UnknownBirth = math.MinInt64
+
+// Birth returns the time at which the kernel created an inode, in nanoseconds. Unlike the mtime, which
+// Kafka's cleaner copies from its input, no program can set it. An empty name means dir itself.
+func Birth(dir int, name string) int64 {
+	var st unix.Statx_t
+	err := unix.Statx(dir, name, unix.AT_EMPTY_PATH|unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BTIME, &st)
+	if err != nil || st.Mask&unix.STATX_BTIME == 0 {
+		return UnknownBirth
+	}
+	return st.Btime.Sec*1e9 + int64(st.Btime.Nsec)
 }

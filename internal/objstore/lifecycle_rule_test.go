@@ -1,4 +1,4 @@
-package transport
+package objstore
 
 import "testing"
 
@@ -13,7 +13,7 @@ func TestTouches(t *testing.T) {
 		{"tierfs2", "tierfs", false}, {"tierfs2/", "tierfs", false}, {"tierfs-old/", "tierfs", false}, {"x", "tierfs", false},
 		{"", "", true}, {"x", "", true}, {"a", "a/b", true}, {"a/b/c", "a/b", true}, {"a/bc", "a/b", false},
 	} {
-		if got := Touches(c.below, c.prefix); got != c.want {
+		if got := (LifecycleRule{Prefix: c.below}).Touches(c.prefix); got != c.want {
 			t.Errorf("a rule for %q and the prefix %q: %v", c.below, c.prefix, got)
 		}
 	}

@@ -157,3 +157,11 @@ func (p *properties) checkKeys(useTLS, useSASL bool) error {
 func hasAnyPrefix(key string, prefixes []string) bool {
 	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 }
+
+// String returns the value of a nullable string in a response, or "" for null.
+func String(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}

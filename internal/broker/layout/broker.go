@@ -208,3 +208,62 @@ func (b *Broker) CompactedFile() string { return b.compactedFile }
 type unbounded struct{}
 
 func (unbounded) Evictable(Partition, time.Time, uint64) Reason { return "" }
+
+// Program returns the name of the broker's process, or "" if the name is not distinctive.
+func (b *Broker) Program() string { return b.program }
+
+// WipedDir returns the name of the directory in the root that the broker removes and recreates at
+// every startup, or "" if there is no such directory. The broker does not start if the removal
+// fails.
+func (b *Broker) WipedDir() string { return b.wipedDir }
+
+// NeedsIndex reports whether the broker refuses to start when a segment has no index file. Such a
+// broker rebuilds an empty index file.
+func (b *Broker) NeedsIndex() bool { return b.needsIndex }
+
+// EmptyAfterError reports whether the broker sends a consumer an empty response when a read fails.
+func (b *Broker) EmptyAfterError() bool { return b.emptyAfterError }
+
+// UsesRing reports whether the broker reads and writes its files through io_uring.
+func (b *Broker) UsesRing() bool { return b.usesRing }
+
+// TopicNumbers reports whether the broker names streams and topics by number on disk, as in "0/3",
+// regardless of the names that clients use.
+func (b *Broker) TopicNumbers() bool { return b.topicNumbers }
+
+// ClosesFull reports whether the broker closes a full segment, and blocks writes to the partition
+// until the close returns.
+func (b *Broker) ClosesFull() bool { return b.closesFull }
+
+// SegmentMetadata returns the broker-specific metadata that a segment's object carries in addition to
+// the marker's fields. The keys are lowercase. start and end are the segment's first and last
+// offsets, and read returns the content of a file in the partition directory. Values that cannot be
+// read are omitted.
+func (b *Broker) SegmentMetadata(read ReadFile, start, end uint64) map[string]string {
+	if b.segmentMetadata == nil {
+		return nil
+	}
+	return b.segmentMetadata(read, start, end)
+}
+
+// PartitionFiles returns the names of the small files that are needed to recreate a partition
+// directory. next is the offset that follows the last preserved segment.
+func (b *Broker) PartitionFiles(next uint64) []string {
+	if b.partitionFiles == nil {
+		return nil
+	}
+	return b.partitionFiles(next)
+}
+
+// RootFiles returns the paths of the small files that contain the broker's identity and the
+// checkpoints of its partitions.
+func (b *Broker) RootFiles() []string { return b.rootFiles }
+
+// Cluster returns the id of the broker's cluster, or "" if the id is unknown or the broker has no
+// such id. read returns the content of a file in the root of the data directory.
+func (b *Broker) Cluster(read ReadFile) string {
+	if b.cluster == nil {
+		return ""
+	}
+	return b.cluster(read)
+}

@@ -173,3 +173,9 @@ func (p payload) decoder(size int64) Decoder {
 		newDecode: func() (decodeFunc, func()) { return p.open, func() {} },
 	}
 }
+
+// IsRecipient reports whether s is an age X25519 recipient in its canonical form.
+func IsRecipient(s string) bool {
+	r, err := age.ParseX25519Recipient(s)
+	return err == nil && r.String() == s
+}

@@ -149,3 +149,9 @@ func (g *Group) ReleaseClaim(ctx context.Context, partition string, start uint64
 func claimKey(f bucket.Folder, n uint64) string {
 	return fmt.Sprintf("%s/%s%d", f, bucket.ClaimPrefix, n)
 }
+
+// readAuthor returns the volume that wrote a reference, claim or deletion notice; see [VolumeOf].
+func readAuthor(ctx context.Context, s objstore.Store, key string, size int64) (volume string, err error) {
+	b, err := objstore.ReadAll(ctx, s, key, size)
+	return VolumeOf(b), err
+}

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/linux"
+
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/clock"
@@ -110,3 +112,6 @@ func (g *Group) storeTime(ctx context.Context, prefix string) (now, first time.T
 }
 
 func nonce() string { return rand.Text() }
+
+// Ping acquires and releases the group's lock, for the liveness probe.
+func (g *Group) Ping() { linux.PingLocks(&g.mu) }

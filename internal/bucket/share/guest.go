@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/linux"
+
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
 )
@@ -80,3 +82,6 @@ func (g *Group) isGuestAt(s bucket.Stem) bool {
 	defer g.mu.Unlock()
 	return dir != "" && g.dir != "" && dir != g.dir
 }
+
+// Ping acquires and releases the guest's lock, for the liveness probe.
+func (m *Guest) Ping() { linux.PingLocks(&m.mu) }

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/linux"
+
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
 
@@ -173,3 +175,6 @@ func (r *Roster) StaggerDelay(g *Group, partition, stem string) time.Duration {
 	}
 	return StaggerWindow * time.Duration(before) / time.Duration(len(replicas)+1)
 }
+
+// Ping acquires and releases the roster's lock, for the liveness probe.
+func (r *Roster) Ping() { linux.PingLocks(&r.mu) }

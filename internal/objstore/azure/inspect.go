@@ -88,3 +88,11 @@ func (s *Store) KeepsDeleted(ctx context.Context) (settings []objstore.KeepingSe
 	}
 	return settings, errors.New("the account's blob versioning, which only a write reveals")
 }
+
+// PermissionName implements objstore.Service with the data actions of Azure's roles. The
+// permission to read blobs includes listing them.
+func (s *Store) PermissionName(r objstore.Permission) string {
+	return "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/" + map[objstore.Permission]string{
+		objstore.PermissionPut: "write", objstore.PermissionGet: "read", objstore.PermissionList: "read", objstore.PermissionDelete: "delete",
+	}[r]
+}

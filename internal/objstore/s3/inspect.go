@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
 	"github.com/tierfs/tierfs/internal/objstore"
 )
 
@@ -129,4 +130,13 @@ func (s *Store) KeepsDeleted(ctx context.Context) ([]objstore.KeepingSetting, er
 		return []objstore.KeepingSetting{{Name: "versioning", Fix: fix}}, nil
 	}
 	return nil, nil
+}
+
+// PermissionName implements objstore.Service with the IAM action names, which most other stores
+// use in their policies too.
+func (s *Store) PermissionName(r objstore.Permission) string {
+	return map[objstore.Permission]string{
+		objstore.PermissionPut: "s3:PutObject", objstore.PermissionGet: "s3:GetObject",
+		objstore.PermissionList: "s3:ListBucket", objstore.PermissionDelete: "s3:DeleteObject",
+	}[r]
 }

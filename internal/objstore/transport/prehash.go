@@ -2,10 +2,13 @@ package transport
 
 import (
 	"context"
+	"encoding/base64"
+	"encoding/binary"
 	"hash"
 	"io"
 
 	"github.com/minio/crc64nvme"
+
 	"github.com/tierfs/tierfs/internal/objstore"
 )
 
@@ -32,4 +35,19 @@ func SumAhead(ctx context.Context, body objstore.Body, h hash.Hash) (same bool, 
 			return false, err
 		}
 	}
+}
+
+// EncodeCRC64 encodes a checksum for S3's header x-amz-checksum-crc64nvme: base64 of eight
+// big-endian bytes.
+func EncodeCRC64(sum uint64) string {
+	return base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint64(nil, sum))
+}
+
+// ParseCRC64 reverses EncodeCRC64.
+func ParseCRC64(v string) (sum uint64, ok bool) {
+	b, err := base64.StdEncoding.DecodeString(v)
+	if err != nil || len(b) != 8 {
+		return 0, false
+	}
+	return binary.BigEndian.Uint64(b), true
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // metadataCRC is the metadata name of a blob's checksum.
@@ -78,4 +79,21 @@ func ParseRefusal(body []byte) Refusal {
 func ParseError(body []byte) (message string, late bool) {
 	r := ParseRefusal(body)
 	return r.Message, r.Late
+}
+
+// Listing is a page of a listing.
+type Listing struct {
+	Blobs []Blob
+	Next  string // continuation marker; "" on the last page
+	// Hierarchical is set if an entry has a resource type, which only accounts with a hierarchical
+	// namespace report.
+	Hierarchical bool
+}
+
+// Blob is an object in a listing.
+type Blob struct {
+	Name      string
+	Size      int64
+	Modified  time.Time // zero if the service omits the time
+	Directory bool      // a directory of a hierarchical namespace, or a prefix up to the delimiter
 }
