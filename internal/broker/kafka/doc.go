@@ -7,6 +7,7 @@
 //	topic_id.go           partition.metadata
 //	checkpoint.go         the offset checkpoints of a log directory
 //	meta.go               meta.properties
+//	logdir.go             the broker to which a mounted log directory belongs
 //	controller.go         the voters of a KRaft quorum
 //	reassignment.go       the plans of kafka-reassign-partitions.sh
 //	topics.go             the saved output of Kafka's tools

@@ -57,7 +57,7 @@ type Broker struct {
 	disqualifies    func(name string) Reason
 	moving          func(path string) bool
 
-	// The data needed to recreate a directory; the methods are in metadata.go.
+	// The data needed to recreate a directory.
 
 	segmentMetadata func(read ReadFile, start, end uint64) map[string]string
 	partitionFiles  func(next uint64) []string
