@@ -233,7 +233,7 @@ func TestCompactedObjectLost(t *testing.T) {
 		b.halt()
 		defer a.close()
 		defer b.close()
-		asA := func(c *catalog.Catalog, q *catalog.Query) { q.Volume = c.Volume("v1") }
+		asA := func(c *catalog.Catalog, q *catalog.Partition) { q.Volume = c.Volume("v1") }
 		if l, offsets := w.recovered(asA); !slices.Equal(offsets, a.offsets()) || len(l.Findings()) > 0 {
 			t.Errorf("the own chain has %v: %v", offsets, l.Findings())
 		}

@@ -186,13 +186,13 @@ func (r *table) offsets() (all []uint64) {
 
 // recovered returns the log of t-0 that the store has if all volumes are lost now, and its offsets.
 // query may be nil.
-func (w *world) recovered(query func(*catalog.Catalog, *catalog.Query)) (l *catalog.Reader, offsets []uint64) {
+func (w *world) recovered(query func(*catalog.Catalog, *catalog.Partition)) (l *catalog.Reader, offsets []uint64) {
 	w.t.Helper()
 	ctx, store := w.t.Context(), w.store.Clone()
 	store.SetHook(nil)
 	c, err := catalog.Open(ctx, catalog.Options{Store: bucket.Plain(store), Prefix: "p", SharePrefix: "p", Now: time.Now().Add(24 * time.Hour)})
 	w.do(err)
-	q := catalog.Query{Name: "t-0", TopicID: "AAAAAAAAAAAAAAAAAAAAAQ"}
+	q := catalog.Partition{Name: "t-0", TopicID: "AAAAAAAAAAAAAAAAAAAAAQ"}
 	if query != nil {
 		query(c, &q)
 	}

@@ -235,10 +235,8 @@ func topicLog(c *catalog.Catalog, topic catalog.Topic, number int32, ambiguous e
 		if _, stored := slices.BinarySearch(topic.Partitions, number); !stored {
 			return nil, fmt.Errorf("%s: the store has no offsets of this partition", topic.PartitionName(number))
 		}
-		q := topic.Query(number)
-		q.Tails = true     // offsets that the backup has are not a gap
-		q.KeepHoles = true // the mount shows every stored segment
-		return c.OpenLog(ctx, q)
+		// The mount shows every stored segment. Offsets that the backup has are not a gap.
+		return c.OpenLog(ctx, catalog.ReadQuery{Partition: topic.Partition(number), KeepHoles: true})
 	}
 }
 

@@ -169,10 +169,10 @@ func Select(ctx context.Context, c *catalog.Catalog, o Options) (*Selection, *Re
 func (s *Selection) Sibling(ctx context.Context, o Options) (*Selection, *Report, error) {
 	other, r, err := selectAmong(ctx, s.catalog, o, s.topic.siblings)
 	if err == nil && !r.Deleted.IsZero() && o.TopicID == "" {
-		return nil, r, human.Usage(fmt.Errorf("the topic %s was deleted, and may be outdated; --topic-id %[1]s=%s reads it anyway", o.Topic, other.topic.query(0).TopicID))
+		return nil, r, human.Usage(fmt.Errorf("the topic %s was deleted, and may be outdated; --topic-id %[1]s=%s reads it anyway", o.Topic, other.topic.partition(0).TopicID))
 	}
 	if err == nil && r.Predecessors != "" { // schema ids, for example, begin again in a new topic
-		return nil, r, human.Usage(fmt.Errorf("the topic %s was recreated; choose the existing one with --topic-id %[1]s=%s, or use %s", o.Topic, other.topic.query(0).TopicID, r.Predecessors))
+		return nil, r, human.Usage(fmt.Errorf("the topic %s was recreated; choose the existing one with --topic-id %[1]s=%s, or use %s", o.Topic, other.topic.partition(0).TopicID, r.Predecessors))
 	}
 	return other, r, err
 }
@@ -261,7 +261,7 @@ func (j *job) readTopic(ctx context.Context, t topic, r *Report) error {
 	for i, number := range t.numbers {
 		found := make(chan struct{})
 		g.Go(func() error {
-			p, err := read(ctx, t.query(number), number, found)
+			p, err := read(ctx, catalog.ReadQuery{Partition: t.partition(number)}, number, found)
 			if p.Stored {
 				add(p)
 			}
@@ -275,7 +275,7 @@ func (j *job) readTopic(ctx context.Context, t topic, r *Report) error {
 		g.Go(func() error {
 			missing, err := t.missing(ctx)
 			for _, number := range missing {
-				add(Partition{Number: number, Name: t.query(number).Name, Err: errors.New("the store has nothing of this partition")})
+				add(Partition{Number: number, Name: t.partition(number).Name, Err: errors.New("the store has nothing of this partition")})
 			}
 			return err
 		})

@@ -60,8 +60,7 @@ func (s *Selection) Pending(ctx context.Context) (pending int, err error) {
 	}
 
 	for _, number := range s.topic.numbers {
-		q := t.Query(number)
-		q.Tails = true
+		q := catalog.ReadQuery{Partition: t.Partition(number)}
 		q.Seek = catalog.Seek{Time: s.Options.Until.UnixMicro(), TrustManifests: true}
 		l, err := s.catalog.Log(ctx, q)
 		if err != nil {

@@ -27,7 +27,7 @@ var (
 
 // readPartition prints one partition. It closes found once it has the partition's log, or has failed.
 // The error ends all partitions.
-func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, found chan<- struct{}) (Partition, error) {
+func (j *job) readPartition(ctx context.Context, q catalog.ReadQuery, number int32, found chan<- struct{}) (Partition, error) {
 	if ctx.Err() != nil {
 		close(found)
 		return Partition{}, ctx.Err()
@@ -37,7 +37,6 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 		job: j, printer: j.newPrinter(ctx, number, &undecoded),
 		since: max(ceilMillis(j.Since), 0), until: ceilMillis(j.Until),
 	}
-	q.Tails = true
 	q.KeepHoles = j.EndOffset > 0 // a hole in a range that the user has named is a failure
 	if j.Past == nil {            // otherwise the query must find the version of the log that attach would
 		q.IncludeRemoved = j.IncludeRemoved
@@ -134,7 +133,7 @@ type partitionReader struct {
 
 // readListed continues after a failure in a log whose objects were not all listed. A full listing
 // finds other copies, or shows which offsets are missing.
-func (r *partitionReader) readListed(ctx context.Context, q catalog.Query, p *Partition, failure error) error {
+func (r *partitionReader) readListed(ctx context.Context, q catalog.ReadQuery, p *Partition, failure error) error {
 	q.Seek.TrustManifests = false
 	l, err := r.job.catalog.OpenLog(ctx, q)
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/catalog"
 )
 
@@ -33,16 +32,10 @@ func (past *Past) limit(t *topic) {
 }
 
 // readPast is readPartition for [Options.Past].
-func (j *job) readPast(ctx context.Context, q catalog.Query, number int32, found chan<- struct{}) (p Partition, err error) {
+func (j *job) readPast(ctx context.Context, q catalog.ReadQuery, number int32, found chan<- struct{}) (p Partition, err error) {
 	r := j.Past.Ranges[number]
 	if r.Start < r.End {
-		q.IncludeRemoved = true
-		q.KeepStart = true
-		q.Start = &r.Start
-		q.End = r.End
-		if r.PointEpoch != nil {
-			q.Point = clusterstate.Log{End: int64(r.End), Epoch: *r.PointEpoch}
-		}
+		q.Past = &catalog.PastRange{Start: r.Start, End: r.End, Epoch: r.PointEpoch}
 		p, err = j.readPartition(ctx, q, number, found)
 	} else {
 		close(found)

@@ -15,10 +15,10 @@ import (
 
 // topic is the chosen topic.
 type topic struct {
-	cluster string
-	numbers []int32 // of the partitions that the store has, ascending
-	query   func(number int32) catalog.Query
-	kafka   *catalog.Topic // nil for Iggy
+	cluster   string
+	numbers   []int32 // of the partitions that the store has, ascending
+	partition func(number int32) catalog.Partition
+	kafka     *catalog.Topic // nil for Iggy
 	// missing returns the partitions of which the store has nothing. It may be nil.
 	missing  func(context.Context) ([]int32, error)
 	siblings *topicList // of the same Kafka cluster
@@ -68,7 +68,7 @@ func (j *job) findTopic(ctx context.Context, r *Report, known *topicList) (topic
 		return topic{}, err
 	}
 	r.Deleted = t.Deleted
-	found := topic{cluster: t.Cluster, numbers: t.Partitions, query: t.Query, kafka: &t}
+	found := topic{cluster: t.Cluster, numbers: t.Partitions, partition: t.Partition, kafka: &t}
 	siblings := slices.DeleteFunc(slices.Clone(all), func(other catalog.Topic) bool {
 		return other.Cluster != t.Cluster || other.Concurrent != t.Concurrent
 	})
@@ -179,7 +179,7 @@ func (j *job) findIggyTopic(ctx context.Context, r *Report) (topic, error) {
 		return topic{}, human.Usage(fmt.Errorf("the volumes with the topic %s are %s; choose one with --volume", j.Topic, strings.Join(volumes, ", ")))
 	}
 	r.Findings = chosen[0].Iggy.Findings
-	return topic{numbers: chosen[0].Partitions, query: chosen[0].Query}, nil
+	return topic{numbers: chosen[0].Partitions, partition: chosen[0].Partition}, nil
 }
 
 // numberRanges formats ascending numbers, such as "0 to 3, 7".

@@ -9,7 +9,7 @@ import "slices"
 // all is ascending. A segment is removed if no replica is known to have it, and it either overlaps a
 // usable segment that a manifest names or only continues a removed one.
 func (cb *chainBuilder) alignedWithReplicas(all []*Segment) []*Segment {
-	if cb.q.Group == "" {
+	if cb.q.group == "" {
 		return all
 	}
 	if aligned := cb.alignedWithLeader(all); aligned != nil {
@@ -43,9 +43,9 @@ func (cb *chainBuilder) alignedWithReplicas(all []*Segment) []*Segment {
 // follower's 20-26 continues them after 0-9 and 10-19, but not after 0-14 and 15-19.
 func (cb *chainBuilder) alignedWithLeader(all []*Segment) (aligned []*Segment) {
 	i := slices.IndexFunc(cb.replicas, func(r *replica) bool {
-		return r.volume.Node == cb.q.Leader && r.volume.Running && r.serves() && !r.future && r.manifest != nil
+		return r.volume.Node == cb.q.leader && r.volume.Running && r.serves() && !r.future && r.manifest != nil
 	})
-	if i < 0 || cb.q.Leader == "" {
+	if i < 0 || cb.q.leader == "" {
 		return nil
 	}
 	m := cb.replicas[i].manifest

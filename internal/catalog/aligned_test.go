@@ -15,7 +15,7 @@ import (
 // A new replica gets the segments of the current replicas, including their uploads after the last
 // manifest, although the segments of a former replica reach further.
 func TestAlignedWithReplicas(t *testing.T) {
-	req := new(Catalog).newRequest(Query{Name: "t-0", Group: "g"}, layout.Kafka)
+	req := new(Catalog).newRequest(query{name: "t-0", group: "g"}, layout.Kafka)
 	m := &chainBuilder{sources: &sources{replicaSet: &replicaSet{request: req}}}
 	segment := func(start, end uint64, named bool) *Segment {
 		s := &Segment{named: named}
@@ -52,7 +52,7 @@ func TestAlignedWithUploadAfterManifest(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := c.OpenLog(t.Context(), Query{Name: "t-0", Group: catalogtest.Cluster})
+		got, err := c.OpenLog(t.Context(), query{name: "t-0", group: catalogtest.Cluster})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -112,7 +112,7 @@ func logForReplica(t *testing.T, b *catalogtest.Bucket, name string) *Reader {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := c.OpenLog(t.Context(), Query{Name: name, Group: catalogtest.Cluster, Leader: "1"})
+	l, err := c.OpenLog(t.Context(), query{name: name, group: catalogtest.Cluster, leader: "1"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -46,7 +46,7 @@ func (c *Catalog) PathLogs(ctx context.Context, v *Volume) (logs []PathLog, err 
 // OpenLogAt opens the log that [Catalog.PathLogs] has named. The log of a generic directory consists of
 // the segments in its manifest, because nothing relates its files to each other or to other volumes.
 func (c *Catalog) OpenLogAt(ctx context.Context, at PathLog) (*Reader, error) {
-	q := Query{Name: at.Path, Volume: at.Volume, MessagesOnly: true}
+	q := query{name: at.Path, volume: at.Volume, messagesOnly: true}
 	if at.Volume.Layout != layout.Generic {
 		return c.OpenLog(ctx, q)
 	}

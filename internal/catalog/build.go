@@ -12,14 +12,14 @@ import (
 // request is a query, with what every stage needs to answer it.
 type request struct {
 	c      *Catalog
-	q      Query
+	q      query
 	layout layout.Kind
 	copies copyReader
 	*findings
 }
 
-func (c *Catalog) newRequest(q Query, kind layout.Kind) request {
-	return request{c: c, q: q, layout: kind, copies: copyReader{c.opt.Store, kind}, findings: &findings{partition: q.Name}}
+func (c *Catalog) newRequest(q query, kind layout.Kind) request {
+	return request{c: c, q: q, layout: kind, copies: copyReader{c.opt.Store, kind}, findings: &findings{partition: q.name}}
 }
 
 // Log returns the log of a partition. It may be called in parallel.
@@ -32,22 +32,23 @@ func (c *Catalog) Log(ctx context.Context, q Query) (*Log, error) {
 }
 
 // OpenLog is [Catalog.Log] for a caller that reads the log's objects.
-func (c *Catalog) OpenLog(ctx context.Context, q Query) (*Reader, error) {
-	if !c.opt.Scope.Selects(q.Name) {
-		return nil, fmt.Errorf("%s: %w", q.Name, errOutOfScope)
+func (c *Catalog) OpenLog(ctx context.Context, asked Query) (*Reader, error) {
+	q := asked.rules()
+	if !c.opt.Scope.Selects(q.name) {
+		return nil, fmt.Errorf("%s: %w", q.name, errOutOfScope)
 	}
-	if q.Volume != nil {
-		q.Cluster = cmp.Or(q.Cluster, q.Volume.Cluster)
-		q.Alone = q.Alone || q.Volume.Clone()
+	if q.volume != nil {
+		q.cluster = cmp.Or(q.cluster, q.volume.Cluster)
+		q.alone = q.alone || q.volume.Clone()
 	}
-	if q.IncludeRemoved {
-		q.Seek = Seek{}
+	if q.includeRemoved {
+		q.seek = Seek{}
 	}
 
 	var r *Reader
 	var mayFallBack bool
 	var err error
-	if req := c.newRequest(q, LayoutOf(q.Name)); req.layout == layout.Iggy {
+	if req := c.newRequest(q, LayoutOf(q.name)); req.layout == layout.Iggy {
 		r, err = buildIggyLog(ctx, req)
 	} else {
 		r, mayFallBack, err = buildKafkaLog(ctx, req)
@@ -58,7 +59,7 @@ func (c *Catalog) OpenLog(ctx context.Context, q Query) (*Reader, error) {
 		q.readsAll = true
 		return c.OpenLog(ctx, q)
 	case err != nil:
-		return nil, fmt.Errorf("%s: %w", q.Name, err)
+		return nil, fmt.Errorf("%s: %w", q.name, err)
 	case mayFallBack:
 		return c.fallBack(ctx, r)
 	}
@@ -106,7 +107,7 @@ func buildKafkaLog(ctx context.Context, req request) (_ *Reader, mayFallBack boo
 		Epochs: lin.Epochs, Overwritten: lin.overwritten, HistoryHint: src.historyHint,
 		RemovedBelow: start.removedBelow, RemoteStart: chain.remoteStart, start: start.startEvidence,
 		CleanedTo: chain.cleanedTo, version: chain.version, snapshots: chain.snapshots,
-		includesRemoved: req.q.IncludeRemoved, unlinked: chain.unlinked,
+		includesRemoved: req.q.includeRemoved, unlinked: chain.unlinked,
 	}
 	l.own, err = findOwnObjects(ctx, set, inv, l)
 	if err != nil {
@@ -122,7 +123,7 @@ func buildKafkaLog(ctx context.Context, req request) (_ *Reader, mayFallBack boo
 // newLog returns the parts of a log that all layouts have, with the findings so far.
 func (set *replicaSet) newLog(start logStart, chain builtChain) *Log {
 	return &Log{
-		Name: set.q.Name, Layout: set.layout, Limit: set.q.End, Running: set.running,
+		Name: set.q.name, Layout: set.layout, Limit: set.q.end, Running: set.running,
 		Chain: chain.Chain, Seeding: chain.seeding,
 		StartKnown: start.known, Watermark: start.watermark, startDate: start.date,
 		findings: set.sorted(),

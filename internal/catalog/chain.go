@@ -95,7 +95,7 @@ func (cb *chainBuilder) pickSegments() {
 	cb.dropFalseSkips()
 	all := cb.alignedWithReplicas(cb.onLineage())
 	chain, holes := cb.longest(all, cb.preferred)
-	if len(holes) > 0 && cb.q.Group == "" {
+	if len(holes) > 0 && cb.q.group == "" {
 		enough := cb.end(chain)
 		chain, _ = cb.longest(all, func(*Copy) bool { return true })
 		for n := len(chain) - 1; n >= 0 && chain[n].Start >= enough && !cb.preferred(chain[n].Copies[0]); n-- {
@@ -104,7 +104,7 @@ func (cb *chainBuilder) pickSegments() {
 		holes = cb.holesIn(chain)
 	}
 	for _, s := range chain {
-		if cb.q.Group != "" {
+		if cb.q.group != "" {
 			s.Copies = slices.DeleteFunc(s.Copies, func(c *Copy) bool { return !cb.preferred(c) })
 		}
 		if !s.named {
@@ -139,14 +139,14 @@ func (s *Segment) overlaps(h hole) bool { return s.Start <= h.to && s.End >= h.f
 // its private objects would make a restore download the whole log. The tail gets their newer records
 // instead, except under Iggy, which has none.
 func (cb *chainBuilder) preferred(c *Copy) bool {
-	if cb.q.Group != "" {
+	if cb.q.group != "" {
 		if !c.Marker.Shared() {
 			return false
 		}
-		return c.Registration.Shift != 0 || c.root == bucket.SharedKey(cb.c.opt.SharePrefix, cb.q.Group, cb.q.Name)
+		return c.Registration.Shift != 0 || c.root == bucket.SharedKey(cb.c.opt.SharePrefix, cb.q.group, cb.q.name)
 	}
 	ofRunning := c.Owner != nil && c.Owner.Running && len(cb.running) > 0
-	return !ofRunning || cb.q.Volume == nil || cb.layout == layout.Iggy
+	return !ofRunning || cb.q.volume == nil || cb.layout == layout.Iggy
 }
 
 // readManifestsOnLineage collects the skipped offsets, the empty segments and the producer

@@ -10,11 +10,11 @@ import (
 // it.
 func (cb *chainBuilder) lastStranded(all []*Segment) (last *Segment) {
 	var covered uint64
-	if chain, holes := cb.longest(all, func(*Copy) bool { return cb.q.Group == "" }); len(holes) == 0 {
+	if chain, holes := cb.longest(all, func(*Copy) bool { return cb.q.group == "" }); len(holes) == 0 {
 		covered = cb.end(chain)
 	}
 	for _, s := range all {
-		private := cb.q.Group != "" && len(s.Copies) > 0 && !slices.ContainsFunc(s.Copies, cb.preferred)
+		private := cb.q.group != "" && len(s.Copies) > 0 && !slices.ContainsFunc(s.Copies, cb.preferred)
 		cb.seeding.Private = cb.seeding.Private || private
 		if s.End >= max(cb.Next, covered) && !private && (last == nil || s.End > last.End) {
 			last = s
@@ -57,7 +57,7 @@ func (cb *chainBuilder) reportHole(h hole, all []*Segment) bool {
 			why = cmp.Or(s.lost, "a manifest names a segment whose object is missing")
 			lost = true
 			cb.missing = append(cb.missing, s)
-		case !lost && cb.q.Group != "" && !cb.preferred(s.Copies[0]):
+		case !lost && cb.q.group != "" && !cb.preferred(s.Copies[0]):
 			why = "they are only in one volume's private objects"
 		case !lost && cb.Compacted:
 			why = "they are only in compacted segments that no usable manifest leads to"

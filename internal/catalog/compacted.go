@@ -92,10 +92,10 @@ func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
 	}
 	g := slices.MinFunc(generations, cb.compareGenerations)
 	cb.cleanedTo = Unbounded
-	if cb.q.fallback && !cb.q.IncludeRemoved {
+	if cb.q.fallback && !cb.q.includeRemoved {
 		g = cb.fallbackGeneration(generations)
 	}
-	if cb.q.IncludeRemoved {
+	if cb.q.includeRemoved {
 		g = cb.leastCleaned(generations)
 		cb.cleanedTo = cb.cleanedToOf(g)
 		byNext := func(a, b *generation) int { return cmp.Compare(a.next, b.next) }
@@ -111,7 +111,7 @@ func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
 	}
 	cb.Empty = slices.DeleteFunc(g.empty, func(start uint64) bool { return start < cb.Start || start >= cb.Next })
 	for _, s := range cb.Segments {
-		if cb.q.Group != "" {
+		if cb.q.group != "" {
 			s.Copies = slices.DeleteFunc(s.Copies, func(c *Copy) bool { return !cb.preferred(c) })
 		}
 		if s.damaged {
@@ -155,7 +155,7 @@ func (cb *chainBuilder) everyGeneration() (all []*Segment) {
 
 // usable reports whether a segment has a copy that the query accepts.
 func (cb *chainBuilder) usable(s *Segment) bool {
-	return slices.ContainsFunc(s.Copies, func(c *Copy) bool { return cb.q.Group == "" || cb.preferred(c) })
+	return slices.ContainsFunc(s.Copies, func(c *Copy) bool { return cb.q.group == "" || cb.preferred(c) })
 }
 
 // generationOf returns the part of a replica's manifest that is on the lineage, and that the query

@@ -86,7 +86,7 @@ func (v *Volume) currentPieces(name, topicID string) (parts []*part) {
 
 // historyEnd returns the first offset of a removed replica that is in no running volume's history.
 func (c *Catalog) historyEnd(ctx context.Context, final *bucket.FinalManifest) (uint64, error) {
-	req := c.newRequest(Query{Name: final.Manifest.Path, Cluster: final.Cluster, IncludeRemoved: true}, layout.Kafka)
+	req := c.newRequest(query{name: final.Manifest.Path, cluster: final.Cluster, includeRemoved: true}, layout.Kafka)
 	src, err := readHistory(ctx, &replicaSet{request: req, topicID: topicIn(final.Manifest.Files)})
 	if err != nil {
 		return 0, err

@@ -54,7 +54,7 @@ func TestCopyOfCompactedLog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			g, copied, upload := withCopy(t)
 			build(g, copied, upload)
-			for i, q := range []Query{{}, {Start: new(uint64(0)), KeepStart: true}, {IncludeRemoved: true}} {
+			for i, q := range []query{{}, {start: new(uint64(0)), keepStart: true}, {includeRemoved: true}} {
 				if l := g.past(q); len(l.Findings()) > 0 || l.Start != 0 || l.End() != 80 {
 					t.Errorf("query %d: got %s with %v", i, summarize(l), l.Findings())
 				}
@@ -75,7 +75,7 @@ func TestTailOfCopiedLog(t *testing.T) {
 		}
 		g.publish()
 
-		l := g.past(Query{})
+		l := g.past(query{})
 		if l.End() != want {
 			t.Errorf("got %s with %v, want the end %d", tailSummary(l), l.Findings(), want)
 		}
@@ -90,7 +90,7 @@ func TestDeletionInCompactedLog(t *testing.T) {
 	g, copied, _ := withCopy(t)
 	g.w.PutManifests()
 	copied.Store(25, 79, slices.Concat(copied.Batches(30, 31), copied.Batches(70, 80)), nil)
-	if got, want := summarize(g.past(Query{})), "start 0: 0-79@2 [unknown_start 0-29]"; got != want {
+	if got, want := summarize(g.past(query{})), "start 0: 0-79@2 [unknown_start 0-29]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -103,7 +103,7 @@ func TestCompactedLogOnCopiedDisk(t *testing.T) {
 	clone.Log("t-0", epoch{0, 0}, epoch{1, 20}, epoch{2, 70}).Upload(0, 90).Compacted = true
 	clone.PutManifests()
 
-	if got := summarize(g.past(Query{})); !strings.Contains(got, "conflict 50-") {
+	if got := summarize(g.past(query{})); !strings.Contains(got, "conflict 50-") {
 		t.Errorf("got %s, want a conflict from offset 50 on", got)
 	}
 }

@@ -32,7 +32,7 @@ func (cb *chainBuilder) findDamage(ctx context.Context) error {
 	}
 
 	parts := slices.DeleteFunc(cb.findParts(0), func(p *part) bool {
-		return p.lost != "" || (p.segment == nil && !cb.q.Tails)
+		return p.lost != "" || (p.segment == nil && !cb.q.tails)
 	})
 	for _, s := range unverified {
 		if slices.ContainsFunc(parts, func(p *part) bool { return p.overlaps(hole{s.Start, s.End}) }) {

@@ -126,11 +126,11 @@ func (c *Catalog) keeps(r *removal) bool { return !r.moved && c.opt.Now.Before(r
 // query, because it may be the store's only evidence of an election or of a DeleteRecords call.
 func (set *replicaSet) findRemovals() {
 	for _, v := range set.c.volumes {
-		if v != set.q.Volume && (!set.mayUse(v) || set.clones[v]) {
+		if v != set.q.volume && (!set.mayUse(v) || set.clones[v]) {
 			continue
 		}
-		for _, r := range v.removals[set.q.Name] {
-			if r.topicID != set.topicID || !r.inCluster(set.q.Cluster) {
+		for _, r := range v.removals[set.q.name] {
+			if r.topicID != set.topicID || !r.inCluster(set.q.cluster) {
 				continue
 			}
 			set.removedManually = set.removedManually || r.manual
@@ -147,7 +147,7 @@ func (set *replicaSet) findRemovals() {
 // only this manifest may show an election.
 func (set *replicaSet) statesOf(v *Volume, r *removal) []*report {
 	states := []*report{r.state}
-	for _, d := range v.dirs[set.q.Name] {
+	for _, d := range v.dirs[set.q.name] {
 		inLaterManifest := d.state != nil && d.removal == nil && !d.at.date().Before(r.at)
 		if inLaterManifest && r.ended(d) {
 			state := *d.state
@@ -165,14 +165,14 @@ func (r *removal) inCluster(id string) bool { return id == "" || r.cluster == ""
 // and is on behalf of no volume. The log start offset of a replica that has only moved is outdated,
 // but the highest one of all replicas counts. A restore gets those that an operator has removed.
 func (set *replicaSet) addRemovedReplicas(ctx context.Context) error {
-	named := set.q.Volume == nil && set.q.TopicID != ""
-	restores := set.own != nil && set.q.Group == ""
+	named := set.q.volume == nil && set.q.topicID != ""
+	restores := set.own != nil && set.q.group == ""
 	var removed []*replica
 	for _, v := range set.c.volumes {
-		for _, r := range v.removals[set.q.Name] {
-			wanted := named || (restores && r.manual && v != set.q.Volume && set.mayUse(v))
-			sameTopic := r.topicID == set.topicID && r.inCluster(set.q.Cluster)
-			if wanted && sameTopic && !v.Clone() && v != set.q.Except && set.q.unusable[r.object.Key] == "" {
+		for _, r := range v.removals[set.q.name] {
+			wanted := named || (restores && r.manual && v != set.q.volume && set.mayUse(v))
+			sameTopic := r.topicID == set.topicID && r.inCluster(set.q.cluster)
+			if wanted && sameTopic && !v.Clone() && v != set.q.except && set.q.unusable[r.object.Key] == "" {
 				removed = append(removed, &replica{volume: v, topic: r.topicID, directory: r.directory()})
 			}
 		}

@@ -5,6 +5,9 @@
 // which the answer may differ from what the cluster had. The package writes nothing to the store. A
 // request that fails is an error, never an empty result.
 //
+// A caller asks with one of the named queries, which [Query] compares: for a restore, an attach, a read,
+// the seeding of a replica, or a check.
+//
 // A Log is only read. A [Reader] reads its objects, and keeps what that reveals.
 //
 // [buildKafkaLog] computes the answer in stages. Each adds findings, and returns a value that the later

@@ -183,7 +183,7 @@ func (sc epochScanner) readRemovedEpochs(ctx context.Context, segments segmentSe
 		return err
 	}
 	switch {
-	case compacted && sc.q.IncludeRemoved:
+	case compacted && sc.q.includeRemoved:
 		wanted.next = Unbounded
 	case compacted && sc.q.fallback:
 		wanted = span{0, Unbounded}

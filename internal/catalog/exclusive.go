@@ -34,7 +34,7 @@ type Deletion struct {
 	Start uint64 // its base offset
 }
 
-// whyDeleted marks an object that is about to be deleted in [Query.unusable].
+// whyDeleted marks an object that is about to be deleted in [query.unusable].
 const whyDeleted = "it is deleted"
 
 // Exclusive returns the offsets that the logs have now, and would lack after the deletion of some
@@ -68,23 +68,22 @@ func (c *Catalog) Exclusive(ctx context.Context, volumes []*Volume, deletions []
 	var all []Range
 	hasLog, inLog := map[string]bool{}, map[string]bool{} // by partition name, and by stem
 	starts := map[[2]string]uint64{}                      // by partition name and topic id
-	err = each(ctx, queries, func(ctx context.Context, q Query) error {
-		q.topicDeleted = deletedTopics[q.TopicID]
-		before, after, err := c.logsAround(ctx, q, deleted, referrers)
+	err = each(ctx, queries, func(ctx context.Context, q query) error {
+		before, after, err := c.logsAround(ctx, q, deletedTopics[q.topicID], deleted, referrers)
 		if err != nil {
 			return err
 		}
-		removed, err := c.exclusiveHistory(ctx, volumes, q, deleted, referrers)
+		removed, err := c.exclusiveHistory(ctx, volumes, q, deletedTopics[q.topicID], deleted, referrers)
 		if err != nil {
 			return err
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		log := [2]string{q.Name, before.TopicID}
+		log := [2]string{q.name, before.TopicID}
 		starts[log] = max(starts[log], before.kafka.RemovedBelow)
 		all = append(all, removed...)
 		all = append(all, before.minus(after)...)
-		hasLog[q.Name] = hasLog[q.Name] || len(before.Segments) > 0 || before.Start > 0
+		hasLog[q.name] = hasLog[q.name] || len(before.Segments) > 0 || before.Start > 0
 		for _, s := range before.Segments {
 			for _, one := range s.Copies {
 				inLog[one.stem] = true
@@ -125,7 +124,7 @@ func splitRemoved(ranges []Range, starts map[[2]string]uint64) (split []Range) {
 //
 // Of several volumes, it takes one restore for each partition. It does not search their directories
 // without a manifest, which would list all shared objects for each volume.
-func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName map[string][]Deletion) (queries []Query, deleted map[string]bool, err error) {
+func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName map[string][]Deletion) (queries []query, deleted map[string]bool, err error) {
 	if len(volumes) == 1 && len(byName) > 0 {
 		if _, _, err := c.Partitions(ctx, volumes[0]); err != nil { // finds the directories without a manifest
 			return nil, nil, err
@@ -137,15 +136,15 @@ func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName ma
 	}
 	deleted = map[string]bool{}
 	// The history stays with a volume after its replica has moved.
-	hasObjects := func(q Query) bool { return byName[q.Name] != nil || haveHistory(volumes, q) }
+	hasObjects := func(q query) bool { return byName[q.name] != nil || haveHistory(volumes, q) }
 	for _, t := range topics {
 		if !t.Deleted.IsZero() {
 			deleted[t.ID] = true
 		}
 		had := slices.ContainsFunc(t.Volumes, func(v *Volume) bool { return slices.Contains(volumes, v) })
 		for _, number := range t.Partitions {
-			q := t.Query(number)
-			q.Tails = true
+			q := t.Partition(number).rules()
+			q.tails = true
 			if had || (t.Clone == nil && hasObjects(q)) {
 				queries = append(queries, q)
 			}
@@ -155,11 +154,11 @@ func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName ma
 		queries = append(queries, v.tailQueries(v.backups)...)
 	}
 	for name := range byName {
-		q := Query{Name: name}
+		q := query{name: name}
 		if i := slices.IndexFunc(volumes, func(v *Volume) bool { return len(v.dirs[name]) > 0 }); len(volumes) > 0 {
-			q.Volume = volumes[max(i, 0)]
+			q.volume = volumes[max(i, 0)]
 		}
-		for _, q.TopicID = range q.topics() {
+		for _, q.topicID = range q.topics() {
 			if !deleted[q.originalTopic()] { // a restore would not see the replicas that keep the topic
 				queries = append(queries, q)
 			}
@@ -169,16 +168,16 @@ func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName ma
 		name, topicID, cluster string
 		volume                 *Volume
 	}
-	unique := map[identity]Query{}
+	unique := map[identity]query{}
 	for _, q := range slices.Backward(queries) { // the first of equal queries has the tails
-		unique[identity{q.Name, q.TopicID, q.Cluster, q.Volume}] = q
+		unique[identity{q.name, q.topicID, q.cluster, q.volume}] = q
 	}
 	return slices.Collect(maps.Values(unique)), deleted, nil
 }
 
 // logsAround returns a log as it is now, and as it would be without the deleted objects.
-func (c *Catalog) logsAround(ctx context.Context, q Query, deleted map[string]string, referrers map[string][]*Volume) (before, after *Log, err error) {
-	q.KeepHoles = true // a restore with --gaps keep uses every segment
+func (c *Catalog) logsAround(ctx context.Context, q query, topicDeleted bool, deleted map[string]string, referrers map[string][]*Volume) (before, after *Log, err error) {
+	q.keepHoles = true // a restore with --gaps keep uses every segment
 	if before, err = c.Log(ctx, q); err != nil {
 		return nil, nil, err
 	}
@@ -188,26 +187,25 @@ func (c *Catalog) logsAround(ctx context.Context, q Query, deleted map[string]st
 	if c.listedOnlyBy(q, deleted) { // no command finds what remains of it
 		return before, &Log{}, nil
 	}
-	q.onlyLasting = true
 	q.unusable = deleted
-	q.leftovers = leftovers{c.formerReplicas(q, before.TopicID), referrers}
+	q.leftovers = &leftovers{c.formerReplicas(q, before.TopicID, topicDeleted), referrers}
 	after, err = c.Log(ctx, q)
 	return before, after, err
 }
 
 // listedOnlyBy reports whether [Catalog.Topics] has the query's partition only because of final
 // manifests that are about to be deleted.
-func (c *Catalog) listedOnlyBy(q Query, deleted map[string]string) (only bool) {
-	has := func(d *directory) bool { return d.current && cmp.Or(d.topicID, q.TopicID) == q.TopicID }
+func (c *Catalog) listedOnlyBy(q query, deleted map[string]string) (only bool) {
+	has := func(d *directory) bool { return d.current && cmp.Or(d.topicID, q.topicID) == q.topicID }
 	for _, v := range c.volumes {
-		if v.Clone() || q.Volume != nil {
+		if v.Clone() || q.volume != nil {
 			continue
 		}
-		if slices.ContainsFunc(v.dirs[q.Name], has) {
+		if slices.ContainsFunc(v.dirs[q.name], has) {
 			return false
 		}
-		for _, r := range v.removals[q.Name] {
-			if r.topicID != q.TopicID || !c.keeps(r) {
+		for _, r := range v.removals[q.name] {
+			if r.topicID != q.topicID || !c.keeps(r) {
 				continue
 			}
 			if deleted[r.object.Key] == "" {
@@ -221,12 +219,12 @@ func (c *Catalog) listedOnlyBy(q Query, deleted map[string]string) (only bool) {
 
 // topics returns the ids of the topics in which the query's volume had a partition of that name. An
 // empty id stands for the volume's newest directory.
-func (q Query) topics() []string {
+func (q query) topics() []string {
 	ids := []string{""}
-	if q.Volume == nil {
+	if q.volume == nil {
 		return ids
 	}
-	dirs := q.Volume.dirs[q.Name]
+	dirs := q.volume.dirs[q.name]
 	for _, d := range dirs {
 		if d.topicID != dirs[0].topicID && !slices.Contains(ids, d.topicID) {
 			ids = append(ids, d.topicID)
@@ -237,11 +235,11 @@ func (q Query) topics() []string {
 
 // originalTopic returns the id of the topic that a query for a volume's partition selects. It returns ""
 // if that is unknown, and for a clone, whose topic outlives the original.
-func (q Query) originalTopic() string {
-	if q.Volume == nil || q.Volume.Clone() || len(q.Volume.dirs[q.Name]) == 0 {
+func (q query) originalTopic() string {
+	if q.volume == nil || q.volume.Clone() || len(q.volume.dirs[q.name]) == 0 {
 		return ""
 	}
-	return cmp.Or(q.TopicID, q.Volume.dirs[q.Name][0].topicID)
+	return cmp.Or(q.topicID, q.volume.dirs[q.name][0].topicID)
 }
 
 // spans returns the ascending offsets of the log's segments and its tail.

@@ -24,7 +24,8 @@ func (l *Log) intact() uint64 {
 
 // mayImprove reports whether a second build may give a better log.
 func (src *sources) mayImprove(l *Log) bool {
-	if q := src.q; !q.Tails || q.fallback || q.onlyLasting {
+	// The log after a deletion cannot rely on replaced objects, because a running volume soon deletes them.
+	if q := src.q; !q.tails || q.fallback || q.leftovers != nil {
 		return false
 	}
 	end := l.intact()
@@ -38,7 +39,7 @@ func (src *sources) mayImprove(l *Log) bool {
 	endsEarly := slices.ContainsFunc(src.tails, func(t *tailReplica) bool { return t.Uploaded > end })
 	brokenVersion := l.Compacted && (firstStop(l.findings) != nil || endsEarly)
 
-	return end < cmp.Or(src.q.End, Unbounded) && (hasReplaced || brokenVersion)
+	return end < cmp.Or(src.q.end, Unbounded) && (hasReplaced || brokenVersion)
 }
 
 // fallBack builds a log again, and returns the better one.
@@ -46,14 +47,14 @@ func (c *Catalog) fallBack(ctx context.Context, first *Reader) (*Reader, error) 
 	q := first.q
 	q.fallback = true
 	if first.Compacted { // an earlier version has other boundaries
-		q.Seek = Seek{}
+		q.seek = Seek{}
 	}
 	second, err := c.OpenLog(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	better := second.intact() > first.intact() || (second.kafka.version.whole && !first.hasSegmentsOf(second.Log))
-	if !better || (q.KeepHoles && second.lacksRecordsOf(first.Log)) {
+	if !better || (q.keepHoles && second.lacksRecordsOf(first.Log)) {
 		return first, nil
 	}
 	second.q = first.q
@@ -155,7 +156,7 @@ func (cb *chainBuilder) downloadKept(segments ...*Segment) {
 		for _, c := range s.Copies {
 			if cb.ownKept[c.id] && !c.Marker.Shared() {
 				c.own = false
-				c.Owner = cb.q.Volume
+				c.Owner = cb.q.volume
 			}
 		}
 	}

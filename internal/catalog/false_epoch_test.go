@@ -35,7 +35,7 @@ func TestFalseEpochOfStray(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			l, err := c.OpenLog(t.Context(), Query{Name: "t-0", TopicID: catalogtest.TopicID, Point: tc.point})
+			l, err := c.OpenLog(t.Context(), query{name: "t-0", topicID: catalogtest.TopicID, point: tc.point})
 			if err != nil {
 				t.Fatal(err)
 			}

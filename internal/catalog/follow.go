@@ -34,15 +34,16 @@ type followed struct {
 // Follow is [Catalog.OpenLog] for a reader that passes the result to [Catalog.Extend]. The query has
 // neither a volume nor a seek. If earlier is an intact version of the log, and not nil, only the
 // newest objects of a long log are listed.
-func (c *Catalog) Follow(ctx context.Context, q Query, earlier *Reader) (*Reader, error) {
-	current := c.fingerprint(q.Name)
-	q.following = earlier != nil && earlier.isIntact() && !q.IncludeRemoved
+func (c *Catalog) Follow(ctx context.Context, read ReadQuery, earlier *Reader) (*Reader, error) {
+	q := read.rules()
+	current := c.fingerprint(q.name)
+	q.following = earlier != nil && earlier.isIntact() && !q.includeRemoved
 	l, err := c.OpenLog(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	if l.Unlisted && !l.isIntact() {
-		return c.Follow(ctx, q, nil)
+		return c.Follow(ctx, read, nil)
 	}
 
 	l.followed.state = current

@@ -307,7 +307,7 @@ func TestTopicID(t *testing.T) {
 		catalogtest.TopicID:      "start 0: 0-9 10-19 [left_out 0-] [stray 0-] [unknown_start 0-]",
 		"CCCCCCCCCCCCCCCCCCCCCQ": "start 0: 0-4 [wrong_topic 0-] [left_out 0-]",
 	} {
-		l, err := c.OpenLog(t.Context(), Query{Name: "t-0", Volume: c.Volume("v"), TopicID: id})
+		l, err := c.OpenLog(t.Context(), query{name: "t-0", volume: c.Volume("v"), topicID: id})
 		if err != nil || summarize(l) != want || !l.Own().Keep {
 			t.Errorf("topic id %q: %s, %v; want %s", id, summarize(l), err, want)
 		}

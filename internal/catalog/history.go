@@ -67,9 +67,9 @@ func (src *sources) findHistory(ctx context.Context) error {
 	var all []*historyManifest
 	for _, v := range src.c.volumes {
 		src.findRemovedPieces(v)
-		for _, o := range v.history[bucket.HashPartition(src.topicID, src.q.Name)] {
+		for _, o := range v.history[bucket.HashPartition(src.topicID, src.q.name)] {
 			isReplica := src.mayUse(v) && !src.clones[v]
-			if (v == src.q.Volume || isReplica) && src.q.unusable[o.Key] == "" {
+			if (v == src.q.volume || isReplica) && src.q.unusable[o.Key] == "" {
 				all = append(all, &historyManifest{volume: v, object: o})
 				src.setHistoryHint()
 			}
@@ -80,13 +80,13 @@ func (src *sources) findHistory(ctx context.Context) error {
 		return err
 	})
 	for _, h := range all {
-		if h.problem != nil && src.q.IncludeRemoved {
+		if h.problem != nil && src.q.includeRemoved {
 			src.add(h.problem.Kind, 0, Unbounded, "%s", h.problem.Text)
 		}
 		if h.FinalManifest == nil || h.History == nil {
 			continue
 		}
-		if topicIn(h.Manifest.Files) != src.topicID || !(&removal{cluster: h.Cluster}).inCluster(src.q.Cluster) {
+		if topicIn(h.Manifest.Files) != src.topicID || !(&removal{cluster: h.Cluster}).inCluster(src.q.cluster) {
 			continue
 		}
 		src.histories = append(src.histories, h)
@@ -108,19 +108,19 @@ func (src *sources) findHistory(ctx context.Context) error {
 func (src *sources) findRemovedPieces(v *Volume) {
 	for _, b := range v.backups {
 		view := b.view.Load()
-		for _, r := range view.removals[src.q.Name] {
+		for _, r := range view.removals[src.q.name] {
 			if r.TopicID != src.topicID || len(r.Pieces) == 0 || !src.mayUseBackup(b, view) {
 				continue
 			}
 			src.setHistoryHint()
-			wanted := src.q.IncludeRemoved || src.q.KeepStart
+			wanted := src.q.includeRemoved || src.q.keepStart
 			if r.Cleaned {
 				wanted = src.q.usesVersions()
 			}
 			if !wanted {
 				continue
 			}
-			if len(r.LostEpochs) > 0 && src.q.Point.End > 0 {
+			if len(r.LostEpochs) > 0 && src.q.point.End > 0 {
 				src.historyEpochs = append(src.historyEpochs, r.LostEpochs)
 			}
 			src.removedTails = append(src.removedTails, &tailReplica{Partition: &tail.Partition{Pieces: r.Pieces, Replaced: r.Replaced}, backup: b, view: view})
@@ -134,7 +134,7 @@ func (src *sources) findRemovedPieces(v *Volume) {
 
 // setHistoryHint sets [KafkaLog.HistoryHint] for a partition that has a history.
 func (src *sources) setHistoryHint() {
-	if !src.q.IncludeRemoved {
+	if !src.q.includeRemoved {
 		src.historyHint = "; backup.history may have them, and `cat` and `attach` read it with --include-removed"
 	}
 }

@@ -121,12 +121,12 @@ func selectIggyReplicas(ctx context.Context, req request) (*replicaSet, iggyLine
 	set := &replicaSet{request: req}
 	var all []*replica
 	for _, v := range set.c.volumes {
-		dirs := v.dirs[set.q.Name]
-		isOwn := len(dirs) > 0 && v == set.q.Volume
+		dirs := v.dirs[set.q.name]
+		isOwn := len(dirs) > 0 && v == set.q.volume
 		isReplica := len(dirs) > 0 && dirs[0].current && set.mayUse(v)
 		if isOwn || isReplica {
 			all = append(all, &replica{volume: v, directory: dirs[0]})
-		} else if v == set.q.Volume { // a mount has replaced the manifests since a restore left the partition out
+		} else if v == set.q.volume { // a mount has replaced the manifests since a restore left the partition out
 			all = append(all, &replica{volume: v, directory: &directory{}})
 		}
 	}
@@ -168,9 +168,9 @@ func selectIggyReplicas(ctx context.Context, req request) (*replicaSet, iggyLine
 func (set *replicaSet) listedIggyLineage() (lin iggyLineage) {
 	v := set.own.volume
 	markers := set.own.markers()
-	lin.Listed = set.q.Listed
-	if lin.Listed == nil && v.Lists(set.q.Name) {
-		lin.Listed = &Listed{v.logs[set.q.Name], v.manifestStamp.written}
+	lin.Listed = set.q.listed
+	if lin.Listed == nil && v.Lists(set.q.name) {
+		lin.Listed = &Listed{v.logs[set.q.name], v.manifestStamp.written}
 	}
 	switch {
 	case lin.Listed != nil:
@@ -180,7 +180,7 @@ func (set *replicaSet) listedIggyLineage() (lin iggyLineage) {
 		lin.start.date = cmp.Or(lin.Listed.StartSeen, lin.Listed.Written)
 		lin.Since = cmp.Or(lin.Listed.FirstTimestamp, lin.Listed.Written.UnixMicro())
 	case v.ListsIggy():
-		lin.Since = cmp.Or(set.q.CreatedAfter, v.manifestStamp.written.UnixMicro())
+		lin.Since = cmp.Or(set.q.createdAfter, v.manifestStamp.written.UnixMicro())
 	case len(markers) > 0:
 		lin.start.offset = firstBaseOffset(set.own.manifest)
 		lin.start.known = true

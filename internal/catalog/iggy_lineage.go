@@ -94,7 +94,7 @@ func (col *iggyCollector) decideIggyLineage() {
 	}
 	switch {
 	case col.Listed == nil && col.own.volume.ListsIggy():
-		col.CreatedAfter = cmp.Or(col.q.CreatedAfter, col.own.volume.manifestStamp.written.UnixMicro())
+		col.CreatedAfter = cmp.Or(col.q.createdAfter, col.own.volume.manifestStamp.written.UnixMicro())
 		col.addMetadataConflict("the partition was created after the volume's last manifest, so the server's metadata may lack it")
 	case !col.start.known:
 		col.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the server's log start offset: the messages may have been deleted since", col.start.offset)
@@ -103,7 +103,7 @@ func (col *iggyCollector) decideIggyLineage() {
 
 // addMetadataConflict reports that the log is newer than the server's metadata in the store.
 func (col *iggyCollector) addMetadataConflict(text string) {
-	if !col.q.MessagesOnly {
+	if !col.q.messagesOnly {
 		col.add(Conflict, 0, Unbounded, "%s", text)
 	}
 }

@@ -102,7 +102,7 @@ func takeInventory(ctx context.Context, src *sources, seek seekPlan) (*inventory
 
 	if col.storedTopicID == "" && len(col.segments) > 0 {
 		col.add(WrongTopic, 0, Unbounded, "the store does not record the topic id, without which a broker would not recognize the partition; give "+
-			"the id with --topic-id %s=ID, or with --topic-id @FILE and the output of `kafka-topics.sh --bootstrap-server HOST:PORT --describe`", TopicOf(col.q.Name))
+			"the id with --topic-id %s=ID, or with --topic-id @FILE and the output of `kafka-topics.sh --bootstrap-server HOST:PORT --describe`", TopicOf(col.q.name))
 	}
 	col.uploads = col.storedUploads()
 	return &col.inventory, nil
@@ -138,7 +138,7 @@ func (all segmentSet) of(rec marker.Marker) *Segment { return all[segmentKey{rec
 func (col *collector) rescueMarked(ctx context.Context) error {
 	for _, c := range col.marked {
 		s := col.of[c.upload]
-		if len(s.Copies) > 0 || !col.q.Download {
+		if len(s.Copies) > 0 || !col.q.download {
 			continue
 		}
 		err := col.copies.readCopy(ctx, c, func(r io.Reader) error {
@@ -248,7 +248,7 @@ func (col *collector) addCopy(s *Segment, u *upload, rec marker.Marker, reg *buc
 		}
 		return nil
 	}
-	c := &Copy{Marker: rec, Registration: reg, upload: u, own: by == col.q.Volume && by != nil}
+	c := &Copy{Marker: rec, Registration: reg, upload: u, own: by == col.q.volume && by != nil}
 	if !rec.Shared() && !c.own {
 		c.Owner = by
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // leftovers identifies the objects that are about to be deleted, because the brokers have removed the
-// replicas that they belonged to. The history of such a replica stays. The zero value identifies none.
+// replicas that they belonged to. The history of such a replica stays.
 type leftovers struct {
 	volumes   map[*Volume]bool     // those without a replica
 	referrers map[string][]*Volume // by the stem of a shared upload
@@ -16,7 +16,8 @@ type leftovers struct {
 
 // whyLeftoverTail returns why the pieces of a tail are unusable, or "".
 func (src *sources) whyLeftoverTail(t *tailReplica) string {
-	if src.q.leftovers.volumes[t.backup.volume] && !slices.Contains(src.removedTails, t) {
+	l := src.q.leftovers
+	if l != nil && l.volumes[t.backup.volume] && !slices.Contains(src.removedTails, t) {
 		return whyDeleted
 	}
 	return ""
@@ -25,6 +26,10 @@ func (src *sources) whyLeftoverTail(t *tailReplica) string {
 // whyLeftover returns why an upload is unusable, or "". by is the volume of a private upload.
 func (src *sources) whyLeftover(u *upload, id marker.UploadID, by *Volume) string {
 	l := src.q.leftovers
+	if l == nil {
+		return ""
+	}
+
 	users := l.referrers[u.stem]
 	if u.private != nil {
 		users = []*Volume{by}
@@ -47,20 +52,20 @@ func (v *Volume) HasReplica(partition string) bool {
 
 // formerReplicas returns the volumes whose manifests do not list the query's partition. If the topic is
 // deleted, or no volume lists it, the volumes that keep it for backup.keep_deleted are left out.
-func (c *Catalog) formerReplicas(q Query, topicID string) map[*Volume]bool {
+func (c *Catalog) formerReplicas(q query, topicID string, topicDeleted bool) map[*Volume]bool {
 	if topicID == "" {
 		return nil
 	}
 	lists := func(v *Volume) bool {
-		return slices.ContainsFunc(v.dirs[q.Name], func(d *directory) bool {
+		return slices.ContainsFunc(v.dirs[q.name], func(d *directory) bool {
 			return d.current && cmp.Or(d.topicID, topicID) == topicID
 		})
 	}
-	exists := !q.topicDeleted && slices.ContainsFunc(c.volumes, func(v *Volume) bool { return !v.Clone() && lists(v) })
+	exists := !topicDeleted && slices.ContainsFunc(c.volumes, func(v *Volume) bool { return !v.Clone() && lists(v) })
 	former := map[*Volume]bool{}
 	for _, v := range c.volumes {
 		kept := func(r *removal) bool { return r.topicID == topicID && c.keeps(r) }
-		keeps := !exists && slices.ContainsFunc(v.removals[q.Name], kept)
+		keeps := !exists && slices.ContainsFunc(v.removals[q.name], kept)
 		former[v] = !v.manifestStamp.stored.IsZero() && !lists(v) && !keeps
 	}
 	return former

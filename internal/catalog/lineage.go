@@ -61,7 +61,7 @@ func decideLineage(src *sources, inv *inventory) lineage {
 		lin.lists = append(lin.lists, one.epochs)
 	}
 	lin.Epochs = mergeEpochs(lin.lists)
-	lin.undoOverwrite(src.q.Point)
+	lin.undoOverwrite(src.q.point)
 
 	for i, r := range src.replicas {
 		for _, other := range src.replicas[:i] {
@@ -87,7 +87,7 @@ func (set *replicaSet) reportFalseEpoch(epochs kafka.Epochs) {
 	for _, r := range set.replicas {
 		last := r.lastEpoch()
 		onLineage := slices.ContainsFunc(epochs, func(e kafka.Epoch) bool { return e.Epoch == last.Epoch })
-		afterPoint := set.q.Point.End > 0 && last.Epoch > set.q.Point.Epoch // --at wants none of its records
+		afterPoint := set.q.point.End > 0 && last.Epoch > set.q.point.Epoch // --at wants none of its records
 		if !r.serves() || last.Epoch == kafka.NoEpoch || onLineage || afterPoint {
 			continue
 		}

@@ -19,14 +19,14 @@ type Log struct {
 	Chain
 	// StartKnown is false if no manifest says Start, which is then only where the first upload begins.
 	StartKnown bool
-	// Limit is [Query.End].
+	// Limit is the End of an [AttachQuery] or a [PastRange], or 0.
 	Limit uint64
 	// Watermark is the highest high watermark that a replica recorded; 0 if none did.
 	Watermark uint64
 	// Running are the running volumes, other than the query's, that have the partition. They can give
 	// a broker the records after Next.
 	Running []*Volume
-	// Uploads has all copies of the segments, also of removed ones. It is nil without [Query.Uploads].
+	// Uploads has all copies of the segments, also of removed ones. It is nil without [ReadQuery.Uploads].
 	Uploads []StoredUpload
 
 	Seeding Seeding
@@ -49,7 +49,7 @@ type Chain struct {
 	// Next is the offset after the last segment. It equals Start if there are no segments,
 	// unless the log cleaner has emptied them.
 	Next uint64
-	// Tail is nil unless [Query.Tails] is set and the store has records at or after Next.
+	// Tail is nil unless the [Query] reads tails and the store has records at or after Next.
 	Tail *Tail
 	// Compacted is set if the log cleaner has rewritten the log, or may do so. Segments then come
 	// from one volume, offsets may be missing inside and between them, and Next may be above the
@@ -61,13 +61,13 @@ type Chain struct {
 	missing   []*Segment // those in gaps that have no usable copy
 }
 
-// Seeding says how well a new replica can be seeded from a log. See [Query.Group].
+// Seeding says how well a new replica can be seeded from a log. See [SeedQuery].
 type Seeding struct {
 	// Private is set if some segments are only in private objects, which a query for a group cannot
 	// use.
 	Private bool
-	// FollowsLeader is set if the log has all segments in the manifest of [Query.Leader], and the store
-	// has their index files.
+	// FollowsLeader is set if the log has all segments in the manifest of [SeedQuery.Leader], and the
+	// store has their index files.
 	FollowsLeader bool
 	// ManifestAge is how old the manifest that a compacted log comes from was when the catalog was
 	// opened. It is nil if the log does not come from one manifest.

@@ -13,7 +13,7 @@ import (
 type KafkaLog struct {
 	// Epochs is the log's lineage, including the epochs that begin at or after its end.
 	Epochs kafka.Epochs
-	// Overwritten is set if only a query with this [Query.Point] returns these records.
+	// Overwritten is set if only a query with this [AttachQuery.Point] returns these records.
 	Overwritten bool
 	// RemovedBelow is Kafka's last known log start offset. It differs from Start for a query with a seek,
 	// with KeepStart or with IncludeRemoved.
@@ -31,8 +31,8 @@ type KafkaLog struct {
 	start     startEvidence
 	version   version
 	snapshots snapshots
-	// includesRemoved is [Query.IncludeRemoved], and unlinked has the starts of the epochs before which
-	// [chainBuilder.reportUnlinked] has then added a gap.
+	// includesRemoved is [AttachQuery.IncludeRemoved], and unlinked has the starts of the epochs before
+	// which [chainBuilder.reportUnlinked] has then added a gap.
 	includesRemoved bool
 	unlinked        []uint64
 

@@ -19,12 +19,12 @@ const defaultDeleteRetention = 24 * time.Hour
 func (r *Reader) TimeLeft(deleteRetention time.Duration) time.Duration {
 	var lag time.Duration
 	for _, v := range r.c.volumes {
-		otherCluster := r.q.Cluster != "" && v.Cluster != "" && v.Cluster != r.q.Cluster
-		if v == r.q.Volume || v == r.q.Except || v.Clone() || otherCluster {
+		otherCluster := r.q.cluster != "" && v.Cluster != "" && v.Cluster != r.q.cluster
+		if v == r.q.volume || v == r.q.except || v.Clone() || otherCluster {
 			continue
 		}
 
-		// Even with Query.Alone, the new replica will follow these.
+		// Even with RestoreQuery.Alone, the new replica will follow these.
 		for _, d := range v.dirs[r.Name] {
 			if d.current && !d.stray && cmp.Or(d.topicID, r.TopicID) == r.TopicID {
 				lag = max(lag, r.cleanerLead(v, d))
@@ -69,7 +69,7 @@ func (r *Reader) RejectOutdated(ctx context.Context) (*Finding, error) {
 
 	// A quiet cluster writes no manifests for days, but it writes recovery points.
 	topic := Topic{ID: r.TopicID, Name: TopicOf(r.Name)}
-	complete, err := r.c.NewestCompletePoint(ctx, r.q.Cluster, []Extent{topic.Extent(NumberOf(r.Name), r.Log)})
+	complete, err := r.c.NewestCompletePoint(ctx, r.q.cluster, []Extent{topic.Extent(NumberOf(r.Name), r.Log)})
 	isRecent := complete.Point != nil && r.c.opt.Now.Sub(complete.Point.Ended) < retention/2
 	if err != nil || isRecent {
 		return nil, err
@@ -84,7 +84,7 @@ func (r *Reader) RejectOutdated(ctx context.Context) (*Finding, error) {
 
 // savedDeleteRetention returns the topic's delete.retention.ms, or Kafka's default if the store lacks it.
 func (r *Reader) savedDeleteRetention(ctx context.Context) (time.Duration, error) {
-	state, _, err := r.c.ClusterState(ctx, r.q.Cluster)
+	state, _, err := r.c.ClusterState(ctx, r.q.cluster)
 	if state == nil {
 		return defaultDeleteRetention, err
 	}

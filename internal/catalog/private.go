@@ -21,7 +21,7 @@ import (
 // findPrivateDirs adds the private uploads of the partition in all volumes, with their owners.
 func (ul *uploadListing) findPrivateDirs(ctx context.Context) error {
 	var mu sync.Mutex
-	keyDir := path.Base(path.Dir(bucket.PartitionKey("", "volume", ul.q.Name, marker.Incarnation{})))
+	keyDir := path.Base(path.Dir(bucket.PartitionKey("", "volume", ul.q.name, marker.Incarnation{})))
 	candidates := slices.DeleteFunc(slices.Clone(ul.c.volumes), func(v *Volume) bool {
 		hasNone := v.keyDirs.excludes(keyDir) && v.privateDirs == nil
 		return hasNone && !ul.expectsPrivate(v) && ul.layout == layout.Kafka
@@ -47,9 +47,9 @@ func (ul *uploadListing) privateDirsOf(ctx context.Context, v *Volume) ([]*priva
 	// Since the first listing, an upload may have replaced the pack that a retry has not found.
 	retriesTail := len(ul.tails) > 0 && len(ul.q.unusable) > 0
 	if v.privateDirs != nil && !retriesTail {
-		return v.privateDirs[ul.q.Name], nil
+		return v.privateDirs[ul.q.name], nil
 	}
-	dir := path.Dir(bucket.PartitionKey("", v.dir, ul.q.Name, marker.Incarnation{}))
+	dir := path.Dir(bucket.PartitionKey("", v.dir, ul.q.name, marker.Incarnation{}))
 	if !expected {
 		if absent, err := v.keyDirs.lacks(ctx, dir); absent || err != nil {
 			return nil, err
@@ -61,7 +61,7 @@ func (ul *uploadListing) privateDirsOf(ctx context.Context, v *Volume) ([]*priva
 // expectsPrivate reports whether a volume is known to have the partition, and not known to share its
 // segments. Such a volume may add a private upload at any time.
 func (set *replicaSet) expectsPrivate(v *Volume) bool {
-	if v == set.q.Volume {
+	if v == set.q.volume {
 		return true
 	}
 	i := slices.IndexFunc(set.replicas, func(r *replica) bool { return r.volume == v })

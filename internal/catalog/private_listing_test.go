@@ -93,7 +93,7 @@ func TestListingsOfACluster(t *testing.T) {
 	}
 	listings := countListings(b.Store)
 	err = each(t.Context(), c.Names(), func(ctx context.Context, name string) error {
-		_, err := c.OpenLog(ctx, Query{Name: name})
+		_, err := c.OpenLog(ctx, query{name: name})
 		return err
 	})
 	if err != nil || listings.Load() != partitions+volumes*(directListings+1) {

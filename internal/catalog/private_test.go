@@ -34,7 +34,7 @@ func readVolume(ctx context.Context, s *bucket.Bucket, prefix, volume string) (*
 	}
 	out := &contents{Findings: findings}
 	for _, name := range names {
-		l, err := c.OpenLog(ctx, Query{Name: name, Volume: v})
+		l, err := c.OpenLog(ctx, query{name: name, volume: v})
 		if err != nil {
 			return nil, err
 		}

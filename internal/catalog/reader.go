@@ -31,7 +31,7 @@ type Reader struct {
 	Transactions Transactions
 
 	c        *Catalog
-	q        Query
+	q        query
 	copies   copyReader
 	followed followed
 
@@ -40,7 +40,7 @@ type Reader struct {
 	rejected map[string]string
 }
 
-func (c *Catalog) newReader(q Query, l *Log) *Reader {
+func (c *Catalog) newReader(q query, l *Log) *Reader {
 	r := &Reader{Log: l, c: c, q: q, copies: copyReader{c.opt.Store, l.Layout}}
 	r.Transactions.r = r
 	return r

@@ -12,7 +12,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// OwnObjects describes the objects that [Query.Volume] has of a partition.
+// OwnObjects describes the objects that the query's volume has of a partition.
 type OwnObjects struct {
 	// Incarnation is that of the volume's directory; zero if it has none.
 	Incarnation marker.Incarnation
@@ -83,11 +83,11 @@ func (f *ownFinder) findReferences(ctx context.Context) error {
 	// One volume may have a topic and an attached clone of it, each with its own references.
 	ofLineage := func(u *upload, r ref) bool { return r.named || r.shift == f.of[u].shift }
 	// Partitions in one folder may share an upload, each with its own references.
-	ofPartition := func(r ref) bool { return cmp.Or(f.namesByID[r.id.String()], f.q.Name) == f.q.Name }
-	own := func(u *upload, r ref) bool { return r.volume == f.q.Volume && ofLineage(u, r) && ofPartition(r) }
+	ofPartition := func(r ref) bool { return cmp.Or(f.namesByID[r.id.String()], f.q.name) == f.q.name }
+	own := func(u *upload, r ref) bool { return r.volume == f.q.volume && ofLineage(u, r) && ofPartition(r) }
 	var uploads, unknown []*upload
 	for u := range f.of {
-		if u.private != nil || f.q.Volume == nil || !f.inPrefix(u) {
+		if u.private != nil || f.q.volume == nil || !f.inPrefix(u) {
 			continue
 		}
 		uploads = append(uploads, u)

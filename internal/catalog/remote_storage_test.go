@@ -39,16 +39,16 @@ func TestRemoteStorageWithHistory(t *testing.T) {
 		g := newBackedUp(t)
 		g.remoteLog(first).Remove(30, 0)
 		g.publish()
-		plain := g.past(Query{})
+		plain := g.past(query{})
 		g.wantRemote(plain, 30)
 		text := plain.Findings()[0].Text
 		if !strings.Contains(text, "--include-removed") || strings.Contains(text, "only") {
 			t.Errorf("the finding hides the history: %s", text)
 		}
-		g.wantRemote(g.past(Query{IncludeRemoved: true}), first)
-		g.wantRemote(g.past(Query{Start: &first, KeepStart: true}), first)
+		g.wantRemote(g.past(query{includeRemoved: true}), first)
+		g.wantRemote(g.past(query{start: &first, keepStart: true}), first)
 
-		losses := Losses(g.past(Query{Start: new(uint64(0)), KeepStart: true}).Findings())
+		losses := Losses(g.past(query{start: new(uint64(0)), keepStart: true}).Findings())
 		explained := slices.ContainsFunc(losses, func(f Finding) bool {
 			return strings.Contains(f.Text, "own remote storage")
 		})
@@ -104,7 +104,7 @@ func TestRemoteStorageWithoutEpochsAtTheStart(t *testing.T) {
 	g := newBackedUp(t)
 	g.remoteLog(10)
 	g.publish()
-	g.wantRemote(g.past(Query{Start: new(uint64(30))}), 30)
+	g.wantRemote(g.past(query{start: new(uint64(30))}), 30)
 
 	follower := g.w.Log("t-0")
 	follower.Start = 30

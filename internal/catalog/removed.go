@@ -19,7 +19,7 @@ func (col *collector) addRemoved(ctx context.Context) error {
 		r.manifest.Records = nil
 		for i, rec := range h.Manifest.Records {
 			col.keptRefs[rec.RefID] = true
-			if h.volume == col.q.Volume {
+			if h.volume == col.q.volume {
 				col.ownKept[rec.UploadID] = true
 			}
 			switch at := locations[rec.Incarnation]; {
@@ -59,7 +59,7 @@ func (col *collector) skipsRemoved(u *upload) bool {
 	end, unwanted := col.unwanted[u.stem]
 	// A restore has to release a reference whose tombstone was lost with the disk.
 	unnamed := func(r ref) bool { return !col.keptRefs[r.id] }
-	if end > 0 && col.q.Volume != nil && !col.ownKept[u.id] && slices.ContainsFunc(u.refs, unnamed) {
+	if end > 0 && col.q.volume != nil && !col.ownKept[u.id] && slices.ContainsFunc(u.refs, unnamed) {
 		return false
 	}
 	col.epochs.skippedEnd = max(col.epochs.skippedEnd, end)

@@ -16,7 +16,7 @@ func (f *ownFinder) findBelowStart() {
 		return
 	}
 	named := own.markers()
-	m := &bucket.Manifest{Path: f.q.Name, Layout: f.layout, Registry: map[string]bucket.Registration{}}
+	m := &bucket.Manifest{Path: f.q.name, Layout: f.layout, Registry: map[string]bucket.Registration{}}
 	for _, rec := range slices.Concat(named, f.unnamedPrivate(named)) {
 		s := f.segments.of(rec)
 		i := slices.IndexFunc(s.Copies, func(c *Copy) bool {

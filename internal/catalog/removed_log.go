@@ -16,7 +16,7 @@ import (
 // lowerStart moves the start to the oldest record in the history, for a query with IncludeRemoved.
 // Records whose period is over count only if they connect, because a dead volume never deletes them.
 func (cb *chainBuilder) lowerStart() {
-	if !cb.q.IncludeRemoved || cb.q.KeepStart {
+	if !cb.q.includeRemoved || cb.q.keepStart {
 		return
 	}
 	parts := cb.findParts(0)
@@ -82,9 +82,9 @@ func (src *sources) firstUnreported() uint64 {
 // the store shows that the epoch has replaced records. An unknown part of them was then truncated too.
 func (cb *chainBuilder) reportUnlinked() {
 	for i, e := range cb.lineage.Epochs {
-		outside := e.Start <= cb.Start || e.Start >= cmp.Or(cb.q.End, Unbounded)
+		outside := e.Start <= cb.Start || e.Start >= cmp.Or(cb.q.end, Unbounded)
 		switch {
-		case !cb.q.IncludeRemoved || i == 0 || outside || cb.lineage.isLinked(e):
+		case !cb.q.includeRemoved || i == 0 || outside || cb.lineage.isLinked(e):
 		case e.Start <= cb.start.removedBelow && cb.hasReplacedRecords(e):
 			cb.unlinked = append(cb.unlinked, e.Start)
 			cb.add(Gap, cb.Start, e.Start-1, "offsets %d to %d cannot be used, because an unclean election may have truncated them: %s", cb.Start, e.Start-1, whyUnlinked(e))
@@ -113,7 +113,7 @@ func (cb *chainBuilder) hasReplacedRecords(e kafka.Epoch) bool {
 // that reach the query's end, or otherwise furthest.
 func (cb *chainBuilder) leastCleaned(generations []*generation) *generation {
 	parts := cb.findParts(0)
-	limit := cmp.Or(cb.q.End, Unbounded)
+	limit := cmp.Or(cb.q.end, Unbounded)
 	return slices.MinFunc(generations, func(a, b *generation) int {
 		return cmp.Or(
 			cmp.Compare(min(b.reach(parts), limit), min(a.reach(parts), limit)),
@@ -176,9 +176,9 @@ func (cb *chainBuilder) finishRemoved() {
 		cb.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, cb.whyMissing(h, whyRemoved))
 	}
 	cb.reportOtherVersions()
-	if cb.q.End > 0 {
-		cb.found = slices.DeleteFunc(cb.found, func(f Finding) bool { return f.From >= cb.q.End })
-		cb.endTailBefore(cb.q.End)
+	if cb.q.end > 0 {
+		cb.found = slices.DeleteFunc(cb.found, func(f Finding) bool { return f.From >= cb.q.end })
+		cb.endTailBefore(cb.q.end)
 	}
 }
 
@@ -193,10 +193,10 @@ func (cb *chainBuilder) reportOtherVersions() {
 }
 
 // haveHistory reports whether one of the volumes keeps removed records of a query's partition.
-func haveHistory(volumes []*Volume, q Query) bool {
-	hasPieces := func(b *backup) bool { return len(b.view.Load().removals[q.Name]) > 0 }
+func haveHistory(volumes []*Volume, q query) bool {
+	hasPieces := func(b *backup) bool { return len(b.view.Load().removals[q.name]) > 0 }
 	return slices.ContainsFunc(volumes, func(v *Volume) bool {
-		manifests := v.history[bucket.HashPartition(q.TopicID, q.Name)]
+		manifests := v.history[bucket.HashPartition(q.topicID, q.name)]
 		return len(manifests) > 0 || slices.ContainsFunc(v.backups, hasPieces)
 	})
 }
@@ -204,23 +204,22 @@ func haveHistory(volumes []*Volume, q Query) bool {
 // exclusiveHistory returns the removed offsets that a log has within their period, and would lack
 // without some objects of the volumes. For a deleted topic, it includes all that an attach reaches. It
 // does not compare the versions of a compacted log.
-func (c *Catalog) exclusiveHistory(ctx context.Context, volumes []*Volume, q Query, deleted map[string]string, referrers map[string][]*Volume) ([]Range, error) {
-	if q.Volume != nil || !haveHistory(volumes, q) {
+func (c *Catalog) exclusiveHistory(ctx context.Context, volumes []*Volume, q query, topicDeleted bool, deleted map[string]string, referrers map[string][]*Volume) ([]Range, error) {
+	if q.volume != nil || !haveHistory(volumes, q) {
 		return nil, nil
 	}
-	q.Tails = true
-	q.IncludeRemoved = true
+	q.tails = true
+	q.includeRemoved = true
 	// The backup of a deleted topic may have ended before it recorded the period of the last removal.
-	q.onlyKept = !q.topicDeleted
+	q.onlyKept = !topicDeleted
 	before, err := c.Log(ctx, q)
 	if err != nil || before.Compacted {
 		return nil, err
 	}
 	// A record is also lost if it remains in a dead volume, but no longer connects to the log.
 	q.onlyKept = false
-	q.onlyLasting = true
 	q.unusable = deleted
-	q.leftovers = leftovers{c.formerReplicas(q, before.TopicID), referrers}
+	q.leftovers = &leftovers{c.formerReplicas(q, before.TopicID, topicDeleted), referrers}
 	after, err := c.Log(ctx, q)
 	if err != nil {
 		return nil, err

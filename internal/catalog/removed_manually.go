@@ -37,15 +37,15 @@ func (v *Volume) addRemovedManually() {
 //
 // A restore of a volume gets no such correction, because it does not read the removed segments.
 func (set *replicaSet) brokersStart(v *Volume, first uint64, epochs kafka.Epochs) uint64 {
-	if !set.removedManually || set.q.Volume != nil || set.q.TopicID == "" || len(epochs) == 0 {
+	if !set.removedManually || set.q.volume != nil || set.q.topicID == "" || len(epochs) == 0 {
 		return first
 	}
 
 	isManual := func(r *removal) bool { return r.manual && r.topicID == set.topicID }
 	hasIntactReplica := slices.ContainsFunc(set.replicas, func(r *replica) bool {
-		return r.serves() && !slices.ContainsFunc(r.volume.removals[set.q.Name], isManual)
+		return r.serves() && !slices.ContainsFunc(r.volume.removals[set.q.name], isManual)
 	})
-	for _, r := range v.removals[set.q.Name] {
+	for _, r := range v.removals[set.q.name] {
 		sameLeader := r.state.epochs.Last().Epoch == epochs.Last().Epoch
 		if isManual(r) && (sameLeader || hasIntactReplica) {
 			first = min(first, max(epochs.FirstOffset(), r.entry.logStart))
@@ -54,8 +54,8 @@ func (set *replicaSet) brokersStart(v *Volume, first uint64, epochs kafka.Epochs
 	return first
 }
 
-// undoOverwrite returns to the lineage of [Query.Point], if the broker has used the point's offsets
-// again after an unclean election, a manual removal or another loss on the disk.
+// undoOverwrite returns to the lineage of [AttachQuery.Point], if the broker has used the point's
+// offsets again after an unclean election, a manual removal or another loss on the disk.
 //
 // For example, the point ends at 6000 in epoch 0. The directory is removed, and the broker creates
 // it again with [2:0]. Epoch 2 is then left out, and the lineage is [0:0].

@@ -44,10 +44,10 @@ func (c *Catalog) removedReferences(ctx context.Context, v *Volume) (map[marker.
 // keepFinalReferences adds to kept what the final manifests of the query's volume name. A replica
 // that has moved away and back has such a manifest, and the mount releases its references in due time.
 func (f *ownFinder) keepFinalReferences(ctx context.Context) error {
-	if f.q.Volume == nil || f.layout != layout.Kafka {
+	if f.q.volume == nil || f.layout != layout.Kafka {
 		return nil
 	}
-	for _, removal := range f.q.Volume.removals[f.q.Name] {
+	for _, removal := range f.q.volume.removals[f.q.name] {
 		final, _, err := readManifest[bucket.FinalManifest](ctx, f.c.opt.Store, removal.object)
 		if err != nil {
 			return err

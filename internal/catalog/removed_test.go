@@ -15,13 +15,13 @@ import (
 )
 
 // past returns the log of t-0 as an attach finds it.
-func (g backedUp) past(q Query) *Reader {
+func (g backedUp) past(q query) *Reader {
 	g.Helper()
 	c, err := Open(g.Context(), Options{Store: bucket.Plain(g.b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 	g.must(err)
-	q.Name = "t-0"
-	q.TopicID = catalogtest.TopicID
-	q.Tails = true
+	q.name = "t-0"
+	q.topicID = catalogtest.TopicID
+	q.tails = true
 	l, err := c.OpenLog(g.Context(), q)
 	g.must(err)
 	return l
@@ -44,7 +44,7 @@ func TestKeptUploadsAreSkipped(t *testing.T) {
 			}
 			return nil
 		})
-		for _, l := range []*Reader{g.past(Query{}), g.log()} {
+		for _, l := range []*Reader{g.past(query{}), g.log()} {
 			if got, want := strings.TrimSuffix(summarize(l), "<v"), "start 20: 20-29"; got != want {
 				t.Errorf("got %s, want %s", got, want)
 			}
@@ -81,7 +81,7 @@ func TestEpochsBelowTheStart(t *testing.T) {
 			tc.build(l)
 			g.publish()
 			truth := g.b.Replica("x", 3, dead).Log("t-0", epoch{0, 0}, epoch{1, 4})
-			got := g.past(Query{IncludeRemoved: true})
+			got := g.past(query{includeRemoved: true})
 			if tailSummary(got) != tc.want {
 				t.Errorf("got %s, want %s\n%v", tailSummary(got), tc.want, got.Findings())
 			}
@@ -106,7 +106,7 @@ func TestElectionInReleasedUpload(t *testing.T) {
 	l.Remove(10, 0).Upload(10, 20)
 	g.publish()
 
-	got := summarize(g.past(Query{Start: new(uint64(0)), KeepStart: true}))
+	got := summarize(g.past(query{start: new(uint64(0)), keepStart: true}))
 	if want := "start 0: 0-3 10-19@1 [unknown_start 0-3] [gap 4-9]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -119,12 +119,12 @@ func TestAttachedSegmentInTheHistory(t *testing.T) {
 	source := g.w.Log("s-0", epoch{7, 0}).Upload(0, 10)
 	g.v.Log("t-0").Attach(source, 5).Upload(10, 20, 30).Remove(20, 0)
 	g.publish()
-	l := g.past(Query{IncludeRemoved: true})
+	l := g.past(query{includeRemoved: true})
 	if got, want := summarize(l), "start 0: 0-9 10-19 20-29"; got != want ||
 		l.Segments[0].Copies[0].Registration.Shift != 5 {
 		t.Errorf("got %s, want %s with a shift\n%v", got, want, l.Findings())
 	}
-	if got, want := summarize(g.past(Query{})), "start 20: 20-29"; got != want {
+	if got, want := summarize(g.past(query{})), "start 20: 20-29"; got != want {
 		t.Errorf("without the history: got %s, want %s", got, want)
 	}
 }
@@ -245,7 +245,7 @@ func TestSnapshotBeyondTheLimit(t *testing.T) {
 	l.Store(0, 0, open, nil)
 	l.Store(5, 9, l.Batches(5, 10), map[string][]byte{snapshotSuffix: catalogtest.EmptySnapshot()})
 	g.publish()
-	log := g.past(Query{IncludeRemoved: true, End: 1})
+	log := g.past(query{includeRemoved: true, end: 1})
 	got, err := log.Transactions.OpenBefore(t.Context(), 1)
 	if len(log.Segments) != 2 || err != nil || len(got) != 1 {
 		t.Errorf("%s has the open transactions %v at offset 1: %v", summarize(log), got, err)
@@ -258,11 +258,11 @@ func TestDisconnectedRecordsAreReported(t *testing.T) {
 	g.v.Log("t-0").Upload(0, 10, 20)
 	g.w.Log("t-0").Remove(30, 0).Upload(30, 40)
 	g.publish()
-	l := g.past(Query{IncludeRemoved: true})
+	l := g.past(query{includeRemoved: true})
 	if f := l.Findings(); l.Start != 30 || len(f) != 1 || f[0].Kind != UnknownStart || f[0].From != 0 {
 		t.Errorf("got %s", summarize(l))
 	}
-	l = g.past(Query{Start: new(uint64(0)), KeepStart: true, IncludeRemoved: true, End: 20})
+	l = g.past(query{start: new(uint64(0)), keepStart: true, includeRemoved: true, end: 20})
 	if l.Start != 0 || l.End() < 20 || len(l.Findings()) > 0 {
 		t.Errorf("an earlier recovery point gets %s", summarize(l))
 	}

@@ -76,19 +76,19 @@ func (c *Catalog) findPredecessor(ctx context.Context, v *Volume, state map[stri
 // for a query that names a topic id and is on behalf of no volume. They are all that is left of a
 // lost cluster whose volume names a new cluster has taken.
 func (set *replicaSet) predecessorReplicas() (found []*replica) {
-	if set.q.Volume != nil || set.q.TopicID == "" {
+	if set.q.volume != nil || set.q.topicID == "" {
 		return nil
 	}
 	had := func(b *backup) bool {
 		view := b.view.Load()
-		current := func(p *tail.Partition) bool { return p.TopicID == set.q.TopicID && p.Removed.IsZero() }
+		current := func(p *tail.Partition) bool { return p.TopicID == set.q.topicID && p.Removed.IsZero() }
 		return b.earlier && set.mayUseBackup(b, view) &&
-			slices.ContainsFunc(view.byName[set.q.Name], current)
+			slices.ContainsFunc(view.byName[set.q.name], current)
 	}
 	for _, v := range set.c.volumes {
-		i := slices.IndexFunc(v.dirs[set.q.Name], func(d *directory) bool { return d.topicID == set.q.TopicID })
+		i := slices.IndexFunc(v.dirs[set.q.name], func(d *directory) bool { return d.topicID == set.q.topicID })
 		if i >= 0 && slices.ContainsFunc(v.backups, had) {
-			d := *v.dirs[set.q.Name][i]
+			d := *v.dirs[set.q.name][i]
 			d.earlier = true
 			found = append(found, &replica{volume: v, directory: &d, topic: d.topicID})
 		}

@@ -39,7 +39,7 @@ func selectReplicas(ctx context.Context, req request) (*replicaSet, error) {
 	set.findRemovals()
 
 	for _, r := range set.replicas {
-		if r.volume.Running && r.volume != set.q.Volume && r.serves() {
+		if r.volume.Running && r.volume != set.q.volume && r.serves() {
 			set.running = append(set.running, r.volume)
 		}
 	}
@@ -77,17 +77,17 @@ func (set *replicaSet) findReplicas(ctx context.Context) error {
 	var all []*replica
 	for _, v := range set.c.volumes {
 		i := slices.IndexFunc(v.Findings, func(f Finding) bool { return f.Kind == Unsupported })
-		if i >= 0 && v != set.q.Volume && set.mayUse(v) {
+		if i >= 0 && v != set.q.volume && set.mayUse(v) {
 			set.add(Unsupported, 0, Unbounded, "volume %s may be a replica, and %s", v.Name, v.Findings[i].Text)
 		}
-		for _, d := range v.dirs[set.q.Name] {
+		for _, d := range v.dirs[set.q.name] {
 			isReplica := d.current && set.mayUse(v)
-			if v == set.q.Volume || isReplica {
+			if v == set.q.volume || isReplica {
 				all = append(all, &replica{volume: v, directory: d, topic: d.topicID})
 			}
 		}
 	}
-	if !slices.ContainsFunc(all, func(r *replica) bool { return r.topic == set.q.TopicID }) {
+	if !slices.ContainsFunc(all, func(r *replica) bool { return r.topic == set.q.topicID }) {
 		all = append(all, set.predecessorReplicas()...)
 	}
 	if err := each(ctx, all, set.c.readReplica); err != nil {
@@ -96,14 +96,14 @@ func (set *replicaSet) findReplicas(ctx context.Context) error {
 	set.own = set.ownReplica(all)
 	// A removed replica looks like a clone, because its volume has deleted the partition's manifest.
 	if set.own != nil && set.own.removal == nil && isLegacyClone(set.own.volume, set.own.manifest) {
-		set.q.Alone = true
+		set.q.alone = true
 	}
 	all = slices.DeleteFunc(all, func(r *replica) bool {
-		if r.volume != set.q.Volume && (set.q.Alone || isLegacyClone(r.volume, r.manifest)) {
+		if r.volume != set.q.volume && (set.q.alone || isLegacyClone(r.volume, r.manifest)) {
 			set.clones[r.volume] = true
 			return true
 		}
-		return r.volume == set.q.Volume && r != set.own
+		return r.volume == set.q.volume && r != set.own
 	})
 	if err := set.decideTopic(ctx, all); err != nil {
 		return err
@@ -133,8 +133,8 @@ func (set *replicaSet) highestWatermark() (watermark uint64) {
 
 // mayUse reports whether another volume can be a source for the query.
 func (set *replicaSet) mayUse(v *Volume) bool {
-	cluster := set.q.Cluster
-	return !set.q.Alone && !v.Clone() && v != set.q.Except && (cluster == "" || v.Cluster == "" || v.Cluster == cluster)
+	cluster := set.q.cluster
+	return !set.q.alone && !v.Clone() && v != set.q.except && (cluster == "" || v.Cluster == "" || v.Cluster == cluster)
 }
 
 func (c *Catalog) readReplica(ctx context.Context, r *replica) (err error) {
@@ -188,7 +188,7 @@ func isLegacyClone(v *Volume, m *bucket.Manifest) bool {
 // replica. Such a clone may not have written the manifest that would reveal it.
 func (set *replicaSet) mayBeLegacyClone(v *Volume) bool {
 	sameNode := func(r *replica) bool { return r.volume.Running && v.sameNode(r.volume) }
-	return v.Running && len(v.dirs[set.q.Name]) == 0 && slices.ContainsFunc(set.replicas, sameNode)
+	return v.Running && len(v.dirs[set.q.name]) == 0 && slices.ContainsFunc(set.replicas, sameNode)
 }
 
 // ownReplica picks among the directories that the query's volume had under the partition's name:
@@ -196,8 +196,8 @@ func (set *replicaSet) mayBeLegacyClone(v *Volume) bool {
 func (set *replicaSet) ownReplica(all []*replica) (newest *replica) {
 	for _, r := range all {
 		switch {
-		case r.volume != set.q.Volume:
-		case set.q.TopicID != "" && r.topic == set.q.TopicID:
+		case r.volume != set.q.volume:
+		case set.q.topicID != "" && r.topic == set.q.topicID:
 			return r
 		case newest == nil:
 			newest = r
@@ -209,7 +209,7 @@ func (set *replicaSet) ownReplica(all []*replica) (newest *replica) {
 // decideTopic sets the log's topic id: the caller's, the own volume's, or the one on which the
 // running replicas, and those with a later manifest, agree.
 func (set *replicaSet) decideTopic(ctx context.Context, all []*replica) error {
-	set.topicID = set.q.TopicID
+	set.topicID = set.q.topicID
 	if set.own != nil {
 		return set.decideOwnTopic(ctx, all)
 	}
@@ -225,13 +225,13 @@ func (set *replicaSet) decideTopic(ctx context.Context, all []*replica) error {
 	}
 	for _, r := range all {
 		switch {
-		case set.q.TopicID != "" || r.topic == "" || outdated(r):
+		case set.q.topicID != "" || r.topic == "" || outdated(r):
 		case first == nil:
 			first = r
 			set.topicID = r.topic
 		case r.topic != first.topic:
 			set.add(WrongTopic, 0, Unbounded, "the topic was deleted and recreated: volume %s has the id %s, and volume %s has %s. "+
-				"Choose one with --topic-id %s=ID; `kafka-topics.sh --bootstrap-server HOST:PORT --describe` prints the current id", first.volume.Name, first.topic, r.volume.Name, r.topic, TopicOf(set.q.Name))
+				"Choose one with --topic-id %s=ID; `kafka-topics.sh --bootstrap-server HOST:PORT --describe` prints the current id", first.volume.Name, first.topic, r.volume.Name, r.topic, TopicOf(set.q.name))
 			return nil
 		}
 	}
@@ -248,21 +248,21 @@ func (set *replicaSet) decideOwnTopic(ctx context.Context, all []*replica) error
 			return err
 		}
 	}
-	set.topicID = cmp.Or(own.topic, set.q.TopicID)
-	if set.q.TopicID != "" && set.topicID != set.q.TopicID {
-		if slices.ContainsFunc(all, func(r *replica) bool { return r.topic == set.q.TopicID }) {
-			set.topicID = set.q.TopicID
+	set.topicID = cmp.Or(own.topic, set.q.topicID)
+	if set.q.topicID != "" && set.topicID != set.q.topicID {
+		if slices.ContainsFunc(all, func(r *replica) bool { return r.topic == set.q.topicID }) {
+			set.topicID = set.q.topicID
 			set.own = nil // the topic was recreated while the volume was down
 			set.keepsObjects = true
 			return nil
 		}
 		set.add(WrongTopic, 0, Unbounded, "--topic-id says %s, but the store has the partition only with the id %s. The records of "+
-			"one topic cannot be restored as another; omit --topic-id to restore them with their own id", set.q.TopicID, own.topic)
+			"one topic cannot be restored as another; omit --topic-id to restore them with their own id", set.q.topicID, own.topic)
 	}
 	if own.stray {
 		set.add(Stray, 0, Unbounded, "the broker had set the partition aside as a stray, because its cluster did not know the topic id %s. It will do so again unless the cluster's metadata has that id", own.topic)
 	}
-	for _, d := range own.volume.dirs[set.q.Name] {
+	for _, d := range own.volume.dirs[set.q.name] {
 		if d != own.directory && d.current {
 			set.keepsObjects = true
 			set.add(LeftOut, 0, Unbounded, "a second directory of the partition (a stray, or another topic of that name) is not restored, and its objects stay in the store; --topic-id with its id selects it")
@@ -271,7 +271,7 @@ func (set *replicaSet) decideOwnTopic(ctx context.Context, all []*replica) error
 	i := slices.IndexFunc(all, func(r *replica) bool {
 		return r.volume.Running && !r.stray && r.topic != "" && r.topic != set.topicID
 	})
-	if i >= 0 && set.q.TopicID == "" && set.topicID != "" {
+	if i >= 0 && set.q.topicID == "" && set.topicID != "" {
 		set.add(Stray, 0, Unbounded, "this volume had the topic id %s, and the running volume %s has %s. If the topic was recreated, the broker will set the restored partition aside as a stray; --topic-id selects the id",
 			set.topicID, all[i].volume.Name, all[i].topic)
 	}

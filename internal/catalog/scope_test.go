@@ -32,10 +32,10 @@ func TestQueryOutsideTheScope(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if l, err := c.OpenLog(t.Context(), catalog.Query{Name: "t-0", Tails: true}); err != nil || l.End() != 15 {
+	if l, err := c.OpenLog(t.Context(), catalog.ReadQuery{Partition: catalog.Partition{Name: "t-0"}}); err != nil || l.End() != 15 {
 		t.Errorf("t-0 is %+v, %v", l, err)
 	}
-	if _, err := c.OpenLog(t.Context(), catalog.Query{Name: "u-0"}); err == nil {
+	if _, err := c.OpenLog(t.Context(), catalog.Partition{Name: "u-0"}); err == nil {
 		t.Error("the query for u-0 has succeeded")
 	}
 	if got := c.OmittedTopics(catalogtest.Cluster); !slices.Equal(got, []string{"u"}) {

@@ -43,7 +43,7 @@ func planSeek(set *replicaSet) (plan seekPlan) {
 	if set.q.following && !isCompacted {
 		plan.trustManifests(set.replicas)
 	}
-	seek := set.q.Seek
+	seek := set.q.seek
 	fromStart := seek.Offset == 0 && seek.Time == 0
 	if fromStart || len(set.replicas) == 0 {
 		return plan
@@ -73,7 +73,7 @@ func planSeek(set *replicaSet) (plan seekPlan) {
 		}
 	}
 
-	if plan.start > 0 && seek.TrustManifests && set.q.Volume == nil && !isCompacted {
+	if plan.start > 0 && seek.TrustManifests && set.q.volume == nil && !isCompacted {
 		plan.trustManifests(set.replicas)
 	}
 	return plan

@@ -53,9 +53,9 @@ func decideStart(src *sources, inv *inventory, lin lineage) logStart {
 
 // findOffset sets the log start offset: the highest that a replica recorded on the lineage.
 func (sf *startFinder) findOffset() {
-	known, exact := sf.q.Start != nil, sf.q.Start != nil
+	known, exact := sf.q.start != nil, sf.q.start != nil
 	if known {
-		sf.offset = *sf.q.Start
+		sf.offset = *sf.q.start
 	}
 	for _, r := range sf.replicas {
 		if sf.lineage.suspects[r] {
@@ -87,11 +87,11 @@ func (sf *startFinder) findOffset() {
 		sf.raiseStart(one.start, one.epochs)
 	}
 	sf.removedBelow = sf.offset
-	if sf.q.KeepStart {
-		sf.offset = *sf.q.Start
+	if sf.q.keepStart {
+		sf.offset = *sf.q.start
 	}
 	sf.reportUnknownStart(exact)
-	if sf.unconfirmedEnd > sf.offset && !sf.q.IncludeRemoved {
+	if sf.unconfirmedEnd > sf.offset && !sf.q.includeRemoved {
 		sf.add(UnknownStart, sf.offset, sf.unconfirmedEnd-1, "offsets %d to %d may have been deleted: no replica has them, and only an attached topic keeps them in the store", sf.offset, sf.unconfirmedEnd-1)
 	}
 }
@@ -123,7 +123,7 @@ func (sf *startFinder) reportUnknownStart(exact bool) {
 		sf.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the broker's log start offset. "+
 			"Compare with `kafka-get-offsets.sh --bootstrap-server HOST:PORT --time earliest`: if that offset is lower, remove "+
 			"the directory through the mount before the broker starts, so that Kafka copies the partition", sf.offset)
-	case sf.q.IncludeRemoved: // deleted records are wanted; see reportUnlinked
+	case sf.q.includeRemoved: // deleted records are wanted; see reportUnlinked
 	case !exact:
 		sf.add(UnknownStart, sf.offset, Unbounded, "the log begins at offset %d; no volume manifest records whether later records had been deleted with DeleteRecords", sf.offset)
 	case unlisted != nil:
@@ -135,7 +135,7 @@ func (sf *startFinder) reportUnknownStart(exact bool) {
 		sf.add(UnknownStart, sf.offset, hinted-1, "offsets %d to %d may have been deleted: a broker's leader epochs "+
 			"begin after them, but no volume manifest has such a log start offset", sf.offset, hinted-1)
 	}
-	if unlinked := sf.lineage.unlinkedEpoch(); unlinked.Start > sf.offset && !sf.q.IncludeRemoved {
+	if unlinked := sf.lineage.unlinkedEpoch(); unlinked.Start > sf.offset && !sf.q.includeRemoved {
 		sf.add(UnknownStart, sf.offset, unlinked.Start-1, "offsets %d to %d may have been deleted, and after an unclean election some may be truncated records: %s",
 			sf.offset, unlinked.Start-1, whyUnlinked(unlinked))
 	}
@@ -193,7 +193,7 @@ func (r *replica) hint() kafka.Epochs {
 func (sf *startFinder) unlistedVolume() *Volume {
 	for _, v := range sf.c.volumes {
 		newer := func(r *replica) bool { return r.at.compare(v.manifestStamp) >= 0 }
-		if v.checkpointOnly[sf.q.Name] && sf.mayUse(v) && !slices.ContainsFunc(sf.replicas, newer) {
+		if v.checkpointOnly[sf.q.name] && sf.mayUse(v) && !slices.ContainsFunc(sf.replicas, newer) {
 			return v
 		}
 	}

@@ -34,14 +34,14 @@ const (
 
 // storedUploads returns [Log.Uploads].
 func (col *collector) storedUploads() (all []StoredUpload) {
-	if !col.q.Uploads {
+	if !col.q.uploads {
 		return nil
 	}
 	for _, u := range col.listing.uploads {
 		_, inHistory := col.unwanted[u.stem]
 		one := StoredUpload{ID: u.id, Size: u.size}
 		switch s := col.of[u]; {
-		case s != nil && (s.shift != 0 || (col.q.Volume != nil && col.q.Volume.Clone())):
+		case s != nil && (s.shift != 0 || (col.q.volume != nil && col.q.volume.Clone())):
 			one.Use = Borrowed
 		case s != nil, inHistory:
 			one.Use = Own

@@ -51,8 +51,8 @@ func (s span) overlaps(h hole) bool { return s.from <= h.to && s.next > h.from }
 // the chain, which were made without the backup.
 func (cb *chainBuilder) decideTail() {
 	hasBackup := len(cb.tails)+len(cb.removedTails) > 0
-	mayOmitSegments := cb.q.Volume != nil && len(cb.running) > 0 // see [chainBuilder.preferred]
-	if !cb.q.Tails || (!hasBackup && !mayOmitSegments) {
+	mayOmitSegments := cb.q.volume != nil && len(cb.running) > 0 // see [chainBuilder.preferred]
+	if !cb.q.tails || (!hasBackup && !mayOmitSegments) {
 		return
 	}
 	gaps := slices.DeleteFunc(cb.sorted(), func(f Finding) bool { return f.Kind != Gap || f.To == Unbounded })

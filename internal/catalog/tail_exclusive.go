@@ -35,7 +35,7 @@ func (v *Volume) EarlierBackups() (found []tail.Location) {
 // volumes. If earlier is set, it considers only [Volume.EarlierBackups], and the volumes remain.
 func (c *Catalog) ExclusiveTails(ctx context.Context, volumes []*Volume, earlier bool) ([]TailRange, error) {
 	var removed []*backup
-	var queries []Query
+	var queries []query
 	for _, v := range volumes {
 		backups := slices.DeleteFunc(slices.Clone(v.backups), func(b *backup) bool {
 			return earlier && !slices.Contains(v.EarlierBackups(), b.Location)
@@ -45,7 +45,7 @@ func (c *Catalog) ExclusiveTails(ctx context.Context, volumes []*Volume, earlier
 	}
 	var mu sync.Mutex
 	var all []TailRange
-	err := each(ctx, queries, func(ctx context.Context, q Query) error {
+	err := each(ctx, queries, func(ctx context.Context, q query) error {
 		l, err := c.Log(ctx, q)
 		if err != nil {
 			return err
@@ -54,7 +54,7 @@ func (c *Catalog) ExclusiveTails(ctx context.Context, volumes []*Volume, earlier
 		mu.Lock()
 		defer mu.Unlock()
 		for _, s := range l.onlyIn(removed) {
-			all = append(all, TailRange{Range{Partition: q.Name, TopicID: q.TopicID, From: s.from, To: s.next - 1}, replica})
+			all = append(all, TailRange{Range{Partition: q.name, TopicID: q.topicID, From: s.from, To: s.next - 1}, replica})
 		}
 		return nil
 	})
@@ -63,13 +63,13 @@ func (c *Catalog) ExclusiveTails(ctx context.Context, volumes []*Volume, earlier
 }
 
 // tailQueries returns the queries for the logs of which some backups of the volume have pieces.
-func (v *Volume) tailQueries(backups []*backup) (queries []Query) {
+func (v *Volume) tailQueries(backups []*backup) (queries []query) {
 	for _, b := range backups {
 		view := b.view.Load()
 		for _, p := range view.Partitions {
-			q := Query{Name: p.Name, TopicID: p.TopicID, Cluster: view.Cluster, Tails: true}
+			q := query{name: p.Name, topicID: p.TopicID, cluster: view.Cluster, tails: true}
 			if v.Clone() && !b.earlier {
-				q.Volume = v
+				q.volume = v
 			}
 			if len(p.Pieces)+len(p.Replaced) > 0 {
 				queries = append(queries, q)
@@ -80,10 +80,10 @@ func (v *Volume) tailQueries(backups []*backup) (queries []Query) {
 }
 
 // listingReplica returns a remaining volume whose own manifest lists the query's partition, or nil.
-func (c *Catalog) listingReplica(q Query, remains func(*Volume) bool) *Volume {
-	lists := func(d *directory) bool { return d.current && d.listed && !d.stray && d.topicID == q.TopicID }
+func (c *Catalog) listingReplica(q query, remains func(*Volume) bool) *Volume {
+	lists := func(d *directory) bool { return d.current && d.listed && !d.stray && d.topicID == q.topicID }
 	for _, v := range c.volumes {
-		if q.Volume == nil && !v.Clone() && remains(v) && slices.ContainsFunc(v.dirs[q.Name], lists) {
+		if q.volume == nil && !v.Clone() && remains(v) && slices.ContainsFunc(v.dirs[q.name], lists) {
 			return v
 		}
 	}

@@ -201,12 +201,12 @@ type tailReplica struct {
 func (set *replicaSet) findTails() {
 	for _, v := range set.c.volumes {
 		i := slices.IndexFunc(set.replicas, func(r *replica) bool { return r.volume == v })
-		if v.damagedIndex.Kind != "" && set.q.Tails && i >= 0 {
+		if v.damagedIndex.Kind != "" && set.q.tails && i >= 0 {
 			set.add(BadObject, 0, Unbounded, "%s", v.damagedIndex.Text)
 		}
 		for _, b := range v.backups {
 			view := b.view.Load()
-			for _, p := range view.byName[set.q.Name] {
+			for _, p := range view.byName[set.q.name] {
 				if p.TopicID != set.topicID || p.TopicID == "" || !set.mayUseBackup(b, view) {
 					continue
 				}
@@ -223,10 +223,10 @@ func (set *replicaSet) findTails() {
 // mayUseBackup reports whether a tail index can be a source for the query.
 func (set *replicaSet) mayUseBackup(b *backup, view *backupView) bool {
 	switch v := b.volume; {
-	case v == set.q.Volume && !b.earlier:
+	case v == set.q.volume && !b.earlier:
 		return true
-	case set.q.Alone, v == set.q.Except, view.Clone, !b.earlier && (v.Clone() || set.clones[v]):
+	case set.q.alone, v == set.q.except, view.Clone, !b.earlier && (v.Clone() || set.clones[v]):
 		return false
 	}
-	return cmp.Or(set.q.Cluster, view.Cluster) == view.Cluster
+	return cmp.Or(set.q.cluster, view.Cluster) == view.Cluster
 }

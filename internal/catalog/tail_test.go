@@ -46,7 +46,7 @@ func (g backedUp) logIn(s *bucket.Bucket, prefix string) *Reader {
 	g.Helper()
 	c, err := Open(g.Context(), Options{Store: s, Prefix: prefix, SharePrefix: prefix})
 	g.must(err)
-	l, err := c.OpenLog(g.Context(), Query{Name: "t-0", Volume: c.Volume("v"), Tails: true})
+	l, err := c.OpenLog(g.Context(), query{name: "t-0", volume: c.Volume("v"), tails: true})
 	g.must(err)
 	return l
 }

@@ -20,7 +20,7 @@ import (
 const MaxPartitions = 100_000
 
 // Topic is a topic of which the store has at least one partition. A topic that was deleted
-// and created again is two topics with one name. [Topic.Query] asks for the log of a partition.
+// and created again is two topics with one name. [Topic.Partition] identifies the log of a partition.
 type Topic struct {
 	Cluster string // the cluster id; empty if no volume with the topic records one
 	ID      string // the topic id, as in partition.metadata
@@ -52,14 +52,12 @@ func (t Topic) PartitionName(number int32) string {
 	return cmp.Or(t.paths[number], t.Name+"-"+strconv.Itoa(int(number)))
 }
 
-// Query returns the query for the log of one of the topic's partitions. Unless the topic is a
-// clone's, that is Query{Name, TopicID, Cluster} without a volume. The caller may set further
-// fields.
-func (t Topic) Query(number int32) Query {
+// Partition identifies one of the topic's partitions, for a [ReadQuery] or an [AttachQuery].
+func (t Topic) Partition(number int32) Partition {
 	if t.Iggy != nil {
-		return Query{Name: t.PartitionName(number), Volume: t.Iggy, MessagesOnly: true}
+		return Partition{Name: t.PartitionName(number), Volume: t.Iggy}
 	}
-	return Query{Name: t.PartitionName(number), TopicID: t.ID, Cluster: t.Cluster, Volume: t.Clone}
+	return Partition{Name: t.PartitionName(number), TopicID: t.ID, Cluster: t.Cluster, Volume: t.Clone}
 }
 
 // Topics returns every Kafka topic in the store, sorted by cluster and name. Among the topics of

@@ -138,7 +138,7 @@ func (c *Catalog) eachSharedDirectory(ctx context.Context, below string, visit f
 // dropOtherPartitions forgets the listed uploads of other partitions in the same folder. It returns
 // the uploads that may be of any of them. An upload with the bytes of a named segment is its copy.
 func (col *collector) dropOtherPartitions(ctx context.Context) (unknown map[*upload]bool, err error) {
-	if !bucket.Truncated(col.q.Name) {
+	if !bucket.Truncated(col.q.name) {
 		return nil, nil
 	}
 	col.namesByID, err = col.c.namesByID(ctx)
@@ -148,13 +148,13 @@ func (col *collector) dropOtherPartitions(ctx context.Context) (unknown map[*upl
 	unnamed := slices.DeleteFunc(slices.Collect(maps.Values(col.listing.uploads)), func(u *upload) bool {
 		return col.of[u] != nil || u.size == 0 || col.shiftOf(u) != 0
 	})
-	groups, err := col.c.byFullPath(ctx, col.q.Name, unnamed)
+	groups, err := col.c.byFullPath(ctx, col.q.name, unnamed)
 	unknown = map[*upload]bool{}
 	for name, uploads := range groups {
 		for _, u := range uploads {
-			if name == col.q.Name+unknownSuffix {
+			if name == col.q.name+unknownSuffix {
 				unknown[u] = col.segments[segmentKey{u.start, u.digest}] == nil
-			} else if name != col.q.Name {
+			} else if name != col.q.name {
 				delete(col.listing.uploads, u.stem)
 			}
 		}
@@ -171,7 +171,7 @@ func (cb *chainBuilder) reportUnattributed() {
 		mayPrecede := !cb.start.known && p.start < cb.Start
 		return p.rec.End >= cb.End() || mayPrecede
 	})
-	if i < 0 || cb.q.Group != "" {
+	if i < 0 || cb.q.group != "" {
 		return
 	}
 	p := cb.unattributed[i]

@@ -63,7 +63,7 @@ func (c crowded) open() *Catalog {
 // attaches compares the log that an attach or cat reads with a summary.
 func (c crowded) attaches(name, want string) {
 	c.Helper()
-	l, err := c.open().OpenLog(c.Context(), Query{Name: name, TopicID: catalogtest.TopicID})
+	l, err := c.open().OpenLog(c.Context(), query{name: name, topicID: catalogtest.TopicID})
 	c.must(err)
 	if got := strings.ReplaceAll(summarize(l), "<v", ""); got != want {
 		c.Errorf("partition %s:\n got %s\nwant %s", name[len(TopicOf(name))+1:], got, want)
@@ -79,7 +79,7 @@ func (c crowded) restores(want ...string) {
 	c.must(err)
 	var got []string
 	for _, name := range names {
-		l, err := catalog.OpenLog(c.Context(), Query{Name: name, Volume: v})
+		l, err := catalog.OpenLog(c.Context(), query{name: name, volume: v})
 		c.must(err)
 		got = append(got, name[len(TopicOf(name))+1:]+": "+summarize(l))
 	}
@@ -167,7 +167,7 @@ func TestTruncatedNamesShareUpload(t *testing.T) {
 	c.v.PutManifests()
 	w.PutManifests()
 	catalog := c.open()
-	l, err := catalog.OpenLog(t.Context(), Query{Name: c.one, Volume: catalog.Volume("v")})
+	l, err := catalog.OpenLog(t.Context(), query{name: c.one, volume: catalog.Volume("v")})
 	c.must(err)
 	if len(l.Segments) != 1 || len(l.Own().Releasable()) > 0 {
 		t.Errorf("%s releases %v", summarize(l), l.Own().Releasable())

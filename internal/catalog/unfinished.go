@@ -19,13 +19,13 @@ import (
 // endAtUnfinishedUpload ends the log at the first hole that the store is not known to have ever had,
 // and replaces the findings about the holes from there on with a notice.
 func (cb *chainBuilder) endAtUnfinishedUpload(ctx context.Context) error {
-	if cb.q.KeepHoles {
+	if cb.q.keepHoles {
 		return nil
 	}
 	// Pending is the more exact finding for a new replica, which fetches the rest from its leader.
-	isHole := func(f Finding) bool { return f.Kind == Gap || (f.Kind == Pending && cb.q.Group == "") }
+	isHole := func(f Finding) bool { return f.Kind == Gap || (f.Kind == Pending && cb.q.group == "") }
 	// A hole at the log start offset stays a gap, because ending there would discard the whole log.
-	lowest := max(cb.Start+1, cb.start.removedBelow, cb.q.Seek.Offset)
+	lowest := max(cb.Start+1, cb.start.removedBelow, cb.q.seek.Offset)
 	for _, f := range cb.sorted() {
 		if !isHole(f) || f.From < lowest || cb.mayHaveStored(f.From) {
 			continue

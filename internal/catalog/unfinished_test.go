@@ -22,14 +22,14 @@ func TestUnfinishedUploads(t *testing.T) {
 	const gap = "start 0: 0-9 20-29 [gap 10-19]"
 	for name, tc := range map[string]struct {
 		build func(g backedUp, l log)
-		query Query
+		query query
 		want  string
 	}{
 		"no manifest names the later segment": {want: ended},
 		"a manifest names the later segment":  {want: ended, build: func(g backedUp, _ log) { g.publish() }},
 		"two holes":                           {want: ended, build: func(g backedUp, l log) { g.overtake(l, 0, 40, 50) }},
 		"the volume is running":               {want: ended, build: func(g backedUp, _ log) { g.v.Claim(0) }},
-		"the caller wants the later segments": {want: gap, query: Query{KeepHoles: true}},
+		"the caller wants the later segments": {want: gap, query: query{keepHoles: true}},
 		"a compacted log": {want: ended, build: func(g backedUp, l log) {
 			l.Compacted = true
 			g.overtake(l, 10, 30, 40)
@@ -64,8 +64,8 @@ func TestUnfinishedUploads(t *testing.T) {
 			}
 			c, err := Open(t.Context(), Options{Store: bucket.Plain(g.b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 			g.must(err)
-			tc.query.Name = "t-0"
-			tc.query.Tails = true
+			tc.query.name = "t-0"
+			tc.query.tails = true
 			found, err := c.OpenLog(t.Context(), tc.query)
 			g.must(err)
 			if got := tailSummary(found); got != tc.want {

@@ -88,8 +88,8 @@ func (col *collector) addUnnamed(ctx context.Context) error {
 // deleting it, or only clones still use it. They may be the store's only evidence of an election.
 func (col *collector) addReleasedEpochs(ctx context.Context, p *probe) error {
 	v := p.releasedBy.nameOwner // the disk that began the deletion may have been replaced since
-	deleting := v != nil && !col.clones[v] && (v == col.q.Volume || col.mayUse(v))
-	adopted := p.onlyAdopted() && !col.q.Alone
+	deleting := v != nil && !col.clones[v] && (v == col.q.volume || col.mayUse(v))
+	adopted := p.onlyAdopted() && !col.q.alone
 	counts := deleting || adopted
 	if !counts || p.info.Metadata[layout.TopicIDKey] != col.storedTopicID {
 		return nil
@@ -163,9 +163,9 @@ func (col *collector) wantedDirs(ctx context.Context) (map[*privateDir]bool, err
 			continue
 		}
 		sameTopic := topic != "" && topic == col.storedTopicID
-		assumedSame := topic == "" && v == col.q.Volume
+		assumedSame := topic == "" && v == col.q.volume
 		wanted[l] = sameTopic || assumedSame
-		if !wanted[l] && v == col.q.Volume && v.manifestStamp.stored.IsZero() {
+		if !wanted[l] && v == col.q.volume && v.manifestStamp.stored.IsZero() {
 			col.leaveOut(len(l.uploads))
 		}
 	}
@@ -232,8 +232,8 @@ func (col *collector) referencedByReplica(p *probe) bool {
 		return true
 	}
 	refs := slices.DeleteFunc(slices.Clone(p.refs), func(r ref) bool { return r.shift != 0 })
-	if col.q.Alone {
-		return slices.ContainsFunc(refs, func(r ref) bool { return r.volume == col.q.Volume })
+	if col.q.alone {
+		return slices.ContainsFunc(refs, func(r ref) bool { return r.volume == col.q.volume })
 	}
 	if len(refs) < len(p.refs) && p.onlyAdopted() {
 		return !p.pendingDeletion // an attached topic keeps the upload, whether or not a clone has adopted it
@@ -246,7 +246,7 @@ func (col *collector) referencedByReplica(p *probe) bool {
 		if v == nil {
 			return !r.foreign
 		}
-		if v == col.q.Volume {
+		if v == col.q.volume {
 			return true
 		}
 		return !v.Clone() && !col.clones[v] && !col.mayBeLegacyClone(v)
@@ -270,7 +270,7 @@ func (p *probe) adoptedByClone(r ref) bool {
 }
 
 func (col *collector) registrationOf(p *probe) *bucket.Registration {
-	reg := &bucket.Registration{Path: col.q.Name, Layout: col.layout, Shared: p.root, Shift: col.shiftOf(p.upload)}
+	reg := &bucket.Registration{Path: col.q.name, Layout: col.layout, Shared: p.root, Shift: col.shiftOf(p.upload)}
 	if p.private != nil {
 		reg.Path, reg.Prefix = p.private.path, p.private.prefix
 	}
@@ -289,8 +289,8 @@ func (col *collector) addProbed(p *probe, owner *Volume) {
 		s.damaged = true
 		return
 	}
-	if c := col.addCopy(s, p.upload, p.rec, reg, owner); c != nil && col.q.Volume != nil {
-		isOwn := func(r ref) bool { return r.volume == col.q.Volume && r.shift == reg.Shift }
+	if c := col.addCopy(s, p.upload, p.rec, reg, owner); c != nil && col.q.volume != nil {
+		isOwn := func(r ref) bool { return r.volume == col.q.volume && r.shift == reg.Shift }
 		c.own = c.own || slices.ContainsFunc(p.refs, isOwn)
 	}
 }
@@ -315,7 +315,7 @@ func (col *collector) joinEarlierDirs(undecided []*probe) {
 		joined := undecided[i].private
 		undecided = slices.DeleteFunc(undecided, func(p *probe) bool {
 			if p.private == joined {
-				col.addProbed(p, col.q.Volume)
+				col.addProbed(p, col.q.volume)
 			}
 			return p.private == joined
 		})

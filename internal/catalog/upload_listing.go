@@ -48,8 +48,8 @@ func (ul *uploadListing) listCandidates(ctx context.Context) error {
 		roots = append(roots, r.shared)
 	}
 	if roots = slices.DeleteFunc(roots, func(root string) bool { return root == "" }); len(roots) == 0 {
-		for _, group := range ul.c.groupsOf(cmp.Or(ul.q.Group, ul.q.Cluster)) {
-			roots = append(roots, bucket.SharedKey(ul.c.opt.SharePrefix, group, ul.q.Name))
+		for _, group := range ul.c.groupsOf(cmp.Or(ul.q.group, ul.q.cluster)) {
+			roots = append(roots, bucket.SharedKey(ul.c.opt.SharePrefix, group, ul.q.name))
 		}
 	}
 	for _, root := range roots {

@@ -18,7 +18,7 @@ func (w *world) recoversWithout(late ...string) bool {
 	w.must(copied.Delete(w.Context(), late...))
 	c, err := catalog.Open(w.Context(), catalog.Options{Store: bucket.Plain(copied), Prefix: "p", SharePrefix: "p"})
 	w.must(err)
-	l, err := c.OpenLog(w.Context(), catalog.Query{Name: name, Tails: true})
+	l, err := c.OpenLog(w.Context(), catalog.ReadQuery{Partition: catalog.Partition{Name: name}})
 	w.must(err)
 	var got bytes.Buffer
 	w.must(l.ReadTail(w.Context(), &got))

@@ -55,7 +55,7 @@ func (s Store) AwaitRecords(ctx context.Context, cluster, topic string, ends map
 	return s.await(ctx, func(_ *bucket.Bucket, c *catalog.Catalog) (string, error) {
 		for partition, end := range ends {
 			name := topic + "-" + strconv.Itoa(int(partition))
-			log, err := c.OpenLog(ctx, catalog.Query{Name: name, Cluster: cluster, Tails: true})
+			log, err := c.OpenLog(ctx, catalog.ReadQuery{Partition: catalog.Partition{Name: name, Cluster: cluster}})
 			if err != nil {
 				return name, err
 			}
@@ -122,8 +122,7 @@ func extents(ctx context.Context, c *catalog.Catalog, cluster string) (logs []ca
 		}
 		t := catalog.Topic{Cluster: cluster, ID: saved.ID, Name: saved.Name}
 		for number := range saved.Partitions {
-			q := t.Query(number)
-			q.Tails = true
+			q := catalog.ReadQuery{Partition: t.Partition(number)}
 			log, err := c.Log(ctx, q)
 			if err != nil {
 				return nil, err

@@ -295,10 +295,7 @@ func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []cata
 }
 
 func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, number int32, history bool, newest *clusterstate.Point) (Partition, error) {
-	q := t.Query(number)
-	q.Tails = true
-	q.Uploads = true
-	q.IncludeRemoved = history && t.Iggy == nil
+	q := catalog.ReadQuery{Partition: t.Partition(number), IncludeRemoved: history && t.Iggy == nil, Uploads: true}
 	l, err := c.OpenLog(ctx, q)
 	if err != nil {
 		return Partition{}, err

@@ -63,7 +63,7 @@ func TestCatalogInHierarchicalNamespace(t *testing.T) {
 			t.Fatalf("pages of %d: %v", pageSize, err)
 		}
 		for n := range partitions {
-			l, err := c.OpenLog(t.Context(), catalog.Query{Name: fmt.Sprint("t-", n), Tails: true})
+			l, err := c.OpenLog(t.Context(), catalog.ReadQuery{Partition: catalog.Partition{Name: fmt.Sprint("t-", n)}})
 			if err != nil {
 				t.Fatalf("pages of %d: %v", pageSize, err)
 			}

@@ -283,7 +283,6 @@ func (g *generator) readRange(ctx context.Context, c *candidate, number int32, s
 	var err error
 	if start < end {
 		q.Start = &start
-		q.KeepStart = true
 		r, err = g.query(ctx, c, number, q)
 	}
 	r.Losses = distinct(slices.Concat(earlier, r.Losses))

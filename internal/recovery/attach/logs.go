@@ -132,9 +132,8 @@ func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (re
 }
 
 // logQuery returns a query like that of a mount, which must find the same segments.
-func (c *candidate) logQuery(number int32) catalog.Query {
-	q := c.Query(number)
-	q.Tails, q.Download = true, true
+func (c *candidate) logQuery(number int32) catalog.AttachQuery {
+	q := catalog.AttachQuery{Partition: c.Partition(number)}
 	if int(number) < len(c.logs) {
 		q.Point = c.logs[number]
 	}
@@ -142,7 +141,7 @@ func (c *candidate) logQuery(number int32) catalog.Query {
 }
 
 // query returns what the store has for a query of one of a topic's partitions.
-func (g *generator) query(ctx context.Context, c *candidate, number int32, q catalog.Query) (r resolved, err error) {
+func (g *generator) query(ctx context.Context, c *candidate, number int32, q catalog.AttachQuery) (r resolved, err error) {
 	var last *catalog.Reader
 	err = g.readRetrying(ctx, q, func(l *catalog.Reader) (err error) {
 		last = l
@@ -163,7 +162,7 @@ func (g *generator) query(ctx context.Context, c *candidate, number int32, q cat
 }
 
 // readRetrying passes the log of a query to read, and does so again without the copies that prove unusable.
-func (g *generator) readRetrying(ctx context.Context, q catalog.Query, read func(*catalog.Reader) error) error {
+func (g *generator) readRetrying(ctx context.Context, q catalog.AttachQuery, read func(*catalog.Reader) error) error {
 	l, err := g.catalog.OpenLog(ctx, q)
 	for try := 0; err == nil; try++ {
 		err = read(l)

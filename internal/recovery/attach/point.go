@@ -143,9 +143,7 @@ func (g *generator) attachedExtents(ctx context.Context, t *attachplan.Topic) ([
 	group.SetLimit(parallel)
 	for i, p := range t.Partitions {
 		group.Go(func() error {
-			q := topic.Query(p.Number)
-			q.Tails = true
-			l, err := g.catalog.Log(ctx, q)
+			l, err := g.catalog.Log(ctx, catalog.ReadQuery{Partition: topic.Partition(p.Number)})
 			if err != nil {
 				return err
 			}

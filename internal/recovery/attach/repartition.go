@@ -164,9 +164,8 @@ func (one repartition) neededRange(point *pointOffsets) (from, end uint64) {
 }
 
 // queryFrom returns a query for a partition's records from an offset on, even if they are removed.
-func (c *candidate) queryFrom(number int32, start uint64) catalog.Query {
+func (c *candidate) queryFrom(number int32, start uint64) catalog.AttachQuery {
 	q := c.logQuery(number)
 	q.Start = &start
-	q.KeepStart = true
 	return q
 }

@@ -109,7 +109,7 @@ func (r Recovery) read(ctx context.Context, c *catalog.Catalog, sample Sample) (
 func (r Recovery) logOf(ctx context.Context, c *catalog.Catalog, sample Sample) (*catalog.Reader, error) {
 	v := c.Volume(r.Volume)
 	if r.Format != segment.Generic {
-		return c.OpenLog(ctx, catalog.Query{Name: sample.Path, Volume: v, Alone: true, Seek: catalog.Seek{Offset: sample.Start}})
+		return c.OpenLog(ctx, catalog.SampleQuery{Volume: v, Name: sample.Path, Offset: sample.Start})
 	}
 	logs, err := c.PathLogs(ctx, v)
 	if err != nil {

@@ -160,8 +160,7 @@ func (c *checker) readLog(ctx context.Context, d *directory) (*catalog.Log, erro
 	if volume == nil {
 		return nil, nil
 	}
-	// The directory shows more exactly than the store whether a hole is an unfinished upload.
-	return bucket.Log(ctx, catalog.Query{Name: d.path, TopicID: d.query.topicID, Volume: volume, KeepHoles: true})
+	return bucket.Log(ctx, catalog.CheckQuery{Volume: volume, Name: d.path, TopicID: d.query.topicID})
 }
 
 // reportDenied reports, once per check, that the credentials or keys do not cover the other replicas.

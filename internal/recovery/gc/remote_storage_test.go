@@ -34,7 +34,7 @@ func TestKafkaRemoteStorage(t *testing.T) {
 
 			c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 			w.do(err)
-			l, err := c.OpenLog(t.Context(), catalog.Query{Name: "t-0", Volume: c.Volume(kept)})
+			l, err := c.OpenLog(t.Context(), catalog.Partition{Name: "t-0", Volume: c.Volume(kept)})
 			w.do(err)
 			entry, needed := l.Kafka().CheckpointEntry(l.Start)
 			w.same("the checkpoint entry", []any{entry, needed}, []any{0, true})

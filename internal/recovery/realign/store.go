@@ -120,7 +120,7 @@ func (v *view) seedableLog(ctx context.Context, c *catalog.Catalog, p *partition
 	if err != nil {
 		return nil, err
 	}
-	q := catalog.Query{
+	q := catalog.SeedQuery{
 		Name: p.name(), TopicID: p.topicID, Cluster: v.cluster, Group: v.cluster, Leader: fmt.Sprint(p.leader),
 	}
 	if m != nil && m.Registry[m.Incarnation].Shared != "" {

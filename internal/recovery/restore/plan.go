@@ -81,15 +81,15 @@ func (r *run) plan(ctx context.Context) error {
 
 // query returns the catalog query for a partition, including what an earlier restore into the
 // directory recorded about it.
-func (r *run) query(name string) catalog.Query {
-	q := catalog.Query{Name: name, Volume: r.volume, TopicID: r.TopicIDs[catalog.TopicOf(name)], Alone: r.Alone, Download: true, Tails: true}
+func (r *run) query(name string) catalog.RestoreQuery {
+	q := catalog.RestoreQuery{Name: name, Volume: r.volume, TopicID: r.TopicIDs[catalog.TopicOf(name)], Alone: r.Alone}
 	// Iggy cannot skip a hole, so it would lose the whole log before an unfinished upload.
 	q.KeepHoles = r.Gaps == KeepGaps && catalog.LayoutOf(name) == layout.Kafka
 	q.Listed = r.earlier.Partitions[name].Listed
 	q.CreatedAfter = r.earlier.Partitions[name].CreatedAfter
 	if was := r.earlier.Partitions[name]; was.TopicID != "" && (q.TopicID == "" || q.TopicID == was.TopicID) {
 		q.TopicID = was.TopicID
-		q.Start = was.Start
+		q.KnownStart = was.Start
 	}
 	return q
 }

@@ -27,7 +27,7 @@ type FindOptions struct {
 	// It may be nil.
 	TopicIDs map[string]string
 
-	leader string // see [catalog.Query.Leader]
+	leader string // see [catalog.SeedQuery.Leader]
 }
 
 // Found describes the part of a partition that can be seeded from the store.
@@ -122,7 +122,7 @@ func (o FindOptions) open(ctx context.Context, scope catalog.Scope) (*catalog.Ca
 }
 
 func (o FindOptions) find(ctx context.Context, c *catalog.Catalog, names []string) ([]Found, error) {
-	query := catalog.Query{Except: c.Volume(o.Volume.Owner.Identity().Name), Group: o.Volume.Member.GroupName()}
+	query := catalog.SeedQuery{Except: c.Volume(o.Volume.Owner.Identity().Name), Group: o.Volume.Member.GroupName()}
 	if query.Except != nil {
 		query.Cluster = query.Except.Cluster
 	}

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/serve/logview"
 )
@@ -263,15 +262,9 @@ func (p *Partition) build(earlier *catalog.Reader, afterPoll bool) (*catalog.Rea
 		return nil, nil, errNotSelected
 	}
 
-	q := t.stored.Query(p.Number)
-	q.Tails = true
-	q.IncludeRemoved = b.opt.IncludeRemoved
+	q := catalog.ReadQuery{Partition: t.stored.Partition(p.Number), IncludeRemoved: b.opt.IncludeRemoved}
 	if past := p.pastRange(); past != nil {
-		q.IncludeRemoved, q.KeepStart = true, true
-		q.Start, q.End = &past.Start, past.End
-		if past.PointEpoch != nil {
-			q.Point = clusterstate.Log{End: int64(past.End), Epoch: *past.PointEpoch}
-		}
+		q.Past = &catalog.PastRange{Start: past.Start, End: past.End, Epoch: past.PointEpoch}
 	}
 	l, err := s.catalog.Follow(b.ctx, q, earlier)
 	return l, s, err

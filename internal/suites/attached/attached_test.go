@@ -101,7 +101,7 @@ func TestUploadAgainAfterLoss(t *testing.T) {
 		p, all := b.segments(name)
 		w.must(b.Transfers.Evict(w.Context(), p, all[0]))
 		b.serves(name, shift)
-		w.log(catalog.Query{Name: name, TopicID: newID}, shift)
+		w.log(catalog.Partition{Name: name, TopicID: newID}, shift)
 	})
 }
 
@@ -113,7 +113,7 @@ func TestReadFallsBackToAnotherCopy(t *testing.T) {
 		w.old.wantNoFindings(true)
 		w.old.open()
 		w.old.upload("t-0")
-		w.log(catalog.Query{Name: name, TopicID: newID}, shift)
+		w.log(catalog.Partition{Name: name, TopicID: newID}, shift)
 		b.serves(name, shift)
 		b.wantNoFindings(true)
 		b.open()
@@ -124,17 +124,17 @@ func TestReadFallsBackToAnotherCopy(t *testing.T) {
 
 func TestLogsStaySeparate(t *testing.T) {
 	eachTarget(t, func(w *world, b *broker, name string) {
-		original := w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0)
+		original := w.log(catalog.Partition{Name: "t-0", TopicID: oldID}, 0)
 		if len(original.Running) != 1 || len(original.Findings()) > 0 {
 			w.Errorf("the original has %d replicas: %v", len(original.Running), original.Findings())
 		}
 		w.broker("copied", b.cluster).replicate(name, newID, shift)
-		l := w.log(catalog.Query{Name: name, TopicID: newID}, shift)
+		l := w.log(catalog.Partition{Name: name, TopicID: newID}, shift)
 		if epochs := string(l.Kafka().Files()[bucket.LeaderEpochFile]); epochs != "0\n1\n0 0\n" || len(l.Segments[0].Copies) != 2 || len(l.Findings()) > 0 {
 			w.Errorf("epochs %q, %d copies, %v", epochs, len(l.Segments[0].Copies), l.Findings())
 		}
 		w.delete(l.Segments[0].Copies[0].Registration.Stem(l.Segments[0].Copies[0].Marker))
-		w.log(catalog.Query{Name: name, TopicID: newID}, shift)
+		w.log(catalog.Partition{Name: name, TopicID: newID}, shift)
 	})
 }
 
@@ -142,7 +142,7 @@ func TestLogsStaySeparate(t *testing.T) {
 func TestOnlyAnAttachedTopicKeepsTheSource(t *testing.T) {
 	w := newWorld(t)
 	w.broker("new", "other").attach("u-0")
-	uploads := w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0).Segments
+	uploads := w.log(catalog.Partition{Name: "t-0", TopicID: oldID}, 0).Segments
 	for _, s := range uploads {
 		c := s.Copies[0]
 		w.must(w.store.Delete(t.Context(), bucket.Stem(c.Registration.Stem(c.Marker)).Ref(c.Marker.RefID)))
@@ -158,7 +158,7 @@ func TestOnlyAnAttachedTopicKeepsTheSource(t *testing.T) {
 	empty.WriteFile("t-0/"+bucket.TopicFile, topicFiles(oldID, 0)[bucket.TopicFile])
 	empty.open()
 	empty.WriteManifests()
-	findings := w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0).Findings()
+	findings := w.log(catalog.Partition{Name: "t-0", TopicID: oldID}, 0).Findings()
 	if len(findings) != 1 || findings[0].Kind != catalog.UnknownStart || findings[0].To != uploads[len(uploads)-1].End {
 		t.Errorf("the findings are %v", findings)
 	}
@@ -182,7 +182,7 @@ func TestRestoreKeepsTheShift(t *testing.T) {
 		b.open()
 		b.serves(name, shift)
 		b.WriteManifests()
-		w.log(catalog.Query{Name: name, TopicID: newID}, shift)
+		w.log(catalog.Partition{Name: name, TopicID: newID}, shift)
 	})
 }
 
@@ -216,7 +216,7 @@ func TestVolumeWithOriginalAndClone(t *testing.T) {
 	w.old.serves("t-0", 0)
 	c := w.catalog()
 	for _, name := range []string{"t-0", "u-0"} {
-		l, err := c.OpenLog(t.Context(), catalog.Query{Name: name, Volume: c.Volume("old")})
+		l, err := c.OpenLog(t.Context(), catalog.Partition{Name: name, Volume: c.Volume("old")})
 		w.must(err)
 		if refs := l.Own().Releasable(); len(refs) != numSegments {
 			t.Errorf("a restore of %s would release %d references", name, len(refs))
@@ -271,7 +271,7 @@ func TestSeedKeepsTheShift(t *testing.T) {
 		b.WriteManifests()
 		first.Close()
 		w.delete("/new/")
-		w.log(catalog.Query{Name: name, TopicID: newID}, shift)
+		w.log(catalog.Partition{Name: name, TopicID: newID}, shift)
 	})
 }
 
@@ -290,7 +290,7 @@ func TestWarmReadsAllocateNothing(t *testing.T) {
 // volume a replica of the source.
 func TestPrivateCopiesKeepTheShift(t *testing.T) {
 	w := newWorld(t)
-	l := w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0)
+	l := w.log(catalog.Partition{Name: "t-0", TopicID: oldID}, 0)
 	b := w.broker("new", "c")
 	b.Close()
 	inc := marker.NewIncarnation()
@@ -318,7 +318,7 @@ func TestPrivateCopiesKeepTheShift(t *testing.T) {
 	b.open()
 	b.serves("t-0", shift)
 	b.WriteManifests()
-	w.log(catalog.Query{Name: "t-0", TopicID: newID}, shift)
+	w.log(catalog.Partition{Name: "t-0", TopicID: newID}, shift)
 	if m, _, err := b.Manifest(); err != nil || !m.AttachedCopies {
 		t.Errorf("tierfs 0.2.0 would accept the volume manifest: %v", err)
 	}

@@ -180,7 +180,7 @@ func (b *broker) replicate(name, id string, s kafka.Shift) {
 // attach gives the volume the source's t-0 under a name, without writing manifests.
 func (b *broker) attach(name string) {
 	ctx := b.w.Context()
-	l := b.w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0)
+	l := b.w.log(catalog.Partition{Name: "t-0", TopicID: oldID}, 0)
 	own, attached := marker.NewIncarnation(), marker.NewIncarnation()
 	reg := bucket.Registration{Prefix: bucket.PartitionKey(prefix, b.name, name, own), Path: name, Layout: layout.Kafka}
 	b.w.must(b.Seeder.Register(own, reg))

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/testutil/clocktest"
 )
 
@@ -95,8 +96,7 @@ func (w *world) wantTailEnd(want uint64) {
 	c := w.catalog()
 	topics, _, err := c.Topics(w.t.Context())
 	w.must(err)
-	q := topics[0].Query(0)
-	q.Tails = true
+	q := catalog.ReadQuery{Partition: topics[0].Partition(0)}
 	l, err := c.Log(w.t.Context(), q)
 	w.must(err)
 	if l.End() != want {

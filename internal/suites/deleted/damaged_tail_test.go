@@ -61,7 +61,7 @@ func TestPiecesOutliveADamagedSegment(t *testing.T) {
 				b.produce(60)
 				b.roll()
 				b.produce(65)
-				q := catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster, Tails: true}
+				q := catalog.ReadQuery{Partition: catalog.Partition{Name: partition, TopicID: oldID, Cluster: cluster}}
 				for range 2 {
 					w.after(2 * period)
 					w.wantRepaired(q, "0-65")
@@ -99,9 +99,9 @@ func TestOffsetsOfAnEmptiedActiveSegmentAreUsedAgain(t *testing.T) {
 				b.remount()
 				w.after(period / 4)
 
-				q := catalog.Query{
-					Name: partition, TopicID: oldID, Cluster: cluster, Tails: true,
-					Start: new(uint64(0)), KeepStart: true, End: 50, Point: clusterstate.Log{End: 50, Epoch: 0},
+				q := catalog.AttachQuery{
+					Partition: catalog.Partition{Name: partition, TopicID: oldID, Cluster: cluster},
+					Start:     new(uint64(0)), End: 50, Point: clusterstate.Log{End: 50, Epoch: 0},
 				}
 				l, err := w.catalog().OpenLog(t.Context(), q)
 				w.must(err)
@@ -138,9 +138,9 @@ func TestLossBeforeTheStartOfTheLastEpoch(t *testing.T) {
 				w.after(settle)
 
 				for _, epoch := range []int32{0, 2} {
-					q := catalog.Query{
-						Name: partition, TopicID: oldID, Cluster: cluster, Tails: true,
-						Start: new(uint64(0)), KeepStart: true, End: 50, Point: clusterstate.Log{End: 50, Epoch: epoch},
+					q := catalog.AttachQuery{
+						Partition: catalog.Partition{Name: partition, TopicID: oldID, Cluster: cluster},
+						Start:     new(uint64(0)), End: 50, Point: clusterstate.Log{End: 50, Epoch: epoch},
 					}
 					l, err := w.catalog().OpenLog(t.Context(), q)
 					w.must(err)

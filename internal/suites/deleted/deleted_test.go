@@ -188,7 +188,7 @@ func TestDeletedTopicWithRemoteStorage(t *testing.T) {
 				a.remove()
 				a.write(bucket.LogStartFile, "0\n0\n")
 				w.after(2 * settle)
-				l, err := w.catalog().OpenLog(t.Context(), catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster})
+				l, err := w.catalog().OpenLog(t.Context(), catalog.Partition{Name: partition, TopicID: oldID, Cluster: cluster})
 				w.must(err)
 				f := l.Findings()
 				reported := len(f) == 1 && f[0].Kind == catalog.RemoteStorage && f[0].From == 0 && f[0].To == 9

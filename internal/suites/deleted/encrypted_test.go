@@ -115,7 +115,7 @@ func TestMixedReplicas(t *testing.T) {
 		}
 		w.must(w.store.Delete(t.Context(), plain...))
 		c := w.catalog()
-		l, err := c.OpenLog(t.Context(), catalog.Query{Name: partition, Volume: c.Volume("a")})
+		l, err := c.OpenLog(t.Context(), catalog.Partition{Name: partition, Volume: c.Volume("a")})
 		w.must(err)
 		if l.Next != 40 || len(l.Segments) != 4 || len(l.Segments[0].Copies) != 2 || len(catalog.Losses(l.Findings())) > 0 {
 			t.Errorf("the log ends at %d, with the findings %v", l.Next, l.Findings())

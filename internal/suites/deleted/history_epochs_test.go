@@ -62,12 +62,12 @@ func TestLeaderChangeInTheHistory(t *testing.T) {
 				a.roll()
 				w.after(settle)
 
-				for _, q := range []catalog.Query{{IncludeRemoved: true}, {KeepStart: true, Start: new(uint64(0))}} {
-					q.Name, q.Tails = partition, true
+				for _, q := range []catalog.AttachQuery{{IncludeRemoved: true}, {Start: new(uint64(0))}} {
+					q.Name = partition
 					l, err := w.catalog().OpenLog(t.Context(), q)
 					w.must(err)
 					if l.Start != 0 || l.End() != 50 || (len(l.Findings()) > 0) != tc.finding {
-						t.Errorf("KeepStart is %t: the log has %d to %d, with %v", q.KeepStart, l.Start, l.End(), l.Findings())
+						t.Errorf("IncludeRemoved is %t: the log has %d to %d, with %v", q.IncludeRemoved, l.Start, l.End(), l.Findings())
 					}
 				}
 

@@ -233,7 +233,7 @@ func ranges(bases []uint64) string {
 // their bytes with those produced.
 func (w *world) read(includeRemoved bool) (bases []uint64) {
 	w.t.Helper()
-	return w.readQuery(catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster, Tails: true, IncludeRemoved: includeRemoved})
+	return w.readQuery(catalog.ReadQuery{Partition: catalog.Partition{Name: partition, TopicID: oldID, Cluster: cluster}, IncludeRemoved: includeRemoved})
 }
 
 func (w *world) readQuery(q catalog.Query) []uint64 {

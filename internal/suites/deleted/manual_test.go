@@ -12,7 +12,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/bucket"
-	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/disk"
@@ -208,7 +207,7 @@ func TestOffsetsAreUsedAgain(t *testing.T) {
 				b.serve()
 				w.after(period * 3 / 4)
 
-				q := catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster, Tails: true}
+				q := catalog.ReadQuery{Partition: catalog.Partition{Name: partition, TopicID: oldID, Cluster: cluster}}
 				for _, q.IncludeRemoved = range []bool{false, true} {
 					l, err := w.catalog().OpenLog(t.Context(), q)
 					w.must(err)
@@ -217,8 +216,7 @@ func TestOffsetsAreUsedAgain(t *testing.T) {
 					}
 				}
 
-				q.Start, q.KeepStart, q.End = new(uint64(0)), true, 65
-				q.Point = clusterstate.Log{End: 65, Epoch: 0}
+				q.Past = &catalog.PastRange{End: 65, Epoch: new(int32(0))}
 				if got := ranges(w.readQuery(q)); got != "0-65" {
 					t.Errorf("the log of the point before the removal is %q", got)
 				}
@@ -293,7 +291,7 @@ func TestRemovalsAfterTheTopicFile(t *testing.T) {
 		b.serve()
 		w.after(settle)
 		c := w.catalog()
-		l, err := c.OpenLog(t.Context(), catalog.Query{Name: partition, Volume: c.Volume("a")})
+		l, err := c.OpenLog(t.Context(), catalog.Partition{Name: partition, Volume: c.Volume("a")})
 		w.must(err)
 		l.ReportManualRemoval()
 		if f := l.Findings(); len(f) != 1 || f[0].Kind != catalog.RemovedFiles || f[0].From != 0 || f[0].To != 9 {

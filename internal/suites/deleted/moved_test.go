@@ -92,6 +92,6 @@ func TestMovedReplicaMeetsTheErasureDeadline(t *testing.T) {
 		if left := w.keys("/a/" + partition); len(left) > 0 {
 			t.Errorf("the moved replica still keeps %q", left)
 		}
-		w.wantRepaired(catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster, Tails: true}, "10-30")
+		w.wantRepaired(catalog.ReadQuery{Partition: catalog.Partition{Name: partition, TopicID: oldID, Cluster: cluster}}, "10-30")
 	})
 }

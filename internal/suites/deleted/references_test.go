@@ -26,7 +26,7 @@ func (b *broker) restorable() (ids []string) {
 	names, _, err := c.Partitions(b.t.Context(), c.Volume(b.name))
 	b.must(err)
 	for _, name := range names {
-		l, err := c.Log(b.t.Context(), catalog.Query{Name: name, Volume: c.Volume(b.name)})
+		l, err := c.Log(b.t.Context(), catalog.Partition{Name: name, Volume: c.Volume(b.name)})
 		b.must(err)
 		ids = append(ids, l.TopicID)
 	}

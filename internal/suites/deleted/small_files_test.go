@@ -248,7 +248,7 @@ func TestLeaderChangeWithoutTopicFile(t *testing.T) {
 		a.roll()
 		w.after(3 * settle)
 
-		l, err := w.catalog().OpenLog(t.Context(), catalog.Query{Name: partition, IncludeRemoved: true})
+		l, err := w.catalog().OpenLog(t.Context(), catalog.ReadQuery{Partition: catalog.Partition{Name: partition}, IncludeRemoved: true})
 		w.must(err)
 		if l.Start != 0 || l.End() != 50 || len(l.Findings()) > 0 {
 			t.Errorf("the log has %d to %d, with %v", l.Start, l.End(), l.Findings())

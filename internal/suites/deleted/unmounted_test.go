@@ -198,7 +198,7 @@ func TestUnmountedDuringOutage(t *testing.T) {
 		b.serve()
 		w.after(period / 2)
 
-		q := catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster, Tails: true, Start: new(uint64(0)), KeepStart: true, End: 65}
+		q := catalog.AttachQuery{Partition: catalog.Partition{Name: partition, TopicID: oldID, Cluster: cluster}, Start: new(uint64(0)), End: 65}
 		q.Point = clusterstate.Log{End: 65, Epoch: 0}
 		if got := ranges(w.readQuery(q)); got != "0-65" {
 			t.Errorf("the log of the point before the removal is %q", got)

@@ -105,7 +105,7 @@ func (w *world) want(want ...string) {
 	w.must(err)
 	var got []string
 	for _, t := range topics {
-		l, err := c.OpenLog(w.t.Context(), t.Query(0))
+		l, err := c.OpenLog(w.t.Context(), t.Partition(0))
 		w.must(err)
 		findings = append(findings, l.Findings()...)
 		state := map[bool]string{true: "exists", false: "deleted"}[t.Deleted.IsZero()]

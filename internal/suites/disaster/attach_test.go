@@ -107,8 +107,7 @@ func (w *world) resolve(j *judge, p *partition, c *catalog.Catalog, topics []cat
 		j.err = fmt.Errorf("the store lists no topic with the id %s", p.topicID)
 		return nil, attachdir.Range{}
 	}
-	q := topics[i].Query(0)
-	q.Tails, q.Download = true, true
+	q := catalog.AttachQuery{Partition: topics[i].Partition(0)}
 	var r attachdir.Range
 	l, err := c.OpenLog(ctx, q)
 	for w.must(err); ; w.must(err) {

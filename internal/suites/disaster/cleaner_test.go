@@ -228,7 +228,7 @@ func (t *table) judge(store *sim.Store, inPass bool) {
 	ctx, options := t.t.Context(), catalog.Options{Store: bucket.Plain(store), Prefix: t.prefix, SharePrefix: t.prefix}
 	c, err := catalog.Open(ctx, options)
 	t.must(err)
-	l, err := c.OpenLog(ctx, catalog.Query{Name: t.partition.name, TopicID: t.partition.topicID, Tails: true, Download: true})
+	l, err := c.OpenLog(ctx, catalog.AttachQuery{Partition: catalog.Partition{Name: t.partition.name, TopicID: t.partition.topicID}})
 	t.must(err)
 	stored := t.storedBatches(l)
 	t.must(l.Transactions.FindOpen(ctx))

@@ -171,7 +171,7 @@ func (r *replication) judgeCopy(copied *testBucket, restores bool) {
 	}
 	c, err := catalog.Open(ctx, catalog.Options{Store: bucket.Plain(copied.store), Prefix: r.prefix, SharePrefix: r.prefix})
 	r.must(err)
-	l, err := c.OpenLog(ctx, catalog.Query{Name: p.name, TopicID: p.topicID, Tails: true, Download: true})
+	l, err := c.OpenLog(ctx, catalog.AttachQuery{Partition: catalog.Partition{Name: p.name, TopicID: p.topicID}})
 	r.must(err)
 	l.TruncateAtGap()
 	_, err = attachdir.Resolve(ctx, l, time.Time{})

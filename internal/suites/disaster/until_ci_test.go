@@ -37,7 +37,7 @@ func TestUntilAfterEmptying(t *testing.T) {
 
 		c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Plain(w.bucket.store), Prefix: w.prefix, SharePrefix: w.prefix})
 		w.must(err)
-		l, err := c.OpenLog(t.Context(), catalog.Query{Name: p.partition.name, TopicID: p.partition.topicID, Tails: true})
+		l, err := c.OpenLog(t.Context(), catalog.ReadQuery{Partition: catalog.Partition{Name: p.partition.name, TopicID: p.partition.topicID}})
 		w.must(err)
 		for until, losses := range map[time.Time]int{before: 1, after: 0} {
 			r, err := attachdir.Resolve(t.Context(), l, until)

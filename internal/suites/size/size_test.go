@@ -100,7 +100,7 @@ func TestAHundredVolumes(t *testing.T) {
 		m := &catalogtest.Meter{Store: b}
 		c, err := catalog.OpenReplicas(t.Context(), options(bucket.Plain(m), catalog.OfPartitions(partition)))
 		must(t, err)
-		l, err := c.OpenLog(t.Context(), catalog.Query{Name: partition, TopicID: id, Group: catalogtest.Cluster})
+		l, err := c.OpenLog(t.Context(), catalog.SeedQuery{Name: partition, TopicID: id, Group: catalogtest.Cluster})
 		must(t, err)
 		if len(l.Running) != 3 || len(l.Segments) != 2 {
 			t.Errorf("the log has %d replicas and %d segments", len(l.Running), len(l.Segments))

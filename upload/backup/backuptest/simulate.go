@@ -199,7 +199,7 @@ func verify(ctx context.Context, store *bucket.Bucket, v *Volume, names ...strin
 	}
 	for _, name := range names {
 		var got bytes.Buffer
-		l, err := c.OpenLog(ctx, catalog.Query{Name: name, Tails: true})
+		l, err := c.OpenLog(ctx, catalog.ReadQuery{Partition: catalog.Partition{Name: name}})
 		if err == nil {
 			err = l.ReadTail(ctx, &got)
 		}

@@ -26,7 +26,7 @@ func (c *comparison) verifyAccidents(ctx context.Context) {
 	}
 
 	now := c.next.Ended
-	queries := map[*clusterstate.Change][]catalog.Query{}
+	queries := map[*clusterstate.Change][]catalog.ReadQuery{}
 	var names []string
 	for i := range slices.Backward(c.next.Changes) { // the status shows the newest
 		one := &c.next.Changes[i]
@@ -63,7 +63,7 @@ func (c *comparison) verifyAccidents(ctx context.Context) {
 
 // queriesBefore returns queries for the logs that an accident has changed, as they were before it. It
 // returns nil if that point cannot be read.
-func (c *comparison) queriesBefore(ctx context.Context, one clusterstate.Change) (queries []catalog.Query) {
+func (c *comparison) queriesBefore(ctx context.Context, one clusterstate.Change) (queries []catalog.ReadQuery) {
 	before := c.pointSince(ctx, one.Before)
 	if before == nil {
 		return nil
@@ -78,16 +78,16 @@ func (c *comparison) queriesBefore(ctx context.Context, one clusterstate.Change)
 		if !changed || l.End <= l.Start || len(queries) == maxVerified {
 			continue
 		}
-		queries = append(queries, catalog.Query{
-			Name: fmt.Sprintf("%s-%d", one.Topic, number), TopicID: one.TopicID, Cluster: before.State.Cluster, Point: l,
-			Start: new(uint64(l.Start)), End: uint64(l.End), KeepStart: true, IncludeRemoved: true, Tails: true,
+		queries = append(queries, catalog.ReadQuery{
+			Partition: catalog.Partition{Name: fmt.Sprintf("%s-%d", one.Topic, number), TopicID: one.TopicID, Cluster: before.State.Cluster},
+			Past:      &catalog.PastRange{Start: uint64(l.Start), End: uint64(l.End), Epoch: &l.Epoch},
 		})
 	}
 	return queries
 }
 
 // findRecords fails with errMissing unless there are queries, and the store has all of their records.
-func findRecords(ctx context.Context, stored *catalog.Catalog, queries []catalog.Query) error {
+func findRecords(ctx context.Context, stored *catalog.Catalog, queries []catalog.ReadQuery) error {
 	if len(queries) == 0 {
 		return errMissing
 	}
@@ -98,7 +98,7 @@ func findRecords(ctx context.Context, stored *catalog.Catalog, queries []catalog
 			if err != nil {
 				return err
 			}
-			if l.End() < q.End || l.Kafka().CleanedTo > q.End || len(catalog.Losses(l.Findings())) > 0 {
+			if l.End() < q.Past.End || l.Kafka().CleanedTo > q.Past.End || len(catalog.Losses(l.Findings())) > 0 {
 				return errMissing
 			}
 			return nil

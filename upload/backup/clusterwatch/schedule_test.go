@@ -84,7 +84,7 @@ func (w *world) wantComplete(brokers []*broker) {
 	c, err := catalog.Open(w.t.Context(), catalog.Options{Store: bucket.Plain(w.store), Prefix: "p", SharePrefix: "p"})
 	w.do(err)
 	for _, b := range brokers {
-		l, err := c.OpenLog(w.t.Context(), catalog.Query{Name: b.ID.Name + "-1", Tails: true})
+		l, err := c.OpenLog(w.t.Context(), catalog.ReadQuery{Partition: catalog.Partition{Name: b.ID.Name + "-1"}})
 		w.do(err)
 		if end := logsOf(p, b.ID.Name)[1].End; end == 0 || int64(l.End()) < end {
 			w.t.Errorf("at %v, %s ends at %d in the store, and at %d in the point", time.Now(), l.Name, l.End(), end)

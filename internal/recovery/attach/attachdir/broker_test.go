@@ -318,7 +318,7 @@ func (b *broker) plan(topic, topicID, target string, until time.Time) (*attachpl
 	t.Helper()
 	c, err := catalog.Open(t.Context(), catalog.Options{Store: b.keyed(), Prefix: b.prefix, SharePrefix: b.prefix})
 	must(t, err)
-	l, err := c.OpenLog(t.Context(), catalog.Query{Name: topic + "-0", TopicID: topicID, Cluster: b.cluster, Tails: true})
+	l, err := c.OpenLog(t.Context(), catalog.ReadQuery{Partition: catalog.Partition{Name: topic + "-0", TopicID: topicID, Cluster: b.cluster}})
 	must(t, err)
 	if losses := catalog.Losses(l.Findings()); len(losses) > 0 {
 		t.Fatalf("the source has losses: %v", losses)

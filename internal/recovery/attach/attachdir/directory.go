@@ -55,10 +55,8 @@ func (d *directory) load(ctx context.Context, c *catalog.Catalog, clone *catalog
 	if d.Partition.Absent || d.start == d.end {
 		return nil
 	}
-	q := catalog.Query{
-		Name: d.SourceDir(), TopicID: d.Topic.SourceID, Cluster: d.plan.Source.Cluster, Volume: clone,
-		Start: &d.start, KeepStart: true, Tails: true, Download: true,
-	}
+	source := catalog.Partition{Name: d.SourceDir(), TopicID: d.Topic.SourceID, Cluster: d.plan.Source.Cluster, Volume: clone}
+	q := catalog.AttachQuery{Partition: source, Start: &d.start}
 	if d.plan.UsesHistory() || d.Partition.FromHistory {
 		q.IncludeRemoved = true
 		q.End = d.end

@@ -23,7 +23,7 @@ func TestSourceCompactsAfterPlannedAbort(t *testing.T) {
 	stored.Sparse = true
 	stored.Upload(0, 10, 20)
 	r.PutManifests()
-	l := queryLog(t, raw, catalog.Query{Name: "old-0", TopicID: catalogtest.TopicID})
+	l := queryLog(t, raw, catalog.Partition{Name: "old-0", TopicID: catalogtest.TopicID})
 	current, err := l.CompactionDigest(t.Context(), 20)
 	if err != nil || current == "" {
 		t.Fatalf("the digest is %q: %v", current, err)
@@ -71,7 +71,7 @@ func TestLimitInACleanedTail(t *testing.T) {
 			stored.Pieces = [][]byte{slices.Concat(stored.Batches(10, 12), test.clean(stored.Batches(12, 13)), stored.Batches(13, 20))}
 			replica.PutManifests()
 			replica.Backup()
-			l := queryLog(t, raw, catalog.Query{Name: "old-0", TopicID: catalogtest.TopicID, Tails: true, IncludeRemoved: true, End: test.end})
+			l := queryLog(t, raw, catalog.AttachQuery{Partition: catalog.Partition{Name: "old-0", TopicID: catalogtest.TopicID}, IncludeRemoved: true, End: test.end})
 			r, err := Resolve(t.Context(), l, time.Time{})
 			if err != nil || r.End != test.end || (len(r.Losses) > 0) != test.wantLoss {
 				t.Errorf("the range ends at %d, with the losses %q: %v", r.End, r.Losses, err)
