@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tierfs/tierfs/internal/bucket"
+
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 )
 
@@ -16,7 +18,7 @@ type Range struct {
 	Partition string // the directory name, such as "orders-0"
 	TopicID   string // empty if unknown
 	From, To  uint64 // both inclusive; To is [Unbounded] if the last offset is unknown
-	// Removed is set if the offsets are below the log start offset, so that only the history has them.
+	// Removed marks offsets below the log start offset, which only the history has. The catalog leaves it unset.
 	Removed bool
 }
 
@@ -27,119 +29,102 @@ func (r Range) String() string {
 	return fmt.Sprintf("%s: offsets %d to %d", r.Partition, r.From, r.To)
 }
 
-// Deletion is an upload that is about to be deleted.
+// Compare orders ranges by partition, topic id and first offset.
+func (r Range) Compare(other Range) int {
+	return cmp.Or(cmp.Compare(r.Partition, other.Partition), cmp.Compare(r.TopicID, other.TopicID), cmp.Compare(r.From, other.From))
+}
+
+// Deletion describes objects that are about to be deleted.
 type Deletion struct {
-	Stem  string // its keys without their suffixes
-	Path  string // of the partition's directory, as its keys have it
-	Start uint64 // its base offset
+	Volumes []*Volume // those that the objects belong to, if any
+	// Objects are the stems of uploads, and the keys of packs and final manifests.
+	Objects []string
+	// Partitions has the result of [Catalog.PartitionOf] for each of those uploads.
+	Partitions map[string]bool
+	// Referrers has, by the stem of a shared upload, the volumes whose references remain. Such an upload,
+	// like a private upload or a tail, does not count as a copy if its volumes have removed their replicas.
+	Referrers map[string][]*Volume
 }
 
 // whyDeleted marks an object that is about to be deleted in [query.unusable].
 const whyDeleted = "it is deleted"
 
-// Exclusive returns the offsets that the logs have now, and would lack after the deletion of some
-// uploads, and of the packs and final manifests with the given keys. These objects are those of the
-// given volumes, if any. The error wraps [remote.ErrNewerObject] if a later version of tierfs
-// has stored a part of these logs. No other method may run meanwhile.
-//
-// referrers has, by the stem of a shared upload, the volumes whose references remain. Such an upload,
-// like a private upload or a tail, does not count as a copy if its volumes have removed their replicas.
-func (c *Catalog) Exclusive(ctx context.Context, volumes []*Volume, deletions []Deletion, keys []string, referrers map[string][]*Volume) ([]Range, error) {
-	deleted := map[string]string{}
-	byName := map[string][]Deletion{}
-	for _, key := range keys {
-		deleted[key] = whyDeleted
-	}
-	for _, d := range deletions {
-		dir, err := c.fullPath(ctx, d.Path, d.Stem)
-		if err != nil {
-			return nil, err
-		}
-		name, _, _ := partitionName(dir)
-		name = cmp.Or(name, dir)
-		deleted[d.Stem] = whyDeleted
-		byName[name] = append(byName[name], d)
-	}
-	queries, deletedTopics, err := c.affectedLogs(ctx, volumes, byName)
+// PartitionOf returns the name of an upload's partition. dir is its directory as the upload's keys have it.
+func (c *Catalog) PartitionOf(ctx context.Context, dir, stem string) (string, error) {
+	dir, err := c.fullPath(ctx, dir, stem)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	var mu sync.Mutex
-	var all []Range
-	hasLog, inLog := map[string]bool{}, map[string]bool{} // by partition name, and by stem
-	starts := map[[2]string]uint64{}                      // by partition name and topic id
-	err = each(ctx, queries, func(ctx context.Context, q query) error {
-		before, after, err := c.logsAround(ctx, q, deletedTopics[q.topicID], deleted, referrers)
-		if err != nil {
-			return err
-		}
-		removed, err := c.exclusiveHistory(ctx, volumes, q, deletedTopics[q.topicID], deleted, referrers)
-		if err != nil {
-			return err
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		log := [2]string{q.name, before.TopicID}
-		starts[log] = max(starts[log], before.kafka.RemovedBelow)
-		all = append(all, removed...)
-		all = append(all, before.minus(after)...)
-		hasLog[q.name] = hasLog[q.name] || len(before.Segments) > 0 || before.Start > 0
-		for _, s := range before.Segments {
-			for _, one := range s.Copies {
-				inLog[one.stem] = true
-			}
-		}
-		return nil
-	})
-	// Uploads without a log belong to a broker other than Kafka, or their metadata is lost.
-	for name, uploads := range byName {
-		uploads = slices.DeleteFunc(uploads, func(d Deletion) bool { return inLog[d.Stem] })
-		if !hasLog[name] && len(uploads) > 0 {
-			first := slices.MinFunc(uploads, func(a, b Deletion) int { return cmp.Compare(a.Start, b.Start) })
-			all = append(all, Range{Partition: name, From: first.Start, To: Unbounded})
-		}
-	}
-	return splitRemoved(joinRanges(all), starts), err
+	name, _, _ := partitionName(dir)
+	return cmp.Or(name, dir), nil
 }
 
-// splitRemoved marks the offsets that are below the start of their log.
-func splitRemoved(ranges []Range, starts map[[2]string]uint64) (split []Range) {
-	for _, r := range ranges {
-		start := starts[[2]string{r.Partition, r.TopicID}]
-		if r.From < start {
-			split = append(split, Range{Partition: r.Partition, TopicID: r.TopicID, From: r.From, To: min(r.To, start-1), Removed: true})
-			r.From = start
-		}
-		if r.From <= r.To {
-			split = append(split, r)
-		}
+// PreviewDeletion builds each log that a deletion may affect, with and without the objects. It calls
+// visit, one call at a time, with the log as it is now and the offsets that it would lose. A partition
+// has one log for a restore and another for an attach, so ranges may repeat and overlap.
+//
+// The error wraps [remote.ErrNewerObject] if a later version of tierfs has stored a part of these logs.
+// No other method may run meanwhile.
+func (c *Catalog) PreviewDeletion(ctx context.Context, d Deletion, visit func(l *Log, lost []Range)) error {
+	p := &preview{c: c, Deletion: d, unusable: map[string]string{}, deletedTopics: map[string]bool{}}
+	for _, key := range d.Objects {
+		p.unusable[key] = whyDeleted
 	}
-	return split
+	queries, err := p.affectedLogs(ctx)
+	if err != nil {
+		return err
+	}
+
+	var mu sync.Mutex
+	return each(ctx, queries, func(ctx context.Context, q query) error {
+		before, after, err := p.logsAround(ctx, q)
+		if err != nil {
+			return err
+		}
+		history, err := p.lostHistory(ctx, q)
+		if err != nil {
+			return err
+		}
+
+		mu.Lock()
+		defer mu.Unlock()
+		visit(before, append(history, before.minus(after)...))
+		return nil
+	})
+}
+
+// preview is the state of one call of [Catalog.PreviewDeletion].
+type preview struct {
+	c *Catalog
+	Deletion
+	unusable      map[string]string // see [query.unusable]
+	deletedTopics map[string]bool   // by id; a dead volume may still list such a topic
 }
 
 // affectedLogs returns the queries for the logs that may lose records with a volume's objects: those
 // that a restore of the volume reads, and those that an attach reads. Only the latter include deleted
-// topics, and attached topics, whose objects are stored under the name of their source. It also returns
-// the ids of the deleted topics.
+// topics, and attached topics, whose objects are stored under the name of their source. It also sets
+// p.deletedTopics.
 //
 // Of several volumes, it takes one restore for each partition. It does not search their directories
 // without a manifest, which would list all shared objects for each volume.
-func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName map[string][]Deletion) (queries []query, deleted map[string]bool, err error) {
-	if len(volumes) == 1 && len(byName) > 0 {
+func (p *preview) affectedLogs(ctx context.Context) (queries []query, err error) {
+	c, volumes := p.c, p.Volumes
+	if len(volumes) == 1 && len(p.Partitions) > 0 {
 		if _, _, err := c.Partitions(ctx, volumes[0]); err != nil { // finds the directories without a manifest
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	topics, _, err := c.Topics(ctx)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	deleted = map[string]bool{}
+
 	// The history stays with a volume after its replica has moved.
-	hasObjects := func(q query) bool { return byName[q.name] != nil || haveHistory(volumes, q) }
+	hasObjects := func(q query) bool { return p.Partitions[q.name] || haveHistory(volumes, q) }
 	for _, t := range topics {
 		if !t.Deleted.IsZero() {
-			deleted[t.ID] = true
+			p.deletedTopics[t.ID] = true
 		}
 		had := slices.ContainsFunc(t.Volumes, func(v *Volume) bool { return slices.Contains(volumes, v) })
 		for _, number := range t.Partitions {
@@ -153,17 +138,19 @@ func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName ma
 	for _, v := range volumes {
 		queries = append(queries, v.tailQueries(v.backups)...)
 	}
-	for name := range byName {
+
+	for name := range p.Partitions {
 		q := query{name: name}
 		if i := slices.IndexFunc(volumes, func(v *Volume) bool { return len(v.dirs[name]) > 0 }); len(volumes) > 0 {
 			q.volume = volumes[max(i, 0)]
 		}
 		for _, q.topicID = range q.topics() {
-			if !deleted[q.originalTopic()] { // a restore would not see the replicas that keep the topic
+			if !p.deletedTopics[q.originalTopic()] { // a restore would not see the replicas that keep the topic
 				queries = append(queries, q)
 			}
 		}
 	}
+
 	type identity struct {
 		name, topicID, cluster string
 		volume                 *Volume
@@ -172,25 +159,66 @@ func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName ma
 	for _, q := range slices.Backward(queries) { // the first of equal queries has the tails
 		unique[identity{q.name, q.topicID, q.cluster, q.volume}] = q
 	}
-	return slices.Collect(maps.Values(unique)), deleted, nil
+	return slices.Collect(maps.Values(unique)), nil
 }
 
 // logsAround returns a log as it is now, and as it would be without the deleted objects.
-func (c *Catalog) logsAround(ctx context.Context, q query, topicDeleted bool, deleted map[string]string, referrers map[string][]*Volume) (before, after *Log, err error) {
+func (p *preview) logsAround(ctx context.Context, q query) (before, after *Log, err error) {
 	q.keepHoles = true // a restore with --gaps keep uses every segment
-	if before, err = c.Log(ctx, q); err != nil {
+	before, err = p.c.Log(ctx, q)
+	if err != nil {
 		return nil, nil, err
 	}
 	if i := slices.IndexFunc(before.findings, func(f Finding) bool { return f.Kind == Unsupported }); i >= 0 {
 		return nil, nil, fmt.Errorf("%w: %s", remote.ErrNewerObject, before.findings[i])
 	}
-	if c.listedOnlyBy(q, deleted) { // no command finds what remains of it
+
+	if p.c.listedOnlyBy(q, p.unusable) { // no command finds what remains of it
 		return before, &Log{}, nil
 	}
-	q.unusable = deleted
-	q.leftovers = &leftovers{c.formerReplicas(q, before.TopicID, topicDeleted), referrers}
-	after, err = c.Log(ctx, q)
+	after, err = p.logAfter(ctx, q, before.TopicID)
 	return before, after, err
+}
+
+// logAfter returns a log as it would be without the deleted objects.
+func (p *preview) logAfter(ctx context.Context, q query, topicID string) (*Log, error) {
+	q.unusable = p.unusable
+	q.leftovers = &leftovers{p.c.formerReplicas(q, topicID, p.deletedTopics[q.topicID]), p.Referrers}
+	return p.c.Log(ctx, q)
+}
+
+// lostHistory returns the removed offsets that a log has within their period, and would lose. For a
+// deleted topic, it includes all that an attach reaches. It does not compare the versions of a
+// compacted log.
+func (p *preview) lostHistory(ctx context.Context, q query) ([]Range, error) {
+	if q.volume != nil || !haveHistory(p.Volumes, q) {
+		return nil, nil
+	}
+	q.tails = true
+	q.includeRemoved = true
+
+	// The backup of a deleted topic may have ended before it recorded the period of the last removal.
+	q.onlyKept = !p.deletedTopics[q.topicID]
+	before, err := p.c.Log(ctx, q)
+	if err != nil || before.Compacted {
+		return nil, err
+	}
+
+	// A record is also lost if it remains in a dead volume, but no longer connects to the log.
+	q.onlyKept = false
+	after, err := p.logAfter(ctx, q, before.TopicID)
+	if err != nil {
+		return nil, err
+	}
+
+	var lost []Range
+	for _, r := range before.minus(after) {
+		if r.From < before.kafka.RemovedBelow {
+			r.To = min(r.To, before.kafka.RemovedBelow-1)
+			lost = append(lost, r)
+		}
+	}
+	return lost, nil
 }
 
 // listedOnlyBy reports whether [Catalog.Topics] has the query's partition only because of final
@@ -253,7 +281,8 @@ func (c *Chain) spans() (spans []span) {
 	return spans
 }
 
-// minus returns the offsets that the log has and another one lacks.
+// minus returns the offsets that the log has and another one lacks. If the log has 0 to 299, and the
+// other has 100 to 199, those are 0 to 99 and 200 to 299.
 func (l *Log) minus(other *Log) (ranges []Range) {
 	rest := other.spans()
 	if other.Compacted { // it does not lack what its log cleaner has removed
@@ -278,21 +307,11 @@ func (l *Log) minus(other *Log) (ranges []Range) {
 	return ranges
 }
 
-func compareRanges(a, b Range) int {
-	return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.TopicID, b.TopicID), cmp.Compare(a.From, b.From))
-}
-
-// joinRanges sorts ranges, and joins those of one partition that overlap or are adjacent.
-func joinRanges(ranges []Range) (joined []Range) {
-	slices.SortFunc(ranges, compareRanges)
-	for _, r := range ranges {
-		n := len(joined) - 1
-		sameLog := n >= 0 && joined[n].Partition == r.Partition && joined[n].TopicID == r.TopicID
-		if sameLog && r.From <= joined[n].To+1 {
-			joined[n].To = max(joined[n].To, r.To)
-		} else {
-			joined = append(joined, r)
-		}
-	}
-	return joined
+// haveHistory reports whether one of the volumes keeps removed records of a query's partition.
+func haveHistory(volumes []*Volume, q query) bool {
+	hasPieces := func(b *backup) bool { return len(b.view.Load().removals[q.name]) > 0 }
+	return slices.ContainsFunc(volumes, func(v *Volume) bool {
+		manifests := v.history[bucket.HashPartition(q.topicID, q.name)]
+		return len(manifests) > 0 || slices.ContainsFunc(v.backups, hasPieces)
+	})
 }

@@ -24,7 +24,7 @@ type Extent struct {
 	unlinked []uint64 // as in [KafkaLog]
 }
 
-// Extent returns the extent of one of the topic's partitions. l is its log from a query with Tails
+// Extent returns the extent of one of the topic's partitions. l is its log from a query with tails
 // set, or nil if the store has none. A caller that recovers less than the whole log lowers End.
 func (t Topic) Extent(number int32, l *Log) Extent {
 	e := Extent{TopicID: t.ID, Partition: number, Name: t.PartitionName(number), Deleted: t.Deleted}

@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"time"
 
@@ -190,46 +189,4 @@ func (cb *chainBuilder) reportOtherVersions() {
 	if end < cb.versionsEnd && !slices.ContainsFunc(cb.found, reported) {
 		cb.add(Gap, end, cb.versionsEnd-1, "offsets %d to %d are missing: they are only in versions of the compacted log that lack earlier offsets", end, cb.versionsEnd-1)
 	}
-}
-
-// haveHistory reports whether one of the volumes keeps removed records of a query's partition.
-func haveHistory(volumes []*Volume, q query) bool {
-	hasPieces := func(b *backup) bool { return len(b.view.Load().removals[q.name]) > 0 }
-	return slices.ContainsFunc(volumes, func(v *Volume) bool {
-		manifests := v.history[bucket.HashPartition(q.topicID, q.name)]
-		return len(manifests) > 0 || slices.ContainsFunc(v.backups, hasPieces)
-	})
-}
-
-// exclusiveHistory returns the removed offsets that a log has within their period, and would lack
-// without some objects of the volumes. For a deleted topic, it includes all that an attach reaches. It
-// does not compare the versions of a compacted log.
-func (c *Catalog) exclusiveHistory(ctx context.Context, volumes []*Volume, q query, topicDeleted bool, deleted map[string]string, referrers map[string][]*Volume) ([]Range, error) {
-	if q.volume != nil || !haveHistory(volumes, q) {
-		return nil, nil
-	}
-	q.tails = true
-	q.includeRemoved = true
-	// The backup of a deleted topic may have ended before it recorded the period of the last removal.
-	q.onlyKept = !topicDeleted
-	before, err := c.Log(ctx, q)
-	if err != nil || before.Compacted {
-		return nil, err
-	}
-	// A record is also lost if it remains in a dead volume, but no longer connects to the log.
-	q.onlyKept = false
-	q.unusable = deleted
-	q.leftovers = &leftovers{c.formerReplicas(q, before.TopicID, topicDeleted), referrers}
-	after, err := c.Log(ctx, q)
-	if err != nil {
-		return nil, err
-	}
-	var lost []Range
-	for _, r := range before.minus(after) {
-		if r.From < before.kafka.RemovedBelow {
-			r.To = min(r.To, before.kafka.RemovedBelow-1)
-			lost = append(lost, r)
-		}
-	}
-	return lost, nil
 }

@@ -136,7 +136,7 @@ func TestExclusiveHistory(t *testing.T) {
 		ofOther uint64 // the first offset that the other volume has
 		want    string
 	}{
-		"only the volume has it":    {0, 20, "[t-0: offsets 0 to 19]"},
+		"only the volume has it":    {0, 20, "[t-0: offsets 0 to 9 t-0: offsets 10 to 19]"},
 		"another volume has a part": {0, 10, "[t-0: offsets 0 to 9]"},
 		"another volume has it":     {0, 0, "[]"},
 		"its period is over":        {2 * catalogtest.History, 20, "[]"},
@@ -152,17 +152,17 @@ func TestExclusiveHistory(t *testing.T) {
 			}
 			other.Remove(20, tc.age)
 			g.publish()
-			var deletions []Deletion
-			for _, rec := range own.Markers {
-				deletions = append(deletions, Deletion{Stem: own.Key(rec, ""), Path: "t-0", Start: rec.Start})
-			}
 			keys := slices.DeleteFunc(g.b.Keys(), func(key string) bool {
 				return !strings.HasPrefix(key, bucket.HistoryPrefix(catalogtest.Prefix, "v"))
 			})
+			for _, rec := range own.Markers {
+				keys = append(keys, own.Key(rec, ""))
+			}
 			c, err := Open(t.Context(), Options{Store: bucket.Plain(g.b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 			g.must(err)
-			lost, err := c.Exclusive(t.Context(), []*Volume{c.Volume("v")}, deletions, keys, nil)
-			g.must(err)
+			deletion := Deletion{Volumes: []*Volume{c.Volume("v")}, Objects: keys, Partitions: map[string]bool{"t-0": true}}
+			var lost []Range
+			g.must(c.PreviewDeletion(t.Context(), deletion, func(_ *Log, ranges []Range) { lost = append(lost, ranges...) }))
 			if fmt.Sprint(lost) != tc.want {
 				t.Errorf("got %v, want %s", lost, tc.want)
 			}

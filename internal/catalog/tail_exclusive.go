@@ -58,7 +58,7 @@ func (c *Catalog) ExclusiveTails(ctx context.Context, volumes []*Volume, earlier
 		}
 		return nil
 	})
-	slices.SortFunc(all, func(a, b TailRange) int { return compareRanges(a.Range, b.Range) })
+	slices.SortFunc(all, func(a, b TailRange) int { return a.Compare(b.Range) })
 	return slices.Compact(all), err
 }
 

@@ -148,9 +148,13 @@ func TestTruncatedNameInExclusive(t *testing.T) {
 		ten := c.v.Log(c.ten).Upload(0, 10, 20)
 		c.v.PutManifests()
 		catalog := c.open()
-		lost, err := catalog.Exclusive(c.Context(), nil, []Deletion{{Stem: ten.Key(ten.Markers[1], ""), Path: c.ten[:200], Start: 10}}, nil, nil)
+		stem := ten.Key(ten.Markers[1], "")
+		name, err := catalog.PartitionOf(c.Context(), c.ten[:200], stem)
 		c.must(err)
-		if !slices.Equal(lost, []Range{{c.ten, catalogtest.TopicID, 10, 19, false}}) {
+		deletion := Deletion{Objects: []string{stem}, Partitions: map[string]bool{name: true}}
+		var lost []Range
+		c.must(catalog.PreviewDeletion(c.Context(), deletion, func(_ *Log, ranges []Range) { lost = append(lost, ranges...) }))
+		if name != c.ten || !slices.Equal(slices.Compact(lost), []Range{{c.ten, catalogtest.TopicID, 10, 19, false}}) {
 			c.Errorf("lost: %v", lost)
 		}
 	})

@@ -2,13 +2,11 @@ package gc
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/bucket"
-	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/catalog"
 )
 
@@ -162,27 +160,6 @@ func (p *Plan) noteActivity(t time.Time) {
 	if t.After(p.Seen) {
 		p.Seen = t
 	}
-}
-
-// findLost sets p.Lost.
-func (p *Plan) findLost(ctx context.Context, s *survey, deletions []catalog.Deletion) (err error) {
-	var keys []string
-	for _, v := range s.volumes {
-		for _, o := range slices.Concat(v.own.packs, v.own.manifests) {
-			keys = append(keys, o.key)
-		}
-	}
-	known := slices.DeleteFunc(s.removed(), func(v *catalog.Volume) bool { return s.catalog.Volume(v.Name) == nil })
-	p.Lost, err = s.catalog.Exclusive(ctx, known, deletions, keys, s.referrers())
-	if errors.Is(err, remote.ErrNewerObject) {
-		p.Refusal = fmt.Errorf("%w: %w; use that version", ErrNewerVersion, err)
-		p.Lost = nil
-		return nil
-	}
-	for _, v := range p.Reformatted {
-		p.Lost = append(p.Lost, v.tails...)
-	}
-	return err
 }
 
 // evaluate lists the objects below a volume's name, and decides whether they may be removed.

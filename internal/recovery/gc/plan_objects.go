@@ -5,7 +5,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/share"
-	"github.com/tierfs/tierfs/internal/catalog"
 )
 
 // keeps reports whether an upload stays because a volume needs it, and counts it. Uploads that the
@@ -20,7 +19,7 @@ func (p *Plan) keeps(s *survey, stem string, count bool) bool {
 
 // addShared plans the removal of the volumes' references, and returns the uploads that leave their
 // logs.
-func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
+func (p *Plan) addShared(s *survey) (deletions []deletedUpload) {
 	if len(s.volumes) == 0 {
 		return nil
 	}
@@ -69,7 +68,7 @@ func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 			p.SharedSegments, p.SharedBytes = p.SharedSegments+1, p.SharedBytes+u.size
 		}
 		if u.size > 0 && s.leavesLogs(u) {
-			deletions = append(deletions, catalog.Deletion{Stem: stem, Path: u.partition, Start: u.start})
+			deletions = append(deletions, deletedUpload{stem: stem, dir: u.partition, start: u.start})
 		}
 	}
 	return deletions
@@ -129,7 +128,7 @@ func (p *Plan) addReleases(u *upload, users []*removal, mayDelete bool) {
 }
 
 // addOwn plans the removal of the objects below the volumes' names, and returns their private uploads.
-func (p *Plan) addOwn(s *survey) (deletions []catalog.Deletion) {
+func (p *Plan) addOwn(s *survey) (deletions []deletedUpload) {
 	var all ownObjects
 	for _, v := range s.volumes {
 		for _, o := range v.own.private {
@@ -140,7 +139,7 @@ func (p *Plan) addOwn(s *survey) (deletions []catalog.Deletion) {
 			}
 			all.private = append(all.private, o)
 			if isSegment {
-				deletions = append(deletions, catalog.Deletion{Stem: stem, Path: k.Path, Start: k.Start})
+				deletions = append(deletions, deletedUpload{stem: stem, dir: k.Path, start: k.Start})
 			}
 		}
 		all.indexes = append(all.indexes, v.own.indexes...)
