@@ -185,7 +185,7 @@ func (k *Completeness) lacksAt(p *clusterstate.Point, l *Log) string {
 	case storedEnd < end:
 		return fmt.Sprintf("the store ends at offset %d, but Kafka had committed up to %d by %s; "+
 			"`tierfs status` on its brokers says why", storedEnd, end, at)
-	case l.Start > start && !mayBeginLater && l.Kafka().AllBeganAfter(start, p.State.Captured):
+	case l.Start > start && !mayBeginLater && l.Kafka().allStartedAbove(start, p.State.Captured):
 		return fmt.Sprintf("the store begins at offset %d, but Kafka still had the records from %d on at %s", l.Start, start, at)
 	}
 	return ""

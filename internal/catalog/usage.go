@@ -12,67 +12,129 @@ import (
 )
 
 // Usage is how much of a store a volume keeps from being deleted.
+//
+// For example, the volume a is running, and b is dead. Both reference a shared upload of 100 MiB with the
+// offsets 0 to 99, and b has a private upload of 30 MiB with the offsets 100 to 129:
+//
+//	Volume  Segments  Bytes    Pinned
+//	a       1         100 MiB  100 MiB  no other running volume needs the shared upload
+//	b       2         130 MiB  30 MiB   a still needs the shared upload
 type Usage struct {
-	// Partitions, Segments and Bytes count its private segments, the shared ones that it references,
-	// and for a clone also those that it reads from its original.
+	// Partitions, Segments and Bytes count the volume's private uploads, the shared ones that it
+	// references, and for a clone also those that it reads from its original.
 	Partitions int
 	Segments   int64
 	Bytes      int64
-	// Pinned is the part of Bytes that it has stored or referenced, and no other running volume needs.
+	// Pinned is the part of Bytes that the volume has stored or referenced, and that no other running
+	// volume needs.
 	Pinned int64
-	// PinnedEarlier is the part of Bytes that only an earlier volume of the name keeps in the store.
+	// PinnedEarlier is the part of Bytes that only an earlier volume of the name keeps in the store. If a
+	// new disk takes the name b in the example, that is the 30 MiB.
 	PinnedEarlier int64
 }
 
 // Usage returns the usage of all volumes, by name. It lists all objects, and reads the references
 // that no manifest names. A reference counts for the volume that has the writer's name now.
 func (c *Catalog) Usage(ctx context.Context) (map[string]Usage, error) {
-	t := &tally{usage: map[string]Usage{}, partitions: map[[2]string]bool{}, ofClones: map[cloneUpload]bool{}}
+	t := &tally{c: c, usage: map[string]Usage{}, partitions: map[volumePartition]bool{}, ofClones: map[cloneUpload]bool{}}
 	for _, v := range c.Volumes() {
-		if err := c.tallyPrivate(ctx, t, v); err != nil {
+		if err := t.countPrivate(ctx, v); err != nil {
 			return nil, err
 		}
 	}
-	err := c.eachSharedDirectory(ctx, bucket.JoinKey(c.opt.SharePrefix, bucket.SharedDir)+"/", func(partition string, uploads []*upload) error {
-		if err := c.identifyAll(ctx, partition, uploads); err != nil {
-			return err
-		}
-		for _, u := range uploads {
-			referrers := u.referrers()
-			for _, v := range referrers {
-				otherRunning := func(other *Volume) bool { return other != v && other.Running }
-				t.add(v, partition, u.id, u.size, !slices.ContainsFunc(referrers, otherRunning))
-				t.addEarlier(v, u, u.pinnedByPredecessor(v))
-			}
-		}
-		return nil
+
+	shared := bucket.JoinKey(c.opt.SharePrefix, bucket.SharedDir) + "/"
+	err := c.eachSharedDirectory(ctx, shared, func(partition string, uploads []*upload) error {
+		return t.countShared(ctx, partition, uploads)
 	})
+	if err != nil {
+		return nil, err
+	}
+
+	// This step comes last, so that an upload that a clone pins has already been counted as pinned.
 	for _, v := range c.Volumes() {
-		if err == nil && v.Clone() {
-			_, err = c.EachNamed(ctx, v, func(n Named) {
-				if n.Current {
-					partition := path.Base(path.Dir(path.Dir(n.Stem)))
-					t.add(v, partition, n.Marker.UploadID, remote.StoredSize(n.Marker), false)
-				}
-			})
+		if !v.Clone() {
+			continue
+		}
+		if err := t.countBorrowed(ctx, v); err != nil {
+			return nil, err
 		}
 	}
-	return t.usage, err
+	return t.usage, nil
 }
 
 // tally is the state of one call of [Catalog.Usage].
 type tally struct {
+	c          *Catalog
 	usage      map[string]Usage
-	partitions map[[2]string]bool // by the names of the volume and the partition
-	ofClones   map[cloneUpload]bool
+	partitions map[volumePartition]bool // those that are counted
+	ofClones   map[cloneUpload]bool     // those that are counted, because a listing and a manifest can both show one
 }
 
-// cloneUpload is an upload that was counted for a clone, which both a listing and a manifest can show.
+type volumePartition struct{ volume, partition string }
+
 type cloneUpload struct {
-	volume *Volume
-	id     marker.UploadID
+	clone *Volume
+	id    marker.UploadID
 }
 
+// countPrivate counts the uploads below a volume's name, all of which it pins.
+func (t *tally) countPrivate(ctx context.Context, v *Volume) error {
+	dirs, err := listPrivate(ctx, bucket.PagerBelow(t.c.opt.Store, v.dir), v.dir)
+	if err != nil {
+		return err
+	}
+
+	for _, dir := range dirs {
+		// Kafka does not nest partitions, so such a directory belongs to another installation.
+		if v.Node != "" && strings.Contains(dir.path, "/") {
+			continue
+		}
+		partition, err := t.c.fullPath(ctx, dir.path, dir.uploads[0].stem)
+		if err != nil {
+			return err
+		}
+		for _, u := range dir.uploads {
+			t.add(v, partition, u.id, u.size, true)
+			if v.byPredecessor(u.stored) {
+				t.addPinnedEarlier(v, u.size)
+			}
+		}
+	}
+	return nil
+}
+
+// countShared counts the shared uploads of one partition for each volume that references them.
+func (t *tally) countShared(ctx context.Context, partition string, uploads []*upload) error {
+	if err := t.c.identifyAll(ctx, partition, uploads); err != nil {
+		return err
+	}
+
+	for _, u := range uploads {
+		referrers := u.referrers()
+		for _, v := range referrers {
+			neededByOther := slices.ContainsFunc(referrers, func(other *Volume) bool { return other != v && other.Running })
+			t.add(v, partition, u.id, u.size, !neededByOther)
+			if u.pinnedByPredecessor(v) {
+				t.addPinnedEarlier(v, u.size)
+			}
+		}
+	}
+	return nil
+}
+
+// countBorrowed counts the uploads that a clone reads from its original. Only its manifests show them.
+func (t *tally) countBorrowed(ctx context.Context, clone *Volume) error {
+	_, err := t.c.EachNamed(ctx, clone, func(n Named) {
+		if n.Current {
+			partition := path.Base(path.Dir(path.Dir(n.Stem))) // a stem ends with PARTITION/FOLDER/UPLOAD
+			t.add(clone, partition, n.Marker.UploadID, remote.StoredSize(n.Marker), false)
+		}
+	})
+	return err
+}
+
+// add counts one upload for a volume. size is 0 if the store has only other objects of the upload.
 func (t *tally) add(v *Volume, partition string, id marker.UploadID, size int64, pinned bool) {
 	if size == 0 || t.ofClones[cloneUpload{v, id}] {
 		return
@@ -80,42 +142,26 @@ func (t *tally) add(v *Volume, partition string, id marker.UploadID, size int64,
 	if v.Clone() {
 		t.ofClones[cloneUpload{v, id}] = true
 	}
-	one := t.usage[v.Name]
-	if key := [2]string{v.Name, partition}; !t.partitions[key] {
+
+	usage := t.usage[v.Name]
+	if key := (volumePartition{v.Name, partition}); !t.partitions[key] {
 		t.partitions[key] = true
-		one.Partitions++
+		usage.Partitions++
 	}
-	one.Segments, one.Bytes = one.Segments+1, one.Bytes+size
+	usage.Segments++
+	usage.Bytes += size
 	if pinned {
-		one.Pinned += size
+		usage.Pinned += size
 	}
-	t.usage[v.Name] = one
+	t.usage[v.Name] = usage
 }
 
-func (t *tally) addEarlier(v *Volume, u *upload, pinned bool) {
-	if pinned && u.size > 0 {
-		one := t.usage[v.Name]
-		one.PinnedEarlier += u.size
-		t.usage[v.Name] = one
+func (t *tally) addPinnedEarlier(v *Volume, size int64) {
+	if size > 0 {
+		usage := t.usage[v.Name]
+		usage.PinnedEarlier += size
+		t.usage[v.Name] = usage
 	}
-}
-
-func (c *Catalog) tallyPrivate(ctx context.Context, t *tally, v *Volume) error {
-	privateDirs, err := listPrivate(ctx, bucket.PagerBelow(c.opt.Store, v.dir), v.dir)
-	for _, l := range privateDirs {
-		if v.Node != "" && strings.Contains(l.path, "/") { // another installation's: Kafka does not nest partitions
-			continue
-		}
-		partition, err := c.fullPath(ctx, l.path, l.uploads[0].stem)
-		if err != nil {
-			return err
-		}
-		for _, u := range l.uploads {
-			t.add(v, partition, u.id, u.size, true)
-			t.addEarlier(v, u, v.byPredecessor(u.stored))
-		}
-	}
-	return err
 }
 
 // referrers returns the volumes under whose names the upload is referenced.
@@ -128,7 +174,8 @@ func (u *upload) referrers() (out []*Volume) {
 	return out
 }
 
-// identifyAll finds the owners of one partition's references, from manifests where possible.
+// identifyAll finds the owners of one partition's references. One manifest names many references, so
+// reading the manifests first saves a request for each of those.
 func (c *Catalog) identifyAll(ctx context.Context, partition string, uploads []*upload) error {
 	var replicas []*replica
 	for _, v := range c.volumes {
@@ -139,6 +186,7 @@ func (c *Catalog) identifyAll(ctx context.Context, partition string, uploads []*
 	if err := each(ctx, replicas, c.readReplica); err != nil {
 		return err
 	}
+
 	named := map[marker.RefID]*Volume{}
 	for _, r := range replicas {
 		if r.manifest != nil && r.volume.OwnsReferences() {
@@ -147,6 +195,7 @@ func (c *Catalog) identifyAll(ctx context.Context, partition string, uploads []*
 			}
 		}
 	}
+
 	return each(ctx, uploads, func(ctx context.Context, u *upload) error {
 		for i := range u.refs {
 			r := &u.refs[i]
