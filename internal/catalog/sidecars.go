@@ -60,3 +60,20 @@ func (r *Reader) TailSidecars(ctx context.Context, s *Segment) (map[string][]byt
 	}
 	return files, err
 }
+
+// HasSidecars reports whether the listing has shown an object with index files of the copy.
+func (c *Copy) HasSidecars() bool { return len(c.sidecars) > 0 }
+
+// SidecarMemory estimates the bytes of memory that [Reader.Sidecars] needs for the segment.
+func (s *Segment) SidecarMemory() int64 {
+	c := s.Copies[0]
+	var stored int64
+	for _, one := range c.sidecars {
+		stored += one.size
+	}
+	decoded := max(stored, c.Marker.IndexSize*5/2) // a time index has entries of 12 bytes instead of 8
+	if c.Marker.Encoding == remote.Plain {
+		return decoded
+	}
+	return stored + decoded
+}

@@ -163,3 +163,26 @@ func (r *tailReader) copyBatches(from io.Reader, p *part) error {
 		r.from, r.written = h.Last+1, h.Last+1
 	}
 }
+
+// TailPacks returns the keys of the packs that [Reader.ReadTail] reads. ok is false if their existence
+// does not show that the tail is readable: it is partly in sealed segments, or a pack needs an
+// encryption key that its index lacks.
+func (c *Chain) TailPacks() (keys []string, ok bool) {
+	if c.Tail == nil {
+		return nil, true
+	}
+	for _, s := range c.Tail.spans {
+		for at := s.from; at < s.next; {
+			p := best(c.parts, at)
+			if p.segment != nil {
+				return nil, false
+			}
+			if pack := p.of.view.Pack(p.piece.Pack); pack.Encrypted && pack.Key == nil {
+				return nil, false
+			}
+			keys = append(keys, p.pack())
+			at = p.next
+		}
+	}
+	return keys, true
+}
